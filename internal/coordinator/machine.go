@@ -88,8 +88,8 @@ type Record struct{ Key, Value []byte }
 
 // Reply is the response to an input, possibly a much earlier one.
 type Reply struct {
-	To     Token
-	Answer any
+	To       Token
+	Response any
 }
 
 // Log is what a shard needs of its partition.
@@ -121,4 +121,4 @@ type Waker interface{ Wake() }
 
 // Done receives an input's result, or an error of this package. It is called once, on the shard's goroutine, and
 // must not block.
-type Done func(answer any, err error)
+type Done func(reply any, err error)

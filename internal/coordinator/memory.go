@@ -10,19 +10,19 @@ import "sync/atomic"
 // reserved for the growth of existing entries, so that a client that keeps creating groups cannot stop other
 // groups' members from rejoining. Loading a log ignores the limit, because its contents were already accepted.
 type Memory struct {
-	limit   int64
-	held    atomic.Int64
-	refused atomic.Uint64
-	queued  atomic.Int64 // The memory of inputs that are queued for shards.
+	limit      int64
+	held       atomic.Int64
+	rejections atomic.Uint64
+	queued     atomic.Int64 // The memory of inputs that are queued for shards.
 }
 
-// leastQueued is the minimum budget for queued inputs, enough for a few large requests.
-const leastQueued = 16 << 20
+// minQueueBytes is the minimum budget for queued inputs, enough for a few large requests.
+const minQueueBytes = 16 << 20
 
 // enqueue reports whether an input may be queued. A sole input, or one of size zero, always may.
 func (m *Memory) enqueue(bytes int) bool {
 	n := int64(bytes)
-	if all := m.queued.Add(n); n > 0 && all > n && m.limit > 0 && all > max(m.limit/4, leastQueued) {
+	if all := m.queued.Add(n); n > 0 && all > n && m.limit > 0 && all > max(m.limit/4, minQueueBytes) {
 		m.queued.Add(-n)
 		return false
 	}
@@ -40,41 +40,41 @@ func (m *Memory) Limit() int64 { return m.limit }
 // Held is how many bytes are held, roughly.
 func (m *Memory) Held() int64 { return m.held.Load() }
 
-// Refused returns how often the limit has caused a rejection.
-func (m *Memory) Refused() uint64 { return m.refused.Load() }
+// Rejections returns how often the limit has caused a rejection.
+func (m *Memory) Rejections() uint64 { return m.rejections.Load() }
 
 // Share returns a share for one shard.
-func (m *Memory) Share() *Share { return &Share{of: m} }
+func (m *Memory) Share() *Share { return &Share{budget: m} }
 
 // Share is what one shard holds. Its goroutine alone uses it. A nil Share counts
 // nothing, and has no limit.
 type Share struct {
-	of   *Memory
-	held int64
+	budget *Memory
+	held   int64
 }
 
 // Add charges bytes, or releases them if negative.
 func (s *Share) Add(bytes int) {
 	if s != nil && bytes != 0 {
 		s.held += int64(bytes)
-		s.of.held.Add(int64(bytes))
+		s.budget.held.Add(int64(bytes))
 	}
 }
 
 // Fits reports whether bytes more fit the budget, for an existing (known) or a new entry. Shards check
 // concurrently, so the total may exceed the limit by one request per shard.
 func (s *Share) Fits(bytes int, known bool) bool {
-	if s == nil || bytes <= 0 || s.of.limit <= 0 {
+	if s == nil || bytes <= 0 || s.budget.limit <= 0 {
 		return true
 	}
-	limit := s.of.limit
+	limit := s.budget.limit
 	if !known {
 		limit -= limit / 5
 	}
-	if s.of.held.Load()+int64(bytes) <= limit {
+	if s.budget.held.Load()+int64(bytes) <= limit {
 		return true
 	}
-	s.of.refused.Add(1)
+	s.budget.rejections.Add(1)
 	return false
 }
 

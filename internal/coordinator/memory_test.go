@@ -28,8 +28,8 @@ func TestMemoryBudgetIsSharedByShards(t *testing.T) {
 	b.Add(1000) // Loading a log ignores the limit.
 	f(a, 0, false, true)
 	f(a, 1, true, false)
-	if m.Held() != 1700 || m.Refused() != 3 || m.Limit() != 1000 {
-		t.Errorf("%d held, %d refused", m.Held(), m.Refused())
+	if m.Held() != 1700 || m.Rejections() != 3 || m.Limit() != 1000 {
+		t.Errorf("%d held, %d refused", m.Held(), m.Rejections())
 	}
 	b.Release()
 	b.Release()
@@ -44,17 +44,17 @@ func TestMemoryBudgetIsSharedByShards(t *testing.T) {
 	f(NewMemory(0).Share(), 1<<40, false, true)
 }
 
-// large is an input that takes memory while it is queued. The machine ignores it.
-type large struct{ bytes int }
+// largeInput is an input that takes memory while it is queued. The machine ignores it.
+type largeInput struct{ bytes int }
 
-func (l large) HeldBytes() int { return l.bytes }
+func (l largeInput) HeldBytes() int { return l.bytes }
 
 // The memory of queued inputs is limited across all shards, and is released when they are handled, rejected or
 // dropped.
 func TestQueuedBytesAreBounded(t *testing.T) {
 	all := NewMemory(200 << 20) // A quarter of it may be queued.
-	log := &memory{}
-	r := NewRuntime(Options{New: newSums, Now: time.Now, MaxBatch: 1 << 10, Memory: all})
+	log := &memoryLog{}
+	r := NewRuntime(Options{New: newSumMachine, Now: time.Now, MaxBatch: 1 << 10, Memory: all})
 	one, two := newShard(r, 0, 0, log), newShard(r, 1, 0, log)
 	for _, s := range []*shard{one, two} {
 		if err := s.load(); err != nil {
@@ -67,17 +67,17 @@ func TestQueuedBytesAreBounded(t *testing.T) {
 			t.Fatalf("%+v: %v, want %v", in, err, want)
 		}
 	}
-	f(one, large{300 << 20}, nil) // A sole input is always accepted.
-	f(two, large{1}, ErrUnavailable)
-	f(two, ask{"k"}, nil)
-	if err := one.turn(); err != nil {
+	f(one, largeInput{300 << 20}, nil) // A sole input is always accepted.
+	f(two, largeInput{1}, ErrUnavailable)
+	f(two, readInput{"k"}, nil)
+	if err := one.processQueue(); err != nil {
 		t.Fatal(err)
 	}
-	f(one, large{30 << 20}, nil)
-	f(two, large{20 << 20}, nil)
-	f(two, large{1 << 20}, ErrUnavailable)
+	f(one, largeInput{30 << 20}, nil)
+	f(two, largeInput{20 << 20}, nil)
+	f(two, largeInput{1 << 20}, ErrUnavailable)
 	two.fail(errors.New("a full disk"))
-	f(one, large{20 << 20}, nil)
+	f(one, largeInput{20 << 20}, nil)
 	one.finish()
 	if n := all.queued.Load(); n != 0 {
 		t.Errorf("%d bytes are still counted as queued", n)

@@ -25,9 +25,9 @@ type Options struct {
 	Send func(partition int32, epoch model.Epoch, send any)
 	Now  func() time.Time
 	Log  *slog.Logger
-	// Patience is how long a reply waits for the log to be committed before it fails with ErrUnavailable. 0 means
+	// CommitTimeout is how long a reply waits for the log to be committed before it fails with ErrUnavailable. 0 means
 	// no timeout.
-	Patience time.Duration
+	CommitTimeout time.Duration
 	// MaxBatch is the most bytes that a batch of the log may have.
 	MaxBatch int
 	// Codec compresses the batches.
@@ -75,7 +75,7 @@ func (r *Runtime) Lead(partition int32, epoch model.Epoch, log Log) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	old := r.mu.shards[partition]
-	if r.ctx.Err() != nil || old != nil && old.epoch >= epoch && !old.isOver() {
+	if r.ctx.Err() != nil || old != nil && old.epoch >= epoch && !old.isStopped() {
 		return
 	}
 	if old != nil {
@@ -105,12 +105,12 @@ func (r *Runtime) Submit(partition int32, in any, done Done) error {
 	return s.submit(in, done)
 }
 
-// Tell broadcasts an input that needs no reply, such as a metadata update, to all shards.
-func (r *Runtime) Tell(in any) {
+// Broadcast broadcasts an input that needs no reply, such as a metadata update, to all shards.
+func (r *Runtime) Broadcast(in any) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
 	for _, s := range r.mu.shards {
-		s.tell(in)
+		s.enqueue(in)
 	}
 }
 

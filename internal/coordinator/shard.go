@@ -36,17 +36,17 @@ type shard struct {
 	}
 
 	// Used only by the shard's goroutine.
-	machine Machine
-	share   *Share // The machine's memory.
-	batch   *record.Builder
-	built   []byte
-	end     model.Offset // The log end offset as seen by the machine.
-	tokens  Token
-	owed    map[Token]Done
-	parked  []parked
-	weary   int          // How many entries of parked have timed out and failed their replies.
-	awaited model.Offset // The offset for which a wakeup is registered.
-	inputs  []input      // The queue's spare buffer.
+	machine        Machine
+	share          *Share // The machine's memory.
+	batch          *record.Builder
+	built          []byte
+	end            model.Offset // The log end offset as seen by the machine.
+	tokens         Token
+	pendingReplies map[Token]Done
+	parked         []uncommitted
+	timedOut       int          // How many entries of parked have timed out and failed their replies.
+	awaited        model.Offset // The offset for which a wakeup is registered.
+	inputs         []input      // The queue's spare buffer.
 }
 
 type state uint8
@@ -54,7 +54,7 @@ type state uint8
 const (
 	loading state = iota
 	serving
-	over
+	stopped
 )
 
 type input struct {
@@ -63,8 +63,8 @@ type input struct {
 	bytes int  // Its memory while queued.
 }
 
-// parked holds replies and sends until the log is committed up to end.
-type parked struct {
+// uncommitted holds replies and sends until the log is committed up to end.
+type uncommitted struct {
 	end     model.Offset
 	since   time.Time
 	replies []Reply
@@ -74,7 +74,7 @@ type parked struct {
 func newShard(r *Runtime, partition int32, epoch model.Epoch, log Log) *shard {
 	s := &shard{
 		runtime: r, partition: partition, epoch: epoch, log: log,
-		wake: make(chan struct{}, 1), share: r.opts.Memory.Share(), owed: map[Token]Done{}, batch: record.NewBuilder(record.BuilderOptions{}),
+		wake: make(chan struct{}, 1), share: r.opts.Memory.Share(), pendingReplies: map[Token]Done{}, batch: record.NewBuilder(record.BuilderOptions{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(r.ctx)
 	return s
@@ -88,17 +88,17 @@ func (s *shard) Wake() {
 	}
 }
 
-func (s *shard) isOver() bool {
+func (s *shard) isStopped() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.mu.state == over
+	return s.mu.state == stopped
 }
 
 func (s *shard) submit(in any, done Done) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.mu.state == over || s.ctx.Err() != nil:
+	case s.mu.state == stopped || s.ctx.Err() != nil:
 		return ErrNotCoordinator
 	case s.mu.state == loading:
 		return ErrLoading
@@ -119,12 +119,12 @@ func (s *shard) submit(in any, done Done) error {
 	return nil
 }
 
-// tell queues an input without a reply. A loading shard gets the cluster state when its machine is created, and
+// enqueue queues an input without a reply. A loading shard gets the cluster state when its machine is created, and
 // handles the queued input once it is loaded.
-func (s *shard) tell(in any) {
+func (s *shard) enqueue(in any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.state != over {
+	if s.mu.state != stopped {
 		s.mu.queue = append(s.mu.queue, input{in: in})
 		s.Wake()
 	}
@@ -154,8 +154,8 @@ func (s *shard) run() {
 // finish ends the shard and rejects any remaining inputs.
 func (s *shard) finish() {
 	s.share.Release()
-	s.setState(over)
-	s.refuse(ErrNotCoordinator)
+	s.setState(stopped)
+	s.rejectAll(ErrNotCoordinator)
 }
 
 func (s *shard) setState(to state) {
@@ -169,7 +169,7 @@ func (s *shard) setState(to state) {
 func (s *shard) load() error {
 	began := s.runtime.opts.Now()
 	s.share.Release()
-	s.machine, s.parked, s.weary, s.awaited = s.runtime.opts.New(s.partition, s.share), nil, 0, 0
+	s.machine, s.parked, s.timedOut, s.awaited = s.runtime.opts.New(s.partition, s.share), nil, 0, 0
 	end, err := s.log.Replay(func(b record.Batch) error {
 		if err := s.ctx.Err(); err != nil {
 			return ErrNotCoordinator
@@ -245,7 +245,7 @@ func (s *shard) serve() error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
-		if err := s.turn(); err != nil {
+		if err := s.processQueue(); err != nil {
 			return err
 		}
 		var due <-chan time.Time
@@ -265,16 +265,16 @@ func (s *shard) serve() error {
 // deadline is when there is something to do, or zero.
 func (s *shard) deadline() time.Time {
 	at := s.machine.Deadline()
-	if patience := s.runtime.opts.Patience; patience > 0 && s.weary < len(s.parked) {
-		if end := s.parked[s.weary].since.Add(patience); at.IsZero() || end.Before(at) {
+	if timeout := s.runtime.opts.CommitTimeout; timeout > 0 && s.timedOut < len(s.parked) {
+		if end := s.parked[s.timedOut].since.Add(timeout); at.IsZero() || end.Before(at) {
 			return end
 		}
 	}
 	return at
 }
 
-// turn handles all queued inputs, appends their records, and delivers the replies that are ready.
-func (s *shard) turn() error {
+// processQueue handles all queued inputs, appends their records, and delivers the replies that are ready.
+func (s *shard) processQueue() error {
 	s.mu.Lock()
 	s.inputs, s.mu.queue = s.mu.queue, s.inputs[:0]
 	s.mu.Unlock()
@@ -283,24 +283,24 @@ func (s *shard) turn() error {
 		if err := s.handle(in); err != nil {
 			for _, lost := range s.inputs[i+1:] {
 				s.runtime.opts.Memory.dequeue(lost.bytes)
-				s.refuseOne(lost.done, ErrUnavailable)
+				s.reject(lost.done, ErrUnavailable)
 			}
 			return err
 		}
 	}
 	now := s.runtime.opts.Now()
 	if at := s.machine.Deadline(); !at.IsZero() && !at.After(now) {
-		if err := s.obey(s.machine.Handle(now, 0, nil)); err != nil {
+		if err := s.applyEffects(s.machine.Handle(now, 0, nil)); err != nil {
 			return err
 		}
 	}
 	if err := s.flush(); err != nil {
 		return err
 	}
-	if err := s.release(); err != nil {
+	if err := s.deliverCommitted(); err != nil {
 		return err
 	}
-	s.giveUp(now)
+	s.failTimedOut(now)
 	return nil
 }
 
@@ -311,24 +311,24 @@ func (s *shard) handle(in input) error {
 	if in.done != nil {
 		s.tokens++
 		to = s.tokens
-		s.owed[to] = in.done
+		s.pendingReplies[to] = in.done
 	}
-	return s.obey(s.machine.Handle(s.runtime.opts.Now(), to, in.in))
+	return s.applyEffects(s.machine.Handle(s.runtime.opts.Now(), to, in.in))
 }
 
-// obey applies effects, collects their records, and parks the rest.
-func (s *shard) obey(e Effects) error {
+// applyEffects applies effects, collects their records, and parks the rest.
+func (s *shard) applyEffects(e Effects) error {
 	if err := s.admit(e.Batches); err != nil {
 		for _, r := range e.Replies {
-			if done, ok := s.owed[r.To]; ok {
-				delete(s.owed, r.To)
-				s.refuseOne(done, err)
+			if done, ok := s.pendingReplies[r.To]; ok {
+				delete(s.pendingReplies, r.To)
+				s.reject(done, err)
 			}
 		}
 		return nil
 	}
 	for _, b := range e.Batches {
-		if err := s.take(b); err != nil {
+		if err := s.applyBatch(b); err != nil {
 			return err
 		}
 	}
@@ -341,7 +341,7 @@ func (s *shard) obey(e Effects) error {
 		p.replies, p.sends = append(p.replies, e.Replies...), append(p.sends, e.Sends...)
 		return nil
 	}
-	s.parked = append(s.parked, parked{unknownEnd, s.runtime.opts.Now(), e.Replies, e.Sends})
+	s.parked = append(s.parked, uncommitted{unknownEnd, s.runtime.opts.Now(), e.Replies, e.Sends})
 	return nil
 }
 
@@ -363,12 +363,12 @@ func (s *shard) admit(batches []Batch) error {
 	return nil
 }
 
-// take applies one batch and adds it to what will be appended.
-func (s *shard) take(b Batch) error {
+// applyBatch applies one batch and adds it to what will be appended.
+func (s *shard) applyBatch(b Batch) error {
 	now := s.runtime.opts.Now().UnixMilli()
 	o := Origin{Timestamp: now, Producer: b.Producer}
 	if b.Marker != nil {
-		return s.takeMarker(b, o)
+		return s.applyMarker(b, o)
 	}
 	size := 0
 	for _, r := range b.Records {
@@ -399,7 +399,7 @@ func (s *shard) take(b Batch) error {
 // lengths, attributes, deltas, number of headers.
 const maxRecordOverhead = 32
 
-func (s *shard) takeMarker(b Batch, o Origin) error {
+func (s *shard) applyMarker(b Batch, o Origin) error {
 	if err := s.flush(); err != nil {
 		return err
 	}
@@ -436,14 +436,14 @@ func (s *shard) append(o record.BuilderOptions) error {
 	s.runtime.stats.Records.Add(uint64(s.batch.Count()))
 	s.batch.Reset(record.BuilderOptions{})
 	err = s.write(batch)
-	if len(out) > keptMemory { // There may be a hundred shards.
+	if len(out) > maxReusedBuffer { // There may be a hundred shards.
 		s.built, s.batch = nil, record.NewBuilder(record.BuilderOptions{})
 	}
 	return err
 }
 
-// keptMemory is the largest batch buffer that is reused.
-const keptMemory = 256 << 10
+// maxReusedBuffer is the largest batch buffer that is reused.
+const maxReusedBuffer = 256 << 10
 
 func (s *shard) write(b record.Batch) error {
 	end, err := s.log.Append(s.epoch, b)
@@ -455,8 +455,8 @@ func (s *shard) write(b record.Batch) error {
 	return nil
 }
 
-// release delivers the replies and sends whose records are committed.
-func (s *shard) release() error {
+// deliverCommitted delivers the replies and sends whose records are committed.
+func (s *shard) deliverCommitted() error {
 	for len(s.parked) > 0 {
 		p := s.parked[0]
 		ok, err := s.log.Acknowledged(p.end, s.epoch)
@@ -473,38 +473,38 @@ func (s *shard) release() error {
 		if !ok {
 			continue // The offset was committed, or the epoch ended, between the two calls.
 		}
-		s.parked[0] = parked{}
-		s.parked, s.weary = s.parked[1:], max(0, s.weary-1)
-		s.give(p)
+		s.parked[0] = uncommitted{}
+		s.parked, s.timedOut = s.parked[1:], max(0, s.timedOut-1)
+		s.deliver(p)
 	}
 	s.parked = nil
 	return nil
 }
 
-// giveUp fails the replies that have timed out. As in Kafka, their records may still be committed, and a retry then
+// failTimedOut fails the replies that have timed out. As in Kafka, their records may still be committed, and a retry then
 // sees them.
-func (s *shard) giveUp(now time.Time) {
-	patience := s.runtime.opts.Patience
-	for ; patience > 0 && s.weary < len(s.parked); s.weary++ {
-		p := &s.parked[s.weary]
-		if now.Sub(p.since) < patience {
+func (s *shard) failTimedOut(now time.Time) {
+	timeout := s.runtime.opts.CommitTimeout
+	for ; timeout > 0 && s.timedOut < len(s.parked); s.timedOut++ {
+		p := &s.parked[s.timedOut]
+		if now.Sub(p.since) < timeout {
 			return
 		}
 		for _, r := range p.replies {
-			if done, ok := s.owed[r.To]; ok {
-				delete(s.owed, r.To)
-				s.refuseOne(done, ErrUnavailable)
+			if done, ok := s.pendingReplies[r.To]; ok {
+				delete(s.pendingReplies, r.To)
+				s.reject(done, ErrUnavailable)
 			}
 		}
 		p.replies = nil
 	}
 }
 
-func (s *shard) give(p parked) {
+func (s *shard) deliver(p uncommitted) {
 	for _, r := range p.replies {
-		if done, ok := s.owed[r.To]; ok {
-			delete(s.owed, r.To)
-			done(r.Answer, nil)
+		if done, ok := s.pendingReplies[r.To]; ok {
+			delete(s.pendingReplies, r.To)
+			done(r.Response, nil)
 		}
 	}
 	for _, send := range p.sends {
@@ -519,33 +519,33 @@ func (s *shard) fail(err error) {
 		s.mu.state = loading
 	}
 	s.mu.Unlock()
-	why := ErrUnavailable
+	cause := ErrUnavailable
 	if s.ctx.Err() != nil || errors.Is(err, ErrNotCoordinator) {
-		why = ErrNotCoordinator
+		cause = ErrNotCoordinator
 	}
-	s.refuse(why)
+	s.rejectAll(cause)
 	s.batch.Reset(record.BuilderOptions{})
 }
 
-// refuse fails all outstanding and queued inputs.
-func (s *shard) refuse(why error) {
+// rejectAll fails all outstanding and queued inputs.
+func (s *shard) rejectAll(cause error) {
 	s.mu.Lock()
 	queue := s.mu.queue
 	s.mu.queue = nil
 	s.mu.Unlock()
-	for to, done := range s.owed {
-		delete(s.owed, to)
-		s.refuseOne(done, why)
+	for to, done := range s.pendingReplies {
+		delete(s.pendingReplies, to)
+		s.reject(done, cause)
 	}
 	for _, in := range queue {
 		s.runtime.opts.Memory.dequeue(in.bytes)
-		s.refuseOne(in.done, why)
+		s.reject(in.done, cause)
 	}
 }
 
-func (s *shard) refuseOne(done Done, why error) {
+func (s *shard) reject(done Done, cause error) {
 	if done != nil {
 		s.runtime.stats.Failed.Add(1)
-		done(nil, why)
+		done(nil, cause)
 	}
 }

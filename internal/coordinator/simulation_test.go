@@ -15,16 +15,16 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var usual = flag.Int("coordinator.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
+var seedCount = flag.Int("coordinator.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
 
 // A shard's log rejects appends, commits late and changes leaders. No reply may precede its commit, every
 // acknowledged write must be applied exactly once, and every input must get a reply.
 func TestSimulation(t *testing.T) {
-	n := seeds.Count(*usual)
+	n := seeds.Count(*seedCount)
 	seen := map[string]int{}
-	for seed := range seeds.Each(t, *usual) {
-		play(t, true, func(s *stage) {
-			w := &world{stage: s, t: t, Rand: rand.New(rand.NewPCG(seed, 5)), seed: seed, seen: seen}
+	for seed := range seeds.Each(t, *seedCount) {
+		withRuntime(t, true, func(s *fixture) {
+			w := &simulation{fixture: s, t: t, Rand: rand.New(rand.NewPCG(seed, 5)), seed: seed, seen: seen}
 			for range 20 + w.IntN(60) {
 				w.step()
 			}
@@ -42,26 +42,26 @@ func TestSimulation(t *testing.T) {
 	}
 }
 
-type world struct {
-	*stage
+type simulation struct {
+	*fixture
 	*rand.Rand
-	t     *testing.T
-	seed  uint64
-	seen  map[string]int // Event counts across all seeds.
-	epoch model.Epoch
-	asked []*request
-	open  map[model.ProducerID][]*request // The requests of open transactions.
+	t        *testing.T
+	seed     uint64
+	seen     map[string]int // Event counts across all seeds.
+	epoch    model.Epoch
+	requests []*request
+	open     map[model.ProducerID][]*request // The requests of open transactions.
 }
 
 // request increments a name that no other request uses.
 type request struct {
-	name   string
-	answer answer
+	name  string
+	reply replyHolder
 	// For transactional requests: the outcome, if it was acknowledged.
 	transactional, committed, aborted bool
 }
 
-func (w *world) step() {
+func (w *simulation) step() {
 	switch n := w.IntN(20); {
 	case n < 8:
 		w.add(nil)
@@ -73,9 +73,9 @@ func (w *world) step() {
 		w.log.set(func() { w.log.mu.committed += model.Offset(w.Int64N(int64(w.log.mu.end-w.log.mu.committed) + 1)) })
 	case n < 16:
 		w.seen["full"]++
-		w.log.set(func() { w.log.mu.refuse = errors.New("disk full") })
+		w.log.set(func() { w.log.mu.appendErr = errors.New("disk full") })
 	case n < 18:
-		w.log.set(func() { w.log.mu.refuse = nil })
+		w.log.set(func() { w.log.mu.appendErr = nil })
 	case n < 19:
 		w.failover()
 	default:
@@ -86,16 +86,16 @@ func (w *world) step() {
 	}
 }
 
-func (w *world) add(of *record.Producer) {
-	r := &request{name: fmt.Sprint("n", len(w.asked)), transactional: of != nil}
-	w.asked = append(w.asked, r)
+func (w *simulation) add(of *record.Producer) {
+	r := &request{name: fmt.Sprint("n", len(w.requests)), transactional: of != nil}
+	w.requests = append(w.requests, r)
 	if of != nil {
 		if w.open == nil {
 			w.open = map[model.ProducerID][]*request{}
 		}
 		w.open[of.ID] = append(w.open[of.ID], r)
 	}
-	w.submit(r, add{r.name, 1, of}, func() {
+	w.submit(r, addInput{r.name, 1, of}, func() {
 		if !w.isCommitted(r.name) {
 			w.t.Errorf("seed %d: %s got a reply before it was committed", w.seed, r.name)
 		}
@@ -103,20 +103,20 @@ func (w *world) add(of *record.Producer) {
 }
 
 // end ends a transaction. Its outcome is known only if the marker is acknowledged.
-func (w *world) end(id model.ProducerID, commit bool) {
+func (w *simulation) end(id model.ProducerID, commit bool) {
 	r, parts := &request{name: "end"}, w.open[id]
 	delete(w.open, id)
-	w.asked = append(w.asked, r)
-	w.submit(r, end{record.Producer{ID: id, Sequence: record.NoSequence}, commit}, func() {
+	w.requests = append(w.requests, r)
+	w.submit(r, endInput{record.Producer{ID: id, Sequence: record.NoSequence}, commit}, func() {
 		for _, p := range parts {
 			p.committed, p.aborted = commit, !commit
 		}
 	})
 }
 
-func (w *world) submit(r *request, in any, answered func()) {
+func (w *simulation) submit(r *request, in any, answered func()) {
 	take := func(v any, err error) {
-		r.answer.take(v, err)
+		r.reply.set(v, err)
 		if err == nil {
 			answered()
 		}
@@ -126,7 +126,7 @@ func (w *world) submit(r *request, in any, answered func()) {
 	}
 }
 
-func (w *world) isCommitted(name string) bool {
+func (w *simulation) isCommitted(name string) bool {
 	w.log.mu.Lock()
 	defer w.log.mu.Unlock()
 	for _, b := range w.log.mu.batches {
@@ -140,7 +140,7 @@ func (w *world) isCommitted(name string) bool {
 }
 
 // failover starts a new leader epoch, after another leader has truncated the uncommitted records.
-func (w *world) failover() {
+func (w *simulation) failover() {
 	w.seen["failover"]++
 	w.epoch++
 	w.log.set(func() {
@@ -167,32 +167,32 @@ func (w *world) failover() {
 }
 
 // settle ends all faults and checks the outcome of every request.
-func (w *world) settle() {
-	w.log.set(func() { w.log.byHand, w.log.mu.refuse, w.log.mu.committed = false, nil, w.log.mu.end })
+func (w *simulation) settle() {
+	w.log.set(func() { w.log.manualCommit, w.log.mu.appendErr, w.log.mu.committed = false, nil, w.log.mu.end })
 	time.Sleep(2 * reloadPause)
 	synctest.Wait()
-	for _, r := range w.asked {
-		a := &r.answer
+	for _, r := range w.requests {
+		a := &r.reply
 		switch {
-		case a.given != 1:
-			w.t.Errorf("seed %d: %s is answered %d times", w.seed, r.name, a.given)
+		case a.calls != 1:
+			w.t.Errorf("seed %d: %s is answered %d times", w.seed, r.name, a.calls)
 		case a.err != nil:
 			w.seen["refused"]++
 		default:
 			w.seen["answered"]++
 		}
 		if strings.HasPrefix(r.name, "n") {
-			w.judge(r)
+			w.checkOutcome(r)
 		}
 	}
 }
 
-func (w *world) judge(r *request) {
-	total := w.give(w.t, ask{r.name})
+func (w *simulation) checkOutcome(r *request) {
+	total := w.submitAndWait(w.t, readInput{r.name})
 	got, _ := total.v.(int)
 	at, most := 0, 1
 	switch {
-	case r.answer.err != nil: // It may or may not have been applied.
+	case r.reply.err != nil: // It may or may not have been applied.
 	case r.transactional && r.committed, !r.transactional:
 		at = 1
 	case r.aborted:

@@ -10,34 +10,34 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// newborn returns when a stopped client restarts.
-func (w *world) newborn() time.Time {
+// restartTime returns when a stopped client restarts.
+func (w *simulation) restartTime() time.Time {
 	return w.now.Add(time.Duration(w.IntN(20_000)) * time.Millisecond)
 }
 
 // classicActor is a consumer with the classic protocol and eager rebalancing: it revokes all partitions before it
 // joins.
 type classicActor struct {
-	group, who string
-	instance   *string
-	id         string
-	generation int32
-	protocol   string
-	state      string                         // joining, syncing, stable
-	roll       []wire.JoinGroupResponseMember // The member list, if it is the leader.
-	skip       bool                           // It was told to skip the assignment.
-	saw        string                         // The topics for which it computed the assignment.
-	busy       int                            // Counts restarts and requests, to recognize stale responses.
-	waits      bool
-	owned      map[string][]int32
-	deadUntil  time.Time
-	dead, gone bool
-	beatAt     time.Time
-	topics     []string
+	group, clientName string
+	instance          *string
+	id                string
+	generation        int32
+	protocol          string
+	state             string                         // joining, syncing, stable
+	members           []wire.JoinGroupResponseMember // The member list, if it is the leader.
+	skip              bool                           // It was told to skip the assignment.
+	assignedTopics    string                         // The topics for which it computed the assignment.
+	callID            int                            // Counts restarts and requests, to recognize stale responses.
+	waits             bool
+	owned             map[string][]int32
+	deadUntil         time.Time
+	dead, gone        bool
+	beatAt            time.Time
+	topics            []string
 }
 
-func newClassicActor(w *world, i int, group string) *classicActor {
-	c := &classicActor{group: group, who: fmt.Sprint("c", i), state: "joining", topics: []string{"t"}}
+func newClassicActor(w *simulation, i int, group string) *classicActor {
+	c := &classicActor{group: group, clientName: fmt.Sprint("c", i), state: "joining", topics: []string{"t"}}
 	if w.IntN(3) == 0 {
 		instance := fmt.Sprint("ci", i)
 		c.instance = &instance
@@ -48,35 +48,35 @@ func newClassicActor(w *world, i int, group string) *classicActor {
 	return c
 }
 
-func (c *classicActor) name() (string, string)         { return c.group, c.who }
-func (c *classicActor) alive() bool                    { return !c.dead && !c.gone }
-func (c *classicActor) wants() []string                { return c.topics }
-func (c *classicActor) owns(*world) map[string][]int32 { return c.owned }
-func (c *classicActor) check(*world) error             { return nil }
+func (c *classicActor) name() (string, string)              { return c.group, c.clientName }
+func (c *classicActor) alive() bool                         { return !c.dead && !c.gone }
+func (c *classicActor) wants() []string                     { return c.topics }
+func (c *classicActor) owns(*simulation) map[string][]int32 { return c.owned }
+func (c *classicActor) check(*simulation) error             { return nil }
 
-func (c *classicActor) settled(w *world) error {
+func (c *classicActor) settled(w *simulation) error {
 	if c.alive() && c.state != "stable" {
-		return fmt.Errorf("classic member %s of %s is %s", c.who, c.group, c.state)
+		return fmt.Errorf("classic member %s of %s is %s", c.clientName, c.group, c.state)
 	}
 	return nil
 }
 
-func (c *classicActor) act(w *world) {
+func (c *classicActor) act(w *simulation) {
 	switch {
 	case c.gone:
 		return
 	case c.dead:
-		if w.now.After(c.deadUntil) || !w.trouble {
+		if w.now.After(c.deadUntil) || !w.faults {
 			c.reset()
 			c.dead = false
 		}
 		return
-	case w.trouble && w.IntN(25) == 0:
-		w.say("%s of %s dies", c.who, c.group)
+	case w.faults && w.IntN(25) == 0:
+		w.trace("%s of %s dies", c.clientName, c.group)
 		c.reset()
-		c.dead, c.deadUntil = true, w.newborn()
+		c.dead, c.deadUntil = true, w.restartTime()
 		return
-	case w.trouble && w.IntN(25) == 0:
+	case w.faults && w.IntN(25) == 0:
 		c.leave(w)
 		return
 	case c.waits:
@@ -89,26 +89,26 @@ func (c *classicActor) act(w *world) {
 		c.sync(w)
 	default:
 		if w.now.After(c.beatAt) {
-			c.beat(w)
+			c.sendHeartbeat(w)
 		}
 	}
 }
 
 // reset discards the member's state.
 func (c *classicActor) reset() {
-	c.busy++
-	c.id, c.generation, c.state, c.saw, c.owned, c.waits = "", 0, "joining", "", nil, false
+	c.callID++
+	c.id, c.generation, c.state, c.assignedTopics, c.owned, c.waits = "", 0, "joining", "", nil, false
 }
 
 func (c *classicActor) rejoin() { c.state, c.owned = "joining", nil }
 
 // call sends a request. done is not called if the client has restarted or the response is lost.
-func (c *classicActor) call(w *world, version int16, body wire.Request, done func(any)) {
-	c.busy++
-	life := c.busy
+func (c *classicActor) call(w *simulation, version int16, body wire.Request, done func(any)) {
+	c.callID++
+	callID := c.callID
 	c.waits = true
-	w.send(version, body, c.who, func(a any, err error) {
-		if c.busy != life {
+	w.send(version, body, c.clientName, func(a any, err error) {
+		if c.callID != callID {
 			return
 		}
 		c.waits = false
@@ -117,19 +117,19 @@ func (c *classicActor) call(w *world, version int16, body wire.Request, done fun
 			if c.state != "stable" {
 				c.rejoin()
 			}
-		case w.trouble && w.IntN(30) == 0:
-			w.say("%s does not get %s", c.who, shown{a})
+		case w.faults && w.IntN(30) == 0:
+			w.trace("%s does not get %s", c.clientName, lazyString{a})
 			if c.state != "stable" {
 				c.rejoin()
 			}
 		default:
-			w.say("%s gets %s", c.who, shown{a})
+			w.trace("%s gets %s", c.clientName, lazyString{a})
 			done(a)
 		}
 	})
 }
 
-func (c *classicActor) join(w *world) {
+func (c *classicActor) join(w *simulation) {
 	r := &wire.JoinGroupRequest{
 		GroupID: c.group, SessionTimeoutMs: 8000, RebalanceTimeoutMs: 6000, MemberID: c.id, GroupInstanceID: c.instance, ProtocolType: "consumer",
 		Protocols: []wire.JoinGroupRequestProtocol{{Name: "range", Metadata: subscription(c.topics, nil)}},
@@ -138,9 +138,9 @@ func (c *classicActor) join(w *world) {
 		r := a.(*wire.JoinGroupResponse)
 		switch code := wire.ErrorCode(r.ErrorCode); code {
 		case wire.None:
-			c.id, c.generation, c.protocol, c.roll = r.MemberID, r.GenerationID, textOf(r.ProtocolName), nil
+			c.id, c.generation, c.protocol, c.members = r.MemberID, r.GenerationID, textOf(r.ProtocolName), nil
 			if r.Leader == r.MemberID {
-				c.roll, c.skip = r.Members, r.SkipAssignment
+				c.members, c.skip = r.Members, r.SkipAssignment
 			}
 			c.state = "syncing"
 		case wire.MemberIDRequired:
@@ -152,17 +152,17 @@ func (c *classicActor) join(w *world) {
 			}
 		case wire.RebalanceInProgress, wire.InconsistentGroupProtocol:
 		default:
-			w.refused(code, fmt.Errorf("%s: JoinGroup: %v", c.who, code))
+			w.checkRejection(code, fmt.Errorf("%s: JoinGroup: %v", c.clientName, code))
 		}
 	})
 }
 
-func (c *classicActor) sync(w *world) {
+func (c *classicActor) sync(w *simulation) {
 	protocolType := "consumer"
 	r := &wire.SyncGroupRequest{GroupID: c.group, GenerationID: c.generation, MemberID: c.id, GroupInstanceID: c.instance, ProtocolType: &protocolType, ProtocolName: &c.protocol}
-	if c.roll != nil && !c.skip {
-		r.Assignments = assignAll(w, c.roll)
-		c.saw = c.look(w)
+	if c.members != nil && !c.skip {
+		r.Assignments = assignAll(w, c.members)
+		c.assignedTopics = c.topicSummary(w)
 	}
 	c.call(w, 5, r, func(a any) {
 		r := a.(*wire.SyncGroupResponse)
@@ -181,7 +181,7 @@ func (c *classicActor) sync(w *world) {
 }
 
 // assignAll assigns partitions round-robin to their subscribers, as a group leader does.
-func assignAll(w *world, roll []wire.JoinGroupResponseMember) []wire.SyncGroupRequestAssignment {
+func assignAll(w *simulation, roll []wire.JoinGroupResponseMember) []wire.SyncGroupRequestAssignment {
 	takers := map[string][]int{}
 	for i, member := range roll {
 		s, ok := readSubscription(member.Metadata)
@@ -221,7 +221,7 @@ func assignAll(w *world, roll []wire.JoinGroupResponseMember) []wire.SyncGroupRe
 	return list
 }
 
-func (c *classicActor) failed(w *world, code wire.ErrorCode) {
+func (c *classicActor) failed(w *simulation, code wire.ErrorCode) {
 	switch code {
 	case wire.UnknownMemberID:
 		c.id = ""
@@ -229,12 +229,12 @@ func (c *classicActor) failed(w *world, code wire.ErrorCode) {
 		c.reset() // Another incarnation of this instance has fenced it.
 	case wire.RebalanceInProgress, wire.IllegalGeneration:
 	default:
-		w.refused(code, fmt.Errorf("%s: %v", c.who, code))
+		w.checkRejection(code, fmt.Errorf("%s: %v", c.clientName, code))
 	}
 	c.rejoin()
 }
 
-func (c *classicActor) beat(w *world) {
+func (c *classicActor) sendHeartbeat(w *simulation) {
 	c.beatAt = w.now.Add(2 * time.Second)
 	r := &wire.HeartbeatRequest{GroupID: c.group, GenerationID: c.generation, MemberID: c.id, GroupInstanceID: c.instance}
 	c.call(w, 4, r, func(a any) {
@@ -243,19 +243,19 @@ func (c *classicActor) beat(w *world) {
 			return
 		}
 		// The leader rejoins when the subscribed topics change.
-		if c.roll != nil && c.stale(w) {
+		if c.members != nil && c.stale(w) {
 			c.rejoin()
 		}
 	})
 }
 
 // stale reports whether the topics have changed since the leader's assignment.
-func (c *classicActor) stale(w *world) bool { return c.saw != c.look(w) }
+func (c *classicActor) stale(w *simulation) bool { return c.assignedTopics != c.topicSummary(w) }
 
-// look summarizes the subscribed topics.
-func (c *classicActor) look(w *world) (sum string) {
+// topicSummary summarizes the subscribed topics.
+func (c *classicActor) topicSummary(w *simulation) (sum string) {
 	for _, topic := range []string{"t", "u"} {
-		wanted := slices.ContainsFunc(c.roll, func(m wire.JoinGroupResponseMember) bool {
+		wanted := slices.ContainsFunc(c.members, func(m wire.JoinGroupResponseMember) bool {
 			s, _ := readSubscription(m.Metadata)
 			return slices.Contains(s.Topics, topic)
 		})
@@ -266,35 +266,35 @@ func (c *classicActor) look(w *world) (sum string) {
 	return sum
 }
 
-func (c *classicActor) leave(w *world) {
+func (c *classicActor) leave(w *simulation) {
 	r := &wire.LeaveGroupRequest{GroupID: c.group, Members: []wire.LeaveGroupRequestMemberIdentity{{MemberID: c.id, GroupInstanceID: c.instance}}}
 	c.call(w, 5, r, func(any) {})
 	c.reset()
-	c.dead, c.deadUntil = true, w.newborn()
+	c.dead, c.deadUntil = true, w.restartTime()
 }
 
 // consumerActor is a consumer with the protocol of KIP-848.
 type consumerActor struct {
-	group, who string
-	instance   *string
-	id         string
-	epoch      int32
-	lives      int
-	owned      map[model.TopicID][]int32
-	target     map[model.TopicID][]int32
-	busy       int
-	waits      bool
-	dead       bool
-	deadUntil  time.Time
-	beatAt     time.Time
-	topics     []string
-	regex      *string
-	full       bool // The next heartbeat has all fields.
-	told       bool // It has reported the partitions that it owns.
+	group, clientName string
+	instance          *string
+	id                string
+	epoch             int32
+	incarnations      int
+	owned             map[model.TopicID][]int32
+	target            map[model.TopicID][]int32
+	callID            int
+	waits             bool
+	dead              bool
+	deadUntil         time.Time
+	beatAt            time.Time
+	topics            []string
+	regex             *string
+	full              bool // The next heartbeat has all fields.
+	reportedOwned     bool // It has reported the partitions that it owns.
 }
 
-func newConsumerActor(w *world, i int, group string) *consumerActor {
-	c := &consumerActor{group: group, who: fmt.Sprint("n", i), topics: []string{"t"}}
+func newConsumerActor(w *simulation, i int, group string) *consumerActor {
+	c := &consumerActor{group: group, clientName: fmt.Sprint("n", i), topics: []string{"t"}}
 	if w.IntN(3) == 0 {
 		instance := fmt.Sprint("i", i)
 		c.instance = &instance
@@ -306,18 +306,18 @@ func newConsumerActor(w *world, i int, group string) *consumerActor {
 		regex := []string{"t", "[tu]", "u|t"}[w.IntN(3)]
 		c.regex, c.topics = &regex, nil
 	}
-	c.born()
+	c.restart()
 	return c
 }
 
-// born starts a new incarnation with a new member ID.
-func (c *consumerActor) born() {
-	c.lives++
-	c.busy++
-	c.id, c.epoch, c.owned, c.target, c.waits = fmt.Sprintf("%s.%d", c.who, c.lives), 0, nil, nil, false
+// restart starts a new incarnation with a new member ID.
+func (c *consumerActor) restart() {
+	c.incarnations++
+	c.callID++
+	c.id, c.epoch, c.owned, c.target, c.waits = fmt.Sprintf("%s.%d", c.clientName, c.incarnations), 0, nil, nil, false
 }
 
-func (c *consumerActor) name() (string, string) { return c.group, c.who }
+func (c *consumerActor) name() (string, string) { return c.group, c.clientName }
 func (c *consumerActor) alive() bool            { return !c.dead }
 
 func (c *consumerActor) wants() []string {
@@ -330,7 +330,7 @@ func (c *consumerActor) wants() []string {
 	return c.topics
 }
 
-func (c *consumerActor) owns(w *world) map[string][]int32 {
+func (c *consumerActor) owns(w *simulation) map[string][]int32 {
 	m := map[string][]int32{}
 	for id, list := range c.owned {
 		if t := w.image.TopicByID(id); t != nil {
@@ -340,15 +340,15 @@ func (c *consumerActor) owns(w *world) map[string][]int32 {
 	return m
 }
 
-func (c *consumerActor) settled(w *world) error {
+func (c *consumerActor) settled(w *simulation) error {
 	if c.alive() && c.epoch <= 0 {
-		return fmt.Errorf("member %s of %s is at epoch %d", c.who, c.group, c.epoch)
+		return fmt.Errorf("member %s of %s is at epoch %d", c.clientName, c.group, c.epoch)
 	}
 	return nil
 }
 
 // check verifies that the coordinator agrees with the member on the partitions that it owns.
-func (c *consumerActor) check(w *world) error {
+func (c *consumerActor) check(w *simulation) error {
 	g := w.groups[c.group]
 	if c.dead || c.epoch <= 0 || g == nil || g.consumer == nil {
 		return nil
@@ -362,37 +362,37 @@ func (c *consumerActor) check(w *world) error {
 			_, has := member.assigned.epoch(id, n)
 			_, had := member.revoking.epoch(id, n)
 			if !has && !had {
-				return fmt.Errorf("%s of %s at epoch %d considers itself the owner of %v-%d: %+v", c.who, c.group, c.epoch, id, n, *member)
+				return fmt.Errorf("%s of %s at epoch %d considers itself the owner of %v-%d: %+v", c.clientName, c.group, c.epoch, id, n, *member)
 			}
 		}
 	}
 	return nil
 }
 
-func (c *consumerActor) act(w *world) {
+func (c *consumerActor) act(w *simulation) {
 	switch {
 	case c.dead:
-		if w.now.After(c.deadUntil) || !w.trouble {
-			c.born()
+		if w.now.After(c.deadUntil) || !w.faults {
+			c.restart()
 			c.dead = false
 		}
 		return
-	case w.trouble && w.IntN(25) == 0:
-		w.say("%s of %s dies", c.id, c.group)
-		c.born()
-		c.dead, c.deadUntil = true, w.newborn()
+	case w.faults && w.IntN(25) == 0:
+		w.trace("%s of %s dies", c.id, c.group)
+		c.restart()
+		c.dead, c.deadUntil = true, w.restartTime()
 		return
-	case w.trouble && w.IntN(25) == 0:
+	case w.faults && w.IntN(25) == 0:
 		c.leave(w)
 		return
 	case c.waits || w.now.Before(c.beatAt):
 		return
 	}
 	// It revokes partitions after a random delay.
-	if w.IntN(3) > 0 || !w.trouble {
+	if w.IntN(3) > 0 || !w.faults {
 		c.reconcile()
 	}
-	c.beat(w)
+	c.sendHeartbeat(w)
 }
 
 // reconcile adopts the last assignment.
@@ -404,13 +404,13 @@ func (c *consumerActor) reconcile() {
 	for id, list := range c.target {
 		owned[id] = slices.Clone(list)
 	}
-	c.owned, c.target, c.told = owned, nil, false
+	c.owned, c.target, c.reportedOwned = owned, nil, false
 }
 
-func (c *consumerActor) beat(w *world) {
+func (c *consumerActor) sendHeartbeat(w *simulation) {
 	r := wire.NewConsumerGroupHeartbeatRequest()
 	r.GroupID, r.MemberID, r.MemberEpoch, r.InstanceID = c.group, c.id, c.epoch, c.instance
-	said := c.told && !c.full && c.epoch != 0
+	said := c.reportedOwned && !c.full && c.epoch != 0
 	if c.epoch == 0 || c.full {
 		// An assignment that it has not adopted may be outdated; the response brings the current one.
 		c.target = nil
@@ -431,26 +431,26 @@ func (c *consumerActor) beat(w *world) {
 	if said {
 		r.TopicPartitions = nil // Null means unchanged, so the coordinator must not assume a revocation.
 	}
-	c.full, c.told = false, true
-	c.busy++
-	life := c.busy
+	c.full, c.reportedOwned = false, true
+	c.callID++
+	callID := c.callID
 	c.waits = true
-	w.send(1, r, c.who, func(a any, err error) {
-		if c.busy != life {
+	w.send(1, r, c.clientName, func(a any, err error) {
+		if c.callID != callID {
 			return
 		}
 		c.waits = false
 		c.beatAt = w.now.Add(time.Second)
-		if err != nil || w.trouble && w.IntN(30) == 0 {
+		if err != nil || w.faults && w.IntN(30) == 0 {
 			c.full = true
 			return
 		}
-		c.answered(w, a.(*wire.ConsumerGroupHeartbeatResponse))
+		c.handleResponse(w, a.(*wire.ConsumerGroupHeartbeatResponse))
 	})
 }
 
-func (c *consumerActor) answered(w *world, r *wire.ConsumerGroupHeartbeatResponse) {
-	w.say("%s gets %s", c.id, shown{r})
+func (c *consumerActor) handleResponse(w *simulation, r *wire.ConsumerGroupHeartbeatResponse) {
+	w.trace("%s gets %s", c.id, lazyString{r})
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 		c.epoch = r.MemberEpoch
@@ -463,18 +463,18 @@ func (c *consumerActor) answered(w *world, r *wire.ConsumerGroupHeartbeatRespons
 	case wire.UnknownMemberID, wire.FencedMemberEpoch:
 		c.epoch, c.owned, c.target = 0, nil, nil
 	case wire.FencedInstanceID:
-		c.born()
+		c.restart()
 	case wire.UnreleasedInstanceID, wire.GroupIDNotFound, wire.CoordinatorLoadInProgress:
 		if code == wire.GroupIDNotFound {
 			c.epoch, c.owned, c.target = 0, nil, nil
 		}
 	default:
-		w.refused(code, fmt.Errorf("%s: heartbeat: %v %s", c.who, code, textOf(r.ErrorMessage)))
+		w.checkRejection(code, fmt.Errorf("%s: heartbeat: %v %s", c.clientName, code, textOf(r.ErrorMessage)))
 		c.full = true
 	}
 }
 
-func (c *consumerActor) leave(w *world) {
+func (c *consumerActor) leave(w *simulation) {
 	if c.epoch > 0 {
 		epoch := int32(leaveEpoch)
 		if c.instance != nil && w.IntN(2) == 0 {
@@ -482,8 +482,8 @@ func (c *consumerActor) leave(w *world) {
 		}
 		r := wire.NewConsumerGroupHeartbeatRequest()
 		r.GroupID, r.MemberID, r.MemberEpoch, r.InstanceID = c.group, c.id, epoch, c.instance
-		w.send(1, r, c.who, func(any, error) {})
+		w.send(1, r, c.clientName, func(any, error) {})
 	}
-	c.born()
-	c.dead, c.deadUntil = true, w.newborn()
+	c.restart()
+	c.dead, c.deadUntil = true, w.restartTime()
 }

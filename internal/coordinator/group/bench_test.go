@@ -44,13 +44,13 @@ func (l *benchLog) Replay(each func(record.Batch) error) (model.Offset, error) {
 // times, as in a log that is due for compaction.
 func offsetsLog(b *testing.B, records int) *benchLog {
 	var l benchLog
-	var s script
+	var s recordWriter
 	builder := record.NewBuilder(record.BuilderOptions{})
 	for n := 0; n < records; {
 		s.reset()
 		group := fmt.Sprint("group-", n/100%100)
 		for range 100 {
-			s.offset(group, fmt.Sprint("topic-", n%10), &committed{partition: int32(n / 10000 % 100), leaderEpoch: 3, offset: int64(n), at: 1_700_000_000_000 + int64(n), topicID: model.TopicID{1}})
+			s.offset(group, fmt.Sprint("topic-", n%10), &committedOffset{partition: int32(n / 10000 % 100), leaderEpoch: 3, offset: int64(n), at: 1_700_000_000_000 + int64(n), topicID: model.TopicID{1}})
 			n++
 		}
 		builder.Reset(record.BuilderOptions{BaseOffset: l.end})
@@ -76,7 +76,7 @@ func benchCluster() *cluster {
 }
 
 func benchOptions(c *cluster) Options {
-	s := quick()
+	s := shortTimeouts()
 	s.AssignmentInterval = 0
 	return Options{Settings: s, Image: c.image(), Rand: rand.New(rand.NewPCG(1, 2)), MaxBatch: 1 << 20}
 }
@@ -119,10 +119,10 @@ func BenchmarkCommit(b *testing.B) {
 		done.Go(func() {
 			q := &wire.OffsetCommitRequest{GroupID: fmt.Sprint("g", i), GenerationIDOrMemberEpoch: -1, RetentionTimeMs: -1, Topics: []wire.OffsetCommitRequestTopic{{Name: "t", Partitions: []wire.OffsetCommitRequestPartition{{PartitionIndex: int32(i)}}}}}
 			answered := make(chan any, 1)
-			answer := func(a any, _ error) { answered <- a }
+			resp := func(a any, _ error) { answered <- a }
 			for range left {
 				q.Topics[0].Partitions[0].CommittedOffset++
-				if err := r.Submit(0, Request{Body: q, Version: 9}, answer); err != nil {
+				if err := r.Submit(0, Request{Body: q, Version: 9}, resp); err != nil {
 					b.Error(err)
 					return
 				}
@@ -153,7 +153,7 @@ func run(b *testing.B, m *Machine, now time.Time, in any) coordinator.Effects {
 func BenchmarkCommitAlone(b *testing.B) {
 	m, now := New(benchOptions(benchCluster())), time.Now()
 	m.Loaded(now)
-	q := Request{Body: commitOf("g", 1, ""), Version: 9}
+	q := Request{Body: commitRequest("g", 1, ""), Version: 9}
 	b.ReportAllocs()
 	for b.Loop() {
 		run(b, m, now, q)
@@ -163,7 +163,7 @@ func BenchmarkCommitAlone(b *testing.B) {
 func BenchmarkFetchAlone(b *testing.B) {
 	m, now := New(benchOptions(benchCluster())), time.Now()
 	m.Loaded(now)
-	run(b, m, now, Request{Body: commitOf("g", 10, ""), Version: 9})
+	run(b, m, now, Request{Body: commitRequest("g", 10, ""), Version: 9})
 	q := wire.NewOffsetFetchRequest()
 	q.Groups = []wire.OffsetFetchRequestGroup{{GroupID: "g", MemberEpoch: -1, Topics: []wire.OffsetFetchRequestTopics{{Name: "t", PartitionIndexes: []int32{0, 1, 2, 3, 4, 5, 6, 7, 8, 9}}}}}
 	b.ReportAllocs()
@@ -184,16 +184,16 @@ func consumers(b *testing.B, members, partitions int) (*Machine, time.Time) {
 	for range 4 {
 		for i := range members {
 			now = now.Add(time.Millisecond)
-			q := beatOf("g", fmt.Sprint("m", i), joinEpoch)
+			q := heartbeatRequest("g", fmt.Sprint("m", i), joinEpoch)
 			q.SubscribedTopicNames = make([]string, 0, 10)
 			for n := 0; n < partitions; n += 100 {
 				q.SubscribedTopicNames = append(q.SubscribedTopicNames, fmt.Sprint("topic-", n/100))
 			}
 			if g := m.groups["g"]; g != nil && g.consumer.members[q.MemberID] != nil {
-				q = beatOf("g", q.MemberID, g.consumer.members[q.MemberID].epoch)
+				q = heartbeatRequest("g", q.MemberID, g.consumer.members[q.MemberID].epoch)
 				q.TopicPartitions = owned[i]
 			}
-			r := run(b, m, now, Request{Body: q, Version: 1}).Replies[0].Answer.(*wire.ConsumerGroupHeartbeatResponse)
+			r := run(b, m, now, Request{Body: q, Version: 1}).Replies[0].Response.(*wire.ConsumerGroupHeartbeatResponse)
 			if r.ErrorCode != 0 {
 				b.Fatal(show(r))
 			}
@@ -216,7 +216,7 @@ func BenchmarkHeartbeat(b *testing.B) {
 	for _, members := range []int{1, 100, 1000} {
 		b.Run(fmt.Sprint(members), func(b *testing.B) {
 			m, now := consumers(b, members, 1000)
-			q := Request{Body: beatOf("g", "m0", m.groups["g"].consumer.members["m0"].epoch), Version: 1}
+			q := Request{Body: heartbeatRequest("g", "m0", m.groups["g"].consumer.members["m0"].epoch), Version: 1}
 			b.ReportAllocs()
 			for b.Loop() {
 				if e := run(b, m, now, q); len(e.Batches) > 0 {
@@ -245,7 +245,7 @@ func BenchmarkClassicJoin(b *testing.B) {
 		joined := map[string]*wire.JoinGroupResponse{}
 		var ids []string
 		for range 100 {
-			a := run(b, m, now, Request{Body: classicJoin("g", "", "range"), Version: 9}).Replies[0].Answer.(*wire.JoinGroupResponse)
+			a := run(b, m, now, Request{Body: classicJoin("g", "", "range"), Version: 9}).Replies[0].Response.(*wire.JoinGroupResponse)
 			ids = append(ids, a.MemberID)
 			run(b, m, now, Request{Body: classicJoin("g", a.MemberID, "range"), Version: 9})
 		}
@@ -253,7 +253,7 @@ func BenchmarkClassicJoin(b *testing.B) {
 			now = now.Add(time.Second)
 			e := run(b, m, now, nil)
 			for _, r := range e.Replies {
-				a := r.Answer.(*wire.JoinGroupResponse)
+				a := r.Response.(*wire.JoinGroupResponse)
 				joined[a.MemberID] = a
 			}
 		}
@@ -288,13 +288,13 @@ func BenchmarkMemory(b *testing.B) {
 				for i := range groups {
 					id := fmt.Sprint("group-", i)
 					make(m, now, id)
-					q := commitOf(id, 10, "")
+					q := commitRequest(id, 10, "")
 					if g := m.groups[id]; g != nil && g.consumer != nil {
 						q.MemberID, q.GenerationIDOrMemberEpoch = "m", g.consumer.epoch
 					} else if g != nil && g.classic != nil {
 						q.MemberID, q.GenerationIDOrMemberEpoch = g.classic.ids()[0], g.classic.generation
 					}
-					a := run(b, m, now, Request{Body: q, Version: 9}).Replies[0].Answer.(*wire.OffsetCommitResponse)
+					a := run(b, m, now, Request{Body: q, Version: 9}).Replies[0].Response.(*wire.OffsetCommitResponse)
 					if a.Topics[0].Partitions[0].ErrorCode != 0 {
 						b.Fatal(show(a))
 					}
@@ -309,7 +309,7 @@ func BenchmarkMemory(b *testing.B) {
 	}
 	f("simple", func(*Machine, time.Time, string) {})
 	f("classic", func(m *Machine, now time.Time, id string) {
-		a := run(b, m, now, Request{Body: classicJoin(id, "", "range"), Version: 9}).Replies[0].Answer.(*wire.JoinGroupResponse)
+		a := run(b, m, now, Request{Body: classicJoin(id, "", "range"), Version: 9}).Replies[0].Response.(*wire.JoinGroupResponse)
 		run(b, m, now, Request{Body: classicJoin(id, a.MemberID, "range"), Version: 9})
 		for m.groups[id].classic.generation == 0 {
 			now = now.Add(time.Second)
@@ -318,7 +318,7 @@ func BenchmarkMemory(b *testing.B) {
 		run(b, m, now, Request{Body: &wire.SyncGroupRequest{GroupID: id, GenerationID: 1, MemberID: a.MemberID, Assignments: []wire.SyncGroupRequestAssignment{{MemberID: a.MemberID, Assignment: bytes.Repeat([]byte{1}, 50)}}}, Version: 3})
 	})
 	f("consumer", func(m *Machine, now time.Time, id string) {
-		q := beatOf(id, "m", joinEpoch)
+		q := heartbeatRequest(id, "m", joinEpoch)
 		q.SubscribedTopicNames = slices.Clone([]string{"t"})
 		run(b, m, now, Request{Body: q, Version: 1, ClientID: "a-client", ClientHost: "/127.0.0.1"})
 	})

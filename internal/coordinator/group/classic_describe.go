@@ -4,8 +4,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// dead is the state reported for a group that is unknown or not classic.
-const dead = "Dead"
+// deadState is the state reported for a group that is unknown or not classic.
+const deadState = "Dead"
 
 // notFoundVersion is the version of DescribeGroups from which a group that is
 // not known is an error.
@@ -24,13 +24,13 @@ func (m *classicManager) describe(q *Request, body *wire.DescribeGroupsRequest) 
 			g.describeClassic(out)
 			continue
 		}
-		out.GroupState = dead
+		out.GroupState = deadState
 		if q.Version >= notFoundVersion {
-			no := notFound(id)
+			rejected := notFound(id)
 			if g != nil {
-				no = refuse(wire.GroupIDNotFound, "Group %s is not a classic group.", id)
+				rejected = reject(wire.GroupIDNotFound, "Group %s is not a classic group.", id)
 			}
-			out.ErrorCode, out.ErrorMessage = int16(no.code), &no.message
+			out.ErrorCode, out.ErrorMessage = int16(rejected.code), &rejected.message
 		}
 	}
 	return r

@@ -32,27 +32,27 @@ func (s classicState) String() string {
 // consumerProtocol is the protocol type of consumers.
 const consumerProtocol = "consumer"
 
-// classic is the live state of a classic group. Only the record written with its last assignment survives a
+// classicGroup is the live state of a classic group. Only the record written with its last assignment survives a
 // failover.
-type classic struct {
-	group        *group
-	state        classicState
-	before       classicState
-	since        int64 // When it entered its state, in milliseconds since 1970.
-	protocolType string
-	protocol     *string
-	generation   int32
-	leader       string // "" if there is none.
-	members      map[string]*classicMember
-	static       map[string]string // Maps an instance ID to its member ID.
-	pending      map[string]*timer // Members that were given an ID and have not joined yet.
-	unsynced     map[string]bool   // Members that have not sent SyncGroup yet.
-	supported    map[string]int    // How many members support a protocol.
-	joining      int               // How many members await a JoinGroup response.
-	bytes        int               // The members' size in the group's record.
-	held         int               // The memory of all their protocols.
-	shard        *shard            // Nil while the group is tentative, and after it has ended.
-	counted      int               // Total memory in bytes: see memory.go.
+type classicGroup struct {
+	group         *group
+	state         classicState
+	previousState classicState
+	since         int64 // When it entered its state, in milliseconds since 1970.
+	protocolType  string
+	protocol      *string
+	generation    int32
+	leader        string // "" if there is none.
+	members       map[string]*classicMember
+	static        map[string]string // Maps an instance ID to its member ID.
+	pending       map[string]*timer // Members that were given an ID and have not joined yet.
+	unsynced      map[string]bool   // Members that have not sent SyncGroup yet.
+	supported     map[string]int    // How many members support a protocol.
+	joining       int               // How many members await a JoinGroup response.
+	bytes         int               // The members' size in the group's record.
+	protocolBytes int               // The memory of all their protocols.
+	shard         *shard            // Nil while the group is tentative, and after it has ended.
+	chargedBytes  int               // Total memory in bytes: see memory.go.
 
 	// topics are those that the members subscribe to, if that is known: the
 	// protocol is that of consumers, and could be read.
@@ -61,47 +61,47 @@ type classic struct {
 
 	joinTimer, syncTimer timer
 	// The initial rebalance delay. delay is the current wait, and remaining is the time left after it.
-	first            bool
+	initialRebalance bool
 	delay, remaining time.Duration
 	newcomers        bool
 }
 
 // classicMember is a member of a classic group.
 type classicMember struct {
-	id                   string
-	instance             *string
-	clientID, clientHost string
-	rebalance, session   int32 // In milliseconds.
-	protocols            []wire.JoinGroupRequestProtocol
-	assignment           []byte
-	join                 *parked           // JoinGroup that waits.
-	sync                 coordinator.Token // SyncGroup that waits, if syncing.
-	syncing              bool
-	fresh                bool // It has never been in a generation.
-	timer                timer
+	id                               string
+	instance                         *string
+	clientID, clientHost             string
+	rebalanceTimeout, sessionTimeout int32 // In milliseconds.
+	protocols                        []wire.JoinGroupRequestProtocol
+	assignment                       []byte
+	join                             *pendingJoin      // JoinGroup that waits.
+	sync                             coordinator.Token // SyncGroup that waits, if syncing.
+	syncing                          bool
+	isNew                            bool // It has never been in a generation.
+	timer                            timer
 }
 
-// parked is a JoinGroup that awaits its response.
-type parked struct {
+// pendingJoin is a JoinGroup that awaits its response.
+type pendingJoin struct {
 	to      coordinator.Token
 	version int16
 }
 
-func newClassic(g *group, millis int64) *classic {
-	return &classic{
-		counted: classicBytes, group: g, since: millis, members: map[string]*classicMember{}, static: map[string]string{}, pending: map[string]*timer{},
+func newClassicGroup(g *group, millis int64) *classicGroup {
+	return &classicGroup{
+		chargedBytes: classicBytes, group: g, since: millis, members: map[string]*classicMember{}, static: map[string]string{}, pending: map[string]*timer{},
 		unsynced: map[string]bool{}, supported: map[string]int{},
-		joinTimer: timer{alarm: joinAlarm, group: g.id}, syncTimer: timer{alarm: syncAlarm, group: g.id},
+		joinTimer: timer{kind: joinTimeout, group: g.id}, syncTimer: timer{kind: syncTimeout, group: g.id},
 	}
 }
 
-// live returns the live state of a classic group. If there is none, it is built from the group's record, or created
+// liveState returns the live state of a classic group. If there is none, it is built from the group's record, or created
 // empty.
-func (m *classicManager) live(g *group) *classic {
+func (m *classicManager) liveState(g *group) *classicGroup {
 	if g.classic != nil {
 		return g.classic
 	}
-	c := newClassic(g, m.millis)
+	c := newClassicGroup(g, m.millis)
 	if r := g.record; r != nil {
 		c.protocolType, c.protocol, c.generation, c.leader, c.since = r.ProtocolType, r.Protocol, r.Generation, textOf(r.Leader), r.CurrentStateTimestamp
 		for i := range r.Members {
@@ -110,22 +110,22 @@ func (m *classicManager) live(g *group) *classic {
 		if len(c.members) > 0 {
 			c.state = classicStable
 		}
-		c.findTopics()
+		c.updateSubscribedTopics()
 	}
-	c.begin(m.shard)
+	c.startCharging(m.shard)
 	g.classic = c
 	return c
 }
 
 func classicMemberFrom(group string, r *wire.GroupMetadataRecordValue, v *wire.GroupMetadataRecordValueMemberMetadata) *classicMember {
 	member := &classicMember{
-		id: v.MemberID, instance: v.GroupInstanceID, clientID: v.ClientID, clientHost: v.ClientHost, rebalance: v.RebalanceTimeout,
-		session: v.SessionTimeout, assignment: v.Assignment,
+		id: v.MemberID, instance: v.GroupInstanceID, clientID: v.ClientID, clientHost: v.ClientHost, rebalanceTimeout: v.RebalanceTimeout,
+		sessionTimeout: v.SessionTimeout, assignment: v.Assignment,
 		protocols: []wire.JoinGroupRequestProtocol{{Name: textOf(r.Protocol), Metadata: v.Subscription}},
-		timer:     timer{alarm: sessionAlarm, group: group, member: v.MemberID},
+		timer:     timer{kind: sessionTimeout, group: group, member: v.MemberID},
 	}
-	if member.rebalance == -1 {
-		member.rebalance = member.session // As before KIP-62.
+	if member.rebalanceTimeout == -1 {
+		member.rebalanceTimeout = member.sessionTimeout // As before KIP-62.
 	}
 	return member
 }
@@ -135,30 +135,30 @@ func (m *classicManager) resume(g *group) {
 	if g.record == nil || len(g.record.Members) == 0 {
 		return
 	}
-	c := m.live(g)
+	c := m.liveState(g)
 	for _, id := range c.ids() {
-		m.alive(c.members[id])
+		m.restartSession(c.members[id])
 	}
 	if len(c.members) > m.settings.MaxSize {
-		m.prepare(c) // Let members commit before the excess ones are removed.
+		m.prepareRebalance(c) // Let members commit before the excess ones are removed.
 	}
 }
 
 // isIdle reports whether the group has no state beyond its record.
-func (c *classic) isIdle() bool {
+func (c *classicGroup) isIdle() bool {
 	return c.state == empty && len(c.members) == 0 && len(c.pending) == 0
 }
 
-func (c *classic) ids() []string { return sortedKeys(c.members) }
+func (c *classicGroup) ids() []string { return sortedKeys(c.members) }
 
-func (c *classic) usesConsumerProtocol() bool { return c.protocolType == consumerProtocol }
+func (c *classicGroup) usesConsumerProtocol() bool { return c.protocolType == consumerProtocol }
 
-// moveTo changes the state.
-func (m *classicManager) moveTo(c *classic, s classicState) {
-	c.before, c.state, c.since = c.state, s, m.millis
+// transition changes the state.
+func (m *classicManager) transition(c *classicGroup, s classicState) {
+	c.previousState, c.state, c.since = c.state, s, m.millis
 }
 
-func (c *classic) add(member *classicMember) {
+func (c *classicGroup) add(member *classicMember) {
 	if member.instance != nil {
 		c.static[*member.instance] = member.id
 	}
@@ -172,23 +172,23 @@ func (c *classic) add(member *classicMember) {
 	}
 }
 
-func (c *classic) countProtocols(member *classicMember, by int) {
+func (c *classicGroup) countProtocols(member *classicMember, by int) {
 	for i, p := range member.protocols {
 		if !slices.ContainsFunc(member.protocols[:i], func(o wire.JoinGroupRequestProtocol) bool { return o.Name == p.Name }) {
-			add(c.supported, p.Name, by)
+			adjustCount(c.supported, p.Name, by)
 		}
 	}
-	c.bytes += by * member.size()
-	c.held += by * member.held()
-	c.count(by * member.bytes())
+	c.bytes += by * member.recordSize()
+	c.protocolBytes += by * member.protocolBytes()
+	c.charge(by * member.bytes())
 }
 
-// held is about what a member's protocols take in memory.
-func (member *classicMember) held() int { return protocolBytes(member.protocols) }
+// protocolBytes is about what a member's protocols take in memory.
+func (member *classicMember) protocolBytes() int { return protocolBytes(member.protocols) }
 
-// size is about what a member takes in the group's record, in the protocol that
+// recordSize is about what a member takes in the group's record, in the protocol that
 // takes most.
-func (member *classicMember) size() int {
+func (member *classicMember) recordSize() int {
 	most := 0
 	for _, p := range member.protocols {
 		most = max(most, len(p.Name)+len(p.Metadata))
@@ -197,7 +197,7 @@ func (member *classicMember) size() int {
 }
 
 // remove removes a member or a pending member. If that was the leader, the member with the lowest ID takes over.
-func (m *classicManager) remove(c *classic, id string) {
+func (m *classicManager) remove(c *classicGroup, id string) {
 	if member := c.members[id]; member != nil {
 		delete(c.members, id)
 		c.countProtocols(member, -1)
@@ -205,7 +205,7 @@ func (m *classicManager) remove(c *classic, id string) {
 			c.joining--
 			m.reply(member.join.to, joinError(member.join.version, "", wire.UnknownMemberID))
 		}
-		m.answerSync(c, member, wire.UnknownMemberID)
+		m.failSync(c, member, wire.UnknownMemberID)
 		if member.instance != nil && c.static[*member.instance] == id {
 			delete(c.static, *member.instance)
 		}
@@ -219,46 +219,46 @@ func (m *classicManager) remove(c *classic, id string) {
 			}
 		}
 	}
-	m.unpend(c, id)
+	m.removePending(c, id)
 	delete(c.unsynced, id)
 }
 
-// pend records that a member was given an ID. unpend records that it has joined or never will.
-func (m *classicManager) pend(c *classic, id string, session int32) {
-	t := &timer{alarm: pendingAlarm, group: c.group.id, member: id}
+// addPending records that a member was given an ID. unpend records that it has joined or never will.
+func (m *classicManager) addPending(c *classicGroup, id string, session int32) {
+	t := &timer{kind: pendingTimeout, group: c.group.id, member: id}
 	c.pending[id] = t
-	c.count(pendingBytes + len(id))
-	m.in(t, session)
+	c.charge(pendingBytes + len(id))
+	m.startTimer(t, session)
 }
 
-func (m *classicManager) unpend(c *classic, id string) {
+func (m *classicManager) removePending(c *classicGroup, id string) {
 	if t := c.pending[id]; t != nil {
 		m.timers.stop(t)
-		c.count(-pendingBytes - len(id))
+		c.charge(-pendingBytes - len(id))
 		delete(c.pending, id)
 	}
 }
 
-// forgetPending drops all pending members.
-func (m *classicManager) forgetPending(c *classic) {
+// clearPending drops all pending members.
+func (m *classicManager) clearPending(c *classicGroup) {
 	for id := range c.pending {
-		m.unpend(c, id)
+		m.removePending(c, id)
 	}
 }
 
 // allJoined reports whether every member has joined and none is pending.
-func (c *classic) allJoined() bool { return c.joining == len(c.members) && len(c.pending) == 0 }
+func (c *classicGroup) allJoined() bool { return c.joining == len(c.members) && len(c.pending) == 0 }
 
 // rebalanceTimeout is the longest of the members', in milliseconds.
-func (c *classic) rebalanceTimeout() (longest int32) {
+func (c *classicGroup) rebalanceTimeout() (longest int32) {
 	for _, member := range c.members {
-		longest = max(longest, member.rebalance)
+		longest = max(longest, member.rebalanceTimeout)
 	}
 	return longest
 }
 
 // supports reports whether a member with these protocols may join.
-func (c *classic) supports(protocolType string, protocols []wire.JoinGroupRequestProtocol) bool {
+func (c *classicGroup) supports(protocolType string, protocols []wire.JoinGroupRequestProtocol) bool {
 	if c.state == empty {
 		return protocolType != "" && len(protocols) > 0
 	}
@@ -267,8 +267,8 @@ func (c *classic) supports(protocolType string, protocols []wire.JoinGroupReques
 	})
 }
 
-// choose returns the protocol that most members prefer, among those that all support.
-func (c *classic) choose() string {
+// selectProtocol returns the protocol that most members prefer, among those that all support.
+func (c *classicGroup) selectProtocol() string {
 	votes := map[string]int{}
 	for _, member := range c.members {
 		for _, p := range member.protocols {
@@ -307,16 +307,18 @@ func (member *classicMember) metadata(protocol string) []byte {
 	return nil
 }
 
-// satisfied reports whether a member need not heartbeat, because it is waiting for the coordinator.
-func (member *classicMember) satisfied() bool {
-	return !member.fresh && (member.join != nil || member.syncing)
+// awaitsCoordinator reports whether a member need not heartbeat, because it is waiting for the coordinator.
+func (member *classicMember) awaitsCoordinator() bool {
+	return !member.isNew && (member.join != nil || member.syncing)
 }
 
-// alive restarts a member's session timer.
-func (m *classicManager) alive(member *classicMember) { m.in(&member.timer, member.session) }
+// restartSession restarts a member's session timer.
+func (m *classicManager) restartSession(member *classicMember) {
+	m.startTimer(&member.timer, member.sessionTimeout)
+}
 
 // validate checks a member ID and instance ID.
-func (c *classic) validate(id string, instance *string) wire.ErrorCode {
+func (c *classicGroup) validate(id string, instance *string) wire.ErrorCode {
 	if instance != nil {
 		current, ok := c.static[*instance]
 		switch {
@@ -332,8 +334,8 @@ func (c *classic) validate(id string, instance *string) wire.ErrorCode {
 	return wire.None
 }
 
-// findTopics reads the subscriptions of consumers.
-func (c *classic) findTopics() {
+// updateSubscribedTopics reads the subscriptions of consumers.
+func (c *classicGroup) updateSubscribedTopics() {
 	c.setTopics(nil)
 	c.topicsKnown = false
 	if !c.usesConsumerProtocol() {
@@ -345,7 +347,7 @@ func (c *classic) findTopics() {
 			return
 		}
 		for _, member := range c.members {
-			if !subscribed(member.metadata(*c.protocol), topics) {
+			if !addSubscribedTopics(member.metadata(*c.protocol), topics) {
 				return
 			}
 		}
@@ -355,19 +357,19 @@ func (c *classic) findTopics() {
 
 // setTopics stores the subscribed topics if memory allows, since members can name many in few bytes. While the
 // subscriptions are unknown, no offsets expire.
-func (c *classic) setTopics(topics map[string]bool) bool {
+func (c *classicGroup) setTopics(topics map[string]bool) bool {
 	more := topicBytes * (len(topics) - len(c.topics))
 	if c.shard != nil && !c.shard.hasMemory(c.group, more) {
 		return false
 	}
-	c.count(more)
+	c.charge(more)
 	c.topics = topics
 	return true
 }
 
-// subscribed adds the topics of a subscription. Later versions begin as the
+// addSubscribedTopics adds the topics of a subscription. Later versions begin as the
 // first does.
-func subscribed(metadata []byte, topics map[string]bool) bool {
+func addSubscribedTopics(metadata []byte, topics map[string]bool) bool {
 	if len(metadata) < 2 {
 		return false
 	}
@@ -415,15 +417,15 @@ func consumerVersion(b []byte) (version int16, body []byte, ok bool) {
 
 // isSubscribed reports whether members subscribe to a topic. If the subscriptions are unknown, it assumes that
 // consumers do.
-func (c *classic) isSubscribed(topic string) bool {
+func (c *classicGroup) isSubscribed(topic string) bool {
 	if c.topicsKnown {
 		return c.topics[topic]
 	}
 	return c.usesConsumerProtocol()
 }
 
-// recordOf returns the group's record, with the current assignments.
-func (c *classic) recordOf() *wire.GroupMetadataRecordValue {
+// toRecord returns the group's record, with the current assignments.
+func (c *classicGroup) toRecord() *wire.GroupMetadataRecordValue {
 	v := &wire.GroupMetadataRecordValue{ProtocolType: c.protocolType, Generation: c.generation, Protocol: c.protocol, CurrentStateTimestamp: c.since}
 	if c.leader != "" {
 		v.Leader = &c.leader
@@ -432,7 +434,7 @@ func (c *classic) recordOf() *wire.GroupMetadataRecordValue {
 		member := c.members[id]
 		v.Members = append(v.Members, wire.GroupMetadataRecordValueMemberMetadata{
 			MemberID: id, GroupInstanceID: member.instance, ClientID: member.clientID, ClientHost: member.clientHost,
-			RebalanceTimeout: member.rebalance, SessionTimeout: member.session, Subscription: member.metadata(textOf(c.protocol)),
+			RebalanceTimeout: member.rebalanceTimeout, SessionTimeout: member.sessionTimeout, Subscription: member.metadata(textOf(c.protocol)),
 			Assignment: member.assignment,
 		})
 	}

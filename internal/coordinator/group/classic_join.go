@@ -32,8 +32,8 @@ const (
 	maxPending = 10_000
 )
 
-// joinAnswer returns an empty JoinGroup response for a version.
-func joinAnswer(version int16) *wire.JoinGroupResponse {
+// newJoinResponse returns an empty JoinGroup response for a version.
+func newJoinResponse(version int16) *wire.JoinGroupResponse {
 	r := wire.NewJoinGroupResponse()
 	if version >= nullProtocolVersion {
 		r.ProtocolName = nil
@@ -42,25 +42,25 @@ func joinAnswer(version int16) *wire.JoinGroupResponse {
 }
 
 func joinError(version int16, member string, code wire.ErrorCode) *wire.JoinGroupResponse {
-	r := joinAnswer(version)
+	r := newJoinResponse(version)
 	r.MemberID, r.ErrorCode = member, int16(code)
 	return r
 }
 
-// joined returns the JoinGroup response for a member of the current generation. The caller adds the member list for
+// joinResponse returns the JoinGroup response for a member of the current generation. The caller adds the member list for
 // the leader.
-func (c *classic) joined(version int16, member string) *wire.JoinGroupResponse {
-	r := joinAnswer(version)
+func (c *classicGroup) joinResponse(version int16, member string) *wire.JoinGroupResponse {
+	r := newJoinResponse(version)
 	r.MemberID, r.GenerationID, r.Leader = member, c.generation, c.leader
 	if c.protocol != nil && *c.protocol != "" {
 		r.ProtocolName = c.protocol
 	}
-	r.ProtocolType = c.typeOf()
+	r.ProtocolType = c.protocolTypeCopy()
 	return r
 }
 
-// typeOf returns a copy of the protocol type, because the response is read while the group keeps changing.
-func (c *classic) typeOf() *string {
+// protocolTypeCopy returns a copy of the protocol type, because the response is read while the group keeps changing.
+func (c *classicGroup) protocolTypeCopy() *string {
 	if c.protocolType == "" {
 		return nil
 	}
@@ -68,8 +68,8 @@ func (c *classic) typeOf() *string {
 	return &t
 }
 
-// roll returns the member list for the leader.
-func (c *classic) roll() []wire.JoinGroupResponseMember {
+// memberList returns the member list for the leader.
+func (c *classicGroup) memberList() []wire.JoinGroupResponseMember {
 	list := make([]wire.JoinGroupResponseMember, 0, len(c.members))
 	for _, id := range c.ids() {
 		member := c.members[id]
@@ -80,16 +80,16 @@ func (c *classic) roll() []wire.JoinGroupResponseMember {
 	return list
 }
 
-func (m *classicManager) joinClassic(g *group, p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *classicManager) joinClassic(g *group, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	unknown := body.MemberID == ""
 	if !unknown && (g == nil || g.consumer != nil) {
 		m.reply(p.to, joinError(p.version, body.MemberID, wire.UnknownMemberID))
 		return
 	}
 	if g == nil {
-		g = m.make(body.GroupID)
+		g = m.createGroup(body.GroupID)
 	}
-	c := m.live(g)
+	c := m.liveState(g)
 	switch {
 	case !m.accepts(c, body.MemberID):
 		m.remove(c, body.MemberID)
@@ -101,20 +101,20 @@ func (m *classicManager) joinClassic(g *group, p parked, q *Request, body *wire.
 	default:
 		m.joinAgain(c, p, q, body)
 	}
-	m.forgetUnused(g, c)
+	m.cleanUpAfterJoin(g, c)
 }
 
-// forgetUnused drops state that was created for a failed join, and converts an empty consumer group that classic
+// cleanUpAfterJoin drops state that was created for a failed join, and converts an empty consumer group that classic
 // members are joining.
-func (m *classicManager) forgetUnused(g *group, c *classic) {
+func (m *classicManager) cleanUpAfterJoin(g *group, c *classicGroup) {
 	switch {
 	case c.isIdle():
 		if g.classic == c {
-			g.endClassic()
+			g.clearClassic()
 		}
-		m.drop(g)
+		m.dropIfUnused(g)
 	case g.consumer != nil && len(g.consumer.members) == 0:
-		m.script.forgetConsumer(g.id, g.consumer, "", "")
+		m.script.deleteConsumerGroup(g.id, g.consumer, "", "")
 	}
 	if m.groups[g.id] == g {
 		m.noteUnrecorded(g)
@@ -122,7 +122,7 @@ func (m *classicManager) forgetUnused(g *group, c *classic) {
 }
 
 // accepts reports whether the group takes one member more.
-func (m *classicManager) accepts(c *classic, id string) bool {
+func (m *classicManager) accepts(c *classicGroup, id string) bool {
 	member := c.members[id]
 	switch c.state {
 	case empty:
@@ -135,26 +135,26 @@ func (m *classicManager) accepts(c *classic, id string) bool {
 
 // hasSpace reports whether a member fits the memory and record size limits, either as an addition or in place of
 // instead.
-func (m *classicManager) hasSpace(c *classic, member, instead *classicMember) bool {
-	bytes, held, more, members := c.bytes+member.size(), c.held+member.held(), member.bytes(), len(c.members)
+func (m *classicManager) hasSpace(c *classicGroup, member, instead *classicMember) bool {
+	bytes, held, more, members := c.bytes+member.recordSize(), c.protocolBytes+member.protocolBytes(), member.bytes(), len(c.members)
 	if instead != nil {
-		bytes, held, more, members = bytes-instead.size(), held-instead.held(), more-instead.bytes(), members-1
+		bytes, held, more, members = bytes-instead.recordSize(), held-instead.protocolBytes(), more-instead.bytes(), members-1
 	}
 	return members < maxMembers && bytes < m.opts.MaxBatch && held < maxProtocols*m.opts.MaxBatch && m.hasMemory(c.group, more)
 }
 
-// saying returns a copy of the member with a new ID and protocols, for hasSpace.
-func (member *classicMember) saying(id string, body *wire.JoinGroupRequest) *classicMember {
+// withProtocols returns a copy of the member with a new ID and protocols, for hasSpace.
+func (member *classicMember) withProtocols(id string, body *wire.JoinGroupRequest) *classicMember {
 	next := *member
 	next.id, next.protocols = id, body.Protocols
 	return &next
 }
 
-func (m *classicManager) joinNew(c *classic, p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *classicManager) joinNew(c *classicGroup, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	if body.GroupInstanceID != nil {
 		id := m.newClassicID(*body.GroupInstanceID)
 		if old, ok := c.static[*body.GroupInstanceID]; ok {
-			if !m.hasSpace(c, c.members[old].saying(id, body), c.members[old]) {
+			if !m.hasSpace(c, c.members[old].withProtocols(id, body), c.members[old]) {
 				m.reply(p.to, joinError(p.version, "", wire.GroupMaxSizeReached))
 				return
 			}
@@ -171,13 +171,13 @@ func (m *classicManager) joinNew(c *classic, p parked, q *Request, body *wire.Jo
 	case len(c.pending) >= maxPending || !m.hasMemory(c.group, pendingBytes+len(id)):
 		m.reply(p.to, joinError(p.version, "", wire.GroupMaxSizeReached))
 	default:
-		m.pend(c, id, body.SessionTimeoutMs)
+		m.addPending(c, id, body.SessionTimeoutMs)
 		m.reply(p.to, joinError(p.version, id, wire.MemberIDRequired))
 	}
 }
 
 // joinAgain handles a JoinGroup that has a member ID.
-func (m *classicManager) joinAgain(c *classic, p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *classicManager) joinAgain(c *classicGroup, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	if c.pending[body.MemberID] != nil {
 		if body.GroupInstanceID != nil {
 			m.reply(p.to, joinError(p.version, body.MemberID, wire.UnknownMemberID)) // Such an id was never given to a static member.
@@ -191,7 +191,7 @@ func (m *classicManager) joinAgain(c *classic, p parked, q *Request, body *wire.
 		return
 	}
 	member := c.members[body.MemberID]
-	if !m.hasSpace(c, member.saying(member.id, body), member) {
+	if !m.hasSpace(c, member.withProtocols(member.id, body), member) {
 		m.reply(p.to, joinError(p.version, body.MemberID, wire.GroupMaxSizeReached))
 		return
 	}
@@ -199,13 +199,13 @@ func (m *classicManager) joinAgain(c *classic, p parked, q *Request, body *wire.
 	switch {
 	case c.state == completing && same:
 		// The member lost the response, or is retrying.
-		r := c.joined(p.version, member.id)
+		r := c.joinResponse(p.version, member.id)
 		if c.leader == member.id {
-			r.Members = c.roll()
+			r.Members = c.memberList()
 		}
 		m.reply(p.to, r)
 	case c.state == classicStable && same && c.leader != member.id:
-		m.reply(p.to, c.joined(p.version, member.id))
+		m.reply(p.to, c.joinResponse(p.version, member.id))
 	default:
 		// The leader of a stable group asks for a rebalance by joining.
 		m.updateMember(c, member, &p, body)
@@ -213,31 +213,31 @@ func (m *classicManager) joinAgain(c *classic, p parked, q *Request, body *wire.
 	}
 }
 
-func (m *classicManager) addMember(c *classic, p parked, q *Request, body *wire.JoinGroupRequest, id string) {
+func (m *classicManager) addMember(c *classicGroup, p pendingJoin, q *Request, body *wire.JoinGroupRequest, id string) {
 	id = strings.Clone(id)
 	member := &classicMember{
-		id: id, instance: keptText(body.GroupInstanceID), clientID: q.ClientID, clientHost: q.ClientHost, rebalance: body.RebalanceTimeoutMs,
-		session: body.SessionTimeoutMs, protocols: kept(body.Protocols), join: &p, fresh: true,
-		timer: timer{alarm: sessionAlarm, group: c.group.id, member: id},
+		id: id, instance: cloneText(body.GroupInstanceID), clientID: q.ClientID, clientHost: q.ClientHost, rebalanceTimeout: body.RebalanceTimeoutMs,
+		sessionTimeout: body.SessionTimeoutMs, protocols: cloneProtocols(body.Protocols), join: &p, isNew: true,
+		timer: timer{kind: sessionTimeout, group: c.group.id, member: id},
 	}
 	if !m.hasSpace(c, member, nil) {
 		m.reply(p.to, joinError(p.version, "", wire.GroupMaxSizeReached))
 		return
 	}
-	if c.state == preparing && c.before == empty {
+	if c.state == preparing && c.previousState == empty {
 		c.newcomers = true
 	}
-	m.unpend(c, id)
+	m.removePending(c, id)
 	if len(c.members) == 0 {
 		c.protocolType = strings.Clone(body.ProtocolType)
 	}
 	c.add(member)
-	m.in(&member.timer, newMemberTimeout)
+	m.startTimer(&member.timer, newMemberTimeout)
 	m.rebalanceOrComplete(c)
 }
 
-// kept copies a member's protocols. The originals alias the request's frame and would keep all of it alive.
-func kept(protocols []wire.JoinGroupRequestProtocol) []wire.JoinGroupRequestProtocol {
+// cloneProtocols copies a member's protocols. The originals alias the request's frame and would keep all of it alive.
+func cloneProtocols(protocols []wire.JoinGroupRequestProtocol) []wire.JoinGroupRequestProtocol {
 	out := make([]wire.JoinGroupRequestProtocol, len(protocols))
 	for i, p := range protocols {
 		out[i] = wire.JoinGroupRequestProtocol{Name: strings.Clone(p.Name), Metadata: bytes.Clone(p.Metadata)}
@@ -245,7 +245,7 @@ func kept(protocols []wire.JoinGroupRequestProtocol) []wire.JoinGroupRequestProt
 	return out
 }
 
-func keptText(s *string) *string {
+func cloneText(s *string) *string {
 	if s == nil {
 		return nil
 	}
@@ -254,11 +254,11 @@ func keptText(s *string) *string {
 
 // updateMember updates a member from a JoinGroup. An earlier JoinGroup that is still waiting gets
 // REBALANCE_IN_PROGRESS.
-func (m *classicManager) updateMember(c *classic, member *classicMember, p *parked, body *wire.JoinGroupRequest) {
+func (m *classicManager) updateMember(c *classicGroup, member *classicMember, p *pendingJoin, body *wire.JoinGroupRequest) {
 	c.countProtocols(member, -1)
-	member.protocols = kept(body.Protocols)
+	member.protocols = cloneProtocols(body.Protocols)
 	c.countProtocols(member, 1)
-	member.rebalance, member.session = body.RebalanceTimeoutMs, body.SessionTimeoutMs
+	member.rebalanceTimeout, member.sessionTimeout = body.RebalanceTimeoutMs, body.SessionTimeoutMs
 	if member.join != nil {
 		m.reply(member.join.to, joinError(member.join.version, member.id, wire.RebalanceInProgress))
 	} else {
@@ -267,8 +267,8 @@ func (m *classicManager) updateMember(c *classic, member *classicMember, p *park
 	member.join = p
 }
 
-// answerJoin responds to a member's waiting JoinGroup.
-func (m *classicManager) answerJoin(c *classic, member *classicMember, r *wire.JoinGroupResponse) {
+// respondToJoin responds to a member's waiting JoinGroup.
+func (m *classicManager) respondToJoin(c *classicGroup, member *classicMember, r *wire.JoinGroupResponse) {
 	if member.join != nil {
 		m.reply(member.join.to, r)
 		member.join = nil
@@ -276,8 +276,8 @@ func (m *classicManager) answerJoin(c *classic, member *classicMember, r *wire.J
 	}
 }
 
-// answerSync fails a member's waiting SyncGroup.
-func (m *classicManager) answerSync(c *classic, member *classicMember, code wire.ErrorCode) {
+// failSync fails a member's waiting SyncGroup.
+func (m *classicManager) failSync(c *classicGroup, member *classicMember, code wire.ErrorCode) {
 	if member.syncing {
 		m.reply(member.sync, syncError(code))
 		member.syncing, member.sync = false, 0
@@ -286,51 +286,51 @@ func (m *classicManager) answerSync(c *classic, member *classicMember, code wire
 
 // replaceStatic replaces the member of a static instance. It avoids a rebalance if the chosen protocol is unchanged
 // (KIP-345, KIP-814).
-func (m *classicManager) replaceStatic(c *classic, p parked, body *wire.JoinGroupRequest, old, id string) {
+func (m *classicManager) replaceStatic(c *classicGroup, p pendingJoin, body *wire.JoinGroupRequest, old, id string) {
 	leader := c.leader
-	member := m.rename(c, old, id)
+	member := m.replaceMemberID(c, old, id)
 	m.updateMember(c, member, &p, body)
-	m.alive(member)
+	m.restartSession(member)
 	switch c.state {
 	case classicStable:
-		if c.choose() != textOf(c.protocol) {
+		if c.selectProtocol() != textOf(c.protocol) {
 			m.rebalanceOrComplete(c)
 			return
 		}
-		m.script.classic(c.group.id, c.recordOf())
-		if !m.eachFits(c.group.id) {
+		m.script.classic(c.group.id, c.toRecord())
+		if !m.eachRecordFits(c.group.id) {
 			m.script.reset()
-			m.prepare(c)
+			m.prepareRebalance(c)
 			return
 		}
-		r := c.joined(p.version, id)
+		r := c.joinResponse(p.version, id)
 		switch {
 		case p.version < skipAssignmentVersion:
 			// A client that cannot skip the assignment must not believe that it is the leader.
 			r.Leader = leader
 		case c.leader == id:
-			r.Members, r.SkipAssignment = c.roll(), true
+			r.Members, r.SkipAssignment = c.memberList(), true
 		}
-		m.answerJoin(c, member, r)
+		m.respondToJoin(c, member, r)
 	case completing:
-		m.prepare(c)
+		m.prepareRebalance(c)
 	default:
-		m.completeIfAll(c)
+		m.completeIfAllJoined(c)
 	}
 }
 
-// rename gives a static member a new ID, and fences requests waiting under the old one.
-func (m *classicManager) rename(c *classic, old, id string) *classicMember {
+// replaceMemberID gives a static member a new ID, and fences requests waiting under the old one.
+func (m *classicManager) replaceMemberID(c *classicGroup, old, id string) *classicMember {
 	member := c.members[old]
 	m.timers.stop(&member.timer)
 	if member.join != nil {
-		m.answerJoin(c, member, joinError(member.join.version, old, wire.FencedInstanceID))
+		m.respondToJoin(c, member, joinError(member.join.version, old, wire.FencedInstanceID))
 	}
-	m.answerSync(c, member, wire.FencedInstanceID)
+	m.failSync(c, member, wire.FencedInstanceID)
 	next := &classicMember{
-		id: id, instance: member.instance, clientID: member.clientID, clientHost: member.clientHost, rebalance: member.rebalance,
-		session: member.session, protocols: member.protocols, assignment: member.assignment,
-		timer: timer{alarm: sessionAlarm, group: c.group.id, member: id},
+		id: id, instance: member.instance, clientID: member.clientID, clientHost: member.clientHost, rebalanceTimeout: member.rebalanceTimeout,
+		sessionTimeout: member.sessionTimeout, protocols: member.protocols, assignment: member.assignment,
+		timer: timer{kind: sessionTimeout, group: c.group.id, member: id},
 	}
 	c.countProtocols(member, -1)
 	delete(c.members, old)
@@ -348,46 +348,46 @@ func (m *classicManager) rename(c *classic, old, id string) *classicMember {
 }
 
 // rebalanceOrComplete starts a rebalance, or advances the current one.
-func (m *classicManager) rebalanceOrComplete(c *classic) {
+func (m *classicManager) rebalanceOrComplete(c *classicGroup) {
 	if c.state == preparing {
-		m.completeIfAll(c)
+		m.completeIfAllJoined(c)
 		return
 	}
-	m.prepare(c)
+	m.prepareRebalance(c)
 }
 
-// completeIfAll completes the join phase if all members have joined. The initial rebalance delay is never cut
+// completeIfAllJoined completes the join phase if all members have joined. The initial rebalance delay is never cut
 // short.
-func (m *classicManager) completeIfAll(c *classic) {
-	if c.state == preparing && c.before != empty && c.allJoined() {
-		m.complete(c)
+func (m *classicManager) completeIfAllJoined(c *classicGroup) {
+	if c.state == preparing && c.previousState != empty && c.allJoined() {
+		m.completeJoin(c)
 	}
 }
 
-// prepare begins a rebalance.
-func (m *classicManager) prepare(c *classic) {
+// prepareRebalance begins a rebalance.
+func (m *classicManager) prepareRebalance(c *classicGroup) {
 	if c.state == completing {
 		for _, id := range c.ids() {
 			member := c.members[id]
 			member.assignment = nil
 			if member.syncing {
-				m.answerSync(c, member, wire.RebalanceInProgress)
-				m.alive(member)
+				m.failSync(c, member, wire.RebalanceInProgress)
+				m.restartSession(member)
 			}
 		}
 	}
 	clear(c.unsynced)
 	m.timers.stop(&c.syncTimer)
-	c.first = c.state == empty
-	m.moveTo(c, preparing)
+	c.initialRebalance = c.state == empty
+	m.transition(c, preparing)
 	timeout := time.Duration(c.rebalanceTimeout()) * time.Millisecond
 	switch {
-	case c.first:
+	case c.initialRebalance:
 		c.newcomers = false
 		c.delay, c.remaining = m.settings.InitialDelay, max(timeout-m.settings.InitialDelay, 0)
 		m.timers.start(&c.joinTimer, m.now+c.delay)
 	case c.allJoined():
-		m.complete(c)
+		m.completeJoin(c)
 	default:
 		m.timers.start(&c.joinTimer, m.now+timeout)
 	}
@@ -399,8 +399,8 @@ func (m *classicManager) joinTimeout(g *group) {
 	if c == nil || c.state != preparing {
 		return
 	}
-	if !c.first || !c.newcomers || c.remaining == 0 {
-		m.complete(c)
+	if !c.initialRebalance || !c.newcomers || c.remaining == 0 {
+		m.completeJoin(c)
 		return
 	}
 	c.newcomers = false
@@ -409,10 +409,10 @@ func (m *classicManager) joinTimeout(g *group) {
 	m.timers.start(&c.joinTimer, m.now+delay)
 }
 
-// complete starts the next generation with the members that have joined. Static members stay even if they have not.
-func (m *classicManager) complete(c *classic) {
+// completeJoin starts the next generation with the members that have joined. Static members stay even if they have not.
+func (m *classicManager) completeJoin(c *classicGroup) {
 	m.timers.stop(&c.joinTimer)
-	c.first = false
+	c.initialRebalance = false
 	for _, id := range c.ids() {
 		if member := c.members[id]; member.join == nil && member.instance == nil {
 			m.remove(c, id)
@@ -420,40 +420,40 @@ func (m *classicManager) complete(c *classic) {
 	}
 	if !c.electJoined() && len(c.members) > 0 {
 		// No member has rejoined yet, so keep waiting.
-		m.in(&c.joinTimer, c.rebalanceTimeout())
+		m.startTimer(&c.joinTimer, c.rebalanceTimeout())
 		return
 	}
 	c.generation++
 	clear(c.unsynced)
 	if len(c.members) == 0 {
 		c.protocol, c.leader = nil, ""
-		c.findTopics()
-		m.moveTo(c, empty)
-		m.script.classic(c.group.id, c.recordOf())
+		c.updateSubscribedTopics()
+		m.transition(c, empty)
+		m.script.classic(c.group.id, c.toRecord())
 		return
 	}
-	protocol := c.choose()
+	protocol := c.selectProtocol()
 	c.protocol = &protocol
-	c.findTopics()
-	m.moveTo(c, completing)
+	c.updateSubscribedTopics()
+	m.transition(c, completing)
 	for _, id := range c.ids() {
 		member := c.members[id]
 		if member.join != nil {
-			r := c.joined(member.join.version, id)
+			r := c.joinResponse(member.join.version, id)
 			if c.leader == id {
-				r.Members = c.roll()
+				r.Members = c.memberList()
 			}
-			m.answerJoin(c, member, r)
+			m.respondToJoin(c, member, r)
 		}
-		m.alive(member)
-		member.fresh = false
+		m.restartSession(member)
+		member.isNew = false
 		c.unsynced[id] = true
 	}
-	m.in(&c.syncTimer, c.rebalanceTimeout())
+	m.startTimer(&c.syncTimer, c.rebalanceTimeout())
 }
 
 // electJoined makes a member that has joined the leader. It returns false if there is none.
-func (c *classic) electJoined() bool {
+func (c *classicGroup) electJoined() bool {
 	if leader := c.members[c.leader]; leader != nil && leader.join != nil {
 		return true
 	}
@@ -474,22 +474,22 @@ func (m *classicManager) pendingTimeout(g *group, id string) {
 	}
 	m.remove(c, id)
 	if c.state == preparing && c.allJoined() {
-		m.complete(c)
+		m.completeJoin(c)
 	}
-	m.forgetIdle(g)
+	m.dropIdleState(g)
 }
 
-// forgetIdle drops live state that adds nothing to the group's record.
-func (m *classicManager) forgetIdle(g *group) {
-	if c := g.classic; c != nil && c.isIdle() && (g.record != nil || g.kept()) && len(m.script.records) == 0 {
-		g.endClassic()
+// dropIdleState drops live state that adds nothing to the group's record.
+func (m *classicManager) dropIdleState(g *group) {
+	if c := g.classic; c != nil && c.isIdle() && (g.record != nil || g.hasDurableState()) && len(m.script.records) == 0 {
+		g.clearClassic()
 	}
 }
 
 // expireSession removes a member whose session has expired.
 func (m *classicManager) expireSession(g *group, id string) {
 	c := g.classic
-	if c == nil || c.members[id] == nil || c.members[id].satisfied() {
+	if c == nil || c.members[id] == nil || c.members[id].awaitsCoordinator() {
 		return
 	}
 	m.remove(c, id)
@@ -497,11 +497,11 @@ func (m *classicManager) expireSession(g *group, id string) {
 }
 
 // afterRemoval starts or advances a rebalance after members were removed.
-func (m *classicManager) afterRemoval(c *classic) {
+func (m *classicManager) afterRemoval(c *classicGroup) {
 	switch {
 	case c.state == classicStable || c.state == completing:
-		m.prepare(c)
+		m.prepareRebalance(c)
 	case c.state == preparing && c.allJoined():
-		m.complete(c)
+		m.completeJoin(c)
 	}
 }

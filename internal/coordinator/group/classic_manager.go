@@ -37,16 +37,16 @@ func (m *classicManager) applyClassic(value []byte) error {
 			return err
 		}
 	}
-	g := m.found(k.Group, value)
+	g := m.groupForRecord(k.Group, value)
 	if g == nil {
 		return nil
 	}
-	m.count(recordBytes(v) - recordBytes(g.record))
+	m.charge(recordBytes(v) - recordBytes(g.record))
 	g.record = v
 	if g.classic != nil && g.classic.isIdle() {
-		g.endClassic() // The record holds all of its state.
+		g.clearClassic() // The record holds all of its state.
 	}
-	m.tidy(g)
+	m.dropIfDeleted(g)
 	return nil
 }
 
@@ -59,10 +59,10 @@ func (m *classicManager) listing(g *group) wire.ListGroupsResponseListedGroup {
 
 func (m *classicManager) writeTombstones(g *group) {
 	if g.record == nil {
-		m.drop(g) // No tombstone will be applied that would drop it.
+		m.dropIfUnused(g) // No tombstone will be applied that would drop it.
 		return
 	}
-	m.script.forgetClassic(g.id)
+	m.script.deleteClassic(g.id)
 }
 
 func (m *classicManager) release(g *group) {
@@ -75,13 +75,13 @@ func (m *classicManager) release(g *group) {
 // discardLiveState drops the volatile state of a group without members.
 func (m *classicManager) discardLiveState(g *group) {
 	if c := g.classic; c != nil {
-		m.forgetPending(c)
-		g.endClassic()
+		m.clearPending(c)
+		g.clearClassic()
 	}
 }
 
-// endClassic fails the waiting requests and stops the timers of a group that is no longer classic.
-func (m *classicManager) endClassic(g *group) {
+// stopClassic fails the waiting requests and stops the timers of a group that is no longer classic.
+func (m *classicManager) stopClassic(g *group) {
 	c := g.classic
 	if c == nil {
 		return
@@ -89,46 +89,46 @@ func (m *classicManager) endClassic(g *group) {
 	for _, id := range c.ids() {
 		member := c.members[id]
 		if member.join != nil {
-			m.answerJoin(c, member, joinError(member.join.version, id, wire.RebalanceInProgress))
+			m.respondToJoin(c, member, joinError(member.join.version, id, wire.RebalanceInProgress))
 		}
-		m.answerSync(c, member, wire.RebalanceInProgress)
+		m.failSync(c, member, wire.RebalanceInProgress)
 		m.timers.stop(&member.timer)
 	}
-	m.forgetPending(c)
+	m.clearPending(c)
 	m.timers.stop(&c.joinTimer)
 	m.timers.stop(&c.syncTimer)
-	g.endClassic()
+	g.clearClassic()
 }
 
-func (m *classicManager) validateCommit(g *group, who *committer) (commitCheck, wire.ErrorCode) {
-	return nil, m.mayCommitClassic(g, who)
+func (m *classicManager) validateCommit(g *group, sender *committer) (commitCheck, wire.ErrorCode) {
+	return nil, m.checkClassicCommit(g, sender)
 }
 
-func (m *classicManager) mayCommitClassic(g *group, who *committer) wire.ErrorCode {
+func (m *classicManager) checkClassicCommit(g *group, sender *committer) wire.ErrorCode {
 	c := g.classic
 	if c == nil || c.state == empty {
-		if who.generation < 0 {
+		if sender.generation < 0 {
 			return wire.None
 		}
 		return wire.UnknownMemberID
 	}
 	switch {
-	case who.generation >= 0 || who.member != "" || who.instance != nil:
-		if code := c.validate(who.member, who.instance); code != wire.None {
+	case sender.generation >= 0 || sender.member != "" || sender.instance != nil:
+		if code := c.validate(sender.member, sender.instance); code != wire.None {
 			return code
 		}
-		if who.generation != c.generation {
+		if sender.generation != c.generation {
 			return wire.IllegalGeneration
 		}
-	case !who.txn:
+	case !sender.txn:
 		return wire.UnknownMemberID
 	}
 	switch {
-	case who.txn:
+	case sender.txn:
 	case c.state == completing:
 		return wire.RebalanceInProgress
 	default:
-		m.alive(c.members[who.member])
+		m.restartSession(c.members[sender.member])
 	}
 	return wire.None
 }
@@ -164,7 +164,7 @@ const maxUnrecorded = 10_000
 
 // noteUnrecorded tracks a group that has no records, only pending members or members joining for the first time.
 func (m *classicManager) noteUnrecorded(g *group) {
-	if g.kept() || g.unrecorded != 0 {
+	if g.hasDurableState() || g.unrecorded != 0 {
 		return
 	}
 	m.unrecorded = append(m.unrecorded, g)
@@ -177,10 +177,10 @@ func (m *classicManager) noteUnrecorded(g *group) {
 			continue
 		}
 		oldest.unrecorded = 0
-		if c := oldest.classic; c != nil && len(c.members) == 0 && !oldest.kept() {
-			m.forgetPending(c)
-			oldest.endClassic()
-			m.drop(oldest)
+		if c := oldest.classic; c != nil && len(c.members) == 0 && !oldest.hasDurableState() {
+			m.clearPending(c)
+			oldest.clearClassic()
+			m.dropIfUnused(oldest)
 		}
 	}
 }

@@ -13,7 +13,7 @@ func syncError(code wire.ErrorCode) *wire.SyncGroupResponse {
 	return r
 }
 
-func (m *classicManager) syncClassic(to coordinator.Token, c *classic, body *wire.SyncGroupRequest) {
+func (m *classicManager) syncClassic(to coordinator.Token, c *classicGroup, body *wire.SyncGroupRequest) {
 	code := c.validate(body.MemberID, body.GroupInstanceID)
 	switch {
 	case code != wire.None:
@@ -34,10 +34,10 @@ func (m *classicManager) syncClassic(to coordinator.Token, c *classic, body *wir
 		m.timers.stop(&c.syncTimer)
 	}
 	if c.state == classicStable {
-		m.reply(to, c.synced(member))
+		m.reply(to, c.syncResponse(member))
 		return
 	}
-	m.answerSync(c, member, wire.RebalanceInProgress) // Fail an earlier SyncGroup that is still waiting.
+	m.failSync(c, member, wire.RebalanceInProgress) // Fail an earlier SyncGroup that is still waiting.
 	member.sync, member.syncing = to, true
 	if c.leader == member.id {
 		m.storeAssignment(c, body.Assignments)
@@ -47,15 +47,15 @@ func (m *classicManager) syncClassic(to coordinator.Token, c *classic, body *wir
 // differs reports whether both are known and not the same.
 func differs(a, b *string) bool { return a != nil && b != nil && *a != *b }
 
-// synced returns the SyncGroup response with a member's assignment.
-func (c *classic) synced(member *classicMember) *wire.SyncGroupResponse {
+// syncResponse returns the SyncGroup response with a member's assignment.
+func (c *classicGroup) syncResponse(member *classicMember) *wire.SyncGroupResponse {
 	r := wire.NewSyncGroupResponse()
-	r.ProtocolType, r.ProtocolName, r.Assignment = c.typeOf(), c.protocol, member.assignment
+	r.ProtocolType, r.ProtocolName, r.Assignment = c.protocolTypeCopy(), c.protocol, member.assignment
 	return r
 }
 
 // storeAssignment records the leader's assignment and responds to all waiting members.
-func (m *classicManager) storeAssignment(c *classic, assignments []wire.SyncGroupRequestAssignment) {
+func (m *classicManager) storeAssignment(c *classicGroup, assignments []wire.SyncGroupRequestAssignment) {
 	for _, member := range c.members {
 		member.assignment = nil
 	}
@@ -64,11 +64,11 @@ func (m *classicManager) storeAssignment(c *classic, assignments []wire.SyncGrou
 			member.assignment = bytes.Clone(assignments[i].Assignment)
 		}
 	}
-	record := c.recordOf()
+	record := c.toRecord()
 	m.script.classic(c.group.id, record)
 	why := wire.None
 	switch {
-	case !m.eachFits(c.group.id):
+	case !m.eachRecordFits(c.group.id):
 		why = wire.UnknownServerError
 	case !m.hasMemory(c.group, recordBytes(record)-recordBytes(c.group.record)):
 		why = wire.GroupMaxSizeReached
@@ -76,17 +76,17 @@ func (m *classicManager) storeAssignment(c *classic, assignments []wire.SyncGrou
 	if why != wire.None {
 		m.script.reset()
 		for _, id := range c.ids() {
-			m.answerSync(c, c.members[id], why)
+			m.failSync(c, c.members[id], why)
 		}
-		m.prepare(c)
+		m.prepareRebalance(c)
 		return
 	}
-	m.moveTo(c, classicStable)
+	m.transition(c, classicStable)
 	for _, id := range c.ids() {
 		if member := c.members[id]; member.syncing {
-			m.reply(member.sync, c.synced(member))
+			m.reply(member.sync, c.syncResponse(member))
 			member.syncing, member.sync = false, 0
-			m.alive(member)
+			m.restartSession(member)
 		}
 	}
 }
@@ -100,49 +100,49 @@ func (m *classicManager) syncTimeout(g *group) {
 	for _, id := range sortedKeys(c.unsynced) {
 		m.remove(c, id)
 	}
-	m.prepare(c)
+	m.prepareRebalance(c)
 }
 
-func (m *classicManager) heartbeatClassic(c *classic, body *wire.HeartbeatRequest) wire.ErrorCode {
+func (m *classicManager) heartbeatClassic(c *classicGroup, body *wire.HeartbeatRequest) wire.ErrorCode {
 	if code := c.validate(body.MemberID, body.GroupInstanceID); code != wire.None {
 		return code
 	}
 	if body.GenerationID != c.generation {
 		return wire.IllegalGeneration
 	}
-	m.alive(c.members[body.MemberID])
+	m.restartSession(c.members[body.MemberID])
 	if c.state == preparing {
 		return wire.RebalanceInProgress
 	}
 	return wire.None
 }
 
-func (m *classicManager) leaveClassic(c *classic, leavers []wire.LeaveGroupRequestMemberIdentity, answers []wire.LeaveGroupResponseMemberResponse) {
+func (m *classicManager) leaveClassic(c *classicGroup, leavers []wire.LeaveGroupRequestMemberIdentity, results []wire.LeaveGroupResponseMemberResponse) {
 	left := false
 	for i := range leavers {
 		code := m.leaveOne(c, &leavers[i])
-		answers[i].ErrorCode = int16(code)
+		results[i].ErrorCode = int16(code)
 		left = left || code == wire.None
 	}
 	switch {
 	case !left:
 	case c.state == classicStable || c.state == completing:
-		m.prepare(c)
+		m.prepareRebalance(c)
 	default:
-		m.completeIfAll(c)
+		m.completeIfAllJoined(c)
 	}
 }
 
-func (m *classicManager) leaveOne(c *classic, who *wire.LeaveGroupRequestMemberIdentity) wire.ErrorCode {
-	id := who.MemberID
+func (m *classicManager) leaveOne(c *classicGroup, sender *wire.LeaveGroupRequestMemberIdentity) wire.ErrorCode {
+	id := sender.MemberID
 	switch {
-	case id == "" && who.GroupInstanceID != nil && c.static[*who.GroupInstanceID] != "":
-		id = c.static[*who.GroupInstanceID]
+	case id == "" && sender.GroupInstanceID != nil && c.static[*sender.GroupInstanceID] != "":
+		id = c.static[*sender.GroupInstanceID]
 	case id == "":
 		return wire.UnknownMemberID
 	case c.pending[id] != nil:
 	default:
-		if code := c.validate(id, who.GroupInstanceID); code != wire.None {
+		if code := c.validate(id, sender.GroupInstanceID); code != wire.None {
 			return code
 		}
 	}

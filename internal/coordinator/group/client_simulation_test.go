@@ -18,27 +18,27 @@ import (
 // faults end every partition must be consumed.
 func TestClientLibrarySimulation(t *testing.T) {
 	t.Parallel()
-	for seed := range seeds.Each(t, *worldSeeds/4) {
-		if err := playMembers(seed); err != nil {
+	for seed := range seeds.Each(t, *seedCount/4) {
+		if err := runClientSimulation(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-func playMembers(seed uint64) error {
+func runClientSimulation(seed uint64) error {
 	defer func() {
 		if p := recover(); p != nil {
 			panic(fmt.Sprintf("seed %d: %v", seed, p))
 		}
 	}()
-	w := newWorld(seed)
+	w := newSimulation(seed)
 	w.clients = []actor{&admin{}}
-	w.memory, w.Machine.opts.Memory, w.opts.Memory, w.tight = nil, nil, nil, false
+	w.memory, w.Machine.opts.Memory, w.opts.Memory, w.memoryLimited = nil, nil, nil, false
 	strategies := [][]clients.Strategy{nil, {clients.Range}, {clients.RoundRobin}, {clients.Sticky}, {clients.CooperativeSticky}, {clients.CooperativeSticky}}[w.IntN(6)]
 	protocol := clients.Protocol(w.IntN(3))
 	mixed := protocol == clients.Automatic && w.IntN(2) == 0 && strategies == nil
 	for i := range 1 + w.IntN(5) {
-		m := &memberActor{who: fmt.Sprint("m", i), topics: []string{"t"}}
+		m := &memberActor{clientName: fmt.Sprint("m", i), topics: []string{"t"}}
 		m.o = clients.Options{
 			Group: "members", Protocol: protocol, Strategies: strategies, SessionTimeout: 8 * time.Second, RebalanceTimeout: 6 * time.Second,
 		}
@@ -58,29 +58,29 @@ func playMembers(seed uint64) error {
 			return err
 		}
 	}
-	return w.quiet()
+	return w.settle()
 }
 
 // memberActor drives a member as package consume does, for an application that is sometimes too busy to poll.
 type memberActor struct {
-	who       string
-	o         clients.Options
-	m         *clients.Member // Nil while it is dead.
-	lives     int
-	topics    []string
-	read      []clients.Partition // The partitions that the application consumes.
-	change    *clients.Change     // The assignment change in progress.
-	asked     int                 // Counts requests, to recognize stale responses.
-	waits     bool
-	busyUntil time.Time
-	deadUntil time.Time
+	clientName   string
+	o            clients.Options
+	m            *clients.Member // Nil while it is dead.
+	incarnations int
+	topics       []string
+	read         []clients.Partition // The partitions that the application consumes.
+	change       *clients.Change     // The assignment change in progress.
+	callID       int                 // Counts requests, to recognize stale responses.
+	waits        bool
+	busyUntil    time.Time
+	deadUntil    time.Time
 }
 
-func (c *memberActor) name() (string, string) { return "members", c.who }
+func (c *memberActor) name() (string, string) { return "members", c.clientName }
 func (c *memberActor) alive() bool            { return c.m != nil }
 func (c *memberActor) wants() []string        { return c.topics }
 
-func (c *memberActor) owns(*world) map[string][]int32 {
+func (c *memberActor) owns(*simulation) map[string][]int32 {
 	m := map[string][]int32{}
 	for _, p := range c.read {
 		m[p.Topic] = append(m[p.Topic], p.Index)
@@ -88,18 +88,18 @@ func (c *memberActor) owns(*world) map[string][]int32 {
 	return m
 }
 
-func (c *memberActor) settled(*world) error {
+func (c *memberActor) settled(*simulation) error {
 	if c.m == nil {
 		return nil
 	}
 	if _, _, ok := c.m.Identity(); !ok || c.m.Err() != nil || c.change != nil {
-		return fmt.Errorf("%s: %v, %v", c.who, c.m, c.m.Err())
+		return fmt.Errorf("%s: %v, %v", c.clientName, c.m, c.m.Err())
 	}
 	return nil
 }
 
 // member reports whether the coordinator considers it a current member.
-func (c *memberActor) member(w *world) bool {
+func (c *memberActor) member(w *simulation) bool {
 	g := w.groups["members"]
 	if c.m == nil || g == nil {
 		return false
@@ -111,7 +111,7 @@ func (c *memberActor) member(w *world) bool {
 		return false
 	case g.consumer != nil:
 		m := g.consumer.members[id]
-		return m != nil && m.epoch >= 0 && (epoch == m.epoch || epoch == m.previous)
+		return m != nil && m.epoch >= 0 && (epoch == m.epoch || epoch == m.previousEpoch)
 	case g.classic != nil:
 		// A static one that is busy for too long stays a member, and is fenced when it commits.
 		return g.classic.members[id] != nil && (c.o.InstanceID == "" || epoch == g.classic.generation)
@@ -120,12 +120,12 @@ func (c *memberActor) member(w *world) bool {
 }
 
 // check verifies that no two members consume the same partition.
-func (c *memberActor) check(w *world) error {
+func (c *memberActor) check(w *simulation) error {
 	if !c.member(w) {
 		return nil
 	}
 	if err := c.m.Err(); err != nil && !errors.Is(err, clients.ErrFenced) {
-		return fmt.Errorf("%s: %w", c.who, err)
+		return fmt.Errorf("%s: %w", c.clientName, err)
 	}
 	for _, other := range w.clients {
 		o, ok := other.(*memberActor)
@@ -134,36 +134,36 @@ func (c *memberActor) check(w *world) error {
 		}
 		for _, p := range c.read {
 			if slices.ContainsFunc(o.read, func(q clients.Partition) bool { return q.Topic == p.Topic && q.Index == p.Index && q.ID == p.ID }) {
-				return fmt.Errorf("%v belongs to %s (%v) and %s (%v)", p, c.who, c.m, o.who, o.m)
+				return fmt.Errorf("%v belongs to %s (%v) and %s (%v)", p, c.clientName, c.m, o.clientName, o.m)
 			}
 		}
 	}
 	return nil
 }
 
-func (c *memberActor) act(w *world) {
+func (c *memberActor) act(w *simulation) {
 	switch {
 	case c.m == nil:
-		if w.now.After(c.deadUntil) || !w.trouble {
-			c.lives++
-			c.o.ID = fmt.Sprintf("%s.%d", c.who, c.lives)
+		if w.now.After(c.deadUntil) || !w.faults {
+			c.incarnations++
+			c.o.ID = fmt.Sprintf("%s.%d", c.clientName, c.incarnations)
 			c.m = clients.New(c.o, w.now)
 			c.m.Subscribe(c.topics)
 			c.m.Poll(w.now, true)
 		}
 		return
-	case errors.Is(c.m.Err(), clients.ErrFenced), w.trouble && w.IntN(50) == 0: // A fenced application is restarted.
-		w.say("%s dies, %v", c.who, c.m.Err())
-		c.die(w)
+	case errors.Is(c.m.Err(), clients.ErrFenced), w.faults && w.IntN(50) == 0: // A fenced application is restarted.
+		w.trace("%s dies, %v", c.clientName, c.m.Err())
+		c.crash(w)
 		return
-	case w.trouble && w.IntN(40) == 0:
-		w.say("%s wants to leave", c.who)
+	case w.faults && w.IntN(40) == 0:
+		w.trace("%s wants to leave", c.clientName)
 		c.m.Leave()
-	case w.trouble && w.IntN(20) == 0:
+	case w.faults && w.IntN(20) == 0:
 		c.busyUntil = w.now.Add(time.Duration(w.IntN(9000)) * time.Millisecond)
 		c.m.Poll(w.now, false)
 	}
-	if !w.now.Before(c.busyUntil) || !w.trouble {
+	if !w.now.Before(c.busyUntil) || !w.faults {
 		c.poll(w)
 	}
 	if !c.waits {
@@ -171,13 +171,13 @@ func (c *memberActor) act(w *world) {
 	}
 }
 
-func (c *memberActor) die(w *world) {
-	c.asked++
-	c.m, c.read, c.change, c.waits, c.deadUntil = nil, nil, nil, false, w.newborn()
+func (c *memberActor) crash(w *simulation) {
+	c.callID++
+	c.m, c.read, c.change, c.waits, c.deadUntil = nil, nil, nil, false, w.restartTime()
 }
 
 // poll applies assignment changes in two steps, so that other actors can observe the state in between.
-func (c *memberActor) poll(w *world) {
+func (c *memberActor) poll(w *simulation) {
 	c.m.Poll(w.now, true)
 	if c.change != nil {
 		c.m.Changed(*c.change)
@@ -189,20 +189,20 @@ func (c *memberActor) poll(w *world) {
 		c.read = append(c.read, c.m.Take()...)
 		return
 	}
-	w.say("%s: %v", c.who, change)
+	w.trace("%s: %v", c.clientName, change)
 	c.change = &change
 	gone := slices.Concat(change.Revoked, change.Lost)
 	c.read = slices.DeleteFunc(slices.Clone(c.read), func(p clients.Partition) bool { return slices.Contains(gone, p) })
 }
 
-func (c *memberActor) next(w *world) {
+func (c *memberActor) next(w *simulation) {
 	step := c.m.Next(w.now)
 	switch {
 	case c.m.Gone():
 		if len(c.read) > 0 {
-			w.fail(fmt.Errorf("%s left and reads %v", c.who, c.read))
+			w.fail(fmt.Errorf("%s left and reads %v", c.clientName, c.read))
 		}
-		c.die(w)
+		c.crash(w)
 	case step.Know, w.IntN(10) == 0 && step.Request == nil: // Metadata is refreshed occasionally.
 		var topics []clients.Topic
 		for _, name := range c.m.Wants() {
@@ -216,25 +216,25 @@ func (c *memberActor) next(w *world) {
 	}
 }
 
-func (c *memberActor) ask(w *world, q wire.Request) {
-	c.asked++
-	asked := c.asked
+func (c *memberActor) ask(w *simulation, q wire.Request) {
+	c.callID++
+	asked := c.callID
 	c.waits = true
 	api, _ := wire.LookupAPI(q.Key())
-	w.say("%s asks %s", c.who, shown{q})
-	w.send(api.MaxVersion, q, c.who, func(a any, err error) {
-		if c.asked != asked {
+	w.trace("%s asks %s", c.clientName, lazyString{q})
+	w.send(api.MaxVersion, q, c.clientName, func(a any, err error) {
+		if c.callID != asked {
 			return
 		}
 		c.waits = false
 		switch {
 		case err != nil:
 			c.m.Answer(w.now, nil, io.ErrUnexpectedEOF)
-		case w.trouble && w.IntN(30) == 0:
-			w.say("%s does not get %s", c.who, shown{a})
+		case w.faults && w.IntN(30) == 0:
+			w.trace("%s does not get %s", c.clientName, lazyString{a})
 			c.m.Answer(w.now, nil, errors.Join(errDown, io.EOF))
 		default:
-			w.say("%s gets %s", c.who, shown{a})
+			w.trace("%s gets %s", c.clientName, lazyString{a})
 			c.m.Answer(w.now, a.(wire.Response), nil)
 		}
 	})

@@ -8,8 +8,8 @@ import (
 // A clock that jumps ahead by years and is corrected within an hour expires no offsets. After that hour the new
 // time applies.
 func TestOffsetsSurviveClockJump(t *testing.T) {
-	s := quickStage(t, Options{})
-	s.ask(9, commitOf("g", 3, ""))
+	s := newStrictFixture(t, Options{})
+	s.call(9, commitRequest("g", 3, ""))
 	f := func(where string, kept bool) {
 		t.Helper()
 		if got := s.groups["g"] != nil; got != kept {
@@ -21,7 +21,7 @@ func TestOffsetsSurviveClockJump(t *testing.T) {
 	s.now = s.now.Add(years)
 	s.wait(50 * time.Minute)
 	f("a wrong clock", true)
-	s.ask(9, commitOf("meanwhile", 1, ""))
+	s.call(9, commitRequest("meanwhile", 1, ""))
 	s.now = s.now.Add(-years)
 	s.wait(48 * time.Hour)
 	f("a clock set right", true)
@@ -38,11 +38,11 @@ func TestOffsetsSurviveClockJump(t *testing.T) {
 
 // Setting the clock back does not delay the next assignment.
 func TestAssignmentAfterClockIsSetBack(t *testing.T) {
-	s := quickStage(t, Options{})
+	s := newStrictFixture(t, Options{})
 	join := func(id string) {
-		q := beatOf("g", id, joinEpoch)
+		q := heartbeatRequest("g", id, joinEpoch)
 		q.SubscribedTopicNames = []string{"t"}
-		s.ask(1, q)
+		s.call(1, q)
 	}
 	join("a")
 	s.wait(2 * time.Second)
@@ -55,10 +55,10 @@ func TestAssignmentAfterClockIsSetBack(t *testing.T) {
 
 // Session timeouts use elapsed time, not the wall clock.
 func TestSessionsIgnoreClockJumps(t *testing.T) {
-	s := quickStage(t, Options{})
-	q := beatOf("g", "m", joinEpoch)
+	s := newStrictFixture(t, Options{})
+	q := heartbeatRequest("g", "m", joinEpoch)
 	q.SubscribedTopicNames = []string{"t"}
-	s.ask(1, q)
+	s.call(1, q)
 	for _, by := range []time.Duration{10_000 * time.Hour, -20_000 * time.Hour} {
 		s.wait(40 * time.Second)
 		s.now = s.now.Add(by)
@@ -66,7 +66,7 @@ func TestSessionsIgnoreClockJumps(t *testing.T) {
 		if s.groups["g"].consumer.members["m"] == nil {
 			t.Fatalf("a clock set by %v ends the session", by)
 		}
-		s.ask(1, beatOf("g", "m", s.groups["g"].consumer.members["m"].epoch))
+		s.call(1, heartbeatRequest("g", "m", s.groups["g"].consumer.members["m"].epoch))
 	}
 	s.wait(50 * time.Second)
 	if n := len(s.groups["g"].consumer.members); n > 0 {

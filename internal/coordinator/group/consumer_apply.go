@@ -10,20 +10,20 @@ import (
 )
 
 // consumerOf returns a record's consumer group, or nil if there is none and the record is a tombstone.
-func (m *consumerManager) consumerOf(id string, value []byte) (*group, *consumer) {
-	g := m.found(id, value)
+func (m *consumerManager) consumerOf(id string, value []byte) (*group, *consumerGroup) {
+	g := m.groupForRecord(id, value)
 	if g == nil || g.consumer == nil && value == nil {
 		return nil, nil
 	}
 	if g.consumer == nil {
-		g.consumer = newConsumer()
+		g.consumer = newConsumerGroup()
 		g.consumer.shard = m.shard
-		m.count(g.consumer.counted)
+		m.charge(g.consumer.chargedBytes)
 	}
 	return g, g.consumer
 }
 
-func (m *consumerManager) applyEpoch(value []byte) error {
+func (m *consumerManager) applyGroupEpoch(value []byte) error {
 	var k wire.ConsumerGroupMetadataRecordKey
 	if err := m.readKey(&k); err != nil {
 		return err
@@ -40,26 +40,26 @@ func (m *consumerManager) applyEpoch(value []byte) error {
 	case value != nil:
 		c.epoch, c.hash = v.Epoch, v.MetadataHash
 	default:
-		m.count(-c.counted)
+		m.charge(-c.chargedBytes)
 		g.consumer = nil
-		m.unwatch(g)
-		m.tidy(g)
+		m.stopGroupTimers(g)
+		m.dropIfDeleted(g)
 	}
 	return nil
 }
 
-func (m *consumerManager) applyOldTopics(value []byte) error {
+func (m *consumerManager) applyLegacyTopics(value []byte) error {
 	var k wire.ConsumerGroupPartitionMetadataRecordKey
 	if err := m.readKey(&k); err != nil {
 		return err
 	}
 	if _, c := m.consumerOf(k.GroupID, value); c != nil {
-		c.oldTopics = value != nil
+		c.hasLegacyTopicRecord = value != nil
 	}
 	return nil
 }
 
-func (m *consumerManager) applyTold(value []byte) error {
+func (m *consumerManager) applyMemberMetadata(value []byte) error {
 	var k wire.ConsumerGroupMemberMetadataRecordKey
 	if err := m.readKey(&k); err != nil {
 		return err
@@ -80,11 +80,11 @@ func (m *consumerManager) applyTold(value []byte) error {
 	}
 	member := c.copyOf(k.MemberID)
 	member.instance, member.rack, member.assignor, member.clientID, member.clientHost = v.InstanceID, v.RackID, v.ServerAssignor, v.ClientID, v.ClientHost
-	member.topics, member.regex, member.rebalanceTimeout = unique(v.SubscribedTopicNames), textOf(v.SubscribedTopicRegex), v.RebalanceTimeoutMs
+	member.topics, member.regex, member.rebalanceTimeout = sortedUnique(v.SubscribedTopicNames), textOf(v.SubscribedTopicRegex), v.RebalanceTimeoutMs
 	member.classic = nil
-	if told := v.ClassicMemberMetadata; told != nil {
-		member.classic = &classicSide{session: told.SessionTimeoutMs}
-		for _, p := range told.SupportedProtocols {
+	if reported := v.ClassicMemberMetadata; reported != nil {
+		member.classic = &classicMetadata{session: reported.SessionTimeoutMs}
+		for _, p := range reported.SupportedProtocols {
 			member.classic.protocols = append(member.classic.protocols, wire.JoinGroupRequestProtocol(p))
 		}
 	}
@@ -93,7 +93,7 @@ func (m *consumerManager) applyTold(value []byte) error {
 }
 
 // copyOf returns a member like the one with that id.
-func (c *consumer) copyOf(id string) *member {
+func (c *consumerGroup) copyOf(id string) *member {
 	old := c.members[id]
 	if old == nil {
 		return newMember(strings.Clone(id))
@@ -102,8 +102,8 @@ func (c *consumer) copyOf(id string) *member {
 	return &member
 }
 
-// unique sorts names and leaves each once.
-func unique(names []string) []string {
+// sortedUnique sorts names and leaves each once.
+func sortedUnique(names []string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
@@ -141,30 +141,30 @@ func (m *consumerManager) applyTarget(value []byte) error {
 		return nil
 	}
 	if value == nil {
-		c.forgetTarget(k.MemberID)
+		c.deleteTarget(k.MemberID)
 		return nil
 	}
 	var target assign.Assignment
 	for _, t := range v.TopicPartitions {
-		target = append(target, assign.Topic{ID: t.TopicID, Partitions: ascending(t.Partitions)})
+		target = append(target, assign.Topic{ID: t.TopicID, Partitions: sortedUniquePartitions(t.Partitions)})
 	}
-	c.setTarget(strings.Clone(k.MemberID), tidyAssignment(target))
+	c.setTarget(strings.Clone(k.MemberID), normalizeAssignment(target))
 	return nil
 }
 
-func ascending(list []int32) []int32 {
+func sortedUniquePartitions(list []int32) []int32 {
 	slices.Sort(list)
 	return slices.Compact(list)
 }
 
-// tidyAssignment puts topics in order, each once, and leaves out empty ones.
-func tidyAssignment(a assign.Assignment) assign.Assignment {
+// normalizeAssignment puts topics in order, each once, and leaves out empty ones.
+func normalizeAssignment(a assign.Assignment) assign.Assignment {
 	slices.SortStableFunc(a, func(x, y assign.Topic) int { return assign.Compare(x.ID, y.ID) })
 	a = slices.CompactFunc(a, func(x, y assign.Topic) bool { return x.ID == y.ID })
 	return slices.DeleteFunc(a, func(t assign.Topic) bool { return len(t.Partitions) == 0 })
 }
 
-func (m *consumerManager) applyCurrent(value []byte) error {
+func (m *consumerManager) applyCurrentAssignment(value []byte) error {
 	var k wire.ConsumerGroupCurrentMemberAssignmentRecordKey
 	if err := m.readKey(&k); err != nil {
 		return err
@@ -181,34 +181,34 @@ func (m *consumerManager) applyCurrent(value []byte) error {
 	}
 	member := c.copyOf(k.MemberID)
 	if value == nil {
-		member.epoch, member.previous, member.assigned, member.revoking = -1, -1, nil, nil
+		member.epoch, member.previousEpoch, member.assigned, member.revoking = -1, -1, nil, nil
 	} else {
-		member.epoch, member.previous, member.state = v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State)
-		member.assigned, member.revoking = holdingFrom(v.AssignedPartitions, v.MemberEpoch), holdingFrom(v.PartitionsPendingRevocation, v.MemberEpoch)
+		member.epoch, member.previousEpoch, member.state = v.MemberEpoch, v.PreviousMemberEpoch, memberState(v.State)
+		member.assigned, member.revoking = decodeOwned(v.AssignedPartitions, v.MemberEpoch), decodeOwned(v.PartitionsPendingRevocation, v.MemberEpoch)
 	}
 	c.setMember(member)
 	return nil
 }
 
-// holdingFrom decodes a member's partitions. Kafka before 4.4 did not record assignment epochs, so they default to
+// decodeOwned decodes a member's partitions. Kafka before 4.4 did not record assignment epochs, so they default to
 // the member epoch.
-func holdingFrom(topics []wire.ConsumerGroupCurrentMemberAssignmentRecordValueTopicPartitions, epoch int32) (h holding) {
+func decodeOwned(topics []wire.ConsumerGroupCurrentMemberAssignmentRecordValueTopicPartitions, epoch int32) (h ownedPartitions) {
 	for _, t := range topics {
-		list := make([]heldPartition, len(t.Partitions))
+		list := make([]ownedPartition, len(t.Partitions))
 		for i, n := range t.Partitions {
-			list[i] = heldPartition{n, max(epoch, 0)}
+			list[i] = ownedPartition{n, max(epoch, 0)}
 			if len(t.AssignmentEpochs) == len(list) {
 				list[i].epoch = t.AssignmentEpochs[i]
 			}
 		}
-		slices.SortStableFunc(list, func(a, b heldPartition) int { return cmp.Compare(a.n, b.n) })
-		list = slices.CompactFunc(list, func(a, b heldPartition) bool { return a.n == b.n })
+		slices.SortStableFunc(list, func(a, b ownedPartition) int { return cmp.Compare(a.index, b.index) })
+		list = slices.CompactFunc(list, func(a, b ownedPartition) bool { return a.index == b.index })
 		if len(list) > 0 {
-			h = append(h, held{t.TopicID, list})
+			h = append(h, ownedTopic{t.TopicID, list})
 		}
 	}
-	slices.SortStableFunc(h, func(a, b held) int { return assign.Compare(a.id, b.id) })
-	return slices.CompactFunc(h, func(a, b held) bool { return a.id == b.id })
+	slices.SortStableFunc(h, func(a, b ownedTopic) int { return assign.Compare(a.id, b.id) })
+	return slices.CompactFunc(h, func(a, b ownedTopic) bool { return a.id == b.id })
 }
 
 func (m *consumerManager) applyRegex(value []byte) error {
@@ -216,13 +216,13 @@ func (m *consumerManager) applyRegex(value []byte) error {
 	if err := m.readKey(&k); err != nil {
 		return err
 	}
-	var r *resolved
+	var r *resolvedRegex
 	if value != nil {
 		var v wire.ConsumerGroupRegularExpressionRecordValue
 		if err := readValue(value, &v); err != nil {
 			return err
 		}
-		r = &resolved{unique(v.Topics), v.Version, v.Timestamp}
+		r = &resolvedRegex{sortedUnique(v.Topics), v.Version, v.Timestamp}
 	}
 	if _, c := m.consumerOf(k.GroupID, value); c != nil {
 		c.setRegex(strings.Clone(k.RegularExpression), r)

@@ -10,51 +10,51 @@ import (
 // generation is its member epoch. There is no leader, and each member rebalances on its own.
 
 // joinConsumer handles JoinGroup from a classic member.
-func (m *consumerManager) joinConsumer(g *group, p parked, q *Request, body *wire.JoinGroupRequest) {
-	r, no := m.joinsConsumer(g, p, q, body)
-	if no != nil {
+func (m *consumerManager) joinConsumer(g *group, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
+	r, rejected := m.tryJoinConsumer(g, p, q, body)
+	if rejected != nil {
 		m.script.reset()
-		r = joinError(p.version, "", no.code)
+		r = joinError(p.version, "", rejected.code)
 	}
 	m.reply(p.to, r)
 }
 
-func (m *consumerManager) joinsConsumer(g *group, p parked, q *Request, body *wire.JoinGroupRequest) (*wire.JoinGroupResponse, *refusal) {
+func (m *consumerManager) tryJoinConsumer(g *group, p pendingJoin, q *Request, body *wire.JoinGroupRequest) (*wire.JoinGroupResponse, *rejection) {
 	c, unknown := g.consumer, body.MemberID == ""
 	if !m.mayUpgrade() && !m.mayDowngrade() {
-		return nil, refuseAs(wire.InconsistentGroupProtocol)
+		return nil, rejectWithCode(wire.InconsistentGroupProtocol)
 	}
 	if unknown {
 		body.MemberID = m.newConsumerID()
 	}
-	if no := m.mayEnter(c, body.MemberID, body.GroupInstanceID); no != nil {
-		return nil, no
+	if rejected := m.checkCapacity(c, body.MemberID, body.GroupInstanceID); rejected != nil {
+		return nil, rejected
 	}
 	names := make([]string, len(body.Protocols))
 	for i := range body.Protocols {
 		names[i] = body.Protocols[i].Name
 	}
 	if body.ProtocolType != consumerProtocol || !c.supports(names) {
-		return nil, refuseAs(wire.InconsistentGroupProtocol)
+		return nil, rejectWithCode(wire.InconsistentGroupProtocol)
 	}
 	if unknown && body.GroupInstanceID == nil && p.version >= knownIDVersion {
 		return joinError(p.version, body.MemberID, wire.MemberIDRequired), nil
 	}
-	s := &step{id: g.id, c: c, epoch: c.epoch}
-	var no *refusal
-	if s.member, no = m.whoJoins(s, body, unknown); no != nil {
-		return nil, no
+	s := &memberUpdate{id: g.id, c: c, epoch: c.epoch}
+	var rejected *rejection
+	if s.member, rejected = m.joiningMember(s, body, unknown); rejected != nil {
+		return nil, rejected
 	}
 	subscription, ok := readSubscription(body.Protocols[0].Metadata)
 	if !ok {
-		return nil, refuseAs(wire.InconsistentGroupProtocol)
+		return nil, rejectWithCode(wire.InconsistentGroupProtocol)
 	}
-	return m.joinStep(g, s, p, q, body, subscription)
+	return m.applyClassicJoin(g, s, p, q, body, subscription)
 }
 
-// whoJoins finds the member that sent a JoinGroup. A new member may use an ID that it was given earlier, which was
+// joiningMember finds the member that sent a JoinGroup. A new member may use an ID that it was given earlier, which was
 // not recorded.
-func (m *consumerManager) whoJoins(s *step, body *wire.JoinGroupRequest, unknown bool) (*member, *refusal) {
+func (m *consumerManager) joiningMember(s *memberUpdate, body *wire.JoinGroupRequest, unknown bool) (*member, *rejection) {
 	known := s.c.members[body.MemberID]
 	if body.GroupInstanceID == nil {
 		if known == nil {
@@ -71,83 +71,83 @@ func (m *consumerManager) whoJoins(s *step, body *wire.JoinGroupRequest, unknown
 	case unknown:
 		return m.replaceMember(s, old, body.MemberID), nil
 	case old == nil:
-		return nil, refuse(wire.UnknownMemberID, "Instance id %s is unknown.", *body.GroupInstanceID)
+		return nil, reject(wire.UnknownMemberID, "Instance id %s is unknown.", *body.GroupInstanceID)
 	case old.id != body.MemberID:
 		return nil, fencedBy(old, body.MemberID, *body.GroupInstanceID)
 	}
 	return old, nil
 }
 
-func (m *consumerManager) joinStep(g *group, s *step, p parked, q *Request, body *wire.JoinGroupRequest, told *wire.ConsumerProtocolSubscription) (*wire.JoinGroupResponse, *refusal) {
-	downgrades := m.endsNew(s.c, body.GroupInstanceID)
+func (m *consumerManager) applyClassicJoin(g *group, s *memberUpdate, p pendingJoin, q *Request, body *wire.JoinGroupRequest, reported *wire.ConsumerProtocolSubscription) (*wire.JoinGroupResponse, *rejection) {
+	downgrades := m.rejoinAllowsDowngrade(s.c, body.GroupInstanceID)
 	next := *s.member
 	s.next = &next
 	if body.GroupInstanceID != nil {
 		next.instance = body.GroupInstanceID
 	}
-	next.tellSubscription(told)
+	next.setSubscription(reported)
 	if next.regex = ""; body.RebalanceTimeoutMs != -1 {
 		next.rebalanceTimeout = body.RebalanceTimeoutMs
 	}
-	next.clientID, next.clientHost, next.classic = q.ClientID, q.ClientHost, &classicSide{body.SessionTimeoutMs, body.Protocols}
-	found, no := m.tell(s, q)
-	if no != nil {
-		return nil, no
+	next.clientID, next.clientHost, next.classic = q.ClientID, q.ClientHost, &classicMetadata{body.SessionTimeoutMs, body.Protocols}
+	found, rejected := m.writeMemberMetadata(s, q)
+	if rejected != nil {
+		return nil, rejected
 	}
-	owned := m.ownedBy(told)
-	m.bump(s, g, !slices.Equal(s.member.topics, next.topics) || found != regexSame)
+	owned := m.ownedBy(reported)
+	m.maybeBumpEpoch(s, g, !slices.Equal(s.member.topics, next.topics) || found != regexSame)
 	if !downgrades {
-		epoch, target := m.retarget(s)
-		if no := m.reconcile(s, epoch, target, owned); no != nil {
-			return nil, no
+		epoch, target := m.updateTarget(s)
+		if rejected := m.reconcile(s, epoch, target, owned); rejected != nil {
+			return nil, rejected
 		}
 	} else if s.c.assignmentEpoch >= s.epoch {
-		if no := m.reconcile(s, s.c.assignmentEpoch, s.c.target(s.next), owned); no != nil {
-			return nil, no
+		if rejected := m.reconcile(s, s.c.assignmentEpoch, s.c.target(s.next), owned); rejected != nil {
+			return nil, rejected
 		}
 	}
-	if !m.eachFits(s.id) {
-		return nil, refuseAs(wire.UnknownServerError)
+	if !m.eachRecordFits(s.id) {
+		return nil, rejectWithCode(wire.UnknownServerError)
 	}
-	if no := m.mayGrow(g, s); no != nil {
-		return nil, no
+	if rejected := m.checkMemory(g, s); rejected != nil {
+		return nil, rejected
 	}
-	r := joinAnswer(p.version)
+	r := newJoinResponse(p.version)
 	protocolType, protocol := consumerProtocol, body.Protocols[0].Name
 	r.MemberID, r.GenerationID, r.ProtocolType, r.ProtocolName = s.next.id, s.next.epoch, &protocolType, &protocol
 	if downgrades {
 		if !m.downgrade(g, nil, s.next, s.replacedOr(s.next.id), s.c.assignmentEpoch < s.epoch) {
-			return nil, refuseAs(wire.UnknownServerError)
+			return nil, rejectWithCode(wire.UnknownServerError)
 		}
 		return r, nil
 	}
-	g = m.enter(g, s)
-	m.watchRevocation(g, s)
-	m.lookForTopics(g, s, q)
-	m.in(&m.watchMember(g, s.next.id).session, body.SessionTimeoutMs)
+	g = m.updateVolatile(g, s)
+	m.updateRevokeTimer(g, s)
+	m.maybeResolveRegexes(g, s, q)
+	m.startTimer(&m.timersOf(g, s.next.id).session, body.SessionTimeoutMs)
 	m.expectSync(g, s.next.id, body.RebalanceTimeoutMs)
 	return r, nil
 }
 
 // replacedOr returns the ID of the replaced member, or id if there is none.
-func (s *step) replacedOr(id string) string {
+func (s *memberUpdate) replacedOr(id string) string {
 	if s.replaced != "" {
 		return s.replaced
 	}
 	return id
 }
 
-// endsNew reports whether a static member that rejoins as a classic member was the last to use the consumer
+// rejoinAllowsDowngrade reports whether a static member that rejoins as a classic member was the last to use the consumer
 // protocol, so that the group can be downgraded.
-func (m *consumerManager) endsNew(c *consumer, instance *string) bool {
+func (m *consumerManager) rejoinAllowsDowngrade(c *consumerGroup, instance *string) bool {
 	old := c.staticMember(instance)
-	return old != nil && old.classic == nil && c.classics == len(c.members)-1 && m.mayDowngrade() && len(c.members) <= m.settings.MaxSize
+	return old != nil && old.classic == nil && c.classicMembers == len(c.members)-1 && m.mayDowngrade() && len(c.members) <= m.settings.MaxSize
 }
 
 // ownedBy returns the partitions that a classic member reports as owned.
-func (m *consumerManager) ownedBy(told *wire.ConsumerProtocolSubscription) []wire.ConsumerGroupHeartbeatRequestTopicPartitions {
+func (m *consumerManager) ownedBy(reported *wire.ConsumerProtocolSubscription) []wire.ConsumerGroupHeartbeatRequestTopicPartitions {
 	owned := []wire.ConsumerGroupHeartbeatRequestTopicPartitions{}
-	for _, p := range told.OwnedPartitions {
+	for _, p := range reported.OwnedPartitions {
 		if t := m.image.Topic(p.Topic); t != nil {
 			owned = append(owned, wire.ConsumerGroupHeartbeatRequestTopicPartitions{TopicID: t.ID, Partitions: p.Partitions})
 		}
@@ -156,7 +156,7 @@ func (m *consumerManager) ownedBy(told *wire.ConsumerProtocolSubscription) []wir
 }
 
 // classicMemberOf finds the classic member that a request comes from.
-func (c *consumer) classicMemberOf(id string, instance *string) (*member, wire.ErrorCode) {
+func (c *consumerGroup) classicMemberOf(id string, instance *string) (*member, wire.ErrorCode) {
 	member := c.members[id]
 	if instance != nil {
 		member = c.staticMember(instance)
@@ -188,19 +188,19 @@ func (m *consumerManager) syncConsumer(g *group, body *wire.SyncGroupRequest) *w
 		m.expectJoin(g, member)
 		return syncError(wire.RebalanceInProgress)
 	}
-	assignment, ok := m.writeAssignment(assignmentOf(member.assigned), member.classic.protocols[0].Metadata)
+	assignment, ok := m.encodeAssignment(assignmentOf(member.assigned), member.classic.protocols[0].Metadata)
 	if !ok {
 		return syncError(wire.UnknownServerError)
 	}
-	m.timers.stop(m.watchMember(g, member.id).resync)
-	m.in(&m.watchMember(g, member.id).session, member.classic.session)
+	m.timers.stop(m.timersOf(g, member.id).resync)
+	m.startTimer(&m.timersOf(g, member.id).session, member.classic.session)
 	r := wire.NewSyncGroupResponse()
 	r.ProtocolType, r.ProtocolName, r.Assignment = body.ProtocolType, body.ProtocolName, assignment
 	return r
 }
 
 // protocol is the one that the member speaks: its first.
-func (c *classicSide) protocol() string {
+func (c *classicMetadata) protocol() string {
 	if len(c.protocols) == 0 {
 		return ""
 	}
@@ -217,8 +217,8 @@ func (m *consumerManager) heartbeatConsumer(g *group, body *wire.HeartbeatReques
 	case body.GenerationID != member.epoch:
 		return wire.IllegalGeneration
 	}
-	m.in(&m.watchMember(g, member.id).session, member.classic.session)
-	if member.epoch < c.assignmentEpoch || member.state == revoking || member.state == waiting && !c.waitsForOthers(member) {
+	m.startTimer(&m.timersOf(g, member.id).session, member.classic.session)
+	if member.epoch < c.assignmentEpoch || member.state == revoking || member.state == unreleased && !c.waitsForOthers(member) {
 		m.expectJoin(g, member)
 		return wire.RebalanceInProgress
 	}
@@ -226,26 +226,26 @@ func (m *consumerManager) heartbeatConsumer(g *group, body *wire.HeartbeatReques
 }
 
 // leaveConsumer handles LeaveGroup for members of a consumer group, of either protocol.
-func (m *consumerManager) leaveConsumer(g *group, leavers []wire.LeaveGroupRequestMemberIdentity, answers []wire.LeaveGroupResponseMemberResponse) {
+func (m *consumerManager) leaveConsumer(g *group, leavers []wire.LeaveGroupRequestMemberIdentity, results []wire.LeaveGroupResponseMemberResponse) {
 	var gone []*member
-	for i, who := range leavers {
-		member := g.consumer.members[who.MemberID]
-		if who.GroupInstanceID != nil {
-			member = g.consumer.staticMember(who.GroupInstanceID)
+	for i, sender := range leavers {
+		member := g.consumer.members[sender.MemberID]
+		if sender.GroupInstanceID != nil {
+			member = g.consumer.staticMember(sender.GroupInstanceID)
 		}
 		switch {
 		case member == nil:
 			continue // The result is already UNKNOWN_MEMBER_ID.
-		case who.GroupInstanceID != nil && who.MemberID != "" && member.id != who.MemberID:
-			answers[i].ErrorCode = int16(wire.FencedInstanceID)
+		case sender.GroupInstanceID != nil && sender.MemberID != "" && member.id != sender.MemberID:
+			results[i].ErrorCode = int16(wire.FencedInstanceID)
 			continue
 		}
-		answers[i].ErrorCode = int16(wire.None)
+		results[i].ErrorCode = int16(wire.None)
 		if !slices.Contains(gone, member) {
 			gone = append(gone, member)
 		}
 	}
 	if len(gone) > 0 {
-		m.expel(g, gone...)
+		m.removeMembers(g, gone...)
 	}
 }

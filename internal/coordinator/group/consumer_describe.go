@@ -22,11 +22,11 @@ func (m *consumerManager) consumerDescribe(body *wire.ConsumerGroupDescribeReque
 		case id == "":
 			out.ErrorCode = int16(wire.InvalidGroupID)
 		case g == nil:
-			no := notFound(id)
-			out.ErrorCode, out.ErrorMessage = int16(no.code), &no.message
+			rejected := notFound(id)
+			out.ErrorCode, out.ErrorMessage = int16(rejected.code), &rejected.message
 		case g.consumer == nil:
-			no := notConsumer(id)
-			out.ErrorCode, out.ErrorMessage = int16(no.code), &no.message
+			rejected := notConsumer(id)
+			out.ErrorCode, out.ErrorMessage = int16(rejected.code), &rejected.message
 		default:
 			m.describeConsumer(g.consumer, out)
 		}
@@ -34,7 +34,7 @@ func (m *consumerManager) consumerDescribe(body *wire.ConsumerGroupDescribeReque
 	return r
 }
 
-func (m *consumerManager) describeConsumer(c *consumer, out *wire.ConsumerGroupDescribeResponseDescribedGroup) {
+func (m *consumerManager) describeConsumer(c *consumerGroup, out *wire.ConsumerGroupDescribeResponseDescribedGroup) {
 	out.GroupState, out.GroupEpoch, out.AssignmentEpoch = c.state(), c.epoch, c.assignmentEpoch
 	out.AssignorName = m.assignorOf(c.assignors)
 	for _, id := range c.ids() {
@@ -45,7 +45,7 @@ func (m *consumerManager) describeConsumer(c *consumer, out *wire.ConsumerGroupD
 		described.ClientID, described.ClientHost, described.SubscribedTopicNames = member.clientID, member.clientHost, member.topics
 		regex := member.regex
 		described.SubscribedTopicRegex = &regex
-		described.Assignment.TopicPartitions = m.describeHeld(member)
+		described.Assignment.TopicPartitions = m.describeOwned(member)
 		described.TargetAssignment.TopicPartitions = m.describeTarget(c.targets[id])
 		if described.MemberType = 1; member.classic != nil {
 			described.MemberType = 0
@@ -54,10 +54,10 @@ func (m *consumerManager) describeConsumer(c *consumer, out *wire.ConsumerGroupD
 	}
 }
 
-// describeHeld returns a member's partitions, including those pending revocation.
-func (m *consumerManager) describeHeld(member *member) []wire.ConsumerGroupDescribeResponseTopicPartitions {
+// describeOwned returns a member's partitions, including those pending revocation.
+func (m *consumerManager) describeOwned(member *member) []wire.ConsumerGroupDescribeResponseTopicPartitions {
 	var all assign.Assignment
-	for _, h := range []holding{member.assigned, member.revoking} {
+	for _, h := range []ownedPartitions{member.assigned, member.revoking} {
 		for _, t := range h {
 			i := slices.IndexFunc(all, func(o assign.Topic) bool { return o.ID == t.id })
 			if i < 0 {
@@ -65,14 +65,14 @@ func (m *consumerManager) describeHeld(member *member) []wire.ConsumerGroupDescr
 				all = append(all, assign.Topic{ID: t.id})
 			}
 			for _, p := range t.partitions {
-				all[i].Partitions = append(all[i].Partitions, p.n)
+				all[i].Partitions = append(all[i].Partitions, p.index)
 			}
 		}
 	}
 	for i := range all {
 		slices.Sort(all[i].Partitions)
 	}
-	return m.describeTarget(tidyAssignment(all))
+	return m.describeTarget(normalizeAssignment(all))
 }
 
 // describeTarget adds topic names to an assignment and omits deleted topics.

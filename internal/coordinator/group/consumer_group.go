@@ -7,36 +7,36 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// consumer is the durable state of a consumer group (KIP-848). Only Apply mutates it, except for code that builds a
+// consumerGroup is the durable state of a consumer group (KIP-848). Only Apply mutates it, except for code that builds a
 // tentative group of its own.
-type consumer struct {
+type consumerGroup struct {
 	epoch           int32
 	hash            int64 // Of the topics that it is subscribed to.
 	assignmentEpoch int32
 	assignedAt      int64 // In milliseconds since 1970; 0 means never.
 	members         map[string]*member
 	targets         map[string]assign.Assignment
-	regexes         map[string]*resolved
-	// oldTopics means that the log has an obsolete record of a type that Kafka wrote before 4.0.
-	oldTopics bool
-	shard     *shard // Nil while the group is tentative.
-	counted   int    // Its memory in bytes.
+	regexes         map[string]*resolvedRegex
+	// hasLegacyTopicRecord means that the log has an obsolete record of a type that Kafka wrote before 4.0.
+	hasLegacyTopicRecord bool
+	shard                *shard // Nil while the group is tentative.
+	chargedBytes         int    // Its memory in bytes.
 
 	// Indexes derived from members and regexes.
-	static      map[string]string // Maps an instance ID to its member ID.
-	subscribers map[string]subscribers
-	wantRegex   map[string]int // How many members want an expression.
-	assignors   map[string]int // How many members want an assignor.
-	protocols   map[string]int // How many classic members speak a protocol.
-	classics    int            // How many classic members there are.
-	holders     map[model.TopicID]map[int32]int32
+	static           map[string]string // Maps an instance ID to its member ID.
+	subscribers      map[string]subscribers
+	regexSubscribers map[string]int // How many members want an expression.
+	assignors        map[string]int // How many members want an assignor.
+	protocols        map[string]int // How many classic members speak a protocol.
+	classicMembers   int            // How many classic members there are.
+	owners           map[model.TopicID]map[int32]int32
 }
 
 // subscribers counts the members that subscribe to a topic by name, and the regular expressions that match it.
 type subscribers struct{ names, regexes int }
 
-// resolved are the topics that a regular expression matches.
-type resolved struct {
+// resolvedRegex are the topics that a regular expression matches.
+type resolvedRegex struct {
 	topics  []string // In order.
 	version int64    // The last offset of the cluster's metadata that was looked at.
 	at      int64    // In milliseconds since 1970.
@@ -45,16 +45,16 @@ type resolved struct {
 // firstEpoch is the epoch of a group of which nothing was recorded.
 const firstEpoch = 1
 
-func newConsumer() *consumer {
-	return &consumer{
+func newConsumerGroup() *consumerGroup {
+	return &consumerGroup{
 		epoch: firstEpoch, assignmentEpoch: firstEpoch, members: map[string]*member{}, targets: map[string]assign.Assignment{},
-		regexes: map[string]*resolved{}, static: map[string]string{}, subscribers: map[string]subscribers{}, wantRegex: map[string]int{},
-		counted: consumerBytes, assignors: map[string]int{}, protocols: map[string]int{}, holders: map[model.TopicID]map[int32]int32{},
+		regexes: map[string]*resolvedRegex{}, static: map[string]string{}, subscribers: map[string]subscribers{}, regexSubscribers: map[string]int{},
+		chargedBytes: consumerBytes, assignors: map[string]int{}, protocols: map[string]int{}, owners: map[model.TopicID]map[int32]int32{},
 	}
 }
 
 // setMember adds a member, or replaces the one with the same ID.
-func (c *consumer) setMember(m *member) {
+func (c *consumerGroup) setMember(m *member) {
 	if old := c.members[m.id]; old != nil {
 		c.countMember(old, -1)
 	}
@@ -62,7 +62,7 @@ func (c *consumer) setMember(m *member) {
 	c.countMember(m, 1)
 }
 
-func (c *consumer) removeMember(id string) {
+func (c *consumerGroup) removeMember(id string) {
 	if old := c.members[id]; old != nil {
 		c.countMember(old, -1)
 		delete(c.members, id)
@@ -70,23 +70,23 @@ func (c *consumer) removeMember(id string) {
 }
 
 // countMember adds m to the derived indexes (by = 1) or removes it (by = -1).
-func (c *consumer) countMember(m *member, by int) {
-	c.count(by * m.bytes())
+func (c *consumerGroup) countMember(m *member, by int) {
+	c.charge(by * m.bytes())
 	c.countTopics(m, by)
 	if m.regex != "" {
-		add(c.wantRegex, m.regex, by)
+		adjustCount(c.regexSubscribers, m.regex, by)
 	}
 	if m.assignor != nil {
-		add(c.assignors, *m.assignor, by)
+		adjustCount(c.assignors, *m.assignor, by)
 	}
 	if m.classic != nil {
-		c.classics += by
+		c.classicMembers += by
 		for _, p := range m.classic.protocols {
-			add(c.protocols, p.Name, by)
+			adjustCount(c.protocols, p.Name, by)
 		}
 	}
-	c.countHeld(m.assigned, by)
-	c.countHeld(m.revoking, by)
+	c.countOwners(m.assigned, by)
+	c.countOwners(m.revoking, by)
 	switch {
 	case m.instance == nil:
 	case by > 0:
@@ -96,13 +96,13 @@ func (c *consumer) countMember(m *member, by int) {
 	}
 }
 
-func add(counts map[string]int, key string, by int) {
+func adjustCount(counts map[string]int, key string, by int) {
 	if counts[key] += by; counts[key] == 0 {
 		delete(counts, key)
 	}
 }
 
-func (c *consumer) countTopics(m *member, by int) {
+func (c *consumerGroup) countTopics(m *member, by int) {
 	for _, topic := range m.topics {
 		addSubscribers(c.subscribers, topic, subscribers{names: by})
 	}
@@ -118,50 +118,50 @@ func addSubscribers(counts map[string]subscribers, topic string, by subscribers)
 	counts[topic] = n
 }
 
-func (c *consumer) countHeld(h holding, by int) {
+func (c *consumerGroup) countOwners(h ownedPartitions, by int) {
 	for _, t := range h {
-		counts := c.holders[t.id]
+		counts := c.owners[t.id]
 		if counts == nil {
 			counts = make(map[int32]int32, len(t.partitions))
-			c.holders[t.id] = counts
+			c.owners[t.id] = counts
 		}
 		for _, p := range t.partitions {
-			if counts[p.n] += int32(by); counts[p.n] == 0 {
-				delete(counts, p.n)
+			if counts[p.index] += int32(by); counts[p.index] == 0 {
+				delete(counts, p.index)
 			}
 		}
 		if len(counts) == 0 {
-			delete(c.holders, t.id)
+			delete(c.owners, t.id)
 		}
 	}
 }
 
-// isHeld reports whether a partition is assigned to some member or pending revocation.
-func (c *consumer) isHeld(id model.TopicID, partition int32) bool {
-	return c.holders[id][partition] > 0
+// isOwned reports whether a partition is assigned to some member or pending revocation.
+func (c *consumerGroup) isOwned(id model.TopicID, partition int32) bool {
+	return c.owners[id][partition] > 0
 }
 
 // setRegex says what a regular expression matches; nil forgets it.
-func (c *consumer) setRegex(regex string, r *resolved) {
+func (c *consumerGroup) setRegex(regex string, r *resolvedRegex) {
 	if old := c.regexes[regex]; old != nil {
 		for _, topic := range old.topics {
 			addSubscribers(c.subscribers, topic, subscribers{regexes: -1})
 		}
-		c.count(-old.bytesOf(regex))
+		c.charge(-old.bytesOf(regex))
 		delete(c.regexes, regex)
 	}
 	if r == nil {
 		return
 	}
 	c.regexes[regex] = r
-	c.count(r.bytesOf(regex))
+	c.charge(r.bytesOf(regex))
 	for _, topic := range r.topics {
 		addSubscribers(c.subscribers, topic, subscribers{regexes: 1})
 	}
 }
 
 // staticMember is the member of an instance, or nil.
-func (c *consumer) staticMember(instance *string) *member {
+func (c *consumerGroup) staticMember(instance *string) *member {
 	if instance == nil {
 		return nil
 	}
@@ -173,7 +173,7 @@ func (c *consumer) staticMember(instance *string) *member {
 }
 
 // target returns a member's target assignment. A static member inherits that of the member it replaces.
-func (c *consumer) target(m *member) assign.Assignment {
+func (c *consumerGroup) target(m *member) assign.Assignment {
 	if m.instance == nil {
 		return c.targets[m.id]
 	}
@@ -181,7 +181,7 @@ func (c *consumer) target(m *member) assign.Assignment {
 }
 
 // state returns the group's state by Kafka's name. It scans all members.
-func (c *consumer) state() string {
+func (c *consumerGroup) state() string {
 	switch {
 	case len(c.members) == 0:
 		return "Empty"
@@ -196,10 +196,10 @@ func (c *consumer) state() string {
 	return "Stable"
 }
 
-// preferred returns the assignor that most members request, or "" if none does. Ties are broken as in Kafka.
-func preferred(counts map[string]int) (name string) {
+// preferredAssignor returns the assignor that most members request, or "" if none does. Ties are broken as in Kafka.
+func preferredAssignor(counts map[string]int) (name string) {
 	most := 0
-	for _, candidate := range []string{uniform, ranges} {
+	for _, candidate := range []string{uniformAssignor, rangeAssignor} {
 		if n := counts[candidate]; n > most {
 			name, most = candidate, n
 		}
@@ -209,13 +209,13 @@ func preferred(counts map[string]int) (name string) {
 
 // Names of the server-side assignors.
 const (
-	uniform = "uniform"
-	ranges  = "range"
+	uniformAssignor = "uniform"
+	rangeAssignor   = "range"
 )
 
-// lookedAt is when the regular expressions were resolved, and against which
+// lastResolution is when the regular expressions were resolved, and against which
 // version of the cluster's metadata. They are resolved together.
-func (c *consumer) lookedAt() (at, version int64, ever bool) {
+func (c *consumerGroup) lastResolution() (at, version int64, ever bool) {
 	for _, r := range c.regexes {
 		if !ever || r.at > at {
 			at, version, ever = r.at, r.version, true
@@ -225,14 +225,14 @@ func (c *consumer) lookedAt() (at, version int64, ever bool) {
 }
 
 // waitsForOthers reports whether another member still holds part of m's target assignment.
-func (c *consumer) waitsForOthers(m *member) bool {
-	if m.state != waiting {
+func (c *consumerGroup) waitsForOthers(m *member) bool {
+	if m.state != unreleased {
 		return false
 	}
 	for _, t := range c.targets[m.id] {
 		has := m.assigned.of(t.ID)
 		for _, n := range t.Partitions {
-			if _, ok := epochOf(has, n); !ok && c.isHeld(t.ID, n) {
+			if _, ok := epochOf(has, n); !ok && c.isOwned(t.ID, n) {
 				return true
 			}
 		}
@@ -242,18 +242,18 @@ func (c *consumer) waitsForOthers(m *member) bool {
 
 // supports reports whether a classic member with these protocols may be in the
 // group: all classic members must have one in common.
-func (c *consumer) supports(names []string) bool {
+func (c *consumerGroup) supports(names []string) bool {
 	if len(c.members) == 0 {
 		return len(names) > 0
 	}
-	return slices.ContainsFunc(names, func(name string) bool { return c.protocols[name] == c.classics })
+	return slices.ContainsFunc(names, func(name string) bool { return c.protocols[name] == c.classicMembers })
 }
 
 // ids are the members' ids in order.
-func (c *consumer) ids() []string { return sortedKeys(c.members) }
+func (c *consumerGroup) ids() []string { return sortedKeys(c.members) }
 
 // same reports whether the same topics were found before.
-func (r *resolved) same(old *resolved) bool {
+func (r *resolvedRegex) same(old *resolvedRegex) bool {
 	if old == nil {
 		return len(r.topics) == 0
 	}

@@ -16,18 +16,20 @@ const (
 	leaveStaticEpoch = -2 // A static member leaves temporarily.
 )
 
-// ownIDVersion is the version of ConsumerGroupHeartbeat from which members bring
+// clientMemberIDVersion is the version of ConsumerGroupHeartbeat from which members bring
 // an id of their own (KIP-1082).
-const ownIDVersion = 1
+const clientMemberIDVersion = 1
 
-// TakesConsumers reports whether the consumer group protocol (KIP-848) is enabled by a broker's settings and the
+// ConsumerProtocolEnabled reports whether the consumer group protocol (KIP-848) is enabled by a broker's settings and the
 // cluster's features.
-func TakesConsumers(settings *config.Groups, image *metadata.Image) bool {
+func ConsumerProtocolEnabled(settings *config.Groups, image *metadata.Image) bool {
 	p := settings.Protocols
 	return image.Feature("group.version") >= 1 && (len(p) == 0 || slices.Contains(p, consumerType))
 }
 
-func (m *consumerManager) consumersEnabled() bool { return TakesConsumers(&m.settings, m.image) }
+func (m *consumerManager) consumersEnabled() bool {
+	return ConsumerProtocolEnabled(&m.settings, m.image)
+}
 
 // consumerHeartbeat handles ConsumerGroupHeartbeat.
 func (m *consumerManager) consumerHeartbeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *wire.ConsumerGroupHeartbeatResponse {
@@ -36,20 +38,20 @@ func (m *consumerManager) consumerHeartbeat(q *Request, body *wire.ConsumerGroup
 		r.ErrorCode = int16(wire.UnsupportedVersion)
 		return r
 	}
-	no := m.checkBeat(q, body)
+	rejected := m.validateHeartbeat(q, body)
 	switch {
-	case no != nil:
+	case rejected != nil:
 	case body.MemberEpoch < 0:
-		no = m.leaveBeat(body, r)
+		rejected = m.handleLeaveHeartbeat(body, r)
 	default:
-		no = m.beat(q, body, r)
+		rejected = m.handleMemberHeartbeat(q, body, r)
 	}
-	if no != nil {
+	if rejected != nil {
 		m.script.reset()
 		r.Reset()
-		r.ErrorCode = int16(no.code)
-		if no.code != wire.UnknownServerError {
-			r.ErrorMessage = &no.message
+		r.ErrorCode = int16(rejected.code)
+		if rejected.code != wire.UnknownServerError {
+			r.ErrorMessage = &rejected.message
 		}
 	}
 	return r
@@ -60,10 +62,10 @@ func isBlank(p *string) bool {
 	return p != nil && strings.TrimFunc(*p, func(r rune) bool { return r <= ' ' }) == ""
 }
 
-// checkBeat validates a heartbeat without looking at the group.
-func (m *consumerManager) checkBeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *refusal {
-	bad := func(message string) *refusal { return &refusal{wire.InvalidRequest, message} }
-	switch known := q.Version >= ownIDVersion || body.MemberEpoch > 0 || body.MemberEpoch == leaveEpoch; {
+// validateHeartbeat validates a heartbeat without looking at the group.
+func (m *consumerManager) validateHeartbeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *rejection {
+	bad := func(message string) *rejection { return &rejection{wire.InvalidRequest, message} }
+	switch known := q.Version >= clientMemberIDVersion || body.MemberEpoch > 0 || body.MemberEpoch == leaveEpoch; {
 	case known && isBlank(&body.MemberID):
 		return bad("MemberId can't be empty.")
 	case isBlank(&body.GroupID):
@@ -86,83 +88,83 @@ func (m *consumerManager) checkBeat(q *Request, body *wire.ConsumerGroupHeartbea
 		return bad("MemberEpoch is invalid.")
 	}
 	if a := body.ServerAssignor; a != nil && !slices.Contains(m.settings.Assignors, *a) {
-		return refuse(wire.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *a, strings.Join(m.settings.Assignors, ", "))
+		return reject(wire.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *a, strings.Join(m.settings.Assignors, ", "))
 	}
 	return nil
 }
 
-// step is the pending change that a member's request makes to its group.
-type step struct {
-	id     string    // Of the group.
-	c      *consumer // The current group, or the converted one during an upgrade.
-	member *member   // The member before the request.
-	next   *member   // The member after the request.
-	epoch  int32     // The group's.
-	grown  int       // The growth of the target assignments, in bytes.
+// memberUpdate is the pending change that a member's request makes to its group.
+type memberUpdate struct {
+	id           string         // Of the group.
+	c            *consumerGroup // The current group, or the converted one during an upgrade.
+	member       *member        // The member before the request.
+	next         *member        // The member after the request.
+	epoch        int32          // The group's.
+	targetGrowth int            // The growth of the target assignments, in bytes.
 	// upgraded means that the group is being converted from a classic group.
 	upgraded bool
 	replaced string // The static member that next replaces.
-	// subscribers and wantRegex are those of the group with next in the place of
+	// subscribers and regexSubscribers are those of the group with next in the place of
 	// member; nil while they are c's.
-	subscribers map[string]subscribers
-	wantRegex   map[string]int
+	subscribers      map[string]subscribers
+	regexSubscribers map[string]int
 }
 
-// beat handles a heartbeat from a current or joining member.
-func (m *consumerManager) beat(q *Request, body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
+// handleMemberHeartbeat handles a heartbeat from a current or joining member.
+func (m *consumerManager) handleMemberHeartbeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *rejection {
 	joins := body.MemberEpoch == joinEpoch
 	g := m.group(body.GroupID)
-	s := &step{id: body.GroupID}
-	no := m.consumerFor(g, s, joins)
-	if no == nil {
-		no = m.mayEnter(s.c, body.MemberID, body.InstanceID)
+	s := &memberUpdate{id: body.GroupID}
+	rejected := m.findOrCreateGroup(g, s, joins)
+	if rejected == nil {
+		rejected = m.checkCapacity(s.c, body.MemberID, body.InstanceID)
 	}
-	if no == nil {
+	if rejected == nil {
 		if body.MemberID == "" {
 			body.MemberID = m.newConsumerID()
 		}
-		s.member, no = m.whoBeats(s, body, joins)
+		s.member, rejected = m.heartbeatMember(s, body, joins)
 	}
-	if no != nil {
-		return no
+	if rejected != nil {
+		return rejected
 	}
 	next := *s.member
 	s.next = &next
-	next.take(q, body)
-	found, no := m.tell(s, q)
-	if no != nil {
-		return no
+	next.updateFrom(q, body)
+	found, rejected := m.writeMemberMetadata(s, q)
+	if rejected != nil {
+		return rejected
 	}
 	assignorChanged := m.assignorOf(s.c.assignors) != m.assignorOf(s.c.assignorsWith(s.member, s.next))
-	m.bump(s, g, !slices.Equal(s.member.topics, s.next.topics) || found == regexResolved || assignorChanged)
-	targetEpoch, target := m.retarget(s)
-	if no := m.reconcile(s, targetEpoch, target, body.TopicPartitions); no != nil {
-		return no
+	m.maybeBumpEpoch(s, g, !slices.Equal(s.member.topics, s.next.topics) || found == regexResolved || assignorChanged)
+	targetEpoch, target := m.updateTarget(s)
+	if rejected := m.reconcile(s, targetEpoch, target, body.TopicPartitions); rejected != nil {
+		return rejected
 	}
-	if !m.eachFits(s.id) {
-		return refuseAs(wire.UnknownServerError)
+	if !m.eachRecordFits(s.id) {
+		return rejectWithCode(wire.UnknownServerError)
 	}
-	if no := m.mayGrow(g, s); no != nil {
+	if rejected := m.checkMemory(g, s); rejected != nil {
 		if s.c.members[s.next.id] != nil {
-			m.beatsAgain(g, s.next.id)
+			m.restartSession(g, s.next.id)
 		}
-		return no
+		return rejected
 	}
-	g = m.enter(g, s)
-	m.beatsAgain(g, s.next.id)
-	m.watchRevocation(g, s)
-	m.lookForTopics(g, s, q)
+	g = m.updateVolatile(g, s)
+	m.restartSession(g, s.next.id)
+	m.updateRevokeTimer(g, s)
+	m.maybeResolveRegexes(g, s, q)
 
 	r.MemberID, r.MemberEpoch, r.HeartbeatIntervalMs = &s.next.id, s.next.epoch, m.heartbeatInterval(g.id)
 	full := body.RebalanceTimeoutMs != -1 && (body.SubscribedTopicNames != nil || body.SubscribedTopicRegex != nil) && body.TopicPartitions != nil
 	if joins || full || !s.member.assigned.equal(s.next.assigned) {
-		r.Assignment = assignmentAnswer(s.next.assigned)
+		r.Assignment = assignmentResponse(s.next.assigned)
 	}
 	return nil
 }
 
-// take updates the member from a heartbeat. Omitted fields keep their values.
-func (m *member) take(q *Request, body *wire.ConsumerGroupHeartbeatRequest) {
+// updateFrom updates the member from a heartbeat. Omitted fields keep their values.
+func (m *member) updateFrom(q *Request, body *wire.ConsumerGroupHeartbeatRequest) {
 	if body.InstanceID != nil {
 		m.instance = body.InstanceID
 	}
@@ -176,7 +178,7 @@ func (m *member) take(q *Request, body *wire.ConsumerGroupHeartbeatRequest) {
 		m.assignor = body.ServerAssignor
 	}
 	if body.SubscribedTopicNames != nil {
-		m.topics = unique(body.SubscribedTopicNames)
+		m.topics = sortedUnique(body.SubscribedTopicNames)
 	}
 	if body.SubscribedTopicRegex != nil {
 		m.regex = *body.SubscribedTopicRegex
@@ -184,37 +186,37 @@ func (m *member) take(q *Request, body *wire.ConsumerGroupHeartbeatRequest) {
 	m.clientID, m.clientHost, m.classic = q.ClientID, q.ClientHost, nil
 }
 
-func assignmentAnswer(h holding) *wire.ConsumerGroupHeartbeatResponseAssignment {
+func assignmentResponse(h ownedPartitions) *wire.ConsumerGroupHeartbeatResponseAssignment {
 	a := &wire.ConsumerGroupHeartbeatResponseAssignment{TopicPartitions: make([]wire.ConsumerGroupHeartbeatResponseTopicPartitions, len(h))}
 	for i, t := range h {
 		out := &a.TopicPartitions[i]
 		out.TopicID, out.Partitions = t.id, make([]int32, len(t.partitions))
 		for j, p := range t.partitions {
-			out.Partitions[j] = p.n
+			out.Partitions[j] = p.index
 		}
 	}
 	return a
 }
 
-// consumerFor finds the consumer group of a step. A joining member may create it, or convert a classic group.
-func (m *consumerManager) consumerFor(g *group, s *step, joins bool) *refusal {
+// findOrCreateGroup finds the consumer group of a step. A joining member may create it, or convert a classic group.
+func (m *consumerManager) findOrCreateGroup(g *group, s *memberUpdate, joins bool) *rejection {
 	switch {
 	case g == nil && !joins:
-		return refuse(wire.GroupIDNotFound, "Consumer group %s not found.", s.id)
+		return reject(wire.GroupIDNotFound, "Consumer group %s not found.", s.id)
 	case g != nil && g.consumer != nil:
 		s.c = g.consumer
 	case g != nil && !joins:
 		return notConsumer(s.id)
 	case g == nil || m.classic.isEmpty(g):
 		if g != nil && g.record != nil {
-			m.script.forgetClassic(g.id)
+			m.script.deleteClassic(g.id)
 		}
-		s.c = newConsumer()
+		s.c = newConsumerGroup()
 		s.upgraded = g != nil
 	default:
-		c, no := m.upgrade(g)
-		if no != nil {
-			return no
+		c, rejected := m.upgrade(g)
+		if rejected != nil {
+			return rejected
 		}
 		s.c, s.upgraded = c, true
 	}
@@ -222,35 +224,35 @@ func (m *consumerManager) consumerFor(g *group, s *step, joins bool) *refusal {
 	return nil
 }
 
-// mayEnter checks that the group has room for a new member.
-func (m *consumerManager) mayEnter(c *consumer, id string, instance *string) *refusal {
+// checkCapacity checks that the group has room for a new member.
+func (m *consumerManager) checkCapacity(c *consumerGroup, id string, instance *string) *rejection {
 	limit := min(m.settings.ConsumerMaxSize, maxMembers)
 	if c.staticMember(instance) != nil || len(c.members) < limit || id != "" && c.members[id] != nil {
 		return nil
 	}
-	return refuse(wire.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", limit)
+	return reject(wire.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", limit)
 }
 
-// whoBeats finds the member that a heartbeat comes from.
-func (m *consumerManager) whoBeats(s *step, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *refusal) {
+// heartbeatMember finds the member that a heartbeat comes from.
+func (m *consumerManager) heartbeatMember(s *memberUpdate, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *rejection) {
 	if body.InstanceID != nil {
-		return m.staticBeats(s, body, joins)
+		return m.staticHeartbeatMember(s, body, joins)
 	}
 	member := s.c.members[body.MemberID]
 	if member == nil {
 		if !joins {
-			return nil, noMember(s.id, body.MemberID)
+			return nil, unknownMember(s.id, body.MemberID)
 		}
 		member = newMember(body.MemberID)
 	}
 	return member, member.checkEpoch(body)
 }
 
-func noMember(group, id string) *refusal {
-	return refuse(wire.UnknownMemberID, "Member %s is not a member of group %s.", id, group)
+func unknownMember(group, id string) *rejection {
+	return reject(wire.UnknownMemberID, "Member %s is not a member of group %s.", id, group)
 }
 
-func (m *consumerManager) staticBeats(s *step, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *refusal) {
+func (m *consumerManager) staticHeartbeatMember(s *memberUpdate, body *wire.ConsumerGroupHeartbeatRequest, joins bool) (*member, *rejection) {
 	old := s.c.staticMember(body.InstanceID)
 	switch {
 	case joins && old == nil:
@@ -259,45 +261,45 @@ func (m *consumerManager) staticBeats(s *step, body *wire.ConsumerGroupHeartbeat
 		}
 		return newMember(body.MemberID), nil
 	case joins && old.classic == nil && old.epoch != leaveStaticEpoch:
-		return nil, refuse(wire.UnreleasedInstanceID,
+		return nil, reject(wire.UnreleasedInstanceID,
 			"Static member %s with instance id %s cannot join the group because the instance id is owned by %s member.", body.MemberID, *body.InstanceID, old.id)
 	case joins:
 		return m.replaceMember(s, old, body.MemberID), nil
 	case old == nil:
-		return nil, refuse(wire.UnknownMemberID, "Instance id %s is unknown.", *body.InstanceID)
+		return nil, reject(wire.UnknownMemberID, "Instance id %s is unknown.", *body.InstanceID)
 	case old.id != body.MemberID:
 		return nil, fencedBy(old, body.MemberID, *body.InstanceID)
 	}
 	return old, old.checkEpoch(body)
 }
 
-func fencedBy(old *member, id, instance string) *refusal {
-	return refuse(wire.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, old.id)
+func fencedBy(old *member, id, instance string) *rejection {
+	return reject(wire.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, old.id)
 }
 
 // replaceMember writes the records that move a static member's state to a new member ID.
-func (m *consumerManager) replaceMember(s *step, old *member, id string) *member {
+func (m *consumerManager) replaceMember(s *memberUpdate, old *member, id string) *member {
 	next := *old
-	next.id, next.epoch, next.previous = id, 0, 0
+	next.id, next.epoch, next.previousEpoch = id, 0, 0
 	s.replaced = old.id
-	m.script.forgetMember(s.id, old.id)
-	m.script.told(s.id, &next)
+	m.script.deleteMember(s.id, old.id)
+	m.script.memberMetadata(s.id, &next)
 	m.script.target(s.id, id, s.c.targets[old.id])
-	m.script.current(s.id, &next)
+	m.script.currentAssignment(s.id, &next)
 	return &next
 }
 
 // checkEpoch fences a member whose epoch does not match. The previous epoch is accepted, in case a response was
 // lost, if the member owns only partitions assigned to it.
-func (m *member) checkEpoch(body *wire.ConsumerGroupHeartbeatRequest) *refusal {
+func (m *member) checkEpoch(body *wire.ConsumerGroupHeartbeatRequest) *rejection {
 	switch e := body.MemberEpoch; {
 	case e == joinEpoch:
 		return nil
 	case e > m.epoch:
-		return refuse(wire.FencedMemberEpoch,
+		return reject(wire.FencedMemberEpoch,
 			"The consumer group member has a greater member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", e, m.epoch)
-	case e < m.epoch && (e != m.previous || !m.assigned.covers(body.TopicPartitions)):
-		return refuse(wire.FencedMemberEpoch,
+	case e < m.epoch && (e != m.previousEpoch || !m.assigned.covers(body.TopicPartitions)):
+		return reject(wire.FencedMemberEpoch,
 			"The consumer group member has a smaller member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", e, m.epoch)
 	}
 	return nil
@@ -305,7 +307,7 @@ func (m *member) checkEpoch(body *wire.ConsumerGroupHeartbeatRequest) *refusal {
 
 // covers reports whether a member's owned partitions are a subset of h. It returns false if the member did not
 // report them.
-func (h holding) covers(owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) bool {
+func (h ownedPartitions) covers(owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) bool {
 	if owned == nil {
 		return false
 	}
@@ -323,17 +325,17 @@ func (h holding) covers(owned []wire.ConsumerGroupHeartbeatRequestTopicPartition
 	return true
 }
 
-// tell records changed member metadata, and returns its effect on the group's regular expressions.
-func (m *consumerManager) tell(s *step, q *Request) (regexChange, *refusal) {
-	if s.c.members[s.next.id] == nil || !s.next.toldTheSame(s.member) {
-		m.script.told(s.id, s.next)
+// writeMemberMetadata records changed member metadata, and returns its effect on the group's regular expressions.
+func (m *consumerManager) writeMemberMetadata(s *memberUpdate, q *Request) (regexChange, *rejection) {
+	if s.c.members[s.next.id] == nil || !s.next.sameMetadata(s.member) {
+		m.script.memberMetadata(s.id, s.next)
 	}
 	return m.changeRegex(s)
 }
 
 // assignorsWith counts the assignors that are wanted with next in the place of
 // member.
-func (c *consumer) assignorsWith(member, next *member) map[string]int {
+func (c *consumerGroup) assignorsWith(member, next *member) map[string]int {
 	if sameText(member.assignor, next.assignor) && c.members[member.id] != nil {
 		return c.assignors
 	}
@@ -342,40 +344,40 @@ func (c *consumer) assignorsWith(member, next *member) map[string]int {
 		counts[name] = n
 	}
 	if member.assignor != nil {
-		add(counts, *member.assignor, -1)
+		adjustCount(counts, *member.assignor, -1)
 	}
 	if next.assignor != nil {
-		add(counts, *next.assignor, 1)
+		adjustCount(counts, *next.assignor, 1)
 	}
 	return counts
 }
 
 // assignorOf is the assignor that a group uses.
 func (m *consumerManager) assignorOf(counts map[string]int) string {
-	if name := preferred(counts); name != "" && slices.Contains(m.settings.Assignors, name) {
+	if name := preferredAssignor(counts); name != "" && slices.Contains(m.settings.Assignors, name) {
 		return name
 	}
 	return m.settings.Assignors[0]
 }
 
-// bump increments the group epoch if the caller asks for it or the subscribed topics' metadata has changed.
-func (m *consumerManager) bump(s *step, g *group, bump bool) {
-	if !bump && g != nil && g.watch != nil && g.watch.fresh && g.consumer == s.c {
+// maybeBumpEpoch increments the group epoch if the caller asks for it or the subscribed topics' metadata has changed.
+func (m *consumerManager) maybeBumpEpoch(s *memberUpdate, g *group, bump bool) {
+	if !bump && g != nil && g.consumerLive != nil && g.consumerLive.hashCurrent && g.consumer == s.c {
 		return
 	}
-	s.subscribers, s.wantRegex = s.c.subscribersWith(s.member, s.next), s.c.wantRegexWith(s.member, s.next)
+	s.subscribers, s.regexSubscribers = s.c.subscribersWith(s.member, s.next), s.c.regexSubscribersWith(s.member, s.next)
 	hash := m.hashOf(s.subscribers)
 	if bump || hash != s.c.hash {
 		s.epoch++
 		m.script.groupEpoch(s.id, s.epoch, hash)
 	}
-	if s.c.oldTopics {
-		m.script.forgetOldTopics(s.id)
+	if s.c.hasLegacyTopicRecord {
+		m.script.deleteLegacyTopics(s.id)
 	}
 }
 
 // subscribersWith counts subscribers with next in the place of member.
-func (c *consumer) subscribersWith(member, next *member) map[string]subscribers {
+func (c *consumerGroup) subscribersWith(member, next *member) map[string]subscribers {
 	if slices.Equal(member.topics, next.topics) && member.regex == next.regex {
 		return c.subscribers
 	}
@@ -389,7 +391,7 @@ func (c *consumer) subscribersWith(member, next *member) map[string]subscribers 
 	for _, topic := range next.topics {
 		addSubscribers(counts, topic, subscribers{names: 1})
 	}
-	if old := c.regexes[member.regex]; old != nil && member.regex != next.regex && c.wantRegex[member.regex] == 1 {
+	if old := c.regexes[member.regex]; old != nil && member.regex != next.regex && c.regexSubscribers[member.regex] == 1 {
 		for _, topic := range old.topics {
 			addSubscribers(counts, topic, subscribers{regexes: -1})
 		}
@@ -397,19 +399,19 @@ func (c *consumer) subscribersWith(member, next *member) map[string]subscribers 
 	return counts
 }
 
-func (c *consumer) wantRegexWith(member, next *member) map[string]int {
+func (c *consumerGroup) regexSubscribersWith(member, next *member) map[string]int {
 	if member.regex == next.regex {
-		return c.wantRegex
+		return c.regexSubscribers
 	}
-	counts := make(map[string]int, len(c.wantRegex)+1)
-	for regex, n := range c.wantRegex {
+	counts := make(map[string]int, len(c.regexSubscribers)+1)
+	for regex, n := range c.regexSubscribers {
 		counts[regex] = n
 	}
 	if member.regex != "" {
-		add(counts, member.regex, -1)
+		adjustCount(counts, member.regex, -1)
 	}
 	if next.regex != "" {
-		add(counts, next.regex, 1)
+		adjustCount(counts, next.regex, 1)
 	}
 	return counts
 }
@@ -425,7 +427,7 @@ func (m *consumerManager) hashOf(topics map[string]subscribers) int64 {
 		known, ok := m.hashes[name]
 		if !ok || known.topic != t {
 			known.topic = t
-			m.hashing, known.hash = topicHash(m.hashing, m.image, t)
+			m.hashBuffer, known.hash = topicHash(m.hashBuffer, m.image, t)
 			if len(m.hashes) >= maxHashes {
 				clear(m.hashes)
 			}
@@ -440,24 +442,24 @@ func (m *consumerManager) hashOf(topics map[string]subscribers) int64 {
 // computed again.
 const maxHashes = 10_000
 
-// enter updates the group's volatile state to match the records being written.
-func (m *consumerManager) enter(g *group, s *step) *group {
+// updateVolatile updates the group's volatile state to match the records being written.
+func (m *consumerManager) updateVolatile(g *group, s *memberUpdate) *group {
 	if g == nil {
-		g = m.make(s.id)
+		g = m.createGroup(s.id)
 	}
 	if s.upgraded {
-		m.classic.endClassic(g)
-		m.watchClassics(g, s.c)
+		m.classic.stopClassic(g)
+		m.startClassicSessions(g, s.c)
 	}
-	m.watchOf(g).fresh = true
+	m.liveStateOf(g).hashCurrent = true
 	if s.replaced != s.next.id {
-		m.unwatchMember(g, s.replaced)
+		m.stopMemberTimers(g, s.replaced)
 	}
 	return g
 }
 
-// leaveBeat handles a heartbeat from a leaving member.
-func (m *consumerManager) leaveBeat(body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *refusal {
+// handleLeaveHeartbeat handles a heartbeat from a leaving member.
+func (m *consumerManager) handleLeaveHeartbeat(body *wire.ConsumerGroupHeartbeatRequest, r *wire.ConsumerGroupHeartbeatResponse) *rejection {
 	g := m.group(body.GroupID)
 	switch {
 	case g == nil:
@@ -471,32 +473,32 @@ func (m *consumerManager) leaveBeat(body *wire.ConsumerGroupHeartbeatRequest, r 
 	}
 	switch {
 	case member == nil && body.InstanceID != nil:
-		return refuse(wire.UnknownMemberID, "Instance id %s is unknown.", *body.InstanceID)
+		return reject(wire.UnknownMemberID, "Instance id %s is unknown.", *body.InstanceID)
 	case member == nil:
-		return noMember(body.GroupID, body.MemberID)
+		return unknownMember(body.GroupID, body.MemberID)
 	case member.id != body.MemberID:
 		return fencedBy(member, body.MemberID, *body.InstanceID)
 	}
 	r.MemberID, r.MemberEpoch = &body.MemberID, body.MemberEpoch
 	if body.InstanceID != nil && body.MemberEpoch == leaveStaticEpoch {
 		away := *member
-		away.epoch, away.revoking, away.assigned = leaveStaticEpoch, nil, member.assigned.at(0)
-		m.script.current(g.id, &away)
+		away.epoch, away.revoking, away.assigned = leaveStaticEpoch, nil, member.assigned.withEpoch(0)
+		m.script.currentAssignment(g.id, &away)
 		return nil
 	}
-	m.expel(g, member)
+	m.removeMembers(g, member)
 	return nil
 }
 
-// mayGrow checks that a step fits the memory budget. If not, a new member or a metadata change is rejected. An
+// checkMemory checks that a step fits the memory budget. If not, a new member or a metadata change is rejected. An
 // unchanged member keeps its assignment and gets a retriable error.
-func (m *consumerManager) mayGrow(g *group, s *step) *refusal {
+func (m *consumerManager) checkMemory(g *group, s *memberUpdate) *rejection {
 	if len(m.script.records) == 0 || m.hasMemory(g, s.grownBy(g)) {
 		return nil
 	}
 	old := s.c.members[s.replacedOr(s.next.id)]
-	if old == nil || s.replaced == "" && !s.next.toldTheSame(old) {
-		return refuse(wire.GroupMaxSizeReached, "The coordinator has no memory left for this.")
+	if old == nil || s.replaced == "" && !s.next.sameMetadata(old) {
+		return reject(wire.GroupMaxSizeReached, "The coordinator has no memory left for this.")
 	}
-	return refuseAs(wire.CoordinatorLoadInProgress)
+	return rejectWithCode(wire.CoordinatorLoadInProgress)
 }

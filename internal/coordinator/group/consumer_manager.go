@@ -13,37 +13,37 @@ type consumerManager struct {
 	// classic is used only to convert groups between the two protocols.
 	classic *classicManager
 
-	jobs map[string]*job // Regular expression resolutions in progress, by group.
+	jobs map[string]*regexJob // Regular expression resolutions in progress, by group.
 	// newTopics is the metadata version in which a topic was last created.
-	newTopics int64
-	hashes    map[string]hashed
-	hashing   []byte
+	newTopics  int64
+	hashes     map[string]cachedHash
+	hashBuffer []byte
 }
 
-// hashed is the hash of a topic as it was.
-type hashed struct {
+// cachedHash is the hash of a topic as it was.
+type cachedHash struct {
 	topic *metadata.Topic
 	hash  uint64
 }
 
 func newConsumerManager(s *shard, classic *classicManager) *consumerManager {
-	return &consumerManager{shard: s, classic: classic, jobs: map[string]*job{}, newTopics: s.version(), hashes: map[string]hashed{}}
+	return &consumerManager{shard: s, classic: classic, jobs: map[string]*regexJob{}, newTopics: s.metadataVersion(), hashes: map[string]cachedHash{}}
 }
 
 func (m *consumerManager) applyRecord(recordType int16, value []byte) (bool, error) {
 	switch recordType {
 	case wire.ConsumerGroupMetadataRecordType:
-		return true, m.applyEpoch(value)
+		return true, m.applyGroupEpoch(value)
 	case wire.ConsumerGroupPartitionMetadataRecordType:
-		return true, m.applyOldTopics(value)
+		return true, m.applyLegacyTopics(value)
 	case wire.ConsumerGroupMemberMetadataRecordType:
-		return true, m.applyTold(value)
+		return true, m.applyMemberMetadata(value)
 	case wire.ConsumerGroupTargetAssignmentMetadataRecordType:
 		return true, m.applyTargetEpoch(value)
 	case wire.ConsumerGroupTargetAssignmentMemberRecordType:
 		return true, m.applyTarget(value)
 	case wire.ConsumerGroupCurrentMemberAssignmentRecordType:
-		return true, m.applyCurrent(value)
+		return true, m.applyCurrentAssignment(value)
 	case wire.ConsumerGroupRegularExpressionRecordType:
 		return true, m.applyRegex(value)
 	}
@@ -57,45 +57,45 @@ func (m *consumerManager) listing(g *group) wire.ListGroupsResponseListedGroup {
 }
 
 func (m *consumerManager) writeTombstones(g *group) {
-	m.script.forgetConsumer(g.id, g.consumer, "", "")
+	m.script.deleteConsumerGroup(g.id, g.consumer, "", "")
 }
 
 func (m *consumerManager) release(g *group) {
-	m.unwatch(g)
+	m.stopGroupTimers(g)
 	m.endJob(g.id)
 }
 
-func (m *consumerManager) validateCommit(g *group, who *committer) (commitCheck, wire.ErrorCode) {
-	stale, code := g.consumer.mayCommit(who)
+func (m *consumerManager) validateCommit(g *group, sender *committer) (commitCheck, wire.ErrorCode) {
+	stale, code := g.consumer.checkCommit(sender)
 	if stale.member == nil {
 		return nil, code
 	}
 	return stale.check, code
 }
 
-func (c *consumer) mayCommit(who *committer) (latecomer, wire.ErrorCode) {
-	if who.generation < 0 && len(c.members) == 0 || who.txn && who.generation == -1 && who.member == "" && who.instance == nil {
-		return latecomer{}, wire.None
+func (c *consumerGroup) checkCommit(sender *committer) (staleCommitter, wire.ErrorCode) {
+	if sender.generation < 0 && len(c.members) == 0 || sender.txn && sender.generation == -1 && sender.member == "" && sender.instance == nil {
+		return staleCommitter{}, wire.None
 	}
-	member := c.members[who.member]
+	member := c.members[sender.member]
 	switch {
 	case member == nil:
-		return latecomer{}, wire.UnknownMemberID
-	case !who.txn && member.classic == nil && who.version < memberEpochVersion:
-		return latecomer{}, wire.UnsupportedVersion
-	case who.generation == member.epoch:
-		return latecomer{}, wire.None
-	case who.generation > member.epoch:
-		return latecomer{}, member.stale()
+		return staleCommitter{}, wire.UnknownMemberID
+	case !sender.txn && member.classic == nil && sender.version < memberEpochVersion:
+		return staleCommitter{}, wire.UnsupportedVersion
+	case sender.generation == member.epoch:
+		return staleCommitter{}, wire.None
+	case sender.generation > member.epoch:
+		return staleCommitter{}, member.staleEpochError()
 	}
-	return latecomer{member}, wire.None
+	return staleCommitter{member}, wire.None
 }
 
-// latecomer is a member of a consumer group whose commit is of an older epoch.
+// staleCommitter is a member of a consumer group whose commit is of an older epoch.
 // It may commit for the partitions that it had then and still has (KIP-1251).
-type latecomer struct{ member *member }
+type staleCommitter struct{ member *member }
 
-func (l latecomer) check(id model.TopicID, partition, epoch int32) wire.ErrorCode {
+func (l staleCommitter) check(id model.TopicID, partition, epoch int32) wire.ErrorCode {
 	got, ok := l.member.assigned.epoch(id, partition)
 	if !ok {
 		got, ok = l.member.revoking.epoch(id, partition)
@@ -103,11 +103,11 @@ func (l latecomer) check(id model.TopicID, partition, epoch int32) wire.ErrorCod
 	if ok && epoch >= got {
 		return wire.None
 	}
-	return l.member.stale()
+	return l.member.staleEpochError()
 }
 
-// stale returns the error code for a member with a wrong epoch.
-func (m *member) stale() wire.ErrorCode {
+// staleEpochError returns the error code for a member with a wrong epoch.
+func (m *member) staleEpochError() wire.ErrorCode {
 	if m.classic != nil {
 		return wire.IllegalGeneration
 	}
@@ -123,7 +123,7 @@ func (m *consumerManager) validateFetch(g *group, in *wire.OffsetFetchRequestGro
 	case member == nil:
 		return wire.UnknownMemberID
 	case member.epoch != in.MemberEpoch:
-		return member.stale()
+		return member.staleEpochError()
 	}
 	return wire.None
 }

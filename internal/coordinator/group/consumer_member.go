@@ -17,51 +17,51 @@ const (
 	stable memberState = 0
 	// revoking members must revoke partitions before they advance.
 	revoking memberState = 1
-	// waiting members get their remaining partitions once other members release them.
-	waiting memberState = 2
+	// unreleased members get their remaining partitions once other members release them.
+	unreleased memberState = 2
 )
 
-// held are partitions of one topic that a member has, in ascending order.
-type held struct {
+// ownedTopic are partitions of one topic that a member has, in ascending order.
+type ownedTopic struct {
 	id         model.TopicID
-	partitions []heldPartition
+	partitions []ownedPartition
 }
 
-// heldPartition is a partition, and the epoch in which the member got it.
-type heldPartition struct{ n, epoch int32 }
+// ownedPartition is a partition, and the epoch in which the member got it.
+type ownedPartition struct{ index, epoch int32 }
 
-// holding is a member's partitions, sorted by topic ID, without empty topics. It is immutable.
-type holding []held
+// ownedPartitions is a member's partitions, sorted by topic ID, without empty topics. It is immutable.
+type ownedPartitions []ownedTopic
 
-func (h holding) of(id model.TopicID) []heldPartition {
-	if i, ok := slices.BinarySearchFunc(h, id, func(t held, id model.TopicID) int { return assign.Compare(t.id, id) }); ok {
+func (h ownedPartitions) of(id model.TopicID) []ownedPartition {
+	if i, ok := slices.BinarySearchFunc(h, id, func(t ownedTopic, id model.TopicID) int { return assign.Compare(t.id, id) }); ok {
 		return h[i].partitions
 	}
 	return nil
 }
 
 // epoch is that in which the member got a partition.
-func (h holding) epoch(id model.TopicID, partition int32) (int32, bool) {
+func (h ownedPartitions) epoch(id model.TopicID, partition int32) (int32, bool) {
 	return epochOf(h.of(id), partition)
 }
 
-func epochOf(list []heldPartition, partition int32) (int32, bool) {
-	i, ok := slices.BinarySearchFunc(list, partition, func(p heldPartition, n int32) int { return cmp.Compare(p.n, n) })
+func epochOf(list []ownedPartition, partition int32) (int32, bool) {
+	i, ok := slices.BinarySearchFunc(list, partition, func(p ownedPartition, n int32) int { return cmp.Compare(p.index, n) })
 	if !ok {
 		return 0, false
 	}
 	return list[i].epoch, true
 }
 
-func (h holding) equal(o holding) bool {
-	return slices.EqualFunc(h, o, func(a, b held) bool { return a.id == b.id && slices.Equal(a.partitions, b.partitions) })
+func (h ownedPartitions) equal(o ownedPartitions) bool {
+	return slices.EqualFunc(h, o, func(a, b ownedTopic) bool { return a.id == b.id && slices.Equal(a.partitions, b.partitions) })
 }
 
-// at is the holding with all epochs set.
-func (h holding) at(epoch int32) holding {
-	out := make(holding, len(h))
+// withEpoch is the holding with all epochs set.
+func (h ownedPartitions) withEpoch(epoch int32) ownedPartitions {
+	out := make(ownedPartitions, len(h))
 	for i, t := range h {
-		out[i] = held{t.id, slices.Clone(t.partitions)}
+		out[i] = ownedTopic{t.id, slices.Clone(t.partitions)}
 		for j := range out[i].partitions {
 			out[i].partitions[j].epoch = epoch
 		}
@@ -69,26 +69,26 @@ func (h holding) at(epoch int32) holding {
 	return out
 }
 
-// holdingOf is an assignment, got in an epoch.
-func holdingOf(a assign.Assignment, epoch int32) holding {
-	var h holding
+// ownedFromAssignment is an assignment, got in an epoch.
+func ownedFromAssignment(a assign.Assignment, epoch int32) ownedPartitions {
+	var h ownedPartitions
 	for _, t := range a {
-		list := make([]heldPartition, len(t.Partitions))
+		list := make([]ownedPartition, len(t.Partitions))
 		for i, n := range t.Partitions {
-			list[i] = heldPartition{n, epoch}
+			list[i] = ownedPartition{n, epoch}
 		}
-		h = append(h, held{t.ID, list})
+		h = append(h, ownedTopic{t.ID, list})
 	}
 	return h
 }
 
-// classicSide is the JoinGroup data of a member that uses the classic protocol.
-type classicSide struct {
+// classicMetadata is the JoinGroup data of a member that uses the classic protocol.
+type classicMetadata struct {
 	session   int32 // In milliseconds.
 	protocols []wire.JoinGroupRequestProtocol
 }
 
-func (c *classicSide) equal(o *classicSide) bool {
+func (c *classicMetadata) equal(o *classicMetadata) bool {
 	if c == nil || o == nil {
 		return c == o
 	}
@@ -105,28 +105,28 @@ type member struct {
 	topics                   []string // In order, each once.
 	regex                    string
 	rebalanceTimeout         int32 // In milliseconds; -1 is unknown.
-	classic                  *classicSide
+	classic                  *classicMetadata
 
 	// From the current assignment record.
-	epoch, previous int32
-	state           memberState
-	assigned        holding
-	revoking        holding
+	epoch, previousEpoch int32
+	state                memberState
+	assigned             ownedPartitions
+	revoking             ownedPartitions
 }
 
 // newMember is a member of which nothing is known.
-func newMember(id string) *member { return &member{id: id, previous: -1, rebalanceTimeout: -1} }
+func newMember(id string) *member { return &member{id: id, previousEpoch: -1, rebalanceTimeout: -1} }
 
-// toldTheSame reports whether two members have the same metadata.
-func (m *member) toldTheSame(o *member) bool {
+// sameMetadata reports whether two members have the same metadata.
+func (m *member) sameMetadata(o *member) bool {
 	return m.id == o.id && sameText(m.instance, o.instance) && sameText(m.rack, o.rack) && sameText(m.assignor, o.assignor) &&
 		m.clientID == o.clientID && m.clientHost == o.clientHost && slices.Equal(m.topics, o.topics) && m.regex == o.regex &&
 		m.rebalanceTimeout == o.rebalanceTimeout && m.classic.equal(o.classic)
 }
 
-// isWhere reports whether two members have the same epochs, state and assignment.
-func (m *member) isWhere(o *member) bool {
-	return m.epoch == o.epoch && m.previous == o.previous && m.state == o.state && m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
+// sameAssignment reports whether two members have the same epochs, state and assignment.
+func (m *member) sameAssignment(o *member) bool {
+	return m.epoch == o.epoch && m.previousEpoch == o.previousEpoch && m.state == o.state && m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
 }
 
 // reconciled reports whether the member has what the target of an epoch says.

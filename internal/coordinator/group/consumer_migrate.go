@@ -22,45 +22,45 @@ func (m *consumerManager) policyIs(names ...string) bool {
 }
 
 // upgrade converts a non-empty classic group to a consumer group and writes its records.
-func (m *consumerManager) upgrade(g *group) (*consumer, *refusal) {
+func (m *consumerManager) upgrade(g *group) (*consumerGroup, *rejection) {
 	c := g.classic
-	no := func(why string) *refusal {
-		return refuse(wire.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
+	rejected := func(why string) *rejection {
+		return reject(wire.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", g.id, why)
 	}
 	switch {
 	case !m.mayUpgrade():
-		return nil, no("online upgrade is disabled")
+		return nil, rejected("online upgrade is disabled")
 	case !c.usesConsumerProtocol():
-		return nil, no("the group does not use the consumer embedded protocol")
+		return nil, rejected("the group does not use the consumer embedded protocol")
 	case len(c.members) > m.settings.ConsumerMaxSize:
-		return nil, no("the group size exceeds the consumer group maximum size")
+		return nil, rejected("the group size exceeds the consumer group maximum size")
 	case c.protocol == nil:
 		// It never had a generation; its members get one in a moment.
-		return nil, refuseAs(wire.CoordinatorLoadInProgress)
+		return nil, rejectWithCode(wire.CoordinatorLoadInProgress)
 	}
-	next := newConsumer()
+	next := newConsumerGroup()
 	next.epoch, next.assignmentEpoch = c.generation, c.generation
 	for _, id := range c.ids() {
 		member, why := m.upgradeMember(c, c.members[id])
 		if why != "" {
-			return nil, no(why)
+			return nil, rejected(why)
 		}
 		next.setMember(member)
 		next.setTarget(id, assignmentOf(member.assigned))
 	}
 	next.hash = m.hashOf(next.subscribers)
 	if g.record != nil {
-		m.script.forgetClassic(g.id)
+		m.script.deleteClassic(g.id)
 	}
 	m.writeConsumer(g.id, next)
 	return next, nil
 }
 
 // writeConsumer writes a consumer group whole.
-func (m *consumerManager) writeConsumer(id string, c *consumer) {
+func (m *consumerManager) writeConsumer(id string, c *consumerGroup) {
 	ids := c.ids()
 	for _, member := range ids {
-		m.script.told(id, c.members[member])
+		m.script.memberMetadata(id, c.members[member])
 	}
 	m.script.groupEpoch(id, c.epoch, c.hash)
 	for _, member := range ids {
@@ -68,12 +68,12 @@ func (m *consumerManager) writeConsumer(id string, c *consumer) {
 	}
 	m.script.targetEpoch(id, c.assignmentEpoch, c.assignedAt)
 	for _, member := range ids {
-		m.script.current(id, c.members[member])
+		m.script.currentAssignment(id, c.members[member])
 	}
 }
 
 // upgradeMember converts a classic member to a consumer group member, keeping its assignment.
-func (m *consumerManager) upgradeMember(c *classic, old *classicMember) (member *member, why string) {
+func (m *consumerManager) upgradeMember(c *classicGroup, old *classicMember) (member *member, why string) {
 	const malformed = "the embedded consumer protocol is malformed"
 	member = newMember(old.id)
 	var assigned assign.Assignment
@@ -87,7 +87,7 @@ func (m *consumerManager) upgradeMember(c *classic, old *classicMember) (member 
 		}
 		for _, p := range a.AssignedPartitions {
 			if t := m.image.Topic(p.Topic); t != nil {
-				assigned = append(assigned, assign.Topic{ID: t.ID, Partitions: ascending(p.Partitions)})
+				assigned = append(assigned, assign.Topic{ID: t.ID, Partitions: sortedUniquePartitions(p.Partitions)})
 			}
 		}
 	}
@@ -95,38 +95,38 @@ func (m *consumerManager) upgradeMember(c *classic, old *classicMember) (member 
 	if !ok {
 		return nil, malformed
 	}
-	member.tellSubscription(s)
-	member.instance, member.clientID, member.clientHost, member.rebalanceTimeout = old.instance, old.clientID, old.clientHost, old.rebalance
-	member.classic = &classicSide{old.session, old.protocols}
-	member.epoch, member.previous = c.generation, c.generation
-	member.assigned = holdingOf(tidyAssignment(assigned), c.generation)
+	member.setSubscription(s)
+	member.instance, member.clientID, member.clientHost, member.rebalanceTimeout = old.instance, old.clientID, old.clientHost, old.rebalanceTimeout
+	member.classic = &classicMetadata{old.sessionTimeout, old.protocols}
+	member.epoch, member.previousEpoch = c.generation, c.generation
+	member.assigned = ownedFromAssignment(normalizeAssignment(assigned), c.generation)
 	return member, ""
 }
 
-// tellSubscription updates the member from an embedded protocol subscription.
-func (m *member) tellSubscription(s *wire.ConsumerProtocolSubscription) {
-	m.topics = unique(s.Topics)
+// setSubscription updates the member from an embedded protocol subscription.
+func (m *member) setSubscription(s *wire.ConsumerProtocolSubscription) {
+	m.topics = sortedUnique(s.Topics)
 	if s.RackID != nil && *s.RackID != "" {
 		m.rack = s.RackID
 	}
 }
 
 // assignmentOf is a holding without its epochs.
-func assignmentOf(h holding) (a assign.Assignment) {
+func assignmentOf(h ownedPartitions) (a assign.Assignment) {
 	for _, t := range h {
 		list := make([]int32, len(t.partitions))
 		for i, p := range t.partitions {
-			list[i] = p.n
+			list[i] = p.index
 		}
 		a = append(a, assign.Topic{ID: t.id, Partitions: list})
 	}
 	return a
 }
 
-// expel removes members from a consumer group. If only classic members remain, the group may be downgraded.
-func (m *consumerManager) expel(g *group, members ...*member) {
+// removeMembers removes members from a consumer group. If only classic members remain, the group may be downgraded.
+func (m *consumerManager) removeMembers(g *group, members ...*member) {
 	c := g.consumer
-	if m.classicsRemain(c, members) && m.downgrade(g, members, nil, "", true) {
+	if m.canDowngradeWithout(c, members) && m.downgrade(g, members, nil, "", true) {
 		return
 	}
 	counts := make(map[string]subscribers, len(c.subscribers))
@@ -135,8 +135,8 @@ func (m *consumerManager) expel(g *group, members ...*member) {
 	}
 	regexes := map[string]int{}
 	for _, member := range members {
-		m.script.forgetMember(g.id, member.id)
-		m.unwatchMember(g, member.id)
+		m.script.deleteMember(g.id, member.id)
+		m.stopMemberTimers(g, member.id)
 		for _, topic := range member.topics {
 			addSubscribers(counts, topic, subscribers{names: -1})
 		}
@@ -145,10 +145,10 @@ func (m *consumerManager) expel(g *group, members ...*member) {
 		}
 	}
 	for _, regex := range sortedKeys(regexes) {
-		if regexes[regex] < c.wantRegex[regex] {
+		if regexes[regex] < c.regexSubscribers[regex] {
 			continue
 		}
-		m.script.forgetRegex(g.id, regex)
+		m.script.deleteRegex(g.id, regex)
 		if r := c.regexes[regex]; r != nil {
 			for _, topic := range r.topics {
 				addSubscribers(counts, topic, subscribers{regexes: -1})
@@ -161,9 +161,9 @@ func (m *consumerManager) expel(g *group, members ...*member) {
 	}
 }
 
-// classicsRemain reports whether a group can be downgraded once the given members are removed.
-func (m *consumerManager) classicsRemain(c *consumer, without []*member) bool {
-	classics, all := c.classics, len(c.members)-len(without)
+// canDowngradeWithout reports whether a group can be downgraded once the given members are removed.
+func (m *consumerManager) canDowngradeWithout(c *consumerGroup, without []*member) bool {
+	classics, all := c.classicMembers, len(c.members)-len(without)
 	for _, member := range without {
 		if member.classic != nil {
 			classics--
@@ -176,7 +176,7 @@ func (m *consumerManager) classicsRemain(c *consumer, without []*member) bool {
 // one with joins. It reports whether it succeeded.
 func (m *consumerManager) downgrade(g *group, without []*member, joins *member, replaced string, rebalance bool) bool {
 	c := g.consumer
-	next := newClassic(g, m.millis)
+	next := newClassicGroup(g, m.millis)
 	next.state, next.protocolType, next.generation = classicStable, consumerProtocol, c.epoch
 	for _, id := range c.ids() {
 		member := c.members[id]
@@ -187,54 +187,54 @@ func (m *consumerManager) downgrade(g *group, without []*member, joins *member, 
 	if joins != nil {
 		next.add(m.downgradeMember(g.id, joins))
 	}
-	protocol := next.choose()
+	protocol := next.selectProtocol()
 	next.protocol = &protocol
-	next.findTopics()
+	next.updateSubscribedTopics()
 	for id, member := range next.members {
 		target := c.targets[id]
 		if joins != nil && id == joins.id {
 			target = c.targets[replaced]
 		}
 		var ok bool
-		if member.assignment, ok = m.writeAssignment(target, member.metadata(protocol)); !ok {
+		if member.assignment, ok = m.encodeAssignment(target, member.metadata(protocol)); !ok {
 			return false
 		}
 	}
-	before := m.script.here()
+	before := m.script.position()
 	by := ""
 	if joins != nil {
 		by = joins.id
 	}
-	m.script.forgetConsumer(g.id, c, replaced, by)
-	m.script.classic(g.id, next.recordOf())
-	if !m.eachFits(g.id) {
+	m.script.deleteConsumerGroup(g.id, c, replaced, by)
+	m.script.classic(g.id, next.toRecord())
+	if !m.eachRecordFits(g.id) {
 		m.script.rewind(before)
 		return false
 	}
-	m.unwatch(g)
-	g.endClassic()
+	m.stopGroupTimers(g)
+	g.clearClassic()
 	g.classic = next
-	next.begin(m.shard)
+	next.startCharging(m.shard)
 	for _, id := range next.ids() {
-		m.classic.alive(next.members[id])
+		m.classic.restartSession(next.members[id])
 	}
 	if rebalance {
-		m.classic.prepare(next)
+		m.classic.prepareRebalance(next)
 	}
 	return true
 }
 
 func (m *consumerManager) downgradeMember(group string, old *member) *classicMember {
 	return &classicMember{
-		id: old.id, instance: old.instance, clientID: old.clientID, clientHost: old.clientHost, rebalance: old.rebalanceTimeout,
-		session: old.classic.session, protocols: old.classic.protocols,
-		timer: timer{alarm: sessionAlarm, group: group, member: old.id},
+		id: old.id, instance: old.instance, clientID: old.clientID, clientHost: old.clientHost, rebalanceTimeout: old.rebalanceTimeout,
+		sessionTimeout: old.classic.session, protocols: old.classic.protocols,
+		timer: timer{kind: sessionTimeout, group: group, member: old.id},
 	}
 }
 
-// writeAssignment writes an assignment as the leader of a classic group would, in
+// encodeAssignment writes an assignment as the leader of a classic group would, in
 // the version that the member speaks.
-func (m *consumerManager) writeAssignment(a assign.Assignment, metadata []byte) ([]byte, bool) {
+func (m *consumerManager) encodeAssignment(a assign.Assignment, metadata []byte) ([]byte, bool) {
 	version, _, ok := consumerVersion(metadata)
 	if !ok {
 		return nil, false

@@ -9,18 +9,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// retarget returns the member's target assignment. If the group epoch is ahead of the assignment epoch, it computes
+// updateTarget returns the member's target assignment. If the group epoch is ahead of the assignment epoch, it computes
 // a new one, at most once per group.consumer.assignment.interval.ms so that members that join together are assigned
 // together.
-func (m *consumerManager) retarget(s *step) (epoch int32, target assign.Assignment) {
+func (m *consumerManager) updateTarget(s *memberUpdate) (epoch int32, target assign.Assignment) {
 	if s.c.assignmentEpoch >= s.epoch || !m.mayAssign(s) {
 		return s.c.assignmentEpoch, s.c.target(s.next)
 	}
 	members := m.assignees(s)
-	g := assign.Group{Members: members, Same: s.isSame(len(members)), Partitions: m.partitions}
-	m.wanted(s, &g)
+	g := assign.Group{Members: members, Homogeneous: s.isHomogeneous(len(members)), Partitions: m.partitions}
+	m.fillSubscriptions(s, &g)
 	assignor := assign.Uniform
-	if m.assignorOf(s.c.assignorsWith(s.member, s.next)) == ranges {
+	if m.assignorOf(s.c.assignorsWith(s.member, s.next)) == rangeAssignor {
 		assignor = assign.Range
 	}
 	for i, a := range assignor(g) {
@@ -30,9 +30,9 @@ func (m *consumerManager) retarget(s *step) (epoch int32, target assign.Assignme
 		}
 		if old, ok := s.c.targets[s.predecessor(id)]; !ok || !old.Equal(a) {
 			m.script.target(s.id, id, a)
-			s.grown += bytesOfTarget(id, a)
+			s.targetGrowth += bytesOfTarget(id, a)
 			if ok {
-				s.grown -= bytesOfTarget(id, old)
+				s.targetGrowth -= bytesOfTarget(id, old)
 			}
 		}
 	}
@@ -40,7 +40,7 @@ func (m *consumerManager) retarget(s *step) (epoch int32, target assign.Assignme
 	return s.epoch, target
 }
 
-func (m *consumerManager) mayAssign(s *step) bool {
+func (m *consumerManager) mayAssign(s *memberUpdate) bool {
 	at := s.c.assignedAt // A future time means that the clock has been set back.
 	return at == 0 || m.millis < at || m.millis >= at+m.assignmentInterval(s.id)
 }
@@ -53,7 +53,7 @@ func (m *consumerManager) partitions(id model.TopicID) int {
 }
 
 // predecessor returns the member whose target applies to id: id itself, unless it replaces a static member.
-func (s *step) predecessor(id string) string {
+func (s *memberUpdate) predecessor(id string) string {
 	if id == s.next.id && s.replaced != "" {
 		return s.replaced
 	}
@@ -61,7 +61,7 @@ func (s *step) predecessor(id string) string {
 }
 
 // memberOf returns the member with that ID as it will be after the step.
-func (s *step) memberOf(id string) *member {
+func (s *memberUpdate) memberOf(id string) *member {
 	if id == s.next.id {
 		return s.next
 	}
@@ -69,7 +69,7 @@ func (s *step) memberOf(id string) *member {
 }
 
 // assignees returns the members to assign, sorted by ID, with their previous targets.
-func (m *consumerManager) assignees(s *step) []assign.Member {
+func (m *consumerManager) assignees(s *memberUpdate) []assign.Member {
 	ids := make([]string, 0, len(s.c.members)+1)
 	for id := range s.c.members {
 		if id != s.replaced && id != s.next.id {
@@ -80,16 +80,16 @@ func (m *consumerManager) assignees(s *step) []assign.Member {
 	slices.Sort(ids)
 	list := make([]assign.Member, len(ids))
 	for i, id := range ids {
-		list[i] = assign.Member{ID: id, Instance: textOf(s.memberOf(id).instance), Had: s.c.targets[s.predecessor(id)]}
+		list[i] = assign.Member{ID: id, Instance: textOf(s.memberOf(id).instance), Previous: s.c.targets[s.predecessor(id)]}
 	}
 	return list
 }
 
-// isSame reports whether all members want the same topics.
-func (s *step) isSame(members int) bool {
-	topics, regexes := s.c.subscribers, s.c.wantRegex
+// isHomogeneous reports whether all members want the same topics.
+func (s *memberUpdate) isHomogeneous(members int) bool {
+	topics, regexes := s.c.subscribers, s.c.regexSubscribers
 	if s.subscribers != nil {
-		topics, regexes = s.subscribers, s.wantRegex
+		topics, regexes = s.subscribers, s.regexSubscribers
 	}
 	if len(regexes) == 0 {
 		for _, n := range topics {
@@ -112,10 +112,10 @@ func (s *step) isSame(members int) bool {
 	return true
 }
 
-// wanted fills in which topics the members want.
-func (m *consumerManager) wanted(s *step, g *assign.Group) {
+// fillSubscriptions fills in which topics the members want.
+func (m *consumerManager) fillSubscriptions(s *memberUpdate, g *assign.Group) {
 	for i := range g.Members {
-		if i > 0 && g.Same {
+		if i > 0 && g.Homogeneous {
 			g.Members[i].Topics = g.Members[0].Topics
 			continue
 		}
@@ -124,7 +124,7 @@ func (m *consumerManager) wanted(s *step, g *assign.Group) {
 }
 
 // topicIDs are the topics that a member wants and that exist, in order.
-func (m *consumerManager) topicIDs(c *consumer, member *member) []model.TopicID {
+func (m *consumerManager) topicIDs(c *consumerGroup, member *member) []model.TopicID {
 	var ids []model.TopicID
 	collect := func(names []string) {
 		for _, name := range names {
@@ -143,18 +143,18 @@ func (m *consumerManager) topicIDs(c *consumer, member *member) []model.TopicID 
 
 // reconcile moves the member toward its target assignment and records the result. The member revokes partitions
 // outside its target and gains those that other members have released.
-func (m *consumerManager) reconcile(s *step, epoch int32, target assign.Assignment, owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) *refusal {
+func (m *consumerManager) reconcile(s *memberUpdate, epoch int32, target assign.Assignment, owned []wire.ConsumerGroupHeartbeatRequestTopicPartitions) *rejection {
 	changed := !slices.Equal(s.member.topics, s.next.topics) || s.member.regex != s.next.regex
 	if !changed && s.next.reconciled(epoch) {
 		return nil
 	}
 	r := &reconciler{m: m, c: s.c, member: s.next, epoch: epoch, target: target, owned: owned, changed: changed}
-	next, no := r.run()
-	if no != nil {
-		return no
+	next, rejected := r.run()
+	if rejected != nil {
+		return rejected
 	}
-	if !next.isWhere(s.next) {
-		m.script.current(s.id, next)
+	if !next.sameAssignment(s.next) {
+		m.script.currentAssignment(s.id, next)
 	}
 	s.next = next
 	return nil
@@ -163,7 +163,7 @@ func (m *consumerManager) reconcile(s *step, epoch int32, target assign.Assignme
 // reconciler brings one member nearer to its target.
 type reconciler struct {
 	m       *consumerManager
-	c       *consumer
+	c       *consumerGroup
 	member  *member
 	epoch   int32 // Of the target.
 	target  assign.Assignment
@@ -171,14 +171,14 @@ type reconciler struct {
 	changed bool // The member's subscription has changed.
 }
 
-func (r *reconciler) run() (*member, *refusal) {
+func (r *reconciler) run() (*member, *rejection) {
 	switch r.member.state {
 	case stable:
 		switch {
 		case r.member.epoch != r.epoch:
 			return r.advance(r.member.epoch), nil
 		case r.changed:
-			return r.shed(), nil
+			return r.revokeUnsubscribed(), nil
 		}
 		return r.member, nil
 	case revoking:
@@ -186,21 +186,21 @@ func (r *reconciler) run() (*member, *refusal) {
 			return r.advance(r.member.epoch), nil
 		}
 		if r.changed {
-			return r.shed(), nil
+			return r.revokeUnsubscribed(), nil
 		}
 		return r.member, nil
-	case waiting:
+	case unreleased:
 		return r.advance(r.member.epoch), nil
 	}
 	// A state that a newer version wrote.
 	if r.owned == nil || len(r.owned) > 0 {
-		return nil, refuse(wire.FencedMemberEpoch, "The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
+		return nil, reject(wire.FencedMemberEpoch, "The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
 	}
 	return r.advance(r.epoch), nil
 }
 
 // owns reports whether the member still owns any of h. If it did not report its partitions, it is assumed to.
-func (r *reconciler) owns(h holding) bool {
+func (r *reconciler) owns(h ownedPartitions) bool {
 	if r.owned == nil {
 		return true
 	}
@@ -215,10 +215,10 @@ func (r *reconciler) owns(h holding) bool {
 	return false
 }
 
-// shed revokes topics that the member no longer subscribes to, before its target is updated.
-func (r *reconciler) shed() *member {
+// revokeUnsubscribed revokes topics that the member no longer subscribes to, before its target is updated.
+func (r *reconciler) revokeUnsubscribed() *member {
 	ids := r.m.topicIDs(r.c, r.member)
-	var keep, drop holding
+	var keep, drop ownedPartitions
 	for _, t := range r.member.assigned {
 		if _, ok := slices.BinarySearchFunc(ids, t.id, assign.Compare); ok {
 			keep = append(keep, t)
@@ -230,23 +230,23 @@ func (r *reconciler) shed() *member {
 		return r.member
 	}
 	next := *r.member
-	next.previous, next.assigned = r.member.epoch, keep
-	if away := merge(r.member.revoking, drop); r.owns(away) {
+	next.previousEpoch, next.assigned = r.member.epoch, keep
+	if away := mergeOwned(r.member.revoking, drop); r.owns(away) {
 		next.state, next.revoking = revoking, away
 	}
 	return &next
 }
 
-// merge puts two holdings together.
-func merge(a, b holding) holding {
+// mergeOwned puts two holdings together.
+func mergeOwned(a, b ownedPartitions) ownedPartitions {
 	all := append(slices.Clone(a), b...)
-	slices.SortStableFunc(all, func(x, y held) int { return assign.Compare(x.id, y.id) })
-	var out holding
+	slices.SortStableFunc(all, func(x, y ownedTopic) int { return assign.Compare(x.id, y.id) })
+	var out ownedPartitions
 	for _, t := range all {
 		if n := len(out); n > 0 && out[n-1].id == t.id {
 			list := append(slices.Clone(out[n-1].partitions), t.partitions...)
-			slices.SortStableFunc(list, func(x, y heldPartition) int { return cmp.Compare(x.n, y.n) })
-			out[n-1].partitions = slices.CompactFunc(list, func(x, y heldPartition) bool { return x.n == y.n })
+			slices.SortStableFunc(list, func(x, y ownedPartition) int { return cmp.Compare(x.index, y.index) })
+			out[n-1].partitions = slices.CompactFunc(list, func(x, y ownedPartition) bool { return x.index == y.index })
 			continue
 		}
 		out = append(out, t)
@@ -257,15 +257,15 @@ func merge(a, b holding) holding {
 // advance computes which partitions the member keeps, revokes and gains.
 func (r *reconciler) advance(from int32) *member {
 	ids := r.m.topicIDs(r.c, r.member)
-	var keep, drop, gain holding
+	var keep, drop, gain ownedPartitions
 	waits := false
-	each(r.target, r.member.assigned, func(id model.TopicID, target []int32, has []heldPartition) {
+	zipTopics(r.target, r.member.assigned, func(id model.TopicID, target []int32, has []ownedPartition) {
 		if _, ok := slices.BinarySearchFunc(ids, id, assign.Compare); !ok {
 			target = nil
 		}
-		var kept, dropped, gained []heldPartition
+		var kept, dropped, gained []ownedPartition
 		for _, p := range has {
-			if _, ok := slices.BinarySearch(target, p.n); ok {
+			if _, ok := slices.BinarySearch(target, p.index); ok {
 				kept = append(kept, p)
 			} else {
 				dropped = append(dropped, p)
@@ -276,36 +276,36 @@ func (r *reconciler) advance(from int32) *member {
 			if _, ok := epochOf(has, n); ok {
 				continue
 			}
-			if _, mine := epochOf(revoked, n); r.c.isHeld(id, n) && !mine {
+			if _, mine := epochOf(revoked, n); r.c.isOwned(id, n) && !mine {
 				waits = true
 				continue
 			}
-			gained = append(gained, heldPartition{n, r.epoch})
+			gained = append(gained, ownedPartition{n, r.epoch})
 		}
 		keep, drop, gain = keep.with(id, kept), drop.with(id, dropped), gain.with(id, gained)
 	})
 	next := *r.member
-	next.previous = r.member.epoch
+	next.previousEpoch = r.member.epoch
 	if len(drop) > 0 && r.owns(drop) {
 		next.epoch, next.state, next.assigned, next.revoking = from, revoking, keep, drop
 		return &next
 	}
-	next.epoch, next.state, next.assigned, next.revoking = r.epoch, stable, merge(keep, gain), nil
+	next.epoch, next.state, next.assigned, next.revoking = r.epoch, stable, mergeOwned(keep, gain), nil
 	if waits {
-		next.state = waiting
+		next.state = unreleased
 	}
 	return &next
 }
 
-func (h holding) with(id model.TopicID, list []heldPartition) holding {
+func (h ownedPartitions) with(id model.TopicID, list []ownedPartition) ownedPartitions {
 	if len(list) == 0 {
 		return h
 	}
-	return append(h, held{id, list})
+	return append(h, ownedTopic{id, list})
 }
 
-// each goes over the topics of a target and a holding, in order.
-func each(target assign.Assignment, has holding, visit func(id model.TopicID, target []int32, has []heldPartition)) {
+// zipTopics goes over the topics of a target and a holding, in order.
+func zipTopics(target assign.Assignment, has ownedPartitions, visit func(id model.TopicID, target []int32, has []ownedPartition)) {
 	for len(target) > 0 || len(has) > 0 {
 		order := 0
 		switch {

@@ -35,25 +35,25 @@ const (
 )
 
 // changeRegex writes what follows from a member's new expression.
-func (m *consumerManager) changeRegex(s *step) (regexChange, *refusal) {
+func (m *consumerManager) changeRegex(s *memberUpdate) (regexChange, *rejection) {
 	old, next := s.member.regex, s.next.regex
 	if old == next {
 		return regexSame, nil
 	}
-	if old != "" && s.c.wantRegex[old] == 1 {
-		m.script.forgetRegex(s.id, old)
+	if old != "" && s.c.regexSubscribers[old] == 1 {
+		m.script.deleteRegex(s.id, old)
 	}
 	switch {
 	case next == "" && old != "":
 		return regexResolved, nil
 	case next == "":
-	case s.c.wantRegex[next] == 0:
-		w := &watch{}
-		if g := m.groups[s.id]; g != nil && g.watch != nil {
-			w = g.watch
+	case s.c.regexSubscribers[next] == 0:
+		w := &consumerLiveState{}
+		if g := m.groups[s.id]; g != nil && g.consumerLive != nil {
+			w = g.consumerLive
 		}
 		if err := w.hasSpaceFor(s.c, next); err != nil {
-			return regexSame, refuse(wire.InvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %s.", next, err)
+			return regexSame, reject(wire.InvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %s.", next, err)
 		}
 	case s.c.regexes[next] != nil:
 		return regexResolved, nil
@@ -62,18 +62,18 @@ func (m *consumerManager) changeRegex(s *step) (regexChange, *refusal) {
 }
 
 // hasSpaceFor validates a new expression and checks the group's limits.
-func (w *watch) hasSpaceFor(c *consumer, regex string) error {
+func (w *consumerLiveState) hasSpaceFor(c *consumerGroup, regex string) error {
 	e, err := coordinator.CompilePattern(regex)
 	if err != nil {
 		return err
 	}
-	costs, sum := make(map[string]int, len(c.wantRegex)+1), e.Cost
-	for other := range c.wantRegex {
+	costs, sum := make(map[string]int, len(c.regexSubscribers)+1), e.Cost
+	for other := range c.regexSubscribers {
 		costs[other] = w.cost(other)
 		sum += costs[other]
 	}
 	costs[regex], w.costs = e.Cost, costs
-	if len(c.wantRegex) >= maxRegexes || sum > maxPrograms {
+	if len(c.regexSubscribers) >= maxRegexes || sum > maxPrograms {
 		return errors.New("too many expressions in the group")
 	}
 	return nil
@@ -81,7 +81,7 @@ func (w *watch) hasSpaceFor(c *consumer, regex string) error {
 
 // cost is about how many steps an expression takes for each byte; 0 if it cannot
 // be used.
-func (w *watch) cost(regex string) int {
+func (w *consumerLiveState) cost(regex string) int {
 	if cost, ok := w.costs[regex]; ok {
 		return cost
 	}
@@ -92,96 +92,96 @@ func (w *watch) cost(regex string) int {
 	return e.Cost
 }
 
-// job is the work of resolving the expressions of one group.
-type job struct {
-	image       *metadata.Image
-	version     int64
-	at          int64 // When it began, in milliseconds since 1970.
-	sees        func(topic string) bool
-	names       []string               // The expressions, in order.
-	expressions []*coordinator.Pattern // Nil where one cannot be used.
-	found       [][]string
-	next        string // The next topic to examine.
-	timer       timer
-	counted     int // What it takes, in bytes.
+// regexJob is the work of resolving the expressions of one group.
+type regexJob struct {
+	image        *metadata.Image
+	version      int64
+	at           int64 // When it began, in milliseconds since 1970.
+	canDescribe  func(topic string) bool
+	names        []string               // The expressions, in order.
+	expressions  []*coordinator.Pattern // Nil where one cannot be used.
+	found        [][]string
+	next         string // The next topic to examine.
+	timer        timer
+	chargedBytes int // What it takes, in bytes.
 }
 
-// lookForTopics starts resolving the group's expressions if that is due. Only topics that the client may describe
+// maybeResolveRegexes starts resolving the group's expressions if that is due. Only topics that the client may describe
 // can match.
-func (m *consumerManager) lookForTopics(g *group, s *step, q *Request) {
-	wanted := s.c.wantRegexWith(s.member, s.next)
+func (m *consumerManager) maybeResolveRegexes(g *group, s *memberUpdate, q *Request) {
+	wanted := s.c.regexSubscribersWith(s.member, s.next)
 	if m.jobs[g.id] != nil || len(wanted) == 0 {
 		return
 	}
-	at, version, ever := s.c.lookedAt()
-	tried := max(at, g.watch.tried)
+	at, version, ever := s.c.lastResolution()
+	tried := max(at, g.consumerLive.lastRegexAttempt)
 	switch {
-	case (ever || g.watch.tried > 0) && m.millis >= tried && m.millis <= tried+refreshPause:
+	case (ever || g.consumerLive.lastRegexAttempt > 0) && m.millis >= tried && m.millis <= tried+refreshPause:
 		return
-	case s.member.regex != s.next.regex && s.next.regex != "" && s.c.wantRegex[s.next.regex] == 0:
+	case s.member.regex != s.next.regex && s.next.regex != "" && s.c.regexSubscribers[s.next.regex] == 0:
 	case len(wanted) != len(s.c.regexes), version < m.newTopics, m.millis > at+m.settings.RegexRefresh.Milliseconds(), m.millis < at:
 	default:
 		return
 	}
-	j := &job{image: m.image, version: m.version(), at: m.millis, sees: q.Sees, names: sortedKeys(wanted), timer: timer{alarm: regexAlarm, group: g.id}}
+	j := &regexJob{image: m.image, version: m.metadataVersion(), at: m.millis, canDescribe: q.CanDescribe, names: sortedKeys(wanted), timer: timer{kind: regexStep, group: g.id}}
 	j.expressions, j.found = make([]*coordinator.Pattern, len(j.names)), make([][]string, len(j.names))
 	for i, name := range j.names {
 		if e, err := coordinator.CompilePattern(name); err == nil {
 			j.expressions[i] = e
 		} // What cannot be used matches nothing.
 	}
-	g.watch.tried = m.millis
-	if m.grow(g, j, s.grownBy(g)) {
+	g.consumerLive.lastRegexAttempt = m.millis
+	if m.chargeJob(g, j, s.grownBy(g)) {
 		m.jobs[g.id] = j
 		m.timers.start(&j.timer, m.now)
 	}
 }
 
-// grow updates a job's memory charge. It returns false if the increase, plus beside bytes about to be applied, does
+// chargeJob updates a job's memory charge. It returns false if the increase, plus beside bytes about to be applied, does
 // not fit.
-func (m *consumerManager) grow(g *group, j *job, beside int) bool {
+func (m *consumerManager) chargeJob(g *group, j *regexJob, beside int) bool {
 	bytes := 0
 	for i, e := range j.expressions {
 		if e != nil {
-			bytes += stepBytes*e.Cost + foundBytes*len(j.found[i])
+			bytes += instructionBytes*e.Cost + matchBytes*len(j.found[i])
 		}
 	}
-	if more := bytes - j.counted; more > 0 && !m.hasMemory(g, more+beside) {
+	if more := bytes - j.chargedBytes; more > 0 && !m.hasMemory(g, more+beside) {
 		return false
 	}
-	m.count(bytes - j.counted)
-	j.counted = bytes
+	m.charge(bytes - j.chargedBytes)
+	j.chargedBytes = bytes
 	return true
 }
 
 // endJob discards a group's resolution job.
 func (m *consumerManager) endJob(id string) {
 	if j := m.jobs[id]; j != nil {
-		m.count(-j.counted)
+		m.charge(-j.chargedBytes)
 		delete(m.jobs, id)
 	}
 }
 
-// resolve runs one step of a group's job.
-func (m *consumerManager) resolve(g *group) {
+// continueJob runs one step of a group's job.
+func (m *consumerManager) continueJob(g *group) {
 	j := m.jobs[g.id]
 	if j == nil {
 		return
 	}
 	done := j.step()
-	fits := m.grow(g, j, 0)
+	fits := m.chargeJob(g, j, 0)
 	if fits && !done {
 		m.timers.start(&j.timer, m.now)
 		return
 	}
 	m.endJob(g.id)
 	if fits && g.consumer != nil {
-		m.resolved(g, j)
+		m.writeMatches(g, j)
 	}
 }
 
 // step looks at some topics, and reports whether these were the last.
-func (j *job) step() (done bool) {
+func (j *regexJob) step() (done bool) {
 	work := 0
 	done = true
 	j.image.Topics(j.next, func(t *metadata.Topic) bool {
@@ -189,7 +189,7 @@ func (j *job) step() (done bool) {
 			j.next, done = t.Name, false
 			return false
 		}
-		seen, asked := false, j.sees == nil
+		seen, asked := false, j.canDescribe == nil
 		for i, e := range j.expressions {
 			if e == nil {
 				continue
@@ -199,9 +199,9 @@ func (j *job) step() (done bool) {
 				continue
 			}
 			if !asked {
-				seen, asked = j.sees(t.Name), true
+				seen, asked = j.canDescribe(t.Name), true
 			}
-			if seen || j.sees == nil {
+			if seen || j.canDescribe == nil {
 				j.found[i] = append(j.found[i], t.Name)
 			}
 		}
@@ -210,19 +210,19 @@ func (j *job) step() (done bool) {
 	return done
 }
 
-// resolved records a job's matches, and bumps the group epoch if they changed.
-func (m *consumerManager) resolved(g *group, j *job) {
-	c, before := g.consumer, m.script.here()
+// writeMatches records a job's matches, and bumps the group epoch if they changed.
+func (m *consumerManager) writeMatches(g *group, j *regexJob) {
+	c, before := g.consumer, m.script.position()
 	counts := make(map[string]subscribers, len(c.subscribers))
 	for topic, n := range c.subscribers {
 		counts[topic] = n
 	}
 	bump, grown := false, 0
 	for i, name := range j.names {
-		if c.wantRegex[name] == 0 {
+		if c.regexSubscribers[name] == 0 {
 			continue
 		}
-		found := &resolved{j.found[i], j.version, j.at}
+		found := &resolvedRegex{j.found[i], j.version, j.at}
 		m.script.regex(g.id, name, found)
 		grown += found.bytesOf(name) - c.regexes[name].bytesOf(name)
 		if old := c.regexes[name]; !found.same(old) {
@@ -241,9 +241,9 @@ func (m *consumerManager) resolved(g *group, j *job) {
 	if bump || hash != c.hash {
 		m.script.groupEpoch(g.id, c.epoch+1, hash)
 	}
-	if !m.eachFits(g.id) || !m.hasMemory(g, grown) {
+	if !m.eachRecordFits(g.id) || !m.hasMemory(g, grown) {
 		m.script.rewind(before) // The matches do not fit a record or the memory budget. Resolution is retried later.
 		return
 	}
-	m.watchOf(g).tried = 0 // The records hold the time for as long as there are expressions.
+	m.liveStateOf(g).lastRegexAttempt = 0 // The records hold the time for as long as there are expressions.
 }

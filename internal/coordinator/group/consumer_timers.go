@@ -8,139 +8,139 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// watch is the volatile state of a consumer group.
-type watch struct {
-	// fresh says that the hash of the group's topics is that of the cluster as it
+// consumerLiveState is the volatile state of a consumer group.
+type consumerLiveState struct {
+	// hashCurrent says that the hash of the group's topics is that of the cluster as it
 	// is now, or will be when the records are applied.
-	fresh bool
-	// tried is the time of the last regex resolution that recorded no result, in milliseconds since 1970, or 0.
-	tried   int64
-	costs   map[string]int // Of regular expressions, as far as they are known.
-	members map[string]*memberWatch
+	hashCurrent bool
+	// lastRegexAttempt is the time of the last regex resolution that recorded no result, in milliseconds since 1970, or 0.
+	lastRegexAttempt int64
+	costs            map[string]int // Of regular expressions, as far as they are known.
+	members          map[string]*memberTimers
 }
 
-// memberWatch holds a member's timers. Nil ones have never been started.
-type memberWatch struct {
+// memberTimers holds a member's timers. Nil ones have never been started.
+type memberTimers struct {
 	session timer
 	revoke  *timer
 	rejoin  *timer // Of classic members.
 	resync  *timer
 }
 
-func (m *consumerManager) watchOf(g *group) *watch {
-	if g.watch == nil {
-		g.watch = &watch{members: map[string]*memberWatch{}}
+func (m *consumerManager) liveStateOf(g *group) *consumerLiveState {
+	if g.consumerLive == nil {
+		g.consumerLive = &consumerLiveState{members: map[string]*memberTimers{}}
 	}
-	return g.watch
+	return g.consumerLive
 }
 
-func (m *consumerManager) watchMember(g *group, id string) *memberWatch {
-	w := m.watchOf(g)
+func (m *consumerManager) timersOf(g *group, id string) *memberTimers {
+	w := m.liveStateOf(g)
 	mw := w.members[id]
 	if mw == nil {
-		mw = &memberWatch{session: timer{alarm: sessionAlarm, group: g.id, member: id}}
+		mw = &memberTimers{session: timer{kind: sessionTimeout, group: g.id, member: id}}
 		w.members[id] = mw
 	}
 	return mw
 }
 
-func (m *consumerManager) unwatchMember(g *group, id string) {
-	if g.watch == nil || g.watch.members[id] == nil {
+func (m *consumerManager) stopMemberTimers(g *group, id string) {
+	if g.consumerLive == nil || g.consumerLive.members[id] == nil {
 		return
 	}
-	mw := g.watch.members[id]
-	delete(g.watch.members, id)
+	mw := g.consumerLive.members[id]
+	delete(g.consumerLive.members, id)
 	m.timers.stop(&mw.session)
 	m.timers.stop(mw.revoke)
 	m.timers.stop(mw.rejoin)
 	m.timers.stop(mw.resync)
 }
 
-func (m *consumerManager) unwatch(g *group) {
-	if g.watch == nil {
+func (m *consumerManager) stopGroupTimers(g *group) {
+	if g.consumerLive == nil {
 		return
 	}
-	for id := range g.watch.members {
-		m.unwatchMember(g, id)
+	for id := range g.consumerLive.members {
+		m.stopMemberTimers(g, id)
 	}
-	g.watch = nil
+	g.consumerLive = nil
 }
 
 // resume starts the timers of a group loaded from the log.
 func (m *consumerManager) resume(g *group) {
 	for _, id := range g.consumer.ids() {
-		m.beatsAgain(g, id)
+		m.restartSession(g, id)
 		if member := g.consumer.members[id]; member.state == revoking {
-			m.in(m.revokeTimer(g, id), member.rebalanceTimeout)
+			m.startTimer(m.revokeTimer(g, id), member.rebalanceTimeout)
 		}
 	}
 }
 
-// watchClassics starts the session timers of classic members whose group is being upgraded.
-func (m *consumerManager) watchClassics(g *group, c *consumer) {
+// startClassicSessions starts the session timers of classic members whose group is being upgraded.
+func (m *consumerManager) startClassicSessions(g *group, c *consumerGroup) {
 	for _, id := range c.ids() {
-		m.in(&m.watchMember(g, id).session, c.members[id].classic.session)
+		m.startTimer(&m.timersOf(g, id).session, c.members[id].classic.session)
 	}
 }
 
-// beatsAgain restarts a member's session timer.
-func (m *consumerManager) beatsAgain(g *group, id string) {
-	m.in(&m.watchMember(g, id).session, m.session(g.id))
+// restartSession restarts a member's session timer.
+func (m *consumerManager) restartSession(g *group, id string) {
+	m.startTimer(&m.timersOf(g, id).session, m.sessionTimeout(g.id))
 }
 
 func (m *consumerManager) revokeTimer(g *group, id string) *timer {
-	mw := m.watchMember(g, id)
+	mw := m.timersOf(g, id)
 	if mw.revoke == nil {
-		mw.revoke = &timer{alarm: revokeAlarm, group: g.id, member: id}
+		mw.revoke = &timer{kind: revokeTimeout, group: g.id, member: id}
 	}
 	return mw.revoke
 }
 
-// watchRevocation starts the rebalance timeout of a member that must revoke partitions, and stops it otherwise.
-func (m *consumerManager) watchRevocation(g *group, s *step) {
-	moved := !s.next.isWhere(s.member) || s.next.id != s.member.id
+// updateRevokeTimer starts the rebalance timeout of a member that must revoke partitions, and stops it otherwise.
+func (m *consumerManager) updateRevokeTimer(g *group, s *memberUpdate) {
+	moved := !s.next.sameAssignment(s.member) || s.next.id != s.member.id
 	switch {
 	case !moved || s.next.classic != nil:
 	case s.next.state == revoking:
-		m.in(m.revokeTimer(g, s.next.id), s.next.rebalanceTimeout)
+		m.startTimer(m.revokeTimer(g, s.next.id), s.next.rebalanceTimeout)
 	default:
-		m.timers.stop(m.watchMember(g, s.next.id).revoke)
+		m.timers.stop(m.timersOf(g, s.next.id).revoke)
 	}
 }
 
 // expectJoin starts a classic member's timeout for rejoining, unless it is already running.
 func (m *consumerManager) expectJoin(g *group, member *member) {
-	mw := m.watchMember(g, member.id)
+	mw := m.timersOf(g, member.id)
 	if mw.rejoin == nil {
-		mw.rejoin = &timer{alarm: rejoinAlarm, group: g.id, member: member.id}
+		mw.rejoin = &timer{kind: rejoinTimeout, group: g.id, member: member.id}
 	}
 	if !mw.rejoin.set {
-		m.in(mw.rejoin, member.rebalanceTimeout)
+		m.startTimer(mw.rejoin, member.rebalanceTimeout)
 	}
 }
 
 // expectSync starts a classic member's timeout for SyncGroup.
 func (m *consumerManager) expectSync(g *group, id string, millis int32) {
-	mw := m.watchMember(g, id)
+	mw := m.timersOf(g, id)
 	m.timers.stop(mw.rejoin)
 	if mw.resync == nil {
-		mw.resync = &timer{alarm: resyncAlarm, group: g.id, member: id}
+		mw.resync = &timer{kind: resyncTimeout, group: g.id, member: id}
 	}
-	m.in(mw.resync, millis)
+	m.startTimer(mw.resync, millis)
 }
 
-// refresh marks the metadata hash as stale in groups that subscribe to any of topics. created means that
+// topicsChanged marks the metadata hash as stale in groups that subscribe to any of topics. created means that
 // one of them is new, so that regular expressions must be resolved again.
-func (m *consumerManager) refresh(topics []string, created bool) {
+func (m *consumerManager) topicsChanged(topics []string, created bool) {
 	if created {
-		m.newTopics = m.version()
+		m.newTopics = m.metadataVersion()
 	}
 	for _, g := range m.groups {
-		if g.consumer == nil || g.watch == nil || !g.watch.fresh {
+		if g.consumer == nil || g.consumerLive == nil || !g.consumerLive.hashCurrent {
 			continue
 		}
 		if slices.ContainsFunc(topics, func(topic string) bool { return m.isSubscribed(g, topic) }) {
-			g.watch.fresh = false
+			g.consumerLive.hashCurrent = false
 		}
 	}
 }
@@ -151,38 +151,38 @@ func (m *consumerManager) expireSession(g *group, id string) {
 		return
 	}
 	if member := g.consumer.members[id]; member != nil {
-		m.expel(g, member)
+		m.removeMembers(g, member)
 	}
 }
 
 // own returns a per-group config, clamped to the broker's bounds, or usual if it is not set.
 
-func (m *consumerManager) own(group, key string, usual, low, high time.Duration) time.Duration {
+func (m *consumerManager) groupConfig(group, key string, fallback, low, high time.Duration) time.Duration {
 	text, ok := m.image.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group})[key]
 	if !ok {
-		return usual
+		return fallback
 	}
 	millis, err := config.ParseInt(text)
 	if err != nil {
-		return usual
+		return fallback
 	}
 	return min(max(time.Duration(millis)*time.Millisecond, low), high)
 }
 
-// session returns a group's session timeout in milliseconds.
-func (m *consumerManager) session(group string) int32 {
+// sessionTimeout returns a group's session timeout in milliseconds.
+func (m *consumerManager) sessionTimeout(group string) int32 {
 	s := &m.settings
-	return int32(m.own(group, "consumer.session.timeout.ms", s.ConsumerSession, s.MinConsumerSession, s.MaxConsumerSession).Milliseconds())
+	return int32(m.groupConfig(group, "consumer.session.timeout.ms", s.ConsumerSession, s.MinConsumerSession, s.MaxConsumerSession).Milliseconds())
 }
 
 // heartbeatInterval returns a group's heartbeat interval in milliseconds.
 func (m *consumerManager) heartbeatInterval(group string) int32 {
 	s := &m.settings
-	return int32(m.own(group, "consumer.heartbeat.interval.ms", s.ConsumerHeartbeat, s.MinHeartbeat, s.MaxHeartbeat).Milliseconds())
+	return int32(m.groupConfig(group, "consumer.heartbeat.interval.ms", s.ConsumerHeartbeat, s.MinHeartbeat, s.MaxHeartbeat).Milliseconds())
 }
 
 // assignmentInterval returns the minimum time between a group's assignments, in milliseconds.
 func (m *consumerManager) assignmentInterval(group string) int64 {
 	s := &m.settings
-	return m.own(group, "consumer.assignment.interval.ms", s.AssignmentInterval, s.MinAssignment, s.MaxAssignment).Milliseconds()
+	return m.groupConfig(group, "consumer.assignment.interval.ms", s.AssignmentInterval, s.MinAssignment, s.MaxAssignment).Milliseconds()
 }

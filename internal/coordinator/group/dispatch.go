@@ -26,7 +26,7 @@ func (m *Machine) request(to coordinator.Token, q *Request) {
 	case *wire.TxnOffsetCommitRequest:
 		m.reply(to, m.offsets.txnCommit(q, body))
 	case *wire.JoinGroupRequest:
-		m.join(parked{to, q.Version}, q, body)
+		m.join(pendingJoin{to, q.Version}, q, body)
 	case *wire.SyncGroupRequest:
 		m.sync(to, q, body)
 	case *wire.LeaveGroupRequest:
@@ -47,7 +47,7 @@ func (m *Machine) request(to coordinator.Token, q *Request) {
 }
 
 // join handles JoinGroup.
-func (m *Machine) join(p parked, q *Request, body *wire.JoinGroupRequest) {
+func (m *Machine) join(p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	session := time.Duration(body.SessionTimeoutMs) * time.Millisecond
 	switch {
 	case body.GroupID == "":
@@ -130,7 +130,7 @@ func (m *Machine) leave(q *Request, body *wire.LeaveGroupRequest) *wire.LeaveGro
 		m.consumer.leaveConsumer(g, leavers, r.Members)
 	case g != nil && g.classic != nil:
 		m.classic.leaveClassic(g.classic, leavers, r.Members)
-		m.classic.forgetIdle(g)
+		m.classic.dropIdleState(g)
 	}
 	if q.Version < membersVersion {
 		r.ErrorCode, r.Members = r.Members[0].ErrorCode, nil
@@ -176,7 +176,7 @@ func (m *Machine) deleteGroup(id string) wire.ErrorCode {
 	case !m.protocolOf(g).isEmpty(g):
 		return wire.NonEmptyGroup
 	}
-	m.offsets.forgetOffsets(g)
-	m.forget(g)
+	m.offsets.deleteAllOffsets(g)
+	m.deleteEmptyGroup(g)
 	return wire.None
 }

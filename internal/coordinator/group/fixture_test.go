@@ -82,15 +82,15 @@ func (c *cluster) configure(group, key, value string) *metadata.Delta {
 	return c.apply(&wire.ConfigRecord{ResourceType: int8(metadata.ResourceGroup), ResourceName: group, Name: key, Value: &value})
 }
 
-// logged is a batch of the log.
-type logged struct {
+// loggedBatch is a batch of the log.
+type loggedBatch struct {
 	at       int64
 	producer *record.Producer
 	marker   *coordinator.Marker
 	records  []coordinator.Record
 }
 
-func (l *logged) origin() coordinator.Origin {
+func (l *loggedBatch) origin() coordinator.Origin {
 	o := coordinator.Origin{Timestamp: l.at, Producer: l.producer}
 	if l.marker != nil {
 		o.CoordinatorEpoch = l.marker.CoordinatorEpoch
@@ -98,8 +98,8 @@ func (l *logged) origin() coordinator.Origin {
 	return o
 }
 
-// play applies the batch to a machine.
-func (l *logged) play(m *Machine) error {
+// applyTo applies the batch to a machine.
+func (l *loggedBatch) applyTo(m *Machine) error {
 	if l.marker != nil {
 		return m.ApplyMarker(l.origin(), l.marker.Committed)
 	}
@@ -111,8 +111,8 @@ func (l *logged) play(m *Machine) error {
 	return nil
 }
 
-func logOf(b coordinator.Batch, at int64) logged {
-	l := logged{at: at, marker: b.Marker}
+func logOf(b coordinator.Batch, at int64) loggedBatch {
+	l := loggedBatch{at: at, marker: b.Marker}
 	if b.Producer != nil {
 		p := *b.Producer
 		l.producer = &p
@@ -123,24 +123,24 @@ func logOf(b coordinator.Batch, at int64) logged {
 	return l
 }
 
-// stage is a machine with a log that commits at once.
-type stage struct {
+// fixture is a machine with a log that commits at once.
+type fixture struct {
 	*Machine
-	cluster *cluster
-	opts    Options
-	now     time.Time
-	log     []logged
-	fresh   int // The first batch that has not been printed.
-	token   coordinator.Token
-	answers map[coordinator.Token]any
-	sends   []any
-	seed    uint64
-	strict  testing.TB // If set, batches and responses are validated.
-	asked   map[coordinator.Token]Request
+	cluster         *cluster
+	opts            Options
+	now             time.Time
+	log             []loggedBatch
+	printed         int // The first batch that has not been printed.
+	token           coordinator.Token
+	responses       map[coordinator.Token]any
+	sends           []any
+	seed            uint64
+	strict          testing.TB // If set, batches and responses are validated.
+	pendingRequests map[coordinator.Token]Request
 }
 
-// quick returns settings with short timeouts.
-func quick() config.Groups {
+// shortTimeouts returns settings with short timeouts.
+func shortTimeouts() config.Groups {
 	return config.Groups{
 		InitialDelay: 3 * time.Second, MinSessionTimeout: 6 * time.Second, MaxSessionTimeout: 30 * time.Minute,
 		MinConsumerSession: 6 * time.Second, MaxConsumerSession: 10 * time.Minute, MinHeartbeat: time.Second,
@@ -148,31 +148,31 @@ func quick() config.Groups {
 	}
 }
 
-func newStage(o Options) *stage {
-	s := &stage{cluster: newCluster(), opts: o, now: time.UnixMilli(1_700_000_000_000).UTC(), answers: map[coordinator.Token]any{}, asked: map[coordinator.Token]Request{}}
+func newFixture(o Options) *fixture {
+	s := &fixture{cluster: newCluster(), opts: o, now: time.UnixMilli(1_700_000_000_000).UTC(), responses: map[coordinator.Token]any{}, pendingRequests: map[coordinator.Token]Request{}}
 	s.load(nil)
 	return s
 }
 
 // load replaces the machine with one that has replayed a log.
-func (s *stage) load(log []logged) {
+func (s *fixture) load(log []loggedBatch) {
 	s.seed++
-	clear(s.asked) // Pending requests fail in a failover.
+	clear(s.pendingRequests) // Pending requests fail in a failover.
 	s.opts.Memory.Release()
 	s.Machine = s.replayWith(s.opts.Memory, log)
 	s.Loaded(s.now)
 }
 
 // replay returns a separate machine that has replayed a log.
-func (s *stage) replay(log []logged) *Machine { return s.replayWith(nil, log) }
+func (s *fixture) replay(log []loggedBatch) *Machine { return s.replayWith(nil, log) }
 
-func (s *stage) replayWith(memory *coordinator.Share, log []logged) *Machine {
+func (s *fixture) replayWith(memory *coordinator.Share, log []loggedBatch) *Machine {
 	o := s.opts
 	o.Memory = memory
 	o.Image, o.Rand = s.cluster.image(), rand.New(rand.NewPCG(s.seed, 7))
 	m := New(o)
 	for i := range log {
-		if err := log[i].play(m); err != nil {
+		if err := log[i].applyTo(m); err != nil {
 			panic(err)
 		}
 	}
@@ -180,56 +180,56 @@ func (s *stage) replayWith(memory *coordinator.Share, log []logged) *Machine {
 }
 
 // give submits an input and returns its token.
-func (s *stage) give(in any) coordinator.Token {
+func (s *fixture) give(in any) coordinator.Token {
 	s.token++
-	s.obey(s.Handle(s.now, s.token, in))
+	s.applyEffects(s.Handle(s.now, s.token, in))
 	return s.token
 }
 
-// news submits the current metadata image.
-func (s *stage) news(d *metadata.Delta) {
-	s.obey(s.Handle(s.now, 0, News{Image: s.cluster.image(), Delta: d}))
+// publishMetadata submits the current metadata image.
+func (s *fixture) publishMetadata(d *metadata.Delta) {
+	s.applyEffects(s.Handle(s.now, 0, MetadataUpdate{Image: s.cluster.image(), Delta: d}))
 }
 
-// ask submits a request and returns the response, or nil if there is none yet.
-func (s *stage) ask(version int16, body wire.Request) any {
+// call submits a request and returns the response, or nil if there is none yet.
+func (s *fixture) call(version int16, body wire.Request) any {
 	in := Request{Body: body, Version: version, ClientID: "client", ClientHost: "/127.0.0.1"}
-	s.asked[s.token+1] = in
+	s.pendingRequests[s.token+1] = in
 	to := s.give(in)
-	a := s.answers[to]
-	delete(s.answers, to)
+	a := s.responses[to]
+	delete(s.responses, to)
 	return a
 }
 
-func (s *stage) obey(e coordinator.Effects) {
+func (s *fixture) applyEffects(e coordinator.Effects) {
 	s.sends = append(s.sends, e.Sends...)
 	for _, b := range e.Batches {
 		l := logOf(b, s.now.UnixMilli())
 		if size := l.size(); s.strict != nil && size > s.Machine.opts.MaxBatch {
 			s.strict.Fatalf("a batch of %d bytes", size)
 		}
-		if err := l.play(s.Machine); err != nil {
+		if err := l.applyTo(s.Machine); err != nil {
 			panic(err)
 		}
 		s.log = append(s.log, l)
 	}
 	for _, r := range e.Replies {
-		if _, twice := s.answers[r.To]; twice || r.To == 0 {
+		if _, twice := s.responses[r.To]; twice || r.To == 0 {
 			panic(fmt.Sprintf("token %d is answered twice", r.To))
 		}
-		if q, ok := s.asked[r.To]; ok && s.strict != nil {
-			s.inspect(q, r.Answer)
+		if q, ok := s.pendingRequests[r.To]; ok && s.strict != nil {
+			s.checkResponse(q, r.Response)
 		}
-		delete(s.asked, r.To)
-		s.answers[r.To] = r.Answer
+		delete(s.pendingRequests, r.To)
+		s.responses[r.To] = r.Response
 	}
 }
 
-// inspect checks that a response has the right type and can be encoded.
-func (s *stage) inspect(q Request, answer any) {
-	a, ok := answer.(wire.Response)
+// checkResponse checks that a response has the right type and can be encoded.
+func (s *fixture) checkResponse(q Request, resp any) {
+	a, ok := resp.(wire.Response)
 	if !ok || reflect.TypeOf(a) != reflect.TypeOf(q.Body.NewResponse()) {
-		s.strict.Fatalf("%T is answered with %T %v", q.Body, answer, answer)
+		s.strict.Fatalf("%T is answered with %T %v", q.Body, resp, resp)
 	}
 	if _, err := a.AppendTo(nil, q.Version); err != nil {
 		s.strict.Fatalf("%s is answered with %s: %v", show(q.Body), show(a), err)
@@ -237,7 +237,7 @@ func (s *stage) inspect(q Request, answer any) {
 }
 
 // wait lets time pass.
-func (s *stage) wait(d time.Duration) {
+func (s *fixture) wait(d time.Duration) {
 	end := s.now.Add(d)
 	for n := 0; ; n++ {
 		at := s.Deadline()
@@ -250,7 +250,7 @@ func (s *stage) wait(d time.Duration) {
 		if n > 100_000 {
 			panic("a deadline does not pass")
 		}
-		s.obey(s.Handle(s.now, 0, nil))
+		s.applyEffects(s.Handle(s.now, 0, nil))
 	}
 	s.now = end
 }
@@ -260,14 +260,14 @@ func (m *Machine) dump() string {
 	var b strings.Builder
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
-		if !g.kept() {
+		if !g.hasDurableState() {
 			continue
 		}
 		fmt.Fprintf(&b, "group %s\n", id)
 		dumpOffsets(&b, "  ", g.offsets)
-		for _, topic := range sortedKeys(g.open) {
-			for _, n := range sortedPartitions(g.open[topic]) {
-				list := slices.Clone(g.open[topic][n])
+		for _, topic := range sortedKeys(g.pendingOffsets) {
+			for _, n := range sortedPartitions(g.pendingOffsets[topic]) {
+				list := slices.Clone(g.pendingOffsets[topic][n])
 				slices.Sort(list)
 				fmt.Fprintf(&b, "  %s-%d is held by %v\n", topic, n, list)
 			}
@@ -305,12 +305,12 @@ func dumpOffsets(b *strings.Builder, indent string, o offsets) {
 	}
 }
 
-func dumpConsumer(b *strings.Builder, c *consumer) {
-	fmt.Fprintf(b, "  consumer epoch %d hash %d, assigned %d at %d, old %v\n", c.epoch, c.hash, c.assignmentEpoch, c.assignedAt, c.oldTopics)
+func dumpConsumer(b *strings.Builder, c *consumerGroup) {
+	fmt.Fprintf(b, "  consumer epoch %d hash %d, assigned %d at %d, old %v\n", c.epoch, c.hash, c.assignmentEpoch, c.assignedAt, c.hasLegacyTopicRecord)
 	for _, id := range c.ids() {
 		m := c.members[id]
 		fmt.Fprintf(b, "    member %s %q %q %q %q %q %q %q %d %d %d %d %v %v", id, textOf(m.instance), textOf(m.rack), textOf(m.assignor),
-			m.clientID, m.clientHost, m.topics, m.regex, m.rebalanceTimeout, m.epoch, m.previous, m.state, m.assigned, m.revoking)
+			m.clientID, m.clientHost, m.topics, m.regex, m.rebalanceTimeout, m.epoch, m.previousEpoch, m.state, m.assigned, m.revoking)
 		if m.classic != nil {
 			fmt.Fprintf(b, " classic %d %q", m.classic.session, m.classic.protocols)
 		}
@@ -328,7 +328,7 @@ func dumpConsumer(b *strings.Builder, c *consumer) {
 func (m *Machine) check() error {
 	for id, g := range m.groups {
 		if c := g.consumer; c != nil {
-			again := newConsumer()
+			again := newConsumerGroup()
 			for _, member := range c.ids() {
 				again.setMember(c.members[member])
 			}
@@ -340,8 +340,8 @@ func (m *Machine) check() error {
 				WantRegex, Assignors, Protocols, Count map[string]int
 				Holders                                map[model.TopicID]map[int32]int32
 			}
-			of := func(c *consumer) derived {
-				d := derived{map[string]string{}, c.wantRegex, c.assignors, c.protocols, map[string]int{"classic": c.classics}, c.holders}
+			of := func(c *consumerGroup) derived {
+				d := derived{map[string]string{}, c.regexSubscribers, c.assignors, c.protocols, map[string]int{"classic": c.classicMembers}, c.owners}
 				for topic, n := range c.subscribers {
 					d.Subscribers[topic] = fmt.Sprint(n)
 				}
@@ -356,7 +356,7 @@ func (m *Machine) check() error {
 				return fmt.Errorf("group %s: what follows from its members (-want +got)\n%s", id, cmp.Diff(want, got))
 			}
 		}
-		for topic, t := range g.open {
+		for topic, t := range g.pendingOffsets {
 			for n, ids := range t {
 				for _, pid := range ids {
 					if m.offsets.pending[pid][id].get(topic, n) == nil {
@@ -370,7 +370,7 @@ func (m *Machine) check() error {
 		for id, held := range txn {
 			for topic, t := range held {
 				for _, c := range t.list {
-					if g := m.groups[id]; g == nil || !slices.Contains(g.open[topic][c.partition], pid) {
+					if g := m.groups[id]; g == nil || !slices.Contains(g.pendingOffsets[topic][c.partition], pid) {
 						return fmt.Errorf("group %s: %s-%d is held by %d but is not in the group's index", id, topic, c.partition, pid)
 					}
 				}
@@ -380,13 +380,13 @@ func (m *Machine) check() error {
 	return nil
 }
 
-// owned returns an error if a partition has two owners.
-func (m *Machine) owned() error {
+// checkSingleOwners returns an error if a partition has two owners.
+func (m *Machine) checkSingleOwners() error {
 	for id, g := range m.groups {
 		if g.consumer == nil {
 			continue
 		}
-		for topic, counts := range g.consumer.holders {
+		for topic, counts := range g.consumer.owners {
 			for n, count := range counts {
 				if count > 1 {
 					return fmt.Errorf("group %s: partition %d of %s has %d owners", id, n, topic, count)

@@ -14,10 +14,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// worldLogs returns the logs of n simulations that wrote enough records.
-func worldLogs(n int) (logs [][]logged) {
+// simulationLogs returns the logs of n simulations that wrote enough records.
+func simulationLogs(n int) (logs [][]loggedBatch) {
 	for seed := uint64(0); len(logs) < n; seed++ {
-		w := newWorld(seed)
+		w := newSimulation(seed)
 		for range 150 {
 			if err := w.step(); err != nil {
 				panic(err)
@@ -30,10 +30,10 @@ func worldLogs(n int) (logs [][]logged) {
 	return logs
 }
 
-// tape is fuzz input, read as a sequence of numbers and byte strings.
-type tape []byte
+// fuzzInput is fuzz input, read as a sequence of numbers and byte strings.
+type fuzzInput []byte
 
-func (t *tape) byte() byte {
+func (t *fuzzInput) byte() byte {
 	if len(*t) == 0 {
 		return 0
 	}
@@ -43,7 +43,7 @@ func (t *tape) byte() byte {
 }
 
 // bytes reads a length-prefixed byte string. The highest length means nil.
-func (t *tape) bytes() []byte {
+func (t *fuzzInput) bytes() []byte {
 	n := int(t.byte())<<8 | int(t.byte())
 	if n == 0xffff {
 		return nil
@@ -69,7 +69,7 @@ const (
 	abortMarker
 )
 
-func tapeOf(log []logged) (t []byte) {
+func encodeLog(log []loggedBatch) (t []byte) {
 	for _, l := range log {
 		switch {
 		case l.marker != nil && l.marker.Committed:
@@ -90,9 +90,9 @@ func tapeOf(log []logged) (t []byte) {
 }
 
 // readLog decodes fuzz input as a log.
-func readLog(t tape) (log []logged) {
+func readLog(t fuzzInput) (log []loggedBatch) {
 	for len(t) > 0 {
-		l := logged{at: 1_700_000_000_000}
+		l := loggedBatch{at: 1_700_000_000_000}
 		kind := t.byte() % 4
 		if kind != plainRecord {
 			l.producer = &record.Producer{ID: model.ProducerID(t.byte())}
@@ -111,16 +111,16 @@ func readLog(t tape) (log []logged) {
 // FuzzApply loads arbitrary records. The machine must reject them or stay consistent: its indexes are correct, a
 // second load gives the same state, and later requests get responses.
 func FuzzApply(f *testing.F) {
-	for _, log := range worldLogs(12) {
-		f.Add(tapeOf(log))
+	for _, log := range simulationLogs(12) {
+		f.Add(encodeLog(log))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s := newStage(Options{Settings: quick()})
+		s := newFixture(Options{Settings: shortTimeouts()})
 		s.cluster.grow("t", 5)
 		s.cluster.grow("u", 2)
 		m := s.replay(nil)
 		for _, l := range readLog(data) {
-			if err := l.play(m); err != nil {
+			if err := l.applyTo(m); err != nil {
 				break
 			}
 			s.log = append(s.log, l)
@@ -133,10 +133,10 @@ func FuzzApply(f *testing.F) {
 			t.Fatal(diff)
 		}
 		for _, id := range sortedKeys(s.groups) {
-			askAround(s, id)
+			probeGroup(s, id)
 		}
 		s.wait(20 * time.Second)
-		s.news(s.cluster.remove("u"))
+		s.publishMetadata(s.cluster.remove("u"))
 		s.wait(20 * time.Minute)
 		if err := s.check(); err != nil {
 			t.Fatal(err)
@@ -147,8 +147,8 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// askAround sends a group the requests that need no membership, and joins it with both protocols.
-func askAround(s *stage, id string) {
+// probeGroup sends a group the requests that need no membership, and joins it with both protocols.
+func probeGroup(s *fixture, id string) {
 	if len(id) > maxText {
 		return
 	}
@@ -157,15 +157,15 @@ func askAround(s *stage, id string) {
 	beat.GroupID, beat.MemberID, beat.RebalanceTimeoutMs, beat.SubscribedTopicNames = id, "stranger", 5000, []string{"t", "u"}
 	beat.TopicPartitions = []wire.ConsumerGroupHeartbeatRequestTopicPartitions{}
 	commit := &wire.OffsetCommitRequest{GroupID: id, GenerationIDOrMemberEpoch: -1, RetentionTimeMs: -1, Topics: []wire.OffsetCommitRequestTopic{{Name: "t", Partitions: []wire.OffsetCommitRequestPartition{{}}}}}
-	s.ask(6, &wire.DescribeGroupsRequest{Groups: []string{id}})
-	s.ask(1, &wire.ConsumerGroupDescribeRequest{GroupIDs: []string{id}})
-	s.ask(9, &wire.OffsetFetchRequest{Groups: []wire.OffsetFetchRequestGroup{{GroupID: id, MemberEpoch: -1}}})
-	s.ask(9, commit)
-	s.ask(1, beat)
-	s.ask(1, beat)
-	s.ask(9, join)
-	s.ask(5, &wire.ListGroupsRequest{})
-	s.ask(2, &wire.DeleteGroupsRequest{GroupsNames: []string{id}})
+	s.call(6, &wire.DescribeGroupsRequest{Groups: []string{id}})
+	s.call(1, &wire.ConsumerGroupDescribeRequest{GroupIDs: []string{id}})
+	s.call(9, &wire.OffsetFetchRequest{Groups: []wire.OffsetFetchRequestGroup{{GroupID: id, MemberEpoch: -1}}})
+	s.call(9, commit)
+	s.call(1, beat)
+	s.call(1, beat)
+	s.call(9, join)
+	s.call(5, &wire.ListGroupsRequest{})
+	s.call(2, &wire.DeleteGroupsRequest{GroupsNames: []string{id}})
 }
 
 func classicJoin(group, member, protocol string) *wire.JoinGroupRequest {
@@ -182,7 +182,7 @@ const (
 	topicsChange
 	aMarker
 	aFailover
-	happenings
+	eventKinds
 )
 
 // groupAPIs are the requests that a machine knows.
@@ -191,9 +191,9 @@ var groupAPIs = []wire.Key{
 	wire.ListGroupsKey, wire.DescribeGroupsKey, wire.DeleteGroupsKey, wire.ConsumerGroupHeartbeatKey, wire.ConsumerGroupDescribeKey, wire.TxnOffsetCommitKey,
 }
 
-// recording returns the requests of a simulation as fuzz input.
-func recording(seed uint64) (t []byte) {
-	w := newWorld(seed)
+// recordRequests returns the requests of a simulation as fuzz input.
+func recordRequests(seed uint64) (t []byte) {
+	w := newSimulation(seed)
 	w.spy = func(in any) {
 		switch in := in.(type) {
 		case Request:
@@ -224,14 +224,14 @@ func recording(seed uint64) (t []byte) {
 // replaying the log must give the machine's state.
 func FuzzRequests(f *testing.F) {
 	for seed := range uint64(12) {
-		f.Add(recording(seed))
+		f.Add(recordRequests(seed))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		s := newStage(Options{Settings: quick(), MaxBatch: 64 << 10})
+		s := newFixture(Options{Settings: shortTimeouts(), MaxBatch: 64 << 10})
 		s.strict = t
 		s.cluster.grow("t", 5)
-		s.news(nil)
-		in := tape(data)
+		s.publishMetadata(nil)
+		in := fuzzInput(data)
 		for steps := 0; len(in) > 0 && steps < 400; steps++ {
 			perform(s, &in)
 			if steps%16 == 0 {
@@ -247,31 +247,31 @@ func FuzzRequests(f *testing.F) {
 			t.Fatal(diff)
 		}
 		s.wait(31 * time.Minute)
-		if n := len(s.asked); n > 0 {
+		if n := len(s.pendingRequests); n > 0 {
 			t.Fatalf("%d requests never got a response", n)
 		}
 	})
 }
 
-func perform(s *stage, in *tape) {
-	switch in.byte() % happenings {
+func perform(s *fixture, in *fuzzInput) {
+	switch in.byte() % eventKinds {
 	case aRequest:
 		api, _ := wire.LookupAPI(groupAPIs[int(in.byte())%len(groupAPIs)])
 		version := api.MinVersion + (int16(in.byte())+256-api.MinVersion)%(api.MaxVersion-api.MinVersion+1)
 		body := api.NewRequest()
 		if wire.ReadExactly(wire.NewReader(in.bytes()), body, version) == nil {
-			s.ask(version, body)
+			s.call(version, body)
 		}
 	case timePasses:
 		s.wait(time.Duration(in.byte()) * 100 * time.Millisecond)
 	case topicsChange:
 		switch n := in.byte(); {
 		case s.cluster.image().Topic("u") == nil:
-			s.news(s.cluster.grow("u", 1+int(n%4)))
+			s.publishMetadata(s.cluster.grow("u", 1+int(n%4)))
 		case n%2 == 0:
-			s.news(s.cluster.grow("u", 1+int(n%8)))
+			s.publishMetadata(s.cluster.grow("u", 1+int(n%8)))
 		default:
-			s.news(s.cluster.remove("u"))
+			s.publishMetadata(s.cluster.remove("u"))
 		}
 	case aMarker:
 		s.give(Marker{Producer: record.Producer{ID: model.ProducerID(in.byte())}, Committed: in.byte()%2 == 0})
@@ -282,16 +282,16 @@ func perform(s *stage, in *tape) {
 
 // The seed inputs of the fuzz targets decode to what was recorded.
 func FuzzSeedsRoundTrip(t *testing.T) {
-	log := worldLogs(1)[0]
-	o := Options{Settings: quick(), Rand: rand.New(rand.NewPCG(1, 1))}
+	log := simulationLogs(1)[0]
+	o := Options{Settings: shortTimeouts(), Rand: rand.New(rand.NewPCG(1, 1))}
 	m, again := New(o), New(o)
 	for i := range log {
-		if err := log[i].play(m); err != nil {
+		if err := log[i].applyTo(m); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, l := range readLog(tapeOf(log)) {
-		if err := l.play(again); err != nil {
+	for _, l := range readLog(encodeLog(log)) {
+		if err := l.applyTo(again); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -300,10 +300,10 @@ func FuzzSeedsRoundTrip(t *testing.T) {
 	}
 	batches := 0
 	for seed := range uint64(12) {
-		s := newStage(Options{Settings: quick()})
+		s := newFixture(Options{Settings: shortTimeouts()})
 		s.cluster.grow("t", 5)
-		s.news(nil)
-		for in := tape(recording(seed)); len(in) > 0; {
+		s.publishMetadata(nil)
+		for in := fuzzInput(recordRequests(seed)); len(in) > 0; {
 			perform(s, &in)
 		}
 		batches += len(s.log)

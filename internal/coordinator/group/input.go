@@ -27,10 +27,10 @@ type Request struct {
 	// ClientID is the request header's, "" for null. ClientHost is as Kafka
 	// writes it: "/" and the address, without a port.
 	ClientID, ClientHost string
-	// Sees reports whether the client may describe a topic; nil allows all. It filters regular expression
+	// CanDescribe reports whether the client may describe a topic; nil allows all. It filters regular expression
 	// subscriptions and may be retained as long as the group has the expression, so it must always use the current
 	// ACLs.
-	Sees func(topic string) bool
+	CanDescribe func(topic string) bool
 	// Bytes is what Body takes in memory, roughly.
 	Bytes int
 }
@@ -50,8 +50,8 @@ type Marker struct {
 	TransactionVersion int16
 }
 
-// News is an input with changed topics, brokers, features or group configs. It has no reply.
-type News struct {
+// MetadataUpdate is an input with changed topics, brokers, features or group configs. It has no reply.
+type MetadataUpdate struct {
 	Image *metadata.Image
 	// Delta is the change that produced Image. If it is nil or does not start from the machine's image, the machine
 	// compares the images.

@@ -262,7 +262,7 @@ func (k *kafkaPeer) collect(p *player) {
 	k.calls = slices.DeleteFunc(k.calls, func(c *kafkaCall) bool {
 		select {
 		case a := <-c.answer:
-			p.answers[c.to] = a
+			p.responses[c.to] = a
 			return true
 		default:
 			return false
@@ -288,8 +288,8 @@ func (k *kafkaPeer) collect(p *player) {
 }
 
 // logOfBatch is a batch as it was written.
-func logOfBatch(t testing.TB, b record.Batch) logged {
-	l := logged{at: b.MaxTimestamp()}
+func logOfBatch(t testing.TB, b record.Batch) loggedBatch {
+	l := loggedBatch{at: b.MaxTimestamp()}
 	if b.IsTransactional() {
 		l.producer = &record.Producer{ID: b.ProducerID(), Epoch: b.ProducerEpoch()}
 	}
@@ -319,7 +319,7 @@ func (k *kafkaPeer) play(p *player, verb, name string, a args) bool {
 		q := wire.NewDeleteTopicsRequest()
 		q.TopicNames, q.TimeoutMs = []string{name}, 10_000
 		k.do("x", q, 5)
-		p.news(p.cluster.remove(name))
+		p.publishMetadata(p.cluster.remove(name))
 		delete(k.ids, name)
 		time.Sleep(300 * time.Millisecond)
 	case "config":
@@ -367,7 +367,7 @@ func (k *kafkaPeer) grow(p *player, name string, partitions int32) {
 			k.t.Fatal(show(r))
 		}
 	}
-	p.news(p.cluster.grow(name, int(partitions)))
+	p.publishMetadata(p.cluster.grow(name, int(partitions)))
 	time.Sleep(300 * time.Millisecond)
 }
 

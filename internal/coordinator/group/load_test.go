@@ -14,7 +14,7 @@ import (
 
 // Records of share groups, streams groups and future Kafka versions are skipped.
 func TestUnknownRecordTypesAreSkipped(t *testing.T) {
-	m := New(Options{Settings: quick()})
+	m := New(Options{Settings: shortTimeouts()})
 	ours := map[int16]bool{
 		legacyOffsetRecord: true, offsetRecord: true, wire.GroupMetadataRecordType: true, wire.ConsumerGroupMetadataRecordType: true,
 		wire.ConsumerGroupPartitionMetadataRecordType: true, wire.ConsumerGroupMemberMetadataRecordType: true,
@@ -56,7 +56,7 @@ func TestUnreadableRecords(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		m := New(Options{Settings: quick()})
+		m := New(Options{Settings: shortTimeouts()})
 		err = m.Apply(coordinator.Origin{}, k, value)
 		if !errors.Is(err, want) || (err != nil) != (want != nil) || m.dump() != "" {
 			t.Errorf("%s: %v\n%s", name, err, m.dump())
@@ -80,7 +80,7 @@ func TestUnreadableRecords(t *testing.T) {
 
 // Old offset records have keys of type 0 and values without a leader epoch.
 func TestLegacyOffsetRecords(t *testing.T) {
-	m := New(Options{Settings: quick()})
+	m := New(Options{Settings: shortTimeouts()})
 	apply := func(kind int16, partition int32, value string) {
 		t.Helper()
 		k := binary.BigEndian.AppendUint32(append(binary.BigEndian.AppendUint16(nil, uint16(kind)), "\x00\x01g\x00\x01t"...), uint32(partition))

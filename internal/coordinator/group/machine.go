@@ -23,9 +23,9 @@ type Machine struct {
 	// protocols are the managers of all group types.
 	protocols []protocol
 
-	rang       map[string]bool // Groups for which the timers of the current input have written records.
-	sweepTimer timer
-	sweeping   []string // Groups that are still to be swept.
+	wroteThisTick map[string]bool // Groups for which the timers of the current input have written records.
+	sweepTimer    timer
+	sweeping      []string // Groups that are still to be swept.
 }
 
 // protocol manages the groups of one type. A new type implements it, joins Machine.protocols and protocolOf, and
@@ -59,8 +59,8 @@ func New(o Options) *Machine {
 	if o.Image == nil {
 		o.Image = metadata.Empty()
 	}
-	s := &shard{opts: o, settings: usable(o.Settings), image: o.Image, groups: map[string]*group{}}
-	m := &Machine{shard: s, rang: map[string]bool{}, sweepTimer: timer{alarm: sweepAlarm}}
+	s := &shard{opts: o, settings: withDefaults(o.Settings), image: o.Image, groups: map[string]*group{}}
+	m := &Machine{shard: s, wroteThisTick: map[string]bool{}, sweepTimer: timer{kind: sweepStep}}
 	m.classic = newClassicManager(s)
 	m.consumer = newConsumerManager(s, m.classic)
 	m.offsets = newOffsetManager(s, func(g *group) offsetPolicy { return m.protocolOf(g) })
@@ -115,7 +115,7 @@ func (m *Machine) ApplyMarker(o coordinator.Origin, commit bool) error {
 
 // Loaded implements [coordinator.Machine]. Sessions begin now.
 func (m *Machine) Loaded(now time.Time) {
-	m.look(now)
+	m.setTime(now)
 	m.timers.start(&m.sweepTimer, m.now+m.settings.OffsetsCheck)
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
@@ -144,29 +144,29 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 	m.begin(now)
 	switch in := in.(type) {
 	case nil:
-		m.ring()
+		m.fireTimers()
 	case Request:
 		m.request(to, &in)
 	case Marker:
 		m.offsets.endTransaction(to, in)
-	case News:
-		m.news(in)
+	case MetadataUpdate:
+		m.updateMetadata(in)
 	}
 	return m.finish()
 }
 
 func (m *Machine) begin(now time.Time) {
-	m.look(now)
-	if cap(m.script.memory) > keptMemory { // There may be a hundred shards.
-		m.script, m.offsets.keys, m.batches = script{}, keys{}, nil
+	m.setTime(now)
+	if cap(m.script.buffer) > maxReusedBuffer { // There may be a hundred shards.
+		m.script, m.offsets.scratch, m.batches = recordWriter{}, applyScratch{}, nil
 		m.reader.Reset(nil)
 	}
 	m.script.reset()
 	m.producer, m.marker, m.replies, m.sends = nil, nil, nil, nil
 }
 
-// usable fills in Kafka's defaults where zero would make no sense.
-func usable(s config.Groups) config.Groups {
+// withDefaults fills in Kafka's defaults where zero would make no sense.
+func withDefaults(s config.Groups) config.Groups {
 	s.MaxSessionTimeout = cmp.Or(s.MaxSessionTimeout, 30*time.Minute)
 	s.MaxSize, s.ConsumerMaxSize = cmp.Or(s.MaxSize, math.MaxInt32), cmp.Or(s.ConsumerMaxSize, math.MaxInt32)
 	s.OffsetsRetention, s.OffsetsCheck = cmp.Or(s.OffsetsRetention, 7*24*time.Hour), cmp.Or(s.OffsetsCheck, 10*time.Minute)
@@ -176,40 +176,40 @@ func usable(s config.Groups) config.Groups {
 	s.MetadataMaxBytes = cmp.Or(s.MetadataMaxBytes, 4096)
 	s.RegexRefresh, s.MigrationPolicy = cmp.Or(s.RegexRefresh, 10*time.Minute), cmp.Or(s.MigrationPolicy, "bidirectional")
 	if len(s.Assignors) == 0 {
-		s.Assignors = []string{uniform, ranges}
+		s.Assignors = []string{uniformAssignor, rangeAssignor}
 	}
 	return s
 }
 
-// ring fires the timers that are due. It fires at most one that writes records per group, because the next must see
+// fireTimers fires the timers that are due. It fires at most one that writes records per group, because the next must see
 // those records applied.
-func (m *Machine) ring() {
-	clear(m.rang)
+func (m *Machine) fireTimers() {
+	clear(m.wroteThisTick)
 	for m.script.bytes < m.opts.MaxBatch {
 		t := m.timers.due(m.now)
 		if t == nil {
 			return
 		}
-		alone := t.alarm == sweepAlarm
-		if m.rang[t.group] || alone && len(m.script.records) > 0 {
+		alone := t.kind == sweepStep
+		if m.wroteThisTick[t.group] || alone && len(m.script.records) > 0 {
 			m.timers.start(t, m.now)
 			return
 		}
 		before := len(m.script.records)
-		m.alarm(t)
+		m.fire(t)
 		if len(m.script.records) > before {
-			m.rang[t.group] = true
+			m.wroteThisTick[t.group] = true
 		}
 		// Sweeps and regex resolution run in steps, so yield to other inputs.
-		if alone || t.alarm == regexAlarm {
+		if alone || t.kind == regexStep {
 			return
 		}
 	}
 }
 
-// alarm dispatches a timer that has fired.
-func (m *Machine) alarm(t *timer) {
-	if t.alarm == sweepAlarm {
+// fire dispatches a timer that has fired.
+func (m *Machine) fire(t *timer) {
+	if t.kind == sweepStep {
 		m.sweep()
 		return
 	}
@@ -217,18 +217,18 @@ func (m *Machine) alarm(t *timer) {
 	if g == nil {
 		return
 	}
-	switch t.alarm {
-	case sessionAlarm:
+	switch t.kind {
+	case sessionTimeout:
 		m.protocolOf(g).expireSession(g, t.member)
-	case joinAlarm:
+	case joinTimeout:
 		m.classic.joinTimeout(g)
-	case syncAlarm:
+	case syncTimeout:
 		m.classic.syncTimeout(g)
-	case pendingAlarm:
+	case pendingTimeout:
 		m.classic.pendingTimeout(g, t.member)
-	case revokeAlarm, rejoinAlarm, resyncAlarm:
+	case revokeTimeout, rejoinTimeout, resyncTimeout:
 		m.consumer.expireSession(g, t.member)
-	case regexAlarm:
-		m.consumer.resolve(g)
+	case regexStep:
+		m.consumer.continueJob(g)
 	}
 }

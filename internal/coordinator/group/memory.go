@@ -19,32 +19,32 @@ const (
 	offsetBytes         = 200
 	transactionBytes    = 800 // The offsets of one group in a transaction.
 	nameBytes           = 100 // A topic in a subscription.
-	heldTopicBytes      = 250 // A topic of which a member has partitions.
-	heldBytes           = 40
+	ownedTopicBytes     = 250 // A topic of which a member has partitions.
+	ownedPartitionBytes = 40
 	targetBytes         = 150 // A member's target assignment.
 	targetTopicBytes    = 50
-	stepBytes           = 100 // One instruction of an expression during resolution.
-	foundBytes          = 32  // A topic that an expression has matched.
+	instructionBytes    = 100 // One instruction of an expression during resolution.
+	matchBytes          = 32  // A topic that an expression has matched.
 )
 
-// usualMetadata is the metadata allowance charged with each offset, so that commits with metadata of typical length
+// metadataAllowance is the metadata allowance charged with each offset, so that commits with metadata of typical length
 // still succeed at the memory limit.
-const usualMetadata = 32
+const metadataAllowance = 32
 
-// count adjusts the memory charge by bytes.
-func (m *shard) count(bytes int) {
+// charge adjusts the memory charge by bytes.
+func (m *shard) charge(bytes int) {
 	m.bytes += bytes
 	m.opts.Memory.Add(bytes)
 }
 
 // hasMemory reports whether a group may grow by bytes. g is nil for a new group.
 func (m *shard) hasMemory(g *group, bytes int) bool {
-	return m.opts.Memory.Fits(bytes, g != nil && g.kept())
+	return m.opts.Memory.Fits(bytes, g != nil && g.hasDurableState())
 }
 
 func (g *group) bytes() int { return groupBytes + len(g.id) }
 
-func (c *committed) bytes() int { return offsetBytes + max(0, len(c.metadata)-usualMetadata) }
+func (c *committedOffset) bytes() int { return offsetBytes + max(0, len(c.metadata)-metadataAllowance) }
 
 // recordBytes returns the memory of a classic group's record. Members account for their own share, except for their
 // assignments.
@@ -76,23 +76,23 @@ func protocolBytes(protocols []wire.JoinGroupRequestProtocol) (n int) {
 	return n
 }
 
-// count adjusts a classic group's memory charge by bytes.
-func (c *classic) count(bytes int) {
-	c.counted += bytes
+// charge adjusts a classic group's memory charge by bytes.
+func (c *classicGroup) charge(bytes int) {
+	c.chargedBytes += bytes
 	if c.shard != nil {
-		c.shard.count(bytes)
+		c.shard.charge(bytes)
 	}
 }
 
-// begin starts charging a group's memory to the machine; endClassic stops it.
-func (c *classic) begin(s *shard) {
+// startCharging starts charging a group's memory to the machine; stopClassic stops it.
+func (c *classicGroup) startCharging(s *shard) {
 	c.shard = s
-	s.count(c.counted)
+	s.charge(c.chargedBytes)
 }
 
-func (g *group) endClassic() {
+func (g *group) clearClassic() {
 	if c := g.classic; c != nil && c.shard != nil {
-		c.shard.count(-c.counted)
+		c.shard.charge(-c.chargedBytes)
 		c.shard = nil
 	}
 	g.classic = nil
@@ -110,9 +110,9 @@ func (m *member) bytes() int {
 	return n + m.assigned.bytes() + m.revoking.bytes()
 }
 
-func (h holding) bytes() (n int) {
+func (h ownedPartitions) bytes() (n int) {
 	for i := range h {
-		n += heldTopicBytes + heldBytes*len(h[i].partitions)
+		n += ownedTopicBytes + ownedPartitionBytes*len(h[i].partitions)
 	}
 	return n
 }
@@ -127,7 +127,7 @@ func bytesOfTarget(id string, a assign.Assignment) int {
 }
 
 // bytesOf is what an expression and its topics take.
-func (r *resolved) bytesOf(regex string) int {
+func (r *resolvedRegex) bytesOf(regex string) int {
 	if r == nil {
 		return 0
 	}
@@ -138,48 +138,48 @@ func (r *resolved) bytesOf(regex string) int {
 	return n
 }
 
-// count adjusts a consumer group's memory charge by bytes. A tentative group has no shard.
-func (c *consumer) count(bytes int) {
-	c.counted += bytes
+// charge adjusts a consumer group's memory charge by bytes. A tentative group has no shard.
+func (c *consumerGroup) charge(bytes int) {
+	c.chargedBytes += bytes
 	if c.shard != nil {
-		c.shard.count(bytes)
+		c.shard.charge(bytes)
 	}
 }
 
-// setTarget sets a member's target assignment; forgetTarget deletes it.
-func (c *consumer) setTarget(id string, a assign.Assignment) {
-	c.forgetTarget(id)
+// setTarget sets a member's target assignment; deleteTarget deletes it.
+func (c *consumerGroup) setTarget(id string, a assign.Assignment) {
+	c.deleteTarget(id)
 	c.targets[id] = a
-	c.count(bytesOfTarget(id, a))
+	c.charge(bytesOfTarget(id, a))
 }
 
-func (c *consumer) forgetTarget(id string) {
+func (c *consumerGroup) deleteTarget(id string) {
 	if old, ok := c.targets[id]; ok {
-		c.count(-bytesOfTarget(id, old))
+		c.charge(-bytesOfTarget(id, old))
 		delete(c.targets, id)
 	}
 }
 
 // grownBy is how much more a group will take after a step.
-func (s *step) grownBy(g *group) int {
-	n := s.grown + s.next.bytes()
+func (s *memberUpdate) grownBy(g *group) int {
+	n := s.targetGrowth + s.next.bytes()
 	if old := s.c.members[s.replacedOr(s.next.id)]; old != nil {
 		n -= old.bytes()
 	}
 	switch {
 	case g == nil:
-		n += groupBytes + len(s.id) + s.c.counted
+		n += groupBytes + len(s.id) + s.c.chargedBytes
 	case g.consumer == nil:
-		n += s.c.counted - recordBytes(g.record)
+		n += s.c.chargedBytes - recordBytes(g.record)
 		if g.classic != nil {
-			n -= g.classic.counted
+			n -= g.classic.chargedBytes
 		}
 	}
 	return n
 }
 
-// growth is how much more a group takes after a commit.
-type growth struct {
+// commitGrowth is how much more a group takes after a commit.
+type commitGrowth struct {
 	shard   *shard
 	group   *group // Nil if it is new.
 	txn     bool
@@ -188,23 +188,23 @@ type growth struct {
 	bytes   int     // The cost of the offsets accepted so far.
 }
 
-// take accepts an offset if it is no larger than the one it replaces, or fits the budget.
-func (x *growth) take(topic string, c *committed) bool {
-	more := x.offsets.more(topic, c)
-	if more > 0 && !x.shard.hasMemory(x.group, x.with(x.bytes+more)) {
+// accept accepts an offset if it is no larger than the one it replaces, or fits the budget.
+func (x *commitGrowth) accept(topic string, c *committedOffset) bool {
+	more := x.offsets.extraBytes(topic, c)
+	if more > 0 && !x.shard.hasMemory(x.group, x.totalWith(x.bytes+more)) {
 		return false
 	}
 	x.bytes += max(0, more)
 	return true
 }
 
-// with is how much more the group takes if the offsets take so many bytes.
-func (x *growth) with(bytes int) int {
+// totalWith is how much more the group takes if the offsets take so many bytes.
+func (x *commitGrowth) totalWith(bytes int) int {
 	switch {
 	case !x.txn:
 		return x.base + bytes
 	case x.group == nil:
 		return x.base + 2*bytes
 	}
-	return x.group.held + x.base + 2*bytes - x.group.mostHeld
+	return x.group.pendingBytes + x.base + 2*bytes - x.group.peakPendingBytes
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// weigh recomputes the memory of the machine's state.
-func (m *Machine) weigh() (n int) {
+// recountMemory recomputes the memory of the machine's state.
+func (m *Machine) recountMemory() (n int) {
 	for _, g := range m.groups {
-		n += g.bytes() + g.mostHeld + g.offsets.bytes() + recordBytes(g.record)
+		n += g.bytes() + g.peakPendingBytes + g.offsets.bytes() + recordBytes(g.record)
 		if c := g.classic; c != nil {
 			n += classicBytes + topicBytes*len(c.topics)
 			for _, member := range c.members {
@@ -40,14 +40,14 @@ func (m *Machine) weigh() (n int) {
 		}
 	}
 	for _, j := range m.consumer.jobs {
-		n += j.counted
+		n += j.chargedBytes
 	}
 	return n
 }
 
-// countedRight checks the incrementally accounted memory against a recomputation.
-func (m *Machine) countedRight() error {
-	if n := m.weigh(); n != m.bytes {
+// checkAccounting checks the incrementally accounted memory against a recomputation.
+func (m *Machine) checkAccounting() error {
+	if n := m.recountMemory(); n != m.bytes {
 		return fmt.Errorf("%d bytes are kept, %d were counted", n, m.bytes)
 	}
 	held := map[string]int{}
@@ -57,15 +57,15 @@ func (m *Machine) countedRight() error {
 		}
 	}
 	for id, g := range m.groups {
-		if held[id] != g.held || g.held > g.mostHeld {
-			return fmt.Errorf("transactions hold %d bytes of %s, %d were counted, %d at most", held[id], id, g.held, g.mostHeld)
+		if held[id] != g.pendingBytes || g.pendingBytes > g.peakPendingBytes {
+			return fmt.Errorf("transactions hold %d bytes of %s, %d were counted, %d at most", held[id], id, g.pendingBytes, g.peakPendingBytes)
 		}
 	}
 	return nil
 }
 
-// inUse is how much memory is in use.
-func inUse() int {
+// heapInUse is how much memory is in use.
+func heapInUse() int {
 	var s runtime.MemStats
 	runtime.GC()
 	runtime.GC()
@@ -76,54 +76,54 @@ func inUse() int {
 // The accounted memory is close to the real usage and never far below it, or clients could exceed the limit. The
 // test is not parallel, because it would measure other tests too.
 func TestMemoryIsCounted(t *testing.T) {
-	f := func(name string, fill func(s *stage)) {
+	f := func(name string, fill func(s *fixture)) {
 		t.Run(name, func(t *testing.T) {
-			s := newStage(Options{Settings: quick()})
-			s.news(s.cluster.grow("t", 20))
-			before, counted := inUse(), s.bytes
+			s := newFixture(Options{Settings: shortTimeouts()})
+			s.publishMetadata(s.cluster.grow("t", 20))
+			before, counted := heapInUse(), s.bytes
 			fill(s)
 			s.log, s.token = nil, 0
-			clear(s.asked)
-			used := inUse() - before
+			clear(s.pendingRequests)
+			used := heapInUse() - before
 			counted = s.bytes - counted
 			t.Logf("%d used, %d counted: %.2f", used, counted, float64(counted)/float64(used))
 			if counted < used*3/4 || counted > 4*used {
 				t.Errorf("%d bytes are used, %d counted", used, counted)
 			}
-			if err := s.countedRight(); err != nil {
+			if err := s.checkAccounting(); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 	// quietly sends a request and discards the records that it writes.
-	quietly := func(s *stage, version int16, q wire.Request) {
-		s.ask(version, q)
+	quietly := func(s *fixture, version int16, q wire.Request) {
+		s.call(version, q)
 		s.log = s.log[:0]
 	}
 	name := func(i int) string { return fmt.Sprintf("some-group-%06d", i) }
-	f("groups of one offset", func(s *stage) {
+	f("groups of one offset", func(s *fixture) {
 		for i := range 5000 {
-			quietly(s, 9, commitOf(name(i), 1, ""))
+			quietly(s, 9, commitRequest(name(i), 1, ""))
 		}
 	})
-	f("groups of 20 offsets", func(s *stage) {
+	f("groups of 20 offsets", func(s *fixture) {
 		for i := range 1000 {
-			quietly(s, 9, commitOf(name(i), 20, strings.Repeat("x", 100)))
+			quietly(s, 9, commitRequest(name(i), 20, strings.Repeat("x", 100)))
 		}
 	})
-	f("offsets in transactions", func(s *stage) {
+	f("offsets in transactions", func(s *fixture) {
 		for i := range 3000 {
 			q := &wire.TxnOffsetCommitRequest{GroupID: name(i), ProducerID: int64(i), GenerationIDOrMemberEpoch: -1, TransactionalID: "x"}
 			q.Topics = []wire.TxnOffsetCommitRequestTopic{{Name: "t", Partitions: []wire.TxnOffsetCommitRequestPartition{{PartitionIndex: 3}}}}
 			quietly(s, 3, q)
 		}
 	})
-	f("pending members", func(s *stage) {
+	f("pending members", func(s *fixture) {
 		for range maxPending {
 			quietly(s, 9, classicJoin("g", "", "range"))
 		}
 	})
-	f("classic groups", func(s *stage) {
+	f("classic groups", func(s *fixture) {
 		for i := range 2000 {
 			q := classicJoin(name(i), "", "range")
 			q.Protocols[0].Metadata = subscription([]string{"t", "u"}, nil)
@@ -132,7 +132,7 @@ func TestMemoryIsCounted(t *testing.T) {
 		s.wait(4 * time.Second)
 		s.log = nil
 	})
-	f("classic groups with large subscriptions", func(s *stage) {
+	f("classic groups with large subscriptions", func(s *fixture) {
 		var topics []string
 		for i := range 5000 {
 			topics = append(topics, fmt.Sprint(i))
@@ -145,26 +145,26 @@ func TestMemoryIsCounted(t *testing.T) {
 		s.wait(4 * time.Second)
 		s.log = nil
 	})
-	f("consumer groups", func(s *stage) {
+	f("consumer groups", func(s *fixture) {
 		for i := range 2000 {
-			q := beatOf(name(i), "a-member-with-a-uuid-of-36-characters", joinEpoch)
+			q := heartbeatRequest(name(i), "a-member-with-a-uuid-of-36-characters", joinEpoch)
 			q.SubscribedTopicNames = []string{"t"}
 			quietly(s, 1, q)
 		}
 	})
-	f("consumers with large subscriptions", func(s *stage) {
+	f("consumers with large subscriptions", func(s *fixture) {
 		for i := range 50 {
-			q := beatOf(name(i), "m", joinEpoch)
+			q := heartbeatRequest(name(i), "m", joinEpoch)
 			for n := range 2000 {
 				q.SubscribedTopicNames = append(q.SubscribedTopicNames, fmt.Sprint(n))
 			}
 			quietly(s, 1, q)
 		}
 	})
-	f("a large consumer group", func(s *stage) {
-		s.news(s.cluster.grow("large", 4000))
+	f("a large consumer group", func(s *fixture) {
+		s.publishMetadata(s.cluster.grow("large", 4000))
 		for i := range 1000 {
-			q := beatOf("g", name(i), joinEpoch)
+			q := heartbeatRequest("g", name(i), joinEpoch)
 			q.SubscribedTopicNames = []string{"large"}
 			quietly(s, 1, q)
 			s.wait(10 * time.Millisecond)
@@ -172,48 +172,48 @@ func TestMemoryIsCounted(t *testing.T) {
 		for range 3 {
 			s.wait(2 * time.Second)
 			for id, m := range s.groups["g"].consumer.members {
-				quietly(s, 1, beatOf("g", id, m.epoch))
+				quietly(s, 1, heartbeatRequest("g", id, m.epoch))
 			}
 		}
 	})
 }
 
-// smallStage returns a fixture with a memory limit.
-func smallStage(t *testing.T, bytes int64) (*stage, *coordinator.Memory) {
+// newLimitedFixture returns a fixture with a memory limit.
+func newLimitedFixture(t *testing.T, bytes int64) (*fixture, *coordinator.Memory) {
 	m := coordinator.NewMemory(bytes)
-	return quickStage(t, Options{Memory: m.Share()}), m
+	return newStrictFixture(t, Options{Memory: m.Share()}), m
 }
 
 // Clients that keep creating groups, offsets, members and transactions cannot exceed the memory limit, and existing
 // groups keep working.
 func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	const limit = 300_000
-	s, memory := smallStage(t, limit)
+	s, memory := newLimitedFixture(t, limit)
 	s.strict = t
-	s.news(s.cluster.grow("t", 50))
+	s.publishMetadata(s.cluster.grow("t", 50))
 
 	// The existing groups.
-	s.ask(9, commitOf("known", 10, "usual metadata"))
-	consumer := beatOf("new", "m", joinEpoch)
+	s.call(9, commitRequest("known", 10, "usual metadata"))
+	consumer := heartbeatRequest("new", "m", joinEpoch)
 	consumer.SubscribedTopicNames = []string{"t"}
-	s.ask(1, consumer)
+	s.call(1, consumer)
 	classic := classicJoin("old", "", "range")
-	classic.MemberID = s.joins(classic).MemberID
-	s.joins(classic)
+	classic.MemberID = s.joinGroup(classic).MemberID
+	s.joinGroup(classic)
 	s.wait(4 * time.Second)
 	sync := &wire.SyncGroupRequest{GroupID: "old", GenerationID: 1, MemberID: classic.MemberID}
 	sync.Assignments = []wire.SyncGroupRequestAssignment{{MemberID: classic.MemberID, Assignment: []byte("mine")}}
-	s.ask(3, sync)
+	s.call(3, sync)
 
 	txnCommit := func(group string, id int64) wire.ErrorCode {
 		q := &wire.TxnOffsetCommitRequest{GroupID: group, ProducerID: id, GenerationIDOrMemberEpoch: -1, TransactionalID: "x"}
 		q.Topics = []wire.TxnOffsetCommitRequestTopic{{Name: "t", Partitions: []wire.TxnOffsetCommitRequestPartition{{PartitionIndex: 3}}}}
-		return wire.ErrorCode(s.ask(3, q).(*wire.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+		return wire.ErrorCode(s.call(3, q).(*wire.TxnOffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
 	}
 	if code := txnCommit("eos", 1_000_000); code != wire.None {
 		t.Fatal(code)
 	}
-	s.obey(s.Handle(s.now, 0, Marker{Producer: recordProducer(1_000_000), Committed: true}))
+	s.applyEffects(s.Handle(s.now, 0, Marker{Producer: recordProducer(1_000_000), Committed: true}))
 	codes := map[string]map[wire.ErrorCode]int{}
 	saw := func(what string, code wire.ErrorCode) {
 		if codes[what] == nil {
@@ -225,31 +225,31 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 		name := fmt.Sprint("stranger-", i)
 		switch i % 6 {
 		case 0:
-			for _, p := range s.ask(9, commitOf(name, 3, strings.Repeat("m", 3000))).(*wire.OffsetCommitResponse).Topics[0].Partitions {
+			for _, p := range s.call(9, commitRequest(name, 3, strings.Repeat("m", 3000))).(*wire.OffsetCommitResponse).Topics[0].Partitions {
 				saw("commit", wire.ErrorCode(p.ErrorCode))
 			}
 		case 1:
 			saw("transaction", txnCommit(name, int64(i)))
 		case 2:
-			saw("join", wire.ErrorCode(s.joins(classicJoin(name, "", "range")).ErrorCode))
+			saw("join", wire.ErrorCode(s.joinGroup(classicJoin(name, "", "range")).ErrorCode))
 		case 3:
-			q := beatOf(name, "m", joinEpoch)
+			q := heartbeatRequest(name, "m", joinEpoch)
 			for n := range 100 {
 				q.SubscribedTopicNames = append(q.SubscribedTopicNames, fmt.Sprint(name, n))
 			}
-			saw("consumer", wire.ErrorCode(s.ask(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
+			saw("consumer", wire.ErrorCode(s.call(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
 		case 4:
-			q, regex := beatOf(name, "m", joinEpoch), fmt.Sprint(".*|", i)
+			q, regex := heartbeatRequest(name, "m", joinEpoch), fmt.Sprint(".*|", i)
 			q.SubscribedTopicRegex = &regex
-			saw("regex", wire.ErrorCode(s.ask(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
+			saw("regex", wire.ErrorCode(s.call(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
 		case 5:
-			q := commitOf("known", 50, strings.Repeat("m", 50+i))
-			for _, p := range s.ask(9, q).(*wire.OffsetCommitResponse).Topics[0].Partitions {
+			q := commitRequest("known", 50, strings.Repeat("m", 50+i))
+			for _, p := range s.call(9, q).(*wire.OffsetCommitResponse).Topics[0].Partitions {
 				saw("metadata", wire.ErrorCode(p.ErrorCode))
 			}
 		}
 		if i%100 == 0 {
-			if err := s.countedRight(); err != nil {
+			if err := s.checkAccounting(); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -269,14 +269,14 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	f("consumer", wire.GroupMaxSizeReached, wire.None)
 	f("regex", wire.GroupMaxSizeReached, wire.None)
 	f("metadata", wire.InvalidCommitOffsetSize, wire.None)
-	if memory.Refused() == 0 {
+	if memory.Rejections() == 0 {
 		t.Error("the memory limit rejected nothing")
 	}
 
 	// Existing members and offsets keep working even when no memory is left.
 	s.opts.Memory.Add(limit)
 	for i := range 10 {
-		for _, p := range s.ask(9, commitOf("known", 10, fmt.Sprint("usual metadata ", i))).(*wire.OffsetCommitResponse).Topics[0].Partitions {
+		for _, p := range s.call(9, commitRequest("known", 10, fmt.Sprint("usual metadata ", i))).(*wire.OffsetCommitResponse).Topics[0].Partitions {
 			if p.ErrorCode != 0 {
 				t.Fatalf("a commit to a known partition: %v", wire.ErrorCode(p.ErrorCode))
 			}
@@ -285,26 +285,26 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	if code := txnCommit("eos", 1_000_001); code != wire.None {
 		t.Errorf("the next transaction of a known group: %v", code)
 	}
-	s.obey(s.Handle(s.now, 0, Marker{Producer: recordProducer(1_000_001), Committed: true}))
+	s.applyEffects(s.Handle(s.now, 0, Marker{Producer: recordProducer(1_000_001), Committed: true}))
 	m := s.groups["new"].consumer.members["m"]
-	if r := s.ask(1, beatOf("new", "m", m.epoch)).(*wire.ConsumerGroupHeartbeatResponse); r.ErrorCode != 0 {
+	if r := s.call(1, heartbeatRequest("new", "m", m.epoch)).(*wire.ConsumerGroupHeartbeatResponse); r.ErrorCode != 0 {
 		t.Errorf("a known member: %s", show(r))
 	}
 	beat := &wire.HeartbeatRequest{GroupID: "old", GenerationID: 1, MemberID: classic.MemberID}
-	if r := s.ask(4, beat).(*wire.HeartbeatResponse); r.ErrorCode != 0 {
+	if r := s.call(4, beat).(*wire.HeartbeatResponse); r.ErrorCode != 0 {
 		t.Errorf("a known classic member: %s", show(r))
 	}
-	s.joins(classic) // The leader asks for a rebalance.
+	s.joinGroup(classic) // The leader asks for a rebalance.
 	s.wait(4 * time.Second)
 	sync.GenerationID = 2
-	if r := s.ask(3, sync).(*wire.SyncGroupResponse); r.ErrorCode != 0 || string(r.Assignment) != "mine" {
+	if r := s.call(3, sync).(*wire.SyncGroupResponse); r.ErrorCode != 0 || string(r.Assignment) != "mine" {
 		t.Errorf("a rebalance of existing members: %s", show(r))
 	}
 	// Topics grow: a member keeps what it has until there is space.
-	s.news(s.cluster.grow("t", 500))
+	s.publishMetadata(s.cluster.grow("t", 500))
 	for range 2 {
 		s.wait(2 * time.Second)
-		if r := s.ask(1, beatOf("new", "m", m.epoch)).(*wire.ConsumerGroupHeartbeatResponse); wire.ErrorCode(r.ErrorCode) != wire.CoordinatorLoadInProgress {
+		if r := s.call(1, heartbeatRequest("new", "m", m.epoch)).(*wire.ConsumerGroupHeartbeatResponse); wire.ErrorCode(r.ErrorCode) != wire.CoordinatorLoadInProgress {
 			t.Errorf("a topic grew: %s", show(r))
 		}
 	}
@@ -316,7 +316,7 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 
 	// Ending transactions and deleting groups frees the memory.
 	for i := range 3000 {
-		s.obey(s.Handle(s.now, 0, Marker{Producer: recordProducer(i)}))
+		s.applyEffects(s.Handle(s.now, 0, Marker{Producer: recordProducer(i)}))
 	}
 	var names []string
 	for name := range s.groups {
@@ -324,23 +324,23 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	}
 	s.wait(2 * time.Minute) // Sessions are over.
 	for _, name := range names {
-		s.ask(2, &wire.DeleteGroupsRequest{GroupsNames: []string{name}})
+		s.call(2, &wire.DeleteGroupsRequest{GroupsNames: []string{name}})
 	}
 	if len(s.groups) > 0 || s.bytes != 0 || memory.Held() != 0 {
 		t.Errorf("%d groups, %d bytes, %d are held", len(s.groups), s.bytes, memory.Held())
 	}
-	if r := s.ask(1, consumer).(*wire.ConsumerGroupHeartbeatResponse); r.ErrorCode != 0 {
+	if r := s.call(1, consumer).(*wire.ConsumerGroupHeartbeatResponse); r.ErrorCode != 0 {
 		t.Errorf("there is space again: %s", show(r))
 	}
 }
 
 func TestLoadIgnoresMemoryLimit(t *testing.T) {
-	s := quickStage(t, Options{})
+	s := newStrictFixture(t, Options{})
 	for i := range 100 {
-		s.ask(9, commitOf(fmt.Sprint("g", i), 4, ""))
-		q := beatOf(fmt.Sprint("c", i), "m", joinEpoch)
+		s.call(9, commitRequest(fmt.Sprint("g", i), 4, ""))
+		q := heartbeatRequest(fmt.Sprint("c", i), "m", joinEpoch)
 		q.SubscribedTopicNames = []string{"t"}
-		s.ask(1, q)
+		s.call(1, q)
 	}
 	memory := coordinator.NewMemory(1000)
 	s.opts.Memory = memory.Share()
@@ -349,13 +349,13 @@ func TestLoadIgnoresMemoryLimit(t *testing.T) {
 	if got := s.dump(); got != before {
 		t.Error("the replayed state differs from the machine's")
 	}
-	if memory.Held() != int64(s.bytes) || s.weigh() != s.bytes {
-		t.Errorf("%d bytes are held, %d were counted, %d are there", memory.Held(), s.bytes, s.weigh())
+	if memory.Held() != int64(s.bytes) || s.recountMemory() != s.bytes {
+		t.Errorf("%d bytes are held, %d were counted, %d are there", memory.Held(), s.bytes, s.recountMemory())
 	}
-	if r := s.ask(9, commitOf("g7", 4, "")).(*wire.OffsetCommitResponse); r.Topics[0].Partitions[3].ErrorCode != 0 {
+	if r := s.call(9, commitRequest("g7", 4, "")).(*wire.OffsetCommitResponse); r.Topics[0].Partitions[3].ErrorCode != 0 {
 		t.Error(show(r))
 	}
-	if r := s.ask(9, commitOf("another", 4, "")).(*wire.OffsetCommitResponse); wire.ErrorCode(r.Topics[0].Partitions[3].ErrorCode) != wire.InvalidCommitOffsetSize {
+	if r := s.call(9, commitRequest("another", 4, "")).(*wire.OffsetCommitResponse); wire.ErrorCode(r.Topics[0].Partitions[3].ErrorCode) != wire.InvalidCommitOffsetSize {
 		t.Error(show(r))
 	}
 }
@@ -367,22 +367,22 @@ func recordProducer(i int) (p record.Producer) {
 
 // An expression whose matches do not fit in memory matches nothing until they do.
 func TestRegexesWaitForMemory(t *testing.T) {
-	s, memory := smallStage(t, 15_000)
+	s, memory := newLimitedFixture(t, 15_000)
 	for i := range 200 {
 		s.cluster.grow(fmt.Sprint("topic-", i), 1)
 	}
-	s.news(nil)
-	q, regex := beatOf("g", "m", joinEpoch), "topic-.*"
+	s.publishMetadata(nil)
+	q, regex := heartbeatRequest("g", "m", joinEpoch), "topic-.*"
 	q.SubscribedTopicRegex = &regex
 	beat := func() (wire.ErrorCode, int) {
-		r := s.ask(1, q).(*wire.ConsumerGroupHeartbeatResponse)
-		q = beatOf("g", "m", r.MemberEpoch)
+		r := s.call(1, q).(*wire.ConsumerGroupHeartbeatResponse)
+		q = heartbeatRequest("g", "m", r.MemberEpoch)
 		s.wait(6 * time.Second)
 		n := 0
 		if m := s.groups["g"].consumer.members["m"]; m != nil {
 			n = len(m.assigned)
 		}
-		if err := s.countedRight(); err != nil {
+		if err := s.checkAccounting(); err != nil {
 			t.Error(err)
 		}
 		if memory.Held() > memory.Limit() {
@@ -395,8 +395,8 @@ func TestRegexesWaitForMemory(t *testing.T) {
 			t.Fatalf("%v, %d topics", code, n)
 		}
 	}
-	if memory.Refused() < 2 || memory.Refused() > 10 { // Once in ten seconds.
-		t.Errorf("refused %d times", memory.Refused())
+	if memory.Rejections() < 2 || memory.Rejections() > 10 { // Once in ten seconds.
+		t.Errorf("refused %d times", memory.Rejections())
 	}
 	s.opts.Memory.Add(-1_000_000)
 	for range 10 {

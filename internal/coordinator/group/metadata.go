@@ -5,66 +5,66 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// news applies new cluster metadata and settings.
-func (m *Machine) news(in News) {
+// updateMetadata applies new cluster metadata and settings.
+func (m *Machine) updateMetadata(in MetadataUpdate) {
 	if in.Settings != nil {
-		m.settings = usable(*in.Settings)
+		m.settings = withDefaults(*in.Settings)
 	}
 	if in.Image == nil || in.Image == m.image {
 		return
 	}
 	old := m.image
 	m.image = in.Image
-	var made bool
+	var created bool
 	var changed []string
 	var gone []*metadata.Topic
-	look := func(was, is *metadata.Topic) {
+	visit := func(was, is *metadata.Topic) {
 		switch {
 		case was == is:
 			return
 		case was == nil:
-			made = true
+			created = true
 		case is == nil || is.ID != was.ID:
 			gone = append(gone, was)
 		}
 		if is != nil {
-			made = made || was != nil && is.ID != was.ID
+			created = created || was != nil && is.ID != was.ID
 			changed = append(changed, is.Name)
 			return
 		}
 		changed = append(changed, was.Name)
 	}
 	if d := in.Delta; d != nil && d.From == old {
-		m.compareSome(old, d.Topics, look)
+		m.compareDelta(old, d.Topics, visit)
 	} else {
-		compareAll(old, in.Image, look)
+		compareAll(old, in.Image, visit)
 	}
-	m.consumer.refresh(changed, made)
+	m.consumer.topicsChanged(changed, created)
 	if len(gone) > 0 {
-		m.offsets.topicsGone(gone)
+		m.offsets.deleteOffsetsOfTopics(gone)
 	}
 }
 
-// compareSome looks at the topics that a delta names.
-func (m *Machine) compareSome(old *metadata.Image, ids []model.TopicID, look func(was, is *metadata.Topic)) {
+// compareDelta looks at the topics that a delta names.
+func (m *Machine) compareDelta(old *metadata.Image, ids []model.TopicID, visit func(was, is *metadata.Topic)) {
 	seen := map[model.TopicID]bool{}
 	for _, id := range ids {
 		if !seen[id] {
 			seen[id] = true
-			look(old.TopicByID(id), m.image.TopicByID(id))
+			visit(old.TopicByID(id), m.image.TopicByID(id))
 		}
 	}
 }
 
 // compareAll looks at all topics of two images.
-func compareAll(old, image *metadata.Image, look func(was, is *metadata.Topic)) {
+func compareAll(old, image *metadata.Image, visit func(was, is *metadata.Topic)) {
 	old.Topics("", func(was *metadata.Topic) bool {
-		look(was, image.Topic(was.Name))
+		visit(was, image.Topic(was.Name))
 		return true
 	})
 	image.Topics("", func(is *metadata.Topic) bool {
 		if old.Topic(is.Name) == nil {
-			look(nil, is)
+			visit(nil, is)
 		}
 		return true
 	})

@@ -48,8 +48,8 @@ func (m *offsetManager) metadataTooLarge(s *string) bool {
 	return s != nil && len(*s) > limit && javaLength(*s) > limit
 }
 
-// want is an offset to commit, with a pointer to its error code in the response.
-type want struct {
+// offsetToCommit is an offset to commit, with a pointer to its error code in the response.
+type offsetToCommit struct {
 	topic                  *metadata.Topic
 	partition, leaderEpoch int32
 	offset                 int64
@@ -57,23 +57,23 @@ type want struct {
 	code                   *int16
 }
 
-// wish queues an offset to commit if its partition exists. Like Kafka, it rejects unknown partitions before the
+// queueOffsetCommit queues an offset to commit if its partition exists. Like Kafka, it rejects unknown partitions before the
 // group is checked.
-func (m *offsetManager) wish(w want, unknown wire.ErrorCode) {
+func (m *offsetManager) queueOffsetCommit(w offsetToCommit, unknown wire.ErrorCode) {
 	switch {
 	case w.topic == nil:
 		*w.code = int16(unknown)
 	case !hasPartition(w.topic, w.partition):
 		*w.code = int16(wire.UnknownTopicOrPartition)
 	default:
-		m.wants = append(m.wants, w)
+		m.queued = append(m.queued, w)
 	}
 }
 
 // commit handles OffsetCommit.
 func (m *offsetManager) commit(q *Request, body *wire.OffsetCommitRequest) *wire.OffsetCommitResponse {
 	r := wire.NewOffsetCommitResponse()
-	m.wants = m.wants[:0]
+	m.queued = m.queued[:0]
 	r.Topics = make([]wire.OffsetCommitResponseTopic, len(body.Topics))
 	for i := range body.Topics {
 		in, out := &body.Topics[i], &r.Topics[i]
@@ -82,7 +82,7 @@ func (m *offsetManager) commit(q *Request, body *wire.OffsetCommitRequest) *wire
 		for j := range in.Partitions {
 			p := &in.Partitions[j]
 			out.Partitions[j].PartitionIndex = p.PartitionIndex
-			m.wish(want{t, p.PartitionIndex, p.CommittedLeaderEpoch, p.CommittedOffset, p.CommittedMetadata, &out.Partitions[j].ErrorCode}, unknown)
+			m.queueOffsetCommit(offsetToCommit{t, p.PartitionIndex, p.CommittedLeaderEpoch, p.CommittedOffset, p.CommittedMetadata, &out.Partitions[j].ErrorCode}, unknown)
 		}
 	}
 	expires := int64(-1)
@@ -96,7 +96,7 @@ func (m *offsetManager) commit(q *Request, body *wire.OffsetCommitRequest) *wire
 // txnCommit handles TxnOffsetCommit. The offsets take effect when the transaction commits.
 func (m *offsetManager) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest) *wire.TxnOffsetCommitResponse {
 	r := wire.NewTxnOffsetCommitResponse()
-	m.wants = m.wants[:0]
+	m.queued = m.queued[:0]
 	r.Topics = make([]wire.TxnOffsetCommitResponseTopic, len(body.Topics))
 	for i := range body.Topics {
 		in, out := &body.Topics[i], &r.Topics[i]
@@ -105,16 +105,16 @@ func (m *offsetManager) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest)
 		for j := range in.Partitions {
 			p := &in.Partitions[j]
 			out.Partitions[j].PartitionIndex = p.PartitionIndex
-			m.wish(want{t, p.PartitionIndex, p.CommittedLeaderEpoch, p.CommittedOffset, p.CommittedMetadata, &out.Partitions[j].ErrorCode}, unknown)
+			m.queueOffsetCommit(offsetToCommit{t, p.PartitionIndex, p.CommittedLeaderEpoch, p.CommittedOffset, p.CommittedMetadata, &out.Partitions[j].ErrorCode}, unknown)
 		}
 	}
 	p := record.Producer{ID: model.ProducerID(body.ProducerID), Epoch: body.ProducerEpoch, Sequence: record.NoSequence}
 	switch {
 	case body.GroupID == "":
-		m.grant(wire.InvalidGroupID)
+		m.setQueuedErrors(wire.InvalidGroupID)
 		return r
 	case p.ID < 0 || p.Epoch < 0:
-		m.grant(wire.InvalidProducerIDMapping)
+		m.setQueuedErrors(wire.InvalidProducerIDMapping)
 		return r
 	}
 	m.commitAll(&committer{body.GroupID, body.MemberID, body.GroupInstanceID, body.GenerationIDOrMemberEpoch, q.Version, true, p.ID}, -1)
@@ -124,74 +124,74 @@ func (m *offsetManager) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest)
 	return r
 }
 
-// grant sets the same error code on all queued offsets.
-func (m *offsetManager) grant(code wire.ErrorCode) {
-	for i := range m.wants {
-		*m.wants[i].code = int16(code)
+// setQueuedErrors sets the same error code on all queued offsets.
+func (m *offsetManager) setQueuedErrors(code wire.ErrorCode) {
+	for i := range m.queued {
+		*m.queued[i].code = int16(code)
 	}
 }
 
 // commitAll commits the queued offsets. A group-level error rejects all of them.
-func (m *offsetManager) commitAll(who *committer, expires int64) {
-	if len(m.wants) == 0 {
+func (m *offsetManager) commitAll(sender *committer, expires int64) {
+	if len(m.queued) == 0 {
 		return
 	}
-	check, code := m.mayCommit(who)
+	check, code := m.checkCommit(sender)
 	if code == wire.None {
-		code = m.commitEach(who, check, expires)
+		code = m.commitEach(sender, check, expires)
 	}
 	if code != wire.None {
 		m.script.reset()
-		m.grant(who.known(code))
+		m.setQueuedErrors(sender.compatibleCode(code))
 	}
-	clear(m.wants) // They reference the request.
+	clear(m.queued) // They reference the request.
 }
 
-func (m *offsetManager) commitEach(who *committer, check commitCheck, expires int64) wire.ErrorCode {
-	c := committed{at: m.millis, expires: expires}
-	growth := m.growthBy(who)
-	for i := range m.wants {
-		w := &m.wants[i]
+func (m *offsetManager) commitEach(sender *committer, check commitCheck, expires int64) wire.ErrorCode {
+	c := committedOffset{at: m.millis, expires: expires}
+	growth := m.newCommitGrowth(sender)
+	for i := range m.queued {
+		w := &m.queued[i]
 		if m.metadataTooLarge(w.metadata) {
 			*w.code = int16(wire.OffsetMetadataTooLarge)
 			continue
 		}
 		if check != nil {
-			if code := check(w.topic.ID, w.partition, who.generation); code != wire.None {
+			if code := check(w.topic.ID, w.partition, sender.generation); code != wire.None {
 				return code
 			}
 		}
 		c.partition, c.leaderEpoch, c.offset = w.partition, w.leaderEpoch, w.offset
 		c.metadata, c.topicID = textOf(w.metadata), w.topic.ID
-		if !growth.take(w.topic.Name, &c) {
+		if !growth.accept(w.topic.Name, &c) {
 			*w.code = int16(wire.InvalidCommitOffsetSize)
 			continue
 		}
-		m.script.offset(who.group, w.topic.Name, &c)
+		m.script.offset(sender.group, w.topic.Name, &c)
 	}
-	if !m.fits() {
+	if !m.fitsOneBatch() {
 		return wire.UnknownServerError // Kafka's error for a batch that is too large to write.
 	}
 	return wire.None
 }
 
-// mayCommit checks that the committer may commit to its group.
-func (m *offsetManager) mayCommit(who *committer) (commitCheck, wire.ErrorCode) {
-	g := m.group(who.group)
+// checkCommit checks that the committer may commit to its group.
+func (m *offsetManager) checkCommit(sender *committer) (commitCheck, wire.ErrorCode) {
+	g := m.group(sender.group)
 	switch {
-	case g == nil && who.generation < 0:
+	case g == nil && sender.generation < 0:
 		return nil, wire.None // A commit without group membership creates a simple group.
-	case g == nil && (who.txn && who.version >= txnIDVersion || !who.txn && who.version >= memberEpochVersion):
+	case g == nil && (sender.txn && sender.version >= txnIDVersion || !sender.txn && sender.version >= memberEpochVersion):
 		return nil, wire.GroupIDNotFound
 	case g == nil:
 		return nil, wire.IllegalGeneration
 	}
-	return m.policyOf(g).validateCommit(g, who)
+	return m.policyOf(g).validateCommit(g, sender)
 }
 
-// known maps an error code to one that the client understands. Old TxnOffsetCommit versions predate member epochs.
-func (who *committer) known(code wire.ErrorCode) wire.ErrorCode {
-	if code == wire.StaleMemberEpoch && who.txn && who.version < txnIDVersion {
+// compatibleCode maps an error code to one that the client understands. Old TxnOffsetCommit versions predate member epochs.
+func (sender *committer) compatibleCode(code wire.ErrorCode) wire.ErrorCode {
+	if code == wire.StaleMemberEpoch && sender.txn && sender.version < txnIDVersion {
 		return wire.IllegalGeneration
 	}
 	return code

@@ -9,7 +9,7 @@ import (
 func (m *offsetManager) deleteOffsets(body *wire.OffsetDeleteRequest) *wire.OffsetDeleteResponse {
 	r := wire.NewOffsetDeleteResponse()
 	g := m.group(body.GroupID)
-	if code := m.mayDeleteOffsets(g, body.GroupID); code != wire.None {
+	if code := m.checkOffsetDelete(g, body.GroupID); code != wire.None {
 		r.ErrorCode = int16(code)
 		return r
 	}
@@ -27,7 +27,7 @@ func (m *offsetManager) deleteOffsets(body *wire.OffsetDeleteRequest) *wire.Offs
 	return r
 }
 
-func (m *offsetManager) mayDeleteOffsets(g *group, id string) wire.ErrorCode {
+func (m *offsetManager) checkOffsetDelete(g *group, id string) wire.ErrorCode {
 	switch {
 	case id == "":
 		return wire.InvalidGroupID
@@ -43,8 +43,8 @@ func (m *offsetManager) deleteOffset(g *group, t *metadata.Topic, name string, p
 		return wire.UnknownTopicOrPartition
 	case m.policyOf(g).isSubscribed(g, name):
 		return wire.GroupSubscribedToTopic
-	case g.offsets.get(name, partition) != nil || g.open.has(name, partition):
-		m.script.forgetOffset(g.id, name, partition)
+	case g.offsets.get(name, partition) != nil || g.pendingOffsets.has(name, partition):
+		m.script.deleteOffset(g.id, name, partition)
 	}
 	return wire.None
 }
@@ -52,7 +52,7 @@ func (m *offsetManager) deleteOffset(g *group, t *metadata.Topic, name string, p
 // expireOffsets writes tombstones for a group's expired offsets. It returns how many it examined, and whether any remain.
 func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 	policy := m.policyOf(g)
-	remaining = len(g.open) > 0
+	remaining = len(g.pendingOffsets) > 0
 	since, ok := policy.retentionStart(g)
 	if !ok {
 		return 0, remaining || len(g.offsets) > 0
@@ -65,8 +65,8 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 			continue
 		}
 		for _, c := range topic.sorted() {
-			if !g.open.has(name, c.partition) && m.expired(&c, since) {
-				m.script.forgetOffset(g.id, name, c.partition)
+			if !g.pendingOffsets.has(name, c.partition) && m.expired(&c, since) {
+				m.script.deleteOffset(g.id, name, c.partition)
 			} else {
 				remaining = true
 			}
@@ -75,58 +75,58 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 	return examined, remaining
 }
 
-func (m *offsetManager) expired(c *committed, since int64) bool {
+func (m *offsetManager) expired(c *committedOffset, since int64) bool {
 	if c.expires >= 0 {
-		return m.aged >= c.expires
+		return m.expiryMillis >= c.expires
 	}
 	if since == 0 {
 		since = c.at
 	}
-	return m.aged-since >= m.settings.OffsetsRetention.Milliseconds()
+	return m.expiryMillis-since >= m.settings.OffsetsRetention.Milliseconds()
 }
 
-// forgetOffsets writes tombstones for all of a group's offsets, including pending transactional ones.
-func (m *offsetManager) forgetOffsets(g *group) {
+// deleteAllOffsets writes tombstones for all of a group's offsets, including pending transactional ones.
+func (m *offsetManager) deleteAllOffsets(g *group) {
 	for _, name := range g.offsets.topics() {
 		for _, c := range g.offsets[name].sorted() {
-			m.script.forgetOffset(g.id, name, c.partition)
+			m.script.deleteOffset(g.id, name, c.partition)
 		}
 	}
-	for _, name := range sortedKeys(g.open) {
-		for _, n := range sortedPartitions(g.open[name]) {
+	for _, name := range sortedKeys(g.pendingOffsets) {
+		for _, n := range sortedPartitions(g.pendingOffsets[name]) {
 			if g.offsets.get(name, n) == nil {
-				m.script.forgetOffset(g.id, name, n)
+				m.script.deleteOffset(g.id, name, n)
 			}
 		}
 	}
 }
 
-// topicsGone deletes the offsets of deleted topics. A topic recreated under the same name has a different ID.
-func (m *offsetManager) topicsGone(gone []*metadata.Topic) {
+// deleteOffsetsOfTopics deletes the offsets of deleted topics. A topic recreated under the same name has a different ID.
+func (m *offsetManager) deleteOffsetsOfTopics(gone []*metadata.Topic) {
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		for _, t := range gone {
-			m.topicGone(g, t)
+			m.deleteOffsetsOfTopic(g, t)
 		}
 	}
 }
 
-func (m *offsetManager) topicGone(g *group, t *metadata.Topic) {
-	of := func(c *committed) bool { return c != nil && (c.topicID.IsZero() || c.topicID == t.ID) }
+func (m *offsetManager) deleteOffsetsOfTopic(g *group, t *metadata.Topic) {
+	of := func(c *committedOffset) bool { return c != nil && (c.topicID.IsZero() || c.topicID == t.ID) }
 	if topic := g.offsets[t.Name]; topic != nil {
 		for _, c := range topic.sorted() {
 			if of(&c) {
-				m.script.forgetOffset(g.id, t.Name, c.partition)
+				m.script.deleteOffset(g.id, t.Name, c.partition)
 			}
 		}
 	}
-	for _, n := range sortedPartitions(g.open[t.Name]) {
+	for _, n := range sortedPartitions(g.pendingOffsets[t.Name]) {
 		if of(g.offsets.get(t.Name, n)) {
 			continue // The tombstone is already written.
 		}
-		for _, p := range g.open[t.Name][n] {
+		for _, p := range g.pendingOffsets[t.Name][n] {
 			if of(m.pending[p][g.id].get(t.Name, n)) {
-				m.script.forgetOffset(g.id, t.Name, n)
+				m.script.deleteOffset(g.id, t.Name, n)
 				break
 			}
 		}

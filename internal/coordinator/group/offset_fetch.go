@@ -53,9 +53,9 @@ func (m *offsetManager) fetchGroup(version int16, in *wire.OffsetFetchRequestGro
 			return
 		}
 	}
-	var held open
+	var held pendingIndex
 	if stable && g != nil {
-		held = g.open
+		held = g.pendingOffsets
 	}
 	if in.Topics == nil {
 		if g != nil {
@@ -63,31 +63,31 @@ func (m *offsetManager) fetchGroup(version int16, in *wire.OffsetFetchRequestGro
 		}
 		return
 	}
-	var refused []wire.OffsetFetchResponseTopics
+	var rejected []wire.OffsetFetchResponseTopics
 	for i := range in.Topics {
 		topic := &in.Topics[i]
 		name := topic.Name
 		if version >= fetchIDVersion {
 			t := m.image.TopicByID(topic.TopicID)
 			if t == nil {
-				refused = append(refused, fetched(topic, func(int32) wire.OffsetFetchResponsePartitions { return unknownOffset(wire.UnknownTopicID) }))
+				rejected = append(rejected, topicResult(topic, func(int32) wire.OffsetFetchResponsePartitions { return unknownOffset(wire.UnknownTopicID) }))
 				continue
 			}
 			name = t.Name
 		}
-		out.Topics = append(out.Topics, fetched(topic, func(n int32) wire.OffsetFetchResponsePartitions {
-			var c *committed
+		out.Topics = append(out.Topics, topicResult(topic, func(n int32) wire.OffsetFetchResponsePartitions {
+			var c *committedOffset
 			if g != nil {
 				c = g.offsets.get(name, n)
 			}
-			return offsetAnswer(c, held.has(name, n), topic.TopicID)
+			return offsetResult(c, held.has(name, n), topic.TopicID)
 		}))
 	}
-	out.Topics = append(out.Topics, refused...) // Kafka has them last.
+	out.Topics = append(out.Topics, rejected...) // Kafka has them last.
 }
 
-// fetched builds a result for each partition of a topic.
-func fetched(in *wire.OffsetFetchRequestTopics, of func(partition int32) wire.OffsetFetchResponsePartitions) wire.OffsetFetchResponseTopics {
+// topicResult builds a result for each partition of a topic.
+func topicResult(in *wire.OffsetFetchRequestTopics, of func(partition int32) wire.OffsetFetchResponsePartitions) wire.OffsetFetchResponseTopics {
 	out := wire.OffsetFetchResponseTopics{Name: in.Name, TopicID: in.TopicID, Partitions: make([]wire.OffsetFetchResponsePartitions, len(in.PartitionIndexes))}
 	for i, n := range in.PartitionIndexes {
 		out.Partitions[i] = of(n)
@@ -101,9 +101,9 @@ func unknownOffset(code wire.ErrorCode) wire.OffsetFetchResponsePartitions {
 	return wire.OffsetFetchResponsePartitions{CommittedOffset: noOffset, CommittedLeaderEpoch: -1, Metadata: &none, ErrorCode: int16(code)}
 }
 
-// offsetAnswer returns the result for one partition. It ignores an offset that belongs to another topic of the same
+// offsetResult returns the result for one partition. It ignores an offset that belongs to another topic of the same
 // name.
-func offsetAnswer(c *committed, held bool, id wire.UUID) wire.OffsetFetchResponsePartitions {
+func offsetResult(c *committedOffset, held bool, id wire.UUID) wire.OffsetFetchResponsePartitions {
 	switch {
 	case held:
 		return unknownOffset(wire.UnstableOffsetCommit)
@@ -115,7 +115,7 @@ func offsetAnswer(c *committed, held bool, id wire.UUID) wire.OffsetFetchRespons
 }
 
 // fetchAll is all that a group has committed.
-func (m *offsetManager) fetchAll(version int16, g *group, held open) (list []wire.OffsetFetchResponseTopics) {
+func (m *offsetManager) fetchAll(version int16, g *group, held pendingIndex) (list []wire.OffsetFetchResponseTopics) {
 	for _, name := range g.offsets.topics() {
 		out := wire.OffsetFetchResponseTopics{Name: name}
 		if version >= fetchIDVersion {
@@ -127,7 +127,7 @@ func (m *offsetManager) fetchAll(version int16, g *group, held open) (list []wir
 		}
 		sorted := g.offsets[name].sorted()
 		for i := range sorted {
-			p := offsetAnswer(&sorted[i], held.has(name, sorted[i].partition), wire.UUID{})
+			p := offsetResult(&sorted[i], held.has(name, sorted[i].partition), wire.UUID{})
 			p.PartitionIndex = sorted[i].partition
 			out.Partitions = append(out.Partitions, p)
 		}
@@ -142,6 +142,6 @@ func (m *offsetManager) fetchError(version int16, in *wire.OffsetFetchRequestGro
 		return
 	}
 	for i := range in.Topics {
-		out.Topics = append(out.Topics, fetched(&in.Topics[i], func(int32) wire.OffsetFetchResponsePartitions { return unknownOffset(code) }))
+		out.Topics = append(out.Topics, topicResult(&in.Topics[i], func(int32) wire.OffsetFetchResponsePartitions { return unknownOffset(code) }))
 	}
 }

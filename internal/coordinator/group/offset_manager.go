@@ -17,14 +17,14 @@ type offsetManager struct {
 	order   uint64 // The sequence number of the last offset record.
 
 	// Scratch space, reused between inputs.
-	keys  keys
-	wants []want
+	scratch applyScratch
+	queued  []offsetToCommit
 }
 
 // offsetPolicy is how a group's protocol governs the group's offsets.
 type offsetPolicy interface {
 	// validateCommit checks that a client may commit. A non-nil commitCheck must also accept each partition.
-	validateCommit(g *group, who *committer) (commitCheck, wire.ErrorCode)
+	validateCommit(g *group, sender *committer) (commitCheck, wire.ErrorCode)
 	// validateFetch checks the member ID and epoch of an OffsetFetch, if it has them.
 	validateFetch(g *group, in *wire.OffsetFetchRequestGroup) wire.ErrorCode
 	// validateOffsetDelete checks that the group's offsets may be deleted at all.
@@ -49,8 +49,8 @@ const (
 	offsetRecord       = wire.OffsetCommitRecordType
 )
 
-// keys is Apply's scratch space for the most frequent record type.
-type keys struct {
+// applyScratch is Apply's scratch space for the most frequent record type.
+type applyScratch struct {
 	offset      wire.OffsetCommitRecordKey
 	offsetValue wire.OffsetCommitRecordValue
 }
@@ -58,12 +58,12 @@ type keys struct {
 func (m *offsetManager) applyOffset(o coordinator.Origin, value []byte) error {
 	// Both kinds have the same keys, and the values of the older kind are the
 	// first version of the newer one's.
-	k, v := &m.keys.offset, &m.keys.offsetValue
+	k, v := &m.scratch.offset, &m.scratch.offsetValue
 	if err := m.readKey(k); err != nil {
 		return err
 	}
 	if value == nil {
-		m.forgetOffset(k)
+		m.applyOffsetTombstone(k)
 		return nil
 	}
 	m.reader.Reset(value)
@@ -72,28 +72,28 @@ func (m *offsetManager) applyOffset(o coordinator.Origin, value []byte) error {
 		return err
 	}
 	m.order++
-	c := committed{
+	c := committedOffset{
 		partition: k.Partition, leaderEpoch: v.LeaderEpoch, offset: v.Offset, at: v.CommitTimestamp, expires: v.ExpireTimestamp,
 		order: m.order, metadata: v.Metadata, topicID: v.TopicID,
 	}
-	g := m.found(k.Group, value)
+	g := m.groupForRecord(k.Group, value)
 	if o.Producer != nil {
-		m.hold(g, k.Topic, c, o.Producer.ID)
+		m.addPendingOffset(g, k.Topic, c, o.Producer.ID)
 		return nil
 	}
 	m.putOffset(g, k.Topic, c)
 	return nil
 }
 
-func (m *offsetManager) putOffset(g *group, topic string, c committed) {
+func (m *offsetManager) putOffset(g *group, topic string, c committedOffset) {
 	if g.offsets == nil {
 		g.offsets = offsets{}
 	}
-	m.count(g.offsets.put(topic, c))
+	m.charge(g.offsets.put(topic, c))
 }
 
-// hold keeps an offset until its transaction ends.
-func (m *offsetManager) hold(g *group, topic string, c committed, id model.ProducerID) {
+// addPendingOffset keeps an offset until its transaction ends.
+func (m *offsetManager) addPendingOffset(g *group, topic string, c committedOffset, id model.ProducerID) {
 	txn := m.pending[id]
 	if txn == nil {
 		txn = transaction{}
@@ -101,36 +101,36 @@ func (m *offsetManager) hold(g *group, topic string, c committed, id model.Produ
 	}
 	if txn[g.id] == nil {
 		txn[g.id] = offsets{}
-		m.countHeld(g, transactionBytes)
+		m.chargePending(g, transactionBytes)
 	}
-	m.countHeld(g, 2*txn[g.id].put(topic, c)) // Once more for open.
-	if g.open == nil {
-		g.open = open{}
+	m.chargePending(g, 2*txn[g.id].put(topic, c)) // Once more for open.
+	if g.pendingOffsets == nil {
+		g.pendingOffsets = pendingIndex{}
 	}
-	g.open.add(topic, c.partition, id)
+	g.pendingOffsets.add(topic, c.partition, id)
 }
 
-func (m *offsetManager) forgetOffset(k *wire.OffsetCommitRecordKey) {
+func (m *offsetManager) applyOffsetTombstone(k *wire.OffsetCommitRecordKey) {
 	g := m.groups[k.Group]
 	if g == nil {
 		return
 	}
 	m.order++
-	m.count(-g.offsets.remove(k.Topic, k.Partition))
-	for _, id := range g.open[k.Topic][k.Partition] {
-		m.unhold(g, id, k)
+	m.charge(-g.offsets.remove(k.Topic, k.Partition))
+	for _, id := range g.pendingOffsets[k.Topic][k.Partition] {
+		m.removePendingOffset(g, id, k)
 	}
-	g.open.clear(k.Topic, k.Partition)
-	m.tidy(g)
+	g.pendingOffsets.clear(k.Topic, k.Partition)
+	m.dropIfDeleted(g)
 }
 
-// unhold takes an offset out of a transaction.
-func (m *offsetManager) unhold(g *group, id model.ProducerID, k *wire.OffsetCommitRecordKey) {
+// removePendingOffset takes an offset out of a transaction.
+func (m *offsetManager) removePendingOffset(g *group, id model.ProducerID, k *wire.OffsetCommitRecordKey) {
 	t := m.pending[id]
 	o := t[k.Group]
-	m.countHeld(g, -2*o.remove(k.Topic, k.Partition))
+	m.chargePending(g, -2*o.remove(k.Topic, k.Partition))
 	if o != nil && len(o) == 0 {
-		m.countHeld(g, -transactionBytes)
+		m.chargePending(g, -transactionBytes)
 		delete(t, k.Group)
 	}
 	if len(t) == 0 {
@@ -147,21 +147,21 @@ func (m *offsetManager) applyMarker(o coordinator.Origin, commit bool) error {
 		if g == nil {
 			continue // Its tombstones would have taken the offsets along.
 		}
-		m.countHeld(g, -transactionBytes-2*held.bytes())
+		m.chargePending(g, -transactionBytes-2*held.bytes())
 		for topic, list := range held {
 			for i := range list.list {
 				m.endPending(g, topic, &list.list[i], o.Producer.ID, commit)
 			}
 		}
-		m.tidy(g)
+		m.dropIfDeleted(g)
 	}
 	return nil
 }
 
 // endPending commits or discards one pending transactional offset. A later commit takes precedence, because
 // compaction would keep only that one.
-func (m *offsetManager) endPending(g *group, topic string, c *committed, id model.ProducerID, commit bool) {
-	g.open.remove(topic, c.partition, id)
+func (m *offsetManager) endPending(g *group, topic string, c *committedOffset, id model.ProducerID, commit bool) {
+	g.pendingOffsets.remove(topic, c.partition, id)
 	if !commit {
 		return
 	}
@@ -179,26 +179,26 @@ func (m *offsetManager) endTransaction(to coordinator.Token, in Marker) {
 	m.reply(to, wire.None)
 }
 
-// countHeld tracks a group's pending transactional offsets. The peak stays charged, so that a group that could run
+// chargePending tracks a group's pending transactional offsets. The peak stays charged, so that a group that could run
 // a transaction can run another.
-func (m *offsetManager) countHeld(g *group, bytes int) {
-	g.held += bytes
-	if more := g.held - g.mostHeld; more > 0 {
-		g.mostHeld = g.held
-		m.count(more)
+func (m *offsetManager) chargePending(g *group, bytes int) {
+	g.pendingBytes += bytes
+	if more := g.pendingBytes - g.peakPendingBytes; more > 0 {
+		g.peakPendingBytes = g.pendingBytes
+		m.charge(more)
 	}
 }
 
-func (m *offsetManager) growthBy(who *committer) growth {
-	x := growth{shard: m.shard, group: m.groups[who.group], txn: who.txn}
+func (m *offsetManager) newCommitGrowth(sender *committer) commitGrowth {
+	x := commitGrowth{shard: m.shard, group: m.groups[sender.group], txn: sender.txn}
 	switch {
 	case x.group == nil:
-		x.base = groupBytes + len(who.group)
+		x.base = groupBytes + len(sender.group)
 	case !x.txn:
 		x.offsets = x.group.offsets
 	}
 	if x.txn {
-		x.offsets = m.pending[who.producer][who.group]
+		x.offsets = m.pending[sender.producer][sender.group]
 		if x.offsets == nil {
 			x.base += transactionBytes
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// committed is a committed offset.
-type committed struct {
+// committedOffset is a committed offset.
+type committedOffset struct {
 	partition   int32
 	leaderEpoch int32 // -1 is none.
 	offset      int64
@@ -25,7 +25,7 @@ type committed struct {
 // topicOffsets are the committed offsets in one topic.
 type topicOffsets struct {
 	name string
-	list []committed
+	list []committedOffset
 	// index is the place of a partition in list. It is nil while the list is short.
 	index map[int32]int32
 }
@@ -33,7 +33,7 @@ type topicOffsets struct {
 // shortList is the length up to which a linear scan is faster and smaller than a map.
 const shortList = 8
 
-func (t *topicOffsets) place(partition int32) int {
+func (t *topicOffsets) indexOf(partition int32) int {
 	if t.index != nil {
 		if i, ok := t.index[partition]; ok {
 			return int(i)
@@ -48,19 +48,19 @@ func (t *topicOffsets) place(partition int32) int {
 	return -1
 }
 
-func (t *topicOffsets) get(partition int32) *committed {
+func (t *topicOffsets) get(partition int32) *committedOffset {
 	if t == nil {
 		return nil
 	}
-	if i := t.place(partition); i >= 0 {
+	if i := t.indexOf(partition); i >= 0 {
 		return &t.list[i]
 	}
 	return nil
 }
 
 // put keeps c, and returns how many bytes more that takes.
-func (t *topicOffsets) put(c committed) int {
-	if i := t.place(c.partition); i >= 0 {
+func (t *topicOffsets) put(c committedOffset) int {
+	if i := t.indexOf(c.partition); i >= 0 {
 		before := t.list[i].bytes()
 		if t.list[i].metadata == c.metadata {
 			c.metadata = t.list[i].metadata // Reuse the copy that is already stored.
@@ -86,7 +86,7 @@ func (t *topicOffsets) put(c committed) int {
 
 // remove deletes a partition's offset and returns the bytes freed.
 func (t *topicOffsets) remove(partition int32) int {
-	i := t.place(partition)
+	i := t.indexOf(partition)
 	if i < 0 {
 		return 0
 	}
@@ -98,37 +98,37 @@ func (t *topicOffsets) remove(partition int32) int {
 		}
 	}
 	t.list[i] = t.list[last]
-	t.list[last] = committed{}
+	t.list[last] = committedOffset{}
 	t.list = t.list[:last]
 	return bytes
 }
 
 // sorted are the offsets in the order of partitions.
-func (t *topicOffsets) sorted() []committed {
+func (t *topicOffsets) sorted() []committedOffset {
 	list := slices.Clone(t.list)
-	slices.SortFunc(list, func(a, b committed) int { return cmp.Compare(a.partition, b.partition) })
+	slices.SortFunc(list, func(a, b committedOffset) int { return cmp.Compare(a.partition, b.partition) })
 	return list
 }
 
 // offsets are those of one group, by topic.
 type offsets map[string]*topicOffsets
 
-func (o offsets) get(topic string, partition int32) *committed { return o[topic].get(partition) }
+func (o offsets) get(topic string, partition int32) *committedOffset { return o[topic].get(partition) }
 
 // put stores c and returns the additional bytes used. It does not retain the caller's topic string.
-func (o offsets) put(topic string, c committed) (bytes int) {
+func (o offsets) put(topic string, c committedOffset) (bytes int) {
 	t := o[topic]
 	if t == nil {
 		topic = strings.Clone(topic)
 		t = &topicOffsets{name: topic}
 		o[topic] = t
-		bytes = t.own()
+		bytes = t.overhead()
 	}
 	return bytes + t.put(c)
 }
 
-// own is what a topic takes beside its offsets.
-func (t *topicOffsets) own() int { return committedTopicBytes + len(t.name) }
+// overhead is what a topic takes beside its offsets.
+func (t *topicOffsets) overhead() int { return committedTopicBytes + len(t.name) }
 
 // remove deletes an offset and returns the bytes freed.
 func (o offsets) remove(topic string, partition int32) int {
@@ -139,13 +139,13 @@ func (o offsets) remove(topic string, partition int32) int {
 	bytes := t.remove(partition)
 	if len(t.list) == 0 {
 		delete(o, topic)
-		bytes += t.own()
+		bytes += t.overhead()
 	}
 	return bytes
 }
 
-// more is how many bytes more it would take to put c.
-func (o offsets) more(topic string, c *committed) int {
+// extraBytes is how many bytes more it would take to put c.
+func (o offsets) extraBytes(topic string, c *committedOffset) int {
 	t := o[topic]
 	switch old := t.get(c.partition); {
 	case t == nil:
@@ -159,7 +159,7 @@ func (o offsets) more(topic string, c *committed) int {
 
 func (o offsets) bytes() (n int) {
 	for _, t := range o {
-		n += t.own()
+		n += t.overhead()
 		for i := range t.list {
 			n += t.list[i].bytes()
 		}
@@ -191,13 +191,13 @@ func sortedPartitions[V any](m map[int32]V) []int32 {
 // producers are those whose transactions hold an offset of a partition.
 type producers []model.ProducerID
 
-// open says which offsets of a group are held by transactions, by topic and
+// pendingIndex says which offsets of a group are held by transactions, by topic and
 // partition.
-type open map[string]map[int32]producers
+type pendingIndex map[string]map[int32]producers
 
-func (o open) has(topic string, partition int32) bool { return len(o[topic][partition]) > 0 }
+func (o pendingIndex) has(topic string, partition int32) bool { return len(o[topic][partition]) > 0 }
 
-func (o open) add(topic string, partition int32, id model.ProducerID) {
+func (o pendingIndex) add(topic string, partition int32, id model.ProducerID) {
 	t := o[topic]
 	if t == nil {
 		t = map[int32]producers{}
@@ -208,7 +208,7 @@ func (o open) add(topic string, partition int32, id model.ProducerID) {
 	}
 }
 
-func (o open) remove(topic string, partition int32, id model.ProducerID) {
+func (o pendingIndex) remove(topic string, partition int32, id model.ProducerID) {
 	t := o[topic]
 	left := slices.DeleteFunc(t[partition], func(p model.ProducerID) bool { return p == id })
 	if len(left) > 0 {
@@ -218,7 +218,7 @@ func (o open) remove(topic string, partition int32, id model.ProducerID) {
 	o.clear(topic, partition)
 }
 
-func (o open) clear(topic string, partition int32) {
+func (o pendingIndex) clear(topic string, partition int32) {
 	t := o[topic]
 	delete(t, partition)
 	if len(t) == 0 {

@@ -13,11 +13,11 @@ const (
 	offsetExpiresVersion = 1 // The only one that has a time of expiry.
 )
 
-// script collects the records that follow from an input. Keys and values live
+// recordWriter collects the records that follow from an input. Keys and values live
 // in its memory, until the next input.
-type script struct {
+type recordWriter struct {
 	records []coordinator.Record
-	memory  []byte
+	buffer  []byte
 	bytes   int // The total size of the records, including overhead.
 	largest int // The size of the largest record.
 }
@@ -25,47 +25,47 @@ type script struct {
 // recordOverhead is the most that a record takes in a batch beyond key and value.
 const recordOverhead = 32
 
-func (s *script) reset() { *s = script{records: s.records[:0], memory: s.memory[:0]} }
+func (s *recordWriter) reset() { *s = recordWriter{records: s.records[:0], buffer: s.buffer[:0]} }
 
-// keptMemory is the largest record buffer that is reused.
-const keptMemory = 256 << 10
+// maxReusedBuffer is the largest record buffer that is reused.
+const maxReusedBuffer = 256 << 10
 
-// here returns the script's position; rewind discards what was written since.
-func (s *script) here() script { return *s }
+// position returns the script's position; rewind discards what was written since.
+func (s *recordWriter) position() recordWriter { return *s }
 
-func (s *script) rewind(to script) {
+func (s *recordWriter) rewind(to recordWriter) {
 	s.records, s.bytes, s.largest = s.records[:len(to.records)], to.bytes, to.largest
 }
 
 // write adds a record. A nil value is a tombstone.
-func (s *script) write(key wire.CoordinatorKey, value wire.Message, version int16) {
-	at := len(s.memory)
+func (s *recordWriter) write(key wire.CoordinatorKey, value wire.Message, version int16) {
+	at := len(s.buffer)
 	var err error
-	if s.memory, err = wire.AppendCoordinatorKey(s.memory, key); err != nil {
+	if s.buffer, err = wire.AppendCoordinatorKey(s.buffer, key); err != nil {
 		panic("group: encode a key: " + err.Error()) // All its names came from messages.
 	}
-	r := coordinator.Record{Key: s.memory[at:len(s.memory):len(s.memory)]}
+	r := coordinator.Record{Key: s.buffer[at:len(s.buffer):len(s.buffer)]}
 	if value != nil {
-		at = len(s.memory)
-		if s.memory, err = wire.AppendCoordinatorValue(s.memory, value, version); err != nil {
+		at = len(s.buffer)
+		if s.buffer, err = wire.AppendCoordinatorValue(s.buffer, value, version); err != nil {
 			panic("group: encode a value: " + err.Error())
 		}
-		r.Value = s.memory[at:len(s.memory):len(s.memory)]
+		r.Value = s.buffer[at:len(s.buffer):len(s.buffer)]
 	}
 	s.add(r)
 }
 
-func (s *script) add(r coordinator.Record) {
+func (s *recordWriter) add(r coordinator.Record) {
 	s.records = append(s.records, r)
 	size := len(r.Key) + len(r.Value) + recordOverhead
 	s.bytes, s.largest = s.bytes+size, max(s.largest, size)
 }
 
 // offset records a committed offset. It is encoded by hand, because it is the most frequent record.
-func (s *script) offset(group, topic string, c *committed) {
+func (s *recordWriter) offset(group, topic string, c *committedOffset) {
 	key := s.offsetKey(group, topic, c.partition)
-	at := len(s.memory)
-	b := s.memory
+	at := len(s.buffer)
+	b := s.buffer
 	if c.expires >= 0 {
 		b = wire.AppendInt16(b, offsetExpiresVersion)
 		b = wire.AppendInt64(b, c.offset)
@@ -86,45 +86,45 @@ func (s *script) offset(group, topic string, c *committed) {
 			b = wire.AppendUUID(b, c.topicID)
 		}
 	}
-	s.memory = b
+	s.buffer = b
 	s.add(coordinator.Record{Key: key, Value: b[at:len(b):len(b)]})
 }
 
-func (s *script) offsetKey(group, topic string, partition int32) []byte {
-	at := len(s.memory)
-	b := wire.AppendInt16(s.memory, offsetRecord)
+func (s *recordWriter) offsetKey(group, topic string, partition int32) []byte {
+	at := len(s.buffer)
+	b := wire.AppendInt16(s.buffer, offsetRecord)
 	b = wire.AppendString(b, group)
 	b = wire.AppendString(b, topic)
 	b = wire.AppendInt32(b, partition)
-	s.memory = b
+	s.buffer = b
 	return b[at:len(b):len(b)]
 }
 
-// forgetOffset records that there is no committed offset.
-func (s *script) forgetOffset(group, topic string, partition int32) {
+// deleteOffset records that there is no committed offset.
+func (s *recordWriter) deleteOffset(group, topic string, partition int32) {
 	s.add(coordinator.Record{Key: s.offsetKey(group, topic, partition)})
 }
 
 // classic records the state of a classic group.
-func (s *script) classic(group string, v *wire.GroupMetadataRecordValue) {
+func (s *recordWriter) classic(group string, v *wire.GroupMetadataRecordValue) {
 	s.write(&wire.GroupMetadataRecordKey{Group: group}, v, classicVersion)
 }
 
-func (s *script) forgetClassic(group string) {
+func (s *recordWriter) deleteClassic(group string) {
 	s.write(&wire.GroupMetadataRecordKey{Group: group}, nil, 0)
 }
 
 // groupEpoch records a consumer group's epoch, and the hash of its topics.
-func (s *script) groupEpoch(group string, epoch int32, hash int64) {
+func (s *recordWriter) groupEpoch(group string, epoch int32, hash int64) {
 	s.write(&wire.ConsumerGroupMetadataRecordKey{GroupID: group}, &wire.ConsumerGroupMetadataRecordValue{Epoch: epoch, MetadataHash: hash}, 0)
 }
 
-func (s *script) forgetOldTopics(group string) {
+func (s *recordWriter) deleteLegacyTopics(group string) {
 	s.write(&wire.ConsumerGroupPartitionMetadataRecordKey{GroupID: group}, nil, 0)
 }
 
-// told records a member's metadata.
-func (s *script) told(group string, m *member) {
+// memberMetadata records a member's metadata.
+func (s *recordWriter) memberMetadata(group string, m *member) {
 	v := &wire.ConsumerGroupMemberMetadataRecordValue{
 		InstanceID: m.instance, RackID: m.rack, ClientID: m.clientID, ClientHost: m.clientHost, SubscribedTopicNames: m.topics,
 		SubscribedTopicRegex: &m.regex, RebalanceTimeoutMs: m.rebalanceTimeout, ServerAssignor: m.assignor,
@@ -139,12 +139,12 @@ func (s *script) told(group string, m *member) {
 	s.write(&wire.ConsumerGroupMemberMetadataRecordKey{GroupID: group, MemberID: m.id}, v, 0)
 }
 
-func (s *script) forgetTold(group, id string) {
+func (s *recordWriter) deleteMemberMetadata(group, id string) {
 	s.write(&wire.ConsumerGroupMemberMetadataRecordKey{GroupID: group, MemberID: id}, nil, 0)
 }
 
 // target records a member's target assignment.
-func (s *script) target(group, id string, a assign.Assignment) {
+func (s *recordWriter) target(group, id string, a assign.Assignment) {
 	v := &wire.ConsumerGroupTargetAssignmentMemberRecordValue{TopicPartitions: make([]wire.ConsumerGroupTargetAssignmentMemberRecordValueTopicPartition, len(a))}
 	for i, t := range a {
 		v.TopicPartitions[i] = wire.ConsumerGroupTargetAssignmentMemberRecordValueTopicPartition{TopicID: t.ID, Partitions: t.Partitions}
@@ -152,66 +152,66 @@ func (s *script) target(group, id string, a assign.Assignment) {
 	s.write(&wire.ConsumerGroupTargetAssignmentMemberRecordKey{GroupID: group, MemberID: id}, v, 0)
 }
 
-func (s *script) forgetTarget(group, id string) {
+func (s *recordWriter) deleteTarget(group, id string) {
 	s.write(&wire.ConsumerGroupTargetAssignmentMemberRecordKey{GroupID: group, MemberID: id}, nil, 0)
 }
 
 // targetEpoch records the assignment epoch and when the assignment was computed.
-func (s *script) targetEpoch(group string, epoch int32, at int64) {
+func (s *recordWriter) targetEpoch(group string, epoch int32, at int64) {
 	v := &wire.ConsumerGroupTargetAssignmentMetadataRecordValue{AssignmentEpoch: epoch, AssignmentTimestamp: at}
 	s.write(&wire.ConsumerGroupTargetAssignmentMetadataRecordKey{GroupID: group}, v, 0)
 }
 
-func (s *script) forgetTargetEpoch(group string) {
+func (s *recordWriter) deleteTargetEpoch(group string) {
 	s.write(&wire.ConsumerGroupTargetAssignmentMetadataRecordKey{GroupID: group}, nil, 0)
 }
 
-// current records a member's current assignment.
-func (s *script) current(group string, m *member) {
+// currentAssignment records a member's current assignment.
+func (s *recordWriter) currentAssignment(group string, m *member) {
 	v := &wire.ConsumerGroupCurrentMemberAssignmentRecordValue{
-		MemberEpoch: m.epoch, PreviousMemberEpoch: m.previous, State: int8(m.state),
+		MemberEpoch: m.epoch, PreviousMemberEpoch: m.previousEpoch, State: int8(m.state),
 		AssignedPartitions: currentTopics(m.assigned), PartitionsPendingRevocation: currentTopics(m.revoking),
 	}
 	s.write(&wire.ConsumerGroupCurrentMemberAssignmentRecordKey{GroupID: group, MemberID: m.id}, v, 0)
 }
 
-func currentTopics(h holding) []wire.ConsumerGroupCurrentMemberAssignmentRecordValueTopicPartitions {
+func currentTopics(h ownedPartitions) []wire.ConsumerGroupCurrentMemberAssignmentRecordValueTopicPartitions {
 	topics := make([]wire.ConsumerGroupCurrentMemberAssignmentRecordValueTopicPartitions, len(h))
 	for i, t := range h {
 		out := &topics[i]
 		out.TopicID = t.id
 		out.Partitions, out.AssignmentEpochs = make([]int32, len(t.partitions)), make([]int32, len(t.partitions))
 		for j, p := range t.partitions {
-			out.Partitions[j], out.AssignmentEpochs[j] = p.n, p.epoch
+			out.Partitions[j], out.AssignmentEpochs[j] = p.index, p.epoch
 		}
 	}
 	return topics
 }
 
-func (s *script) forgetCurrent(group, id string) {
+func (s *recordWriter) deleteCurrentAssignment(group, id string) {
 	s.write(&wire.ConsumerGroupCurrentMemberAssignmentRecordKey{GroupID: group, MemberID: id}, nil, 0)
 }
 
-// forgetMember records that a member is gone.
-func (s *script) forgetMember(group, id string) {
-	s.forgetCurrent(group, id)
-	s.forgetTarget(group, id)
-	s.forgetTold(group, id)
+// deleteMember records that a member is gone.
+func (s *recordWriter) deleteMember(group, id string) {
+	s.deleteCurrentAssignment(group, id)
+	s.deleteTarget(group, id)
+	s.deleteMemberMetadata(group, id)
 }
 
 // regex records what a regular expression matches.
-func (s *script) regex(group, regex string, r *resolved) {
+func (s *recordWriter) regex(group, regex string, r *resolvedRegex) {
 	v := &wire.ConsumerGroupRegularExpressionRecordValue{Topics: r.topics, Version: r.version, Timestamp: r.at}
 	s.write(&wire.ConsumerGroupRegularExpressionRecordKey{GroupID: group, RegularExpression: regex}, v, 0)
 }
 
-func (s *script) forgetRegex(group, regex string) {
+func (s *recordWriter) deleteRegex(group, regex string) {
 	s.write(&wire.ConsumerGroupRegularExpressionRecordKey{GroupID: group, RegularExpression: regex}, nil, 0)
 }
 
-// forgetConsumer writes tombstones for a consumer group and all its members. If the preceding records replaced a
+// deleteConsumerGroup writes tombstones for a consumer group and all its members. If the preceding records replaced a
 // member, replaced and by are its old and new IDs.
-func (s *script) forgetConsumer(group string, c *consumer, replaced, by string) {
+func (s *recordWriter) deleteConsumerGroup(group string, c *consumerGroup, replaced, by string) {
 	ids := c.ids()
 	for i, id := range ids {
 		if id == replaced && replaced != by {
@@ -219,18 +219,18 @@ func (s *script) forgetConsumer(group string, c *consumer, replaced, by string) 
 		}
 	}
 	for _, id := range ids {
-		s.forgetCurrent(group, id)
+		s.deleteCurrentAssignment(group, id)
 	}
 	for _, id := range ids {
-		s.forgetTarget(group, id)
+		s.deleteTarget(group, id)
 	}
-	s.forgetTargetEpoch(group)
+	s.deleteTargetEpoch(group)
 	for _, id := range ids {
-		s.forgetTold(group, id)
+		s.deleteMemberMetadata(group, id)
 	}
 	for _, regex := range sortedKeys(c.regexes) {
-		s.forgetRegex(group, regex)
+		s.deleteRegex(group, regex)
 	}
-	s.forgetOldTopics(group)
+	s.deleteLegacyTopics(group)
 	s.write(&wire.ConsumerGroupMetadataRecordKey{GroupID: group}, nil, 0)
 }

@@ -50,7 +50,7 @@ func TestScripts(t *testing.T) {
 }
 
 func newPlayer(t *testing.T) *player {
-	return &player{t: t, stage: newStage(Options{Settings: quick()}), clients: map[string]*client{}, parked: map[coordinator.Token]asker{}}
+	return &player{t: t, fixture: newFixture(Options{Settings: shortTimeouts()}), clients: map[string]*client{}, parked: map[coordinator.Token]pendingRequest{}}
 }
 
 func (p *player) run(text string) string {
@@ -86,8 +86,8 @@ type client struct {
 	protocol   string
 }
 
-// asker identifies the client and API version of a pending request.
-type asker struct {
+// pendingRequest identifies the client and API version of a pending request.
+type pendingRequest struct {
 	name    string
 	version int16
 }
@@ -101,11 +101,11 @@ type peer interface {
 
 // player plays a script.
 type player struct {
-	*stage
+	*fixture
 	t       *testing.T
 	clients map[string]*client
-	parked  map[coordinator.Token]asker // The pending requests.
-	kafka   peer                        // Nil if the script runs against the machine.
+	parked  map[coordinator.Token]pendingRequest // The pending requests.
+	kafka   peer                                 // Nil if the script runs against the machine.
 	out     strings.Builder
 	hide    bool     // Records are not shown.
 	lacks   []string // Commands and arguments that only the machine supports, which are skipped.
@@ -160,26 +160,26 @@ func (p *player) take() string {
 	return text
 }
 
-func (p *player) say(format string, args ...any) { fmt.Fprintf(&p.out, format+"\n", args...) }
+func (p *player) printf(format string, args ...any) { fmt.Fprintf(&p.out, format+"\n", args...) }
 
 // flush shows new records and answers.
 func (p *player) flush() {
-	for ; p.fresh < len(p.log); p.fresh++ {
-		l := p.log[p.fresh]
+	for ; p.printed < len(p.log); p.printed++ {
+		l := p.log[p.printed]
 		if p.hide {
 			continue
 		}
 		if l.marker != nil {
-			p.say("  marker %+v of %d at epoch %d", *l.marker, l.producer.ID, l.producer.Epoch)
+			p.printf("  marker %+v of %d at epoch %d", *l.marker, l.producer.ID, l.producer.Epoch)
 		}
 		for _, r := range l.records {
-			p.say("  %s", showRecord(r))
+			p.printf("  %s", showRecord(r))
 		}
 	}
 	for to := coordinator.Token(1); to <= p.token; to++ {
-		if a, ok := p.answers[to]; ok {
-			delete(p.answers, to)
-			p.answered(p.parked[to], a)
+		if a, ok := p.responses[to]; ok {
+			delete(p.responses, to)
+			p.handleResponse(p.parked[to], a)
 			delete(p.parked, to)
 		}
 	}
@@ -203,10 +203,10 @@ func (p *player) received(a any, version int16) any {
 	return again
 }
 
-func (p *player) answered(who asker, a any) {
-	name := who.name
+func (p *player) handleResponse(sender pendingRequest, a any) {
+	name := sender.name
 	c := p.clients[name]
-	a = p.received(a, who.version)
+	a = p.received(a, sender.version)
 	switch r := a.(type) {
 	case *wire.JoinGroupResponse:
 		if r.ErrorCode == 0 || wire.ErrorCode(r.ErrorCode) == wire.MemberIDRequired {
@@ -217,10 +217,10 @@ func (p *player) answered(who asker, a any) {
 			c.id, c.generation = *r.MemberID, r.MemberEpoch
 		}
 	case wire.ErrorCode:
-		p.say("%s: %v", name, r)
+		p.printf("%s: %v", name, r)
 		return
 	}
-	p.say("%s: %s", name, show(a))
+	p.printf("%s: %s", name, show(a))
 }
 
 func (p *player) client(name string, a args) *client {
@@ -248,18 +248,18 @@ func (c *client) instanceID() *string {
 func (p *player) send(c *client, a args, version int64, body wire.Request) {
 	q := Request{Body: body, Version: int16(a.num("v", version)), ClientID: c.name, ClientHost: "/10.0.0.1"}
 	if pattern, ok := a["sees"]; ok {
-		q.Sees = func(topic string) bool { return strings.HasPrefix(topic, pattern) }
+		q.CanDescribe = func(topic string) bool { return strings.HasPrefix(topic, pattern) }
 	}
 	p.put(c, q)
 }
 
 // put gives an input, to the machine or to Kafka.
 func (p *player) put(c *client, in any) {
-	who := asker{name: c.name}
+	sender := pendingRequest{name: c.name}
 	if q, ok := in.(Request); ok {
-		who.version = q.Version
+		sender.version = q.Version
 	}
-	p.parked[p.token+1] = who
+	p.parked[p.token+1] = sender
 	if p.kafka != nil {
 		p.kafka.give(p, in)
 	} else {
@@ -291,11 +291,11 @@ func (p *player) play(line string) {
 	}
 	switch words[0] {
 	case "topic":
-		p.news(p.cluster.grow(name, int(a.num("partitions", 1))))
+		p.publishMetadata(p.cluster.grow(name, int(a.num("partitions", 1))))
 	case "delete-topic":
-		p.news(p.cluster.remove(name))
+		p.publishMetadata(p.cluster.remove(name))
 	case "config":
-		p.news(p.cluster.configure(name, a["key"], a["value"]))
+		p.publishMetadata(p.cluster.configure(name, a["key"], a["value"]))
 	case "set":
 		p.set(a)
 	case "hide":
@@ -347,7 +347,7 @@ func (p *player) set(a args) {
 		s.Protocols = strings.Split(v, ",")
 	}
 	p.opts.Settings = s
-	p.obey(p.Handle(p.now, 0, News{Settings: &s}))
+	p.applyEffects(p.Handle(p.now, 0, MetadataUpdate{Settings: &s}))
 }
 
 func (p *player) request(verb string, c *client, a args) {
@@ -376,8 +376,8 @@ func (p *player) request(verb string, c *client, a args) {
 			p.send(c, a, 2, r)
 			return
 		}
-		for _, who := range append([]string{c.name}, a.list("and")...) {
-			id := wire.LeaveGroupRequestMemberIdentity{MemberID: p.clients[who].id, GroupInstanceID: p.clients[who].instanceID()}
+		for _, sender := range append([]string{c.name}, a.list("and")...) {
+			id := wire.LeaveGroupRequestMemberIdentity{MemberID: p.clients[sender].id, GroupInstanceID: p.clients[sender].instanceID()}
 			if a["by"] == "instance" {
 				id.MemberID = ""
 			}

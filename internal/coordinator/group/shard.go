@@ -26,15 +26,15 @@ type shard struct {
 	onDrop func(*group)
 	reader wire.Reader // Reads the record that is being applied.
 
-	wall   clockjump.Clock
-	clock  time.Time     // The current wall-clock time; zero during replay.
-	now    time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
-	millis int64         // clock in milliseconds since 1970.
-	aged   int64         // The time used for offset expiry, in milliseconds since 1970.
-	timers timers
+	wall         clockjump.Clock
+	clock        time.Time     // The current wall-clock time; zero during replay.
+	now          time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
+	millis       int64         // clock in milliseconds since 1970.
+	expiryMillis int64         // The time used for offset expiry, in milliseconds since 1970.
+	timers       timers
 
 	// The output of the current input, and its memory.
-	script   script
+	script   recordWriter
 	producer *record.Producer
 	marker   *coordinator.Marker
 	replies  []coordinator.Reply
@@ -47,58 +47,58 @@ type group struct {
 	id string
 
 	// Durable state.
-	offsets  offsets
-	open     open
-	record   *wire.GroupMetadataRecordValue // Of a classic group.
-	consumer *consumer
-	held     int // The memory of pending transactional offsets, in bytes.
-	mostHeld int // The peak of held.
+	offsets          offsets
+	pendingOffsets   pendingIndex
+	record           *wire.GroupMetadataRecordValue // Of a classic group.
+	consumer         *consumerGroup
+	pendingBytes     int // The memory of pending transactional offsets, in bytes.
+	peakPendingBytes int // The peak of held.
 
 	// Volatile state.
-	classic    *classic
-	watch      *watch // Of a consumer group.
-	unrecorded uint64 // Its number among the unrecorded groups, or 0.
-	doomed     bool   // The group is dropped with its last record.
+	classic      *classicGroup
+	consumerLive *consumerLiveState // Of a consumer group.
+	unrecorded   uint64             // Its number among the unrecorded groups, or 0.
+	deleting     bool               // The group is dropped with its last record.
 }
 
-// kept reports whether the group has durable state.
-func (g *group) kept() bool {
-	return g.record != nil || g.consumer != nil || len(g.offsets) > 0 || len(g.open) > 0
+// hasDurableState reports whether the group has durable state.
+func (g *group) hasDurableState() bool {
+	return g.record != nil || g.consumer != nil || len(g.offsets) > 0 || len(g.pendingOffsets) > 0
 }
 
 // group returns a group, or nil if it is unknown.
 func (m *shard) group(id string) *group { return m.groups[id] }
 
-// found returns a record's group, creating it unless the record is a tombstone.
-func (m *shard) found(id string, value []byte) *group {
+// groupForRecord returns a record's group, creating it unless the record is a tombstone.
+func (m *shard) groupForRecord(id string, value []byte) *group {
 	g := m.groups[id]
 	if g == nil && value != nil {
-		g = m.make(id)
+		g = m.createGroup(id)
 	}
 	return g
 }
 
-func (m *shard) make(id string) *group {
+func (m *shard) createGroup(id string) *group {
 	g := &group{id: strings.Clone(id)}
 	m.groups[g.id] = g
-	m.count(g.bytes())
+	m.charge(g.bytes())
 	return g
 }
 
-// tidy drops a group that has no durable state left. As in Kafka, a group that has only lost its offsets remains
+// dropIfDeleted drops a group that has no durable state left. As in Kafka, a group that has only lost its offsets remains
 // until the next sweep.
-func (m *shard) tidy(g *group) {
-	if g.doomed || m.clock.IsZero() {
-		m.drop(g)
+func (m *shard) dropIfDeleted(g *group) {
+	if g.deleting || m.clock.IsZero() {
+		m.dropIfUnused(g)
 	}
 }
 
-// drop forgets a group of which nothing is left.
-func (m *shard) drop(g *group) {
-	if !g.kept() && g.classic == nil && g.watch == nil {
+// dropIfUnused forgets a group of which nothing is left.
+func (m *shard) dropIfUnused(g *group) {
+	if !g.hasDurableState() && g.classic == nil && g.consumerLive == nil {
 		m.onDrop(g)
 		delete(m.groups, g.id)
-		m.count(-g.bytes() - g.mostHeld)
+		m.charge(-g.bytes() - g.peakPendingBytes)
 	}
 }
 
@@ -111,16 +111,16 @@ func readValue(b []byte, value wire.Message) error {
 	return err
 }
 
-// version returns the version of the current metadata image: the offset of its last record, as in Kafka.
-func (m *shard) version() int64 { return int64(m.image.End()) - 1 }
+// metadataVersion returns the version of the current metadata image: the offset of its last record, as in Kafka.
+func (m *shard) metadataVersion() int64 { return int64(m.image.End()) - 1 }
 
-func (m *shard) look(now time.Time) {
+func (m *shard) setTime(now time.Time) {
 	m.wall.Observe(now)
-	m.clock, m.now, m.millis, m.aged = now, m.wall.Elapsed(), now.UnixMilli(), m.wall.ExpiryTime(now).UnixMilli()
+	m.clock, m.now, m.millis, m.expiryMillis = now, m.wall.Elapsed(), now.UnixMilli(), m.wall.ExpiryTime(now).UnixMilli()
 }
 
-// in starts a timer that fires after millis milliseconds.
-func (m *shard) in(t *timer, millis int32) {
+// startTimer starts a timer that fires after millis milliseconds.
+func (m *shard) startTimer(t *timer, millis int32) {
 	m.timers.start(t, m.now+time.Duration(millis)*time.Millisecond)
 }
 
@@ -134,23 +134,23 @@ func (m *shard) finish() coordinator.Effects {
 		m.batches = append(m.batches, coordinator.Batch{Producer: m.producer, Marker: m.marker})
 	case m.producer != nil:
 		m.batches = append(m.batches, coordinator.Batch{Records: records, Producer: m.producer})
-	case m.fits():
+	case m.fitsOneBatch():
 		if len(records) > 0 {
 			m.batches = append(m.batches, coordinator.Batch{Records: records})
 		}
 	default:
-		m.cut(records)
+		m.splitBatches(records)
 	}
 	e.Batches = m.batches
 	return e
 }
 
-// fits reports whether what was written is small enough for one batch.
-func (m *shard) fits() bool { return m.script.bytes+record.HeaderSize <= m.opts.MaxBatch }
+// fitsOneBatch reports whether what was written is small enough for one batch.
+func (m *shard) fitsOneBatch() bool { return m.script.bytes+record.HeaderSize <= m.opts.MaxBatch }
 
-// eachFits reports whether each written record fits a batch. If not, it sends TooLarge to the node, because the
+// eachRecordFits reports whether each written record fits a batch. If not, it sends TooLarge to the node, because the
 // client's error gives no reason.
-func (m *shard) eachFits(group string) bool {
+func (m *shard) eachRecordFits(group string) bool {
 	if m.script.largest+record.HeaderSize <= m.opts.MaxBatch {
 		return true
 	}
@@ -165,7 +165,7 @@ type TooLarge struct {
 	Bytes, Limit int
 }
 
-func (m *shard) cut(records []coordinator.Record) {
+func (m *shard) splitBatches(records []coordinator.Record) {
 	first, bytes := 0, record.HeaderSize
 	for i, r := range records {
 		size := len(r.Key) + len(r.Value) + recordOverhead
@@ -179,9 +179,9 @@ func (m *shard) cut(records []coordinator.Record) {
 }
 
 // reply queues the reply to an input, if it wants one.
-func (m *shard) reply(to coordinator.Token, answer any) {
+func (m *shard) reply(to coordinator.Token, resp any) {
 	if to != 0 {
-		m.replies = append(m.replies, coordinator.Reply{To: to, Answer: answer})
+		m.replies = append(m.replies, coordinator.Reply{To: to, Response: resp})
 	}
 }
 

@@ -21,8 +21,8 @@ import (
 )
 
 var (
-	worldSeeds = flag.Int("group.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
-	worldTalk  = flag.Bool("group.trace", false, "print the events of simulations")
+	seedCount       = flag.Int("group.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
+	traceSimulation = flag.Bool("group.trace", false, "print the events of simulations")
 )
 
 // Clients of both protocols join, leave, crash, commit and fetch offsets, while the shard loses appends, fails over
@@ -30,8 +30,8 @@ var (
 // Once the faults end, every partition must have an owner and no request may be left waiting.
 func TestSimulation(t *testing.T) {
 	t.Parallel()
-	for seed := range seeds.Each(t, *worldSeeds) {
-		if err := playWorld(seed); err != nil {
+	for seed := range seeds.Each(t, *seedCount) {
+		if err := runSimulation(seed); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
@@ -40,21 +40,21 @@ func TestSimulation(t *testing.T) {
 // errDown is the error that clients get while the shard is unavailable.
 var errDown = errors.New("down")
 
-// world is a shard, its log and its clients.
-type world struct {
+// simulation is a shard, its log and its clients.
+type simulation struct {
 	*rand.Rand
-	*stage
-	committed int // The number of committed batches.
-	waiting   []reply
-	owed      map[coordinator.Token]*call
-	clients   []actor
-	trouble   bool                // Appends may be lost and the shard may fail over.
-	memory    *coordinator.Memory // Nil if memory is unlimited.
-	tight     bool                // Memory was limited at some point.
-	most      int64               // The memory held after the last load.
-	readyAt   time.Time
-	spy       func(in any) // If set, it is called with each client input.
-	err       error
+	*fixture
+	committed     int // The number of committed batches.
+	waiting       []reply
+	pendingCalls  map[coordinator.Token]*call
+	clients       []actor
+	faults        bool                // Appends may be lost and the shard may fail over.
+	memory        *coordinator.Memory // Nil if memory is unlimited.
+	memoryLimited bool                // Memory was limited at some point.
+	peakMemory    int64               // The memory held after the last load.
+	readyAt       time.Time
+	spy           func(in any) // If set, it is called with each client input.
+	err           error
 }
 
 // reply waits for the log to be committed up to end.
@@ -66,36 +66,36 @@ type reply struct {
 // call is a request of a client.
 type call struct {
 	began time.Time
-	done  func(answer any, err error)
+	done  func(resp any, err error)
 }
 
 // actor is a client. It acts when its turn comes.
 type actor interface {
-	act(w *world)
+	act(w *simulation)
 	// settled returns an error if the client has not reached a stable state.
-	settled(w *world) error
+	settled(w *simulation) error
 	// check compares the client's state with the machine's.
-	check(w *world) error
+	check(w *simulation) error
 }
 
-func playWorld(seed uint64) error {
+func runSimulation(seed uint64) error {
 	defer func() {
 		if p := recover(); p != nil {
 			panic(fmt.Sprintf("seed %d: %v", seed, p))
 		}
 	}()
-	w := newWorld(seed)
+	w := newSimulation(seed)
 	for range 60 + w.IntN(200) {
 		if err := w.step(); err != nil {
 			return err
 		}
 	}
-	return w.quiet()
+	return w.settle()
 }
 
-func newWorld(seed uint64) *world {
-	w := &world{Rand: rand.New(rand.NewPCG(seed, 3)), owed: map[coordinator.Token]*call{}, trouble: true}
-	s := quick()
+func newSimulation(seed uint64) *simulation {
+	w := &simulation{Rand: rand.New(rand.NewPCG(seed, 3)), pendingCalls: map[coordinator.Token]*call{}, faults: true}
+	s := shortTimeouts()
 	s.InitialDelay = time.Duration(w.IntN(3)) * time.Second
 	s.AssignmentInterval = time.Duration(w.IntN(2)) * time.Second
 	s.ConsumerSession, s.ConsumerHeartbeat, s.MinConsumerSession = 8*time.Second, 2*time.Second, time.Second
@@ -106,32 +106,32 @@ func newWorld(seed uint64) *world {
 	}
 	if w.IntN(5) == 0 {
 		w.memory = coordinator.NewMemory(1000 + w.Int64N(20_000))
-		o.Memory, w.tight = w.memory.Share(), true
+		o.Memory, w.memoryLimited = w.memory.Share(), true
 	}
-	w.stage = newStage(o)
-	w.news(w.cluster.grow("t", 1+w.IntN(5)))
-	w.news(w.cluster.grow("u", 1+w.IntN(3)))
+	w.fixture = newFixture(o)
+	w.publishMetadata(w.cluster.grow("t", 1+w.IntN(5)))
+	w.publishMetadata(w.cluster.grow("u", 1+w.IntN(3)))
 	w.populate()
 	return w
 }
 
-func (w *world) say(format string, args ...any) {
-	if *worldTalk {
+func (w *simulation) trace(format string, args ...any) {
+	if *traceSimulation {
 		fmt.Printf("%s %s\n", w.now.Sub(time.UnixMilli(1_700_000_000_000)), fmt.Sprintf(format, args...))
 	}
 }
 
-// shown formats a value lazily, only if tracing is on.
-type shown struct{ v any }
+// lazyString formats a value lazily, only if tracing is on.
+type lazyString struct{ v any }
 
-func (s shown) String() string {
+func (s lazyString) String() string {
 	if r, ok := s.v.(coordinator.Record); ok {
 		return showRecord(r)
 	}
 	return show(s.v)
 }
 
-func (w *world) populate() {
+func (w *simulation) populate() {
 	kind := w.IntN(4) // Classic members, consumer protocol members, a mixed group, or all three.
 	for i := range 1 + w.IntN(4) {
 		if kind != 1 {
@@ -145,18 +145,18 @@ func (w *world) populate() {
 		}
 	}
 	for i := range 1 + w.IntN(2) {
-		w.clients = append(w.clients, &handCommitter{partition: int32(i)}, &txnActor{pid: model.ProducerID(100 + i), partition: int32(10 + i)})
+		w.clients = append(w.clients, &simpleCommitter{partition: int32(i)}, &txnActor{pid: model.ProducerID(100 + i), partition: int32(10 + i)})
 	}
-	w.news(w.cluster.grow("offsets", 20))
+	w.publishMetadata(w.cluster.grow("offsets", 20))
 	w.clients = append(w.clients, &admin{})
 }
 
 // send gives a request of a client to the shard.
-func (w *world) send(version int16, body wire.Request, id string, done func(any, error)) {
-	w.hand(Request{Body: body, Version: version, ClientID: id, ClientHost: "/h"}, done)
+func (w *simulation) send(version int16, body wire.Request, id string, done func(any, error)) {
+	w.submit(Request{Body: body, Version: version, ClientID: id, ClientHost: "/h"}, done)
 }
 
-func (w *world) hand(in any, done func(any, error)) {
+func (w *simulation) submit(in any, done func(any, error)) {
 	if w.now.Before(w.readyAt) {
 		done(nil, errDown)
 		return
@@ -165,28 +165,28 @@ func (w *world) hand(in any, done func(any, error)) {
 		w.spy(in)
 	}
 	w.token++
-	w.owed[w.token] = &call{w.now, done}
-	w.take(w.Handle(w.now, w.token, in))
+	w.pendingCalls[w.token] = &call{w.now, done}
+	w.process(w.Handle(w.now, w.token, in))
 }
 
-// take applies effects as the runtime does.
-func (w *world) take(e coordinator.Effects) {
+// process applies effects as the runtime does.
+func (w *simulation) process(e coordinator.Effects) {
 	for _, b := range e.Batches {
 		l := logOf(b, w.now.UnixMilli())
 		if size := l.size(); size > w.Machine.opts.MaxBatch {
 			w.fail(fmt.Errorf("a batch of %d bytes", size))
 		}
-		if err := l.play(w.Machine); err != nil {
+		if err := l.applyTo(w.Machine); err != nil {
 			w.fail(err)
 		}
-		if w.trouble && w.IntN(60) == 0 {
-			w.say("append lost")
+		if w.faults && w.IntN(60) == 0 {
+			w.trace("append lost")
 			w.crash(len(w.log))
 			return
 		}
 		w.log = append(w.log, l)
 		for _, r := range l.records {
-			w.say("  %d %s", w.bytes, shown{r})
+			w.trace("  %d %s", w.bytes, lazyString{r})
 		}
 	}
 	for _, r := range e.Replies {
@@ -194,7 +194,7 @@ func (w *world) take(e coordinator.Effects) {
 	}
 }
 
-func (l *logged) size() int {
+func (l *loggedBatch) size() int {
 	b := record.NewBuilder(record.BuilderOptions{})
 	for _, r := range l.records {
 		if err := b.Add(record.Record{Timestamp: l.at, Key: r.Key, Value: r.Value}); err != nil {
@@ -204,40 +204,40 @@ func (l *logged) size() int {
 	return b.Size()
 }
 
-func (w *world) fail(err error) {
+func (w *simulation) fail(err error) {
 	if w.err == nil {
 		w.err = err
 	}
 }
 
 // commit advances the high watermark and delivers the responses below it.
-func (w *world) commit(upTo int) {
+func (w *simulation) commit(upTo int) {
 	w.committed = max(w.committed, upTo)
 	for len(w.waiting) > 0 && w.waiting[0].end <= w.committed {
 		r := w.waiting[0]
 		w.waiting = w.waiting[1:]
-		c := w.owed[r.To]
+		c := w.pendingCalls[r.To]
 		if c == nil {
 			w.fail(fmt.Errorf("token %d got a reply that nothing waits for", r.To))
 			continue
 		}
-		delete(w.owed, r.To)
-		c.done(r.Answer, nil)
+		delete(w.pendingCalls, r.To)
+		c.done(r.Response, nil)
 	}
 }
 
 // crash fails the shard over, truncating the log to end batches.
-func (w *world) crash(end int) {
-	w.say("crash, %d of %d batches stay", end, len(w.log))
+func (w *simulation) crash(end int) {
+	w.trace("crash, %d of %d batches stay", end, len(w.log))
 	w.log = w.log[:end]
 	w.committed = min(w.committed, end)
 	w.waiting = nil
 	w.readyAt = w.now.Add(time.Duration(w.IntN(3000)) * time.Millisecond)
 	w.load(w.log)
-	w.most = int64(w.bytes)
+	w.peakMemory = int64(w.bytes)
 	w.committed = len(w.log)
-	owed := w.owed
-	w.owed = map[coordinator.Token]*call{}
+	owed := w.pendingCalls
+	w.pendingCalls = map[coordinator.Token]*call{}
 	for to := coordinator.Token(1); to <= w.token; to++ {
 		if c := owed[to]; c != nil {
 			c.done(nil, errDown)
@@ -246,11 +246,11 @@ func (w *world) crash(end int) {
 }
 
 // step performs one random action and checks the invariants.
-func (w *world) step() error {
-	if err := w.countedRight(); err != nil {
+func (w *simulation) step() error {
+	if err := w.checkAccounting(); err != nil {
 		return err
 	}
-	if err := w.bounded(); err != nil {
+	if err := w.checkMemoryLimit(); err != nil {
 		return err
 	}
 	switch n := w.IntN(40); {
@@ -261,7 +261,7 @@ func (w *world) step() error {
 			return err
 		}
 	case n < 6:
-		w.pass(time.Duration(w.IntN(4000)) * time.Millisecond)
+		w.advance(time.Duration(w.IntN(4000)) * time.Millisecond)
 	case n < 12:
 		w.commit(w.committed + w.IntN(len(w.log)-w.committed+1))
 	default:
@@ -270,32 +270,32 @@ func (w *world) step() error {
 	return w.verify()
 }
 
-// bounded checks the accounted memory against the limit. A loaded log may exceed the limit but must not grow
+// checkMemoryLimit checks the accounted memory against the limit. A loaded log may exceed the limit but must not grow
 // further. A transaction that commits new offsets may add up to half of what it held.
-func (w *world) bounded() error {
+func (w *simulation) checkMemoryLimit() error {
 	m := w.memory
 	if m == nil {
 		return nil
 	}
 	top := int64(0)
 	for _, g := range w.groups {
-		top += int64(g.mostHeld / 2)
+		top += int64(g.peakPendingBytes / 2)
 	}
-	if w.most = max(m.Limit(), min(w.most, m.Held())); m.Held() != int64(w.bytes) || m.Held() > w.most+top {
-		return fmt.Errorf("%d bytes are held of %d, %d were counted", m.Held(), w.most, w.bytes)
+	if w.peakMemory = max(m.Limit(), min(w.peakMemory, m.Held())); m.Held() != int64(w.bytes) || m.Held() > w.peakMemory+top {
+		return fmt.Errorf("%d bytes are held of %d, %d were counted", m.Held(), w.peakMemory, w.bytes)
 	}
 	return nil
 }
 
-// refused fails the simulation unless the memory limit explains the error code.
-func (w *world) refused(code wire.ErrorCode, fault error) {
-	if !w.tight || code != wire.GroupMaxSizeReached && code != wire.CoordinatorLoadInProgress {
+// checkRejection fails the simulation unless the memory limit explains the error code.
+func (w *simulation) checkRejection(code wire.ErrorCode, fault error) {
+	if !w.memoryLimited || code != wire.GroupMaxSizeReached && code != wire.CoordinatorLoadInProgress {
 		w.fail(fault)
 	}
 }
 
-// pass lets time pass.
-func (w *world) pass(d time.Duration) {
+// advance lets time pass.
+func (w *simulation) advance(d time.Duration) {
 	end := w.now.Add(d)
 	for n := 0; n < 10_000; n++ {
 		at := w.Deadline()
@@ -309,7 +309,7 @@ func (w *world) pass(d time.Duration) {
 			w.now = w.readyAt
 			continue
 		}
-		w.take(w.Handle(w.now, 0, nil))
+		w.process(w.Handle(w.now, 0, nil))
 	}
 	if end.After(w.now) {
 		w.now = end
@@ -317,7 +317,7 @@ func (w *world) pass(d time.Duration) {
 }
 
 // verify checks the machine against its log, and the clients against the machine.
-func (w *world) verify() error {
+func (w *simulation) verify() error {
 	if w.err != nil {
 		return w.err
 	}
@@ -329,7 +329,7 @@ func (w *world) verify() error {
 	if w.IntN(5) > 0 {
 		return nil
 	}
-	if err := errors.Join(w.Machine.check(), w.owned()); err != nil {
+	if err := errors.Join(w.Machine.check(), w.checkSingleOwners()); err != nil {
 		return err
 	}
 	if w.IntN(5) > 0 {
@@ -342,13 +342,13 @@ func (w *world) verify() error {
 }
 
 // compact compacts a prefix of the log, and checks that replaying it gives the same state.
-func (w *world) compact() error {
+func (w *simulation) compact() error {
 	clean := compacted(w.log, w.IntN(w.committed+1), w.IntN(2) == 0)
 	if want, got := w.replay(w.log).dump(), w.replay(clean).dump(); want != got {
 		return fmt.Errorf("the whole log and the compacted (-want +got)\n%s", cmp.Diff(want, got))
 	}
 	removed := len(w.log) - len(clean)
-	w.say("compacted %d batches away", removed)
+	w.trace("compacted %d batches away", removed)
 	w.log = clean
 	w.committed -= removed
 	for i := range w.waiting {
@@ -359,7 +359,7 @@ func (w *world) compact() error {
 
 // compacted keeps the last record of each key in the first upTo batches. It stops at an open transaction, removes
 // aborted records, and optionally removes tombstones.
-func compacted(log []logged, upTo int, dropTombstones bool) []logged {
+func compacted(log []loggedBatch, upTo int, dropTombstones bool) []loggedBatch {
 	type txn struct {
 		first, end int
 		committed  bool
@@ -395,7 +395,7 @@ func compacted(log []logged, upTo int, dropTombstones bool) []logged {
 			last[string(r.Key)] = [2]int{i, j}
 		}
 	}
-	var clean []logged
+	var clean []loggedBatch
 	for i, l := range log {
 		if i >= upTo {
 			clean = append(clean, l)
@@ -415,19 +415,19 @@ func compacted(log []logged, upTo int, dropTombstones bool) []logged {
 	return clean
 }
 
-// patience is how long the clients have to become stable, and stablePeriod how long they must stay so.
-const patience, calm = 150 * time.Second, 15 * time.Second
+// settleTimeout is how long the clients have to become stable, and stablePeriod how long they must stay so.
+const settleTimeout, stablePeriod = 150 * time.Second, 15 * time.Second
 
-// quiet ends all faults, and checks that the clients become stable and stay so.
-func (w *world) quiet() error {
-	w.say("quiet")
-	w.trouble, w.memory, w.Machine.opts.Memory, w.opts.Memory = false, nil, nil, nil // Remove the memory limit.
-	unrest, since := errors.New("nothing was seen yet"), w.now
-	for end := w.now.Add(patience); unrest != nil || w.now.Sub(since) < calm; {
+// settle ends all faults, and checks that the clients become stable and stay so.
+func (w *simulation) settle() error {
+	w.trace("quiet")
+	w.faults, w.memory, w.Machine.opts.Memory, w.opts.Memory = false, nil, nil, nil // Remove the memory limit.
+	unstable, since := errors.New("nothing was seen yet"), w.now
+	for end := w.now.Add(settleTimeout); unstable != nil || w.now.Sub(since) < stablePeriod; {
 		if w.now.After(end) {
-			return fmt.Errorf("the clients did not become stable: %w\n%s", unrest, w.dump())
+			return fmt.Errorf("the clients did not become stable: %w\n%s", unstable, w.dump())
 		}
-		w.pass(time.Second)
+		w.advance(time.Second)
 		w.commit(len(w.log))
 		for _, c := range w.clients {
 			c.act(w)
@@ -436,17 +436,17 @@ func (w *world) quiet() error {
 		if err := w.verify(); err != nil {
 			return err
 		}
-		if unrest = w.unrest(); unrest != nil {
+		if unstable = w.checkStable(); unstable != nil {
 			since = w.now
 		}
 	}
 	return nil
 }
 
-// unrest returns an error if a request is stuck or a client is not stable.
-func (w *world) unrest() error {
-	for to, c := range w.owed {
-		if w.now.Sub(c.began) > calm {
+// checkStable returns an error if a request is stuck or a client is not stable.
+func (w *simulation) checkStable() error {
+	for to, c := range w.pendingCalls {
+		if w.now.Sub(c.began) > stablePeriod {
 			return fmt.Errorf("token %d waits since %v", to, w.now.Sub(c.began))
 		}
 	}
@@ -455,11 +455,11 @@ func (w *world) unrest() error {
 			return err
 		}
 	}
-	return w.owners()
+	return w.checkOwners()
 }
 
-// owners checks that every subscribed partition has exactly one owner.
-func (w *world) owners() error {
+// checkOwners checks that every subscribed partition has exactly one owner.
+func (w *simulation) checkOwners() error {
 	owner := map[string]string{}
 	wanted := map[string]map[string]bool{}
 	for _, c := range w.clients {
@@ -467,7 +467,7 @@ func (w *world) owners() error {
 			alive() bool
 			name() (group, name string)
 			wants() []string
-			owns(*world) map[string][]int32
+			owns(*simulation) map[string][]int32
 		})
 		if !ok || !m.alive() {
 			continue
@@ -508,26 +508,26 @@ func (w *world) owners() error {
 // admin changes the cluster and asks about groups.
 type admin struct{}
 
-func (*admin) settled(*world) error { return nil }
-func (*admin) check(*world) error   { return nil }
+func (*admin) settled(*simulation) error { return nil }
+func (*admin) check(*simulation) error   { return nil }
 
-func (a *admin) act(w *world) {
-	if !w.trouble {
+func (a *admin) act(w *simulation) {
+	if !w.faults {
 		return
 	}
 	ignore := func(any, error) {}
 	switch w.IntN(12) {
 	case 0:
-		w.tell(w.cluster.grow("t", min(len(w.image.Topic("t").Partitions)+1, 8)))
+		w.publish(w.cluster.grow("t", min(len(w.image.Topic("t").Partitions)+1, 8)))
 	case 1:
 		if w.image.Topic("u") != nil {
-			w.tell(w.cluster.remove("u"))
+			w.publish(w.cluster.remove("u"))
 		} else {
-			w.tell(w.cluster.grow("u", 1+w.IntN(3)))
+			w.publish(w.cluster.grow("u", 1+w.IntN(3)))
 		}
 	case 2:
 		if w.image.Topic("u") == nil {
-			w.tell(w.cluster.grow("u", 1+w.IntN(3)))
+			w.publish(w.cluster.grow("u", 1+w.IntN(3)))
 		}
 	case 3:
 		w.send(2, &wire.DeleteGroupsRequest{GroupsNames: []string{"classic", "consumer", "mixed"}}, "admin", ignore)
@@ -541,28 +541,28 @@ func (a *admin) act(w *world) {
 		r := &wire.OffsetDeleteRequest{GroupID: "mixed", Topics: []wire.OffsetDeleteRequestTopic{{Name: "u", Partitions: []wire.OffsetDeleteRequestPartition{{PartitionIndex: 0}}}}}
 		w.send(0, r, "admin", ignore)
 	case 8:
-		w.tell(w.cluster.configure("mixed", "consumer.session.timeout.ms", strconv.Itoa(6000+w.IntN(4000))))
+		w.publish(w.cluster.configure("mixed", "consumer.session.timeout.ms", strconv.Itoa(6000+w.IntN(4000))))
 	}
 }
 
-func (w *world) tell(d *metadata.Delta) {
+func (w *simulation) publish(d *metadata.Delta) {
 	if w.IntN(2) == 0 {
 		d = nil
 	}
-	w.take(w.Handle(w.now, 0, News{Image: w.cluster.image(), Delta: d}))
+	w.process(w.Handle(w.now, 0, MetadataUpdate{Image: w.cluster.image(), Delta: d}))
 }
 
-// handCommitter commits offsets without group membership, and fetches them.
-type handCommitter struct {
+// simpleCommitter commits offsets without group membership, and fetches them.
+type simpleCommitter struct {
 	partition   int32
 	sent, acked int64 // The last of each; acked is 0 before the first.
 	busy        bool
 }
 
-func (c *handCommitter) settled(*world) error { return nil }
-func (c *handCommitter) check(*world) error   { return nil }
+func (c *simpleCommitter) settled(*simulation) error { return nil }
+func (c *simpleCommitter) check(*simulation) error   { return nil }
 
-func (c *handCommitter) act(w *world) {
+func (c *simpleCommitter) act(w *simulation) {
 	if c.busy {
 		return
 	}
@@ -616,10 +616,10 @@ type txnActor struct {
 	busy      bool
 }
 
-func (x *txnActor) settled(*world) error { return nil }
-func (x *txnActor) check(*world) error   { return nil }
+func (x *txnActor) settled(*simulation) error { return nil }
+func (x *txnActor) check(*simulation) error   { return nil }
 
-func (x *txnActor) act(w *world) {
+func (x *txnActor) act(w *simulation) {
 	switch {
 	case x.busy:
 	case x.decided > 0:
@@ -634,7 +634,7 @@ func (x *txnActor) act(w *world) {
 	}
 }
 
-func (x *txnActor) write(w *world) {
+func (x *txnActor) write(w *simulation) {
 	x.sent++
 	value := x.sent
 	x.inTxn, x.sure, x.busy = append(x.inTxn, value), false, true
@@ -649,10 +649,10 @@ func (x *txnActor) write(w *world) {
 }
 
 // end sends the transaction's marker, and is repeated until that is acknowledged.
-func (x *txnActor) end(w *world) {
+func (x *txnActor) end(w *simulation) {
 	x.busy = true
 	commit := x.decided == 1
-	w.hand(Marker{Producer: record.Producer{ID: x.pid}, Committed: commit}, func(a any, err error) {
+	w.submit(Marker{Producer: record.Producer{ID: x.pid}, Committed: commit}, func(a any, err error) {
 		x.busy = false
 		switch {
 		case err != nil:
@@ -671,7 +671,7 @@ func (x *txnActor) end(w *world) {
 	})
 }
 
-func (x *txnActor) read(w *world) {
+func (x *txnActor) read(w *simulation) {
 	x.busy = true
 	r := wire.NewOffsetFetchRequest()
 	r.RequireStable = true

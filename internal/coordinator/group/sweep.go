@@ -1,7 +1,7 @@
 package group
 
-// maxSwept is how many offsets one sweep step examines, a few milliseconds of work.
-const maxSwept = 50_000
+// maxSweepOffsets is how many offsets one sweep step examines, a few milliseconds of work.
+const maxSweepOffsets = 50_000
 
 // sweep runs one step of the scan for expired offsets and groups. A new scan starts every
 // offsets.retention.check.interval.ms.
@@ -10,7 +10,7 @@ func (m *Machine) sweep() {
 		m.sweeping = sortedKeys(m.groups)
 	}
 	for seen := 0; len(m.sweeping) > 0; m.sweeping = m.sweeping[1:] {
-		if seen >= maxSwept || !m.fits() {
+		if seen >= maxSweepOffsets || !m.fitsOneBatch() {
 			m.timers.start(&m.sweepTimer, m.now)
 			return
 		}
@@ -26,14 +26,14 @@ func (m *Machine) sweep() {
 func (m *Machine) sweepGroup(g *group) int {
 	examined, remaining := m.offsets.expireOffsets(g)
 	if !remaining && m.protocolOf(g).isEmpty(g) {
-		m.forget(g)
+		m.deleteEmptyGroup(g)
 	}
 	return 1 + examined
 }
 
-// forget writes the tombstones for an empty group. The caller handles its offsets.
-func (m *Machine) forget(g *group) {
+// deleteEmptyGroup writes the tombstones for an empty group. The caller handles its offsets.
+func (m *Machine) deleteEmptyGroup(g *group) {
 	m.classic.discardLiveState(g) // Even a consumer group may have pending classic members.
-	g.doomed = true
+	g.deleting = true
 	m.protocolOf(g).writeTombstones(g)
 }

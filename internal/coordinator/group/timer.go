@@ -5,43 +5,43 @@ import (
 	"time"
 )
 
-// alarm says what a timer is for.
-type alarm uint8
+// timerKind says what a timer is for.
+type timerKind uint8
 
 const (
-	// joinAlarm ends the time that members have for joining again, or one step
+	// joinTimeout ends the time that members have for joining again, or one step
 	// of the delay before a group's first generation.
-	joinAlarm alarm = iota
-	// syncAlarm ends the time for SyncGroup of a classic group.
-	syncAlarm
-	// pendingAlarm expires a pending member.
-	pendingAlarm
-	// sessionAlarm ends a member's session.
-	sessionAlarm
-	// revokeAlarm ends the time for revoking partitions (KIP-848).
-	revokeAlarm
-	// rejoinAlarm and resyncAlarm end the time that a classic member of a
+	joinTimeout timerKind = iota
+	// syncTimeout ends the time for SyncGroup of a classic group.
+	syncTimeout
+	// pendingTimeout expires a pending member.
+	pendingTimeout
+	// sessionTimeout ends a member's session.
+	sessionTimeout
+	// revokeTimeout ends the time for revoking partitions (KIP-848).
+	revokeTimeout
+	// rejoinTimeout and resyncTimeout end the time that a classic member of a
 	// consumer group has for JoinGroup and SyncGroup.
-	rejoinAlarm
-	resyncAlarm
-	// regexAlarm calls for a step of resolving regular expressions.
-	regexAlarm
-	// sweepAlarm calls for a step of looking for what has expired.
-	sweepAlarm
+	rejoinTimeout
+	resyncTimeout
+	// regexStep calls for a step of resolving regular expressions.
+	regexStep
+	// sweepStep calls for a step of looking for what has expired.
+	sweepStep
 )
 
 // timer is a one-shot timer. Postponing it is free, because the heap is only fixed when the old deadline arrives,
 // so a heartbeat's cost does not depend on the number of members. All times are durations since the machine was
 // loaded.
 type timer struct {
-	alarm  alarm
-	group  string
-	member string
-	set    bool
-	at     time.Duration
-	queued time.Duration // Its key in the heap; never after at while set.
-	place  int           // Its heap index plus one; 0 if not queued.
-	order  uint64        // Breaks ties in queueing order.
+	kind      timerKind
+	group     string
+	member    string
+	set       bool
+	at        time.Duration
+	queued    time.Duration // Its key in the heap; never after at while set.
+	heapIndex int           // Its heap index plus one; 0 if not queued.
+	order     uint64        // Breaks ties in queueing order.
 }
 
 // timers are those that are queued, the earliest first.
@@ -54,13 +54,13 @@ type timers struct {
 func (s *timers) start(t *timer, at time.Duration) {
 	t.set, t.at = true, at
 	switch {
-	case t.place == 0:
+	case t.heapIndex == 0:
 		s.count++
 		t.queued, t.order = at, s.count
 		heap.Push(s, t)
 	case at < t.queued:
 		t.queued = at
-		heap.Fix(s, t.place-1)
+		heap.Fix(s, t.heapIndex-1)
 	}
 }
 
@@ -70,8 +70,8 @@ func (s *timers) stop(t *timer) {
 		return
 	}
 	t.set = false
-	if t.place > 0 {
-		heap.Remove(s, t.place-1)
+	if t.heapIndex > 0 {
+		heap.Remove(s, t.heapIndex-1)
 	}
 }
 
@@ -109,19 +109,19 @@ func (s *timers) Less(i, j int) bool {
 
 func (s *timers) Swap(i, j int) {
 	s.heap[i], s.heap[j] = s.heap[j], s.heap[i]
-	s.heap[i].place, s.heap[j].place = i+1, j+1
+	s.heap[i].heapIndex, s.heap[j].heapIndex = i+1, j+1
 }
 
 func (s *timers) Push(x any) {
 	t := x.(*timer)
 	s.heap = append(s.heap, t)
-	t.place = len(s.heap)
+	t.heapIndex = len(s.heap)
 }
 
 func (s *timers) Pop() any {
 	t := s.heap[len(s.heap)-1]
 	s.heap[len(s.heap)-1] = nil
 	s.heap = s.heap[:len(s.heap)-1]
-	t.place = 0
+	t.heapIndex = 0
 	return t
 }

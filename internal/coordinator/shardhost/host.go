@@ -85,7 +85,7 @@ func New(o Options) *Host {
 	h.mu.topics = map[string]*metadata.Topic{}
 	h.Groups = coordinator.NewRuntime(coordinator.Options{
 		Name: "group", New: h.newGroupMachine, Now: o.Now, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory,
-		Codec: record.Codec(settings.Groups.OffsetsCodec), Patience: settings.Groups.CommitTimeout, Send: h.logGroupEvent,
+		Codec: record.Codec(settings.Groups.OffsetsCodec), CommitTimeout: settings.Groups.CommitTimeout, Send: h.logGroupEvent,
 	})
 	h.Transactions = coordinator.NewRuntime(coordinator.Options{
 		Name: "transaction", New: h.newTxnMachine, Now: o.Now, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory, Send: h.runTxnAction,
@@ -158,8 +158,8 @@ func (h *Host) Publish(d *metadata.Delta, i *metadata.Image) {
 	h.assignShards(h.Groups, controller.OffsetsTopic, i)
 	h.assignShards(h.Transactions, controller.TransactionsTopic, i)
 	settings := h.opts.ConfigFor(i).Coordinators
-	h.Groups.Tell(group.News{Image: i, Delta: d, Settings: &settings.Groups})
-	h.Transactions.Tell(txn.News{Settings: settings.Txn, TransactionVersion: i.Feature(controller.TransactionVersion)})
+	h.Groups.Broadcast(group.MetadataUpdate{Image: i, Delta: d, Settings: &settings.Groups})
+	h.Transactions.Broadcast(txn.ConfigUpdate{Settings: settings.Txn, TransactionVersion: i.Feature(controller.TransactionVersion)})
 }
 
 func (h *Host) assignShards(r *coordinator.Runtime, name string, i *metadata.Image) {
@@ -244,7 +244,7 @@ func (h *Host) run(ctx context.Context) {
 	for {
 		select {
 		case <-tick.C:
-			if n := h.Memory.Refused(); n > rejected {
+			if n := h.Memory.Rejections(); n > rejected {
 				h.opts.Log.Warn("coordinator memory limit reached, rejecting new groups, members, offsets and transactional ids; raise coordinator.memory.max.bytes, or delete unused ones",
 					"held", h.Memory.Held(), "limit", h.Memory.Limit(), "refused", n-rejected)
 				rejected = n

@@ -8,10 +8,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// adding is a request, from a client or a broker, to add partitions to a transaction.
-type adding struct {
+// addRequest is a request, from a client or a broker, to add partitions to a transaction.
+type addRequest struct {
 	id       string
-	producer identity
+	producer producerIdentity
 	topics   []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic
 	// version is the transaction version that the request implies.
 	version int16
@@ -21,15 +21,15 @@ type adding struct {
 // they are in it.
 func (m *Machine) addPartitions(now time.Time, q *wire.AddPartitionsToTxnRequest, version int16) wire.Response {
 	r := wire.NewAddPartitionsToTxnResponse()
-	if version < brokersAdd {
-		a := adding{q.V3AndBelowTransactionalID, identity{model.ProducerID(q.V3AndBelowProducerID), q.V3AndBelowProducerEpoch}, q.V3AndBelowTopics, 0}
-		code := fencedAs(m.add(now, &a), version, 2)
-		r.ResultsByTopicV3AndBelow = results(a.topics, func(string, int32) int16 { return code })
+	if version < firstBrokerAddVersion {
+		a := addRequest{q.V3AndBelowTransactionalID, producerIdentity{model.ProducerID(q.V3AndBelowProducerID), q.V3AndBelowProducerEpoch}, q.V3AndBelowTopics, 0}
+		code := fencedCodeFor(m.add(now, &a), version, 2)
+		r.ResultsByTopicV3AndBelow = partitionResults(a.topics, func(string, int32) int16 { return code })
 		return r
 	}
 	for i := range q.Transactions[:min(1, len(q.Transactions))] {
 		x := &q.Transactions[i]
-		a := adding{x.TransactionalID, identity{model.ProducerID(x.ProducerID), x.ProducerEpoch}, x.Topics, epochTwo}
+		a := addRequest{x.TransactionalID, producerIdentity{model.ProducerID(x.ProducerID), x.ProducerEpoch}, x.Topics, transactionV2}
 		out := wire.Extend(&r.ResultsByTransaction)
 		out.TransactionalID = x.TransactionalID
 		if x.VerifyOnly {
@@ -37,28 +37,28 @@ func (m *Machine) addPartitions(now time.Time, q *wire.AddPartitionsToTxnRequest
 			continue
 		}
 		code := int16(m.add(now, &a))
-		out.TopicResults = results(a.topics, func(string, int32) int16 { return code })
+		out.TopicResults = partitionResults(a.topics, func(string, int32) int16 { return code })
 	}
 	return r
 }
 
-// brokersAdd is the first AddPartitionsToTxn that only brokers send (KIP-890).
-const brokersAdd = 4
+// firstBrokerAddVersion is the first AddPartitionsToTxn that only brokers send (KIP-890).
+const firstBrokerAddVersion = 4
 
 // addOffsets puts a group's partition of __consumer_offsets into a transaction.
 func (m *Machine) addOffsets(now time.Time, body *wire.AddOffsetsToTxnRequest, q *Request) wire.Response {
 	r := wire.NewAddOffsetsToTxnResponse()
-	a := adding{body.TransactionalID, identity{model.ProducerID(body.ProducerID), body.ProducerEpoch}, []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic{
+	a := addRequest{body.TransactionalID, producerIdentity{model.ProducerID(body.ProducerID), body.ProducerEpoch}, []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic{
 		{Name: q.Partition.Topic, Partitions: []int32{q.Partition.Index}},
 	}, 0}
-	r.ErrorCode = fencedAs(m.add(now, &a), q.Version, 2)
+	r.ErrorCode = fencedCodeFor(m.add(now, &a), q.Version, 2)
 	return r
 }
 
-// results builds a result for each partition.
-func results(asked []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, code func(topic string, partition int32) int16) []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult {
-	out := make([]wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult, len(asked))
-	for i, t := range asked {
+// partitionResults builds a result for each partition.
+func partitionResults(requested []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, code func(topic string, partition int32) int16) []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult {
+	out := make([]wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult, len(requested))
+	for i, t := range requested {
 		out[i].Name = t.Name
 		out[i].ResultsByPartition = make([]wire.AddPartitionsToTxnResponseAddPartitionsToTxnPartitionResult, len(t.Partitions))
 		for j, p := range t.Partitions {
@@ -72,15 +72,15 @@ func results(asked []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, code
 
 // verify reports which partitions are in a producer's open transaction. A broker checks this before it accepts the
 // transaction's first records.
-func (m *Machine) verify(a *adding) []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult {
+func (m *Machine) verify(a *addRequest) []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult {
 	e, code := m.find(a.id)
 	if code == wire.None {
-		code = e.admits(a.producer)
+		code = e.checkProducer(a.producer)
 	}
 	if code == wire.None && e.status.prepared() {
 		code = wire.ConcurrentTransactions
 	}
-	return results(a.topics, func(topic string, partition int32) int16 {
+	return partitionResults(a.topics, func(topic string, partition int32) int16 {
 		if code == wire.None && !e.topics.has(topic, partition) {
 			return int16(wire.TransactionAbortable)
 		}
@@ -100,8 +100,8 @@ func (m *Machine) find(id string) (*entry, wire.ErrorCode) {
 	}
 }
 
-// admits checks that a producer currently owns the transactional ID.
-func (e *entry) admits(p identity) wire.ErrorCode {
+// checkProducer checks that a producer currently owns the transactional ID.
+func (e *entry) checkProducer(p producerIdentity) wire.ErrorCode {
 	switch {
 	case e.producer != p.id:
 		return wire.InvalidProducerIDMapping
@@ -112,7 +112,7 @@ func (e *entry) admits(p identity) wire.ErrorCode {
 }
 
 // add puts partitions into the transaction, and begins it if need be.
-func (m *Machine) add(now time.Time, a *adding) wire.ErrorCode {
+func (m *Machine) add(now time.Time, a *addRequest) wire.ErrorCode {
 	e, code := m.find(a.id)
 	switch {
 	case code != wire.None:
@@ -120,7 +120,7 @@ func (m *Machine) add(now time.Time, a *adding) wire.ErrorCode {
 	case e.status.prepared(): // As in endV2.
 		return wire.ConcurrentTransactions
 	}
-	if code := e.admits(a.producer); code != wire.None {
+	if code := e.checkProducer(a.producer); code != wire.None {
 		return code
 	}
 	merged, grown := e.topics.with(a.topics)
@@ -130,7 +130,7 @@ func (m *Machine) add(now time.Time, a *adding) wire.ErrorCode {
 	switch {
 	case grown && !m.fits(e.id, merged):
 		return wire.UnknownServerError // Kafka's error for a record that is too large for its log.
-	case grown && !m.opts.Memory.Fits(merged.cost()-e.most, true):
+	case grown && !m.opts.Memory.Fits(merged.cost()-e.peakBytes, true):
 		return wire.PolicyViolation
 	}
 	t := e.transaction
@@ -143,7 +143,7 @@ func (m *Machine) add(now time.Time, a *adding) wire.ErrorCode {
 }
 
 // with returns t merged with more, and whether any partition is new. The result may share memory with both.
-func (t topics) with(more []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) (merged topics, grown bool) {
+func (t topicPartitions) with(more []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) (merged topicPartitions, grown bool) {
 	for _, x := range more {
 		for _, p := range x.Partitions {
 			grown = grown || !t.has(x.Name, p)
@@ -152,7 +152,7 @@ func (t topics) with(more []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopi
 	if !grown {
 		return t, false
 	}
-	merged = make(topics, 0, len(t)+len(more))
+	merged = make(topicPartitions, 0, len(t)+len(more))
 	for _, x := range t {
 		merged = append(merged, wire.TransactionLogRecordValuePartitionsSchema{Topic: x.Topic, PartitionIDs: slices.Clone(x.PartitionIDs)})
 	}

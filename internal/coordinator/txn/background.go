@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// follow updates volatile state after Apply has changed an entry.
-func (m *Machine) follow(e *entry, was status) {
+// updateVolatile updates volatile state after Apply has changed an entry.
+func (m *Machine) updateVolatile(e *entry, was status) {
 	if e.status == ongoing {
 		if was != ongoing {
 			e.begun = m.wall.Elapsed()
@@ -20,7 +20,7 @@ func (m *Machine) follow(e *entry, was status) {
 		delete(m.open, e.id)
 	}
 	if !e.status.prepared() {
-		e.attempt, e.sent, e.has, e.missing = 0, nil, nil, 0
+		e.attempt, e.sent, e.written, e.missing = 0, nil, nil, 0
 	}
 }
 
@@ -40,12 +40,12 @@ func (m *Machine) Loaded(now time.Time) {
 	}
 	// Attempt numbers must differ from those of any earlier load, in any process.
 	m.attempts = uint64(now.UnixNano())
-	m.abortAt, m.expireAt, m.soon = now.Add(m.opts.Settings.AbortCheck), now.Add(m.opts.Settings.ExpireCheck), now
+	m.abortAt, m.expireAt, m.nextWork = now.Add(m.opts.Settings.AbortCheck), now.Add(m.opts.Settings.ExpireCheck), now
 }
 
 // Deadline implements [coordinator.Machine].
 func (m *Machine) Deadline() time.Time {
-	at := m.soon
+	at := m.nextWork
 	if len(m.open) > 0 {
 		at = earlier(at, m.abortAt)
 	}
@@ -69,13 +69,13 @@ const (
 	maxMemory = 4 << 20
 )
 
-// look runs the periodic work that is due.
-func (m *Machine) look(now time.Time) {
-	m.soon = time.Time{}
-	m.askForIDs(now)
+// runBackgroundWork runs the periodic work that is due.
+func (m *Machine) runBackgroundWork(now time.Time) {
+	m.nextWork = time.Time{}
+	m.requestIDsIfLow(now)
 	switch {
 	case len(m.resend) > 0:
-		m.sendAgain(now)
+		m.resendMarkers(now)
 	case len(m.open) > 0 && !now.Before(m.abortAt):
 		m.abortTimedOut(now)
 	case !now.Before(m.expireAt):
@@ -83,8 +83,8 @@ func (m *Machine) look(now time.Time) {
 	}
 }
 
-// sendAgain sends the markers of transactions that were found prepared.
-func (m *Machine) sendAgain(now time.Time) {
+// resendMarkers sends the markers of transactions that were found prepared.
+func (m *Machine) resendMarkers(now time.Time) {
 	some := m.resend[:min(maxAtOnce, len(m.resend))]
 	for _, id := range some {
 		if e := m.ids[id]; e != nil && e.status.prepared() && e.attempt == 0 {
@@ -94,23 +94,23 @@ func (m *Machine) sendAgain(now time.Time) {
 	if m.resend = m.resend[len(some):]; len(m.resend) == 0 {
 		m.resend = nil
 	}
-	m.soon = now
+	m.nextWork = now
 }
 
 // abortTimedOut aborts timed-out transactions, oldest first, and fences their producers.
 func (m *Machine) abortTimedOut(now time.Time) {
-	var late []*entry
+	var timedOut []*entry
 	for _, e := range m.open {
-		if e.timeout != forever && m.openFor(e) > time.Duration(e.timeout)*time.Millisecond {
-			late = append(late, e)
+		if e.timeout != noTimeout && m.openFor(e) > time.Duration(e.timeout)*time.Millisecond {
+			timedOut = append(timedOut, e)
 		}
 	}
-	slices.SortFunc(late, func(a, b *entry) int {
+	slices.SortFunc(timedOut, func(a, b *entry) int {
 		return cmp.Or(cmp.Compare(a.started, b.started), strings.Compare(a.id, b.id))
 	})
 	m.abortAt = now.Add(m.opts.Settings.AbortCheck)
-	for i, e := range late {
-		if i == maxAtOnce || len(m.memory) > maxMemory {
+	for i, e := range timedOut {
+		if i == maxAtOnce || len(m.buffer) > maxMemory {
 			m.abortAt = now
 			return
 		}
@@ -139,7 +139,7 @@ func (m *Machine) expire(now time.Time) {
 		old, m.expireAt = old[:maxAtOnce], now
 	}
 	for _, id := range old {
-		m.remove(id)
+		m.writeTombstone(id)
 	}
 }
 
@@ -152,7 +152,7 @@ func (m *Machine) writeMarkers(now time.Time, e *entry, t transaction) {
 		return
 	}
 	m.attempts++
-	e.attempt, e.sent, e.missing, e.has = m.attempts, partitions, len(partitions), make([]uint64, (len(partitions)+63)/64)
+	e.attempt, e.sent, e.missing, e.written = m.attempts, partitions, len(partitions), make([]uint64, (len(partitions)+63)/64)
 	m.out.Sends = append(m.out.Sends, WriteMarkers{
 		TransactionalID: e.id, Attempt: e.attempt, ProducerID: t.producer, Epoch: t.epoch,
 		Committed: t.status == prepareCommit, TransactionVersion: t.version, Partitions: partitions,
@@ -167,8 +167,8 @@ func (m *Machine) markersWritten(now time.Time, in *MarkersWritten) {
 	}
 	for _, p := range in.Partitions {
 		i, ok := slices.BinarySearchFunc(e.sent, p, comparePartitions)
-		if ok && e.has[i/64]&(1<<(i%64)) == 0 {
-			e.has[i/64] |= 1 << (i % 64)
+		if ok && e.written[i/64]&(1<<(i%64)) == 0 {
+			e.written[i/64] |= 1 << (i % 64)
 			e.missing--
 		}
 	}
@@ -188,43 +188,43 @@ func (e *entry) unmarked() []model.Partition {
 	}
 	var list []model.Partition
 	for i, p := range e.sent {
-		if e.has[i/64]&(1<<(i%64)) == 0 {
+		if e.written[i/64]&(1<<(i%64)) == 0 {
 			list = append(list, p)
 		}
 	}
 	return list
 }
 
-// supply takes a block of producer ids. What was left of the last one is given
+// addProducerIDs takes a block of producer ids. What was left of the last one is given
 // up: ids are plenty.
-func (m *Machine) supply(in ProducerIDs) {
-	m.askedAt = time.Time{}
+func (m *Machine) addProducerIDs(in ProducerIDs) {
+	m.idsRequestedAt = time.Time{}
 	if in.First >= 0 && in.First < in.End {
-		m.fresh = in
+		m.freeIDs = in
 	}
 }
 
-// fewIDs is the threshold for requesting more producer IDs, which leaves some for the meantime. askAgain is the
+// lowIDThreshold is the threshold for requesting more producer IDs, which leaves some for the meantime. idRequestTimeout is the
 // timeout for that request.
 const (
-	fewIDs   = 10
-	askAgain = time.Second
+	lowIDThreshold   = 10
+	idRequestTimeout = time.Second
 )
 
-// take returns an unused producer ID, if one is available.
-func (m *Machine) take(now time.Time) (model.ProducerID, bool) {
-	id, ok := m.fresh.First, m.fresh.First < m.fresh.End
+// nextProducerID returns an unused producer ID, if one is available.
+func (m *Machine) nextProducerID(now time.Time) (model.ProducerID, bool) {
+	id, ok := m.freeIDs.First, m.freeIDs.First < m.freeIDs.End
 	if ok {
-		m.fresh.First++
+		m.freeIDs.First++
 	}
-	m.askForIDs(now)
+	m.requestIDsIfLow(now)
 	return id, ok
 }
 
-func (m *Machine) askForIDs(now time.Time) {
-	if m.fresh.End-m.fresh.First >= fewIDs || !m.askedAt.IsZero() && now.Sub(m.askedAt) < askAgain {
+func (m *Machine) requestIDsIfLow(now time.Time) {
+	if m.freeIDs.End-m.freeIDs.First >= lowIDThreshold || !m.idsRequestedAt.IsZero() && now.Sub(m.idsRequestedAt) < idRequestTimeout {
 		return
 	}
-	m.askedAt = now
+	m.idsRequestedAt = now
 	m.out.Sends = append(m.out.Sends, NeedProducerIDs{})
 }

@@ -57,10 +57,10 @@ func BenchmarkEndTxn(b *testing.B) {
 	m.Loaded(now)
 	t := transaction{
 		producer: 7, previous: 7, next: model.NoProducer, status: ongoing,
-		topics: topics{{Topic: "first", PartitionIDs: []int32{0}}}, timeout: 1000,
+		topics: topicPartitions{{Topic: "first", PartitionIDs: []int32{0}}}, timeout: 1000,
 	}
 	set := func() {
-		m.out, m.records, m.memory = coordinator.Effects{}, m.records[:0], m.memory[:0]
+		m.out, m.records, m.buffer = coordinator.Effects{}, m.records[:0], m.buffer[:0]
 		m.write("a-transactional-id", &t)
 		if err := m.Apply(coordinator.Origin{}, m.records[0].Key, m.records[0].Value); err != nil {
 			b.Fatal(err)
@@ -84,7 +84,7 @@ func BenchmarkMemory(b *testing.B) {
 		runtime.ReadMemStats(&before)
 		m := New(Options{Settings: settings(), TransactionVersion: 2})
 		for i := range ids {
-			m.memory, m.records, m.out = m.memory[:0], m.records[:0], coordinator.Effects{}
+			m.buffer, m.records, m.out = m.buffer[:0], m.records[:0], coordinator.Effects{}
 			id := fmt.Sprintf("transactional-id-%08d", i)
 			m.write(id, &transaction{producer: 7, status: completeCommit, started: 1, updated: 2})
 			if err := m.Apply(coordinator.Origin{}, m.records[0].Key, m.records[0].Value); err != nil {
@@ -103,9 +103,9 @@ func BenchmarkLoad(b *testing.B) {
 	m := New(Options{})
 	var log []coordinator.Record
 	for i := range 1000 {
-		m.memory, m.records = nil, nil
+		m.buffer, m.records = nil, nil
 		m.write(fmt.Sprintf("transactional-id-%08d", i), &transaction{
-			producer: 7, status: ongoing, topics: topics{{Topic: "first", PartitionIDs: []int32{0, 1, 2}}, {Topic: "second", PartitionIDs: []int32{4}}},
+			producer: 7, status: ongoing, topics: topicPartitions{{Topic: "first", PartitionIDs: []int32{0, 1, 2}}, {Topic: "second", PartitionIDs: []int32{4}}},
 		})
 		log = append(log, m.records[0])
 	}

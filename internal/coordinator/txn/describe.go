@@ -53,7 +53,7 @@ func (m *Machine) list(now time.Time, q *wire.ListTransactionsRequest) wire.Resp
 	}
 	r.UnknownStateFilters = f.unknown
 	for _, e := range m.ids {
-		if f.passes(e) {
+		if f.accepts(e) {
 			x := wire.Extend(&r.TransactionStates)
 			x.TransactionalID, x.ProducerID, x.TransactionState = e.id, int64(e.producer), e.status.String()
 		}
@@ -66,26 +66,26 @@ func (m *Machine) list(now time.Time, q *wire.ListTransactionsRequest) wire.Resp
 
 // filter says which transactional ids are listed.
 type filter struct {
-	now       int64
-	states    uint16 // A bit for each.
-	unknown   []string
-	producers []int64
-	longer    int64 // Open for longer than so many milliseconds, or negative.
-	matches   func(id string) bool
+	now         int64
+	states      uint16 // A bit for each.
+	unknown     []string
+	producers   []int64
+	minDuration int64 // Open for longer than so many milliseconds, or negative.
+	matches     func(id string) bool
 }
 
 func newFilter(now time.Time, q *wire.ListTransactionsRequest) (f filter, err error) {
-	f = filter{now: now.UnixMilli(), producers: slices.Clone(q.ProducerIDFilters), longer: q.DurationFilter}
+	f = filter{now: now.UnixMilli(), producers: slices.Clone(q.ProducerIDFilters), minDuration: q.DurationFilter}
 	slices.Sort(f.producers)
 	for _, name := range q.StateFilters {
-		if s := slices.Index(names[:], name); s >= 0 {
+		if s := slices.Index(statusNames[:], name); s >= 0 {
 			f.states |= 1 << s
 		} else {
 			f.unknown = append(f.unknown, name)
 		}
 	}
 	if len(q.StateFilters) == 0 {
-		f.states = 1<<len(names) - 1
+		f.states = 1<<len(statusNames) - 1
 	}
 	f.matches, err = Matcher(q)
 	return f, err
@@ -104,8 +104,8 @@ func Matcher(q *wire.ListTransactionsRequest) (func(id string) bool, error) {
 	return pattern.MatchString, nil
 }
 
-func (f *filter) passes(e *entry) bool {
-	if f.states&(1<<e.status) == 0 || f.longer >= 0 && f.now-e.started <= f.longer {
+func (f *filter) accepts(e *entry) bool {
+	if f.states&(1<<e.status) == 0 || f.minDuration >= 0 && f.now-e.started <= f.minDuration {
 		return false
 	}
 	if len(f.producers) > 0 {

@@ -17,17 +17,17 @@ func (m *Machine) endTxn(now time.Time, q *wire.EndTxnRequest, version int16) wi
 	switch {
 	case code != wire.None:
 		r.ErrorCode = int16(code)
-	case version < endBumps:
-		r.ErrorCode = fencedAs(m.endV1(now, e, q), version, 2)
+	case version < firstEpochBumpVersion:
+		r.ErrorCode = fencedCodeFor(m.endV1(now, e, q), version, 2)
 	default:
-		who, code := m.endV2(now, e, q)
-		r.ProducerID, r.ProducerEpoch, r.ErrorCode = int64(who.id), who.epoch, int16(code)
+		identity, code := m.endV2(now, e, q)
+		r.ProducerID, r.ProducerEpoch, r.ErrorCode = int64(identity.id), identity.epoch, int16(code)
 	}
 	return r
 }
 
-// endBumps is the first EndTxn version whose response carries a new producer epoch (KIP-890 part 2).
-const endBumps = 5
+// firstEpochBumpVersion is the first EndTxn version whose response carries a new producer epoch (KIP-890 part 2).
+const firstEpochBumpVersion = 5
 
 // endV1 ends a transaction without an epoch bump. A retry is indistinguishable from a second request, and succeeds.
 func (m *Machine) endV1(now time.Time, e *entry, q *wire.EndTxnRequest) wire.ErrorCode {
@@ -37,7 +37,7 @@ func (m *Machine) endV1(now time.Time, e *entry, q *wire.EndTxnRequest) wire.Err
 	case e.epoch != q.ProducerEpoch:
 		return wire.ProducerFenced
 	case e.status == ongoing:
-		m.end(now, e, q.Committed, 0, e.started)
+		m.prepareEnd(now, e, q.Committed, 0, e.started)
 		return wire.None
 	case e.status.prepared():
 		return wire.ConcurrentTransactions
@@ -57,48 +57,48 @@ func (s status) commits() bool { return s == prepareCommit || s == completeCommi
 // open transaction also bumps the epoch, because the producer may not know what reached the brokers. While markers
 // are outstanding, the only response is CONCURRENT_TRANSACTIONS: a producer that continues at once has the right
 // epoch and must not be told that it was fenced.
-func (m *Machine) endV2(now time.Time, e *entry, q *wire.EndTxnRequest) (identity, wire.ErrorCode) {
-	rotated := int64(e.previous) == q.ProducerID && q.ProducerEpoch == exhausted && e.epoch == 0
-	repeat := e.status.completed() && e.version >= epochTwo && (int(e.epoch) == int(q.ProducerEpoch)+1 || rotated)
+func (m *Machine) endV2(now time.Time, e *entry, q *wire.EndTxnRequest) (producerIdentity, wire.ErrorCode) {
+	rotated := int64(e.previous) == q.ProducerID && q.ProducerEpoch == lastUsableEpoch && e.epoch == 0
+	repeat := e.status.completed() && e.version >= transactionV2 && (int(e.epoch) == int(q.ProducerEpoch)+1 || rotated)
 	started := now.UnixMilli()
 	switch {
 	case e.status.prepared():
-		return nobody, wire.ConcurrentTransactions
+		return noProducer, wire.ConcurrentTransactions
 	case int64(e.producer) != q.ProducerID && !rotated:
-		return nobody, wire.InvalidProducerIDMapping
+		return noProducer, wire.InvalidProducerIDMapping
 	case !repeat && e.epoch != q.ProducerEpoch:
-		return nobody, wire.ProducerFenced
+		return noProducer, wire.ProducerFenced
 	case repeat && e.status.commits() != q.Committed:
-		return nobody, wire.InvalidTxnState
+		return noProducer, wire.InvalidTxnState
 	case repeat:
-		return identity{e.producer, e.epoch}, wire.None
+		return producerIdentity{e.producer, e.epoch}, wire.None
 	case e.status == ongoing:
 		started = e.started
 	case q.Committed:
-		return nobody, wire.InvalidTxnState
+		return noProducer, wire.InvalidTxnState
 	}
-	who, ok := m.end(now, e, q.Committed, epochTwo, started)
+	identity, ok := m.prepareEnd(now, e, q.Committed, transactionV2, started)
 	if !ok {
-		return nobody, wire.CoordinatorLoadInProgress
+		return noProducer, wire.CoordinatorLoadInProgress
 	}
-	return who, wire.None
+	return identity, wire.None
 }
 
-// end prepares a commit or abort, and returns the producer ID and epoch to use next. From transaction version 2 on
+// prepareEnd prepares a commit or abort, and returns the producer ID and epoch to use next. From transaction version 2 on
 // it bumps the epoch, and switches to a new producer ID if the epochs are exhausted. It returns false if no ID is
 // available.
-func (m *Machine) end(now time.Time, e *entry, commit bool, version int16, started int64) (identity, bool) {
+func (m *Machine) prepareEnd(now time.Time, e *entry, commit bool, version int16, started int64) (producerIdentity, bool) {
 	t := e.transaction
 	t.status, t.previous, t.next, t.version = prepareAbort, e.producer, model.NoProducer, version
 	t.started, t.updated = started, now.UnixMilli()
 	if commit {
 		t.status = prepareCommit
 	}
-	if version >= epochTwo {
-		if e.epoch >= exhausted {
-			id, ok := m.take(now)
+	if version >= transactionV2 {
+		if e.epoch >= lastUsableEpoch {
+			id, ok := m.nextProducerID(now)
 			if !ok {
-				return nobody, false
+				return noProducer, false
 			}
 			t.next = id
 		}
@@ -110,7 +110,7 @@ func (m *Machine) end(now time.Time, e *entry, commit bool, version int16, start
 	m.write(e.id, &t)
 	m.writeMarkers(now, e, t)
 	done := completed(now, t)
-	return identity{done.producer, done.epoch}, true
+	return producerIdentity{done.producer, done.epoch}, true
 }
 
 // complete ends a transaction whose markers are written.
@@ -122,7 +122,7 @@ func (m *Machine) complete(now time.Time, id string, t transaction) {
 // completed is what a prepared transaction becomes.
 func completed(now time.Time, t transaction) transaction {
 	t.previous = t.producer
-	if t.version >= epochTwo && t.next != model.NoProducer {
+	if t.version >= transactionV2 && t.next != model.NoProducer {
 		t.producer, t.epoch = t.next, 0
 	}
 	t.status += completeCommit - prepareCommit

@@ -45,7 +45,7 @@ func FuzzApply(f *testing.F) {
 			}
 			return
 		}
-		if m.bytes > 64*(len(key)+len(value))+entryBytes+usualBytes {
+		if m.bytes > 64*(len(key)+len(value))+entryBytes+transactionAllowance {
 			t.Fatalf("%d bytes of state from %d", m.bytes, len(key)+len(value))
 		}
 		again := New(Options{Settings: settings(), TransactionVersion: 2})
@@ -56,7 +56,7 @@ func FuzzApply(f *testing.F) {
 				t.Fatal(err)
 			}
 		}
-		if diff := cmp.Diff(hard(m), hard(again)); diff != "" {
+		if diff := cmp.Diff(durableState(m), durableState(again)); diff != "" {
 			t.Fatal(diff)
 		}
 		m.Loaded(time.UnixMilli(1 << 40))
@@ -113,7 +113,7 @@ func FuzzRequests(f *testing.F) {
 			if q.ReadFrom(wire.NewReader(body), version) != nil {
 				continue
 			}
-			r := p.ask(q, version, model.Partition{Topic: "__consumer_offsets", Index: 7})
+			r := p.call(q, version, model.Partition{Topic: "__consumer_offsets", Index: 7})
 			if r.Key() != key {
 				t.Fatalf("%v answered with %v", key, r.Key())
 			}
@@ -129,7 +129,7 @@ func FuzzRequests(f *testing.F) {
 				t.Fatalf("a record of %d bytes", len(r.Key)+len(r.Value))
 			}
 		}
-		if diff := cmp.Diff(hard(p.m), hard(replayed(t, p.opts, p.log))); diff != "" {
+		if diff := cmp.Diff(durableState(p.m), durableState(replayed(t, p.opts, p.log))); diff != "" {
 			t.Fatal(diff)
 		}
 	})

@@ -8,46 +8,46 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// identity is a producer id with an epoch.
-type identity struct {
+// producerIdentity is a producer id with an epoch.
+type producerIdentity struct {
 	id    model.ProducerID
 	epoch int16
 }
 
-// nobody stands for no producer.
-var nobody = identity{model.NoProducer, noEpoch}
+// noProducer stands for no producer.
+var noProducer = producerIdentity{model.NoProducer, noEpoch}
 
 // initProducerID assigns a transactional ID to a producer and fences the previous one.
 func (m *Machine) initProducerID(now time.Time, q *wire.InitProducerIDRequest, version int16) wire.Response {
 	r := wire.NewInitProducerIDResponse()
-	got, code := m.initialise(now, q)
-	r.ProducerID, r.ProducerEpoch, r.ErrorCode = int64(got.id), got.epoch, fencedAs(code, version, 4)
+	got, code := m.assignProducer(now, q)
+	r.ProducerID, r.ProducerEpoch, r.ErrorCode = int64(got.id), got.epoch, fencedCodeFor(code, version, 4)
 	return r
 }
 
-func (m *Machine) initialise(now time.Time, q *wire.InitProducerIDRequest) (identity, wire.ErrorCode) {
-	was := identity{model.ProducerID(q.ProducerID), q.ProducerEpoch}
+func (m *Machine) assignProducer(now time.Time, q *wire.InitProducerIDRequest) (producerIdentity, wire.ErrorCode) {
+	was := producerIdentity{model.ProducerID(q.ProducerID), q.ProducerEpoch}
 	timeout, code := m.checkInit(q)
 	if code != wire.None {
-		return nobody, code
+		return noProducer, code
 	}
 	e := m.ids[*q.TransactionalID]
 	switch {
 	case e == nil:
 		return m.create(now, *q.TransactionalID, timeout)
 	case e.status.prepared(): // As in endV2.
-		return nobody, wire.ConcurrentTransactions
-	case was != nobody && !e.knew(was):
-		return nobody, wire.ProducerFenced
+		return noProducer, wire.ConcurrentTransactions
+	case was != noProducer && !e.isOrWasOwner(was):
+		return noProducer, wire.ProducerFenced
 	case e.status == ongoing:
 		// When the producer retries, the transaction is aborted and the epoch is bumped again. The epoch used here
 		// is never returned to a client.
 		if !m.fence(now, e) {
-			return nobody, wire.CoordinatorLoadInProgress
+			return noProducer, wire.CoordinatorLoadInProgress
 		}
-		return nobody, wire.ConcurrentTransactions
+		return noProducer, wire.ConcurrentTransactions
 	}
-	return m.renew(now, e, timeout, was)
+	return m.bumpEpoch(now, e, timeout, was)
 }
 
 // checkInit validates a request and returns the transaction timeout.
@@ -63,7 +63,7 @@ func (m *Machine) checkInit(q *wire.InitProducerIDRequest) (timeout int32, code 
 	case q.KeepPreparedTxn:
 		return 0, wire.UnsupportedVersion // Kafka 4.4 has the field but does not implement it.
 	case q.Enable2Pc:
-		return forever, wire.None
+		return noTimeout, wire.None
 	case q.TransactionTimeoutMs <= 0 || int64(q.TransactionTimeoutMs) > limit:
 		return 0, wire.InvalidTransactionTimeout
 	}
@@ -71,47 +71,47 @@ func (m *Machine) checkInit(q *wire.InitProducerIDRequest) (timeout int32, code 
 }
 
 // create registers a new transactional ID.
-func (m *Machine) create(now time.Time, id string, timeout int32) (identity, wire.ErrorCode) {
+func (m *Machine) create(now time.Time, id string, timeout int32) (producerIdentity, wire.ErrorCode) {
 	switch {
 	case !m.fits(id, nil):
-		return nobody, wire.UnknownServerError
-	case !m.opts.Memory.Fits(entryBytes+usualBytes+len(id), false):
-		return nobody, wire.PolicyViolation
+		return noProducer, wire.UnknownServerError
+	case !m.opts.Memory.Fits(entryBytes+transactionAllowance+len(id), false):
+		return noProducer, wire.PolicyViolation
 	}
-	producer, ok := m.take(now)
+	producer, ok := m.nextProducerID(now)
 	if !ok {
-		return nobody, wire.CoordinatorLoadInProgress
+		return noProducer, wire.CoordinatorLoadInProgress
 	}
 	t := transaction{producer: producer, previous: producer, next: model.NoProducer, started: noTime, updated: now.UnixMilli(), timeout: timeout}
 	m.write(id, &t)
-	return identity{producer, 0}, wire.None
+	return producerIdentity{producer, 0}, wire.None
 }
 
-// knew reports whether a producer owns this transactional ID, or did until its epochs were exhausted. The epoch is
+// isOrWasOwner reports whether a producer owns this transactional ID, or did until its epochs were exhausted. The epoch is
 // checked later.
-func (e *entry) knew(p identity) bool {
-	return p.id == e.producer || p.id == e.previous && p.epoch >= exhausted
+func (e *entry) isOrWasOwner(p producerIdentity) bool {
+	return p.id == e.producer || p.id == e.previous && p.epoch >= lastUsableEpoch
 }
 
-// renew gives an idle transactional ID a new epoch, or a new producer ID if the epochs are exhausted. A producer
+// bumpEpoch gives an idle transactional ID a new epoch, or a new producer ID if the epochs are exhausted. A producer
 // that sends its current ID and epoch can safely retry (KIP-360).
-func (m *Machine) renew(now time.Time, e *entry, timeout int32, was identity) (identity, wire.ErrorCode) {
+func (m *Machine) bumpEpoch(now time.Time, e *entry, timeout int32, was producerIdentity) (producerIdentity, wire.ErrorCode) {
 	t := e.transaction
 	t.status, t.topics, t.previous, t.started, t.updated, t.timeout = empty, nil, e.producer, noTime, now.UnixMilli(), timeout
 	last := int16(noEpoch)
-	if was != nobody {
+	if was != noProducer {
 		last = e.epoch
 	}
 	switch {
-	case was != nobody && was.epoch != e.epoch:
+	case was != noProducer && was.epoch != e.epoch:
 		if was.epoch != e.lastEpoch {
-			return nobody, wire.ProducerFenced
+			return noProducer, wire.ProducerFenced
 		}
 		last = e.lastEpoch // The previous response was lost.
-	case e.epoch >= exhausted:
-		id, ok := m.take(now)
+	case e.epoch >= lastUsableEpoch:
+		id, ok := m.nextProducerID(now)
 		if !ok {
-			return nobody, wire.CoordinatorLoadInProgress
+			return noProducer, wire.CoordinatorLoadInProgress
 		}
 		t.producer, t.epoch = id, 0
 	default:
@@ -119,14 +119,14 @@ func (m *Machine) renew(now time.Time, e *entry, timeout int32, was identity) (i
 	}
 	e.lastEpoch = last
 	m.write(e.id, &t)
-	return identity{t.producer, t.epoch}, wire.None
+	return producerIdentity{t.producer, t.epoch}, wire.None
 }
 
 // fence aborts an ongoing transaction with an epoch that its producer does not
 // have. It reports false if that needs a producer id and there is none.
 func (m *Machine) fence(now time.Time, e *entry) bool {
-	if m.version >= epochTwo {
-		_, ok := m.end(now, e, false, epochTwo, e.started)
+	if m.version >= transactionV2 {
+		_, ok := m.prepareEnd(now, e, false, transactionV2, e.started)
 		return ok
 	}
 	t := e.transaction

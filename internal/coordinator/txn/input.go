@@ -47,8 +47,8 @@ type MarkersWritten struct {
 // block means that none are available now. Its reply, if any, is nil.
 type ProducerIDs struct{ First, End model.ProducerID }
 
-// News is an input with changed settings or features. Its reply, if any, is nil.
-type News struct {
+// ConfigUpdate is an input with changed settings or features. Its reply, if any, is nil.
+type ConfigUpdate struct {
 	Settings config.Txn
 	// TransactionVersion is the finalised level of the feature
 	// transaction.version: 0, 1 or 2.

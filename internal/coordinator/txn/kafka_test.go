@@ -69,9 +69,9 @@ func TestLoadKafka(t *testing.T) {
 func sameBytes(t *testing.T, m *Machine, r record.Record) {
 	t.Helper()
 	id, v := decode(t, r.Key, r.Value)
-	m.Handle(m.abortAt, 0, News{m.opts.Settings, m.version}) // Clears what was written.
+	m.Handle(m.abortAt, 0, ConfigUpdate{m.opts.Settings, m.version}) // Clears what was written.
 	if v.TransactionLogRecordValue == nil {
-		m.remove(id)
+		m.writeTombstone(id)
 	} else {
 		m.write(id, &m.ids[id].transaction)
 	}

@@ -20,20 +20,20 @@ type Machine struct {
 	bytes int // The memory of ids.
 
 	// Volatile state: see background.go.
-	wall     clockjump.Clock
-	open     map[string]*entry // Those that are ongoing.
-	resend   []string          // Those whose markers must be sent again after a load.
-	attempts uint64            // The last attempt.
-	abortAt  time.Time         // The next check for timed-out transactions.
-	expireAt time.Time         // The next check for expired IDs.
-	soon     time.Time         // When there is something left to do, or zero.
-	fresh    ProducerIDs       // Unassigned producer IDs.
-	askedAt  time.Time         // When more were asked for, or zero.
+	wall           clockjump.Clock
+	open           map[string]*entry // Those that are ongoing.
+	resend         []string          // Those whose markers must be sent again after a load.
+	attempts       uint64            // The last attempt.
+	abortAt        time.Time         // The next check for timed-out transactions.
+	expireAt       time.Time         // The next check for expired IDs.
+	nextWork       time.Time         // When there is something left to do, or zero.
+	freeIDs        ProducerIDs       // Unassigned producer IDs.
+	idsRequestedAt time.Time         // When more were asked for, or zero.
 
 	// What Handle returns, and its memory.
 	out     coordinator.Effects
 	records []coordinator.Record
-	memory  []byte
+	buffer  []byte
 	// Scratch space for Apply and write.
 	reader         wire.Reader
 	value, written wire.TransactionLogRecordValue
@@ -46,9 +46,9 @@ type entry struct {
 	// lastEpoch is the one before the last bump that the producer asked for, or
 	// noEpoch: a repeated request names it.
 	lastEpoch int16
-	// most is the peak memory of topics, or its allowance. It stays charged, so that a producer that could run a
+	// peakBytes is the peak memory of topics, or its allowance. It stays charged, so that a producer that could run a
 	// transaction can run another.
-	most int
+	peakBytes int
 	// begun is when the transaction became ongoing, in elapsed time, so that clock changes do not affect its
 	// timeout.
 	begun time.Duration
@@ -56,7 +56,7 @@ type entry struct {
 	// bit for each one reported as written, and missing counts the rest.
 	attempt uint64
 	sent    []model.Partition
-	has     []uint64
+	written []uint64
 	missing int
 }
 
@@ -74,33 +74,33 @@ func New(o Options) *Machine {
 func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinator.Effects {
 	m.wall.Observe(now)
 	m.out = coordinator.Effects{Batches: m.out.Batches[:0]}
-	m.records, m.memory = m.records[:0], m.memory[:0]
-	if cap(m.memory) > keptMemory {
-		m.records, m.memory = nil, nil
+	m.records, m.buffer = m.records[:0], m.buffer[:0]
+	if cap(m.buffer) > maxReusedBuffer {
+		m.records, m.buffer = nil, nil
 	}
-	var answer any
+	var resp any
 	switch in := in.(type) {
 	case nil:
-		m.look(now)
+		m.runBackgroundWork(now)
 	case Request:
-		answer = m.answer(now, &in)
+		resp = m.handleRequest(now, &in)
 	case MarkersWritten:
 		m.markersWritten(now, &in)
 	case ProducerIDs:
-		m.supply(in)
-	case News:
+		m.addProducerIDs(in)
+	case ConfigUpdate:
 		m.opts.Settings, m.version = in.Settings, in.TransactionVersion
 	}
 	if to != 0 {
-		m.out.Replies = []coordinator.Reply{{To: to, Answer: answer}}
+		m.out.Replies = []coordinator.Reply{{To: to, Response: resp}}
 	}
 	return m.out
 }
 
-// keptMemory is the largest record buffer that is reused.
-const keptMemory = 256 << 10
+// maxReusedBuffer is the largest record buffer that is reused.
+const maxReusedBuffer = 256 << 10
 
-func (m *Machine) answer(now time.Time, q *Request) any {
+func (m *Machine) handleRequest(now time.Time, q *Request) any {
 	switch body := q.Body.(type) {
 	case *wire.InitProducerIDRequest:
 		return m.initProducerID(now, body, q.Version)
@@ -118,8 +118,8 @@ func (m *Machine) answer(now time.Time, q *Request) any {
 	return wire.UnknownServerError
 }
 
-// fencedAs maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for versions before first (KIP-588).
-func fencedAs(code wire.ErrorCode, version, first int16) int16 {
+// fencedCodeFor maps PRODUCER_FENCED to INVALID_PRODUCER_EPOCH for versions before first (KIP-588).
+func fencedCodeFor(code wire.ErrorCode, version, first int16) int16 {
 	if code == wire.ProducerFenced && version < first {
 		code = wire.InvalidProducerEpoch
 	}

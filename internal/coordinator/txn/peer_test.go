@@ -27,16 +27,16 @@ func settings() config.Txn {
 
 // machinePeer is a machine over a log in memory, where all is committed at once.
 type machinePeer struct {
-	t       *testing.T
-	opts    Options
-	m       *Machine
-	now     time.Time
-	log     []coordinator.Record
-	nextID  model.ProducerID
-	byHand  bool           // Markers are written when the script says so.
-	drought bool           // No producer IDs are available.
-	pending []WriteMarkers // Markers that were requested and are not written yet.
-	events  []string
+	t             *testing.T
+	opts          Options
+	m             *Machine
+	now           time.Time
+	log           []coordinator.Record
+	nextID        model.ProducerID
+	manualMarkers bool           // Markers are written when the script says so.
+	noProducerIDs bool           // No producer IDs are available.
+	pending       []WriteMarkers // Markers that were requested and are not written yet.
+	events        []string
 }
 
 func newMachinePeer(t *testing.T) *machinePeer {
@@ -71,31 +71,31 @@ func (p *machinePeer) handle(to coordinator.Token, in any) any {
 			}
 		}
 	}
-	var answer any
+	var resp any
 	for _, r := range e.Replies {
 		if r.To != to {
 			p.t.Fatalf("reply to %d", r.To)
 		}
-		answer = r.Answer
+		resp = r.Response
 	}
 	for _, s := range e.Sends {
-		p.obey(s)
+		p.applyEffects(s)
 	}
-	return answer
+	return resp
 }
 
-func (p *machinePeer) obey(send any) {
+func (p *machinePeer) applyEffects(send any) {
 	switch s := send.(type) {
 	case NeedProducerIDs:
 		block := ProducerIDs{p.nextID, p.nextID + 100}
-		if p.drought {
+		if p.noProducerIDs {
 			block = ProducerIDs{}
 		} else {
 			p.nextID += 100
 		}
 		p.handle(0, block)
 	case WriteMarkers:
-		if !p.byHand {
+		if !p.manualMarkers {
 			p.handle(0, MarkersWritten{s.TransactionalID, s.Attempt, s.Partitions})
 			return
 		}
@@ -123,7 +123,7 @@ func (p *machinePeer) due() {
 	}
 }
 
-func (p *machinePeer) ask(q wire.Request, version int16, group model.Partition) wire.Response {
+func (p *machinePeer) call(q wire.Request, version int16, group model.Partition) wire.Response {
 	p.now = p.now.Add(time.Millisecond)
 	r := p.handle(1, Request{Body: q, Version: version, Partition: group}).(wire.Response)
 	p.due()
@@ -174,7 +174,7 @@ func (p *machinePeer) play(command string, a args) string {
 	p.events = nil
 	switch command {
 	case "markers": // Choose between manual and automatic markers.
-		p.byHand = a.has("hand")
+		p.manualMarkers = a.has("hand")
 	case "write":
 		p.markers(a)
 	case "leap": // The wall clock jumps.
@@ -186,13 +186,13 @@ func (p *machinePeer) play(command string, a args) string {
 		p.load(p.log)
 	case "feature":
 		p.opts.TransactionVersion = int16(a.num("version", 2))
-		p.handle(0, News{p.opts.Settings, p.opts.TransactionVersion})
+		p.handle(0, ConfigUpdate{p.opts.Settings, p.opts.TransactionVersion})
 	case "drought":
-		p.drought = a.has("on")
-		p.m.fresh, p.m.askedAt = ProducerIDs{}, time.Time{}
+		p.noProducerIDs = a.has("on")
+		p.m.freeIDs, p.m.idsRequestedAt = ProducerIDs{}, time.Time{}
 	case "allow":
 		p.opts.Settings.TwoPhase = a.has("2pc")
-		p.handle(0, News{p.opts.Settings, p.opts.TransactionVersion})
+		p.handle(0, ConfigUpdate{p.opts.Settings, p.opts.TransactionVersion})
 	case "limit":
 		p.opts.Memory, p.opts.MaxBatch = coordinator.NewMemory(a.num("bytes", 0)).Share(), int(a.num("batch", 1<<20))
 		p.load(p.log)
@@ -243,10 +243,10 @@ func compacted(log []coordinator.Record) (out []coordinator.Record) {
 
 // kafkaPeer is one connection to a real Kafka.
 type kafkaPeer struct {
-	t     *testing.T
-	conn  net.Conn
-	count int32
-	hasty bool // No transaction is completing, so requests need not wait.
+	t          *testing.T
+	conn       net.Conn
+	count      int32
+	skipSettle bool // No transaction is completing, so requests need not wait.
 }
 
 func newKafkaPeer(t *testing.T, address string) *kafkaPeer {
@@ -294,18 +294,18 @@ func (p *kafkaPeer) do(q wire.Request, version int16) wire.Response {
 	if _, err := wire.ReadResponseHeader(r, q.Key(), version); err != nil {
 		p.t.Fatal(err)
 	}
-	answer := q.NewResponse()
-	if err := answer.ReadFrom(r, version); err != nil {
+	resp := q.NewResponse()
+	if err := resp.ReadFrom(r, version); err != nil {
 		p.t.Fatal(err)
 	}
-	return answer
+	return resp
 }
 
-// ask sends a request and waits until all prepared transactions are complete, as machinePeer does.
-func (p *kafkaPeer) ask(q wire.Request, version int16, _ model.Partition) wire.Response {
+// call sends a request and waits until all prepared transactions are complete, as machinePeer does.
+func (p *kafkaPeer) call(q wire.Request, version int16, _ model.Partition) wire.Response {
 	for {
 		r := p.do(q, version)
-		if x, ok := q.(*wire.InitProducerIDRequest); ok && p.hasty && x.ProducerID < 0 && !loading(r) {
+		if x, ok := q.(*wire.InitProducerIDRequest); ok && p.skipSettle && x.ProducerID < 0 && !loading(r) {
 			return r
 		}
 		if !loading(r) {

@@ -61,9 +61,9 @@ func playFile(t *testing.T, name string, ours bool) {
 
 // peer runs a script: the machine, or a real Kafka.
 type peer interface {
-	// ask sends a request and returns the response, once any resulting markers are written. group is the offsets
+	// call sends a request and returns the response, once any resulting markers are written. group is the offsets
 	// partition for AddOffsetsToTxn.
-	ask(q wire.Request, version int16, group model.Partition) wire.Response
+	call(q wire.Request, version int16, group model.Partition) wire.Response
 	sleep(time.Duration)
 	// records returns the values that were written for a transactional id, each
 	// with its version; nil is a tombstone.
@@ -80,10 +80,10 @@ type value struct {
 type player struct {
 	t *testing.T
 	peer
-	own    *machinePeer // The same peer, if it is a machine.
-	prefix string       // A prefix for transactional IDs, because scripts share one Kafka.
-	ids    []int64
-	seen   map[string]int // Records that were printed.
+	machine *machinePeer // The same peer, if it is a machine.
+	prefix  string       // A prefix for transactional IDs, because scripts share one Kafka.
+	ids     []int64
+	seen    map[string]int // Records that were printed.
 }
 
 // playScript plays blocks of a command, a line "----", and what it printed; a
@@ -93,8 +93,8 @@ func playScript(t *testing.T, text, name string) string {
 	if *kafka != "" {
 		p.peer = newKafkaPeer(t, *kafka)
 	} else {
-		p.own = newMachinePeer(t)
-		p.peer = p.own
+		p.machine = newMachinePeer(t)
+		p.peer = p.machine
 	}
 	var out strings.Builder
 	for i, block := range strings.Split(strings.TrimSuffix(text, "\n"), "\n\n") {
@@ -224,8 +224,8 @@ func (p *player) play(line string) string {
 	case "inits": // Repeat InitProducerId.
 		n, out := a.words[1], ""
 		if k, ok := p.peer.(*kafkaPeer); ok {
-			k.hasty = true
-			defer func() { k.hasty = false }()
+			k.skipSettle = true
+			defer func() { k.skipSettle = false }()
 		}
 		for i := range must(strconv.Atoi(n)) {
 			if out = p.init(args{id: a.id}, -1); i == 0 {
@@ -236,13 +236,13 @@ func (p *player) play(line string) string {
 	case "add":
 		q := wire.NewAddPartitionsToTxnRequest()
 		q.V3AndBelowTransactionalID, q.V3AndBelowProducerID, q.V3AndBelowProducerEpoch, q.V3AndBelowTopics = a.id, p.producer(a), epoch, wanted(a.topics)
-		r := p.ask(q, int16(a.num("v", 3)), model.Partition{}).(*wire.AddPartitionsToTxnResponse)
+		r := p.call(q, int16(a.num("v", 3)), model.Partition{}).(*wire.AddPartitionsToTxnResponse)
 		return added(r.ResultsByTopicV3AndBelow)
 	case "join", "verify":
 		q := wire.NewAddPartitionsToTxnRequest()
 		x := wire.Extend(&q.Transactions)
 		x.TransactionalID, x.ProducerID, x.ProducerEpoch, x.Topics, x.VerifyOnly = a.id, p.producer(a), epoch, wanted(a.topics), words[0] == "verify"
-		r := p.ask(q, int16(a.num("v", 5)), model.Partition{}).(*wire.AddPartitionsToTxnResponse)
+		r := p.call(q, int16(a.num("v", 5)), model.Partition{}).(*wire.AddPartitionsToTxnResponse)
 		if r.ErrorCode != 0 || len(r.ResultsByTransaction) != 1 || r.ResultsByTransaction[0].TransactionalID != a.id {
 			return fmt.Sprintf("%+v", r)
 		}
@@ -251,11 +251,11 @@ func (p *player) play(line string) string {
 		q := wire.NewAddOffsetsToTxnRequest()
 		q.TransactionalID, q.ProducerID, q.ProducerEpoch, q.GroupID = a.id, p.producer(a), epoch, a.values["group"]
 		group := model.Partition{Topic: "__consumer_offsets", Index: coordinator.Partition(q.GroupID, 50)}
-		return errorName(p.ask(q, int16(a.num("v", 4)), group).(*wire.AddOffsetsToTxnResponse).ErrorCode)
+		return errorName(p.call(q, int16(a.num("v", 4)), group).(*wire.AddOffsetsToTxnResponse).ErrorCode)
 	case "end":
 		q := wire.NewEndTxnRequest()
 		q.TransactionalID, q.ProducerID, q.ProducerEpoch, q.Committed = a.id, p.producer(a), epoch, a.has("commit")
-		r := p.ask(q, int16(a.num("v", 5)), model.Partition{}).(*wire.EndTxnResponse)
+		r := p.call(q, int16(a.num("v", 5)), model.Partition{}).(*wire.EndTxnResponse)
 		if r.ErrorCode != 0 || a.num("v", 5) < 5 {
 			return errorName(r.ErrorCode)
 		}
@@ -274,10 +274,10 @@ func (p *player) play(line string) string {
 		p.sleep(d)
 		return "ok"
 	}
-	if p.own == nil {
+	if p.machine == nil {
 		p.t.Fatalf("Kafka does not know %q", line)
 	}
-	return p.own.play(words[0], a)
+	return p.machine.play(words[0], a)
 }
 
 func (p *player) init(a args, epoch int16) string {
@@ -288,7 +288,7 @@ func (p *player) init(a args, epoch int16) string {
 	if q.Enable2Pc || q.KeepPreparedTxn {
 		version = 6
 	}
-	r := p.ask(q, int16(a.num("v", int64(version))), model.Partition{}).(*wire.InitProducerIDResponse)
+	r := p.call(q, int16(a.num("v", int64(version))), model.Partition{}).(*wire.InitProducerIDResponse)
 	if r.ErrorCode != 0 {
 		return errorName(r.ErrorCode)
 	}
@@ -320,7 +320,7 @@ func added(list []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult) 
 func (p *player) describe(id string) string {
 	q := wire.NewDescribeTransactionsRequest()
 	q.TransactionalIDs = []string{id}
-	r := p.ask(q, 0, model.Partition{}).(*wire.DescribeTransactionsResponse).TransactionStates
+	r := p.call(q, 0, model.Partition{}).(*wire.DescribeTransactionsResponse).TransactionStates
 	if len(r) != 1 || r[0].TransactionalID != id {
 		p.t.Fatalf("described %+v", r)
 	}
@@ -359,7 +359,7 @@ func (p *player) list(a args) string {
 		s = strings.ReplaceAll(s, "@", p.prefix)
 		q.TransactionalIDPattern = &s
 	}
-	r := p.ask(q, 2, model.Partition{}).(*wire.ListTransactionsResponse)
+	r := p.call(q, 2, model.Partition{}).(*wire.ListTransactionsResponse)
 	out := []string{}
 	for _, x := range r.TransactionStates {
 		if name, ok := strings.CutPrefix(x.TransactionalID, p.prefix); ok {

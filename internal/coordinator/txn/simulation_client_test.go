@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// errAgain means that the outcome of a batch is unknown.
-var errAgain = errors.New("not now")
+// errUnknownOutcome means that the outcome of a batch is unknown.
+var errUnknownOutcome = errors.New("not now")
 
 type outcome string
 
@@ -26,44 +26,44 @@ type attempt struct {
 	number  int
 	outcome outcome
 	acked   map[model.Partition][]model.Offset
-	doubt   bool // A commit was requested and has no response.
+	inDoubt bool // A commit was requested and has no response.
 }
 
 // client is a producer with a transactional id. It does one thing at a time.
 type client struct {
-	w       *world
-	id      string
-	modern  bool // It uses transaction version 2.
-	who     identity
-	known   bool // It has an epoch.
-	dead    bool
-	busy    bool
-	next    map[int]int32 // Sequences.
-	added   map[int]bool
-	txn     *attempt
-	ending  bool
-	commits bool
-	abort   bool         // Something went wrong: it can only abort.
-	retry   record.Batch // Sent, and not acknowledged.
-	at      int          // Where.
+	w        *simulation
+	id       string
+	usesV2   bool // It uses transaction version 2.
+	identity producerIdentity
+	hasEpoch bool // It has an epoch.
+	dead     bool
+	busy     bool
+	next     map[int]int32 // Sequences.
+	added    map[int]bool
+	txn      *attempt
+	ending   bool
+	commits  bool
+	abort    bool         // Something went wrong: it can only abort.
+	retry    record.Batch // Sent, and not acknowledged.
+	at       int          // Where.
 	// waits means that a batch is in flight. batchCount counts the batches, so that responses to abandoned ones are
 	// ignored.
-	waits bool
-	asked int
+	waits      bool
+	batchCount int
 }
 
-func (w *world) newClient(id string) *client {
-	return &client{w: w, id: id, modern: w.opts.TransactionVersion >= epochTwo && w.rng.IntN(4) > 0}
+func (w *simulation) newClient(id string) *client {
+	return &client{w: w, id: id, usesV2: w.opts.TransactionVersion >= transactionV2 && w.rng.IntN(4) > 0}
 }
 
 // act does the next thing.
 func (c *client) act() {
 	switch {
-	case c.waits && c.w.disaster(60): // It may still be on its way.
+	case c.waits && c.w.faultOneIn(60): // It may still be on its way.
 		c.waits, c.busy, c.retry, c.abort = false, false, nil, true
-		c.asked++
+		c.batchCount++
 	case c.dead || c.busy:
-	case !c.known:
+	case !c.hasEpoch:
 		c.init()
 	case c.retry != nil:
 		c.produce()
@@ -80,9 +80,9 @@ func (c *client) act() {
 	}
 }
 
-// ask sends a request. Requests and responses may be lost, and a version 2 request may be duplicated with any
+// call sends a request. Requests and responses may be lost, and a version 2 request may be duplicated with any
 // delay.
-func (c *client) ask(q func() (wire.Request, int16), got func(r wire.Response)) {
+func (c *client) call(q func() (wire.Request, int16), got func(r wire.Response)) {
 	c.busy = true
 	c.request(q, func(r wire.Response) {
 		c.busy = false
@@ -92,16 +92,16 @@ func (c *client) ask(q func() (wire.Request, int16), got func(r wire.Response)) 
 
 func (c *client) request(q func() (wire.Request, int16), got func(r wire.Response)) {
 	body, version := q()
-	if c.w.disaster(20) {
+	if c.w.faultOneIn(20) {
 		c.w.post("", func() { got(nil) })
 		return
 	}
-	if c.modern && c.w.disaster(20) {
+	if c.usesV2 && c.w.faultOneIn(20) {
 		again, _ := q()
 		c.w.post("", func() { c.w.submit(Request{Body: again, Version: version}, nil) })
 	}
 	c.w.submit(Request{Body: body, Version: version}, func(a any) {
-		if r, ok := a.(wire.Response); ok && !c.w.disaster(20) {
+		if r, ok := a.(wire.Response); ok && !c.w.faultOneIn(20) {
 			got(r)
 			return
 		}
@@ -110,14 +110,14 @@ func (c *client) request(q func() (wire.Request, int16), got func(r wire.Respons
 }
 
 func (c *client) version(modern, old int16) int16 {
-	if c.modern {
+	if c.usesV2 {
 		return modern
 	}
 	return old
 }
 
 func (c *client) init() {
-	c.ask(func() (wire.Request, int16) {
+	c.call(func() (wire.Request, int16) {
 		q := wire.NewInitProducerIDRequest()
 		q.TransactionalID, q.TransactionTimeoutMs = &c.id, timeoutMillis
 		return q, 5
@@ -128,8 +128,8 @@ func (c *client) init() {
 		x := r.(*wire.InitProducerIDResponse)
 		switch wire.ErrorCode(x.ErrorCode) {
 		case wire.None:
-			c.become(x.ProducerID, x.ProducerEpoch)
-			c.known = true
+			c.setIdentity(x.ProducerID, x.ProducerEpoch)
+			c.hasEpoch = true
 		case wire.ConcurrentTransactions, wire.CoordinatorLoadInProgress:
 		case wire.PolicyViolation:
 			if c.w.share == nil {
@@ -142,13 +142,13 @@ func (c *client) init() {
 	})
 }
 
-// become adopts a producer ID and epoch, and resets the sequence numbers.
-func (c *client) become(id int64, epoch int16) {
-	who := identity{model.ProducerID(id), epoch}
-	if who != c.who {
+// setIdentity adopts a producer ID and epoch, and resets the sequence numbers.
+func (c *client) setIdentity(id int64, epoch int16) {
+	identity := producerIdentity{model.ProducerID(id), epoch}
+	if identity != c.identity {
 		c.next = map[int]int32{}
 	}
-	c.who = who
+	c.identity = identity
 }
 
 // fail reacts to an error; it reports false if there was none.
@@ -159,24 +159,24 @@ func (c *client) fail(code wire.ErrorCode) bool {
 	case wire.ConcurrentTransactions, wire.CoordinatorLoadInProgress:
 	case wire.ProducerFenced, wire.InvalidProducerEpoch, wire.InvalidProducerIDMapping:
 		c.w.fenced++
-		c.die()
+		c.crash()
 	default:
 		c.abort, c.retry = true, nil
 	}
 	return true
 }
 
-// die stops the client, leaving its transaction to time out.
-func (c *client) die() {
+// crash stops the client, leaving its transaction to time out.
+func (c *client) crash() {
 	c.dead, c.retry = true, nil
 }
 
 // write puts a record into the transaction; old clients add the partition first.
 func (c *client) write(at int) {
-	if !c.modern && !c.added[at] {
-		c.ask(func() (wire.Request, int16) {
+	if !c.usesV2 && !c.added[at] {
+		c.call(func() (wire.Request, int16) {
 			q := wire.NewAddPartitionsToTxnRequest()
-			q.V3AndBelowTransactionalID, q.V3AndBelowProducerID, q.V3AndBelowProducerEpoch = c.id, int64(c.who.id), c.who.epoch
+			q.V3AndBelowTransactionalID, q.V3AndBelowProducerID, q.V3AndBelowProducerEpoch = c.id, int64(c.identity.id), c.identity.epoch
 			q.V3AndBelowTopics = wanted([]topicArg{{"t", []int32{int32(at)}}})
 			return q, 3
 		}, func(r wire.Response) {
@@ -187,7 +187,7 @@ func (c *client) write(at int) {
 		return
 	}
 	b := record.NewBuilder(record.BuilderOptions{
-		Producer: &record.Producer{ID: c.who.id, Epoch: c.who.epoch, Sequence: c.next[at]}, Transactional: true,
+		Producer: &record.Producer{ID: c.identity.id, Epoch: c.identity.epoch, Sequence: c.next[at]}, Transactional: true,
 	})
 	if err := b.Add(record.Record{Timestamp: c.w.now.UnixMilli(), Value: binary.BigEndian.AppendUint32(nil, uint32(c.txn.number))}); err != nil {
 		c.w.fatalf("%v", err)
@@ -207,15 +207,15 @@ func codeOf(list []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult)
 // produce sends a batch to the partition leader, which verifies it with the coordinator.
 func (c *client) produce() {
 	c.busy, c.waits = true, true
-	c.asked++
-	batch, p, txn := c.retry, c.w.parts[c.at], sent{c.txn, c.asked}
+	c.batchCount++
+	batch, p, txn := c.retry, c.w.parts[c.at], sent{c.txn, c.batchCount}
 	pr := record.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch(), Sequence: batch.BaseSequence()}
 	c.w.post("", func() {
 		s := p.s
-		g, err := s.Verify(c.w.now, pr, c.modern)
+		g, err := s.Verify(c.w.now, pr, c.usesV2)
 		switch {
 		case err != nil:
-			c.answered(txn, p, 0, err)
+			c.handleProduceResult(txn, p, 0, err)
 		case g == producerstate.NoGuard:
 			c.append(txn, p, batch, g)
 		default:
@@ -227,50 +227,50 @@ func (c *client) produce() {
 // sent is a batch that a client waits for, unless it has given up.
 type sent struct {
 	*attempt
-	asked int
+	batchCount int
 }
 
 // verify asks the coordinator on the leader's behalf.
-func (c *client) verify(txn sent, p *part, batch record.Batch, g producerstate.Guard) {
-	who := identity{batch.ProducerID(), batch.ProducerEpoch()}
+func (c *client) verify(txn sent, p *simPartition, batch record.Batch, g producerstate.Guard) {
+	identity := producerIdentity{batch.ProducerID(), batch.ProducerEpoch()}
 	c.request(func() (wire.Request, int16) {
 		q := wire.NewAddPartitionsToTxnRequest()
 		x := wire.Extend(&q.Transactions)
-		x.TransactionalID, x.ProducerID, x.ProducerEpoch, x.VerifyOnly = c.id, int64(who.id), who.epoch, !c.modern
+		x.TransactionalID, x.ProducerID, x.ProducerEpoch, x.VerifyOnly = c.id, int64(identity.id), identity.epoch, !c.usesV2
 		x.Topics = wanted([]topicArg{{"t", []int32{p.id.Index}}})
 		return q, 5
 	}, func(r wire.Response) {
 		if r == nil {
-			c.answered(txn, p, 0, errAgain)
+			c.handleProduceResult(txn, p, 0, errUnknownOutcome)
 			return
 		}
 		switch code := codeOf(r.(*wire.AddPartitionsToTxnResponse).ResultsByTransaction[0].TopicResults); code {
 		case wire.None:
 			c.w.post("", func() { c.append(txn, p, batch, g) })
 		default:
-			c.answered(txn, p, 0, code)
+			c.handleProduceResult(txn, p, 0, code)
 		}
 	})
 }
 
-func (c *client) append(txn sent, p *part, batch record.Batch, g producerstate.Guard) {
+func (c *client) append(txn sent, p *simPartition, batch record.Batch, g producerstate.Guard) {
 	end, err := p.append(batch, producerstate.CheckOptions{Guard: g})
 	if err != nil {
-		c.answered(txn, p, 0, err)
+		c.handleProduceResult(txn, p, 0, err)
 		return
 	}
 	p.await(end, func(ok bool) {
-		if ok && !c.w.disaster(20) {
-			c.answered(txn, p, end, nil)
+		if ok && !c.w.faultOneIn(20) {
+			c.handleProduceResult(txn, p, end, nil)
 			return
 		}
-		c.answered(txn, p, 0, errAgain)
+		c.handleProduceResult(txn, p, 0, errUnknownOutcome)
 	})
 }
 
-// answered handles the result of a Produce request.
-func (c *client) answered(txn sent, p *part, end model.Offset, err error) {
-	if txn.asked != c.asked {
+// handleProduceResult handles the result of a Produce request.
+func (c *client) handleProduceResult(txn sent, p *simPartition, end model.Offset, err error) {
+	if txn.batchCount != c.batchCount {
 		return
 	}
 	c.busy, c.waits = false, false
@@ -280,7 +280,7 @@ func (c *client) answered(txn sent, p *part, end model.Offset, err error) {
 		txn.acked[p.id] = append(txn.acked[p.id], end-1)
 		c.next[c.at]++
 		c.retry = nil
-	case errors.Is(err, errAgain):
+	case errors.Is(err, errUnknownOutcome):
 	case errors.As(err, &code):
 		c.fail(code)
 	case errors.Is(err, producerstate.ErrInvalidEpoch):
@@ -292,10 +292,10 @@ func (c *client) answered(txn sent, p *part, end model.Offset, err error) {
 
 func (c *client) end() {
 	txn, commits := c.txn, c.commits
-	txn.doubt = txn.doubt || commits
-	c.ask(func() (wire.Request, int16) {
+	txn.inDoubt = txn.inDoubt || commits
+	c.call(func() (wire.Request, int16) {
 		q := wire.NewEndTxnRequest()
-		q.TransactionalID, q.ProducerID, q.ProducerEpoch, q.Committed = c.id, int64(c.who.id), c.who.epoch, commits
+		q.TransactionalID, q.ProducerID, q.ProducerEpoch, q.Committed = c.id, int64(c.identity.id), c.identity.epoch, commits
 		return q, c.version(5, 4)
 	}, func(r wire.Response) {
 		if r == nil {
@@ -313,11 +313,11 @@ func (c *client) end() {
 		}
 		switch {
 		case code != wire.None: // Aborted by its time-out, most likely: a new epoch helps.
-			c.known = false
-		case c.modern:
-			c.become(x.ProducerID, x.ProducerEpoch)
+			c.hasEpoch = false
+		case c.usesV2:
+			c.setIdentity(x.ProducerID, x.ProducerEpoch)
 		case c.abort: // The outcome of its last sequence number is unknown, so it needs a new epoch.
-			c.known = false
+			c.hasEpoch = false
 		}
 		c.txn, c.ending = nil, false
 	})

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// part is a partition whose leader may lose what is not committed.
-type part struct {
-	w       *world
+// simPartition is a partition whose leader may lose what is not committed.
+type simPartition struct {
+	w       *simulation
 	id      model.Partition
 	s       *producerstate.State
 	batches []record.Batch
@@ -25,7 +25,7 @@ type partWait struct {
 }
 
 // append returns the end offset of a batch, or of the original if it is a duplicate.
-func (p *part) append(b record.Batch, o producerstate.CheckOptions) (model.Offset, error) {
+func (p *simPartition) append(b record.Batch, o producerstate.CheckOptions) (model.Offset, error) {
 	v, err := p.s.Check(b, o)
 	if err != nil {
 		p.w.refused++
@@ -42,12 +42,12 @@ func (p *part) append(b record.Batch, o producerstate.CheckOptions) (model.Offse
 	return p.end, nil
 }
 
-func (p *part) await(end model.Offset, done func(ok bool)) {
+func (p *simPartition) await(end model.Offset, done func(ok bool)) {
 	p.waits = append(p.waits, partWait{end, done})
 	p.commit(p.hw)
 }
 
-func (p *part) commit(to model.Offset) {
+func (p *simPartition) commit(to model.Offset) {
 	p.hw = max(p.hw, to)
 	p.s.SetHighWatermark(p.hw)
 	p.check()
@@ -64,7 +64,7 @@ func (p *part) commit(to model.Offset) {
 }
 
 // crash truncates the log at or above the high watermark, and rebuilds the producer state from it.
-func (p *part) crash() {
+func (p *simPartition) crash() {
 	if p.w.quiet {
 		return
 	}
@@ -88,7 +88,7 @@ func (p *part) crash() {
 }
 
 // check compares the last stable offset with the log's contents.
-func (p *part) check() {
+func (p *simPartition) check() {
 	first, stable := map[model.ProducerID]model.Offset{}, p.hw
 	for _, b := range p.batches {
 		id := b.ProducerID()
@@ -111,8 +111,8 @@ func (p *part) check() {
 	}
 }
 
-// fates calls each for every record, with the transaction that wrote it and whether that committed.
-func (p *part) fates(each func(a int, offset model.Offset, committed bool)) {
+// eachOutcome calls each for every record, with the transaction that wrote it and whether that committed.
+func (p *simPartition) eachOutcome(each func(a int, offset model.Offset, committed bool)) {
 	open := map[model.ProducerID][]record.Batch{}
 	for _, b := range p.batches {
 		id := b.ProducerID()

@@ -18,45 +18,45 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-var usual = flag.Int("txn.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
+var seedCount = flag.Int("txn.seeds", 1000, "seeds of TestSimulation, times $BARNABAS_WORLDS")
 
 // Transactional producers and their zombies write to several partitions, while the shard fails over and markers are
 // delayed. Every transaction must be atomic and must end; no aborted record may be visible, and no committed one
 // lost.
 func TestSimulation(t *testing.T) {
-	n := seeds.Count(*usual)
-	total := tally{}
-	for seed := range seeds.Each(t, *usual) {
-		w := newWorld(t, seed)
+	n := seeds.Count(*seedCount)
+	total := eventCounts{}
+	for seed := range seeds.Each(t, *seedCount) {
+		w := newSimulation(t, seed)
 		for range 1500 {
 			w.step()
 		}
 		w.quiesce()
-		w.judge()
-		total.add(&w.tally)
+		w.checkOutcomes()
+		total.add(&w.eventCounts)
 		if t.Failed() {
 			t.Fatalf("seed %d", seed)
 		}
 	}
 	t.Logf("%+v", total)
 	if n >= 50 {
-		total.mustBeLively(t)
+		total.requireAllEvents(t)
 	}
 }
 
-// tally counts events, so that a simulation in which nothing happens cannot pass.
-type tally struct {
+// eventCounts counts events, so that a simulation in which nothing happens cannot pass.
+type eventCounts struct {
 	committed, aborted, unknown, timeouts, failovers, reloads, fenced, refused, rotations, unwelcome int
 }
 
-func (a *tally) add(b *tally) {
+func (a *eventCounts) add(b *eventCounts) {
 	a.committed, a.aborted, a.unknown = a.committed+b.committed, a.aborted+b.aborted, a.unknown+b.unknown
 	a.timeouts, a.failovers, a.reloads = a.timeouts+b.timeouts, a.failovers+b.failovers, a.reloads+b.reloads
 	a.fenced, a.refused, a.rotations = a.fenced+b.fenced, a.refused+b.refused, a.rotations+b.rotations
 	a.unwelcome += b.unwelcome
 }
 
-func (a *tally) mustBeLively(t *testing.T) {
+func (a *eventCounts) requireAllEvents(t *testing.T) {
 	for _, n := range []int{a.committed, a.aborted, a.unknown, a.timeouts, a.failovers, a.reloads, a.fenced, a.refused, a.rotations, a.unwelcome} {
 		if n == 0 {
 			t.Errorf("some kind of event never occurred: %+v", a)
@@ -64,8 +64,8 @@ func (a *tally) mustBeLively(t *testing.T) {
 	}
 }
 
-type world struct {
-	tally
+type simulation struct {
+	eventCounts
 	t    *testing.T
 	rng  *rand.Rand
 	seed uint64
@@ -78,40 +78,40 @@ type world struct {
 	m         *Machine
 	log       []coordinator.Record
 	committed int
-	parked    []parkedWorld
+	parked    []pendingEffect
 	nextID    model.ProducerID
 
-	parts    []*part
+	parts    []*simPartition
 	clients  []*client
 	attempts []*attempt
-	// mail holds the messages in flight. Those with the same lane arrive in order.
-	mail  []letter
-	steps int
+	// inFlight holds the messages in flight. Those with the same lane arrive in order.
+	inFlight []message
+	steps    int
 	// quiet means that no more faults are injected.
 	quiet bool
 }
 
-type parkedWorld struct {
+type pendingEffect struct {
 	end  int
-	done func(answer any)
+	done func(resp any)
 	what any
 	send []any
 }
 
-type letter struct {
+type message struct {
 	lane    string
 	due     int // The step from which on it may arrive.
 	deliver func()
 }
 
-func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 7)), now: time.UnixMilli(1_700_000_000_000), nextID: 1}
+func newSimulation(t *testing.T, seed uint64) *simulation {
+	w := &simulation{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 7)), now: time.UnixMilli(1_700_000_000_000), nextID: 1}
 	w.opts = Options{Settings: settings(), TransactionVersion: int16(w.rng.IntN(3)), MaxBatch: 1 << 20}
 	if w.rng.IntN(5) == 0 {
 		w.share = coordinator.NewMemory(1100 + w.rng.Int64N(2500)).Share() // For one producer at least.
 	}
 	for i := range 1 + w.rng.IntN(4) {
-		w.parts = append(w.parts, &part{w: w, id: model.Partition{Topic: "t", Index: int32(i)}, s: producerstate.New(producerstate.Options{})})
+		w.parts = append(w.parts, &simPartition{w: w, id: model.Partition{Topic: "t", Index: int32(i)}, s: producerstate.New(producerstate.Options{})})
 	}
 	w.load()
 	for i := range 1 + w.rng.IntN(3) {
@@ -120,15 +120,15 @@ func newWorld(t *testing.T, seed uint64) *world {
 	return w
 }
 
-func (w *world) fatalf(format string, args ...any) {
+func (w *simulation) fatalf(format string, args ...any) {
 	w.t.Helper()
 	w.t.Fatalf("seed %d: %s", w.seed, fmt.Sprintf(format, args...))
 }
 
-// disaster returns true once in n calls, until the faults end.
-func (w *world) disaster(n int) bool { return !w.quiet && w.rng.IntN(n) == 0 }
+// faultOneIn returns true once in n calls, until the faults end.
+func (w *simulation) faultOneIn(n int) bool { return !w.quiet && w.rng.IntN(n) == 0 }
 
-func (w *world) step() {
+func (w *simulation) step() {
 	w.steps++
 	w.now = w.now.Add(time.Duration(1+w.rng.IntN(50)) * time.Millisecond)
 	switch n := w.rng.IntN(100); {
@@ -142,13 +142,13 @@ func (w *world) step() {
 		p := w.parts[w.rng.IntN(len(w.parts))]
 		p.commit(p.hw + model.Offset(w.rng.Int64N(int64(p.end-p.hw)+1)))
 	case n < 93:
-		w.strike()
+		w.injectFault()
 	}
 	w.due()
 }
 
 // act has a client take a step. A stopped client is replaced, unless it already has a successor.
-func (w *world) act(i int) {
+func (w *simulation) act(i int) {
 	c := w.clients[i]
 	if !c.dead {
 		c.act()
@@ -161,8 +161,8 @@ func (w *world) act(i int) {
 	}
 }
 
-// strike injects a random fault.
-func (w *world) strike() {
+// injectFault injects a random fault.
+func (w *simulation) injectFault() {
 	switch w.rng.IntN(5) {
 	case 0:
 		w.failover()
@@ -185,7 +185,7 @@ func (w *world) strike() {
 const timeoutMillis = 20_000
 
 // load makes a machine from the log.
-func (w *world) load() {
+func (w *simulation) load() {
 	w.share.Release()
 	o := w.opts
 	o.Memory = w.share
@@ -203,8 +203,8 @@ func replayed(t *testing.T, o Options, log []coordinator.Record) *Machine {
 	return m
 }
 
-// hard formats the durable state of a machine.
-func hard(m *Machine) map[string]string {
+// durableState formats the durable state of a machine.
+func durableState(m *Machine) map[string]string {
 	out := map[string]string{}
 	for id, e := range m.ids {
 		out[id] = fmt.Sprintf("%+v", e.transaction)
@@ -214,18 +214,18 @@ func hard(m *Machine) map[string]string {
 
 // sameAfterReplay compares the machine with one that has read the log, and one
 // that has read what compaction may leave of it.
-func (w *world) sameAfterReplay() {
+func (w *simulation) sameAfterReplay() {
 	w.t.Helper()
 	for _, log := range [][]coordinator.Record{w.log, compacted(w.log)} {
 		m := replayed(w.t, w.opts, log)
-		if diff := cmp.Diff(hard(w.m), hard(m)); diff != "" || m.bytes != m.weigh() || w.m.bytes != w.m.weigh() {
-			w.fatalf("replay (-machine +replay), %d and %d bytes counted, %d and %d are there\n%s", w.m.bytes, m.bytes, w.m.weigh(), m.weigh(), diff)
+		if diff := cmp.Diff(durableState(w.m), durableState(m)); diff != "" || m.bytes != m.recountMemory() || w.m.bytes != w.m.recountMemory() {
+			w.fatalf("replay (-machine +replay), %d and %d bytes counted, %d and %d are there\n%s", w.m.bytes, m.bytes, w.m.recountMemory(), m.recountMemory(), diff)
 		}
 	}
 }
 
 // submit gives an input to the shard; done is called with nil if it is lost.
-func (w *world) submit(in any, done func(answer any)) {
+func (w *simulation) submit(in any, done func(resp any)) {
 	if done == nil {
 		done = func(any) {}
 	}
@@ -239,17 +239,17 @@ func (w *world) submit(in any, done func(answer any)) {
 			w.log = append(w.log, r)
 		}
 	}
-	if len(e.Batches) > 0 && w.disaster(60) { // The append failed.
+	if len(e.Batches) > 0 && w.faultOneIn(60) { // The append failed.
 		w.reloads++
 		w.log = w.log[:len(w.log)-len(e.Batches)]
-		w.lose()
+		w.failPending()
 		done(nil)
 		w.load()
 		return
 	}
-	p := parkedWorld{end: len(w.log), done: done, send: e.Sends}
+	p := pendingEffect{end: len(w.log), done: done, send: e.Sends}
 	for _, r := range e.Replies {
-		p.what = r.Answer
+		p.what = r.Response
 	}
 	w.parked = append(w.parked, p)
 	if w.rng.IntN(2) == 0 {
@@ -257,7 +257,7 @@ func (w *world) submit(in any, done func(answer any)) {
 	}
 }
 
-func (w *world) due() {
+func (w *simulation) due() {
 	for i := 0; !w.m.Deadline().IsZero() && !w.m.Deadline().After(w.now); i++ {
 		if i == 100 {
 			w.fatalf("the deadline does not pass")
@@ -267,7 +267,7 @@ func (w *world) due() {
 }
 
 // commit advances the high watermark and delivers the replies and sends below it.
-func (w *world) commit(end int) {
+func (w *simulation) commit(end int) {
 	w.committed = max(w.committed, end)
 	for len(w.parked) > 0 && w.parked[0].end <= w.committed {
 		p := w.parked[0]
@@ -279,8 +279,8 @@ func (w *world) commit(end int) {
 	}
 }
 
-// lose fails all pending replies.
-func (w *world) lose() {
+// failPending fails all pending replies.
+func (w *simulation) failPending() {
 	parked := w.parked
 	w.parked = nil
 	for _, p := range parked {
@@ -289,7 +289,7 @@ func (w *world) lose() {
 }
 
 // failover loses some uncommitted records, and may compact the log.
-func (w *world) failover() {
+func (w *simulation) failover() {
 	if w.quiet {
 		return
 	}
@@ -301,15 +301,15 @@ func (w *world) failover() {
 	}
 	w.epoch++
 	w.committed = len(w.log)
-	w.lose()
+	w.failPending()
 	w.load()
 }
 
-func (w *world) send(what any) {
+func (w *simulation) send(what any) {
 	switch s := what.(type) {
 	case NeedProducerIDs:
 		block := ProducerIDs{w.nextID, w.nextID + 20}
-		if w.disaster(4) {
+		if w.faultOneIn(4) {
 			block = ProducerIDs{}
 		} else {
 			w.nextID = block.End
@@ -320,7 +320,7 @@ func (w *world) send(what any) {
 	case WriteMarkers:
 		for _, p := range s.Partitions {
 			w.writeMarker(s, w.epoch, w.parts[p.Index])
-			if s.TransactionVersion >= epochTwo && w.disaster(3) {
+			if s.TransactionVersion >= transactionV2 && w.faultOneIn(3) {
 				w.writeMarker(s, w.epoch, w.parts[p.Index]) // An answer was lost.
 			}
 		}
@@ -328,9 +328,9 @@ func (w *world) send(what any) {
 }
 
 // writeMarker sends a marker, until the partition has it.
-func (w *world) writeMarker(s WriteMarkers, epoch int32, p *part) {
+func (w *simulation) writeMarker(s WriteMarkers, epoch int32, p *simPartition) {
 	lane := fmt.Sprint(epoch, s.TransactionalID, p.id)
-	if s.TransactionVersion >= epochTwo {
+	if s.TransactionVersion >= transactionV2 {
 		lane = "" // Only its epoch distinguishes it from later markers.
 	}
 	w.post(lane, func() {
@@ -353,7 +353,7 @@ func (w *world) writeMarker(s WriteMarkers, epoch int32, p *part) {
 				return
 			}
 			w.report(s, epoch, p)
-			if w.disaster(4) {
+			if w.faultOneIn(4) {
 				w.report(s, epoch, p) // Twice.
 			}
 		})
@@ -362,7 +362,7 @@ func (w *world) writeMarker(s WriteMarkers, epoch int32, p *part) {
 
 // report tells the shard that a marker is written, if it is still the one that
 // has asked for it.
-func (w *world) report(s WriteMarkers, epoch int32, p *part) {
+func (w *simulation) report(s WriteMarkers, epoch int32, p *simPartition) {
 	w.post("", func() {
 		if epoch == w.epoch {
 			w.submit(MarkersWritten{s.TransactionalID, s.Attempt, []model.Partition{p.id}}, nil)
@@ -371,7 +371,7 @@ func (w *world) report(s WriteMarkers, epoch int32, p *part) {
 }
 
 // useUpEpochs advances a transactional ID to its last epoch, as if many producers had used it.
-func (w *world) useUpEpochs() {
+func (w *simulation) useUpEpochs() {
 	ids := slices.Sorted(maps.Keys(w.m.ids))
 	if len(ids) == 0 || w.quiet {
 		return
@@ -381,8 +381,8 @@ func (w *world) useUpEpochs() {
 		return
 	}
 	t := e.transaction
-	t.epoch, t.status, t.topics, t.started, t.next = int16(exhausted-w.rng.IntN(4)), empty, nil, noTime, model.NoProducer
-	w.m.out, w.m.records, w.m.memory = coordinator.Effects{}, nil, nil
+	t.epoch, t.status, t.topics, t.started, t.next = int16(lastUsableEpoch-w.rng.IntN(4)), empty, nil, noTime, model.NoProducer
+	w.m.out, w.m.records, w.m.buffer = coordinator.Effects{}, nil, nil
 	w.m.write(e.id, &t)
 	r := w.m.records[0]
 	w.log = append(w.log, coordinator.Record{Key: slices.Clone(r.Key), Value: slices.Clone(r.Value)})
@@ -394,39 +394,39 @@ func (w *world) useUpEpochs() {
 }
 
 // post sends a message, sometimes with a long delay.
-func (w *world) post(lane string, deliver func()) {
+func (w *simulation) post(lane string, deliver func()) {
 	due := 0
-	if w.disaster(8) {
+	if w.faultOneIn(8) {
 		due = w.steps + w.rng.IntN(400)
 	}
-	w.mail = append(w.mail, letter{lane, due, deliver})
+	w.inFlight = append(w.inFlight, message{lane, due, deliver})
 }
 
 // deliver delivers the first message of a random lane.
-func (w *world) deliver() {
-	if len(w.mail) == 0 {
+func (w *simulation) deliver() {
+	if len(w.inFlight) == 0 {
 		return
 	}
-	i := w.rng.IntN(len(w.mail))
-	if lane := w.mail[i].lane; lane != "" {
-		i = slices.IndexFunc(w.mail, func(l letter) bool { return l.lane == lane })
+	i := w.rng.IntN(len(w.inFlight))
+	if lane := w.inFlight[i].lane; lane != "" {
+		i = slices.IndexFunc(w.inFlight, func(l message) bool { return l.lane == lane })
 	}
-	l := w.mail[i]
+	l := w.inFlight[i]
 	if l.due > w.steps && !w.quiet {
 		return
 	}
-	w.mail = slices.Delete(w.mail, i, i+1)
+	w.inFlight = slices.Delete(w.inFlight, i, i+1)
 	l.deliver()
 }
 
 // quiesce ends all faults and lets all transactions finish.
-func (w *world) quiesce() {
+func (w *simulation) quiesce() {
 	w.quiet = true
 	for _, c := range w.clients {
 		c.dead = true
 	}
 	for i := 0; ; i++ {
-		for lag := true; lag || len(w.mail) > 0 || len(w.parked) > 0; {
+		for lag := true; lag || len(w.inFlight) > 0 || len(w.parked) > 0; {
 			w.deliver()
 			w.commit(len(w.log))
 			lag = false
@@ -445,21 +445,21 @@ func (w *world) quiesce() {
 			return
 		}
 		if i > 20 {
-			w.fatalf("transactions never end: %v", hard(w.m))
+			w.fatalf("transactions never end: %v", durableState(w.m))
 		}
 		w.now = w.now.Add(timeoutMillis * time.Millisecond)
 		w.due()
 	}
 }
 
-// judge compares the outcomes that clients saw with the partitions' contents.
-func (w *world) judge() {
+// checkOutcomes compares the outcomes that clients saw with the partitions' contents.
+func (w *simulation) checkOutcomes() {
 	w.sameAfterReplay()
 	type fate struct{ committed, aborted int }
 	fates := map[int]*fate{}
 	visible := map[string]bool{}
 	for _, p := range w.parts {
-		p.fates(func(a int, offset model.Offset, committed bool) {
+		p.eachOutcome(func(a int, offset model.Offset, committed bool) {
 			if fates[a] == nil {
 				fates[a] = &fate{}
 			}
@@ -486,7 +486,7 @@ func (w *world) judge() {
 			w.fatalf("transaction %d lost records: %d of %d are there", a.number, f.committed+f.aborted, acked)
 		case f.aborted > 0 && a.outcome == committed:
 			w.fatalf("transaction %d was committed and is not visible", a.number)
-		case f.committed > 0 && (a.outcome == aborted || !a.doubt):
+		case f.committed > 0 && (a.outcome == aborted || !a.inDoubt):
 			w.fatalf("transaction %d was aborted and is visible", a.number)
 		}
 		for p, list := range a.acked {
@@ -498,17 +498,17 @@ func (w *world) judge() {
 		}
 		switch a.outcome {
 		case committed:
-			w.tally.committed++
+			w.eventCounts.committed++
 		case aborted:
-			w.tally.aborted++
+			w.eventCounts.aborted++
 		default:
-			w.tally.unknown++
+			w.eventCounts.unknown++
 		}
 	}
 }
 
-// weigh recomputes the memory of the machine's state.
-func (m *Machine) weigh() (n int) {
+// recountMemory recomputes the memory of the machine's state.
+func (m *Machine) recountMemory() (n int) {
 	for _, e := range m.ids {
 		n += e.cost()
 	}

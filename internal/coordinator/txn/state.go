@@ -23,13 +23,13 @@ const (
 	completeAbort
 )
 
-// names are Kafka's state names. The last two never appear in the log, because a dead ID has no record and fencing
+// statusNames are Kafka's state names. The last two never appear in the log, because a dead ID has no record and fencing
 // is part of the abort. Clients may still filter by them.
-var names = [...]string{
+var statusNames = [...]string{
 	"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence",
 }
 
-func (s status) String() string { return names[s] }
+func (s status) String() string { return statusNames[s] }
 
 // prepared reports whether the outcome is decided but markers are outstanding.
 func (s status) prepared() bool { return s == prepareCommit || s == prepareAbort }
@@ -40,12 +40,12 @@ func (s status) completed() bool { return s == completeCommit || s == completeAb
 // idle says that nothing is under way: the id may expire.
 func (s status) idle() bool { return s == empty || s.completed() }
 
-// epochTwo is the transaction version from which on each transaction's end
+// transactionV2 is the transaction version from which on each transaction's end
 // bumps the epoch (KIP-890 part 2).
-const epochTwo = 2
+const transactionV2 = 2
 
-// exhausted is the epoch at which a producer gets a new ID. The next one is reserved for the markers that fence it.
-const exhausted = math.MaxInt16 - 1
+// lastUsableEpoch is the epoch at which a producer gets a new ID. The next one is reserved for the markers that fence it.
+const lastUsableEpoch = math.MaxInt16 - 1
 
 // noTime stands for no timestamp, noEpoch for no epoch.
 const (
@@ -53,12 +53,12 @@ const (
 	noEpoch = -1
 )
 
-// forever is the timeout, in milliseconds, of transactions decided by an external two-phase commit coordinator
+// noTimeout is the timeout, in milliseconds, of transactions decided by an external two-phase commit coordinator
 // (KIP-939).
-const forever = math.MaxInt32
+const noTimeout = math.MaxInt32
 
-// topics are partitions, sorted by topic and partition, none of them twice.
-type topics []wire.TransactionLogRecordValuePartitionsSchema
+// topicPartitions are partitions, sorted by topic and partition, none of them twice.
+type topicPartitions []wire.TransactionLogRecordValuePartitionsSchema
 
 // transaction is all that the log says about one transactional id.
 type transaction struct {
@@ -71,7 +71,7 @@ type transaction struct {
 	epoch    int16
 	version  int16 // The transaction version of the client, as far as known.
 	status   status
-	topics   topics
+	topics   topicPartitions
 }
 
 // Apply implements [coordinator.Machine].
@@ -86,7 +86,7 @@ func (m *Machine) Apply(_ coordinator.Origin, key, value []byte) error {
 		return fmt.Errorf("txn: record key: %w", err)
 	}
 	if value == nil {
-		m.forget(id)
+		m.deleteEntry(id)
 		return nil
 	}
 	r.Reset(value)
@@ -100,27 +100,27 @@ func (m *Machine) Apply(_ coordinator.Origin, key, value []byte) error {
 	if s := m.value.TransactionStatus; s < 0 || s > int8(completeAbort) {
 		return fmt.Errorf("txn: record of %q: %w: status %d", id, wire.ErrMalformed, s)
 	}
-	m.set(id, &m.value)
-	if cap(m.value.TransactionPartitions) > keptTopics {
+	m.applyValue(id, &m.value)
+	if cap(m.value.TransactionPartitions) > maxReusedTopics {
 		m.value = wire.TransactionLogRecordValue{}
 	}
 	return nil
 }
 
-// keptTopics is the largest topic list whose memory is reused.
-const keptTopics = 1000
+// maxReusedTopics is the largest topic list whose memory is reused.
+const maxReusedTopics = 1000
 
 // ApplyMarker implements [coordinator.Machine]. No transaction writes to this log.
 func (m *Machine) ApplyMarker(coordinator.Origin, bool) error { return nil }
 
-// set updates a transactional ID from a record, without retaining the record's memory.
-func (m *Machine) set(id string, v *wire.TransactionLogRecordValue) {
+// applyValue updates a transactional ID from a record, without retaining the record's memory.
+func (m *Machine) applyValue(id string, v *wire.TransactionLogRecordValue) {
 	e := m.ids[id]
 	if e == nil {
-		e = &entry{id: strings.Clone(id), lastEpoch: noEpoch, most: usualBytes}
+		e = &entry{id: strings.Clone(id), lastEpoch: noEpoch, peakBytes: transactionAllowance}
 		m.ids[e.id] = e
 	} else {
-		m.count(-e.cost())
+		m.chargeMemory(-e.cost())
 	}
 	kept, was := e.topics, e.status
 	e.transaction = transaction{
@@ -129,33 +129,33 @@ func (m *Machine) set(id string, v *wire.TransactionLogRecordValue) {
 		epoch: v.ProducerEpoch, version: v.ClientTransactionVersion, status: status(v.TransactionStatus),
 	}
 	if e.status != empty {
-		e.topics = own(kept, v.TransactionPartitions)
-		e.most = max(e.most, e.topics.cost())
+		e.topics = cloneTopics(kept, v.TransactionPartitions)
+		e.peakBytes = max(e.peakBytes, e.topics.cost())
 	}
-	m.count(e.cost())
-	m.follow(e, was)
+	m.chargeMemory(e.cost())
+	m.updateVolatile(e, was)
 }
 
-// forget removes a transactional id.
-func (m *Machine) forget(id string) {
+// deleteEntry removes a transactional id.
+func (m *Machine) deleteEntry(id string) {
 	e := m.ids[id]
 	if e == nil {
 		return
 	}
-	m.count(-e.cost())
+	m.chargeMemory(-e.cost())
 	delete(m.ids, id)
 	delete(m.open, id)
 }
 
-// own returns a copy of from. It reuses memory from kept, the previous list, because most records change no topics
+// cloneTopics returns a copy of from. It reuses memory from kept, the previous list, because most records change no topics
 // and the rest mostly add some.
-func own(kept, from topics) topics {
+func cloneTopics(kept, from topicPartitions) topicPartitions {
 	if slices.EqualFunc(kept, from, sameTopic) {
 		return kept
 	}
-	out := make(topics, len(from))
+	out := make(topicPartitions, len(from))
 	for i, t := range from {
-		out[i].Topic, out[i].PartitionIDs = kept.name(t.Topic), slices.Clone(t.PartitionIDs)
+		out[i].Topic, out[i].PartitionIDs = kept.internName(t.Topic), slices.Clone(t.PartitionIDs)
 	}
 	return out.sorted()
 }
@@ -164,22 +164,22 @@ func sameTopic(a, b wire.TransactionLogRecordValuePartitionsSchema) bool {
 	return a.Topic == b.Topic && slices.Equal(a.PartitionIDs, b.PartitionIDs)
 }
 
-// name returns a topic's name in memory that may be kept.
-func (t topics) name(topic string) string {
+// internName returns a topic's name in memory that may be kept.
+func (t topicPartitions) internName(topic string) string {
 	if i, ok := t.find(topic); ok {
 		return t[i].Topic
 	}
 	return strings.Clone(topic)
 }
 
-func (t topics) find(topic string) (int, bool) {
+func (t topicPartitions) find(topic string) (int, bool) {
 	return slices.BinarySearchFunc(t, topic, func(t wire.TransactionLogRecordValuePartitionsSchema, name string) int {
 		return strings.Compare(t.Topic, name)
 	})
 }
 
 // sorted sorts topics in place. Kafka's records are unordered.
-func (t topics) sorted() topics {
+func (t topicPartitions) sorted() topicPartitions {
 	slices.SortStableFunc(t, func(a, b wire.TransactionLogRecordValuePartitionsSchema) int {
 		return strings.Compare(a.Topic, b.Topic)
 	})
@@ -199,7 +199,7 @@ func (t topics) sorted() topics {
 }
 
 // has reports whether a partition is among them.
-func (t topics) has(topic string, partition int32) bool {
+func (t topicPartitions) has(topic string, partition int32) bool {
 	i, known := t.find(topic)
 	if !known {
 		return false
@@ -209,7 +209,7 @@ func (t topics) has(topic string, partition int32) bool {
 }
 
 // all lists them one by one, in order.
-func (t topics) all() []model.Partition {
+func (t topicPartitions) all() []model.Partition {
 	n := 0
 	for i := range t {
 		n += len(t[i].PartitionIDs)
@@ -225,22 +225,22 @@ func (t topics) all() []model.Partition {
 
 // Approximate memory of an entry and a topic, excluding names, and of a partition, including its marker in flight.
 const (
-	entryBytes     = 360
-	usualBytes     = 500 // The allowance for every transaction.
-	topicBytes     = 64
-	partitionBytes = 100
+	entryBytes           = 360
+	transactionAllowance = 500 // The allowance for every transaction.
+	topicBytes           = 64
+	partitionBytes       = 100
 )
 
-// count adjusts the memory charge by bytes.
-func (m *Machine) count(bytes int) {
+// chargeMemory adjusts the memory charge by bytes.
+func (m *Machine) chargeMemory(bytes int) {
 	m.bytes += bytes
 	m.opts.Memory.Add(bytes)
 }
 
 // cost is the memory that an entry takes, roughly.
-func (e *entry) cost() int { return entryBytes + len(e.id) + e.most }
+func (e *entry) cost() int { return entryBytes + len(e.id) + e.peakBytes }
 
-func (t topics) cost() int {
+func (t topicPartitions) cost() int {
 	n := 0
 	for i := range t {
 		n += topicBytes + len(t[i].Topic) + partitionBytes*len(t[i].PartitionIDs)
@@ -262,33 +262,33 @@ func (m *Machine) write(id string, t *transaction) {
 		TransactionLastUpdateTimestampMs: t.updated, TransactionStartTimestampMs: t.started, ClientTransactionVersion: t.version,
 	}
 	if t.status != empty && v.TransactionPartitions == nil {
-		v.TransactionPartitions = topics{} // Null is for the empty state alone.
+		v.TransactionPartitions = topicPartitions{} // Null is for the empty state alone.
 	}
 	version := int16(1)
-	if m.version < 1 && t.version < epochTwo {
+	if m.version < 1 && t.version < transactionV2 {
 		// Until a transaction version is finalized, brokers older than Kafka 4.0 must be able to read the record.
 		version, v.PreviousProducerID, v.NextProducerID, v.ClientTransactionVersion = 0, -1, -1, 0
 	}
 	key := m.key(id)
-	at := len(m.memory)
-	memory, err := wire.AppendCoordinatorValue(m.memory, v, version)
+	at := len(m.buffer)
+	memory, err := wire.AppendCoordinatorValue(m.buffer, v, version)
 	if err != nil {
 		panic("txn: encode " + id + ": " + err.Error()) // All its names came from messages.
 	}
-	m.memory = memory
-	m.record(key, m.memory[at:len(m.memory):len(m.memory)])
+	m.buffer = memory
+	m.emit(key, m.buffer[at:len(m.buffer):len(m.buffer)])
 }
 
-// remove emits a tombstone for a transactional ID.
-func (m *Machine) remove(id string) { m.record(m.key(id), nil) }
+// writeTombstone emits a tombstone for a transactional ID.
+func (m *Machine) writeTombstone(id string) { m.emit(m.key(id), nil) }
 
 func (m *Machine) key(id string) []byte {
-	at := len(m.memory)
-	m.memory = appendKey(m.memory, id)
-	return m.memory[at:len(m.memory):len(m.memory)]
+	at := len(m.buffer)
+	m.buffer = appendKey(m.buffer, id)
+	return m.buffer[at:len(m.buffer):len(m.buffer)]
 }
 
-func (m *Machine) record(key, value []byte) {
+func (m *Machine) emit(key, value []byte) {
 	m.records = append(m.records, coordinator.Record{Key: key, Value: value})
 	n := len(m.records)
 	m.out.Batches = append(m.out.Batches, coordinator.Batch{Records: m.records[n-1 : n : n]})
@@ -303,7 +303,7 @@ const (
 
 // fits reports whether a record of these topics, and those of the same
 // transaction's end, are small enough for the log.
-func (m *Machine) fits(id string, t topics) bool {
+func (m *Machine) fits(id string, t topicPartitions) bool {
 	n := recordBytes + len(id)
 	for i := range t {
 		n += topicOverhead + len(t[i].Topic) + 4*len(t[i].PartitionIDs)

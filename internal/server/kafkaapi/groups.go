@@ -13,7 +13,7 @@ import (
 
 // groupQuestion builds the input for a group's shard.
 func (s *session) groupQuestion(c *call, body wire.Request) group.Request {
-	return group.Request{Body: body, Version: c.Version, ClientID: c.client, ClientHost: clientHost(s.conn.RemoteAddr()), Bytes: readBytes * c.bytes, Sees: s.looker(c)}
+	return group.Request{Body: body, Version: c.Version, ClientID: c.client, ClientHost: clientHost(s.conn.RemoteAddr()), Bytes: readBytes * c.bytes, CanDescribe: s.looker(c)}
 }
 
 // clientHost is an address as Kafka shows it.
@@ -108,7 +108,7 @@ func (s *session) consumerGroupHeartbeat(c *call, q *wire.ConsumerGroupHeartbeat
 // takesConsumers reports whether the consumer group protocol is enabled. If not, clients get that error whether or
 // not a coordinator exists.
 func (s *session) takesConsumers() bool {
-	return group.TakesConsumers(&s.opts.Config.Coordinators.Groups, s.opts.Metadata.Image())
+	return group.ConsumerProtocolEnabled(&s.opts.Config.Coordinators.Groups, s.opts.Metadata.Image())
 }
 
 func (s *session) offsetCommit(c *call, q *wire.OffsetCommitRequest) {

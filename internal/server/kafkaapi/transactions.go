@@ -223,7 +223,7 @@ func (s *session) endTxn(c *call, q *wire.EndTxnRequest) {
 // IDs would block a shard.
 func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
 	// An empty state machine validates the filters.
-	whole := txn.New(txn.Options{}).Handle(s.opts.Now(), 1, txnQuestion(c, q)).Replies[0].Answer.(*wire.ListTransactionsResponse)
+	whole := txn.New(txn.Options{}).Handle(s.opts.Now(), 1, txnQuestion(c, q)).Replies[0].Response.(*wire.ListTransactionsResponse)
 	matches, err := txn.Matcher(q)
 	if whole.ErrorCode != 0 || err != nil {
 		s.reply(c, whole)

@@ -41,7 +41,7 @@ func (c *scrape) collectAPI(s sink) {
 	memory := c.Coordinators.Memory
 	s.gauge("coordinator_memory_bytes", memory.Held())
 	s.gauge("coordinator_memory_limit_bytes", memory.Limit())
-	s.counter("coordinator_refusals_total", memory.Refused())
+	s.counter("coordinator_refusals_total", memory.Rejections())
 	a := c.API
 	st := a.Stats()
 	st.APIs(func(k wire.Key, x *kafkaapi.APIStats) {

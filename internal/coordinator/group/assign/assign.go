@@ -26,16 +26,16 @@ type Member struct {
 	// Instance is the id of a static member, "" of a dynamic one.
 	Instance string
 	// Topics are the subscribed topics, sorted and unique. Members with the same subscription may share the slice.
-	Topics []model.TopicID
-	Had    Assignment
+	Topics   []model.TopicID
+	Previous Assignment
 }
 
 // Group is the input of an assignor.
 type Group struct {
 	// Members are in the order of their ids.
 	Members []Member
-	// Same means that all members subscribe to the same topics.
-	Same bool
+	// Homogeneous means that all members subscribe to the same topics.
+	Homogeneous bool
 	// Partitions tells how many partitions a topic has.
 	Partitions func(model.TopicID) int
 }
@@ -70,8 +70,8 @@ type partition struct {
 	n     int32
 }
 
-// table maps each partition of a group's topics to its owner.
-type table struct {
+// ownerTable maps each partition of a group's topics to its owner.
+type ownerTable struct {
 	group  *Group
 	ids    []model.TopicID
 	index  map[model.TopicID]int
@@ -79,12 +79,12 @@ type table struct {
 	sizes  []int     // How many partitions each member owns.
 }
 
-const nobody = -1
+const noOwner = -1
 
-func newTable(g *Group) *table {
-	t := &table{group: g, index: map[model.TopicID]int{}, sizes: make([]int, len(g.Members))}
+func newOwnerTable(g *Group) *ownerTable {
+	t := &ownerTable{group: g, index: map[model.TopicID]int{}, sizes: make([]int, len(g.Members))}
 	for i := range g.Members {
-		if i > 0 && g.Same {
+		if i > 0 && g.Homogeneous {
 			break
 		}
 		for _, id := range g.Members[i].Topics {
@@ -99,43 +99,43 @@ func newTable(g *Group) *table {
 		t.index[id] = i
 		owners := make([]int32, max(0, g.Partitions(id)))
 		for p := range owners {
-			owners[p] = nobody
+			owners[p] = noOwner
 		}
 		t.owners = append(t.owners, owners)
 	}
 	return t
 }
 
-// give makes a member the owner of a partition.
-func (t *table) give(p partition, member int) {
-	if old := t.owners[p.topic][p.n]; old != nobody {
+// assign makes a member the owner of a partition.
+func (t *ownerTable) assign(p partition, member int) {
+	if old := t.owners[p.topic][p.n]; old != noOwner {
 		t.sizes[old]--
 	}
 	t.owners[p.topic][p.n] = int32(member)
 	t.sizes[member]++
 }
 
-// has calls each for the previous partitions that a member may keep: those that exist, are subscribed to, and have
+// eachRetainable calls each for the previous partitions that a member may keep: those that exist, are subscribed to, and have
 // no owner yet.
-func (t *table) has(member int, wants func(topic int) bool, each func(partition)) {
-	for _, topic := range t.group.Members[member].Had {
+func (t *ownerTable) eachRetainable(member int, wants func(topic int) bool, each func(partition)) {
+	for _, topic := range t.group.Members[member].Previous {
 		i, ok := t.index[topic.ID]
 		if !ok || !wants(i) {
 			continue
 		}
 		for _, n := range topic.Partitions {
-			if n >= 0 && int(n) < len(t.owners[i]) && t.owners[i][n] == nobody {
+			if n >= 0 && int(n) < len(t.owners[i]) && t.owners[i][n] == noOwner {
 				each(partition{i, n})
 			}
 		}
 	}
 }
 
-// free returns the unassigned partitions in order.
-func (t *table) free() (list []partition) {
+// unassigned returns the unassigned partitions in order.
+func (t *ownerTable) unassigned() (list []partition) {
 	for i, owners := range t.owners {
 		for n, owner := range owners {
-			if owner == nobody {
+			if owner == noOwner {
 				list = append(list, partition{i, int32(n)})
 			}
 		}
@@ -144,11 +144,11 @@ func (t *table) free() (list []partition) {
 }
 
 // assignments converts the table to one assignment per member.
-func (t *table) assignments() []Assignment {
+func (t *ownerTable) assignments() []Assignment {
 	out := make([]Assignment, len(t.group.Members))
 	for i, id := range t.ids {
 		for n, owner := range t.owners[i] {
-			if owner == nobody {
+			if owner == noOwner {
 				continue
 			}
 			a := out[owner]
@@ -163,8 +163,8 @@ func (t *table) assignments() []Assignment {
 	return out
 }
 
-// inOrder returns member indexes in the range assignor's order: static members by instance ID, then the others.
-func inOrder(members []Member) []int {
+// rangeOrder returns member indexes in the range assignor's order: static members by instance ID, then the others.
+func rangeOrder(members []Member) []int {
 	list := make([]int, len(members))
 	for i := range list {
 		list[i] = i

@@ -15,13 +15,13 @@ func topic(n int) (id model.TopicID) {
 	return id
 }
 
-// setting is a group whose members and topics change.
-type setting struct {
+// testGroup is a group whose members and topics change.
+type testGroup struct {
 	sizes   map[model.TopicID]int
 	members []Member
 }
 
-func (s *setting) group() Group {
+func (s *testGroup) group() Group {
 	slices.SortFunc(s.members, func(a, b Member) int { return slices.Compare([]byte(a.ID), []byte(b.ID)) })
 	same := true
 	for i := range s.members {
@@ -32,7 +32,7 @@ func (s *setting) group() Group {
 
 // check verifies what all assignors guarantee: every subscribed partition has exactly one owner, which subscribes
 // to it.
-func (s *setting) check(out []Assignment) error {
+func (s *testGroup) check(out []Assignment) error {
 	owner := map[string]int{}
 	wanted := map[model.TopicID]bool{}
 	for i, a := range out {
@@ -68,9 +68,9 @@ func (s *setting) check(out []Assignment) error {
 	return nil
 }
 
-// spread returns the largest difference in partition count between a member and another that could take one of its
+// imbalance returns the largest difference in partition count between a member and another that could take one of its
 // partitions.
-func (s *setting) spread(out []Assignment) int {
+func (s *testGroup) imbalance(out []Assignment) int {
 	worst := 0
 	for i, a := range out {
 		for _, t := range a {
@@ -84,7 +84,7 @@ func (s *setting) spread(out []Assignment) int {
 	return worst
 }
 
-func kept(before, after Assignment) (n int) {
+func countRetained(before, after Assignment) (n int) {
 	for _, t := range before {
 		for _, p := range t.Partitions {
 			if slices.Contains(after.Of(t.ID), p) {
@@ -101,14 +101,14 @@ func TestSimulation(t *testing.T) {
 	t.Parallel()
 	for seed := range seeds.Each(t, 1000) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		if err := play(r); err != nil {
+		if err := simulate(r); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-func play(r *rand.Rand) error {
-	s := &setting{sizes: map[model.TopicID]int{}}
+func simulate(r *rand.Rand) error {
+	s := &testGroup{sizes: map[model.TopicID]int{}}
 	var ids []model.TopicID
 	for i := range 1 + r.IntN(5) {
 		ids = append(ids, topic(i))
@@ -149,11 +149,11 @@ func play(r *rand.Rand) error {
 		if err := s.check(out); err != nil {
 			return fmt.Errorf("step %d: uniform: %w", step, err)
 		}
-		if d := s.spread(out); d > 1 && g.Same {
+		if d := s.imbalance(out); d > 1 && g.Homogeneous {
 			return fmt.Errorf("step %d: uniform: sizes differ by %d", step, d)
 		}
 		for i := range out {
-			s.members[i].Had = out[i]
+			s.members[i].Previous = out[i]
 		}
 		// Assigning again without a change must move nothing.
 		for i, again := range Uniform(s.group()) {
@@ -168,18 +168,18 @@ func play(r *rand.Rand) error {
 // A new member takes its share, and no other partition moves.
 func TestUniformIsSticky(t *testing.T) {
 	t.Parallel()
-	s := &setting{sizes: map[model.TopicID]int{topic(1): 12, topic(2): 12}}
+	s := &testGroup{sizes: map[model.TopicID]int{topic(1): 12, topic(2): 12}}
 	for i := range 3 {
 		s.members = append(s.members, Member{ID: fmt.Sprint("m", i), Topics: []model.TopicID{topic(1), topic(2)}})
 	}
 	for i, a := range Uniform(s.group()) {
-		s.members[i].Had = a
+		s.members[i].Previous = a
 	}
 	s.members = append(s.members, Member{ID: "m3", Topics: s.members[0].Topics})
 	out := Uniform(s.group())
 	stayed := 0
 	for i := range out {
-		stayed += kept(s.members[i].Had, out[i])
+		stayed += countRetained(s.members[i].Previous, out[i])
 		if n := out[i].Count(); n != 6 {
 			t.Errorf("member %d has %d partitions", i, n)
 		}
@@ -192,14 +192,14 @@ func TestUniformIsSticky(t *testing.T) {
 // Previous assignments with nonexistent or duplicate partitions still yield a valid result.
 func TestInvalidPreviousAssignmentsAreIgnored(t *testing.T) {
 	t.Parallel()
-	lie := Assignment{{topic(1), []int32{-1, 0, 1, 2, 7, 1 << 30}}, {topic(9), []int32{0}}}
+	invalid := Assignment{{topic(1), []int32{-1, 0, 1, 2, 7, 1 << 30}}, {topic(9), []int32{0}}}
 	for _, same := range []bool{true, false} {
-		s := &setting{sizes: map[model.TopicID]int{topic(1): 4}}
+		s := &testGroup{sizes: map[model.TopicID]int{topic(1): 4}}
 		for i := range 3 {
-			s.members = append(s.members, Member{ID: fmt.Sprint(i), Topics: []model.TopicID{topic(1)}, Had: lie})
+			s.members = append(s.members, Member{ID: fmt.Sprint(i), Topics: []model.TopicID{topic(1)}, Previous: invalid})
 		}
 		g := s.group()
-		g.Same = same
+		g.Homogeneous = same
 		if err := s.check(Uniform(g)); err != nil {
 			t.Errorf("same %v: %v", same, err)
 		}
@@ -209,7 +209,7 @@ func TestInvalidPreviousAssignmentsAreIgnored(t *testing.T) {
 func TestRangeOrdersStaticMembersFirst(t *testing.T) {
 	t.Parallel()
 	one, two := topic(1), topic(2)
-	s := &setting{sizes: map[model.TopicID]int{one: 5, two: 2}, members: []Member{
+	s := &testGroup{sizes: map[model.TopicID]int{one: 5, two: 2}, members: []Member{
 		{ID: "a", Topics: []model.TopicID{one, two}},
 		{ID: "b", Topics: []model.TopicID{one}, Instance: "z"},
 		{ID: "c", Topics: []model.TopicID{one, two}, Instance: "y"},
@@ -225,7 +225,7 @@ func TestRangeOrdersStaticMembersFirst(t *testing.T) {
 func TestEmptyAssignments(t *testing.T) {
 	t.Parallel()
 	gone := Group{Members: []Member{{ID: "a", Topics: []model.TopicID{topic(1)}}}, Partitions: func(model.TopicID) int { return -1 }}
-	for _, g := range []Group{{}, gone, {Members: []Member{{ID: "a"}}, Same: true, Partitions: func(model.TopicID) int { return 1 }}} {
+	for _, g := range []Group{{}, gone, {Members: []Member{{ID: "a"}}, Homogeneous: true, Partitions: func(model.TopicID) int { return 1 }}} {
 		for _, out := range [][]Assignment{Uniform(g), Range(g)} {
 			for _, a := range out {
 				if len(a) > 0 {
@@ -238,7 +238,7 @@ func TestEmptyAssignments(t *testing.T) {
 
 func BenchmarkUniform(b *testing.B) {
 	for _, same := range []bool{true, false} {
-		s := &setting{sizes: map[model.TopicID]int{}}
+		s := &testGroup{sizes: map[model.TopicID]int{}}
 		for i := range 10 {
 			s.sizes[topic(i)] = 100
 		}

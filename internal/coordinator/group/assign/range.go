@@ -5,13 +5,13 @@ import "github.com/barnabas-log/barnabas/model"
 // Range assigns each member a range of each topic's partitions, so that partitions with the same number go to the
 // same member. A topic's ranges differ in size by at most one. The result is indexed like g.Members.
 func Range(g Group) []Assignment {
-	order := inOrder(g.Members)
-	shares := map[model.TopicID]*share{}
+	order := rangeOrder(g.Members)
+	shares := map[model.TopicID]*rangeSplit{}
 	for i := range g.Members {
 		for _, id := range g.Members[i].Topics {
 			s := shares[id]
 			if s == nil {
-				s = &share{partitions: max(0, g.Partitions(id))}
+				s = &rangeSplit{partitions: max(0, g.Partitions(id))}
 				shares[id] = s
 			}
 			s.members++
@@ -20,7 +20,7 @@ func Range(g Group) []Assignment {
 	out := make([]Assignment, len(g.Members))
 	for _, i := range order {
 		for _, id := range g.Members[i].Topics {
-			if list := shares[id].take(); len(list) > 0 {
+			if list := shares[id].nextRange(); len(list) > 0 {
 				out[i] = append(out[i], Topic{id, list})
 			}
 		}
@@ -28,11 +28,11 @@ func Range(g Group) []Assignment {
 	return out
 }
 
-// share is how a topic is cut into ranges.
-type share struct{ partitions, members, next, taken int }
+// rangeSplit is how a topic is cut into ranges.
+type rangeSplit struct{ partitions, members, next, taken int }
 
-// take returns the next range. The first members each get one of the remainder.
-func (s *share) take() []int32 {
+// nextRange returns the next range. The first members each get one of the remainder.
+func (s *rangeSplit) nextRange() []int32 {
 	n := s.partitions / s.members
 	if s.taken < s.partitions%s.members {
 		n++

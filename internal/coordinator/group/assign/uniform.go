@@ -11,17 +11,17 @@ func Uniform(g Group) []Assignment {
 	if len(g.Members) == 0 {
 		return nil
 	}
-	t := newTable(&g)
-	if g.Same {
-		t.level()
+	t := newOwnerTable(&g)
+	if g.Homogeneous {
+		t.assignHomogeneous()
 	} else {
-		t.mix()
+		t.assignHeterogeneous()
 	}
 	return t.assignments()
 }
 
-// level handles homogeneous subscriptions. Each member gets a quota, and quotas differ by at most one partition.
-func (t *table) level() {
+// assignHomogeneous handles homogeneous subscriptions. Each member gets a quota, and quotas differ by at most one partition.
+func (t *ownerTable) assignHomogeneous() {
 	total := 0
 	for _, owners := range t.owners {
 		total += len(owners)
@@ -34,9 +34,9 @@ func (t *table) level() {
 		if extra > 0 {
 			most++
 		}
-		t.has(i, func(int) bool { return true }, func(p partition) {
+		t.eachRetainable(i, func(int) bool { return true }, func(p partition) {
 			if t.sizes[i] < most {
-				t.give(p, i)
+				t.assign(p, i)
 			}
 		})
 		// Extra partitions go to members that already have one, as long as enough members remain to take the rest.
@@ -51,34 +51,34 @@ func (t *table) level() {
 			missing = append(missing, i)
 		}
 	}
-	for n, p := range t.free() {
-		t.give(p, missing[n])
+	for n, p := range t.unassigned() {
+		t.assign(p, missing[n])
 	}
 }
 
 // maxRounds bounds how often mix goes over all topics. It is Kafka's number.
 const maxRounds = 16
 
-// mix handles heterogeneous subscriptions. Unassigned partitions go to the least loaded members. Then, topic by
+// assignHeterogeneous handles heterogeneous subscriptions. Unassigned partitions go to the least loaded members. Then, topic by
 // topic, partitions move from the most to the least loaded members until none moves.
-func (t *table) mix() {
-	takers := t.takers()
+func (t *ownerTable) assignHeterogeneous() {
+	subscribers := t.subscribers()
 	for i := range t.group.Members {
 		wants := func(topic int) bool {
-			_, ok := slices.BinarySearch(takers[topic], i)
+			_, ok := slices.BinarySearch(subscribers[topic], i)
 			return ok
 		}
-		t.has(i, wants, func(p partition) { t.give(p, i) })
+		t.eachRetainable(i, wants, func(p partition) { t.assign(p, i) })
 	}
-	order := t.order(takers)
+	order := t.topicOrder(subscribers)
 	for _, topic := range order {
-		t.fill(topic, takers[topic])
+		t.assignUnowned(topic, subscribers[topic])
 	}
 	for range maxRounds {
 		moved := 0
 		for _, topic := range order {
-			if len(takers[topic]) > 1 {
-				moved += t.even(topic, takers[topic])
+			if len(subscribers[topic]) > 1 {
+				moved += t.balanceTopic(topic, subscribers[topic])
 			}
 		}
 		if moved == 0 {
@@ -87,88 +87,88 @@ func (t *table) mix() {
 	}
 }
 
-// takers returns the subscribers of each topic.
-func (t *table) takers() [][]int {
-	takers := make([][]int, len(t.ids))
+// subscribers returns the subscribers of each topic.
+func (t *ownerTable) subscribers() [][]int {
+	subscribers := make([][]int, len(t.ids))
 	for i := range t.group.Members {
 		for _, id := range t.group.Members[i].Topics {
 			topic := t.index[id]
-			takers[topic] = append(takers[topic], i)
+			subscribers[topic] = append(subscribers[topic], i)
 		}
 	}
-	return takers
+	return subscribers
 }
 
-// order sorts topics by most partitions per subscriber, then by fewest subscribers.
-func (t *table) order(takers [][]int) []int {
+// topicOrder sorts topics by most partitions per subscriber, then by fewest subscribers.
+func (t *ownerTable) topicOrder(subscribers [][]int) []int {
 	list := make([]int, len(t.ids))
 	for i := range list {
 		list[i] = i
 	}
 	slices.SortStableFunc(list, func(a, b int) int {
 		return cmp.Or(
-			cmp.Compare(len(t.owners[b])*len(takers[a]), len(t.owners[a])*len(takers[b])),
-			cmp.Compare(len(takers[a]), len(takers[b])),
+			cmp.Compare(len(t.owners[b])*len(subscribers[a]), len(t.owners[a])*len(subscribers[b])),
+			cmp.Compare(len(subscribers[a]), len(subscribers[b])),
 		)
 	})
 	return list
 }
 
-// fill assigns a topic's unassigned partitions to the least loaded members.
-func (t *table) fill(topic int, takers []int) {
-	least := newQueue(takers, t.sizes, func(a, b int) bool { return a < b })
+// assignUnowned assigns a topic's unassigned partitions to the least loaded members.
+func (t *ownerTable) assignUnowned(topic int, subscribers []int) {
+	least := newMemberHeap(subscribers, t.sizes, func(a, b int) bool { return a < b })
 	for n, owner := range t.owners[topic] {
-		if owner == nobody {
+		if owner == noOwner {
 			to := least.members[0]
-			t.give(partition{topic, int32(n)}, to)
-			least.moved(to)
+			t.assign(partition{topic, int32(n)}, to)
+			least.fix(to)
 		}
 	}
 }
 
-// even moves a topic's partitions from the most to the least loaded members while their totals differ by more than
+// balanceTopic moves a topic's partitions from the most to the least loaded members while their totals differ by more than
 // one. It returns how many moved.
-func (t *table) even(topic int, takers []int) (moved int) {
-	owned := make(map[int][]int32, len(takers))
+func (t *ownerTable) balanceTopic(topic int, subscribers []int) (moved int) {
+	owned := make(map[int][]int32, len(subscribers))
 	for n, owner := range t.owners[topic] {
-		if owner != nobody {
+		if owner != noOwner {
 			owned[int(owner)] = append(owned[int(owner)], int32(n))
 		}
 	}
-	givers := slices.DeleteFunc(slices.Clone(takers), func(i int) bool { return len(owned[i]) == 0 })
-	least := newQueue(takers, t.sizes, func(a, b int) bool { return a < b })
-	most := newQueue(givers, t.sizes, func(a, b int) bool { return a > b })
+	donors := slices.DeleteFunc(slices.Clone(subscribers), func(i int) bool { return len(owned[i]) == 0 })
+	least := newMemberHeap(subscribers, t.sizes, func(a, b int) bool { return a < b })
+	most := newMemberHeap(donors, t.sizes, func(a, b int) bool { return a > b })
 	for len(most.members) > 0 {
 		from, to := most.members[0], least.members[0]
 		if t.sizes[from]-t.sizes[to] <= 1 {
 			return moved
 		}
 		list := owned[from]
-		t.give(partition{topic, list[len(list)-1]}, to)
+		t.assign(partition{topic, list[len(list)-1]}, to)
 		moved++
 		if owned[from] = list[:len(list)-1]; len(list) == 1 {
-			most.drop()
+			most.pop()
 		}
 		for _, i := range []int{from, to} {
-			least.moved(i)
-			most.moved(i)
+			least.fix(i)
+			most.fix(i)
 		}
 	}
 	return moved
 }
 
-// queue is a heap of members ordered by partition count, then by index.
-type queue struct {
+// memberHeap is a heap of members ordered by partition count, then by index.
+type memberHeap struct {
 	members []int
-	places  []int // Each member's heap index plus one; 0 if absent.
+	indexes []int // Each member's heap index plus one; 0 if absent.
 	sizes   []int
 	before  func(a, b int) bool
 }
 
-func newQueue(members, sizes []int, before func(a, b int) bool) *queue {
-	q := &queue{slices.Clone(members), make([]int, len(sizes)), sizes, before}
+func newMemberHeap(members, sizes []int, before func(a, b int) bool) *memberHeap {
+	q := &memberHeap{slices.Clone(members), make([]int, len(sizes)), sizes, before}
 	for i, member := range q.members {
-		q.places[member] = i + 1
+		q.indexes[member] = i + 1
 	}
 	for i := len(q.members)/2 - 1; i >= 0; i-- {
 		q.down(i)
@@ -176,9 +176,9 @@ func newQueue(members, sizes []int, before func(a, b int) bool) *queue {
 	return q
 }
 
-// moved restores the heap order after a member's size has changed.
-func (q *queue) moved(member int) {
-	i := q.places[member] - 1
+// fix restores the heap order after a member's size has changed.
+func (q *memberHeap) fix(member int) {
+	i := q.indexes[member] - 1
 	if i < 0 {
 		return
 	}
@@ -189,16 +189,16 @@ func (q *queue) moved(member int) {
 	q.down(i)
 }
 
-// drop takes the first member out.
-func (q *queue) drop() {
+// pop takes the first member out.
+func (q *memberHeap) pop() {
 	last := len(q.members) - 1
 	q.swap(0, last)
-	q.places[q.members[last]] = 0
+	q.indexes[q.members[last]] = 0
 	q.members = q.members[:last]
 	q.down(0)
 }
 
-func (q *queue) less(i, j int) bool {
+func (q *memberHeap) less(i, j int) bool {
 	a, b := q.members[i], q.members[j]
 	if x, y := q.sizes[a], q.sizes[b]; x != y {
 		return q.before(x, y)
@@ -206,12 +206,12 @@ func (q *queue) less(i, j int) bool {
 	return a < b
 }
 
-func (q *queue) swap(i, j int) {
+func (q *memberHeap) swap(i, j int) {
 	q.members[i], q.members[j] = q.members[j], q.members[i]
-	q.places[q.members[i]], q.places[q.members[j]] = i+1, j+1
+	q.indexes[q.members[i]], q.indexes[q.members[j]] = i+1, j+1
 }
 
-func (q *queue) down(i int) {
+func (q *memberHeap) down(i int) {
 	for {
 		child := 2*i + 1
 		if child >= len(q.members) {
