@@ -41,6 +41,9 @@ func New(c Cluster) *Client { return &Client{c: c} }
 // Use it in interactive tools and in programs that poll.
 func (c *Client) Once() *Client { return &Client{c.c, true} }
 
+// Cluster returns the cluster that the client was created with.
+func (c *Client) Cluster() Cluster { return c.c }
+
 // retry calls f until it returns an error that is not retriable.
 func (c *Client) retry(ctx context.Context, f func() error) error {
 	if c.once {
@@ -111,28 +114,28 @@ func (e Errors) orNil() error {
 	return e
 }
 
-// patience is the timeout of a call whose context has no deadline.
-const patience = time.Minute
+// defaultTimeout is the timeout of a call whose context has no deadline.
+const defaultTimeout = time.Minute
 
-func bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, patience)
+	return context.WithTimeout(ctx, defaultTimeout)
 }
 
-// left returns the timeout to put into a request, in milliseconds.
-func left(ctx context.Context) int32 {
+// requestTimeoutMs returns the timeout to put into a request, in milliseconds.
+func requestTimeoutMs(ctx context.Context) int32 {
 	end, ok := ctx.Deadline()
 	if !ok {
-		return int32(patience.Milliseconds())
+		return int32(defaultTimeout.Milliseconds())
 	}
 	return int32(max(1, min(time.Until(end)*9/10, 10*time.Minute).Milliseconds()))
 }
 
-// ask sends a request to the broker that find returns, and retries until the response has no retriable routing
+// sendWithRetry sends a request to the broker that find returns, and retries until the response has no retriable routing
 // error or the time is up. It returns the last response. It calls forget when the cached broker may be wrong.
-func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(context.Context) (cluster.Broker, error), forget func(), req wire.Request) (R, error) {
+func sendWithRetry[R wire.Response](ctx context.Context, c *Client, of string, find func(context.Context) (cluster.Broker, error), forget func(), req wire.Request) (R, error) {
 	var resp R
 	var answered bool
 	err := c.retry(ctx, func() error {
@@ -145,21 +148,21 @@ func ask[R wire.Response](ctx context.Context, c *Client, of string, find func(c
 		}
 		resp, answered = r, true
 		r.EachError(func(code wire.ErrorCode) {
-			if moved(code) {
+			if isRoutingError(code) {
 				err = code
 				forget()
 			}
 		})
 		return err
 	})
-	if err != nil && !(answered && moved(codeOf(err))) {
+	if err != nil && !(answered && isRoutingError(codeOf(err))) {
 		return resp, &Error{model.NoNode, of, err}
 	}
 	return resp, nil
 }
 
-// moved reports whether the request should be retried, possibly on another broker.
-func moved(code wire.ErrorCode) bool {
+// isRoutingError reports whether the request should be retried, possibly on another broker.
+func isRoutingError(code wire.ErrorCode) bool {
 	return code == wire.NotController || code == wire.NotCoordinator || code == wire.CoordinatorNotAvailable || code == wire.CoordinatorLoadInProgress ||
 		code == wire.UnstableOffsetCommit
 }
@@ -170,21 +173,21 @@ func codeOf(err error) wire.ErrorCode {
 	return code
 }
 
-// controlled sends a request to the controller. With KRaft, any broker forwards it.
-func controlled[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
+// sendToController sends a request to the controller. With KRaft, any broker forwards it.
+func sendToController[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
 	stale := func() { _, _ = c.c.Nodes(ctx) } // Refreshes the cached controller.
-	return ask[R](ctx, c, of, c.c.Controller, stale, req)
+	return sendWithRetry[R](ctx, c, of, c.c.Controller, stale, req)
 }
 
-// anyOne sends a request to any broker.
-func anyOne[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
-	return ask[R](ctx, c, of, func(context.Context) (cluster.Broker, error) { return c.c, nil }, func() {}, req)
+// sendToAny sends a request to any broker.
+func sendToAny[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request) (R, error) {
+	return sendWithRetry[R](ctx, c, of, func(context.Context) (cluster.Broker, error) { return c.c, nil }, func() {}, req)
 }
 
-// coordinated sends a request to the coordinator of a group or transactional id.
-func coordinated[R wire.Response](ctx context.Context, c *Client, kind cluster.CoordinatorKind, key, of string, req wire.Request) (R, error) {
+// sendToCoordinator sends a request to the coordinator of a group or transactional id.
+func sendToCoordinator[R wire.Response](ctx context.Context, c *Client, kind cluster.CoordinatorKind, key, of string, req wire.Request) (R, error) {
 	find := func(ctx context.Context) (cluster.Broker, error) { return c.c.Coordinator(ctx, kind, key) }
-	return ask[R](ctx, c, of, find, func() { c.c.ForgetCoordinator(kind, key) }, req)
+	return sendWithRetry[R](ctx, c, of, find, func() { c.c.ForgetCoordinator(kind, key) }, req)
 }
 
 // hasLeft reports whether a request failed because the broker has left the cluster.
@@ -196,9 +199,9 @@ func (c *Client) hasLeft(ctx context.Context, id model.NodeID, err error) bool {
 	return err == nil && !slices.ContainsFunc(nodes, func(n cluster.Node) bool { return n.ID == id })
 }
 
-// everyNode sends a request to all live brokers and calls each with the responses, ordered by broker id. If a
+// sendToAll sends a request to all live brokers and calls each with the responses, ordered by broker id. If a
 // broker fails meanwhile, it starts over, because the others have taken over its state.
-func everyNode[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request, each func(model.NodeID, R)) error {
+func sendToAll[R wire.Response](ctx context.Context, c *Client, of string, req wire.Request, each func(model.NodeID, R)) error {
 	nodes, err := c.liveNodes(ctx)
 	if err != nil {
 		return &Error{model.NoNode, of, err}
@@ -209,29 +212,29 @@ func everyNode[R wire.Response](ctx context.Context, c *Client, of string, req w
 		}
 	}
 	var failed Errors
-	answers := map[model.NodeID]R{}
+	responses := map[model.NodeID]R{}
 	for _, n := range nodes {
 		find := func(ctx context.Context) (cluster.Broker, error) { return c.c.Node(ctx, n.ID) }
-		switch resp, err := ask[R](ctx, c, of, find, stale, req); {
+		switch resp, err := sendWithRetry[R](ctx, c, of, find, stale, req); {
 		case err == nil:
-			answers[n.ID] = resp
+			responses[n.ID] = resp
 		case c.hasLeft(ctx, n.ID, err):
-			return everyNode(ctx, c, of, req, each)
+			return sendToAll(ctx, c, of, req, each)
 		default:
 			failed = append(failed, &Error{n.ID, of, errors.Unwrap(err)})
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(answers)) {
-		each(id, answers[id])
+	for _, id := range slices.Sorted(maps.Keys(responses)) {
+		each(id, responses[id])
 	}
 	return failed.orNil()
 }
 
-func theseNodes[R wire.Response](ctx context.Context, c *Client, ids []model.NodeID, of string, req wire.Request, each func(model.NodeID, R)) error {
+func sendToNodes[R wire.Response](ctx context.Context, c *Client, ids []model.NodeID, of string, req wire.Request, each func(model.NodeID, R)) error {
 	var failed Errors
 	for _, id := range ids {
 		find := func(ctx context.Context) (cluster.Broker, error) { return c.c.Node(ctx, id) }
-		resp, err := ask[R](ctx, c, of, find, func() {}, req)
+		resp, err := sendWithRetry[R](ctx, c, of, find, func() {}, req)
 		if err != nil {
 			failed = append(failed, &Error{id, of, errors.Unwrap(err)})
 			continue

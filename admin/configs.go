@@ -85,10 +85,10 @@ const (
 
 // Settings describes the configuration of resources: the named settings, or all if none is named.
 func (c *Client) Settings(ctx context.Context, resources []Resource, names ...string) (map[Resource][]Setting, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	found := map[Resource][]Setting{}
-	err := c.perNode(resources, func(id model.NodeID, of []Resource) error {
+	err := c.forEachNode(resources, func(id model.NodeID, of []Resource) error {
 		req := wire.NewDescribeConfigsRequest()
 		req.IncludeDocumentation = true
 		for _, r := range of {
@@ -114,10 +114,10 @@ func (c *Client) Settings(ctx context.Context, resources []Resource, names ...st
 				}
 			}
 		}
-		err := atNode(ctx, c, id, "settings", req, read)
-		if tooOld(err) { // Before Kafka 2.6.
+		err := sendToNode(ctx, c, id, "settings", req, read)
+		if isUnsupported(err) { // Before Kafka 2.6.
 			req.IncludeDocumentation = false
-			err = atNode(ctx, c, id, "settings", req, read)
+			err = sendToNode(ctx, c, id, "settings", req, read)
 		}
 		if err != nil {
 			return err
@@ -125,6 +125,70 @@ func (c *Client) Settings(ctx context.Context, resources []Resource, names ...st
 		return failed.orNil()
 	})
 	return found, err
+}
+
+// SettingDetail is a setting with its type and all sources of its value.
+type SettingDetail struct {
+	Setting
+	// Type is Kafka's name for the type in lower case, such as "long". It is "" before Kafka 2.6.
+	Type string
+	// Synonyms are in order of precedence, so the first one applies.
+	Synonyms []Synonym
+}
+
+// Synonym is one source of a setting's value. Its name can differ, such as log.retention.hours for retention.ms.
+type Synonym struct {
+	Name   string
+	Value  *string
+	Source Source
+}
+
+// DescribeOptions select what [Client.DescribeSettings] returns.
+type DescribeOptions struct {
+	// Names are the settings to describe; none means all.
+	Names                   []string
+	Synonyms, Documentation bool
+}
+
+// DescribeSettings describes the configuration of one resource in detail, sorted by name.
+func (c *Client) DescribeSettings(ctx context.Context, r Resource, o DescribeOptions) ([]SettingDetail, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	req := wire.NewDescribeConfigsRequest()
+	req.IncludeSynonyms, req.IncludeDocumentation = o.Synonyms, o.Documentation
+	x := wire.Extend(&req.Resources)
+	x.ResourceType, x.ResourceName, x.ConfigurationKeys = int8(r.Kind), r.Name, nil
+	if len(o.Names) > 0 {
+		x.ConfigurationKeys = o.Names
+	}
+	var found []SettingDetail
+	err := c.forEachNode([]Resource{r}, func(id model.NodeID, _ []Resource) error {
+		var failed Errors
+		err := sendToNode(ctx, c, id, r.String(), req, func(resp *wire.DescribeConfigsResponse) {
+			for _, result := range resp.Results {
+				failed.add(id, r.String(), result.ErrorCode, result.ErrorMessage)
+				for i := range result.Configs {
+					found = append(found, settingDetailOf(&result.Configs[i]))
+				}
+			}
+		})
+		failed.join(id, err)
+		return failed.orNil()
+	})
+	slices.SortFunc(found, func(a, b SettingDetail) int { return strings.Compare(a.Name, b.Name) })
+	return found, err
+}
+
+func settingDetailOf(s *wire.DescribeConfigsResponseDescribeConfigsResourceResult) SettingDetail {
+	d := SettingDetail{Setting: Setting{s.Name, s.Value, Source(s.ConfigSource), s.ReadOnly, s.IsSensitive, stringOrEmpty(s.Documentation)}}
+	types := []string{"", "boolean", "string", "int", "short", "long", "double", "list", "class", "password"}
+	if s.ConfigType >= 0 && int(s.ConfigType) < len(types) {
+		d.Type = types[s.ConfigType]
+	}
+	for _, y := range s.Synonyms {
+		d.Synonyms = append(d.Synonyms, Synonym{y.Name, y.Value, Source(y.Source)})
+	}
+	return d
 }
 
 // Change is an incremental change of one setting. Add and Take apply to list settings such as cleanup.policy.
@@ -157,10 +221,10 @@ func (c *Client) CheckSettings(ctx context.Context, changes map[Resource][]Chang
 }
 
 func (c *Client) changeSettings(ctx context.Context, changes map[Resource][]Change, check bool) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	resources := slices.SortedFunc(maps.Keys(changes), func(a, b Resource) int { return strings.Compare(a.String(), b.String()) })
-	return c.perNode(resources, func(id model.NodeID, of []Resource) error {
+	return c.forEachNode(resources, func(id model.NodeID, of []Resource) error {
 		req := wire.NewIncrementalAlterConfigsRequest()
 		req.ValidateOnly = check
 		for _, r := range of {
@@ -175,7 +239,7 @@ func (c *Client) changeSettings(ctx context.Context, changes map[Resource][]Chan
 			}
 		}
 		var failed Errors
-		err := atNode(ctx, c, id, "settings", req, func(resp *wire.IncrementalAlterConfigsResponse) {
+		err := sendToNode(ctx, c, id, "settings", req, func(resp *wire.IncrementalAlterConfigsResponse) {
 			for i := range resp.Responses {
 				x := &resp.Responses[i]
 				failed.add(id, Resource{ResourceKind(x.ResourceType), x.ResourceName}.String(), x.ErrorCode, x.ErrorMessage)
@@ -190,13 +254,13 @@ func (c *Client) changeSettings(ctx context.Context, changes map[Resource][]Chan
 
 // Resources lists the configuration resources of the given types, or of all types.
 func (c *Client) Resources(ctx context.Context, kinds ...ResourceKind) ([]Resource, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewListConfigResourcesRequest()
 	for _, k := range kinds {
 		req.ResourceTypes = append(req.ResourceTypes, int8(k))
 	}
-	resp, err := anyOne[*wire.ListConfigResourcesResponse](ctx, c, "resources", req)
+	resp, err := sendToAny[*wire.ListConfigResourcesResponse](ctx, c, "resources", req)
 	if err != nil {
 		return nil, err
 	}
@@ -209,8 +273,8 @@ func (c *Client) Resources(ctx context.Context, kinds ...ResourceKind) ([]Resour
 	return out, failed.orNil()
 }
 
-// perNode sends a broker's resources to that broker and the rest to any broker, and merges the errors.
-func (c *Client) perNode(resources []Resource, ask func(model.NodeID, []Resource) error) error {
+// forEachNode sends a broker's resources to that broker and the rest to any broker, and merges the errors.
+func (c *Client) forEachNode(resources []Resource, ask func(model.NodeID, []Resource) error) error {
 	byNode := map[model.NodeID][]Resource{}
 	var failed Errors
 	for _, r := range resources {
@@ -244,12 +308,12 @@ func (e *Errors) join(id model.NodeID, err error) {
 	}
 }
 
-// atNode sends a request to one broker, or to any if id is model.NoNode.
-func atNode[R wire.Response](ctx context.Context, c *Client, id model.NodeID, of string, req wire.Request, read func(R)) error {
+// sendToNode sends a request to one broker, or to any if id is model.NoNode.
+func sendToNode[R wire.Response](ctx context.Context, c *Client, id model.NodeID, of string, req wire.Request, read func(R)) error {
 	if id != model.NoNode {
-		return theseNodes(ctx, c, []model.NodeID{id}, of, req, func(_ model.NodeID, resp R) { read(resp) })
+		return sendToNodes(ctx, c, []model.NodeID{id}, of, req, func(_ model.NodeID, resp R) { read(resp) })
 	}
-	resp, err := anyOne[R](ctx, c, of, req)
+	resp, err := sendToAny[R](ctx, c, of, req)
 	if err == nil {
 		read(resp)
 	}

@@ -29,11 +29,11 @@ type ListedGroup struct {
 
 // Groups lists the groups of all coordinators, sorted by name.
 func (c *Client) Groups(ctx context.Context) ([]ListedGroup, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	var groups []ListedGroup
 	var failed Errors
-	err := everyNode(ctx, c, "groups", wire.NewListGroupsRequest(), func(id model.NodeID, resp *wire.ListGroupsResponse) {
+	err := sendToAll(ctx, c, "groups", wire.NewListGroupsRequest(), func(id model.NodeID, resp *wire.ListGroupsResponse) {
 		failed.add(id, "groups", resp.ErrorCode, nil)
 		for _, g := range resp.Groups {
 			groups = append(groups, ListedGroup{g.GroupID, g.GroupType, g.ProtocolType, g.GroupState, id})
@@ -68,11 +68,11 @@ type Member struct {
 
 // Group describes a consumer group of either protocol.
 func (c *Client) Group(ctx context.Context, group string) (Group, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewConsumerGroupDescribeRequest()
 	req.GroupIDs = []string{group}
-	resp, err := coordinated[*wire.ConsumerGroupDescribeResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
+	resp, err := sendToCoordinator[*wire.ConsumerGroupDescribeResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
 	if err == nil && len(resp.Groups) == 1 {
 		g := &resp.Groups[0]
 		code := wire.ErrorCode(g.ErrorCode)
@@ -110,7 +110,7 @@ func consumerGroup(g *wire.ConsumerGroupDescribeResponseDescribedGroup) Group {
 func (c *Client) classicGroup(ctx context.Context, group string) (Group, error) {
 	req := wire.NewDescribeGroupsRequest()
 	req.Groups = []string{group}
-	resp, err := coordinated[*wire.DescribeGroupsResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
+	resp, err := sendToCoordinator[*wire.DescribeGroupsResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
 	if err != nil {
 		return Group{}, err
 	}
@@ -133,16 +133,16 @@ func (c *Client) classicGroup(ctx context.Context, group string) (Group, error) 
 			x.Instance = *m.GroupInstanceID
 		}
 		if g.ProtocolType == "consumer" {
-			x.Subscribed, x.Assigned = subscribed(m.MemberMetadata), assigned(m.MemberAssignment)
+			x.Subscribed, x.Assigned = decodeSubscription(m.MemberMetadata), decodeAssignment(m.MemberAssignment)
 		}
 		out.Members = append(out.Members, x)
 	}
 	return out, nil
 }
 
-// subscribed decodes a classic member's subscription. It returns nil if the metadata is not in the consumer
+// decodeSubscription decodes a classic member's subscription. It returns nil if the metadata is not in the consumer
 // protocol's format.
-func subscribed(b []byte) []string {
+func decodeSubscription(b []byte) []string {
 	s := wire.NewConsumerProtocolSubscription()
 	r := wire.NewReader(b)
 	r.Int16() // Skip the version: all versions start with the fields of version 0.
@@ -152,7 +152,7 @@ func subscribed(b []byte) []string {
 	return s.Topics
 }
 
-func assigned(b []byte) (out []model.Partition) {
+func decodeAssignment(b []byte) (out []model.Partition) {
 	a := wire.NewConsumerProtocolAssignment()
 	r := wire.NewReader(b)
 	r.Int16()
@@ -169,13 +169,13 @@ func assigned(b []byte) (out []model.Partition) {
 
 // DeleteGroups deletes empty groups and their offsets.
 func (c *Client) DeleteGroups(ctx context.Context, groups ...string) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	var failed Errors
 	for _, group := range groups {
 		req := wire.NewDeleteGroupsRequest()
 		req.GroupsNames = []string{group}
-		resp, err := coordinated[*wire.DeleteGroupsResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
+		resp, err := sendToCoordinator[*wire.DeleteGroupsResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
 		failed.join(model.NoNode, err)
 		if err == nil {
 			for i := range resp.Results {
@@ -210,7 +210,7 @@ type GroupOffset struct {
 
 // Commits is like [Client.Committed], but also returns the leader epoch and metadata.
 func (c *Client) Commits(ctx context.Context, group string, stable bool) (map[model.Partition]GroupOffset, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	found := map[model.Partition]GroupOffset{}
 	of := "group " + group
@@ -219,17 +219,17 @@ func (c *Client) Commits(ctx context.Context, group string, stable bool) (map[mo
 		at := model.Partition{Topic: topic, Index: partition}
 		failed.add(model.NoNode, of+", "+at.String(), code, nil)
 		if next >= 0 {
-			found[at] = GroupOffset{model.Offset(next), model.Epoch(epoch), text(metadata)}
+			found[at] = GroupOffset{model.Offset(next), model.Epoch(epoch), stringOrEmpty(metadata)}
 		}
 	}
 	req := wire.NewOffsetFetchRequest()
 	req.RequireStable = stable
 	g := wire.Extend(&req.Groups)
 	g.GroupID, g.Topics = group, nil
-	resp, err := coordinated[*wire.OffsetFetchResponse](ctx, c, cluster.OfGroup, group, of, wire.UpTo{Request: req, Version: newestByName})
+	resp, err := sendToCoordinator[*wire.OffsetFetchResponse](ctx, c, cluster.OfGroup, group, of, wire.UpTo{Request: req, Version: lastVersionWithTopicNames})
 	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 3.0 a request names a single group.
 		req.GroupID, req.Groups, req.Topics = group, nil, nil
-		resp, err = coordinated[*wire.OffsetFetchResponse](ctx, c, cluster.OfGroup, group, of, req)
+		resp, err = sendToCoordinator[*wire.OffsetFetchResponse](ctx, c, cluster.OfGroup, group, of, req)
 	}
 	if err != nil {
 		return nil, err
@@ -254,7 +254,7 @@ func (c *Client) Commits(ctx context.Context, group string, stable bool) (map[mo
 // CommitsOf returns the [Client.Commits] of groups that [Client.Groups] has listed, keyed by group name. It sends
 // one request per coordinator, or one per group before Kafka 3.0.
 func (c *Client) CommitsOf(ctx context.Context, groups []ListedGroup) (map[string]map[model.Partition]GroupOffset, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	requests := map[model.NodeID]*wire.OffsetFetchRequest{}
 	for _, g := range groups {
@@ -266,7 +266,7 @@ func (c *Client) CommitsOf(ctx context.Context, groups []ListedGroup) (map[strin
 	}
 	found := make(map[string]map[model.Partition]GroupOffset, len(groups))
 	for id, req := range requests {
-		resp, err := askNode[*wire.OffsetFetchResponse](ctx, c, id, wire.UpTo{Request: req, Version: newestByName})
+		resp, err := sendToNodeOnce[*wire.OffsetFetchResponse](ctx, c, id, wire.UpTo{Request: req, Version: lastVersionWithTopicNames})
 		if err != nil {
 			continue
 		}
@@ -300,31 +300,31 @@ func commitsIn(g *wire.OffsetFetchResponseGroup) (commits map[model.Partition]Gr
 			}
 			if p.CommittedOffset >= 0 {
 				at := model.Partition{Topic: t.Name, Index: p.PartitionIndex}
-				commits[at] = GroupOffset{model.Offset(p.CommittedOffset), model.Epoch(p.CommittedLeaderEpoch), text(p.Metadata)}
+				commits[at] = GroupOffset{model.Offset(p.CommittedOffset), model.Epoch(p.CommittedLeaderEpoch), stringOrEmpty(p.Metadata)}
 			}
 		}
 	}
 	return commits, g.ErrorCode == int16(wire.None)
 }
 
-// text returns "" for a null string.
-func text(s *string) string {
+// stringOrEmpty returns "" for a null string.
+func stringOrEmpty(s *string) string {
 	if s == nil {
 		return ""
 	}
 	return *s
 }
 
-// newestByName is the newest version of OffsetFetch and OffsetCommit that names topics.
-const newestByName = 9
+// lastVersionWithTopicNames is the newest version of OffsetFetch and OffsetCommit that names topics.
+const lastVersionWithTopicNames = 9
 
 // Commit sets the committed offsets of a group that has no members.
 func (c *Client) Commit(ctx context.Context, group string, next map[model.Partition]model.Offset) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewOffsetCommitRequest()
 	req.GroupID = group
-	byTopic(sorted(next), func(topic string, indexes []int32) {
+	byTopic(sortedKeys(next), func(topic string, indexes []int32) {
 		t := wire.Extend(&req.Topics)
 		t.Name = topic
 		for _, i := range indexes {
@@ -333,7 +333,7 @@ func (c *Client) Commit(ctx context.Context, group string, next map[model.Partit
 			p.CommittedOffset = int64(next[model.Partition{Topic: topic, Index: i}])
 		}
 	})
-	resp, err := coordinated[*wire.OffsetCommitResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
+	resp, err := sendToCoordinator[*wire.OffsetCommitResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
 	if err != nil {
 		return err
 	}
@@ -348,7 +348,7 @@ func (c *Client) Commit(ctx context.Context, group string, next map[model.Partit
 
 // DeleteOffsets deletes a group's committed offsets for partitions that it is not subscribed to.
 func (c *Client) DeleteOffsets(ctx context.Context, group string, partitions ...model.Partition) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewOffsetDeleteRequest()
 	req.GroupID = group
@@ -356,14 +356,14 @@ func (c *Client) DeleteOffsets(ctx context.Context, group string, partitions ...
 	for _, p := range partitions {
 		of[p] = struct{}{}
 	}
-	byTopic(sorted(of), func(topic string, indexes []int32) {
+	byTopic(sortedKeys(of), func(topic string, indexes []int32) {
 		t := wire.Extend(&req.Topics)
 		t.Name = topic
 		for _, i := range indexes {
 			wire.Extend(&t.Partitions).PartitionIndex = i
 		}
 	})
-	resp, err := coordinated[*wire.OffsetDeleteResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
+	resp, err := sendToCoordinator[*wire.OffsetDeleteResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
 	if err != nil {
 		return err
 	}
@@ -379,7 +379,7 @@ func (c *Client) DeleteOffsets(ctx context.Context, group string, partitions ...
 
 // RemoveMembers removes the given members from a classic group, or all members if none is given.
 func (c *Client) RemoveMembers(ctx context.Context, group string, members ...Member) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	if len(members) == 0 {
 		g, err := c.Group(ctx, group)
@@ -397,7 +397,7 @@ func (c *Client) RemoveMembers(ctx context.Context, group string, members ...Mem
 			x.MemberID, x.GroupInstanceID = "", &m.Instance
 		}
 	}
-	resp, err := coordinated[*wire.LeaveGroupResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
+	resp, err := sendToCoordinator[*wire.LeaveGroupResponse](ctx, c, cluster.OfGroup, group, "group "+group, req)
 	if err != nil {
 		return err
 	}
@@ -433,11 +433,13 @@ func (c *Client) Lag(ctx context.Context, group string) (map[model.Partition]int
 	return lag, err
 }
 
-// sorted returns the keys of a map, sorted by topic and partition.
-func sorted[V any](of map[model.Partition]V) []model.Partition { return inOrder(maps.Keys(of)) }
+// sortedKeys returns the keys of a map, sorted by topic and partition.
+func sortedKeys[V any](of map[model.Partition]V) []model.Partition {
+	return sortPartitions(maps.Keys(of))
+}
 
-// inOrder sorts partitions by topic and index.
-func inOrder(parts iter.Seq[model.Partition]) []model.Partition {
+// sortPartitions sorts partitions by topic and index.
+func sortPartitions(parts iter.Seq[model.Partition]) []model.Partition {
 	return slices.SortedFunc(parts, func(a, b model.Partition) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 	})

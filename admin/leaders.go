@@ -14,37 +14,37 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// led sends one request to each leader of the given partitions. request builds it from a sorted list of partitions;
+// sendToLeaders sends one request to each leader of the given partitions. request builds it from a sorted list of partitions;
 // read handles the response and calls refuse with each partition's error code. Partitions whose leader has moved
 // are retried while there is time.
-func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partition, request func([]model.Partition) wire.Request,
-	read func(resp R, refuse func(p model.Partition, code int16, message *string)),
+func sendToLeaders[R wire.Response](ctx context.Context, c *Client, wanted []model.Partition, request func([]model.Partition) wire.Request,
+	read func(resp R, reject func(p model.Partition, code int16, message *string)),
 ) error {
-	wanted = inOrder(slices.Values(wanted))
+	wanted = sortPartitions(slices.Values(wanted))
 	var failed Errors
 	for failures := 0; ; failures++ {
-		var again []model.Partition
-		refused := map[model.Partition]*Error{}
-		byNode := c.leaders(ctx, wanted, refused)
+		var retry []model.Partition
+		rejected := map[model.Partition]*Error{}
+		byNode := c.groupByLeader(ctx, wanted, rejected)
 		gone := map[model.NodeID]bool{}
 		var mu sync.Mutex
 		var all sync.WaitGroup
 		for id, parts := range byNode {
 			all.Go(func() {
-				resp, err := askNode[R](ctx, c, id, request(parts))
+				resp, err := sendToNodeOnce[R](ctx, c, id, request(parts))
 				left := err != nil && c.hasLeft(ctx, id, err)
 				mu.Lock()
 				defer mu.Unlock()
 				if err != nil {
 					gone[id] = left
 					for _, p := range parts {
-						refused[p] = &Error{id, p.String(), err}
+						rejected[p] = &Error{id, p.String(), err}
 					}
 					return
 				}
 				read(resp, func(p model.Partition, code int16, message *string) {
 					if err := cluster.Refusal(code, message); err != nil {
-						refused[p] = &Error{id, p.String(), err}
+						rejected[p] = &Error{id, p.String(), err}
 					}
 				})
 			})
@@ -52,25 +52,25 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 		all.Wait()
 		late := c.once || ctx.Err() != nil
 		for _, p := range wanted {
-			e := refused[p]
+			e := rejected[p]
 			if e == nil {
 				continue
 			}
 			c.c.Forget(p.Topic) // The next call must not use the stale leader either.
 			if !late && (cluster.Retriable(e.Err) || gone[e.Node]) {
-				again = append(again, p)
+				retry = append(retry, p)
 			} else {
 				failed = append(failed, e)
 			}
 		}
-		if len(again) == 0 {
+		if len(retry) == 0 {
 			return failed.orNil()
 		}
-		wanted = again
+		wanted = retry
 		select {
 		case <-ctx.Done(): // Another attempt would only hide the real error.
-			for _, p := range again {
-				e := refused[p]
+			for _, p := range retry {
+				e := rejected[p]
 				failed = append(failed, &Error{e.Node, e.Of, fmt.Errorf("%w: %w", context.Cause(ctx), e.Err)})
 			}
 			return failed
@@ -79,15 +79,21 @@ func led[R wire.Response](ctx context.Context, c *Client, wanted []model.Partiti
 	}
 }
 
-func askNode[R wire.Response](ctx context.Context, c *Client, id model.NodeID, req wire.Request) (R, error) {
+func sendToNodeOnce[R wire.Response](ctx context.Context, c *Client, id model.NodeID, req wire.Request) (R, error) {
 	return send[R](ctx, c, func(ctx context.Context) (cluster.Broker, error) { return c.c.Node(ctx, id) }, req)
 }
 
-// leaders groups partitions by leader, and records an error for those without one.
-func (c *Client) leaders(ctx context.Context, wanted []model.Partition, refused map[model.Partition]*Error) map[model.NodeID][]model.Partition {
+// groupByLeader groups partitions by leader, and records an error for those without one.
+func (c *Client) groupByLeader(ctx context.Context, wanted []model.Partition, rejected map[model.Partition]*Error) map[model.NodeID][]model.Partition {
 	byNode := map[model.NodeID][]model.Partition{}
+	unknown := map[string]error{} // The cluster does not cache failures, and would repeat the lookup for each partition.
 	for _, p := range wanted {
-		t, err := c.c.Topic(ctx, p.Topic)
+		var t cluster.Topic
+		err := unknown[p.Topic]
+		if err == nil {
+			t, err = c.c.Topic(ctx, p.Topic)
+			unknown[p.Topic] = err
+		}
 		if err == nil && int(p.Index) >= len(t.Partitions) { // Partitions may have been added.
 			c.c.Forget(p.Topic)
 			t, err = c.c.Topic(ctx, p.Topic)
@@ -104,7 +110,7 @@ func (c *Client) leaders(ctx context.Context, wanted []model.Partition, refused 
 			}
 		}
 		if err != nil {
-			refused[p] = &Error{model.NoNode, p.String(), err}
+			rejected[p] = &Error{model.NoNode, p.String(), err}
 		}
 	}
 	return byNode
@@ -112,7 +118,7 @@ func (c *Client) leaders(ctx context.Context, wanted []model.Partition, refused 
 
 // byTopic calls each for the partitions of every topic.
 func byTopic(parts []model.Partition, each func(topic string, indexes []int32)) {
-	parts = inOrder(slices.Values(parts))
+	parts = sortPartitions(slices.Values(parts))
 	for len(parts) > 0 {
 		n := 1
 		for n < len(parts) && parts[n].Topic == parts[0].Topic {
@@ -127,8 +133,8 @@ func byTopic(parts []model.Partition, each func(topic string, indexes []int32)) 
 	}
 }
 
-// learner is a cluster that can fetch metadata for many topics in one request, as *cluster.Map does.
-type learner interface {
+// metadataCache is a cluster that can fetch metadata for many topics in one request, as *cluster.Map does.
+type metadataCache interface {
 	Metadata(ctx context.Context, names []string, create bool) (*wire.MetadataResponse, error)
 }
 
@@ -137,7 +143,12 @@ func (c *Client) refresh(ctx context.Context, topics []string) {
 	for _, name := range topics {
 		c.c.Forget(name)
 	}
-	if l, ok := c.c.(learner); ok && len(topics) > 1 {
+	c.prefetch(ctx, topics)
+}
+
+// prefetch loads the metadata of several topics into the cluster's cache with one request.
+func (c *Client) prefetch(ctx context.Context, topics []string) {
+	if l, ok := c.c.(metadataCache); ok && len(topics) > 1 {
 		_, _ = l.Metadata(ctx, topics, false) // After an error, each topic is fetched on its own.
 	}
 }
@@ -164,7 +175,7 @@ type Eligible struct{ Leaders, LastKnown []model.NodeID }
 
 // EligibleLeaders returns the ELR of each partition of the named topics, or of all topics.
 func (c *Client) EligibleLeaders(ctx context.Context, topics ...string) (map[model.Partition]Eligible, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeTopicPartitionsRequest()
 	for _, name := range topics {
@@ -173,7 +184,7 @@ func (c *Client) EligibleLeaders(ctx context.Context, topics ...string) (map[mod
 	found := map[model.Partition]Eligible{}
 	var failed Errors
 	for {
-		resp, err := anyOne[*wire.DescribeTopicPartitionsResponse](ctx, c, "topics", req)
+		resp, err := sendToAny[*wire.DescribeTopicPartitionsResponse](ctx, c, "topics", req)
 		if err != nil {
 			return nil, err
 		}
@@ -184,7 +195,7 @@ func (c *Client) EligibleLeaders(ctx context.Context, topics ...string) (map[mod
 			}
 			failed.add(model.NoNode, "topic "+*t.Name, t.ErrorCode, nil)
 			for _, p := range t.Partitions {
-				found[model.Partition{Topic: *t.Name, Index: p.PartitionIndex}] = Eligible{nodes(p.EligibleLeaderReplicas), nodes(p.LastKnownElr)}
+				found[model.Partition{Topic: *t.Name, Index: p.PartitionIndex}] = Eligible{nodeIDs(p.EligibleLeaderReplicas), nodeIDs(p.LastKnownElr)}
 			}
 		}
 		if resp.NextCursor == nil {

@@ -24,13 +24,13 @@ type Overview struct {
 
 // Overview describes the cluster.
 func (c *Client) Overview(ctx context.Context) (Overview, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeClusterRequest()
 	req.IncludeFencedBrokers = true
-	resp, err := anyOne[*wire.DescribeClusterResponse](ctx, c, "cluster", req)
-	if tooOld(err) {
-		return c.oldOverview(ctx)
+	resp, err := sendToAny[*wire.DescribeClusterResponse](ctx, c, "cluster", req)
+	if isUnsupported(err) {
+		return c.overviewFromMetadata(ctx)
 	}
 	if err != nil {
 		return Overview{}, err
@@ -68,32 +68,72 @@ type LogDir struct {
 
 // LogDirs describes the log directories of the given brokers, or of all brokers.
 func (c *Client) LogDirs(ctx context.Context, ids ...model.NodeID) (map[model.NodeID][]LogDir, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	dirs := map[model.NodeID][]LogDir{}
 	req := wire.NewDescribeLogDirsRequest()
 	req.Topics = nil
 	read := func(id model.NodeID, resp *wire.DescribeLogDirsResponse) {
 		for i := range resp.Results {
-			x := &resp.Results[i]
-			d := LogDir{Path: x.LogDir, Total: x.TotalBytes, Free: x.UsableBytes, Bytes: map[model.Partition]int64{}, Err: cluster.Refusal(x.ErrorCode, nil)}
-			for _, t := range x.Topics {
-				for _, p := range t.Partitions {
-					d.Bytes[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] += p.PartitionSize
-				}
-			}
-			dirs[id] = append(dirs[id], d)
+			dirs[id] = append(dirs[id], logDirOf(&resp.Results[i]))
 		}
 	}
 	if len(ids) == 0 {
-		return dirs, everyNode(ctx, c, "log directories", req, read)
+		return dirs, sendToAll(ctx, c, "log directories", req, read)
 	}
-	return dirs, theseNodes(ctx, c, ids, "log directories", req, read)
+	return dirs, sendToNodes(ctx, c, ids, "log directories", req, read)
+}
+
+func logDirOf(r *wire.DescribeLogDirsResponseDescribeLogDirsResult) LogDir {
+	d := LogDir{Path: r.LogDir, Total: r.TotalBytes, Free: r.UsableBytes, Bytes: map[model.Partition]int64{}, Err: cluster.Refusal(r.ErrorCode, nil)}
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			d.Bytes[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] += p.PartitionSize
+		}
+	}
+	return d
+}
+
+// LogDirDetail is a log directory with its state.
+type LogDirDetail struct {
+	LogDir
+	// Cordoned means that the directory receives no new replicas (KIP-1066).
+	Cordoned bool
+	// Future holds the replicas in Bytes that are still being moved here from another directory.
+	Future map[model.Partition]bool
+}
+
+// DescribeLogDirs describes the log directories of one broker in detail. Unlike [Client.LogDirs], it returns an
+// error if the broker denies the request.
+func (c *Client) DescribeLogDirs(ctx context.Context, id model.NodeID) ([]LogDirDetail, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	req := wire.NewDescribeLogDirsRequest()
+	req.Topics = nil
+	var dirs []LogDirDetail
+	var failed Errors
+	err := sendToNode(ctx, c, id, "log directories", req, func(resp *wire.DescribeLogDirsResponse) {
+		failed.add(id, "log directories", resp.ErrorCode, nil)
+		for i := range resp.Results {
+			r := &resp.Results[i]
+			d := LogDirDetail{LogDir: logDirOf(r), Cordoned: r.IsCordoned, Future: map[model.Partition]bool{}}
+			for _, t := range r.Topics {
+				for _, p := range t.Partitions {
+					if p.IsFutureKey {
+						d.Future[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = true
+					}
+				}
+			}
+			dirs = append(dirs, d)
+		}
+	})
+	failed.join(id, err)
+	return dirs, failed.orNil()
 }
 
 // MoveToDir moves replicas to another log directory of the same broker.
 func (c *Client) MoveToDir(ctx context.Context, id model.NodeID, path string, partitions ...model.Partition) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewAlterReplicaLogDirsRequest()
 	d := wire.Extend(&req.Dirs)
@@ -103,7 +143,7 @@ func (c *Client) MoveToDir(ctx context.Context, id model.NodeID, path string, pa
 		t.Name, t.Partitions = topic, indexes
 	})
 	var failed Errors
-	failed.join(id, atNode(ctx, c, id, "move to "+path, req, func(resp *wire.AlterReplicaLogDirsResponse) {
+	failed.join(id, sendToNode(ctx, c, id, "move to "+path, req, func(resp *wire.AlterReplicaLogDirsResponse) {
 		for _, t := range resp.Results {
 			for _, p := range t.Partitions {
 				failed.add(id, model.Partition{Topic: t.TopicName, Index: p.PartitionIndex}.String(), p.ErrorCode, nil)
@@ -116,11 +156,11 @@ func (c *Client) MoveToDir(ctx context.Context, id model.NodeID, path string, pa
 // Reassign starts partition reassignments. Each list of replicas begins with the preferred leader. An empty list
 // cancels the partition's reassignment.
 func (c *Client) Reassign(ctx context.Context, to map[model.Partition][]model.NodeID) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewAlterPartitionReassignmentsRequest()
-	req.TimeoutMs = left(ctx)
-	byTopic(sorted(to), func(topic string, indexes []int32) {
+	req.TimeoutMs = requestTimeoutMs(ctx)
+	byTopic(sortedKeys(to), func(topic string, indexes []int32) {
 		t := wire.Extend(&req.Topics)
 		t.Name = topic
 		for _, i := range indexes {
@@ -131,7 +171,7 @@ func (c *Client) Reassign(ctx context.Context, to map[model.Partition][]model.No
 			}
 		}
 	})
-	resp, err := controlled[*wire.AlterPartitionReassignmentsResponse](ctx, c, "reassignment", req)
+	resp, err := sendToController[*wire.AlterPartitionReassignmentsResponse](ctx, c, "reassignment", req)
 	if err != nil {
 		return err
 	}
@@ -152,11 +192,11 @@ type Reassignment struct {
 
 // Reassignments lists the reassignments in progress.
 func (c *Client) Reassignments(ctx context.Context) (map[model.Partition]Reassignment, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewListPartitionReassignmentsRequest()
-	req.TimeoutMs, req.Topics = left(ctx), nil
-	resp, err := controlled[*wire.ListPartitionReassignmentsResponse](ctx, c, "reassignments", req)
+	req.TimeoutMs, req.Topics = requestTimeoutMs(ctx), nil
+	resp, err := sendToController[*wire.ListPartitionReassignmentsResponse](ctx, c, "reassignments", req)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +205,7 @@ func (c *Client) Reassignments(ctx context.Context) (map[model.Partition]Reassig
 	moving := map[model.Partition]Reassignment{}
 	for _, t := range resp.Topics {
 		for _, p := range t.Partitions {
-			moving[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = Reassignment{nodes(p.Replicas), nodes(p.AddingReplicas), nodes(p.RemovingReplicas)}
+			moving[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = Reassignment{nodeIDs(p.Replicas), nodeIDs(p.AddingReplicas), nodeIDs(p.RemovingReplicas)}
 		}
 	}
 	return moving, failed.orNil()
@@ -183,15 +223,15 @@ func (c *Client) ElectUnclean(ctx context.Context, partitions ...model.Partition
 }
 
 func (c *Client) elect(ctx context.Context, kind int8, partitions []model.Partition) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewElectLeadersRequest()
-	req.TimeoutMs, req.ElectionType, req.TopicPartitions = left(ctx), kind, nil
+	req.TimeoutMs, req.ElectionType, req.TopicPartitions = requestTimeoutMs(ctx), kind, nil
 	byTopic(partitions, func(topic string, indexes []int32) {
 		t := wire.Extend(&req.TopicPartitions)
 		t.Topic, t.Partitions = topic, indexes
 	})
-	resp, err := controlled[*wire.ElectLeadersResponse](ctx, c, "elect leaders", req)
+	resp, err := sendToController[*wire.ElectLeadersResponse](ctx, c, "elect leaders", req)
 	if err != nil {
 		return err
 	}
@@ -209,11 +249,11 @@ func (c *Client) elect(ctx context.Context, kind int8, partitions []model.Partit
 
 // Unregister removes the registration of a broker that will not return.
 func (c *Client) Unregister(ctx context.Context, id model.NodeID) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewUnregisterBrokerRequest()
 	req.BrokerID = int32(id)
-	resp, err := controlled[*wire.UnregisterBrokerResponse](ctx, c, "unregister node "+strconv.Itoa(int(id)), req)
+	resp, err := sendToController[*wire.UnregisterBrokerResponse](ctx, c, "unregister node "+strconv.Itoa(int(id)), req)
 	if err != nil {
 		return err
 	}
@@ -224,12 +264,12 @@ func (c *Client) Unregister(ctx context.Context, id model.NodeID) error {
 
 // UnregisterController removes the registration of a controller that will not return.
 func (c *Client) UnregisterController(ctx context.Context, id model.NodeID) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewUnregisterControllerRequest()
 	req.ControllerID = int32(id)
 	of := "unregister controller " + strconv.Itoa(int(id))
-	resp, err := controlled[*wire.UnregisterControllerResponse](ctx, c, of, req)
+	resp, err := sendToController[*wire.UnregisterControllerResponse](ctx, c, of, req)
 	if err != nil {
 		return err
 	}
@@ -258,13 +298,13 @@ type QuorumNode struct {
 
 // Quorum describes the quorum.
 func (c *Client) Quorum(ctx context.Context) (Quorum, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeQuorumRequest()
 	t := wire.Extend(&req.Topics)
 	t.TopicName = "__cluster_metadata"
 	wire.Extend(&t.Partitions)
-	resp, err := anyOne[*wire.DescribeQuorumResponse](ctx, c, "quorum", req)
+	resp, err := sendToAny[*wire.DescribeQuorumResponse](ctx, c, "quorum", req)
 	if err != nil {
 		return Quorum{}, err
 	}
@@ -284,13 +324,13 @@ func (c *Client) Quorum(ctx context.Context) (Quorum, error) {
 func quorumNodes(states []wire.DescribeQuorumResponseReplicaState) []QuorumNode {
 	var out []QuorumNode
 	for _, s := range states {
-		out = append(out, QuorumNode{model.NodeID(s.ReplicaID), model.UUID(s.ReplicaDirectoryID), model.Offset(s.LogEndOffset), moment(s.LastFetchTimestamp), moment(s.LastCaughtUpTimestamp)})
+		out = append(out, QuorumNode{model.NodeID(s.ReplicaID), model.UUID(s.ReplicaDirectoryID), model.Offset(s.LogEndOffset), timeFromMillis(s.LastFetchTimestamp), timeFromMillis(s.LastCaughtUpTimestamp)})
 	}
 	return out
 }
 
-// moment converts Unix milliseconds to a time, or to the zero time if there are none.
-func moment(millis int64) time.Time {
+// timeFromMillis converts Unix milliseconds to a time, or to the zero time if there are none.
+func timeFromMillis(millis int64) time.Time {
 	if millis <= 0 {
 		return time.Time{}
 	}
@@ -299,10 +339,11 @@ func moment(millis int64) time.Time {
 
 // AddVoter adds a voter to the quorum. listeners maps its controller listener names to host:port.
 func (c *Client) AddVoter(ctx context.Context, id model.NodeID, directory model.UUID, listeners map[string]string) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewAddRaftVoterRequest()
-	req.TimeoutMs, req.VoterID, req.VoterDirectoryID = left(ctx), int32(id), wire.UUID(directory)
+	req.ClusterID = nil // Any other value must match the cluster's id.
+	req.TimeoutMs, req.VoterID, req.VoterDirectoryID = requestTimeoutMs(ctx), int32(id), wire.UUID(directory)
 	of := "voter " + strconv.Itoa(int(id))
 	for name, address := range listeners {
 		host, port, err := net.SplitHostPort(address)
@@ -317,7 +358,7 @@ func (c *Client) AddVoter(ctx context.Context, id model.NodeID, directory model.
 		l.Name, l.Host, l.Port = name, host, uint16(n)
 	}
 	slices.SortFunc(req.Listeners, func(a, b wire.AddRaftVoterRequestListener) int { return strings.Compare(a.Name, b.Name) })
-	resp, err := controlled[*wire.AddRaftVoterResponse](ctx, c, of, req)
+	resp, err := sendToController[*wire.AddRaftVoterResponse](ctx, c, of, req)
 	if err != nil {
 		return err
 	}
@@ -328,12 +369,12 @@ func (c *Client) AddVoter(ctx context.Context, id model.NodeID, directory model.
 
 // RemoveVoter removes a voter from the quorum.
 func (c *Client) RemoveVoter(ctx context.Context, id model.NodeID, directory model.UUID) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewRemoveRaftVoterRequest()
-	req.VoterID, req.VoterDirectoryID = int32(id), wire.UUID(directory)
+	req.ClusterID, req.VoterID, req.VoterDirectoryID = nil, int32(id), wire.UUID(directory)
 	of := "voter " + strconv.Itoa(int(id))
-	resp, err := controlled[*wire.RemoveRaftVoterResponse](ctx, c, of, req)
+	resp, err := sendToController[*wire.RemoveRaftVoterResponse](ctx, c, of, req)
 	if err != nil {
 		return err
 	}
@@ -351,11 +392,11 @@ type Feature struct {
 
 // Features describes the features by their names, such as "metadata.version".
 func (c *Client) Features(ctx context.Context) (map[string]Feature, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "barnabas", "admin"
-	resp, err := anyOne[*wire.ApiVersionsResponse](ctx, c, "features", req)
+	resp, err := sendToAny[*wire.ApiVersionsResponse](ctx, c, "features", req)
 	if err != nil {
 		return nil, err
 	}
@@ -384,10 +425,10 @@ func (c *Client) Downgrade(ctx context.Context, levels map[string]int16) error {
 }
 
 func (c *Client) updateFeatures(ctx context.Context, levels map[string]int16, kind int8) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewUpdateFeaturesRequest()
-	req.TimeoutMs = left(ctx)
+	req.TimeoutMs = requestTimeoutMs(ctx)
 	for name, level := range levels {
 		f := wire.Extend(&req.FeatureUpdates)
 		f.Feature, f.MaxVersionLevel, f.UpgradeType = name, level, kind
@@ -395,7 +436,7 @@ func (c *Client) updateFeatures(ctx context.Context, levels map[string]int16, ki
 	slices.SortFunc(req.FeatureUpdates, func(a, b wire.UpdateFeaturesRequestFeatureUpdateKey) int {
 		return strings.Compare(a.Feature, b.Feature)
 	})
-	resp, err := controlled[*wire.UpdateFeaturesResponse](ctx, c, "features", req)
+	resp, err := sendToController[*wire.UpdateFeaturesResponse](ctx, c, "features", req)
 	if err != nil {
 		return err
 	}

@@ -11,10 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// broken is a broker that knows a topic without a leader, and breaks the connection when it is asked for anything else.
-type broken struct{ asked int }
+// failingBroker is a broker that reports a leaderless topic, and drops the connection on any other request.
+type failingBroker struct{ asked int }
 
-func (b *broken) Do(_ context.Context, req wire.Request) (wire.Response, error) {
+func (b *failingBroker) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 	if _, ok := req.(*wire.MetadataRequest); !ok {
 		b.asked++
 		return nil, io.EOF
@@ -26,12 +26,12 @@ func (b *broken) Do(_ context.Context, req wire.Request) (wire.Response, error) 
 	return resp, nil
 }
 
-func (*broken) Close() error { return nil }
+func (*failingBroker) Close() error { return nil }
 
-// What may pass is an error at once: without that, these calls would go on for a minute.
-func TestOnce(t *testing.T) {
+// A client without retries returns retriable errors at once. Otherwise these calls would take a minute.
+func TestOnceDoesNotRetry(t *testing.T) {
 	t.Parallel()
-	b := new(broken)
+	b := new(failingBroker)
 	m := cluster.New([]string{"castle:9092"}, func(string) cluster.Conn { return b })
 	a := admin.New(m).Once()
 	if _, err := a.Quotas(t.Context()); !errors.Is(err, io.EOF) || b.asked != 1 {

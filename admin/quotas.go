@@ -54,7 +54,7 @@ func (c *Client) QuotasOf(ctx context.Context, e Entity) (map[string]float64, er
 }
 
 func (c *Client) describeQuotas(ctx context.Context, parts Entity, alone bool) ([]Quotas, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeClientQuotasRequest()
 	req.Strict = alone
@@ -65,7 +65,7 @@ func (c *Client) describeQuotas(ctx context.Context, parts Entity, alone bool) (
 			x.MatchType = isDefault
 		}
 	}
-	resp, err := anyOne[*wire.DescribeClientQuotasResponse](ctx, c, "quotas", req)
+	resp, err := sendToAny[*wire.DescribeClientQuotasResponse](ctx, c, "quotas", req)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (c *Client) CheckQuotas(ctx context.Context, e Entity, limits map[string]fl
 }
 
 func (c *Client) alterQuotas(ctx context.Context, e Entity, limits map[string]float64, unset []string, check bool) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewAlterClientQuotasRequest()
 	req.ValidateOnly = check
@@ -119,7 +119,7 @@ func (c *Client) alterQuotas(ctx context.Context, e Entity, limits map[string]fl
 		part := wire.Extend(&x.Entity)
 		part.EntityType, part.EntityName = kind, e[kind]
 	}
-	resp, err := controlled[*wire.AlterClientQuotasResponse](ctx, c, "quotas of "+e.String(), req)
+	resp, err := sendToController[*wire.AlterClientQuotasResponse](ctx, c, "quotas of "+e.String(), req)
 	if err != nil {
 		return err
 	}

@@ -12,12 +12,12 @@ import (
 
 // ShareGroup describes a share group (KIP-932), whose members read the same partitions.
 func (c *Client) ShareGroup(ctx context.Context, group string) (Group, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewShareGroupDescribeRequest()
 	req.GroupIDs = []string{group}
 	of := "group " + group
-	resp, err := coordinated[*wire.ShareGroupDescribeResponse](ctx, c, cluster.OfGroup, group, of, req)
+	resp, err := sendToCoordinator[*wire.ShareGroupDescribeResponse](ctx, c, cluster.OfGroup, group, of, req)
 	if err != nil {
 		return Group{}, err
 	}
@@ -52,13 +52,13 @@ type ShareOffset struct {
 
 // ShareOffsets returns a share group's positions in the partitions that it has consumed.
 func (c *Client) ShareOffsets(ctx context.Context, group string) (map[model.Partition]ShareOffset, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeShareGroupOffsetsRequest()
 	g := wire.Extend(&req.Groups)
 	g.GroupID, g.Topics = group, nil
 	of := "group " + group
-	resp, err := coordinated[*wire.DescribeShareGroupOffsetsResponse](ctx, c, cluster.OfGroup, group, of, req)
+	resp, err := sendToCoordinator[*wire.DescribeShareGroupOffsetsResponse](ctx, c, cluster.OfGroup, group, of, req)
 	if err != nil {
 		return nil, err
 	}
@@ -81,11 +81,11 @@ func (c *Client) ShareOffsets(ctx context.Context, group string) (map[model.Part
 
 // SetShareOffsets sets the start offsets of a share group that has no members.
 func (c *Client) SetShareOffsets(ctx context.Context, group string, start map[model.Partition]model.Offset) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewAlterShareGroupOffsetsRequest()
 	req.GroupID = group
-	byTopic(sorted(start), func(topic string, indexes []int32) {
+	byTopic(sortedKeys(start), func(topic string, indexes []int32) {
 		t := wire.Extend(&req.Topics)
 		t.TopicName = topic
 		for _, i := range indexes {
@@ -94,7 +94,7 @@ func (c *Client) SetShareOffsets(ctx context.Context, group string, start map[mo
 		}
 	})
 	of := "group " + group
-	resp, err := coordinated[*wire.AlterShareGroupOffsetsResponse](ctx, c, cluster.OfGroup, group, of, req)
+	resp, err := sendToCoordinator[*wire.AlterShareGroupOffsetsResponse](ctx, c, cluster.OfGroup, group, of, req)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (c *Client) SetShareOffsets(ctx context.Context, group string, start map[mo
 
 // DeleteShareOffsets deletes the offsets of a share group that has no members, for the given topics.
 func (c *Client) DeleteShareOffsets(ctx context.Context, group string, topics ...string) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDeleteShareGroupOffsetsRequest()
 	req.GroupID = group
@@ -118,7 +118,7 @@ func (c *Client) DeleteShareOffsets(ctx context.Context, group string, topics ..
 		wire.Extend(&req.Topics).TopicName = name
 	}
 	of := "group " + group
-	resp, err := coordinated[*wire.DeleteShareGroupOffsetsResponse](ctx, c, cluster.OfGroup, group, of, req)
+	resp, err := sendToCoordinator[*wire.DeleteShareGroupOffsetsResponse](ctx, c, cluster.OfGroup, group, of, req)
 	if err != nil {
 		return err
 	}

@@ -56,12 +56,12 @@ type Task struct {
 
 // StreamsGroup describes a streams group.
 func (c *Client) StreamsGroup(ctx context.Context, group string) (StreamsGroup, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewStreamsGroupDescribeRequest()
 	req.GroupIDs = []string{group}
 	of := "group " + group
-	resp, err := coordinated[*wire.StreamsGroupDescribeResponse](ctx, c, cluster.OfGroup, group, of, req)
+	resp, err := sendToCoordinator[*wire.StreamsGroupDescribeResponse](ctx, c, cluster.OfGroup, group, of, req)
 	if err != nil {
 		return StreamsGroup{}, err
 	}
@@ -72,11 +72,11 @@ func (c *Client) StreamsGroup(ctx context.Context, group string) (StreamsGroup, 
 	if err := cluster.Refusal(g.ErrorCode, g.ErrorMessage); err != nil {
 		return StreamsGroup{}, &Error{model.NoNode, of, err}
 	}
-	out := StreamsGroup{Group: g.GroupID, State: g.GroupState, Epoch: g.GroupEpoch, Strategy: text(g.AssignorName)}
+	out := StreamsGroup{Group: g.GroupID, State: g.GroupState, Epoch: g.GroupEpoch, Strategy: stringOrEmpty(g.AssignorName)}
 	if g.Topology != nil {
 		out.TopologyEpoch = g.Topology.Epoch
 		for _, s := range g.Topology.Subtopologies {
-			out.Subtopologies = append(out.Subtopologies, Subtopology{s.SubtopologyID, s.SourceTopics, s.RepartitionSinkTopics, madeTopics(s.RepartitionSourceTopics), madeTopics(s.StateChangelogTopics)})
+			out.Subtopologies = append(out.Subtopologies, Subtopology{s.SubtopologyID, s.SourceTopics, s.RepartitionSinkTopics, internalTopics(s.RepartitionSourceTopics), internalTopics(s.StateChangelogTopics)})
 		}
 	}
 	for i := range g.Members {
@@ -87,7 +87,7 @@ func (c *Client) StreamsGroup(ctx context.Context, group string) (StreamsGroup, 
 
 func streamsMember(m *wire.StreamsGroupDescribeResponseMember) StreamsMember {
 	x := StreamsMember{
-		ID: m.MemberID, Instance: text(m.InstanceID), Client: m.ClientID, Host: m.ClientHost, Process: m.ProcessID, Rack: text(m.RackID), Epoch: m.MemberEpoch,
+		ID: m.MemberID, Instance: stringOrEmpty(m.InstanceID), Client: m.ClientID, Host: m.ClientHost, Process: m.ProcessID, Rack: stringOrEmpty(m.RackID), Epoch: m.MemberEpoch,
 		TopologyEpoch: m.TopologyEpoch, Tags: pairs(m.ClientTags), Now: tasks(&m.Assignment), Target: tasks(&m.TargetAssignment),
 	}
 	if e := m.UserEndpoint; e != nil {
@@ -96,7 +96,7 @@ func streamsMember(m *wire.StreamsGroupDescribeResponseMember) StreamsMember {
 	return x
 }
 
-func madeTopics(list []wire.StreamsGroupDescribeResponseTopicInfo) (out []NewTopic) {
+func internalTopics(list []wire.StreamsGroupDescribeResponseTopicInfo) (out []NewTopic) {
 	for _, t := range list {
 		out = append(out, NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.ReplicationFactor, Config: pairs(t.TopicConfigs)})
 	}

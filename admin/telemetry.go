@@ -21,9 +21,9 @@ type Telemetry struct {
 
 // Telemetry fetches the subscription from a broker.
 func (c *Client) Telemetry(ctx context.Context) (Telemetry, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	resp, err := anyOne[*wire.GetTelemetrySubscriptionsResponse](ctx, c, "telemetry", wire.NewGetTelemetrySubscriptionsRequest())
+	resp, err := sendToAny[*wire.GetTelemetrySubscriptionsResponse](ctx, c, "telemetry", wire.NewGetTelemetrySubscriptionsRequest())
 	if err != nil {
 		return Telemetry{}, err
 	}

@@ -33,7 +33,7 @@ type NewToken struct {
 
 // CreateToken creates a delegation token.
 func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewCreateDelegationTokenRequest()
 	req.OwnerPrincipalType, req.OwnerPrincipalName = nil, nil
@@ -46,7 +46,7 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
 		r.PrincipalType, r.PrincipalName = principal(who)
 	}
 	req.MaxLifetimeMs = orBrokers(t.Lifetime)
-	resp, err := controlled[*wire.CreateDelegationTokenResponse](ctx, c, "token", req)
+	resp, err := sendToController[*wire.CreateDelegationTokenResponse](ctx, c, "token", req)
 	if err != nil {
 		return Token{}, err
 	}
@@ -54,46 +54,46 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
 	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
 	return Token{
 		resp.TokenID, resp.Hmac, resp.PrincipalType + ":" + resp.PrincipalName, resp.TokenRequesterPrincipalType + ":" + resp.TokenRequesterPrincipalName, t.Renewers,
-		moment(resp.IssueTimestampMs), moment(resp.ExpiryTimestampMs), moment(resp.MaxTimestampMs),
+		timeFromMillis(resp.IssueTimestampMs), timeFromMillis(resp.ExpiryTimestampMs), timeFromMillis(resp.MaxTimestampMs),
 	}, failed.orNil()
 }
 
 // RenewToken renews a token for the given period, or the broker's default if that is 0, and returns the new expiry
 // time.
 func (c *Client) RenewToken(ctx context.Context, secret []byte, by time.Duration) (time.Time, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewRenewDelegationTokenRequest()
 	req.Hmac, req.RenewPeriodMs = secret, orBrokers(by)
-	resp, err := controlled[*wire.RenewDelegationTokenResponse](ctx, c, "token", req)
+	resp, err := sendToController[*wire.RenewDelegationTokenResponse](ctx, c, "token", req)
 	if err != nil {
 		return time.Time{}, err
 	}
 	var failed Errors
 	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
-	return moment(resp.ExpiryTimestampMs), failed.orNil()
+	return timeFromMillis(resp.ExpiryTimestampMs), failed.orNil()
 }
 
 // ExpireToken makes a token expire after the given period, or immediately if that is 0, and returns the expiry
 // time.
 func (c *Client) ExpireToken(ctx context.Context, secret []byte, after time.Duration) (time.Time, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewExpireDelegationTokenRequest()
 	req.Hmac, req.ExpiryTimePeriodMs = secret, orBrokers(after)
-	resp, err := controlled[*wire.ExpireDelegationTokenResponse](ctx, c, "token", req)
+	resp, err := sendToController[*wire.ExpireDelegationTokenResponse](ctx, c, "token", req)
 	if err != nil {
 		return time.Time{}, err
 	}
 	var failed Errors
 	failed.add(model.NoNode, "token", resp.ErrorCode, nil)
-	return moment(resp.ExpiryTimestampMs), failed.orNil()
+	return timeFromMillis(resp.ExpiryTimestampMs), failed.orNil()
 }
 
 // Tokens lists the tokens that the client may describe, including their secrets, optionally only for the given
 // owners.
 func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeDelegationTokenRequest()
 	req.Owners = nil
@@ -101,7 +101,7 @@ func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) 
 		o := wire.Extend(&req.Owners)
 		o.PrincipalType, o.PrincipalName = principal(who)
 	}
-	resp, err := anyOne[*wire.DescribeDelegationTokenResponse](ctx, c, "tokens", req)
+	resp, err := sendToAny[*wire.DescribeDelegationTokenResponse](ctx, c, "tokens", req)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func (c *Client) Tokens(ctx context.Context, owners ...string) ([]Token, error) 
 		t := &resp.Tokens[i]
 		x := Token{
 			t.TokenID, t.Hmac, t.PrincipalType + ":" + t.PrincipalName, t.TokenRequesterPrincipalType + ":" + t.TokenRequesterPrincipalName, nil,
-			moment(t.IssueTimestamp), moment(t.ExpiryTimestamp), moment(t.MaxTimestamp),
+			timeFromMillis(t.IssueTimestamp), timeFromMillis(t.ExpiryTimestamp), timeFromMillis(t.MaxTimestamp),
 		}
 		for _, r := range t.Renewers {
 			x.Renewers = append(x.Renewers, r.PrincipalType+":"+r.PrincipalName)

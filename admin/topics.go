@@ -52,10 +52,10 @@ func (c *Client) Create(ctx context.Context, topics ...NewTopic) ([]Created, err
 }
 
 func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool) ([]Created, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewCreateTopicsRequest()
-	req.TimeoutMs, req.ValidateOnly = left(ctx), check
+	req.TimeoutMs, req.ValidateOnly = requestTimeoutMs(ctx), check
 	for _, t := range topics {
 		x := wire.Extend(&req.Topics)
 		x.Name, x.NumPartitions, x.ReplicationFactor = t.Name, t.Partitions, t.Replicas
@@ -75,34 +75,34 @@ func (c *Client) createTopics(ctx context.Context, topics []NewTopic, check bool
 			s.Name, s.Value = key, new(t.Config[key])
 		}
 	}
-	if err := c.choose(ctx, req.Topics); err != nil {
+	if err := c.fillInDefaults(ctx, req.Topics); err != nil {
 		return nil, err
 	}
-	resp, err := controlled[*wire.CreateTopicsResponse](ctx, c, "create topics", req)
+	resp, err := sendToController[*wire.CreateTopicsResponse](ctx, c, "create topics", req)
 	if err != nil {
 		return nil, err
 	}
-	var made []Created
+	var created []Created
 	var failed Errors
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		c.c.Forget(t.Name)
 		if t.ErrorCode == int16(wire.None) {
-			asAsked(t, req)
-			made = append(made, Created{strings.Clone(t.Name), model.TopicID(t.TopicID), t.NumPartitions, t.ReplicationFactor})
+			fillInRequested(t, req)
+			created = append(created, Created{strings.Clone(t.Name), model.TopicID(t.TopicID), t.NumPartitions, t.ReplicationFactor})
 		}
 		failed.add(model.NoNode, "topic "+t.Name, t.ErrorCode, t.ErrorMessage)
 	}
-	return made, failed.orNil()
+	return created, failed.orNil()
 }
 
 // DeleteTopics removes topics with all their records.
 func (c *Client) DeleteTopics(ctx context.Context, names ...string) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDeleteTopicsRequest()
-	req.TimeoutMs, req.TopicNames = left(ctx), names
-	resp, err := controlled[*wire.DeleteTopicsResponse](ctx, c, "delete topics", req)
+	req.TimeoutMs, req.TopicNames = requestTimeoutMs(ctx), names
+	resp, err := sendToController[*wire.DeleteTopicsResponse](ctx, c, "delete topics", req)
 	if err != nil {
 		return err
 	}
@@ -119,32 +119,13 @@ func (c *Client) DeleteTopics(ctx context.Context, names ...string) error {
 
 // Topics describes the named topics, or all topics, sorted by name.
 func (c *Client) Topics(ctx context.Context, names ...string) ([]cluster.Topic, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	req := wire.NewMetadataRequest()
-	req.AllowAutoTopicCreation, req.Topics = false, nil
-	for _, name := range names {
-		req.Topics = append(req.Topics, wire.MetadataRequestTopic{Name: &name})
-	}
-	resp, err := anyOne[*wire.MetadataResponse](ctx, c, "topics", req)
+	resp, err := sendToAny[*wire.MetadataResponse](ctx, c, "topics", metadataRequest(names))
 	if err != nil {
 		return nil, err
 	}
-	var topics []cluster.Topic
-	var failed Errors
-	for i := range resp.Topics {
-		t := &resp.Topics[i]
-		if t.Name == nil {
-			continue
-		}
-		if t.ErrorCode != int16(wire.None) {
-			failed.add(model.NoNode, "topic "+*t.Name, t.ErrorCode, nil)
-			continue
-		}
-		topics = append(topics, cluster.TopicOf(t))
-	}
-	slices.SortFunc(topics, func(a, b cluster.Topic) int { return strings.Compare(a.Name, b.Name) })
-	return topics, failed.orNil()
+	return topicsOf(resp)
 }
 
 // AddPartitions increases a topic's partition count to total. Keys may map to other partitions afterwards.
@@ -158,13 +139,13 @@ func (c *Client) CheckPartitions(ctx context.Context, topic string, total int32)
 }
 
 func (c *Client) addPartitions(ctx context.Context, topic string, total int32, check bool) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewCreatePartitionsRequest()
-	req.TimeoutMs, req.ValidateOnly = left(ctx), check
+	req.TimeoutMs, req.ValidateOnly = requestTimeoutMs(ctx), check
 	t := wire.Extend(&req.Topics)
 	t.Name, t.Count, t.Assignments = topic, total, nil
-	resp, err := controlled[*wire.CreatePartitionsResponse](ctx, c, "topic "+topic, req)
+	resp, err := sendToController[*wire.CreatePartitionsResponse](ctx, c, "topic "+topic, req)
 	if err != nil {
 		return err
 	}
@@ -179,12 +160,12 @@ func (c *Client) addPartitions(ctx context.Context, topic string, total int32, c
 // DeleteRecords deletes each partition's records before the given offset; -1 means the high watermark. It returns
 // the new log start offsets.
 func (c *Client) DeleteRecords(ctx context.Context, before map[model.Partition]model.Offset) (map[model.Partition]model.Offset, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	starts := make(map[model.Partition]model.Offset, len(before))
-	err := led(ctx, c, slices.Collect(maps.Keys(before)), func(parts []model.Partition) wire.Request {
+	err := sendToLeaders(ctx, c, slices.Collect(maps.Keys(before)), func(parts []model.Partition) wire.Request {
 		req := wire.NewDeleteRecordsRequest()
-		req.TimeoutMs = left(ctx)
+		req.TimeoutMs = requestTimeoutMs(ctx)
 		byTopic(parts, func(topic string, indexes []int32) {
 			t := wire.Extend(&req.Topics)
 			t.Name = topic
@@ -194,11 +175,11 @@ func (c *Client) DeleteRecords(ctx context.Context, before map[model.Partition]m
 			}
 		})
 		return req
-	}, func(resp *wire.DeleteRecordsResponse, refuse func(model.Partition, int16, *string)) {
+	}, func(resp *wire.DeleteRecordsResponse, reject func(model.Partition, int16, *string)) {
 		for i := range resp.Topics {
 			for _, p := range resp.Topics[i].Partitions {
 				at := model.Partition{Topic: strings.Clone(resp.Topics[i].Name), Index: p.PartitionIndex}
-				refuse(at, p.ErrorCode, nil)
+				reject(at, p.ErrorCode, nil)
 				if p.ErrorCode == int16(wire.None) {
 					starts[at] = model.Offset(p.LowWatermark)
 				}
@@ -210,12 +191,12 @@ func (c *Client) DeleteRecords(ctx context.Context, before map[model.Partition]m
 
 // Starts returns the log start offset of each partition of the topics.
 func (c *Client) Starts(ctx context.Context, topics ...string) (map[model.Partition]model.Offset, error) {
-	return c.offsets(ctx, -2, topics)
+	return c.offsets(ctx, EarliestTimestamp, topics)
 }
 
 // Ends returns the high watermark of each partition of the topics.
 func (c *Client) Ends(ctx context.Context, topics ...string) (map[model.Partition]model.Offset, error) {
-	return c.offsets(ctx, -1, topics)
+	return c.offsets(ctx, LatestTimestamp, topics)
 }
 
 // OffsetsSince returns each partition's first offset with a timestamp at or after a time, or model.NoOffset if
@@ -238,20 +219,20 @@ const (
 	PendingUpload Place = -6
 )
 
-// knownSince returns the first ListOffsets version that supports the value. Older versions treat it as a time.
-func (p Place) knownSince() int16 {
+// minVersion returns the first ListOffsets version that supports the value. Older versions treat it as a time.
+func (p Place) minVersion() int16 {
 	return map[Place]int16{Youngest: 7, LocalStart: 8, TieredEnd: 9, PendingUpload: 11}[p]
 }
 
 // OffsetsAt returns each partition's offset for a special timestamp, or model.NoOffset if there is none.
 func (c *Client) OffsetsAt(ctx context.Context, at Place, topics ...string) (map[model.Partition]model.Offset, error) {
 	oldest := wire.UpTo{Request: wire.NewApiVersionsRequest()} // Newer versions require the client software name.
-	spoken, err := anyOne[*wire.ApiVersionsResponse](ctx, c, "offsets", oldest)
+	versions, err := sendToAny[*wire.ApiVersionsResponse](ctx, c, "offsets", oldest)
 	if err != nil {
 		return nil, err
 	}
-	for _, k := range spoken.ApiKeys {
-		if wire.Key(k.ApiKey) == wire.ListOffsetsKey && k.MaxVersion < at.knownSince() {
+	for _, k := range versions.ApiKeys {
+		if wire.Key(k.ApiKey) == wire.ListOffsetsKey && k.MaxVersion < at.minVersion() {
 			return nil, &Error{model.NoNode, "offsets", fmt.Errorf("the broker does not know that place: %w", wire.UnsupportedVersion)}
 		}
 	}
@@ -260,37 +241,13 @@ func (c *Client) OffsetsAt(ctx context.Context, at Place, topics ...string) (map
 
 // offsets lists offsets for a time in milliseconds or a special timestamp.
 func (c *Client) offsets(ctx context.Context, at int64, topics []string) (map[model.Partition]model.Offset, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	parts, err := c.partitionsOf(ctx, topics)
 	if err != nil {
 		return nil, err
 	}
-	found := make(map[model.Partition]model.Offset, len(parts))
-	err = led(ctx, c, parts, func(parts []model.Partition) wire.Request {
-		req := wire.NewListOffsetsRequest()
-		req.ReplicaID, req.TimeoutMs = -1, left(ctx)
-		byTopic(parts, func(topic string, indexes []int32) {
-			t := wire.Extend(&req.Topics)
-			t.Name = topic
-			for _, i := range indexes {
-				p := wire.Extend(&t.Partitions)
-				p.PartitionIndex, p.Timestamp = i, at
-			}
-		})
-		return req
-	}, func(resp *wire.ListOffsetsResponse, refuse func(model.Partition, int16, *string)) {
-		for i := range resp.Topics {
-			for _, p := range resp.Topics[i].Partitions {
-				at := model.Partition{Topic: strings.Clone(resp.Topics[i].Name), Index: p.PartitionIndex}
-				refuse(at, p.ErrorCode, nil)
-				if p.ErrorCode == int16(wire.None) {
-					found[at] = model.Offset(p.Offset)
-				}
-			}
-		}
-	})
-	return found, err
+	return c.listOffsets(ctx, OffsetQuery{Timestamp: at}, parts)
 }
 
 func int32s(nodes []model.NodeID) []int32 {
@@ -301,7 +258,7 @@ func int32s(nodes []model.NodeID) []int32 {
 	return out
 }
 
-func nodes(ids []int32) []model.NodeID {
+func nodeIDs(ids []int32) []model.NodeID {
 	out := make([]model.NodeID, len(ids))
 	for i, id := range ids {
 		out[i] = model.NodeID(id)

@@ -45,7 +45,7 @@ func (c *Client) Transactions(ctx context.Context, states ...string) ([]Transact
 
 // FindTransactions lists the transactional ids of all coordinators that pass a filter.
 func (c *Client) FindTransactions(ctx context.Context, which TransactionFilter) ([]Transaction, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewListTransactionsRequest()
 	if req.StateFilters = which.States; which.OpenFor > 0 {
@@ -56,7 +56,7 @@ func (c *Client) FindTransactions(ctx context.Context, which TransactionFilter) 
 	}
 	var out []Transaction
 	var failed Errors
-	failed.join(model.NoNode, everyNode(ctx, c, "transactions", req, func(id model.NodeID, resp *wire.ListTransactionsResponse) {
+	failed.join(model.NoNode, sendToAll(ctx, c, "transactions", req, func(id model.NodeID, resp *wire.ListTransactionsResponse) {
 		failed.add(id, "transactions", resp.ErrorCode, nil)
 		for _, s := range resp.UnknownStateFilters {
 			failed = append(failed, &Error{id, "transactions", UnknownState(s)})
@@ -72,12 +72,12 @@ func (c *Client) FindTransactions(ctx context.Context, which TransactionFilter) 
 
 // Transaction describes a transactional id.
 func (c *Client) Transaction(ctx context.Context, id string) (Transaction, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewDescribeTransactionsRequest()
 	req.TransactionalIDs = []string{id}
 	of := "transactional id " + id
-	resp, err := coordinated[*wire.DescribeTransactionsResponse](ctx, c, cluster.OfTransaction, id, of, req)
+	resp, err := sendToCoordinator[*wire.DescribeTransactionsResponse](ctx, c, cluster.OfTransaction, id, of, req)
 	if err != nil {
 		return Transaction{}, err
 	}
@@ -87,7 +87,7 @@ func (c *Client) Transaction(ctx context.Context, id string) (Transaction, error
 	s := &resp.TransactionStates[0]
 	var failed Errors
 	failed.add(model.NoNode, of, s.ErrorCode, nil)
-	t := Transaction{ID: id, State: s.TransactionState, Producer: model.ProducerID(s.ProducerID), Epoch: s.ProducerEpoch, Began: moment(s.TransactionStartTimeMs), Timeout: time.Duration(s.TransactionTimeoutMs) * time.Millisecond}
+	t := Transaction{ID: id, State: s.TransactionState, Producer: model.ProducerID(s.ProducerID), Epoch: s.ProducerEpoch, Began: timeFromMillis(s.TransactionStartTimeMs), Timeout: time.Duration(s.TransactionTimeoutMs) * time.Millisecond}
 	for _, x := range s.Topics {
 		for _, p := range x.Partitions {
 			t.Partitions = append(t.Partitions, model.Partition{Topic: x.Topic, Index: p})
@@ -109,23 +109,23 @@ type ActiveProducer struct {
 
 // Producers describes the active producers of partitions.
 func (c *Client) Producers(ctx context.Context, partitions ...model.Partition) (map[model.Partition][]ActiveProducer, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	out := map[model.Partition][]ActiveProducer{}
-	err := led(ctx, c, partitions, func(parts []model.Partition) wire.Request {
+	err := sendToLeaders(ctx, c, partitions, func(parts []model.Partition) wire.Request {
 		req := wire.NewDescribeProducersRequest()
 		byTopic(parts, func(topic string, indexes []int32) {
 			t := wire.Extend(&req.Topics)
 			t.Name, t.PartitionIndexes = topic, indexes
 		})
 		return req
-	}, func(resp *wire.DescribeProducersResponse, refuse func(model.Partition, int16, *string)) {
+	}, func(resp *wire.DescribeProducersResponse, reject func(model.Partition, int16, *string)) {
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
 				at := model.Partition{Topic: t.Name, Index: p.PartitionIndex}
-				refuse(at, p.ErrorCode, p.ErrorMessage)
+				reject(at, p.ErrorCode, p.ErrorMessage)
 				for _, a := range p.ActiveProducers {
-					out[at] = append(out[at], ActiveProducer{model.ProducerID(a.ProducerID), int16(a.ProducerEpoch), a.LastSequence, moment(a.LastTimestamp), a.CoordinatorEpoch, model.Offset(a.CurrentTxnStartOffset)})
+					out[at] = append(out[at], ActiveProducer{model.ProducerID(a.ProducerID), int16(a.ProducerEpoch), a.LastSequence, timeFromMillis(a.LastTimestamp), a.CoordinatorEpoch, model.Offset(a.CurrentTxnStartOffset)})
 				}
 			}
 		}
@@ -137,14 +137,14 @@ func (c *Client) Producers(ctx context.Context, partitions ...model.Partition) (
 // block read_committed consumers forever. It ignores producers that wrote within silent, which should be the
 // maximum transaction timeout.
 func (c *Client) Hanging(ctx context.Context, silent time.Duration, partitions ...model.Partition) (map[model.Partition][]ActiveProducer, error) {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	found, err := c.Producers(ctx, partitions...)
 	if err != nil {
 		return nil, err
 	}
 	out := map[model.Partition][]ActiveProducer{}
-	for _, p := range sorted(found) {
+	for _, p := range sortedKeys(found) {
 		for _, x := range found[p] {
 			if x.Open == model.NoOffset || time.Since(x.LastWrite) < silent {
 				continue
@@ -176,32 +176,32 @@ func (c *Client) owned(ctx context.Context, p model.Partition, producer model.Pr
 // AbortHanging aborts a hanging transaction in one partition. Using it on a live transaction breaks that
 // transaction's atomicity.
 func (c *Client) AbortHanging(ctx context.Context, p model.Partition, producer ActiveProducer) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	return led(ctx, c, []model.Partition{p}, func([]model.Partition) wire.Request {
+	return sendToLeaders(ctx, c, []model.Partition{p}, func([]model.Partition) wire.Request {
 		req := wire.NewWriteTxnMarkersRequest()
 		m := wire.Extend(&req.Markers)
 		m.ProducerID, m.ProducerEpoch, m.CoordinatorEpoch = int64(producer.ID), producer.Epoch, max(0, producer.CoordinatorEpoch)
 		t := wire.Extend(&m.Topics)
 		t.Name, t.PartitionIndexes = p.Topic, []int32{p.Index}
 		return req
-	}, func(resp *wire.WriteTxnMarkersResponse, refuse func(model.Partition, int16, *string)) {
-		resp.EachError(func(code wire.ErrorCode) { refuse(p, int16(code), nil) })
+	}, func(resp *wire.WriteTxnMarkersResponse, reject func(model.Partition, int16, *string)) {
+		resp.EachError(func(code wire.ErrorCode) { reject(p, int16(code), nil) })
 	})
 }
 
 // Fence fences the producers with the given transactional ids and aborts their open transactions.
 func (c *Client) Fence(ctx context.Context, ids ...string) error {
-	ctx, cancel := bounded(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	var failed Errors
 	for _, id := range ids {
 		req := wire.NewInitProducerIDRequest()
-		req.TransactionalID, req.TransactionTimeoutMs = &id, left(ctx)
+		req.TransactionalID, req.TransactionTimeoutMs = &id, requestTimeoutMs(ctx)
 		of := "transactional id " + id
 		var resp *wire.InitProducerIDResponse
 		err := c.retry(ctx, func() (err error) {
-			if resp, err = coordinated[*wire.InitProducerIDResponse](ctx, c, cluster.OfTransaction, id, of, req); err == nil && wire.ErrorCode(resp.ErrorCode) == wire.ConcurrentTransactions {
+			if resp, err = sendToCoordinator[*wire.InitProducerIDResponse](ctx, c, cluster.OfTransaction, id, of, req); err == nil && wire.ErrorCode(resp.ErrorCode) == wire.ConcurrentTransactions {
 				err = wire.ConcurrentTransactions // The open transaction is being aborted.
 			}
 			return err

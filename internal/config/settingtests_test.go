@@ -54,11 +54,11 @@ func proofs() map[string]string {
 		"broker.TestAuthorizerSettings":      "authorizer.class.name super.users allow.everyone.if.no.acl.found",
 		"broker.TestTLSSettings": "ssl.keystore.type ssl.truststore.type ssl.keystore.location ssl.keystore.key ssl.keystore.certificate.chain ssl.keystore.password ssl.key.password " +
 			"ssl.truststore.location ssl.truststore.certificates ssl.truststore.password ssl.client.auth ssl.enabled.protocols ssl.cipher.suites",
-		"broker.TestProfiles":          "http.pprof",
-		"broker.TestPartitionMetrics":  "metrics.partitions",
-		"config.TestProviders":         "config.providers",
-		"broker.TestLogLevelSetting":   "log.level",
-		"cmd/barnabas.TestFormatOfLog": "log.format",
+		"broker.TestProfiles":         "http.pprof",
+		"broker.TestPartitionMetrics": "metrics.partitions",
+		"config.TestProviders":        "config.providers",
+		"broker.TestLogLevelSetting":  "log.level",
+		"internal/cli.TestLogFormat":  "log.format",
 
 		"broker.TestDirectorySettings":         "log.dir log.dirs metadata.log.dir cordoned.log.dirs",
 		"broker.TestMoveSettings":              "num.replica.alter.log.dirs.threads replica.alter.log.dirs.io.max.bytes.per.second",
@@ -94,7 +94,7 @@ func proofs() map[string]string {
 		"test/simulation.TestNodeLoginSettings":         "sasl.mechanism.inter.broker.protocol sasl.mechanism.controller.protocol",
 		"test/simulation.TestDNSDiscovery":              "cluster.discover",
 		"test/simulation.TestBootstrapWithSeveralNodes": "cluster.bootstrap.expect",
-		"cmd/barnabas.TestGossip":                       "cluster.gossip.listen cluster.gossip.join cluster.gossip.key",
+		"internal/cli.TestGossip":                       "cluster.gossip.listen cluster.gossip.join cluster.gossip.key",
 		"kraft/controller.TestUncleanElection":          "unclean.leader.election.enable",
 
 		"kraft/controller.TestStateTopicSettings": "offsets.topic.num.partitions offsets.topic.replication.factor offsets.topic.segment.bytes " +

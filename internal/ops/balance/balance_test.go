@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// random is a cluster in any state.
-func random(r *rand.Rand) (nodes []Node, parts []Partition) {
+// randomCluster returns a cluster with a random placement.
+func randomCluster(r *rand.Rand) (nodes []Node, parts []Partition) {
 	racks := 1 + r.IntN(4)
 	for i := range 1 + r.IntN(9) {
 		nodes = append(nodes, Node{ID: model.NodeID(i + 1), Rack: fmt.Sprint(r.IntN(racks)), Closed: r.IntN(8) == 0})
@@ -19,7 +19,7 @@ func random(r *rand.Rand) (nodes []Node, parts []Partition) {
 	if r.IntN(2) == 0 {
 		size = 1 << 30
 	}
-	few := 1 + r.IntN(len(nodes)) // Who had everything so far.
+	few := 1 + r.IntN(len(nodes)) // The number of nodes that host all replicas.
 	for i := range r.IntN(120) {
 		p := Partition{Partition: model.Partition{Topic: "a", Index: int32(i)}, Bytes: r.Int64N(size)}
 		for _, n := range r.Perm(few)[:1+r.IntN(min(few, 4))] {
@@ -30,7 +30,7 @@ func random(r *rand.Rand) (nodes []Node, parts []Partition) {
 	return nodes, parts
 }
 
-// apply is how a cluster is after a plan.
+// apply returns the placement after a plan.
 func apply(t *testing.T, parts []Partition, moves []Move) []Partition {
 	t.Helper()
 	parts = slices.Clone(parts)
@@ -49,8 +49,8 @@ func apply(t *testing.T, parts []Partition, moves []Move) []Partition {
 	return parts
 }
 
-// crowded is how close the copies of a partition are: each rack counts with its square.
-func crowded(nodes []Node, p Partition) (sum int) {
+// rackConcentration measures how concentrated a partition's replicas are: the sum of the squares of the replica counts per rack.
+func rackConcentration(nodes []Node, p Partition) (sum int) {
 	racks := map[string]int{}
 	for _, id := range p.Replicas {
 		racks[nodes[id-1].Rack]++
@@ -61,19 +61,19 @@ func crowded(nodes []Node, p Partition) (sum int) {
 	return sum
 }
 
-func copied(moves []Move) (n int) {
+func newReplicas(moves []Move) (n int) {
 	for _, m := range moves {
 		n += len(m.New())
 	}
 	return n
 }
 
-// Whatever the cluster: copies never come closer together, closed nodes get nothing, and nobody has
-// two more than another that he could give one.
+// In any cluster, rack diversity never decreases, closed nodes gain nothing, and no node has two more replicas than a node
+// that it could give one to.
 func TestEven(t *testing.T) {
 	for seed := range uint64(3000) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		nodes, parts := random(r)
+		nodes, parts := randomCluster(r)
 		for i := range parts {
 			if seed%2 == 0 && r.IntN(4) == 0 {
 				parts[i].Traffic = r.Int64N(10 << 20)
@@ -82,7 +82,7 @@ func TestEven(t *testing.T) {
 		moves := Even(nodes, parts)
 		after := apply(t, parts, moves)
 		for i, p := range after {
-			if len(p.Replicas) != len(parts[i].Replicas) || crowded(nodes, p) > crowded(nodes, parts[i]) {
+			if len(p.Replicas) != len(parts[i].Replicas) || rackConcentration(nodes, p) > rackConcentration(nodes, parts[i]) {
 				t.Fatalf("seed %d: %v is on %v, and was on %v", seed, p.Partition, p.Replicas, parts[i].Replicas)
 			}
 		}
@@ -93,14 +93,14 @@ func TestEven(t *testing.T) {
 				}
 			}
 		}
-		w := newWorld(nodes, after)
+		w := newPlacement(nodes, after)
 		for a := range nodes {
 			for b := range nodes {
 				if nodes[a].Closed || nodes[b].Closed {
 					continue
 				}
-				if w.copies[a] > w.copies[b]+1 && len(w.offers(a, b)) > 0 {
-					t.Fatalf("seed %d: node %d has %d copies, and %d has %d", seed, a+1, w.copies[a], b+1, w.copies[b])
+				if w.replicaCounts[a] > w.replicaCounts[b]+1 && len(w.movablePartitions(a, b)) > 0 {
+					t.Fatalf("seed %d: node %d has %d copies, and %d has %d", seed, a+1, w.replicaCounts[a], b+1, w.replicaCounts[b])
 				}
 				for _, p := range after {
 					if w.leads[a] > w.leads[b]+1 && p.Replicas[0] == nodes[a].ID && slices.Contains(p.Replicas, nodes[b].ID) {
@@ -115,17 +115,17 @@ func TestEven(t *testing.T) {
 	}
 }
 
-// Without racks and sizes, no copy moves but those that nodes have too many of.
+// Without racks and sizes, only surplus replicas move.
 func TestEvenMovesFew(t *testing.T) {
 	for seed := range uint64(1000) {
-		nodes, parts := random(rand.New(rand.NewPCG(seed, 2)))
+		nodes, parts := randomCluster(rand.New(rand.NewPCG(seed, 2)))
 		for i := range nodes {
 			nodes[i].Rack, nodes[i].Closed = "", false
 		}
 		for i := range parts {
 			parts[i].Bytes = 0
 		}
-		before := newWorld(nodes, parts).copies
+		before := newPlacement(nodes, parts).replicaCounts
 		slices.SortFunc(before, func(a, b int) int { return b - a })
 		total, want := 0, 0
 		for _, n := range before {
@@ -138,13 +138,13 @@ func TestEvenMovesFew(t *testing.T) {
 			}
 			want += max(0, n-fair)
 		}
-		if got := copied(Even(nodes, parts)); got != want {
+		if got := newReplicas(Even(nodes, parts)); got != want {
 			t.Fatalf("seed %d: %d copies moved, %d needed", seed, got, want)
 		}
 	}
 }
 
-// A few large partitions on one node go to different ones.
+// A few large partitions on one node are spread over several nodes.
 func TestEvenBytes(t *testing.T) {
 	nodes := []Node{{ID: 1}, {ID: 2}, {ID: 3}}
 	var parts []Partition
@@ -156,14 +156,14 @@ func TestEvenBytes(t *testing.T) {
 		parts = append(parts, p)
 	}
 	moves := Even(nodes, parts)
-	w := newWorld(nodes, apply(t, parts, moves))
-	if most := slices.Max(w.bytes); most > 4<<30+1<<20 || slices.Max(w.copies) != 10 || copied(moves) > 12 {
-		t.Errorf("bytes %v, copies %v, %d copied", w.bytes, w.copies, copied(moves))
+	w := newPlacement(nodes, apply(t, parts, moves))
+	if most := slices.Max(w.bytes); most > 4<<30+1<<20 || slices.Max(w.replicaCounts) != 10 || newReplicas(moves) > 12 {
+		t.Errorf("bytes %v, copies %v, %d copied", w.bytes, w.replicaCounts, newReplicas(moves))
 	}
 }
 
-// Three busy partitions that one node leads go to different ones: without a copy where all have
-// one, and not at all where it is not worth it, or disks would be uneven.
+// Busy partitions with one leader are spread out. No data moves if every node has a replica, and nothing moves if the gain
+// is small or disk usage would become uneven.
 func TestEvenTraffic(t *testing.T) {
 	f := func(replicas int, traffic int64, sizes [3]int64, wantLeaders, wantCopied int) {
 		t.Helper()
@@ -184,8 +184,8 @@ func TestEvenTraffic(t *testing.T) {
 		for _, p := range apply(t, parts, moves)[:3] {
 			leaders[p.Replicas[0]] = true
 		}
-		if len(leaders) != wantLeaders || copied(moves) != wantCopied {
-			t.Errorf("led by %v, %d copied", leaders, copied(moves))
+		if len(leaders) != wantLeaders || newReplicas(moves) != wantCopied {
+			t.Errorf("led by %v, %d copied", leaders, newReplicas(moves))
 		}
 	}
 	f(1, 1<<20, [3]int64{95, 98, 107}, 3, 4)
@@ -194,18 +194,17 @@ func TestEvenTraffic(t *testing.T) {
 	f(1, 1<<20, [3]int64{0, 0, 300}, 1, 0)
 }
 
-// What a node has goes elsewhere, to other racks if it can be; what has nowhere to go stays, and
-// is led by another.
+// A node's replicas move to other nodes, preferably in other racks. A replica without a target stays but loses leadership.
 func TestDrain(t *testing.T) {
 	for seed := range uint64(2000) {
-		nodes, parts := random(rand.New(rand.NewPCG(seed, 3)))
-		fewer := seed%2 == 0
-		moves, stay := Drain(nodes, parts, 1, fewer)
+		nodes, parts := randomCluster(rand.New(rand.NewPCG(seed, 3)))
+		dropReplicas := seed%2 == 0
+		moves, stay := Drain(nodes, parts, 1, dropReplicas)
 		nodes[0].Closed = true
 		left := 0
 		for i, p := range apply(t, parts, moves) {
 			if !slices.Contains(p.Replicas, 1) {
-				if len(p.Replicas) < len(parts[i].Replicas) && !fewer {
+				if len(p.Replicas) < len(parts[i].Replicas) && !dropReplicas {
 					t.Fatalf("seed %d: %v has fewer copies", seed, p.Partition)
 				}
 				continue
@@ -213,7 +212,7 @@ func TestDrain(t *testing.T) {
 			left++
 			for _, n := range nodes {
 				others := slices.DeleteFunc(slices.Clone(p.Replicas), func(id model.NodeID) bool { return nodes[id-1].Closed })
-				if !n.Closed && !slices.Contains(p.Replicas, n.ID) || p.Replicas[0] == 1 && len(others) > 0 || fewer && len(p.Replicas) > 1 {
+				if !n.Closed && !slices.Contains(p.Replicas, n.ID) || p.Replicas[0] == 1 && len(others) > 0 || dropReplicas && len(p.Replicas) > 1 {
 					t.Fatalf("seed %d: %v stays on %v, and there is node %d", seed, p.Partition, p.Replicas, n.ID)
 				}
 			}
@@ -224,7 +223,7 @@ func TestDrain(t *testing.T) {
 	}
 }
 
-// A large cluster that got ten nodes more is planned at once.
+// This benchmark plans for a large cluster that has gained ten nodes.
 func BenchmarkEven(b *testing.B) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var nodes []Node

@@ -8,25 +8,25 @@ import (
 // Even balances replicas, bytes, leaders and traffic across the open nodes, with as few replica moves as possible.
 // Replicas on closed nodes stay there.
 func Even(nodes []Node, parts []Partition) []Move {
-	w := newWorld(nodes, parts)
-	w.spread()
+	w := newPlacement(nodes, parts)
+	w.spreadOverRacks()
 	// A swap for traffic does not undo the earlier steps, but may let them make more progress.
-	for again := true; again; again = w.evenWritten() {
-		w.even(w.copies, w.movable, w.move)
+	for again := true; again; again = w.evenReplicaTraffic() {
+		w.even(w.replicaCounts, w.movable, w.move)
 		w.evenBytes()
 	}
-	for again := true; again; again = w.evenLed() {
+	for again := true; again; again = w.evenLeaderTraffic() {
 		w.evenLeaders()
 	}
 	return w.moves()
 }
 
-// spread moves replicas to racks that hold fewer replicas of their partition.
-func (w *world) spread() {
+// spreadOverRacks moves replicas to racks that hold fewer replicas of their partition.
+func (w *placement) spreadOverRacks() {
 	for p := range w.parts {
 		for at := 0; at < len(w.parts[p].nodes); at++ {
 			from := w.parts[p].nodes[at]
-			if to := w.heir(p, from); !w.nodes[from].Closed && to >= 0 && w.near(p, to, from) < w.near(p, from, from) {
+			if to := w.replacementNode(p, from); !w.nodes[from].Closed && to >= 0 && w.replicasInRack(p, to, from) < w.replicasInRack(p, from, from) {
 				w.move(p, from, to)
 				at = -1 // Other replicas may be movable now. Each move improves the spread, so this terminates.
 			}
@@ -35,9 +35,9 @@ func (w *world) spread() {
 }
 
 // movable returns a partition whose replica may move between two nodes and that is not excluded by not, or -1.
-func (w *world) movable(from, to int, not []int) int {
-	for _, p := range w.has[from] {
-		if w.may(p, from, to) && !slices.Contains(not, p) {
+func (w *placement) movable(from, to int, not []int) int {
+	for _, p := range w.hosted[from] {
+		if w.mayMove(p, from, to) && !slices.Contains(not, p) {
 			return p
 		}
 	}
@@ -49,28 +49,28 @@ type step struct{ part, from, to int }
 
 // even balances a load until no node has two more than a node it could give to, directly or through others. find
 // returns what could move between two nodes, and give moves it.
-func (w *world) even(load []int, find func(from, to int, not []int) int, give func(p, from, to int)) {
+func (w *placement) even(load []int, find func(from, to int, not []int) int, give func(p, from, to int)) {
 	for moved := true; moved; {
 		moved = false
-		content := make([]bool, len(w.nodes)) // Nodes that have no node to give to.
-		for from := w.fullest(load, content); from >= 0; from = w.fullest(load, content) {
+		settled := make([]bool, len(w.nodes)) // Nodes that have no node to give to.
+		for from := w.mostLoaded(load, settled); from >= 0; from = w.mostLoaded(load, settled) {
 			path, reached := w.path(load, from, find)
 			for _, s := range path {
 				give(s.part, s.from, s.to)
 				moved = true
 			}
 			for _, n := range reached { // A reachable node with no higher load would find no path either.
-				content[n] = content[n] || load[n] <= load[from]
+				settled[n] = settled[n] || load[n] <= load[from]
 			}
 		}
 	}
 }
 
-// fullest returns the most loaded open node that is not content, or -1.
-func (w *world) fullest(load []int, content []bool) int {
+// mostLoaded returns the most loaded open node that is not content, or -1.
+func (w *placement) mostLoaded(load []int, settled []bool) int {
 	best := -1
 	for n := range w.nodes {
-		if !w.nodes[n].Closed && !content[n] && (best < 0 || load[n] > load[best]) {
+		if !w.nodes[n].Closed && !settled[n] && (best < 0 || load[n] > load[best]) {
 			best = n
 		}
 	}
@@ -80,7 +80,7 @@ func (w *world) fullest(load []int, content []bool) int {
 // path finds the shortest chain of moves from a node to one whose load is at least two lower, trying the least
 // loaded first. No partition appears twice, so the steps do not conflict. If there is no path, it returns the
 // reachable nodes.
-func (w *world) path(load []int, from int, find func(from, to int, not []int) int) (path []step, reached []int) {
+func (w *placement) path(load []int, from int, find func(from, to int, not []int) int) (path []step, reached []int) {
 	var rest []int // Not reached yet.
 	for n := range w.nodes {
 		if n != from && !w.nodes[n].Closed {
@@ -119,32 +119,32 @@ func (w *world) path(load []int, from int, find func(from, to int, not []int) in
 }
 
 // evenLeaders balances preferred leaders by reordering replicas, which moves no data.
-func (w *world) evenLeaders() {
+func (w *placement) evenLeaders() {
 	w.even(w.leads, func(from, to int, not []int) int {
-		for _, p := range w.has[from] {
-			if w.mayLead(p, from, to) && !slices.Contains(not, p) {
+		for _, p := range w.hosted[from] {
+			if w.mayMoveLeadership(p, from, to) && !slices.Contains(not, p) {
 				return p
 			}
 		}
 		return -1
-	}, func(p, _, to int) { w.prefer(p, to) })
+	}, func(p, _, to int) { w.setPreferredLeader(p, to) })
 }
 
-// worth sets the tolerated byte difference between two nodes, as a divisor of the average. A closer balance would
+// byteToleranceDivisor sets the tolerated byte difference between two nodes, as a divisor of the average. A closer balance would
 // not be worth the extra moves.
-const worth = 10
+const byteToleranceDivisor = 10
 
 // evenBytes balances disk usage by swapping large replicas for small ones.
-func (w *world) evenBytes() {
+func (w *placement) evenBytes() {
 	open := w.open()
-	slack := mean(w.bytes, open) / worth
-	for w.exchange(open, slack) {
+	slack := mean(w.bytes, open) / byteToleranceDivisor
+	for w.swapBestPair(open, slack) {
 	}
 }
 
-// exchange makes the best swap between the fullest and emptiest nodes that have one. It returns false if no swap
+// swapBestPair makes the best swap between the fullest and emptiest nodes that have one. It returns false if no swap
 // helps.
-func (w *world) exchange(open []int, slack int64) bool {
+func (w *placement) swapBestPair(open []int, slack int64) bool {
 	slices.SortStableFunc(open, func(a, b int) int { return cmp.Compare(w.bytes[b], w.bytes[a]) })
 	for _, from := range open {
 		for _, to := range slices.Backward(open) {
@@ -152,7 +152,7 @@ func (w *world) exchange(open []int, slack int64) bool {
 			if gap <= slack {
 				break
 			}
-			give, take := w.trade(from, to, gap, slack)
+			give, take := w.findByteSwap(from, to, gap, slack)
 			if give < 0 {
 				continue
 			}
@@ -166,15 +166,15 @@ func (w *world) exchange(open []int, slack int64) bool {
 	return false
 }
 
-// trade picks a replica to give and one to take in return to narrow the gap between two nodes. It prefers the
+// findByteSwap picks a replica to give and one to take in return to narrow the gap between two nodes. It prefers the
 // smallest one to take that closes at least half the gap, and otherwise the pair that closes the most. Moving less
 // than half the slack is not worthwhile. A node that has more replicas takes none back.
-func (w *world) trade(from, to int, gap, slack int64) (give, take int) {
+func (w *placement) findByteSwap(from, to int, gap, slack int64) (give, take int) {
 	bySize := func(a, b int) int { return cmp.Compare(w.parts[a].bytes, w.parts[b].bytes) }
-	offers, wants := w.offers(from, to), w.offers(to, from)
+	offers, wants := w.movablePartitions(from, to), w.movablePartitions(to, from)
 	slices.SortFunc(offers, bySize)
 	slices.SortFunc(wants, bySize)
-	if w.copies[from] > w.copies[to] {
+	if w.replicaCounts[from] > w.replicaCounts[to] {
 		wants = []int{-1}
 	}
 	give, take = -1, -1
@@ -202,10 +202,10 @@ func (w *world) trade(from, to int, gap, slack int64) (give, take int) {
 
 func abs(n int64) int64 { return max(n, -n) }
 
-// offers returns the partitions whose replicas may move from one node to another.
-func (w *world) offers(from, to int) (out []int) {
-	for _, p := range w.has[from] {
-		if w.may(p, from, to) {
+// movablePartitions returns the partitions whose replicas may move from one node to another.
+func (w *placement) movablePartitions(from, to int) (out []int) {
+	for _, p := range w.hosted[from] {
+		if w.mayMove(p, from, to) {
 			out = append(out, p)
 		}
 	}

@@ -10,45 +10,45 @@ import (
 // consumers.
 
 const (
-	// trafficWorth is like [worth] but more tolerant, because traffic changes from hour to hour.
-	trafficWorth = 5
-	// leastTraffic is a difference in bytes per second that is always tolerated, because it is negligible.
-	leastTraffic = 100 << 10
+	// trafficToleranceDivisor is like [worth] but more tolerant, because traffic changes from hour to hour.
+	trafficToleranceDivisor = 5
+	// negligibleTraffic is a difference in bytes per second that is always tolerated, because it is negligible.
+	negligibleTraffic = 100 << 10
 	// maxBusy is how many of a node's busiest partitions are tried against each partition of another node.
 	maxBusy = 32
 )
 
-// goods describes what nodes swap to balance traffic: replicas or leaderships.
-type goods struct {
+// swapRules describes what nodes swap to balance traffic: replicas or leaderships.
+type swapRules struct {
 	holders func(p part) []int
 	offers  func(from, to int) []int
 	// fits reports which swaps between two nodes do no other harm.
-	fits func(from, to int) func(give, take int) bool
-	hand func(p, from, to int)
+	fits     func(from, to int) func(give, take int) bool
+	transfer func(p, from, to int)
 }
 
-// evenWritten swaps busy replicas for quiet ones and reports whether it swapped any.
-func (w *world) evenWritten() bool {
-	return w.evenTraffic(goods{holders: func(p part) []int { return p.nodes }, offers: w.offers, fits: w.keepsBytes, hand: w.move})
+// evenReplicaTraffic swaps busy replicas for quiet ones and reports whether it swapped any.
+func (w *placement) evenReplicaTraffic() bool {
+	return w.evenTraffic(swapRules{holders: func(p part) []int { return p.nodes }, offers: w.movablePartitions, fits: w.keepsBytes, transfer: w.move})
 }
 
-// evenLed is evenWritten for leaderships, which moves no data.
-func (w *world) evenLed() bool {
-	return w.evenTraffic(goods{
+// evenLeaderTraffic is evenReplicaTraffic for leaderships, which moves no data.
+func (w *placement) evenLeaderTraffic() bool {
+	return w.evenTraffic(swapRules{
 		holders: func(p part) []int { return p.nodes[:min(1, len(p.nodes))] },
 		offers: func(from, to int) []int {
-			return slices.DeleteFunc(slices.Clone(w.has[from]), func(p int) bool { return !w.mayLead(p, from, to) })
+			return slices.DeleteFunc(slices.Clone(w.hosted[from]), func(p int) bool { return !w.mayMoveLeadership(p, from, to) })
 		},
-		fits: func(_, _ int) func(_, _ int) bool { return func(_, _ int) bool { return true } },
-		hand: func(p, _, to int) { w.prefer(p, to) },
+		fits:     func(_, _ int) func(_, _ int) bool { return func(_, _ int) bool { return true } },
+		transfer: func(p, _, to int) { w.setPreferredLeader(p, to) },
 	})
 }
 
 // keepsBytes allows swaps that do not widen the byte gap between two nodes, or that leave all nodes within
 // tolerance. A full disk is worse than a busy one.
-func (w *world) keepsBytes(from, to int) func(give, take int) bool {
+func (w *placement) keepsBytes(from, to int) func(give, take int) bool {
 	open := w.open()
-	slack := mean(w.bytes, open) / worth
+	slack := mean(w.bytes, open) / byteToleranceDivisor
 	least := (w.bytes[from] + w.bytes[to]) / 2 // Their midpoint, which no swap changes.
 	most := least
 	for _, n := range open {
@@ -64,15 +64,15 @@ func (w *world) keepsBytes(from, to int) func(give, take int) bool {
 }
 
 // evenTraffic swaps until no swap helps, and reports whether it made any.
-func (w *world) evenTraffic(g goods) (changed bool) {
-	for w.round(g) {
+func (w *placement) evenTraffic(g swapRules) (changed bool) {
+	for w.swapRound(g) {
 		changed = true
 	}
 	return changed
 }
 
-// round lets each node, busiest first, make one swap with the quietest node that offers one.
-func (w *world) round(g goods) (changed bool) {
+// swapRound lets each node, busiest first, make one swap with the quietest node that offers one.
+func (w *placement) swapRound(g swapRules) (changed bool) {
 	load := make([]int64, len(w.nodes))
 	for _, p := range w.parts {
 		for _, n := range g.holders(p) {
@@ -80,7 +80,7 @@ func (w *world) round(g goods) (changed bool) {
 		}
 	}
 	open := w.open()
-	slack := max(mean(load, open)/trafficWorth, leastTraffic)
+	slack := max(mean(load, open)/trafficToleranceDivisor, negligibleTraffic)
 	byLoad := func(a, b int) int { return cmp.Compare(load[a], load[b]) }
 	for _, from := range slices.Backward(slices.SortedStableFunc(slices.Values(open), byLoad)) {
 		slices.SortStableFunc(open, byLoad)
@@ -89,9 +89,9 @@ func (w *world) round(g goods) (changed bool) {
 			if gap <= slack {
 				break
 			}
-			if give, take := w.barter(g, from, to, gap); give >= 0 {
-				g.hand(give, from, to)
-				g.hand(take, to, from)
+			if give, take := w.findTrafficSwap(g, from, to, gap); give >= 0 {
+				g.transfer(give, from, to)
+				g.transfer(take, to, from)
 				by := w.parts[give].traffic - w.parts[take].traffic
 				load[from], load[to], changed = load[from]-by, load[to]+by, true
 				break
@@ -101,10 +101,10 @@ func (w *world) round(g goods) (changed bool) {
 	return changed
 }
 
-// barter finds the swap that closes most of the traffic gap between two nodes, or returns -1. It must close a
+// findTrafficSwap finds the swap that closes most of the traffic gap between two nodes, or returns -1. It must close a
 // thousandth of the gap and a fifth of the busier partition's traffic, so that similar partitions do not trade
 // places in every plan.
-func (w *world) barter(g goods, from, to int, gap int64) (give, take int) {
+func (w *placement) findTrafficSwap(g swapRules, from, to int, gap int64) (give, take int) {
 	busiest := func(a, b int) int { return cmp.Or(cmp.Compare(w.parts[b].traffic, w.parts[a].traffic), a-b) }
 	offers := slices.Compact(slices.SortedFunc(slices.Values(g.offers(from, to)), busiest))
 	wants, fits := g.offers(to, from), g.fits(from, to)
@@ -113,7 +113,7 @@ func (w *world) barter(g goods, from, to int, gap int64) (give, take int) {
 	for _, offer := range offers[:min(len(offers), maxBusy)] {
 		for _, want := range wants {
 			l := abs(gap - 2*(w.parts[offer].traffic-w.parts[want].traffic))
-			if l < left && gap-l > w.parts[offer].traffic/trafficWorth && fits(offer, want) {
+			if l < left && gap-l > w.parts[offer].traffic/trafficToleranceDivisor && fits(offer, want) {
 				give, take, left = offer, want, l
 			}
 		}

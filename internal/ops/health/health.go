@@ -15,6 +15,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -62,6 +63,29 @@ type Node struct {
 	LogDirs []LogDir `json:"logDirs,omitempty"`
 }
 
+// State describes a node's state in a few words, such as "up, drained".
+func (n *Node) State(now time.Time) string {
+	state := "up"
+	if n.Fenced {
+		state = "away"
+	}
+	for _, s := range []DirState{DirFull, DirStalled, DirOffline} {
+		if slices.ContainsFunc(n.LogDirs, func(d LogDir) bool { return d.State == s }) {
+			state += ", disk " + string(s)
+		}
+	}
+	if slices.ContainsFunc(n.LogDirs, func(d LogDir) bool { return d.DamagedPartitions > 0 }) {
+		state += ", damaged logs"
+	}
+	if n.Drained {
+		state += ", drained"
+	}
+	if n.Maintenance != nil {
+		state += ", maintenance for " + phrase.Duration(n.Maintenance.Sub(now))
+	}
+	return state
+}
+
 // Roles counts a node's replicas by their role in a chain.
 type Roles struct {
 	Solo   int `json:"solo"`
@@ -94,7 +118,7 @@ const (
 func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, error) {
 	q := wire.NewMetadataRequest()
 	q.Topics, q.AllowAutoTopicCreation = nil, false // Nil requests all topics.
-	meta, err := ask[*wire.MetadataResponse](ctx, b, q)
+	meta, err := cluster.Ask[*wire.MetadataResponse](ctx, b, q)
 	if err != nil {
 		return nil, err
 	}
@@ -105,14 +129,14 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 	if h.Nodes, err = Nodes(ctx, b, now); err != nil {
 		return nil, err
 	}
-	if err := h.askSecure(ctx, b); err != nil {
+	if err := h.readSecureStep(ctx, b); err != nil {
 		return nil, err
 	}
 	chained, err := chainedTopics(ctx, b, meta.Topics)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.askController(ctx, b); err != nil {
+	if err := h.readControllerState(ctx, b); err != nil {
 		return nil, err
 	}
 	for i := range meta.Topics {
@@ -121,24 +145,11 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 			h.countRoles(&meta.Topics[i])
 		}
 	}
-	h.judge()
+	h.findProblems()
 	return h, nil
 }
 
-// ask sends a request and returns the response as its concrete type.
-func ask[R wire.Response](ctx context.Context, b cluster.Broker, q wire.Request) (answer R, _ error) {
-	r, err := b.Do(ctx, q)
-	if err != nil {
-		return answer, err
-	}
-	answer, ok := r.(R)
-	if !ok {
-		return answer, fmt.Errorf("%s answered by %T", q.Key(), r)
-	}
-	return answer, nil
-}
-
-func refusal(what string, code int16) error {
+func responseError(what string, code int16) error {
 	if code == 0 {
 		return nil
 	}
@@ -149,14 +160,14 @@ func refusal(what string, code int16) error {
 func Nodes(ctx context.Context, b cluster.Broker, now time.Time) ([]*Node, error) {
 	q := wire.NewDescribeClusterRequest()
 	q.IncludeFencedBrokers = true
-	r, err := ask[*wire.DescribeClusterResponse](ctx, b, q)
+	r, err := cluster.Ask[*wire.DescribeClusterResponse](ctx, b, q)
 	if err == nil {
-		err = refusal("describe cluster", r.ErrorCode)
+		err = responseError("describe cluster", r.ErrorCode)
 	}
 	if err != nil {
 		return nil, err
 	}
-	settings, err := defaults(ctx, b)
+	settings, err := nodeLists(ctx, b)
 	if err != nil {
 		return nil, err
 	}
@@ -180,19 +191,19 @@ func Nodes(ctx context.Context, b cluster.Broker, now time.Time) ([]*Node, error
 	return nodes, nil
 }
 
-// defaults returns the cluster-wide Drained and Maintenance lists.
-func defaults(ctx context.Context, b cluster.Broker) (map[string][]string, error) {
+// nodeLists returns the cluster-wide Drained and Maintenance lists.
+func nodeLists(ctx context.Context, b cluster.Broker) (map[string][]string, error) {
 	const broker = 4 // An empty resource name selects the cluster-wide defaults.
 	q := wire.NewDescribeConfigsRequest()
 	x := wire.Extend(&q.Resources)
 	x.ResourceType, x.ConfigurationKeys = broker, []string{Drained, Maintenance}
-	r, err := ask[*wire.DescribeConfigsResponse](ctx, b, q)
+	r, err := cluster.Ask[*wire.DescribeConfigsResponse](ctx, b, q)
 	if err != nil {
 		return nil, err
 	}
 	out := map[string][]string{}
 	for _, of := range r.Results {
-		if err := refusal("describe the settings of all brokers", of.ErrorCode); err != nil {
+		if err := responseError("describe the settings of all brokers", of.ErrorCode); err != nil {
 			return nil, err
 		}
 		for _, c := range of.Configs {
@@ -216,11 +227,11 @@ func (h *Cluster) Node(id int32) *Node {
 	return &Node{}
 }
 
-// askSecure determines whether nodes authenticate each other with the cluster key.
-func (h *Cluster) askSecure(ctx context.Context, b cluster.Broker) error {
+// readSecureStep determines whether nodes authenticate each other with the cluster key.
+func (h *Cluster) readSecureStep(ctx context.Context, b cluster.Broker) error {
 	q := wire.NewApiVersionsRequest()
 	q.ClientSoftwareName, q.ClientSoftwareVersion = "barnabas", "health"
-	r, err := ask[*wire.ApiVersionsResponse](ctx, b, q)
+	r, err := cluster.Ask[*wire.ApiVersionsResponse](ctx, b, q)
 	if err != nil {
 		return err
 	}
@@ -235,30 +246,30 @@ func (h *Cluster) askSecure(ctx context.Context, b cluster.Broker) error {
 // IsSecured reports whether every node must authenticate with the cluster key.
 func (h *Cluster) IsSecured() bool { return h.Secure == clustertls.RejectPlain.String() }
 
-// controllerPatience is the timeout for the controller's responses. A failover, if one is possible, takes less.
-const controllerPatience = 5 * time.Second
+// controllerTimeout is the timeout for the controller's responses. A failover, if one is possible, takes less.
+const controllerTimeout = 5 * time.Second
 
-// askController fetches what only the active controller knows. A missing controller is not an error: the rest of
+// readControllerState fetches what only the active controller knows. A missing controller is not an error: the rest of
 // the report matters most when a majority of voters is down.
-func (h *Cluster) askController(ctx context.Context, b cluster.Broker) error {
-	soon, cancel := context.WithTimeout(ctx, controllerPatience)
+func (h *Cluster) readControllerState(ctx context.Context, b cluster.Broker) error {
+	bounded, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
-	err := h.askQuorum(soon, b)
+	err := h.readQuorum(bounded, b)
 	if err == nil {
-		err = h.askMoving(soon, b)
+		err = h.readReassignments(bounded, b)
 	}
-	if err != nil && ctx.Err() == nil && (soon.Err() != nil || cluster.Retriable(err)) {
+	if err != nil && ctx.Err() == nil && (bounded.Err() != nil || cluster.Retriable(err)) {
 		h.Controller = model.NoNode
 		return nil
 	}
 	return err
 }
 
-// askMoving counts the partitions being reassigned.
-func (h *Cluster) askMoving(ctx context.Context, b cluster.Broker) error {
-	moving, err := ask[*wire.ListPartitionReassignmentsResponse](ctx, b, wire.NewListPartitionReassignmentsRequest())
+// readReassignments counts the partitions being reassigned.
+func (h *Cluster) readReassignments(ctx context.Context, b cluster.Broker) error {
+	moving, err := cluster.Ask[*wire.ListPartitionReassignmentsResponse](ctx, b, wire.NewListPartitionReassignmentsRequest())
 	if err == nil {
-		err = refusal("list reassignments", moving.ErrorCode)
+		err = responseError("list reassignments", moving.ErrorCode)
 	}
 	if err != nil {
 		return err
@@ -269,8 +280,8 @@ func (h *Cluster) askMoving(ctx context.Context, b cluster.Broker) error {
 	return nil
 }
 
-// askQuorum records the metadata quorum's leader, voters and lag.
-func (h *Cluster) askQuorum(ctx context.Context, b cluster.Broker) error {
+// readQuorum records the metadata quorum's leader, voters and lag.
+func (h *Cluster) readQuorum(ctx context.Context, b cluster.Broker) error {
 	p, err := h.Quorum(ctx, b)
 	if err != nil {
 		return err
@@ -296,9 +307,9 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	t := wire.Extend(&q.Topics)
 	t.TopicName = "__cluster_metadata"
 	wire.Extend(&t.Partitions).PartitionIndex = 0
-	r, err := ask[*wire.DescribeQuorumResponse](ctx, b, q)
+	r, err := cluster.Ask[*wire.DescribeQuorumResponse](ctx, b, q)
 	if err == nil {
-		err = refusal("describe quorum", r.ErrorCode)
+		err = responseError("describe quorum", r.ErrorCode)
 	}
 	if err == nil && (len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1) {
 		err = errors.New("describe quorum: the response omits the metadata log")
@@ -311,9 +322,9 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	return &r.Topics[0].Partitions[0], nil
 }
 
-// silence is how long a controller may go without fetching before it counts as down. Controllers fetch twice a
+// controllerFetchTimeout is how long a controller may go without fetching before it counts as down. Controllers fetch twice a
 // second and send no heartbeats.
-const silence = 3 * time.Second
+const controllerFetchTimeout = 3 * time.Second
 
 // findControllers records the quorum members that are not brokers.
 func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
@@ -329,7 +340,7 @@ func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
 		}
 		h.Controllers = append(h.Controllers, &Node{
 			ID: model.NodeID(x.NodeID), Address: net.JoinHostPort(x.Listeners[0].Host, strconv.Itoa(int(x.Listeners[0].Port))), Role: "controller",
-			Fenced: fetched[p.LeaderID]-fetched[x.NodeID] > silence.Milliseconds(), // Both times are from the leader's clock.
+			Fenced: fetched[p.LeaderID]-fetched[x.NodeID] > controllerFetchTimeout.Milliseconds(), // Both times are from the leader's clock.
 		})
 	}
 	slices.SortFunc(h.Controllers, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })
@@ -367,7 +378,7 @@ func chainedTopics(ctx context.Context, b cluster.Broker, topics []wire.Metadata
 			x.ResourceType, x.ResourceName, x.ConfigurationKeys = topic, *t.Name, []string{"replication.mode"}
 		}
 	}
-	r, err := ask[*wire.DescribeConfigsResponse](ctx, b, q)
+	r, err := cluster.Ask[*wire.DescribeConfigsResponse](ctx, b, q)
 	if err != nil {
 		return nil, err
 	}
@@ -404,32 +415,25 @@ func nodeIDs(all []int32) []model.NodeID {
 	return ids
 }
 
-// judge fills in h.Problems.
-func (h *Cluster) judge() {
-	say := func(bad bool, format string, args ...any) {
+// findProblems fills in h.Problems.
+func (h *Cluster) findProblems() {
+	report := func(bad bool, format string, args ...any) {
 		if bad {
 			h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
 		}
 	}
-	say(h.Controller < 0, "no active controller: metadata cannot change until a majority of voters is up")
+	report(h.Controller < 0, "no active controller: metadata cannot change until a majority of voters is up")
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
-		say(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
-		say(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
+		report(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
+		report(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
 		h.Problems = append(h.Problems, n.logDirProblems()...)
 	}
-	able := len(h.Controllers) // Potential voters. With dedicated controllers, brokers normally do not vote.
-	if able == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
-		able += len(h.Nodes)
+	eligible := len(h.Controllers) // Potential voters. With dedicated controllers, brokers normally do not vote.
+	if eligible == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
+		eligible += len(h.Nodes)
 	}
-	say(h.Controller >= 0 && able >= 3 && h.voters < 3, "the metadata quorum has only %s; more voters are added within seconds", plural(h.voters, "node"))
-	say(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
-	say(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", plural(h.Leaderless, "partition"))
-	say(h.Behind > 0, "%s under-replicated", plural(h.Behind, "partition"))
-}
-
-func plural(n int, what string) string {
-	if n != 1 {
-		what += "s"
-	}
-	return strconv.Itoa(n) + " " + what
+	report(h.Controller >= 0 && eligible >= 3 && h.voters < 3, "the metadata quorum has only %s; more voters are added within seconds", phrase.Count(h.voters, "node"))
+	report(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
+	report(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", phrase.Count(h.Leaderless, "partition"))
+	report(h.Behind > 0, "%s under-replicated", phrase.Count(h.Behind, "partition"))
 }

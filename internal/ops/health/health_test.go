@@ -11,8 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// survivor is a node of three without a controller: it answers what any node does, and lets who
-// asks for more wait.
+// survivor is the last of three nodes. It answers the requests that need no controller, and blocks on the others.
 type survivor struct{}
 
 func (survivor) Do(ctx context.Context, q wire.Request) (wire.Response, error) {
@@ -38,7 +37,7 @@ func (survivor) Do(ctx context.Context, q wire.Request) (wire.Response, error) {
 	return nil, ctx.Err()
 }
 
-// Who has lost most of the nodes that vote is told so, and what is known besides.
+// If a majority of voters is down, the report says so and includes what is still known.
 func TestWithoutController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -53,10 +52,10 @@ func TestWithoutController(t *testing.T) {
 		if !slices.ContainsFunc(h.Problems, func(p string) bool { return strings.Contains(p, "no active controller") }) {
 			t.Errorf("it says %q", h.Problems)
 		}
-		// Who cannot wait so long has no answer, and not a wrong one.
-		hasty, cancel := context.WithTimeout(t.Context(), time.Second)
+		// A caller with a shorter deadline gets an error, and not a wrong report.
+		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if h, err := Examine(hasty, survivor{}, time.Now()); err == nil {
+		if h, err := Examine(short, survivor{}, time.Now()); err == nil {
 			t.Errorf("after a second: %+v", h)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -81,7 +82,7 @@ func (n *Node) logDirProblems() (problems []string) {
 				ranges[i] = damage.String()
 			}
 			problems = append(problems, fmt.Sprintf("log directory %s of node %d has %s (%s); if no other replica repairs it, see 'barnabas log repair --help'",
-				d.Path, n.ID, plural(d.DamagedPartitions, "damaged partition"), strings.Join(ranges, ", ")))
+				d.Path, n.ID, phrase.Count(d.DamagedPartitions, "damaged partition"), strings.Join(ranges, ", ")))
 		}
 	}
 	return problems

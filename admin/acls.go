@@ -1,0 +1,207 @@
+package admin
+
+import (
+	"context"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/sha512"
+	"errors"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// ACL allows or denies a principal an operation on resources. The numeric values are Kafka's.
+type ACL struct {
+	// Resource is 2 for topics, 3 groups, 4 the cluster, 5 transactional ids, 6 delegation
+	// tokens, 7 users.
+	Resource int8
+	// Name is the resource name, or a name prefix if Prefixed is set.
+	Name     string
+	Prefixed bool
+	// Principal is "User:name", or "User:*" for all.
+	Principal string
+	Host      string // "" or "*" for any
+	// Operation is 2 for all, 3 read, 4 write, 5 create, 6 delete, 7 alter, 8 describe, and so on.
+	Operation int8
+	Deny      bool
+}
+
+// AnyOf is the wildcard for a numeric field in an ACL filter.
+const AnyOf int8 = 1
+
+const (
+	literal  int8 = 3
+	prefixed int8 = 4
+	deny     int8 = 2
+	allow    int8 = 3
+)
+
+func (a *ACL) pattern() int8 {
+	if a.Prefixed {
+		return prefixed
+	}
+	return literal
+}
+
+func (a *ACL) permission() int8 {
+	if a.Deny {
+		return deny
+	}
+	return allow
+}
+
+func (a *ACL) host() string {
+	if a.Host == "" {
+		return "*"
+	}
+	return a.Host
+}
+
+// ACLs lists all ACLs.
+func (c *Client) ACLs(ctx context.Context) ([]ACL, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	req := wire.NewDescribeAclsRequest()
+	req.ResourceTypeFilter, req.PatternTypeFilter, req.Operation, req.PermissionType = AnyOf, AnyOf, AnyOf, AnyOf
+	req.ResourceNameFilter, req.PrincipalFilter, req.HostFilter = nil, nil, nil
+	resp, err := sendToAny[*wire.DescribeAclsResponse](ctx, c, "ACLs", req)
+	if err != nil {
+		return nil, err
+	}
+	var failed Errors
+	failed.add(model.NoNode, "ACLs", resp.ErrorCode, resp.ErrorMessage)
+	var out []ACL
+	for _, r := range resp.Resources {
+		for _, a := range r.Acls {
+			out = append(out, ACL{r.ResourceType, r.ResourceName, r.PatternType == prefixed, a.Principal, a.Host, a.Operation, a.PermissionType == deny})
+		}
+	}
+	return out, failed.orNil()
+}
+
+// AddACLs creates ACLs. Creating an existing one has no effect.
+func (c *Client) AddACLs(ctx context.Context, acls ...ACL) error {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	req := wire.NewCreateAclsRequest()
+	for _, a := range acls {
+		x := wire.Extend(&req.Creations)
+		x.ResourceType, x.ResourceName, x.ResourcePatternType = a.Resource, a.Name, a.pattern()
+		x.Principal, x.Host, x.Operation, x.PermissionType = a.Principal, a.host(), a.Operation, a.permission()
+	}
+	resp, err := sendToController[*wire.CreateAclsResponse](ctx, c, "ACLs", req)
+	if err != nil {
+		return err
+	}
+	var failed Errors
+	for i := range resp.Results {
+		failed.add(model.NoNode, "rule of "+acls[min(i, len(acls)-1)].Principal, resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage)
+	}
+	return failed.orNil()
+}
+
+// DeleteACLs deletes exactly the given ACLs.
+func (c *Client) DeleteACLs(ctx context.Context, acls ...ACL) error {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	req := wire.NewDeleteAclsRequest()
+	for _, a := range acls {
+		x := wire.Extend(&req.Filters)
+		x.ResourceTypeFilter, x.ResourceNameFilter, x.PatternTypeFilter = a.Resource, &a.Name, a.pattern()
+		x.PrincipalFilter, x.HostFilter, x.Operation, x.PermissionType = &a.Principal, new(a.host()), a.Operation, a.permission()
+	}
+	resp, err := sendToController[*wire.DeleteAclsResponse](ctx, c, "ACLs", req)
+	if err != nil {
+		return err
+	}
+	var failed Errors
+	for i := range resp.FilterResults {
+		of := "rule of " + acls[min(i, len(acls)-1)].Principal
+		failed.add(model.NoNode, of, resp.FilterResults[i].ErrorCode, resp.FilterResults[i].ErrorMessage)
+		for _, m := range resp.FilterResults[i].MatchingAcls {
+			failed.add(model.NoNode, of, m.ErrorCode, m.ErrorMessage)
+		}
+	}
+	return failed.orNil()
+}
+
+// Scram is a SCRAM mechanism, with Kafka's numbering.
+type Scram int8
+
+// The SCRAM mechanisms.
+const (
+	ScramSHA256 Scram = 1
+	ScramSHA512 Scram = 2
+)
+
+// scramRounds is the iteration count of new credentials.
+const scramRounds = 8192
+
+// ScramUsers lists the users that have SCRAM credentials, with their mechanisms.
+func (c *Client) ScramUsers(ctx context.Context) (map[string][]Scram, error) {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	req := wire.NewDescribeUserScramCredentialsRequest()
+	req.Users = nil
+	resp, err := sendToAny[*wire.DescribeUserScramCredentialsResponse](ctx, c, "users", req)
+	if err != nil {
+		return nil, err
+	}
+	var failed Errors
+	failed.add(model.NoNode, "users", resp.ErrorCode, resp.ErrorMessage)
+	out := map[string][]Scram{}
+	for _, u := range resp.Results {
+		failed.add(model.NoNode, "user "+u.User, u.ErrorCode, u.ErrorMessage)
+		for _, x := range u.CredentialInfos {
+			out[u.User] = append(out[u.User], Scram(x.Mechanism))
+		}
+	}
+	return out, failed.orNil()
+}
+
+// SetPassword creates or replaces a user's SCRAM credential. Only the salted hash is sent.
+func (c *Client) SetPassword(ctx context.Context, user, password string, mechanism Scram) error {
+	salt := []byte(rand.Text())
+	var salted []byte
+	var err error
+	switch mechanism {
+	case ScramSHA256:
+		salted, err = pbkdf2.Key(sha256.New, password, salt, scramRounds, sha256.Size)
+	case ScramSHA512:
+		salted, err = pbkdf2.Key(sha512.New, password, salt, scramRounds, sha512.Size)
+	default:
+		err = errors.New("unknown mechanism")
+	}
+	if err != nil {
+		return &Error{model.NoNode, "user " + user, err}
+	}
+	req := wire.NewAlterUserScramCredentialsRequest()
+	u := wire.Extend(&req.Upsertions)
+	u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = user, int8(mechanism), scramRounds, salt, salted
+	return c.alterScram(ctx, req)
+}
+
+// RemovePassword deletes a user's SCRAM credential for one mechanism.
+func (c *Client) RemovePassword(ctx context.Context, user string, mechanism Scram) error {
+	req := wire.NewAlterUserScramCredentialsRequest()
+	d := wire.Extend(&req.Deletions)
+	d.Name, d.Mechanism = user, int8(mechanism)
+	return c.alterScram(ctx, req)
+}
+
+func (c *Client) alterScram(ctx context.Context, req *wire.AlterUserScramCredentialsRequest) error {
+	ctx, cancel := withDefaultTimeout(ctx)
+	defer cancel()
+	resp, err := sendToController[*wire.AlterUserScramCredentialsResponse](ctx, c, "users", req)
+	if err != nil {
+		return err
+	}
+	var failed Errors
+	for _, r := range resp.Results {
+		failed.add(model.NoNode, "user "+strings.Clone(r.User), r.ErrorCode, r.ErrorMessage)
+	}
+	return failed.orNil()
+}

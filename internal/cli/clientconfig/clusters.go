@@ -1,0 +1,87 @@
+package clientconfig
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+// Clusters is the content of the clusters file.
+type Clusters struct {
+	// Default is the cluster to use if neither a cluster nor a broker is given.
+	Default  string               `yaml:"default"`
+	Clusters map[string]*Settings `yaml:"clusters"`
+}
+
+// ClustersFile returns the path of the clusters file.
+func ClustersFile() string {
+	if file := os.Getenv("BARNABAS_CLUSTERS"); file != "" {
+		return file
+	}
+	dir := os.Getenv("XDG_CONFIG_HOME")
+	if dir == "" {
+		home, err := os.UserHomeDir()
+		if err != nil {
+			return ""
+		}
+		dir = filepath.Join(home, ".config")
+	}
+	return filepath.Join(dir, "barnabas", "config.yaml")
+}
+
+// ReadClusters reads the clusters file, which may be absent.
+func ReadClusters(file string) (*Clusters, error) {
+	text, err := os.ReadFile(file)
+	if file == "" || errors.Is(err, fs.ErrNotExist) {
+		return new(Clusters), nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	if text, err = bom.Text(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	n := new(Clusters)
+	d := yaml.NewDecoder(bytes.NewReader(text))
+	d.KnownFields(true)
+	if err := d.Decode(n); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("%s: %w", file, err)
+	}
+	for name, l := range n.Clusters {
+		if l == nil {
+			return nil, fmt.Errorf("%s: cluster %s has no brokers", file, name)
+		}
+		l.relativeTo(filepath.Dir(file))
+	}
+	return n, nil
+}
+
+// Lookup returns a cluster's connection settings. The name "" selects the default cluster, or nil if there is none.
+func (n *Clusters) Lookup(name, file string) (*Settings, error) {
+	if name == "" {
+		if name = n.Default; name == "" {
+			return nil, nil
+		}
+	}
+	l := n.Clusters[name]
+	if l == nil {
+		if len(n.Clusters) == 0 {
+			return nil, usage.Errorf("%s has no cluster %q, and defines no clusters", file, name)
+		}
+		known := strings.Join(slices.Sorted(maps.Keys(n.Clusters)), ", ")
+		return nil, usage.Errorf("%s has no cluster %q, only %s", file, name, known)
+	}
+	return l, nil
+}

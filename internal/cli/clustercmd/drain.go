@@ -1,0 +1,93 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/moves"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func newClusterDrainCmd(f *connect.Flags) *cobra.Command {
+	var throttle moves.Throttle
+	var end, dropReplicas, yes bool
+	cmd := f.NodeCommand(&cobra.Command{
+		Use:   "drain NODE",
+		Short: "Move all replicas and leadership off a node",
+		Long: `Move all replicas and leadership off a node, for example to decommission it. Replicas go to the least loaded nodes, preferably in
+racks that have no replica of the partition. The node keeps serving until the new replicas are in sync, and gets no new replicas
+until --end.
+
+A replica cannot move if every other node already has one, as with three nodes and replication factor 3. Such replicas stay,
+unless --fewer-copies removes them. If the command is interrupted, run it again to resume.`,
+		Example: "  barnabas cluster drain 3\n  barnabas cluster drain 3 --end",
+	}, func(cmd *cobra.Command, id model.NodeID) error {
+		if end {
+			return endDrain(cmd, f, id)
+		}
+		if dropReplicas {
+			if err := confirmDrain(cmd, f, id, yes); err != nil {
+				return err
+			}
+		}
+		return drain(cmd, f, id, dropReplicas, throttle)
+	})
+	cmd.Flags().BoolVar(&dropReplicas, "fewer-copies", false, "lower the replication factor where no other node can take a replica")
+	throttle.Add(cmd)
+	cmdline.AddYesFlag(cmd, &yes)
+	cmd.Flags().BoolVar(&end, "end", false, "allow replicas on the node again")
+	return cmd
+}
+
+func printDrain(out io.Writer, d *reassign.DrainReport) error {
+	if d.Partitions == 0 {
+		_, err := fmt.Fprintf(out, "node %d has no replicas\n", d.Node)
+		return err
+	}
+	_, err := fmt.Fprintf(out, "%d of %s moved off node %d\n", d.Moved, phrase.Count(d.Partitions, "partition"), d.Node)
+	return err
+}
+
+func confirmDrain(cmd *cobra.Command, f *connect.Flags, id model.NodeID, yes bool) error {
+	effects, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) ([]string, error) {
+		return reassign.DrainEffects(ctx, a, id)
+	})
+	if err != nil {
+		return err
+	}
+	return cmdline.ConfirmDestructive(cmd, yes, effects...)
+}
+
+func drain(cmd *cobra.Command, f *connect.Flags, id model.NodeID, dropReplicas bool, throttle moves.Throttle) error {
+	return f.WithSession(cmd.Context(), func(a *admin.Client) error {
+		r, err := reassign.Drain(cmd.Context(), a, id, dropReplicas, moves.Options(cmd, f, throttle))
+		if err != nil {
+			return err
+		}
+		if unchanged := r.Stay > 0 && r.Stay == r.Partitions; !unchanged {
+			err = f.Print(cmd.OutOrStdout(), r, func(out io.Writer) error { return printDrain(out, r) })
+		}
+		return cmp.Or(err, r.Incomplete("--fewer-copies"))
+	})
+}
+
+func endDrain(cmd *cobra.Command, f *connect.Flags, id model.NodeID) error {
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return reassign.EndDrain(ctx, a, id) })
+	if err != nil {
+		return err
+	}
+	report := struct {
+		Node    model.NodeID `json:"node"`
+		Drained bool         `json:"drained"`
+	}{id, false}
+	return f.Printf(cmd, report, "node %d accepts replicas again; run barnabas cluster rebalance to move some to it\n", id)
+}

@@ -1,0 +1,138 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/moves"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+)
+
+// rebalanceFlags are those of cluster rebalance.
+type rebalanceFlags struct {
+	*connect.Flags
+	yes, dryRun, cancel bool
+	throttle            moves.Throttle
+	traffic             time.Duration
+}
+
+func newClusterRebalanceCmd(f *connect.Flags) *cobra.Command {
+	r := &rebalanceFlags{Flags: f}
+	cmd := &cobra.Command{
+		Use:   "rebalance",
+		Short: "Balance replicas, disk usage, leaders and traffic",
+		Long: `Balance replicas, disk usage, leaders and traffic across the nodes that are up, moving as few replicas as possible. The command
+shows its plan, and asks first on a terminal. It never reduces the number of racks that a partition spans.
+
+Traffic is estimated from the timestamps of recently written records that are still retained. Nodes swap busy partitions for quiet
+ones if that keeps disk usage as balanced as before.
+
+The command waits until all reassignments are complete. If it is interrupted, run it again to resume. --cancel cancels all
+reassignments in progress, including those started by other tools, and removes their throttle.`,
+		Example: "  barnabas cluster rebalance --dry-run\n  barnabas cluster rebalance --yes",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if r.cancel {
+				return cancelReassignments(cmd, f)
+			}
+			return r.run(cmd)
+		},
+	}
+	r.throttle.Add(cmd)
+	flags := cmd.Flags()
+	cmdline.DurationVar(flags, &r.traffic, "traffic", 15*time.Minute, "time window for measuring traffic; 0 ignores traffic")
+	flags.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "only show what would be done")
+	flags.BoolVar(&r.cancel, "cancel", false, "cancel the reassignments in progress")
+	return cmd
+}
+
+func (f *rebalanceFlags) run(cmd *cobra.Command) error {
+	plan, err := connect.Query(cmd.Context(), f.Flags, func(ctx context.Context, a *admin.Client) (*reassign.RebalancePlan, error) {
+		return reassign.PlanRebalance(ctx, a, f.traffic)
+	})
+	if err = cmp.Or(err, cmd.Context().Err()); err != nil {
+		return err
+	}
+	if plan.TrafficUnknown {
+		cmd.PrintErrln("the traffic of some partitions is unknown: they are treated as idle")
+	}
+	if !f.JSON || f.dryRun {
+		err = f.Print(cmd.OutOrStdout(), plan, func(out io.Writer) error { return printPlan(out, plan) })
+	}
+	if err != nil || f.dryRun || plan.IsBalanced() && !f.JSON {
+		return err
+	}
+	question := fmt.Sprintf("Create %s, %s, and change the leader of %s?",
+		phrase.Count(plan.NewReplicas, "replica"), units.FormatBytes(float64(plan.Bytes)), phrase.Count(plan.NewLeaders, "partition"))
+	if err := cmdline.Confirm(cmd, f.yes || plan.IsBalanced(), question); err != nil {
+		return err
+	}
+	return f.WithSession(cmd.Context(), func(a *admin.Client) error {
+		if err := reassign.Rebalance(cmd.Context(), a, plan, moves.Options(cmd, f.Flags, f.throttle)); err != nil {
+			return err
+		}
+		return f.Printf(cmd, plan, "done\n")
+	})
+}
+
+func cancelReassignments(cmd *cobra.Command, f *connect.Flags) error {
+	canceled, err := connect.Query(cmd.Context(), f, reassign.Cancel)
+	if err != nil {
+		return err
+	}
+	return f.Printf(cmd, map[string]int{"cancelled": canceled}, "%s went back\n", phrase.Count(canceled, "partition"))
+}
+
+func printPlan(out io.Writer, r *reassign.RebalancePlan) error {
+	if r.IsBalanced() {
+		_, err := fmt.Fprintln(out, "the cluster is balanced")
+		return err
+	}
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "NODE\tRACK\tCOPIES\t\tLEADS\t\tBYTES\t")
+	for _, n := range r.Nodes {
+		rack := n.Rack
+		if rack == "" {
+			rack = "-"
+		}
+		fmt.Fprintf(w, "%d\t%s\t%d\t→ %d\t%d\t→ %d\t%s\t→ %s\n", n.Node, rack, n.Before.Replicas, n.After.Replicas, n.Before.Leaders, n.After.Leaders,
+			units.FormatBytes(float64(n.Before.Bytes)), units.FormatBytes(float64(n.After.Bytes)))
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if err := printTraffic(out, r); err != nil {
+		return err
+	}
+	_, err := fmt.Fprintf(out, "\n%s to create, %s; %s to change leader; %d already moving\n",
+		phrase.Plural(int64(r.NewReplicas), "replica", "replicas"), units.FormatBytes(float64(r.Bytes)), phrase.Count(r.NewLeaders, "partition"), r.Moving)
+	return err
+}
+
+// printTraffic prints traffic, if there is any, in a separate table. A combined table would be too wide.
+func printTraffic(out io.Writer, r *reassign.RebalancePlan) error {
+	if !slices.ContainsFunc(r.Nodes, func(n *reassign.NodeLoad) bool { return n.Before.Traffic > 0 }) {
+		return nil
+	}
+	fmt.Fprintln(out)
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "NODE\tWRITTEN/S\t\tAS LEADER\t")
+	for _, n := range r.Nodes {
+		fmt.Fprintf(w, "%d\t%s\t→ %s\t%s\t→ %s\n", n.Node, units.FormatBytes(float64(n.Before.Traffic)), units.FormatBytes(float64(n.After.Traffic)),
+			units.FormatBytes(float64(n.Before.LeaderTraffic)), units.FormatBytes(float64(n.After.LeaderTraffic)))
+	}
+	return w.Flush()
+}

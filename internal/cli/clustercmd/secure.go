@@ -1,0 +1,94 @@
+package clustercmd
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func newClusterSecureCmd(f *connect.Flags) *cobra.Command {
+	var off bool
+	cmd := &cobra.Command{
+		Use:   "secure",
+		Short: "Enable mutual TLS (mTLS) between nodes, without a restart",
+		Long: `Enable mutual TLS (mTLS) between nodes, without a restart or a configuration change. The cluster creates a certificate authority,
+and each node gets a certificate that is renewed automatically.
+
+All nodes must be up. Each confirms that it accepts both plaintext and TLS, then that it connects with TLS, then that it rejects
+plaintext from nodes. If the command is interrupted, the cluster stays available; run it again. A dedicated inter-broker listener
+accepts only nodes afterwards. Other listeners do not change.
+
+A new node needs the setting cluster.key: see "barnabas cluster key". To rotate the key, run with --off and then secure the
+cluster again.`,
+		Example: "  barnabas cluster secure\n  barnabas cluster secure --off",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return secure(cmd, f, !off) },
+	}
+	cmd.Flags().BoolVar(&off, "off", false, "return to plaintext connections and delete the key")
+	return cmd
+}
+
+func secure(cmd *cobra.Command, f *connect.Flags, on bool) error {
+	change, to, text := (*admin.Client).Downgrade, clustertls.Plain, "all nodes now connect without TLS, and have deleted the key\n"
+	if on {
+		change, to, text = (*admin.Client).Upgrade, clustertls.RejectPlain, "all nodes now connect with mutual TLS, and reject plaintext from nodes\nnew nodes need the key: barnabas cluster key\n"
+	}
+	err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+		return change(admin.New(m), ctx, map[string]int16{clustertls.Feature: int16(to)})
+	})
+	if errors.Is(err, wire.InvalidUpdateVersion) {
+		return errors.New("the controller does not support cluster secure: it runs an older release, or Kafka")
+	}
+	if err != nil {
+		return err
+	}
+	return f.Print(cmd.OutOrStdout(), map[string]string{"secure": to.String()}, func(out io.Writer) error {
+		_, err := io.WriteString(out, text)
+		return err
+	})
+}
+
+func newClusterKeyCmd(f *connect.Flags) *cobra.Command {
+	var dirs string
+	cmd := &cobra.Command{
+		Use:   "key",
+		Short: "Print the key that a node needs to join a secured cluster",
+		Long: `Print the key that a node needs to join a secured cluster. The key is read from the data directory of a node, which may be
+running; it cannot be requested over the network.
+
+Pass it to the new node's first start as cluster.key or BARNABAS_CLUSTER_KEY. Keep it secret: it grants full access to the cluster.`,
+		Example: "  barnabas cluster key --data-dir /var/lib/barnabas",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			dir, _, _ := strings.Cut(dirs, ",")
+			s, err := clustertls.Read(vfs.OS{}, dir)
+			if err != nil {
+				return err
+			}
+			if s.Step < clustertls.DialTLS { // Before this step the key may still change.
+				return fmt.Errorf("%s has no cluster key: run barnabas cluster secure first, and name the directory that holds a node's metadata log", dir)
+			}
+			key := base64.StdEncoding.EncodeToString(s.Key)
+			return f.Print(cmd.OutOrStdout(), map[string]string{"key": key}, func(out io.Writer) error {
+				_, err := fmt.Fprintln(out, key)
+				return err
+			})
+		},
+	}
+	cmd.Flags().StringVar(&dirs, "data-dir", config.DefaultDataDir, "the node's data directories, comma-separated, the one with the metadata log first")
+	return cmd
+}

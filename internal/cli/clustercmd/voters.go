@@ -1,0 +1,98 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/ops/voters"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func newClusterVotersCmd(f *connect.Flags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "voters",
+		Short: "Show and change the voters of the metadata quorum",
+		Long: `Show the voters and observers of the metadata quorum. A majority of voters must be up.
+
+The quorum has 1, 3 or 5 voters, which are chosen automatically: another node replaces a voter that is gone. Manual changes are
+possible only if more nodes are eligible than the quorum has voters.`,
+		Example: "  barnabas cluster voters\n  barnabas cluster voters add 6",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return printVoters(cmd, f) },
+	}
+	add := f.NodeCommand(&cobra.Command{
+		Use:     "add NODE",
+		Short:   "Make a node a voter, replacing another voter",
+		Long:    "Make a node a voter. It replaces a voter from a rack with several voters, if there is one, and never the active controller.",
+		Example: "  barnabas cluster voters add 6",
+	}, func(cmd *cobra.Command, id model.NodeID) error { return changeVoter(cmd, f, id, voters.Promote) })
+	var yes bool
+	remove := f.NodeCommand(&cobra.Command{
+		Use:     "remove NODE",
+		Short:   "Replace a voter with another node",
+		Example: "  barnabas cluster voters remove 2",
+	}, func(cmd *cobra.Command, id model.NodeID) error {
+		if err := confirmVoterRemoval(cmd, f, id, yes); err != nil {
+			return err
+		}
+		return changeVoter(cmd, f, id, voters.Demote)
+	})
+	cmdline.AddYesFlag(remove, &yes)
+	cmd.AddCommand(add, remove)
+	return cmd
+}
+
+func printVoters(cmd *cobra.Command, f *connect.Flags) error {
+	quorum, err := connect.Query(cmd.Context(), f, voters.Describe)
+	if err != nil {
+		return err
+	}
+	return f.Print(cmd.OutOrStdout(), quorum.Members, func(out io.Writer) error {
+		w := output.NewTable(out)
+		fmt.Fprintln(w, "NODE\tRACK\tVOTE\tLAG\tDIRECTORY")
+		for _, v := range quorum.Members {
+			vote, lag, directory := "-", "-", "-"
+			switch {
+			case v.Leads:
+				vote = "leads"
+			case v.Votes:
+				vote = "yes"
+			}
+			if v.Lag != nil {
+				lag = fmt.Sprint(*v.Lag)
+			}
+			if !v.Directory.IsZero() { // A standalone node has no directory id in the log.
+				directory = v.Directory.String()
+			}
+			fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", v.Node, cmp.Or(v.Rack, "-"), vote, lag, directory)
+		}
+		return w.Flush()
+	})
+}
+
+// confirmVoterRemoval asks before the quorum shrinks.
+func confirmVoterRemoval(cmd *cobra.Command, f *connect.Flags, id model.NodeID, yes bool) error {
+	effects, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) ([]string, error) {
+		return voters.RemovalEffects(ctx, a, id)
+	})
+	if err != nil {
+		return err
+	}
+	return cmdline.ConfirmDestructive(cmd, yes, effects...)
+}
+
+func changeVoter(cmd *cobra.Command, f *connect.Flags, id model.NodeID, change func(context.Context, *admin.Client, model.NodeID) error) error {
+	_, err := connect.Query(cmd.Context(), f, func(ctx context.Context, a *admin.Client) (any, error) { return nil, change(ctx, a, id) })
+	if err != nil {
+		return err
+	}
+	return printVoters(cmd, f)
+}

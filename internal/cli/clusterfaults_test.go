@@ -1,0 +1,167 @@
+package cli_test
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/barnabastest"
+	"github.com/barnabas-log/barnabas/broker"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// runAt runs a command line against a broker and returns stdout and stderr together.
+func runAt(t *testing.T, address, line string) (string, error) {
+	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "barnabas", append(strings.Fields(line), "-b", address)...).CombinedOutput()
+	return string(out), err
+}
+
+// mustRun fails the test unless the command succeeds and prints every wanted string.
+func mustRun(t *testing.T, address, line string, want ...string) string {
+	t.Helper()
+	out, err := runAt(t, address, line)
+	if err != nil || slices.ContainsFunc(want, func(w string) bool { return !strings.Contains(out, w) }) {
+		t.Fatalf("%s: %v; want %q in:\n%s", line, err, want, out)
+	}
+	return out
+}
+
+func TestLoweringRedundancyWarns(t *testing.T) {
+	t.Parallel()
+	nodes := barnabastest.Cluster(t, 3)
+	at := nodes[0].Address()
+	mustRun(t, at, "topic create apple zebra -p 2 --replicas 3")
+	mustRun(t, at, "chain create x --nodes 2 --to b",
+		"warning: this lowers the replication factor from 3 to 1 for 2 partitions of topic apple", "replication factor lowered for 2 partitions")
+	if out := mustRun(t, at, "chain extend x --nodes 1"); strings.Contains(out, "warning") {
+		t.Errorf("adding a replica warns:\n%s", out)
+	}
+	mustRun(t, at, "chain shrink x --nodes 2 --yes", "from 2 to 1 for 2 partitions of topic apple")
+	mustRun(t, at, "cluster drain 3 --fewer-copies", "warning: this lowers the replication factor from 3 to 2 for 2 partitions of topic zebra")
+	mustRun(t, at, "cluster drain 3 --end")
+	mustRun(t, at, "topic create single -p 6 --replicas 1")
+	stopNode(t, nodes[2], at)
+	mustRun(t, at, "cluster remove 3 --force", "of topic single", "records are lost", "metadata quorum from 3 voters to 1")
+}
+
+// stopNode stops a node and waits until the node at the given address reports it as fenced.
+func stopNode(t *testing.T, node *broker.Broker, address string) {
+	t.Helper()
+	if err := node.Close(); err != nil {
+		t.Fatal(err)
+	}
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		if out, _ := runAt(t, address, "cluster status --json"); strings.Contains(out, `"fenced":true`) {
+			return
+		}
+	}
+	t.Fatal("the stopped node was not fenced")
+}
+
+func TestSpreadReportsLeaderlessPartitions(t *testing.T) {
+	t.Parallel()
+	nodes := barnabastest.Cluster(t, 3)
+	at := nodes[0].Address()
+	mustRun(t, at, "topic create letters -p 3 --replicas 1")
+	stopNode(t, nodes[2], at)
+	out, err := runAt(t, at, "cluster spread --copies 2 --timeout 3s")
+	if err == nil || !strings.Contains(out, "waiting for a leader") || !strings.Contains(out, "cannot add replicas to 1 partition without a leader (letters-") {
+		t.Errorf("%v:\n%s", err, out)
+	}
+}
+
+// TestMovesIgnoreDeletedTopic deletes a topic after a command has planned its moves and before the controller sees them.
+func TestMovesIgnoreDeletedTopic(t *testing.T) {
+	t.Parallel()
+	var direct string
+	var ready sync.WaitGroup
+	ready.Add(1)
+	proxy := barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
+		if req.Key() == wire.AlterPartitionReassignmentsKey {
+			ready.Wait()
+			_, _ = runAt(t, direct, "topic delete doomed") // A later request finds it already deleted.
+		}
+		return nil, nil
+	})
+	second, err := broker.Start(t.Context(), broker.Options{Join: []string{proxy}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer second.Close()
+	direct = second.Address()
+	ready.Done()
+	mustRun(t, proxy, "cluster status --wait 30s")
+	mustRun(t, proxy, "topic create doomed kept -p 2 --replicas 1")
+	mustRun(t, proxy, "cluster drain 2", "moved off node 2")
+	mustRun(t, proxy, "cluster drain 2 --end")
+	mustRun(t, proxy, "topic create doomed -p 2 --replicas 1")
+	mustRun(t, proxy, "cluster spread --copies 2", "2 partitions of 1 topic")
+}
+
+func TestDevClusterIsReadyWithAllVoters(t *testing.T) {
+	t.Parallel()
+	first := consecutivePorts(t, 3)
+	cmd := exec.Command("barnabas", "dev", "cluster", "--data-dir", t.TempDir(), "--listen", first, "-o", "durability=os")
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	stop := func() { _ = cmd.Process.Signal(syscall.SIGTERM) }
+	defer time.AfterFunc(time.Minute, stop).Stop()
+	voters := 0
+	var log strings.Builder
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		fmt.Fprintln(&log, lines.Text())
+		if !strings.HasPrefix(lines.Text(), "3 nodes ready") {
+			continue
+		}
+		req := wire.NewDescribeQuorumRequest()
+		topic := wire.Extend(&req.Topics)
+		topic.TopicName = "__cluster_metadata"
+		wire.Extend(&topic.Partitions)
+		c := conn.New(first, conn.Options{})
+		if resp, err := c.Do(t.Context(), req); err == nil {
+			voters = len(resp.(*wire.DescribeQuorumResponse).Topics[0].Partitions[0].CurrentVoters)
+		}
+		c.Close()
+		stop()
+	}
+	if err := cmd.Wait(); err != nil || voters != 3 {
+		t.Errorf("reported ready with %d voters, exit: %v\n%s", voters, err, &log)
+	}
+}
+
+// consecutivePorts returns the first of n free loopback ports. They are below the ephemeral range, so that the kernel
+// does not give them to another test in the meantime.
+func consecutivePorts(t *testing.T, n int) string {
+	t.Helper()
+	for range 100 {
+		base, free := 20000+rand.IntN(10000), 0
+		for i := range n {
+			if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+i)); err == nil {
+				l.Close()
+				free++
+			}
+		}
+		if free == n {
+			return fmt.Sprint("127.0.0.1:", base)
+		}
+	}
+	t.Fatal("no free ports")
+	return ""
+}

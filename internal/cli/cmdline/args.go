@@ -1,0 +1,90 @@
+// Package cmdline has the argument validators, flag types, completions and prompts that all commands share.
+package cmdline
+
+import (
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+// didYouMean suggests what a mistyped word may have been, "" if nothing is near.
+func didYouMean(near []string) string {
+	if len(near) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (did you mean %s?)", strings.Join(near, " or "))
+}
+
+// commandsLike are the commands below cmd that a word may have been.
+func commandsLike(cmd *cobra.Command, word string) []string {
+	cmd.SuggestionsMinimumDistance = maxTypos(word)
+	near := cmd.SuggestionsFor(word)
+	for i := 1; i < len(word); i++ { // A transposition counts as one typo.
+		swapped := word[:i-1] + word[i:i+1] + word[i-1:i] + word[i+1:]
+		for _, c := range cmd.Commands() {
+			if c.Name() == swapped && c.IsAvailableCommand() && !slices.Contains(near, swapped) {
+				near = append(near, swapped)
+			}
+		}
+	}
+	return near
+}
+
+// flagsLike are the flags of cmd that a name may have been.
+func flagsLike(cmd *cobra.Command, name string) []string {
+	flags := &cobra.Command{} // Cobra only computes suggestions for commands.
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		word := &cobra.Command{Use: "--" + f.Name, Hidden: f.Hidden, Run: func(*cobra.Command, []string) {}}
+		if f.Name == "brokers" {
+			word.SuggestFor = []string{"--bootstrap-server"} // As Kafka's tools call it.
+		}
+		flags.AddCommand(word)
+	})
+	return commandsLike(flags, "--"+name)
+}
+
+// maxTypos returns the edit distance allowed for a word. For a short word, two would match almost anything.
+func maxTypos(word string) int {
+	if len(strings.TrimLeft(word, "-")) < 5 {
+		return 1
+	}
+	return 2
+}
+
+// parserNoise matches the boilerplate in strconv errors.
+var parserNoise = regexp.MustCompile(`strconv\.\w+: parsing ".*": `)
+
+// FlagError converts a flag error to a usage error. After an unknown command, the command is the error, not the
+// flag.
+func FlagError(cmd *cobra.Command, err error) error {
+	if mistyped := cmd.ValidateArgs(cmd.Flags().Args()); cmd.HasSubCommands() && mistyped != nil {
+		return mistyped
+	}
+	text := parserNoise.ReplaceAllString(err.Error(), "")
+	if unknown := new(pflag.NotExistError); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
+		text += didYouMean(flagsLike(cmd, unknown.GetSpecifiedName()))
+	}
+	return usage.Errorf("%s", text)
+}
+
+// Args wraps a validator of positional arguments so that it returns usage errors, which name the expected arguments
+// if the count is wrong.
+func Args(check cobra.PositionalArgs) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, a []string) error {
+		err := check(cmd, a)
+		switch {
+		case err == nil:
+			return nil
+		case cmd.HasSubCommands():
+			return usage.Errorf("%w%s", err, didYouMean(commandsLike(cmd, a[0])))
+		}
+		return usage.Errorf("%w; usage: %s", err, cmd.UseLine())
+	}
+}

@@ -1,0 +1,60 @@
+package cmdline
+
+import (
+	"errors"
+	"math"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+)
+
+// durationFlag is a flag for a time: 90s, 12h, 7d.
+type durationFlag time.Duration
+
+// DurationVar defines a duration flag that also accepts days: 90s, 12h, 7d.
+func DurationVar(flags *pflag.FlagSet, p *time.Duration, name string, defaultValue time.Duration, usage string) {
+	*p = defaultValue
+	flags.Var((*durationFlag)(p), name, usage)
+}
+
+func (*durationFlag) Type() string { return "duration" }
+
+func (f *durationFlag) String() string {
+	if *f == 0 {
+		return "0" // Help shows no such default.
+	}
+	return time.Duration(*f).String()
+}
+
+func (f *durationFlag) Set(text string) error {
+	d, err := units.ParseDuration(text)
+	if err != nil {
+		return errors.New("want a time such as 90s, 12h or 7d")
+	}
+	*f = durationFlag(d)
+	return nil
+}
+
+// sizeFlag is a flag for a number of bytes: 262144, 256KiB, 1.5GB.
+type sizeFlag int
+
+// SizeVar defines a flag for a number of bytes that accepts units.
+func SizeVar(flags *pflag.FlagSet, p *int, name string, defaultValue int, usage string) {
+	*p = defaultValue
+	flags.Var((*sizeFlag)(p), name, usage)
+}
+
+func (f *sizeFlag) String() string { return units.FormatExactBytes(int(*f)) }
+
+func (*sizeFlag) Type() string { return "bytes" }
+
+func (f *sizeFlag) Set(text string) error {
+	n, err := units.ParseBytes(text)
+	if err != nil || n != math.Trunc(n) || n < 0 || n > math.MaxInt {
+		return errors.New("want a size such as 262144, 256KiB or 1GB")
+	}
+	*f = sizeFlag(n)
+	return nil
+}

@@ -1,0 +1,32 @@
+package cmdline
+
+import (
+	"context"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+)
+
+// OpenInput is the file, or standard input if there is none.
+func OpenInput(cmd *cobra.Command, name string) (io.ReadCloser, error) {
+	if name == "" {
+		return io.NopCloser(cmd.InOrStdin()), nil
+	}
+	return os.Open(name)
+}
+
+// Interruptible wraps in so that a blocked read, for example from a terminal, returns when ctx ends.
+func Interruptible(ctx context.Context, in io.Reader) io.Reader {
+	read, write := io.Pipe()
+	go func() {
+		_, err := io.Copy(write, in)
+		_ = write.CloseWithError(err)
+	}()
+	context.AfterFunc(ctx, func() { _ = write.CloseWithError(ctx.Err()) })
+	return read
+}
+
+// MaxLineBytes is the maximum size in bytes of a record read from a stream, so that a file without newlines cannot
+// exhaust memory.
+const MaxLineBytes = 64 << 20

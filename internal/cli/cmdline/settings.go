@@ -1,0 +1,97 @@
+package cmdline
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+)
+
+// ParseSettings reads key=value words like [ParsePairs], and values with units: retention.ms=7d, segment.bytes=64MiB.
+func ParseSettings(what string, list []string) ([]dynconfig.Pair, error) {
+	pairs, err := ParsePairs(what, list)
+	for i := range pairs {
+		p := &pairs[i]
+		value, err := units.NormalizeSetting(p.Key, p.Value)
+		if err != nil {
+			return nil, usage.Errorf("%s %s=%s: %v", what, p.Key, p.Value, err)
+		}
+		p.Value = value
+	}
+	return pairs, err
+}
+
+// ParsePairs parses key=value arguments. A value may contain further equals signs.
+func ParsePairs(what string, list []string) ([]dynconfig.Pair, error) {
+	var out []dynconfig.Pair
+	for _, w := range list {
+		key, value, ok := strings.Cut(w, "=")
+		if !ok || key == "" {
+			return nil, usage.Errorf("%s %q: want key=value", what, w)
+		}
+		out = append(out, dynconfig.Pair{Key: key, Value: value})
+	}
+	return out, nil
+}
+
+// CompleteBrokerOption completes -o key=value of a broker.
+func CompleteBrokerOption(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	var w []string
+	if key, _, ok := strings.Cut(typed, "="); ok {
+		for _, v := range SettingValues(dynconfig.Broker, key) {
+			w = append(w, key+"="+v)
+		}
+		return w, NoFiles
+	}
+	for _, k := range config.BrokerKeys() {
+		w = append(w, k.Name+"=\t"+k.Doc)
+	}
+	return w, NoFiles | cobra.ShellCompDirectiveNoSpace
+}
+
+// CompleteTopicConfig completes -c key=value of a topic that may not be there.
+func CompleteTopicConfig(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if key, _, ok := strings.Cut(typed, "="); ok {
+		var w []string
+		for _, v := range SettingValues(dynconfig.Topic, key) {
+			w = append(w, key+"="+v)
+		}
+		return w, NoFiles
+	}
+	var w []string
+	for _, k := range config.TopicKeys() {
+		w = append(w, k.Name+"=\t"+k.Doc)
+	}
+	return w, NoFiles | cobra.ShellCompDirectiveNoSpace
+}
+
+// SettingValues are the values that a setting may have, where they can be counted.
+func SettingValues(k dynconfig.Kind, key string) []string {
+	if k == dynconfig.Logger {
+		return []string{"DEBUG", "INFO", "WARN", "ERROR", "FATAL", "TRACE"}
+	}
+	switch key {
+	case "cleanup.policy", "log.cleanup.policy":
+		return []string{"delete", "compact", "compact,delete"}
+	case "compression.type":
+		return []string{"producer", "uncompressed", "gzip", "snappy", "lz4", "zstd"}
+	case "message.timestamp.type", "log.message.timestamp.type":
+		return []string{"CreateTime", "LogAppendTime"}
+	case "durability":
+		return []string{"fsync", "os"}
+	case "record.validation":
+		return []string{"full", "header"}
+	}
+	lookup := config.LookupBrokerKey
+	if k == dynconfig.Topic {
+		lookup = config.LookupTopicKey
+	}
+	if c, ok := lookup(key); ok && c.Type == config.Boolean {
+		return []string{"true", "false"}
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+package cli_test
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+)
+
+// A script that lowers the limit gets a warning and is not asked. Raising it prints none.
+func TestDiskPercentWarning(t *testing.T) {
+	t.Parallel()
+	address := serveProcess(t, t.Cleanup, t.TempDir())
+	f := func(value string, want ...string) {
+		t.Helper()
+		out, err := exec.Command("barnabas", "config", "set", "broker", "--default", dynconfig.DiskPercentKey+"="+value, "--brokers", address).CombinedOutput()
+		if err != nil || !strings.Contains(string(out), "altered") || strings.Count(string(out), "warning:") != len(want) {
+			t.Fatalf("%s: %s, %v", value, out, err)
+		}
+		for _, text := range want {
+			if !strings.Contains(string(out), text) {
+				t.Errorf("%s: no %q in %s", value, text, out)
+			}
+		}
+	}
+	f("1", "from -1 to 1 deletes the oldest records", "this immediately deletes ALL records")
+	f("2")
+	f("-1")
+}

@@ -1,0 +1,106 @@
+package connect
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// TopicCommand makes cmd a command about one topic, its only argument.
+func (f *Flags) TopicCommand(cmd *cobra.Command, run func(cmd *cobra.Command, topic string) error) *cobra.Command {
+	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
+	cmd.ValidArgsFunction = f.CompleteTopics
+	cmd.RunE = func(cmd *cobra.Command, a []string) error { return run(cmd, a[0]) }
+	return cmd
+}
+
+// TopicsCommand makes cmd a command about the topics that are its arguments.
+func (f *Flags) TopicsCommand(cmd *cobra.Command, run func(cmd *cobra.Command, topics []string) error) *cobra.Command {
+	cmd.Args = cmdline.Args(cobra.MinimumNArgs(1))
+	cmd.ValidArgsFunction = func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
+		return f.CompleteTopics(cmd, nil, word)
+	}
+	cmd.RunE = run
+	return cmd
+}
+
+// NodeCommand makes cmd a command about one node, its only argument.
+func (f *Flags) NodeCommand(cmd *cobra.Command, run func(cmd *cobra.Command, id model.NodeID) error) *cobra.Command {
+	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
+	cmd.ValidArgsFunction = func(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {
+		if len(have) > 0 {
+			return nil, cmdline.NoFiles
+		}
+		return f.CompleteFrom(lookup.BrokerIDs)
+	}
+	cmd.RunE = func(cmd *cobra.Command, a []string) error {
+		n, err := strconv.ParseInt(a[0], 10, 32)
+		if err != nil || n < 0 {
+			return usage.Errorf("node %q: want a node id, as shown by cluster status", a[0])
+		}
+		return run(cmd, model.NodeID(n))
+	}
+	return cmd
+}
+
+// GroupCommand makes cmd a command about one group, its only argument.
+func (f *Flags) GroupCommand(cmd *cobra.Command, run func(cmd *cobra.Command, group string) error) *cobra.Command {
+	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
+	cmd.ValidArgsFunction = f.CompleteGroups
+	cmd.RunE = func(cmd *cobra.Command, a []string) error { return run(cmd, a[0]) }
+	return cmd
+}
+
+// ExpandTopics expands patterns to the matching topics. Plain names are kept even if the topic does not exist.
+func (f *Flags) ExpandTopics(ctx context.Context, words []string) (names []string, err error) {
+	var topics []string
+	if slices.ContainsFunc(words, isPattern) {
+		err = f.WithAdmin(ctx, func(ctx context.Context, a *admin.Client) error {
+			all, err := lookup.AllTopics(ctx, a)
+			for _, t := range all {
+				if !t.Internal {
+					topics = append(topics, t.Name)
+				}
+			}
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, w := range words {
+		if !isPattern(w) {
+			names = append(names, w)
+			continue
+		}
+		before := len(names)
+		for _, t := range topics {
+			like, bad := path.Match(w, t)
+			if bad != nil {
+				return nil, usage.Errorf("%s: %w", w, bad)
+			}
+			if like {
+				names = append(names, t)
+			}
+		}
+		if len(names) == before {
+			return nil, fmt.Errorf("no topic matches %s", w)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), nil
+}
+
+// isPattern reports whether word contains glob characters, which topic names cannot.
+func isPattern(word string) bool { return strings.ContainsAny(word, `*?[`) }

@@ -1,0 +1,89 @@
+package connect
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/clientconfig"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+)
+
+// CompletionTimeout bounds how long completion blocks the shell if no broker responds.
+const CompletionTimeout = 2 * time.Second
+
+// CompleteFrom returns completions from the cluster, or none if it does not respond.
+func (f *Flags) CompleteFrom(list func(ctx context.Context, a *admin.Client) ([]string, error)) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(context.Background(), CompletionTimeout)
+	defer cancel()
+	if f.check() != nil {
+		return nil, cobra.ShellCompDirectiveError
+	}
+	f.quiet = true
+	m := f.Open()
+	defer m.Close()
+	w, err := list(ctx, admin.New(m).Once())
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveError
+	}
+	return slices.DeleteFunc(w, isUnprintable), cmdline.NoFiles
+}
+
+// isUnprintable reports whether a word is unsafe as a completion. Untrusted names may contain newlines and other
+// control characters.
+func isUnprintable(word string) bool {
+	name, _, _ := strings.Cut(word, "\t")
+	return phrase.Printable(name) != name
+}
+
+// CompleteTopics offers the cluster's topics as the first argument.
+func (f *Flags) CompleteTopics(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(have) > 0 {
+		return nil, cmdline.NoFiles
+	}
+	return f.CompleteFrom(lookup.TopicNames)
+}
+
+// CompletePartitions offers the partitions of the topic that is the first
+// argument.
+func (f *Flags) CompletePartitions(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {
+	if len(have) == 0 {
+		return nil, cmdline.NoFiles
+	}
+	return f.CompleteFrom(func(ctx context.Context, a *admin.Client) (w []string, err error) {
+		t, err := a.Cluster().Topic(ctx, have[0])
+		for _, p := range lookup.Indexes(t) {
+			w = append(w, strconv.Itoa(int(p)))
+		}
+		return w, err
+	})
+}
+
+// CompleteGroups offers the cluster's groups.
+func (f *Flags) CompleteGroups(_ *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return f.CompleteFrom(func(ctx context.Context, a *admin.Client) (names []string, _ error) {
+		listed, _ := a.Groups(ctx) // The groups of the brokers that respond are better than none.
+		for _, g := range listed {
+			if strings.HasPrefix(g.Group, prefix) {
+				names = append(names, g.Group)
+			}
+		}
+		return names, nil
+	})
+}
+
+func completeClusters(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+	n, err := clientconfig.ReadClusters(clientconfig.ClustersFile())
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveError
+	}
+	return slices.Sorted(maps.Keys(n.Clusters)), cobra.ShellCompDirectiveNoFileComp
+}

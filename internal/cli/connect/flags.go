@@ -1,0 +1,238 @@
+// Package connect holds the flags of all commands that talk to a cluster, and opens connections with them.
+package connect
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/cli/clientconfig"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+// Flags are those of every command that talks to a cluster.
+type Flags struct {
+	Brokers []string
+	Timeout time.Duration
+	JSON    bool
+	quiet   bool // Suppresses notes during shell completion.
+	// cluster and properties name the source of the connection settings, which the other flags extend.
+	cluster, properties string
+	Settings            clientconfig.Settings
+	Conn                conn.Options // Set by check.
+	Registry            string       // The schema registry, or "" if there is none.
+	FlagSet             *pflag.FlagSet
+}
+
+// Add registers the flags for cmd and its subcommands, and validates them before a command runs.
+func (f *Flags) Add(cmd *cobra.Command) {
+	brokers := os.Getenv("BARNABAS_BROKERS")
+	if brokers == "" {
+		brokers = "127.0.0.1:9092"
+	}
+	flags := cmd.PersistentFlags()
+	flags.StringSliceVarP(&f.Brokers, "brokers", "b", strings.Split(brokers, ","), "bootstrap brokers, host:port (BARNABAS_BROKERS)")
+	cmdline.DurationVar(flags, &f.Timeout, "timeout", 30*time.Second, "timeout for one request, including retries")
+	flags.BoolVar(&f.JSON, "json", false, "print JSON")
+	flags.StringVar(&f.cluster, "cluster", os.Getenv("BARNABAS_CLUSTER"), "`name` of a cluster in ~/.config/barnabas/config.yaml (BARNABAS_CLUSTER)")
+	flags.StringVar(&f.properties, "command-config", "", "client properties `file`, as used by Kafka's tools and kcat")
+	flags.BoolVar(&f.Settings.TLS, "tls", false, "encrypt connections")
+	flags.StringVar(&f.Settings.CA, "ca", "", "PEM `file` with trusted CA certificates (default: the system's)")
+	flags.StringVar(&f.Settings.Cert, "cert", "", "PEM `file` with the client certificate")
+	flags.StringVar(&f.Settings.Key, "key", "", "`file` with the client's private key")
+	flags.StringVar(&f.Settings.User, "user", "", "SASL user `name`; the password comes from BARNABAS_PASSWORD or a prompt")
+	flags.StringVar(&f.Settings.SASL, "sasl", "", "`mechanism`: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER (default SCRAM-SHA-512)")
+	cmdline.CompleteFlag(cmd, "cluster", completeClusters)
+	cmdline.CompleteFlag(cmd, "sasl", cmdline.Words("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"))
+	f.FlagSet = flags
+	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { return f.check() }
+}
+
+// check validates the flags and normalizes the broker addresses.
+func (f *Flags) check() error {
+	if f.Timeout <= 0 {
+		return usage.Errorf("--timeout %s: want more than 0", f.Timeout)
+	}
+	if err := f.resolveSettings(); err != nil {
+		return err
+	}
+	var err error
+	f.Brokers, err = brokerAddresses(f.Brokers)
+	return err
+}
+
+// resolveSettings resolves the connection settings. Flags take precedence over files.
+func (f *Flags) resolveSettings() error {
+	if f.FlagSet == nil { // There are no flags to apply.
+		return nil
+	}
+	brokersGiven := f.FlagSet.Changed("brokers") || os.Getenv("BARNABAS_BROKERS") != ""
+	var found *clientconfig.Settings
+	var err error
+	switch {
+	case f.properties != "" && f.FlagSet.Changed("cluster"):
+		return usage.Errorf("--cluster and --command-config exclude each other")
+	case f.properties != "":
+		found, err = clientconfig.ReadProperties(f.properties)
+	case f.cluster != "" || !brokersGiven:
+		file := clientconfig.ClustersFile()
+		var clusters *clientconfig.Clusters
+		if clusters, err = clientconfig.ReadClusters(file); err == nil {
+			found, err = clusters.Lookup(f.cluster, file)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	l := f.Settings
+	if found != nil {
+		if l.User != "" && l.User != found.User { // The stored credentials belong to a different user.
+			found.Password, found.Token, found.Delegated = "", "", false
+		}
+		if len(found.Brokers) > 0 && !brokersGiven {
+			f.Brokers = found.Brokers
+		}
+		l = clientconfig.Settings{
+			TLS: l.TLS || found.TLS, CA: cmp.Or(l.CA, found.CA), Cert: cmp.Or(l.Cert, found.Cert), Key: cmp.Or(l.Key, found.Key), AnyHost: found.AnyHost,
+			CAPassword: found.CAPassword, StorePassword: found.StorePassword, KeyPassword: found.KeyPassword, CAText: found.CAText, KeyText: found.KeyText,
+			SASL: cmp.Or(l.SASL, found.SASL), User: cmp.Or(l.User, found.User), Password: found.Password, Token: found.Token, Delegated: found.Delegated,
+			Registry: cmp.Or(l.Registry, found.Registry),
+		}
+	}
+	f.Conn, f.Registry = conn.Options{}, l.Registry
+	ask := clientconfig.AskPassword
+	if f.quiet {
+		ask = nil
+	}
+	return l.Apply(&f.Conn, ask)
+}
+
+// brokerAddresses normalizes broker addresses to host:port. A bare host gets Kafka's default port, and the form
+// PLAINTEXT://host:port is accepted.
+func brokerAddresses(named []string) ([]string, error) {
+	var out []string
+	for _, text := range named {
+		address := strings.TrimSpace(text)
+		if address == "" {
+			continue
+		}
+		if scheme, rest, ok := strings.Cut(address, "://"); ok && strings.EqualFold(scheme, "PLAINTEXT") {
+			address = rest
+		}
+		host, port, err := net.SplitHostPort(address)
+		if err != nil {
+			host, port = strings.TrimSuffix(strings.TrimPrefix(address, "["), "]"), "9092"
+		}
+		n, err := strconv.ParseUint(port, 10, 16)
+		if err != nil || n == 0 || host == "" || strings.ContainsAny(host, "/[] ") || strings.Contains(host, ":") && !isIP(host) {
+			return nil, usage.Errorf("broker %q: want host:port", text)
+		}
+		out = append(out, net.JoinHostPort(host, port))
+	}
+	if len(out) == 0 {
+		return nil, usage.Errorf("no broker is named: want --brokers host:port")
+	}
+	return out, nil
+}
+
+func isIP(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err == nil
+}
+
+// Open returns a client of the cluster. It has not dialled yet.
+func (f *Flags) Open() *cluster.Map {
+	notes := io.Writer(os.Stderr)
+	if f.quiet {
+		notes = io.Discard
+	}
+	o := f.Conn
+	o.ClientID, o.SoftwareVersion, o.Dial = "barnabas-cli", buildinfo.SoftwareVersion(), newDialer(f.Brokers, notes).dial
+	return cluster.New(f.Brokers, func(address string) cluster.Conn { return conn.New(address, o) })
+}
+
+// WithTimeout returns a context with the request timeout.
+func (f *Flags) WithTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, f.Timeout, fmt.Errorf("timed out after %s: %w", f.Timeout, context.DeadlineExceeded))
+}
+
+// WithCluster calls do with a cluster client and the request timeout.
+func (f *Flags) WithCluster(ctx context.Context, do func(ctx context.Context, m *cluster.Map) error) error {
+	ctx, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	m := f.Open()
+	defer m.Close()
+	return do(ctx, m)
+}
+
+// WithAdmin calls do with an admin client and the request timeout. Failures are reported at once.
+func (f *Flags) WithAdmin(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
+	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error { return do(ctx, admin.New(m).Once()) })
+}
+
+// WithRetries is like [Flags.WithAdmin], but the client retries until the request timeout.
+func (f *Flags) WithRetries(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
+	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error { return do(ctx, admin.New(m)) })
+}
+
+// WithSession calls do with an admin client for an operation that may take longer than the request timeout. It fails at
+// once if no broker is reachable. After that the client retries, so that the operation survives a failover.
+func (f *Flags) WithSession(ctx context.Context, do func(a *admin.Client) error) error {
+	m := f.Open()
+	defer m.Close()
+	first, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	if _, err := m.Nodes(first); err != nil {
+		return err
+	}
+	return do(admin.New(m))
+}
+
+// Print writes v as JSON if that was requested, and otherwise calls show.
+func (f *Flags) Print(out io.Writer, v any, show func(io.Writer) error) error {
+	if !f.JSON {
+		return show(out)
+	}
+	if list := reflect.ValueOf(v); list.Kind() == reflect.Slice && list.Len() == 0 {
+		v = []struct{}{} // Nothing is an empty list, not null.
+	}
+	enc := json.NewEncoder(out)
+	enc.SetEscapeHTML(false)
+	return enc.Encode(v)
+}
+
+// Printf writes v as JSON to the command's output if that was requested, and otherwise the formatted text.
+func (f *Flags) Printf(cmd *cobra.Command, v any, format string, args ...any) error {
+	return f.Print(cmd.OutOrStdout(), v, func(out io.Writer) error {
+		_, err := fmt.Fprintf(out, format, args...)
+		return err
+	})
+}
+
+// Query calls read with a client and the request timeout, as [Flags.WithSession] does, and returns its result.
+func Query[T any](ctx context.Context, f *Flags, read func(ctx context.Context, a *admin.Client) (T, error)) (result T, err error) {
+	ctx, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	err = f.WithSession(ctx, func(a *admin.Client) (err error) {
+		result, err = read(ctx, a)
+		return err
+	})
+	return result, err
+}

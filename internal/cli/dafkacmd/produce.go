@@ -1,0 +1,131 @@
+package dafkacmd
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/dafka"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+type dafkaProduceFlags struct {
+	dafkaFlags
+	file    string
+	minAcks int
+	timeout time.Duration
+	json    bool
+}
+
+func newDafkaProduceCmd() *cobra.Command {
+	f := new(dafkaProduceFlags)
+	cmd := &cobra.Command{
+		Use:   "produce TOPIC",
+		Short: "Publish a record for each line of input",
+		Long: `Publish a record for each line of standard input or of a file, and wait until a store has acknowledged them all. Without a store
+the command waits indefinitely: interrupt it, set --timeout, or pass -o producer/min_acks=-1 if the records need not be stored.`,
+		Example: `  echo "hello" | barnabas dafka produce letters
+  barnabas dafka produce letters --file access.log --min-acks 2
+  barnabas dafka produce letters -o producer/min_acks=-1   # only live consumers receive it`,
+		Args: cmdline.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, a []string) error { return f.run(cmd, a[0]) },
+	}
+	f.addNode(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.file, "file", "", "read this file instead of standard input")
+	flags.IntVar(&f.minAcks, "min-acks", 1, "number of stores that must acknowledge a record (producer/min_acks)")
+	cmdline.DurationVar(flags, &f.timeout, "timeout", 0, "how long to wait for stores after the last line (default: no limit)")
+	flags.BoolVar(&f.json, "json", false, "print JSON")
+	return cmd
+}
+
+func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
+	c, err := f.loadNode(cmd)
+	if err != nil {
+		return err
+	}
+	if cmd.Flags().Changed("min-acks") {
+		c.Producer.MinAcks = f.minAcks
+		if err := c.Check(); err != nil {
+			return &usage.Error{Err: err}
+		}
+	}
+	if f.timeout < 0 {
+		return usage.Errorf("--timeout %s: want a positive duration, or 0 for no limit", f.timeout)
+	}
+	in, err := cmdline.OpenInput(cmd, f.file)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	p, err := dafka.NewProducer(topic, dafka.ProducerOptions{Config: c, Log: f.log(cmd, c.Producer.Verbose)})
+	if errors.Is(err, dafka.ErrTopic) {
+		return &usage.Error{Err: err}
+	}
+	if err != nil {
+		return err
+	}
+	if c.Producer.MinAcks < 0 { // No store keeps the records for consumers that have not discovered this producer yet.
+		backoff.Sleep(cmd.Context(), c.Beacon.Interval)
+	}
+	defer time.AfterFunc(2*c.Beacon.Interval, func() {
+		if why := waitReason(p, c); why != "" {
+			fmt.Fprintln(cmd.ErrOrStderr(), "barnabas:", why)
+		}
+	}).Stop()
+	records, err := publishLines(cmd.Context(), p, cmdline.Interruptible(cmd.Context(), in))
+	ctx, cancel := cmd.Context(), context.CancelFunc(func() {})
+	if f.timeout > 0 {
+		ctx, cancel = context.WithTimeout(ctx, f.timeout)
+	}
+	defer cancel()
+	closed := p.Close(ctx)
+	if errors.Is(closed, dafka.ErrUnacked) {
+		return closed // Also after an interrupt, because records were lost.
+	}
+	if err = errors.Join(err, closed); err != nil {
+		return simplifyCancel(cmd.Context(), err)
+	}
+	if f.json {
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"topic": topic, "producer": p.Address(), "records": records})
+	}
+	return nil
+}
+
+// waitReason returns what the producer needs before a store can receive its records, or "".
+func waitReason(p *dafka.Producer, c *dafka.Config) string {
+	switch s := p.Stats(); {
+	case c.Producer.MinAcks <= 0 || s.Peers > 0:
+		return ""
+	case s.Towers == 0:
+		return fmt.Sprintf("no tower found at %s: waiting for one (barnabas dafka tower)", strings.Join(c.Beacon.Pub, ", "))
+	}
+	return "found a tower but no other node: waiting for a store (barnabas dafka store)"
+}
+
+// publishLines publishes each line as a record, without the line terminator.
+func publishLines(ctx context.Context, p *dafka.Producer, in io.Reader) (records int, err error) {
+	s := bufio.NewScanner(bom.NewReader(in))
+	s.Buffer(nil, cmdline.MaxLineBytes)
+	for s.Scan() {
+		if _, err := p.Publish(ctx, bytes.Clone(s.Bytes())); err != nil {
+			return records, err
+		}
+		records++
+	}
+	if errors.Is(s.Err(), bufio.ErrTooLong) {
+		return records, fmt.Errorf("a line of more than %d bytes", cmdline.MaxLineBytes)
+	}
+	return records, s.Err()
+}

@@ -1,0 +1,104 @@
+// Package doctorcmd implements the doctor command.
+package doctorcmd
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/doctor"
+)
+
+type doctorFlags struct {
+	connect.Flags
+	dataDirs []string
+}
+
+// New returns the doctor command.
+func New() *cobra.Command {
+	f := new(doctorFlags)
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check a machine and a broker, and recommend fixes",
+		Long: `Check this machine and the broker named by --brokers: open file limits, memory, the clock, disk speed and usage, whether syncs
+reach the disk, whether clients can reach every advertised address, and which ports are open without authentication.
+
+The command checks the directories in --data-dir, or else those of the broker if it runs on this machine. It measures disks with
+small writes and up to 64 MiB in an unnamed temporary file. Without a broker it checks only the machine.
+
+Exit code 1 if something must be fixed.`,
+		Example: `  barnabas doctor
+  barnabas doctor --data-dir /var/lib/barnabas
+  barnabas doctor -b broker.example.com:9092 --json`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	f.Add(cmd)
+	cmd.Flags().StringSliceVar(&f.dataDirs, "data-dir", nil, "data directories, comma-separated; for one that does not exist yet, its future location is checked")
+	if err := cmd.MarkFlagDirname("data-dir"); err != nil {
+		panic(err) // There is no such flag.
+	}
+	return cmd
+}
+
+func (f *doctorFlags) run(cmd *cobra.Command) error {
+	m := f.Open()
+	defer m.Close()
+	status := output.StatusLine(cmd.ErrOrStderr())
+	findings := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
+		Brokers: f.Brokers, BrokersGiven: cmd.Flags().Changed("brokers") || os.Getenv("BARNABAS_BROKERS") != "",
+		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status,
+	})
+	status("")
+	changes := 0
+	for _, x := range findings {
+		if x.Level == doctor.Change {
+			changes++
+		}
+	}
+	out := cmd.OutOrStdout()
+	err := f.Print(out, map[string]any{"findings": findings, "mustChange": changes}, findingsPrinter(findings, output.UsesColor(out)))
+	if err == nil && changes > 0 {
+		err = fmt.Errorf("%s to change", phrase.Count(changes, "thing"))
+	}
+	return err
+}
+
+// findingsPrinter prints each finding on a line, with its advice below. On a narrow terminal the result goes below the name of
+// the check.
+func findingsPrinter(findings []doctor.Finding, coloured bool) func(io.Writer) error {
+	word := map[doctor.Level]string{doctor.OK: "ok    ", doctor.Note: "note  ", doctor.Change: "CHANGE"}
+	if coloured {
+		word = map[doctor.Level]string{doctor.OK: "\x1b[32mok\x1b[0m    ", doctor.Note: "\x1b[33mnote\x1b[0m  ", doctor.Change: "\x1b[31mCHANGE\x1b[0m"}
+	}
+	return func(out io.Writer) error {
+		longest, width := 0, output.Width(out)
+		for _, x := range findings {
+			longest = max(longest, utf8.RuneCountInString(x.Check))
+		}
+		below := strings.Repeat(" ", len("CHANGE  "))
+		between, indent := "  ", below+strings.Repeat(" ", longest+2)
+		if width > 0 && len(indent)+minFindingWidth > width {
+			between, indent, longest = "\n"+below, below, 0
+		}
+		for _, x := range findings {
+			fmt.Fprintf(out, "%s  %-*s%s%s\n", word[x.Level], longest, x.Check, between, output.Wrap(x.Found, indent, width))
+			if x.Advice != "" {
+				fmt.Fprintf(out, "%s→ %s\n", indent, output.Wrap(x.Advice, indent+"  ", width))
+			}
+		}
+		return nil
+	}
+}
+
+// minFindingWidth is the minimum width for a result printed beside the name of its check.
+const minFindingWidth = 40

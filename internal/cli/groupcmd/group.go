@@ -1,0 +1,148 @@
+// Package groupcmd implements the group, rollback and coord commands.
+package groupcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
+)
+
+// New returns the group command.
+func New() *cobra.Command {
+	f := new(connect.Flags)
+	cmd := &cobra.Command{
+		Use:   "group",
+		Short: "Inspect consumer groups, reset their offsets, delete them",
+		Example: `  barnabas group list
+  barnabas group describe payments`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	f.Add(cmd)
+	cmd.AddCommand(newGroupListCmd(f), newGroupDescribeCmd(f), newGroupMembersCmd(f), newGroupLagCmd(f), newGroupResetCmd(f), newGroupDeleteCmd(f))
+	return cmd
+}
+
+func newGroupListCmd(f *connect.Flags) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List groups", Example: "  barnabas group list --json", Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+				listed, err := groups.List(ctx, a)
+				if err != nil {
+					return err
+				}
+				return f.Print(cmd.OutOrStdout(), listed, func(out io.Writer) error {
+					return output.WriteTable(out, "GROUP\tTYPE\tSTATE\tPROTOCOL", func(w io.Writer) {
+						for _, g := range listed {
+							fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", phrase.Printable(g.Group), output.OrDash(g.Type), output.OrDash(g.State), output.OrDash(g.Protocol))
+						}
+					})
+				})
+			})
+		},
+	}
+}
+
+func newGroupDescribeCmd(f *connect.Flags) *cobra.Command {
+	cmd := &cobra.Command{Use: "describe GROUP", Short: "Show a group, its members and its offsets", Example: "  barnabas group describe payments"}
+	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
+		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			v, err := groups.Describe(ctx, a, group)
+			if err != nil {
+				return err
+			}
+			if v.Offsets, err = groups.Offsets(ctx, a, group); err != nil {
+				return err
+			}
+			return f.Print(cmd.OutOrStdout(), v, func(out io.Writer) error { return printGroup(out, &v) })
+		})
+	})
+}
+
+func printGroup(out io.Writer, v *groups.Group) error {
+	fmt.Fprintf(out, "group %s: %s, %s, %d members", phrase.Printable(v.Group), v.Type, v.State, len(v.Members))
+	if v.Assignor != "" {
+		fmt.Fprintf(out, ", assignor %s", phrase.Printable(v.Assignor))
+	}
+	fmt.Fprintln(out)
+	if len(v.Members) > 0 {
+		fmt.Fprintln(out)
+		if err := printMembers(out, v.Members); err != nil {
+			return err
+		}
+	}
+	if len(v.Offsets) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	return printOffsets(out, v.Offsets)
+}
+
+func printMembers(out io.Writer, members []groups.Member) error {
+	return output.WriteTable(out, "MEMBER\tINSTANCE\tCLIENT\tHOST\tPARTITIONS", func(w io.Writer) {
+		for _, x := range members {
+			var held []string
+			for _, topic := range slices.Sorted(maps.Keys(x.Partitions)) {
+				held = append(held, fmt.Sprintf("%s%v", topic, x.Partitions[topic]))
+			}
+			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", phrase.Printable(x.Member), output.OrDash(x.Instance), output.OrDash(x.Client), output.OrDash(x.Host), output.OrDash(strings.Join(held, " ")))
+		}
+	})
+}
+
+func printOffsets(out io.Writer, offsets []groups.Offset) error {
+	number := func(n int64) string {
+		if n < 0 {
+			return "-"
+		}
+		return fmt.Sprint(n)
+	}
+	return output.WriteTable(out, "TOPIC\tPARTITION\tOFFSET\tEND\tLAG", func(w io.Writer) {
+		for _, o := range offsets {
+			fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\n", o.Topic, o.Partition, number(o.Offset), o.End, number(o.Lag))
+		}
+	})
+}
+
+func newGroupMembersCmd(f *connect.Flags) *cobra.Command {
+	cmd := &cobra.Command{Use: "members GROUP", Short: "Show the members of a group and their assignments", Example: "  barnabas group members payments"}
+	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
+		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			v, err := groups.Describe(ctx, a, group)
+			if err != nil {
+				return err
+			}
+			return f.Print(cmd.OutOrStdout(), v.Members, func(out io.Writer) error { return printMembers(out, v.Members) })
+		})
+	})
+}
+
+func newGroupDeleteCmd(f *connect.Flags) *cobra.Command {
+	var yes bool
+	cmd := &cobra.Command{
+		Use: "delete GROUP", Short: "Delete an empty group and its committed offsets", Example: "  barnabas group delete old --yes",
+	}
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
+		if err := cmdline.ConfirmDestructive(cmd, yes, fmt.Sprintf("this deletes group %s and its committed offsets", phrase.Printable(group))); err != nil {
+			return err
+		}
+		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			return adminerr.First(a.DeleteGroups(ctx, group))
+		})
+	})
+}

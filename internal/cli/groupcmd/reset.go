@@ -1,0 +1,180 @@
+package groupcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
+)
+
+// resetFlags select a group's new offsets.
+type resetFlags struct {
+	*connect.Flags
+	topics             []string
+	earliest, latest   bool
+	offset, shift      int64
+	time, file         string
+	dryRun, yes        bool
+	offsetSet, shifted bool
+}
+
+func newGroupResetCmd(client *connect.Flags) *cobra.Command {
+	f := &resetFlags{Flags: client}
+	cmd := &cobra.Command{
+		Use:   "reset-offsets GROUP",
+		Short: "Reset the committed offsets of a group",
+		Long: `Reset the committed offsets of a group. The group must be empty: stop its consumers first.
+
+Without --topic, this applies to all topics for which the group has offsets. An out-of-range offset is clamped to the start or end
+of the partition.`,
+		Example: `  barnabas group reset-offsets payments --to-earliest --dry-run
+  barnabas group reset-offsets payments --topic orders --to-time 2026-11-20T08:00:00Z
+  barnabas group reset-offsets payments --shift-by -100
+  barnabas group reset-offsets payments --from-file offsets.csv    # topic,partition,offset`,
+	}
+	flags := cmd.Flags()
+	flags.StringArrayVar(&f.topics, "topic", nil, "reset only this topic, even if the group has no offsets for it yet; may be repeated")
+	flags.BoolVar(&f.earliest, "to-earliest", false, "reset to the earliest offset")
+	flags.BoolVar(&f.latest, "to-latest", false, "reset to the latest offset")
+	flags.Int64Var(&f.offset, "to-offset", 0, "reset to this offset")
+	flags.StringVar(&f.time, "to-time", "", "reset to the first record at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
+	flags.Int64Var(&f.shift, "shift-by", 0, "shift by this many offsets, backward if negative")
+	flags.StringVar(&f.file, "from-file", "", "read the offsets from a file with lines topic,partition,offset; - is standard input")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	cmdline.CompleteFlag(cmd, "topic", f.CompleteTopics)
+	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
+		f.offsetSet, f.shifted = cmd.Flags().Changed("to-offset"), cmd.Flags().Changed("shift-by")
+		if err := f.check(); err != nil {
+			return err
+		}
+		return f.reset(cmd, group)
+	})
+}
+
+// check requires exactly one reset target.
+func (f *resetFlags) check() error {
+	n := 0
+	for _, set := range []bool{f.earliest, f.latest, f.offsetSet, f.shifted, f.time != "", f.file != ""} {
+		if set {
+			n++
+		}
+	}
+	if n != 1 {
+		return usage.Errorf("missing target: want one of --to-earliest, --to-latest, --to-offset, --to-time, --shift-by, --from-file")
+	}
+	return nil
+}
+
+func (f *resetFlags) reset(cmd *cobra.Command, group string) error {
+	plan, err := f.planner(cmd, group)
+	if err != nil {
+		return err
+	}
+	var offsets []groups.Offset
+	err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+		offsets, err = plan(ctx, a)
+		return err
+	})
+	switch {
+	case err != nil:
+	case len(offsets) == 0:
+		err = fmt.Errorf("group %s has no offsets: name its topics with --topic", group)
+	case !f.dryRun:
+		if err = cmdline.Confirm(cmd, f.yes, fmt.Sprintf("Set %d offsets of group %s?", len(offsets), group)); err == nil {
+			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return groups.Commit(ctx, a, group, offsets) })
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return f.Print(cmd.OutOrStdout(), offsets, func(out io.Writer) error { return printOffsets(out, offsets) })
+}
+
+// planner returns a function that computes the new offsets.
+func (f *resetFlags) planner(cmd *cobra.Command, group string) (func(context.Context, *admin.Client) ([]groups.Offset, error), error) {
+	if f.file != "" {
+		offsets, err := f.readFile(cmd, group)
+		return func(ctx context.Context, a *admin.Client) ([]groups.Offset, error) {
+			return groups.PlanResetTo(ctx, a, offsets)
+		}, err
+	}
+	target, err := f.target()
+	return func(ctx context.Context, a *admin.Client) ([]groups.Offset, error) {
+		return groups.PlanReset(ctx, a, group, f.topics, target)
+	}, err
+}
+
+func (f *resetFlags) target() (groups.Target, error) {
+	switch {
+	case f.earliest:
+		return groups.ToEarliest(), nil
+	case f.latest:
+		return groups.ToLatest(), nil
+	case f.offsetSet:
+		return groups.ToOffset(f.offset), nil
+	case f.shifted:
+		return groups.ShiftBy(f.shift), nil
+	}
+	millis, err := cmdline.ParseTime(f.time, time.Now())
+	if err != nil {
+		err = usage.Errorf("--to-time %q: %w", f.time, err)
+	}
+	return groups.ToTime(millis), err
+}
+
+func (f *resetFlags) readFile(cmd *cobra.Command, group string) ([]groups.Offset, error) {
+	in, err := cmdline.OpenInput(cmd, phrase.If(f.file != "-", f.file))
+	if err != nil {
+		return nil, err
+	}
+	defer in.Close()
+	text, err := io.ReadAll(in)
+	var offsets []groups.Offset
+	if err == nil {
+		offsets, err = groups.ParseOffsets(text, group)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", f.file, err)
+	}
+	if len(offsets) == 0 {
+		return nil, fmt.Errorf("%s has no offsets for group %s", f.file, group)
+	}
+	return offsets, nil
+}
+
+// NewRollback returns the rollback command, which is known from kpax. It is reset-offsets to a time, for one topic.
+func NewRollback() *cobra.Command {
+	f := &resetFlags{Flags: new(connect.Flags)}
+	var group string
+	cmd := &cobra.Command{
+		Use:   "rollback TOPIC",
+		Short: "Rewind a group's offsets for a topic to a point in time",
+		Long:  "Rewind a group's offsets for a topic to a point in time. The group must be empty: stop its consumers first.",
+		Example: `  barnabas rollback orders --group payments --to-time 2026-11-20T08:00:00Z
+  barnabas rollback orders --group payments --to-time -90m`,
+	}
+	f.Add(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&group, "group", "", "the group")
+	flags.StringVar(&f.time, "to-time", "", "2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
+	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	cmdline.CompleteFlag(cmd, "group", f.CompleteGroups)
+	return f.TopicCommand(cmd, func(cmd *cobra.Command, topic string) error {
+		if group == "" || f.time == "" {
+			return usage.Errorf("want --group and --to-time")
+		}
+		f.topics = []string{topic}
+		return f.reset(cmd, group)
+	})
+}

@@ -1,0 +1,90 @@
+// Package logcmd implements the log command, which works on log directories without a broker.
+package logcmd
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/logtool"
+)
+
+// New returns the log command.
+func New() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "log",
+		Short: "Inspect and repair Barnabas and Apache Kafka log directories",
+		Long: `Inspect and repair Barnabas and Apache Kafka log directories.
+
+dump and verify are read-only and need no broker; a running broker may be writing to the last segment at the same time. compact,
+reindex and repair reject directories that a broker is using.`,
+		Example: `  barnabas log dump --records barnabas-data/letters-0
+  barnabas log verify barnabas-data`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newLogDumpCmd(), newLogVerifyCmd(), newLogCompactCmd(), newLogReindexCmd(), newLogRepairCmd())
+	return cmd
+}
+
+func newLogDumpCmd() *cobra.Command {
+	var o logtool.DumpOptions
+	cmd := &cobra.Command{
+		Use:   "dump DIR-OR-FILE…",
+		Short: "Print the batches, indexes, snapshots and checkpoints of log directories or files",
+		Example: `  barnabas log dump barnabas-data/letters-0
+  barnabas log dump --records barnabas-data/letters-0/00000000000000000000.log
+  barnabas log dump --json barnabas-data/letters-0 | jq .`,
+		Args: cmdline.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, paths []string) error {
+			return logtool.Dump(cmd.OutOrStdout(), paths, o)
+		},
+	}
+	cmd.Flags().BoolVar(&o.JSON, "json", false, "print a JSON object per line")
+	cmd.Flags().BoolVar(&o.Records, "records", false, "print the records of each batch, too")
+	return cmd
+}
+
+func newLogVerifyCmd() *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "verify DIR…",
+		Short: "Check every checksum, index, snapshot and checkpoint of log or data directories",
+		Long: `Check log directories, or all logs of a data directory: lengths, checksums and
+order of all batches, their records, and whether indexes, snapshots, aborted
+transactions and leader epochs agree with them. Exit code 1 if anything is wrong.`,
+		Example: "  barnabas log verify barnabas-data\n  barnabas log verify --json /var/lib/kafka/letters-0",
+		Args:    cmdline.Args(cobra.MinimumNArgs(1)),
+		RunE: func(cmd *cobra.Command, dirs []string) error {
+			return verify(cmd.OutOrStdout(), dirs, asJSON)
+		},
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object per log")
+	return cmd
+}
+
+func verify(out io.Writer, dirs []string, asJSON bool) error {
+	total, err := logtool.Verify(dirs, func(r logtool.Verified) error {
+		if asJSON {
+			return json.NewEncoder(out).Encode(r)
+		}
+		for _, p := range r.Problems {
+			if _, err := fmt.Fprintf(out, "%s: %s\n", r.Dir, p); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil && !asJSON {
+		_, err = fmt.Fprintf(out, "%s, %s, %s, %s: %s\n", phrase.Count(total.Logs, "log"), phrase.Plural(total.Batches, "batch", "batches"),
+			phrase.Count(int(total.Records), "record"), phrase.Count(int(total.Bytes), "byte"), phrase.Count(total.Problems, "problem"))
+	}
+	if err == nil && total.Problems > 0 {
+		err = fmt.Errorf("%s in %s", phrase.Count(total.Problems, "problem"), phrase.Plural(int64(total.DamagedDirs), "directory", "directories"))
+	}
+	return err
+}

@@ -1,0 +1,60 @@
+package cli_test
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestLogRepair(t *testing.T) {
+	const segment = "00000000000000000003.log"
+	backup := copyPartitionDir(t, "txn-0")
+	want, err := os.ReadFile(filepath.Join(backup, segment))
+	if err != nil {
+		t.Fatal(err)
+	}
+	// These logs have no recovery point, so an ordinary recovery would cut them at the damage.
+	damaged := func() string {
+		dir := copyPartitionDir(t, "txn-0")
+		flipBit(t, dir, segment, 200)
+		return dir
+	}
+	run := func(wantOut, wantErr string, args ...string) {
+		t.Helper()
+		out, err := runLog(t, args...)
+		if !strings.Contains(out, wantOut) || (err == nil) != (wantErr == "") || err != nil && !strings.Contains(err.Error(), wantErr) {
+			t.Fatalf("%q: %s, %v", args, out, err)
+		}
+	}
+
+	dir := damaged()
+	run("offsets 5 to 5", "--discard", "repair", dir)
+	run("", "unusable backup", "repair", "--discard", "--from", t.TempDir(), dir)
+	run("repaired", "", "repair", "--from", backup, dir)
+	run("no damage", "", "repair", dir)
+	if got, _ := os.ReadFile(filepath.Join(dir, segment)); !bytes.Equal(got, want) {
+		t.Error("the segment differs from the backup")
+	}
+
+	dir = damaged()
+	run("repaired", "", "repair", "--discard", dir)
+	run("0 problems", "", "verify", dir)
+	run("baseOffset=5 lastOffset=5 count=0", "", "dump", dir)
+}
+
+// A power cut may leave a producer snapshot empty or zero-filled. A broker does without it.
+func TestVerifyUnwrittenSnapshot(t *testing.T) {
+	for _, size := range []int{0, 56} {
+		dir := copyLog(t, "txn-0")
+		if err := os.WriteFile(filepath.Join(dir, "00000000000000000027.snapshot"), make([]byte, size), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		for _, command := range []string{"verify", "dump"} {
+			if out, err := runLog(t, command, dir); err != nil {
+				t.Errorf("%s of %d bytes: %s, %v", command, size, out, err)
+			}
+		}
+	}
+}

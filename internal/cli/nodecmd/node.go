@@ -1,0 +1,149 @@
+// Package nodecmd implements the node command.
+package nodecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// New returns the node command.
+func New() *cobra.Command {
+	f := new(connect.Flags)
+	cmd := &cobra.Command{
+		Use:     "node",
+		Short:   "Inspect the brokers of a cluster",
+		Example: `  barnabas node status`,
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	f.Add(cmd)
+	cmd.AddCommand(newNodeStatusCmd(f))
+	return cmd
+}
+
+func newNodeStatusCmd(f *connect.Flags) *cobra.Command {
+	var top int
+	cmd := &cobra.Command{
+		Use:   "status [ID]",
+		Short: "Show each broker's partitions, disks, connections and largest topics",
+		Long: `Show the partitions, data directories, disks and largest topics of each broker, or of the broker with the given id. The command
+uses the Kafka protocol, and shows connections only if it can reach the broker's /metrics.
+
+RETENTION is log.retention.disk.percent: above this disk usage, the oldest segments are deleted.`,
+		Example: "  barnabas node status\n  barnabas node status 1 --top 3 --json",
+		Args:    cmdline.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, a []string) error {
+			var only *model.NodeID
+			if len(a) == 1 {
+				n, err := strconv.ParseInt(a[0], 10, 32)
+				if err != nil {
+					return usage.Errorf("broker %q: want a node id", a[0])
+				}
+				id := model.NodeID(n)
+				only = &id
+			}
+			return runStatus(cmd, f, only, top)
+		},
+		ValidArgsFunction: func(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {
+			if len(have) > 0 {
+				return nil, cmdline.NoFiles
+			}
+			return f.CompleteFrom(lookup.BrokerIDs)
+		},
+	}
+	cmd.Flags().IntVar(&top, "top", 10, "number of largest topics to show")
+	return cmd
+}
+
+func runStatus(cmd *cobra.Command, f *connect.Flags, only *model.NodeID, top int) error {
+	var status nodestatus.Cluster
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+		status, err = nodestatus.Collect(ctx, a, only)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	status.Topics = status.Topics[:min(max(top, 0), len(status.Topics))]
+	var errs []error
+	for _, n := range status.Nodes {
+		for _, e := range n.Errors {
+			errs = append(errs, fmt.Errorf("node %d: %s", n.ID, e))
+		}
+	}
+	return errors.Join(f.Print(cmd.OutOrStdout(), status, func(out io.Writer) error { return printCluster(out, &status) }), errors.Join(errs...))
+}
+
+func printCluster(out io.Writer, c *nodestatus.Cluster) error {
+	fmt.Fprintf(out, "cluster %s, %s, controller %d\n", c.Cluster, phrase.Count(len(c.Nodes), "node"), c.Controller)
+	for _, n := range c.Nodes {
+		if err := printNode(out, n); err != nil {
+			return err
+		}
+	}
+	if len(c.Topics) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "TOPIC\tREPLICAS\tBYTES")
+	for _, t := range c.Topics {
+		fmt.Fprintf(w, "%s\t%d\t%s\n", t.Topic, t.Replicas, units.FormatBytes(float64(t.Bytes)))
+	}
+	return w.Flush()
+}
+
+func printNode(out io.Writer, n *nodestatus.Node) error {
+	fmt.Fprintf(out, "\nnode %d at %s: %s, leads %d, offline %d, under-replicated %d; %s", n.ID, n.Address,
+		phrase.Count(n.Partitions, "partition"), n.Leads, n.Offline, n.UnderReplicated, units.FormatBytes(float64(n.Bytes)))
+	if n.Connections != nil {
+		fmt.Fprintf(out, "; %s", phrase.Count(*n.Connections, "connection"))
+	}
+	fmt.Fprintln(out)
+	w := output.NewTable(out)
+	if len(n.Directories) > 0 {
+		fmt.Fprintln(w, "DIRECTORY\tPARTITIONS\tBYTES\tDISK\tFREE\tUSED\tRETENTION")
+	}
+	for _, d := range n.Directories {
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", d.Path, d.Partitions, units.FormatBytes(float64(d.Bytes)), diskColumns(&d))
+	}
+	return w.Flush()
+}
+
+// diskColumns is DISK, FREE, USED and RETENTION of a directory.
+func diskColumns(d *nodestatus.Directory) string {
+	disk := "-\t-\t-"
+	if used, ok := d.Usage(); ok {
+		disk = fmt.Sprintf("%s\t%s\t%.0f%%", units.FormatBytes(float64(d.DiskBytes)), units.FormatBytes(float64(d.DiskFreeBytes)), used)
+	}
+	retention := "off"
+	if d.RetentionPercent != nil {
+		retention = fmt.Sprintf("%d%%", *d.RetentionPercent)
+	}
+	if d.Cordoned {
+		retention += ", cordoned"
+	}
+	if d.Full {
+		retention += "\tfull: rejecting writes"
+	}
+	if d.Err != "" {
+		retention += "\t" + d.Err
+	}
+	return disk + "\t" + retention
+}

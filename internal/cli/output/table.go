@@ -1,0 +1,100 @@
+package output
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"unicode/utf8"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+)
+
+// Table formats a table from rows of tab-terminated cells. The first row is the header. On a narrow terminal each
+// cell gets its own line.
+type Table struct {
+	out   io.Writer
+	width int  // Line width; 0 means unlimited.
+	bold  bool // Print the header in bold.
+	rows  bytes.Buffer
+}
+
+// NewTable returns a table that fits out.
+func NewTable(out io.Writer) *Table {
+	return &Table{out: out, width: Width(out), bold: UsesColor(out)}
+}
+
+// Write adds tab-separated cells and newline-terminated rows.
+func (c *Table) Write(p []byte) (int, error) { return c.rows.Write(p) }
+
+// Flush writes the table.
+func (c *Table) Flush() error {
+	var table strings.Builder
+	w := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
+	if _, err := w.Write(c.rows.Bytes()); err != nil {
+		return err
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	text := table.String()
+	head, rest, _ := strings.Cut(text, "\n")
+	switch {
+	case rest != "" && c.width > 0 && widest(text) > c.width:
+		text = c.vertical()
+	case c.bold && head != "":
+		text = "\x1b[" + string(Bold) + "m" + head + "\x1b[0m\n" + rest
+	}
+	_, err := io.WriteString(c.out, text)
+	return err
+}
+
+func widest(text string) (n int) {
+	for line := range strings.Lines(text) {
+		n = max(n, utf8.RuneCountInString(strings.TrimRight(line, " \n")))
+	}
+	return n
+}
+
+// vertical has a line for each cell, with its column's name before it, and an empty one between rows.
+func (c *Table) vertical() string {
+	rows := strings.Split(strings.TrimSuffix(c.rows.String(), "\n"), "\n")
+	names := strings.Split(rows[0], "\t")
+	longest := 0
+	for _, n := range names {
+		longest = max(longest, utf8.RuneCountInString(n))
+	}
+	var text strings.Builder
+	for i, row := range rows[1:] {
+		if i > 0 {
+			text.WriteString("\n")
+		}
+		for j, cell := range strings.Split(row, "\t") {
+			name := ""
+			if j < len(names) {
+				name = names[j]
+			}
+			if cell != "" {
+				fmt.Fprintf(&text, "%-*s  %s\n", longest, name, cell)
+			}
+		}
+	}
+	return text.String()
+}
+
+// WriteTable writes a header and the rows that a function produces.
+func WriteTable(out io.Writer, head string, rows func(io.Writer)) error {
+	w := NewTable(out)
+	fmt.Fprintln(w, head)
+	rows(w)
+	return w.Flush()
+}
+
+// OrDash returns "-" for an empty cell, and otherwise the text made safe for a terminal.
+func OrDash(s string) string {
+	if s == "" {
+		return "-"
+	}
+	return phrase.Printable(s)
+}

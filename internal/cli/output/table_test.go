@@ -1,0 +1,66 @@
+package output
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+)
+
+// A table that is too wide for the terminal is printed one cell per line. Pipes get it unchanged.
+func TestTableFitsTerminal(t *testing.T) {
+	f := func(width int, bold bool, want string) {
+		t.Helper()
+		var out strings.Builder
+		c := &Table{out: &out, width: width, bold: bold}
+		for _, row := range []string{"TOPIC\tPARTITIONS\tBYTES\n", "letters\t12\t1.5 MiB\n", "ümläute\t3\t0 B\tfull\n"} {
+			if _, err := c.Write([]byte(row)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := c.Flush(); err != nil || out.String() != want {
+			t.Errorf("%d columns: %v\n%s", width, err, out.String())
+		}
+	}
+	const table = "TOPIC    PARTITIONS  BYTES\nletters  12          1.5 MiB\nümläute  3           0 B  full\n"
+	f(0, false, table)
+	f(30, false, table)
+	f(30, true, "\x1b[1mTOPIC    PARTITIONS  BYTES\x1b[0m\nletters  12          1.5 MiB\nümläute  3           0 B  full\n")
+	f(28, true, "TOPIC       letters\nPARTITIONS  12\nBYTES       1.5 MiB\n\nTOPIC       ümläute\nPARTITIONS  3\nBYTES       0 B\n            full\n")
+}
+
+// Text is broken between words, and every line starts after the indent.
+func TestWrap(t *testing.T) {
+	f := func(width int, text, want string) {
+		t.Helper()
+		if got := Wrap(text, "  ", width); got != want {
+			t.Errorf("%d columns: %q", width, got)
+		}
+	}
+	f(0, "a sync takes 2 ms", "a sync takes 2 ms")
+	f(19, "a sync takes 2 ms", "a sync takes 2 ms")
+	f(18, "a sync takes 2 ms", "a sync takes 2\n  ms")
+	f(8, "a sync takes 2 ms", "a sync\n  takes\n  2 ms")
+	f(3, "für /var/lib alle", "für\n  /var/lib\n  alle")
+	f(8, "", "")
+}
+
+// Names that clients choose cannot send control sequences to a terminal.
+func TestUntrustedTextIsEscaped(t *testing.T) {
+	f := func(text, want string) {
+		t.Helper()
+		if got := phrase.Printable(text); got != want {
+			t.Errorf("%q: %s, want %s", text, got, want)
+		}
+	}
+	f("", "")
+	f("loader-1 (ü, 日本)", "loader-1 (ü, 日本)")
+	f("a\x1b[31mb", `"a\x1b[31mb"`)
+	f("a\nb\t", `"a\nb\t"`)
+	f("\xff", `"\xff"`)
+	f("a\u202eb", `"a\u202eb"`)
+	if got := FormatError(errors.New("one\ntwo \x07")); got != "one\n\"two \\a\"" {
+		t.Errorf("%q", got)
+	}
+}

@@ -1,0 +1,86 @@
+// Package output formats tables, errors and progress for terminals and for pipes.
+package output
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"unicode/utf8"
+
+	"golang.org/x/term"
+)
+
+// Style is an ANSI text attribute code.
+type Style string
+
+// The styles that the commands use.
+const (
+	Bold Style = "1"
+	Red  Style = "31"
+)
+
+// IsTerminal reports whether a reader or writer is a terminal.
+func IsTerminal(f any) bool {
+	file, ok := f.(*os.File)
+	return ok && term.IsTerminal(int(file.Fd()))
+}
+
+// UsesColor reports whether out is a terminal that shows styles, and whose user wants them (no-color.org).
+func UsesColor(out any) bool {
+	return IsTerminal(out) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
+}
+
+// Styled applies a style to text if out supports it.
+func Styled(out any, s Style, text string) string {
+	if !UsesColor(out) {
+		return text
+	}
+	return "\x1b[" + string(s) + "m" + text + "\x1b[0m"
+}
+
+// Width returns the line width of out; 0 means unlimited.
+func Width(out any) int {
+	if !IsTerminal(out) {
+		return 0
+	}
+	width, _, _ := term.GetSize(int(out.(*os.File).Fd())) // 0 if unknown.
+	return width
+}
+
+// Wrap word-wraps text to width, where 0 means unlimited. All lines start after indent.
+func Wrap(text, indent string, width int) string {
+	if width <= 0 {
+		return text
+	}
+	var b strings.Builder
+	left := width - utf8.RuneCountInString(indent)
+	for i, word := range strings.Split(text, " ") {
+		n := utf8.RuneCountInString(word)
+		switch {
+		case i == 0:
+		case n+1 > left:
+			b.WriteString("\n" + indent)
+			left = width - utf8.RuneCountInString(indent)
+		default:
+			b.WriteByte(' ')
+			left--
+		}
+		b.WriteString(word)
+		left -= n
+	}
+	return b.String()
+}
+
+// StatusLine returns a function that shows the current step on a terminal. An empty string clears it.
+func StatusLine(out io.Writer) func(string) {
+	if !IsTerminal(out) {
+		return func(string) {}
+	}
+	return func(doing string) {
+		if doing != "" {
+			doing += "…"
+		}
+		fmt.Fprintf(out, "\r\x1b[K%s", doing)
+	}
+}

@@ -1,0 +1,200 @@
+package partitioncmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// election holds the flags of partition elect.
+type election struct {
+	partitions           []int32
+	unclean, dryRun, yes bool
+}
+
+func newPartitionElectCmd(f *connect.Flags) *cobra.Command {
+	var e election
+	cmd := &cobra.Command{
+		Use:   "elect [TOPIC…]",
+		Short: "Run a preferred or an unclean leader election",
+		Long: `Move leadership back to the preferred replica, for the named topics or for all.
+
+With --unclean, elect a leader for each offline partition instead. The command shows the log end offset of every replica that is up, and the controller elects the most complete one. Records that exist only on replicas that are down are lost: those replicas truncate them when they return.`,
+		Example: "  barnabas partition elect\n  barnabas partition elect --unclean --dry-run\n  barnabas partition elect letters -p 3 --unclean",
+		RunE:    func(cmd *cobra.Command, topics []string) error { return elect(cmd, f, &e, topics) },
+	}
+	cmd.Flags().Int32SliceVarP(&e.partitions, "partition", "p", nil, "only the partition with this `number`; may be repeated")
+	cmd.Flags().BoolVar(&e.unclean, "unclean", false, "elect leaders for offline partitions, accepting data loss")
+	cmd.Flags().BoolVar(&e.dryRun, "dry-run", false, "show the partitions and their replicas, and elect nothing")
+	cmdline.AddYesFlag(cmd, &e.yes)
+	return cmd
+}
+
+// electable is a partition that needs an election.
+type electable struct {
+	Topic     string       `json:"topic"`
+	Partition int32        `json:"partition"`
+	Leader    model.NodeID `json:"leader"`
+	Replicas  []replicaEnd `json:"replicas"`
+}
+
+type replicaEnd struct {
+	Node model.NodeID `json:"node"`
+	// End is the log end offset, or nil if the replica is unavailable.
+	End *int64 `json:"logEndOffset"`
+}
+
+func elect(cmd *cobra.Command, f *connect.Flags, e *election, topics []string) error {
+	var found []*electable
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+		if found, err = e.find(ctx, a, topics); err == nil {
+			readLogEnds(ctx, a, found)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	show := func(out io.Writer) error { return showElectable(out, found) }
+	if e.dryRun || len(found) == 0 {
+		return f.Print(cmd.OutOrStdout(), found, show)
+	}
+	if e.unclean {
+		if err := show(cmd.ErrOrStderr()); err != nil {
+			return err
+		}
+		effect := fmt.Sprintf("an unclean election of %s loses the records that only unavailable replicas have", phrase.Count(len(found), "partition"))
+		if err := cmdline.ConfirmDestructive(cmd, e.yes, effect); err != nil {
+			return err
+		}
+	}
+	var rejected error
+	err = f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+		rejected = e.run(ctx, a, found)
+		return readLeaders(ctx, a, found)
+	})
+	if err == nil {
+		err = f.Print(cmd.OutOrStdout(), found, show)
+	}
+	if rejected != nil {
+		return rejected
+	}
+	return err
+}
+
+// find returns the selected partitions that need an election of this kind.
+func (e *election) find(ctx context.Context, a *admin.Client, names []string) ([]*electable, error) {
+	topics, err := a.Topics(ctx, names...)
+	if err != nil {
+		return nil, err
+	}
+	found := []*electable{}
+	for _, t := range topics {
+		for _, index := range e.partitions {
+			if len(names) > 0 && (index < 0 || int(index) >= len(t.Partitions)) {
+				return nil, fmt.Errorf("topic %s has no partition %d", t.Name, index)
+			}
+		}
+		for _, p := range t.Partitions {
+			needed := p.Leader != p.Replicas[0]
+			if e.unclean {
+				needed = p.Leader == model.NoNode
+			}
+			if !needed || len(e.partitions) > 0 && !slices.Contains(e.partitions, p.Index) {
+				continue
+			}
+			x := &electable{Topic: t.Name, Partition: p.Index, Leader: p.Leader}
+			for _, id := range p.Replicas {
+				x.Replicas = append(x.Replicas, replicaEnd{Node: id})
+			}
+			found = append(found, x)
+		}
+	}
+	return found, nil
+}
+
+func (e *election) run(ctx context.Context, a *admin.Client, found []*electable) error {
+	partitions := make([]model.Partition, len(found))
+	for i, x := range found {
+		partitions[i] = model.Partition{Topic: x.Topic, Index: x.Partition}
+	}
+	if e.unclean {
+		return a.ElectUnclean(ctx, partitions...)
+	}
+	return a.ElectLeaders(ctx, partitions...)
+}
+
+// readLeaders updates the leaders after an election.
+func readLeaders(ctx context.Context, a *admin.Client, found []*electable) error {
+	topics, err := a.Topics(ctx)
+	leaders := map[model.Partition]model.NodeID{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			leaders[model.Partition{Topic: t.Name, Index: p.Index}] = p.Leader
+		}
+	}
+	for _, x := range found {
+		if leader, ok := leaders[model.Partition{Topic: x.Topic, Index: x.Partition}]; ok {
+			x.Leader = leader
+		}
+	}
+	return err
+}
+
+// readLogEnds asks each broker once for the log end offsets of its replicas. A broker that is down leaves them nil.
+func readLogEnds(ctx context.Context, a *admin.Client, found []*electable) {
+	hosted := map[model.NodeID][]model.Partition{}
+	for _, x := range found {
+		for _, r := range x.Replicas {
+			hosted[r.Node] = append(hosted[r.Node], model.Partition{Topic: x.Topic, Index: x.Partition})
+		}
+	}
+	ends := map[model.NodeID]map[model.Partition]model.Offset{}
+	for node, partitions := range hosted {
+		ends[node], _ = a.LogEndOffsets(ctx, node, partitions...)
+	}
+	for _, x := range found {
+		for i, r := range x.Replicas {
+			if end, ok := ends[r.Node][model.Partition{Topic: x.Topic, Index: x.Partition}]; ok {
+				x.Replicas[i].End = new(int64(end))
+			}
+		}
+	}
+}
+
+func showElectable(out io.Writer, found []*electable) error {
+	if len(found) == 0 {
+		_, err := fmt.Fprintln(out, "no partition needs an election")
+		return err
+	}
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "TOPIC\tPARTITION\tLEADER\tLOG END OFFSETS")
+	for _, x := range found {
+		leader := "none"
+		if x.Leader != model.NoNode {
+			leader = strconv.Itoa(int(x.Leader))
+		}
+		var ends []string
+		for _, r := range x.Replicas {
+			end := "unavailable"
+			if r.End != nil {
+				end = strconv.FormatInt(*r.End, 10)
+			}
+			ends = append(ends, fmt.Sprintf("node %d: %s", r.Node, end))
+		}
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", x.Topic, x.Partition, leader, strings.Join(ends, ", "))
+	}
+	return w.Flush()
+}

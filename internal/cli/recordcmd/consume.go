@@ -1,0 +1,162 @@
+package recordcmd
+
+import (
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+// consumeFlags select the records to read and their output format.
+type consumeFlags struct {
+	connect.Flags
+	fromBeginning bool
+	offset        string
+	from, to      string
+	partitions    []int32
+	number        int
+	follow        bool
+	format        string
+	group         string
+	level         isolation
+	encoding      encoding
+	timeField     timeFieldFilter
+}
+
+// NewConsume returns the consume command.
+func NewConsume() *cobra.Command {
+	f := new(consumeFlags)
+	cmd := f.TopicsCommand(&cobra.Command{
+		Use:   "consume TOPIC...",
+		Short: "Print records from topics",
+		Long: `Print records from topics, in order within each partition. A pattern such as 'letters-*' matches the topics that exist when the
+command starts.
+
+With a start position (--from-beginning, --offset, --from-time), the command stops at the current end of the log, unless --follow
+is given. Without one, it prints new records as they arrive, and waits for a topic that does not exist yet. -n stops it earlier.
+
+With --group, it joins the consumer group, resumes from the committed offsets, and commits its progress. The start position
+applies only to partitions without a committed offset. It waits while all partitions are assigned to other members.
+
+With --isolation read_committed, it skips records of aborted transactions, and waits or stops at the oldest open transaction.
+
+With --time-field, it selects records by a timestamp inside their values, from the beginning unless a start position is given.
+--count prints only the number of matches. The encoding of each value is detected automatically for this, wherever the output
+goes.
+
+With --encoding, MessagePack and URL-encoded values are printed as JSON, and other binary values in hexadecimal. With --registry,
+values that refer to a schema in the registry (Avro, Protobuf, JSON Schema) are also printed as JSON. Without --encoding, a
+terminal gets text unchanged and other values as with --encoding auto; a pipe or file gets the stored bytes, so pass --encoding
+auto to decode them.
+
+With --json, a key or value that is not UTF-8 is null, and its bytes are in keyBase64 or valueBase64. If --encoding is also given,
+JSON values are embedded as JSON.`,
+		Example: `  barnabas consume letters --from-beginning
+  barnabas consume letters --from-beginning -n 1
+  barnabas consume letters 'parcels-*' --format '{{.Topic}} {{.Value}}'
+  barnabas consume letters --offset -5 --partition 0
+  barnabas consume letters --from-time -1h --to-time 2026-11-21T12:00:00Z
+  barnabas consume letters --follow --format '{{.Partition}}:{{.Offset}} {{.Key}} {{.Value}}'
+  barnabas consume letters --group readers --from-beginning
+  barnabas consume letters --from-beginning --isolation read_committed
+  barnabas consume letters --from-beginning --json | jq .value
+  barnabas consume letters --from-beginning --json --encoding auto | jq .value.created_at
+  barnabas consume letters --time-field created_at --start 2026-11-21 --end 2026-11-22 --count`,
+	}, f.run)
+	f.add(cmd, 0, "stop after this many records, 0 for no limit")
+	flags := cmd.Flags()
+	flags.BoolVar(&f.fromBeginning, "from-beginning", false, "start with the oldest record")
+	flags.StringVar(&f.offset, "offset", "", "start at this offset; -N for N before the end")
+	flags.StringVar(&f.from, "from-time", "", "start at the first record at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
+	flags.StringVar(&f.to, "to-time", "", "stop before the first record at or after this time")
+	flags.StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group")
+	cmdline.CompleteFlag(cmd, "group", f.CompleteGroups)
+	flags.BoolVarP(&f.follow, "follow", "f", false, "wait for new records at the end")
+	f.timeField.add(flags)
+	return cmd
+}
+
+// add registers the flags shared by all commands that print records.
+func (f *consumeFlags) add(cmd *cobra.Command, number int, numberHelp string) {
+	f.Flags.Add(cmd)
+	flags := cmd.Flags()
+	flags.Int32SliceVar(&f.partitions, "partition", nil, "read only the partition with this `number`; may be repeated")
+	flags.IntVarP(&f.number, "number", "n", number, numberHelp)
+	flags.StringVar(&f.format, "format", "", "Go template for one record: .Topic .Partition .Offset .Timestamp .Time .Key .Value .Headers")
+	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
+	f.level.add(cmd)
+	f.encoding.add(cmd, "decode values for printing: json, url, msgpack, string, hex, schema (with --registry), or auto to detect each value's encoding", string(autoEncoding))
+	addRegistryFlag(cmd, &f.Flags)
+}
+
+func (f *consumeFlags) run(cmd *cobra.Command, topics []string) error {
+	positions := 0
+	for _, set := range []bool{f.fromBeginning, f.offset != "", f.from != ""} {
+		if set {
+			positions++
+		}
+	}
+	if positions > 1 {
+		return usage.Errorf("--from-beginning, --offset and --from-time exclude each other")
+	}
+	if f.group != "" && (f.to != "" || len(f.partitions) > 0) {
+		return usage.Errorf("--group excludes --to-time and --partition: the group assigns the partitions and tracks the offsets")
+	}
+	if err := f.timeField.check(time.Now()); err != nil {
+		return err
+	}
+	if f.timeField.field != "" {
+		if f.group != "" || f.timeField.count && f.follow {
+			return usage.Errorf("--time-field excludes --group, and --count excludes --follow")
+		}
+		f.fromBeginning = f.fromBeginning || positions == 0
+		positions++
+	}
+	f.follow = f.follow || positions == 0
+	d, err := f.openSession(cmd, topics)
+	if err != nil {
+		return err
+	}
+	defer d.close()
+	if f.group != "" {
+		return f.runGroup(d)
+	}
+	starts, err := d.starts()
+	if err != nil {
+		return err
+	}
+	ends, err := d.ends()
+	if err != nil {
+		return err
+	}
+	left := f.number
+	err = d.read(starts, ends, func(rec cluster.Record) error {
+		if matched, err := f.timeField.matches(rec); err != nil || !matched {
+			return err
+		}
+		if !f.timeField.count {
+			if err := d.show(rec); err != nil {
+				return err
+			}
+		}
+		if left--; left == 0 {
+			return errLimitReached
+		}
+		return nil
+	}, d.out.Flush)
+	if errors.Is(err, errLimitReached) {
+		err = nil
+	}
+	if err == nil {
+		err = f.timeField.report(d)
+	}
+	return errors.Join(err, d.out.Flush())
+}
+
+// errLimitReached ends reading.
+var errLimitReached = errors.New("enough records")

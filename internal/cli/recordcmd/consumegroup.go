@@ -1,0 +1,165 @@
+package recordcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/cli/process"
+	"github.com/barnabas-log/barnabas/internal/cli/stream"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// groupMember reads topics as a member of a group.
+type groupMember struct {
+	*session
+	reader   *stream.Reader
+	group    string
+	writeErr error // The error from the last write of output.
+	// The consumer reports partitions without a committed offset one at a time. Their start offsets are looked up
+	// together on the first report and cached until it reports something else.
+	lookedUp map[model.Partition]bool
+	choose   startChooser
+}
+
+// runGroup consumes as a group member until ctx ends, the record limit is reached or, without --follow, all
+// existing records are read.
+func (f *consumeFlags) runGroup(d *session) error {
+	end := process.DelaySIGPIPE() // A member that dies without leaving blocks its partitions.
+	o := consume.Options{Group: f.group, Topics: d.topics, Isolation: consume.Isolation(f.level), Start: consume.Fail, CommitEvery: -1}
+	g := &groupMember{session: d, group: f.group, reader: &stream.Reader{Consumer: consume.New(d.m, o)}}
+	err := g.read()
+	// Leave the group even after an interrupt.
+	ctx, cancel := f.WithTimeout(context.WithoutCancel(d.ctx))
+	defer cancel()
+	err = errors.Join(err, g.reader.Close(ctx))
+	end(g.writeErr)
+	return err
+}
+
+// read prints records until a stop condition is met, and commits the offsets of printed records.
+func (g *groupMember) read() error {
+	left, waiting := g.flags.number, false
+	for {
+		records, err := g.reader.Next(g.ctx)
+		none := new(consume.OffsetError)
+		switch {
+		case errors.As(err, &none):
+			if err := g.seekToStart(none.Partition); err != nil {
+				return err
+			}
+			continue
+		case err != nil:
+			return fmt.Errorf("group %s: %w", phrase.Printable(g.group), err)
+		}
+		g.lookedUp, g.choose = nil, nil
+		if left > 0 && len(records) >= left {
+			records = records[:left]
+		}
+		for i := range records {
+			if err := g.show(records[i]); err != nil {
+				return err
+			}
+		}
+		if g.writeErr = g.out.Flush(); g.writeErr != nil {
+			return g.writeErr
+		}
+		if left > 0 && len(records) == left {
+			return g.reader.CommitRecords(g.ctx, records...)
+		}
+		left -= len(records)
+		if err := g.reader.Commit(g.ctx); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // The new owner reads them again.
+			return err
+		}
+		_, _, belongs := g.reader.Membership()
+		switch assigned := g.reader.Assignment(); {
+		case len(records) > 0 || !belongs: // More records may arrive immediately.
+		case len(assigned) == 0:
+			if !waiting {
+				g.note("all partitions are assigned to other members of group %s: waiting for one", phrase.Printable(g.group))
+			}
+			waiting = true
+		case !g.flags.follow && g.atEnd(assigned):
+			g.noteOthers(assigned)
+			return nil
+		}
+	}
+}
+
+// seekToStart finds the start offset of a partition without a committed offset.
+func (g *groupMember) seekToStart(p model.Partition) error {
+	if !g.lookedUp[p] {
+		d := *g.session
+		d.parts = append(g.withoutPosition(), p)
+		choose, err := d.lookUpStarts()
+		if err != nil {
+			return err
+		}
+		g.lookedUp, g.choose = setOf(d.parts), choose
+	}
+	starts, err := g.choose([]model.Partition{p})
+	if err != nil {
+		return err
+	}
+	err = g.reader.Seek(p, starts[p])
+	if errors.Is(err, consume.ErrNotAssigned) { // The partition was reassigned to another member.
+		return nil
+	}
+	return err
+}
+
+// withoutPosition returns the assigned partitions that have no position yet. Leaderless ones are omitted so that they do
+// not delay the others.
+func (g *groupMember) withoutPosition() (parts []model.Partition) {
+	ctx, cancel := g.flags.WithTimeout(g.ctx)
+	defer cancel()
+	positioned := g.reader.Positions()
+	for topic, indexes := range lookup.IndexesByTopic(g.reader.Assignment()) {
+		t, err := g.m.Topic(ctx, topic)
+		if err != nil { // The consumer reports the error if it persists.
+			continue
+		}
+		for _, q := range t.Partitions {
+			p := model.Partition{Topic: topic, Index: q.Index}
+			_, assigned := slices.BinarySearch(indexes, q.Index)
+			if _, has := positioned[p]; assigned && !has && q.Leader != model.NoNode {
+				parts = append(parts, p)
+			}
+		}
+	}
+	return parts
+}
+
+func setOf(parts []model.Partition) map[model.Partition]bool {
+	set := make(map[model.Partition]bool, len(parts))
+	for _, p := range parts {
+		set[p] = true
+	}
+	return set
+}
+
+func (g *groupMember) atEnd(assigned []model.Partition) bool {
+	return !slices.ContainsFunc(assigned, func(p model.Partition) bool {
+		lag, known := g.reader.Lag(p)
+		return !known || lag > 0
+	})
+}
+
+// noteOthers reports the partitions that were not printed because they are assigned to other members.
+func (g *groupMember) noteOthers(assigned []model.Partition) {
+	var others []string
+	ours := setOf(assigned)
+	for _, p := range g.parts {
+		if !ours[p] {
+			others = append(others, p.String())
+		}
+	}
+	if len(others) > 0 {
+		g.note("other members of group %s read %s", phrase.Printable(g.group), strings.Join(others, ", "))
+	}
+}

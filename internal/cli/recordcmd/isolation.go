@@ -1,0 +1,49 @@
+package recordcmd
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+)
+
+// isolation is the isolation level of Fetch and ListOffsets.
+type isolation int8
+
+const (
+	readUncommitted isolation = iota // all records
+	readCommitted                    // committed records up to the last stable offset
+)
+
+var isolations = []string{readUncommitted: "read_uncommitted", readCommitted: "read_committed"}
+
+func (l *isolation) String() string { return isolations[*l] }
+
+// Type implements pflag.Value.
+func (*isolation) Type() string { return "level" }
+
+// Set implements pflag.Value.
+func (l *isolation) Set(s string) error {
+	at := slices.Index(isolations, s)
+	if at < 0 {
+		return errors.New("want read_committed or read_uncommitted")
+	}
+	*l = isolation(at)
+	return nil
+}
+
+// add registers the flag, with an alias for its name in Kafka's console consumer.
+func (l *isolation) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.Var(l, "isolation", "read_committed hides records of aborted and open transactions; read_uncommitted shows all")
+	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		if name == "isolation-level" {
+			name = "isolation"
+		}
+		return pflag.NormalizedName(name)
+	})
+	cmdline.CompleteFlag(cmd, "isolation", cmdline.Words(isolations...))
+}

@@ -1,0 +1,89 @@
+package recordcmd
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func TestUnescape(t *testing.T) {
+	f := func(text, want string) {
+		t.Helper()
+		if got := unescape(text); got != want {
+			t.Errorf("%q: %q, want %q", text, got, want)
+		}
+	}
+	f(`\t`, "\t")
+	f(`a\n\r\0b`, "a\n\r\x00b")
+	f(`\x1f|\xFF`, "\x1f|\xff")
+	f(`\\t`, `\t`)
+	// Other backslash sequences are literal.
+	f(`\`, `\`)
+	f(`\d\x1`, `\d\x1`)
+	f("::", "::")
+}
+
+func TestRetriable(t *testing.T) {
+	f := func(err error, want bool) {
+		t.Helper()
+		if got := cluster.Retriable(fmt.Errorf("conn: %w", err)); got != want {
+			t.Errorf("%v: %v, want %v", err, got, want)
+		}
+	}
+	f(wire.NotLeaderOrFollower, true)
+	f(wire.MessageTooLarge, false)
+	f(io.EOF, true)
+	f(context.Canceled, false)
+	f(conn.ErrUnsupported, false)
+	f(errLimitReached, false)
+	f(errors.New("anything"), false)
+}
+
+func TestPrinters(t *testing.T) {
+	r := cluster.Record{
+		Topic: "letters", Partition: 3, Offset: 7, Timestamp: time.UnixMilli(1700000000000), Key: []byte("k"), Value: []byte("v\xff"),
+		Headers: []record.Header{{Key: "h", Value: []byte("1")}, {Key: "h"}},
+	}
+	f := func(format string, asJSON bool, want string) {
+		t.Helper()
+		var out bytes.Buffer
+		show, err := newPrinter(&out, format, asJSON, noEncoding.decodeRecord)
+		if err == nil {
+			err = show(r)
+		}
+		if err != nil || out.String() != want+"\n" {
+			t.Errorf("%q: %q, %v; want %q", format, out.String(), err, want)
+		}
+	}
+	f("", false, "v\xff")
+	f(`{{.Partition}}/{{.Offset}}\t{{.Key}}={{.Value}} {{.Headers.h}} {{.Time.Year}}`, false, "3/7\tk=v\xff  2023")
+	f("", true, `{"topic":"letters","partition":3,"offset":7,"timestamp":1700000000000,"key":"k","value":null,"valueBase64":"dv8=",`+
+		`"headers":[{"key":"h","value":"1"},{"key":"h","value":null}]}`)
+	f(`{{slice .Value 0 2 | printf "%q"}}`, false, `"v\xff"`)
+	for _, bad := range []string{"{{.Nope", "{{", "{{.Value}} {{.Nope}}", "{{range .Headers}}{{.Nope}}{{end}}{{.Offset.Nope}}"} {
+		if _, err := newPrinter(io.Discard, bad, false, noEncoding.decodeRecord); !usage.Is(err) {
+			t.Errorf("%q: %v", bad, err)
+		}
+	}
+	if _, err := newPrinter(io.Discard, "x", true, noEncoding.decodeRecord); !usage.Is(err) {
+		t.Errorf("both: %v", err)
+	}
+	var out bytes.Buffer
+	show, err := newPrinter(&out, "before {{slice .Value 0 99}}", false, noEncoding.decodeRecord)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := show(r); err == nil || out.Len() > 0 {
+		t.Errorf("half a line: %q, %v", out.String(), err)
+	}
+}

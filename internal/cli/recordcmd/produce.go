@@ -1,0 +1,283 @@
+// Package recordcmd implements the produce, consume and tail commands.
+package recordcmd
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/cli/stream"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+type produceFlags struct {
+	connect.Flags
+	separator   string
+	format      string
+	tombstone   bool
+	headers     []string
+	partition   int32
+	compression string
+	acks        string
+	file        string
+	encoding    encoding
+}
+
+// NewProduce returns the produce command.
+func NewProduce() *cobra.Command {
+	f := new(produceFlags)
+	cmd := f.TopicCommand(&cobra.Command{
+		Use:   "produce TOPIC",
+		Short: "Write a record for each line of input",
+		Long: `Write a record for each line of standard input or of a file.
+
+Each line is a value, a key and a value with --key-separator, or the fields of --format in kcat's notation: %k is the key, %v or
+%s the value, %h headers as key=value,key=value, %T the timestamp in Unix milliseconds, %% a percent sign. A field ends at the
+literal text that follows it. Both flags accept the escapes \t, \n, \r, \0, \\ and \xNN. With --tombstone, an empty value is
+written as a tombstone, which deletes its key from a compacted topic.
+
+--encoding converts each value before it is written. With --registry, values are serialized with the latest schema of the subject
+TOPIC-value.
+
+Records with a key go to the partition that Kafka's Java client would choose. Records without a key fill one partition's batch and
+then move to another. With --acks all, the default, the producer is idempotent: a request that is retried after a broken
+connection is stored once.`,
+		Example: `  echo "hello, K." | barnabas produce letters
+  barnabas produce letters --key-separator : <<< 'Olga:where is the castle?'
+  barnabas produce letters --format '%k %h %v' <<< 'Olga from=village where is the castle?'
+  echo Olga: | barnabas produce letters --key-separator : --tombstone
+  echo '{"to":"K."}' | barnabas produce letters --registry http://127.0.0.1:8081
+  barnabas produce letters --file access.log --compression zstd --header source=access.log`,
+	}, f.run)
+	f.Add(cmd)
+	flags := cmd.Flags()
+	flags.StringVar(&f.separator, "key-separator", "", "separator between key and value in a line; without it records have no key")
+	flags.StringVarP(&f.format, "format", "f", "", "layout of an input line, such as '%k %v %h'")
+	flags.BoolVarP(&f.tombstone, "tombstone", "Z", false, "write null for each empty value")
+	flags.StringArrayVar(&f.headers, "header", nil, "header of every record, key=value; may be repeated")
+	flags.Int32Var(&f.partition, "partition", -1, "write to this partition only")
+	flags.StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
+	flags.StringVar(&f.acks, "acks", "all", "acknowledgments required for a write: 0, 1 or all")
+	f.encoding.add(cmd, "encode values: msgpack, url or schema (with --registry) from a JSON line, bytes from a hex line; json and string only validate")
+	addRegistryFlag(cmd, &f.Flags)
+	flags.StringVar(&f.file, "file", "", "read this file instead of standard input")
+	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
+	cmdline.CompleteFlag(cmd, "compression", cmdline.Words("none", "gzip", "snappy", "lz4", "zstd"))
+	cmdline.CompleteFlag(cmd, "acks", cmdline.Words("all\tafter the data is durable", "1\tafter the leader has appended it", "0\twithout a response"))
+	return cmd
+}
+
+// options reads the flags.
+func (f *produceFlags) options() (stream.WriterOptions, error) {
+	o := stream.WriterOptions{Timeout: f.Timeout, Partition: f.partition}
+	var err error
+	if o.Codec, err = record.ParseCodec(f.compression); err != nil {
+		return o, usage.Errorf("--compression %q: want none, gzip, snappy, lz4 or zstd", f.compression)
+	}
+	switch f.acks {
+	case "all", "-1":
+		o.Acks = produce.AllAcks
+	case "0":
+		o.Acks = produce.NoAck
+	case "1":
+		o.Acks = produce.LeaderAck
+	default:
+		return o, usage.Errorf("--acks %q: want 0, 1 or all", f.acks)
+	}
+	if f.partition < -1 {
+		return o, usage.Errorf("--partition %d: want 0 or more", f.partition)
+	}
+	return o, nil
+}
+
+func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
+	o, err := f.options()
+	if err != nil {
+		return err
+	}
+	o.Notes = cmd.ErrOrStderr()
+	encode, err := newValueWriter(cmd.Context(), &f.Flags, topic, f.encoding)
+	if err != nil {
+		return err
+	}
+	read, err := f.lineParser(encode)
+	if err != nil {
+		return err
+	}
+	in := cmd.InOrStdin()
+	if f.file != "" {
+		file, err := os.Open(f.file)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		in = file
+	}
+	m := f.Open()
+	defer m.Close()
+	t, err := f.awaitTopic(cmd.Context(), m, topic)
+	if err != nil {
+		return err
+	}
+	if o.Partition >= int32(len(t.Partitions)) {
+		return fmt.Errorf("topic %s has no partition %d", topic, o.Partition)
+	}
+	w := stream.NewWriter(cmd.Context(), m, topic, o)
+	stop := showProgress(cmd.ErrOrStderr(), in, w)
+	err = writeLines(w, cmdline.Interruptible(cmd.Context(), in), read)
+	err = errors.Join(err, w.Close())
+	stop()
+	if err != nil {
+		return fmt.Errorf("%s written before: %w", phrase.Count(int(w.Records.Load()), "record"), err)
+	}
+	return f.report(cmd, topic, w)
+}
+
+func (f *produceFlags) report(cmd *cobra.Command, topic string, w *stream.Writer) error {
+	if f.JSON {
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"topic": topic, "records": w.Records.Load(), "bytes": w.Bytes.Load()})
+	}
+	if output.IsTerminal(cmd.ErrOrStderr()) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "%s written to %s\n", phrase.Count(int(w.Records.Load()), "record"), topic)
+	}
+	return nil
+}
+
+// awaitTopic waits for the topic, which the broker may have to create first.
+func (f *produceFlags) awaitTopic(ctx context.Context, m *cluster.Map, name string) (cluster.Topic, error) {
+	ctx, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	// A broker that auto-creates topics reports an unknown topic once or twice first. One that does not would
+	// report it forever.
+	creation, done := context.WithTimeout(ctx, 5*time.Second)
+	defer done()
+	var t cluster.Topic
+	err := cluster.Retry(creation, func() (err error) {
+		t, err = m.CreateTopic(ctx, name)
+		if err == nil && len(t.Partitions) == 0 {
+			err = fmt.Errorf("topic %s has no partitions: %w", name, wire.LeaderNotAvailable)
+		}
+		return err
+	})
+	return t, err
+}
+
+// lineParser returns a function that converts a line to a record.
+func (f *produceFlags) lineParser(encode func(text []byte) ([]byte, error)) (func(line []byte) (record.Record, error), error) {
+	headers, err := parseHeaders(f.headers)
+	if err != nil {
+		return nil, err
+	}
+	into := func(line []byte, r *record.Record) error {
+		r.Value = line
+		return nil
+	}
+	switch separator := []byte(unescape(f.separator)); {
+	case f.format != "" && f.separator != "":
+		return nil, usage.Errorf("--format and --key-separator exclude each other")
+	case f.format != "":
+		format, err := parseLineFormat(f.format)
+		if err != nil {
+			return nil, usage.Errorf("--format %q: %w", f.format, err)
+		}
+		into = format.read
+	case f.separator != "":
+		into = func(line []byte, r *record.Record) error {
+			r.Value = line
+			if key, value, ok := bytes.Cut(line, separator); ok {
+				r.Key, r.Value = key, value
+			}
+			return nil
+		}
+	}
+	return func(line []byte) (record.Record, error) {
+		r := record.Record{Timestamp: time.Now().UnixMilli(), Headers: headers}
+		err := into(line, &r)
+		if f.tombstone && len(r.Value) == 0 {
+			r.Value = nil
+		}
+		if err == nil && r.Value != nil {
+			r.Value, err = encode(r.Value)
+		}
+		return r, err
+	}, nil
+}
+
+func parseHeaders(words []string) ([]record.Header, error) {
+	var out []record.Header
+	for _, w := range words {
+		key, value, ok := strings.Cut(w, "=")
+		if !ok {
+			return nil, usage.Errorf("--header %q: want key=value", w)
+		}
+		out = append(out, record.Header{Key: key, Value: []byte(value)})
+	}
+	return out, nil
+}
+
+// writeLines produces each line of in as a record, without the line terminator, until the writer fails.
+func writeLines(w *stream.Writer, in io.Reader, read func(line []byte) (record.Record, error)) error {
+	s := bufio.NewScanner(bom.NewReader(in))
+	s.Buffer(nil, cmdline.MaxLineBytes)
+	for n := 1; s.Scan(); n++ {
+		r, err := read(s.Bytes())
+		if err != nil {
+			return fmt.Errorf("line %d: %w", n, err)
+		}
+		if !w.Write(r) {
+			return nil
+		}
+	}
+	if errors.Is(s.Err(), bufio.ErrTooLong) {
+		return fmt.Errorf("a line of more than %d bytes", cmdline.MaxLineBytes)
+	}
+	return s.Err()
+}
+
+// showProgress shows progress on a terminal, unless the input is typed there. The returned function stops it.
+func showProgress(out io.Writer, in io.Reader, w *stream.Writer) func() {
+	if !output.IsTerminal(out) || output.IsTerminal(in) {
+		return func() {}
+	}
+	quit, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		tick := time.NewTicker(500 * time.Millisecond)
+		defer tick.Stop()
+		begin := time.Now()
+		shown := false
+		for {
+			select {
+			case <-quit:
+				if shown {
+					fmt.Fprint(out, "\r\x1b[K")
+				}
+				return
+			case <-tick.C:
+				shown = true
+				seconds := cmp.Or(time.Since(begin).Seconds(), 1)
+				fmt.Fprintf(out, "\r\x1b[K%s, %.1f MB/s", phrase.Count(int(w.Records.Load()), "record"), float64(w.Bytes.Load())/1e6/seconds)
+			}
+		}
+	}()
+	return func() { close(quit); <-done }
+}

@@ -1,0 +1,237 @@
+package recordcmd
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/cli/stream"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// session is the state of a command that prints records.
+type session struct {
+	flags *consumeFlags
+	ctx   context.Context
+	m     *cluster.Map
+	// topics are those that are read, parts their partitions, both in their order.
+	topics []string
+	parts  []model.Partition
+	// awaited holds topics created during the wait, all of whose records are new.
+	awaited map[string]bool
+	out     *bufio.Writer
+	notes   io.Writer // for messages other than records and errors
+	show    func(cluster.Record) error
+}
+
+// openSession checks the flags and looks up the topics, which may be patterns.
+func (f *consumeFlags) openSession(cmd *cobra.Command, topics []string) (*session, error) {
+	if f.number < 0 {
+		return nil, usage.Errorf("-n %d: want 0 or more", f.number)
+	}
+	d := &session{flags: f, ctx: cmd.Context(), awaited: map[string]bool{}, out: bufio.NewWriter(cmd.OutOrStdout()), notes: cmd.ErrOrStderr()}
+	valueOf, err := newValueReader(d.ctx, &f.Flags, f.encoding)
+	if err != nil {
+		return nil, err
+	}
+	if f.encoding == noEncoding && !f.JSON && output.IsTerminal(cmd.OutOrStdout()) {
+		valueOf = decodeBinary(valueOf)
+	}
+	if d.show, err = newPrinter(d.out, f.format, f.JSON, valueOf); err != nil {
+		return nil, err
+	}
+	if f.timeField.field != "" {
+		if f.timeField.valueOf, err = newValueReader(d.ctx, &f.Flags, cmp.Or(f.encoding, autoEncoding)); err != nil {
+			return nil, err
+		}
+	}
+	d.m = f.Open()
+	if err := d.resolveTopics(topics); err != nil {
+		d.close()
+		return nil, err
+	}
+	return d, nil
+}
+
+func (d *session) close() { d.m.Close() }
+
+// note prints a message separately from the records.
+func (d *session) note(format string, args ...any) {
+	fmt.Fprintf(d.notes, "barnabas: "+format+"\n", args...)
+}
+
+// read gives the records from the offsets next up to ends to each: see [reader.run].
+func (d *session) read(next, ends lookup.Offsets, each func(cluster.Record) error, pause func() error) error {
+	r, err := stream.NewReader(d.m, consume.Isolation(d.flags.level), next, ends)
+	if err != nil {
+		return err
+	}
+	return r.Run(d.ctx, each, pause)
+}
+
+// resolveTopics fills in the topics and their partitions.
+func (d *session) resolveTopics(named []string) error {
+	var err error
+	if d.topics, err = d.flags.ExpandTopics(d.ctx, named); err != nil {
+		return err
+	}
+	ctx, cancel := d.flags.WithTimeout(d.ctx)
+	lookup.Prefetch(ctx, admin.New(d.m), d.topics)
+	cancel()
+	for _, name := range d.topics {
+		t, err := d.awaitTopic(name)
+		if err != nil {
+			return err
+		}
+		parts, err := lookup.SelectPartitions(t, d.flags.partitions)
+		if err != nil {
+			return err
+		}
+		for _, p := range parts {
+			d.parts = append(d.parts, model.Partition{Topic: name, Index: p})
+		}
+	}
+	return nil
+}
+
+// awaitTopic looks up a topic. A command that waits for new records also waits for the topic to be created.
+func (d *session) awaitTopic(name string) (cluster.Topic, error) {
+	for {
+		ctx, cancel := d.flags.WithTimeout(d.ctx)
+		t, err := d.m.Topic(ctx, name)
+		cancel()
+		if !d.flags.follow || !errors.Is(err, wire.UnknownTopicOrPartition) {
+			return t, err
+		}
+		if !d.awaited[name] {
+			d.awaited[name] = true
+			d.note("topic %s does not exist yet: waiting for it", name)
+		}
+		select {
+		case <-time.After(cluster.RetryPause):
+		case <-d.ctx.Done():
+			return t, d.ctx.Err()
+		}
+	}
+}
+
+// offsetsAt returns the offsets for a timestamp at the selected isolation level.
+func (d *session) offsetsAt(ctx context.Context, timestamp int64) (lookup.Offsets, error) {
+	return lookup.OffsetsAt(ctx, admin.New(d.m), d.parts, timestamp, consume.Isolation(d.flags.level))
+}
+
+// starts are the offsets to begin with.
+func (d *session) starts() (lookup.Offsets, error) {
+	choose, err := d.lookUpStarts()
+	if err != nil {
+		return nil, err
+	}
+	return choose(d.parts)
+}
+
+// startChooser returns the start offsets for a subset of the looked-up partitions, without further requests. It
+// reports errors only for that subset, because in a group the others may have committed offsets.
+type startChooser func([]model.Partition) (lookup.Offsets, error)
+
+// lookUpStarts asks the brokers about all partitions together.
+func (d *session) lookUpStarts() (startChooser, error) {
+	ctx, cancel := d.flags.WithTimeout(d.ctx)
+	defer cancel()
+	known := func(starts lookup.Offsets, err error) (startChooser, error) {
+		return func([]model.Partition) (lookup.Offsets, error) { return starts, nil }, err
+	}
+	switch f := d.flags; {
+	case f.fromBeginning:
+		return known(d.offsetsAt(ctx, lookup.Earliest))
+	case f.from != "":
+		at, err := cmdline.ParseTime(f.from, time.Now())
+		if err != nil {
+			return nil, usage.Errorf("--from-time %q: %w", f.from, err)
+		}
+		return known(d.offsetsOrEnd(ctx, at))
+	}
+	offset := cmp.Or(d.flags.offset, "-0")
+	n, err := strconv.ParseInt(offset, 10, 64)
+	if err != nil {
+		return nil, usage.Errorf("--offset %q: want a number", offset)
+	}
+	firsts, err := d.offsetsAt(ctx, lookup.Earliest)
+	if err != nil {
+		return nil, err
+	}
+	ends, err := d.offsetsAt(ctx, lookup.Latest)
+	if err != nil {
+		return nil, err
+	}
+	return func(parts []model.Partition) (lookup.Offsets, error) {
+		return d.startsAt(parts, firsts, ends, model.Offset(n), strings.HasPrefix(offset, "-"))
+	}, nil
+}
+
+// startsAt returns the start offsets for --offset, either absolute or relative to each partition's end. An offset
+// below the log start offset becomes the log start offset. One past the end is reported.
+func (d *session) startsAt(parts []model.Partition, firsts, ends lookup.Offsets, offset model.Offset, fromEnd bool) (lookup.Offsets, error) {
+	starts := make(lookup.Offsets, len(parts))
+	var past []string
+	for _, p := range parts {
+		switch end := ends[p]; {
+		case fromEnd && d.awaited[p.Topic]:
+			starts[p] = firsts[p]
+		case fromEnd:
+			starts[p] = max(end+offset, firsts[p])
+		case offset > end:
+			past = append(past, fmt.Sprintf("%s ends at %d", p, end))
+		case offset < firsts[p]:
+			d.note("%s begins at %d", p, firsts[p])
+			starts[p] = firsts[p]
+		default:
+			starts[p] = offset
+		}
+	}
+	if len(past) == 0 {
+		return starts, nil
+	}
+	why := fmt.Errorf("offset %d is past the end: %s: %w", offset, strings.Join(past, ", "), wire.OffsetOutOfRange)
+	if len(starts) == 0 || d.flags.follow { // A broker would reject the fetch as out of range.
+		return nil, why
+	}
+	d.note("%v", why)
+	return starts, nil
+}
+
+// ends returns the offsets to stop at, or none to read indefinitely.
+func (d *session) ends() (lookup.Offsets, error) {
+	ctx, cancel := d.flags.WithTimeout(d.ctx)
+	defer cancel()
+	switch f := d.flags; {
+	case f.to != "":
+		at, err := cmdline.ParseTime(f.to, time.Now())
+		if err != nil {
+			return nil, usage.Errorf("--to-time %q: %w", f.to, err)
+		}
+		return d.offsetsOrEnd(ctx, at)
+	case f.follow:
+		return nil, nil
+	}
+	return d.offsetsAt(ctx, lookup.Latest)
+}
+
+func (d *session) offsetsOrEnd(ctx context.Context, timestamp int64) (lookup.Offsets, error) {
+	return lookup.OffsetsOrEnd(ctx, admin.New(d.m), d.parts, timestamp, consume.Isolation(d.flags.level))
+}

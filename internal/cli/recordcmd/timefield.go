@@ -1,0 +1,132 @@
+package recordcmd
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+)
+
+// timeFieldFilter filters records by a timestamp inside their values, which brokers do not index.
+type timeFieldFilter struct {
+	field, start, end string
+	count             bool
+
+	from, to    int64 // milliseconds since 1970
+	valueOf     valueReader
+	matched     int
+	withoutTime int // records that have no such time
+}
+
+func (p *timeFieldFilter) add(flags *pflag.FlagSet) {
+	flags.StringVar(&p.field, "time-field", "", "select records by the timestamp in this `field` of their values, in any --encoding; a.b is a nested field")
+	flags.StringVar(&p.start, "start", "", "the first `time` of --time-field")
+	flags.StringVar(&p.end, "end", "", "select records whose --time-field is before this `time`")
+	flags.BoolVar(&p.count, "count", false, "print only the number of records that --time-field selects")
+}
+
+// check reads the flags.
+func (p *timeFieldFilter) check(now time.Time) error {
+	if p.field == "" {
+		if p.start != "" || p.end != "" || p.count {
+			return usage.Errorf("--start, --end and --count require --time-field")
+		}
+		return nil
+	}
+	p.from, p.to = math.MinInt64, math.MaxInt64
+	for _, f := range []struct {
+		name, text string
+		into       *int64
+	}{{"start", p.start, &p.from}, {"end", p.end, &p.to}} {
+		if f.text == "" {
+			continue
+		}
+		at, err := cmdline.ParseTime(f.text, now)
+		if err != nil {
+			return usage.Errorf("--%s %q: %w", f.name, f.text, err)
+		}
+		*f.into = at
+	}
+	return nil
+}
+
+// matches reports whether a record is wanted. It fails if the schema registry does.
+func (p *timeFieldFilter) matches(r cluster.Record) (bool, error) {
+	if p.field == "" {
+		return true, nil
+	}
+	value, _, err := p.valueOf(r)
+	if missing := new(serde.SchemaError); errors.As(err, &missing) {
+		return false, err
+	}
+	at, ok := timeIn(value, strings.Split(p.field, "."))
+	if err != nil || !ok {
+		p.withoutTime++
+		return false, nil
+	}
+	if at < p.from || at >= p.to {
+		return false, nil
+	}
+	p.matched++
+	return true, nil
+}
+
+// timeIn extracts a time from JSON: a string that ParseTime accepts, or a number of seconds, milliseconds,
+// microseconds or nanoseconds.
+func timeIn(value []byte, path []string) (millis int64, ok bool) {
+	for _, name := range path {
+		var object map[string]json.RawMessage
+		if json.Unmarshal(value, &object) != nil {
+			return 0, false
+		}
+		if value, ok = object[name]; !ok {
+			return 0, false
+		}
+	}
+	text := string(value)
+	if json.Unmarshal(value, &text) != nil {
+		var number float64
+		if json.Unmarshal(value, &number) != nil {
+			return 0, false
+		}
+		switch {
+		case number < 1e11: // Seconds, perhaps with a fraction.
+			number *= 1e3
+		case number >= 1e17: // Nanoseconds.
+			number /= 1e6
+		case number >= 1e14: // Microseconds, as often in Avro.
+			number /= 1e3
+		}
+		return int64(number), true
+	}
+	if strings.HasPrefix(text, "-") { // This would be parsed as a relative time.
+		return 0, false
+	}
+	at, err := cmdline.ParseTime(text, time.Time{})
+	return at, err == nil
+}
+
+// report prints the result of --count and the number of records without a time.
+func (p *timeFieldFilter) report(d *session) error {
+	if p.field == "" {
+		return nil
+	}
+	if p.withoutTime > 0 {
+		d.note("%s without a time in %s", phrase.Count(p.withoutTime, "record"), phrase.Printable(p.field))
+	}
+	if !p.count {
+		return nil
+	}
+	_, err := fmt.Fprintln(d.out, p.matched)
+	return err
+}

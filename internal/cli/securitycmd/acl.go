@@ -1,0 +1,425 @@
+// Package securitycmd implements the acl and user commands.
+package securitycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// NewACL returns the acl command.
+func NewACL() *cobra.Command {
+	f := new(connect.Flags)
+	cmd := &cobra.Command{
+		Use:   "acl",
+		Short: "Manage ACLs",
+		Long: `Manage ACLs, which work as in Kafka's authorizer. Brokers enforce them only if they are started with authorizer.class.name.
+
+An ACL applies to a named topic, group or transactional id, to all names with a prefix ('letters*'), or to the cluster. A deny ACL
+takes precedence over any allow ACL, and whatever no ACL allows is denied.`,
+		Example: `  barnabas acl allow olga read topic 'letters*' --group 'castle*'
+  barnabas acl test olga write topic letters
+  barnabas acl list`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	f.Add(cmd)
+	cmd.AddCommand(newACLAddCmd(f, "allow"), newACLAddCmd(f, "deny"), newACLListCmd(f), newACLRemoveCmd(f), newACLTestCmd(f))
+	return cmd
+}
+
+func newACLAddCmd(f *connect.Flags, verb string) *cobra.Command {
+	var group, from string
+	cmd := &cobra.Command{
+		Use:   verb + " USER OPERATION TYPE [NAME]",
+		Short: "Add ACLs that allow an operation",
+		Long: `Add ACLs that allow an operation. The user '*' matches every user, including unauthenticated clients.
+
+` + operationsHelp(),
+		Example: `  barnabas acl allow olga read topic 'letters*' --group 'castle*'
+  barnabas acl allow pepi write topic letters --from 10.0.0.0/8`,
+		Args:              cmdline.Args(cobra.RangeArgs(3, 4)),
+		ValidArgsFunction: completeACL,
+		RunE: func(cmd *cobra.Command, words []string) error {
+			acls, err := parseACLs(words, from)
+			if err != nil {
+				return err
+			}
+			if group != "" {
+				more, err := parseACLs([]string{words[0], "read", "group", group}, from)
+				if err != nil {
+					return err
+				}
+				acls = append(acls, more...)
+			}
+			for i := range acls {
+				if verb == "deny" {
+					acls[i].Permission = acl.Deny
+				}
+			}
+			return changeACLs(cmd, f, acls, (*admin.Client).AddACLs, "")
+		},
+	}
+	if verb == "deny" {
+		cmd.Short, cmd.Long = "Add ACLs that deny an operation", "Add ACLs that deny an operation. They take precedence over ACLs that allow it. The user '*' matches every user.\n\n"+operationsHelp()
+		cmd.Example = `  barnabas acl deny olga read topic letters-secret`
+	}
+	cmd.Flags().StringVar(&group, "group", "", "also apply to reading as a member of this consumer `group`")
+	cmd.Flags().StringVar(&from, "from", "", "apply only to clients from this `address` or network")
+	return cmd
+}
+
+// operationsHelp lists the operations that apply to each resource type.
+func operationsHelp() string {
+	var b strings.Builder
+	b.WriteString("TYPE is one of the following. OPERATION is one of its operations, or all:\n")
+	for _, t := range aclTypes() {
+		var words []string
+		for _, o := range acl.Operations(t) {
+			words = append(words, flagSpelling(o))
+		}
+		fmt.Fprintf(&b, "\n  %-17s %s", flagSpelling(t), strings.Join(words, ", "))
+	}
+	return b.String()
+}
+
+func aclTypes() []acl.ResourceType {
+	return []acl.ResourceType{acl.Topic, acl.Group, acl.TransactionalID, acl.Cluster}
+}
+
+// flagSpelling returns a Kafka enum name in its command-line spelling.
+func flagSpelling(name fmt.Stringer) string {
+	return strings.ReplaceAll(strings.ToLower(name.String()), "_", "-")
+}
+
+// completeACL offers operations, types and no more.
+func completeACL(_ *cobra.Command, have []string, _ string) (out []string, d cobra.ShellCompDirective) {
+	switch len(have) {
+	case 1:
+		for o := acl.All; o <= acl.IdempotentWrite; o++ {
+			out = append(out, flagSpelling(o))
+		}
+	case 2:
+		for _, t := range aclTypes() {
+			out = append(out, flagSpelling(t))
+		}
+	}
+	return out, cmdline.NoFiles
+}
+
+// parseACLs parses USER OPERATION TYPE [NAME] into one ACL per listed operation.
+func parseACLs(words []string, from string) (acls []acl.Binding, err error) {
+	r := acl.Binding{Pattern: acl.Literal, Principal: principalOf(words[0]), Host: acl.Wildcard, Permission: acl.Allow}
+	t, ok := acl.ParseResourceType(strings.TrimSuffix(words[2], "s"))
+	switch {
+	case !ok || !slices.Contains(append(aclTypes(), acl.User, acl.DelegationToken), t):
+		return nil, usage.Errorf("unknown resource type %q; want topic, group, transactional-id or cluster", words[2])
+	case t == acl.Cluster && len(words) == 3:
+		r.Name = acl.ClusterName
+	case t == acl.Cluster && words[3] != acl.ClusterName:
+		return nil, usage.Errorf("the cluster resource has no name: omit %q", words[3])
+	case len(words) == 3 || words[3] == "":
+		return nil, usage.Errorf("missing %s name: want a name, a prefix such as 'letters*', or '*' for all", flagSpelling(t))
+	default:
+		r.Name = words[3]
+	}
+	if prefix, ok := strings.CutSuffix(r.Name, "*"); ok && prefix != "" {
+		r.Name, r.Pattern = prefix, acl.Prefixed
+	}
+	if r.Type = t; from != "" {
+		if _, err := acl.ParseHost(from); err != nil {
+			return nil, usage.Errorf("--from %s: want an address such as 10.1.2.3, or a network such as 10.0.0.0/8", from)
+		}
+		r.Host = from
+	}
+	for _, name := range strings.Split(words[1], ",") {
+		o, ok := acl.ParseOperation(name)
+		if !ok || o != acl.All && !slices.Contains(acl.Operations(t), o) {
+			return nil, usage.Errorf("unknown operation %q\n%s", name, operationsHelp())
+		}
+		r.Operation = o
+		acls = append(acls, r)
+	}
+	return acls, nil
+}
+
+// principalOf returns a user's principal. The "User:" prefix is optional.
+func principalOf(user string) string { return acl.Principal(strings.TrimPrefix(user, "User:")) }
+
+// changeACLs creates or deletes ACLs and prints them.
+func changeACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {
+	var all []admin.ACL
+	for i := range acls {
+		r := &acls[i]
+		all = append(all, admin.ACL{
+			Resource: int8(r.Type), Name: r.Name, Prefixed: r.Pattern == acl.Prefixed, Principal: r.Principal, Host: r.Host,
+			Operation: int8(r.Operation), Deny: r.Permission == acl.Deny,
+		})
+	}
+	err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return change(admin.New(m), ctx, all...) })
+	if err != nil {
+		return adviseOnMissingAuthorizer(err)
+	}
+	return printACLs(cmd.OutOrStdout(), f, acls, how)
+}
+
+// adviseOnMissingAuthorizer adds advice to the error from a cluster that has no authorizer.
+func adviseOnMissingAuthorizer(err error) error {
+	if !errors.Is(err, wire.SecurityDisabled) {
+		return err
+	}
+	return fmt.Errorf("the brokers do not enforce ACLs, so all operations are allowed: start them with authorizer.class.name=%s, and with super.users=User:NAME for the administrator", config.StandardAuthorizer)
+}
+
+func printACLs(out io.Writer, f *connect.Flags, acls []acl.Binding, how string) error {
+	type aclJSON struct {
+		User       string `json:"user"`
+		Permission string `json:"permission"`
+		Operation  string `json:"operation"`
+		Type       string `json:"type"`
+		Name       string `json:"name"`
+		From       string `json:"from"`
+	}
+	all := make([]aclJSON, 0, len(acls))
+	for i := range acls {
+		r := &acls[i]
+		all = append(all, aclJSON{strings.TrimPrefix(r.Principal, "User:"), flagSpelling(r.Permission), flagSpelling(r.Operation), flagSpelling(r.Type), resourcePattern(r), r.Host})
+	}
+	return f.Print(out, all, func(out io.Writer) error {
+		for i := range acls {
+			if _, err := fmt.Fprintln(out, how+describeACL(&acls[i])); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// resourcePattern returns an ACL's resource name in its command-line spelling.
+func resourcePattern(r *acl.Binding) string {
+	if r.Pattern == acl.Prefixed {
+		return r.Name + "*"
+	}
+	return r.Name
+}
+
+// describeACL describes an ACL in words.
+func describeACL(r *acl.Binding) string {
+	who, verb, what := phrase.Printable(strings.TrimPrefix(r.Principal, "User:")), "may", flagSpelling(r.Type)+" "+phrase.Printable(resourcePattern(r))
+	switch {
+	case r.Permission == acl.Deny && who == acl.Wildcard:
+		who = "nobody"
+	case r.Permission == acl.Deny:
+		verb = "may not"
+	case who == acl.Wildcard:
+		who = "everybody"
+	}
+	if r.Type == acl.Cluster {
+		what = "the cluster"
+	}
+	text := fmt.Sprintf("%s %s %s %s", who, verb, flagSpelling(r.Operation), what)
+	if r.Operation == acl.All {
+		text = fmt.Sprintf("%s %s do everything with %s", who, verb, what)
+	}
+	if r.Host != acl.Wildcard {
+		text += " from " + r.Host
+	}
+	return text
+}
+
+func newACLListCmd(f *connect.Flags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list [USER]",
+		Short: "List all ACLs, or those of one user",
+		Example: `  barnabas acl list
+  barnabas acl list olga --json`,
+		Args: cmdline.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, users []string) error {
+			acls, err := fetchACLs(cmd.Context(), f)
+			if err != nil {
+				return err
+			}
+			if len(users) == 1 {
+				acls = slices.DeleteFunc(acls, func(r acl.Binding) bool {
+					return r.Principal != principalOf(users[0]) && r.Principal != acl.Principal(acl.Wildcard)
+				})
+			}
+			return printACLs(cmd.OutOrStdout(), f, acls, "")
+		},
+	}
+}
+
+// fetchACLs returns the cluster's ACLs.
+func fetchACLs(ctx context.Context, f *connect.Flags) (acls []acl.Binding, err error) {
+	err = f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error {
+		acls, err = listACLs(ctx, admin.New(m))
+		return err
+	})
+	return acls, err
+}
+
+func listACLs(ctx context.Context, c *admin.Client) (acls []acl.Binding, err error) {
+	all, err := c.ACLs(ctx)
+	for _, a := range all {
+		r := acl.Binding{
+			Type: acl.ResourceType(a.Resource), Pattern: acl.Literal, Name: a.Name, Principal: a.Principal, Host: a.Host,
+			Operation: acl.Operation(a.Operation), Permission: acl.Allow,
+		}
+		if a.Prefixed {
+			r.Pattern = acl.Prefixed
+		}
+		if a.Deny {
+			r.Permission = acl.Deny
+		}
+		acls = append(acls, r)
+	}
+	slices.SortFunc(acls, func(a, b acl.Binding) int { return strings.Compare(describeACL(&a), describeACL(&b)) })
+	return acls, adviseOnMissingAuthorizer(err)
+}
+
+func newACLRemoveCmd(f *connect.Flags) *cobra.Command {
+	var all bool
+	cmd := &cobra.Command{
+		Use:   "remove USER [OPERATION TYPE NAME]",
+		Short: "Remove a user's ACLs",
+		Long:  "Remove the allow and deny ACLs of a user that match the arguments exactly, or all of them with --all.",
+		Example: `  barnabas acl remove olga read topic 'letters*'
+  barnabas acl remove olga --all`,
+		Args:              cmdline.Args(cobra.RangeArgs(1, 4)),
+		ValidArgsFunction: completeACL,
+		RunE: func(cmd *cobra.Command, words []string) error {
+			var wanted []acl.Binding
+			var err error
+			switch {
+			case all && len(words) > 1:
+				return usage.Errorf("--all removes all ACLs of %s: omit the other arguments", words[0])
+			case !all && len(words) < 3:
+				return usage.Errorf("name the ACLs to remove: want OPERATION TYPE NAME, or --all")
+			case !all:
+				if wanted, err = parseACLs(words, ""); err != nil {
+					return err
+				}
+			}
+			acls, err := fetchACLs(cmd.Context(), f)
+			if err != nil {
+				return err
+			}
+			acls = slices.DeleteFunc(acls, func(r acl.Binding) bool {
+				if all {
+					return r.Principal != principalOf(words[0])
+				}
+				return !slices.ContainsFunc(wanted, func(w acl.Binding) bool {
+					return r.Principal == w.Principal && r.Type == w.Type && r.Pattern == w.Pattern && r.Name == w.Name && r.Operation == w.Operation
+				})
+			})
+			if len(acls) == 0 {
+				return errors.New("no matching ACL")
+			}
+			return changeACLs(cmd, f, acls, (*admin.Client).DeleteACLs, "no more: ")
+		},
+	}
+	cmd.Flags().BoolVar(&all, "all", false, "remove all ACLs of the user")
+	return cmd
+}
+
+func newACLTestCmd(f *connect.Flags) *cobra.Command {
+	from := "127.0.0.1"
+	cmd := &cobra.Command{
+		Use:   "test USER OPERATION TYPE [NAME]",
+		Short: "Check whether ACLs allow an operation, and show why",
+		Example: `  barnabas acl test olga read topic letters
+  barnabas acl test olga create cluster`,
+		Args:              cmdline.Args(cobra.RangeArgs(3, 4)),
+		ValidArgsFunction: completeACL,
+		RunE: func(cmd *cobra.Command, words []string) error {
+			queries, err := parseACLs(words, from)
+			if err != nil {
+				return err
+			}
+			q := queries[0]
+			at, err := netip.ParseAddr(from)
+			if err != nil || len(queries) > 1 || q.Pattern == acl.Prefixed || q.Operation == acl.All {
+				return usage.Errorf("want one operation, one name and one address")
+			}
+			var j *acl.Authorizer
+			err = f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+				j, err = brokerAuthorizer(ctx, admin.New(m))
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			who := acl.Client{User: strings.TrimPrefix(q.Principal, "User:"), Host: at}
+			v := j.Authorize(who, q.Operation, q.Type, q.Name)
+			if q.Type == acl.Topic && !v.Allowed {
+				if any := j.AuthorizeAllTopics(who, q.Operation); any.Allowed {
+					v = any
+				}
+			}
+			why := explainDecision(j, who.User, &v)
+			resp := map[string]any{"allowed": v.Allowed, "why": why}
+			return f.Print(cmd.OutOrStdout(), resp, func(out io.Writer) error {
+				_, err := fmt.Fprintf(out, "%s: %s\n", map[bool]string{true: "allowed", false: "denied"}[v.Allowed], why)
+				return err
+			})
+		},
+	}
+	cmd.Flags().StringVar(&from, "from", from, "check for a client from this `address`")
+	return cmd
+}
+
+// brokerAuthorizer returns an authorizer that makes the same decisions as the brokers.
+func brokerAuthorizer(ctx context.Context, c *admin.Client) (*acl.Authorizer, error) {
+	acls, err := listACLs(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	j := new(acl.Authorizer)
+	j.ACLs = j.ACLs.With(acls...)
+	all, err := c.Overview(ctx)
+	if err != nil || len(all.Nodes) == 0 {
+		return nil, err
+	}
+	broker := admin.Resource{Kind: admin.BrokerResource, Name: strconv.Itoa(int(all.Nodes[0].ID))}
+	settings, err := c.Settings(ctx, []admin.Resource{broker}, "super.users", "allow.everyone.if.no.acl.found")
+	for _, s := range settings[broker] {
+		switch {
+		case s.Value == nil:
+		case s.Name == "super.users":
+			j.SuperUsers = config.SuperUsers(*s.Value)
+		case s.Name == "allow.everyone.if.no.acl.found":
+			j.AllowIfNoACL = *s.Value == "true"
+		}
+	}
+	return j, err
+}
+
+// explainDecision explains an authorization decision.
+func explainDecision(j *acl.Authorizer, user string, v *acl.Decision) string {
+	switch {
+	case v.ACL != nil:
+		return describeACL(v.ACL)
+	case slices.Contains(j.SuperUsers, acl.Principal(user)):
+		return phrase.Printable(user) + " is one of super.users"
+	case v.Allowed:
+		return "no ACL applies to the resource, and allow.everyone.if.no.acl.found is set"
+	}
+	return "no ACL allows it"
+}

@@ -1,0 +1,173 @@
+package securitycmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/clientconfig"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+// NewUser returns the user command.
+func NewUser() *cobra.Command {
+	f := new(connect.Flags)
+	cmd := &cobra.Command{
+		Use:   "user",
+		Short: "Manage SCRAM users and their passwords",
+		Long: `Manage users and passwords for listeners with SASL/SCRAM authentication. Brokers store salted credentials, not the passwords.
+
+SASL/PLAIN users are defined in the broker configuration.`,
+		Example: `  barnabas user add olga
+  barnabas user list`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	f.Add(cmd)
+	cmd.AddCommand(newUserAddCmd(f), newUserListCmd(f), newUserRemoveCmd(f))
+	return cmd
+}
+
+func newUserAddCmd(f *connect.Flags) *cobra.Command {
+	var stdin bool
+	cmd := &cobra.Command{
+		Use:   "add NAME",
+		Short: "Create a user, or change a user's password",
+		Example: `  barnabas user add olga
+  echo "$PASSWORD" | barnabas user add olga --password-stdin`,
+		Args: cmdline.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			password, err := newPassword(cmd, names[0], stdin)
+			if err != nil {
+				return err
+			}
+			err = f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+				a := admin.New(m)
+				for _, how := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} { // Kafka accepts one mechanism per request.
+					if err := a.SetPassword(ctx, names[0], password, how); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+			if err != nil {
+				return err
+			}
+			return f.Print(cmd.OutOrStdout(), map[string]string{"user": names[0]}, func(out io.Writer) error {
+				_, err := fmt.Fprintf(out, "user %s has a password\n", phrase.Printable(names[0]))
+				return err
+			})
+		},
+	}
+	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from the first line of standard input")
+	return cmd
+}
+
+// newPassword asks for a password twice, or reads a line.
+func newPassword(cmd *cobra.Command, user string, stdin bool) (string, error) {
+	if !stdin {
+		first, err := clientconfig.AskPassword(user)
+		if errors.Is(err, clientconfig.ErrNoPassword) {
+			return "", usage.Errorf("no terminal to ask for the password: want --password-stdin")
+		}
+		if err != nil {
+			return "", err
+		}
+		again, err := clientconfig.AskPassword(user + " again")
+		if err == nil && again != first {
+			err = errors.New("the two passwords differ")
+		}
+		if err == nil && first == "" {
+			err = errors.New("the password is empty")
+		}
+		return first, err
+	}
+	line, err := bufio.NewReader(bom.NewReader(cmd.InOrStdin())).ReadString('\n')
+	if err != nil && err != io.EOF {
+		return "", err
+	}
+	if line = strings.TrimRight(line, "\r\n"); line == "" {
+		return "", errors.New("the password is empty")
+	}
+	return line, nil
+}
+
+func newUserListCmd(f *connect.Flags) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the users that have SCRAM credentials",
+		Example: `  barnabas user list
+  barnabas user list --json`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			type user struct {
+				User       string   `json:"user"`
+				Mechanisms []string `json:"mechanisms"`
+			}
+			var all []user
+			err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+				users, err := admin.New(m).ScramUsers(ctx)
+				for _, name := range slices.Sorted(maps.Keys(users)) {
+					u := user{User: name}
+					for _, how := range users[name] {
+						u.Mechanisms = append(u.Mechanisms, map[admin.Scram]string{admin.ScramSHA256: "SCRAM-SHA-256", admin.ScramSHA512: "SCRAM-SHA-512"}[how])
+					}
+					all = append(all, u)
+				}
+				return err
+			})
+			if err != nil {
+				return err
+			}
+			return f.Print(cmd.OutOrStdout(), all, func(out io.Writer) error {
+				for _, u := range all {
+					if _, err := fmt.Fprintf(out, "%s  %s\n", phrase.Printable(u.User), strings.Join(u.Mechanisms, ", ")); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		},
+	}
+}
+
+func newUserRemoveCmd(f *connect.Flags) *cobra.Command {
+	return &cobra.Command{
+		Use:     "remove NAME",
+		Short:   "Delete a user's SCRAM credentials",
+		Long:    "Delete a user's SCRAM credentials. Existing connections stay open.",
+		Example: `  barnabas user remove olga`,
+		Args:    cmdline.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, names []string) error {
+			return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
+				a := admin.New(m)
+				users, err := a.ScramUsers(ctx)
+				if err != nil {
+					return err
+				}
+				if len(users[names[0]]) == 0 {
+					return fmt.Errorf("there is no user %s", phrase.Printable(names[0]))
+				}
+				for _, how := range users[names[0]] {
+					if err := a.RemovePassword(ctx, names[0], how); err != nil {
+						return err
+					}
+				}
+				return nil
+			})
+		},
+	}
+}

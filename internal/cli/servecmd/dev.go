@@ -1,0 +1,194 @@
+package servecmd
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/process"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+)
+
+// NewDev returns the dev command.
+func NewDev() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "dev",
+		Short:   "Tools for development and testing",
+		Example: `  barnabas dev cluster`,
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newDevClusterCmd())
+	return cmd
+}
+
+// devFlags are those of dev cluster.
+type devFlags struct {
+	nodes           int
+	dataDir, listen string
+	options         []string
+}
+
+func newDevClusterCmd() *cobra.Command {
+	var f devFlags
+	cmd := &cobra.Command{
+		Use:   "cluster",
+		Short: "Run a local cluster, with one process per node",
+		Long: `Run a cluster on this machine. Each node has its own process, port and data directory, so you can kill one to watch a failover.
+The cluster stops with this command, and keeps its data for the next run.`,
+		Example: "  barnabas dev cluster\n  barnabas dev cluster -n 5 --data-dir /tmp/five -o num.partitions=3",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	cmd.Flags().IntVarP(&f.nodes, "nodes", "n", 3, "number of nodes")
+	cmd.Flags().StringVar(&f.dataDir, "data-dir", config.DefaultDataDir+"-cluster", "parent directory of the nodes' data directories")
+	cmd.Flags().StringVar(&f.listen, "listen", config.DefaultListen, "HOST:PORT of the first node; the others use the following ports")
+	cmd.Flags().StringArrayVarP(&f.options, "option", "o", nil, "a setting for all nodes, `key=value`; may be repeated")
+	cmdline.CompleteFlag(cmd, "option", cmdline.CompleteBrokerOption)
+	return cmd
+}
+
+// maxDevNodes is more nodes than one machine can usefully run.
+const maxDevNodes = 50
+
+func (f *devFlags) run(cmd *cobra.Command) error {
+	host, text, err := net.SplitHostPort(f.listen)
+	port, err2 := strconv.ParseUint(text, 10, 16)
+	switch {
+	case f.nodes < 1 || f.nodes > maxDevNodes:
+		return usage.Errorf("-n %d: want 1 to %d", f.nodes, maxDevNodes)
+	case err != nil || err2 != nil || port == 0 || int(port)+f.nodes > 1<<16:
+		return usage.Errorf("--listen %s: want HOST:PORT, with ports for all nodes after it", f.listen)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	d := &devCluster{out: cmd.OutOrStdout(), ready: make(chan struct{}, f.nodes), exited: make(chan struct{}, f.nodes)}
+	defer d.stop()
+	address := func(i int) string { return net.JoinHostPort(host, strconv.Itoa(int(port)+i)) }
+	for i := range f.nodes {
+		args := []string{"serve", "--data-dir", filepath.Join(f.dataDir, strconv.Itoa(i+1)), "--listen", address(i), "--http", "off"}
+		if i > 0 {
+			args = append(args, "--join", address(0))
+		}
+		for _, o := range f.options {
+			args = append(args, "-o", o)
+		}
+		if err := d.start(exec.Command(self, args...), fmt.Sprintf("node at %s", address(i))); err != nil {
+			return err
+		}
+	}
+	return d.await(cmd.Context(), f.nodes, address(0))
+}
+
+// devCluster holds the processes of a development cluster.
+type devCluster struct {
+	mu     sync.Mutex // Guards out.
+	out    io.Writer
+	nodes  []*exec.Cmd
+	all    sync.WaitGroup
+	ready  chan struct{}
+	exited chan struct{}
+}
+
+func (d *devCluster) start(node *exec.Cmd, name string) error {
+	node.SysProcAttr = process.OwnGroup() // A second signal would skip the node's clean shutdown.
+	out, in, err := os.Pipe()
+	if err != nil {
+		return err
+	}
+	node.Stdout, node.Stderr = in, in
+	err = node.Start()
+	in.Close()
+	if err != nil {
+		out.Close()
+		return err
+	}
+	d.nodes = append(d.nodes, node)
+	d.printf("%s: process %d", name, node.Process.Pid)
+	d.all.Go(func() {
+		defer out.Close()
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			switch line := lines.Text(); {
+			case strings.HasPrefix(line, "barnabas is ready"):
+				d.ready <- struct{}{}
+			case !strings.HasPrefix(line, "Try in another terminal"):
+				d.printf("%s: %s", name, line)
+			}
+		}
+		_ = node.Wait()
+		d.printf("%s has ended", name)
+		d.exited <- struct{}{}
+	})
+	return nil
+}
+
+func (d *devCluster) printf(format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	fmt.Fprintf(d.out, format+"\n", args...)
+}
+
+// await returns when the user stops the cluster or all nodes have exited. A single exit is expected, because users
+// kill nodes to try failover.
+func (d *devCluster) await(ctx context.Context, nodes int, first string) error {
+	for left, up := nodes, 0; left > 0; {
+		select {
+		case <-d.ready:
+			if up++; up == nodes {
+				d.awaitVoters(ctx, nodes, first)
+				if ctx.Err() != nil {
+					return nil
+				}
+				d.printf("%s ready. Try in another terminal:  barnabas cluster status -b %s", phrase.Count(nodes, "node"), first)
+			}
+		case <-d.exited:
+			left--
+		case <-ctx.Done():
+			return nil
+		}
+	}
+	return errors.New("all nodes have exited")
+}
+
+// quorumTimeout bounds the wait for the metadata quorum, which normally forms within a second.
+const quorumTimeout = 30 * time.Second
+
+// awaitVoters waits until the cluster survives the loss of its first node. Options such as an authorizer can make that
+// impossible to check, so a failure is only a warning.
+func (d *devCluster) awaitVoters(ctx context.Context, nodes int, first string) {
+	c := conn.New(first, conn.Options{ClientID: "barnabas-cli"})
+	defer c.Close()
+	bounded, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	if err := health.AwaitVoters(bounded, c, nodes); err != nil && ctx.Err() == nil {
+		d.printf("warning: cannot confirm that the metadata quorum is complete: %v", err)
+	}
+}
+
+// stop ends all nodes.
+func (d *devCluster) stop() {
+	for _, n := range d.nodes {
+		_ = n.Process.Signal(syscall.SIGTERM)
+	}
+	d.all.Wait()
+}

@@ -1,0 +1,282 @@
+// Package servecmd implements the serve and dev commands, which run brokers.
+package servecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"os/signal"
+	"runtime/debug"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/internal/broker"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/cli/process"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/sdnotify"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// Flags are the flags of serve, as given.
+type Flags struct {
+	dataDir, listen, advertise, join, discover, expect, gossip, gossipJoin, file, http, nodeID, logLevel, logFormat string
+	pprof, dev, dafka, putAwayStrays                                                                                bool
+	options                                                                                                         []string
+}
+
+// New returns the serve command.
+func New() *cobra.Command {
+	var f Flags
+	cmd := &cobra.Command{
+		Use:        "serve",
+		Short:      "Run a broker",
+		SuggestFor: []string{"start", "run", "broker", "server"},
+		Long: `Run a Kafka-compatible broker. Without flags it listens on 127.0.0.1:9092 and keeps its data in ./barnabas-data.
+
+Settings have Kafka's names. They come from flags, -o, the environment (BARNABAS_LOG_DIRS for log.dirs), a file, and defaults, in
+that order of precedence.`,
+		Example: `  barnabas serve
+  barnabas serve --data-dir /var/lib/barnabas --listen 0.0.0.0:9092 --advertise broker.example.com:9092
+  barnabas serve --config /etc/kafka/server.properties
+  barnabas serve -o num.partitions=3 -o log.retention.ms=7d
+  barnabas serve --dev --data-dir "$(mktemp -d)" --listen 127.0.0.1:0`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := rejectEmptyFlags(cmd); err != nil {
+				return err
+			}
+			if cmd.Flags().Changed("http") && f.http == "" {
+				f.http = "off"
+			}
+			return serve(cmd, &f)
+		},
+	}
+	f.Add(cmd)
+	return cmd
+}
+
+// Add registers the flags.
+func (f *Flags) Add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.dataDir, "data-dir", "", "data directories, comma-separated (log.dirs; default "+config.DefaultDataDir+")")
+	flags.StringVar(&f.listen, "listen", "", "HOST:PORT to listen on (default "+config.DefaultListen+"); the listeners setting takes precedence")
+	flags.StringVar(&f.advertise, "advertise", "", "HOST:PORT advertised to clients (default: the address they connected to); advertised.listeners takes precedence")
+	flags.StringVar(&f.nodeID, "node-id", "", "id of this node (node.id; default 1)")
+	flags.StringVar(&f.join, "join", "", "join the cluster of these nodes, HOST:PORT, comma-separated (cluster.join)")
+	flags.StringVar(&f.discover, "discover", "", "join the cluster of the nodes in this DNS SRV record, such as srv:_barnabas._tcp.example.com (cluster.discover)")
+	flags.StringVar(&f.gossip, "gossip", "", "HOST:PORT for gossip-based discovery (cluster.gossip.listen); a non-loopback address requires cluster.gossip.key")
+	flags.StringVar(&f.gossipJoin, "gossip-join", "", "gossip addresses of other nodes, HOST:PORT, comma-separated (cluster.gossip.join)")
+	flags.StringVar(&f.expect, "bootstrap-expect", "", "number of nodes that bootstrap a new cluster, 3 or 5; they find each other by --join, --discover or --gossip (cluster.bootstrap.expect)")
+	flags.StringVar(&f.file, "config", "", "configuration file: Kafka's server.properties, or YAML")
+	flags.StringVar(&f.http, "http", "", "HOST:PORT for /metrics, /live and /ready, or 'off' (http.listen; default 127.0.0.1:9644)")
+	flags.BoolVar(&f.dev, "dev", false, "use settings for fast tests: no initial rebalance delay, one partition per coordinator topic")
+	flags.StringArrayVarP(&f.options, "option", "o", nil, "a setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
+	flags.BoolVar(&f.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the metrics address (http.pprof)")
+	flags.BoolVar(&f.dafka, "dafka", false, "also act as a store in a Dafka mesh (dafka.enable); configure the mesh with -o dafka.config=FILE")
+	flags.BoolVar(&f.putAwayStrays, "put-away-strays", false, "start even if most logs on disk are missing from the metadata log; they are renamed to *-stray")
+	flags.StringVar(&f.logLevel, "log-level", "", "debug, info, warn or error, optionally followed by ,logger=level (log.level; default info)")
+	flags.StringVar(&f.logFormat, "log-format", "", "text or json (log.format; default text)")
+	cmdline.CompleteFlag(cmd, "option", cmdline.CompleteBrokerOption)
+	cmdline.CompleteFlag(cmd, "log-format", cmdline.Words("text", "json"))
+	cmdline.CompleteFlag(cmd, "log-level", cmdline.Words("debug", "info", "warn", "error"))
+	if err := cmd.MarkFlagDirname("data-dir"); err != nil {
+		panic(err) // There is no such flag.
+	}
+}
+
+// rejectEmptyFlags rejects flags with empty values, so that an unset script variable cannot start a broker with the
+// wrong directory or settings. Only --http may be empty, which disables it.
+func rejectEmptyFlags(cmd *cobra.Command) error {
+	var errs []error
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if f.Value.Type() == "string" && f.Value.String() == "" && f.Name != "http" {
+			errs = append(errs, usage.Errorf("--%s is empty: give it a value, or leave it out", f.Name))
+		}
+	})
+	return errors.Join(errs...)
+}
+
+// allOptions returns the options of --dev followed by the explicit ones, which take precedence.
+func (f *Flags) allOptions() []string {
+	if !f.dev {
+		return f.options
+	}
+	return append([]string{
+		"group.initial.rebalance.delay.ms=0", "group.consumer.assignment.interval.ms=0", "offsets.topic.num.partitions=1",
+		"transaction.state.log.num.partitions=1", "log.segment.delete.delay.ms=0",
+	}, f.options...)
+}
+
+// Sources says where the configuration comes from.
+func (f *Flags) Sources() config.Sources {
+	s := config.Sources{
+		Flags: map[string]string{}, Listen: f.listen, Advertise: f.advertise,
+		Options: f.allOptions(), Environ: os.Environ(), File: f.file,
+	}
+	if f.dataDir != "" {
+		s.Flags["log.dirs"] = f.dataDir
+	}
+	for key, value := range map[string]string{
+		"node.id": f.nodeID, "log.level": f.logLevel, "log.format": f.logFormat, "cluster.join": f.join, "cluster.discover": f.discover,
+		"cluster.bootstrap.expect": f.expect, "cluster.gossip.listen": f.gossip, "cluster.gossip.join": f.gossipJoin,
+	} {
+		if value != "" {
+			s.Flags[key] = value
+		}
+	}
+	if f.pprof {
+		s.Flags["http.pprof"] = "true"
+	}
+	if f.dafka {
+		s.Flags["dafka.enable"] = "true"
+	}
+	switch f.http {
+	case "":
+	case "off":
+		s.Flags["http.listen"] = ""
+	default:
+		s.Flags["http.listen"] = f.http
+	}
+	return s
+}
+
+// LogHandler returns a handler for the configured log format. The broker filters by level.
+func LogHandler(w io.Writer, cfg *config.Broker) slog.Handler {
+	o := &slog.HandlerOptions{Level: broker.LowestLevel}
+	if cfg.LogFormat == "json" {
+		return slog.NewJSONHandler(w, o)
+	}
+	return slog.NewTextHandler(w, o)
+}
+
+// serve runs a broker until it is told to stop.
+func serve(cmd *cobra.Command, f *Flags) error {
+	began := time.Now()
+	process.IgnoreSIGPIPE()
+	process.DisableCoreDumps()
+	sources := f.Sources()
+	sources.Secured = isSecured
+	cfg, warnings, err := config.Load(sources)
+	if err != nil {
+		return &usage.Error{Err: err}
+	}
+	handler := LogHandler(cmd.ErrOrStderr(), cfg)
+	log, err := broker.RootLogger(handler, cfg.LogLevels)
+	if err != nil {
+		return &usage.Error{Err: err}
+	}
+	for _, w := range warnings {
+		log.Warn(w)
+	}
+	limitMemory(log, cfg)
+	log.Debug("configuration", "settings", effectiveSettings(cfg))
+	// The command's context has caught signals since the process started, so one that arrived before this point still counts.
+	stopping := make(chan struct{})
+	defer context.AfterFunc(cmd.Context(), func() {
+		again := make(chan os.Signal, 1)
+		signal.Notify(again, process.StopSignals()...)
+		log.Info("stopping", "signal", strings.TrimSuffix(context.Cause(cmd.Context()).Error(), " signal received"))
+		close(stopping)
+		<-again
+		os.Exit(1) // A second signal skips the clean shutdown.
+	})()
+	b, err := broker.Start(broker.Options{
+		Config: cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.putAwayStrays, Alive: sdnotify.Watchdog(), GiveUp: stopping,
+	})
+	if errors.Is(err, broker.ErrGivenUp) {
+		return nil
+	}
+	if errors.As(err, new(*config.InvalidError)) {
+		return &usage.Error{Err: err} // Restarting does not fix a configuration, and the exit status tells systemd so.
+	}
+	if err != nil {
+		return err
+	}
+	warnUnreachable(log, cfg)
+	announce(cmd.OutOrStdout(), b, cfg, time.Since(began))
+	select {
+	case <-stopping:
+		return b.Stop()
+	case err := <-b.Fatal():
+		return err // Skip the clean shutdown; recovery uses what is on disk.
+	}
+}
+
+// announce prints one line saying that the broker is ready, and one with a command to try.
+func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Duration) {
+	var addrs []string
+	for _, l := range b.Bound() {
+		addrs = append(addrs, l.Addr.String())
+	}
+	try := fmt.Sprintf(`echo "hello, K." | %s produce letters%s`, os.Args[0], brokersFlag(addrs[0]))
+	if cfg.Cluster.ControllerOnly { // It takes no records.
+		try = os.Args[0] + " cluster status" + brokersFlag(addrs[0])
+	}
+	if b.Bound()[0].TLS {
+		try += " --tls"
+	}
+	fmt.Fprintf(w, "barnabas is ready on %s (node %d, cluster %s, after %d ms)\nTry in another terminal:  %s\n",
+		strings.Join(addrs, ","), b.NodeID(), b.ClusterID(), took.Milliseconds(), output.Styled(w, output.Bold, try))
+}
+
+// brokersFlag returns the flags that a local client needs to reach a broker listening on address.
+func brokersFlag(address string) string {
+	if host, port, err := net.SplitHostPort(address); err == nil && net.ParseIP(host).IsUnspecified() {
+		address = net.JoinHostPort("127.0.0.1", port)
+	}
+	if address == config.DefaultListen {
+		return ""
+	}
+	return " -b " + address
+}
+
+// effectiveSettings returns the non-default settings, for the log.
+func effectiveSettings(cfg *config.Broker) string {
+	var s []string
+	for _, e := range cfg.Effective() {
+		s = append(s, e.Key+"="+e.Value)
+	}
+	return strings.Join(s, " ")
+}
+
+// limitMemory sets the garbage collector's memory limit unless GOMEMLIMIT is set. It allows for in-flight requests
+// and as much again for everything else. A fifth of the available memory is left for kernel use, mainly sockets,
+// because a process that reaches its cgroup limit is killed.
+func limitMemory(log *slog.Logger, cfg *config.Broker) {
+	usable, known := config.SystemMemory()
+	if os.Getenv("GOMEMLIMIT") == "" {
+		limit := 2*cfg.InFlightBytes + 256<<20
+		if known {
+			limit = min(limit, usable/5*4)
+		}
+		debug.SetMemoryLimit(limit)
+	}
+	log.Debug("memory", "usable", usable, "requests", cfg.InFlightBytes, "coordinators", cfg.Coordinators.MemoryBytes, "heap", debug.SetMemoryLimit(-1))
+}
+
+// warnUnreachable warns where the broker cannot know how clients reach it.
+func warnUnreachable(log *slog.Logger, cfg *config.Broker) {
+	for _, l := range cfg.Listeners {
+		if (l.Host == "" || l.Host == "0.0.0.0" || l.Host == "::") && len(cfg.Advertised) == 0 {
+			log.Warn("advertising the address that each client connected to; behind NAT or a container's port mapping, use --advertise", "listener", l.Name)
+			return
+		}
+	}
+}
+
+// isSecured reports whether the directory's node rejects peers without the cluster key.
+func isSecured(dir string) bool {
+	s, err := clustertls.Read(vfs.OS{}, dir)
+	return err == nil && s.Step == clustertls.RejectPlain
+}

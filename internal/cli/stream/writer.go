@@ -1,0 +1,121 @@
+package stream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// WriterOptions configure a [Writer].
+type WriterOptions struct {
+	Timeout   time.Duration // Limits the delivery of one record.
+	Codec     record.Codec
+	Acks      produce.Acks
+	Partition int32 // or -1
+	Notes     io.Writer
+}
+
+// retryNoticeDelay is how long a record is retried before the user is told why.
+const retryNoticeDelay = 500 * time.Millisecond
+
+// Writer produces the records of one command to a topic, and stops at the first failure.
+type Writer struct {
+	ctx           context.Context
+	sending       context.Context // canceled at the first failure; unsent records are dropped
+	stop          context.CancelFunc
+	topic         string
+	opts          WriterOptions
+	producer      *produce.Producer
+	retryingSince time.Time // time of the first retriable error, or zero
+	notified      bool
+	// Records and bytes are those acknowledged; bytes are of keys and values.
+	Records, Bytes atomic.Int64
+	mu             struct {
+		sync.Mutex
+		failed error
+	}
+}
+
+// NewWriter returns a writer for one topic.
+func NewWriter(ctx context.Context, m *cluster.Map, topic string, o WriterOptions) *Writer {
+	w := &Writer{ctx: ctx, topic: topic, opts: o}
+	w.sending, w.stop = context.WithCancel(ctx)
+	po := produce.Options{Acks: o.Acks, Codec: o.Codec, Timeout: o.Timeout, MustExist: true, OnTrouble: w.reportRetry}
+	if o.Partition >= 0 {
+		po.Partitioner = func(*cluster.Record, int) int { return int(o.Partition) }
+	}
+	w.producer = produce.New(m, po)
+	return w
+}
+
+// Write enqueues a copy of a record. It returns false if the writer has failed, in which case close returns the
+// error.
+func (w *Writer) Write(r record.Record) bool {
+	size := int64(len(r.Key) + len(r.Value))
+	out := cluster.Record{Topic: w.topic, Key: r.Key, Value: r.Value, Headers: r.Headers, Timestamp: time.UnixMilli(r.Timestamp)}
+	err := w.producer.Send(w.sending, out, func(result produce.Result) {
+		if result.Err != nil {
+			w.fail(result.Err)
+			return
+		}
+		w.Records.Add(1)
+		w.Bytes.Add(size)
+	})
+	if err != nil {
+		w.fail(err)
+	}
+	return w.failure() == nil
+}
+
+// fail stops the writer. The first error is kept.
+func (w *Writer) fail(err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.mu.failed == nil {
+		w.mu.failed = err
+		w.stop()
+	}
+}
+
+func (w *Writer) failure() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.mu.failed
+}
+
+// Close flushes the remaining records and waits for all responses.
+func (w *Writer) Close() error {
+	defer w.stop()
+	err := w.producer.Close(w.ctx)
+	if failed := w.failure(); failed != nil {
+		return failed
+	}
+	return err
+}
+
+// reportRetry reports, once, why records are delayed.
+func (w *Writer) reportRetry(at model.Partition, err error) {
+	if w.retryingSince.IsZero() {
+		w.retryingSince = time.Now()
+	}
+	// A storage error rarely passes in a moment, so it is reported at once.
+	if w.notified || time.Since(w.retryingSince) < retryNoticeDelay && !errors.Is(err, wire.KafkaStorageError) {
+		return
+	}
+	w.notified = true
+	hint := ""
+	if errors.Is(err, wire.KafkaStorageError) {
+		hint = " (is the broker's disk full? \"barnabas node status\" shows it)"
+	}
+	fmt.Fprintf(w.opts.Notes, "barnabas: %s: %v%s: trying again for %v\n", at, err, hint, w.opts.Timeout)
+}

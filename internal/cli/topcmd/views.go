@@ -1,0 +1,190 @@
+package topcmd
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// sample is the result of one poll of the cluster.
+type sample struct {
+	at        time.Time
+	topics    []cluster.Topic
+	starts    map[model.Partition]model.Offset
+	ends      map[model.Partition]model.Offset
+	groups    []admin.ListedGroup
+	committed map[string]map[model.Partition]admin.GroupOffset
+	nodes     admin.Overview
+	dirs      map[model.NodeID][]admin.LogDir
+}
+
+// topView is one of the tables. Rows are cells, of which numbers are sorted as such.
+type topView struct {
+	name   string
+	key    byte
+	header []string
+	// fields are the names of the columns in JSON.
+	fields []string
+	// fill fills a sample from the responses that it gets.
+	fill func(ctx context.Context, a *admin.Client, s *sample) error
+	rows func(now, before *sample) [][]any
+}
+
+func topViews() []*topView {
+	return []*topView{
+		{
+			"topics", 't',
+			[]string{"TOPIC", "PARTITIONS", "RECORDS/S", "RECORDS", "BYTES", "BEHIND"},
+			[]string{"topic", "partitions", "recordsPerSecond", "records", "bytes", "behind"},
+			sampleTopics, topicRows,
+		},
+		{
+			"groups", 'g',
+			[]string{"GROUP", "STATE", "READ/S", "LAG"},
+			[]string{"group", "state", "readPerSecond", "lag"},
+			sampleGroups, groupRows,
+		},
+		{
+			"nodes", 'n',
+			[]string{"NODE", "ADDRESS", "RACK", "LEADS", "COPIES", "BYTES", "FREE"},
+			[]string{"node", "address", "rack", "leads", "copies", "bytes", "free"},
+			sampleNodes, nodeRows,
+		},
+	}
+}
+
+func sampleTopics(ctx context.Context, a *admin.Client, s *sample) (err error) {
+	if s.topics, err = a.Topics(ctx); err != nil {
+		return err
+	}
+	s.topics = slices.DeleteFunc(s.topics, func(t cluster.Topic) bool { return t.Internal })
+	names := make([]string, len(s.topics))
+	for i := range names {
+		names[i] = s.topics[i].Name
+	}
+	// Run concurrently, because a leaderless partition uses up the whole timeout. The end offset lookup reports it.
+	var both sync.WaitGroup
+	both.Go(func() { s.starts, _ = a.Starts(ctx, names...) })
+	s.ends, err = a.Ends(ctx, names...)
+	both.Wait()
+	dirs, sampleErr := a.LogDirs(ctx)
+	s.dirs = dirs
+	return errors.Join(err, sampleErr)
+}
+
+func topicRows(now, before *sample) [][]any {
+	size := map[string]byteCount{}
+	for _, dirs := range now.dirs {
+		for _, d := range dirs {
+			for p, n := range d.Bytes {
+				size[p.Topic] += byteCount(n)
+			}
+		}
+	}
+	var rows [][]any
+	for _, t := range now.topics {
+		records, written, behind := int64(0), int64(0), 0
+		for _, p := range t.Partitions {
+			at := model.Partition{Topic: t.Name, Index: p.Index}
+			records += max(0, int64(now.ends[at]-now.starts[at]))
+			if old, ok := before.ends[at]; ok {
+				written += max(0, int64(now.ends[at]-old))
+			}
+			behind += len(p.Replicas) - len(p.InSync)
+		}
+		rows = append(rows, []any{nameCell(t.Name), len(t.Partitions), perSecond(written, now, before), records, size[t.Name], behind})
+	}
+	return rows
+}
+
+func sampleGroups(ctx context.Context, a *admin.Client, s *sample) (err error) {
+	if s.groups, err = a.Groups(ctx); err != nil {
+		return err
+	}
+	commits, sampleErr := a.CommitsOf(ctx, s.groups)
+	s.committed = commits
+	topics := map[string]bool{}
+	for _, of := range commits {
+		for p := range of {
+			topics[p.Topic] = true
+		}
+	}
+	s.ends, err = a.Ends(ctx, slices.Sorted(maps.Keys(topics))...)
+	return errors.Join(sampleErr, err)
+}
+
+func groupRows(now, before *sample) [][]any {
+	var rows [][]any
+	for _, g := range now.groups {
+		lag, read := int64(0), int64(0)
+		for p, at := range now.committed[g.Group] {
+			lag += max(0, int64(now.ends[p]-at.Next))
+			if old, ok := before.committed[g.Group][p]; ok {
+				read += max(0, int64(at.Next-old.Next))
+			}
+		}
+		rows = append(rows, []any{nameCell(g.Group), g.State, perSecond(read, now, before), lag})
+	}
+	return rows
+}
+
+func sampleNodes(ctx context.Context, a *admin.Client, s *sample) (err error) {
+	if s.nodes, err = a.Overview(ctx); err != nil {
+		return err
+	}
+	s.topics, err = a.Topics(ctx)
+	dirs, sampleErr := a.LogDirs(ctx)
+	s.dirs = dirs
+	return errors.Join(err, sampleErr)
+}
+
+func nodeRows(now, _ *sample) [][]any {
+	leads, copies := map[model.NodeID]int{}, map[model.NodeID]int{}
+	for _, t := range now.topics {
+		for _, p := range t.Partitions {
+			leads[p.Leader]++
+			for _, id := range p.Replicas {
+				copies[id]++
+			}
+		}
+	}
+	var rows [][]any
+	for _, n := range now.nodes.Nodes {
+		used, free := byteCount(0), byteCount(0)
+		for _, d := range now.dirs[n.ID] {
+			for _, size := range d.Bytes {
+				used += byteCount(size)
+			}
+			free += byteCount(max(0, d.Free))
+		}
+		rows = append(rows, []any{int(n.ID), n.Address, nameCell(n.Rack), leads[n.ID], copies[n.ID], used, free})
+	}
+	return rows
+}
+
+// nameCell is an untrusted name. It is verbatim in JSON and made terminal-safe in a table.
+type nameCell string
+
+func (n nameCell) String() string { return output.OrDash(string(n)) }
+
+// byteCount is shown with a unit.
+type byteCount int64
+
+func (b byteCount) String() string { return units.FormatBytes(float64(b)) }
+
+func perSecond(n int64, now, before *sample) int64 {
+	seconds := now.at.Sub(before.at).Seconds()
+	if seconds <= 0 {
+		return 0
+	}
+	return int64(float64(n)/seconds + 0.5)
+}

@@ -1,0 +1,91 @@
+package topiccmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/configcmd"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+)
+
+func newTopicAlterCmd(f *connect.Flags) *cobra.Command {
+	var configs, unset []string
+	var dryRun, yes bool
+	cmd := f.TopicCommand(&cobra.Command{
+		Use:   "alter NAME",
+		Short: "Change a topic's settings",
+		Long:  "Change a topic's settings atomically: if one is rejected, none is changed. See also 'config set topic', which can edit lists.",
+		Example: `  barnabas topic alter letters -c retention.ms=7d -c cleanup.policy=compact
+  barnabas topic alter letters --unset retention.ms`,
+	}, func(cmd *cobra.Command, name string) error {
+		a := &dynconfig.Alteration{Unset: unset, DryRun: dryRun}
+		var err error
+		if a.Set, err = cmdline.ParseSettings("--config", configs); err != nil {
+			return err
+		}
+		if a.IsEmpty() {
+			return usage.Errorf("nothing to alter: want -c key=value or --unset key")
+		}
+		return configcmd.Alter(cmd, f, dynconfig.Resource{Kind: dynconfig.Topic, Name: name}, a, yes)
+	})
+	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
+	cmd.Flags().StringArrayVar(&unset, "unset", nil, "`key` of a setting to reset to its default; may be repeated")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
+	cmdline.AddYesFlag(cmd, &yes)
+	cmdline.CompleteFlag(cmd, "config", cmdline.CompleteTopicConfig)
+	cmdline.CompleteFlag(cmd, "unset", func(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {
+		return configcmd.CompleteKeys(f, dynconfig.Resource{Kind: dynconfig.Topic, Name: strings.Join(have, "")}, "")
+	})
+	return cmd
+}
+
+func newTopicAddPartitionsCmd(f *connect.Flags) *cobra.Command {
+	var total int32
+	var dryRun bool
+	cmd := f.TopicCommand(&cobra.Command{
+		Use:   "add-partitions NAME",
+		Short: "Increase the partition count of a topic",
+		Long: `Increase the partition count of a topic. Existing records do not move, so new records with the same key may go to a different
+partition, which affects consumers that rely on per-key ordering. The partition count cannot be reduced.`,
+		Example: "  barnabas topic add-partitions letters -p 12    # 12 in total",
+	}, func(cmd *cobra.Command, name string) error {
+		if total < 1 {
+			return usage.Errorf("-p %d: want the new total number of partitions", total)
+		}
+		return addPartitions(cmd, f, name, total, dryRun)
+	})
+	cmd.Flags().Int32VarP(&total, "partitions", "p", 0, "new total number of partitions")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
+	return cmd
+}
+
+func addPartitions(cmd *cobra.Command, f *connect.Flags, name string, total int32, dryRun bool) error {
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+		add := a.AddPartitions
+		if dryRun {
+			add = a.CheckPartitions
+		}
+		return adminerr.Wrap("add partitions to "+name, add(ctx, name, total))
+	})
+	if err != nil {
+		return err
+	}
+	return f.Print(cmd.OutOrStdout(), map[string]any{"topic": name, "partitions": total, "dryRun": dryRun}, func(out io.Writer) error {
+		has := "has"
+		if dryRun {
+			has = "would have"
+		}
+		_, err := fmt.Fprintf(out, "%s %s %s\n", name, has, phrase.Count(int(total), "partition"))
+		return err
+	})
+}

@@ -1,0 +1,70 @@
+package topiccmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+)
+
+func newTopicDeleteCmd(f *connect.Flags) *cobra.Command {
+	var yes bool
+	cmd := f.TopicsCommand(&cobra.Command{
+		Use:   "delete {NAME | PATTERN}…",
+		Short: "Delete topics and all their records",
+		Long: `Delete topics and all their records. On a terminal the command lists them and asks first.
+
+In a pattern, * matches any characters, ? one character, and [a-z] one from a range. Quote patterns so that the shell does not
+expand them. Patterns never match internal topics.`,
+		Example: "  barnabas topic delete letters\n  barnabas topic delete letters parcels --yes\n  barnabas topic delete 'test-*'",
+	}, func(cmd *cobra.Command, words []string) error {
+		names, err := f.ExpandTopics(cmd.Context(), words)
+		if err != nil {
+			return err
+		}
+		which := "topic " + names[0] + " and all its records"
+		if len(names) > 1 {
+			which = fmt.Sprintf("%d topics (%s) and all their records", len(names), strings.Join(names, ", "))
+		}
+		if err := cmdline.ConfirmDestructive(cmd, yes, "this deletes "+which); err != nil {
+			return err
+		}
+		return deleteTopics(cmd, f, names)
+	})
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}
+
+// deleteTopics deletes the topics and reports the result for each.
+func deleteTopics(cmd *cobra.Command, f *connect.Flags, names []string) error {
+	var rejected map[string]error
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+		rejected, err = adminerr.Split(a.DeleteTopics(ctx, names...))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	var errs []error
+	for _, name := range names {
+		err := rejected["topic "+name]
+		switch {
+		case err != nil:
+			err = fmt.Errorf("delete %s: %w", name, err)
+		case f.JSON:
+			err = json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"topic": name, "deleted": true})
+		default:
+			_, err = fmt.Fprintf(cmd.OutOrStdout(), "deleted %s\n", name)
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
+}

@@ -1,0 +1,179 @@
+package topiccmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+type trimFlags struct {
+	*connect.Flags
+	partitions []int32
+	offset     int64
+	time       string
+	all, yes   bool
+}
+
+func newTopicTrimCmd(client *connect.Flags) *cobra.Command {
+	f := &trimFlags{Flags: client}
+	cmd := f.TopicCommand(&cobra.Command{
+		Use:   "trim NAME",
+		Short: "Delete a topic's oldest records",
+		Long: `Delete records from the start of a topic: those before an offset, those before a time, or all. Consumers stop seeing them
+immediately; disk space is freed when whole segments are deleted. On a terminal the command asks first.`,
+		Example: `  barnabas topic trim letters --before-time -720h
+  barnabas topic trim letters --partition 0 --before-offset 1200
+  barnabas topic trim letters --all --yes`,
+	}, func(cmd *cobra.Command, name string) error { return f.run(cmd, name) })
+	flags := cmd.Flags()
+	flags.Int32SliceVar(&f.partitions, "partition", nil, "trim only the partition with this `number`; may be repeated")
+	flags.Int64Var(&f.offset, "before-offset", -1, "delete the records before this offset")
+	flags.StringVar(&f.time, "before-time", "", "delete the records before the first one at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m")
+	flags.BoolVar(&f.all, "all", false, "delete all current records")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
+	return cmd
+}
+
+// trimmed is the result of trimming one partition.
+type trimmed struct {
+	Partition int32        `json:"partition"`
+	Start     model.Offset `json:"startOffset"`
+	Err       string       `json:"error,omitempty"`
+}
+
+func (f *trimFlags) run(cmd *cobra.Command, topic string) error {
+	ways := 0
+	byTime := cmd.Flags().Changed("before-time")
+	for _, set := range []bool{cmd.Flags().Changed("before-offset"), byTime, f.all} {
+		if set {
+			ways++
+		}
+	}
+	switch {
+	case ways != 1:
+		return usage.Errorf("want one of --before-offset, --before-time and --all")
+	case byTime && f.time == "":
+		return usage.Errorf("--before-time is empty: want a time")
+	case !f.all && !byTime && f.offset < 0:
+		return usage.Errorf("--before-offset %d: want 0 or more", f.offset)
+	}
+	var before map[int32]model.Offset
+	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+		before, err = f.trimOffsets(ctx, a, topic)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := cmdline.ConfirmDestructive(cmd, f.yes, trimEffect(topic, before)); err != nil {
+		return err
+	}
+	var done []trimmed
+	err = f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {
+		done, err = deleteRecords(ctx, a, topic, before)
+		return err
+	})
+	if len(done) == 0 {
+		return err
+	}
+	shown := f.Print(cmd.OutOrStdout(), map[string]any{"topic": topic, "partitions": done}, func(out io.Writer) error { return showTrimmed(out, done) })
+	return errors.Join(shown, err)
+}
+
+// trimOffsets are the offsets before which each partition is to be trimmed.
+func (f *trimFlags) trimOffsets(ctx context.Context, a *admin.Client, topic string) (map[int32]model.Offset, error) {
+	t, err := a.Cluster().Topic(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	parts, err := lookup.SelectPartitions(t, f.partitions)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case f.all: // Resolve the end offsets now, so that records appended during the prompt are kept.
+		return byIndex(lookup.OffsetsAt(ctx, a, lookup.Partitions(topic, parts), lookup.Latest, consume.ReadUncommitted))
+	case f.time != "":
+		at, err := cmdline.ParseTime(f.time, time.Now())
+		if err != nil {
+			return nil, usage.Errorf("--before-time %q: %w", f.time, err)
+		}
+		return byIndex(lookup.OffsetsOrEnd(ctx, a, lookup.Partitions(topic, parts), at, consume.ReadUncommitted))
+	}
+	out := make(map[int32]model.Offset, len(parts))
+	for _, p := range parts {
+		out[p] = model.Offset(f.offset)
+	}
+	return out, nil
+}
+
+// byIndex keys the offsets of one topic by partition index.
+func byIndex(found lookup.Offsets, err error) (map[int32]model.Offset, error) {
+	out := make(map[int32]model.Offset, len(found))
+	for p, o := range found {
+		out[p.Index] = o
+	}
+	return out, err
+}
+
+func trimEffect(topic string, before map[int32]model.Offset) string {
+	var where []string
+	for p, o := range before {
+		where = append(where, fmt.Sprintf("%d before offset %d", p, o))
+	}
+	slices.Sort(where)
+	return fmt.Sprintf("this deletes records of topic %s: partition %s", topic, phrase.List(where))
+}
+
+// deleteRecords deletes the records before the offsets and returns a result per partition.
+func deleteRecords(ctx context.Context, a *admin.Client, topic string, before map[int32]model.Offset) ([]trimmed, error) {
+	limits := make(map[model.Partition]model.Offset, len(before))
+	for p, o := range before {
+		limits[model.Partition{Topic: topic, Index: p}] = o
+	}
+	starts, err := a.DeleteRecords(ctx, limits)
+	rejected, err := adminerr.Split(err)
+	if err != nil {
+		return nil, err
+	}
+	var done []trimmed
+	for _, p := range slices.Sorted(maps.Keys(before)) {
+		at := model.Partition{Topic: topic, Index: p}
+		if err := rejected[at.String()]; err != nil {
+			done = append(done, trimmed{p, model.NoOffset, err.Error()})
+		} else {
+			done = append(done, trimmed{p, starts[at], ""})
+		}
+	}
+	if len(rejected) > 0 {
+		return done, fmt.Errorf("%s of %s not trimmed", phrase.Count(len(rejected), "partition"), topic)
+	}
+	return done, nil
+}
+
+func showTrimmed(out io.Writer, done []trimmed) error {
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "PARTITION\tSTART\tERROR")
+	for _, d := range done {
+		fmt.Fprintf(w, "%d\t%d\t%s\n", d.Partition, d.Start, d.Err)
+	}
+	return w.Flush()
+}

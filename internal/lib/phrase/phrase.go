@@ -1,0 +1,72 @@
+// Package phrase formats counts, lists, durations and untrusted text for messages.
+package phrase
+
+import (
+	"encoding/base64"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Printable makes untrusted text, such as a group id or client id, safe for a terminal. It quotes text with unprintable
+// characters, which could move the cursor or alter other output.
+func Printable(text string) string {
+	if utf8.ValidString(text) && !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return text
+	}
+	return strconv.Quote(text)
+}
+
+// Duration formats a duration compactly in hours and minutes.
+func Duration(d time.Duration) string {
+	text := strings.TrimSuffix(max(d, time.Minute).Round(time.Minute).String(), "0s")
+	if hours, ok := strings.CutSuffix(text, "h0m"); ok {
+		return hours + "h"
+	}
+	return text
+}
+
+// If returns text if the condition holds, and otherwise "".
+func If(condition bool, text string) string {
+	if condition {
+		return text
+	}
+	return ""
+}
+
+// TextOrBase64 returns bytes as text if they are UTF-8, and otherwise in Base64. Null gives neither.
+func TextOrBase64(b []byte) (*string, string) {
+	switch {
+	case b == nil:
+		return nil, ""
+	case !utf8.Valid(b):
+		return nil, base64.StdEncoding.EncodeToString(b)
+	}
+	s := string(b)
+	return &s, ""
+}
+
+// maxListed is how many names a warning lists before it only counts the rest.
+const maxListed = 8
+
+// List joins names with commas, and counts those beyond maxListed.
+func List(names []string) string {
+	if len(names) <= maxListed {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxListed], ", "), len(names)-maxListed)
+}
+
+// Count returns a number and a noun whose plural ends in s, such as "3 partitions".
+func Count(n int, what string) string { return Plural(int64(n), what, what+"s") }
+
+// Plural is like [Count] for a noun with another plural.
+func Plural(n int64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
+}

@@ -1,0 +1,223 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// brokerNode is a broker as it looks from this machine.
+type brokerNode struct {
+	nodestatus.Node
+	cluster string
+}
+
+// checkBroker checks the cluster as a client. If no broker responds, the remaining checks are skipped.
+func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode {
+	const check = "broker"
+	var status nodestatus.Cluster
+	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
+		status, err = nodestatus.Collect(ctx, a, nil)
+		return err
+	})
+	brokers := strings.Join(d.Brokers, ", ")
+	switch {
+	case err != nil && !d.BrokersGiven:
+		d.ok(check, "none at %s: checking only the machine", brokers)
+		return nil
+	case err != nil:
+		d.change(check, "start the broker, or check its listeners and any firewalls", "%s: %v", brokers, err)
+		return nil
+	}
+	d.ok(check, "%s: cluster %s, %s", brokers, status.Cluster, phrase.Count(len(status.Nodes), "node"))
+	var seen []*brokerNode
+	for _, n := range status.Nodes {
+		x := &brokerNode{Node: *n, cluster: status.Cluster}
+		d.checkNode(ctx, a, x)
+		seen = append(seen, x)
+	}
+	return seen
+}
+
+// withTimeout bounds one request by --timeout, capped at ten seconds, because a longer wait is a finding in itself.
+func (d *doctor) withTimeout(ctx context.Context, do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, min(d.Timeout, 10*time.Second), errors.New("request timed out"))
+	defer cancel()
+	return do(ctx)
+}
+
+func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) {
+	check := fmt.Sprintf("node %d", n.ID)
+	for _, e := range n.Errors {
+		d.note(check, "", "%s", e)
+	}
+	switch {
+	case n.Offline > 0:
+		d.change(check, "check its log for a failed disk or a missing directory", "%d of %s offline", n.Offline, phrase.Count(n.Partitions, "partition"))
+	case n.UnderReplicated > 0:
+		d.note(check, "check that the other brokers are up and keeping up", "%d partitions are under-replicated", n.UnderReplicated)
+	}
+	for _, x := range n.Directories {
+		d.checkNodeDir(check, x)
+	}
+	if d.checkAddress(ctx, n) {
+		d.checkAPIs(ctx, a, n.ID)
+	}
+	_ = d.withTimeout(ctx, func(ctx context.Context) (err error) {
+		settings := dynconfig.BrokerValuesWithSecrets(ctx, a, n.ID)
+		features, _ := a.Features(ctx) // Without features, the cluster counts as unsecured.
+		d.checkAccess(check, settings, features[clustertls.Feature].Level == int16(clustertls.RejectPlain))
+		return nil
+	})
+}
+
+func (d *doctor) checkNodeDir(check string, x nodestatus.Directory) {
+	if x.Err != "" {
+		d.change(check, "replace the disk, or remove the directory from log.dirs", "directory %s: %s", x.Path, x.Err)
+	}
+	const advice = "delete topics or records, add space, or set log.retention.disk.percent"
+	used, known := x.Usage()
+	switch {
+	case x.Full: // It keeps a reserve, so there is less than nothing left.
+		d.change(check, advice, "directory %s: the disk is full, and records are rejected", x.Path)
+	case known && used >= changePercent:
+		d.change(check, advice, "directory %s: the disk is %.0f%% full", x.Path, used)
+	}
+}
+
+// checkAddress tests a broker's advertised address, as a client on this machine would use it.
+func (d *doctor) checkAddress(ctx context.Context, n *brokerNode) bool {
+	check := fmt.Sprintf("address of node %d", n.ID)
+	host, _, err := net.SplitHostPort(n.Address)
+	if err != nil {
+		d.change(check, "fix advertised.listeners", "%q: %v", n.Address, err)
+		return false
+	}
+	const advice = "set advertised.listeners (--advertise) to a name that all clients can resolve and reach"
+	if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
+		d.change(check, advice, "the advertised address %s is not routable", n.Address)
+		return false
+	}
+	if nodestatus.IsLoopback(host) && !d.bootstrapIsLocal() {
+		d.change(check, advice, "the advertised address %s points clients to their own machine", n.Address)
+		return false
+	}
+	var addresses []string
+	err = d.withTimeout(ctx, func(ctx context.Context) (err error) {
+		addresses, err = net.DefaultResolver.LookupHost(ctx, host)
+		return err
+	})
+	if err != nil {
+		d.change(check, advice, "advertised address %s: %v", n.Address, err)
+		return false
+	}
+	return d.tryAddresses(ctx, n, check, addresses)
+}
+
+// tryAddresses checks which broker responds at each address that the name resolves to.
+func (d *doctor) tryAddresses(ctx context.Context, n *brokerNode, check string, addresses []string) bool {
+	host, port, _ := net.SplitHostPort(n.Address)
+	o := d.Conn
+	o.ClientID, o.SoftwareVersion = "barnabas-doctor", buildinfo.SoftwareVersion()
+	if o.TLS != nil { // The certificate is for the name.
+		o.TLS = o.TLS.Clone()
+		o.TLS.ServerName = host
+	}
+	reached := 0
+	for _, a := range addresses {
+		at := net.JoinHostPort(a, port)
+		err := d.withTimeout(ctx, func(ctx context.Context) error {
+			c := conn.New(at, o)
+			defer c.Close()
+			return admin.VerifyBroker(ctx, c, n.cluster, n.ID)
+		})
+		switch {
+		case errors.Is(err, admin.ErrWrongBroker):
+			d.change(check, "give each broker its own address", "%s: %v", at, err)
+		case err != nil:
+			d.note(check, "clients that try this address first wait until it fails: remove it from the DNS name, or listen on it", "%s: %v", at, err)
+		default:
+			reached++
+		}
+	}
+	if reached == 0 {
+		d.change(check, "check listeners, advertised.listeners and firewalls", "no broker of this cluster answers at the advertised address %s", n.Address)
+		return false
+	}
+	d.ok(check, "the advertised address %s is reachable", n.Address)
+	return true
+}
+
+// bootstrapIsLocal reports whether the bootstrap servers are on this machine.
+func (d *doctor) bootstrapIsLocal() bool {
+	return slices.ContainsFunc(d.Brokers, func(b string) bool {
+		host, _, err := net.SplitHostPort(b)
+		if err != nil {
+			host = b
+		}
+		return nodestatus.IsLoopback(host)
+	})
+}
+
+// requiredAPIs are the APIs without which commands of this binary fail.
+func requiredAPIs() []wire.Key {
+	return []wire.Key{
+		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.MetadataKey, wire.CreateTopicsKey, wire.DeleteTopicsKey, wire.InitProducerIDKey,
+		wire.DescribeConfigsKey, wire.IncrementalAlterConfigsKey, wire.CreatePartitionsKey, wire.DeleteRecordsKey, wire.DescribeLogDirsKey,
+	}
+}
+
+// checkAPIs compares the broker's API versions with those of this binary.
+func (d *doctor) checkAPIs(ctx context.Context, a *admin.Client, id model.NodeID) {
+	check := fmt.Sprintf("protocol of node %d", id)
+	var versions map[wire.Key]admin.VersionRange
+	var features map[string]admin.Feature
+	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
+		if versions, err = a.APIVersions(ctx, id); err == nil {
+			features, err = a.Features(ctx)
+		}
+		return adminerr.Cause(err)
+	})
+	if err != nil {
+		d.change(check, "", "%v", err)
+		return
+	}
+	var missing []string
+	for _, key := range requiredAPIs() {
+		if !supports(versions, key) {
+			missing = append(missing, key.String())
+		}
+	}
+	if len(missing) > 0 {
+		d.note(check, "upgrade the broker, or avoid the commands that need them", "%d APIs; missing for this client: %s", len(versions), strings.Join(missing, ", "))
+		return
+	}
+	metadataVersion := "unknown"
+	if level := features["metadata.version"].Level; level > 0 {
+		metadataVersion = strconv.Itoa(int(level))
+	}
+	d.ok(check, "%d APIs, metadata.version %s", len(versions), metadataVersion)
+}
+
+// supports reports whether a broker and this binary have a version of an API in common.
+func supports(versions map[wire.Key]admin.VersionRange, key wire.Key) bool {
+	client, known := wire.LookupAPI(key)
+	broker, listed := versions[key]
+	return known && listed && broker.Min <= client.MaxVersion && broker.Max >= client.MinVersion
+}

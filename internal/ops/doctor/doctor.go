@@ -1,0 +1,107 @@
+// Package doctor checks a machine and a cluster for conditions that put data or service at risk, and recommends fixes.
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+)
+
+// Level is the severity of a finding.
+type Level string
+
+// The levels of findings.
+const (
+	OK     Level = "ok"
+	Note   Level = "note"   // worth a look
+	Change Level = "change" // data or service are at risk
+)
+
+// Finding is what one check found.
+type Finding struct {
+	Check  string `json:"check"`
+	Level  Level  `json:"level"`
+	Found  string `json:"found"`
+	Advice string `json:"advice,omitempty"` // what to change
+}
+
+// Options select what to check.
+type Options struct {
+	// Brokers are the bootstrap addresses. Unless BrokersGiven is set, they are a default, and it is no finding if
+	// nothing listens there.
+	Brokers      []string
+	BrokersGiven bool
+	// Conn is for connections to advertised addresses, and Timeout limits one request.
+	Conn    conn.Options
+	Timeout time.Duration
+	// DataDirs are the directories to check. The default is those of the brokers on this machine.
+	DataDirs []string
+	// Progress, if not nil, receives a description of each step.
+	Progress func(step string)
+}
+
+// Run checks this machine and the cluster, and returns the findings in the order of the checks.
+func Run(ctx context.Context, a *admin.Client, o Options) []Finding {
+	if o.Progress == nil {
+		o.Progress = func(string) {}
+	}
+	d, clock := &doctor{Options: o}, startClock()
+	d.Progress("asking the broker")
+	local := localNodes(d.checkBroker(ctx, a.Once()))
+	d.Progress("looking at the machine")
+	d.checkOpenFiles(local)
+	d.checkMemory()
+	for _, dir := range d.directories(local) {
+		d.Progress("writing to " + dir)
+		d.checkDir(dir)
+	}
+	d.checkClock(clock)
+	return d.findings
+}
+
+// doctor collects the findings of one run.
+type doctor struct {
+	Options
+	findings []Finding
+}
+
+func (d *doctor) ok(check, format string, a ...any) {
+	d.findings = append(d.findings, Finding{check, OK, fmt.Sprintf(format, a...), ""})
+}
+
+func (d *doctor) note(check, advice, format string, a ...any) {
+	d.findings = append(d.findings, Finding{check, Note, fmt.Sprintf(format, a...), advice})
+}
+
+func (d *doctor) change(check, advice, format string, a ...any) {
+	d.findings = append(d.findings, Finding{check, Change, fmt.Sprintf(format, a...), advice})
+}
+
+// Directories returns the directories to check: those given, or else those of local brokers.
+func (d *doctor) directories(local []*brokerNode) []string {
+	if len(d.DataDirs) > 0 {
+		return d.DataDirs
+	}
+	var dirs []string
+	for _, n := range local {
+		for _, x := range n.Directories {
+			dirs = append(dirs, x.Path)
+		}
+	}
+	return dirs
+}
+
+// localNodes are the brokers whose data directories are on this machine.
+func localNodes(nodes []*brokerNode) (local []*brokerNode) {
+	for _, n := range nodes {
+		if slices.ContainsFunc(n.Directories, func(x nodestatus.Directory) bool { return isDirOf(x.Path, n.cluster, n.ID) }) {
+			local = append(local, n)
+		}
+	}
+	return local
+}

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package doctor
+
+// The following facts are only available on Linux.
+
+func clockSynchronised() (synchronised, known bool) { return false, false }
+
+func inodesUsed(string) (percent float64, ok bool) { return 0, false }
+
+func diskOf(string) diskInfo { return diskInfo{} }

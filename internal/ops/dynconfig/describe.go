@@ -1,0 +1,103 @@
+package dynconfig
+
+import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// MinISRKey is the setting for the minimum ISR size that acks=all writes require.
+const MinISRKey = "min.insync.replicas"
+
+// Setting is one configuration entry as a broker describes it.
+type Setting struct {
+	Key       string    `json:"key"`
+	Value     *string   `json:"value"`
+	Source    string    `json:"source"`
+	Type      string    `json:"type,omitempty"`
+	ReadOnly  bool      `json:"readOnly,omitempty"`
+	Sensitive bool      `json:"sensitive,omitempty"`
+	Synonyms  []Synonym `json:"synonyms,omitempty"`
+	Doc       string    `json:"documentation,omitempty"`
+}
+
+// Synonym is one source of a setting's value. The first takes precedence.
+type Synonym struct {
+	Key    string  `json:"key"`
+	Value  *string `json:"value"`
+	Source string  `json:"source"`
+}
+
+// SourceDefault is the source of a setting that has its built-in default.
+const SourceDefault = "default"
+
+// sourceName says where a value is from, in the words of the command line.
+func sourceName(code admin.Source) string {
+	names := []string{"unknown", "topic", "broker", "broker-default", "static", SourceDefault, "broker-logger", "client-metrics", "group"}
+	if code < 0 || int(code) >= len(names) {
+		return "unknown"
+	}
+	return names[code]
+}
+
+// DescribeOptions select what [Describe] returns.
+type DescribeOptions struct {
+	Keys           []string // nil for all
+	Synonyms, Docs bool
+}
+
+// Describe returns the settings of one resource, sorted by key.
+func Describe(ctx context.Context, a *admin.Client, r Resource, o DescribeOptions) ([]Setting, error) {
+	target, err := r.forAdmin()
+	if err != nil {
+		return nil, err
+	}
+	details, err := a.DescribeSettings(ctx, target, admin.DescribeOptions{Names: o.Keys, Synonyms: o.Synonyms, Documentation: o.Docs})
+	if err != nil {
+		return nil, adminerr.Wrap("describe "+r.String(), err)
+	}
+	settings := make([]Setting, len(details))
+	for i, d := range details {
+		s := Setting{Key: d.Name, Value: d.Value, Source: sourceName(d.Source), Type: d.Type, ReadOnly: d.ReadOnly, Sensitive: d.Sensitive, Doc: d.Documentation}
+		for _, y := range d.Synonyms {
+			s.Synonyms = append(s.Synonyms, Synonym{y.Name, y.Value, sourceName(y.Source)})
+		}
+		settings[i] = s
+	}
+	return settings, nil
+}
+
+// BrokerValuesWithSecrets is like [BrokerValues], but also returns "" for each secret that is set.
+func BrokerValuesWithSecrets(ctx context.Context, a *admin.Client, id model.NodeID) map[string]string {
+	out := map[string]string{}
+	list, _ := Describe(ctx, a, OfBroker(id), DescribeOptions{}) // The caller sees that settings are missing.
+	for _, c := range list {
+		if c.Value != nil {
+			out[c.Key] = *c.Value
+		} else if c.Source != SourceDefault {
+			out[c.Key] = ""
+		}
+	}
+	return out
+}
+
+// DiskPercentKey is the setting for the disk usage above which the oldest segments are deleted. Kafka lacks it.
+const DiskPercentKey = "log.retention.disk.percent"
+
+// BrokerValues returns a broker's settings, either all or the named keys. Kafka lacks the Barnabas-specific ones,
+// which only shortens the output.
+func BrokerValues(ctx context.Context, a *admin.Client, id model.NodeID, keys ...string) map[string]string {
+	out := map[string]string{}
+	list, err := Describe(ctx, a, OfBroker(id), DescribeOptions{Keys: keys})
+	if err != nil {
+		return out
+	}
+	for _, c := range list {
+		if c.Value != nil {
+			out[c.Key] = *c.Value
+		}
+	}
+	return out
+}

@@ -1,0 +1,65 @@
+package groups
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/internal/lib/bom"
+)
+
+// separator detects the field separator. In locales with a decimal comma, spreadsheets export with semicolons.
+func separator(text *bufio.Reader) rune {
+	begin, _ := text.Peek(text.Size()) // A shorter input is fine.
+	for line := range bytes.Lines(begin) {
+		if i := bytes.IndexAny(line, ",;\t"); i >= 0 && line[0] != '#' { // No topic's name has any of these.
+			return rune(line[i])
+		}
+	}
+	return ','
+}
+
+func parseOffset(fields []string) (o Offset, err error) {
+	if len(fields) != 3 {
+		return o, fmt.Errorf("%d fields", len(fields))
+	}
+	p, err := strconv.ParseInt(fields[1], 10, 32)
+	if err == nil {
+		o = Offset{Topic: fields[0], Partition: int32(p)}
+		o.Offset, err = strconv.ParseInt(fields[2], 10, 64)
+	}
+	return o, err
+}
+
+// ParseOffsets reads lines of the form topic,partition,offset, or group,topic,partition,offset as Kafka's tool
+// exports them for several groups. Lines of other groups are skipped.
+func ParseOffsets(saved []byte, group string) (offsets []Offset, err error) {
+	if saved, err = bom.Text(saved); err != nil {
+		return nil, err
+	}
+	text := bufio.NewReader(bytes.NewReader(saved))
+	lines := csv.NewReader(text)
+	lines.FieldsPerRecord, lines.Comment, lines.TrimLeadingSpace, lines.Comma = -1, '#', true, separator(text)
+	for {
+		fields, err := lines.Read()
+		if errors.Is(err, io.EOF) {
+			return offsets, nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		if len(fields) == 4 && fields[0] != group {
+			continue
+		}
+		o, err := parseOffset(fields[max(0, len(fields)-3):])
+		if err != nil {
+			line, _ := lines.FieldPos(0)
+			return nil, fmt.Errorf("line %d: want topic,partition,offset: %w", line, err)
+		}
+		offsets = append(offsets, o)
+	}
+}

@@ -1,0 +1,147 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Target selects the new offset in each partition. Use the To functions and ShiftBy to create one.
+type Target struct {
+	timestamp *int64 // Unix milliseconds, if the target needs a lookup by time.
+	offset    func(current Offset, start, atTime int64) int64
+}
+
+// ToEarliest is the log start offset.
+func ToEarliest() Target {
+	return Target{offset: func(_ Offset, start, _ int64) int64 { return start }}
+}
+
+// ToLatest is the end of the partition.
+func ToLatest() Target { return Target{offset: func(o Offset, _, _ int64) int64 { return o.End }} }
+
+// ToOffset is the same offset in all partitions.
+func ToOffset(offset int64) Target {
+	return Target{offset: func(Offset, int64, int64) int64 { return offset }}
+}
+
+// ShiftBy moves the committed offset, backward if n is negative.
+func ShiftBy(n int64) Target {
+	return Target{offset: func(o Offset, start, _ int64) int64 { return max(o.Offset, start) + n }}
+}
+
+// ToTime is the first record at or after a time, or the end of the partition if no record is that recent.
+func ToTime(unixMillis int64) Target {
+	return Target{&unixMillis, func(o Offset, _, atTime int64) int64 {
+		if atTime < 0 {
+			return o.End
+		}
+		return atTime
+	}}
+}
+
+// PlanReset computes a group's new offsets for the given topics, or for all topics that it has offsets for. They are
+// clamped to each partition's range. It changes nothing: pass the result to [Commit].
+func PlanReset(ctx context.Context, a *admin.Client, group string, topics []string, target Target) ([]Offset, error) {
+	offsets, err := currentOffsets(ctx, a, group, topics)
+	if err != nil {
+		return nil, err
+	}
+	return offsets, target.apply(ctx, a, offsets)
+}
+
+// PlanResetTo is like [PlanReset] for offsets that the caller has chosen.
+func PlanResetTo(ctx context.Context, a *admin.Client, offsets []Offset) ([]Offset, error) {
+	indexes := lookup.IndexesByTopic(partitionsOf(offsets))
+	topics := slices.Sorted(maps.Keys(indexes))
+	lookup.Prefetch(ctx, a, topics)
+	for _, topic := range topics { // Otherwise the offset lookup would wait for a topic that may never exist.
+		t, err := a.Cluster().Topic(ctx, topic)
+		if err == nil {
+			_, err = lookup.SelectPartitions(t, indexes[topic])
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	offsets = slices.Clone(offsets)
+	if err := addEndOffsets(ctx, a, offsets); err != nil {
+		return nil, err
+	}
+	return offsets, ShiftBy(0).apply(ctx, a, offsets)
+}
+
+// currentOffsets returns the committed offsets, with -1 for partitions of the given topics that have none.
+func currentOffsets(ctx context.Context, a *admin.Client, group string, topics []string) ([]Offset, error) {
+	committed, err := Offsets(ctx, a, group)
+	if err != nil || len(topics) == 0 {
+		return committed, err
+	}
+	known := map[model.Partition]Offset{}
+	for _, o := range committed {
+		known[o.partition()] = o
+	}
+	var offsets []Offset
+	lookup.Prefetch(ctx, a, topics)
+	for _, topic := range topics {
+		t, err := a.Cluster().Topic(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range lookup.Partitions(topic, lookup.Indexes(t)) {
+			o, ok := known[p]
+			if !ok {
+				o = Offset{Topic: topic, Partition: p.Index, Offset: -1}
+			}
+			offsets = append(offsets, o)
+		}
+	}
+	return offsets, addEndOffsets(ctx, a, offsets)
+}
+
+// apply sets the offsets to the target, clamped to each partition's range.
+func (t Target) apply(ctx context.Context, a *admin.Client, offsets []Offset) error {
+	parts := partitionsOf(offsets)
+	starts, err := lookup.OffsetsAt(ctx, a, parts, lookup.Earliest, consume.ReadUncommitted)
+	var atTime lookup.Offsets
+	if err == nil && t.timestamp != nil {
+		atTime, err = lookup.OffsetsAt(ctx, a, parts, *t.timestamp, consume.ReadUncommitted)
+	}
+	if err != nil {
+		return err
+	}
+	for i, p := range parts {
+		o, start := &offsets[i], int64(starts[p])
+		o.Offset = min(max(t.offset(*o, start, int64(atTime[p])), start), o.End)
+		o.Lag, o.Metadata = o.End-o.Offset, ""
+	}
+	return nil
+}
+
+// Commit sets the offsets of a group that has no members.
+func Commit(ctx context.Context, a *admin.Client, group string, offsets []Offset) error {
+	next := make(map[model.Partition]model.Offset, len(offsets))
+	for _, o := range offsets {
+		next[o.partition()] = model.Offset(o.Offset)
+	}
+	err := a.Commit(ctx, group, next)
+	if e := new(admin.Error); errors.As(err, &e) {
+		err = fmt.Errorf("offset of %s: %w", strings.TrimPrefix(e.Of, "group "+group+", "), e.Err)
+	}
+	switch {
+	case errors.Is(err, wire.UnknownMemberID) || errors.Is(err, wire.IllegalGeneration):
+		return fmt.Errorf("group %s has active members: stop its consumers first: %w", group, err)
+	case err != nil:
+		return fmt.Errorf("group %s: %w", group, err)
+	}
+	return nil
+}

@@ -1,0 +1,48 @@
+package logtool
+
+import (
+	"context"
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// RepairOptions control [Repair].
+type RepairOptions struct {
+	// Backup is a copy of the partition directory to take damaged records from, or "".
+	Backup string
+	// Found is called with each damaged range before anything is repaired.
+	Found func(commitlog.DamagedRange)
+	// ConfirmDiscard is called with the damaged ranges that could not be restored. If it returns nil, their records
+	// are given up. If the function is nil, they stay damaged.
+	ConfirmDiscard func([]commitlog.DamagedRange) error
+}
+
+// Repair restores or discards the damaged records in the log of a stopped broker. Remaining damage is an error.
+func Repair(ctx context.Context, dir string, o RepairOptions) error {
+	return offlineLog{dir: dir, forRepair: true}.use(func(offline *replicas.OfflineLog) error {
+		log := offline.Log()
+		if err := log.Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
+			return err
+		}
+		for _, d := range log.Damaged() {
+			o.Found(d)
+		}
+		err := offline.Repair(ctx, nil)
+		if err != nil && o.Backup != "" {
+			err = offline.RepairFromBackup(ctx, vfs.OS{}, o.Backup)
+		}
+		// A backup that cannot be used at all must not lead to discarding what it may hold.
+		if err != nil && o.ConfirmDiscard != nil && !errors.Is(err, replicas.ErrBadBackup) {
+			if err = o.ConfirmDiscard(log.Damaged()); err == nil {
+				err = offline.Repair(ctx, log.Placeholder)
+			}
+		}
+		if errors.Is(err, commitlog.ErrNoReplica) {
+			return errors.New("records are damaged: restore them with --from BACKUP, or give them up with --discard")
+		}
+		return err
+	})
+}

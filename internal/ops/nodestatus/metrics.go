@@ -1,0 +1,119 @@
+package nodestatus
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+	prommodel "github.com/prometheus/common/model"
+)
+
+// maxScrapeBytes bounds what is read of /metrics, in bytes.
+const maxScrapeBytes = 64 << 20
+
+// metrics are the samples of a Prometheus text.
+type metrics struct {
+	sums map[string]float64            // by name, added up over labels
+	dirs map[string]map[string]float64 // of each data directory, by name
+}
+
+// scrape reads a /metrics page. It must not take long: nothing depends on it.
+func scrape(ctx context.Context, url string) (*metrics, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s", url, resp.Status)
+	}
+	return parseMetrics(io.LimitReader(resp.Body, maxScrapeBytes))
+}
+
+// parseMetrics reads the counters and gauges of a page in Prometheus's text format.
+func parseMetrics(in io.Reader) (*metrics, error) {
+	parser := expfmt.NewTextParser(prommodel.UTF8Validation)
+	families, err := parser.TextToMetricFamilies(in)
+	if err != nil {
+		return nil, err
+	}
+	m := &metrics{sums: map[string]float64{}, dirs: map[string]map[string]float64{}}
+	for name, family := range families {
+		for _, sample := range family.GetMetric() {
+			value := sample.GetGauge().GetValue() + sample.GetCounter().GetValue() + sample.GetUntyped().GetValue() // Only one is set.
+			m.sums[name] += value
+			for _, label := range sample.GetLabel() {
+				if dir := label.GetValue(); label.GetName() == "dir" {
+					if m.dirs[dir] == nil {
+						m.dirs[dir] = map[string]float64{}
+					}
+					m.dirs[dir][name] = value
+				}
+			}
+		}
+	}
+	return m, nil
+}
+
+// IsLoopback reports whether a host name or IP address refers to the local machine.
+func IsLoopback(host string) bool {
+	ip := net.ParseIP(host)
+	return host == "localhost" || ip != nil && ip.IsLoopback()
+}
+
+// errMetricsLocalOnly says that metrics cannot be read from here.
+var errMetricsLocalOnly = errors.New("metrics are served to the broker's own machine only")
+
+// metricsURL is where to ask for a broker's metrics, given its http.listen and
+// the address by which it was reached.
+func metricsURL(listen, address string) (string, error) {
+	host, port, err := net.SplitHostPort(listen)
+	if err != nil {
+		return "", fmt.Errorf("http.listen %q: %w", listen, err)
+	}
+	broker, _, err := net.SplitHostPort(address)
+	if err != nil {
+		return "", err
+	}
+	switch ip := net.ParseIP(host); {
+	case host == "" || ip != nil && ip.IsUnspecified():
+		host = broker
+	case IsLoopback(host) && !IsLoopback(broker):
+		return "", errMetricsLocalOnly
+	}
+	return "http://" + net.JoinHostPort(host, port) + "/metrics", nil
+}
+
+// scrapeNode returns a broker's metrics. The port may belong to another process, so the metrics must name the same
+// data directories.
+func scrapeNode(ctx context.Context, n *Node, settings map[string]string) (*metrics, error) {
+	listen := settings["http.listen"]
+	if listen == "" {
+		return nil, errors.New("no metrics are served")
+	}
+	url, err := metricsURL(listen, n.Address)
+	if err != nil {
+		return nil, err
+	}
+	m, err := scrape(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range n.Directories {
+		if m.dirs[d.Path] != nil {
+			return m, nil
+		}
+	}
+	return nil, fmt.Errorf("%s belongs to another broker", url)
+}

@@ -1,0 +1,139 @@
+package reassign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/balance"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// DrainReport is the outcome of draining a node.
+type DrainReport struct {
+	Node       model.NodeID `json:"node"`
+	Partitions int          `json:"partitions"` // Hosted by the node at the start.
+	Moved      int          `json:"moved"`      // Reassigned to other nodes.
+	Stay       int          `json:"stay"`       // No target node is available.
+	Leaderless int          `json:"leaderless"` // No leader to replicate from.
+
+	dropReplicas bool
+}
+
+// Incomplete returns an error that explains why the node still has replicas, or nil if it has none. dropOption names
+// the option that drops them.
+func (r *DrainReport) Incomplete(dropOption string) error {
+	switch {
+	case r.Leaderless > 0:
+		return fmt.Errorf("node %d has replicas of %s without a leader, which cannot be moved: start the nodes that were last in the ISR",
+			r.Node, phrase.Count(r.Leaderless, "partition"))
+	case r.Stay > 0 && r.dropReplicas:
+		return fmt.Errorf("node %d has the only replica of %s, and no other node is up to take it", r.Node, phrase.Count(r.Stay, "partition"))
+	case r.Stay > 0:
+		return fmt.Errorf("cannot move %s off node %d: every other node that is up already has a replica. Add a node, or use %s",
+			phrase.Count(r.Stay, "partition"), r.Node, dropOption)
+	}
+	return nil
+}
+
+// DrainEffects describes the replication factors that [Drain] lowers if it may drop replicas.
+func DrainEffects(ctx context.Context, a *admin.Client, id model.NodeID) ([]string, error) {
+	l, err := ReadLayout(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	plan, _ := (&DrainReport{Node: id, dropReplicas: true}).plan(l)
+	return ReplicationEffects(plan.Moves), nil
+}
+
+// Drain reassigns all movable replicas off a node, including those of partitions created meanwhile, and keeps new
+// replicas off it until [EndDrain]. If none can move, nothing changes. With dropReplicas, a replica that no other node can
+// take is removed, unless it is the partition's last.
+func Drain(ctx context.Context, a *admin.Client, id model.NodeID, dropReplicas bool, o Options) (*DrainReport, error) {
+	r := &DrainReport{Node: id, dropReplicas: dropReplicas}
+	for first := true; ; first = false {
+		var plan Plan
+		err := o.Step(ctx, func(ctx context.Context) error {
+			l, err := ReadLayout(ctx, a)
+			if err == nil {
+				err = l.CheckNode(id)
+			}
+			if err != nil {
+				return err
+			}
+			hosted := 0
+			if plan, hosted = r.plan(l); first {
+				r.Partitions = hosted
+			}
+			if first && hosted > 0 && r.Stay == hosted {
+				plan = Plan{}
+				return nil
+			}
+			return setDrained(ctx, a, id, true)
+		})
+		if err != nil {
+			return nil, err
+		}
+		r.Moved = r.Partitions - r.Stay - r.Leaderless
+		if len(plan.Moves)+len(plan.InProgress) == 0 {
+			return r, nil
+		}
+		if err := Execute(ctx, a, plan, o); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// plan picks new nodes for the node's replicas, and counts the replicas.
+func (r *DrainReport) plan(l *Layout) (plan Plan, hosted int) {
+	countHosted := func(partitions []balance.Partition) (n int) {
+		for _, p := range partitions {
+			if slices.Contains(p.Replicas, r.Node) {
+				n++
+			}
+		}
+		return n
+	}
+	r.Leaderless = countHosted(l.RemoveLeaderless())
+	plan.Moves, r.Stay = balance.Drain(l.targets, l.Partitions, r.Node, r.dropReplicas)
+	for id, m := range l.Moving {
+		if slices.Contains(m.Removing, r.Node) {
+			plan.InProgress = append(plan.InProgress, id)
+		}
+	}
+	return plan, r.Leaderless + countHosted(l.Partitions) + len(plan.InProgress)
+}
+
+// EndDrain lets a drained node receive replicas again.
+func EndDrain(ctx context.Context, a *admin.Client, id model.NodeID) error {
+	nodes, err := health.Nodes(ctx, a.Cluster(), time.Now())
+	if err == nil {
+		err = checkNode(id, nodes)
+	}
+	if err != nil {
+		return err
+	}
+	return setDrained(ctx, a, id, false)
+}
+
+// setDrained adds a node to the cluster's list of drained nodes or removes it. Kafka has no such list, so a drained Kafka
+// broker may get new partitions.
+func setDrained(ctx context.Context, a *admin.Client, id model.NodeID, drained bool) error {
+	entry := []dynconfig.Pair{{Key: health.Drained, Value: strconv.Itoa(int(id))}}
+	change := &dynconfig.Alteration{Subtract: entry}
+	if drained {
+		change = &dynconfig.Alteration{Append: entry}
+	}
+	if err := dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), change); !errors.Is(err, wire.InvalidConfig) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,172 @@
+// Package reassign moves replicas between nodes: it rebalances a cluster, drains and removes nodes, and changes
+// replication factors. Package balance computes the plans; this package reads the cluster and executes them.
+//
+// Every operation can be interrupted through its context, and resumes when it is called again.
+package reassign
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/balance"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Layout is a cluster's replica placement and the nodes available for replicas.
+type Layout struct {
+	// Nodes are the registered brokers.
+	Nodes []*health.Node
+	// Partitions have the replicas that remain once the reassignments in progress complete.
+	Partitions []balance.Partition
+	// Moving holds the reassignments in progress.
+	Moving map[model.Partition]admin.Reassignment
+	// Chains pin their topics to nodes. ChainsInMetadata is false if they come from the nodes' configuration files.
+	Chains           []config.Chain
+	ChainsInMetadata bool
+
+	targets []balance.Node
+	fenced  map[model.NodeID]bool
+	// leader maps each partition to its leader, or to model.NoNode. A leaderless partition cannot be reassigned
+	// because there is no source to replicate from.
+	leader map[model.Partition]model.NodeID
+}
+
+// ReadLayout fetches everything that a reassignment plan needs.
+func ReadLayout(ctx context.Context, a *admin.Client) (_ *Layout, err error) {
+	l := &Layout{fenced: map[model.NodeID]bool{}, leader: map[model.Partition]model.NodeID{}}
+	// List reassignments first, so that one that completes in between is not missed.
+	if l.Moving, err = a.Reassignments(ctx); err != nil {
+		return nil, adminerr.Cause(err)
+	}
+	meta, err := a.Metadata(ctx)
+	if _, err := adminerr.Split(err); err != nil { // A topic that is being created or deleted has nothing to move.
+		return nil, err
+	}
+	if l.Nodes, err = health.Nodes(ctx, a.Cluster(), time.Now()); err != nil {
+		return nil, err
+	}
+	unwritable := unwritableNodes(ctx, a.Cluster(), l.Nodes)
+	for _, n := range l.Nodes {
+		l.fenced[n.ID] = n.Fenced
+		l.targets = append(l.targets, balance.Node{ID: n.ID, Rack: n.Rack, Closed: n.Fenced || n.Drained || unwritable[n.ID]})
+	}
+	if l.Chains, l.ChainsInMetadata, err = ReadChains(ctx, a); err != nil {
+		return nil, err
+	}
+	sizes := l.readSizes(ctx, a)
+	for _, t := range meta.Topics {
+		for _, p := range t.Partitions {
+			id := model.Partition{Topic: t.Name, Index: p.Index}
+			l.leader[id] = p.Leader
+			remaining := slices.DeleteFunc(p.Replicas, func(n model.NodeID) bool { return slices.Contains(l.Moving[id].Removing, n) })
+			l.Partitions = append(l.Partitions, balance.Partition{Partition: id, Replicas: remaining, Bytes: sizes[id]})
+		}
+	}
+	return l, nil
+}
+
+// logDirTimeout is the timeout for a node to report its log directories, so that a hung node does not block the plan.
+const logDirTimeout = 5 * time.Second
+
+// unwritableNodes returns the brokers whose log directories are all full, stalled or offline. New replicas would never catch
+// up there. If the controller does not report directories, no broker is excluded.
+func unwritableNodes(ctx context.Context, b cluster.Broker, nodes []*health.Node) map[model.NodeID]bool {
+	ctx, cancel := context.WithTimeout(ctx, logDirTimeout)
+	defer cancel()
+	h := &health.Cluster{Nodes: slices.Clone(nodes)}
+	if _, err := h.Quorum(ctx, b); err != nil {
+		return nil
+	}
+	unwritable := map[model.NodeID]bool{}
+	for _, n := range nodes {
+		unwritable[n.ID] = len(n.LogDirs) > 0 && !slices.ContainsFunc(n.LogDirs, func(d health.LogDir) bool { return d.State == health.DirOnline })
+	}
+	return unwritable
+}
+
+// readSizes returns the size in bytes of each partition's largest replica. A node that does not respond gets no new
+// replicas.
+func (l *Layout) readSizes(ctx context.Context, a *admin.Client) map[model.Partition]int64 {
+	sizes := map[model.Partition]int64{}
+	for i := range l.targets {
+		n := &l.targets[i]
+		if l.fenced[n.ID] {
+			continue
+		}
+		request, cancel := context.WithTimeout(ctx, logDirTimeout)
+		dirs, err := a.Once().LogDirs(request, n.ID)
+		cancel()
+		n.Closed = n.Closed || err != nil
+		for _, d := range dirs[n.ID] {
+			for id, size := range d.Bytes {
+				sizes[id] = max(sizes[id], size)
+			}
+		}
+	}
+	return sizes
+}
+
+// CheckNode returns an error that lists the existing nodes if there is none with the given id.
+func (l *Layout) CheckNode(id model.NodeID) error { return checkNode(id, l.Nodes) }
+
+func checkNode(id model.NodeID, nodes []*health.Node) error {
+	var names []string
+	for _, n := range nodes {
+		if n.ID == id {
+			return nil
+		}
+		names = append(names, strconv.Itoa(int(n.ID)))
+	}
+	return fmt.Errorf("the cluster has no node %d: it has %s", id, strings.Join(names, ", "))
+}
+
+// RemoveLeaderless removes the partitions that cannot move from l.Partitions, and returns them.
+func (l *Layout) RemoveLeaderless() (removed []balance.Partition) {
+	l.Partitions = slices.DeleteFunc(l.Partitions, func(p balance.Partition) bool {
+		leaderless := l.leader[p.Partition] == model.NoNode
+		if leaderless {
+			removed = append(removed, p)
+		}
+		return leaderless
+	})
+	return removed
+}
+
+// ChainOf returns the chain that hosts a topic, or nil.
+func (l *Layout) ChainOf(topic string) *config.Chain {
+	return (&config.Cluster{Chains: l.Chains}).ChainOf(topic)
+}
+
+// ReadChains returns a cluster's chains. Kafka has none. If inMetadata is false, they come from the nodes' configuration
+// files.
+func ReadChains(ctx context.Context, a *admin.Client) (chains []config.Chain, inMetadata bool, err error) {
+	read := func(r dynconfig.Resource) (*string, error) {
+		found, err := dynconfig.Describe(ctx, a.Once(), r, dynconfig.DescribeOptions{Keys: []string{config.ChainsKey}})
+		if err != nil || len(found) == 0 {
+			return nil, err
+		}
+		return found[0].Value, nil
+	}
+	value, err := read(dynconfig.BrokerDefaults())
+	if inMetadata = value != nil; err == nil && !inMetadata {
+		var nodes []cluster.Node
+		if nodes, err = a.Cluster().Nodes(ctx); err == nil && len(nodes) > 0 {
+			value, err = read(dynconfig.OfBroker(nodes[0].ID))
+		}
+	}
+	if err != nil || value == nil || *value == "" {
+		return nil, inMetadata, err
+	}
+	chains, err = config.ParseChains(strings.Split(*value, ","))
+	return chains, inMetadata, err
+}

@@ -1,0 +1,161 @@
+package reassign
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/balance"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// RebalancePlan holds the moves that balance a cluster, and their effect on each node.
+type RebalancePlan struct {
+	Nodes       []*NodeLoad   `json:"nodes"`
+	Moves       []PlannedMove `json:"moves"`
+	NewReplicas int           `json:"newCopies"`
+	Bytes       int64         `json:"bytes"`      // To be replicated.
+	NewLeaders  int           `json:"newLeaders"` // Partitions that change leader.
+	Done        bool          `json:"done"`
+	Moving      int           `json:"moving"` // Reassignments already in progress.
+	// TrafficUnknown means that the traffic of some partitions could not be measured, so they count as idle.
+	TrafficUnknown bool `json:"-"`
+
+	plan         Plan
+	notPreferred []model.Partition // Not led by their preferred replica.
+}
+
+// NodeLoad is a node's load before and after a rebalance.
+type NodeLoad struct {
+	Node   model.NodeID `json:"node"`
+	Rack   string       `json:"rack,omitempty"`
+	Before Load         `json:"has"`
+	After  Load         `json:"will"`
+}
+
+// Load is what a node hosts.
+type Load struct {
+	Replicas int   `json:"copies"`
+	Leaders  int   `json:"leads"`
+	Bytes    int64 `json:"bytes"`
+	// Traffic is in bytes per second, written to all of the node's replicas and to its leader replicas.
+	Traffic       int64 `json:"traffic"`
+	LeaderTraffic int64 `json:"ledTraffic"`
+}
+
+func (l *Load) add(p balance.Partition, leads bool) {
+	l.Replicas++
+	l.Bytes += p.Bytes
+	l.Traffic += p.Traffic
+	if leads {
+		l.Leaders++
+		l.LeaderTraffic += p.Traffic
+	}
+}
+
+// PlannedMove is one reassignment of a plan.
+type PlannedMove struct {
+	Topic     string         `json:"topic"`
+	Partition int32          `json:"partition"`
+	From      []model.NodeID `json:"from"`
+	To        []model.NodeID `json:"to"`
+	Bytes     int64          `json:"bytes"` // Size of one replica.
+}
+
+// PlanRebalance plans the moves that balance a cluster, without changing it. Traffic is measured over trafficWindow;
+// zero ignores traffic.
+func PlanRebalance(ctx context.Context, a *admin.Client, trafficWindow time.Duration) (*RebalancePlan, error) {
+	l, err := ReadLayout(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	trafficErr := l.estimateTraffic(ctx, a.Once(), trafficWindow)
+	l.RemoveLeaderless()
+	movable := slices.DeleteFunc(slices.Clone(l.Partitions), func(p balance.Partition) bool { return l.ChainOf(p.Topic) != nil })
+	r := &RebalancePlan{
+		Moves: []PlannedMove{}, Moving: len(l.Moving), TrafficUnknown: trafficErr != nil,
+		plan: Plan{Moves: balance.Even(l.targets, movable), InProgress: slices.Collect(maps.Keys(l.Moving))},
+	}
+	r.summarize(l)
+	return r, nil
+}
+
+// summarize fills in the exported fields from the plan.
+func (r *RebalancePlan) summarize(l *Layout) {
+	planned := map[model.Partition][]model.NodeID{}
+	for _, m := range r.plan.Moves {
+		planned[m.Partition.Partition] = m.Replicas
+		r.NewReplicas += len(m.New())
+		r.Bytes += int64(len(m.New())) * m.Bytes
+		r.Moves = append(r.Moves, PlannedMove{m.Topic, m.Index, m.From, m.Replicas, m.Bytes})
+	}
+	loads := map[model.NodeID]*NodeLoad{} // A replica's node is missing if it was removed by force.
+	for _, n := range l.targets {
+		loads[n.ID] = &NodeLoad{Node: n.ID, Rack: n.Rack}
+		r.Nodes = append(r.Nodes, loads[n.ID])
+	}
+	for _, p := range l.Partitions {
+		leader, after := l.leader[p.Partition], p.Replicas
+		if replicas, ok := planned[p.Partition]; ok {
+			after = replicas
+		}
+		for _, n := range p.Replicas {
+			if load := loads[n]; load != nil {
+				load.Before.add(p, n == leader)
+			}
+		}
+		for _, n := range after {
+			if load := loads[n]; load != nil {
+				load.After.add(p, n == after[0])
+			}
+		}
+		if after[0] != leader && !l.fenced[after[0]] {
+			r.NewLeaders++
+			r.notPreferred = append(r.notPreferred, p.Partition)
+		}
+	}
+}
+
+// IsBalanced reports whether there is nothing to do.
+func (r *RebalancePlan) IsBalanced() bool { return len(r.Moves)+r.NewLeaders+r.Moving == 0 }
+
+// Rebalance executes a plan and sets its Done field.
+func Rebalance(ctx context.Context, a *admin.Client, r *RebalancePlan, o Options) (err error) {
+	if !r.IsBalanced() {
+		if err = Execute(ctx, a, r.plan, o); err == nil {
+			err = electPreferred(ctx, a, r.notPreferred, o)
+		}
+	}
+	r.Done = err == nil
+	return err
+}
+
+// estimateTraffic estimates the recent write traffic of each partition as its size times the fraction of its offsets
+// written in the window. Any broker can report this immediately. On error, some partitions count as idle.
+func (l *Layout) estimateTraffic(ctx context.Context, a *admin.Client, window time.Duration) error {
+	nonEmpty := map[string]bool{}
+	for _, p := range l.Partitions {
+		if p.Bytes > 0 {
+			nonEmpty[p.Topic] = true
+		}
+	}
+	if window <= 0 || len(nonEmpty) == 0 {
+		return nil
+	}
+	topics := slices.Sorted(maps.Keys(nonEmpty))
+	starts, startsErr := a.Starts(ctx, topics...)
+	recent, recentErr := a.OffsetsSince(ctx, time.Now().Add(-window), topics...)
+	ends, endsErr := a.Ends(ctx, topics...)
+	for i := range l.Partitions {
+		p := &l.Partitions[i]
+		start, hasStart := starts[p.Partition]
+		from, hasRecent := recent[p.Partition]
+		if end := ends[p.Partition]; hasStart && hasRecent && start <= from && from < end {
+			p.Traffic = int64(float64(p.Bytes) * float64(end-from) / float64(end-start) / window.Seconds())
+		}
+	}
+	return cmp.Or(startsErr, recentErr, endsErr)
+}

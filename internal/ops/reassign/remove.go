@@ -1,0 +1,110 @@
+package reassign
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/ops/voters"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Removal is a validated plan to remove a stopped node from the cluster.
+type Removal struct {
+	// Effects describe the replicas and voters that the removal gives up.
+	Effects []string
+
+	node            model.NodeID
+	force, isBroker bool
+}
+
+// PlanRemoval checks that a node can be removed, without changing the cluster. With force, the removal gives up the
+// replicas that no other node can take.
+func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bool) (*Removal, error) {
+	q, err := voters.Describe(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	node := q.Cluster.Node(int32(id))
+	r := &Removal{node: id, force: force, isBroker: !slices.Contains(q.Cluster.Controllers, node)}
+	if !r.isBroker && !node.Fenced {
+		return nil, fmt.Errorf("node %d is up, or was a few seconds ago: stop it before you remove it", id)
+	}
+	if r.isBroker {
+		l, err := ReadLayout(ctx, a)
+		if err == nil {
+			err = l.CheckNode(id)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !l.fenced[id] {
+			return nil, fmt.Errorf("node %d is up, or was a few seconds ago: drain it and stop it before you remove it", id)
+		}
+		drain := &DrainReport{Node: id, dropReplicas: force}
+		if r.Effects = replicaEffects(l, drain); !force && drain.Incomplete("") != nil {
+			r.Effects = nil // The node will not be removed.
+			return r, nil
+		}
+	}
+	quorumEffects, err := voters.RemovalEffects(ctx, a, id)
+	r.Effects = append(r.Effects, quorumEffects...)
+	return r, err
+}
+
+// replicaEffects describes the replicas that are given up when a node is removed by force.
+func replicaEffects(l *Layout, d *DrainReport) []string {
+	var lost, offline []model.Partition
+	for _, p := range l.Partitions {
+		switch {
+		case !slices.Contains(p.Replicas, d.Node):
+		case len(p.Replicas) == 1:
+			lost = append(lost, p.Partition)
+		case l.leader[p.Partition] == model.NoNode:
+			offline = append(offline, p.Partition)
+		}
+	}
+	plan, _ := d.plan(l)
+	effects := ReplicationEffects(plan.Moves)
+	if len(lost) > 0 {
+		effects = append(effects, fmt.Sprintf("node %d has the only replica of %s; their records are lost", d.Node, describePartitions(lost)))
+	}
+	if len(offline) > 0 {
+		effects = append(effects, fmt.Sprintf("node %d has replicas of %s without a leader; records that only this node has are lost", d.Node, describePartitions(offline)))
+	}
+	return effects
+}
+
+// Remove drains a node and removes it from all cluster metadata.
+func Remove(ctx context.Context, a *admin.Client, r *Removal, o Options) (report *DrainReport, err error) {
+	report = &DrainReport{Node: r.node}
+	if r.isBroker {
+		if report, err = Drain(ctx, a, r.node, r.force, o); err != nil {
+			return nil, err
+		}
+	}
+	if err := report.Incomplete("--force"); err != nil && !r.force {
+		return nil, fmt.Errorf("not removed: %w", err)
+	}
+	return report, o.Step(ctx, func(ctx context.Context) error { return r.unregister(ctx, a) })
+}
+
+func (r *Removal) unregister(ctx context.Context, a *admin.Client) error {
+	if err := voters.Remove(ctx, a, r.node); err != nil {
+		return err
+	}
+	unregister := a.UnregisterController
+	if r.isBroker {
+		unregister = a.Unregister
+	}
+	err := cluster.Retry(ctx, func() error { return adminerr.Cause(unregister(ctx, r.node)) })
+	if err != nil && !errors.Is(err, wire.BrokerIDNotRegistered) && !errors.Is(err, wire.ControllerIDNotRegistered) {
+		return err
+	}
+	return setDrained(ctx, a, r.node, false) // A controller-only node may have been a broker before.
+}
