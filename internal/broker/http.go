@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -33,6 +34,9 @@ func (b *Broker) httpOptions() httpapi.Options {
 	}
 }
 
+// HTTPHandler returns the routes of the HTTP listener, without authentication.
+func (b *Broker) HTTPHandler() http.Handler { return httpapi.NewHandler(b.httpOptions()) }
+
 // HTTPAddr returns the address of the HTTP listener, or nil if there is none.
 func (b *Broker) HTTPAddr() net.Addr {
 	if b.http == nil {
@@ -52,6 +56,8 @@ type nodeStatus struct{ *Broker }
 func (b nodeStatus) DiskMonitor() *logdirs.Monitor { return b.diskMonitor.Load() }
 
 func (b nodeStatus) MetricSources() *metrics.Sources { return b.metricSources.Load() }
+
+func (b nodeStatus) NotInSyncReason() string { return b.member.NotInSyncReason() }
 
 func (b nodeStatus) FullDirs() (paths []string) {
 	for _, d := range b.dirs.All() {

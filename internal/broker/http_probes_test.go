@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/watchdog"
-	"github.com/barnabas-log/barnabas/internal/server/httpapi"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -20,7 +19,7 @@ func TestStallFailsProbes(t *testing.T) {
 		f := func(page string, code int, want string) {
 			t.Helper()
 			r := httptest.NewRecorder()
-			httpapi.NewHandler(b.httpOptions()).ServeHTTP(r, httptest.NewRequest(http.MethodGet, page, nil))
+			b.HTTPHandler().ServeHTTP(r, httptest.NewRequest(http.MethodGet, page, nil))
 			if r.Code != code || !strings.Contains(r.Body.String(), want) {
 				t.Errorf("%s: %d %s", page, r.Code, r.Body)
 			}
@@ -28,6 +27,7 @@ func TestStallFailsProbes(t *testing.T) {
 		time.Sleep(time.Hour)
 		f("/live", http.StatusOK, "live")
 		f("/ready", http.StatusOK, "ready")
+		f("/ready/in-sync", http.StatusOK, "in sync")
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		b.watchdog = watchdog.New(b.disk, b.log("broker"), func() {})
@@ -36,6 +36,7 @@ func TestStallFailsProbes(t *testing.T) {
 		time.Sleep(time.Minute)
 		f("/live", http.StatusServiceUnavailable, "lock: partitions")
 		f("/ready", http.StatusServiceUnavailable, "lock: partitions")
+		f("/ready/in-sync", http.StatusServiceUnavailable, "lock: partitions")
 		if err := b.Stop(); err != nil {
 			t.Error(err)
 		}

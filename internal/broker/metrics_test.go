@@ -29,7 +29,7 @@ import (
 func httpGet(t testing.TB, b *Broker, path string) (int, string) {
 	t.Helper()
 	w := httptest.NewRecorder()
-	httpapi.NewHandler(b.httpOptions()).ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
+	b.HTTPHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 	body, err := io.ReadAll(w.Result().Body)
 	if err != nil {
 		t.Fatal(err)
@@ -173,7 +173,7 @@ func TestMixedClientMetrics(t *testing.T) {
 func TestSlowScrapesTimeOut(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
-		server := httpapi.NewHTTPServer(httpapi.NewHandler(w.b.httpOptions()), w.b.log("broker"))
+		server := httpapi.NewHTTPServer(w.b.HTTPHandler(), w.b.log("broker"))
 		ended := make(chan error)
 		go func() { ended <- server.Serve(l) }()
 		scrape := func() net.Conn {
@@ -263,7 +263,7 @@ func BenchmarkScrape(b *testing.B) {
 			for i := range 2 {
 				createTopicDirectly(b, n, fmt.Sprint("t", i), 5000)
 			}
-			pages := httpapi.NewHandler(n.httpOptions())
+			pages := n.HTTPHandler()
 			b.ReportAllocs()
 			for b.Loop() {
 				w := httptest.NewRecorder()

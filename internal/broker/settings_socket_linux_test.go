@@ -224,6 +224,10 @@ func TestHTTPListener(t *testing.T) {
 				}
 			}
 			get("/live", "", http.StatusOK)
+			for (nodeStatus{b}).NotInSyncReason() != "" {
+				time.Sleep(time.Millisecond)
+			}
+			get("/ready/in-sync", "", http.StatusOK)
 			get("/metrics", "castle", http.StatusOK)
 			if cfg.HTTPLogin != "" {
 				get("/metrics", "village", http.StatusUnauthorized)

@@ -60,9 +60,10 @@ type Member struct {
 	stopHeartbeats context.CancelFunc
 	// lastHeartbeat is the send time of the last heartbeat that a controller acknowledged, or nil.
 	lastHeartbeat atomic.Pointer[time.Time]
-	diskBlocked   atomic.Bool // See MetadataMayBeStale.
-	mayBeWiped    atomic.Bool // See detectWipedDisk.
-	restored      atomic.Bool // See detectRestoredBackup.
+	notInSync     atomic.Pointer[string] // See NotInSyncReason.
+	diskBlocked   atomic.Bool            // See MetadataMayBeStale.
+	mayBeWiped    atomic.Bool            // See detectWipedDisk.
+	restored      atomic.Bool            // See detectRestoredBackup.
 }
 
 // NewMember returns a Member that has not registered yet.
@@ -84,6 +85,7 @@ func (m *Member) StartBackgroundTasks(ctx context.Context) {
 		m.Go(func() { m.persistClusterKey(ctx) })
 	}
 	m.Go(func() { m.Quorum.RequestToBecomeVoter(ctx) })
+	m.Go(func() { m.trackInSync(ctx) })
 }
 
 // Publish applies a new metadata image.

@@ -28,3 +28,22 @@ func readyHandler(node Node) http.HandlerFunc {
 		}
 	}
 }
+
+func inSyncHandler(node Node) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		reason := node.NotReadyReason()
+		if reason == "" {
+			reason = node.NotInSyncReason()
+		}
+		if reason != "" {
+			http.Error(w, reason, http.StatusServiceUnavailable)
+			return
+		}
+		io.WriteString(w, "in sync\n")
+	}
+}
+
+// isProbe reports whether a path is that of a health probe. Those need no credentials, which a kubelet does not have.
+func isProbe(path string) bool {
+	return path == "/live" || path == "/ready" || path == "/ready/in-sync"
+}

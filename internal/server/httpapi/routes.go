@@ -20,6 +20,8 @@ type Node interface {
 	StallReason() string
 	// NotReadyReason returns why the node is not ready, or "".
 	NotReadyReason() string
+	// NotInSyncReason returns what the node has yet to catch up on since its startup, or "". The node must be ready.
+	NotInSyncReason() string
 	// FullDirs returns the data directories that reject records for lack of space. The node must be ready.
 	FullDirs() []string
 	// ExamineCluster returns the report of barnabas cluster status, or an error if the node cannot produce it.
@@ -44,6 +46,7 @@ func NewHandler(o Options) http.Handler {
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: MaxScrapes}))
 	mux.HandleFunc("GET /live", liveHandler(o.Node))
 	mux.HandleFunc("GET /ready", readyHandler(o.Node))
+	mux.HandleFunc("GET /ready/in-sync", inSyncHandler(o.Node))
 	mux.HandleFunc("GET /cluster", clusterHandler(o.Node))
 	if o.Config.HTTPPprof {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)

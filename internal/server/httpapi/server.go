@@ -99,7 +99,7 @@ func (e errorLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// requireBasicAuth requires HTTP basic authentication, except for /live and /ready.
+// requireBasicAuth requires HTTP basic authentication, except for the health probes.
 func requireBasicAuth(want string, handler http.Handler) http.Handler {
 	if want == "" {
 		return handler
@@ -110,7 +110,7 @@ func requireBasicAuth(want string, handler http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name, password, _ := r.BasicAuth()
-		if known := subtle.ConstantTimeCompare(digest(name+":"+password), digest(want)) == 1; !known && r.URL.Path != "/live" && r.URL.Path != "/ready" {
+		if known := subtle.ConstantTimeCompare(digest(name+":"+password), digest(want)) == 1; !known && !isProbe(r.URL.Path) {
 			w.Header().Set("WWW-Authenticate", `Basic realm="barnabas"`)
 			http.Error(w, "authentication required", http.StatusUnauthorized)
 			return

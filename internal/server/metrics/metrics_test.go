@@ -128,6 +128,7 @@ Each node serves these routes on ´http.listen´ (default 127.0.0.1:9644):
 | ´/metrics´ | the metrics below in Prometheus' text format, and the standard ´go_*´ and ´process_*´ metrics |
 | ´/live´ | 200 unless the broker is stalled |
 | ´/ready´ | 200 while the node serves clients and has no offline replicas |
+| ´/ready/in-sync´ | 200 while ´/ready´ does, once the node [has caught up after its start](observability.md#health-checks) |
 | ´/cluster´ | the output of ´barnabas cluster status --json´ |
 
 [dashboard.json](../../deploy/dashboard.json) is a Grafana dashboard, and [alerts.yml](../../deploy/alerts.yml) has alerting rules for Prometheus.

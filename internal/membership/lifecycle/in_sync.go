@@ -1,0 +1,118 @@
+package lifecycle
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// A rolling update may restart the next node only when this one is as useful to the cluster as it was before its own
+// restart. That is a question about the startup, so the answer never changes back: if a replica that falls behind under
+// load made its node unready, a load spike could take all nodes out of service at once.
+
+// inSyncCheckInterval is how often a node that has started checks whether it is back in sync.
+const inSyncCheckInterval = 250 * time.Millisecond
+
+// NotInSyncReason returns what this node has yet to catch up on since its startup, or "" once it has caught up.
+func (m *Member) NotInSyncReason() string {
+	if reason := m.notInSync.Load(); reason != nil {
+		return *reason
+	}
+	return "the metadata log has not caught up with the active controller"
+}
+
+// trackInSync updates NotInSyncReason until the node is in sync or ctx ends.
+func (m *Member) trackInSync(ctx context.Context) {
+	for m.catchUpUnfenced(ctx) != nil {
+		if backoff.Sleep(ctx, inSyncCheckInterval); ctx.Err() != nil {
+			return
+		}
+	}
+	pending := replicasOf(m.Quorum.Image(), m.self)
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, inSyncCheckInterval) {
+		reason := ""
+		if behind := pending.update(m.Quorum.Image(), m.self); behind > 0 {
+			reason = fmt.Sprintf("replicas of this node that are not back in their ISR: %d", behind)
+		} else if m.hasStaleVoter() {
+			reason = "the metadata quorum still lists this node's previous disk as a voter"
+		}
+		if m.notInSync.Store(&reason); reason == "" {
+			return
+		}
+	}
+}
+
+// catchUpUnfenced catches up with the metadata log, and fails if that shows this broker as fenced. The ISRs of an
+// older image may be those from before the restart.
+func (m *Member) catchUpUnfenced(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	if err := m.Client.CatchUp(ctx); err != nil || m.Config.Cluster.ControllerOnly {
+		return err
+	}
+	if self := m.Quorum.Image().Broker(m.self); self == nil || self.Fenced {
+		err := errors.New("the controller has not unfenced this broker")
+		m.notInSync.Store(new(err.Error()))
+		return err
+	}
+	return nil
+}
+
+// hasStaleVoter reports whether this node's vote is still assigned to a disk that it no longer has. The quorum is one
+// voter short until then, although all nodes are up.
+func (m *Member) hasStaleVoter() bool {
+	return !m.Config.Cluster.Observer && slices.ContainsFunc(m.Quorum.Voters(), func(v raft.Voter) bool {
+		return v.ID == m.self && !v.Directory.IsZero() && v.Directory != m.Dirs.Metadata.Meta().Directory
+	})
+}
+
+// replicaKey identifies a partition across the deletion of its topic.
+type replicaKey struct {
+	topic model.TopicID
+	index int
+}
+
+// pendingReplicas are the replicas that have not been in their ISR since the startup. Each has to get there once, not
+// all at the same moment, which might never happen on a node with thousands of busy partitions.
+type pendingReplicas map[replicaKey]struct{}
+
+// replicasOf returns a node's replicas, except those that a reassignment is adding: they were not in the ISR before the
+// restart either, and a throttled reassignment may take days.
+func replicasOf(image *metadata.Image, node model.NodeID) pendingReplicas {
+	all := pendingReplicas{}
+	image.Topics("", func(t *metadata.Topic) bool {
+		for i, p := range t.Partitions {
+			if slices.Contains(p.Replicas, node) && !slices.Contains(p.Adding, node) {
+				all[replicaKey{t.ID, i}] = struct{}{}
+			}
+		}
+		return true
+	})
+	return all
+}
+
+// update drops the replicas that are in their ISR or no longer assigned to the node, and returns how many of the others
+// can catch up. A replica of an offline partition cannot, and the update that it would block may be the repair.
+func (pending pendingReplicas) update(image *metadata.Image, node model.NodeID) (behind int) {
+	for key := range pending {
+		t := image.TopicByID(key.topic)
+		if t == nil {
+			delete(pending, key)
+			continue
+		}
+		switch p := t.Partitions[key.index]; {
+		case slices.Contains(p.ISR, node) || !slices.Contains(p.Replicas, node):
+			delete(pending, key)
+		case p.Leader != model.NoNode:
+			behind++
+		}
+	}
+	return behind
+}
