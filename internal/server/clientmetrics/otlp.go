@@ -1,9 +1,10 @@
 package clientmetrics
 
 import (
-	"encoding/binary"
 	"errors"
 	"math"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // ErrMalformed says that a push is not OpenTelemetry metrics in protobuf.
@@ -72,7 +73,7 @@ func ReadMetrics(b []byte, each func(Point)) error {
 func readMetric(b []byte, each func(Point)) error {
 	var name string
 	err := eachField(b, func(f field) error {
-		if f.number == metricName && f.wire == wireBytes {
+		if f.number == metricName && f.wire == protowire.BytesType {
 			name = string(f.bytes)
 		}
 		return nil
@@ -81,7 +82,7 @@ func readMetric(b []byte, each func(Point)) error {
 		return err
 	}
 	return eachField(b, func(f field) error {
-		if f.wire != wireBytes {
+		if f.wire != protowire.BytesType {
 			return nil
 		}
 		switch f.number {
@@ -122,9 +123,9 @@ func readHistogram(b []byte, name string, each func(Point)) error {
 		p := Point{Name: name, Kind: Distribution}
 		err := eachField(b, func(f field) error {
 			switch {
-			case f.number == distributionCount && f.wire == wire64:
+			case f.number == distributionCount && f.wire == protowire.Fixed64Type:
 				p.Count = f.value
-			case f.number == distributionSum && f.wire == wire64:
+			case f.number == distributionSum && f.wire == protowire.Fixed64Type:
 				p.Value = math.Float64frombits(f.value)
 			}
 			return nil
@@ -140,9 +141,9 @@ func readHistogram(b []byte, name string, each func(Point)) error {
 func readNature(b []byte) (delta, monotonic bool, err error) {
 	err = eachField(b, func(f field) error {
 		switch {
-		case f.number == temporalityField && f.wire == wireVarint:
+		case f.number == temporalityField && f.wire == protowire.VarintType:
 			delta = f.value == temporalityDelta
-		case f.number == monotonicField && f.wire == wireVarint:
+		case f.number == monotonicField && f.wire == protowire.VarintType:
 			monotonic = f.value != 0
 		}
 		return nil
@@ -156,9 +157,9 @@ func readNumbers(b []byte, name string, kind Kind, each func(Point)) error {
 		p, has := Point{Name: name, Kind: kind}, false
 		err := eachField(b, func(f field) error {
 			switch {
-			case f.number == numberDouble && f.wire == wire64:
+			case f.number == numberDouble && f.wire == protowire.Fixed64Type:
 				p.Value, has = math.Float64frombits(f.value), true
-			case f.number == numberInt && f.wire == wire64:
+			case f.number == numberInt && f.wire == protowire.Fixed64Type:
 				p.Value, has = float64(int64(f.value)), true
 			}
 			return nil
@@ -175,30 +176,22 @@ func checkMessages(b []byte) error {
 	return eachMessage(b, pointsField, func(b []byte) error { return eachField(b, func(field) error { return nil }) })
 }
 
-// The wire types of protobuf; groups are no longer in use.
-const (
-	wireVarint = 0
-	wire64     = 1
-	wireBytes  = 2
-	wire32     = 5
-)
-
 // field is one field of a message.
 type field struct {
-	number uint64
-	wire   uint64
+	number protowire.Number
+	wire   protowire.Type
 	value  uint64 // Of a varint, or the bits of a fixed one.
 	bytes  []byte
 }
 
 // eachMessage calls each for every field of that number, which has to be a
 // message.
-func eachMessage(b []byte, number uint64, each func([]byte) error) error {
+func eachMessage(b []byte, number protowire.Number, each func([]byte) error) error {
 	return eachField(b, func(f field) error {
 		if f.number != number {
 			return nil
 		}
-		if f.wire != wireBytes {
+		if f.wire != protowire.BytesType {
 			return ErrMalformed
 		}
 		return each(f.bytes)
@@ -220,38 +213,26 @@ func eachField(b []byte, each func(field) error) error {
 	return nil
 }
 
+// readField reads the field at the start of b. Groups are rejected, because OTLP has none.
 func readField(b []byte) (f field, rest []byte, err error) {
-	tag, n := binary.Uvarint(b)
-	if n <= 0 || tag>>3 == 0 {
+	var n int
+	if f.number, f.wire, n = protowire.ConsumeTag(b); n < 0 {
 		return f, nil, ErrMalformed
 	}
-	f.number, f.wire, b = tag>>3, tag&7, b[n:]
-	switch f.wire {
-	case wireVarint:
-		if f.value, n = binary.Uvarint(b); n <= 0 {
-			return f, nil, ErrMalformed
-		}
-		return f, b[n:], nil
-	case wire64:
-		if len(b) < 8 {
-			return f, nil, ErrMalformed
-		}
-		f.value = binary.LittleEndian.Uint64(b)
-		return f, b[8:], nil
-	case wire32:
-		if len(b) < 4 {
-			return f, nil, ErrMalformed
-		}
-		f.value = uint64(binary.LittleEndian.Uint32(b))
-		return f, b[4:], nil
-	case wireBytes:
-		size, n := binary.Uvarint(b)
-		if n <= 0 || size > uint64(len(b)-n) {
-			return f, nil, ErrMalformed
-		}
-		b = b[n:]
-		f.bytes = b[:size]
-		return f, b[size:], nil
+	switch b = b[n:]; f.wire {
+	case protowire.VarintType:
+		f.value, n = protowire.ConsumeVarint(b)
+	case protowire.Fixed64Type:
+		f.value, n = protowire.ConsumeFixed64(b)
+	case protowire.Fixed32Type:
+		_, n = protowire.ConsumeFixed32(b) // No field that is read has this type.
+	case protowire.BytesType:
+		f.bytes, n = protowire.ConsumeBytes(b)
+	default:
+		return f, nil, ErrMalformed
 	}
-	return f, nil, ErrMalformed
+	if n < 0 {
+		return f, nil, ErrMalformed
+	}
+	return f, b[n:], nil
 }

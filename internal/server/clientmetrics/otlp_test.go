@@ -9,15 +9,18 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // The other direction, for tests: messages are their fields, one after another.
 
-func tag(number, wire uint64) []byte { return binary.AppendUvarint(nil, number<<3|wire) }
+func tag(number uint64, wire protowire.Type) []byte {
+	return protowire.AppendTag(nil, protowire.Number(number), wire)
+}
 
 func message(number uint64, fields ...[]byte) []byte {
 	body := concat(fields...)
-	return concat(tag(number, wireBytes), binary.AppendUvarint(nil, uint64(len(body))), body)
+	return concat(tag(number, protowire.BytesType), binary.AppendUvarint(nil, uint64(len(body))), body)
 }
 
 func concat(parts ...[]byte) (all []byte) {
@@ -30,11 +33,11 @@ func concat(parts ...[]byte) (all []byte) {
 func text(number uint64, s string) []byte { return message(number, []byte(s)) }
 
 func varint(number, v uint64) []byte {
-	return concat(tag(number, wireVarint), binary.AppendUvarint(nil, v))
+	return concat(tag(number, protowire.VarintType), binary.AppendUvarint(nil, v))
 }
 
 func fixed64(number, v uint64) []byte {
-	return binary.LittleEndian.AppendUint64(tag(number, wire64), v)
+	return binary.LittleEndian.AppendUint64(tag(number, protowire.Fixed64Type), v)
 }
 
 func double(number uint64, v float64) []byte { return fixed64(number, math.Float64bits(v)) }
@@ -88,7 +91,7 @@ func TestReadMetrics(t *testing.T) {
 	f("exponential", []Point{{"m", Distribution, 2.5, 7}}, name, message(metricExpHistogram, distribution, varint(temporalityField, 1)))
 	f("cumulative histogram", nil, name, message(metricHistogram, distribution, varint(temporalityField, 2)))
 	f("summary", nil, name, message(metricSummary, distribution))
-	f("of the future", []Point{{"m", Value, 1.5, 0}}, name, varint(99, 5), concat(tag(98, wire32), make([]byte, 4)), message(metricGauge, number))
+	f("of the future", []Point{{"m", Value, 1.5, 0}}, name, varint(99, 5), concat(tag(98, protowire.Fixed32Type), make([]byte, 4)), message(metricGauge, number))
 	f("nothing", nil)
 }
 
@@ -107,7 +110,7 @@ func TestMalformed(t *testing.T) {
 	f("field 0", varint(0, 5))
 	f("a group", tag(9, 3))
 	f("wire type 7", tag(9, 7))
-	f("a length that is none", concat(tag(1, wireBytes), binary.AppendUvarint(nil, math.MaxUint64)))
+	f("a length that is none", concat(tag(1, protowire.BytesType), binary.AppendUvarint(nil, math.MaxUint64)))
 	f("a varint without end", []byte(strings.Repeat("\xff", 20)))
 	f("broken summary", metrics(message(metricSummary, varint(pointsField, 1))))
 }
