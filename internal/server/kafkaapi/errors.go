@@ -3,6 +3,7 @@ package kafkaapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"unicode/utf8"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -178,4 +179,8 @@ func fitting(text string) *string {
 		text = text[:end]
 	}
 	return &text
+}
+
+func invalidRequest(format string, args ...any) error {
+	return &controller.Rejection{Cause: controller.ErrInvalidRequest, Message: fmt.Sprintf(format, args...)}
 }

@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"context"
 	"net"
-	"net/netip"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
-	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -163,77 +161,4 @@ func hostOf(a net.Addr) []byte {
 		return tcp.IP
 	}
 	return net.IPv4zero.To4()
-}
-
-// serveEnvelope handles a client request that another node forwarded (KIP-590).
-func (s *session) serveEnvelope(c *call) {
-	q := wire.NewEnvelopeRequest()
-	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.a, c.RequestHeader, err)
-		return
-	}
-	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) {
-		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
-		return
-	}
-	if !s.opts.Cluster.Leads() || s.awaitsACLs() {
-		s.refuseEnvelope(c, wire.NotController)
-		return
-	}
-	s.frame = q.RequestData
-	s.reader.Reset(s.frame)
-	h, err := wire.ReadRequestHeader(&s.reader)
-	op := s.operations.find(h)
-	if err != nil || op == nil || !op.decided {
-		s.refuseEnvelope(c, wire.InvalidRequest)
-		return
-	}
-	user, byToken, ok := userOf(q.RequestPrincipal)
-	if !ok {
-		s.refuseEnvelope(c, wire.PrincipalDeserializationFailure)
-		return
-	}
-	outer := c.RequestHeader
-	outer.ClientID = nil
-	*c = call{RequestHeader: h, a: c.a, began: c.began, user: user, byToken: byToken, host: hostIn(q.ClientHostAddress), bytes: len(s.frame), envelope: &outer}
-	if h.ClientID != nil {
-		c.client = *h.ClientID
-	}
-	s.run(op, c)
-}
-
-// LagQueryPrefix marks an envelope in which a group coordinator asks a leader for the figures behind consumer lag. No request
-// header starts like this, so an older node rejects it.
-const LagQueryPrefix = "\xffbarnabas lag 1\n"
-
-// IsLagQuery reports whether the data of an envelope is a lag query.
-func IsLagQuery(data []byte) bool { return bytes.HasPrefix(data, []byte(LagQueryPrefix)) }
-
-// hostIn reads what hostOf wrote.
-func hostIn(b []byte) netip.Addr {
-	a, _ := netip.AddrFromSlice(b)
-	return a.Unmap()
-}
-
-func (s *session) refuseEnvelope(c *call, e wire.ErrorCode) {
-	r := wire.NewEnvelopeResponse()
-	r.ErrorCode = int16(e)
-	s.reply(c, r)
-}
-
-// enclose wraps a response in an Envelope response. NOT_CONTROLLER goes on the envelope itself, so that the
-// forwarding node retries.
-func (c *call) enclose(r wire.Response) (wire.Response, error) {
-	e := wire.NewEnvelopeResponse()
-	r.EachError(func(code wire.ErrorCode) {
-		if code == wire.NotController {
-			e.ErrorCode = int16(code)
-		}
-	})
-	if e.ErrorCode != 0 {
-		return e, nil
-	}
-	data, err := r.AppendTo(wire.AppendResponseHeader(nil, c.Key, c.Version, c.CorrelationID), c.Version)
-	e.ResponseData = data
-	return e, err
 }

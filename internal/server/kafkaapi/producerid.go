@@ -86,3 +86,13 @@ func (s *session) newBlock() (first, end model.ProducerID, err error) {
 	first = model.ProducerID(r.ProducerIDStart)
 	return first, first + model.ProducerID(r.ProducerIDLen), nil
 }
+
+// ProducerIDs allocates up to n producer IDs for a coordinator. The range is empty if none are available now.
+func (a *API) ProducerIDs(ctx context.Context, n int) (first, end model.ProducerID) {
+	s := &session{API: a, ctx: ctx}
+	first, err := s.newProducerID()
+	if err != nil {
+		return 0, 0
+	}
+	return first, a.producers.more(first, n)
+}

@@ -33,3 +33,7 @@ func (s *session) decidedImage(timeoutMs int32) (image *metadata.Image, err erro
 func (s *session) left(c *call, timeoutMs int32) int32 {
 	return int32(max(0, int64(timeoutMs)-s.opts.Now().Sub(c.began).Milliseconds()))
 }
+
+// adminTimeout bounds how long an admin request waits for the metadata log,
+// whatever the client asks.
+const adminTimeout = 5 * time.Minute

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -79,14 +78,4 @@ func checkVoterListeners(list []wire.AddRaftVoterRequestListener) (wire.ErrorCod
 	}
 	return wire.InvalidRequest, fmt.Sprintf("Add voter request didn't include the endpoint (Endpoints(endpoints={%s})) for the default listener ListenerName(%s)",
 		strings.Join(endpoints, ", "), controllerListener)
-}
-
-// unregisterController removes the registration of a decommissioned controller-only node.
-func (s *session) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
-	r := wire.NewUnregisterControllerResponse()
-	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
-		return s.opts.Rules.UnregisterController(image, model.NodeID(q.ControllerID))
-	})
-	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
-	return r
 }

@@ -16,3 +16,13 @@ func (s *session) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wir
 	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
 	return r
 }
+
+// unregisterController removes the registration of a decommissioned controller-only node.
+func (s *session) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
+	r := wire.NewUnregisterControllerResponse()
+	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		return s.opts.Rules.UnregisterController(image, model.NodeID(q.ControllerID))
+	})
+	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+	return r
+}

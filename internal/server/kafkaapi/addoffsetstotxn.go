@@ -1,0 +1,33 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func (s *session) addOffsetsToTxn(c *call, q *wire.AddOffsetsToTxnRequest) {
+	refused := func(e wire.ErrorCode) wire.Response {
+		r := wire.NewAddOffsetsToTxnResponse()
+		r.ErrorCode = int16(e)
+		return r
+	}
+	switch {
+	case !s.may(c, acl.Write, acl.TransactionalID, q.TransactionalID):
+		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
+		return
+	case !s.may(c, acl.Read, acl.Group, q.GroupID):
+		s.reply(c, refused(wire.GroupAuthorizationFailed))
+		return
+	}
+	t, err := s.stateTopic(controller.OffsetsTopic)
+	if err != nil {
+		s.reply(c, refused(code(err)))
+		return
+	}
+	in := txnQuestion(c, q)
+	in.Partition = model.Partition{Topic: t.Name, Index: coordinator.Partition(q.GroupID, int32(len(t.Partitions)))}
+	s.askTxn(c, q.TransactionalID, in, refused)
+}

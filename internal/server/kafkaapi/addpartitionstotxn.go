@@ -1,0 +1,123 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// firstBatchedAdd is the first AddPartitionsToTxn that brokers send, for
+// several transactions at once (KIP-890).
+const firstBatchedAdd = 4
+
+func (s *session) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest) {
+	if c.Version >= firstBatchedAdd {
+		s.addForBrokers(c, q)
+		return
+	}
+	refused := func(e wire.ErrorCode) wire.Response {
+		r := wire.NewAddPartitionsToTxnResponse()
+		r.ResultsByTopicV3AndBelow = addResults(q.V3AndBelowTopics, func(string, int32) wire.ErrorCode { return e })
+		return r
+	}
+	if !s.may(c, acl.Write, acl.TransactionalID, q.V3AndBelowTransactionalID) {
+		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
+		return
+	}
+	if unknown := s.unknownPartitions(c, q.V3AndBelowTopics); unknown != nil {
+		r := wire.NewAddPartitionsToTxnResponse()
+		r.ResultsByTopicV3AndBelow = addResults(q.V3AndBelowTopics, unknown)
+		s.reply(c, r)
+		return
+	}
+	s.askTxn(c, q.V3AndBelowTransactionalID, txnQuestion(c, q), refused)
+}
+
+// unknownPartitions returns per-partition errors if any partition is unknown or unauthorized, in which case none is
+// attempted. Otherwise it returns nil.
+func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) func(string, int32) wire.ErrorCode {
+	image := s.opts.Metadata.Image()
+	denied, missing := map[string]bool{}, false
+	for i := range topics {
+		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !s.mayTopic(c, acl.Write, name)) {
+			denied[name] = true
+			continue
+		}
+		for _, p := range topics[i].Partitions {
+			missing = missing || !exists(image, topics[i].Name, p)
+		}
+	}
+	if !missing && len(denied) == 0 {
+		return nil
+	}
+	return func(topic string, p int32) wire.ErrorCode {
+		switch {
+		case denied[topic]:
+			return wire.TopicAuthorizationFailed
+		case exists(image, topic, p):
+			return wire.OperationNotAttempted
+		}
+		return wire.UnknownTopicOrPartition
+	}
+}
+
+func exists(image *metadata.Image, topic string, partition int32) bool {
+	t := image.Topic(topic)
+	return t != nil && partition >= 0 && int(partition) < len(t.Partitions)
+}
+
+// addResults builds a result for each partition.
+func addResults(topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, code func(topic string, partition int32) wire.ErrorCode) (out []wire.AddPartitionsToTxnResponseAddPartitionsToTxnTopicResult) {
+	for i := range topics {
+		x := wire.Extend(&out)
+		x.Name = topics[i].Name
+		for _, p := range topics[i].Partitions {
+			y := wire.Extend(&x.ResultsByPartition)
+			y.PartitionIndex, y.PartitionErrorCode = p, int16(code(topics[i].Name, p))
+		}
+	}
+	return out
+}
+
+// addForBrokers adds to, or verifies, several transactions.
+func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
+	if !s.actsForCluster(c) && !s.mayCluster(c, acl.ClusterAction) {
+		r := wire.NewAddPartitionsToTxnResponse()
+		r.ErrorCode = int16(wire.ClusterAuthorizationFailed)
+		s.reply(c, r)
+		return
+	}
+	results := make([]wire.AddPartitionsToTxnResponseAddPartitionsToTxnResult, len(q.Transactions))
+	var questions []question
+	var asked []int
+	for i := range q.Transactions {
+		t := &q.Transactions[i]
+		results[i].TransactionalID = t.TransactionalID
+		shard := s.txnShard(t.TransactionalID)
+		switch unknown := s.unknownPartitions(c, t.Topics); {
+		case unknown != nil:
+			results[i].TopicResults = addResults(t.Topics, unknown)
+		case shard < 0:
+			results[i].TopicResults = addResults(t.Topics, func(string, int32) wire.ErrorCode { return wire.NotCoordinator })
+		default:
+			one := wire.NewAddPartitionsToTxnRequest()
+			one.Transactions = q.Transactions[i : i+1]
+			questions, asked = append(questions, question{shard, txnQuestion(c, one)}), append(asked, i)
+		}
+	}
+	s.askAll(c, s.opts.Transactions, questions, func(got []any, errs []error) wire.Response {
+		for n, i := range asked {
+			if errs[n] != nil {
+				results[i].TopicResults = addResults(q.Transactions[i].Topics, func(string, int32) wire.ErrorCode { return code(errs[n]) })
+				continue
+			}
+			if of := got[n].(*wire.AddPartitionsToTxnResponse).ResultsByTransaction; len(of) == 1 {
+				results[i] = of[0]
+			}
+		}
+		r := wire.NewAddPartitionsToTxnResponse()
+		r.ResultsByTransaction = results
+		return r
+	})
+}

@@ -1,0 +1,68 @@
+package kafkaapi
+
+import (
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// alterReplicaLogDirs moves replicas between log directories (KIP-113). If a partition appears more than once, the
+// last directory applies.
+func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsRequest) wire.Response {
+	wishes := wishesOf(q)
+	r := wire.NewAlterReplicaLogDirsResponse()
+	places := map[string]int{}
+	for _, w := range wishes {
+		at, known := places[w.partition.Topic]
+		if !known {
+			at = len(r.Results)
+			places[w.partition.Topic] = at
+			wire.Extend(&r.Results).TopicName = w.partition.Topic
+		}
+		y := wire.Extend(&r.Results[at].Partitions)
+		y.PartitionIndex, y.ErrorCode = w.partition.Index, s.codeOf(s.move(w), c)
+	}
+	return r
+}
+
+// wish is a partition and its requested log directory.
+type wish struct {
+	partition model.Partition
+	path      string
+}
+
+func wishesOf(q *wire.AlterReplicaLogDirsRequest) (wishes []wish) {
+	seen := map[model.Partition]int{}
+	for i := range q.Dirs {
+		for j := range q.Dirs[i].Topics {
+			t := &q.Dirs[i].Topics[j]
+			for _, n := range t.Partitions {
+				p := model.Partition{Topic: t.Name, Index: n}
+				at, known := seen[p]
+				if !known {
+					at = len(wishes)
+					seen[p] = at
+					wishes = append(wishes, wish{partition: p})
+				}
+				wishes[at].path = q.Dirs[i].Path
+			}
+		}
+	}
+	return wishes
+}
+
+// move moves one replica. Like Kafka, it distinguishes an unknown partition from one with no replica on this
+// broker.
+func (s *session) move(w wish) error {
+	err := s.opts.Disks.Move(w.partition, w.path)
+	if !errors.Is(err, replicas.ErrUnknown) {
+		return err
+	}
+	t := s.opts.Metadata.Image().Topic(w.partition.Topic)
+	if t == nil || w.partition.Index < 0 || int(w.partition.Index) >= len(t.Partitions) {
+		return wire.UnknownTopicOrPartition
+	}
+	return wire.ReplicaNotAvailable
+}

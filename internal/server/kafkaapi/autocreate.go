@@ -1,0 +1,89 @@
+package kafkaapi
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// createsTopics reports whether a request auto-creates the unknown topics that it names.
+func (s *session) createsTopics(c *call, q *wire.MetadataRequest) bool {
+	return s.opts.Config.AutoCreateTopics && (c.Version < 4 || q.AllowAutoTopicCreation)
+}
+
+// autoCreate creates the requested topics that do not exist, with the broker's defaults
+// (auto.create.topics.enable). A topic that cannot be created is reported as unknown. The response includes new
+// topics at once, whereas Kafka makes the client retry.
+func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
+	image := s.opts.Metadata.Image()
+	partitions, replication := s.opts.Config.AutoTopicDefaults()
+	var specs []controller.TopicSpec
+	var seen places[string]
+	for i := range q.Topics {
+		name := *q.Topics[i].Name
+		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !s.sees(c, acl.Topic, name) || !s.mayCreate(c, name) {
+			continue
+		}
+		if _, isNew := seen.at(name); isNew {
+			specs = append(specs, controller.TopicSpec{Name: strings.Clone(name), Partitions: partitions, Replication: replication})
+		}
+	}
+	if len(specs) == 0 {
+		return
+	}
+	create := s.autoCreateHere
+	if s.isElsewhere(c) {
+		create = s.autoCreateElsewhere
+	}
+	if err := create(c, specs); err != nil && s.limit.allow() { // The client only sees an unknown topic.
+		s.opts.Log.Warn("cannot auto-create topics", "peer", s.conn.RemoteAddr(), "err", err)
+	}
+}
+
+func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
+	changes := s.mutations(c, 0) // Always strict, like the request version that Kafka sends to its controller.
+	var refused error
+	err := s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		records, created, err := changes.rules().CreateTopics(image, specs)
+		refused = nil
+		for _, t := range created {
+			// Another request may have created the topic since this one looked, which is just as good.
+			if t.Err != nil && refused == nil && image.Topic(t.Name) == nil {
+				refused = fmt.Errorf("%s: %w", t.Name, t.Err)
+			}
+		}
+		return records, err
+	})
+	return errors.Join(err, refused)
+}
+
+// autoCreateElsewhere forwards topic creation to the controller on the client's behalf, so that it counts toward
+// the client's quota.
+func (s *session) autoCreateElsewhere(c *call, specs []controller.TopicSpec) error {
+	q := wire.NewCreateTopicsRequest()
+	q.TimeoutMs = autoCreateMillis
+	for _, t := range specs {
+		x := wire.Extend(&q.Topics)
+		x.Name, x.NumPartitions, x.ReplicationFactor = t.Name, t.Partitions, t.Replication
+	}
+	r, ok := s.forwardOwn(wire.RequestHeader{Key: q.Key(), Version: strictCreate, ClientID: c.ClientID}, q, autoCreateMillis*time.Millisecond)
+	if !ok {
+		return quorum.ErrNoLeader
+	}
+	for _, t := range r.(*wire.CreateTopicsResponse).Topics {
+		if e := wire.ErrorCode(t.ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
+			return fmt.Errorf("%s: %w", t.Name, refusedThere(t.ErrorCode, t.ErrorMessage))
+		}
+	}
+	return nil
+}
+
+// autoCreateMillis is how long a Metadata request waits for its new topics.
+const autoCreateMillis = 10_000

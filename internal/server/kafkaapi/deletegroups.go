@@ -1,0 +1,30 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func (s *session) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
+	q.GroupsNames = unique(q.GroupsNames)
+	r := wire.NewDeleteGroupsResponse()
+	for i := range q.GroupsNames {
+		x := wire.Extend(&r.Results)
+		x.GroupID, x.ErrorCode = q.GroupsNames[i], int16(wire.NotCoordinator)
+	}
+	parts := s.byShard(c, acl.Delete, len(q.GroupsNames), func(i int) (string, *int16) { return q.GroupsNames[i], &r.Results[i].ErrorCode })
+	for i := range parts {
+		one := wire.NewDeleteGroupsRequest()
+		for _, at := range parts[i].at {
+			one.GroupsNames = append(one.GroupsNames, q.GroupsNames[at])
+		}
+		parts[i].in = s.groupQuestion(c, one)
+	}
+	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+		for n, at := range p.at {
+			if r.Results[at].ErrorCode = int16(e); e == wire.None {
+				r.Results[at] = got.(*wire.DeleteGroupsResponse).Results[n]
+			}
+		}
+	}, func() wire.Response { return r })
+}

@@ -1,0 +1,191 @@
+package kafkaapi
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// maxDescribed limits the configs in one response to those of about 15,000 topics. Each costs a client a few bytes
+// to request and the broker about 200 to return, without documentation.
+const maxDescribed = 1 << 19
+
+// describeConfigs returns configs with their sources.
+func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	r := wire.NewDescribeConfigsResponse()
+	image := s.opts.Metadata.Image()
+	described := 0
+	for i := range q.Resources {
+		in := &q.Resources[i]
+		x := wire.Extend(&r.Results)
+		x.ResourceType, x.ResourceName = in.ResourceType, in.ResourceName
+		var entries []config.Entry
+		err := s.deniedConfigs(c, acl.DescribeConfigs, in.ResourceType, in.ResourceName)
+		if err == nil {
+			entries, err = s.configsOf(image, in)
+		}
+		if described += len(entries); described > maxDescribed {
+			err = &controller.Rejection{Cause: controller.ErrPolicy, Message: "Too many resources in one request."}
+		}
+		if err != nil {
+			x.ErrorCode = s.codeOf(err, c)
+			if text := message(err); text != nil {
+				x.ErrorMessage = text
+			}
+			continue
+		}
+		entries = onlyAsked(entries, in.ConfigurationKeys)
+		for j := range entries {
+			describeConfig(q, &entries[j], wire.Extend(&x.Configs))
+		}
+	}
+	return r
+}
+
+// deniedConfigs returns an error if the caller may not describe or alter a resource's configs.
+func (s *session) deniedConfigs(c *call, o acl.Operation, kind int8, name string) error {
+	e := wire.None
+	switch metadata.ResourceType(kind) {
+	case metadata.ResourceTopic:
+		if !s.mayTopic(c, o, name) {
+			e = wire.TopicAuthorizationFailed
+		}
+	case metadata.ResourceGroup:
+		if !s.may(c, o, acl.Group, name) {
+			e = wire.GroupAuthorizationFailed
+		}
+	case metadata.ResourceBroker, metadata.ResourceBrokerLogger, metadata.ResourceClientMetrics:
+		if !s.mayCluster(c, o) {
+			e = wire.ClusterAuthorizationFailed
+		}
+	}
+	switch {
+	case e == wire.None:
+		return nil
+	case o == acl.AlterConfigs && (kind == int8(metadata.ResourceBroker) || kind == int8(metadata.ResourceBrokerLogger)):
+		return e // Kafka returns no message for these two either.
+	}
+	return &controller.Rejection{Cause: e, Message: e.Message()}
+}
+
+// onlyAsked filters entries by the requested keys. No keys means all.
+func onlyAsked(entries []config.Entry, keys []string) []config.Entry {
+	if len(keys) == 0 {
+		return entries
+	}
+	at := make(map[string]int, len(entries)) // Index the broker's names, not the client's unbounded list.
+	for i := range entries {
+		at[entries[i].Name] = i
+	}
+	asked := make([]bool, len(entries))
+	for _, k := range keys {
+		if i, ok := at[k]; ok {
+			asked[i] = true
+		}
+	}
+	var out []config.Entry
+	for i := range entries {
+		if asked[i] {
+			out = append(out, entries[i])
+		}
+	}
+	return out
+}
+
+func (s *session) configsOf(image *metadata.Image, in *wire.DescribeConfigsRequestDescribeConfigsResource) ([]config.Entry, error) {
+	resource := metadata.Resource{Type: metadata.ResourceType(in.ResourceType), Name: in.ResourceName}
+	switch resource.Type {
+	case metadata.ResourceTopic:
+		return s.topicConfigs(image, in.ResourceName, in.ConfigurationKeys)
+	case metadata.ResourceBroker:
+		return s.brokerConfigs(image, in.ResourceName)
+	case metadata.ResourceBrokerLogger:
+		return s.loggerConfigs(in.ResourceName)
+	case metadata.ResourceClientMetrics:
+		if in.ResourceName == "" {
+			return nil, invalidRequest("Client metrics subscription name must not be empty")
+		}
+		return config.DescribeClientMetrics(image.Config(resource)), nil
+	case metadata.ResourceGroup:
+		if in.ResourceName == "" {
+			return nil, invalidRequest("Group name must not be empty")
+		}
+		return config.DescribeGroup(s.configs.In(image), image.Config(resource)), nil
+	}
+	return nil, invalidRequest("%s", wire.InvalidRequest.Message())
+}
+
+func (s *session) topicConfigs(image *metadata.Image, name string, asked []string) ([]config.Entry, error) {
+	if err := controller.CheckName(name); err != nil {
+		return nil, err
+	}
+	if image.Topic(name) == nil {
+		return nil, &controller.Rejection{Cause: controller.ErrUnknownTopic}
+	}
+	overrides := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})
+	return config.DescribeTopic(s.configs.In(image), overrides, asked...), nil
+}
+
+func (s *session) brokerConfigs(image *metadata.Image, name string) ([]config.Entry, error) {
+	if name == "" {
+		return config.DescribeClusterDefaults(s.configs.In(image)), nil
+	}
+	id, err := parseNode(name)
+	if err != nil {
+		return nil, invalidRequest("Broker id must be an integer, but it is: %s", name)
+	}
+	if id != s.opts.Self {
+		return nil, invalidRequest("Unexpected broker id, expected %d or empty string, but received %s", s.opts.Self, name)
+	}
+	return config.DescribeBroker(s.configs.In(image)), nil
+}
+
+// parseNode parses the node ID in a resource name.
+func parseNode(name string) (model.NodeID, error) {
+	id, err := strconv.ParseInt(name, 10, 32)
+	return model.NodeID(id), err
+}
+
+// loggerConfigs shows the level of every logger.
+func (s *session) loggerConfigs(name string) ([]config.Entry, error) {
+	if name == "" {
+		return nil, invalidRequest("Broker id must not be empty")
+	}
+	id, err := parseNode(name)
+	if err != nil {
+		return nil, invalidRequest("Broker id must be an integer, but it is: %s", name)
+	}
+	if id != s.opts.Self {
+		return nil, invalidRequest("Unexpected broker id, expected %d but received %s", s.opts.Self, name)
+	}
+	levels := s.levels()
+	var entries []config.Entry
+	for _, logger := range slices.Sorted(maps.Keys(levels)) {
+		entries = append(entries, config.Entry{Name: logger, Value: new(levels[logger]), Source: config.DynamicLogger})
+	}
+	return entries, nil
+}
+
+func describeConfig(q *wire.DescribeConfigsRequest, e *config.Entry, out *wire.DescribeConfigsResponseDescribeConfigsResourceResult) {
+	out.Name, out.Value, out.ReadOnly = e.Name, e.Value, e.ReadOnly
+	out.ConfigSource, out.IsSensitive, out.ConfigType = int8(e.Source), e.Sensitive, int8(e.Type)
+	if q.IncludeSynonyms {
+		for _, y := range e.Synonyms {
+			x := wire.Extend(&out.Synonyms)
+			x.Name, x.Value, x.Source = y.Name, y.Value, int8(y.Source)
+		}
+	}
+	if out.Documentation = nil; q.IncludeDocumentation && e.Doc != "" {
+		out.Documentation = &e.Doc
+	}
+	if e.Source == config.DynamicLogger {
+		out.Documentation = new("") // Kafka sets this whether or not it was requested.
+	}
+}

@@ -1,0 +1,74 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func (s *session) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
+	q.Groups = unique(q.Groups)
+	r := wire.NewDescribeGroupsResponse()
+	for i := range q.Groups {
+		x := wire.Extend(&r.Groups)
+		x.GroupID, x.ErrorCode = q.Groups[i], int16(wire.NotCoordinator)
+	}
+	parts := s.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i], &r.Groups[i].ErrorCode })
+	for i := range parts {
+		one := wire.NewDescribeGroupsRequest()
+		for _, at := range parts[i].at {
+			one.Groups = append(one.Groups, q.Groups[at])
+		}
+		parts[i].in = s.groupQuestion(c, one)
+	}
+	rights := s.groupRights(c)
+	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+		for n, at := range p.at {
+			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
+				continue
+			}
+			r.Groups[at] = got.(*wire.DescribeGroupsResponse).Groups[n]
+			if q.IncludeAuthorizedOperations && r.Groups[at].ErrorCode == 0 {
+				r.Groups[at].AuthorizedOperations = rights(r.Groups[at].GroupID)
+			}
+		}
+	}, func() wire.Response { return r })
+}
+
+func (s *session) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRequest) {
+	q.GroupIDs = unique(q.GroupIDs)
+	r, missing := wire.NewConsumerGroupDescribeResponse(), wire.NotCoordinator
+	if !s.takesConsumers() {
+		missing = wire.UnsupportedVersion
+	}
+	for i := range q.GroupIDs {
+		x := wire.Extend(&r.Groups)
+		x.GroupID, x.ErrorCode = q.GroupIDs[i], int16(missing)
+	}
+	if missing == wire.UnsupportedVersion {
+		s.reply(c, r)
+		return
+	}
+	parts := s.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
+	for i := range parts {
+		one := wire.NewConsumerGroupDescribeRequest()
+		for _, at := range parts[i].at {
+			one.GroupIDs = append(one.GroupIDs, q.GroupIDs[at])
+		}
+		parts[i].in = s.groupQuestion(c, one)
+	}
+	rights, sees := s.groupRights(c), s.looker(c)
+	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+		for n, at := range p.at {
+			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
+				continue
+			}
+			r.Groups[at] = got.(*wire.ConsumerGroupDescribeResponse).Groups[n]
+			if sees != nil && !seesAll(&r.Groups[at], sees) {
+				r.Groups[at] = hiddenGroup(r.Groups[at].GroupID)
+			}
+			if q.IncludeAuthorizedOperations && r.Groups[at].ErrorCode == 0 {
+				r.Groups[at].AuthorizedOperations = rights(r.Groups[at].GroupID)
+			}
+		}
+	}, func() wire.Response { return r })
+}

@@ -1,0 +1,49 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// describeLogDirs lists the replicas in each log directory (KIP-113).
+func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
+	r := wire.NewDescribeLogDirsResponse()
+	var wanted map[model.Partition]bool // Nil is all.
+	if q.Topics != nil {
+		wanted = map[model.Partition]bool{}
+		for i := range q.Topics {
+			for _, n := range q.Topics[i].Partitions {
+				wanted[model.Partition{Topic: q.Topics[i].Topic, Index: n}] = true
+			}
+		}
+	}
+	for _, d := range s.opts.Disks.LogDirs() {
+		x := wire.Extend(&r.Results)
+		x.LogDir, x.ErrorCode = d.Path, s.codeOf(d.Err, c)
+		if d.Err == nil {
+			x.TotalBytes, x.UsableBytes, x.IsCordoned = d.Usage.Total, d.Usage.Free, d.Cordoned
+			x.Topics = logsByTopic(d.Logs, wanted)
+		}
+	}
+	return r
+}
+
+func logsByTopic(logs []replicas.LogInDir, wanted map[model.Partition]bool) []wire.DescribeLogDirsResponseDescribeLogDirsTopic {
+	topics := []wire.DescribeLogDirsResponseDescribeLogDirsTopic{}
+	places := map[string]int{}
+	for _, l := range logs {
+		if wanted != nil && !wanted[l.Partition] {
+			continue
+		}
+		at, known := places[l.Partition.Topic]
+		if !known {
+			at = len(topics)
+			places[l.Partition.Topic] = at
+			wire.Extend(&topics).Name = l.Partition.Topic
+		}
+		y := wire.Extend(&topics[at].Partitions)
+		y.PartitionIndex, y.PartitionSize, y.OffsetLag, y.IsFutureKey = l.Partition.Index, l.Bytes, l.Lag, l.Future
+	}
+	return topics
+}

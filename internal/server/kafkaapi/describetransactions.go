@@ -1,0 +1,49 @@
+package kafkaapi
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// describeTransactions asks the shard of each transactional id.
+func (s *session) describeTransactions(c *call, q *wire.DescribeTransactionsRequest) {
+	q.TransactionalIDs = unique(q.TransactionalIDs)
+	r := wire.NewDescribeTransactionsResponse()
+	var questions []question
+	var asked []int
+	for i, id := range q.TransactionalIDs {
+		x := wire.Extend(&r.TransactionStates)
+		x.TransactionalID = id
+		shard := s.txnShard(id)
+		switch {
+		case !s.may(c, acl.Describe, acl.TransactionalID, id):
+			x.ErrorCode = int16(wire.TransactionalIDAuthorizationFailed)
+		case id == "":
+			x.ErrorCode = int16(wire.InvalidRequest)
+		case shard < 0:
+			x.ErrorCode = int16(wire.NotCoordinator)
+		default:
+			one := wire.NewDescribeTransactionsRequest()
+			one.TransactionalIDs = q.TransactionalIDs[i : i+1]
+			questions, asked = append(questions, question{shard, txnQuestion(c, one)}), append(asked, i)
+		}
+	}
+	sees := s.looker(c)
+	s.askAll(c, s.opts.Transactions, questions, func(got []any, errs []error) wire.Response {
+		for n, i := range asked {
+			if errs[n] != nil {
+				r.TransactionStates[i].ErrorCode = int16(code(errs[n]))
+				continue
+			}
+			if of := got[n].(*wire.DescribeTransactionsResponse).TransactionStates; len(of) == 1 {
+				if sees != nil {
+					of[0].Topics = slices.DeleteFunc(of[0].Topics, func(t wire.DescribeTransactionsResponseTopicData) bool { return !sees(t.Topic) })
+				}
+				r.TransactionStates[i] = of[0]
+			}
+		}
+		return r
+	})
+}

@@ -1,0 +1,42 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// initProducerID assigns a producer ID: directly for an idempotent producer, through the coordinator for a
+// transactional one.
+func (s *session) initProducerID(c *call, q *wire.InitProducerIDRequest) {
+	refused := func(e wire.ErrorCode) wire.Response {
+		r := wire.NewInitProducerIDResponse()
+		r.ErrorCode, r.ProducerEpoch = int16(e), -1
+		return r
+	}
+	switch {
+	case q.TransactionalID != nil && !s.may(c, acl.Write, acl.TransactionalID, *q.TransactionalID):
+		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
+	case q.TransactionalID != nil && q.Enable2Pc && !s.may(c, acl.TwoPhaseCommit, acl.TransactionalID, *q.TransactionalID):
+		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
+	case q.TransactionalID == nil && !s.mayWriteSomewhere(c):
+		s.reply(c, refused(wire.ClusterAuthorizationFailed))
+	case (q.ProducerID == -1) != (q.ProducerEpoch == -1): // One without the other.
+		s.reply(c, refused(wire.InvalidRequest))
+	case q.TransactionalID == nil:
+		s.reply(c, s.idempotentProducer(c, refused))
+	case *q.TransactionalID == "":
+		s.reply(c, refused(wire.InvalidRequest))
+	default:
+		s.askTxn(c, *q.TransactionalID, txnQuestion(c, q), refused)
+	}
+}
+
+func (s *session) idempotentProducer(c *call, refused func(wire.ErrorCode) wire.Response) wire.Response {
+	id, err := s.newProducerID()
+	if err != nil {
+		return refused(wire.ErrorCode(s.codeOf(err, c)))
+	}
+	r := wire.NewInitProducerIDResponse()
+	r.ProducerID, r.ProducerEpoch = int64(id), 0
+	return r
+}

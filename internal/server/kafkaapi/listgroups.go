@@ -1,0 +1,32 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// listGroups queries all shards. If one is loading, the response has an error and the groups of the others.
+func (s *session) listGroups(c *call, q *wire.ListGroupsRequest) {
+	var parts []part
+	for _, shard := range s.opts.Groups.Shards() {
+		parts = append(parts, part{shard: shard, in: s.groupQuestion(c, q)})
+	}
+	r, sees := wire.NewListGroupsResponse(), s.groupLooker(c)
+	s.gather(c, parts, func(_ part, got any, e wire.ErrorCode) {
+		if e == wire.NotCoordinator {
+			return // It has moved: another broker lists its groups.
+		}
+		if e != wire.None {
+			r.ErrorCode = int16(e)
+			return
+		}
+		of := got.(*wire.ListGroupsResponse)
+		if of.ErrorCode != 0 {
+			r.ErrorCode = of.ErrorCode
+		}
+		for _, g := range of.Groups {
+			if sees(g.GroupID) {
+				r.Groups = append(r.Groups, g)
+			}
+		}
+	}, func() wire.Response { return r })
+}

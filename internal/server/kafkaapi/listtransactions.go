@@ -1,0 +1,41 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// listTransactions queries all shards. It applies the transactional ID pattern itself, because matching many long
+// IDs would block a shard.
+func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
+	// An empty state machine validates the filters.
+	whole := txn.New(txn.Options{}).Handle(s.opts.Now(), 1, txnQuestion(c, q)).Replies[0].Response.(*wire.ListTransactionsResponse)
+	matches, err := txn.Matcher(q)
+	if whole.ErrorCode != 0 || err != nil {
+		s.reply(c, whole)
+		return
+	}
+	of := *c
+	all := *q
+	all.TransactionalIDPattern = nil
+	var questions []question
+	for _, shard := range s.opts.Transactions.Shards() {
+		questions = append(questions, question{shard, txnQuestion(c, &all)})
+	}
+	s.askAll(c, s.opts.Transactions, questions, func(got []any, errs []error) wire.Response {
+		for i := range got {
+			if errs[i] != nil {
+				whole.ErrorCode = int16(code(errs[i]))
+				whole.TransactionStates = nil
+				return whole
+			}
+			for _, x := range got[i].(*wire.ListTransactionsResponse).TransactionStates {
+				if matches(x.TransactionalID) && s.sees(&of, acl.TransactionalID, x.TransactionalID) {
+					whole.TransactionStates = append(whole.TransactionStates, x)
+				}
+			}
+		}
+		return whole
+	})
+}

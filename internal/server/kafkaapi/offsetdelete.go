@@ -1,0 +1,37 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func (s *session) offsetDelete(c *call, q *wire.OffsetDeleteRequest) {
+	refused := func(e wire.ErrorCode) wire.Response {
+		r := wire.NewOffsetDeleteResponse()
+		r.ErrorCode = int16(e)
+		return r
+	}
+	if !s.may(c, acl.Delete, acl.Group, q.GroupID) {
+		s.reply(c, refused(wire.GroupAuthorizationFailed))
+		return
+	}
+	allowed, denied := divide(s, c, acl.Read, q.Topics, func(t *wire.OffsetDeleteRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
+	if q.Topics = allowed; len(denied) > 0 {
+		c.amend = func(r wire.Response) {
+			of := r.(*wire.OffsetDeleteResponse)
+			if of.ErrorCode != 0 {
+				return
+			}
+			for i := range denied {
+				x := wire.Extend(&of.Topics)
+				x.Name = denied[i].Name
+				for _, p := range denied[i].Partitions {
+					y := wire.Extend(&x.Partitions)
+					y.PartitionIndex, y.ErrorCode = p.PartitionIndex, int16(wire.TopicAuthorizationFailed)
+				}
+			}
+		}
+	}
+	s.askGroup(c, q.GroupID, q, refused)
+}

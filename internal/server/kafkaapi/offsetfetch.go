@@ -1,0 +1,107 @@
+package kafkaapi
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// firstBatchedFetch is the first OffsetFetch of several groups.
+const firstBatchedFetch = 8
+
+func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
+	if c.Version >= firstBatchedFetch {
+		s.offsetFetches(c, q)
+		return
+	}
+	var seen places[offsetPlace]
+	for i := range q.Topics {
+		t := &q.Topics[i]
+		t.PartitionIndexes = onceEach(&seen, offsetPlace{topic: t.Name}, t.PartitionIndexes)
+	}
+	version := c.Version // The call is reused before the shard responds.
+	refused := func(e wire.ErrorCode) wire.Response {
+		r := wire.NewOffsetFetchResponse()
+		r.ErrorCode = int16(e)
+		if version >= 2 {
+			return r
+		}
+		for i := range q.Topics { // There is no other place for the error.
+			x := wire.Extend(&r.Topics)
+			x.Name = q.Topics[i].Name
+			for _, p := range q.Topics[i].PartitionIndexes {
+				y := wire.Extend(&x.Partitions)
+				y.PartitionIndex, y.CommittedOffset, y.Metadata, y.ErrorCode = p, -1, new(""), int16(e)
+			}
+		}
+		return r
+	}
+	if !s.may(c, acl.Describe, acl.Group, q.GroupID) {
+		s.reply(c, refused(wire.GroupAuthorizationFailed))
+		return
+	}
+	s.hideOffsets(c, q)
+	s.askGroup(c, q.GroupID, q, refused)
+}
+
+// offsetPlace is a partition of which an offset is wanted.
+type offsetPlace struct {
+	topic string
+	id    wire.UUID
+	index int32
+}
+
+// onceEach drops duplicate partitions of a topic. Otherwise each four-byte repeat would return the partition's
+// whole offset metadata again.
+func onceEach(seen *places[offsetPlace], of offsetPlace, partitions []int32) []int32 {
+	return slices.DeleteFunc(partitions, func(index int32) bool {
+		of.index = index
+		_, isNew := seen.at(of)
+		return !isNew
+	})
+}
+
+// oneEach removes duplicate groups and partitions from a request.
+func oneEach(groups []wire.OffsetFetchRequestGroup) []wire.OffsetFetchRequestGroup {
+	var seen places[string]
+	groups = slices.DeleteFunc(groups, func(g wire.OffsetFetchRequestGroup) bool {
+		_, isNew := seen.at(g.GroupID)
+		return !isNew
+	})
+	for i := range groups {
+		var seen places[offsetPlace]
+		for j := range groups[i].Topics {
+			t := &groups[i].Topics[j]
+			t.PartitionIndexes = onceEach(&seen, offsetPlace{topic: t.Name, id: t.TopicID}, t.PartitionIndexes)
+		}
+	}
+	return groups
+}
+
+// offsetFetches asks the shard of each group.
+func (s *session) offsetFetches(c *call, q *wire.OffsetFetchRequest) {
+	q.Groups = oneEach(q.Groups)
+	r := wire.NewOffsetFetchResponse()
+	for i := range q.Groups {
+		x := wire.Extend(&r.Groups)
+		x.GroupID, x.ErrorCode = q.Groups[i].GroupID, int16(wire.NotCoordinator)
+	}
+	parts := s.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i].GroupID, &r.Groups[i].ErrorCode })
+	s.hideGroupOffsets(c, q.Groups)
+	for i := range parts {
+		one := wire.NewOffsetFetchRequest()
+		one.RequireStable = q.RequireStable
+		for _, at := range parts[i].at {
+			one.Groups = append(one.Groups, q.Groups[at])
+		}
+		parts[i].in = s.groupQuestion(c, one)
+	}
+	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+		for n, at := range p.at {
+			if r.Groups[at].ErrorCode = int16(e); e == wire.None {
+				r.Groups[at] = got.(*wire.OffsetFetchResponse).Groups[n]
+			}
+		}
+	}, func() wire.Response { return r })
+}

@@ -1,0 +1,82 @@
+package kafkaapi
+
+import (
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// stateTopic returns a coordinator's internal topic, creating it on first use.
+func (s *session) stateTopic(name string) (*metadata.Topic, error) {
+	if t := s.opts.Metadata.Image().Topic(name); t != nil {
+		return t, nil
+	}
+	err := s.makeStateTopic(name)
+	if err != nil {
+		s.opts.Log.Warn("cannot create internal coordinator topic", "topic", name, "err", err)
+		return nil, errNoCoordinator
+	}
+	if t := s.opts.Metadata.Image().Topic(name); t != nil {
+		return t, nil
+	}
+	return nil, errNoCoordinator // The topic exists, but this node has not applied it yet.
+}
+
+// makeStateTopic creates the topic of a coordinator. As in Kafka, the settings of the broker that needs it apply. If
+// that broker has none, the controller's do: it creates the topic when it is asked where a coordinator is.
+func (s *session) makeStateTopic(name string) error {
+	prefix := "offsets.topic."
+	if name == controller.TransactionsTopic {
+		prefix = "transaction.state.log."
+	}
+	if s.isElsewhere(&s.call) && s.opts.Config.SetsAny(prefix) {
+		return s.requestStateTopic(name)
+	}
+	if s.isElsewhere(&s.call) {
+		q := wire.NewFindCoordinatorRequest()
+		q.CoordinatorKeys = []string{""}
+		if name == controller.TransactionsTopic {
+			q.KeyType = txnCoordinator
+		}
+		_, err := s.askController(q, autoCreateMillis*time.Millisecond)
+		return err
+	}
+	return s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		return s.opts.Rules.StateTopic(image, name)
+	})
+}
+
+// requestStateTopic asks the controller, in this node's name, for a coordinator's topic with this node's settings.
+func (s *session) requestStateTopic(name string) error {
+	spec := s.opts.Rules.StateTopicSpec(s.opts.Metadata.Image(), name)
+	q := wire.NewCreateTopicsRequest()
+	q.TimeoutMs = autoCreateMillis
+	t := wire.Extend(&q.Topics)
+	t.Name, t.NumPartitions, t.ReplicationFactor = name, spec.Partitions, spec.Replication
+	for _, o := range spec.Configs {
+		x := wire.Extend(&t.Configs)
+		x.Name, x.Value = o.Name, o.Value
+	}
+	r, err := peers.As[*wire.CreateTopicsResponse](s.askController(q, autoCreateMillis*time.Millisecond))
+	if err != nil || len(r.Topics) != 1 || r.Topics[0].ErrorCode == int16(wire.TopicAlreadyExists) {
+		return err
+	}
+	return refusedThere(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
+}
+
+// shardOf returns the coordinator partition for a key, or -1 if the internal topic does not exist yet.
+func (s *session) shardOf(topic, key string) int32 {
+	t := s.opts.Metadata.Image().Topic(topic)
+	if t == nil {
+		return -1
+	}
+	return coordinator.Partition(key, int32(len(t.Partitions)))
+}
+
+func (s *session) groupShard(group string) int32 { return s.shardOf(controller.OffsetsTopic, group) }
+
+func (s *session) txnShard(id string) int32 { return s.shardOf(controller.TransactionsTopic, id) }

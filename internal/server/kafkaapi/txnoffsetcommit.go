@@ -1,0 +1,127 @@
+package kafkaapi
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// TxnOffsetCommit versions of KIP-890. From the first, clients understand TRANSACTION_ABORTABLE. From the second, a
+// commit adds its group to the transaction without AddOffsetsToTxn.
+const (
+	firstAbortableOffsets = 4
+	firstImplicitOffsets  = 5
+)
+
+// txnOffsetCommit commits offsets in a transaction. It first has the transaction coordinator verify or add the
+// offsets partition, so that a late commit cannot start a hanging transaction.
+func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
+	switch {
+	case !s.may(c, acl.Write, acl.TransactionalID, q.TransactionalID):
+		s.reply(c, txnOffsetsRefused(q.Topics, wire.TransactionalIDAuthorizationFailed))
+		return
+	case !s.may(c, acl.Read, acl.Group, q.GroupID):
+		s.reply(c, txnOffsetsRefused(q.Topics, wire.GroupAuthorizationFailed))
+		return
+	}
+	allowed, denied := divide(s, c, acl.Read, q.Topics, func(t *wire.TxnOffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
+	if len(denied) > 0 {
+		none := txnOffsetsRefused(denied, wire.TopicAuthorizationFailed)
+		if len(allowed) == 0 {
+			s.reply(c, none)
+			return
+		}
+		c.amend = func(r wire.Response) {
+			of := r.(*wire.TxnOffsetCommitResponse)
+			of.Topics = append(of.Topics, none.Topics...)
+		}
+	}
+	q.Topics = allowed
+	refused := func(e wire.ErrorCode) wire.Response { return txnOffsetsRefused(q.Topics, e) }
+	shard, of := s.groupShard(q.GroupID), s.txnShard(q.TransactionalID)
+	switch {
+	case shard < 0:
+		s.reply(c, refused(wire.NotCoordinator))
+		return
+	case of < 0:
+		s.reply(c, refused(wire.CoordinatorNotAvailable))
+		return
+	}
+	by := supportOf(c.Version, firstAbortableOffsets, firstImplicitOffsets)
+	at := model.Partition{Topic: controller.OffsetsTopic, Index: shard}
+	v := s.verification(at, record.Producer{ID: model.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch, Sequence: record.NoSequence}, by)
+	if v.err != nil {
+		s.reply(c, refused(offsetsCode(code(v.err))))
+		return
+	}
+	if v.guard == producerstate.NoGuard {
+		s.ask(c, s.opts.Groups, shard, s.groupQuestion(c, q), refused)
+		return
+	}
+	in, p := s.groupQuestion(c, q), s.coordinated(c)
+	give := func(answer any, err error) {
+		if err != nil {
+			p.give(refused(code(err)))
+			return
+		}
+		p.give(answer.(wire.Response))
+	}
+	verified := func(answer any, err error) {
+		e := addedCode(answer, err, by)
+		if e == wire.None {
+			e = s.confirm(at, q, v.guard)
+		}
+		if e != wire.None {
+			p.give(refused(offsetsCode(e)))
+			return
+		}
+		if err := s.opts.Groups.Submit(shard, in, give); err != nil {
+			p.give(refused(code(err)))
+		}
+	}
+	question := addQuestion(q.TransactionalID, q.ProducerID, q.ProducerEpoch, by, []model.Partition{at})
+	if err := s.submitAdded(of, question, verified); err != nil {
+		verified(nil, err)
+	}
+	p.park()
+}
+
+// confirm tells the partition of a group's offsets that the transaction may
+// write there.
+func (s *session) confirm(at model.Partition, q *wire.TxnOffsetCommitRequest, g producerstate.Guard) wire.ErrorCode {
+	replica, err := s.opts.Replicas.Partition(at)
+	if err != nil {
+		return code(err)
+	}
+	replica.ConfirmTransaction(model.ProducerID(q.ProducerID), q.ProducerEpoch, g)
+	return wire.None
+}
+
+// offsetsCode translates a partition error into a coordinator error, as Kafka does.
+func offsetsCode(e wire.ErrorCode) wire.ErrorCode {
+	switch e {
+	case wire.NetworkException:
+		return wire.CoordinatorLoadInProgress
+	case wire.UnknownTopicOrPartition, wire.NotEnoughReplicas, wire.RequestTimedOut:
+		return wire.CoordinatorNotAvailable
+	case wire.NotLeaderOrFollower, wire.KafkaStorageError:
+		return wire.NotCoordinator
+	}
+	return e
+}
+
+func txnOffsetsRefused(topics []wire.TxnOffsetCommitRequestTopic, e wire.ErrorCode) *wire.TxnOffsetCommitResponse {
+	r := wire.NewTxnOffsetCommitResponse()
+	for i := range topics {
+		x := wire.Extend(&r.Topics)
+		x.Name, x.TopicID = topics[i].Name, topics[i].TopicID
+		for j := range topics[i].Partitions {
+			y := wire.Extend(&x.Partitions)
+			y.PartitionIndex, y.ErrorCode = topics[i].Partitions[j].PartitionIndex, int16(e)
+		}
+	}
+	return r
+}
