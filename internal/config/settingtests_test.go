@@ -109,7 +109,7 @@ func proofs() map[string]string {
 			"group.consumer.migration.policy group.consumer.assignment.interval.ms group.consumer.min.assignment.interval.ms " +
 			"group.consumer.max.assignment.interval.ms group.consumer.regex.refresh.interval.ms",
 		"broker.TestPerGroupSettings":     "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
-		"server/kafkaapi.TestAddPatience": "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
+		"server/kafkaapi.TestAddPartitionRetrySettings": "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
 		"tests/dafka.TestBridge":          "dafka.enable dafka.config dafka.producers",
 		"tests/dafka.TestMostPartitions":  "dafka.max.partitions",
 		"tests/dafka.TestPublishedTopic":  "dafka.publish",

@@ -292,7 +292,7 @@ func TestCommitTimeout(t *testing.T) {
 		b.wantNone(t)
 		s.log.commit()
 		synctest.Wait()
-		a.want(t, nil, ErrUnavailable) // Once.
+		a.want(t, nil, ErrUnavailable) // It gets no second reply.
 		b.want(t, 5, nil)
 		if len(s.sends) != 1 {
 			t.Fatalf("sends are %v", s.sends)

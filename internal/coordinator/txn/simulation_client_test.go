@@ -38,14 +38,14 @@ type client struct {
 	hasEpoch bool // It has an epoch.
 	dead     bool
 	busy     bool
-	next     map[int]int32 // Sequences.
+	next     map[int]int32 // The next sequence number of each partition.
 	added    map[int]bool
 	txn      *attempt
 	ending   bool
 	commits  bool
 	abort    bool         // Something went wrong: it can only abort.
 	retry    record.Batch // Sent, and not acknowledged.
-	at       int          // Where.
+	at       int          // The partition of retry.
 	// waits means that a batch is in flight. batchCount counts the batches, so that responses to abandoned ones are
 	// ignored.
 	waits      bool
@@ -309,7 +309,7 @@ func (c *client) end() {
 		case code == wire.None:
 			txn.outcome = aborted
 		case c.fail(code) && !c.dead && !c.abort:
-			return // Again.
+			return // Retry.
 		}
 		switch {
 		case code != wire.None: // Aborted by its time-out, most likely: a new epoch helps.

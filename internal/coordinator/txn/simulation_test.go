@@ -354,7 +354,7 @@ func (w *simulation) writeMarker(s WriteMarkers, epoch int32, p *simPartition) {
 			}
 			w.report(s, epoch, p)
 			if w.faultOneIn(4) {
-				w.report(s, epoch, p) // Twice.
+				w.report(s, epoch, p) // Report it twice.
 			}
 		})
 	})

@@ -42,7 +42,7 @@ func TestHungFollowerLeavesISRDespiteNewEpochs(t *testing.T) {
 				if len(members) == 1 || members[1] != 2 {
 					gone = s
 				}
-				assign(members...) // Granted.
+				assign(members...) // The controller accepts the change.
 			}
 		}
 		if gone == 0 {

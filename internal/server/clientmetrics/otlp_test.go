@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The other direction, for tests: messages are their fields, one after another.
+// Protobuf encoders for the tests. A message is the concatenation of its fields.
 
 func tag(number uint64, wire protowire.Type) []byte {
 	return protowire.AppendTag(nil, protowire.Number(number), wire)
@@ -53,7 +53,7 @@ func metrics(all ...[]byte) []byte {
 
 func point(fields ...[]byte) []byte { return message(pointsField, fields...) }
 
-// attributes are what points have besides, and nobody reads.
+// attributes returns point attributes, which the decoder skips.
 func attributes() []byte {
 	return concat(message(7, text(1, "client_id"), message(2, text(1, "secret"))), fixed64(2, 1), fixed64(3, 2), varint(8, 0))
 }
@@ -95,7 +95,7 @@ func TestReadMetrics(t *testing.T) {
 	f("nothing", nil)
 }
 
-func TestMalformed(t *testing.T) {
+func TestMalformedMetricsAreRejected(t *testing.T) {
 	f := func(name string, b []byte) {
 		t.Helper()
 		if err := ReadMetrics(b, func(Point) {}); !errors.Is(err, ErrMalformed) {
@@ -110,13 +110,12 @@ func TestMalformed(t *testing.T) {
 	f("field 0", varint(0, 5))
 	f("a group", tag(9, 3))
 	f("wire type 7", tag(9, 7))
-	f("a length that is none", concat(tag(1, protowire.BytesType), binary.AppendUvarint(nil, math.MaxUint64)))
+	f("an impossible length", concat(tag(1, protowire.BytesType), binary.AppendUvarint(nil, math.MaxUint64)))
 	f("a varint without end", []byte(strings.Repeat("\xff", 20)))
 	f("broken summary", metrics(message(metricSummary, varint(pointsField, 1))))
 }
 
-// Whatever comes, reading ends, holds on to nothing and calls for no more
-// points than there are bytes for.
+// For any input, decoding terminates and yields no more points than the input has bytes for.
 func FuzzReadMetrics(f *testing.F) {
 	number := point(attributes(), double(numberDouble, 1.5))
 	f.Add(metrics(text(metricName, "m"), message(metricGauge, number, number)))

@@ -25,9 +25,9 @@ func incremental(key, value string, names ...string) *wire.IncrementalAlterConfi
 	return q
 }
 
-// A resource that comes twice is refused each time, and the others change:
-// Kafka never answers such an AlterConfigs.
-func TestRepeatedResources(t *testing.T) {
+// Each occurrence of a duplicate resource is rejected, and the other resources are changed. Kafka never responds to
+// such an AlterConfigs.
+func TestAlterConfigsRejectsDuplicateResources(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	n.topic("u", 1)
@@ -55,8 +55,8 @@ func topicConfig(image *metadata.Image, topic string) map[string]string {
 	return image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
 }
 
-// What is kept is no part of the request's frame, which is used again.
-func TestAlteredConfigsAreKept(t *testing.T) {
+// Stored configs do not alias the request's frame, which is reused.
+func TestAlteredConfigsDoNotAliasFrame(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	c := n.dial()
@@ -67,7 +67,7 @@ func TestAlteredConfigsAreKept(t *testing.T) {
 	}
 }
 
-// loggers is what a broker has in place of logging.
+// loggers is a fake of the broker's log levels.
 type loggers struct {
 	mu     sync.Mutex
 	levels map[string]string
@@ -89,9 +89,8 @@ func (l *loggers) Set(name, level string) error {
 	return nil
 }
 
-// All levels of a request are set, or none; those of single loggers can be
-// given up.
-func TestLoggers(t *testing.T) {
+// A request sets all its levels or none, and the level of a single logger can be reset.
+func TestAlterLoggerLevels(t *testing.T) {
 	n := newNode(t)
 	have := &loggers{levels: map[string]string{RootLogger: "INFO", "api": "WARN", "stubborn": "WARN"}}
 	n.api.opts.Loggers = have
@@ -124,9 +123,7 @@ func TestLoggers(t *testing.T) {
 	f(wire.InvalidConfig, map[string]string{RootLogger: "ERROR", "api": ""}, "stubborn=INFO")
 }
 
-// A request that is only validated changes nothing, in every API that can
-// validate.
-func TestOnlyValidated(t *testing.T) {
+func TestValidateOnlyChangesNothing(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	end := n.Image().End()
@@ -155,8 +152,8 @@ func TestOnlyValidated(t *testing.T) {
 	}
 }
 
-// New partitions can be written as soon as their request is answered.
-func TestNewPartitionsServe(t *testing.T) {
+// New partitions accept writes as soon as the CreatePartitions response is sent.
+func TestNewPartitionsAcceptWritesAtOnce(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 1)
 	c := n.dial()
@@ -173,9 +170,8 @@ func TestNewPartitionsServe(t *testing.T) {
 	}
 }
 
-// The effective configuration is what the metadata log says, also for what is
-// decided in the same moment.
-func TestRulesFollowConfigs(t *testing.T) {
+// The controller's decisions use the dynamic configuration in the metadata log, even immediately after it changes.
+func TestControllerUsesDynamicConfigs(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	c := n.dial()

@@ -109,7 +109,7 @@ type API struct {
 	limit      *logLimit
 	stats      Stats
 	secret     []byte                         // See [authn.Users].
-	judged     atomic.Pointer[acl.Authorizer] // See judge.
+	judged     atomic.Pointer[acl.Authorizer] // See authorizer.
 	refusals   refusals
 	tokens     sync.Map // Maps a listener name to its *issuer.
 }
@@ -171,7 +171,7 @@ func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(
 	}
 }
 
-// Inside is Serving for the node's own in-process requests. They skip authentication and run as a super user.
+// Inside is SessionFactory for the node's own in-process requests. They skip authentication and run as a super user.
 // Responses are those that clients of listener by would get.
 func (a *API) Inside(ctx context.Context, by string, at Address) func(*listener.Conn) listener.Session {
 	open := a.Serving(ctx, config.Listener{Name: by}, at)
@@ -226,7 +226,7 @@ type session struct {
 	serving    sync.WaitGroup // Tracks background work such as serveNode's.
 
 	// Used by Handle only.
-	client   string     // The last client ID that named copied.
+	client   string     // The last client ID that quotaClientID copied.
 	software software   // The client's reported software name and version.
 	instance model.UUID // The client instance that came with the connection (KIP-714).
 
@@ -295,7 +295,7 @@ type operation struct {
 	key      wire.Key
 	min, max int16
 	serve    func(*session, *call)
-	// decided means that the active controller handles the API. nodes means that only nodes may send it.
+	// decided means that the active controller handles the API. nodesOnly means that only nodes may send it.
 	decided, nodes bool
 	// needs is the operation required on the cluster resource. If it is zero, the handler does any authorization
 	// itself.

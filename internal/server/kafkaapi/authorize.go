@@ -60,7 +60,7 @@ func (s *session) sees(c *call, t acl.ResourceType, name string) bool {
 	return s.decide(c, acl.Describe, t, name).Allowed
 }
 
-// looker returns sees for topics as a function that outlives the call and follows ACL changes. It returns nil
+// looker returns isVisible for topics as a function that outlives the call and follows ACL changes. It returns nil
 // without an authorizer.
 func (s *session) looker(c *call) func(topic string) bool {
 	if s.judge() == nil {

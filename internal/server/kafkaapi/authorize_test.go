@@ -14,8 +14,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// TestDenied: there is an answer for who may not, in every version of each API that is about the cluster.
-func TestDenied(t *testing.T) {
+// Every version of each cluster-level API has a response for an unauthorized client.
+func TestClusterAuthorizationFailedResponses(t *testing.T) {
 	t.Parallel()
 	for _, op := range operations() {
 		if op.needs == 0 {
@@ -31,9 +31,9 @@ func TestDenied(t *testing.T) {
 	}
 }
 
-// TestEachRightIsAsked holds every API to what Kafka answers users who have one right each: one that is not in
-// that script of tests/differential might forget to ask, or ask for another.
-func TestEachRightIsAsked(t *testing.T) {
+// A script in tests/differential compares each API with Kafka for users who have one permission each. An API that
+// is missing from it could omit its ACL check, or check the wrong operation.
+func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../tests/differential/testdata/scripts/access-each.txt")
 	if err != nil {
@@ -43,21 +43,21 @@ func TestEachRightIsAsked(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^call (\w+) \S+ by=\* `).FindAllSubmatch(text, -1) {
 		asked[string(m[1])] = true
 	}
-	// A login needs the first three, the next two are about what the client itself has measured, and delegation tokens are one's
-	// own: tokens.txt asks for those of others.
+	// The first three are needed to authenticate, and the next two concern the client's own metrics. Delegation tokens
+	// belong to their owner; tokens.txt covers access to those of others.
 	open := []wire.Key{
 		wire.ApiVersionsKey, wire.SaslHandshakeKey, wire.SaslAuthenticateKey, wire.GetTelemetrySubscriptionsKey, wire.PushTelemetryKey,
 		wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey, wire.DescribeDelegationTokenKey,
 	}
 	for _, op := range operations() {
 		if !op.nodes && !slices.Contains(open, op.key) && !asked[op.key.String()] {
-			t.Errorf("%s is not asked by each user", op.key)
+			t.Errorf("%s is missing from the authorization script", op.key)
 		}
 	}
 }
 
-// TestSessionOfLaterTopic: a fetch session may name a topic before this node knows it. Rules are about its name all the same.
-func TestSessionOfLaterTopic(t *testing.T) {
+// A fetch session may name a topic before this node knows it. ACLs still apply to the topic's name.
+func TestFetchSessionAuthorizesTopicCreatedLater(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "durability=os", "authorizer.class.name="+config.StandardAuthorizer)
 	rule := func(p acl.Permission, name string) metadata.Record {
@@ -88,8 +88,8 @@ func TestSessionOfLaterTopic(t *testing.T) {
 	}
 }
 
-// TestDeniedOnTheLink: an address of the local link comes with the name of an interface, which no rule has.
-func TestDeniedOnTheLink(t *testing.T) {
+// A link-local address carries an interface name, which no ACL has, and must match regardless.
+func TestACLsMatchLinkLocalAddresses(t *testing.T) {
 	t.Parallel()
 	rule := func(p acl.Permission, host string) acl.Binding {
 		return acl.Binding{Type: acl.Topic, Pattern: acl.Literal, Name: "letters", Principal: acl.Principal("olga"), Host: host, Operation: acl.Read, Permission: p}
@@ -97,6 +97,6 @@ func TestDeniedOnTheLink(t *testing.T) {
 	j := acl.Authorizer{ACLs: new(acl.List).With(rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "fe80::/10"))}
 	who := acl.Client{User: "olga", Host: addressOf(&net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0"})}
 	if j.Authorize(who, acl.Read, acl.Topic, "letters").Allowed {
-		t.Errorf("%v is let in", who.Host)
+		t.Errorf("%v is authorized", who.Host)
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// exchange sends a whole frame and reads the answer into buf.
+// exchange sends a whole frame and reads the response into buf.
 func (c *client) exchange(b *testing.B, frame, buf []byte) {
 	if _, err := c.conn.Write(frame); err != nil {
 		b.Fatal(err)

@@ -18,7 +18,7 @@ const (
 	tableEnds         = "<!-- end: made by internal/server/kafkaapi -->\n"
 )
 
-// TestCompatibilityPage: the table that users read is made of what is served.
+// The API table in the documentation is generated from the APIs that are served.
 func TestCompatibilityPage(t *testing.T) {
 	b, err := os.ReadFile(compatibilityPage)
 	if err != nil {

@@ -11,8 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// deleteRecords asks for the records of partition 0 of topics before an offset
-// to be deleted.
+// deleteRecords deletes the records before an offset in partition 0 of each topic.
 func deleteRecords(offset int64, topics ...string) *wire.DeleteRecordsRequest {
 	q := wire.NewDeleteRecordsRequest()
 	for _, name := range topics {
@@ -23,8 +22,8 @@ func deleteRecords(offset int64, topics ...string) *wire.DeleteRecordsRequest {
 	return q
 }
 
-// A fetch that waits at the end is not disturbed for long by a deletion; one
-// below the new start is refused. The records of internal topics stay.
+// DeleteRecords does not disturb a fetch that waits at the log end for long, and a fetch below the new start is
+// rejected. Records of internal topics cannot be deleted.
 func TestDeleteRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
@@ -62,8 +61,7 @@ func TestDeleteRecords(t *testing.T) {
 	})
 }
 
-// What cannot be made durable is not said to be deleted.
-func TestDeletionNotDurable(t *testing.T) {
+func TestDeleteRecordsFailsIfNotDurable(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("good", 1)
 	n.topic("bad", 1)
@@ -77,7 +75,7 @@ func TestDeletionNotDurable(t *testing.T) {
 	}
 }
 
-// badDisk loses what it is told of the topic "bad".
+// badDisk fails to persist the log start offset of the topic "bad".
 type badDisk struct{ *node }
 
 func (d badDisk) PersistLogStarts(ps []model.Partition) []error {

@@ -13,9 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Every exported error of the packages below that a request may meet has its
-// code in the one map. Those that cannot reach a request are named here, with
-// the reason.
+// Every exported error of the lower packages must map to a Kafka error code. Those that cannot reach a request are
+// listed here with the reason.
 func TestErrorMapIsComplete(t *testing.T) {
 	elsewhere := map[string]string{
 		"producerstate.ErrSnapshot":         "met when a partition is opened",
@@ -82,8 +81,8 @@ func sentinelsOf(t *testing.T, pkg string) (names []string) {
 	return names
 }
 
-// Messages that repeat what a stranger wrote fit the answer, however long it was.
-func TestLongNames(t *testing.T) {
+// Error messages that quote a client's input fit in the response, however long the input is.
+func TestMessagesWithLongNamesFitResponse(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	c := n.dial()

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Versions of Fetch that change what is asked.
+// Versions of Fetch that change the request's meaning.
 const (
 	fetchByID       = 13 // Topics by id (KIP-516).
 	fetchDiverging  = 12 // Last fetched epoch (KIP-595).
@@ -362,7 +362,7 @@ func (f *fetchAnswer) watch() *watch {
 	return f.inSession.watch
 }
 
-// release gives back what look has read.
+// release closes the views of the last read.
 func (f *fetchAnswer) release() {
 	for i := range f.parts {
 		f.parts[i].read.View.Close()
@@ -371,7 +371,7 @@ func (f *fetchAnswer) release() {
 	f.bytes, f.exist, f.urgent, f.held = 0, 0, false, 0
 }
 
-// park waits for more, at every partition.
+// park waits for more records in any partition.
 func (f *fetchAnswer) park() {
 	now := f.session.opts.Now()
 	f.call.park(now)
@@ -424,7 +424,7 @@ func (f *fetchAnswer) forget() {
 	}
 }
 
-// Poll looks again. See [listener.Pending].
+// Poll reads the partitions again. See [listener.Pending].
 func (f *fetchAnswer) Poll(a *listener.Answer) {
 	f.forget()
 	if f.watch() != nil {
@@ -577,7 +577,7 @@ func (f *fetchAnswer) missingLast() {
 	})
 }
 
-// leave lets the next fetch of the session in.
+// leave releases the fetch session for the next fetch.
 func (f *fetchAnswer) leave() {
 	if f.inSession != nil {
 		f.inSession.leave()

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A fetch that waits is answered when enough came, and at its end with what
-// there is. A partition that does not exist ends no wait for others.
-func TestFetchWaits(t *testing.T) {
+// A fetch completes when enough bytes have arrived, or at its deadline with what there is. An unknown partition
+// does not end the wait for the others.
+func TestFetchWaitsForMinBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 2)
@@ -43,9 +43,9 @@ func TestFetchWaits(t *testing.T) {
 	})
 }
 
-// Partitions are served in the order asked. The first that has something gives
-// a whole batch, however small the limits; then only what fits (KIP-74).
-func TestFetchLimits(t *testing.T) {
+// Partitions are served in request order. The first with records returns a whole batch however small the limits
+// are, and the others only what fits (KIP-74).
+func TestFetchSizeLimits(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 3)
 	c := n.dial()

@@ -17,9 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// The encoder that is written by hand gives the bytes of the generated one, in
-// every version, for any answer without records: within sessions and not, with
-// errors, aborted transactions and diverging epochs.
+// The hand-written encoder produces the same bytes as the generated one in every version, for any response without
+// records: with and without sessions, errors, aborted transactions and diverging epochs.
 func TestFetchEncoding(t *testing.T) {
 	s := &session{API: &API{opts: Options{Log: slog.New(slog.DiscardHandler)}, limit: newLogLimit(time.Now)}}
 	for seed := range uint64(300) {
@@ -83,7 +82,7 @@ func anyFetchPart(r *rand.Rand, topic string, id model.TopicID) fetchPart {
 	return p
 }
 
-// generated says the same as f with the generated types.
+// generated builds the same response as f with the generated types.
 func generated(f *fetchAnswer) *wire.FetchResponse {
 	v := f.call.Version
 	m := wire.NewFetchResponse()
@@ -129,8 +128,8 @@ func generatedPart(f *fetchAnswer, p *fetchPart, y *wire.FetchResponsePartitionD
 	}
 }
 
-// With records, which are written between the bytes, the frame reads back and
-// is what the generated encoder makes of it.
+// With records, which are inserted between the encoded bytes, the frame decodes and matches the generated encoder's
+// output.
 func TestFetchEncodingRecords(t *testing.T) {
 	n := newNode(t, "durability=os")
 	id := n.topic("t", 3).ID
@@ -171,8 +170,7 @@ func TestFetchEncodingRecords(t *testing.T) {
 	}
 }
 
-// Answers are found by the code of their error only through the map.
-func TestCodeOfWrapped(t *testing.T) {
+func TestCodeOfWrappedError(t *testing.T) {
 	if got := code(errors.Join(errors.New("context"), partition.ErrDiskFull)); got != wire.KafkaStorageError {
 		t.Errorf("%v", got)
 	}

@@ -15,8 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// sessionWorld plays random fetches against the cache and against a model that
-// has no index, no list and no lock.
+// sessionWorld runs random fetches against the cache and against a simple model.
 type sessionWorld struct {
 	t     *testing.T
 	r     *rand.Rand
@@ -51,9 +50,8 @@ type busyFetch struct {
 
 const modelSlots = 4
 
-// TestFetchSessions holds the session cache against a model: who gets a
-// session, which errors others get, whom a new one evicts, and what each
-// session holds in which order (KIP-227).
+// The fetch session cache is compared with a model: which fetches get a session or an error, which session is
+// evicted, and which partitions each session holds in which order (KIP-227).
 func TestFetchSessions(t *testing.T) {
 	for seed := range uint64(60) {
 		w := &sessionWorld{t: t, r: rand.New(rand.NewPCG(seed, 7)), now: time.Unix(1_700_000_000, 0)}
@@ -133,7 +131,7 @@ func (w *sessionWorld) create(where string) {
 	}
 	place := w.place(len(parts))
 	if place != (f.inSession != nil) {
-		w.t.Errorf("%s: a place is %v, session %v", where, place, f.inSession != nil)
+		w.t.Errorf("%s: room in the cache: %v, session %v", where, place, f.inSession != nil)
 		return
 	}
 	if !place {
@@ -144,7 +142,7 @@ func (w *sessionWorld) create(where string) {
 	w.busy = append(w.busy, &busyFetch{f, m})
 }
 
-// place finds a place as Kafka's rules say, and removes who has it.
+// place makes room for a session by Kafka's rules, evicting one if needed.
 func (w *sessionWorld) place(size int) bool {
 	if len(w.model) < modelSlots {
 		return true
@@ -173,7 +171,7 @@ func (w *sessionWorld) resume(where string) {
 		byID = m.byID
 	}
 	f, q, parts := w.request(byID)
-	q.SessionID, q.SessionEpoch = 12345, 7 // Nobody has it.
+	q.SessionID, q.SessionEpoch = 12345, 7 // No such session exists.
 	if m != nil {
 		q.SessionID, q.SessionEpoch = m.id, m.epoch
 		if w.r.IntN(8) == 0 {
@@ -210,14 +208,14 @@ func (w *sessionWorld) resume(where string) {
 	m.size = len(m.parts)
 	at := slices.Index(w.model, m)
 	w.model = slices.Delete(w.model, at, at+1)
-	if len(m.parts) > 0 { // Else it ends.
+	if len(m.parts) > 0 { // Otherwise the session is closed.
 		w.model = append(w.model, m)
 	}
 	w.busy = append(w.busy, &busyFetch{f, m})
 	w.compare(where, f, m)
 }
 
-// compare looks at what a resumed fetch asks for.
+// compare checks the partitions of a resumed fetch.
 func (w *sessionWorld) compare(where string, f *fetchAnswer, m *modelSession) {
 	var got []modelPart
 	for i := range f.parts {
@@ -246,8 +244,7 @@ func (w *sessionWorld) forget(q *wire.FetchRequest, byID bool) (keys []partKey) 
 	return keys
 }
 
-// finish answers a fetch that is under way. None of its partitions gave
-// records, so the order stays.
+// finish completes a fetch in progress. No partition returned records, so their order is unchanged.
 func (w *sessionWorld) finish(where string) {
 	if len(w.busy) == 0 {
 		return
@@ -307,9 +304,9 @@ func (w *sessionWorld) check(where string) {
 	}
 }
 
-// An incremental answer has what changed, a partition that gave records goes to
-// the end, and an error is told every time.
-func TestFetchSessionAnswers(t *testing.T) {
+// An incremental response has only the changed partitions, and repeats errors. A partition that returned records
+// moves to the end.
+func TestIncrementalFetchResponses(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 3)
 	c := n.dial()
@@ -356,8 +353,8 @@ func TestFetchSessionAnswers(t *testing.T) {
 	}, 2, 1)
 }
 
-// Sessions that nobody has used for an hour keep everybody out.
-func TestSessionsGiveWay(t *testing.T) {
+// Sessions that have been unused for an hour must not keep new ones out of the cache.
+func TestIdleFetchSessionsAreEvicted(t *testing.T) {
 	now := time.Unix(1000, 0)
 	s := newSessions(1000, func() time.Time { return now })
 	for i := range 10 {

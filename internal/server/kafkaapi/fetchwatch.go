@@ -74,7 +74,7 @@ func (s *spot) Wake() {
 	}
 }
 
-// want has the next look include a partition.
+// want includes a partition in the next read.
 func (w *watch) want(c *cachedPart) {
 	w.mu.Lock()
 	w.wantLocked(c)

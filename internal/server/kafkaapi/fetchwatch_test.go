@@ -16,9 +16,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A follower's session names what has changed only, and is woken by whatever happens at
-// any of its partitions, whenever that is: nothing waits for the end of a long poll.
-func TestFollowerIsWoken(t *testing.T) {
+// A follower's incremental fetch is woken by a change to any partition of its session, whenever that happens.
+// Nothing waits for the end of a long poll.
+func TestFollowerFetchWakesOnAnyChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.api.opts.Cluster = struct{ Cluster }{}
@@ -60,7 +60,7 @@ func TestFollowerIsWoken(t *testing.T) {
 						for rest := p.Records; len(rest) > 0; {
 							b, tail, err := record.Next(rest)
 							if err != nil {
-								break // Cut.
+								break // The last batch is partial.
 							}
 							if b.BaseOffset() != model.Offset(ends[p.PartitionIndex]) {
 								t.Errorf("t-%d: offset %d, want %d", p.PartitionIndex, b.BaseOffset(), ends[p.PartitionIndex])
@@ -94,7 +94,7 @@ func TestFollowerIsWoken(t *testing.T) {
 			some.Wait()
 			synctest.Wait()
 			if got := copied.Load(); got != sent {
-				t.Fatalf("%d records of %d have come without waiting", got, sent)
+				t.Fatalf("%d records of %d arrived without waiting for the long poll", got, sent)
 			}
 		}
 		stop.Store(true)
@@ -103,9 +103,9 @@ func TestFollowerIsWoken(t *testing.T) {
 	})
 }
 
-// A follower that has not heard that a topic is deleted is told so once. Its next fetch
-// waits: it would else ask without a pause.
-func TestFollowerOfNothingWaits(t *testing.T) {
+// A follower that has not learned of a topic's deletion gets the error once. Its next fetch waits, because it would
+// otherwise fetch in a tight loop.
+func TestFollowerOfDeletedTopicDoesNotSpin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.api.opts.Cluster = struct{ Cluster }{}
@@ -131,13 +131,13 @@ func TestFollowerOfNothingWaits(t *testing.T) {
 	})
 }
 
-// followed is a node of which another one copies a topic, in a fetch session.
+// followed is a leader from which a follower replicates a topic in a fetch session.
 type followed struct {
 	*node
 	client *client
 	topic  *metadata.Topic
 	fetch  *wire.FetchRequest
-	// committed and start are how far the leader said that the first partition is.
+	// committed and start are the first partition's high watermark and log start offset, as last reported.
 	committed, start int64
 }
 
@@ -154,7 +154,7 @@ func newFollowed(t testing.TB, parts int32) *followed {
 	return f
 }
 
-// inSync says who is, of three replicas: the partitions hear it before all others do.
+// inSync sets the ISR of the three replicas. The partitions learn of it before the metadata image does.
 func (f *followed) inSync(nodes []model.NodeID, meanwhile func()) {
 	var records []metadata.Record
 	for i := range f.topic.Partitions {
@@ -183,7 +183,7 @@ func (f *followed) want(index int32, from int64) {
 	p.Partition, p.CurrentLeaderEpoch, p.PartitionMaxBytes, p.FetchOffset = index, 1, 1<<20, from
 }
 
-// poll asks once, and names in the next fetch what has brought records.
+// poll fetches once, and lists the partitions that returned records in the next fetch.
 func (f *followed) poll() {
 	r := ask[*wire.FetchResponse](f.client, f.fetch, 17)
 	if r.ErrorCode != 0 || r.SessionID == 0 {
@@ -202,9 +202,9 @@ func (f *followed) poll() {
 	}
 }
 
-// What a follower's fetch looks at is what has changed, and hardly anything when nothing
-// has. What hurries nobody is told soon all the same.
-func TestFollowerAtRest(t *testing.T) {
+// A follower's fetch reads only the partitions that have changed, and almost none when idle. Updates that are not
+// urgent still arrive soon.
+func TestIdleFollowerFetchSkipsPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const parts = 1000
 		f := newFollowed(t, parts)
@@ -251,13 +251,13 @@ func TestFollowerAtRest(t *testing.T) {
 		})
 		poll(10)
 		if _, ok := x.ProposeISRChange(time.Now()); !ok {
-			t.Error("a follower that has everything is not let in: the leader does not hear it")
+			t.Error("a follower that has everything does not join the ISR: the leader ignores its fetches")
 		}
 	})
 }
 
-// A follower hears soon where the leader's log starts, whoever has deleted what was before.
-func TestFollowerHearsOfStart(t *testing.T) {
+// A follower soon learns the leader's log start offset, whatever advanced it.
+func TestFollowerLearnsLogStartOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollowed(t, 100)
 		x := f.parts[model.Partition{Topic: "t", Index: 0}]
@@ -300,9 +300,8 @@ func TestFollowerHearsOfStart(t *testing.T) {
 	})
 }
 
-// BenchmarkFollowerAtRest is what a second of fetches costs that copy partitions of one
-// node, of which nothing changes.
-func BenchmarkFollowerAtRest(b *testing.B) {
+// BenchmarkIdleFollower measures one second of a follower's fetches while no partition changes.
+func BenchmarkIdleFollower(b *testing.B) {
 	f := newFollowed(b, 3333)
 	f.fetch.MaxWaitMs = 0
 	now := time.Now()

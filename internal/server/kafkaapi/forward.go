@@ -55,7 +55,7 @@ func decided[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(
 	return decidedUnless(func(*session, *call, Q) wire.Response { return nil }, serve)
 }
 
-// decidedUnless is decided with a check, refuse, that only the receiving node can make.
+// decidedUnless is onController with a check, refuse, that only the receiving node can make.
 func decidedUnless[Q wire.Request](refuse, serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
@@ -115,7 +115,7 @@ func (s *session) forwarded(request []byte, patience time.Duration) (answer []by
 	return e.ResponseData, true
 }
 
-// forwardOwn is forwarded for a request that this node built on its client's behalf.
+// forwardOwn is runOnController for a request that this node built on its client's behalf.
 func (s *session) forwardOwn(h wire.RequestHeader, q wire.Request, patience time.Duration) (wire.Response, bool) {
 	request, err := wire.AppendRequest(nil, h, q)
 	if err != nil {

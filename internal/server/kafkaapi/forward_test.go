@@ -8,14 +8,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// lateStatus is a controller whose status has no change yet.
+// lateStatus is a controller whose quorum status does not show the change yet.
 type lateStatus struct{ Cluster }
 
 func (lateStatus) Leads() bool           { return true }
 func (lateStatus) Status() quorum.Status { return quorum.Status{Leader: 1} }
 
-// A node that has forwarded a change is told to catch up with it.
-func TestCommittedHasWhatWasAnswered(t *testing.T) {
+// A node that has forwarded a change is told to catch up to an offset that includes it.
+func TestForwardingNodeCatchesUpWithChange(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	n.api.opts.Cluster = lateStatus{}

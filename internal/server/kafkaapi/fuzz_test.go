@@ -12,13 +12,13 @@ import (
 )
 
 // maxFuzzAlloc bounds what one request may allocate: a few hundred bytes for
-// each of its own (an entry of an answer is larger than one of a request), and
+// each of its own (an entry of a response is larger than one of a request), and
 // what any request costs, documentation of all configs included.
 func maxFuzzAlloc(frame int) uint64 { return uint64(frame)*1024 + 4<<20 }
 
-// FuzzHandle gives a small broker one request: it answers, hangs up or, for
-// acks=0, is silent, and the next request is answered or the connection is
-// closed. Nothing panics, and memory is bounded by the request.
+// FuzzHandle sends one request to a small broker, which must respond, close the connection or, for acks=0, stay
+// silent. The next request must get a response unless the connection is closed. Nothing may panic, and memory is
+// bounded by the request's size.
 func FuzzHandle(f *testing.F) {
 	for _, op := range operations() {
 		api, _ := wire.LookupAPI(op.key)
@@ -28,8 +28,8 @@ func FuzzHandle(f *testing.F) {
 	}
 	f.Add([]byte{0, 0, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0xff, 0xff, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}) // Produce of a billion topics.
 	f.Add([]byte{0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff})                                     // Metadata of two billion.
-	f.Add([]byte{0, 18, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0})                                                         // ApiVersions of the future.
-	f.Add([]byte{0, 18, 0xff, 0xff, 0, 0, 0, 1, 0xff, 0xff})                                                      // And of no time.
+	f.Add([]byte{0, 18, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0})                                                         // ApiVersions with a future version.
+	f.Add([]byte{0, 18, 0xff, 0xff, 0, 0, 0, 1, 0xff, 0xff})                                                      // And with a negative version.
 	f.Add([]byte{0, 75, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 1, 0, 0, 0, 0, 1, 1, 'a', 0xff, 0xff, 0xff, 0xff})
 	n := newNode(f, "durability=os", "num.partitions=2")
 	n.maxPartitions = 100
@@ -60,10 +60,10 @@ func FuzzHandle(f *testing.F) {
 	})
 }
 
-// probe is a request whose answer begins with "last".
+// probe is a request whose response begins with "last".
 var probe = []byte{0, 0, 0, 10, 0, 18, 0, 0, 'l', 'a', 's', 't', 0xff, 0xff}
 
-// hurry makes a fetch wait for nothing.
+// hurry sets a fetch's maximum wait to zero.
 func hurry(frame []byte) {
 	r := wire.NewReader(frame)
 	h, err := wire.ReadRequestHeader(r)
@@ -79,7 +79,7 @@ func hurry(frame []byte) {
 	}
 }
 
-// seedRequest is a request that does something.
+// seedRequest returns a request that has an effect.
 func seedRequest(t testing.TB, api wire.API, version int16) []byte {
 	t.Helper()
 	req := api.NewRequest()
@@ -127,8 +127,8 @@ func seedRequest(t testing.TB, api wire.API, version int16) []byte {
 	return b[wire.FrameSizeBytes:]
 }
 
-// What KIP-511 takes for a client's name and version.
-func TestSoftwareName(t *testing.T) {
+// Client software names and versions are validated as in KIP-511.
+func TestClientSoftwareNameValidation(t *testing.T) {
 	f := func(name string, want bool) {
 		t.Helper()
 		if got := softwareName.MatchString(name); got != want {

@@ -28,8 +28,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// node is a broker in memory: an image, partitions on a disk that is none, and
-// connections that are pipes.
+// node is an in-memory broker: a metadata image, partitions on an in-memory file system, and pipes as connections.
 type node struct {
 	t      testing.TB
 	fs     *vfs.Mem
@@ -39,12 +38,11 @@ type node struct {
 	ran    sync.WaitGroup
 	// maxPartitions bounds what requests may create.
 	maxPartitions int
-	// slow and slowLog are how many nanoseconds finding a partition, and changing
-	// the metadata log, take.
+	// slow and slowLog are the nanoseconds that a partition lookup and a metadata change take.
 	slow, slowLog atomic.Int64
 	// found counts how often a partition was looked for.
 	found atomic.Int64
-	// behind is the image that the node acts on, if that is not the newest.
+	// behind, if set, is an older image that the node has applied.
 	behind atomic.Pointer[metadata.Image]
 
 	mu      sync.Mutex
@@ -135,7 +133,7 @@ func (n *node) change(decide func(*metadata.Image) ([]metadata.Record, error)) {
 	}
 }
 
-// openLocked opens the partitions that are new, and retires those that went.
+// openLocked opens new partitions and retires deleted ones.
 func (n *node) openLocked() {
 	image := n.tracker.Image()
 	wanted := map[model.Partition]bool{}
@@ -305,7 +303,7 @@ func (c *client) write(req wire.Request, version int16) {
 	}
 }
 
-// frame reads one answer, or nothing if the connection ended.
+// frame reads one response, or nothing if the connection ended.
 func (c *client) frame() []byte {
 	size := make([]byte, wire.FrameSizeBytes)
 	if _, err := io.ReadFull(c.conn, size); err != nil {
@@ -318,7 +316,7 @@ func (c *client) frame() []byte {
 	return b
 }
 
-// decode reads the answer to a request.
+// decode reads the response to a request.
 func decode[R wire.Response](t testing.TB, frame []byte, version int16) R {
 	t.Helper()
 	var key wire.Key
@@ -336,7 +334,7 @@ func decode[R wire.Response](t testing.TB, frame []byte, version int16) R {
 	return resp
 }
 
-// ask sends a request and returns its answer.
+// ask sends a request and returns its response.
 func ask[R wire.Response](c *client, req wire.Request, version int16) R {
 	c.t.Helper()
 	c.write(req, version)

@@ -100,7 +100,7 @@ func dependsOnEnd(timestamp int64) bool {
 	return timestamp >= 0 || timestamp == latestOffset || timestamp == maxTimestampOffset
 }
 
-// mention is a partition of a request: the place of its topic, and its number.
+// mention identifies a partition of a request by its topic's index and its number.
 type mention struct{ topic, index int32 }
 
 // answered replaces the count of a partition that is already in the response.
@@ -194,7 +194,7 @@ func timestampAllowed(t int64, version int16) bool {
 	return t >= earliestPendingOffset
 }
 
-// found is an offset with what ListOffsets tells of it.
+// found is the result of a ListOffsets lookup.
 type found struct {
 	offset    model.Offset
 	timestamp int64

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Topics that are named twice are answered once, by name and by id.
+// A topic that is requested twice, by name or by ID, is returned once.
 func TestMetadataMergesDuplicates(t *testing.T) {
 	n := newNode(t, "durability=os")
 	id := n.topic("t", 1).ID

@@ -67,7 +67,7 @@ type produceScratch struct {
 	found   []*metadata.Topic // Indexed like topics; nil for an unknown topic.
 	denied  []bool            // Indexed like topics.
 	parts   places[partKey]
-	// transactional means that some batch is transactional. nameless means that this is not allowed, because the
+	// transactional means that some batch is transactional. txnDenied means that this is not allowed, because the
 	// transactional ID is missing or the client is not authorized for it.
 	transactional, nameless bool
 	verdicts                verdicts // Nil without a transaction.

@@ -12,10 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Answers to produce requests are used again: parked, committed, timed out and
-// cancelled ones follow each other on one connection and tell of their own
-// batches only. Run it with -race.
-func TestProduceAnswersAreReused(t *testing.T) {
+// Response objects are reused. Parked, committed, timed-out and canceled responses follow each other on one
+// connection, and each must report only its own batches. Run it with -race.
+func TestProduceResponsesAreReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=fsync")
 		n.topic("t", 4)
@@ -25,7 +24,7 @@ func TestProduceAnswersAreReused(t *testing.T) {
 			inFlight := 1 + round%5
 			for i := range inFlight {
 				q := produce("t", 0, -1, batch(t, record.BuilderOptions{}, fmt.Sprint(round, i)))
-				if i%2 == 1 { // Some answers are larger, and one of their partitions does not exist.
+				if i%2 == 1 { // Some responses are larger, and one of their partitions does not exist.
 					q.TopicData[0].PartitionData = append(q.TopicData[0].PartitionData, wire.ProduceRequestPartitionProduceData{
 						Index: 9, Records: batch(t, record.BuilderOptions{}, "lost"),
 					})
@@ -57,8 +56,7 @@ func TestProduceAnswersAreReused(t *testing.T) {
 	})
 }
 
-// Other replicas have as long as the client says.
-func TestProduceWaitsForOthers(t *testing.T) {
+func TestProduceWaitsForFollowersUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=fsync")
 		n.topic("t", 1)
@@ -83,8 +81,8 @@ func TestProduceWaitsForOthers(t *testing.T) {
 	})
 }
 
-// A connection that ends leaves nothing behind in the partitions it waits at.
-func TestProduceIsCancelled(t *testing.T) {
+// A closed connection leaves no waiters in the partitions.
+func TestClosedConnectionCancelsProduce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=fsync")
 		n.topic("t", 1)
@@ -99,7 +97,7 @@ func TestProduceIsCancelled(t *testing.T) {
 			synctest.Wait()
 			c.conn.Close()
 			synctest.Wait()
-			n.sync(model.Partition{Topic: "t", Index: 0}) // Wakes nobody.
+			n.sync(model.Partition{Topic: "t", Index: 0}) // No waiter is left to wake.
 		}
 		c := n.dial()
 		if p := ask[*wire.FetchResponse](c, fetch("t", 0), 12).Responses[0].Partitions[0]; p.HighWatermark != 100 {
@@ -108,7 +106,7 @@ func TestProduceIsCancelled(t *testing.T) {
 	})
 }
 
-// acks=0: no answer, and a closed connection where something is wrong.
+// With acks=0 there is no response, and an error closes the connection.
 func TestProduceWithoutAcks(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 1)
@@ -123,8 +121,8 @@ func TestProduceWithoutAcks(t *testing.T) {
 	}
 }
 
-// Of a partition that a request names twice the last batch counts, under one
-// answer; of a topic, all partitions come together.
+// If a request names a partition twice, the last batch applies and there is one result. The partitions of a topic
+// are grouped together.
 func TestProduceMergesDuplicates(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 40)

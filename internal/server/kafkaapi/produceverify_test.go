@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// busyCoordinator has a transaction to end first.
+// busyCoordinator is still completing the previous transaction.
 type busyCoordinator struct {
 	until time.Time
 	asked []time.Duration // Before until.
@@ -29,9 +29,9 @@ func (b *busyCoordinator) Submit(_ int32, _ any, done coordinator.Done) error {
 	return nil
 }
 
-// TestAddPatience: a write that adds its partition waits for the end of the
-// transaction before, as long as it is told to; one that does not is refused.
-func TestAddPatience(t *testing.T) {
+// A write that implicitly adds its partition retries until the previous transaction has ended, within the
+// configured time. Other writes are rejected at once.
+func TestAddPartitionRetrySettings(t *testing.T) {
 	for _, x := range []struct {
 		name    string
 		version int16
@@ -44,7 +44,7 @@ func TestAddPatience(t *testing.T) {
 		{name: "short", version: 12, busy: 6 * time.Millisecond, took: 7 * time.Millisecond, tries: 4},                               // 1, 2, 4
 		{name: "longer", version: 12, busy: 60 * time.Millisecond, took: 71 * time.Millisecond, tries: 8},                            // … 8, 16, 20, 20
 		{name: "too long", version: 12, busy: time.Second, took: 91 * time.Millisecond, code: wire.ConcurrentTransactions, tries: 9}, // … 20
-		// A client that adds partitions itself has begun too early.
+		// A client that adds partitions explicitly has started too early.
 		{name: "an old client", version: 11, busy: time.Second, code: wire.NotEnoughReplicas, tries: 1},
 		{
 			name: "small steps", version: 12, busy: 10 * time.Millisecond, options: []string{"add.partitions.to.txn.retry.backoff.ms=2"},

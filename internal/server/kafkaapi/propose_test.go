@@ -8,8 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Of two who delete a topic at once, only one is told that he did.
-func TestDeletedOnce(t *testing.T) {
+func TestConcurrentTopicDeletionSucceedsOnce(t *testing.T) {
 	for _, second := range []struct {
 		byName bool
 		want   wire.ErrorCode
@@ -34,8 +33,9 @@ func TestDeletedOnce(t *testing.T) {
 	}
 }
 
-// A controller that has just taken over knows what was decided, though it does not act on it yet.
-func TestDecidedBeforeActedOn(t *testing.T) {
+// A controller that has just taken over responds from the committed metadata, even before it has applied that to
+// its replicas.
+func TestNewControllerSeesUnappliedMetadata(t *testing.T) {
 	n := newNode(t, "durability=os")
 	before := n.Image()
 	n.topic("t", 1)

@@ -84,7 +84,7 @@ type APIStats struct {
 	Received                  uint64
 	RequestBytes, AnswerBytes uint64
 	Parked                    int64 // Received and not answered yet.
-	// Whole is the time from reading a request to its response. Worked excludes waits for an fsync, a timeout or
+	// Total is the time from reading a request to its response. Processing excludes waits for an fsync, a timeout or
 	// other requests. Waited is the remainder, for delayed responses only.
 	Whole, Worked, Waited histogram.Counts
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tally is what the counters say, in words.
+// tally formats the counters.
 func (n *node) tally() map[string]uint64 {
 	out := map[string]uint64{}
 	n.api.Stats().Errors(func(k wire.Key, e wire.ErrorCode, count uint64) {
@@ -24,15 +24,14 @@ func (n *node) tally() map[string]uint64 {
 	return out
 }
 
-// Every error that is answered is counted, by its API and code, whoever found
-// it.
+// Every returned error is counted by API and error code, wherever it arose.
 func TestErrorsAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=fsync")
 		n.topic("t", 1)
 		c := n.dial()
 		ask[*wire.ProduceResponse](c, produce("missing", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
-		ask[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9) // Nobody syncs.
+		ask[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9) // The batch is never synced.
 		ask[*wire.FetchResponse](c, fetch("missing", 0, 1), 11)
 		q := fetch("t", 0)
 		q.SessionID, q.SessionEpoch = 99, 5
@@ -55,8 +54,7 @@ func TestErrorsAreCounted(t *testing.T) {
 	})
 }
 
-// Times are told apart: the whole, the work, and the wait of those that waited;
-// and what is not answered yet.
+// Total, processing and waiting time are recorded separately, and pending requests are counted.
 func TestTimesAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=fsync")
@@ -110,8 +108,7 @@ func TestTimesAreCounted(t *testing.T) {
 	})
 }
 
-// Requests of APIs that there are not are counted as no other's.
-func TestStrangeKeysAreNobodys(t *testing.T) {
+func TestUnknownAPIKeysAreNotMiscounted(t *testing.T) {
 	var s Stats
 	for _, k := range []wire.Key{-32768, -1, tallies, tallies + wire.MetadataKey, 32767} {
 		s.received(k, 10)
@@ -126,9 +123,9 @@ func TestStrangeKeysAreNobodys(t *testing.T) {
 	})
 }
 
-// Errors of which one is worth an alert are shown before there is one: who looks
-// at how they rise would miss the first.
-func TestGraveErrorsBeginAtZero(t *testing.T) {
+// Errors that warrant an alert are exported at zero, because an alert on their rate would otherwise miss the first
+// one.
+func TestCriticalErrorCountersStartAtZero(t *testing.T) {
 	var s Stats
 	found := map[string]bool{}
 	s.Errors(func(k wire.Key, e wire.ErrorCode, n uint64) {

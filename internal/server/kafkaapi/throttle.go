@@ -185,7 +185,7 @@ func (c *call) tell(r wire.Response) {
 	}
 }
 
-// toldIn reads what tell wrote on another node.
+// toldIn reads what setThrottleTime wrote on another node.
 func toldIn(r wire.Response) time.Duration {
 	if f := reflect.ValueOf(r).Elem().FieldByName("ThrottleTimeMs"); f.IsValid() {
 		return time.Duration(f.Int()) * time.Millisecond

@@ -22,7 +22,7 @@ func (n *node) limit(kind quota.Kind, v float64) {
 	})
 }
 
-// frameBytes is what a request counts.
+// frameBytes returns the size that a request is charged.
 func frameBytes(t *testing.T, q wire.Request, version int16) float64 {
 	t.Helper()
 	b, err := wire.AppendRequest(nil, wire.RequestHeader{Version: version, CorrelationID: 1, ClientID: new("test")}, q)
@@ -39,8 +39,8 @@ func elapsed(f func()) time.Duration {
 	return time.Since(began)
 }
 
-// A producer above its quota is answered at once and told how long to wait; its
-// next request is served when the time is over. Others do not notice.
+// A producer above its quota gets its response at once with a throttle time, and its next request is served after
+// that time. Other clients are unaffected.
 func TestProduceQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
@@ -74,8 +74,8 @@ func TestProduceQuota(t *testing.T) {
 	})
 }
 
-// Who asks for no answer is muted all the same.
-func TestProduceQuotaWithoutAnswer(t *testing.T) {
+// A producer with acks=0 is muted too.
+func TestProduceQuotaWithoutAcks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
@@ -91,8 +91,7 @@ func TestProduceQuotaWithoutAnswer(t *testing.T) {
 	})
 }
 
-// A fetch that would be above the quota gets nothing, now; after its time it
-// gets all.
+// A fetch that would exceed the quota gets an empty response at once, and all records after the throttle time.
 func TestFetchQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
@@ -126,8 +125,8 @@ func TestFetchQuota(t *testing.T) {
 	})
 }
 
-// A session does not begin with an answer of nothing; one that has begun goes
-// on, and what was not given is given later.
+// A throttled response does not create a fetch session. An existing session continues, and the withheld records are
+// sent later.
 func TestFetchQuotaInSessions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
@@ -153,18 +152,17 @@ func TestFetchQuotaInSessions(t *testing.T) {
 		more.SessionEpoch = 2
 		r = ask[*wire.FetchResponse](c, more, 12)
 		if r.ThrottleTimeMs != 0 || len(r.Responses) != 1 || r.ErrorCode != 0 {
-			t.Errorf("the session lost its way: %+v", r)
+			t.Errorf("the fetch session is broken: %+v", r)
 		}
 		r = ask[*wire.FetchResponse](c, q, 12)
 		if r.SessionID != 0 || r.ThrottleTimeMs == 0 || n.api.FetchSessions() != 1 {
-			t.Errorf("session %d began with nothing, of %d", r.SessionID, n.api.FetchSessions())
+			t.Errorf("session %d was created by an empty response, of %d", r.SessionID, n.api.FetchSessions())
 		}
 	})
 }
 
-// No fetch is given more than the quota lets pass at once: more would never
-// pass.
-func TestFetchQuotaBoundsAnswers(t *testing.T) {
+// No response is larger than the quota allows at once, because such a response could never be sent.
+func TestFetchQuotaLimitsResponseSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
@@ -185,8 +183,7 @@ func TestFetchQuotaBoundsAnswers(t *testing.T) {
 	})
 }
 
-// Time that the node spends for a client counts, of any request; the wait is
-// one second at most.
+// The processing time of any request counts toward the quota, and the throttle time is at most one second.
 func TestRequestQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
@@ -216,9 +213,8 @@ func TestRequestQuota(t *testing.T) {
 	})
 }
 
-// Waiting is not working: neither for a sync, nor for more records, nor for the
-// metadata log.
-func TestRequestQuotaForgivesWaits(t *testing.T) {
+// Waiting for a sync, for records or for the metadata log does not count as processing time.
+func TestRequestQuotaExcludesWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=fsync")
 		n.topic("t", 1)
@@ -256,9 +252,9 @@ func (s *slowCoordinator) Submit(_ int32, _ any, done coordinator.Done) error {
 	return nil
 }
 
-// Nor is waiting for a coordinator: a member of a group waits for the others. A
-// client that leaves meanwhile does not stay among those that wait.
-func TestRequestQuotaForgivesCoordinators(t *testing.T) {
+// Waiting for a coordinator, as a group member does for the others, does not count either. A client that
+// disconnects meanwhile is no longer counted as waiting.
+func TestRequestQuotaExcludesCoordinatorWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.topic("__consumer_offsets", 1)
@@ -295,9 +291,9 @@ func TestRequestQuotaForgivesCoordinators(t *testing.T) {
 	})
 }
 
-// Nor is the wait of a transaction's first batch for the transaction's
-// coordinator, though the request is not parked meanwhile.
-func TestRequestQuotaForgivesVerification(t *testing.T) {
+// Waiting for the verification of a transaction's first batch does not count, although the request is not parked
+// meanwhile.
+func TestRequestQuotaExcludesVerification(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("__transaction_state", 1)
@@ -335,8 +331,7 @@ func deleteTopics(names ...string) *wire.DeleteTopicsRequest {
 	return q
 }
 
-// From some version on changes above the quota are refused, before they are
-// done and made up for.
+// Newer API versions reject changes above the quota. Older ones apply them and throttle the client afterwards.
 func TestMutationQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
@@ -397,9 +392,8 @@ func TestMutationQuota(t *testing.T) {
 	})
 }
 
-// Every answer that has a place for it can tell how long to wait, in every
-// version.
-func TestEveryAnswerTells(t *testing.T) {
+// Every response with a throttle time field gets it set, in every version.
+func TestEveryResponseCarriesThrottleTime(t *testing.T) {
 	for _, op := range operations() {
 		for v := op.min; v <= op.max; v++ {
 			api, _ := wire.LookupAPI(op.key)
@@ -418,19 +412,19 @@ func TestEveryAnswerTells(t *testing.T) {
 				t.Errorf("%s, version %d: %v", op.key, v, err)
 			}
 			if v == op.max && !told(again) {
-				t.Errorf("%s does not tell", op.key)
+				t.Errorf("%s lacks the throttle time", op.key)
 			}
 		}
 	}
 }
 
-// told reports whether an answer has 1234 ms in it, or no place for them.
+// told reports whether a response has a throttle time of 1234 ms, or no field for it.
 func told(r wire.Response) bool {
 	f := reflect.ValueOf(r).Elem().FieldByName("ThrottleTimeMs")
 	return !f.IsValid() || f.Int() == 1234
 }
 
-// Without quotas nothing is allocated, and next to nothing done.
+// Without quotas the checks allocate nothing.
 func TestNoQuotaCostsNothing(t *testing.T) {
 	n := newNode(t)
 	s := &session{API: n.api}
@@ -441,7 +435,7 @@ func TestNoQuotaCostsNothing(t *testing.T) {
 	}
 }
 
-// quotaChecks are those that a Produce meets.
+// quotaChecks runs the quota checks of a Produce request.
 func (s *session) quotaChecks(c *call, now time.Time) {
 	s.chargeProduce(c)
 	s.named(c.client)
@@ -460,8 +454,7 @@ func BenchmarkNoQuota(b *testing.B) {
 	}
 }
 
-// Quotas of consumers, such as that of each user, make no follower's answers smaller.
-func TestFollowerHasNoQuota(t *testing.T) {
+func TestClientQuotasDoNotLimitFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFollowed(t, 1)
 		f.limit(quota.Fetch, 1)

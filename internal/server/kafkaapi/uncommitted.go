@@ -44,7 +44,7 @@ func addUncommitted(all []uncommitted, replica *partition.Partition, below model
 // bell signals that a partition may have reached the awaited offset.
 type bell chan struct{}
 
-// Wake rings. See [partition.Waker].
+// Wake signals the channel. See [partition.Waker].
 func (b bell) Wake() {
 	select {
 	case b <- struct{}{}:

@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The queue of a listener is as long as it is told, which Linux shows.
+// The listen backlog has the configured length, which Linux exposes.
 func TestBacklog(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -34,8 +34,7 @@ func TestBacklog(t *testing.T) {
 	c.Close()
 }
 
-// backlog is the most connections that may wait: for a socket that listens,
-// TCP_INFO has it in the field of packets acknowledged selectively.
+// backlog returns a listening socket's backlog, which TCP_INFO reports in tcpi_sacked.
 func backlog(t *testing.T, l net.Listener) (most uint32) {
 	t.Helper()
 	raw, err := l.(*net.TCPListener).SyscallConn()

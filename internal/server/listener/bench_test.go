@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Many small requests in flight on one loopback connection: what a request
-// costs besides its meaning. The client's half is in the time too.
+// BenchmarkPipelined measures the per-request overhead with many small requests in flight on one loopback
+// connection, including the client's share.
 func BenchmarkPipelined(b *testing.B) {
 	f := func(inFlight, size int) {
 		b.Run(fmt.Sprintf("inflight=%d/bytes=%d", inFlight, size), func(b *testing.B) { benchmarkPipelined(b, inFlight, size) })
@@ -68,7 +68,7 @@ func benchmarkPipelined(b *testing.B, inFlight, size int) {
 		}
 		w.Flush()
 		read()
-		for got++; answers.Buffered() >= len(answer); got++ {
+		for got++; responses.Buffered() >= len(answer); got++ {
 			read()
 		}
 	}

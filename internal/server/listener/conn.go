@@ -13,11 +13,11 @@ import (
 )
 
 // Limits of what one connection may have outstanding. A client that sends
-// requests without reading answers is not read further.
+// requests without reading responses is not read further.
 const (
 	maxQueued      = 256     // Queued responses. Java clients have five requests in flight, kcat up to a few hundred.
 	maxQueuedBytes = 4 << 20 // Bytes of responses that are built but not yet sent.
-	maxFree        = 64      // Answers kept for the next requests, each with a buffer of up to keptAnswer.
+	maxFree        = 64      // Responses kept for the next requests, each with a buffer of up to keptAnswer.
 )
 
 // Session is the per-connection state of the layer above. One goroutine calls Handle, in request order.
@@ -44,7 +44,7 @@ type Conn struct {
 	parked  atomic.Int32 // The number of parked responses.
 	hurried atomic.Bool  // The next request is waiting for the parked responses.
 	lane    Lane         // Of the last request. Used by the reader only.
-	unknown *time.Timer  // See Bound. Used by the reader only.
+	unknown *time.Timer  // See LimitUnauthenticated. Used by the reader only.
 
 	mu struct {
 		sync.Mutex
@@ -64,7 +64,7 @@ type Conn struct {
 	writeDeadline time.Time // Guarded by being in flush.
 
 	stopping atomic.Bool // The server stops: no further request is read.
-	dying    atomic.Bool // An answer is a Hangup: no further request is read.
+	dying    atomic.Bool // A response is a Hangup: no further request is read.
 }
 
 // RemoteAddr is the client's address.
@@ -74,7 +74,7 @@ func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 
 // Bound restricts an unauthenticated client until it is called again with zeros. Requests are limited to frame
-// bytes and use a separate memory pool, and the connection closes after patience regardless of activity. Call it
+// bytes and use a separate memory pool, and the connection closes after timeout regardless of activity. Call it
 // only while creating the session or from Handle.
 func (c *Conn) Bound(frame int, patience time.Duration) {
 	c.frames.max, c.frames.stranger = c.server.opts.MaxFrame, frame > 0 || patience > 0
@@ -133,7 +133,7 @@ func (c *Conn) read() error {
 	}
 }
 
-// write is the writer goroutine: it flushes when a parked answer was woken.
+// write is the writer goroutine: it flushes when a parked response was woken.
 func (c *Conn) write() {
 	for {
 		select {
@@ -251,7 +251,7 @@ func (c *Conn) flush() {
 	c.mu.Unlock()
 }
 
-// readyLocked counts the answers at the head of the queue that can go now; a
+// readyLocked counts the responses at the head of the queue that can go now; a
 // hangup is the last of its run.
 func (c *Conn) readyLocked() int {
 	for i, a := range c.mu.queue {
@@ -303,7 +303,7 @@ const joinUpTo = 4 << 10
 // the connection would retain.
 const maxJoined = 16 << 10
 
-// send writes a run of ready answers in as few calls as possible.
+// send writes a run of ready responses in as few calls as possible.
 func (c *Conn) send(run []*Answer) error {
 	began := time.Now()
 	c.armWrite(began)
@@ -366,7 +366,7 @@ func (c *Conn) sendJoined() error {
 	return err
 }
 
-// sendLarge writes what was joined so far and then an answer that has views or
+// sendLarge writes what was joined so far and then a response that has views or
 // is too long to copy.
 func (c *Conn) sendLarge(a *Answer) error {
 	at := 0
@@ -446,7 +446,7 @@ func (c *Conn) stopReading() {
 	c.mu.Unlock()
 }
 
-// busy reports whether answers are outstanding.
+// busy reports whether responses are outstanding.
 func (c *Conn) busy() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,9 +11,8 @@ import (
 	"time"
 )
 
-// When nearly all descriptors are taken a new connection is turned away, and one
-// comes in when there are others again.
-func TestDescriptorsAreKept(t *testing.T) {
+// A new connection is rejected when nearly all file descriptors are in use, and accepted once some are free again.
+func TestDescriptorsAreReservedForLogs(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +22,7 @@ func TestDescriptorsAreKept(t *testing.T) {
 		Budget: NewBudget(1 << 20), MaxFrame: 1 << 20, Open: func(*Conn) Session { return echo{} },
 		Dropped: func(_ net.Addr, err error) { dropped <- err },
 	})
-	// So many are open already that the next one is the last.
+	// Enough are open that the next descriptor is the last one allowed.
 	var files []*os.File
 	for range 20 {
 		f, err := os.Open(os.DevNull)

@@ -21,5 +21,5 @@
 // When the budget is exhausted, reading pauses and TCP applies backpressure. One frame at a time may exceed the
 // budget, so that partial frames cannot deadlock. Frames of up to smallFrame bytes have their own reserve, so that
 // heartbeats and fetches proceed while large produce requests wait. Unauthenticated clients share a separate small
-// budget: see [Conn.Bound].
+// budget: see [Conn.LimitUnauthenticated].
 package listener

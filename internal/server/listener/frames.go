@@ -51,7 +51,7 @@ type frames struct {
 	busy   func() bool // Reports whether responses are outstanding, in which case the connection is not idle.
 	flush  func()      // Sends what is ready: called before waiting for the budget.
 
-	stranger bool // See [Conn.Bound].
+	stranger bool // See [Conn.LimitUnauthenticated].
 
 	stopping *atomic.Bool // Set before a deadline in the past ends the wait.
 	muted    *mute

@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// FuzzFrames cuts any bytes, split at random, as slicing the whole would.
+// FuzzFrames checks that any bytes, delivered in random pieces, yield the same frames as slicing the whole input.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte{}, uint64(1))
 	f.Add([]byte{0, 0, 0}, uint64(2))
@@ -62,9 +62,8 @@ func FuzzFrames(f *testing.F) {
 	})
 }
 
-// A client that claims much and sends little costs what it sent, not what it
-// claimed.
-func TestClaimIsCheap(t *testing.T) {
+// A client that announces a large request and sends little costs only what it sent.
+func TestMemoryFollowsReceivedBytes(t *testing.T) {
 	const sent, claims = 1 << 20, 100 << 20
 	stream := append(binary.BigEndian.AppendUint32(nil, claims), make([]byte, sent)...)
 	var before, after runtime.MemStats
@@ -83,7 +82,7 @@ func TestClaimIsCheap(t *testing.T) {
 	}
 }
 
-// cut is what frames does, without buffers.
+// cut is a reference implementation of frames, without buffers.
 func cut(b []byte, maxFrame int) (frame, rest []byte, err error) {
 	if len(b) == 0 {
 		return nil, nil, io.EOF

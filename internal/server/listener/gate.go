@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/quota"
 )
 
-// Unlimited is a limit that nobody reaches.
+// Unlimited is a limit that is never reached.
 const Unlimited = 1<<31 - 1
 
 // Limits bound the connections of a node (KIP-402, KIP-612).
@@ -80,7 +80,7 @@ func (g *Gate) wakeLocked() {
 	g.mu.changed = make(chan struct{})
 }
 
-// verdict is what becomes of a connection.
+// verdict is the gate's decision on a connection.
 type verdict struct {
 	admitted bool
 	// wait delays closing a rejected connection, so that the client does not reconnect at once.

@@ -12,7 +12,7 @@ import (
 
 var usual = quota.Window{Samples: 11, Length: time.Second}
 
-// gated is a world whose gate has these limits, made in its bubble.
+// gated runs a test with a server whose gate has the given limits.
 func gated(t *testing.T, change func(*Limits), f func(t *testing.T, w *world, g *Gate)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
@@ -21,7 +21,7 @@ func gated(t *testing.T, change func(*Limits), f func(t *testing.T, w *world, g 
 		g := NewGate(usual, l)
 		inBubble(t, Options{Name: "PLAINTEXT", Gate: g}, func(t *testing.T, w *world) { f(t, w, g) })
 		if g.mu.total != 0 || len(g.mu.byAddress) != 0 || g.mu.byListener["PLAINTEXT"] != 0 {
-			t.Errorf("places were not given back: %d", g.mu.total)
+			t.Errorf("connection slots were not released: %d", g.mu.total)
 		}
 	})
 }
@@ -44,7 +44,7 @@ func (c *client) works() bool {
 	return slices.Equal(c.got(), []int{1})
 }
 
-// One connection too many waits until there is space; the next waits behind it.
+// A connection beyond the limit waits until there is room, and later ones queue behind it.
 func TestMaxConnections(t *testing.T) {
 	gated(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *world, _ *Gate) {
 		a, b, c := w.dial(), w.dialFrom("10.0.0.2"), w.dialFrom("10.0.0.3")
@@ -53,7 +53,7 @@ func TestMaxConnections(t *testing.T) {
 		}
 		a.Close()
 		if !c.works() {
-			t.Error("space, and nobody is let in")
+			t.Error("there is room, but no connection was admitted")
 		}
 		if n := w.server.Stats().Refused.Load(); n != 0 {
 			t.Errorf("%d refused", n)
@@ -74,8 +74,8 @@ func TestListenerMaxConnections(t *testing.T) {
 	})
 }
 
-// More of one address than it may have are closed at once.
-func TestPerAddress(t *testing.T) {
+// Connections beyond an address's limit are closed at once.
+func TestMaxConnectionsPerAddress(t *testing.T) {
 	limit := func(l *Limits) {
 		l.PerAddress, l.Overrides = 1, map[netip.Addr]int{netip.MustParseAddr("10.0.0.2"): 2, netip.MustParseAddr("10.0.0.3"): 0}
 	}
@@ -103,9 +103,8 @@ func TestPerAddress(t *testing.T) {
 	})
 }
 
-// Whoever lowers the limit has connections closed, idle ones first; whoever
-// raises it lets in who waits.
-func TestLimitsChange(t *testing.T) {
+// Lowering the limit closes connections, idle ones first. Raising it admits those that wait.
+func TestConnectionLimitsChange(t *testing.T) {
 	gated(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *world, g *Gate) {
 		busy, idle, waiting := w.dial(), w.dial(), w.dial()
 		busy.send(request(opPark, 7))
@@ -114,7 +113,7 @@ func TestLimitsChange(t *testing.T) {
 		l.Connections = 3
 		g.Update(l)
 		if !waiting.works() {
-			t.Error("the limit was raised, and nobody was let in")
+			t.Error("the limit was raised, but no connection was admitted")
 		}
 		l.Connections = 1
 		if n := w.server.Shed(g.Update(l)); n != 2 {
@@ -127,8 +126,8 @@ func TestLimitsChange(t *testing.T) {
 	})
 }
 
-// Connections that come too fast are accepted later, by the rates of the node
-// and of the listener, and never wait longer than a sample each.
+// Connections that exceed the rate of the node or the listener are accepted later, each delayed by at most one
+// sample.
 func TestConnectionRate(t *testing.T) {
 	f := func(change func(*Limits)) {
 		t.Helper()
@@ -156,9 +155,8 @@ func TestConnectionRate(t *testing.T) {
 	f(func(l *Limits) { l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {Unlimited, 2}} })
 }
 
-// An address that connects too fast is turned away after a while, and others do
-// not notice.
-func TestAddressRate(t *testing.T) {
+// An address that connects too fast is rejected after a delay, and other addresses are unaffected.
+func TestConnectionRatePerAddress(t *testing.T) {
 	limit := func(l *Limits) {
 		l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Everybody(): 1, quota.Named("10.0.0.9"): 100})
 		l.Rate = 3
@@ -188,14 +186,13 @@ func TestAddressRate(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if c := w.dialFrom("10.0.0.1"); !c.works() {
-			t.Error("refused for ever")
+			t.Error("still rejected after the throttle time")
 		}
 	})
 }
 
-// A flood that is turned away holds a bounded number of sockets, and none when
-// the server has stopped.
-func TestDelayedAreBounded(t *testing.T) {
+// A flood of rejected connections holds a bounded number of sockets, and none after the server has stopped.
+func TestDelayedClosesAreBounded(t *testing.T) {
 	limit := func(l *Limits) { l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Everybody(): 0.1}) }
 	gated(t, limit, func(t *testing.T, w *world, _ *Gate) {
 		var last *client
@@ -208,8 +205,7 @@ func TestDelayedAreBounded(t *testing.T) {
 	})
 }
 
-// A gate that lets nobody in lets the server stop.
-func TestStopAtTheGate(t *testing.T) {
+func TestStopWhileWaitingForConnectionLimit(t *testing.T) {
 	gated(t, func(l *Limits) { l.Connections = 0 }, func(t *testing.T, w *world, _ *Gate) {
 		if c := w.dial(); c.works() || c.closed() {
 			t.Error("served or closed")

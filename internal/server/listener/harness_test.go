@@ -20,17 +20,17 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// What a test's request asks for, in its first byte; four bytes of id follow.
+// The first byte of a test request selects an operation, and a four-byte ID follows.
 const (
-	opEcho   = 'e' // Answer at once.
-	opPark   = 'p' // Answer when the test says so.
-	opSkip   = 's' // No answer.
+	opEcho   = 'e' // Respond at once.
+	opPark   = 'p' // Respond when the test says so.
+	opSkip   = 's' // No response.
 	opHangup = 'h'
-	opViews  = 'v' // Answer at once, mostly from views.
-	opLarge  = 'l' // Answer at once with largeAnswer bytes.
+	opViews  = 'v' // Respond at once, mostly from views.
+	opLarge  = 'l' // Respond at once with largeAnswer bytes.
 	opHold   = 'b' // Handle waits for the test: the frame stays in use.
-	opMute   = 'm' // Answer at once, and mute the connection for muteFor.
-	opLogIn  = 'i' // Answer at once: the client is no stranger any more.
+	opMute   = 'm' // Respond at once, and mute the connection for muteFor.
+	opLogIn  = 'i' // Respond at once, and treat the client as authenticated.
 )
 
 const largeAnswer = 1 << 20
@@ -45,7 +45,7 @@ func request(op byte, id int, payload ...byte) []byte {
 	return append(b, payload...)
 }
 
-// answer is what comes back for a request frame: id, length and sum of what arrived.
+// response returns the expected response to a request frame: its ID, length and checksum.
 func answer(frame []byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, 12)
 	b = append(b, frame[1:5]...)
@@ -53,7 +53,7 @@ func answer(frame []byte) []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(frame))
 }
 
-// world is a server in a bubble and what its sessions met.
+// world is a server in a synctest bubble, with counters of what its sessions saw.
 type world struct {
 	t       *testing.T
 	server  *Server
@@ -64,7 +64,7 @@ type world struct {
 	views   counter // Opened and closed.
 	parks   counter // Parked and ended.
 	opens   counter // Sessions opened and closed.
-	viewErr error   // What views answer after their first half.
+	viewErr error   // The error that views return after their first half.
 
 	mu struct {
 		sync.Mutex
@@ -125,10 +125,10 @@ func inBubble(t *testing.T, opts Options, f func(t *testing.T, w *world)) {
 func (w *world) checkEnd() {
 	w.t.Helper()
 	w.views.check(w.t, "views")
-	w.parks.check(w.t, "parked answers")
+	w.parks.check(w.t, "parked responses")
 	w.opens.check(w.t, "sessions")
 	if n := w.budget.InUse() + w.budget.strangers.inUse(); n != 0 {
-		w.t.Errorf("%d bytes are charged and nobody is there", n)
+		w.t.Errorf("%d bytes are charged without any connection", n)
 	}
 	if n := w.server.Stats().Open.Load(); n != 0 {
 		w.t.Errorf("%d connections are open", n)
@@ -149,7 +149,7 @@ func (w *world) dropped() []error {
 	return append([]error(nil), w.mu.dropped...)
 }
 
-// take removes the i-th answer parked.
+// take removes the i-th response parked.
 func (w *world) take(i int) *parkedAnswer {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -204,7 +204,7 @@ func (s *session) Handle(frame []byte, a *Answer) {
 
 func (s *session) Close() { s.w.opens.ended.Add(1) }
 
-// sendInViews answers with every third byte in a view.
+// sendInViews responses with every third byte in a view.
 func (w *world) sendInViews(a *Answer, b []byte) {
 	out := a.Buffer()
 	for i, c := range b {
@@ -274,7 +274,7 @@ func (p *parkedAnswer) Cancel() { p.end() }
 
 func (p *parkedAnswer) end() {
 	if p.done.Swap(true) {
-		p.w.t.Error("a parked answer ended twice")
+		p.w.t.Error("a parked response ended twice")
 	}
 	p.w.parks.ended.Add(1)
 }
@@ -285,7 +285,7 @@ func (p *parkedAnswer) release() {
 }
 
 // client is the far end of a connection. What the server sends is read by a
-// goroutine as it comes, so that pipes do not block, unless the client is deaf.
+// goroutine as it comes, so that pipes do not block, unless the client never reads.
 type client struct {
 	net.Conn
 	t    *testing.T
@@ -316,7 +316,7 @@ func (w *world) dialFrom(ip string) *client {
 	return c
 }
 
-// deaf is a client that reads nothing.
+// deaf returns a client that never reads.
 func (w *world) deaf(ip string) *client {
 	w.t.Helper()
 	nc, err := w.l.dial(ip)

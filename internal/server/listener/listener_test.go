@@ -13,16 +13,16 @@ import (
 	"time"
 )
 
-// Whatever order parked answers are released in, and however the bytes are
-// split, answers come in the order of the requests, whole, and once.
-func TestOrder(t *testing.T) {
+// Responses arrive in request order, whole and once, in whatever order they complete and however the bytes are
+// split.
+func TestResponsesAreSentInRequestOrder(t *testing.T) {
 	for seed := range uint64(100) {
 		testOrder(t, Options{}, seed, false)
 	}
 }
 
-// The same with a client that dies on the way: everything is given back.
-func TestDeath(t *testing.T) {
+// The same with a client that disconnects midway: all resources are released.
+func TestDisconnectReleasesEverything(t *testing.T) {
 	for seed := range uint64(100) {
 		testOrder(t, Options{}, seed, true)
 	}
@@ -65,9 +65,9 @@ func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
 				break
 			}
 			if wr.IntN(3) == 0 {
-				p.a.Wake() // In vain: it is not ready.
+				p.a.Wake() // A spurious wakeup.
 			}
-			if wr.IntN(3) == 0 { // Late: the answer may be another's by now.
+			if wr.IntN(3) == 0 { // A late wakeup, when the Response may already have been reused.
 				old[wr.IntN(len(old))].a.Wake()
 			}
 			p.release()
@@ -79,7 +79,7 @@ func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
 		}
 		<-ended
 		if got := c.got(); !slices.Equal(got, want) {
-			t.Errorf("seed %d: answers %v, want %v", seed, got, want)
+			t.Errorf("seed %d: responses %v, want %v", seed, got, want)
 		}
 		if d := w.dropped(); len(d) > 0 {
 			t.Errorf("seed %d: dropped: %v", seed, d)
@@ -87,7 +87,7 @@ func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
 	})
 }
 
-// Frames around every border of the buffers arrive unharmed.
+// Frames with sizes around every buffer boundary arrive intact.
 func TestFrameSizes(t *testing.T) {
 	var sizes []int
 	for _, border := range []int{5, idleBuffer, smallFrame, busyBuffer, 1<<minClass + slack, 1<<(minClass+1) + slack} {
@@ -117,16 +117,15 @@ func TestFrameSizes(t *testing.T) {
 			}
 			synctest.Wait()
 			if c.mu.Lock(); !slices.Equal(c.in, want) {
-				t.Errorf("seed %d: the answers are not of the requests", seed)
+				t.Errorf("seed %d: the responses are not of the requests", seed)
 			}
 			c.mu.Unlock()
 		})
 	}
 }
 
-// A size that cannot be ends the connection, after what was asked before it is
-// answered.
-func TestBadSize(t *testing.T) {
+// An invalid size closes the connection, after the responses to earlier requests.
+func TestInvalidFrameSizeClosesConnection(t *testing.T) {
 	f := func(size int64) {
 		t.Helper()
 		inWorld(t, Options{MaxFrame: 1000}, func(t *testing.T, w *world) {
@@ -134,11 +133,11 @@ func TestBadSize(t *testing.T) {
 			bad := binary.BigEndian.AppendUint32(nil, uint32(size))
 			c.send(slices.Concat(request(opPark, 1), request(opEcho, 2), bad))
 			if c.closed() {
-				t.Errorf("%d: closed before the answers", size)
+				t.Errorf("%d: closed before the responses", size)
 			}
 			w.take(0).release()
 			if got := c.got(); !slices.Equal(got, []int{1, 2}) || !c.closed() {
-				t.Errorf("%d: answers %v, closed %v", size, got, c.closed())
+				t.Errorf("%d: responses %v, closed %v", size, got, c.closed())
 			}
 			if d := w.dropped(); len(d) != 1 || !errors.Is(d[0], errFrameSize) {
 				t.Errorf("%d: dropped %v", size, d)
@@ -151,7 +150,7 @@ func TestBadSize(t *testing.T) {
 	f(1<<31 - 1)
 }
 
-// A request of no bytes is the session's to refuse.
+// An empty frame is passed to the session, which decides whether to reject it.
 func TestEmptyFrame(t *testing.T) {
 	inWorld(t, Options{}, func(t *testing.T, w *world) {
 		c := w.dial()
@@ -162,7 +161,7 @@ func TestEmptyFrame(t *testing.T) {
 	})
 }
 
-// A hangup waits for the answers before it; nothing behind it is handled.
+// A hangup waits for earlier responses, and later requests are not handled.
 func TestHangup(t *testing.T) {
 	inWorld(t, Options{}, func(t *testing.T, w *world) {
 		c := w.dial()
@@ -180,8 +179,7 @@ func TestHangup(t *testing.T) {
 	})
 }
 
-// Small answers share writes.
-func TestCoalescing(t *testing.T) {
+func TestSmallResponsesShareWrites(t *testing.T) {
 	inWorld(t, Options{}, func(t *testing.T, w *world) {
 		c := w.dial()
 		var b []byte
@@ -190,17 +188,16 @@ func TestCoalescing(t *testing.T) {
 		}
 		c.send(b) // 2,700 bytes: one read.
 		if got := len(c.got()); got != 300 {
-			t.Errorf("%d answers", got)
+			t.Errorf("%d responses", got)
 		}
 		if n := w.l.writes.Load(); n > 3 { // One, and one each time that maxQueued is full.
-			t.Errorf("%d writes for 300 small answers", n)
+			t.Errorf("%d writes for 300 small responses", n)
 		}
 	})
 }
 
-// A client that reads nothing is not read for ever, and is closed when it has
-// not read for the idle time.
-func TestDeafClient(t *testing.T) {
+// The server stops reading from a client that reads no responses, and disconnects it after the idle timeout.
+func TestClientThatDoesNotReadIsPaused(t *testing.T) {
 	f := func(op byte, atMost int64) {
 		t.Helper()
 		inWorld(t, Options{Idle: time.Minute}, func(t *testing.T, w *world) {
@@ -221,10 +218,10 @@ func TestDeafClient(t *testing.T) {
 			if w.server.Stats().Open.Load() != 1 {
 				t.Errorf("%c: closed at once", op)
 			}
-			if op == opPark { // Not deaf, only asking much: waiting for it is no reason to close.
+			if op == opPark { // This client only has many pending requests, which is no reason to close.
 				time.Sleep(10 * time.Minute)
 				if w.server.Stats().Open.Load() != 1 {
-					t.Error("closed with answers due")
+					t.Error("closed with responses due")
 				}
 				over, cancel := context.WithCancel(t.Context())
 				cancel()
@@ -239,12 +236,11 @@ func TestDeafClient(t *testing.T) {
 	f(opPark, maxQueued)
 }
 
-// Frames larger than the budget pass alone; a spent budget stops large frames
-// and lets small ones pass.
-func TestBudgetPauses(t *testing.T) {
+// A frame larger than the budget is handled alone. An exhausted budget pauses large frames but not small ones.
+func TestExhaustedBudgetPausesLargeFrames(t *testing.T) {
 	inWorld(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *world) {
 		holder, large, small := w.dial(), w.dial(), w.dial()
-		holder.send(request(opHold, 1, make([]byte, 2<<20)...)) // More than all.
+		holder.send(request(opHold, 1, make([]byte, 2<<20)...)) // Larger than the whole budget.
 		sent := make(chan struct{})
 		go func() {
 			defer close(sent)
@@ -252,20 +248,20 @@ func TestBudgetPauses(t *testing.T) {
 		}()
 		small.send(request(opEcho, 3))
 		if got := small.got(); !slices.Equal(got, []int{3}) {
-			t.Errorf("small: answers %v", got)
+			t.Errorf("small: responses %v", got)
 		}
 		if got := large.got(); len(got) != 0 || w.handled.Load() != 2 {
-			t.Errorf("large: answers %v while the budget is spent", got)
+			t.Errorf("large: responses %v while the budget is spent", got)
 		}
 		close(w.hold)
 		<-sent
 		if got := large.got(); !slices.Equal(got, []int{2}) {
-			t.Errorf("large: answers %v", got)
+			t.Errorf("large: responses %v", got)
 		}
 	})
 }
 
-// Answers that are ready do not wait with the reader for the budget.
+// Ready responses are sent while the reader waits for the budget.
 func TestBudgetWaitFlushes(t *testing.T) {
 	inWorld(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *world) {
 		holder, c := w.dial(), w.dial()
@@ -284,7 +280,7 @@ func TestBudgetWaitFlushes(t *testing.T) {
 	})
 }
 
-// However many clients want however much, all are served.
+// All clients are served, however many there are and however large their requests.
 func TestBudgetNeverDeadlocks(t *testing.T) {
 	for seed := range uint64(20) {
 		inWorld(t, Options{Budget: NewBudget(600 << 10), Idle: time.Hour}, func(t *testing.T, w *world) {
@@ -302,15 +298,15 @@ func TestBudgetNeverDeadlocks(t *testing.T) {
 			}
 			for i, c := range clients {
 				if got := c.got(); len(got) != 10 || !slices.IsSorted(got) {
-					t.Errorf("seed %d: client %d: answers %v", seed, i, got)
+					t.Errorf("seed %d: client %d: responses %v", seed, i, got)
 				}
 			}
 		})
 	}
 }
 
-// Who claims much and sends little keeps nobody waiting.
-func TestBudgetStalled(t *testing.T) {
+// A client that announces a large request and sends little delays no other client.
+func TestStalledFrameDoesNotBlockOthers(t *testing.T) {
 	inWorld(t, Options{Budget: NewBudget(1 << 20), Idle: time.Hour}, func(t *testing.T, w *world) {
 		var stalled []*client
 		for id := range 8 {
@@ -335,8 +331,7 @@ func TestBudgetStalled(t *testing.T) {
 	})
 }
 
-// The budget is first come, first served, and exact.
-func TestBudget(t *testing.T) {
+func TestBudgetIsFIFOAndExact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p pool
 		p.init(100)
@@ -369,7 +364,7 @@ func TestBudget(t *testing.T) {
 		b := take(fresh(), 500, nil) // Fits only alone.
 		c := take(fresh(), 1, nil)   // Would fit, but is last.
 		if fresh().try(1) {
-			t.Error("somebody passed those who wait")
+			t.Error("a claim overtook those that were waiting")
 		}
 		close(stop)
 		check(60, 60)
@@ -378,7 +373,7 @@ func TestBudget(t *testing.T) {
 		b.release()
 		check(1, 1)
 
-		// Who has begun goes before who has not, and one of them beyond the budget.
+		// Claims that already hold memory go first, and one of them may exceed the budget.
 		take(a, 50, nil)
 		take(b, 49, nil)
 		check(100, 49, 50)
@@ -387,7 +382,7 @@ func TestBudget(t *testing.T) {
 		check(1100, 1000)
 		take(b, 2000, nil)
 		take(c, 3, nil)
-		take(a, 1, nil) // It waits for nobody.
+		take(a, 1, nil) // It does not wait.
 		check(1101, 1)
 		a.release()
 		check(2050, 2000)
@@ -399,8 +394,8 @@ func TestBudget(t *testing.T) {
 	})
 }
 
-// A size without its body costs nothing; a body that stops coming ends the
-// connection after 30 seconds, one that comes slowly goes on.
+// A size without a body costs nothing. A stalled body closes the connection after 30 seconds, whereas a slow one
+// does not.
 func TestSlowBody(t *testing.T) {
 	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
 		c := w.dial()
@@ -433,8 +428,8 @@ func TestSlowBody(t *testing.T) {
 	})
 }
 
-// Silence ends a connection, but not while an answer is due.
-func TestIdle(t *testing.T) {
+// An idle connection is closed, but not while a response is pending.
+func TestIdleTimeout(t *testing.T) {
 	inWorld(t, Options{Idle: time.Minute}, func(t *testing.T, w *world) {
 		silent, halfway, waiting := w.dial(), w.dial(), w.dial()
 		halfway.send([]byte{0, 0, 0})
@@ -449,7 +444,7 @@ func TestIdle(t *testing.T) {
 		}
 		time.Sleep(10 * time.Minute)
 		if waiting.closed() {
-			t.Error("closed with an answer due")
+			t.Error("closed with an response due")
 		}
 		w.take(0).release()
 		if got := waiting.got(); !slices.Equal(got, []int{1}) {
@@ -457,7 +452,7 @@ func TestIdle(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		if !waiting.closed() {
-			t.Error("open after its answer and much silence")
+			t.Error("still open after the response and the idle timeout")
 		}
 		if d := w.dropped(); len(d) > 0 {
 			t.Errorf("dropped %v", d)
@@ -465,7 +460,7 @@ func TestIdle(t *testing.T) {
 	})
 }
 
-// Stop sends what becomes ready in time, and closes what does not.
+// Stop sends the responses that complete in time, and closes the remaining connections.
 func TestStop(t *testing.T) {
 	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
 		idle, ready, never, body := w.dial(), w.dial(), w.dial(), w.dial()
@@ -492,11 +487,11 @@ func TestStop(t *testing.T) {
 			t.Errorf("answers %v, closed %v", got, ready.closed())
 		}
 		if got := body.got(); !slices.Equal(got, []int{3}) {
-			t.Errorf("amid a body: answers %v", got)
+			t.Errorf("amid a body: responses %v", got)
 		}
 		<-stopped
 		if ctx.Err() == nil || !never.closed() {
-			t.Error("Stop did not wait for what was owed, or did not end it")
+			t.Error("Stop did not wait for pending responses, or did not cancel them")
 		}
 		if d := w.dropped(); len(d) > 0 {
 			t.Errorf("dropped %v", d)
@@ -504,9 +499,8 @@ func TestStop(t *testing.T) {
 	})
 }
 
-// A view that cannot be read tears the stream: the connection ends and the
-// reason is told.
-func TestTornView(t *testing.T) {
+// A view that fails midway corrupts the stream, so the connection is closed and the reason is reported.
+func TestUnreadableViewClosesConnection(t *testing.T) {
 	torn := errors.New("torn")
 	f := func(viewErr, want error) {
 		t.Helper()

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// A muted connection is not read until its time is over; what it is owed goes
-// out at once (KIP-219).
+// A muted connection is not read until the throttle time has passed, but its pending responses are sent at once
+// (KIP-219).
 func TestMute(t *testing.T) {
 	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
 		c := w.dial()
@@ -30,8 +30,7 @@ func TestMute(t *testing.T) {
 	})
 }
 
-// Whoever is muted while its connection waits for the next request is muted
-// all the same: the answer to a long poll comes from the writer's side.
+// A connection can be muted while it waits for the next request, as happens when the writer completes a long poll.
 func TestMuteWhileReading(t *testing.T) {
 	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
 		c := w.dial()
@@ -56,8 +55,8 @@ func TestMuteWhileReading(t *testing.T) {
 	})
 }
 
-// The longest of several mutes counts, and a muted connection is muted anew.
-func TestMutesAddUp(t *testing.T) {
+// The longest of several mutes applies, and a muted connection can be muted again.
+func TestLongestMuteApplies(t *testing.T) {
 	inWorld(t, Options{}, func(t *testing.T, w *world) {
 		c := w.dial()
 		c.send(request(opPark, 1))
@@ -81,8 +80,7 @@ func TestMutesAddUp(t *testing.T) {
 	})
 }
 
-// Being muted is being idle: nobody holds a connection for as long as a tiny
-// quota says.
+// The idle timeout applies while muted, so that a tiny quota cannot keep a connection open for long.
 func TestMutedConnectionIsIdle(t *testing.T) {
 	inWorld(t, Options{Idle: muteFor / 2}, func(t *testing.T, w *world) {
 		c := w.dial()
@@ -98,7 +96,7 @@ func TestMutedConnectionIsIdle(t *testing.T) {
 	})
 }
 
-// A server stops while connections are muted, and sends what it owes.
+// A server stops while connections are muted, and still sends their responses.
 func TestStopWhileMuted(t *testing.T) {
 	inWorld(t, Options{}, func(t *testing.T, w *world) {
 		c := w.dial()

@@ -249,7 +249,7 @@ func (s *Server) Stop(ctx context.Context) {
 	s.mu.Unlock()
 	for _, c := range conns {
 		// The reader wakes with a deadline error and ends; busy connections go
-		// on until their answers are out.
+		// on until their responses are out.
 		c.stopReading()
 	}
 	done := make(chan struct{})

@@ -22,7 +22,7 @@ func TestParseAddress(t *testing.T) {
 	f("167772163", "10.0.0.3")
 	f("4294967295", "255.255.255.255")
 	f("010.0.0.05", "10.0.0.5")
-	// None of these.
+	// These are all invalid.
 	f("", "")
 	f(".", "")
 	f("10.0.0.256", "")

@@ -9,9 +9,8 @@ import (
 	"time"
 )
 
-// Waits are those that Kafka's own classes gave (testdata/kafka.txt, recorded
-// by tests/quota).
-func TestRecordedWaits(t *testing.T) {
+// The throttle times equal those of Kafka's own classes, which tests/quota recorded in testdata/kafka.txt.
+func TestThrottleTimesMatchKafka(t *testing.T) {
 	file, err := os.Open("testdata/kafka.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 
 var usual = Window{11, time.Second}
 
-// The most special quota counts, and says who shares it.
-func TestOrder(t *testing.T) {
+// The most specific quota applies, and determines which clients share it.
+func TestQuotaPrecedence(t *testing.T) {
 	u, c, all := Named("u"), Named("c"), Everybody()
 	order := []Entity{
 		{User: u, Client: c},
@@ -40,12 +40,12 @@ func TestOrder(t *testing.T) {
 	}
 	l := NewLimits(bounds)
 	if _, _, ok := l.find("u", "c"); ok || !l.None() {
-		t.Error("a limit of nobody")
+		t.Error("a quota applies although none is set")
 	}
 }
 
-// A client without a name is not everybody: only limits of users meet it.
-func TestNameless(t *testing.T) {
+// Only user quotas apply to an empty client ID; the default client quota does not.
+func TestEmptyClientID(t *testing.T) {
 	f := func(e Entity, limited bool) {
 		t.Helper()
 		l := NewLimits(map[Entity]float64{e: 1})
@@ -61,11 +61,10 @@ func TestNameless(t *testing.T) {
 	f(Entity{User: Named("other")}, false)
 }
 
-// A client that waits as told gets what it is allowed, whatever it sends,
-// within a tenth: its share of the time, of one window that it begins with, and
-// of one request. (Kafka's formula forgets a sample that is still being paid
-// for, so that a few percent more pass.)
-func TestObedientClientGetsItsShare(t *testing.T) {
+// A client that honors its throttle times gets its quota within a tenth, whatever it sends: the quota over the
+// elapsed time, plus one initial window and one request. Kafka's formula drops a sample that is still being paid
+// for, so a few percent more pass.
+func TestThrottledClientGetsItsQuota(t *testing.T) {
 	for seed := range seeds.Each(t, 50) {
 		obey(t, rand.New(rand.NewPCG(seed, 0)), seed)
 	}
@@ -96,7 +95,8 @@ func obey(t *testing.T, rng *rand.Rand, seed uint64) {
 	}
 }
 
-// Request time is bounded by one sample: one slow request stops nobody for long.
+// The throttle time of the request quota is at most one sample, so that one slow request does not block a client
+// for long.
 func TestRequestWaitIsBounded(t *testing.T) {
 	now := time.Unix(0, 0)
 	m := NewMeter(Request, usual, now)
@@ -110,12 +110,12 @@ func TestRequestWaitIsBounded(t *testing.T) {
 		t.Errorf("%v", wait)
 	}
 	if wait := m.Charge(now, "u", "c", 1e300); wait.Milliseconds() != 1<<31-1 {
-		t.Errorf("a wait that no answer can say: %v", wait)
+		t.Errorf("a throttle time that does not fit in a response: %v", wait)
 	}
 }
 
-// What is taken back was never used; what is noted counts for the next one.
-func TestTakeBackAndNote(t *testing.T) {
+// Refunded usage does not count, and recorded usage counts at the next charge.
+func TestRefundAndRecord(t *testing.T) {
 	now := time.Unix(0, 0)
 	m := NewMeter(Fetch, usual, now)
 	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 10}))
@@ -138,12 +138,11 @@ func TestTakeBackAndNote(t *testing.T) {
 		t.Errorf("%v", wait)
 	}
 	if _, limited := m.Largest("u", "other"); limited || m.Charge(now, "u", "other", 1e9) != 0 || m.Rate(now, "u", "other") != 0 {
-		t.Error("a limit of somebody else")
+		t.Error("another client's quota applies")
 	}
 }
 
-// A limit that changes changes no history.
-func TestLimitChanges(t *testing.T) {
+func TestLimitChangeKeepsUsage(t *testing.T) {
 	now := time.Unix(0, 0)
 	m := NewMeter(Produce, usual, now)
 	set := func(v float64) { m.SetLimits(NewLimits(map[Entity]float64{{User: Named("u")}: v})) }
@@ -161,8 +160,8 @@ func TestLimitChanges(t *testing.T) {
 	}
 }
 
-// Strict mutations are refused while the bucket is overdrawn, and take nothing.
-func TestMutations(t *testing.T) {
+// Strict mutations are rejected while the bucket is overdrawn, and take no tokens.
+func TestStrictMutationsAreRejectedWhileOverdrawn(t *testing.T) {
 	now := time.Unix(0, 0)
 	m := NewMutations(usual, now)
 	m.SetLimits(NewLimits(map[Entity]float64{{User: Named("u")}: 1}))
@@ -179,15 +178,14 @@ func TestMutations(t *testing.T) {
 	now = now.Add(7 * time.Second)
 	f(1, true, 0, false)
 	if _, refused := m.Charge(now, "other", "c", 1e9, true); refused {
-		t.Error("a limit of somebody else")
+		t.Error("another client's quota applies")
 	}
 	if m.Clients() != 1 {
 		t.Errorf("%d clients", m.Clients())
 	}
 }
 
-// Whoever comes under ever new names fills no memory, and who is idle is
-// forgotten.
+// A client that keeps changing its name cannot exhaust memory, and idle accounts expire.
 func TestAccountsAreBounded(t *testing.T) {
 	now := time.Unix(0, 0)
 	m := NewMeter(Produce, usual, now)
@@ -203,7 +201,7 @@ func TestAccountsAreBounded(t *testing.T) {
 		t.Errorf("%d clients", n)
 	}
 	if m.Rate(now, "u", "first") != 0 || m.Rate(now, "u", "busy") == 0 {
-		t.Error("not the one that was idle longest was forgotten")
+		t.Error("the evicted account was not the least recently used")
 	}
 	m.Charge(now.Add(2*time.Hour), "u", "late", 1)
 	if n := m.Clients(); n != 1 {
@@ -211,7 +209,7 @@ func TestAccountsAreBounded(t *testing.T) {
 	}
 }
 
-// A clock that jumps back makes nobody wait longer than the window says.
+// A clock that jumps back causes no throttle time longer than the window.
 func TestClockGoesBack(t *testing.T) {
 	now := time.Unix(2_000_000_000, 0)
 	m := NewMeter(Produce, usual, now)

@@ -69,7 +69,7 @@ func (p *coordinated) Poll(*listener.Answer) {
 // Cancel ends the wait. The coordinator completes the request even if the client has disconnected.
 func (p *coordinated) Cancel() { p.session.stats.unanswered(p.call.Key) }
 
-// ask submits an input to a shard and responds with its result. refused builds the response for a shard error.
+// ask submits an input to a shard and responds with its result. rejected builds the response for a shard error.
 func (s *session) ask(c *call, of Coordinator, partition int32, in any, refused func(wire.ErrorCode) wire.Response) {
 	p := s.coordinated(c)
 	err := of.Submit(partition, in, func(answer any, err error) {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A node is isolated ("severed") when no controller has acknowledged it for a session timeout. It then cannot know
+// A node is isolated when no controller has acknowledged it for a session timeout. It then cannot know
 // the state of its partitions. If all other in-sync replicas still fetch from it, no other leader can exist.
 // Otherwise they may have a new leader or be down, and the node cannot tell which. It then rejects writes, which
 // would be lost or never acknowledged. It still serves committed records, which remain committed, and sends

@@ -7,7 +7,7 @@ import (
 
 // Disks is how requests reach the data directories of this node.
 type Disks interface {
-	// PersistLogStarts makes the log start offsets durable after Trim. It returns one result per partition.
+	// PersistLogStarts makes the log start offsets durable after DeleteRecords. It returns one result per partition.
 	PersistLogStarts(ps []model.Partition) []error
 	// LogDirs describes the data directories.
 	LogDirs() []replicas.LogDir

@@ -31,7 +31,7 @@ func (s *session) askMember(c *call, id string, body wire.Request, refused func(
 	s.askGroup(c, id, body, refused)
 }
 
-// askGroup submits a request to a group's shard. refused builds the response for an error.
+// askGroup submits a request to a group's shard. rejected builds the response for an error.
 func (s *session) askGroup(c *call, id string, body wire.Request, refused func(wire.ErrorCode) wire.Response) {
 	shard := s.groupShard(id)
 	if shard < 0 {

@@ -7,14 +7,15 @@ import (
 	"time"
 )
 
-// Who comes from there has so long to log in.
+// Clients from this host have this long to authenticate.
 const (
 	strangersHost = "10.6.6.6"
 	strangersTime = 20 * time.Second
 )
 
-// Strangers that stall amid their requests hold little, and keep neither known clients nor a login waiting.
-func TestStrangersStall(t *testing.T) {
+// Unauthenticated clients that stall in a request hold little memory, and delay neither authenticated clients nor
+// another's authentication.
+func TestStalledUnauthenticatedClientsBlockNoOthers(t *testing.T) {
 	inWorld(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *world) {
 		for _, size := range []int{smallFrame - 5, 500 << 10} {
 			half := request(opEcho, 0, make([]byte, size)...)[:size-1]
@@ -40,16 +41,17 @@ func TestStrangersStall(t *testing.T) {
 	})
 }
 
-// A stranger gains no time by talking, or by taking no answers, and those do not pile up.
-func TestStrangersTimeEnds(t *testing.T) {
+// An unauthenticated client cannot extend its timeout by sending requests or by not reading, and its responses do
+// not pile up.
+func TestAuthenticationTimeout(t *testing.T) {
 	encrypted := encryptedOptions(t)
-	encrypted.TLS.SessionTicketsDisabled = true // They would wait for the deaf one.
+	encrypted.TLS.SessionTicketsDisabled = true // Tickets would block on the client that does not read.
 	for _, o := range []Options{{}, encrypted} {
 		inWorld(t, o, func(t *testing.T, w *world) {
 			w.deaf(strangersHost).send(bytes.Repeat(request(opEcho, 1), 100))
 			synctest.Wait()
 			if n := w.handled.Load(); n != 1 {
-				t.Errorf("%d answers wait", n)
+				t.Errorf("%d responses wait", n)
 			}
 			c := w.dialFrom(strangersHost)
 			for range 4 {

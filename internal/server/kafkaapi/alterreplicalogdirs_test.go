@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What is moved where, and what is said of what is not here: the rest is in
-// tests/differential.
+// Replicas are moved to the requested directories, and absent ones get an error. tests/differential covers the
+// rest.
 func TestAlterReplicaLogDirs(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
@@ -15,7 +15,7 @@ func TestAlterReplicaLogDirs(t *testing.T) {
 	f := func(path, topic string, index int32, want wire.ErrorCode) {
 		t.Helper()
 		q := wire.NewAlterReplicaLogDirsRequest()
-		// Said twice: the last one counts.
+		// If a partition is listed twice, the last directory applies.
 		for _, p := range []string{"/nowhere", path} {
 			d := wire.Extend(&q.Dirs)
 			d.Path = p

@@ -25,7 +25,7 @@ type Pending interface {
 	Cancel()
 }
 
-// Answer is one response's slot in its connection's response queue. Exactly one of Send, Skip, Hangup or Park must
+// Response is one response's slot in its connection's response queue. Exactly one of Send, Skip, Hangup or Park must
 // be called before Handle returns. A parked response is completed by its Pending.
 type Answer struct {
 	conn    *Conn
@@ -34,7 +34,7 @@ type Answer struct {
 	views   []placed
 	pending Pending
 	woken   atomic.Bool
-	state   answerState // Guarded by conn.mu once the answer is queued.
+	state   answerState // Guarded by conn.mu once the response is queued.
 }
 
 type answerState int8
@@ -52,8 +52,8 @@ type placed struct {
 	view View
 }
 
-// Buffer returns an empty slice to append the response to, including the size prefix (see [Answer.Send]). It is
-// recycled with the Answer.
+// Buffer returns an empty slice to append the response to, including the size prefix (see [Response.Send]). It is
+// recycled with the Response.
 func (a *Answer) Buffer() []byte {
 	if a.buf == nil {
 		a.buf = &buffer{make([]byte, 0, 512)}
@@ -62,7 +62,7 @@ func (a *Answer) Buffer() []byte {
 }
 
 // Insert puts a view between the bytes: it will be written before out[at] of
-// what is sent. Insertions come in order. The answer owns the view from now on.
+// what is sent. Insertions come in order. The response owns the view from now on.
 func (a *Answer) Insert(at int, v View) {
 	a.views = append(a.views, placed{at, v})
 }
@@ -112,7 +112,7 @@ func (a *Answer) Wake() {
 // woken when that happens.
 func (a *Answer) Hurried() bool { return a.conn.hurried.Load() }
 
-// Conn returns the answer's connection.
+// Conn returns the response's connection.
 func (a *Answer) Conn() *Conn { return a.conn }
 
 func (a *Answer) complete(s answerState) {
@@ -139,7 +139,7 @@ func (a *Answer) closeViews() {
 	a.views = a.views[:0]
 }
 
-// reset prepares a used Answer, whose views are closed, for reuse. It keeps the buffer unless that grew large.
+// reset prepares a used Response, whose views are closed, for reuse. It keeps the buffer unless that grew large.
 func (a *Answer) reset() {
 	if a.buf != nil && a.out != nil {
 		if cap(a.out) <= keptAnswer {

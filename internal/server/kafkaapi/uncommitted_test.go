@@ -21,9 +21,9 @@ func endOf(topic string, timestamp int64) *wire.ListOffsetsRequest {
 	return q
 }
 
-// A producer with acks=1 is answered before the disk has its records. Who asks
-// for the end after that, or deletes up to it, waits for the disk.
-func TestAcknowledgedIsThere(t *testing.T) {
+// With acks=1 a producer is acknowledged before its records are on disk. A later ListOffsets for the end, or
+// DeleteRecords up to it, waits for the disk.
+func TestRequestsSeeAcknowledgedRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.topic("t", 1)
@@ -35,8 +35,7 @@ func TestAcknowledgedIsThere(t *testing.T) {
 				t.Fatalf("%+v", r)
 			}
 		}
-		// waits sends a request, lets the disk take its time, and returns when the
-		// answer came.
+		// waits sends a request, delays the sync, and returns when the response arrived.
 		waits := func(q wire.Request, version int16) (frame []byte, after time.Duration) {
 			began := time.Now()
 			c.write(q, version)
@@ -83,8 +82,7 @@ func TestAcknowledgedIsThere(t *testing.T) {
 	})
 }
 
-// A disk that does not come to it is no reason to tell of an end that is too low.
-func TestDiskDoesNotCome(t *testing.T) {
+func TestSlowDiskNeverYieldsStaleEndOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t)
 		n.topic("t", 1)
@@ -101,9 +99,9 @@ func TestDiskDoesNotCome(t *testing.T) {
 	})
 }
 
-// A request is not answered from before an answer that was still to come: the
-// end is not below the high watermark that the fetch before has told.
-func TestNothingOlder(t *testing.T) {
+// A pipelined request does not see older state than the response before it: the end offset is not below the high
+// watermark that the preceding fetch reported.
+func TestPipelinedRequestsNeverSeeOlderState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)

@@ -6,13 +6,13 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// The configuration is made once, and anew when the metadata log changes it.
-func TestConfigsAreRemembered(t *testing.T) {
+// The effective configuration is cached until the metadata log changes it.
+func TestEffectiveConfigIsCached(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	first := n.api.configs.In(n.Image())
 	if n.topic("u", 1); n.api.configs.In(n.Image()) != first {
-		t.Error("a topic made it anew")
+		t.Error("a topic change invalidated the cached configuration")
 	}
 	n.change(func(*metadata.Image) ([]metadata.Record, error) {
 		all := metadata.Resource{Type: metadata.ResourceBroker}

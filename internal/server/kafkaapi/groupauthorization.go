@@ -10,7 +10,7 @@ import (
 
 // The functions returned here outlive the call, because coordinators respond from other goroutines.
 
-// groupRights returns rights for groups.
+// groupRights returns authorizedOperations for groups.
 func (s *session) groupRights(c *call) func(group string) int32 {
 	of := *c
 	return func(group string) int32 { return s.rights(&of, acl.Group, group) }

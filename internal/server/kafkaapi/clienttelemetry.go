@@ -76,7 +76,7 @@ func (s *session) identity(c *call, id model.UUID) clientmetrics.Identity {
 	return who
 }
 
-// software is what a client said of itself (KIP-511).
+// software is the client's reported software name and version (KIP-511).
 type software struct{ name, version string }
 
 // unknownSoftware stands for a client that has not reported its software.

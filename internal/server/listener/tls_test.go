@@ -23,16 +23,16 @@ func encryptedOptions(t *testing.T) Options {
 	return Options{TLS: &tls.Config{Certificates: []tls.Certificate{own}}}
 }
 
-// TLS changes nothing of what sessions and clients see.
-func TestEncrypted(t *testing.T) {
+// Sessions and clients see the same requests and responses with TLS as without.
+func TestTLSIsTransparent(t *testing.T) {
 	for seed := range uint64(30) {
 		testOrder(t, encryptedOptions(t), seed, false)
 		testOrder(t, encryptedOptions(t), seed, true)
 	}
 }
 
-// Who begins no handshake, or speaks something else, is let go soon, and others do not wait for it.
-func TestNoHandshake(t *testing.T) {
+// A client that starts no handshake or speaks another protocol is soon disconnected, and does not delay others.
+func TestTLSHandshakeTimeout(t *testing.T) {
 	inWorld(t, encryptedOptions(t), func(t *testing.T, w *world) {
 		for range 1000 {
 			if _, err := w.l.dial("10.0.0.2"); err != nil {
@@ -59,21 +59,21 @@ func TestNoHandshake(t *testing.T) {
 		if last := d[len(d)-1]; !strings.Contains(last.Error(), "does not speak TLS") {
 			t.Error(last)
 		}
-		if _, err := w.l.dial("10.0.0.4"); err != nil { // Is there when the server stops.
+		if _, err := w.l.dial("10.0.0.4"); err != nil { // This connection is still open when the server stops.
 			t.Fatal(err)
 		}
 	})
 }
 
-// A client that speaks TLS where nobody does finds the reason in the broker's log.
-func TestTLSUnwanted(t *testing.T) {
+// If a client speaks TLS to a plaintext listener, the broker's log says so.
+func TestTLSOnPlaintextListenerIsReported(t *testing.T) {
 	inWorld(t, Options{}, func(t *testing.T, w *world) {
 		nc, err := w.l.dial("10.0.0.1")
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := tls.Client(nc, &tls.Config{ServerName: "castle"}).Handshake(); err == nil {
-			t.Error("a handshake with nobody")
+			t.Error("a TLS handshake succeeded on a plaintext listener")
 		}
 		synctest.Wait()
 		if d := w.dropped(); len(d) != 1 || !errors.Is(d[0], errFrameSize) || !strings.Contains(d[0].Error(), "speaks TLS") {
@@ -82,7 +82,7 @@ func TestTLSUnwanted(t *testing.T) {
 	})
 }
 
-// One port serves clients with and without TLS, from when it has a certificate.
+// One port serves clients with and without TLS once it has a certificate.
 func TestOptionalTLS(t *testing.T) {
 	var config atomic.Pointer[tls.Config]
 	inWorld(t, Options{OptionalTLS: config.Load}, func(t *testing.T, w *world) {
@@ -113,14 +113,14 @@ func TestOptionalTLS(t *testing.T) {
 		if err := errors.Join(echo(true), echo(false)); err != nil {
 			t.Error(err)
 		}
-		if _, err := w.l.dial("10.0.0.2"); err != nil { // Has not chosen when the server stops.
+		if _, err := w.l.dial("10.0.0.2"); err != nil { // This client has sent nothing when the server stops.
 			t.Fatal(err)
 		}
 	})
 }
 
-// A client that does not take its answer is let go when the idle time is over, as without TLS.
-func TestDeafEncrypted(t *testing.T) {
+// A client that does not read its response is disconnected after the idle timeout, as without TLS.
+func TestTLSClientThatDoesNotReadTimesOut(t *testing.T) {
 	o := encryptedOptions(t)
 	o.Idle, o.TLS.SessionTicketsDisabled = time.Minute, true // Tickets would wait for the client, too.
 	for _, op := range []byte{opEcho, opViews, opLarge} {
@@ -138,8 +138,7 @@ func TestDeafEncrypted(t *testing.T) {
 	}
 }
 
-// A client that does not take its answer does not keep the server from stopping.
-func TestStopDeafEncrypted(t *testing.T) {
+func TestTLSClientThatDoesNotReadDoesNotBlockStop(t *testing.T) {
 	o := encryptedOptions(t)
 	o.Idle, o.TLS.SessionTicketsDisabled = time.Hour, true
 	for _, op := range []byte{opEcho, opViews, opLarge} {

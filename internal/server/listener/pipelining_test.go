@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// A request is handled when the answers before it are made, whatever it finds:
-// only those of one lane go ahead of each other's.
-func TestTurns(t *testing.T) {
+// A request is handled only once the earlier responses are complete. Only requests of the same lane are pipelined.
+func TestRequestsWaitForEarlierResponses(t *testing.T) {
 	parksTogether := func(head []byte) Lane {
 		if head[0] == opPark {
 			return 1
@@ -32,12 +31,12 @@ func TestTurns(t *testing.T) {
 		handled(2)
 		first, second := w.take(0), w.take(0)
 		if first.hurried.Load() {
-			t.Error("hurried by nobody")
+			t.Error("hurried although no request waits")
 		}
 		c.send(slices.Concat(request(opEcho, 2), request(opEcho, 3), request(opPark, 4)))
 		handled(2)
 		if !first.hurried.Load() {
-			t.Error("an answer does not hear that others wait for it")
+			t.Error("a response was not told that a later request waits for it")
 		}
 		second.release()
 		handled(2)
@@ -58,8 +57,8 @@ func TestTurns(t *testing.T) {
 	})
 }
 
-// A client that is gone, and a server that stops, end the wait for a turn.
-func TestTurnEnds(t *testing.T) {
+// A disconnect or a server stop ends a request's wait for earlier responses.
+func TestDisconnectEndsWaitForEarlierResponses(t *testing.T) {
 	alone := func([]byte) Lane { return Alone }
 	inWorld(t, Options{Lane: alone, Idle: time.Minute}, func(t *testing.T, w *world) {
 		gone, stays := w.dial(), w.dial()
@@ -86,8 +85,7 @@ func (h *halfOpen) Read(b []byte) (int, error)        { return h.in.Read(b) }
 func (h *halfOpen) SetReadDeadline(t time.Time) error { return h.in.SetReadDeadline(t) }
 func (h *halfOpen) Close() error                      { return errors.Join(h.in.Close(), h.Conn.Close()) }
 
-// A client that has said all it had to say gets the answers that it waits for,
-// for as long as it may be silent.
+// A client that half-closes its connection still gets its pending responses, within the idle timeout.
 func TestHalfClose(t *testing.T) {
 	inWorld(t, Options{Idle: time.Minute}, func(t *testing.T, w *world) {
 		in, asks := net.Pipe()
@@ -102,14 +100,14 @@ func TestHalfClose(t *testing.T) {
 		go w.take(0).release()
 		answer := make([]byte, 16)
 		if _, err := io.ReadFull(listens, answer); err != nil {
-			t.Fatalf("no answer after the client has closed its side: %v", err)
+			t.Fatalf("no response after the client has closed its side: %v", err)
 		}
 		if _, err := listens.Read(answer); err != io.EOF {
-			t.Errorf("a second answer %x, %v", answer, err)
+			t.Errorf("a second response %x, %v", answer, err)
 		}
 		synctest.Wait()
 		if n := w.parks.ended.Load(); n != 2 {
-			t.Errorf("%d answers have ended, want 2", n)
+			t.Errorf("%d responses have ended, want 2", n)
 		}
 	})
 }

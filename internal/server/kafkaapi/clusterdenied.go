@@ -71,7 +71,7 @@ func denied(c *call, q wire.Request, why string) wire.Response {
 	return deniedByController(c, q, code, plain, &why)
 }
 
-// deniedByController is denied for the APIs that the active controller handles.
+// deniedByController is clusterDenied for the APIs that the active controller handles.
 func deniedByController(c *call, q wire.Request, code int16, plain, why *string) wire.Response {
 	switch q := q.(type) {
 	case *wire.ElectLeadersRequest:

@@ -19,7 +19,7 @@ const handshakePatience = 10 * time.Second
 // handshakeRecord is the first byte of a TLS handshake. A Kafka request starting with it would exceed 350 MiB.
 const handshakeRecord = 0x16
 
-// encrypt has everything go through TLS.
+// encrypt routes all traffic through TLS.
 func (c *Conn) encrypt(over net.Conn, config *tls.Config) {
 	g := &gather{Conn: over}
 	t := tls.Server(g, config)

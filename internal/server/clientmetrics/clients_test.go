@@ -53,12 +53,12 @@ func TestSelectors(t *testing.T) {
 		}
 	}
 	if _, err := ParseSubscription("s", map[string]string{"interval.ms": "soon"}); err == nil {
-		t.Error("an interval of soon")
+		t.Error("a non-numeric interval was accepted")
 	}
 }
 
-// A client is asked for what all its subscriptions want together.
-func TestWanted(t *testing.T) {
+// A client is asked for the union of its matching subscriptions.
+func TestSubscriptionsAreMerged(t *testing.T) {
 	f := func(want []string, interval time.Duration, all ...*Subscription) {
 		t.Helper()
 		c := NewClients(1 << 20)
@@ -74,8 +74,7 @@ func TestWanted(t *testing.T) {
 	f(nil, DefaultInterval, subscription(t, "1", "metrics", "b.", "match", "client_id=d", "interval.ms", "1000"))
 }
 
-// The number of a subscription is Kafka's, as its own classes gave it.
-func TestSubscriptionID(t *testing.T) {
+func TestSubscriptionIDMatchesKafka(t *testing.T) {
 	f := func(instance string, interval time.Duration, want int32, metrics ...string) {
 		t.Helper()
 		id, err := model.ParseUUID(instance)
@@ -124,7 +123,7 @@ func (s *script) push(after time.Duration, want error, change func(*Push)) {
 	}
 }
 
-func TestPushes(t *testing.T) {
+func TestPushIntervalsAndErrors(t *testing.T) {
 	f := func(name string, play func(*script)) {
 		t.Helper()
 		c := NewClients(100)
@@ -165,7 +164,7 @@ func TestPushes(t *testing.T) {
 		old := s.sub
 		s.c.SetSubscriptions([]*Subscription{subscription(t, "s", "metrics", "b.")})
 		s.push(time.Millisecond, ErrUnknown, nil)
-		s.get(time.Millisecond, nil) // It asks because its push was refused.
+		s.get(time.Millisecond, nil) // An early request is allowed after a rejected push.
 		s.get(time.Millisecond, ErrThrottled)
 		s.c.SetSubscriptions([]*Subscription{subscription(t, "s", "metrics", "c.")})
 		s.get(time.Millisecond, nil)
@@ -182,8 +181,7 @@ func TestPushes(t *testing.T) {
 	f("without a get", func(s *script) { s.push(0, ErrUnknown, nil) })
 }
 
-// A push tells which metrics were asked for.
-func TestOnlyWhatWasAskedFor(t *testing.T) {
+func TestPushReportsRequestedMetrics(t *testing.T) {
 	c := NewClients(100)
 	c.SetSubscriptions([]*Subscription{subscription(t, "s", "metrics", "a.b,c")})
 	w, err := c.Get(begin, model.UUID{1}, Identity{})
@@ -196,8 +194,8 @@ func TestOnlyWhatWasAskedFor(t *testing.T) {
 	}
 }
 
-// Instances are bounded; who is silent for three intervals, or whose connection
-// ends, is forgotten.
+// The instance cache is bounded. An instance is evicted after three idle push intervals, or when its connection
+// ends.
 func TestInstancesAreBounded(t *testing.T) {
 	c := NewClients(100)
 	now := begin
@@ -251,7 +249,7 @@ func TestTotals(t *testing.T) {
 		add(a, bad)
 	}
 	want := []Total{
-		{"both", "java", "1", Value, 5, 11, 3}, // One series of sums and counts, whoever calls it what.
+		{"both", "java", "1", Value, 5, 11, 3}, // Values and distributions with the same name share one series.
 		{"both", "java", "1", Delta, 4, 1, 4},
 		{"queue", "java", "1", Value, 7, 1, 7},
 		{"sent", "java", "1", Delta, 7, 2, 4},
@@ -263,12 +261,12 @@ func TestTotals(t *testing.T) {
 		t.Errorf("%d dropped, %s", all.Dropped, d)
 	}
 	if left := all.All(now.Add(idleSeries + 1)); len(left) != 0 {
-		t.Errorf("%d series that nobody pushes", len(left))
+		t.Errorf("%d series remain without pushes", len(left))
 	}
 }
 
-// The greatest value is that of the last minutes, not of all times.
-func TestGreatest(t *testing.T) {
+// The maximum covers the last few minutes, not all time.
+func TestMaximumIsWindowed(t *testing.T) {
 	all, who := NewTotals(), &Identity{Software: "java", Version: "1"}
 	f := func(after time.Duration, v, want float64) {
 		t.Helper()
@@ -286,8 +284,8 @@ func TestGreatest(t *testing.T) {
 	f(9*maxWindow, 0, 0)
 }
 
-// However many names, programs and clients there are, memory is bounded, and
-// what was there first goes on being counted.
+// Memory is bounded however many metric names, programs and clients there are, and existing series keep being
+// counted.
 func TestTotalsAreBounded(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	all := NewTotals()
