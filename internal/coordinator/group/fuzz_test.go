@@ -281,7 +281,7 @@ func perform(s *fixture, in *fuzzInput) {
 }
 
 // The seed inputs of the fuzz targets decode to what was recorded.
-func FuzzSeedsRoundTrip(t *testing.T) {
+func TestFuzzSeedsRoundTrip(t *testing.T) {
 	log := simulationLogs(1)[0]
 	o := Options{Settings: shortTimeouts(), Rand: rand.New(rand.NewPCG(1, 1))}
 	m, again := New(o), New(o)
