@@ -51,10 +51,10 @@ func benchmarkPipelined(b *testing.B, inFlight, size int) {
 	}
 	frame := append(binary.BigEndian.AppendUint32(nil, uint32(size)), make([]byte, size)...)
 	w := bufio.NewWriterSize(c, max(len(frame), 4<<10))
-	answers := bufio.NewReaderSize(c, 64<<10)
+	responses := bufio.NewReaderSize(c, 64<<10)
 	answer := make([]byte, 12)
 	read := func() {
-		if _, err := io.ReadFull(answers, answer); err != nil {
+		if _, err := io.ReadFull(responses, answer); err != nil {
 			b.Fatal(err)
 		}
 	}
