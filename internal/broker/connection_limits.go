@@ -103,7 +103,7 @@ func (l *connectionLimits) ipQuotas(image *metadata.Image, unknown map[string]bo
 		}
 		name, named := req.Entity.IP.Name()
 		if !named {
-			bounds[quota.Everybody()] = v
+			bounds[quota.Default()] = v
 		}
 		for _, a := range l.addressesOf(name, unknown) {
 			bounds[quota.Named(a.String())] = v

@@ -53,7 +53,7 @@ func TestConnectionRateQuotaPerIP(t *testing.T) {
 			w.propose(metadata.QuotaRecord(quota.Entity{IP: p}, quota.Connection.Key(), &v))
 		}
 		limit(quota.Named("10.0.0.7"), 1)
-		limit(quota.Everybody(), 2)
+		limit(quota.Default(), 2)
 		limit(quota.Named("::ffff:10.0.0.9"), 3)
 		for ip, want := range map[string]int{"10.0.0.7": 10, "10.0.0.8": 20, "10.0.0.9": 30} {
 			n := 0

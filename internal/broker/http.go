@@ -107,7 +107,7 @@ func (b nodeStatus) ExamineCluster(ctx context.Context) (*health.Cluster, error)
 	ctx, cancel := context.WithCancel(ctx)
 	inProcess := listener.NewServer(listener.Options{
 		Budget: b.budget, MaxFrame: int(b.config.RequestMaxBytes), Idle: httpapi.ClusterTimeout, Name: name, Lane: kafkaapi.Lane,
-		Open: b.api.Inside(ctx, name, at), Dropped: b.connectionDropped,
+		Open: b.api.InternalSessionFactory(ctx, name, at), Dropped: b.connectionDropped,
 	})
 	defer inProcess.Stop(ctx)
 	defer cancel()

@@ -266,9 +266,9 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	r := b.replicas.Load()
 	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
-		Replicas: replicasAdapter{r}, Disks: r, Busy: r.YieldTime, LogDirReport: b.logDirReport,
+		Replicas: replicasAdapter{r}, Disks: r, YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions,
-		Cluster: clusterAdapter{b}, Trust: b.auth.Trust, Own: b.auth.Users, Severed: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
+		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 	})
 	b.coordinators.Start(ctx, b.api, image)

@@ -31,14 +31,14 @@ type startupSession struct {
 
 // sessionFactory returns the session factory for a listener.
 func (b *Broker) sessionFactory(ctx context.Context, by config.Listener, at kafkaapi.Address) func(*listener.Conn) listener.Session {
-	serving := sync.OnceValue(func() func(*listener.Conn) listener.Session { return b.api.Serving(ctx, by, at) })
+	serving := sync.OnceValue(func() func(*listener.Conn) listener.Session { return b.api.SessionFactory(ctx, by, at) })
 	openFull := func(c *listener.Conn) listener.Session { return serving()(c) }
 	var nodes func(*listener.Conn) listener.Session
 	if !b.isServing() {
 		nodes = kafkaapi.New(kafkaapi.Options{
 			Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Replicas: noReplicas{}, Rules: b.rules(),
-			Now: b.opts.Now, Log: b.log("api"), Cluster: clusterAdapter{b}, Trust: b.auth.Trust, Own: b.auth.Users,
-		}).Serving(ctx, by, at)
+			Now: b.opts.Now, Log: b.log("api"), Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users,
+		}).SessionFactory(ctx, by, at)
 	}
 	return func(c *listener.Conn) listener.Session {
 		if b.isServing() {
@@ -59,12 +59,12 @@ func (b *Broker) isServing() bool {
 }
 
 // Handle implements [listener.Session]. Inter-broker requests are served immediately, and others wait for startup.
-func (e *startupSession) Handle(frame []byte, a *listener.Answer) {
+func (e *startupSession) Handle(frame []byte, a *listener.Response) {
 	if e.fullSession == nil {
 		select {
 		case <-e.serving:
 		default:
-			if kafkaapi.IsEarly(e.nodeSession, frame) {
+			if kafkaapi.IsServedDuringStartup(e.nodeSession, frame) {
 				e.nodeSession.Handle(frame, a)
 				return
 			}
@@ -72,7 +72,7 @@ func (e *startupSession) Handle(frame []byte, a *listener.Answer) {
 		select {
 		case <-e.serving:
 			e.fullSession = e.openFull(e.conn)
-			kafkaapi.Introduce(e.fullSession, e.nodeSession)
+			kafkaapi.TransferIdentity(e.fullSession, e.nodeSession)
 		case <-e.ctx.Done():
 			a.Hangup()
 			return

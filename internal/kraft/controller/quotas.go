@@ -239,7 +239,7 @@ func filterPart(match int8, name *string) (*quota.Part, error) {
 	case name != nil:
 		return nil, reject(ErrInvalidRequest, "Request specified %s, but also specified a match string.", word)
 	case match == matchDefault:
-		return new(quota.Everybody()), nil
+		return new(quota.Default()), nil
 	}
 	return nil, nil
 }

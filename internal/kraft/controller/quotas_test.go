@@ -131,7 +131,7 @@ func TestQuotaFilter(t *testing.T) {
 	}
 	everything := []quota.Entity{
 		{User: quota.Named("u")},
-		{User: quota.Everybody()},
+		{User: quota.Default()},
 		{User: quota.Named("u"), Client: quota.Named("c")},
 		{Client: quota.Named("c")},
 		{IP: quota.Named("::1")},

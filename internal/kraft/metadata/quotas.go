@@ -69,7 +69,7 @@ func QuotaTypes() []string { return []string{QuotaClientID, QuotaUser, QuotaIP} 
 // QuotaPart converts an entity name from a request or record. Null means the default entity.
 func QuotaPart(name *string) quota.Part {
 	if name == nil {
-		return quota.Everybody()
+		return quota.Default()
 	}
 	return quota.Named(*name)
 }

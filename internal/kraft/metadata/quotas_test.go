@@ -14,7 +14,7 @@ import (
 // randomQuotaRecord sets or removes a quota of one of a few entities.
 func randomQuotaRecord(rng *rand.Rand) Record {
 	part := func() quota.Part {
-		return []quota.Part{{}, quota.Everybody(), quota.Named("a"), quota.Named("b")}[rng.IntN(4)]
+		return []quota.Part{{}, quota.Default(), quota.Named("a"), quota.Named("b")}[rng.IntN(4)]
 	}
 	e := quota.Entity{User: part(), Client: part()}
 	if rng.IntN(3) == 0 {
@@ -28,7 +28,7 @@ func randomQuotaRecord(rng *rand.Rand) Record {
 }
 
 func TestQuotas(t *testing.T) {
-	user, pair := quota.Entity{User: quota.Named("u")}, quota.Entity{User: quota.Everybody(), Client: quota.Named("c")}
+	user, pair := quota.Entity{User: quota.Named("u")}, quota.Entity{User: quota.Default(), Client: quota.Named("c")}
 	set := func(e quota.Entity, key string, v float64) Record { return Record{Message: QuotaRecord(e, key, &v)} }
 	unset := func(e quota.Entity, key string) Record { return Record{Message: QuotaRecord(e, key, nil)} }
 	f := func(name string, want map[string]float64, e quota.Entity, records ...Record) {

@@ -134,7 +134,7 @@ func (s *candidateSession) authenticate(req wire.Request) wire.Response {
 }
 
 // Handle implements [listener.Session].
-func (s *candidateSession) Handle(frame []byte, a *listener.Answer) {
+func (s *candidateSession) Handle(frame []byte, a *listener.Response) {
 	r := wire.NewReader(frame)
 	h, err := wire.ReadRequestHeader(r)
 	if err != nil {

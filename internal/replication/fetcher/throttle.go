@@ -14,7 +14,7 @@ type throttle struct {
 	manager *Manager
 	mu      struct {
 		lockorder.Mutex[lockorder.Throttle]
-		pace quota.Pace
+		pace quota.Pacer
 	}
 }
 

@@ -13,12 +13,12 @@ import (
 
 // Reasons for rejecting a telemetry request.
 var (
-	ErrThrottled    = errors.New("telemetry: before the push interval is over")
-	ErrUnknown      = errors.New("telemetry: unknown subscription id")
-	ErrCompression  = errors.New("telemetry: unknown compression type")
-	ErrTooLarge     = errors.New("telemetry: push too large")
-	ErrAfterEnd     = errors.New("telemetry: the client had said it was its last push")
-	ErrBadInstances = errors.New("telemetry: invalid client instance id")
+	ErrThrottled           = errors.New("telemetry: before the push interval is over")
+	ErrUnknownSubscription = errors.New("telemetry: unknown subscription id")
+	ErrCompression         = errors.New("telemetry: unknown compression type")
+	ErrTooLarge            = errors.New("telemetry: push too large")
+	ErrTerminated          = errors.New("telemetry: the client had said it was its last push")
+	ErrInvalidInstance     = errors.New("telemetry: invalid client instance id")
 )
 
 const (
@@ -44,16 +44,16 @@ type Clients struct {
 // client is one client instance.
 type client struct {
 	id           model.UUID
-	who          Identity
+	identity     Identity
 	version      int // The version of the subscriptions that wanted was computed from.
-	wanted       wanted
+	requested    mergedSubscription
 	subscription int32
 
 	// The times of the last Get, Push and request of either kind; zero if there was none.
-	got, pushed, seen time.Time
-	ended             bool
-	// mayAsk allows an early Get, after a push failed with an error that only a new Get resolves.
-	mayAsk bool
+	lastGet, lastPush, seen time.Time
+	terminated              bool
+	// allowEarlyGet allows an early Get, after a push failed with an error that only a new Get resolves.
+	allowEarlyGet bool
 }
 
 // NewClients returns an empty cache without subscriptions.
@@ -70,8 +70,8 @@ func (c *Clients) SetSubscriptions(all []*Subscription) {
 	c.version++
 }
 
-// Wanted is what a client is told to push.
-type Wanted struct {
+// Requested is what a client is told to push.
+type Requested struct {
 	Subscription int32
 	Metrics      []string
 	Interval     time.Duration
@@ -81,21 +81,21 @@ type Wanted struct {
 func (c *Clients) Known(id model.UUID) bool { return c.byID[id] != nil }
 
 // Get returns the metrics that a client should push. A repeated request within the push interval is throttled,
-// unless the subscriptions changed or mayAsk is set.
-func (c *Clients) Get(now time.Time, id model.UUID, who Identity) (Wanted, error) {
-	x := c.client(now, id, who)
-	last := x.got
-	if x.pushed.After(last) {
-		last = x.pushed
+// unless the subscriptions changed or allowEarlyGet is set.
+func (c *Clients) Get(now time.Time, id model.UUID, identity Identity) (Requested, error) {
+	x := c.client(now, id, identity)
+	last := x.lastGet
+	if x.lastPush.After(last) {
+		last = x.lastPush
 	}
 	switch {
-	case last.IsZero() || now.Sub(last) >= x.wanted.interval:
-		x.got = now
-	case !x.mayAsk:
-		return Wanted{}, ErrThrottled
+	case last.IsZero() || now.Sub(last) >= x.requested.interval:
+		x.lastGet = now
+	case !x.allowEarlyGet:
+		return Requested{}, ErrThrottled
 	}
-	x.mayAsk = false
-	return Wanted{x.subscription, x.wanted.metrics, x.wanted.interval}, nil
+	x.allowEarlyGet = false
+	return Requested{x.subscription, x.requested.metrics, x.requested.interval}, nil
 }
 
 // Push is what a client wants to push.
@@ -108,34 +108,34 @@ type Push struct {
 
 // Push reports whether a client may push, and if so which metrics were asked
 // for.
-func (c *Clients) Push(now time.Time, id model.UUID, who Identity, p Push) (has func(name string) bool, err error) {
+func (c *Clients) Push(now time.Time, id model.UUID, identity Identity, p Push) (has func(name string) bool, err error) {
 	if reserved(id) {
-		return nil, ErrBadInstances
+		return nil, ErrInvalidInstance
 	}
-	x := c.client(now, id, who)
+	x := c.client(now, id, identity)
 	err = c.mayPush(now, x, p)
-	x.ended = p.Last
-	x.mayAsk = errors.Is(err, ErrUnknown) || errors.Is(err, ErrCompression)
-	asked := x.wanted // A copy, because the client's subscription may change before the caller uses it.
+	x.terminated = p.Last
+	x.allowEarlyGet = errors.Is(err, ErrUnknownSubscription) || errors.Is(err, ErrCompression)
+	asked := x.requested // A copy, because the client's subscription may change before the caller uses it.
 	return asked.has, err
 }
 
 func reserved(id model.UUID) bool { return id.IsZero() || id == model.UUID{15: 1} }
 
 func (c *Clients) mayPush(now time.Time, x *client, p Push) error {
-	if x.ended {
-		return ErrAfterEnd
+	if x.terminated {
+		return ErrTerminated
 	}
 	// The first push after a Get is allowed at any time, because clients add jitter.
-	inTime := x.got.After(x.pushed) || x.pushed.IsZero() || now.Sub(x.pushed) >= x.wanted.interval
+	inTime := x.lastGet.After(x.lastPush) || x.lastPush.IsZero() || now.Sub(x.lastPush) >= x.requested.interval
 	if inTime {
-		x.pushed = now
+		x.lastPush = now
 	}
 	switch {
 	case !inTime && !p.Last:
 		return ErrThrottled
 	case p.Subscription != x.subscription:
-		return ErrUnknown
+		return ErrUnknownSubscription
 	case p.Codec < 0 || p.Codec >= codecs:
 		return ErrCompression
 	case p.Bytes > c.MaxBytes:
@@ -146,12 +146,12 @@ func (c *Clients) mayPush(now time.Time, x *client, p Push) error {
 
 // client finds or creates an instance. If the subscriptions have changed, it resets the instance's state, as Kafka
 // does.
-func (c *Clients) client(now time.Time, id model.UUID, who Identity) *client {
+func (c *Clients) client(now time.Time, id model.UUID, identity Identity) *client {
 	c.expire(now)
 	if e := c.byID[id]; e != nil {
 		x := e.Value.(*client)
 		if x.version != c.version {
-			*x = c.make(id, x.who)
+			*x = c.newInstance(id, x.identity)
 		}
 		x.seen = now
 		c.order.MoveToFront(e)
@@ -160,7 +160,7 @@ func (c *Clients) client(now time.Time, id model.UUID, who Identity) *client {
 	if c.order.Len() >= maxClients {
 		c.remove(c.order.Back())
 	}
-	x := c.make(id, who.clone())
+	x := c.newInstance(id, identity.clone())
 	x.seen = now
 	c.byID[id] = c.order.PushFront(&x)
 	return &x
@@ -173,9 +173,9 @@ func (i Identity) clone() Identity {
 	}
 }
 
-func (c *Clients) make(id model.UUID, who Identity) client {
-	w := forClient(c.subscriptions, &who)
-	return client{id: id, who: who, version: c.version, wanted: w, subscription: subscriptionID(id, &w)}
+func (c *Clients) newInstance(id model.UUID, identity Identity) client {
+	w := forClient(c.subscriptions, &identity)
+	return client{id: id, identity: identity, version: c.version, requested: w, subscription: subscriptionID(id, &w)}
 }
 
 // castagnoli is the polynomial of CRC-32C.
@@ -183,7 +183,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // subscriptionID is a number that changes with what is wanted, made as Kafka
 // makes it.
-func subscriptionID(id model.UUID, w *wanted) int32 {
+func subscriptionID(id model.UUID, w *mergedSubscription) int32 {
 	text := fmt.Sprintf("[%s]%d", strings.Join(w.metrics, ", "), w.interval.Milliseconds())
 	sum := crc32.Checksum([]byte(text), castagnoli)
 	for i := 0; i < len(id); i += 4 {
@@ -196,7 +196,7 @@ func subscriptionID(id model.UUID, w *wanted) int32 {
 func (c *Clients) expire(now time.Time) {
 	for e := c.order.Back(); e != nil; e = c.order.Back() {
 		x := e.Value.(*client)
-		if now.Sub(x.seen) < max(minIdle, 3*x.wanted.interval) {
+		if now.Sub(x.seen) < max(minIdle, 3*x.requested.interval) {
 			return
 		}
 		c.remove(e)

@@ -81,7 +81,7 @@ func TestSubscriptionIDMatchesKafka(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := subscriptionID(id, &wanted{metrics, interval}); got != want {
+		if got := subscriptionID(id, &mergedSubscription{metrics, interval}); got != want {
 			t.Errorf("%s %v: %d, want %d", instance, metrics, got, want)
 		}
 	}
@@ -147,7 +147,7 @@ func TestPushIntervalsAndErrors(t *testing.T) {
 	})
 	f("limits", func(s *script) {
 		s.get(0, nil)
-		s.push(time.Second, ErrUnknown, func(p *Push) { p.Subscription++ })
+		s.push(time.Second, ErrUnknownSubscription, func(p *Push) { p.Subscription++ })
 		s.push(time.Second, ErrCompression, func(p *Push) { p.Codec = 5 })
 		s.push(time.Second, ErrCompression, func(p *Push) { p.Codec = -1 })
 		s.push(time.Second, ErrTooLarge, func(p *Push) { p.Bytes = 101 })
@@ -157,13 +157,13 @@ func TestPushIntervalsAndErrors(t *testing.T) {
 		s.get(0, nil)
 		s.push(time.Millisecond, nil, nil)
 		s.push(time.Millisecond, nil, last)
-		s.push(time.Second, ErrAfterEnd, nil)
+		s.push(time.Second, ErrTerminated, nil)
 	})
 	f("new subscriptions are told at once", func(s *script) {
 		s.get(0, nil)
 		old := s.sub
 		s.c.SetSubscriptions([]*Subscription{subscription(t, "s", "metrics", "b.")})
-		s.push(time.Millisecond, ErrUnknown, nil)
+		s.push(time.Millisecond, ErrUnknownSubscription, nil)
 		s.get(time.Millisecond, nil) // An early request is allowed after a rejected push.
 		s.get(time.Millisecond, ErrThrottled)
 		s.c.SetSubscriptions([]*Subscription{subscription(t, "s", "metrics", "c.")})
@@ -175,10 +175,10 @@ func TestPushIntervalsAndErrors(t *testing.T) {
 	f("reserved instances", func(s *script) {
 		for _, id := range []model.UUID{{}, {15: 1}} {
 			s.id = id
-			s.push(0, ErrBadInstances, nil)
+			s.push(0, ErrInvalidInstance, nil)
 		}
 	})
-	f("without a get", func(s *script) { s.push(0, ErrUnknown, nil) })
+	f("without a get", func(s *script) { s.push(0, ErrUnknownSubscription, nil) })
 }
 
 func TestPushReportsRequestedMetrics(t *testing.T) {
@@ -222,7 +222,7 @@ func TestTotals(t *testing.T) {
 	all := NewTotals()
 	a, b := &Identity{Software: "java", Version: "1"}, &Identity{Software: "librdkafka", Version: "2"}
 	now := begin
-	add := func(who *Identity, p Point) { all.Add(now, who, p) }
+	add := func(identity *Identity, p Point) { all.Add(now, identity, p) }
 	add(a, Point{"sent", Delta, 3, 0})
 	add(a, Point{"sent", Delta, 4, 0})
 	add(b, Point{"sent", Delta, 5, 0})
@@ -267,11 +267,11 @@ func TestTotals(t *testing.T) {
 
 // The maximum covers the last few minutes, not all time.
 func TestMaximumIsWindowed(t *testing.T) {
-	all, who := NewTotals(), &Identity{Software: "java", Version: "1"}
+	all, identity := NewTotals(), &Identity{Software: "java", Version: "1"}
 	f := func(after time.Duration, v, want float64) {
 		t.Helper()
 		now := begin.Add(after)
-		all.Add(now, who, Point{"queue", Value, v, 0})
+		all.Add(now, identity, Point{"queue", Value, v, 0})
 		if got := all.All(now)[0].Max; got != want {
 			t.Errorf("after %v: %v, want %v", after, got, want)
 		}
@@ -292,8 +292,8 @@ func TestTotalsAreBounded(t *testing.T) {
 	first := &Identity{Software: "java", Version: "1"}
 	all.Add(begin, first, Point{"first", Delta, 1, 0})
 	for i := range 20_000 {
-		who := &Identity{Software: fmt.Sprint("s", rng.IntN(1000)), Version: fmt.Sprint(i)}
-		all.Add(begin, who, Point{fmt.Sprint("m", rng.IntN(5000)), Value, 1, 0})
+		identity := &Identity{Software: fmt.Sprint("s", rng.IntN(1000)), Version: fmt.Sprint(i)}
+		all.Add(begin, identity, Point{fmt.Sprint("m", rng.IntN(5000)), Value, 1, 0})
 	}
 	all.Add(begin, first, Point{"first", Delta, 1, 0})
 	if len(all.series) > maxSeries || len(all.software) > maxSoftware {

@@ -101,7 +101,7 @@ func readMetric(b []byte, each func(Point)) error {
 
 // readSum reads a Sum. Monotonic delta sums can be added up; other sums are treated as instantaneous values.
 func readSum(b []byte, name string, each func(Point)) error {
-	delta, monotonic, err := readNature(b)
+	delta, monotonic, err := readTemporality(b)
 	if err != nil {
 		return err
 	}
@@ -115,7 +115,7 @@ func readSum(b []byte, name string, each func(Point)) error {
 // readHistogram reads a plain or exponential histogram. It skips cumulative ones, which cannot be aggregated and do
 // not describe the present.
 func readHistogram(b []byte, name string, each func(Point)) error {
-	delta, _, err := readNature(b)
+	delta, _, err := readTemporality(b)
 	if err != nil {
 		return err
 	}
@@ -137,8 +137,8 @@ func readHistogram(b []byte, name string, each func(Point)) error {
 	})
 }
 
-// readNature reads the temporality and monotonicity of a sum or histogram.
-func readNature(b []byte) (delta, monotonic bool, err error) {
+// readTemporality reads the temporality and monotonicity of a sum or histogram.
+func readTemporality(b []byte) (delta, monotonic bool, err error) {
 	err = eachField(b, func(f field) error {
 		switch {
 		case f.number == temporalityField && f.wire == protowire.VarintType:

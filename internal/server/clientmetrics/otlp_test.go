@@ -136,7 +136,7 @@ func FuzzReadMetrics(f *testing.F) {
 			t.Fatalf("%d points in %d bytes", points, len(b))
 		}
 		for _, x := range totals.All(now) {
-			if math.IsNaN(x.Sum) && points < 2 || !cleanName(x.Metric) {
+			if math.IsNaN(x.Sum) && points < 2 || !isValidLabel(x.Metric) {
 				t.Fatalf("%+v", x)
 			}
 		}

@@ -111,15 +111,15 @@ func (s *Subscription) matches(i *Identity) bool {
 	return true
 }
 
-// wanted are the metrics that a client is asked for, and how often.
-type wanted struct {
+// mergedSubscription are the metrics that a client is asked for, and how often.
+type mergedSubscription struct {
 	metrics  []string // Sorted, none twice; only "*" if one of them is.
 	interval time.Duration
 }
 
 // forClient merges all subscriptions that apply to a client.
-func forClient(all []*Subscription, i *Identity) wanted {
-	w := wanted{interval: DefaultInterval}
+func forClient(all []*Subscription, i *Identity) mergedSubscription {
+	w := mergedSubscription{interval: DefaultInterval}
 	for _, s := range all {
 		if s.matches(i) {
 			w.metrics = append(w.metrics, s.Metrics...)
@@ -135,6 +135,6 @@ func forClient(all []*Subscription, i *Identity) wanted {
 }
 
 // has reports whether a metric was asked for.
-func (w *wanted) has(name string) bool {
+func (w *mergedSubscription) has(name string) bool {
 	return slices.ContainsFunc(w.metrics, func(m string) bool { return m == allMetrics || strings.HasPrefix(name, m) })
 }

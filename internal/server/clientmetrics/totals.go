@@ -18,9 +18,9 @@ const (
 	maxValue = 1e18
 	// idleSeries is how long a series is kept without pushes.
 	idleSeries = time.Hour
-	// spacePause is the minimum interval between scans for idle series, so that a push of thousands of points stays
+	// evictionInterval is the minimum interval between scans for idle series, so that a push of thousands of points stays
 	// cheap when the table is full.
-	spacePause = time.Minute
+	evictionInterval = time.Minute
 	// maxWindow is the window for maxima. A maximum is kept for one to two windows.
 	maxWindow = 5 * time.Minute
 )
@@ -29,9 +29,9 @@ const (
 type Totals struct {
 	series   map[seriesKey]*series
 	software map[software]time.Time // When each was last seen.
-	looked   time.Time              // The time of the last scan for idle entries.
+	lastScan time.Time              // The time of the last scan for idle entries.
 	// Dropped counts points that were invalid or did not fit. Unasked counts points that no subscription requested.
-	Dropped, Unasked uint64
+	Dropped, Unrequested uint64
 }
 
 // software is what a client says it runs.
@@ -59,8 +59,8 @@ func NewTotals() *Totals {
 }
 
 // Add adds one point that a client pushed.
-func (t *Totals) Add(now time.Time, who *Identity, p Point) {
-	if !(math.Abs(p.Value) <= maxValue) || p.Count > maxValue || !cleanName(p.Name) || p.Kind == Delta && p.Value < 0 {
+func (t *Totals) Add(now time.Time, identity *Identity, p Point) {
+	if !(math.Abs(p.Value) <= maxValue) || p.Count > maxValue || !isValidLabel(p.Name) || p.Kind == Delta && p.Value < 0 {
 		t.Dropped++
 		return
 	}
@@ -69,7 +69,7 @@ func (t *Totals) Add(now time.Time, who *Identity, p Point) {
 	if p.Value < 0 {
 		return
 	}
-	s := t.find(now, seriesKey{p.Name, p.Kind == Delta, t.softwareOf(now, who)})
+	s := t.find(now, seriesKey{p.Name, p.Kind == Delta, t.softwareOf(now, identity)})
 	if s == nil {
 		t.Dropped++
 		return
@@ -95,8 +95,8 @@ func (s *series) kind(delta bool) Kind {
 	return Value
 }
 
-// greatest is the greatest value lately.
-func (s *series) greatest(now time.Time) float64 {
+// recentMax is the greatest value lately.
+func (s *series) recentMax(now time.Time) float64 {
 	if now.Sub(s.windowOf) >= maxWindow {
 		return s.max[0]
 	}
@@ -114,16 +114,16 @@ func (s *series) peak(now time.Time, v float64) {
 	}
 }
 
-// cleanName reports whether a name may become a label.
-func cleanName(name string) bool {
+// isValidLabel reports whether a name may become a label.
+func isValidLabel(name string) bool {
 	return name != "" && len(name) <= maxName && !strings.ContainsFunc(name, func(r rune) bool {
 		return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '.' || r == '_' || r == '-' || r == '/')
 	})
 }
 
 // softwareOf returns the client's software, or "other" if the table is full or the name is too long.
-func (t *Totals) softwareOf(now time.Time, who *Identity) software {
-	s := software{who.Software, who.Version}
+func (t *Totals) softwareOf(now time.Time, identity *Identity) software {
+	s := software{identity.Software, identity.Version}
 	if len(s.name) > maxVersion || len(s.version) > maxVersion {
 		s = software{"other", "other"}
 	}
@@ -158,8 +158,8 @@ func (t *Totals) find(now time.Time, k seriesKey) *series {
 }
 
 func (t *Totals) makeSpace(now time.Time) {
-	if now.Sub(t.looked) >= spacePause {
-		t.looked = now
+	if now.Sub(t.lastScan) >= evictionInterval {
+		t.lastScan = now
 		t.expire(now)
 	}
 }
@@ -191,7 +191,7 @@ func (t *Totals) All(now time.Time) []Total {
 	t.expire(now)
 	out := make([]Total, 0, len(t.series))
 	for k, s := range t.series {
-		out = append(out, Total{k.metric, k.of.name, k.of.version, s.kind(k.delta), s.sum, s.count, s.greatest(now)})
+		out = append(out, Total{k.metric, k.of.name, k.of.version, s.kind(k.delta), s.sum, s.count, s.recentMax(now)})
 	}
 	slices.SortFunc(out, func(a, b Total) int {
 		return cmp.Or(

@@ -18,7 +18,7 @@ const noAuthorizer = "No Authorizer is configured."
 // describeACLs lists the ACLs that match a filter.
 func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Response {
 	r := wire.NewDescribeAclsResponse()
-	if s.judge() == nil {
+	if s.authorizer() == nil {
 		r.ErrorCode, r.ErrorMessage = int16(wire.SecurityDisabled), new("No Authorizer is configured on the broker") // Kafka words this message differently.
 		return r
 	}
@@ -27,17 +27,17 @@ func (s *session) describeACLs(_ *call, q *wire.DescribeAclsRequest) wire.Respon
 		Principal: q.PrincipalFilter, Host: q.HostFilter, Operation: acl.Operation(q.Operation), Permission: acl.Permission(q.PermissionType),
 	}
 	var last *acl.Binding
-	for rule := range s.opts.Metadata.Image().ACLs().All() {
-		if !f.Matches(rule) {
+	for binding := range s.opts.Metadata.Image().ACLs().All() {
+		if !f.Matches(binding) {
 			continue
 		}
-		if last == nil || last.Type != rule.Type || last.Pattern != rule.Pattern || last.Name != rule.Name {
+		if last == nil || last.Type != binding.Type || last.Pattern != binding.Pattern || last.Name != binding.Name {
 			x := wire.Extend(&r.Resources)
-			x.ResourceType, x.PatternType, x.ResourceName = int8(rule.Type), int8(rule.Pattern), rule.Name
+			x.ResourceType, x.PatternType, x.ResourceName = int8(binding.Type), int8(binding.Pattern), binding.Name
 		}
-		last = rule
+		last = binding
 		y := wire.Extend(&r.Resources[len(r.Resources)-1].Acls)
-		y.Principal, y.Host, y.Operation, y.PermissionType = rule.Principal, rule.Host, int8(rule.Operation), int8(rule.Permission)
+		y.Principal, y.Host, y.Operation, y.PermissionType = binding.Principal, binding.Host, int8(binding.Operation), int8(binding.Permission)
 	}
 	return r
 }
@@ -61,7 +61,7 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 	})
 	for i := range rules {
 		if decided && errs[i] == nil {
-			s.auditRule(c, "rule added", &rules[i])
+			s.auditACL(c, "rule added", &rules[i])
 		}
 		if err != nil {
 			errs[i] = err
@@ -77,15 +77,15 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 // changeACLs writes an ACL change to the metadata log, if an authorizer is configured. It returns once every live
 // node enforces the change, so that a successful revocation is already in effect.
 func (s *session) changeACLs(decide func(*metadata.Image) ([]metadata.Record, error)) (decided bool, _ error) {
-	if s.judge() == nil {
+	if s.authorizer() == nil {
 		return false, &controller.Rejection{Cause: wire.SecurityDisabled, Message: noAuthorizer}
 	}
-	if err := s.propose(configMillis, decide); err != nil || s.opts.Cluster == nil {
+	if err := s.propose(configTimeoutMillis, decide); err != nil || s.opts.Cluster == nil {
 		return err == nil, err
 	}
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
-	ctx, cancel := context.WithTimeout(s.ctx, configMillis*time.Millisecond)
+	ctx, cancel := context.WithTimeout(s.ctx, configTimeoutMillis*time.Millisecond)
 	defer cancel()
 	if s.opts.Cluster.Everywhere(ctx) != nil {
 		return true, wire.RequestTimedOut // Some node may not have applied the change yet.
@@ -106,15 +106,15 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 	}
 	gone, errs := make([][]*acl.Binding, len(filters)), make([]error, len(filters))
 	decided, err := s.changeACLs(func(image *metadata.Image) ([]metadata.Record, error) {
-		records, each, refused := controller.DeleteACLs(image, filters)
+		records, each, rejected := controller.DeleteACLs(image, filters)
 		copy(gone, each)
-		copy(errs, refused)
+		copy(errs, rejected)
 		return records, nil
 	})
 	for i := range filters {
 		if decided {
-			for _, rule := range gone[i] {
-				s.auditRule(c, "rule removed", rule)
+			for _, binding := range gone[i] {
+				s.auditACL(c, "rule removed", binding)
 			}
 		}
 		if err != nil {
@@ -125,11 +125,11 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 			x.ErrorCode, x.ErrorMessage = s.codeOf(errs[i], c), message(errs[i])
 			continue
 		}
-		for _, rule := range gone[i] {
+		for _, binding := range gone[i] {
 			y := wire.Extend(&x.MatchingAcls)
 			y.ErrorMessage = nil
-			y.ResourceType, y.PatternType, y.ResourceName = int8(rule.Type), int8(rule.Pattern), rule.Name
-			y.Principal, y.Host, y.Operation, y.PermissionType = rule.Principal, rule.Host, int8(rule.Operation), int8(rule.Permission)
+			y.ResourceType, y.PatternType, y.ResourceName = int8(binding.Type), int8(binding.Pattern), binding.Name
+			y.Principal, y.Host, y.Operation, y.PermissionType = binding.Principal, binding.Host, int8(binding.Operation), int8(binding.Permission)
 		}
 	}
 	return r

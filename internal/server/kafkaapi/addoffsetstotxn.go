@@ -9,25 +9,25 @@ import (
 )
 
 func (s *session) addOffsetsToTxn(c *call, q *wire.AddOffsetsToTxnRequest) {
-	refused := func(e wire.ErrorCode) wire.Response {
+	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewAddOffsetsToTxnResponse()
 		r.ErrorCode = int16(e)
 		return r
 	}
 	switch {
-	case !s.may(c, acl.Write, acl.TransactionalID, q.TransactionalID):
-		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
+	case !s.authorize(c, acl.Write, acl.TransactionalID, q.TransactionalID):
+		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
 		return
-	case !s.may(c, acl.Read, acl.Group, q.GroupID):
-		s.reply(c, refused(wire.GroupAuthorizationFailed))
+	case !s.authorize(c, acl.Read, acl.Group, q.GroupID):
+		s.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
 	t, err := s.stateTopic(controller.OffsetsTopic)
 	if err != nil {
-		s.reply(c, refused(code(err)))
+		s.reply(c, rejected(code(err)))
 		return
 	}
-	in := txnQuestion(c, q)
+	in := txnInput(c, q)
 	in.Partition = model.Partition{Topic: t.Name, Index: coordinator.Partition(q.GroupID, int32(len(t.Partitions)))}
-	s.askTxn(c, q.TransactionalID, in, refused)
+	s.submitToTxn(c, q.TransactionalID, in, rejected)
 }

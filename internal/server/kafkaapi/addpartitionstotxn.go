@@ -16,13 +16,13 @@ func (s *session) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest)
 		s.addForBrokers(c, q)
 		return
 	}
-	refused := func(e wire.ErrorCode) wire.Response {
+	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewAddPartitionsToTxnResponse()
 		r.ResultsByTopicV3AndBelow = addResults(q.V3AndBelowTopics, func(string, int32) wire.ErrorCode { return e })
 		return r
 	}
-	if !s.may(c, acl.Write, acl.TransactionalID, q.V3AndBelowTransactionalID) {
-		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
+	if !s.authorize(c, acl.Write, acl.TransactionalID, q.V3AndBelowTransactionalID) {
+		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
 		return
 	}
 	if unknown := s.unknownPartitions(c, q.V3AndBelowTopics); unknown != nil {
@@ -31,7 +31,7 @@ func (s *session) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest)
 		s.reply(c, r)
 		return
 	}
-	s.askTxn(c, q.V3AndBelowTransactionalID, txnQuestion(c, q), refused)
+	s.submitToTxn(c, q.V3AndBelowTransactionalID, txnInput(c, q), rejected)
 }
 
 // unknownPartitions returns per-partition errors if any partition is unknown or unauthorized, in which case none is
@@ -40,7 +40,7 @@ func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnReq
 	image := s.opts.Metadata.Image()
 	denied, missing := map[string]bool{}, false
 	for i := range topics {
-		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !s.mayTopic(c, acl.Write, name)) {
+		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !s.authorizeTopic(c, acl.Write, name)) {
 			denied[name] = true
 			continue
 		}
@@ -82,15 +82,15 @@ func addResults(topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, 
 
 // addForBrokers adds to, or verifies, several transactions.
 func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
-	if !s.actsForCluster(c) && !s.mayCluster(c, acl.ClusterAction) {
+	if !s.actsForCluster(c) && !s.authorizeCluster(c, acl.ClusterAction) {
 		r := wire.NewAddPartitionsToTxnResponse()
 		r.ErrorCode = int16(wire.ClusterAuthorizationFailed)
 		s.reply(c, r)
 		return
 	}
 	results := make([]wire.AddPartitionsToTxnResponseAddPartitionsToTxnResult, len(q.Transactions))
-	var questions []question
-	var asked []int
+	var inputs []shardInput
+	var requested []int
 	for i := range q.Transactions {
 		t := &q.Transactions[i]
 		results[i].TransactionalID = t.TransactionalID
@@ -103,11 +103,11 @@ func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
 		default:
 			one := wire.NewAddPartitionsToTxnRequest()
 			one.Transactions = q.Transactions[i : i+1]
-			questions, asked = append(questions, question{shard, txnQuestion(c, one)}), append(asked, i)
+			inputs, requested = append(inputs, shardInput{shard, txnInput(c, one)}), append(requested, i)
 		}
 	}
-	s.askAll(c, s.opts.Transactions, questions, func(got []any, errs []error) wire.Response {
-		for n, i := range asked {
+	s.submitAll(c, s.opts.Transactions, inputs, func(got []any, errs []error) wire.Response {
+		for n, i := range requested {
 			if errs[n] != nil {
 				results[i].TopicResults = addResults(q.Transactions[i].Topics, func(string, int32) wire.ErrorCode { return code(errs[n]) })
 				continue

@@ -11,11 +11,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// configMillis is the timeout for committing a config change. These requests carry no timeout of their own.
-const configMillis = 30_000
+// configTimeoutMillis is the timeout for committing a config change. These requests carry no timeout of their own.
+const configTimeoutMillis = 30_000
 
-// configAsk is the requested change to one resource, and its result.
-type configAsk struct {
+// configChange is the requested change to one resource, and its result.
+type configChange struct {
 	kind int8 // As received, because unknown resource types also get a result.
 	name string
 	keys []controller.KeyChange
@@ -27,46 +27,46 @@ type configAsk struct {
 
 // alterConfigs replaces all configs of resources. The API is deprecated but still in use.
 func (s *session) alterConfigs(c *call, q *wire.AlterConfigsRequest) wire.Response {
-	asks := make([]configAsk, len(q.Resources))
+	changes := make([]configChange, len(q.Resources))
 	for i := range q.Resources {
 		in := &q.Resources[i]
-		asks[i] = configAsk{kind: in.ResourceType, name: strings.Clone(in.ResourceName)}
+		changes[i] = configChange{kind: in.ResourceType, name: strings.Clone(in.ResourceName)}
 		for _, k := range in.Configs {
-			asks[i].add(controller.SetConfig, k.Name, k.Value)
+			changes[i].add(controller.SetConfig, k.Name, k.Value)
 		}
 	}
-	s.changeConfigs(c, asks, true, q.ValidateOnly)
+	s.changeConfigs(c, changes, true, q.ValidateOnly)
 	r := wire.NewAlterConfigsResponse()
-	for i := range asks {
+	for i := range changes {
 		x := wire.Extend(&r.Responses)
-		x.ResourceType, x.ResourceName = asks[i].kind, asks[i].name
-		x.ErrorCode, x.ErrorMessage = s.codeOf(asks[i].err, c), message(asks[i].err)
+		x.ResourceType, x.ResourceName = changes[i].kind, changes[i].name
+		x.ErrorCode, x.ErrorMessage = s.codeOf(changes[i].err, c), message(changes[i].err)
 	}
 	return r
 }
 
 // incrementalAlterConfigs changes single configs of resources (KIP-339).
 func (s *session) incrementalAlterConfigs(c *call, q *wire.IncrementalAlterConfigsRequest) wire.Response {
-	asks := make([]configAsk, len(q.Resources))
+	changes := make([]configChange, len(q.Resources))
 	for i := range q.Resources {
 		in := &q.Resources[i]
-		asks[i] = configAsk{kind: in.ResourceType, name: strings.Clone(in.ResourceName)}
+		changes[i] = configChange{kind: in.ResourceType, name: strings.Clone(in.ResourceName)}
 		for _, k := range in.Configs {
-			asks[i].add(controller.ConfigOp(k.ConfigOperation), k.Name, k.Value)
+			changes[i].add(controller.ConfigOp(k.ConfigOperation), k.Name, k.Value)
 		}
 	}
-	s.changeConfigs(c, asks, false, q.ValidateOnly)
+	s.changeConfigs(c, changes, false, q.ValidateOnly)
 	r := wire.NewIncrementalAlterConfigsResponse()
-	for i := range asks {
+	for i := range changes {
 		x := wire.Extend(&r.Responses)
-		x.ResourceType, x.ResourceName = asks[i].kind, asks[i].name
-		x.ErrorCode, x.ErrorMessage = s.codeOf(asks[i].err, c), message(asks[i].err)
+		x.ResourceType, x.ResourceName = changes[i].kind, changes[i].name
+		x.ErrorCode, x.ErrorMessage = s.codeOf(changes[i].err, c), message(changes[i].err)
 	}
 	return r
 }
 
 // add notes one key. What it keeps does not alias the frame.
-func (a *configAsk) add(op controller.ConfigOp, name string, value *string) {
+func (a *configChange) add(op controller.ConfigOp, name string, value *string) {
 	k := controller.KeyChange{Name: strings.Clone(name), Op: op}
 	switch {
 	case value != nil:
@@ -80,8 +80,8 @@ func (a *configAsk) add(op controller.ConfigOp, name string, value *string) {
 // changeConfigs applies all valid changes in one write to the metadata log. Log levels are changed locally, and a
 // broker validates its own configuration first because no other node can. Only what remains goes to the active
 // controller.
-func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly bool) {
-	refuseRepeats(asks)
+func (s *session) changeConfigs(c *call, asks []configChange, replace, validateOnly bool) {
+	rejectDuplicates(asks)
 	var (
 		changes []controller.ConfigChange
 		at      []int // The index in asks of each change.
@@ -91,7 +91,7 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 		if a.done {
 			continue
 		}
-		if a.err = s.deniedConfigs(c, acl.AlterConfigs, a.kind, a.name); a.err != nil {
+		if a.err = s.authorizeConfigs(c, acl.AlterConfigs, a.kind, a.name); a.err != nil {
 			continue
 		}
 		if a.err = s.preprocess(a, replace, validateOnly); a.err != nil || a.done {
@@ -101,7 +101,7 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 			Resource: metadata.Resource{Type: metadata.ResourceType(a.kind), Name: a.name}, Keys: a.keys, Replace: replace,
 			Forwarded: c.envelope != nil || s.altersOtherNode(a),
 		}
-		if a.err = s.checkKeystores(&change); a.err == nil && s.isElsewhere(c) && !change.Forwarded {
+		if a.err = s.checkKeystores(&change); a.err == nil && s.mustForward(c) && !change.Forwarded {
 			a.err = s.opts.Rules.CheckNode(s.opts.Metadata.Image(), &change)
 		}
 		if a.err == nil {
@@ -111,7 +111,7 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 	if len(changes) == 0 {
 		return
 	}
-	if s.isElsewhere(c) {
+	if s.mustForward(c) {
 		if errs, ok := s.forwardConfigs(c, changes, validateOnly); ok {
 			for i, n := range at {
 				asks[n].err = errs[i]
@@ -120,7 +120,7 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 		} // With no controller, the local proposal below produces the error.
 	}
 	errs := make([]error, len(changes))
-	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each, err := s.opts.Rules.AlterConfigs(image, changes)
 		if validateOnly {
 			records = nil
@@ -137,32 +137,32 @@ func (s *session) changeConfigs(c *call, asks []configAsk, replace, validateOnly
 
 // altersOtherNode reports whether a client on a controller listener names another node (KIP-919). That node does not
 // see the change first, so it is checked like a forwarded one.
-func (s *session) altersOtherNode(a *configAsk) bool {
+func (s *session) altersOtherNode(a *configChange) bool {
 	id, err := parseNode(a.name)
 	return metadata.ResourceType(a.kind) == metadata.ResourceBroker && err == nil && id != s.opts.Self &&
 		slices.Contains(s.opts.Config.Cluster.Controllers, s.listener)
 }
 
-// refuseRepeats rejects resources that appear more than once, which would be ambiguous.
-func refuseRepeats(asks []configAsk) {
-	var seen places[metadata.Resource]
-	first := make([]int, 0, len(asks))
-	for i := range asks {
-		a := &asks[i]
+// rejectDuplicates rejects resources that appear more than once, which would be ambiguous.
+func rejectDuplicates(changes []configChange) {
+	var seen keyIndex[metadata.Resource]
+	first := make([]int, 0, len(changes))
+	for i := range changes {
+		a := &changes[i]
 		n, isNew := seen.at(metadata.Resource{Type: metadata.ResourceType(a.kind), Name: a.name})
 		if isNew {
 			first = append(first, i)
 			continue
 		}
-		for _, twice := range []*configAsk{&asks[first[n]], a} {
+		for _, twice := range []*configChange{&changes[first[n]], a} {
 			twice.err, twice.done = invalidRequest("Each resource must appear at most once."), true
 		}
 	}
 }
 
 // preprocess runs the checks that need no metadata image, and changes log levels, which are not in the image.
-func (s *session) preprocess(a *configAsk, replace, validateOnly bool) error {
-	var seen places[string]
+func (s *session) preprocess(a *configChange, replace, validateOnly bool) error {
+	var seen keyIndex[string]
 	for i := range a.keys {
 		if _, isNew := seen.at(a.keys[i].Name); !isNew {
 			return invalidRequest("Error due to duplicate config keys")
@@ -182,7 +182,7 @@ func (s *session) preprocess(a *configAsk, replace, validateOnly bool) error {
 }
 
 // changeLoggers sets levels of loggers, all or none (KIP-412).
-func (s *session) changeLoggers(a *configAsk, validateOnly bool) error {
+func (s *session) changeLoggers(a *configChange, validateOnly bool) error {
 	if err := s.checkNode(a.name); err != nil {
 		return err
 	}

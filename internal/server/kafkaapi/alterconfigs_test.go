@@ -39,7 +39,7 @@ func TestAlterConfigsRejectsDuplicateResources(t *testing.T) {
 		y := wire.Extend(&x.Configs)
 		y.Name, y.Value = "retention.ms", new("5")
 	}
-	r := ask[*wire.AlterConfigsResponse](c, q, 2)
+	r := roundTrip[*wire.AlterConfigsResponse](c, q, 2)
 	for i, want := range []wire.ErrorCode{wire.InvalidRequest, wire.None, wire.InvalidRequest, wire.InvalidRequest} {
 		if got := wire.ErrorCode(r.Responses[i].ErrorCode); got != want {
 			t.Errorf("resource %d: %v, want %v", i, got, want)
@@ -60,8 +60,8 @@ func TestAlteredConfigsDoNotAliasFrame(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	c := n.dial()
-	ask[*wire.IncrementalAlterConfigsResponse](c, incremental("segment.ms", "1111", "t"), 1)
-	ask[*wire.IncrementalAlterConfigsResponse](c, incremental("retention.ms", "2222", "t"), 1)
+	roundTrip[*wire.IncrementalAlterConfigsResponse](c, incremental("segment.ms", "1111", "t"), 1)
+	roundTrip[*wire.IncrementalAlterConfigsResponse](c, incremental("retention.ms", "2222", "t"), 1)
 	if d := topicConfig(n.Image(), "t"); !maps.Equal(d, map[string]string{"segment.ms": "1111", "retention.ms": "2222"}) {
 		t.Error(d)
 	}
@@ -108,7 +108,7 @@ func TestAlterLoggerLevels(t *testing.T) {
 				y.ConfigOperation, y.Value = 1, nil
 			}
 		}
-		r := ask[*wire.IncrementalAlterConfigsResponse](c, q, 1)
+		r := roundTrip[*wire.IncrementalAlterConfigsResponse](c, q, 1)
 		if got := wire.ErrorCode(r.Responses[0].ErrorCode); got != want {
 			t.Errorf("%q: %v %s, want %v", keys, got, *r.Responses[0].ErrorMessage, want)
 		}
@@ -130,21 +130,21 @@ func TestValidateOnlyChangesNothing(t *testing.T) {
 	c := n.dial()
 	alter := incremental("retention.ms", "5", "t")
 	alter.ValidateOnly = true
-	if r := ask[*wire.IncrementalAlterConfigsResponse](c, alter, 1); r.Responses[0].ErrorCode != 0 {
+	if r := roundTrip[*wire.IncrementalAlterConfigsResponse](c, alter, 1); r.Responses[0].ErrorCode != 0 {
 		t.Error(r)
 	}
 	more := wire.NewCreatePartitionsRequest()
 	more.ValidateOnly, more.TimeoutMs = true, 1000
 	x := wire.Extend(&more.Topics)
 	x.Name, x.Count, x.Assignments = "t", 3, nil
-	if r := ask[*wire.CreatePartitionsResponse](c, more, 3); r.Results[0].ErrorCode != 0 {
+	if r := roundTrip[*wire.CreatePartitionsResponse](c, more, 3); r.Results[0].ErrorCode != 0 {
 		t.Error(r)
 	}
 	off := wire.NewUpdateFeaturesRequest()
 	off.ValidateOnly, off.TimeoutMs = true, 1000
 	y := wire.Extend(&off.FeatureUpdates)
 	y.Feature, y.MaxVersionLevel, y.UpgradeType = "eligible.leader.replicas.version", 0, 2
-	if r := ask[*wire.UpdateFeaturesResponse](c, off, 2); r.ErrorCode != 0 {
+	if r := roundTrip[*wire.UpdateFeaturesResponse](c, off, 2); r.ErrorCode != 0 {
 		t.Error(r)
 	}
 	if n.Image().End() != end {
@@ -161,10 +161,10 @@ func TestNewPartitionsAcceptWritesAtOnce(t *testing.T) {
 	q.TimeoutMs = 1000
 	x := wire.Extend(&q.Topics)
 	x.Name, x.Count, x.Assignments = "t", 3, nil
-	if r := ask[*wire.CreatePartitionsResponse](c, q, 3); r.Results[0].ErrorCode != 0 {
+	if r := roundTrip[*wire.CreatePartitionsResponse](c, q, 3); r.Results[0].ErrorCode != 0 {
 		t.Fatal(r)
 	}
-	r := ask[*wire.ProduceResponse](c, produce("t", 2, 1, batch(t, record.BuilderOptions{}, "v")), 9)
+	r := roundTrip[*wire.ProduceResponse](c, produce("t", 2, 1, batch(t, record.BuilderOptions{}, "v")), 9)
 	if e := r.Responses[0].PartitionResponses[0].ErrorCode; e != 0 {
 		t.Errorf("%v", wire.ErrorCode(e))
 	}
@@ -180,10 +180,10 @@ func TestControllerUsesDynamicConfigs(t *testing.T) {
 	x.ResourceType = int8(metadata.ResourceBroker)
 	y := wire.Extend(&x.Configs)
 	y.Name, y.Value = "log.cleaner.min.compaction.lag.ms", new("100")
-	if r := ask[*wire.IncrementalAlterConfigsResponse](c, q, 1); r.Responses[0].ErrorCode != 0 {
+	if r := roundTrip[*wire.IncrementalAlterConfigsResponse](c, q, 1); r.Responses[0].ErrorCode != 0 {
 		t.Fatal(*r.Responses[0].ErrorMessage)
 	}
-	r := ask[*wire.IncrementalAlterConfigsResponse](c, incremental("max.compaction.lag.ms", "99", "t"), 1)
+	r := roundTrip[*wire.IncrementalAlterConfigsResponse](c, incremental("max.compaction.lag.ms", "99", "t"), 1)
 	if wire.ErrorCode(r.Responses[0].ErrorCode) != wire.InvalidConfig {
 		t.Error(r)
 	}

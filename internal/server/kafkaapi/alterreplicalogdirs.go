@@ -11,10 +11,10 @@ import (
 // alterReplicaLogDirs moves replicas between log directories (KIP-113). If a partition appears more than once, the
 // last directory applies.
 func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsRequest) wire.Response {
-	wishes := wishesOf(q)
+	moves := logDirMovesOf(q)
 	r := wire.NewAlterReplicaLogDirsResponse()
 	places := map[string]int{}
-	for _, w := range wishes {
+	for _, w := range moves {
 		at, known := places[w.partition.Topic]
 		if !known {
 			at = len(r.Results)
@@ -27,13 +27,13 @@ func (s *session) alterReplicaLogDirs(c *call, q *wire.AlterReplicaLogDirsReques
 	return r
 }
 
-// wish is a partition and its requested log directory.
-type wish struct {
+// logDirMove is a partition and its requested log directory.
+type logDirMove struct {
 	partition model.Partition
 	path      string
 }
 
-func wishesOf(q *wire.AlterReplicaLogDirsRequest) (wishes []wish) {
+func logDirMovesOf(q *wire.AlterReplicaLogDirsRequest) (moves []logDirMove) {
 	seen := map[model.Partition]int{}
 	for i := range q.Dirs {
 		for j := range q.Dirs[i].Topics {
@@ -42,20 +42,20 @@ func wishesOf(q *wire.AlterReplicaLogDirsRequest) (wishes []wish) {
 				p := model.Partition{Topic: t.Name, Index: n}
 				at, known := seen[p]
 				if !known {
-					at = len(wishes)
+					at = len(moves)
 					seen[p] = at
-					wishes = append(wishes, wish{partition: p})
+					moves = append(moves, logDirMove{partition: p})
 				}
-				wishes[at].path = q.Dirs[i].Path
+				moves[at].path = q.Dirs[i].Path
 			}
 		}
 	}
-	return wishes
+	return moves
 }
 
 // move moves one replica. Like Kafka, it distinguishes an unknown partition from one with no replica on this
 // broker.
-func (s *session) move(w wish) error {
+func (s *session) move(w logDirMove) error {
 	err := s.opts.Disks.Move(w.partition, w.path)
 	if !errors.Is(err, replicas.ErrUnknown) {
 		return err

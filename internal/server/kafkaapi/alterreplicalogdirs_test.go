@@ -22,7 +22,7 @@ func TestAlterReplicaLogDirs(t *testing.T) {
 			x := wire.Extend(&d.Topics)
 			x.Name, x.Partitions = topic, []int32{index}
 		}
-		r := ask[*wire.AlterReplicaLogDirsResponse](c, q, 2)
+		r := roundTrip[*wire.AlterReplicaLogDirsResponse](c, q, 2)
 		if len(r.Results) != 1 || len(r.Results[0].Partitions) != 1 || r.Results[0].Partitions[0].ErrorCode != int16(want) {
 			t.Errorf("%s-%d to %s: %+v, want %v", topic, index, path, r.Results, want)
 		}

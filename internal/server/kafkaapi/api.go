@@ -61,11 +61,11 @@ type Options struct {
 	Configs   *Configs       // Nil if the API need not share it.
 	Metadata  Metadata
 	Replicas  Replicas
-	// Busy returns how much longer this node prioritizes producers; nil means never. Followers that are catching up
+	// YieldTime returns how much longer this node prioritizes producers; nil means never. Followers that are catching up
 	// receive the value.
-	Busy  func() time.Duration
-	Disks Disks
-	Rules controller.Rules
+	YieldTime func() time.Duration
+	Disks     Disks
+	Rules     controller.Rules
 	// Groups and Transactions are this node's coordinators.
 	Groups, Transactions Coordinator
 	Now                  func() time.Time
@@ -73,13 +73,13 @@ type Options struct {
 	Loggers              Loggers // Nil if there are no loggers to describe or alter.
 	// Cluster reaches the other nodes; nil if there will never be any.
 	Cluster Cluster
-	// Trust authenticates nodes by the cluster key. It is nil if there is no key.
-	Trust *clustertls.Manager
-	// Own holds this node's SASL identity for each listener on which nodes authenticate.
-	Own map[string]*authn.InterBrokerUser
-	// Severed reports whether this node is isolated: no controller has acknowledged its heartbeats for a session
+	// ClusterTLS authenticates nodes by the cluster key. It is nil if there is no key.
+	ClusterTLS *clustertls.Manager
+	// InterBrokerUsers holds this node's SASL identity for each listener on which nodes authenticate.
+	InterBrokerUsers map[string]*authn.InterBrokerUser
+	// Isolated reports whether this node is isolated: no controller has acknowledged its heartbeats for a session
 	// timeout. Nil means never.
-	Severed func() bool
+	Isolated func() bool
 	// Stalled reports whether a hung disk may be keeping this node's metadata out of date; nil is never.
 	Stalled func() bool
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
@@ -96,33 +96,33 @@ type Address struct {
 
 // API handles Kafka requests. One instance serves all connections of a node.
 type API struct {
-	opts       Options
-	operations *table
-	configs    *Configs
-	nodeDoor   config.Listener // The listener for inter-broker connections.
-	sessions   *sessions
-	producers  producerIDs
-	throttle   throttle
-	copies     copyThrottle
-	copiers    copiers
-	metrics    clientMetrics
-	limit      *logLimit
-	stats      Stats
-	secret     []byte                         // See [authn.Users].
-	judged     atomic.Pointer[acl.Authorizer] // See authorizer.
-	refusals   refusals
-	tokens     sync.Map // Maps a listener name to its *issuer.
+	opts                Options
+	operations          *table
+	configs             *Configs
+	interBrokerListener config.Listener // The listener for inter-broker connections.
+	fetchSessions       *fetchSessionCache
+	producers           producerIDs
+	throttle            throttle
+	replicationThrottle replicationThrottle
+	followers           followerActivity
+	metrics             clientMetrics
+	logLimit            *logLimit
+	stats               Stats
+	secret              []byte                         // See [authn.Users].
+	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // See authorizer.
+	denials             denialLog
+	tokens              sync.Map // Maps a listener name to its *issuer.
 }
 
 // New returns the API of a node.
 func New(o Options) *API {
-	a := &API{opts: o, operations: newTable(), limit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
-	a.nodeDoor = o.Config.NodeDoor()
+	a := &API{opts: o, operations: newTable(), logLimit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
+	a.interBrokerListener = o.Config.NodeDoor()
 	a.opts.Rules.Effective = a.configs.In
 	a.opts.Replicas = stallGuard{o.Replicas, a}
-	a.opts.Groups = doubting{o.Groups, a, controller.OffsetsTopic}
-	a.opts.Transactions = doubting{o.Transactions, a, controller.TransactionsTopic}
-	a.sessions = newSessions(o.Config.FetchSessions, o.Now)
+	a.opts.Groups = leaseGuard{o.Groups, a, controller.OffsetsTopic}
+	a.opts.Transactions = leaseGuard{o.Transactions, a, controller.TransactionsTopic}
+	a.fetchSessions = newFetchSessionCache(o.Config.FetchSessions, o.Now)
 	a.throttle.init(o.Config, o.Now())
 	a.metrics.init(o.Config.TelemetryMaxBytes)
 	a.Publish(nil, o.Metadata.Image())
@@ -145,36 +145,36 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 func (a *API) Stats() *Stats { return &a.stats }
 
 // FetchSessions is the number of fetch sessions that are cached.
-func (a *API) FetchSessions() int { return a.sessions.len() }
+func (a *API) FetchSessions() int { return a.fetchSessions.len() }
 
-// Serving returns a function that creates the session for each connection on a listener. at is the advertised
+// SessionFactory returns a function that creates the session for each connection on a listener. at is the advertised
 // address; an empty host stands for the connection's local address. ctx ends when the node stops.
-func (a *API) Serving(ctx context.Context, by config.Listener, at Address) func(*listener.Conn) listener.Session {
-	names := a.namesAt(by)
+func (a *API) SessionFactory(ctx context.Context, by config.Listener, at Address) func(*listener.Conn) listener.Session {
+	names := a.principalMappingOf(by)
 	var own *authn.InterBrokerUser
 	if by.Authenticated() {
-		own = a.opts.Own[by.Name]
+		own = a.opts.InterBrokerUsers[by.Name]
 	}
 	return func(c *listener.Conn) listener.Session {
 		ctx, cancel := context.WithCancelCause(ctx)
 		s := &session{
 			API: a, conn: c, listener: by.Name, advertised: at, ctx: ctx, cancel: cancel, software: software{unknownSoftware, unknownSoftware}, user: anonymous, host: addressOf(c.RemoteAddr()),
-			own: own, choosing: by.Plain(),
+			interBrokerUser: own, tlsUndecided: by.Plain(),
 		}
 		if s.names = names(); by.Authenticated() {
-			s.login = a.newLogin(c, by.Name)
+			s.sasl = a.newSASLState(c, by.Name)
 		}
 		if own != nil {
-			own.AddTo(&s.login.users)
+			own.AddTo(&s.sasl.users)
 		}
 		return s
 	}
 }
 
-// Inside is SessionFactory for the node's own in-process requests. They skip authentication and run as a super user.
+// InternalSessionFactory is SessionFactory for the node's own in-process requests. They skip authentication and run as a super user.
 // Responses are those that clients of listener by would get.
-func (a *API) Inside(ctx context.Context, by string, at Address) func(*listener.Conn) listener.Session {
-	open := a.Serving(ctx, config.Listener{Name: by}, at)
+func (a *API) InternalSessionFactory(ctx context.Context, by string, at Address) func(*listener.Conn) listener.Session {
+	open := a.SessionFactory(ctx, config.Listener{Name: by}, at)
 	return func(c *listener.Conn) listener.Session {
 		s := open(c).(*session)
 		if x := a.opts.Config.Authorizer; x != nil && len(x.Super) > 0 {
@@ -195,7 +195,7 @@ const (
 // clients keep many of them waiting for the disk.
 func Lane(head []byte) listener.Lane {
 	if len(head) < 2 {
-		return listener.Alone
+		return listener.NoPipelining
 	}
 	switch wire.Key(binary.BigEndian.Uint16(head)) {
 	case wire.ProduceKey:
@@ -203,27 +203,27 @@ func Lane(head []byte) listener.Lane {
 	case wire.OffsetCommitKey:
 		return commitLane
 	}
-	return listener.Alone
+	return listener.NoPipelining
 }
 
 // session is the state of one connection. Handle and the Polls of its responses may run concurrently; shared fields
 // have their own synchronization.
 type session struct {
 	*API
-	conn       *listener.Conn
-	listener   string
-	login      *login                 // Nil on listeners without SASL.
-	own        *authn.InterBrokerUser // The SASL identity of nodes; nil if nodes do not authenticate here.
-	choosing   bool                   // The client may be using cluster TLS and has sent no request yet.
-	member     *x509.Certificate      // The client's certificate, if it uses cluster TLS.
-	names      keystore.Names         // Maps a certificate to a principal; nil once that is done.
-	user       string                 // The client's principal. Written before any response is parked.
-	byToken    bool                   // See call.
-	host       netip.Addr             // The client's address.
-	advertised Address                // This node's address as advertised to the client.
-	ctx        context.Context        // Ends with the connection.
-	cancel     context.CancelCauseFunc
-	serving    sync.WaitGroup // Tracks background work such as serveNode's.
+	conn            *listener.Conn
+	listener        string
+	sasl            *saslState             // Nil on listeners without SASL.
+	interBrokerUser *authn.InterBrokerUser // The SASL identity of nodes; nil if nodes do not authenticate here.
+	tlsUndecided    bool                   // The client may be using cluster TLS and has sent no request yet.
+	clusterCert     *x509.Certificate      // The client's certificate, if it uses cluster TLS.
+	names           keystore.Names         // Maps a certificate to a principal; nil once that is done.
+	user            string                 // The client's principal. Written before any response is parked.
+	byToken         bool                   // See call.
+	host            netip.Addr             // The client's address.
+	advertised      Address                // This node's address as advertised to the client.
+	ctx             context.Context        // Ends with the connection.
+	cancel          context.CancelCauseFunc
+	serving         sync.WaitGroup // Tracks background work such as serveNode's.
 
 	// Used by Handle only.
 	client   string     // The last client ID that quotaClientID copied.
@@ -237,10 +237,10 @@ type session struct {
 	call    call
 	produce produceScratch
 	fetch   wire.FetchRequest
-	parts   places[partKey]
+	parts   keyIndex[partKey]
 
-	produces freeList[produceAnswer]
-	fetches  freeList[fetchAnswer]
+	produces freeList[produceOp]
+	fetches  freeList[fetchOp]
 }
 
 var errConnectionClosed = errors.New("api: connection closed")
@@ -260,16 +260,16 @@ type call struct {
 	host   netip.Addr
 	// byToken means that the client authenticated with a delegation token.
 	byToken bool
-	// free exempts the request from the request time quota, because the client is not authenticated yet or the
+	// quotaExempt exempts the request from the request time quota, because the client is not authenticated yet or the
 	// request is internal to the cluster.
-	free   bool
-	a      *listener.Answer
-	began  time.Time
-	bytes  int           // Of the request.
-	worked time.Duration // Processing time until the request was parked.
-	idle   time.Duration // Time since began that was spent waiting, such as for the metadata log.
-	wait   time.Duration // The throttle time.
-	parked bool
+	quotaExempt    bool
+	response       *listener.Response
+	began          time.Time
+	bytes          int           // Of the request.
+	processingTime time.Duration // Processing time until the request was parked.
+	idle           time.Duration // Time since began that was spent waiting, such as for the metadata log.
+	throttleTime   time.Duration // The throttle time.
+	parked         bool
 	// amend modifies the response just before it is sent, for example to add authorization errors.
 	amend func(wire.Response)
 	// envelope is the header of the Envelope request that forwarded this one, or nil.
@@ -278,14 +278,14 @@ type call struct {
 
 // park records that the response is delayed. Later time does not count as processing time.
 func (c *call) park(now time.Time) {
-	c.worked = c.work(now)
+	c.processingTime = c.processing(now)
 	c.parked = true
 }
 
-// work is how long the node was busy with the request.
-func (c *call) work(now time.Time) time.Duration {
+// processing is how long the node was busy with the request.
+func (c *call) processing(now time.Time) time.Duration {
 	if c.parked {
-		return c.worked
+		return c.processingTime
 	}
 	return now.Sub(c.began) - c.idle
 }
@@ -295,8 +295,8 @@ type operation struct {
 	key      wire.Key
 	min, max int16
 	serve    func(*session, *call)
-	// decided means that the active controller handles the API. nodesOnly means that only nodes may send it.
-	decided, nodes bool
+	// onController means that the active controller handles the API. nodesOnly means that only nodes may send it.
+	onController, nodesOnly bool
 	// needs is the operation required on the cluster resource. If it is zero, the handler does any authorization
 	// itself.
 	needs acl.Operation
@@ -310,12 +310,12 @@ func operations() []operation {
 	}
 	controller := func(k wire.Key, serve func(*session, *call)) operation {
 		o := op(k, serve)
-		o.decided = true
+		o.onController = true
 		return o
 	}
 	nodes := func(k wire.Key, serve func(*session, *call)) operation {
 		o := op(k, serve)
-		o.nodes = true
+		o.nodesOnly = true
 		return o
 	}
 	to := func(needs acl.Operation, o operation) operation {
@@ -325,68 +325,68 @@ func operations() []operation {
 	return []operation{
 		op(wire.ProduceKey, (*session).serveProduce),
 		op(wire.FetchKey, (*session).serveFetch),
-		op(wire.ListOffsetsKey, answer((*session).listOffsets)),
-		op(wire.MetadataKey, answer((*session).metadata)),
-		op(wire.FindCoordinatorKey, answer((*session).findCoordinator)),
-		op(wire.OffsetCommitKey, owned((*session).offsetCommit)),
-		op(wire.OffsetFetchKey, owned((*session).offsetFetch)),
-		op(wire.JoinGroupKey, owned((*session).joinGroup)),
-		op(wire.HeartbeatKey, owned((*session).heartbeat)),
-		op(wire.LeaveGroupKey, owned((*session).leaveGroup)),
-		op(wire.SyncGroupKey, owned((*session).syncGroup)),
-		op(wire.DescribeGroupsKey, owned((*session).describeGroups)),
-		op(wire.ListGroupsKey, owned((*session).listGroups)),
-		op(wire.DeleteGroupsKey, owned((*session).deleteGroups)),
-		op(wire.OffsetDeleteKey, owned((*session).offsetDelete)),
-		op(wire.ConsumerGroupHeartbeatKey, owned((*session).consumerGroupHeartbeat)),
-		op(wire.ConsumerGroupDescribeKey, owned((*session).consumerGroupDescribe)),
-		op(wire.AddPartitionsToTxnKey, owned((*session).addPartitionsToTxn)),
-		op(wire.AddOffsetsToTxnKey, owned((*session).addOffsetsToTxn)),
-		op(wire.EndTxnKey, owned((*session).endTxn)),
-		op(wire.TxnOffsetCommitKey, owned((*session).txnOffsetCommit)),
-		op(wire.WriteTxnMarkersKey, owned((*session).writeTxnMarkers)),
-		op(wire.ListTransactionsKey, owned((*session).listTransactions)),
-		op(wire.DescribeTransactionsKey, owned((*session).describeTransactions)),
+		op(wire.ListOffsetsKey, syncHandler((*session).listOffsets)),
+		op(wire.MetadataKey, syncHandler((*session).metadata)),
+		op(wire.FindCoordinatorKey, syncHandler((*session).findCoordinator)),
+		op(wire.OffsetCommitKey, withOwnedRequest((*session).offsetCommit)),
+		op(wire.OffsetFetchKey, withOwnedRequest((*session).offsetFetch)),
+		op(wire.JoinGroupKey, withOwnedRequest((*session).joinGroup)),
+		op(wire.HeartbeatKey, withOwnedRequest((*session).heartbeat)),
+		op(wire.LeaveGroupKey, withOwnedRequest((*session).leaveGroup)),
+		op(wire.SyncGroupKey, withOwnedRequest((*session).syncGroup)),
+		op(wire.DescribeGroupsKey, withOwnedRequest((*session).describeGroups)),
+		op(wire.ListGroupsKey, withOwnedRequest((*session).listGroups)),
+		op(wire.DeleteGroupsKey, withOwnedRequest((*session).deleteGroups)),
+		op(wire.OffsetDeleteKey, withOwnedRequest((*session).offsetDelete)),
+		op(wire.ConsumerGroupHeartbeatKey, withOwnedRequest((*session).consumerGroupHeartbeat)),
+		op(wire.ConsumerGroupDescribeKey, withOwnedRequest((*session).consumerGroupDescribe)),
+		op(wire.AddPartitionsToTxnKey, withOwnedRequest((*session).addPartitionsToTxn)),
+		op(wire.AddOffsetsToTxnKey, withOwnedRequest((*session).addOffsetsToTxn)),
+		op(wire.EndTxnKey, withOwnedRequest((*session).endTxn)),
+		op(wire.TxnOffsetCommitKey, withOwnedRequest((*session).txnOffsetCommit)),
+		op(wire.WriteTxnMarkersKey, withOwnedRequest((*session).writeTxnMarkers)),
+		op(wire.ListTransactionsKey, withOwnedRequest((*session).listTransactions)),
+		op(wire.DescribeTransactionsKey, withOwnedRequest((*session).describeTransactions)),
 		op(wire.ApiVersionsKey, (*session).serveApiVersions),
-		controller(wire.CreateTopicsKey, decided((*session).createTopics)),
-		controller(wire.DeleteTopicsKey, decided((*session).deleteTopics)),
-		op(wire.DeleteRecordsKey, answer((*session).deleteRecords)),
-		op(wire.InitProducerIDKey, owned((*session).initProducerID)),
-		op(wire.OffsetForLeaderEpochKey, answer((*session).offsetForLeaderEpoch)),
-		op(wire.DescribeConfigsKey, answer((*session).describeConfigs)),
-		to(acl.Alter, op(wire.AlterReplicaLogDirsKey, answer((*session).alterReplicaLogDirs))),
-		to(acl.Describe, op(wire.DescribeLogDirsKey, answer((*session).describeLogDirs))),
-		to(acl.DescribeConfigs, op(wire.DescribeClientQuotasKey, answer((*session).describeClientQuotas))),
-		to(acl.AlterConfigs, controller(wire.AlterClientQuotasKey, decided((*session).alterClientQuotas))),
-		op(wire.DescribeClusterKey, answer((*session).describeCluster)),
-		op(wire.GetTelemetrySubscriptionsKey, answer((*session).getTelemetrySubscriptions)),
-		op(wire.PushTelemetryKey, answer((*session).pushTelemetry)),
-		op(wire.DescribeTopicPartitionsKey, answer((*session).describeTopicPartitions)),
-		controller(wire.AlterConfigsKey, answer((*session).alterConfigs)),
-		controller(wire.IncrementalAlterConfigsKey, answer((*session).incrementalAlterConfigs)),
-		to(acl.DescribeConfigs, op(wire.ListConfigResourcesKey, answer((*session).listConfigResources))),
-		controller(wire.CreatePartitionsKey, decided((*session).createPartitions)),
-		to(acl.Alter, controller(wire.ElectLeadersKey, decided((*session).electLeaders))),
-		to(acl.Alter, controller(wire.AlterPartitionReassignmentsKey, decided((*session).alterPartitionReassignments))),
-		to(acl.Describe, controller(wire.ListPartitionReassignmentsKey, decided((*session).listPartitionReassignments))),
-		op(wire.DescribeProducersKey, answer((*session).describeProducers)),
-		to(acl.Describe, controller(wire.DescribeQuorumKey, decided((*session).describeQuorum))),
-		to(acl.Alter, controller(wire.UpdateFeaturesKey, decidedUnless((*session).shutsOutAsker, (*session).updateFeatures))),
-		to(acl.Alter, controller(wire.UnregisterBrokerKey, decided((*session).unregisterBroker))),
-		to(acl.Alter, controller(wire.AddRaftVoterKey, ofNode((*session).serveNodes, decided((*session).addRaftVoter)))),
-		to(acl.Alter, controller(wire.RemoveRaftVoterKey, decided((*session).removeRaftVoter))),
-		to(acl.Alter, controller(wire.UnregisterControllerKey, decided((*session).unregisterController))),
-		to(acl.Describe, op(wire.DescribeAclsKey, answer((*session).describeACLs))),
-		to(acl.Alter, controller(wire.CreateAclsKey, decided((*session).createACLs))),
-		to(acl.Alter, controller(wire.DeleteAclsKey, decided((*session).deleteACLs))),
-		to(acl.Describe, op(wire.DescribeUserScramCredentialsKey, answer((*session).describeScram))),
-		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, decided((*session).alterScram))),
-		controller(wire.CreateDelegationTokenKey, decided((*session).createToken)),
-		controller(wire.RenewDelegationTokenKey, decided((*session).renewToken)),
-		controller(wire.ExpireDelegationTokenKey, decided((*session).expireToken)),
-		op(wire.DescribeDelegationTokenKey, answer((*session).describeTokens)),
-		op(wire.SaslHandshakeKey, answer((*session).saslHandshake)),
-		op(wire.SaslAuthenticateKey, answer((*session).saslAuthenticate)),
+		controller(wire.CreateTopicsKey, onController((*session).createTopics)),
+		controller(wire.DeleteTopicsKey, onController((*session).deleteTopics)),
+		op(wire.DeleteRecordsKey, syncHandler((*session).deleteRecords)),
+		op(wire.InitProducerIDKey, withOwnedRequest((*session).initProducerID)),
+		op(wire.OffsetForLeaderEpochKey, syncHandler((*session).offsetForLeaderEpoch)),
+		op(wire.DescribeConfigsKey, syncHandler((*session).describeConfigs)),
+		to(acl.Alter, op(wire.AlterReplicaLogDirsKey, syncHandler((*session).alterReplicaLogDirs))),
+		to(acl.Describe, op(wire.DescribeLogDirsKey, syncHandler((*session).describeLogDirs))),
+		to(acl.DescribeConfigs, op(wire.DescribeClientQuotasKey, syncHandler((*session).describeClientQuotas))),
+		to(acl.AlterConfigs, controller(wire.AlterClientQuotasKey, onController((*session).alterClientQuotas))),
+		op(wire.DescribeClusterKey, syncHandler((*session).describeCluster)),
+		op(wire.GetTelemetrySubscriptionsKey, syncHandler((*session).getTelemetrySubscriptions)),
+		op(wire.PushTelemetryKey, syncHandler((*session).pushTelemetry)),
+		op(wire.DescribeTopicPartitionsKey, syncHandler((*session).describeTopicPartitions)),
+		controller(wire.AlterConfigsKey, syncHandler((*session).alterConfigs)),
+		controller(wire.IncrementalAlterConfigsKey, syncHandler((*session).incrementalAlterConfigs)),
+		to(acl.DescribeConfigs, op(wire.ListConfigResourcesKey, syncHandler((*session).listConfigResources))),
+		controller(wire.CreatePartitionsKey, onController((*session).createPartitions)),
+		to(acl.Alter, controller(wire.ElectLeadersKey, onController((*session).electLeaders))),
+		to(acl.Alter, controller(wire.AlterPartitionReassignmentsKey, onController((*session).alterPartitionReassignments))),
+		to(acl.Describe, controller(wire.ListPartitionReassignmentsKey, onController((*session).listPartitionReassignments))),
+		op(wire.DescribeProducersKey, syncHandler((*session).describeProducers)),
+		to(acl.Describe, controller(wire.DescribeQuorumKey, onController((*session).describeQuorum))),
+		to(acl.Alter, controller(wire.UpdateFeaturesKey, onControllerUnless((*session).checkCallerKeepsAccess, (*session).updateFeatures))),
+		to(acl.Alter, controller(wire.UnregisterBrokerKey, onController((*session).unregisterBroker))),
+		to(acl.Alter, controller(wire.AddRaftVoterKey, nodeOrClient((*session).serveNodes, onController((*session).addRaftVoter)))),
+		to(acl.Alter, controller(wire.RemoveRaftVoterKey, onController((*session).removeRaftVoter))),
+		to(acl.Alter, controller(wire.UnregisterControllerKey, onController((*session).unregisterController))),
+		to(acl.Describe, op(wire.DescribeAclsKey, syncHandler((*session).describeACLs))),
+		to(acl.Alter, controller(wire.CreateAclsKey, onController((*session).createACLs))),
+		to(acl.Alter, controller(wire.DeleteAclsKey, onController((*session).deleteACLs))),
+		to(acl.Describe, op(wire.DescribeUserScramCredentialsKey, syncHandler((*session).describeScram))),
+		to(acl.Alter, controller(wire.AlterUserScramCredentialsKey, onController((*session).alterScram))),
+		controller(wire.CreateDelegationTokenKey, onController((*session).createToken)),
+		controller(wire.RenewDelegationTokenKey, onController((*session).renewToken)),
+		controller(wire.ExpireDelegationTokenKey, onController((*session).expireToken)),
+		op(wire.DescribeDelegationTokenKey, syncHandler((*session).describeTokens)),
+		op(wire.SaslHandshakeKey, syncHandler((*session).saslHandshake)),
+		op(wire.SaslAuthenticateKey, syncHandler((*session).saslAuthenticate)),
 
 		nodes(wire.EnvelopeKey, (*session).serveEnvelope),
 		nodes(wire.VoteKey, (*session).serveNodes),
@@ -427,17 +427,17 @@ func (t *table) find(h wire.RequestHeader) *operation {
 
 // Handle handles one request. Like Kafka, it closes the connection if it cannot parse the request, and ignores
 // trailing bytes, which some old clients send.
-func (s *session) Handle(frame []byte, a *listener.Answer) {
-	if s.login != nil && s.login.bare {
-		s.bareWords(frame, a)
+func (s *session) Handle(frame []byte, a *listener.Response) {
+	if s.sasl != nil && s.sasl.rawToken {
+		s.authenticateRaw(frame, a)
 		return
 	}
 	if s.names != nil && !s.identify() {
 		a.Hangup()
 		return
 	}
-	if s.choosing {
-		s.choosing, s.member = false, s.conn.Certificate()
+	if s.tlsUndecided {
+		s.tlsUndecided, s.clusterCert = false, s.conn.Certificate()
 	}
 	s.frame = frame
 	s.reader.Reset(frame)
@@ -451,20 +451,20 @@ func (s *session) Handle(frame []byte, a *listener.Answer) {
 		return
 	}
 	c := &s.call
-	*c = call{RequestHeader: h, a: a, user: s.user, host: s.host, byToken: s.byToken, began: s.opts.Now(), bytes: len(frame)}
+	*c = call{RequestHeader: h, response: a, user: s.user, host: s.host, byToken: s.byToken, began: s.opts.Now(), bytes: len(frame)}
 	if h.ClientID != nil {
 		c.client = *h.ClientID
 	}
-	c.free = s.login != nil && !s.login.known
+	c.quotaExempt = s.sasl != nil && !s.sasl.authenticated
 	s.stats.received(h.Key, len(frame))
-	if s.login != nil && !s.login.admits(h.Key, c.began) {
+	if s.sasl != nil && !s.sasl.admits(h.Key, c.began) {
 		s.malformed(a, h, errUnknownClient)
-	} else if h.Key != wire.ApiVersionsKey && s.isShutOut() {
-		s.malformed(a, h, errShutOut)
+	} else if h.Key != wire.ApiVersionsKey && s.lacksClusterKey() {
+		s.malformed(a, h, errClusterKeyRequired)
 	} else if op := s.operations.find(h); op != nil && s.isStalled() && !servedWhileStalled(op) {
 		s.stats.unanswered(h.Key)
 		a.Hangup()
-	} else if op != nil && (!op.nodes || s.isPeer()) {
+	} else if op != nil && (!op.nodesOnly || s.isPeer()) {
 		s.run(op, c)
 	} else if op != nil && s.software.name == peers.SoftwareName {
 		s.malformed(a, h, fmt.Errorf("%w: %s may not act as a node: see super.users", errNotServed, c.user))
@@ -477,22 +477,22 @@ func (s *session) Handle(frame []byte, a *listener.Answer) {
 var errNotServed = errors.New("api: key or version not served")
 
 // malformed closes the connection of a client that cannot be understood.
-func (s *session) malformed(a *listener.Answer, h wire.RequestHeader, err error) {
+func (s *session) malformed(a *listener.Response, h wire.RequestHeader, err error) {
 	s.stats.Malformed.Add(1)
 	s.stats.unanswered(h.Key)
-	if s.limit.allow() {
+	if s.logLimit.allow() {
 		s.opts.Log.Warn("invalid request, closing the connection", "peer", s.conn.RemoteAddr(), "api", h.Key, "version", h.Version, "err", err)
 	}
 	a.Hangup()
 }
 
-// answer wraps a handler that returns its response directly, possibly after waiting for the metadata log.
-func answer[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
+// syncHandler wraps a handler that returns its response directly, possibly after waiting for the metadata log.
+func syncHandler[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
 		q := api.NewRequest().(Q)
 		if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-			s.malformed(c.a, c.RequestHeader, err)
+			s.malformed(c.response, c.RequestHeader, err)
 			return
 		}
 		s.reply(c, serve(s, c, q))
@@ -508,27 +508,27 @@ func (s *session) replyIn(c *call, version int16, r wire.Response) {
 	if c.amend != nil {
 		c.amend(r)
 	}
-	c.tell(r)
+	c.setThrottleTime(r)
 	if c.Key != wire.ProduceKey { // Produce counts its errors where they occur.
 		r.EachError(func(e wire.ErrorCode) { s.stats.failed(c.Key, e) })
 	}
 	correlation, err := c.CorrelationID, error(nil)
 	if c.envelope != nil {
 		version, correlation = c.envelope.Version, c.envelope.CorrelationID
-		r, err = c.enclose(r)
+		r, err = c.wrapInEnvelope(r)
 	}
 	var out []byte
 	if err == nil {
-		out, err = wire.AppendResponse(c.a.Buffer(), version, correlation, r)
+		out, err = wire.AppendResponse(c.response.Buffer(), version, correlation, r)
 	}
 	if err != nil { // A broker bug: the response cannot be encoded in this version.
 		s.opts.Log.Error("cannot encode response", "api", c.Key, "version", version, "err", err)
 		s.stats.unanswered(c.Key)
-		c.a.Hangup()
+		c.response.Hangup()
 		return
 	}
-	s.stats.answered(c, now, len(out))
-	c.a.Send(out)
+	s.stats.responded(c, now, len(out))
+	c.response.Send(out)
 }
 
 // address is where this client finds a broker.
@@ -565,7 +565,7 @@ func localAddress(a net.Addr, port int32) Address {
 
 // Dropped logs a connection that ended with an error.
 func (a *API) Dropped(remote net.Addr, err error) {
-	if a.limit.allow() {
+	if a.logLimit.allow() {
 		a.opts.Log.Info("connection dropped", "peer", remote, "err", err)
 	}
 }

@@ -27,16 +27,16 @@ func (s *session) serveApiVersions(c *call) {
 	}
 	q := wire.NewApiVersionsRequest()
 	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.a, c.RequestHeader, err)
+		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
 	// As in Kafka, a client that has to authenticate gets one response before the handshake, and none during the exchange.
-	switch l := s.login; {
-	case l != nil && l.dialogue != nil:
-		l.refused = true
+	switch l := s.sasl; {
+	case l != nil && l.exchange != nil:
+		l.failed = true
 		s.reply(c, &wire.ApiVersionsResponse{ErrorCode: int16(wire.IllegalSaslState), FinalizedFeaturesEpoch: -1})
-	case l != nil && !l.known && l.toldVersions:
-		s.malformed(c.a, c.RequestHeader, errUnknownClient)
+	case l != nil && !l.authenticated && l.sentVersions:
+		s.malformed(c.response, c.RequestHeader, errUnknownClient)
 	default:
 		s.reply(c, s.apiVersions(c, q))
 	}
@@ -44,12 +44,12 @@ func (s *session) serveApiVersions(c *call) {
 
 func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response {
 	r := wire.NewApiVersionsResponse()
-	if refused := s.acquainted(c, q); refused != wire.None {
-		r.ErrorCode = int16(refused)
+	if rejected := s.checkClientSoftware(c, q); rejected != wire.None {
+		r.ErrorCode = int16(rejected)
 		return r
 	}
-	if s.login != nil {
-		s.login.toldVersions = true
+	if s.sasl != nil {
+		s.sasl.sentVersions = true
 	}
 	for _, op := range slices.SortedFunc(slices.Values(operations()), byKey) {
 		if !s.isAdvertised(&op) {
@@ -70,23 +70,23 @@ func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response
 
 func byKey(a, b operation) int { return cmp.Compare(a.key, b.key) }
 
-// acquainted validates the client's software name and version, and then the cluster and node that it expects.
-func (s *session) acquainted(c *call, q *wire.ApiVersionsRequest) wire.ErrorCode {
+// checkClientSoftware validates the client's software name and version, and then the cluster and node that it expects.
+func (s *session) checkClientSoftware(c *call, q *wire.ApiVersionsRequest) wire.ErrorCode {
 	if c.Version < 3 {
 		return wire.None
 	}
 	if !softwareName.MatchString(q.ClientSoftwareName) || !softwareName.MatchString(q.ClientSoftwareVersion) {
 		return wire.InvalidRequest
 	}
-	s.introduce(q)
+	s.setSoftware(q)
 	if c.Version < 5 {
 		return wire.None
 	}
-	return s.expected(q)
+	return s.checkExpectedBroker(q)
 }
 
-// expected checks which broker the client believes to have reached (KIP-1242).
-func (s *session) expected(q *wire.ApiVersionsRequest) wire.ErrorCode {
+// checkExpectedBroker checks which broker the client believes to have reached (KIP-1242).
+func (s *session) checkExpectedBroker(q *wire.ApiVersionsRequest) wire.ErrorCode {
 	switch {
 	case q.ClusterID == nil && q.NodeID == -1:
 		return wire.None
@@ -103,7 +103,7 @@ func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 	r.FinalizedFeaturesEpoch = int64(image.End()) - 1
 	kraft := controller.KRaft()
 	features := append(controller.Features(), kraft)
-	step := s.opts.Trust.Step()
+	step := s.opts.ClusterTLS.Step()
 	if step > clustertls.Plain {
 		features = append(features, controller.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
 	}

@@ -10,9 +10,9 @@ import (
 const (
 	// maxAudited is the longest resource name that is logged. Any topic name fits.
 	maxAudited = 256
-	// maxRefused is the number of users whose denials are logged per logWindow, which allows at most a hundred
+	// maxDeniedUsers is the number of users whose denials are logged per logWindow, which allows at most a hundred
 	// lines a second.
-	maxRefused = 100
+	maxDeniedUsers = 100
 )
 
 // audit logs denied operations, and allowed operations that change something.
@@ -26,7 +26,7 @@ func (s *session) audit(c *call, o acl.Operation, t acl.ResourceType, name strin
 		}
 		return
 	}
-	switch tell, omitted := s.refusals.note(c.user, s.opts.Now()); {
+	switch tell, omitted := s.denials.shouldLog(c.user, s.opts.Now()); {
 	case omitted > 0:
 		s.opts.Log.Warn("access denied", append(line(), "omitted", omitted)...)
 	case tell:
@@ -39,30 +39,30 @@ func (s *session) auditChange(c *call, what string, attributes ...any) {
 	s.opts.Log.Info(what, append([]any{"user", c.user, "host", c.host}, attributes...)...)
 }
 
-func (s *session) auditRule(c *call, what string, r *acl.Binding) {
+func (s *session) auditACL(c *call, what string, r *acl.Binding) {
 	s.auditChange(c, what, "permission", r.Permission, "principal", r.Principal, "from", r.Host, "operation", r.Operation, "type", r.Type, "pattern", r.Pattern, "name", r.Name)
 }
 
-// refusals rate-limits denial logging per user, so that one noisy user cannot hide the others.
-type refusals struct {
+// denialLog rate-limits denial logging per user, so that one noisy user cannot hide the others.
+type denialLog struct {
 	mu      sync.Mutex
 	until   time.Time
-	told    map[string]int // Lines logged per user in the current window.
+	logged  map[string]int // Lines logged per user in the current window.
 	omitted int            // Denials suppressed since the last logged one.
 }
 
-// note reports whether to log a denial, and if so how many were suppressed before it.
-func (r *refusals) note(user string, now time.Time) (tell bool, omitted int) {
+// shouldLog reports whether to log a denial, and if so how many were suppressed before it.
+func (r *denialLog) shouldLog(user string, now time.Time) (tell bool, omitted int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.told == nil || now.After(r.until) {
-		r.until, r.told = now.Add(logWindow), map[string]int{}
+	if r.logged == nil || now.After(r.until) {
+		r.until, r.logged = now.Add(logWindow), map[string]int{}
 	}
-	if n := r.told[user]; n >= logInWindow || n == 0 && len(r.told) >= maxRefused {
+	if n := r.logged[user]; n >= logInWindow || n == 0 && len(r.logged) >= maxDeniedUsers {
 		r.omitted++
 		return false, 0
 	}
-	r.told[user]++
+	r.logged[user]++
 	omitted, r.omitted = r.omitted, 0
 	return true, omitted
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// judge returns the authorizer for the current ACLs, or nil if none is configured.
-func (a *API) judge() *acl.Authorizer {
+// authorizer returns the authorizer for the current ACLs, or nil if none is configured.
+func (a *API) authorizer() *acl.Authorizer {
 	x := a.opts.Config.Authorizer
 	if x == nil {
 		return nil
@@ -18,10 +18,10 @@ func (a *API) judge() *acl.Authorizer {
 		return &acl.Authorizer{SuperUsers: x.Super}
 	}
 	rules := a.opts.Metadata.Image().ACLs()
-	j := a.judged.Load()
+	j := a.cachedAuthorizer.Load()
 	if j == nil || j.ACLs != rules {
 		j = &acl.Authorizer{ACLs: rules, SuperUsers: x.Super, AllowIfNoACL: x.Open}
-		a.judged.Store(j)
+		a.cachedAuthorizer.Store(j)
 	}
 	return j
 }
@@ -34,12 +34,12 @@ func (a *API) awaitsACLs() bool {
 
 // Every handler that reveals or changes a resource calls one of the following first.
 
-// may authorizes an operation on a resource for the caller and audits the result.
-func (s *session) may(c *call, o acl.Operation, t acl.ResourceType, name string) bool {
-	if s.judge() == nil {
+// authorize authorizes an operation on a resource for the caller and audits the result.
+func (s *session) authorize(c *call, o acl.Operation, t acl.ResourceType, name string) bool {
+	if s.authorizer() == nil {
 		return true
 	}
-	v := s.decide(c, o, t, name)
+	v := s.evaluateACLs(c, o, t, name)
 	if o == acl.ClusterAction {
 		v.Allowed = s.actsForCluster(c)
 	}
@@ -47,93 +47,95 @@ func (s *session) may(c *call, o acl.Operation, t acl.ResourceType, name string)
 	return v.Allowed
 }
 
-func (s *session) mayTopic(c *call, o acl.Operation, name string) bool {
-	return s.may(c, o, acl.Topic, name)
+func (s *session) authorizeTopic(c *call, o acl.Operation, name string) bool {
+	return s.authorize(c, o, acl.Topic, name)
 }
 
-func (s *session) mayCluster(c *call, o acl.Operation) bool {
-	return s.may(c, o, acl.Cluster, acl.ClusterName)
+func (s *session) authorizeCluster(c *call, o acl.Operation) bool {
+	return s.authorize(c, o, acl.Cluster, acl.ClusterName)
 }
 
-// sees reports whether a resource appears in listings. The client did not name it, so nothing is audited.
-func (s *session) sees(c *call, t acl.ResourceType, name string) bool {
-	return s.decide(c, acl.Describe, t, name).Allowed
+// isVisible reports whether a resource appears in listings. The client did not name it, so nothing is audited.
+func (s *session) isVisible(c *call, t acl.ResourceType, name string) bool {
+	return s.evaluateACLs(c, acl.Describe, t, name).Allowed
 }
 
-// looker returns isVisible for topics as a function that outlives the call and follows ACL changes. It returns nil
+// topicFilter returns isVisible for topics as a function that outlives the call and follows ACL changes. It returns nil
 // without an authorizer.
-func (s *session) looker(c *call) func(topic string) bool {
-	if s.judge() == nil {
+func (s *session) topicFilter(c *call) func(topic string) bool {
+	if s.authorizer() == nil {
 		return nil
 	}
-	a, who := s.API, c.who()
-	return func(topic string) bool { return a.judge().Authorize(who, acl.Describe, acl.Topic, topic).Allowed }
+	a, waker := s.API, c.caller()
+	return func(topic string) bool {
+		return a.authorizer().Authorize(waker, acl.Describe, acl.Topic, topic).Allowed
+	}
 }
 
-// mayCreate reports whether the caller may create a topic, by a cluster or a topic ACL.
-func (s *session) mayCreate(c *call, topic string) bool {
-	return s.mayAny(c, acl.Create, topic) || s.mayTopic(c, acl.Create, topic)
+// authorizeCreate reports whether the caller may create a topic, by a cluster or a topic ACL.
+func (s *session) authorizeCreate(c *call, topic string) bool {
+	return s.authorizeAllTopics(c, acl.Create, topic) || s.authorizeTopic(c, acl.Create, topic)
 }
 
-// mayAny reports whether a cluster ACL grants an operation on all topics, and audits it if so.
-func (s *session) mayAny(c *call, o acl.Operation, topic string) bool {
-	j := s.judge()
+// authorizeAllTopics reports whether a cluster ACL grants an operation on all topics, and audits it if so.
+func (s *session) authorizeAllTopics(c *call, o acl.Operation, topic string) bool {
+	j := s.authorizer()
 	if j == nil {
 		return true
 	}
-	v := j.AuthorizeAllTopics(c.who(), o)
+	v := j.AuthorizeAllTopics(c.caller(), o)
 	if v.Allowed {
 		s.audit(c, o, acl.Topic, topic, v)
 	}
 	return v.Allowed
 }
 
-// mayWriteSomewhere reports whether the caller may get a producer ID: it has WRITE on some topic, or
+// authorizeProducerID reports whether the caller may get a producer ID: it has WRITE on some topic, or
 // IDEMPOTENT_WRITE on the cluster.
-func (s *session) mayWriteSomewhere(c *call) bool {
-	j := s.judge()
-	return j == nil || j.AuthorizeAny(c.who(), acl.Write, acl.Topic) || s.mayCluster(c, acl.IdempotentWrite)
+func (s *session) authorizeProducerID(c *call) bool {
+	j := s.authorizer()
+	return j == nil || j.AuthorizeAny(c.caller(), acl.Write, acl.Topic) || s.authorizeCluster(c, acl.IdempotentWrite)
 }
 
 // actsForCluster reports whether the caller is a node or has CLUSTER_ACTION.
 func (s *session) actsForCluster(c *call) bool {
-	j := s.judge()
+	j := s.authorizer()
 	if j == nil || c.envelope == nil && s.isPeer() {
 		return true
 	}
 	granted := acl.Authorizer{ACLs: j.ACLs, SuperUsers: j.SuperUsers} // allow.everyone.if.no.acl.found does not make a client a node.
-	return granted.Authorize(c.who(), acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
+	return granted.Authorize(c.caller(), acl.ClusterAction, acl.Cluster, acl.ClusterName).Allowed
 }
 
-// rights returns the caller's authorized operations as a bit set.
-func (s *session) rights(c *call, t acl.ResourceType, name string) (bits int32) {
+// authorizedOperations returns the caller's authorized operations as a bit set.
+func (s *session) authorizedOperations(c *call, t acl.ResourceType, name string) (bits int32) {
 	for _, o := range acl.Operations(t) {
-		if s.decide(c, o, t, name).Allowed {
+		if s.evaluateACLs(c, o, t, name).Allowed {
 			bits |= 1 << o
 		}
 	}
 	return bits
 }
 
-// clusterRights returns the authorized cluster operations, or 0 if the caller may not describe the cluster.
-func (s *session) clusterRights(c *call) int32 {
-	if !s.sees(c, acl.Cluster, acl.ClusterName) {
+// clusterOperations returns the authorized cluster operations, or 0 if the caller may not describe the cluster.
+func (s *session) clusterOperations(c *call) int32 {
+	if !s.isVisible(c, acl.Cluster, acl.ClusterName) {
 		return 0
 	}
-	return s.rights(c, acl.Cluster, acl.ClusterName)
+	return s.authorizedOperations(c, acl.Cluster, acl.ClusterName)
 }
 
-// decide evaluates the ACLs for the functions above. Without an authorizer everything is allowed, as it is for a
+// evaluateACLs evaluates the ACLs for the functions above. Without an authorizer everything is allowed, as it is for a
 // node with the cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
-func (s *session) decide(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Decision {
-	j := s.judge()
-	if j == nil || c.envelope == nil && (s.opts.Trust.IsNodeCertificate(s.member) || isSentByNodes(c.Key, name) && s.isNode()) {
+func (s *session) evaluateACLs(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Decision {
+	j := s.authorizer()
+	if j == nil || c.envelope == nil && (s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert) || isSentByNodes(c.Key, name) && s.isNode()) {
 		return acl.Decision{Allowed: true}
 	}
-	return j.Authorize(c.who(), o, t, name)
+	return j.Authorize(c.caller(), o, t, name)
 }
 
-func (c *call) who() acl.Client { return acl.Client{User: c.user, Host: c.host} }
+func (c *call) caller() acl.Client { return acl.Client{User: c.user, Host: c.host} }
 
 // addressOf returns a client's IP address, or the zero Addr if it is not on TCP. It strips the IPv6 zone, which
 // would keep the address from matching any ACL host.
@@ -146,15 +148,15 @@ func addressOf(a net.Addr) netip.Addr {
 
 // run checks the API's required cluster permission and then handles the request.
 func (s *session) run(op *operation, c *call) {
-	if op.needs == 0 || s.mayCluster(c, op.needs) {
+	if op.needs == 0 || s.authorizeCluster(c, op.needs) {
 		op.serve(s, c)
 		return
 	}
 	api, _ := wire.LookupAPI(c.Key)
 	q := api.NewRequest()
 	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.a, c.RequestHeader, err)
+		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	s.reply(c, denied(c, q, "Request "+c.Key.String()+" needs "+op.needs.String()+" permission."))
+	s.reply(c, clusterDenied(c, q, "Request "+c.Key.String()+" needs "+op.needs.String()+" permission."))
 }

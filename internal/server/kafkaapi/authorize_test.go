@@ -23,7 +23,7 @@ func TestClusterAuthorizationFailedResponses(t *testing.T) {
 		}
 		api, _ := wire.LookupAPI(op.key)
 		for v := op.min; v <= op.max; v++ {
-			r := denied(&call{RequestHeader: wire.RequestHeader{Key: op.key, Version: v}}, api.NewRequest(), "No.")
+			r := clusterDenied(&call{RequestHeader: wire.RequestHeader{Key: op.key, Version: v}}, api.NewRequest(), "No.")
 			if _, err := r.AppendTo(nil, v); err != nil {
 				t.Errorf("%s, version %d: %v", op.key, v, err)
 			}
@@ -39,9 +39,9 @@ func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asked := map[string]bool{}
+	requested := map[string]bool{}
 	for _, m := range regexp.MustCompile(`(?m)^call (\w+) \S+ by=\* `).FindAllSubmatch(text, -1) {
-		asked[string(m[1])] = true
+		requested[string(m[1])] = true
 	}
 	// The first three are needed to authenticate, and the next two concern the client's own metrics. Delegation tokens
 	// belong to their owner; tokens.txt covers access to those of others.
@@ -50,7 +50,7 @@ func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 		wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey, wire.DescribeDelegationTokenKey,
 	}
 	for _, op := range operations() {
-		if !op.nodes && !slices.Contains(open, op.key) && !asked[op.key.String()] {
+		if !op.nodesOnly && !slices.Contains(open, op.key) && !requested[op.key.String()] {
 			t.Errorf("%s is missing from the authorization script", op.key)
 		}
 	}
@@ -60,17 +60,17 @@ func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 func TestFetchSessionAuthorizesTopicCreatedLater(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, "durability=os", "authorizer.class.name="+config.StandardAuthorizer)
-	rule := func(p acl.Permission, name string) metadata.Record {
+	binding := func(p acl.Permission, name string) metadata.Record {
 		r := acl.Binding{ID: model.UUID{byte(p)}, Type: acl.Topic, Pattern: acl.Literal, Name: name, Principal: acl.Principal(anonymous), Host: acl.Wildcard, Operation: acl.Read, Permission: p}
 		return metadata.Record{Message: metadata.ACLRecord(&r)}
 	}
 	n.change(func(*metadata.Image) ([]metadata.Record, error) {
-		return []metadata.Record{rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "secret")}, nil
+		return []metadata.Record{binding(acl.Allow, acl.Wildcard), binding(acl.Deny, "secret")}, nil
 	})
 	c, id := n.dial(), model.TopicID{1: 7}
 	q := fetch("", 0)
 	q.Topics[0].TopicID, q.SessionEpoch = id, 0
-	first := ask[*wire.FetchResponse](c, q, 13)
+	first := roundTrip[*wire.FetchResponse](c, q, 13)
 	if first.SessionID == 0 || wire.ErrorCode(first.Responses[0].Partitions[0].ErrorCode) != wire.UnknownTopicID {
 		t.Fatalf("%+v", first)
 	}
@@ -82,7 +82,7 @@ func TestFetchSessionAuthorizesTopicCreatedLater(t *testing.T) {
 	})
 	next := wire.NewFetchRequest()
 	next.MaxBytes, next.MinBytes, next.SessionID, next.SessionEpoch = 1<<20, 0, first.SessionID, 1
-	r := ask[*wire.FetchResponse](c, next, 13)
+	r := roundTrip[*wire.FetchResponse](c, next, 13)
 	if len(r.Responses) != 1 || wire.ErrorCode(r.Responses[0].Partitions[0].ErrorCode) != wire.TopicAuthorizationFailed {
 		t.Errorf("%+v", r)
 	}
@@ -91,12 +91,12 @@ func TestFetchSessionAuthorizesTopicCreatedLater(t *testing.T) {
 // A link-local address carries an interface name, which no ACL has, and must match regardless.
 func TestACLsMatchLinkLocalAddresses(t *testing.T) {
 	t.Parallel()
-	rule := func(p acl.Permission, host string) acl.Binding {
+	binding := func(p acl.Permission, host string) acl.Binding {
 		return acl.Binding{Type: acl.Topic, Pattern: acl.Literal, Name: "letters", Principal: acl.Principal("olga"), Host: host, Operation: acl.Read, Permission: p}
 	}
-	j := acl.Authorizer{ACLs: new(acl.List).With(rule(acl.Allow, acl.Wildcard), rule(acl.Deny, "fe80::/10"))}
-	who := acl.Client{User: "olga", Host: addressOf(&net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0"})}
-	if j.Authorize(who, acl.Read, acl.Topic, "letters").Allowed {
-		t.Errorf("%v is authorized", who.Host)
+	j := acl.Authorizer{ACLs: new(acl.List).With(binding(acl.Allow, acl.Wildcard), binding(acl.Deny, "fe80::/10"))}
+	waker := acl.Client{User: "olga", Host: addressOf(&net.TCPAddr{IP: net.ParseIP("fe80::1"), Zone: "eth0"})}
+	if j.Authorize(waker, acl.Read, acl.Topic, "letters").Allowed {
+		t.Errorf("%v is authorized", waker.Host)
 	}
 }

@@ -25,10 +25,10 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 	image := s.opts.Metadata.Image()
 	partitions, replication := s.opts.Config.AutoTopicDefaults()
 	var specs []controller.TopicSpec
-	var seen places[string]
+	var seen keyIndex[string]
 	for i := range q.Topics {
 		name := *q.Topics[i].Name
-		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !s.sees(c, acl.Topic, name) || !s.mayCreate(c, name) {
+		if image.Topic(name) != nil || controller.CheckName(name) != nil || controller.IsInternalTopic(name) || !s.isVisible(c, acl.Topic, name) || !s.authorizeCreate(c, name) {
 			continue
 		}
 		if _, isNew := seen.at(name); isNew {
@@ -39,29 +39,29 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 		return
 	}
 	create := s.autoCreateHere
-	if s.isElsewhere(c) {
+	if s.mustForward(c) {
 		create = s.autoCreateElsewhere
 	}
-	if err := create(c, specs); err != nil && s.limit.allow() { // The client only sees an unknown topic.
+	if err := create(c, specs); err != nil && s.logLimit.allow() { // The client only sees an unknown topic.
 		s.opts.Log.Warn("cannot auto-create topics", "peer", s.conn.RemoteAddr(), "err", err)
 	}
 }
 
 func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
 	changes := s.mutations(c, 0) // Always strict, like the request version that Kafka sends to its controller.
-	var refused error
+	var rejected error
 	err := s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, created, err := changes.rules().CreateTopics(image, specs)
-		refused = nil
+		rejected = nil
 		for _, t := range created {
 			// Another request may have created the topic since this one looked, which is just as good.
-			if t.Err != nil && refused == nil && image.Topic(t.Name) == nil {
-				refused = fmt.Errorf("%s: %w", t.Name, t.Err)
+			if t.Err != nil && rejected == nil && image.Topic(t.Name) == nil {
+				rejected = fmt.Errorf("%s: %w", t.Name, t.Err)
 			}
 		}
 		return records, err
 	})
-	return errors.Join(err, refused)
+	return errors.Join(err, rejected)
 }
 
 // autoCreateElsewhere forwards topic creation to the controller on the client's behalf, so that it counts toward
@@ -79,7 +79,7 @@ func (s *session) autoCreateElsewhere(c *call, specs []controller.TopicSpec) err
 	}
 	for _, t := range r.(*wire.CreateTopicsResponse).Topics {
 		if e := wire.ErrorCode(t.ErrorCode); e != wire.None && e != wire.TopicAlreadyExists {
-			return fmt.Errorf("%s: %w", t.Name, refusedThere(t.ErrorCode, t.ErrorMessage))
+			return fmt.Errorf("%s: %w", t.Name, remoteError(t.ErrorCode, t.ErrorMessage))
 		}
 	}
 	return nil

@@ -60,7 +60,7 @@ func BenchmarkFetch(b *testing.B) {
 			n := newNode(b, "durability=os")
 			n.topic("t", int32(parts))
 			c := n.dial()
-			ask[*wire.ProduceResponse](c, produce("t", 0, -1, batch(b, record.BuilderOptions{}, "v")), 9)
+			roundTrip[*wire.ProduceResponse](c, produce("t", 0, -1, batch(b, record.BuilderOptions{}, "v")), 9)
 			indexes := make([]int32, parts)
 			for i := range indexes {
 				indexes[i] = int32(i)

@@ -113,7 +113,7 @@ func (s *session) quotaAltered(c *call, change *controller.QuotaChange, err erro
 // last name applies, as in Kafka.
 func quotaChange(e *wire.AlterClientQuotasRequestEntryData) controller.QuotaChange {
 	var c controller.QuotaChange
-	var seen places[string]
+	var seen keyIndex[string]
 	for i := range e.Entity {
 		n := controller.QuotaName{Type: strings.Clone(e.Entity[i].EntityType)}
 		if e.Entity[i].EntityName != nil {

@@ -69,11 +69,11 @@ func (a *API) subscribe(image *metadata.Image) {
 
 // identity is what selectors see of a session's client.
 func (s *session) identity(c *call, id model.UUID) clientmetrics.Identity {
-	who := clientmetrics.Identity{Instance: id.String(), ClientID: c.client, Software: s.software.name, Version: s.software.version}
+	waker := clientmetrics.Identity{Instance: id.String(), ClientID: c.client, Software: s.software.name, Version: s.software.version}
 	if tcp, ok := s.conn.RemoteAddr().(*net.TCPAddr); ok {
-		who.Address, who.Port = tcp.AddrPort().Addr().Unmap().String(), strconv.Itoa(tcp.Port)
+		waker.Address, waker.Port = tcp.AddrPort().Addr().Unmap().String(), strconv.Itoa(tcp.Port)
 	}
-	return who
+	return waker
 }
 
 // software is the client's reported software name and version (KIP-511).
@@ -82,7 +82,7 @@ type software struct{ name, version string }
 // unknownSoftware stands for a client that has not reported its software.
 const unknownSoftware = "unknown"
 
-func (s *session) introduce(q *wire.ApiVersionsRequest) {
+func (s *session) setSoftware(q *wire.ApiVersionsRequest) {
 	if s.software.name != q.ClientSoftwareName || s.software.version != q.ClientSoftwareVersion {
 		s.software = software{strings.Clone(q.ClientSoftwareName), strings.Clone(q.ClientSoftwareVersion)}
 	}
@@ -102,10 +102,10 @@ func (s *session) getTelemetrySubscriptions(c *call, q *wire.GetTelemetrySubscri
 			return r
 		}
 	}
-	s.remember(id)
+	s.bindInstance(id)
 	w, err := m.clients.Get(s.opts.Now(), id, s.identity(c, id))
 	if err != nil {
-		r.ErrorCode = s.telemetryRefused(err, c)
+		r.ErrorCode = s.rejectTelemetry(err, c)
 		return r
 	}
 	r.ClientInstanceID, r.SubscriptionID, r.RequestedMetrics = id, w.Subscription, w.Metrics
@@ -114,8 +114,8 @@ func (s *session) getTelemetrySubscriptions(c *call, q *wire.GetTelemetrySubscri
 	return r
 }
 
-// remember makes the instance end with the connection, if it is new.
-func (s *session) remember(id model.UUID) {
+// bindInstance makes the instance end with the connection, if it is new.
+func (s *session) bindInstance(id model.UUID) {
 	if !s.metrics.clients.Known(id) {
 		s.instance = id
 	}
@@ -136,25 +136,25 @@ func (s *session) pushTelemetry(c *call, q *wire.PushTelemetryRequest) wire.Resp
 	r := wire.NewPushTelemetryResponse()
 	m := &s.metrics
 	id := q.ClientInstanceID
-	who := s.identity(c, id)
+	waker := s.identity(c, id)
 	m.clients.Lock()
-	s.remember(id)
-	has, err := m.clients.Push(s.opts.Now(), id, who, clientmetrics.Push{
+	s.bindInstance(id)
+	has, err := m.clients.Push(s.opts.Now(), id, waker, clientmetrics.Push{
 		Subscription: q.SubscriptionID, Codec: q.CompressionType, Bytes: len(q.Metrics), Last: q.Terminating,
 	})
 	m.clients.Unlock()
 	if err == nil && len(q.Metrics) > 0 {
-		err = s.addMetrics(q, &who, has)
+		err = s.addMetrics(q, &waker, has)
 	}
 	if err != nil {
-		r.ErrorCode = s.telemetryRefused(err, c)
+		r.ErrorCode = s.rejectTelemetry(err, c)
 	}
 	return r
 }
 
 // addMetrics decodes a push and adds it to the totals. As in Kafka, the size limit also applies after
 // decompression.
-func (s *session) addMetrics(q *wire.PushTelemetryRequest, who *clientmetrics.Identity, has func(string) bool) error {
+func (s *session) addMetrics(q *wire.PushTelemetryRequest, waker *clientmetrics.Identity, has func(string) bool) error {
 	m := &s.metrics
 	now := s.opts.Now()
 	defer func() { m.stats.Reads.Observe(s.opts.Now().Sub(now)) }()
@@ -169,33 +169,33 @@ func (s *session) addMetrics(q *wire.PushTelemetryRequest, who *clientmetrics.Id
 		defer unpacked.Release()
 		data = unpacked.Bytes()
 	}
-	var asked []clientmetrics.Point
-	unasked := uint64(0)
+	var requested []clientmetrics.Point
+	unrequested := uint64(0)
 	err := clientmetrics.ReadMetrics(data, func(p clientmetrics.Point) {
 		if !has(p.Name) {
-			unasked++
+			unrequested++
 			return
 		}
-		asked = append(asked, p)
+		requested = append(requested, p)
 	})
 	if err != nil {
 		return err
 	}
 	m.totals.Lock()
 	defer m.totals.Unlock()
-	m.totals.Unasked += unasked
-	for _, p := range asked {
-		m.totals.Add(now, who, p)
+	m.totals.Unrequested += unrequested
+	for _, p := range requested {
+		m.totals.Add(now, waker, p)
 	}
 	return nil
 }
 
-// telemetryRefused counts a refusal and returns its code.
-func (s *session) telemetryRefused(err error, c *call) int16 {
+// rejectTelemetry counts a refusal and returns its code.
+func (s *session) rejectTelemetry(err error, c *call) int16 {
 	switch {
 	case errors.Is(err, clientmetrics.ErrThrottled):
 		s.metrics.stats.Throttled.Add(1)
-	case errors.Is(err, clientmetrics.ErrUnknown):
+	case errors.Is(err, clientmetrics.ErrUnknownSubscription):
 		s.metrics.stats.UnknownSubscription.Add(1)
 	case errors.Is(err, clientmetrics.ErrMalformed):
 		s.metrics.stats.Malformed.Add(1)
@@ -215,8 +215,8 @@ func (a *API) ClientInstances() int {
 
 // ClientMetrics returns the aggregated client metrics, and the numbers of points that were dropped or not
 // requested.
-func (a *API) ClientMetrics(now time.Time) (all []clientmetrics.Total, dropped, unasked uint64) {
+func (a *API) ClientMetrics(now time.Time) (all []clientmetrics.Total, dropped, unrequested uint64) {
 	a.metrics.totals.Lock()
 	defer a.metrics.totals.Unlock()
-	return a.metrics.totals.All(now), a.metrics.totals.Dropped, a.metrics.totals.Unasked
+	return a.metrics.totals.All(now), a.metrics.totals.Dropped, a.metrics.totals.Unrequested
 }

@@ -2,31 +2,31 @@ package kafkaapi
 
 import "github.com/barnabas-log/barnabas/wire"
 
-// denied builds the CLUSTER_AUTHORIZATION_FAILED response to a request. It includes a specific message only where
+// clusterDenied builds the CLUSTER_AUTHORIZATION_FAILED response to a request. It includes a specific message only where
 // Kafka does.
-func denied(c *call, q wire.Request, why string) wire.Response {
+func clusterDenied(c *call, q wire.Request, cause string) wire.Response {
 	code, plain := int16(wire.ClusterAuthorizationFailed), new(wire.ClusterAuthorizationFailed.Message())
 	switch q := q.(type) {
 	case *wire.CreateAclsRequest:
 		r := wire.NewCreateAclsResponse()
 		for range q.Creations {
 			x := wire.Extend(&r.Results)
-			x.ErrorCode, x.ErrorMessage = code, &why
+			x.ErrorCode, x.ErrorMessage = code, &cause
 		}
 		return r
 	case *wire.DeleteAclsRequest:
 		r := wire.NewDeleteAclsResponse()
 		for range q.Filters {
 			x := wire.Extend(&r.FilterResults)
-			x.ErrorCode, x.ErrorMessage = code, &why
+			x.ErrorCode, x.ErrorMessage = code, &cause
 		}
 		return r
 	case *wire.DescribeAclsRequest:
 		r := wire.NewDescribeAclsResponse()
-		r.ErrorCode, r.ErrorMessage = code, &why
+		r.ErrorCode, r.ErrorMessage = code, &cause
 		return r
 	case *wire.AlterReplicaLogDirsRequest:
-		return movedNothing(q, code)
+		return logDirErrors(q, code)
 	case *wire.DescribeLogDirsRequest:
 		r := wire.NewDescribeLogDirsResponse()
 		if c.Version >= 3 { // Earlier versions have no top-level error code.
@@ -60,7 +60,7 @@ func denied(c *call, q wire.Request, why string) wire.Response {
 		r := wire.NewAlterUserScramCredentialsResponse()
 		for _, user := range scramUsers(q) {
 			x := wire.Extend(&r.Results)
-			x.User, x.ErrorCode, x.ErrorMessage = user, code, &why
+			x.User, x.ErrorCode, x.ErrorMessage = user, code, &cause
 		}
 		return r
 	case *wire.ListConfigResourcesRequest:
@@ -68,35 +68,35 @@ func denied(c *call, q wire.Request, why string) wire.Response {
 		r.ErrorCode = code
 		return r
 	}
-	return deniedByController(c, q, code, plain, &why)
+	return controllerAPIDenied(c, q, code, plain, &cause)
 }
 
-// deniedByController is clusterDenied for the APIs that the active controller handles.
-func deniedByController(c *call, q wire.Request, code int16, plain, why *string) wire.Response {
+// controllerAPIDenied is clusterDenied for the APIs that the active controller handles.
+func controllerAPIDenied(c *call, q wire.Request, code int16, plain, cause *string) wire.Response {
 	switch q := q.(type) {
 	case *wire.ElectLeadersRequest:
-		r := electedNone(c, q, code).(*wire.ElectLeadersResponse)
+		r := electionErrors(c, q, code).(*wire.ElectLeadersResponse)
 		for i := range r.ReplicaElectionResults {
 			for j := range r.ReplicaElectionResults[i].PartitionResult {
-				r.ReplicaElectionResults[i].PartitionResult[j].ErrorMessage = why
+				r.ReplicaElectionResults[i].PartitionResult[j].ErrorMessage = cause
 			}
 		}
 		return r
 	case *wire.AlterPartitionReassignmentsRequest:
 		r := wire.NewAlterPartitionReassignmentsResponse()
-		r.ErrorCode, r.ErrorMessage = code, why
+		r.ErrorCode, r.ErrorMessage = code, cause
 		for i := range q.Topics {
 			x := wire.Extend(&r.Responses)
 			x.Name = q.Topics[i].Name
 			for _, p := range q.Topics[i].Partitions {
 				y := wire.Extend(&x.Partitions)
-				y.PartitionIndex, y.ErrorCode, y.ErrorMessage = p.PartitionIndex, code, why
+				y.PartitionIndex, y.ErrorCode, y.ErrorMessage = p.PartitionIndex, code, cause
 			}
 		}
 		return r
 	case *wire.ListPartitionReassignmentsRequest:
 		r := wire.NewListPartitionReassignmentsResponse()
-		r.ErrorCode, r.ErrorMessage = code, why
+		r.ErrorCode, r.ErrorMessage = code, cause
 		return r
 	case *wire.DescribeQuorumRequest:
 		r := wire.NewDescribeQuorumResponse()
@@ -106,15 +106,15 @@ func deniedByController(c *call, q wire.Request, code int16, plain, why *string)
 		return r
 	case *wire.UpdateFeaturesRequest:
 		r := wire.NewUpdateFeaturesResponse()
-		r.ErrorCode, r.ErrorMessage = code, why
+		r.ErrorCode, r.ErrorMessage = code, cause
 		return r
 	case *wire.UnregisterBrokerRequest:
 		r := wire.NewUnregisterBrokerResponse()
-		r.ErrorCode, r.ErrorMessage = code, why
+		r.ErrorCode, r.ErrorMessage = code, cause
 		return r
 	case *wire.UnregisterControllerRequest:
 		r := wire.NewUnregisterControllerResponse()
-		r.ErrorCode, r.ErrorMessage = code, why
+		r.ErrorCode, r.ErrorMessage = code, cause
 		return r
 	case *wire.AddRaftVoterRequest:
 		r := wire.NewAddRaftVoterResponse()
@@ -128,8 +128,8 @@ func deniedByController(c *call, q wire.Request, code int16, plain, why *string)
 	panic("api: " + q.Key().String() + " has no answer for who may not")
 }
 
-// movedNothing returns code for every partition of the request.
-func movedNothing(q *wire.AlterReplicaLogDirsRequest, code int16) wire.Response {
+// logDirErrors returns code for every partition of the request.
+func logDirErrors(q *wire.AlterReplicaLogDirsRequest, code int16) wire.Response {
 	r := wire.NewAlterReplicaLogDirsResponse()
 	for i := range q.Dirs {
 		for j := range q.Dirs[i].Topics {

@@ -54,7 +54,7 @@ func apiTable(t *testing.T) string {
 		}
 		state, note := "not yet", notes[key]
 		ours := served[key]
-		if ours != nil && !ours.nodes {
+		if ours != nil && !ours.nodesOnly {
 			if state = "works"; note != "" {
 				state = "partial"
 			}
@@ -65,7 +65,7 @@ func apiTable(t *testing.T) string {
 		switch {
 		case !ok:
 			state, note = "–", "removed in Kafka 4.0"
-		case (ours == nil || ours.nodes) && api.Listeners&wire.OnBroker == 0:
+		case (ours == nil || ours.nodesOnly) && api.Listeners&wire.OnBroker == 0:
 			state, note = "–", "between nodes; no client sends it"
 		}
 		delete(notes, key)

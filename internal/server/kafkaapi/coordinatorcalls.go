@@ -22,96 +22,98 @@ type Coordinator interface {
 	Shards() []int32
 }
 
-// coordinated is a delayed response that waits for a coordinator.
-type coordinated struct {
+// coordinatorCall is a delayed response that waits for a coordinator.
+type coordinatorCall struct {
 	session *session
 	call    call
 	mu      sync.Mutex
-	given   func() wire.Response
+	build   func() wire.Response
 }
 
-// coordinated prepares to wait for a coordinator. What it keeps of the call
+// newCoordinatorCall prepares to wait for a coordinator. What it keeps of the call
 // does not alias the frame.
-func (s *session) coordinated(c *call) *coordinated {
-	p := &coordinated{session: s, call: *c}
-	p.call.client, p.call.ClientID = s.named(c.client), nil
+func (s *session) newCoordinatorCall(c *call) *coordinatorCall {
+	p := &coordinatorCall{session: s, call: *c}
+	p.call.client, p.call.ClientID = s.quotaClientID(c.client), nil
 	return p
 }
 
 // park waits for the response. The wait does not count toward the request time quota.
-func (p *coordinated) park() {
+func (p *coordinatorCall) park() {
 	p.call.park(p.session.opts.Now())
-	p.call.a.Park(p)
+	p.call.response.Park(p)
 }
 
-// give sets the response. It may be called from any goroutine.
-func (p *coordinated) give(r wire.Response) { p.promise(func() wire.Response { return r }) }
+// complete sets the response. It may be called from any goroutine.
+func (p *coordinatorCall) complete(r wire.Response) {
+	p.completeWith(func() wire.Response { return r })
+}
 
-// promise sets a function that builds the response, and may be called from any goroutine. The function runs on the
+// completeWith sets a function that builds the response, and may be called from any goroutine. The function runs on the
 // connection's goroutine, to keep the work off the shard.
-func (p *coordinated) promise(answer func() wire.Response) {
+func (p *coordinatorCall) completeWith(resp func() wire.Response) {
 	p.mu.Lock()
-	p.given = answer
+	p.build = resp
 	p.mu.Unlock()
-	p.call.a.Wake()
+	p.call.response.Wake()
 }
 
 // Poll sends the response once it is ready. See [listener.Pending].
-func (p *coordinated) Poll(*listener.Answer) {
+func (p *coordinatorCall) Poll(*listener.Response) {
 	p.mu.Lock()
-	answer := p.given
+	resp := p.build
 	p.mu.Unlock()
-	if answer != nil {
-		p.session.reply(&p.call, answer())
+	if resp != nil {
+		p.session.reply(&p.call, resp())
 	}
 }
 
 // Cancel ends the wait. The coordinator completes the request even if the client has disconnected.
-func (p *coordinated) Cancel() { p.session.stats.unanswered(p.call.Key) }
+func (p *coordinatorCall) Cancel() { p.session.stats.unanswered(p.call.Key) }
 
-// ask submits an input to a shard and responds with its result. rejected builds the response for a shard error.
-func (s *session) ask(c *call, of Coordinator, partition int32, in any, refused func(wire.ErrorCode) wire.Response) {
-	p := s.coordinated(c)
-	err := of.Submit(partition, in, func(answer any, err error) {
+// submit submits an input to a shard and responds with its result. rejected builds the response for a shard error.
+func (s *session) submit(c *call, of Coordinator, partition int32, in any, rejected func(wire.ErrorCode) wire.Response) {
+	p := s.newCoordinatorCall(c)
+	err := of.Submit(partition, in, func(resp any, err error) {
 		if err != nil {
-			p.give(refused(code(err)))
+			p.complete(rejected(code(err)))
 			return
 		}
-		p.give(answer.(wire.Response))
+		p.complete(resp.(wire.Response))
 	})
 	if err != nil {
-		s.reply(c, refused(code(err)))
+		s.reply(c, rejected(code(err)))
 		return
 	}
 	p.park()
 }
 
-// question is one shard's part of a request that spans several shards.
-type question struct {
+// shardInput is one shard's part of a request that spans several shards.
+type shardInput struct {
 	partition int32
 	in        any
 }
 
-// askAll submits inputs to shards and responds when all have finished. whole builds the response; got[i] and
+// submitAll submits inputs to shards and responds when all have finished. whole builds the response; got[i] and
 // errs[i] are the result of questions[i].
-func (s *session) askAll(c *call, of Coordinator, questions []question, whole func(got []any, errs []error) wire.Response) {
-	p := s.coordinated(c)
-	got, errs := make([]any, len(questions)), make([]error, len(questions))
+func (s *session) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
+	p := s.newCoordinatorCall(c)
+	got, errs := make([]any, len(inputs)), make([]error, len(inputs))
 	var mu sync.Mutex
-	left := len(questions) + 1 // Plus one for this function.
-	share(questions)
-	one := func(i int, answer any, err error) {
+	left := len(inputs) + 1 // Plus one for this function.
+	splitMemoryCharge(inputs)
+	one := func(i int, resp any, err error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if i >= 0 {
-			got[i], errs[i] = answer, err
+			got[i], errs[i] = resp, err
 		}
 		if left--; left == 0 {
-			p.promise(func() wire.Response { return whole(got, errs) })
+			p.completeWith(func() wire.Response { return whole(got, errs) })
 		}
 	}
-	for i, q := range questions {
-		if err := of.Submit(q.partition, q.in, func(answer any, err error) { one(i, answer, err) }); err != nil {
+	for i, q := range inputs {
+		if err := of.Submit(q.partition, q.in, func(resp any, err error) { one(i, resp, err) }); err != nil {
 			one(i, nil, err)
 		}
 	}
@@ -119,29 +121,29 @@ func (s *session) askAll(c *call, of Coordinator, questions []question, whole fu
 	p.park()
 }
 
-// share divides the request's memory charge among its questions.
-func share(questions []question) {
-	for i := range questions {
-		switch in := questions[i].in.(type) {
+// splitMemoryCharge divides the request's memory charge among its questions.
+func splitMemoryCharge(inputs []shardInput) {
+	for i := range inputs {
+		switch in := inputs[i].in.(type) {
 		case group.Request:
-			in.Bytes /= len(questions)
-			questions[i].in = in
+			in.Bytes /= len(inputs)
+			inputs[i].in = in
 		case txn.Request:
-			in.Bytes /= len(questions)
-			questions[i].in = in
+			in.Bytes /= len(inputs)
+			inputs[i].in = in
 		}
 	}
 }
 
-// owned wraps a handler whose request outlives the frame. It copies the request and the client ID.
-func owned[Q wire.Request](serve func(*session, *call, Q)) func(*session, *call) {
+// withOwnedRequest wraps a handler whose request outlives the frame. It copies the request and the client ID.
+func withOwnedRequest[Q wire.Request](serve func(*session, *call, Q)) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
 		q := api.NewRequest().(Q)
 		var r wire.Reader
 		r.Reset(bytes.Clone(s.frame[s.reader.Offset():]))
 		if err := q.ReadFrom(&r, c.Version); err != nil {
-			s.malformed(c.a, c.RequestHeader, err)
+			s.malformed(c.response, c.RequestHeader, err)
 			return
 		}
 		c.client = strings.Clone(c.client)

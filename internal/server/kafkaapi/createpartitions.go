@@ -19,7 +19,7 @@ func (s *session) createPartitions(c *call, q *wire.CreatePartitionsRequest) wir
 		createdPartitions(r, s, c, name, invalidRequest("Duplicate topic name."))
 	}
 	wants = slices.DeleteFunc(wants, func(w controller.PartitionIncrease) bool {
-		if s.mayTopic(c, acl.Alter, w.Topic) {
+		if s.authorizeTopic(c, acl.Alter, w.Topic) {
 			return false
 		}
 		createdPartitions(r, s, c, w.Topic, wire.TopicAuthorizationFailed)
@@ -55,7 +55,7 @@ func createdPartitions(r *wire.CreatePartitionsResponse, s *session, c *call, to
 
 // morePartitions converts the request. The result does not alias the frame.
 func morePartitions(q *wire.CreatePartitionsRequest) (wants []controller.PartitionIncrease, repeated []string) {
-	var seen places[string]
+	var seen keyIndex[string]
 	count := make([]int, 0, len(q.Topics))
 	for i := range q.Topics {
 		n, isNew := seen.at(q.Topics[i].Name)

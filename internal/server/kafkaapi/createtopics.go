@@ -20,7 +20,7 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 		named[q.Topics[i].Name]++
 	}
 	for i := range q.Topics {
-		if named[q.Topics[i].Name] == 1 && !s.mayCreate(c, q.Topics[i].Name) { // The controller rejects duplicates regardless of authorization.
+		if named[q.Topics[i].Name] == 1 && !s.authorizeCreate(c, q.Topics[i].Name) { // The controller rejects duplicates regardless of authorization.
 			x := wire.Extend(&r.Topics)
 			x.Name, x.ErrorCode, x.ErrorMessage = q.Topics[i].Name, int16(wire.TopicAuthorizationFailed), new("Authorization failed.")
 			continue
@@ -95,7 +95,7 @@ func (s *session) topicCreated(c *call, t *controller.TopicCreated, out *wire.Cr
 	if c.Version < 5 {
 		return
 	}
-	if !s.decide(c, acl.DescribeConfigs, acl.Topic, t.Name).Allowed {
+	if !s.evaluateACLs(c, acl.DescribeConfigs, acl.Topic, t.Name).Allowed {
 		out.TopicConfigErrorCode = int16(wire.TopicAuthorizationFailed)
 		return
 	}

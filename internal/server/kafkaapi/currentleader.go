@@ -25,7 +25,7 @@ func leaderOf(image *metadata.Image, topic string, index int32) (model.NodeID, m
 }
 
 // nameLeaders adds the current leader to partitions that failed with NOT_LEADER_OR_FOLLOWER.
-func (p *produceAnswer) nameLeaders() {
+func (p *produceOp) nameLeaders() {
 	if !p.failed || p.call.Version < produceNamesLeaders {
 		return
 	}
@@ -48,8 +48,8 @@ func (p *produceAnswer) nameLeaders() {
 	}
 }
 
-// nameLeaders is like produceAnswer.nameLeaders, but also covers FENCED_LEADER_EPOCH.
-func (f *fetchAnswer) nameLeaders() {
+// nameLeaders is like produceOp.nameLeaders, but also covers FENCED_LEADER_EPOCH.
+func (f *fetchOp) nameLeaders() {
 	f.endpoints = nil
 	if f.call.Version < fetchNamesLeaders {
 		return

@@ -7,14 +7,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 )
 
-// alarm wakes a delayed response at its deadline. It is reused, so a late timer may cause a spurious Poll of a
+// deadlineTimer wakes a delayed response at its deadline. It is reused, so a late timer may cause a spurious Poll of a
 // later response.
-type alarm struct {
+type deadlineTimer struct {
 	timer *time.Timer
-	a     atomic.Pointer[listener.Answer]
+	a     atomic.Pointer[listener.Response]
 }
 
-func (t *alarm) set(d time.Duration, a *listener.Answer) {
+func (t *deadlineTimer) set(d time.Duration, a *listener.Response) {
 	t.a.Store(a)
 	if t.timer == nil {
 		t.timer = time.AfterFunc(d, func() { t.a.Load().Wake() })
@@ -23,4 +23,4 @@ func (t *alarm) set(d time.Duration, a *listener.Answer) {
 	t.timer.Reset(d)
 }
 
-func (t *alarm) stop() { t.timer.Stop() }
+func (t *deadlineTimer) stop() { t.timer.Stop() }

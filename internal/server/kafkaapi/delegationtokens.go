@@ -20,9 +20,9 @@ func (a *API) tokenSecret(id string) []byte {
 	return m.Sum(nil)
 }
 
-// refuseTokens returns the error for a token request from a client that is anonymous or itself authenticated with a
+// checkTokenRequest returns the error for a token request from a client that is anonymous or itself authenticated with a
 // token, or if tokens are disabled.
-func (s *session) refuseTokens(c *call) wire.ErrorCode {
+func (s *session) checkTokenRequest(c *call) wire.ErrorCode {
 	switch {
 	case c.user == anonymous || c.byToken:
 		return wire.DelegationTokenRequestNotAllowed
@@ -32,7 +32,7 @@ func (s *session) refuseTokens(c *call) wire.ErrorCode {
 	return wire.None
 }
 
-func (s *session) tokenLife() controller.TokenLifetime {
+func (s *session) tokenLifetime() controller.TokenLifetime {
 	return controller.TokenLifetime{Renewal: s.opts.Config.TokenRenewal, Max: s.opts.Config.TokenLife}
 }
 
@@ -53,10 +53,10 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 		r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName, _ = strings.Cut(requester, ":")
 	}
 	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.Hmac = -1, -1, -1, []byte{}
-	if r.ErrorCode = int16(s.refuseTokens(c)); r.ErrorCode != 0 {
+	if r.ErrorCode = int16(s.checkTokenRequest(c)); r.ErrorCode != 0 {
 		return r
 	}
-	if owner != requester && !s.may(c, acl.CreateTokens, acl.User, owner) {
+	if owner != requester && !s.authorize(c, acl.CreateTokens, acl.User, owner) {
 		r.ErrorCode = int16(wire.DelegationTokenAuthorizationFailed)
 		return r
 	}
@@ -64,10 +64,10 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 	for i := range q.Renewers {
 		renewers = append(renewers, q.Renewers[i].PrincipalType+":"+q.Renewers[i].PrincipalName)
 	}
-	life := period(q.MaxLifetimeMs)
+	lifetime := period(q.MaxLifetimeMs)
 	var t *wire.DelegationTokenRecord
-	err := s.propose(configMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, t, err = controller.CreateToken(image, strings.Clone(owner), requester, renewers, life, s.tokenLife(), s.opts.Now(), s.opts.Rules.Random)
+	err := s.propose(configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+		records, t, err = controller.CreateToken(image, strings.Clone(owner), requester, renewers, lifetime, s.tokenLifetime(), s.opts.Now(), s.opts.Rules.Random)
 		return records, err
 	})
 	if err != nil {
@@ -97,10 +97,10 @@ func (s *session) expireToken(c *call, q *wire.ExpireDelegationTokenRequest) wir
 }
 
 func (s *session) changeToken(c *call, secret []byte, renew bool, d time.Duration) (ends int64, e int16) {
-	if refused := s.refuseTokens(c); refused != wire.None {
-		return -1, int16(refused)
+	if rejected := s.checkTokenRequest(c); rejected != wire.None {
+		return -1, int16(rejected)
 	}
-	image, err := s.decidedImage(configMillis)
+	image, err := s.controllerImage(configTimeoutMillis)
 	if err != nil {
 		return 0, s.codeOf(err, c)
 	}
@@ -112,8 +112,8 @@ func (s *session) changeToken(c *call, secret []byte, renew bool, d time.Duratio
 		return id == ""
 	})
 	by := acl.Principal(strings.Clone(c.user))
-	err = s.propose(configMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, ends, err = controller.ChangeToken(image, id, by, renew, d, s.tokenLife(), s.opts.Now())
+	err = s.propose(configTimeoutMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
+		records, ends, err = controller.ChangeToken(image, id, by, renew, d, s.tokenLifetime(), s.opts.Now())
 		return records, err
 	})
 	if err != nil {
@@ -126,10 +126,10 @@ func (s *session) changeToken(c *call, secret []byte, renew bool, d time.Duratio
 // describeTokens lists the tokens that the client may see, optionally filtered by owner.
 func (s *session) describeTokens(c *call, q *wire.DescribeDelegationTokenRequest) wire.Response {
 	r := wire.NewDescribeDelegationTokenResponse()
-	if r.ErrorCode = int16(s.refuseTokens(c)); r.ErrorCode != 0 {
+	if r.ErrorCode = int16(s.checkTokenRequest(c)); r.ErrorCode != 0 {
 		return r
 	}
-	asked := func(t *wire.DelegationTokenRecord) bool {
+	requested := func(t *wire.DelegationTokenRecord) bool {
 		for _, o := range q.Owners {
 			if controller.OwnsToken(t, o.PrincipalType+":"+o.PrincipalName) {
 				return true
@@ -139,9 +139,9 @@ func (s *session) describeTokens(c *call, q *wire.DescribeDelegationTokenRequest
 	}
 	now := s.opts.Now().UnixMilli()
 	s.opts.Metadata.Image().Tokens(func(t *wire.DelegationTokenRecord) bool {
-		isKnown := controller.OwnsToken(t, acl.Principal(c.user)) || s.judge() != nil &&
-			(s.decide(c, acl.Describe, acl.DelegationToken, t.TokenID).Allowed || s.decide(c, acl.DescribeTokens, acl.User, t.Owner).Allowed)
-		if t.ExpirationTimestamp >= now && asked(t) && isKnown {
+		isKnown := controller.OwnsToken(t, acl.Principal(c.user)) || s.authorizer() != nil &&
+			(s.evaluateACLs(c, acl.Describe, acl.DelegationToken, t.TokenID).Allowed || s.evaluateACLs(c, acl.DescribeTokens, acl.User, t.Owner).Allowed)
+		if t.ExpirationTimestamp >= now && requested(t) && isKnown {
 			s.describeToken(c, t, wire.Extend(&r.Tokens))
 		}
 		return true

@@ -18,9 +18,9 @@ func (s *session) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
 		for _, at := range parts[i].at {
 			one.GroupsNames = append(one.GroupsNames, q.GroupsNames[at])
 		}
-		parts[i].in = s.groupQuestion(c, one)
+		parts[i].in = s.groupInput(c, one)
 	}
-	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.at {
 			if r.Results[at].ErrorCode = int16(e); e == wire.None {
 				r.Results[at] = got.(*wire.DeleteGroupsResponse).Results[n]

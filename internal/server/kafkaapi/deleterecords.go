@@ -15,8 +15,8 @@ import (
 // invalidLowWatermark is the low watermark of a partition with an error.
 const invalidLowWatermark = -1
 
-// trim is one partition of a DeleteRecords request, and its result.
-type trim struct {
+// recordDeletion is one partition of a DeleteRecords request, and its result.
+type recordDeletion struct {
 	partition model.Partition
 	topic     int // The index of its topic.
 	to        model.Offset
@@ -28,36 +28,36 @@ type trim struct {
 // deleteRecords advances log start offsets (KIP-107). It responds once they are durable on the leader and the
 // followers. If a partition appears more than once, the last offset applies.
 func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Response {
-	trims, topics := trimsOf(q)
+	deletions, topics := recordDeletionsOf(q)
 	image := s.opts.Metadata.Image()
-	patience := min(max(leastCommitWait, time.Duration(q.TimeoutMs)*time.Millisecond), adminTimeout)
-	for i := range trims {
-		if !s.mayTopic(c, acl.Delete, trims[i].partition.Topic) {
-			trims[i].err = wire.TopicAuthorizationFailed
+	timeout := min(max(minCommitWait, time.Duration(q.TimeoutMs)*time.Millisecond), adminTimeout)
+	for i := range deletions {
+		if !s.authorizeTopic(c, acl.Delete, deletions[i].partition.Topic) {
+			deletions[i].err = wire.TopicAuthorizationFailed
 		}
 	}
-	late := s.awaitCommitted(s.trimsUncommitted(image, trims), patience)
+	late := s.awaitCommitted(s.uncommittedDeletions(image, deletions), timeout)
 	var moved []model.Partition
-	for i := range trims {
-		t := &trims[i]
+	for i := range deletions {
+		t := &deletions[i]
 		if t.err != nil {
 			continue
 		}
-		if t.start, t.err = s.trim(image.Topic(t.partition.Topic), t, late); t.err == nil {
+		if t.start, t.err = s.deletePartitionRecords(image.Topic(t.partition.Topic), t, late); t.err == nil {
 			moved = append(moved, t.partition)
 		}
 	}
-	s.keepStarts(trims, moved)
-	s.awaitFollowerStarts(trims, patience-s.opts.Now().Sub(c.began))
+	s.persistLogStarts(deletions, moved)
+	s.awaitFollowerStarts(deletions, timeout-s.opts.Now().Sub(c.began))
 	r := wire.NewDeleteRecordsResponse()
-	answers := make([]int, topics) // By topic: its index in the response plus one.
-	for i := range trims {
-		t := &trims[i]
-		if answers[t.topic] == 0 {
+	responses := make([]int, topics) // By topic: its index in the response plus one.
+	for i := range deletions {
+		t := &deletions[i]
+		if responses[t.topic] == 0 {
 			wire.Extend(&r.Topics).Name = t.partition.Topic
-			answers[t.topic] = len(r.Topics)
+			responses[t.topic] = len(r.Topics)
 		}
-		x := wire.Extend(&r.Topics[answers[t.topic]-1].Partitions)
+		x := wire.Extend(&r.Topics[responses[t.topic]-1].Partitions)
 		x.PartitionIndex, x.LowWatermark, x.ErrorCode = t.partition.Index, int64(t.start), s.codeOf(t.err, c)
 		if t.err != nil {
 			x.LowWatermark = invalidLowWatermark
@@ -66,29 +66,29 @@ func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Resp
 	return r
 }
 
-// trimsOf lists the partitions of a request, and counts their topics.
-func trimsOf(q *wire.DeleteRecordsRequest) (trims []trim, topics int) {
-	var names places[string]
-	var seen places[mention]
+// recordDeletionsOf lists the partitions of a request, and counts their topics.
+func recordDeletionsOf(q *wire.DeleteRecordsRequest) (deletions []recordDeletion, topics int) {
+	var names keyIndex[string]
+	var seen keyIndex[partitionRef]
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		topic, _ := names.at(t.Name)
 		for _, p := range t.Partitions {
-			at, isNew := seen.at(mention{int32(topic), p.PartitionIndex})
+			at, isNew := seen.at(partitionRef{int32(topic), p.PartitionIndex})
 			if isNew {
-				trims = append(trims, trim{partition: model.Partition{Topic: t.Name, Index: p.PartitionIndex}, topic: topic})
+				deletions = append(deletions, recordDeletion{partition: model.Partition{Topic: t.Name, Index: p.PartitionIndex}, topic: topic})
 			}
-			trims[at].to = model.Offset(p.Offset)
+			deletions[at].to = model.Offset(p.Offset)
 		}
 	}
-	return trims, names.n
+	return deletions, names.n
 }
 
-// trimsUncommitted lists the partitions where more is to be deleted than is
+// uncommittedDeletions lists the partitions where more is to be deleted than is
 // committed.
-func (s *session) trimsUncommitted(image *metadata.Image, trims []trim) (all []uncommitted) {
-	for i := range trims {
-		t := &trims[i]
+func (s *session) uncommittedDeletions(image *metadata.Image, deletions []recordDeletion) (all []uncommitted) {
+	for i := range deletions {
+		t := &deletions[i]
 		if t.err != nil {
 			continue
 		}
@@ -99,7 +99,7 @@ func (s *session) trimsUncommitted(image *metadata.Image, trims []trim) (all []u
 	return all
 }
 
-func (s *session) trim(topic *metadata.Topic, t *trim, late map[*partition.Partition]bool) (model.Offset, error) {
+func (s *session) deletePartitionRecords(topic *metadata.Topic, t *recordDeletion, late map[*partition.Partition]bool) (model.Offset, error) {
 	replica, err := s.replicaOf(topic, t.partition.Index)
 	switch {
 	case err != nil:
@@ -118,15 +118,15 @@ const startPoll = 5 * time.Millisecond
 
 // awaitFollowerStarts waits until no failover can bring the deleted records back. A partition for
 // which that takes too long gets REQUEST_TIMED_OUT; its deletion still takes effect.
-func (s *session) awaitFollowerStarts(trims []trim, timeout time.Duration) {
+func (s *session) awaitFollowerStarts(deletions []recordDeletion, timeout time.Duration) {
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	poll := time.NewTicker(startPoll)
 	defer poll.Stop()
-	for i := range trims {
-		for t := &trims[i]; t.err == nil; {
+	for i := range deletions {
+		for t := &deletions[i]; t.err == nil; {
 			var done bool
 			if done, t.err = t.replica.LogStartReplicated(t.start); done || t.err != nil {
 				break
@@ -140,15 +140,15 @@ func (s *session) awaitFollowerStarts(trims []trim, timeout time.Duration) {
 	}
 }
 
-// keepStarts makes the new log start offsets durable.
-func (s *session) keepStarts(trims []trim, moved []model.Partition) {
+// persistLogStarts makes the new log start offsets durable.
+func (s *session) persistLogStarts(deletions []recordDeletion, moved []model.Partition) {
 	if len(moved) == 0 {
 		return
 	}
 	errs := s.opts.Disks.PersistLogStarts(moved)
-	for i := range trims {
-		if trims[i].err == nil {
-			trims[i].err, errs = errs[0], errs[1:]
+	for i := range deletions {
+		if deletions[i].err == nil {
+			deletions[i].err, errs = errs[0], errs[1:]
 		}
 	}
 }

@@ -31,14 +31,14 @@ func TestDeleteRecords(t *testing.T) {
 		n.topic("__consumer_offsets", 1)
 		reader, admin := n.dial(), n.dial()
 		for range 3 {
-			ask[*wire.ProduceResponse](admin, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
+			roundTrip[*wire.ProduceResponse](admin, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
 		}
 		q := fetch("t", 0)
 		q.MaxWaitMs, q.Topics[0].Partitions[0].FetchOffset = 1000, 3
 		began := time.Now()
 		reader.write(q, 12)
 		time.Sleep(100 * time.Millisecond)
-		r := ask[*wire.DeleteRecordsResponse](admin, deleteRecords(-1, "t", "__consumer_offsets", "unknown"), 2)
+		r := roundTrip[*wire.DeleteRecordsResponse](admin, deleteRecords(-1, "t", "__consumer_offsets", "unknown"), 2)
 		f := func(topic int, low int64, code wire.ErrorCode) {
 			t.Helper()
 			p := r.Topics[topic].Partitions[0]
@@ -54,7 +54,7 @@ func TestDeleteRecords(t *testing.T) {
 			t.Errorf("after %v: %+v", took, got)
 		}
 		q.Topics[0].Partitions[0].FetchOffset = 2
-		got = ask[*wire.FetchResponse](reader, q, 12).Responses[0].Partitions[0]
+		got = roundTrip[*wire.FetchResponse](reader, q, 12).Responses[0].Partitions[0]
 		if got.ErrorCode != int16(wire.OffsetOutOfRange) {
 			t.Errorf("%+v", got)
 		}
@@ -67,7 +67,7 @@ func TestDeleteRecordsFailsIfNotDurable(t *testing.T) {
 	n.topic("bad", 1)
 	n.api.opts.Disks = badDisk{n}
 	c := n.dial()
-	r := ask[*wire.DeleteRecordsResponse](c, deleteRecords(0, "bad", "unknown", "good"), 2)
+	r := roundTrip[*wire.DeleteRecordsResponse](c, deleteRecords(0, "bad", "unknown", "good"), 2)
 	for i, want := range []wire.ErrorCode{wire.KafkaStorageError, wire.UnknownTopicOrPartition, wire.None} {
 		if got := r.Topics[i].Partitions[0]; got.ErrorCode != int16(want) || (got.LowWatermark == 0) != (want == wire.None) {
 			t.Errorf("%s: %+v", r.Topics[i].Name, got)

@@ -22,51 +22,51 @@ type deletion struct {
 
 // deleteTopics deletes topics by name or, from version 6 on, by ID. All valid deletions are one metadata change.
 func (s *session) deleteTopics(c *call, q *wire.DeleteTopicsRequest) wire.Response {
-	var asked []deletion
+	var requested []deletion
 	for i := range q.TopicNames {
-		asked = append(asked, deletion{name: &q.TopicNames[i]})
+		requested = append(requested, deletion{name: &q.TopicNames[i]})
 	}
 	for i := range q.Topics {
-		asked = append(asked, deletion{name: q.Topics[i].Name, id: q.Topics[i].TopicID})
+		requested = append(requested, deletion{name: q.Topics[i].Name, id: q.Topics[i].TopicID})
 	}
 	if !s.opts.Config.DeleteTopics {
-		return s.deleted(c, asked, deletionDisabled(c.Version))
+		return s.deleted(c, requested, deletionDisabled(c.Version))
 	}
 	if q.TimeoutMs <= 0 {
-		return s.deleted(c, asked, wire.RequestTimedOut) // Kafka times out before it looks up any topic.
+		return s.deleted(c, requested, wire.RequestTimedOut) // Kafka times out before it looks up any topic.
 	}
-	image, err := s.decidedImage(q.TimeoutMs)
+	image, err := s.controllerImage(q.TimeoutMs)
 	if err != nil {
-		return s.deleted(c, asked, err)
+		return s.deleted(c, requested, err)
 	}
-	asked = s.resolveDeletions(c, asked, image)
+	requested = s.resolveDeletions(c, requested, image)
 	var ids []model.TopicID
-	for i := range asked {
-		if asked[i].err == nil {
-			ids = append(ids, asked[i].id)
+	for i := range requested {
+		if requested[i].err == nil {
+			ids = append(ids, requested[i].id)
 		}
 	}
 	if len(ids) == 0 {
-		return s.deleted(c, asked, nil)
+		return s.deleted(c, requested, nil)
 	}
 	changes := s.mutations(c, strictDelete)
 	defer changes.end(c)
-	refused := map[model.TopicID]error{}
-	err = s.propose(s.left(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
+	rejected := map[model.TopicID]error{}
+	err = s.propose(s.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
 		records, errs := changes.rules().DeleteTopics(image, ids)
 		for i, id := range ids {
-			refused[id] = errs[i]
+			rejected[id] = errs[i]
 		}
 		return records, nil
 	})
-	for i := range asked {
-		if d := &asked[i]; d.err == nil && err == nil {
-			if d.err = refused[d.id]; d.byName && errors.Is(d.err, controller.ErrUnknownTopicID) {
+	for i := range requested {
+		if d := &requested[i]; d.err == nil && err == nil {
+			if d.err = rejected[d.id]; d.byName && errors.Is(d.err, controller.ErrUnknownTopicID) {
 				d.err = unknownTopic() // Another request deleted it first.
 			}
 		}
 	}
-	return s.deleted(c, asked, err)
+	return s.deleted(c, requested, err)
 }
 
 // deletionDisabled returns TOPIC_DELETION_DISABLED, or INVALID_REQUEST for versions that predate it.
@@ -78,10 +78,10 @@ func deletionDisabled(version int16) error {
 }
 
 // deleted builds the response. err applies to all topics without their own error.
-func (s *session) deleted(c *call, asked []deletion, err error) wire.Response {
+func (s *session) deleted(c *call, requested []deletion, err error) wire.Response {
 	r := wire.NewDeleteTopicsResponse()
-	for i := range asked {
-		d := &asked[i]
+	for i := range requested {
+		d := &requested[i]
 		if d.err == nil {
 			d.err = err
 		}
@@ -95,20 +95,20 @@ func (s *session) deleted(c *call, asked []deletion, err error) wire.Response {
 }
 
 // resolveDeletions resolves the topics and rejects unknown and duplicate ones, which are not deleted.
-func (s *session) resolveDeletions(c *call, asked []deletion, image *metadata.Image) []deletion {
+func (s *session) resolveDeletions(c *call, requested []deletion, image *metadata.Image) []deletion {
 	var (
-		refused, byID, byName []deletion
-		ids                   places[model.TopicID]
-		names                 places[string]
+		rejected, byID, byName []deletion
+		ids                    keyIndex[model.TopicID]
+		names                  keyIndex[string]
 	)
-	for _, d := range asked {
+	for _, d := range requested {
 		switch {
 		case d.name != nil && !d.id.IsZero():
 			d.err = invalidRequest("You may not specify both topic name and topic id.")
-			refused = append(refused, d)
+			rejected = append(rejected, d)
 		case d.name == nil && d.id.IsZero():
 			d.err = invalidRequest("Neither topic name nor id were specified.")
-			refused = append(refused, d)
+			rejected = append(rejected, d)
 		case d.name == nil:
 			if at, isNew := ids.at(d.id); isNew {
 				byID = append(byID, d)
@@ -124,11 +124,11 @@ func (s *session) resolveDeletions(c *call, asked []deletion, image *metadata.Im
 		}
 	}
 	for i := range byID {
-		s.findName(c, &byID[i], image)
+		s.resolveTopicID(c, &byID[i], image)
 	}
 	for i := range byName {
 		d := &byName[i]
-		if s.findID(c, d, image); d.err != nil {
+		if s.resolveTopicName(c, d, image); d.err != nil {
 			continue
 		}
 		if at, isNew := ids.at(d.id); !isNew {
@@ -137,11 +137,11 @@ func (s *session) resolveDeletions(c *call, asked []deletion, image *metadata.Im
 		}
 	}
 	byID = slices.DeleteFunc(byID, func(d deletion) bool { return d.merged })
-	return slices.Concat(refused, byID, byName)
+	return slices.Concat(rejected, byID, byName)
 }
 
-// findName resolves a topic ID. It withholds the name if the caller may not describe the topic.
-func (s *session) findName(c *call, d *deletion, image *metadata.Image) {
+// resolveTopicID resolves a topic ID. It withholds the name if the caller may not describe the topic.
+func (s *session) resolveTopicID(c *call, d *deletion, image *metadata.Image) {
 	if d.err != nil {
 		return
 	}
@@ -150,12 +150,12 @@ func (s *session) findName(c *call, d *deletion, image *metadata.Image) {
 		d.err = &controller.Rejection{Cause: controller.ErrUnknownTopicID, Message: wire.UnknownTopicID.Message()}
 		return
 	}
-	all := s.mayAny(c, acl.Delete, t.Name)
-	if !all && !s.mayTopic(c, acl.Describe, t.Name) {
+	all := s.authorizeAllTopics(c, acl.Delete, t.Name)
+	if !all && !s.authorizeTopic(c, acl.Describe, t.Name) {
 		d.err = deniedTopic()
 		return
 	}
-	if d.name = &t.Name; !all && !s.mayTopic(c, acl.Delete, t.Name) {
+	if d.name = &t.Name; !all && !s.authorizeTopic(c, acl.Delete, t.Name) {
 		d.err = deniedTopic()
 	}
 }
@@ -168,13 +168,13 @@ func deniedTopic() error {
 	return &controller.Rejection{Cause: wire.TopicAuthorizationFailed, Message: wire.TopicAuthorizationFailed.Message()}
 }
 
-func (s *session) findID(c *call, d *deletion, image *metadata.Image) {
+func (s *session) resolveTopicName(c *call, d *deletion, image *metadata.Image) {
 	if d.err != nil {
 		return
 	}
-	t, all := image.Topic(*d.name), s.mayAny(c, acl.Delete, *d.name)
+	t, all := image.Topic(*d.name), s.authorizeAllTopics(c, acl.Delete, *d.name)
 	switch {
-	case !all && (!s.mayTopic(c, acl.Describe, *d.name) || t != nil && !s.mayTopic(c, acl.Delete, t.Name)):
+	case !all && (!s.authorizeTopic(c, acl.Describe, *d.name) || t != nil && !s.authorizeTopic(c, acl.Delete, t.Name)):
 		d.err = deniedTopic()
 	case t == nil:
 		d.err = unknownTopic()

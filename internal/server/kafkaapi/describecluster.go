@@ -33,9 +33,9 @@ func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.
 		r.ErrorMessage = new(fmt.Sprintf("Unsupported endpoint type %d", q.EndpointType))
 		return r
 	}
-	r.ClusterID, r.ControllerID = s.opts.ClusterID, s.forwarder(s.opts.Metadata.Image())
+	r.ClusterID, r.ControllerID = s.opts.ClusterID, s.reportedControllerID(s.opts.Metadata.Image())
 	if q.IncludeClusterAuthorizedOperations {
-		r.ClusterAuthorizedOperations = s.clusterRights(c)
+		r.ClusterAuthorizedOperations = s.clusterOperations(c)
 	}
 	for _, b := range s.opts.Metadata.Image().Brokers() {
 		if at, ok := s.address(b); ok && (!b.Fenced || q.IncludeFencedBrokers) {
@@ -46,9 +46,9 @@ func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.
 	return r
 }
 
-// forwarder returns the controller ID to report to clients. Any live broker will do, because all of them forward
+// reportedControllerID returns the controller ID to report to clients. Any live broker will do, because all of them forward
 // requests. A controller-only node is not a broker.
-func (s *session) forwarder(image *metadata.Image) int32 {
+func (s *session) reportedControllerID(image *metadata.Image) int32 {
 	if !s.opts.Config.Cluster.ControllerOnly {
 		return int32(s.opts.Self)
 	}
@@ -63,9 +63,9 @@ func (s *session) describeControllers(c *call, q *wire.DescribeClusterRequest) w
 	r, status := wire.NewDescribeClusterResponse(), s.opts.Cluster.Status()
 	r.EndpointType, r.ClusterID, r.ControllerID = controllerEndpoints, s.opts.ClusterID, int32(status.Leader)
 	if q.IncludeClusterAuthorizedOperations {
-		r.ClusterAuthorizedOperations = s.clusterRights(c)
+		r.ClusterAuthorizedOperations = s.clusterOperations(c)
 	}
-	for _, k := range s.keepers(status) {
+	for _, k := range s.quorumMembers(status) {
 		if at, ok := s.controllerAddress(k); ok {
 			x := wire.Extend(&r.Brokers)
 			x.BrokerID, x.Host, x.Port = int32(k.ID), at.Host, at.Port

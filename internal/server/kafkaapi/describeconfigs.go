@@ -27,7 +27,7 @@ func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.
 		x := wire.Extend(&r.Results)
 		x.ResourceType, x.ResourceName = in.ResourceType, in.ResourceName
 		var entries []config.Entry
-		err := s.deniedConfigs(c, acl.DescribeConfigs, in.ResourceType, in.ResourceName)
+		err := s.authorizeConfigs(c, acl.DescribeConfigs, in.ResourceType, in.ResourceName)
 		if err == nil {
 			entries, err = s.configsOf(image, in)
 		}
@@ -41,7 +41,7 @@ func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.
 			}
 			continue
 		}
-		entries = onlyAsked(entries, in.ConfigurationKeys)
+		entries = filterByKeys(entries, in.ConfigurationKeys)
 		for j := range entries {
 			describeConfig(q, &entries[j], wire.Extend(&x.Configs))
 		}
@@ -49,20 +49,20 @@ func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.
 	return r
 }
 
-// deniedConfigs returns an error if the caller may not describe or alter a resource's configs.
-func (s *session) deniedConfigs(c *call, o acl.Operation, kind int8, name string) error {
+// authorizeConfigs returns an error if the caller may not describe or alter a resource's configs.
+func (s *session) authorizeConfigs(c *call, o acl.Operation, kind int8, name string) error {
 	e := wire.None
 	switch metadata.ResourceType(kind) {
 	case metadata.ResourceTopic:
-		if !s.mayTopic(c, o, name) {
+		if !s.authorizeTopic(c, o, name) {
 			e = wire.TopicAuthorizationFailed
 		}
 	case metadata.ResourceGroup:
-		if !s.may(c, o, acl.Group, name) {
+		if !s.authorize(c, o, acl.Group, name) {
 			e = wire.GroupAuthorizationFailed
 		}
 	case metadata.ResourceBroker, metadata.ResourceBrokerLogger, metadata.ResourceClientMetrics:
-		if !s.mayCluster(c, o) {
+		if !s.authorizeCluster(c, o) {
 			e = wire.ClusterAuthorizationFailed
 		}
 	}
@@ -75,8 +75,8 @@ func (s *session) deniedConfigs(c *call, o acl.Operation, kind int8, name string
 	return &controller.Rejection{Cause: e, Message: e.Message()}
 }
 
-// onlyAsked filters entries by the requested keys. No keys means all.
-func onlyAsked(entries []config.Entry, keys []string) []config.Entry {
+// filterByKeys filters entries by the requested keys. No keys means all.
+func filterByKeys(entries []config.Entry, keys []string) []config.Entry {
 	if len(keys) == 0 {
 		return entries
 	}
@@ -84,15 +84,15 @@ func onlyAsked(entries []config.Entry, keys []string) []config.Entry {
 	for i := range entries {
 		at[entries[i].Name] = i
 	}
-	asked := make([]bool, len(entries))
+	requested := make([]bool, len(entries))
 	for _, k := range keys {
 		if i, ok := at[k]; ok {
-			asked[i] = true
+			requested[i] = true
 		}
 	}
 	var out []config.Entry
 	for i := range entries {
-		if asked[i] {
+		if requested[i] {
 			out = append(out, entries[i])
 		}
 	}
@@ -122,7 +122,7 @@ func (s *session) configsOf(image *metadata.Image, in *wire.DescribeConfigsReque
 	return nil, invalidRequest("%s", wire.InvalidRequest.Message())
 }
 
-func (s *session) topicConfigs(image *metadata.Image, name string, asked []string) ([]config.Entry, error) {
+func (s *session) topicConfigs(image *metadata.Image, name string, requested []string) ([]config.Entry, error) {
 	if err := controller.CheckName(name); err != nil {
 		return nil, err
 	}
@@ -130,7 +130,7 @@ func (s *session) topicConfigs(image *metadata.Image, name string, asked []strin
 		return nil, &controller.Rejection{Cause: controller.ErrUnknownTopic}
 	}
 	overrides := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})
-	return config.DescribeTopic(s.configs.In(image), overrides, asked...), nil
+	return config.DescribeTopic(s.configs.In(image), overrides, requested...), nil
 }
 
 func (s *session) brokerConfigs(image *metadata.Image, name string) ([]config.Entry, error) {

@@ -18,10 +18,10 @@ func (s *session) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
 		for _, at := range parts[i].at {
 			one.Groups = append(one.Groups, q.Groups[at])
 		}
-		parts[i].in = s.groupQuestion(c, one)
+		parts[i].in = s.groupInput(c, one)
 	}
-	rights := s.groupRights(c)
-	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+	rights := s.groupOperations(c)
+	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.at {
 			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
 				continue
@@ -37,7 +37,7 @@ func (s *session) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
 func (s *session) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRequest) {
 	q.GroupIDs = unique(q.GroupIDs)
 	r, missing := wire.NewConsumerGroupDescribeResponse(), wire.NotCoordinator
-	if !s.takesConsumers() {
+	if !s.consumerProtocolEnabled() {
 		missing = wire.UnsupportedVersion
 	}
 	for i := range q.GroupIDs {
@@ -54,16 +54,16 @@ func (s *session) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRe
 		for _, at := range parts[i].at {
 			one.GroupIDs = append(one.GroupIDs, q.GroupIDs[at])
 		}
-		parts[i].in = s.groupQuestion(c, one)
+		parts[i].in = s.groupInput(c, one)
 	}
-	rights, sees := s.groupRights(c), s.looker(c)
-	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+	rights, sees := s.groupOperations(c), s.topicFilter(c)
+	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.at {
 			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
 				continue
 			}
 			r.Groups[at] = got.(*wire.ConsumerGroupDescribeResponse).Groups[n]
-			if sees != nil && !seesAll(&r.Groups[at], sees) {
+			if sees != nil && !canDescribeAll(&r.Groups[at], sees) {
 				r.Groups[at] = hiddenGroup(r.Groups[at].GroupID)
 			}
 			if q.IncludeAuthorizedOperations && r.Groups[at].ErrorCode == 0 {

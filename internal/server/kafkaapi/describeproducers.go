@@ -20,11 +20,11 @@ func (s *session) describeProducers(c *call, q *wire.DescribeProducersRequest) w
 	for i := range q.Topics {
 		x := wire.Extend(&r.Topics)
 		x.Name = q.Topics[i].Name
-		refused := s.refuseTopic(c, image, x.Name)
+		rejected := s.checkReadableTopic(c, image, x.Name)
 		for _, index := range q.Topics[i].PartitionIndexes {
 			y := wire.Extend(&x.Partitions)
 			y.PartitionIndex, y.ErrorMessage = index, nil
-			err := refused
+			err := rejected
 			if err == nil {
 				err = s.describeProducersOf(image.Topic(x.Name), index, y, &left)
 			}
@@ -36,12 +36,12 @@ func (s *session) describeProducers(c *call, q *wire.DescribeProducersRequest) w
 	return r
 }
 
-// refuseTopic returns an error if a topic name is invalid, unauthorized for reading, or unknown.
-func (s *session) refuseTopic(c *call, image *metadata.Image, name string) error {
+// checkReadableTopic returns an error if a topic name is invalid, unauthorized for reading, or unknown.
+func (s *session) checkReadableTopic(c *call, image *metadata.Image, name string) error {
 	if err := controller.CheckName(name); err != nil {
 		return err
 	}
-	if !s.mayTopic(c, acl.Read, name) {
+	if !s.authorizeTopic(c, acl.Read, name) {
 		return deniedTopic()
 	}
 	if image.Topic(name) == nil {

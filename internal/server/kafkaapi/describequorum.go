@@ -50,7 +50,7 @@ func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
 		return
 	}
 	status := s.opts.Cluster.Status()
-	for _, v := range s.keepers(status) {
+	for _, v := range s.quorumMembers(status) {
 		x := wire.Extend(&r.Nodes)
 		x.NodeID = int32(v.ID)
 		if isAlone(status) && !s.opts.Config.Cluster.ControllerOnly {
@@ -63,8 +63,8 @@ func (s *session) describeNodes(r *wire.DescribeQuorumResponse) {
 	}
 }
 
-// keepers returns the voters, plus the controller-only nodes that are not currently voters.
-func (s *session) keepers(status quorum.Status) []quorum.Member {
+// quorumMembers returns the voters, plus the controller-only nodes that are not currently voters.
+func (s *session) quorumMembers(status quorum.Status) []quorum.Member {
 	all, image := status.Voters, s.opts.Metadata.Image()
 	for _, n := range image.Nodes() {
 		if image.Controller(n.ID) == nil || slices.ContainsFunc(all, func(m quorum.Member) bool { return m.ID == n.ID }) {

@@ -12,17 +12,17 @@ import (
 // describeTopicPartitions pages through topics in name order, including requested topics that do not exist.
 func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitionsRequest) wire.Response {
 	r := wire.NewDescribeTopicPartitionsResponse()
-	if refused := refusePages(q); refused != wire.None {
+	if rejected := validatePaging(q); rejected != wire.None {
 		for i := range q.Topics {
 			x := wire.Extend(&r.Topics)
-			x.Name, x.ErrorCode = &q.Topics[i].Name, int16(refused)
+			x.Name, x.ErrorCode = &q.Topics[i].Name, int16(rejected)
 		}
 		return r
 	}
 	image := s.opts.Metadata.Image()
 	left := max(1, min(int(q.ResponsePartitionLimit), s.opts.Config.MaxPartitionsShown))
 	for _, name := range s.namesToDescribe(c, image, q, left) {
-		if !s.mayTopic(c, acl.Describe, name) {
+		if !s.authorizeTopic(c, acl.Describe, name) {
 			x := wire.Extend(&r.Topics)
 			x.Name, x.ErrorCode = &name, int16(wire.TopicAuthorizationFailed)
 			continue
@@ -54,14 +54,14 @@ func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitio
 // describeNoTopic adds the result for an unknown or invalid topic name.
 func (s *session) describeNoTopic(c *call, r *wire.DescribeTopicPartitionsResponse, name string) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.ErrorCode, x.TopicAuthorizedOperations = &name, int16(wire.UnknownTopicOrPartition), s.rights(c, acl.Topic, name)
+	x.Name, x.ErrorCode, x.TopicAuthorizedOperations = &name, int16(wire.UnknownTopicOrPartition), s.authorizedOperations(c, acl.Topic, name)
 	if controller.CheckName(name) != nil {
 		x.ErrorCode = int16(wire.InvalidTopicException)
 	}
 }
 
-// refusePages returns the error with which Kafka rejects the whole request, if any.
-func refusePages(q *wire.DescribeTopicPartitionsRequest) wire.ErrorCode {
+// validatePaging returns the error with which Kafka rejects the whole request, if any.
+func validatePaging(q *wire.DescribeTopicPartitionsRequest) wire.ErrorCode {
 	named := false
 	for i := range q.Topics {
 		if q.Topics[i].Name == "" {
@@ -88,7 +88,7 @@ func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.Descri
 	var names []string
 	if len(q.Topics) == 0 {
 		image.Topics(from, func(t *metadata.Topic) bool {
-			if s.sees(c, acl.Topic, t.Name) {
+			if s.isVisible(c, acl.Topic, t.Name) {
 				names = append(names, t.Name)
 			}
 			// A cursor past a topic's last partition returns that topic empty.
@@ -107,7 +107,7 @@ func (s *session) namesToDescribe(c *call, image *metadata.Image, q *wire.Descri
 
 func (s *session) describePartitions(c *call, r *wire.DescribeTopicPartitionsResponse, t *metadata.Topic, first, end int) {
 	x := wire.Extend(&r.Topics)
-	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, controller.IsInternalTopic(t.Name), s.rights(c, acl.Topic, t.Name)
+	x.Name, x.TopicID, x.IsInternal, x.TopicAuthorizedOperations = &t.Name, t.ID, controller.IsInternalTopic(t.Name), s.authorizedOperations(c, acl.Topic, t.Name)
 	for i := first; i < end; i++ {
 		p := t.Partitions[i]
 		y := wire.Extend(&x.Partitions)

@@ -11,14 +11,14 @@ import (
 func (s *session) describeTransactions(c *call, q *wire.DescribeTransactionsRequest) {
 	q.TransactionalIDs = unique(q.TransactionalIDs)
 	r := wire.NewDescribeTransactionsResponse()
-	var questions []question
-	var asked []int
+	var inputs []shardInput
+	var requested []int
 	for i, id := range q.TransactionalIDs {
 		x := wire.Extend(&r.TransactionStates)
 		x.TransactionalID = id
 		shard := s.txnShard(id)
 		switch {
-		case !s.may(c, acl.Describe, acl.TransactionalID, id):
+		case !s.authorize(c, acl.Describe, acl.TransactionalID, id):
 			x.ErrorCode = int16(wire.TransactionalIDAuthorizationFailed)
 		case id == "":
 			x.ErrorCode = int16(wire.InvalidRequest)
@@ -27,12 +27,12 @@ func (s *session) describeTransactions(c *call, q *wire.DescribeTransactionsRequ
 		default:
 			one := wire.NewDescribeTransactionsRequest()
 			one.TransactionalIDs = q.TransactionalIDs[i : i+1]
-			questions, asked = append(questions, question{shard, txnQuestion(c, one)}), append(asked, i)
+			inputs, requested = append(inputs, shardInput{shard, txnInput(c, one)}), append(requested, i)
 		}
 	}
-	sees := s.looker(c)
-	s.askAll(c, s.opts.Transactions, questions, func(got []any, errs []error) wire.Response {
-		for n, i := range asked {
+	sees := s.topicFilter(c)
+	s.submitAll(c, s.opts.Transactions, inputs, func(got []any, errs []error) wire.Response {
+		for n, i := range requested {
 			if errs[n] != nil {
 				r.TransactionStates[i].ErrorCode = int16(code(errs[n]))
 				continue

@@ -15,11 +15,11 @@ import (
 type Configs struct {
 	static *config.Broker
 	self   model.NodeID
-	last   atomic.Pointer[effective]
+	last   atomic.Pointer[cachedConfig]
 }
 
-// effective is a configuration and what it was made of.
-type effective struct {
+// cachedConfig is a configuration and what it was made of.
+type cachedConfig struct {
 	broker   *config.Broker
 	own, all map[string]string
 }
@@ -36,6 +36,6 @@ func (c *Configs) In(image *metadata.Image) *config.Broker {
 		return e.broker
 	}
 	b := controller.Effective(c.static, own, all)
-	c.last.Store(&effective{b, own, all})
+	c.last.Store(&cachedConfig{b, own, all})
 	return b
 }

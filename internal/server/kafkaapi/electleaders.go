@@ -22,9 +22,9 @@ func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Respon
 	if q.TopicPartitions != nil && len(q.TopicPartitions) == 0 {
 		return r
 	}
-	image, err := s.decidedImage(q.TimeoutMs)
+	image, err := s.controllerImage(q.TimeoutMs)
 	if err != nil {
-		return electedNone(c, q, s.codeOf(err, c))
+		return electionErrors(c, q, s.codeOf(err, c))
 	}
 	parts := electionParts(q, image)
 	broken := map[model.Partition]bool{}
@@ -34,15 +34,15 @@ func (s *session) electLeaders(c *call, q *wire.ElectLeadersRequest) wire.Respon
 		}
 	}
 	errs := make([]error, len(parts))
-	err = s.propose(s.left(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
+	err = s.propose(s.remainingTimeout(c, q.TimeoutMs), func(image *metadata.Image) ([]metadata.Record, error) {
 		records, each := s.opts.Rules.ElectLeaders(image, how, parts, func(p model.Partition) bool { return broken[p] })
 		copy(errs, each)
 		return records, nil
 	})
 	if err != nil {
-		return electedNone(c, q, s.codeOf(err, c))
+		return electionErrors(c, q, s.codeOf(err, c))
 	}
-	s.elected(c, q, r, parts, errs)
+	s.addElectionResults(c, q, r, parts, errs)
 	return r
 }
 
@@ -60,8 +60,8 @@ func unknownElection(r *wire.ElectLeadersResponse, q *wire.ElectLeadersRequest) 
 	return r
 }
 
-// electedNone returns code for every named partition.
-func electedNone(c *call, q *wire.ElectLeadersRequest, code int16) wire.Response {
+// electionErrors returns code for every named partition.
+func electionErrors(c *call, q *wire.ElectLeadersRequest, code int16) wire.Response {
 	r := wire.NewElectLeadersResponse()
 	if c.Version > 0 {
 		r.ErrorCode = code
@@ -109,8 +109,8 @@ func (s *session) brokenPartition(p model.Partition) bool {
 	return err != nil || replica.Err() != nil
 }
 
-// elected adds the results in request order, or in topic order if the request was for all partitions.
-func (s *session) elected(c *call, q *wire.ElectLeadersRequest, r *wire.ElectLeadersResponse, parts []model.Partition, errs []error) {
+// addElectionResults adds the results in request order, or in topic order if the request was for all partitions.
+func (s *session) addElectionResults(c *call, q *wire.ElectLeadersRequest, r *wire.ElectLeadersResponse, parts []model.Partition, errs []error) {
 	next := 0
 	add := func(topic string, count int) {
 		x := wire.Extend(&r.ReplicaElectionResults)

@@ -5,7 +5,7 @@ import (
 )
 
 func (s *session) endTxn(c *call, q *wire.EndTxnRequest) {
-	s.askProducer(c, q.TransactionalID, txnQuestion(c, q), func(e wire.ErrorCode) wire.Response {
+	s.submitAsProducer(c, q.TransactionalID, txnInput(c, q), func(e wire.ErrorCode) wire.Response {
 		r := wire.NewEndTxnResponse()
 		r.ErrorCode = int16(e)
 		return r

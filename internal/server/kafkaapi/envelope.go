@@ -13,7 +13,7 @@ import (
 func (s *session) serveEnvelope(c *call) {
 	q := wire.NewEnvelopeRequest()
 	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.a, c.RequestHeader, err)
+		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
 	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) {
@@ -21,25 +21,25 @@ func (s *session) serveEnvelope(c *call) {
 		return
 	}
 	if !s.opts.Cluster.Leads() || s.awaitsACLs() {
-		s.refuseEnvelope(c, wire.NotController)
+		s.rejectEnvelope(c, wire.NotController)
 		return
 	}
 	s.frame = q.RequestData
 	s.reader.Reset(s.frame)
 	h, err := wire.ReadRequestHeader(&s.reader)
 	op := s.operations.find(h)
-	if err != nil || op == nil || !op.decided {
-		s.refuseEnvelope(c, wire.InvalidRequest)
+	if err != nil || op == nil || !op.onController {
+		s.rejectEnvelope(c, wire.InvalidRequest)
 		return
 	}
 	user, byToken, ok := userOf(q.RequestPrincipal)
 	if !ok {
-		s.refuseEnvelope(c, wire.PrincipalDeserializationFailure)
+		s.rejectEnvelope(c, wire.PrincipalDeserializationFailure)
 		return
 	}
 	outer := c.RequestHeader
 	outer.ClientID = nil
-	*c = call{RequestHeader: h, a: c.a, began: c.began, user: user, byToken: byToken, host: hostIn(q.ClientHostAddress), bytes: len(s.frame), envelope: &outer}
+	*c = call{RequestHeader: h, response: c.response, began: c.began, user: user, byToken: byToken, host: decodeHost(q.ClientHostAddress), bytes: len(s.frame), envelope: &outer}
 	if h.ClientID != nil {
 		c.client = *h.ClientID
 	}
@@ -53,21 +53,21 @@ const LagQueryPrefix = "\xffbarnabas lag 1\n"
 // IsLagQuery reports whether the data of an envelope is a lag query.
 func IsLagQuery(data []byte) bool { return bytes.HasPrefix(data, []byte(LagQueryPrefix)) }
 
-// hostIn reads what hostOf wrote.
-func hostIn(b []byte) netip.Addr {
+// decodeHost reads what encodeHost wrote.
+func decodeHost(b []byte) netip.Addr {
 	a, _ := netip.AddrFromSlice(b)
 	return a.Unmap()
 }
 
-func (s *session) refuseEnvelope(c *call, e wire.ErrorCode) {
+func (s *session) rejectEnvelope(c *call, e wire.ErrorCode) {
 	r := wire.NewEnvelopeResponse()
 	r.ErrorCode = int16(e)
 	s.reply(c, r)
 }
 
-// enclose wraps a response in an Envelope response. NOT_CONTROLLER goes on the envelope itself, so that the
+// wrapInEnvelope wraps a response in an Envelope response. NOT_CONTROLLER goes on the envelope itself, so that the
 // forwarding node retries.
-func (c *call) enclose(r wire.Response) (wire.Response, error) {
+func (c *call) wrapInEnvelope(r wire.Response) (wire.Response, error) {
 	e := wire.NewEnvelopeResponse()
 	r.EachError(func(code wire.ErrorCode) {
 		if code == wire.NotController {

@@ -63,11 +63,11 @@ func sentinels() []sentinel {
 		{controller.ErrPolicy, wire.PolicyViolation},
 		{controller.ErrUnsupported, wire.UnsupportedVersion},
 		{clientmetrics.ErrThrottled, wire.ThrottlingQuotaExceeded},
-		{clientmetrics.ErrUnknown, wire.UnknownSubscriptionID},
+		{clientmetrics.ErrUnknownSubscription, wire.UnknownSubscriptionID},
 		{clientmetrics.ErrCompression, wire.UnsupportedCompressionType},
 		{clientmetrics.ErrTooLarge, wire.TelemetryTooLarge},
-		{clientmetrics.ErrAfterEnd, wire.InvalidRequest},
-		{clientmetrics.ErrBadInstances, wire.InvalidRequest},
+		{clientmetrics.ErrTerminated, wire.InvalidRequest},
+		{clientmetrics.ErrInvalidInstance, wire.InvalidRequest},
 		{clientmetrics.ErrMalformed, wire.InvalidRecord},
 		{errNoCoordinator, wire.CoordinatorNotAvailable},
 		{coordinator.ErrNotCoordinator, wire.NotCoordinator},
@@ -110,16 +110,16 @@ func code(err error) wire.ErrorCode {
 		return wire.None
 	}
 	var (
-		direct  wire.ErrorCode
-		refused *record.Error
-		invalid *config.InvalidError
-		request *config.RequestError
+		direct   wire.ErrorCode
+		rejected *record.Error
+		invalid  *config.InvalidError
+		request  *config.RequestError
 	)
 	switch {
 	case errors.As(err, &direct):
 		return direct
-	case errors.As(err, &refused):
-		return kindCode(refused.Kind)
+	case errors.As(err, &rejected):
+		return kindCode(rejected.Kind)
 	case errors.As(err, &invalid):
 		return wire.InvalidConfig
 	case errors.As(err, &request):
@@ -136,14 +136,14 @@ func code(err error) wire.ErrorCode {
 // codeOf is code for responses. It also logs unexpected errors with the request, subject to a rate limit.
 func (s *session) codeOf(err error, c *call) int16 {
 	k := code(err)
-	if k == wire.UnknownServerError && !foreseen(err) && s.limit.allow() {
+	if k == wire.UnknownServerError && !isExpectedUnknownError(err) && s.logLimit.allow() {
 		s.opts.Log.Error("unexpected error", "api", c.Key, "version", c.Version, "peer", s.conn.RemoteAddr(), "err", err)
 	}
 	return int16(k)
 }
 
-// foreseen reports whether err is one for which Kafka, too, returns UNKNOWN_SERVER_ERROR.
-func foreseen(err error) bool {
+// isExpectedUnknownError reports whether err is one for which Kafka, too, returns UNKNOWN_SERVER_ERROR.
+func isExpectedUnknownError(err error) bool {
 	var direct wire.ErrorCode
 	return errors.As(err, new(*record.Error)) || errors.As(err, &direct)
 }
@@ -152,15 +152,15 @@ func foreseen(err error) bool {
 // details.
 func message(err error) *string {
 	var (
-		refused *controller.Rejection
-		invalid *config.InvalidError
-		request *config.RequestError
+		rejected *controller.Rejection
+		invalid  *config.InvalidError
+		request  *config.RequestError
 	)
-	if err == nil || !errors.As(err, &refused) && !errors.As(err, &invalid) && !errors.As(err, &request) {
+	if err == nil || !errors.As(err, &rejected) && !errors.As(err, &invalid) && !errors.As(err, &request) {
 		return nil
 	}
 	if text := err.Error(); text != "" {
-		return fitting(text)
+		return truncateMessage(text)
 	}
 	return nil // The code says it all.
 }
@@ -169,8 +169,8 @@ func message(err error) *string {
 // are truncated.
 const maxMessage = 1<<15 - 1
 
-// fitting truncates text to maxMessage at a character boundary.
-func fitting(text string) *string {
+// truncateMessage truncates text to maxMessage at a character boundary.
+func truncateMessage(text string) *string {
 	if len(text) > maxMessage {
 		end := maxMessage
 		for !utf8.RuneStart(text[end]) {

@@ -91,7 +91,7 @@ func TestMessagesWithLongNamesFitResponse(t *testing.T) {
 	create := wire.NewCreateTopicsRequest()
 	create.TimeoutMs = 10_000
 	wire.Extend(&create.Topics).Name = long
-	created := ask[*wire.CreateTopicsResponse](c, create, 2).Topics[0]
+	created := roundTrip[*wire.CreateTopicsResponse](c, create, 2).Topics[0]
 	if created.ErrorCode != int16(wire.InvalidTopicException) || created.ErrorMessage == nil {
 		t.Fatal("a topic with a long name was made")
 	}
@@ -100,7 +100,7 @@ func TestMessagesWithLongNamesFitResponse(t *testing.T) {
 	}
 
 	for _, key := range []string{long, "retention.ms"} {
-		altered := ask[*wire.IncrementalAlterConfigsResponse](c, incremental(key, long, "t"), 1).Responses[0]
+		altered := roundTrip[*wire.IncrementalAlterConfigsResponse](c, incremental(key, long, "t"), 1).Responses[0]
 		if altered.ErrorCode != int16(wire.InvalidConfig) || altered.ErrorMessage == nil {
 			t.Errorf("%.20s: %v", key, altered.ErrorCode)
 		}
@@ -109,13 +109,13 @@ func TestMessagesWithLongNamesFitResponse(t *testing.T) {
 	update := wire.NewUpdateFeaturesRequest()
 	f := wire.Extend(&update.FeatureUpdates)
 	f.Feature, f.MaxVersionLevel = long, 1
-	if updated := ask[*wire.UpdateFeaturesResponse](c, update, 1); updated.ErrorCode != int16(wire.InvalidUpdateVersion) {
+	if updated := roundTrip[*wire.UpdateFeaturesResponse](c, update, 1); updated.ErrorCode != int16(wire.InvalidUpdateVersion) {
 		t.Error(updated.ErrorCode)
 	}
 
 	describe := wire.NewDescribeUserScramCredentialsRequest()
 	wire.Extend(&describe.Users).Name = long
-	if described := ask[*wire.DescribeUserScramCredentialsResponse](c, describe, 0); described.Results[0].ErrorMessage == nil {
+	if described := roundTrip[*wire.DescribeUserScramCredentialsResponse](c, describe, 0); described.Results[0].ErrorMessage == nil {
 		t.Error("no message")
 	}
 
@@ -127,7 +127,7 @@ func TestMessagesWithLongNamesFitResponse(t *testing.T) {
 		o := wire.Extend(&entry.Ops)
 		o.Key, o.Value = "producer_byte_rate", 1
 	}
-	if refused := ask[*wire.AlterClientQuotasResponse](c, quotas, 0).Entries[0]; refused.ErrorCode != int16(wire.InvalidRequest) {
-		t.Error(refused.ErrorCode)
+	if rejected := roundTrip[*wire.AlterClientQuotasResponse](c, quotas, 0).Entries[0]; rejected.ErrorCode != int16(wire.InvalidRequest) {
+		t.Error(rejected.ErrorCode)
 	}
 }

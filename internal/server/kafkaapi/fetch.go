@@ -25,9 +25,9 @@ const (
 // serveFetch returns the available records, or waits until there are enough.
 func (s *session) serveFetch(c *call) {
 	q, body := &s.fetch, s.reader.Offset()
-	defer s.forgetFetch()
+	defer s.resetFetch()
 	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.a, c.RequestHeader, err)
+		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
 	if isOfMetadataLog(q) && s.isPeer() {
@@ -40,41 +40,41 @@ func (s *session) serveFetch(c *call) {
 	}
 	f := s.fetches.get()
 	if f == nil {
-		f = &fetchAnswer{session: s}
+		f = &fetchOp{session: s}
 	}
 	known := f.begin(c, q)
 	if !known {
-		f.refuseAll(q)
+		f.rejectAll(q)
 		return
 	}
-	if refused := f.enter(q); refused != wire.None {
-		f.refuse(refused)
+	if rejected := f.resolvePartitions(q); rejected != wire.None {
+		f.reject(rejected)
 		return
 	}
-	f.look()
-	if f.enough() {
+	f.readAll()
+	if f.isSatisfied() {
 		f.send()
 		return
 	}
 	f.park()
 }
 
-// forgetFetch resets the request and frees the memory of a large one.
-func (s *session) forgetFetch() {
+// resetFetch resets the request and frees the memory of a large one.
+func (s *session) resetFetch() {
 	s.parts.reset()
 	n := 0
 	for i := range s.fetch.Topics {
 		n += len(s.fetch.Topics[i].Partitions)
 		s.fetch.Topics[i].Topic = ""
 	}
-	if n > keptParts || cap(s.fetch.Topics) > keptTopics || cap(s.fetch.ForgottenTopicsData) > 0 {
+	if n > maxReusedParts || cap(s.fetch.Topics) > maxReusedTopics || cap(s.fetch.ForgottenTopicsData) > 0 {
 		s.fetch = wire.FetchRequest{}
 	}
 	s.fetch.Reset()
 }
 
-// fetchAnswer is a Fetch response under construction.
-type fetchAnswer struct {
+// fetchOp is a Fetch response under construction.
+type fetchOp struct {
 	session   *session
 	call      call
 	maxBytes  int
@@ -98,40 +98,40 @@ type fetchAnswer struct {
 	urgent bool           // Some partition has a result that must not wait.
 	failed wire.ErrorCode // The top-level error.
 
-	severed  bool          // See API.isSevered.
-	copyRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
-	busy     time.Duration // See givesWay.
-	held     time.Duration // The time until throttled records may be sent; 0 if none are withheld.
-	rack     string        // The rack of a consumer that may fetch from followers.
-	parked   bool
-	alarm    alarm
-	need     *partition.FetchWait
+	isolated     bool          // See API.isIsolated.
+	throttleRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
+	yield        time.Duration // See yieldTime.
+	throttledFor time.Duration // The time until throttled records may be sent; 0 if none are withheld.
+	rack         string        // The rack of a consumer that may fetch from followers.
+	parked       bool
+	timer        deadlineTimer
+	dataWait     *partition.FetchWait
 
 	endpoints []wire.FetchResponseNodeEndpoint // The endpoints of the leaders named in the response.
 }
 
 // fetchPart is one partition of a fetch. Its names never alias a frame.
 type fetchPart struct {
-	topic     string
-	id        model.TopicID
-	index     int32
-	want      partition.ReadRequest
-	cached    *cachedPart // In a session.
-	partition *partition.Partition
-	read      partition.ReadResult
-	aborted   []commitlog.AbortedTxn
-	err       error
-	missing   bool         // There is no such partition.
-	inSync    bool         // The fetching follower is in the ISR, according to the image.
-	throttled bool         // Its bytes count toward leader.replication.throttled.rate.
-	near      model.NodeID // The preferred read replica, or NoNode.
-	leader    wire.FetchResponseLeaderIDAndEpoch
+	topic            string
+	id               model.TopicID
+	index            int32
+	request          partition.ReadRequest
+	cached           *cachedPart // In a session.
+	partition        *partition.Partition
+	read             partition.ReadResult
+	aborted          []commitlog.AbortedTxn
+	err              error
+	missing          bool         // There is no such partition.
+	inSync           bool         // The fetching follower is in the ISR, according to the image.
+	throttled        bool         // Its bytes count toward leader.replication.throttled.rate.
+	preferredReplica model.NodeID // The preferred read replica, or NoNode.
+	leader           wire.FetchResponseLeaderIDAndEpoch
 }
 
 // begin reads the request's top-level fields. It returns false for an unknown isolation level.
-func (f *fetchAnswer) begin(c *call, q *wire.FetchRequest) (known bool) {
+func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
-	f.call.client, f.call.ClientID = f.session.named(c.client), nil // Both aliased the frame.
+	f.call.client, f.call.ClientID = f.session.quotaClientID(c.client), nil // Both aliased the frame.
 	f.maxBytes = min(int(q.MaxBytes), int(f.session.opts.Config.FetchMaxBytes))
 	f.wait = time.Duration(q.MaxWaitMs) * time.Millisecond
 	f.follower, f.durableStart = followerOf(q), q.DurableLogStart
@@ -139,9 +139,9 @@ func (f *fetchAnswer) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.parts, f.bytes, f.urgent, f.parked, f.failed = f.parts[:0], 0, false, false, wire.None
 	f.isolation, known = isolationOf(q.IsolationLevel)
 	if f.follower.ID != model.NoNode && f.session.isPeer() {
-		f.isolation, f.call.free = partition.ReadToLogEnd, true
+		f.isolation, f.call.quotaExempt = partition.ReadToLogEnd, true
 	} else {
-		f.maxBytes = f.session.throttle.fetch.largest(c.user, c.client, f.maxBytes)
+		f.maxBytes = f.session.throttle.fetch.maxPerRequest(c.user, c.client, f.maxBytes)
 	}
 	f.minBytes = min(int(q.MinBytes), f.maxBytes)
 	f.rack = strings.Clone(f.rackOf(q.RackID))
@@ -154,9 +154,9 @@ func followerOf(q *wire.FetchRequest) isr.Follower {
 	return isr.Follower{ID: model.NodeID(max(id, int32(model.NoNode))), Epoch: q.ReplicaState.ReplicaEpoch}
 }
 
-// enter determines the partitions to fetch, from the request or from its fetch session.
-func (f *fetchAnswer) enter(q *wire.FetchRequest) wire.ErrorCode {
-	sessions := f.session.sessions
+// resolvePartitions determines the partitions to fetch, from the request or from its fetch session.
+func (f *fetchOp) resolvePartitions(q *wire.FetchRequest) wire.ErrorCode {
+	sessions := f.session.fetchSessions
 	switch {
 	case f.call.Version < fetchInSessions || q.SessionEpoch == finalEpoch:
 		sessions.remove(q.SessionID)
@@ -174,7 +174,7 @@ func (f *fetchAnswer) enter(q *wire.FetchRequest) wire.ErrorCode {
 }
 
 // addAll adds each partition of a request once. If a partition appears twice, the last offset applies, as in Kafka.
-func (f *fetchAnswer) addAll(q *wire.FetchRequest) {
+func (f *fetchOp) addAll(q *wire.FetchRequest) {
 	image := f.session.opts.Metadata.Image()
 	seen := &f.session.parts
 	seen.reset()
@@ -193,11 +193,11 @@ func (f *fetchAnswer) addAll(q *wire.FetchRequest) {
 }
 
 // byID reports whether topics are named by id.
-func (f *fetchAnswer) byID() bool { return f.call.Version >= fetchByID }
+func (f *fetchOp) byID() bool { return f.call.Version >= fetchByID }
 
 // resolve returns a topic's name, which does not alias the frame, and its ID. The name is empty for an unknown
 // topic ID.
-func (f *fetchAnswer) resolve(image *metadata.Image, name string, id model.TopicID) (string, model.TopicID) {
+func (f *fetchOp) resolve(image *metadata.Image, name string, id model.TopicID) (string, model.TopicID) {
 	if f.byID() {
 		if t := image.TopicByID(id); t != nil {
 			return t.Name, id
@@ -211,38 +211,38 @@ func (f *fetchAnswer) resolve(image *metadata.Image, name string, id model.Topic
 }
 
 func newFetchPart(name string, id model.TopicID, q *wire.FetchRequestFetchPartition) fetchPart {
-	return fetchPart{topic: name, id: id, index: q.Partition, near: model.NoNode, want: partition.ReadRequest{
+	return fetchPart{topic: name, id: id, index: q.Partition, preferredReplica: model.NoNode, request: partition.ReadRequest{
 		From: model.Offset(q.FetchOffset), MaxBytes: int(q.PartitionMaxBytes), Start: model.Offset(q.LogStartOffset),
 		CurrentEpoch: max(model.NoEpoch, model.Epoch(q.CurrentLeaderEpoch)), LastEpoch: max(model.NoEpoch, model.Epoch(q.LastFetchedEpoch)),
 	}}
 }
 
-// look reads all partitions in request order. The first one with records returns at least one whole batch, however
+// readAll reads all partitions in request order. The first one with records returns at least one whole batch, however
 // large (KIP-74).
-func (f *fetchAnswer) look() {
+func (f *fetchOp) readAll() {
 	f.release()
 	left := f.maxBytes
 	image := f.session.opts.Metadata.Image()
-	f.copyRate = f.rateOf(image)
+	f.throttleRate = f.rateOf(image)
 	if f.isolation == partition.ReadToLogEnd {
-		f.session.copiers.heard(f.follower, image, f.session.opts.Now())
+		f.session.followers.recordFetch(f.follower, image, f.session.opts.Now())
 	}
-	f.severed = f.isolation != partition.ReadToLogEnd && f.session.isSevered()
+	f.isolated = f.isolation != partition.ReadToLogEnd && f.session.isIsolated()
 	var t *metadata.Topic // The previous partition's topic, which is usually the same.
 	var denied error
 	for i := range f.parts {
 		p := &f.parts[i]
 		if i == 0 || p.topic != f.parts[i-1].topic || p.id != f.parts[i-1].id {
 			t = f.topic(image, p)
-			denied = f.denied(p, t)
+			denied = f.authorize(p, t)
 		}
-		f.lookAt(p, t, denied, left)
+		f.readPartition(p, t, denied, left)
 		switch {
 		case p.missing:
 			continue // As in Kafka, a missing partition does not end the wait for the others.
-		case p.err != nil || p.read.Diverged != nil || p.near != model.NoNode:
+		case p.err != nil || p.read.Diverged != nil || p.preferredReplica != model.NoNode:
 			f.urgent = true
-		case p.read.State.FollowerReads && f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.committed < p.read.State.HighWatermark:
+		case p.read.State.FollowerReads && f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.highWatermark < p.read.State.HighWatermark:
 			f.urgent = true // The new high watermark may unblock consumers on the follower.
 		case f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.logStart < p.read.State.Start:
 			f.urgent = true // DeleteRecords may be waiting for this follower.
@@ -254,8 +254,8 @@ func (f *fetchAnswer) look() {
 	}
 }
 
-// denied returns an error if the caller may not read a topic. A follower must be a node or have CLUSTER_ACTION.
-func (f *fetchAnswer) denied(p *fetchPart, t *metadata.Topic) error {
+// authorize returns an error if the caller may not read a topic. A follower must be a node or have CLUSTER_ACTION.
+func (f *fetchOp) authorize(p *fetchPart, t *metadata.Topic) error {
 	s, name := f.session, p.topic
 	if t != nil {
 		name = t.Name // The topic may have been created since the session began.
@@ -263,16 +263,16 @@ func (f *fetchAnswer) denied(p *fetchPart, t *metadata.Topic) error {
 	switch {
 	case t == nil && f.byID(), f.isolation == partition.ReadToLogEnd:
 		return nil
-	case f.follower.ID != model.NoNode && s.mayCluster(&f.call, acl.ClusterAction):
+	case f.follower.ID != model.NoNode && s.authorizeCluster(&f.call, acl.ClusterAction):
 		return nil
-	case f.follower.ID == model.NoNode && s.mayTopic(&f.call, acl.Read, name):
+	case f.follower.ID == model.NoNode && s.authorizeTopic(&f.call, acl.Read, name):
 		return nil
 	}
 	return wire.TopicAuthorizationFailed
 }
 
-func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left int) {
-	p.partition, p.read, p.aborted, p.missing, p.near = nil, partition.ReadResult{}, nil, false, model.NoNode
+func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, left int) {
+	p.partition, p.read, p.aborted, p.missing, p.preferredReplica = nil, partition.ReadResult{}, nil, false, model.NoNode
 	if denied != nil {
 		p.err, p.missing = denied, true
 		return
@@ -281,7 +281,7 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 		return
 	}
 	switch {
-	case f.maxBytes < 0 || p.want.MaxBytes < 0: // Kafka fails on them.
+	case f.maxBytes < 0 || p.request.MaxBytes < 0: // Kafka fails on them.
 		p.err = wire.UnknownServerError
 		return
 	case f.follower.ID != model.NoNode && f.isolation != partition.ReadToLogEnd: // A replica ID from a client that is not a node.
@@ -289,13 +289,13 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 		return
 	}
 	p.inSync = f.follower.ID != model.NoNode && slices.Contains(t.Partitions[p.index].ISR, f.follower.ID)
-	want := p.want
+	want := p.request
 	want.Isolation = f.isolation
 	// A follower that requests no bytes is only reporting its position: see partition.Held.
 	want.MinOneBatch = f.bytes == 0 && (want.MaxBytes > 0 || f.isolation != partition.ReadToLogEnd)
 	want.MaxBytes = min(want.MaxBytes, left)
-	if held := f.session.copies.wait(f, p); held > 0 {
-		f.held = max(f.held, held)
+	if held := f.session.replicationThrottle.wait(f, p); held > 0 {
+		f.throttledFor = max(f.throttledFor, held)
 		want.MaxBytes, want.MinOneBatch = 0, false
 	}
 	want.Follower, want.Synced, want.Now = f.follower, model.NoOffset, f.session.opts.Now()
@@ -304,15 +304,15 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 		// applied the previous response when they fetch again.
 		want.Start = max(want.Start, min(p.cached.logStart, want.From))
 	}
-	want.AllowFollower = f.call.Version >= fetchNear && f.isolation != partition.ReadToLogEnd
-	if p.near = f.nearest(p, t); p.near != model.NoNode {
+	want.AllowFollower = f.call.Version >= firstFetchWithRack && f.isolation != partition.ReadToLogEnd
+	if p.preferredReplica = f.preferredReadReplica(p, t); p.preferredReplica != model.NoNode {
 		p.read.State, p.err = p.partition.State(want.CurrentEpoch)
 		return
 	}
 	if p.read, p.err = p.partition.Read(want); p.err != nil {
 		return
 	}
-	if f.severed && p.want.From >= p.read.State.Readable(f.isolation) && f.session.mayBeLedElsewhere(t.Partitions[p.index]) {
+	if f.isolated && p.request.From >= p.read.State.Readable(f.isolation) && f.session.mayBeLedElsewhere(t.Partitions[p.index]) {
 		p.err = wire.NotLeaderOrFollower
 		return
 	}
@@ -326,7 +326,7 @@ func (f *fetchAnswer) lookAt(p *fetchPart, t *metadata.Topic, denied error, left
 }
 
 // topic finds a partition's topic, or nil.
-func (f *fetchAnswer) topic(image *metadata.Image, p *fetchPart) *metadata.Topic {
+func (f *fetchOp) topic(image *metadata.Image, p *fetchPart) *metadata.Topic {
 	if f.byID() {
 		return image.TopicByID(p.id)
 	}
@@ -334,7 +334,7 @@ func (f *fetchAnswer) topic(image *metadata.Image, p *fetchPart) *metadata.Topic
 }
 
 // find looks up the local replica, and distinguishes an unknown topic ID from an unknown partition.
-func (f *fetchAnswer) find(p *fetchPart, t *metadata.Topic) error {
+func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 	switch {
 	case t == nil && f.byID():
 		p.missing = true
@@ -348,14 +348,14 @@ func (f *fetchAnswer) find(p *fetchPart, t *metadata.Topic) error {
 	return err
 }
 
-// enough reports whether the response can be sent now.
-func (f *fetchAnswer) enough() bool {
+// isSatisfied reports whether the response can be sent now.
+func (f *fetchOp) isSatisfied() bool {
 	nothing := f.exist == 0 && f.watch() == nil // A follower would fetch again at once.
 	return f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent
 }
 
 // watch returns the watch of a follower's session, or nil.
-func (f *fetchAnswer) watch() *watch {
+func (f *fetchOp) watch() *sessionWatch {
 	if f.inSession == nil {
 		return nil
 	}
@@ -363,106 +363,106 @@ func (f *fetchAnswer) watch() *watch {
 }
 
 // release closes the views of the last read.
-func (f *fetchAnswer) release() {
+func (f *fetchOp) release() {
 	for i := range f.parts {
 		f.parts[i].read.View.Close()
 		f.parts[i].read.View = commitlog.View{}
 	}
-	f.bytes, f.exist, f.urgent, f.held = 0, 0, false, 0
+	f.bytes, f.exist, f.urgent, f.throttledFor = 0, 0, false, 0
 }
 
 // park waits for more records in any partition.
-func (f *fetchAnswer) park() {
+func (f *fetchOp) park() {
 	now := f.session.opts.Now()
 	f.call.park(now)
 	f.deadline = now.Add(f.wait)
 	f.parked = true
-	f.setAlarm(now)
+	f.setTimer(now)
 	f.await()
-	f.call.a.Park(f)
+	f.call.response.Park(f)
 }
 
-// setAlarm schedules a Poll for the deadline or the end of throttling, whichever is first.
-func (f *fetchAnswer) setAlarm(now time.Time) {
+// setTimer schedules a Poll for the deadline or the end of throttling, whichever is first.
+func (f *fetchOp) setTimer(now time.Time) {
 	wait := f.deadline.Sub(now)
-	if f.held > 0 {
-		wait = min(wait, f.held)
+	if f.throttledFor > 0 {
+		wait = min(wait, f.throttledFor)
 	}
-	f.alarm.set(wait, f.call.a)
+	f.timer.set(wait, f.call.response)
 }
 
 // await registers for new data at all partitions, and holds no records while waiting.
-func (f *fetchAnswer) await() {
+func (f *fetchOp) await() {
 	if w := f.watch(); w != nil {
-		late := w.wake(f.call.a)
-		if w.stay(f.parts, f.session.opts.Now()) || late {
-			f.call.a.Wake()
+		late := w.setWaker(f.call.response)
+		if w.rewatch(f.parts, f.session.opts.Now()) || late {
+			f.call.response.Wake()
 		}
 		f.release()
 		return
 	}
 	lacking := int64(f.minBytes - f.bytes)
 	f.release()
-	f.need = partition.NewFetchWait(f.call.a, lacking, f.isolation)
+	f.dataWait = partition.NewFetchWait(f.call.response, lacking, f.isolation)
 	for i := range f.parts {
 		p := &f.parts[i]
-		if p.partition != nil && !p.partition.AwaitData(p.read.State, f.need) {
-			f.call.a.Wake()
+		if p.partition != nil && !p.partition.AwaitData(p.read.State, f.dataWait) {
+			f.call.response.Wake()
 		}
 	}
 }
 
-func (f *fetchAnswer) forget() {
+func (f *fetchOp) cancelWaits() {
 	if w := f.watch(); w != nil {
-		w.wake(nil)
+		w.setWaker(nil)
 		return
 	}
 	for i := range f.parts {
 		if p := f.parts[i].partition; p != nil {
-			p.CancelAwaitData(f.need)
+			p.CancelAwaitData(f.dataWait)
 		}
 	}
 }
 
 // Poll reads the partitions again. See [listener.Pending].
-func (f *fetchAnswer) Poll(a *listener.Answer) {
-	f.forget()
+func (f *fetchOp) Poll(a *listener.Response) {
+	f.cancelWaits()
 	if f.watch() != nil {
-		f.askAgain()
+		f.loadSessionPartitions()
 	}
-	f.look()
-	hurried := f.watch() != nil && a.Hurried() // The follower has sent another request.
-	if f.enough() || hurried || !f.session.opts.Now().Before(f.deadline) {
-		f.alarm.stop()
+	f.readAll()
+	hurried := f.watch() != nil && a.BlocksNextRequest() // The follower has sent another request.
+	if f.isSatisfied() || hurried || !f.session.opts.Now().Before(f.deadline) {
+		f.timer.stop()
 		f.send()
 		return
 	}
-	if f.held > 0 {
-		f.setAlarm(f.session.opts.Now())
+	if f.throttledFor > 0 {
+		f.setTimer(f.session.opts.Now())
 	}
 	f.await()
 }
 
 // Cancel forgets the waits of a connection that has ended.
-func (f *fetchAnswer) Cancel() {
+func (f *fetchOp) Cancel() {
 	f.session.stats.unanswered(f.call.Key)
-	f.alarm.stop()
-	f.forget()
-	f.unseen()
+	f.timer.stop()
+	f.cancelWaits()
+	f.markUnsent()
 	f.release()
-	f.leave()
+	f.releaseSession()
 }
 
-// unseen makes the next fetch of a follower's session read all partitions, because this fetch's results were never
+// markUnsent makes the next fetch of a follower's session read all partitions, because this fetch's results were never
 // sent.
-func (f *fetchAnswer) unseen() {
+func (f *fetchOp) markUnsent() {
 	if w := f.watch(); w != nil {
-		w.looked = time.Time{}
+		w.lastCheck = time.Time{}
 	}
 }
 
-// refuse responds with a top-level error.
-func (f *fetchAnswer) refuse(e wire.ErrorCode) {
+// reject responds with a top-level error.
+func (f *fetchOp) reject(e wire.ErrorCode) {
 	f.session.stats.FetchErrors.Add(1)
 	r := wire.NewFetchResponse()
 	r.ErrorCode = int16(e)
@@ -470,8 +470,8 @@ func (f *fetchAnswer) refuse(e wire.ErrorCode) {
 	f.free()
 }
 
-// refuseAll sets an error on every partition and at the top level, as Kafka does when a request throws.
-func (f *fetchAnswer) refuseAll(q *wire.FetchRequest) {
+// rejectAll sets an error on every partition and at the top level, as Kafka does when a request throws.
+func (f *fetchOp) rejectAll(q *wire.FetchRequest) {
 	f.addAll(q)
 	f.failed = wire.UnknownServerError
 	for i := range f.parts {
@@ -481,34 +481,34 @@ func (f *fetchAnswer) refuseAll(q *wire.FetchRequest) {
 }
 
 // send sends the response. The listener's Answer takes ownership of the views.
-func (f *fetchAnswer) send() {
-	s, a := f.session, f.call.a
+func (f *fetchOp) send() {
+	s, a := f.session, f.call.response
 	now := s.opts.Now()
-	if f.charge(now); f.call.wait > 0 {
-		f.sendNothing(now)
+	if f.charge(now); f.call.throttleTime > 0 {
+		f.sendThrottled(now)
 		return
 	}
-	f.busy = f.givesWay()
-	s.copies.spend(f, now)
+	f.yield = f.yieldTime()
+	s.replicationThrottle.charge(f, now)
 	if w := f.watch(); w != nil {
-		w.stay(f.parts, now)
+		w.rewatch(f.parts, now)
 	}
 	if f.inSession != nil {
-		f.parts = f.inSession.answered(f.parts, f.incremental)
+		f.parts = f.inSession.recordResponse(f.parts, f.incremental)
 	}
 	f.missingLast()
 	f.nameLeaders()
 	out := f.encode(a.Buffer())
 	s.stats.FetchedBytes.Add(uint64(f.bytes))
-	s.stats.answered(&f.call, now, len(out)+f.bytes)
-	f.leave()
+	s.stats.responded(&f.call, now, len(out)+f.bytes)
+	f.releaseSession()
 	a.Send(out)
 	f.free()
 }
 
 // charge charges the response's bytes and processing time to the quotas. A throttled client gets no records, so its
 // bytes are refunded.
-func (f *fetchAnswer) charge(now time.Time) {
+func (f *fetchOp) charge(now time.Time) {
 	s, c := f.session, &f.call
 	s.chargeTime(c, now)
 	if f.follower.ID != model.NoNode || !s.throttle.fetch.on.Load() {
@@ -516,7 +516,7 @@ func (f *fetchAnswer) charge(now time.Time) {
 	}
 	size := float64(f.size())
 	c.mute(s.throttle.fetch.charge(now, c.user, c.client, size))
-	if c.wait > 0 {
+	if c.throttleTime > 0 {
 		s.throttle.fetch.refund(now, c.user, c.client, size)
 	}
 }
@@ -528,7 +528,7 @@ const (
 )
 
 // size estimates the size of the response in bytes.
-func (f *fetchAnswer) size() int {
+func (f *fetchOp) size() int {
 	n := fetchOverhead + f.bytes
 	for i := range f.parts {
 		if !f.incremental || f.parts[i].read.View.Size() > 0 {
@@ -538,30 +538,30 @@ func (f *fetchAnswer) size() int {
 	return n
 }
 
-// sendNothing sends a throttled client the throttle time and no partitions. A fetch session that this request
+// sendThrottled sends a throttled client the throttle time and no partitions. A fetch session that this request
 // created is discarded.
-func (f *fetchAnswer) sendNothing(now time.Time) {
-	f.unseen()
+func (f *fetchOp) sendThrottled(now time.Time) {
+	f.markUnsent()
 	f.release()
 	if f.inSession != nil && !f.incremental {
-		f.session.sessions.remove(f.sessionID)
+		f.session.fetchSessions.remove(f.sessionID)
 		f.sessionID = 0
 	}
 	r := wire.NewFetchResponse()
 	r.SessionID = f.sessionID
-	f.call.tell(r)
-	out, err := wire.AppendResponse(f.call.a.Buffer(), f.call.Version, f.call.CorrelationID, r)
+	f.call.setThrottleTime(r)
+	out, err := wire.AppendResponse(f.call.response.Buffer(), f.call.Version, f.call.CorrelationID, r)
 	if err != nil {
 		f.session.opts.Log.Error("cannot encode response", "api", f.call.Key, "version", f.call.Version, "err", err)
 	}
-	f.leave()
-	f.session.stats.answered(&f.call, now, len(out))
-	f.call.a.Send(out)
+	f.releaseSession()
+	f.session.stats.responded(&f.call, now, len(out))
+	f.call.response.Send(out)
 	f.free()
 }
 
 // missingLast sorts unknown partitions to the end, as Kafka does.
-func (f *fetchAnswer) missingLast() {
+func (f *fetchOp) missingLast() {
 	isMissing := func(p fetchPart) bool { return p.missing }
 	if !slices.ContainsFunc(f.parts, isMissing) {
 		return
@@ -577,28 +577,28 @@ func (f *fetchAnswer) missingLast() {
 	})
 }
 
-// leave releases the fetch session for the next fetch.
-func (f *fetchAnswer) leave() {
+// releaseSession releases the fetch session for the next fetch.
+func (f *fetchOp) releaseSession() {
 	if f.inSession != nil {
-		f.inSession.leave()
+		f.inSession.release()
 		f.inSession = nil
 	}
 }
 
-func (f *fetchAnswer) free() {
-	clear(f.parts[:min(cap(f.parts), keptParts)])
+func (f *fetchOp) free() {
+	clear(f.parts[:min(cap(f.parts), maxReusedParts)])
 	f.parts = f.parts[:0]
-	f.need = nil
-	if cap(f.parts) <= keptParts {
+	f.dataWait = nil
+	if cap(f.parts) <= maxReusedParts {
 		f.session.fetches.put(f)
 	}
 }
 
-// keptParts is the most partitions that a request may have for its memory to be reused.
-const keptParts = 256
+// maxReusedParts is the most partitions that a request may have for its memory to be reused.
+const maxReusedParts = 256
 
 // byTopic calls each for every run of partitions of one topic.
-func (f *fetchAnswer) byTopic(each func(parts []fetchPart)) (topics int) {
+func (f *fetchOp) byTopic(each func(parts []fetchPart)) (topics int) {
 	rest := f.parts
 	for len(rest) > 0 {
 		n := slices.IndexFunc(rest, func(p fetchPart) bool { return p.topic != rest[0].topic || p.id != rest[0].id })

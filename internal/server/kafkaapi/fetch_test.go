@@ -23,7 +23,7 @@ func TestFetchWaitsForMinBytes(t *testing.T) {
 			reader.write(q, 12)
 			for range put {
 				time.Sleep(100 * time.Millisecond)
-				ask[*wire.ProduceResponse](writer, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
+				roundTrip[*wire.ProduceResponse](writer, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
 			}
 			r := decode[*wire.FetchResponse](t, reader.frame(), 12)
 			if took := time.Since(began); took != after {
@@ -51,7 +51,7 @@ func TestFetchSizeLimits(t *testing.T) {
 	c := n.dial()
 	one := batch(t, record.BuilderOptions{}, "v")
 	for _, index := range []int32{1, 1, 2, 2} {
-		ask[*wire.ProduceResponse](c, produce("t", index, -1, batch(t, record.BuilderOptions{}, "v")), 9)
+		roundTrip[*wire.ProduceResponse](c, produce("t", index, -1, batch(t, record.BuilderOptions{}, "v")), 9)
 	}
 	f := func(what string, all, each int32, want ...int) {
 		t.Helper()
@@ -60,7 +60,7 @@ func TestFetchSizeLimits(t *testing.T) {
 		for i := range q.Topics[0].Partitions {
 			q.Topics[0].Partitions[i].PartitionMaxBytes = each
 		}
-		for i, p := range ask[*wire.FetchResponse](c, q, 12).Responses[0].Partitions {
+		for i, p := range roundTrip[*wire.FetchResponse](c, q, 12).Responses[0].Partitions {
 			if got := len(p.Records); got != want[i]*len(one) {
 				t.Errorf("%s: partition %d gives %d bytes, want %d batches of %d", what, i, got, want[i], len(one))
 			}

@@ -11,8 +11,8 @@ import (
 // between the bytes. TestFetchEncoding compares it with the generated encoder in every version.
 
 // encode appends the whole frame but for the records, and places their views.
-func (f *fetchAnswer) encode(out []byte) []byte {
-	v, a := f.call.Version, f.call.a
+func (f *fetchOp) encode(out []byte) []byte {
+	v, a := f.call.Version, f.call.response
 	flexible := v >= fetchDiverging
 	out, start := wire.BeginFrame(out)
 	out = wire.AppendResponseHeader(out, wire.FetchKey, v, f.call.CorrelationID)
@@ -40,7 +40,7 @@ func (f *fetchAnswer) encode(out []byte) []byte {
 		}
 	})
 	if flexible {
-		out = f.encodeAnswerTags(out)
+		out = f.encodeResponseTags(out)
 	}
 	out = wire.EndFrame(out, start)
 	// The size counts the views too.
@@ -49,7 +49,7 @@ func (f *fetchAnswer) encode(out []byte) []byte {
 	return out
 }
 
-func (f *fetchAnswer) encodePart(out []byte, p *fetchPart, flexible bool) []byte {
+func (f *fetchOp) encodePart(out []byte, p *fetchPart, flexible bool) []byte {
 	v := f.call.Version
 	hw, lso, logStart := p.offsets()
 	out = wire.AppendInt32(out, p.index)
@@ -61,7 +61,7 @@ func (f *fetchAnswer) encodePart(out []byte, p *fetchPart, flexible bool) []byte
 	}
 	out = f.encodeAborted(out, p, flexible)
 	if v >= 11 {
-		out = wire.AppendInt32(out, int32(p.near)) // Preferred read replica.
+		out = wire.AppendInt32(out, int32(p.preferredReplica)) // Preferred read replica.
 	}
 	size := p.read.View.Size()
 	if flexible {
@@ -70,7 +70,7 @@ func (f *fetchAnswer) encodePart(out []byte, p *fetchPart, flexible bool) []byte
 		out = wire.AppendInt32(out, int32(size))
 	}
 	if size > 0 {
-		f.call.a.Insert(len(out), p.read.View)
+		f.call.response.Insert(len(out), p.read.View)
 	}
 	p.read.View = commitlog.View{}
 	if !flexible {
@@ -80,7 +80,7 @@ func (f *fetchAnswer) encodePart(out []byte, p *fetchPart, flexible bool) []byte
 }
 
 // encodeTags appends what few partitions have: the diverging epoch, the leader, the removed end offset.
-func (f *fetchAnswer) encodeTags(out []byte, p *fetchPart) []byte {
+func (f *fetchOp) encodeTags(out []byte, p *fetchPart) []byte {
 	diverged := p.read.Diverged
 	named := f.call.Version >= fetchNamesLeaders && p.leader.LeaderEpoch >= 0
 	removed := p.read.RemovedEnd > 0
@@ -110,9 +110,9 @@ func (f *fetchAnswer) encodeTags(out []byte, p *fetchPart) []byte {
 	return out
 }
 
-// encodeAnswerTags appends the endpoints of the named leaders and, for a follower, how long this node is busy.
-func (f *fetchAnswer) encodeAnswerTags(out []byte) []byte {
-	busy := int32(f.busy.Milliseconds())
+// encodeResponseTags appends the endpoints of the named leaders and, for a follower, how long this node is busy.
+func (f *fetchOp) encodeResponseTags(out []byte) []byte {
+	busy := int32(f.yield.Milliseconds())
 	tags := uint32(0)
 	if len(f.endpoints) > 0 {
 		tags++
@@ -131,7 +131,7 @@ func (f *fetchAnswer) encodeAnswerTags(out []byte) []byte {
 	return out
 }
 
-func (f *fetchAnswer) encodeEndpoints(out []byte) []byte {
+func (f *fetchOp) encodeEndpoints(out []byte) []byte {
 	list := wire.AppendCompactArrayLen(nil, len(f.endpoints))
 	for _, e := range f.endpoints {
 		list = wire.AppendInt32(list, e.NodeID)
@@ -153,7 +153,7 @@ func (p *fetchPart) offsets() (hw, lso, logStart int64) {
 	return int64(s.HighWatermark), int64(s.LastStable), int64(s.Start)
 }
 
-func (f *fetchAnswer) partCode(p *fetchPart) int16 {
+func (f *fetchOp) partCode(p *fetchPart) int16 {
 	if p.err == nil {
 		return 0
 	}
@@ -170,7 +170,7 @@ func (f *fetchAnswer) partCode(p *fetchPart) int16 {
 // KAFKA_STORAGE_ERROR; others look for another leader, as they should.
 const firstFetchStorageError = 6
 
-func (f *fetchAnswer) encodeAborted(out []byte, p *fetchPart, flexible bool) []byte {
+func (f *fetchOp) encodeAborted(out []byte, p *fetchPart, flexible bool) []byte {
 	switch {
 	case p.missing: // Never null there, in Kafka.
 		return appendLen(out, 0, flexible)

@@ -20,11 +20,11 @@ import (
 // The hand-written encoder produces the same bytes as the generated one in every version, for any response without
 // records: with and without sessions, errors, aborted transactions and diverging epochs.
 func TestFetchEncoding(t *testing.T) {
-	s := &session{API: &API{opts: Options{Log: slog.New(slog.DiscardHandler)}, limit: newLogLimit(time.Now)}}
+	s := &session{API: &API{opts: Options{Log: slog.New(slog.DiscardHandler)}, logLimit: newLogLimit(time.Now)}}
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		for v := int16(4); v <= 18; v++ {
-			f := anyFetchAnswer(r, s, v)
+			f := randomFetchOp(r, s, v)
 			want, err := wire.AppendResponse(nil, v, f.call.CorrelationID, generated(f))
 			if err != nil {
 				t.Fatal(err)
@@ -36,11 +36,11 @@ func TestFetchEncoding(t *testing.T) {
 	}
 }
 
-func anyFetchAnswer(r *rand.Rand, s *session, v int16) *fetchAnswer {
-	f := &fetchAnswer{session: s, isolation: partition.Isolation(r.IntN(2))}
-	f.call = call{RequestHeader: wire.RequestHeader{Key: wire.FetchKey, Version: v, CorrelationID: int32(r.Uint32())}, a: new(listener.Answer)}
+func randomFetchOp(r *rand.Rand, s *session, v int16) *fetchOp {
+	f := &fetchOp{session: s, isolation: partition.Isolation(r.IntN(2))}
+	f.call = call{RequestHeader: wire.RequestHeader{Key: wire.FetchKey, Version: v, CorrelationID: int32(r.Uint32())}, response: new(listener.Response)}
 	if v >= fetchDiverging {
-		f.busy = time.Duration(r.IntN(2)) * time.Second
+		f.yield = time.Duration(r.IntN(2)) * time.Second
 	}
 	if v >= fetchInSessions && r.IntN(2) == 0 {
 		f.sessionID, f.failed = int32(r.Uint32()), wire.ErrorCode(r.IntN(130)-1)
@@ -48,7 +48,7 @@ func anyFetchAnswer(r *rand.Rand, s *session, v int16) *fetchAnswer {
 	for topic := range r.IntN(4) {
 		name := string(rune('a'+topic)) + "-topic"
 		for range r.IntN(3) {
-			f.parts = append(f.parts, anyFetchPart(r, name, model.TopicID{byte(topic)}))
+			f.parts = append(f.parts, randomFetchPart(r, name, model.TopicID{byte(topic)}))
 		}
 	}
 	for i := range f.parts {
@@ -65,8 +65,8 @@ func anyFetchAnswer(r *rand.Rand, s *session, v int16) *fetchAnswer {
 	return f
 }
 
-func anyFetchPart(r *rand.Rand, topic string, id model.TopicID) fetchPart {
-	p := fetchPart{topic: topic, id: id, index: int32(r.Uint32()), near: model.NoNode}
+func randomFetchPart(r *rand.Rand, topic string, id model.TopicID) fetchPart {
+	p := fetchPart{topic: topic, id: id, index: int32(r.Uint32()), preferredReplica: model.NoNode}
 	p.read.State = partition.State{Start: model.Offset(r.Int64()), HighWatermark: model.Offset(r.Int64()), LastStable: model.Offset(r.Int64())}
 	for range r.IntN(3) {
 		p.aborted = append(p.aborted, commitlog.AbortedTxn{ProducerID: model.ProducerID(r.Int64()), First: model.Offset(r.Int64())})
@@ -83,10 +83,10 @@ func anyFetchPart(r *rand.Rand, topic string, id model.TopicID) fetchPart {
 }
 
 // generated builds the same response as f with the generated types.
-func generated(f *fetchAnswer) *wire.FetchResponse {
+func generated(f *fetchOp) *wire.FetchResponse {
 	v := f.call.Version
 	m := wire.NewFetchResponse()
-	m.BusyMs = int32(f.busy / time.Millisecond)
+	m.BusyMs = int32(f.yield / time.Millisecond)
 	m.SessionID, m.ErrorCode, m.NodeEndpoints = f.sessionID, int16(f.failed), f.endpoints
 	for i := range f.parts {
 		p := &f.parts[i]
@@ -102,7 +102,7 @@ func generated(f *fetchAnswer) *wire.FetchResponse {
 	return m
 }
 
-func generatedPart(f *fetchAnswer, p *fetchPart, y *wire.FetchResponsePartitionData) {
+func generatedPart(f *fetchOp, p *fetchPart, y *wire.FetchResponsePartitionData) {
 	v := f.call.Version
 	y.PartitionIndex, y.ErrorCode = p.index, int16(code(p.err))
 	y.HighWatermark, y.LastStableOffset, y.LogStartOffset = -1, -1, -1
@@ -136,7 +136,7 @@ func TestFetchEncodingRecords(t *testing.T) {
 	c := n.dial()
 	for i, values := range [][]string{{"a", "b"}, nil, {"c"}} {
 		if values != nil {
-			ask[*wire.ProduceResponse](c, produce("t", int32(i), -1, batch(t, record.BuilderOptions{}, values...)), 9)
+			roundTrip[*wire.ProduceResponse](c, produce("t", int32(i), -1, batch(t, record.BuilderOptions{}, values...)), 9)
 		}
 	}
 	var first []byte

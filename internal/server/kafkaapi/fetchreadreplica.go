@@ -6,21 +6,21 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// fetchNear is the first Fetch version with a client rack and a preferred read replica (KIP-392).
-const fetchNear = 11
+// firstFetchWithRack is the first Fetch version with a client rack and a preferred read replica (KIP-392).
+const firstFetchWithRack = 11
 
 // rackOf is the rack of a client that may read from followers, or "".
-func (f *fetchAnswer) rackOf(rack string) string {
-	if f.call.Version < fetchNear || f.isolation == partition.ReadToLogEnd {
+func (f *fetchOp) rackOf(rack string) string {
+	if f.call.Version < firstFetchWithRack || f.isolation == partition.ReadToLogEnd {
 		return ""
 	}
 	return rack
 }
 
-// nearest returns the preferred read replica: a follower in the client's rack, if that is enabled, or the tail of a
+// preferredReadReplica returns the preferred read replica: a follower in the client's rack, if that is enabled, or the tail of a
 // replication chain. It returns model.NoNode if there is none or the leader is in that rack. A client without a
 // rack is never redirected, because it may not support follower fetching.
-func (f *fetchAnswer) nearest(p *fetchPart, t *metadata.Topic) model.NodeID {
+func (f *fetchOp) preferredReadReplica(p *fetchPart, t *metadata.Topic) model.NodeID {
 	if f.rack == "" {
 		return model.NoNode
 	}
@@ -33,7 +33,7 @@ func (f *fetchAnswer) nearest(p *fetchPart, t *metadata.Topic) model.NodeID {
 		if near(t.Partitions[p.index].Leader) {
 			return model.NoNode
 		}
-		if id := p.partition.PreferredReadReplica(p.want.From, near); id != model.NoNode {
+		if id := p.partition.PreferredReadReplica(p.request.From, near); id != model.NoNode {
 			return id
 		}
 	}
@@ -44,5 +44,5 @@ func (f *fetchAnswer) nearest(p *fetchPart, t *metadata.Topic) model.NodeID {
 	if chain := t.Partitions[p.index].Chain(); len(chain) > 0 {
 		tail = chain[len(chain)-1]
 	}
-	return p.partition.PreferredReadReplica(p.want.From, func(id model.NodeID) bool { return id == tail })
+	return p.partition.PreferredReadReplica(p.request.From, func(id model.NodeID) bool { return id == tail })
 }

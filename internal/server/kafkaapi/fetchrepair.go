@@ -8,7 +8,7 @@ import (
 // serveRepairFetch returns verified batches of one partition to a node that repairs its own
 // replica. Unlike a follower's fetch, any replica serves it and it does not affect the ISR.
 func (s *session) serveRepairFetch(c *call, q *wire.FetchRequest) {
-	c.free = true
+	c.quotaExempt = true
 	r := wire.NewFetchResponse()
 	if len(q.Topics) != 1 || len(q.Topics[0].Partitions) != 1 {
 		r.ErrorCode = int16(wire.InvalidRequest)

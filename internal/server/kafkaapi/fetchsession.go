@@ -25,8 +25,8 @@ const evictAfter = 2 * time.Minute
 // can name any number. Beyond it fetches get no session, which every client handles.
 const maxCachedParts = 1 << 18
 
-// sessions is the fetch session cache, which lets fetchers send only changes.
-type sessions struct {
+// fetchSessionCache is the fetch session cache, which lets fetchers send only changes.
+type fetchSessionCache struct {
 	max int
 	now func() time.Time
 	mu  struct {
@@ -37,13 +37,13 @@ type sessions struct {
 	}
 }
 
-func newSessions(slots int, now func() time.Time) *sessions {
-	s := &sessions{max: slots, now: now}
+func newFetchSessionCache(slots int, now func() time.Time) *fetchSessionCache {
+	s := &fetchSessionCache{max: slots, now: now}
 	s.mu.byID = map[int32]*fetchSession{}
 	return s
 }
 
-func (s *sessions) len() int {
+func (s *fetchSessionCache) len() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.mu.byID)
@@ -53,19 +53,19 @@ func (s *sessions) len() int {
 // rejected, because its epoch cannot be the next one yet.
 type fetchSession struct {
 	id      int32
-	owner   *sessions
+	owner   *fetchSessionCache
 	element *list.Element
 	byID    bool // Names or ids: a session does not mix them.
 	created time.Time
 	size    int // len(parts), as last counted by the cache.
 
 	// Guarded by owner.mu.
-	lastUsed time.Time
-	epoch    int32
-	busy     bool
-	doomed   bool // To be removed when no longer busy.
+	lastUsed       time.Time
+	epoch          int32
+	busy           bool
+	removeWhenIdle bool // To be removed when no longer busy.
 
-	watch *watch        // Nil except for followers.
+	watch *sessionWatch // Nil except for followers.
 	parts []*cachedPart // In the order to serve.
 	index map[partKey]*cachedPart
 }
@@ -78,19 +78,19 @@ type partKey struct {
 
 // cachedPart is one partition of a session, with the state last sent to the fetcher.
 type cachedPart struct {
-	topic               string
-	id                  model.TopicID
-	index               int32
-	want                partition.ReadRequest
-	watched             watched
-	known               bool
-	forgotten           bool
-	committed, logStart model.Offset
+	topic                   string
+	id                      model.TopicID
+	index                   int32
+	request                 partition.ReadRequest
+	watched                 watchState
+	known                   bool
+	forgotten               bool
+	highWatermark, logStart model.Offset
 }
 
 // knows reports whether the fetcher already has this high watermark and log start offset.
 func (c *cachedPart) knows(s *partition.State) bool {
-	return c.known && c.committed == s.HighWatermark && c.logStart == s.Start
+	return c.known && c.highWatermark == s.HighWatermark && c.logStart == s.Start
 }
 
 func (p *fetchPart) key(byID bool) partKey {
@@ -101,17 +101,17 @@ func (p *fetchPart) key(byID bool) partKey {
 }
 
 // create creates a busy session for the partitions of f. It returns nil if the cache is full.
-func (s *sessions) create(f *fetchAnswer) *fetchSession {
+func (s *fetchSessionCache) create(f *fetchOp) *fetchSession {
 	now := s.now()
 	x := &fetchSession{owner: s, byID: f.byID(), created: now, lastUsed: now, busy: true, epoch: 1}
 	if f.isolation == partition.ReadToLogEnd {
-		x.watch = &watch{looked: now}
+		x.watch = &sessionWatch{lastCheck: now}
 	}
 	x.index = make(map[partKey]*cachedPart, len(f.parts))
 	x.put(f.parts)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.placeLocked(x, now) {
+	if !s.makeRoomLocked(x, now) {
 		return nil
 	}
 	for x.id == 0 || s.mu.byID[x.id] != nil {
@@ -127,9 +127,9 @@ func (s *sessions) create(f *fetchAnswer) *fetchSession {
 	return x
 }
 
-// placeLocked makes room as Kafka does: it evicts a stale session, or else a smaller one that is older than
+// makeRoomLocked makes room as Kafka does: it evicts a stale session, or else a smaller one that is older than
 // evictAfter.
-func (s *sessions) placeLocked(x *fetchSession, now time.Time) bool {
+func (s *fetchSessionCache) makeRoomLocked(x *fetchSession, now time.Time) bool {
 	if s.max <= 0 || len(x.parts) > maxCachedParts {
 		return false
 	}
@@ -163,19 +163,19 @@ func (s *sessions) placeLocked(x *fetchSession, now time.Time) bool {
 }
 
 // remove ends a session; 0 is none.
-func (s *sessions) remove(id int32) {
+func (s *fetchSessionCache) remove(id int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch x := s.mu.byID[id]; {
 	case x == nil:
 	case x.busy:
-		x.doomed = true
+		x.removeWhenIdle = true
 	default:
 		s.removeLocked(x)
 	}
 }
 
-func (s *sessions) removeLocked(x *fetchSession) {
+func (s *fetchSessionCache) removeLocked(x *fetchSession) {
 	if s.mu.byID[x.id] != x {
 		return
 	}
@@ -184,13 +184,13 @@ func (s *sessions) removeLocked(x *fetchSession) {
 	s.mu.parts -= x.size
 	if x.watch != nil {
 		for _, c := range x.parts {
-			x.watch.forget(c)
+			x.watch.unwatch(c)
 		}
 	}
 }
 
 // resume continues a session with what a request adds, changes and forgets.
-func (s *sessions) resume(f *fetchAnswer, q *wire.FetchRequest) wire.ErrorCode {
+func (s *fetchSessionCache) resume(f *fetchOp, q *wire.FetchRequest) wire.ErrorCode {
 	s.mu.Lock()
 	x := s.mu.byID[q.SessionID]
 	switch {
@@ -224,12 +224,12 @@ func (s *sessions) resume(f *fetchAnswer, q *wire.FetchRequest) wire.ErrorCode {
 		f.sessionID = 0
 	}
 	f.inSession = x
-	f.askAgain()
+	f.loadSessionPartitions()
 	return wire.None
 }
 
-// askAgain fills the fetch with the session's partitions. For a follower it takes only those that may have changed.
-func (f *fetchAnswer) askAgain() {
+// loadSessionPartitions fills the fetch with the session's partitions. For a follower it takes only those that may have changed.
+func (f *fetchOp) loadSessionPartitions() {
 	x := f.inSession
 	parts := x.parts
 	if x.watch != nil {
@@ -238,7 +238,7 @@ func (f *fetchAnswer) askAgain() {
 	f.parts = f.parts[:0]
 	for _, c := range parts {
 		if !c.forgotten {
-			f.parts = append(f.parts, fetchPart{topic: c.topic, id: c.id, index: c.index, want: c.want, cached: c})
+			f.parts = append(f.parts, fetchPart{topic: c.topic, id: c.id, index: c.index, request: c.request, cached: c})
 		}
 	}
 }
@@ -251,7 +251,7 @@ func nextSessionEpoch(e int32) int32 {
 }
 
 // update takes a request's changes.
-func (x *fetchSession) update(f *fetchAnswer, q *wire.FetchRequest) {
+func (x *fetchSession) update(f *fetchOp, q *wire.FetchRequest) {
 	f.addAll(q)
 	x.put(f.parts)
 	f.parts = f.parts[:0]
@@ -266,7 +266,7 @@ func (x *fetchSession) update(f *fetchAnswer, q *wire.FetchRequest) {
 				delete(x.index, p.key(x.byID))
 				c.forgotten, gone = true, true
 				if x.watch != nil {
-					x.watch.forget(c)
+					x.watch.unwatch(c)
 				}
 			}
 		}
@@ -287,17 +287,17 @@ func (x *fetchSession) put(parts []fetchPart) {
 			x.index[k] = c
 			x.parts = append(x.parts, c)
 		}
-		c.want, c.topic = p.want, p.topic
+		c.request, c.topic = p.request, p.topic
 		if x.watch != nil {
-			x.watch.want(c)
+			x.watch.markDue(c)
 		}
 	}
 }
 
-// answered records what the fetcher is about to receive and returns the partitions to send: all for a full fetch,
+// recordResponse records what the fetcher is about to receive and returns the partitions to send: all for a full fetch,
 // the changed ones for an incremental fetch. A partition that returned records moves to the end, so that no other
 // starves.
-func (x *fetchSession) answered(parts []fetchPart, incremental bool) []fetchPart {
+func (x *fetchSession) recordResponse(parts []fetchPart, incremental bool) []fetchPart {
 	var moved []*cachedPart
 	out := parts[:0]
 	for _, p := range parts {
@@ -306,9 +306,9 @@ func (x *fetchSession) answered(parts []fetchPart, incremental bool) []fetchPart
 			out = append(out, p)
 			continue
 		}
-		news := p.err != nil || p.read.Diverged != nil || p.read.View.Size() > 0 || p.near != model.NoNode
+		news := p.err != nil || p.read.Diverged != nil || p.read.View.Size() > 0 || p.preferredReplica != model.NoNode
 		changed := !c.knows(&p.read.State)
-		c.known, c.committed, c.logStart = p.err == nil, p.read.State.HighWatermark, p.read.State.Start
+		c.known, c.highWatermark, c.logStart = p.err == nil, p.read.State.HighWatermark, p.read.State.Start
 		if p.read.View.Size() > 0 {
 			moved = append(moved, c)
 		}
@@ -331,11 +331,11 @@ func (x *fetchSession) rotate(moved []*cachedPart) {
 	x.parts = append(x.parts, moved...)
 }
 
-// leave ends a fetch within the session.
-func (x *fetchSession) leave() {
+// release ends a fetch within the session.
+func (x *fetchSession) release() {
 	x.owner.mu.Lock()
 	x.busy = false
-	if x.doomed {
+	if x.removeWhenIdle {
 		x.owner.removeLocked(x)
 	}
 	x.owner.mu.Unlock()

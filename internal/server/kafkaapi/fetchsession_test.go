@@ -15,27 +15,27 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// sessionWorld runs random fetches against the cache and against a simple model.
-type sessionWorld struct {
+// sessionSimulation runs random fetches against the cache and against a simple model.
+type sessionSimulation struct {
 	t     *testing.T
 	r     *rand.Rand
 	now   time.Time
-	cache *sessions
+	cache *fetchSessionCache
 	conn  *session
 	model []*modelSession // The least recently used first.
 	busy  []*busyFetch
 }
 
 type modelSession struct {
-	id       int32
-	epoch    int32
-	byID     bool
-	busy     bool
-	doomed   bool
-	created  time.Time
-	lastUsed time.Time
-	size     int // As the cache counts it.
-	parts    []modelPart
+	id             int32
+	epoch          int32
+	byID           bool
+	busy           bool
+	removeWhenIdle bool
+	created        time.Time
+	lastUsed       time.Time
+	size           int // As the cache counts it.
+	parts          []modelPart
 }
 
 type modelPart struct {
@@ -44,7 +44,7 @@ type modelPart struct {
 }
 
 type busyFetch struct {
-	f *fetchAnswer
+	f *fetchOp
 	m *modelSession
 }
 
@@ -54,9 +54,9 @@ const modelSlots = 4
 // evicted, and which partitions each session holds in which order (KIP-227).
 func TestFetchSessions(t *testing.T) {
 	for seed := range uint64(60) {
-		w := &sessionWorld{t: t, r: rand.New(rand.NewPCG(seed, 7)), now: time.Unix(1_700_000_000, 0)}
-		w.cache = newSessions(modelSlots, func() time.Time { return w.now })
-		w.conn = &session{API: &API{sessions: w.cache, opts: Options{
+		w := &sessionSimulation{t: t, r: rand.New(rand.NewPCG(seed, 7)), now: time.Unix(1_700_000_000, 0)}
+		w.cache = newFetchSessionCache(modelSlots, func() time.Time { return w.now })
+		w.conn = &session{API: &API{fetchSessions: w.cache, opts: Options{
 			Config: &config.Broker{FetchMaxBytes: 1 << 20}, Now: func() time.Time { return w.now }, Metadata: noTopics{},
 		}}}
 		for range 400 {
@@ -72,7 +72,7 @@ type noTopics struct{ Metadata }
 
 func (noTopics) Image() *metadata.Image { return metadata.Empty() }
 
-func (w *sessionWorld) step(where string) {
+func (w *sessionSimulation) step(where string) {
 	w.now = w.now.Add(time.Duration(w.r.IntN(40)) * time.Second)
 	switch w.r.IntN(6) {
 	case 0, 1:
@@ -88,7 +88,7 @@ func (w *sessionWorld) step(where string) {
 }
 
 // request names some partitions, by name or by id.
-func (w *sessionWorld) request(byID bool) (*fetchAnswer, *wire.FetchRequest, []modelPart) {
+func (w *sessionSimulation) request(byID bool) (*fetchOp, *wire.FetchRequest, []modelPart) {
 	q := wire.NewFetchRequest()
 	version := int16(12)
 	if byID {
@@ -110,7 +110,7 @@ func (w *sessionWorld) request(byID bool) (*fetchAnswer, *wire.FetchRequest, []m
 			parts = putModel(parts, modelPart{key, model.Offset(y.FetchOffset)})
 		}
 	}
-	f := &fetchAnswer{session: w.conn}
+	f := &fetchOp{session: w.conn}
 	f.begin(&call{RequestHeader: wire.RequestHeader{Key: wire.FetchKey, Version: version}}, q)
 	return f, q, parts
 }
@@ -123,10 +123,10 @@ func putModel(parts []modelPart, p modelPart) []modelPart {
 	return append(parts, p)
 }
 
-func (w *sessionWorld) create(where string) {
+func (w *sessionSimulation) create(where string) {
 	f, q, parts := w.request(w.r.IntN(2) == 0)
 	q.SessionEpoch = initialEpoch
-	if e := f.enter(q); e != wire.None {
+	if e := f.resolvePartitions(q); e != wire.None {
 		w.t.Errorf("%s: create: %v", where, e)
 	}
 	place := w.place(len(parts))
@@ -143,7 +143,7 @@ func (w *sessionWorld) create(where string) {
 }
 
 // place makes room for a session by Kafka's rules, evicting one if needed.
-func (w *sessionWorld) place(size int) bool {
+func (w *sessionSimulation) place(size int) bool {
 	if len(w.model) < modelSlots {
 		return true
 	}
@@ -164,7 +164,7 @@ func (w *sessionWorld) place(size int) bool {
 	return true
 }
 
-func (w *sessionWorld) resume(where string) {
+func (w *sessionSimulation) resume(where string) {
 	byID := w.r.IntN(2) == 0
 	m := w.any()
 	if m != nil && w.r.IntN(4) > 0 {
@@ -191,7 +191,7 @@ func (w *sessionWorld) resume(where string) {
 	case m.byID != byID:
 		want = wire.FetchSessionTopicIDError
 	}
-	if got := f.enter(q); got != want {
+	if got := f.resolvePartitions(q); got != want {
 		w.t.Errorf("%s: resume: %v, want %v", where, got, want)
 	}
 	if want != wire.None {
@@ -216,10 +216,10 @@ func (w *sessionWorld) resume(where string) {
 }
 
 // compare checks the partitions of a resumed fetch.
-func (w *sessionWorld) compare(where string, f *fetchAnswer, m *modelSession) {
+func (w *sessionSimulation) compare(where string, f *fetchOp, m *modelSession) {
 	var got []modelPart
 	for i := range f.parts {
-		got = append(got, modelPart{f.parts[i].key(m.byID), f.parts[i].want.From})
+		got = append(got, modelPart{f.parts[i].key(m.byID), f.parts[i].request.From})
 	}
 	if !slices.Equal(got, m.parts) {
 		w.t.Errorf("%s: session %d has %v, want %v", where, m.id, got, m.parts)
@@ -229,7 +229,7 @@ func (w *sessionWorld) compare(where string, f *fetchAnswer, m *modelSession) {
 	}
 }
 
-func (w *sessionWorld) forget(q *wire.FetchRequest, byID bool) (keys []partKey) {
+func (w *sessionSimulation) forget(q *wire.FetchRequest, byID bool) (keys []partKey) {
 	for range w.r.IntN(3) {
 		x := wire.Extend(&q.ForgottenTopicsData)
 		topic := w.r.IntN(3)
@@ -245,22 +245,22 @@ func (w *sessionWorld) forget(q *wire.FetchRequest, byID bool) (keys []partKey) 
 }
 
 // finish completes a fetch in progress. No partition returned records, so their order is unchanged.
-func (w *sessionWorld) finish(where string) {
+func (w *sessionSimulation) finish(where string) {
 	if len(w.busy) == 0 {
 		return
 	}
 	i := w.r.IntN(len(w.busy))
 	b := w.busy[i]
 	w.busy = slices.Delete(w.busy, i, i+1)
-	b.f.inSession.answered(b.f.parts, b.f.incremental)
-	b.f.leave()
+	b.f.inSession.recordResponse(b.f.parts, b.f.incremental)
+	b.f.releaseSession()
 	b.m.busy = false
-	if at := slices.Index(w.model, b.m); b.m.doomed && at >= 0 {
+	if at := slices.Index(w.model, b.m); b.m.removeWhenIdle && at >= 0 {
 		w.model = slices.Delete(w.model, at, at+1)
 	}
 }
 
-func (w *sessionWorld) closeSession() {
+func (w *sessionSimulation) closeSession() {
 	m := w.any()
 	if m == nil {
 		w.cache.remove(0)
@@ -269,26 +269,26 @@ func (w *sessionWorld) closeSession() {
 	}
 	f, q, _ := w.request(m.byID)
 	q.SessionID, q.SessionEpoch = m.id, finalEpoch
-	f.enter(q)
+	f.resolvePartitions(q)
 	if f.inSession != nil {
 		w.t.Error("closing made a session")
 	}
 	if m.busy {
-		m.doomed = true
+		m.removeWhenIdle = true
 		return
 	}
 	at := slices.Index(w.model, m)
 	w.model = slices.Delete(w.model, at, at+1)
 }
 
-func (w *sessionWorld) any() *modelSession {
+func (w *sessionSimulation) any() *modelSession {
 	if len(w.model) == 0 || w.r.IntN(10) == 0 {
 		return nil
 	}
 	return w.model[w.r.IntN(len(w.model))]
 }
 
-func (w *sessionWorld) check(where string) {
+func (w *sessionSimulation) check(where string) {
 	total := 0
 	for _, m := range w.model {
 		x := w.cache.mu.byID[m.id]
@@ -312,19 +312,19 @@ func TestIncrementalFetchResponses(t *testing.T) {
 	c := n.dial()
 	put := func(index int32) {
 		t.Helper()
-		ask[*wire.ProduceResponse](c, produce("t", index, -1, batch(t, record.BuilderOptions{}, "v")), 9)
+		roundTrip[*wire.ProduceResponse](c, produce("t", index, -1, batch(t, record.BuilderOptions{}, "v")), 9)
 	}
 	put(0)
 	q := fetch("t", 0, 1, 2, 9)
 	q.SessionEpoch = initialEpoch
-	r := ask[*wire.FetchResponse](c, q, 12)
+	r := roundTrip[*wire.FetchResponse](c, q, 12)
 	id := r.SessionID
 	f := func(what string, epoch int32, change func(*wire.FetchRequest), want ...int32) {
 		t.Helper()
 		q := fetch("t")
 		q.Topics, q.SessionID, q.SessionEpoch = nil, id, epoch
 		change(q)
-		r := ask[*wire.FetchResponse](c, q, 12)
+		r := roundTrip[*wire.FetchResponse](c, q, 12)
 		var got []int32
 		for _, x := range r.Responses {
 			for _, p := range x.Partitions {
@@ -356,9 +356,9 @@ func TestIncrementalFetchResponses(t *testing.T) {
 // Sessions that have been unused for an hour must not keep new ones out of the cache.
 func TestIdleFetchSessionsAreEvicted(t *testing.T) {
 	now := time.Unix(1000, 0)
-	s := newSessions(1000, func() time.Time { return now })
+	s := newFetchSessionCache(1000, func() time.Time { return now })
 	for i := range 10 {
-		f := &fetchAnswer{isolation: partition.ReadToLogEnd}
+		f := &fetchOp{isolation: partition.ReadToLogEnd}
 		for p := range int32(50_000) {
 			f.parts = append(f.parts, fetchPart{topic: "x", index: p})
 		}

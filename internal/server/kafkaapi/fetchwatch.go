@@ -16,104 +16,104 @@ import (
 // partition with nothing left to report is idle until it changes. Idle partitions are rechecked too, a few at a
 // time, so that a missed wakeup only delays an update.
 const (
-	// lookAgain is the interval for rechecking open partitions.
-	lookAgain = 500 * time.Millisecond
-	// lookAtAll is the time within which every partition is rechecked.
-	lookAtAll = 15 * time.Second
+	// recheckInterval is the interval for rechecking open partitions.
+	recheckInterval = 500 * time.Millisecond
+	// fullRecheckInterval is the time within which every partition is rechecked.
+	fullRecheckInterval = 15 * time.Second
 )
 
-// watch is what wakes the session of a follower.
-type watch struct {
+// sessionWatch is what wakes the session of a follower.
+type sessionWatch struct {
 	// The fetch in progress owns the following fields.
 
-	looked time.Time // When the open partitions were last checked. Zero forces a check of all partitions.
-	open   []*cachedPart
-	turn   int // The next index in the round-robin over all partitions.
+	lastCheck time.Time // When the open partitions were last checked. Zero forces a check of all partitions.
+	open      []*cachedPart
+	cursor    int // The next index in the round-robin over all partitions.
 
 	mu struct {
 		sync.Mutex
-		due []*cachedPart
-		who partition.Waker // The fetch that waits, or nil.
+		due   []*cachedPart
+		waker partition.Waker // The fetch that waits, or nil.
 	}
 }
 
-// watched is how a session watches one partition.
-type watched struct {
+// watchState is how a session watches one partition.
+type watchState struct {
 	// Owned by the fetch in progress.
 
-	open bool      // It is in the watch's list.
-	calm time.Time // Since when the partition has had nothing to report; zero if it has.
+	open       bool      // It is in the watch's list.
+	quietSince time.Time // Since when the partition has had nothing to report; zero if it has.
 
 	// The lock of the watch guards the rest.
 
-	due       bool
-	forgotten bool
-	spot      *spot // Nil while not registered at the partition.
+	due          bool
+	forgotten    bool
+	registration *registration // Nil while not registered at the partition.
 }
 
-// spot is a registration for the next change of a partition.
-type spot struct {
-	watch *watch
-	part  *cachedPart
-	at    *partition.Partition
-	need  *partition.FetchWait
+// registration is a registration for the next change of a partition.
+type registration struct {
+	watch     *sessionWatch
+	part      *cachedPart
+	partition *partition.Partition
+	dataWait  *partition.FetchWait
 }
 
 // Wake marks the partition as due and wakes the waiting fetch. See [partition.Waker].
-func (s *spot) Wake() {
+func (s *registration) Wake() {
 	w := s.watch
 	w.mu.Lock()
-	if s.part.watched.spot == s {
-		s.part.watched.spot = nil
+	if s.part.watched.registration == s {
+		s.part.watched.registration = nil
 	}
-	w.wantLocked(s.part)
-	who := w.mu.who
+	w.markDueLocked(s.part)
+	waker := w.mu.waker
 	w.mu.Unlock()
-	if who != nil {
-		who.Wake()
+	if waker != nil {
+		waker.Wake()
 	}
 }
 
-// want includes a partition in the next read.
-func (w *watch) want(c *cachedPart) {
+// markDue includes a partition in the next read.
+func (w *sessionWatch) markDue(c *cachedPart) {
 	w.mu.Lock()
-	w.wantLocked(c)
+	w.markDueLocked(c)
 	w.mu.Unlock()
 }
 
-func (w *watch) wantLocked(c *cachedPart) {
+func (w *sessionWatch) markDueLocked(c *cachedPart) {
 	if !c.watched.due && !c.watched.forgotten {
 		c.watched.due = true
 		w.mu.due = append(w.mu.due, c)
 	}
 }
 
-// wake sets the fetch to wake, or nil for none. It reports whether a partition is already due, for which no wakeup
+// setWaker sets the fetch to wake, or nil for none. It reports whether a partition is already due, for which no wakeup
 // will come.
-func (w *watch) wake(who partition.Waker) (late bool) {
+func (w *sessionWatch) setWaker(waker partition.Waker) (late bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.mu.who = who
+	w.mu.waker = waker
 	return len(w.mu.due) > 0
 }
 
 // take returns the partitions to look at, of all that the session has.
-func (w *watch) take(all []*cachedPart, now time.Time) []*cachedPart {
-	due, passed := w.takeDue(), now.Sub(w.looked)
-	if passed < lookAgain {
+func (w *sessionWatch) take(all []*cachedPart, now time.Time) []*cachedPart {
+	due, passed := w.takeDue(), now.Sub(w.lastCheck)
+	if passed < recheckInterval {
 		return due
 	}
-	open, everything := w.open, w.looked.IsZero()
-	w.open, w.looked = nil, now
+	open, everything := w.open, w.lastCheck.IsZero()
+	w.open, w.lastCheck = nil, now
 	for _, c := range open {
 		c.watched.open = false
 	}
 	if everything {
 		return all
 	}
-	var seen places[*cachedPart]
+	var seen keyIndex[*cachedPart]
 	list := make([]*cachedPart, 0, len(due)+len(open))
-	for _, some := range [][]*cachedPart{due, open, w.inTurn(all, passed)} {
+	for _, some := range [][]*cachedPart{due, open, w.nextRoundRobin(all, passed)} {
 		for _, c := range some {
 			if _, isNew := seen.at(c); isNew {
 				list = append(list, c)
@@ -124,30 +124,30 @@ func (w *watch) take(all []*cachedPart, now time.Time) []*cachedPart {
 }
 
 // takeDue returns what is due, and forgets that it is.
-func (w *watch) takeDue() []*cachedPart {
+func (w *sessionWatch) takeDue() []*cachedPart {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	due := w.mu.due
 	w.mu.due = nil
 	for _, c := range due {
-		c.watched.due, c.watched.calm = false, time.Time{}
+		c.watched.due, c.watched.quietSince = false, time.Time{}
 	}
 	return due
 }
 
-// inTurn returns the next partitions of the round-robin, in proportion to the time passed.
-func (w *watch) inTurn(all []*cachedPart, passed time.Duration) []*cachedPart {
-	if w.turn >= len(all) {
-		w.turn = 0
+// nextRoundRobin returns the next partitions of the round-robin, in proportion to the time passed.
+func (w *sessionWatch) nextRoundRobin(all []*cachedPart, passed time.Duration) []*cachedPart {
+	if w.cursor >= len(all) {
+		w.cursor = 0
 	}
-	from := w.turn
-	w.turn = min(len(all), from+1+int(float64(len(all))*passed.Seconds()/lookAtAll.Seconds()))
-	return all[from:w.turn]
+	from := w.cursor
+	w.cursor = min(len(all), from+1+int(float64(len(all))*passed.Seconds()/fullRecheckInterval.Seconds()))
+	return all[from:w.cursor]
 }
 
-// stay keeps watching the partitions that were read. Those on which the follower is behind become due again, with
+// rewatch keeps watching the partitions that were read. Those on which the follower is behind become due again, with
 // those that returned records last so that no other starves. It reports whether any changed meanwhile.
-func (w *watch) stay(parts []fetchPart, now time.Time) (changed bool) {
+func (w *sessionWatch) rewatch(parts []fetchPart, now time.Time) (changed bool) {
 	for _, gave := range []bool{false, true} {
 		for i := range parts {
 			p := &parts[i]
@@ -155,11 +155,11 @@ func (w *watch) stay(parts []fetchPart, now time.Time) (changed bool) {
 				continue
 			}
 			served := p.partition != nil && p.err == nil && p.read.Diverged == nil
-			if !served || p.want.From < p.read.State.End {
-				w.want(p.cached)
+			if !served || p.request.From < p.read.State.End {
+				w.markDue(p.cached)
 			}
-			if served && !w.stayAt(p) {
-				w.want(p.cached)
+			if served && !w.rewatchPartition(p) {
+				w.markDue(p.cached)
 				changed = true
 			}
 			w.keepOpen(p, served, now)
@@ -168,17 +168,17 @@ func (w *watch) stay(parts []fetchPart, now time.Time) (changed bool) {
 	return changed
 }
 
-// keepOpen keeps a partition in the open list until it has been quiet for lookAgain. The delay is needed because
+// keepOpen keeps a partition in the open list until it has been quiet for recheckInterval. The delay is needed because
 // the image, and with it the ISR, may be slightly stale.
-func (w *watch) keepOpen(p *fetchPart, served bool, now time.Time) {
+func (w *sessionWatch) keepOpen(p *fetchPart, served bool, now time.Time) {
 	c, s := p.cached, &p.read.State
-	calm := served && p.inSync && p.want.From == s.End && s.HighWatermark == s.End && c.knows(s)
+	quiet := served && p.inSync && p.request.From == s.End && s.HighWatermark == s.End && c.knows(s)
 	switch {
-	case !calm:
-		c.watched.calm = time.Time{}
-	case c.watched.calm.IsZero():
-		c.watched.calm = now
-	case now.Sub(c.watched.calm) >= lookAgain:
+	case !quiet:
+		c.watched.quietSince = time.Time{}
+	case c.watched.quietSince.IsZero():
+		c.watched.quietSince = now
+	case now.Sub(c.watched.quietSince) >= recheckInterval:
 		return
 	}
 	if !c.watched.open {
@@ -187,40 +187,40 @@ func (w *watch) keepOpen(p *fetchPart, served bool, now time.Time) {
 	}
 }
 
-// stayAt watches one partition; false if it has changed since it was read.
-func (w *watch) stayAt(p *fetchPart) bool {
+// rewatchPartition watches one partition; false if it has changed since it was read.
+func (w *sessionWatch) rewatchPartition(p *fetchPart) bool {
 	c := &p.cached.watched
 	w.mu.Lock()
-	was := c.spot
-	if was != nil && was.at == p.partition {
+	was := c.registration
+	if was != nil && was.partition == p.partition {
 		w.mu.Unlock()
 		return true
 	}
-	s := &spot{watch: w, part: p.cached, at: p.partition}
-	s.need = partition.NewFetchWait(s, 1, partition.ReadToLogEnd)
-	c.spot = s
+	s := &registration{watch: w, part: p.cached, partition: p.partition}
+	s.dataWait = partition.NewFetchWait(s, 1, partition.ReadToLogEnd)
+	c.registration = s
 	w.mu.Unlock()
 	if was != nil {
-		was.at.CancelAwaitData(was.need)
+		was.partition.CancelAwaitData(was.dataWait)
 	}
-	if p.partition.AwaitData(p.read.State, s.need) {
+	if p.partition.AwaitData(p.read.State, s.dataWait) {
 		return true
 	}
 	w.mu.Lock()
-	if c.spot == s {
-		c.spot = nil
+	if c.registration == s {
+		c.registration = nil
 	}
 	w.mu.Unlock()
 	return false
 }
 
-// forget ends the watch at a partition that is not in the session any more.
-func (w *watch) forget(c *cachedPart) {
+// unwatch ends the watch at a partition that is not in the session any more.
+func (w *sessionWatch) unwatch(c *cachedPart) {
 	w.mu.Lock()
-	s := c.watched.spot
-	c.watched.spot, c.watched.forgotten = nil, true
+	s := c.watched.registration
+	c.watched.registration, c.watched.forgotten = nil, true
 	w.mu.Unlock()
 	if s != nil {
-		s.at.CancelAwaitData(s.need)
+		s.partition.CancelAwaitData(s.dataWait)
 	}
 }

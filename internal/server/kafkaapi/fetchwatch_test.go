@@ -45,7 +45,7 @@ func TestFollowerFetchWakesOnAnyChange(t *testing.T) {
 		var stop atomic.Bool
 		all.Go(func() {
 			for !stop.Load() {
-				r := ask[*wire.FetchResponse](c, q, 17)
+				r := roundTrip[*wire.FetchResponse](c, q, 17)
 				if r.ErrorCode != 0 || r.SessionID == 0 {
 					t.Errorf("error %d, session %d", r.ErrorCode, r.SessionID)
 					return
@@ -115,7 +115,7 @@ func TestFollowerOfDeletedTopicDoesNotSpin(t *testing.T) {
 		p := wire.FetchRequestFetchPartition{}
 		p.Reset()
 		q.Topics = []wire.FetchRequestFetchTopic{{TopicID: model.TopicID{1}, Partitions: []wire.FetchRequestFetchPartition{p}}}
-		r := ask[*wire.FetchResponse](c, q, 17)
+		r := roundTrip[*wire.FetchResponse](c, q, 17)
 		if len(r.Responses) != 1 || r.Responses[0].Partitions[0].ErrorCode != int16(wire.UnknownTopicID) {
 			t.Fatalf("told %+v", r)
 		}
@@ -123,7 +123,7 @@ func TestFollowerOfDeletedTopicDoesNotSpin(t *testing.T) {
 		began := time.Now()
 		for range 10 {
 			q.SessionEpoch++
-			ask[*wire.FetchResponse](c, q, 17)
+			roundTrip[*wire.FetchResponse](c, q, 17)
 		}
 		if took := time.Since(began); took < 4*time.Second {
 			t.Errorf("ten fetches took %v", took)
@@ -131,8 +131,8 @@ func TestFollowerOfDeletedTopicDoesNotSpin(t *testing.T) {
 	})
 }
 
-// followed is a leader from which a follower replicates a topic in a fetch session.
-type followed struct {
+// leaderFixture is a leader from which a follower replicates a topic in a fetch session.
+type leaderFixture struct {
 	*node
 	client *client
 	topic  *metadata.Topic
@@ -141,21 +141,21 @@ type followed struct {
 	committed, start int64
 }
 
-func newFollowed(t testing.TB, parts int32) *followed {
+func newLeaderFixture(t testing.TB, parts int32) *leaderFixture {
 	n := newNode(t, "durability=os")
 	n.api.opts.Cluster = struct{ Cluster }{}
 	n.maxPartitions = 1 << 20
-	f := &followed{node: n, client: n.dial(), topic: n.topic("t", parts), fetch: wire.NewFetchRequest()}
+	f := &leaderFixture{node: n, client: n.dial(), topic: n.topic("t", parts), fetch: wire.NewFetchRequest()}
 	f.inSync([]model.NodeID{1, 2, 3}, func() {})
 	f.fetch.MinBytes, f.fetch.MaxBytes, f.fetch.MaxWaitMs, f.fetch.ReplicaState.ReplicaID, f.fetch.SessionEpoch = 1, 1<<20, 500, 2, initialEpoch
 	for i := range parts {
-		f.want(i, 0)
+		f.list(i, 0)
 	}
 	return f
 }
 
 // inSync sets the ISR of the three replicas. The partitions learn of it before the metadata image does.
-func (f *followed) inSync(nodes []model.NodeID, meanwhile func()) {
+func (f *leaderFixture) inSync(nodes []model.NodeID, meanwhile func()) {
 	var records []metadata.Record
 	for i := range f.topic.Partitions {
 		r := wire.NewPartitionChangeRecord()
@@ -174,8 +174,8 @@ func (f *followed) inSync(nodes []model.NodeID, meanwhile func()) {
 	f.change(func(*metadata.Image) ([]metadata.Record, error) { return records, nil })
 }
 
-// want names a partition in the next fetch.
-func (f *followed) want(index int32, from int64) {
+// list names a partition in the next fetch.
+func (f *leaderFixture) list(index int32, from int64) {
 	if len(f.fetch.Topics) == 0 {
 		f.fetch.Topics = []wire.FetchRequestFetchTopic{{TopicID: f.topic.ID}}
 	}
@@ -184,8 +184,8 @@ func (f *followed) want(index int32, from int64) {
 }
 
 // poll fetches once, and lists the partitions that returned records in the next fetch.
-func (f *followed) poll() {
-	r := ask[*wire.FetchResponse](f.client, f.fetch, 17)
+func (f *leaderFixture) poll() {
+	r := roundTrip[*wire.FetchResponse](f.client, f.fetch, 17)
 	if r.ErrorCode != 0 || r.SessionID == 0 {
 		f.t.Fatalf("error %d, session %d", r.ErrorCode, r.SessionID)
 	}
@@ -196,7 +196,7 @@ func (f *followed) poll() {
 				f.committed, f.start = p.HighWatermark, p.LogStartOffset
 			}
 			if b, _, err := record.Next(p.Records); err == nil {
-				f.want(p.PartitionIndex, int64(b.BaseOffset())+int64(b.Count()))
+				f.list(p.PartitionIndex, int64(b.BaseOffset())+int64(b.Count()))
 			}
 		}
 	}
@@ -207,13 +207,13 @@ func (f *followed) poll() {
 func TestIdleFollowerFetchSkipsPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const parts = 1000
-		f := newFollowed(t, parts)
+		f := newLeaderFixture(t, parts)
 		poll := func(times int) (looks int64) {
-			before := f.found.Load()
+			before := f.lookups.Load()
 			for range times {
 				f.poll()
 			}
-			return f.found.Load() - before
+			return f.lookups.Load() - before
 		}
 		poll(5)
 		if looks := poll(10); looks > parts/2 {
@@ -240,7 +240,7 @@ func TestIdleFollowerFetchSkipsPartitions(t *testing.T) {
 		if err := x.Log().SetStart(2); err != nil {
 			t.Fatal(err)
 		}
-		poll(int(lookAtAll / lookAgain))
+		poll(int(fullRecheckInterval / recheckInterval))
 		if f.start != 2 {
 			t.Errorf("the follower knows that the log starts at %d, not at 2", f.start)
 		}
@@ -259,7 +259,7 @@ func TestIdleFollowerFetchSkipsPartitions(t *testing.T) {
 // A follower soon learns the leader's log start offset, whatever advanced it.
 func TestFollowerLearnsLogStartOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFollowed(t, 100)
+		f := newLeaderFixture(t, 100)
 		x := f.parts[model.Partition{Topic: "t", Index: 0}]
 		for range 5 {
 			if _, err := x.Append(batch(t, record.BuilderOptions{}, "v"), false, time.Now()); err != nil {
@@ -302,13 +302,13 @@ func TestFollowerLearnsLogStartOffset(t *testing.T) {
 
 // BenchmarkIdleFollower measures one second of a follower's fetches while no partition changes.
 func BenchmarkIdleFollower(b *testing.B) {
-	f := newFollowed(b, 3333)
+	f := newLeaderFixture(b, 3333)
 	f.fetch.MaxWaitMs = 0
 	now := time.Now()
 	f.api.opts.Now = func() time.Time { return now }
 	second := func() {
 		for range 2 {
-			now = now.Add(lookAgain)
+			now = now.Add(recheckInterval)
 			f.poll()
 		}
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// whereabouts is a coordinator's location, or an error code.
-type whereabouts struct {
+// coordinatorLocation is a coordinator's location, or an error code.
+type coordinatorLocation struct {
 	code wire.ErrorCode
 	node model.NodeID
 	at   Address
@@ -48,41 +48,41 @@ const (
 	shareCoordinator = 2
 )
 
-func none(e wire.ErrorCode) whereabouts {
-	return whereabouts{code: e, node: model.NoNode, at: Address{Port: -1}}
+func noCoordinator(e wire.ErrorCode) coordinatorLocation {
+	return coordinatorLocation{code: e, node: model.NoNode, at: Address{Port: -1}}
 }
 
-func (s *session) coordinatorOf(c *call, keyType int8, key string) whereabouts {
+func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLocation {
 	topic := controller.OffsetsTopic
 	switch {
 	case keyType < groupCoordinator || keyType > shareCoordinator:
-		return none(wire.InvalidRequest)
-	case keyType == groupCoordinator && !s.may(c, acl.Describe, acl.Group, key):
-		return none(wire.GroupAuthorizationFailed)
-	case keyType == txnCoordinator && !s.may(c, acl.Describe, acl.TransactionalID, key):
-		return none(wire.TransactionalIDAuthorizationFailed)
-	case keyType == shareCoordinator && !s.mayCluster(c, acl.ClusterAction):
-		return none(wire.ClusterAuthorizationFailed)
+		return noCoordinator(wire.InvalidRequest)
+	case keyType == groupCoordinator && !s.authorize(c, acl.Describe, acl.Group, key):
+		return noCoordinator(wire.GroupAuthorizationFailed)
+	case keyType == txnCoordinator && !s.authorize(c, acl.Describe, acl.TransactionalID, key):
+		return noCoordinator(wire.TransactionalIDAuthorizationFailed)
+	case keyType == shareCoordinator && !s.authorizeCluster(c, acl.ClusterAction):
+		return noCoordinator(wire.ClusterAuthorizationFailed)
 	case keyType == shareCoordinator && (c.Version < 6 || !sharePartition(key)):
-		return none(wire.InvalidRequest)
+		return noCoordinator(wire.InvalidRequest)
 	case keyType == shareCoordinator:
-		return none(wire.CoordinatorNotAvailable) // Share groups are not supported.
+		return noCoordinator(wire.CoordinatorNotAvailable) // Share groups are not supported.
 	case keyType == txnCoordinator:
 		topic = controller.TransactionsTopic
 	}
 	t, err := s.stateTopic(topic)
 	if err != nil {
-		return none(code(err))
+		return noCoordinator(code(err))
 	}
 	leader, e := s.leader(t, int(coordinator.Partition(key, int32(len(t.Partitions)))))
 	if e != wire.None {
-		return none(wire.CoordinatorNotAvailable)
+		return noCoordinator(wire.CoordinatorNotAvailable)
 	}
 	at, ok := s.address(s.opts.Metadata.Image().Broker(leader))
 	if !ok {
-		return none(wire.CoordinatorNotAvailable)
+		return noCoordinator(wire.CoordinatorNotAvailable)
 	}
-	return whereabouts{node: leader, at: at}
+	return coordinatorLocation{node: leader, at: at}
 }
 
 // sharePartition reports whether a key is group:topic-id:partition (KIP-932).

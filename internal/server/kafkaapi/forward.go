@@ -45,30 +45,30 @@ type Cluster interface {
 	CertificatePrincipal(listener string) string
 }
 
-// forwardPatience is how long a forwarded request waits for a controller. It is below the request timeout of
+// forwardTimeout is how long a forwarded request waits for a controller. It is below the request timeout of
 // Kafka's clients. Requests that can succeed without a controller wait less.
-const forwardPatience = 25 * time.Second
+const forwardTimeout = 25 * time.Second
 
-// decided wraps a handler that runs on the active controller, forwarding the request if needed. The handler may
+// onController wraps a handler that runs on the active controller, forwarding the request if needed. The handler may
 // return nil and respond later.
-func decided[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
-	return decidedUnless(func(*session, *call, Q) wire.Response { return nil }, serve)
+func onController[Q wire.Request](serve func(*session, *call, Q) wire.Response) func(*session, *call) {
+	return onControllerUnless(func(*session, *call, Q) wire.Response { return nil }, serve)
 }
 
-// decidedUnless is onController with a check, refuse, that only the receiving node can make.
-func decidedUnless[Q wire.Request](refuse, serve func(*session, *call, Q) wire.Response) func(*session, *call) {
+// onControllerUnless is onController with a check, refuse, that only the receiving node can make.
+func onControllerUnless[Q wire.Request](reject, serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
 		q := api.NewRequest().(Q)
 		if err := q.ReadFrom(&s.reader, c.Version); err != nil {
-			s.malformed(c.a, c.RequestHeader, err)
+			s.malformed(c.response, c.RequestHeader, err)
 			return
 		}
-		if r := refuse(s, c, q); r != nil {
+		if r := reject(s, c, q); r != nil {
 			s.reply(c, r)
 			return
 		}
-		if s.isElsewhere(c) && s.forward(c) {
+		if s.mustForward(c) && s.forward(c) {
 			return
 		}
 		if r := serve(s, c, q); r != nil { // With no controller, the handler itself produces the error.
@@ -77,34 +77,34 @@ func decidedUnless[Q wire.Request](refuse, serve func(*session, *call, Q) wire.R
 	}
 }
 
-// isElsewhere reports whether a request must be forwarded to the controller. A forwarded request is never forwarded
+// mustForward reports whether a request must be forwarded to the controller. A forwarded request is never forwarded
 // again.
-func (s *session) isElsewhere(c *call) bool {
+func (s *session) mustForward(c *call) bool {
 	return s.opts.Cluster != nil && c.envelope == nil && !s.opts.Cluster.Leads()
 }
 
 // forward forwards a request unchanged and relays the response. It returns false if there is no controller.
 func (s *session) forward(c *call) bool {
-	answer, ok := s.forwarded(bytes.Clone(s.frame), forwardPatience)
+	resp, ok := s.runOnController(bytes.Clone(s.frame), forwardTimeout)
 	if !ok {
 		return false
 	}
-	if r, ok := readAnswer(c.RequestHeader, answer); ok {
-		c.mute(toldIn(r)) // The controller tracks the quota, but this node has the connection.
+	if r, ok := decodeForwardedResponse(c.RequestHeader, resp); ok {
+		c.mute(throttleTimeOf(r)) // The controller tracks the quota, but this node has the connection.
 	}
-	out, start := wire.BeginFrame(c.a.Buffer())
-	out = wire.EndFrame(append(out, answer...), start)
-	s.stats.answered(c, s.opts.Now(), len(out))
-	c.a.Send(out)
+	out, start := wire.BeginFrame(c.response.Buffer())
+	out = wire.EndFrame(append(out, resp...), start)
+	s.stats.responded(c, s.opts.Now(), len(out))
+	c.response.Send(out)
 	return true
 }
 
-// forwarded runs a client's request on the active controller and returns the response. Neither has a size prefix.
+// runOnController runs a client's request on the active controller and returns the response. Neither has a size prefix.
 // It returns false if there is no controller.
-func (s *session) forwarded(request []byte, patience time.Duration) (answer []byte, ok bool) {
+func (s *session) runOnController(request []byte, timeout time.Duration) (resp []byte, ok bool) {
 	q := wire.NewEnvelopeRequest()
-	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(s.user, s.byToken), hostOf(s.conn.RemoteAddr())
-	r, err := s.askController(q, patience)
+	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(s.user, s.byToken), encodeHost(s.conn.RemoteAddr())
+	r, err := s.sendToController(q, timeout)
 	if err != nil {
 		return nil, false
 	}
@@ -116,44 +116,44 @@ func (s *session) forwarded(request []byte, patience time.Duration) (answer []by
 }
 
 // forwardOwn is runOnController for a request that this node built on its client's behalf.
-func (s *session) forwardOwn(h wire.RequestHeader, q wire.Request, patience time.Duration) (wire.Response, bool) {
+func (s *session) forwardOwn(h wire.RequestHeader, q wire.Request, timeout time.Duration) (wire.Response, bool) {
 	request, err := wire.AppendRequest(nil, h, q)
 	if err != nil {
 		return nil, false
 	}
-	answer, ok := s.forwarded(request[wire.FrameSizeBytes:], patience)
+	resp, ok := s.runOnController(request[wire.FrameSizeBytes:], timeout)
 	if !ok {
 		return nil, false
 	}
-	return readAnswer(h, answer)
+	return decodeForwardedResponse(h, resp)
 }
 
-// readAnswer reads what came back in an envelope.
-func readAnswer(to wire.RequestHeader, answer []byte) (wire.Response, bool) {
+// decodeForwardedResponse reads what came back in an envelope.
+func decodeForwardedResponse(to wire.RequestHeader, resp []byte) (wire.Response, bool) {
 	api, _ := wire.LookupAPI(to.Key)
-	r, a := wire.NewReader(answer), api.NewRequest().NewResponse()
+	r, a := wire.NewReader(resp), api.NewRequest().NewResponse()
 	_, err := wire.ReadResponseHeader(r, to.Key, to.Version)
 	return a, err == nil && wire.ReadExactly(r, a, to.Version) == nil
 }
 
-// askController sends a request to the active controller on another node, and waits until this node has applied the
+// sendToController sends a request to the active controller on another node, and waits until this node has applied the
 // result.
-func (s *session) askController(q wire.Request, patience time.Duration) (wire.Response, error) {
+func (s *session) sendToController(q wire.Request, timeout time.Duration) (wire.Response, error) {
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
-	ctx, cancel := context.WithTimeout(s.ctx, patience)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	answer, err := s.opts.Cluster.Ask(ctx, q)
+	resp, err := s.opts.Cluster.Ask(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 	// The change is committed even if this node does not catch up in time.
 	_ = s.opts.Cluster.CatchUp(ctx)
-	return answer, nil
+	return resp, nil
 }
 
-// hostOf is an address as four or sixteen bytes.
-func hostOf(a net.Addr) []byte {
+// encodeHost is an address as four or sixteen bytes.
+func encodeHost(a net.Addr) []byte {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		if v4 := tcp.IP.To4(); v4 != nil {
 			return v4

@@ -24,7 +24,7 @@ func TestForwardingNodeCatchesUpWithChange(t *testing.T) {
 	x := wire.Extend(&q.Topics)
 	x.TopicName = metadata.LogTopic
 	wire.Extend(&x.Partitions)
-	if got := ask[*wire.DescribeQuorumResponse](n.dial(), q, 1).Topics[0].Partitions[0].HighWatermark; got == 0 || got != int64(n.Image().End()) {
+	if got := roundTrip[*wire.DescribeQuorumResponse](n.dial(), q, 1).Topics[0].Partitions[0].HighWatermark; got == 0 || got != int64(n.Image().End()) {
 		t.Errorf("%d of %d", got, n.Image().End())
 	}
 }

@@ -10,19 +10,19 @@ import (
 // forwardConfigs forwards the config changes of one request, each for a distinct resource, to the active controller
 // and returns their results. It returns false if there is no controller.
 func (s *session) forwardConfigs(c *call, changes []controller.ConfigChange, validateOnly bool) ([]error, bool) {
-	answer, ok := s.forwardOwn(c.RequestHeader, configsRequest(changes, validateOnly), forwardPatience)
+	resp, ok := s.forwardOwn(c.RequestHeader, configsRequest(changes, validateOnly), forwardTimeout)
 	if !ok {
 		return nil, false
 	}
 	errs := make([]error, 0, len(changes))
-	switch a := answer.(type) {
+	switch a := resp.(type) {
 	case *wire.AlterConfigsResponse:
 		for _, x := range a.Responses {
-			errs = append(errs, refusedThere(x.ErrorCode, x.ErrorMessage))
+			errs = append(errs, remoteError(x.ErrorCode, x.ErrorMessage))
 		}
 	case *wire.IncrementalAlterConfigsResponse:
 		for _, x := range a.Responses {
-			errs = append(errs, refusedThere(x.ErrorCode, x.ErrorMessage))
+			errs = append(errs, remoteError(x.ErrorCode, x.ErrorMessage))
 		}
 	}
 	return errs, len(errs) == len(changes)
@@ -58,8 +58,8 @@ func configsRequest(changes []controller.ConfigChange, validateOnly bool) wire.R
 	return q
 }
 
-// refusedThere converts an error code and message from another node into an error.
-func refusedThere(code int16, message *string) error {
+// remoteError converts an error code and message from another node into an error.
+func remoteError(code int16, message *string) error {
 	if code == 0 {
 		return nil
 	}

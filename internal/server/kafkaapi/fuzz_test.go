@@ -38,19 +38,19 @@ func FuzzHandle(f *testing.F) {
 		if len(frame) > 1<<16 || len(frame) == 0 {
 			return
 		}
-		hurry(frame)
+		zeroMaxWait(frame)
 		var before, after runtime.MemStats
 		c := n.dialIn(t)
 		defer c.conn.Close()
 		runtime.ReadMemStats(&before)
 		go c.conn.Write(append(wire.AppendFrame(nil, frame), probe...))
-		for answers := 0; ; answers++ {
+		for responses := 0; ; responses++ {
 			b := c.frame()
 			if b == nil || bytes.HasPrefix(b, []byte("last")) {
 				break
 			}
-			if answers > 1 {
-				t.Fatalf("%d answers to one request", answers)
+			if responses > 1 {
+				t.Fatalf("%d answers to one request", responses)
 			}
 		}
 		runtime.ReadMemStats(&after)
@@ -63,8 +63,8 @@ func FuzzHandle(f *testing.F) {
 // probe is a request whose response begins with "last".
 var probe = []byte{0, 0, 0, 10, 0, 18, 0, 0, 'l', 'a', 's', 't', 0xff, 0xff}
 
-// hurry sets a fetch's maximum wait to zero.
-func hurry(frame []byte) {
+// zeroMaxWait sets a fetch's maximum wait to zero.
+func zeroMaxWait(frame []byte) {
 	r := wire.NewReader(frame)
 	h, err := wire.ReadRequestHeader(r)
 	if err != nil || h.Key != wire.FetchKey {

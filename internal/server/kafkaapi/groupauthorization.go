@@ -10,25 +10,25 @@ import (
 
 // The functions returned here outlive the call, because coordinators respond from other goroutines.
 
-// groupRights returns authorizedOperations for groups.
-func (s *session) groupRights(c *call) func(group string) int32 {
+// groupOperations returns authorizedOperations for groups.
+func (s *session) groupOperations(c *call) func(group string) int32 {
 	of := *c
-	return func(group string) int32 { return s.rights(&of, acl.Group, group) }
+	return func(group string) int32 { return s.authorizedOperations(&of, acl.Group, group) }
 }
 
-// groupLooker returns the filter for group listings. A caller that may describe the cluster sees all groups.
-func (s *session) groupLooker(c *call) func(group string) bool {
-	if s.sees(c, acl.Cluster, acl.ClusterName) {
+// groupFilter returns the filter for group listings. A caller that may describe the cluster sees all groups.
+func (s *session) groupFilter(c *call) func(group string) bool {
+	if s.isVisible(c, acl.Cluster, acl.ClusterName) {
 		return func(string) bool { return true }
 	}
 	of := *c
-	return func(group string) bool { return s.sees(&of, acl.Group, group) }
+	return func(group string) bool { return s.isVisible(&of, acl.Group, group) }
 }
 
-// divide splits a request's topics into authorized and denied. Unknown topic IDs count as authorized and are
+// splitByAuthorization splits a request's topics into authorized and denied. Unknown topic IDs count as authorized and are
 // rejected later.
-func divide[T any](s *session, c *call, o acl.Operation, topics []T, named func(*T) (string, model.TopicID)) (allowed, denied []T) {
-	if s.judge() == nil {
+func splitByAuthorization[T any](s *session, c *call, o acl.Operation, topics []T, named func(*T) (string, model.TopicID)) (allowed, denied []T) {
+	if s.authorizer() == nil {
 		return topics, nil
 	}
 	image := s.opts.Metadata.Image()
@@ -40,7 +40,7 @@ func divide[T any](s *session, c *call, o acl.Operation, topics []T, named func(
 				name, known = t.Name, true
 			}
 		}
-		if known && !s.mayTopic(c, o, name) {
+		if known && !s.authorizeTopic(c, o, name) {
 			denied = append(denied, topics[i])
 		} else {
 			allowed = append(allowed, topics[i])
@@ -52,10 +52,10 @@ func divide[T any](s *session, c *call, o acl.Operation, topics []T, named func(
 // hideOffsets removes unauthorized topics from an OffsetFetch. Topics that the request names get
 // TOPIC_AUTHORIZATION_FAILED.
 func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
-	if s.judge() == nil {
+	if s.authorizer() == nil {
 		return
 	}
-	sees := s.looker(c)
+	sees := s.topicFilter(c)
 	if q.Topics == nil {
 		c.amend = func(r wire.Response) {
 			of := r.(*wire.OffsetFetchResponse)
@@ -63,7 +63,7 @@ func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
 		}
 		return
 	}
-	allowed, denied := divide(s, c, acl.Describe, q.Topics, func(t *wire.OffsetFetchRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
+	allowed, denied := splitByAuthorization(s, c, acl.Describe, q.Topics, func(t *wire.OffsetFetchRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
 	if len(denied) == 0 {
 		return
 	}
@@ -86,17 +86,17 @@ func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
 
 // hideGroupOffsets is hideOffsets for a request of several groups.
 func (s *session) hideGroupOffsets(c *call, groups []wire.OffsetFetchRequestGroup) {
-	if s.judge() == nil {
+	if s.authorizer() == nil {
 		return
 	}
-	sees, denied := s.looker(c), map[string][]wire.OffsetFetchRequestTopics{}
+	sees, denied := s.topicFilter(c), map[string][]wire.OffsetFetchRequestTopics{}
 	all := map[string]bool{}
 	for i := range groups {
 		g := &groups[i]
 		if all[g.GroupID] = g.Topics == nil; g.Topics == nil {
 			continue
 		}
-		allowed, not := divide(s, c, acl.Describe, g.Topics, func(t *wire.OffsetFetchRequestTopics) (string, model.TopicID) { return t.Name, t.TopicID })
+		allowed, not := splitByAuthorization(s, c, acl.Describe, g.Topics, func(t *wire.OffsetFetchRequestTopics) (string, model.TopicID) { return t.Name, t.TopicID })
 		g.Topics, denied[g.GroupID] = append([]wire.OffsetFetchRequestTopics{}, allowed...), not
 	}
 	c.amend = func(r wire.Response) {
@@ -127,8 +127,8 @@ func (s *session) hideGroupOffsets(c *call, groups []wire.OffsetFetchRequestGrou
 	}
 }
 
-// seesAll reports whether the caller may describe every topic assigned to a group's members.
-func seesAll(g *wire.ConsumerGroupDescribeResponseDescribedGroup, sees func(topic string) bool) bool {
+// canDescribeAll reports whether the caller may describe every topic assigned to a group's members.
+func canDescribeAll(g *wire.ConsumerGroupDescribeResponseDescribedGroup, sees func(topic string) bool) bool {
 	for i := range g.Members {
 		m := &g.Members[i]
 		for _, t := range slices.Concat(m.Assignment.TopicPartitions, m.TargetAssignment.TopicPartitions) {

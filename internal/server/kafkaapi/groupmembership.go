@@ -10,7 +10,7 @@ import (
 
 func (s *session) joinGroup(c *call, q *wire.JoinGroupRequest) {
 	member, version := strings.Clone(q.MemberID), c.Version // A join may wait a long time and must not retain the frame.
-	s.askMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewJoinGroupResponse()
 		r.ErrorCode, r.MemberID = int16(e), member
 		if e == wire.GroupAuthorizationFailed {
@@ -24,7 +24,7 @@ func (s *session) joinGroup(c *call, q *wire.JoinGroupRequest) {
 }
 
 func (s *session) syncGroup(c *call, q *wire.SyncGroupRequest) {
-	s.askMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewSyncGroupResponse()
 		r.ErrorCode = int16(e)
 		return r
@@ -32,7 +32,7 @@ func (s *session) syncGroup(c *call, q *wire.SyncGroupRequest) {
 }
 
 func (s *session) heartbeat(c *call, q *wire.HeartbeatRequest) {
-	s.askMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewHeartbeatResponse()
 		r.ErrorCode = int16(e)
 		return r
@@ -40,7 +40,7 @@ func (s *session) heartbeat(c *call, q *wire.HeartbeatRequest) {
 }
 
 func (s *session) leaveGroup(c *call, q *wire.LeaveGroupRequest) {
-	s.askMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
+	s.submitAsMember(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response {
 		r := wire.NewLeaveGroupResponse()
 		r.ErrorCode = int16(e)
 		return r
@@ -48,30 +48,30 @@ func (s *session) leaveGroup(c *call, q *wire.LeaveGroupRequest) {
 }
 
 func (s *session) consumerGroupHeartbeat(c *call, q *wire.ConsumerGroupHeartbeatRequest) {
-	refused := func(e wire.ErrorCode) wire.Response {
+	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewConsumerGroupHeartbeatResponse()
 		r.ErrorCode = int16(e)
 		return r
 	}
-	if !s.takesConsumers() {
-		s.reply(c, refused(wire.UnsupportedVersion))
+	if !s.consumerProtocolEnabled() {
+		s.reply(c, rejected(wire.UnsupportedVersion))
 		return
 	}
-	if !s.may(c, acl.Read, acl.Group, q.GroupID) {
-		s.reply(c, refused(wire.GroupAuthorizationFailed))
+	if !s.authorize(c, acl.Read, acl.Group, q.GroupID) {
+		s.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
 	for _, topic := range q.SubscribedTopicNames {
-		if !s.mayTopic(c, acl.Describe, topic) {
-			s.reply(c, refused(wire.TopicAuthorizationFailed))
+		if !s.authorizeTopic(c, acl.Describe, topic) {
+			s.reply(c, rejected(wire.TopicAuthorizationFailed))
 			return
 		}
 	}
-	s.askGroup(c, q.GroupID, q, refused)
+	s.submitToGroup(c, q.GroupID, q, rejected)
 }
 
-// takesConsumers reports whether the consumer group protocol is enabled. If not, clients get that error whether or
+// consumerProtocolEnabled reports whether the consumer group protocol is enabled. If not, clients get that error whether or
 // not a coordinator exists.
-func (s *session) takesConsumers() bool {
+func (s *session) consumerProtocolEnabled() bool {
 	return group.ConsumerProtocolEnabled(&s.opts.Config.Coordinators.Groups, s.opts.Metadata.Image())
 }

@@ -40,10 +40,10 @@ type node struct {
 	maxPartitions int
 	// slow and slowLog are the nanoseconds that a partition lookup and a metadata change take.
 	slow, slowLog atomic.Int64
-	// found counts how often a partition was looked for.
-	found atomic.Int64
+	// lookups counts how often a partition was looked for.
+	lookups atomic.Int64
 	// behind, if set, is an older image that the node has applied.
-	behind atomic.Pointer[metadata.Image]
+	appliedImage atomic.Pointer[metadata.Image]
 
 	mu      sync.Mutex
 	tracker *metadata.Tracker
@@ -69,7 +69,7 @@ func newNode(t testing.TB, options ...string) *node {
 		Groups: coordinator.NewRuntime(coordinator.Options{}), Transactions: coordinator.NewRuntime(coordinator.Options{}),
 	})
 	n.server = listener.NewServer(listener.Options{
-		Budget: listener.NewBudget(64 << 20), MaxFrame: 8 << 20, Lane: Lane, Open: n.api.Serving(t.Context(), config.Listener{Name: "PLAINTEXT"}, Address{"here", 9092}), Dropped: n.api.Dropped,
+		Budget: listener.NewBudget(64 << 20), MaxFrame: 8 << 20, Lane: Lane, Open: n.api.SessionFactory(t.Context(), config.Listener{Name: "PLAINTEXT"}, Address{"here", 9092}), Dropped: n.api.Dropped,
 	})
 	n.ran.Go(func() { _ = n.server.Run(n.pipes) })
 	n.change(func(i *metadata.Image) ([]metadata.Record, error) {
@@ -93,7 +93,7 @@ func (n *node) stop() {
 
 // Image, Epoch, Propose and Partition are what the API needs of its node.
 func (n *node) Image() *metadata.Image {
-	if image := n.behind.Load(); image != nil {
+	if image := n.appliedImage.Load(); image != nil {
 		return image
 	}
 	n.mu.Lock()
@@ -106,7 +106,7 @@ func (n *node) Epoch() model.Epoch { return 0 }
 var errFull = errors.New("too many partitions for a test")
 
 func (n *node) Propose(_ context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {
-	nap(&n.slowLog)
+	sleepNanos(&n.slowLog)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	image := n.tracker.Image()
@@ -177,15 +177,15 @@ func (n *node) open(id model.Partition, t *metadata.Topic, cfg config.Topic) *pa
 	return p
 }
 
-func nap(d *atomic.Int64) {
+func sleepNanos(d *atomic.Int64) {
 	if d := d.Load(); d > 0 {
 		time.Sleep(time.Duration(d))
 	}
 }
 
 func (n *node) Partition(p model.Partition) (*partition.Partition, error) {
-	nap(&n.slow)
-	n.found.Add(1)
+	sleepNanos(&n.slow)
+	n.lookups.Add(1)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if x := n.parts[p]; x != nil {
@@ -334,8 +334,8 @@ func decode[R wire.Response](t testing.TB, frame []byte, version int16) R {
 	return resp
 }
 
-// ask sends a request and returns its response.
-func ask[R wire.Response](c *client, req wire.Request, version int16) R {
+// roundTrip sends a request and returns its response.
+func roundTrip[R wire.Response](c *client, req wire.Request, version int16) R {
 	c.t.Helper()
 	c.write(req, version)
 	f := c.frame()

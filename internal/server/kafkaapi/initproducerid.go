@@ -8,33 +8,33 @@ import (
 // initProducerID assigns a producer ID: directly for an idempotent producer, through the coordinator for a
 // transactional one.
 func (s *session) initProducerID(c *call, q *wire.InitProducerIDRequest) {
-	refused := func(e wire.ErrorCode) wire.Response {
+	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewInitProducerIDResponse()
 		r.ErrorCode, r.ProducerEpoch = int16(e), -1
 		return r
 	}
 	switch {
-	case q.TransactionalID != nil && !s.may(c, acl.Write, acl.TransactionalID, *q.TransactionalID):
-		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
-	case q.TransactionalID != nil && q.Enable2Pc && !s.may(c, acl.TwoPhaseCommit, acl.TransactionalID, *q.TransactionalID):
-		s.reply(c, refused(wire.TransactionalIDAuthorizationFailed))
-	case q.TransactionalID == nil && !s.mayWriteSomewhere(c):
-		s.reply(c, refused(wire.ClusterAuthorizationFailed))
+	case q.TransactionalID != nil && !s.authorize(c, acl.Write, acl.TransactionalID, *q.TransactionalID):
+		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
+	case q.TransactionalID != nil && q.Enable2Pc && !s.authorize(c, acl.TwoPhaseCommit, acl.TransactionalID, *q.TransactionalID):
+		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
+	case q.TransactionalID == nil && !s.authorizeProducerID(c):
+		s.reply(c, rejected(wire.ClusterAuthorizationFailed))
 	case (q.ProducerID == -1) != (q.ProducerEpoch == -1): // One without the other.
-		s.reply(c, refused(wire.InvalidRequest))
+		s.reply(c, rejected(wire.InvalidRequest))
 	case q.TransactionalID == nil:
-		s.reply(c, s.idempotentProducer(c, refused))
+		s.reply(c, s.idempotentProducer(c, rejected))
 	case *q.TransactionalID == "":
-		s.reply(c, refused(wire.InvalidRequest))
+		s.reply(c, rejected(wire.InvalidRequest))
 	default:
-		s.askTxn(c, *q.TransactionalID, txnQuestion(c, q), refused)
+		s.submitToTxn(c, *q.TransactionalID, txnInput(c, q), rejected)
 	}
 }
 
-func (s *session) idempotentProducer(c *call, refused func(wire.ErrorCode) wire.Response) wire.Response {
+func (s *session) idempotentProducer(c *call, rejected func(wire.ErrorCode) wire.Response) wire.Response {
 	id, err := s.newProducerID()
 	if err != nil {
-		return refused(wire.ErrorCode(s.codeOf(err, c)))
+		return rejected(wire.ErrorCode(s.codeOf(err, c)))
 	}
 	r := wire.NewInitProducerIDResponse()
 	r.ProducerID, r.ProducerEpoch = int64(id), 0

@@ -19,13 +19,13 @@ import (
 // would be lost or never acknowledged. It still serves committed records, which remain committed, and sends
 // consumers that have read them all to look for another leader.
 
-// copiers tracks when each follower last fetched from this node.
-type copiers struct {
+// followerActivity tracks when each follower last fetched from this node.
+type followerActivity struct {
 	last sync.Map // Of model.NodeID: *atomic.Int64, nanoseconds since 1970.
 }
 
-// heard records a fetch from a follower, if it is a registered broker.
-func (c *copiers) heard(f isr.Follower, image *metadata.Image, now time.Time) {
+// recordFetch records a fetch from a follower, if it is a registered broker.
+func (c *followerActivity) recordFetch(f isr.Follower, image *metadata.Image, now time.Time) {
 	if f.ID == model.NoNode {
 		return
 	}
@@ -39,14 +39,14 @@ func (c *copiers) heard(f isr.Follower, image *metadata.Image, now time.Time) {
 	at.(*atomic.Int64).Store(now.UnixNano())
 }
 
-// since reports whether a follower has fetched since t.
-func (c *copiers) since(id model.NodeID, t time.Time) bool {
+// fetchedSince reports whether a follower has fetched since t.
+func (c *followerActivity) fetchedSince(id model.NodeID, t time.Time) bool {
 	at, ok := c.last.Load(id)
 	return ok && at.(*atomic.Int64).Load() >= t.UnixNano()
 }
 
-// isSevered reports whether no controller has acknowledged this node for a session timeout.
-func (a *API) isSevered() bool { return a.opts.Severed != nil && a.opts.Severed() }
+// isIsolated reports whether no controller has acknowledged this node for a session timeout.
+func (a *API) isIsolated() bool { return a.opts.Isolated != nil && a.opts.Isolated() }
 
 // mayBeLedElsewhere reports whether a partition may have a new leader that an isolated node would not know of.
 func (a *API) mayBeLedElsewhere(p *metadata.Partition) bool {
@@ -58,7 +58,7 @@ func (a *API) lacksFollower(p *metadata.Partition, silence time.Duration) bool {
 	since := a.opts.Now().Add(-silence)
 	for _, members := range [][]model.NodeID{p.ISR, p.ELR} {
 		for _, id := range members {
-			if id != a.opts.Self && !a.copiers.since(id, since) {
+			if id != a.opts.Self && !a.followers.fetchedSince(id, since) {
 				return true
 			}
 		}
@@ -66,62 +66,62 @@ func (a *API) lacksFollower(p *metadata.Partition, silence time.Duration) bool {
 	return false
 }
 
-// doubting is a Coordinator that rejects requests for shards that may have another leader. With stale state it
+// leaseGuard is a Coordinator that rejects requests for shards that may have another leader. With stale state it
 // could fatally fence a producer that continued on the new coordinator, or rewind a consumer to old committed
 // offsets.
-type doubting struct {
+type leaseGuard struct {
 	Coordinator
 	api   *API
 	topic string // The coordinator's internal topic.
 }
 
 // Submit implements [Coordinator].
-func (d doubting) Submit(shard int32, in any, done coordinator.Done) error {
-	if d.doubts(shard) {
+func (d leaseGuard) Submit(shard int32, in any, done coordinator.Done) error {
+	if d.mayBeLedElsewhere(shard) {
 		return coordinator.ErrNotCoordinator
 	}
-	if d.api.isSevered() && asksOffsets(in) {
-		done = d.confirming(shard, done)
+	if d.api.isIsolated() && isOffsetFetch(in) {
+		done = d.confirmLeadership(shard, done)
 	}
 	return d.Coordinator.Submit(shard, in, done)
 }
 
-// doubts reports whether a shard may be led elsewhere.
-func (d doubting) doubts(shard int32) bool {
-	if !d.api.isSevered() {
+// mayBeLedElsewhere reports whether a shard may be led elsewhere.
+func (d leaseGuard) mayBeLedElsewhere(shard int32) bool {
+	if !d.api.isIsolated() {
 		return false
 	}
 	t := d.api.opts.Metadata.Image().Topic(d.topic)
-	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.lacksFollower(t.Partitions[shard], d.patience())
+	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.lacksFollower(t.Partitions[shard], d.followerTimeout())
 }
 
-// patience is how long a follower may be silent: two fetch waits, but at least a second. It is shorter than the
+// followerTimeout is how long a follower may be silent: two fetch waits, but at least a second. It is shorter than the
 // limit for records, because followers keep fetching until there is a new leader, and any response after that is
 // wrong.
-func (d doubting) patience() time.Duration {
+func (d leaseGuard) followerTimeout() time.Duration {
 	c := &d.api.opts.Config.Cluster
 	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
 }
 
-// confirming delays a response until the followers have fetched again, which proves that none had another leader
+// confirmLeadership delays a response until the followers have fetched again, which proves that none had another leader
 // when it was built. Writes do not need this, because they wait for the followers anyway.
-func (d doubting) confirming(shard int32, done coordinator.Done) coordinator.Done {
-	return func(answer any, err error) {
+func (d leaseGuard) confirmLeadership(shard int32, done coordinator.Done) coordinator.Done {
+	return func(resp any, err error) {
 		if err != nil {
 			done(nil, err)
 			return
 		}
-		time.AfterFunc(d.api.opts.Config.Cluster.Fetch.Wait+d.patience(), func() {
-			if !d.api.isSevered() || d.doubts(shard) { // A node that has reconnected may have learned of another leader.
+		time.AfterFunc(d.api.opts.Config.Cluster.Fetch.Wait+d.followerTimeout(), func() {
+			if !d.api.isIsolated() || d.mayBeLedElsewhere(shard) { // A node that has reconnected may have learned of another leader.
 				done(nil, coordinator.ErrNotCoordinator)
 				return
 			}
-			done(answer, nil)
+			done(resp, nil)
 		})
 	}
 }
 
-func asksOffsets(in any) bool {
+func isOffsetFetch(in any) bool {
 	q, ok := in.(group.Request)
 	return ok && q.Body.Key() == wire.OffsetFetchKey
 }

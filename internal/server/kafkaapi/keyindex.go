@@ -1,30 +1,30 @@
 package kafkaapi
 
-// places numbers the distinct keys of a request, to merge duplicates. It searches a few keys linearly, so that
+// keyIndex numbers the distinct keys of a request, to merge duplicates. It searches a few keys linearly, so that
 // typical requests need no map, and hashes many, so that a hostile request cannot take quadratic time.
-type places[K comparable] struct {
+type keyIndex[K comparable] struct {
 	few  []K
 	many map[K]int
 	n    int
 }
 
-// fewPlaces is about where a map becomes faster than looking at all.
-const fewPlaces = 16
+// maxLinearKeys is about where a map becomes faster than looking at all.
+const maxLinearKeys = 16
 
 // at returns the index of k in order of first appearance, and whether k is new.
-func (p *places[K]) at(k K) (place int, isNew bool) {
+func (p *keyIndex[K]) at(k K) (place int, isNew bool) {
 	if p.many == nil {
 		for i := range p.few {
 			if p.few[i] == k {
 				return i, false
 			}
 		}
-		if len(p.few) < fewPlaces {
+		if len(p.few) < maxLinearKeys {
 			p.few = append(p.few, k)
 			p.n++
 			return p.n - 1, true
 		}
-		p.many = make(map[K]int, 4*fewPlaces)
+		p.many = make(map[K]int, 4*maxLinearKeys)
 		for i, k := range p.few {
 			p.many[k] = i
 		}
@@ -38,7 +38,7 @@ func (p *places[K]) at(k K) (place int, isNew bool) {
 }
 
 // reset forgets all keys: they may alias a frame.
-func (p *places[K]) reset() {
+func (p *keyIndex[K]) reset() {
 	clear(p.few)
 	p.few, p.many, p.n = p.few[:0], nil, 0
 }

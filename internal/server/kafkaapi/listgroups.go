@@ -6,12 +6,12 @@ import (
 
 // listGroups queries all shards. If one is loading, the response has an error and the groups of the others.
 func (s *session) listGroups(c *call, q *wire.ListGroupsRequest) {
-	var parts []part
+	var parts []shardPart
 	for _, shard := range s.opts.Groups.Shards() {
-		parts = append(parts, part{shard: shard, in: s.groupQuestion(c, q)})
+		parts = append(parts, shardPart{shard: shard, in: s.groupInput(c, q)})
 	}
-	r, sees := wire.NewListGroupsResponse(), s.groupLooker(c)
-	s.gather(c, parts, func(_ part, got any, e wire.ErrorCode) {
+	r, sees := wire.NewListGroupsResponse(), s.groupFilter(c)
+	s.gather(c, parts, func(_ shardPart, got any, e wire.ErrorCode) {
 		if e == wire.NotCoordinator {
 			return // It has moved: another broker lists its groups.
 		}

@@ -39,27 +39,27 @@ func (s *session) replicaOf(t *metadata.Topic, index int32) (*partition.Partitio
 func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response {
 	r := wire.NewListOffsetsResponse()
 	image := s.opts.Metadata.Image()
-	late := s.awaitCommitted(s.endsAsked(c, image, q), leastCommitWait)
-	var topics places[string]
-	mentions := mentionsOf(&topics, q)
-	answers := make([]int, topics.n) // By topic: its index in the response plus one.
+	late := s.awaitCommitted(s.uncommittedLookups(c, image, q), minCommitWait)
+	var topics keyIndex[string]
+	refs := countPartitionRefs(&topics, q)
+	responses := make([]int, topics.n) // By topic: its index in the response plus one.
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		at, _ := topics.at(t.Name)
 		topic := image.Topic(t.Name)
-		denied := !s.mayTopic(c, acl.Describe, t.Name)
+		denied := !s.authorizeTopic(c, acl.Describe, t.Name)
 		for j := range t.Partitions {
 			in := &t.Partitions[j]
-			n := mentions[mention{int32(at), in.PartitionIndex}]
-			if n == answered {
+			n := refs[partitionRef{int32(at), in.PartitionIndex}]
+			if n == alreadyAnswered {
 				continue
 			}
-			mentions[mention{int32(at), in.PartitionIndex}] = answered
-			if answers[at] == 0 {
+			refs[partitionRef{int32(at), in.PartitionIndex}] = alreadyAnswered
+			if responses[at] == 0 {
 				wire.Extend(&r.Topics).Name = t.Name
-				answers[at] = len(r.Topics)
+				responses[at] = len(r.Topics)
 			}
-			y := wire.Extend(&r.Topics[answers[at]-1].Partitions)
+			y := wire.Extend(&r.Topics[responses[at]-1].Partitions)
 			y.PartitionIndex = in.PartitionIndex
 			var err error = wire.InvalidRequest
 			switch {
@@ -74,14 +74,14 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response
 	return r
 }
 
-// endsAsked lists the partitions whose result depends on records that are not committed yet.
-func (s *session) endsAsked(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
+// uncommittedLookups lists the partitions whose result depends on records that are not committed yet.
+func (s *session) uncommittedLookups(c *call, image *metadata.Image, q *wire.ListOffsetsRequest) (all []uncommitted) {
 	if q.ReplicaID != consumerReplica {
 		return nil
 	}
 	for i := range q.Topics {
 		topic := image.Topic(q.Topics[i].Name)
-		if !s.sees(c, acl.Topic, q.Topics[i].Name) {
+		if !s.isVisible(c, acl.Topic, q.Topics[i].Name) {
 			continue
 		}
 		for _, p := range q.Topics[i].Partitions {
@@ -89,7 +89,7 @@ func (s *session) endsAsked(c *call, image *metadata.Image, q *wire.ListOffsetsR
 				continue
 			}
 			if replica, err := s.replicaOf(topic, p.PartitionIndex); err == nil {
-				all = addUncommitted(all, replica, everything)
+				all = addUncommitted(all, replica, logEnd)
 			}
 		}
 	}
@@ -100,24 +100,24 @@ func dependsOnEnd(timestamp int64) bool {
 	return timestamp >= 0 || timestamp == latestOffset || timestamp == maxTimestampOffset
 }
 
-// mention identifies a partition of a request by its topic's index and its number.
-type mention struct{ topic, index int32 }
+// partitionRef identifies a partition of a request by its topic's index and its number.
+type partitionRef struct{ topic, index int32 }
 
-// answered replaces the count of a partition that is already in the response.
-const answered = -1
+// alreadyAnswered replaces the count of a partition that is already in the response.
+const alreadyAnswered = -1
 
-// mentionsOf counts how often each partition is asked for. A request may name
+// countPartitionRefs counts how often each partition is asked for. A request may name
 // 100,000 of them, so a key is eight bytes.
-func mentionsOf(topics *places[string], q *wire.ListOffsetsRequest) map[mention]int32 {
+func countPartitionRefs(topics *keyIndex[string], q *wire.ListOffsetsRequest) map[partitionRef]int32 {
 	total := 0
 	for i := range q.Topics {
 		total += len(q.Topics[i].Partitions)
 	}
-	counts := make(map[mention]int32, total)
+	counts := make(map[partitionRef]int32, total)
 	for i := range q.Topics {
 		at, _ := topics.at(q.Topics[i].Name)
 		for j := range q.Topics[i].Partitions {
-			counts[mention{int32(at), q.Topics[i].Partitions[j].PartitionIndex}]++
+			counts[partitionRef{int32(at), q.Topics[i].Partitions[j].PartitionIndex}]++
 		}
 	}
 	return counts
@@ -194,22 +194,22 @@ func timestampAllowed(t int64, version int16) bool {
 	return t >= earliestPendingOffset
 }
 
-// found is the result of a ListOffsets lookup.
-type found struct {
+// offsetResult is the result of a ListOffsets lookup.
+type offsetResult struct {
 	offset    model.Offset
 	timestamp int64
 	epoch     model.Epoch
 }
 
 // findOffset looks up an offset, considering only records below readable.
-func findOffset(p *partition.Partition, s partition.State, timestamp int64, readable model.Offset) (found, error) {
-	nothing := found{model.NoOffset, -1, model.NoEpoch}
+func findOffset(p *partition.Partition, s partition.State, timestamp int64, readable model.Offset) (offsetResult, error) {
+	nothing := offsetResult{model.NoOffset, -1, model.NoEpoch}
 	switch timestamp {
 	case latestOffset:
-		return found{readable, -1, s.Epoch}, nil
+		return offsetResult{readable, -1, s.Epoch}, nil
 	case earliestOffset, earliestLocalOffset:
 		epoch, err := p.EpochAt(s.Start)
-		return found{s.Start, -1, epoch}, err
+		return offsetResult{s.Start, -1, epoch}, err
 	case latestTieredOffset, earliestPendingOffset: // There is no remote storage.
 		return nothing, nil
 	}
@@ -222,5 +222,5 @@ func findOffset(p *partition.Partition, s partition.State, timestamp int64, read
 	if err != nil || at.Offset == model.NoOffset || at.Offset >= readable {
 		return nothing, err
 	}
-	return found{at.Offset, at.Timestamp, at.Epoch}, nil
+	return offsetResult{at.Offset, at.Timestamp, at.Epoch}, nil
 }

@@ -10,7 +10,7 @@ import (
 // IDs would block a shard.
 func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
 	// An empty state machine validates the filters.
-	whole := txn.New(txn.Options{}).Handle(s.opts.Now(), 1, txnQuestion(c, q)).Replies[0].Response.(*wire.ListTransactionsResponse)
+	whole := txn.New(txn.Options{}).Handle(s.opts.Now(), 1, txnInput(c, q)).Replies[0].Response.(*wire.ListTransactionsResponse)
 	matches, err := txn.Matcher(q)
 	if whole.ErrorCode != 0 || err != nil {
 		s.reply(c, whole)
@@ -19,11 +19,11 @@ func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
 	of := *c
 	all := *q
 	all.TransactionalIDPattern = nil
-	var questions []question
+	var inputs []shardInput
 	for _, shard := range s.opts.Transactions.Shards() {
-		questions = append(questions, question{shard, txnQuestion(c, &all)})
+		inputs = append(inputs, shardInput{shard, txnInput(c, &all)})
 	}
-	s.askAll(c, s.opts.Transactions, questions, func(got []any, errs []error) wire.Response {
+	s.submitAll(c, s.opts.Transactions, inputs, func(got []any, errs []error) wire.Response {
 		for i := range got {
 			if errs[i] != nil {
 				whole.ErrorCode = int16(code(errs[i]))
@@ -31,7 +31,7 @@ func (s *session) listTransactions(c *call, q *wire.ListTransactionsRequest) {
 				return whole
 			}
 			for _, x := range got[i].(*wire.ListTransactionsResponse).TransactionStates {
-				if matches(x.TransactionalID) && s.sees(&of, acl.TransactionalID, x.TransactionalID) {
+				if matches(x.TransactionalID) && s.isVisible(&of, acl.TransactionalID, x.TransactionalID) {
 					whole.TransactionStates = append(whole.TransactionStates, x)
 				}
 			}

@@ -12,8 +12,8 @@ import (
 
 // metadata returns the brokers and topics.
 func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
-	if refused := refuseMetadata(c.Version, q); refused != wire.None {
-		return metadataRefused(q, refused)
+	if rejected := validateMetadataRequest(c.Version, q); rejected != wire.None {
+		return metadataError(q, rejected)
 	}
 	r := wire.NewMetadataResponse()
 	all := q.Topics == nil || c.Version == 0 && len(q.Topics) == 0
@@ -29,14 +29,14 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 		}
 	}
 	r.ClusterID = &s.opts.ClusterID
-	r.ControllerID = s.forwarder(image)
+	r.ControllerID = s.reportedControllerID(image)
 	if q.IncludeClusterAuthorizedOperations {
-		r.ClusterAuthorizedOperations = s.clusterRights(c)
+		r.ClusterAuthorizedOperations = s.clusterOperations(c)
 	}
 	switch {
 	case all:
 		image.Topics("", func(t *metadata.Topic) bool {
-			if s.sees(c, acl.Topic, t.Name) {
+			if s.isVisible(c, acl.Topic, t.Name) {
 				s.topicMetadata(r, c, q, t)
 			}
 			return true
@@ -52,8 +52,8 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 // firstMetadataByID is the first version that may ask by id (KIP-516).
 const firstMetadataByID = 12
 
-// refuseMetadata returns the error with which Kafka rejects the whole request, if any.
-func refuseMetadata(version int16, q *wire.MetadataRequest) wire.ErrorCode {
+// validateMetadataRequest returns the error with which Kafka rejects the whole request, if any.
+func validateMetadataRequest(version int16, q *wire.MetadataRequest) wire.ErrorCode {
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		switch {
@@ -66,8 +66,8 @@ func refuseMetadata(version int16, q *wire.MetadataRequest) wire.ErrorCode {
 	return wire.None
 }
 
-// metadataRefused builds the response to a request that is rejected as a whole.
-func metadataRefused(q *wire.MetadataRequest, e wire.ErrorCode) wire.Response {
+// metadataError builds the response to a request that is rejected as a whole.
+func metadataError(q *wire.MetadataRequest, e wire.ErrorCode) wire.Response {
 	r := wire.NewMetadataResponse()
 	r.ErrorCode = int16(e)
 	for i := range q.Topics {
@@ -82,7 +82,7 @@ func metadataRefused(q *wire.MetadataRequest, e wire.ErrorCode) wire.Response {
 
 // topicsByID handles a request with topic IDs. Any names in it are ignored.
 func (s *session) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
-	var seen places[model.TopicID]
+	var seen keyIndex[model.TopicID]
 	for i := range q.Topics {
 		id := q.Topics[i].TopicID
 		if id.IsZero() {
@@ -92,7 +92,7 @@ func (s *session) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c 
 			continue
 		}
 		t, e := image.TopicByID(id), wire.UnknownTopicID
-		if t != nil && s.mayTopic(c, acl.Describe, t.Name) {
+		if t != nil && s.authorizeTopic(c, acl.Describe, t.Name) {
 			s.topicMetadata(r, c, q, t)
 			continue
 		}
@@ -105,13 +105,13 @@ func (s *session) topicsByID(image *metadata.Image, r *wire.MetadataResponse, c 
 }
 
 func (s *session) topicsByName(image *metadata.Image, r *wire.MetadataResponse, c *call, q *wire.MetadataRequest) {
-	var seen places[string]
+	var seen keyIndex[string]
 	for i := range q.Topics {
 		name := q.Topics[i].Name
 		if _, isNew := seen.at(*name); !isNew {
 			continue
 		}
-		if !s.mayTopic(c, acl.Describe, *name) {
+		if !s.authorizeTopic(c, acl.Describe, *name) {
 			x := wire.Extend(&r.Topics)
 			x.ErrorCode, x.Name = int16(wire.TopicAuthorizationFailed), name
 			continue
@@ -123,14 +123,14 @@ func (s *session) topicsByName(image *metadata.Image, r *wire.MetadataResponse, 
 		x := wire.Extend(&r.Topics)
 		x.ErrorCode, x.Name = int16(wire.UnknownTopicOrPartition), name
 		switch {
-		case s.createsTopics(c, q) && !s.mayCreate(c, *name):
+		case s.createsTopics(c, q) && !s.authorizeCreate(c, *name):
 			x.ErrorCode = int16(wire.TopicAuthorizationFailed)
 			continue
 		case controller.CheckName(*name) != nil:
 			x.ErrorCode = int16(wire.InvalidTopicException)
 		}
 		if q.IncludeTopicAuthorizedOperations {
-			x.TopicAuthorizedOperations = s.rights(c, acl.Topic, *name)
+			x.TopicAuthorizedOperations = s.authorizedOperations(c, acl.Topic, *name)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func (s *session) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.Metad
 	x := wire.Extend(&r.Topics)
 	x.Name, x.TopicID, x.IsInternal = &t.Name, t.ID, controller.IsInternalTopic(t.Name)
 	if q.IncludeTopicAuthorizedOperations {
-		x.TopicAuthorizedOperations = s.rights(c, acl.Topic, t.Name)
+		x.TopicAuthorizedOperations = s.authorizedOperations(c, acl.Topic, t.Name)
 	}
 	for i, p := range t.Partitions {
 		y := wire.Extend(&x.Partitions)

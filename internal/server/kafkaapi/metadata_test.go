@@ -15,7 +15,7 @@ func TestMetadataMergesDuplicates(t *testing.T) {
 		t.Helper()
 		req := wire.NewMetadataRequest()
 		req.Topics = q
-		if r := ask[*wire.MetadataResponse](c, req, 12); len(r.Topics) != 1 || r.Topics[0].ErrorCode != 0 || *r.Topics[0].Name != "t" {
+		if r := roundTrip[*wire.MetadataResponse](c, req, 12); len(r.Topics) != 1 || r.Topics[0].ErrorCode != 0 || *r.Topics[0].Name != "t" {
 			t.Errorf("%+v", r.Topics)
 		}
 	}

@@ -31,7 +31,7 @@ func (s *session) authorizesAsNode(a *config.Authorizer) bool {
 		return false
 	case s.hasOwnPrincipal(), dedicated && loaded:
 		return true
-	case s.login != nil || allows(s.opts.Cluster.CertificatePrincipal(s.listener), false):
+	case s.sasl != nil || allows(s.opts.Cluster.CertificatePrincipal(s.listener), false):
 		return false // Nodes can be told from clients here, and this is a client.
 	}
 	// Nodes themselves get in only because the authorizer is open.
@@ -45,7 +45,7 @@ func (s *session) isNodeByAddress(isWay bool) bool {
 	case s.isOnDedicatedListener():
 		return true
 	case !s.restrictsAccess():
-		return (isWay || s.nodeDoor.Plain()) && IsNode(c, s.conn, s.listener)
+		return (isWay || s.interBrokerListener.Plain()) && IsNode(c, s.conn, s.listener)
 	}
 	return isWay && (s.hasOwnPrincipal() ||
 		IsNode(c, s.conn, s.listener) && SharesListenerWithNodes(s.opts.Config, s.opts.Cluster.LocalImage(), s.opts.Self))
@@ -81,7 +81,7 @@ func (s *session) isForControllersOnly(k wire.Key) bool {
 		return false
 	case k == wire.EnvelopeKey, k == wire.BrokerHeartbeatKey: // Brokers also query each other with these.
 		return false
-	case !s.restrictsAccess() || s.opts.Trust.IsNodeCertificate(s.member) || s.hasOwnPrincipal():
+	case !s.restrictsAccess() || s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert) || s.hasOwnPrincipal():
 		return false
 	case c.Authorizer == nil:
 		return true
@@ -92,8 +92,8 @@ func (s *session) isForControllersOnly(k wire.Key) bool {
 
 // hasOwnPrincipal reports whether the client has authenticated as the principal that this node uses on this listener.
 func (s *session) hasOwnPrincipal() bool {
-	if s.login != nil {
-		return s.own.Is(s.user)
+	if s.sasl != nil {
+		return s.interBrokerUser.Is(s.user)
 	}
 	return s.user != anonymous && s.user == s.opts.Cluster.CertificatePrincipal(s.listener)
 }
@@ -122,7 +122,7 @@ func isSentByNodes(k wire.Key, resource string) bool {
 	switch k {
 	case wire.ListOffsetsKey, wire.DescribeQuorumKey, wire.AddRaftVoterKey:
 		return true
-	case wire.FindCoordinatorKey: // See makeStateTopic.
+	case wire.FindCoordinatorKey: // See createStateTopic.
 		return resource == ""
 	case wire.CreateTopicsKey:
 		return controller.IsInternalTopic(resource)

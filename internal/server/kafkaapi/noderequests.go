@@ -26,11 +26,11 @@ func (s *session) isPeer() bool {
 	switch {
 	case s.opts.Cluster == nil:
 		return false
-	case s.opts.Trust.IsNodeCertificate(s.member):
+	case s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert):
 		return true
-	case s.opts.Trust.Step() == clustertls.RejectPlain:
+	case s.opts.ClusterTLS.Step() == clustertls.RejectPlain:
 		return false
-	case s.login != nil && (s.own == nil || !s.login.known || s.byToken):
+	case s.sasl != nil && (s.interBrokerUser == nil || !s.sasl.authenticated || s.byToken):
 		return false
 	}
 	c := &s.opts.Config.Cluster
@@ -38,8 +38,8 @@ func (s *session) isPeer() bool {
 	if a := s.opts.Config.Authorizer; a != nil {
 		return isWay && s.authorizesAsNode(a)
 	}
-	if s.login != nil {
-		return s.isOnDedicatedListener() || s.own.Is(s.user)
+	if s.sasl != nil {
+		return s.isOnDedicatedListener() || s.interBrokerUser.Is(s.user)
 	}
 	return s.isNodeByAddress(isWay)
 }
@@ -49,14 +49,14 @@ func (s *session) claimsNode() bool {
 	return s.software.name == peers.SoftwareName || s.opts.Config.Cluster.IsForNodes(s.listener)
 }
 
-var errShutOut = errors.New("api: the cluster is secured, and its nodes have the cluster.key")
+var errClusterKeyRequired = errors.New("api: the cluster is secured, and its nodes have the cluster.key")
 
-// isShutOut reports whether the cluster requires its key, and a client without it identifies itself as a node or
+// lacksClusterKey reports whether the cluster requires its key, and a client without it identifies itself as a node or
 // uses the nodes' own listener. Other listeners configured for nodes are exempt, because clients may share them and
 // nodes do not use them.
-func (s *session) isShutOut() bool {
-	return s.opts.Trust.Step() == clustertls.RejectPlain && !s.isPeer() &&
-		(s.software.name == peers.SoftwareName || s.listener == s.nodeDoor.Name && s.claimsNode())
+func (s *session) lacksClusterKey() bool {
+	return s.opts.ClusterTLS.Step() == clustertls.RejectPlain && !s.isPeer() &&
+		(s.software.name == peers.SoftwareName || s.listener == s.interBrokerListener.Name && s.claimsNode())
 }
 
 // isLocal reports whether two ends of a connection are on one machine.
@@ -72,17 +72,17 @@ func isLocal(remote, local net.Addr) bool {
 // isAdvertised reports whether ApiVersions lists an API on this connection. Node APIs would confuse clients. A node
 // sees them before it authenticates.
 func (s *session) isAdvertised(op *operation) bool {
-	if s.isShutOut() {
+	if s.lacksClusterKey() {
 		return op.key == wire.ApiVersionsKey
 	}
-	return !op.nodes || s.claimsNode() && (s.own != nil || s.isPeer() && !s.isForControllersOnly(op.key))
+	return !op.nodesOnly || s.claimsNode() && (s.interBrokerUser != nil || s.isPeer() && !s.isForControllersOnly(op.key))
 }
 
 // isNode reports whether the peer is a Barnabas node.
 func (s *session) isNode() bool { return s.software.name == peers.SoftwareName && s.isPeer() }
 
-// ofNode combines two handlers: one for Barnabas nodes and one for clients.
-func ofNode(node, client func(*session, *call)) func(*session, *call) {
+// nodeOrClient combines two handlers: one for Barnabas nodes and one for clients.
+func nodeOrClient(node, client func(*session, *call)) func(*session, *call) {
 	return func(s *session, c *call) {
 		if s.isNode() && c.envelope == nil { // An envelope carries a client's request.
 			node(s, c)
@@ -99,7 +99,7 @@ func (s *session) serveNodes(c *call) { s.serveNode(c, s.reader.Offset()) }
 // own goroutine.
 func (s *session) serveNode(c *call, at int) {
 	if s.isForControllersOnly(c.Key) {
-		s.malformed(c.a, c.RequestHeader, errForControllersOnly)
+		s.malformed(c.response, c.RequestHeader, errForControllersOnly)
 		return
 	}
 	api, _ := wire.LookupAPI(c.Key)
@@ -107,12 +107,12 @@ func (s *session) serveNode(c *call, at int) {
 	var r wire.Reader
 	r.Reset(bytes.Clone(s.frame[at:]))
 	if err := q.ReadFrom(&r, c.Version); err != nil {
-		s.malformed(c.a, c.RequestHeader, err)
+		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	c.free = true
-	p := s.coordinated(c)
-	s.serving.Go(func() { p.give(s.opts.Cluster.Serve(s.ctx, q)) })
+	c.quotaExempt = true
+	p := s.newCoordinatorCall(c)
+	s.serving.Go(func() { p.complete(s.opts.Cluster.Serve(s.ctx, q)) })
 	p.park()
 }
 

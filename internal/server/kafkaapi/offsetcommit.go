@@ -7,7 +7,7 @@ import (
 )
 
 func (s *session) offsetCommit(c *call, q *wire.OffsetCommitRequest) {
-	refused := func(topics []wire.OffsetCommitRequestTopic, e wire.ErrorCode) *wire.OffsetCommitResponse {
+	rejected := func(topics []wire.OffsetCommitRequestTopic, e wire.ErrorCode) *wire.OffsetCommitResponse {
 		r := wire.NewOffsetCommitResponse()
 		for i := range topics {
 			x := wire.Extend(&r.Topics)
@@ -19,13 +19,13 @@ func (s *session) offsetCommit(c *call, q *wire.OffsetCommitRequest) {
 		}
 		return r
 	}
-	if !s.may(c, acl.Read, acl.Group, q.GroupID) {
-		s.reply(c, refused(q.Topics, wire.GroupAuthorizationFailed))
+	if !s.authorize(c, acl.Read, acl.Group, q.GroupID) {
+		s.reply(c, rejected(q.Topics, wire.GroupAuthorizationFailed))
 		return
 	}
-	allowed, denied := divide(s, c, acl.Read, q.Topics, func(t *wire.OffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
+	allowed, denied := splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.OffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
 	if len(denied) > 0 {
-		none := refused(denied, wire.TopicAuthorizationFailed)
+		none := rejected(denied, wire.TopicAuthorizationFailed)
 		if len(allowed) == 0 {
 			s.reply(c, none)
 			return
@@ -36,5 +36,5 @@ func (s *session) offsetCommit(c *call, q *wire.OffsetCommitRequest) {
 		}
 	}
 	q.Topics = allowed
-	s.askGroup(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response { return refused(q.Topics, e) })
+	s.submitToGroup(c, q.GroupID, q, func(e wire.ErrorCode) wire.Response { return rejected(q.Topics, e) })
 }

@@ -7,16 +7,16 @@ import (
 )
 
 func (s *session) offsetDelete(c *call, q *wire.OffsetDeleteRequest) {
-	refused := func(e wire.ErrorCode) wire.Response {
+	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewOffsetDeleteResponse()
 		r.ErrorCode = int16(e)
 		return r
 	}
-	if !s.may(c, acl.Delete, acl.Group, q.GroupID) {
-		s.reply(c, refused(wire.GroupAuthorizationFailed))
+	if !s.authorize(c, acl.Delete, acl.Group, q.GroupID) {
+		s.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
-	allowed, denied := divide(s, c, acl.Read, q.Topics, func(t *wire.OffsetDeleteRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
+	allowed, denied := splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.OffsetDeleteRequestTopic) (string, model.TopicID) { return t.Name, model.TopicID{} })
 	if q.Topics = allowed; len(denied) > 0 {
 		c.amend = func(r wire.Response) {
 			of := r.(*wire.OffsetDeleteResponse)
@@ -33,5 +33,5 @@ func (s *session) offsetDelete(c *call, q *wire.OffsetDeleteRequest) {
 			}
 		}
 	}
-	s.askGroup(c, q.GroupID, q, refused)
+	s.submitToGroup(c, q.GroupID, q, rejected)
 }

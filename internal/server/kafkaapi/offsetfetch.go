@@ -15,13 +15,13 @@ func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
 		s.offsetFetches(c, q)
 		return
 	}
-	var seen places[offsetPlace]
+	var seen keyIndex[offsetKey]
 	for i := range q.Topics {
 		t := &q.Topics[i]
-		t.PartitionIndexes = onceEach(&seen, offsetPlace{topic: t.Name}, t.PartitionIndexes)
+		t.PartitionIndexes = dedupePartitions(&seen, offsetKey{topic: t.Name}, t.PartitionIndexes)
 	}
 	version := c.Version // The call is reused before the shard responds.
-	refused := func(e wire.ErrorCode) wire.Response {
+	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewOffsetFetchResponse()
 		r.ErrorCode = int16(e)
 		if version >= 2 {
@@ -37,24 +37,24 @@ func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
 		}
 		return r
 	}
-	if !s.may(c, acl.Describe, acl.Group, q.GroupID) {
-		s.reply(c, refused(wire.GroupAuthorizationFailed))
+	if !s.authorize(c, acl.Describe, acl.Group, q.GroupID) {
+		s.reply(c, rejected(wire.GroupAuthorizationFailed))
 		return
 	}
 	s.hideOffsets(c, q)
-	s.askGroup(c, q.GroupID, q, refused)
+	s.submitToGroup(c, q.GroupID, q, rejected)
 }
 
-// offsetPlace is a partition of which an offset is wanted.
-type offsetPlace struct {
+// offsetKey is a partition of which an offset is wanted.
+type offsetKey struct {
 	topic string
 	id    wire.UUID
 	index int32
 }
 
-// onceEach drops duplicate partitions of a topic. Otherwise each four-byte repeat would return the partition's
+// dedupePartitions drops duplicate partitions of a topic. Otherwise each four-byte repeat would return the partition's
 // whole offset metadata again.
-func onceEach(seen *places[offsetPlace], of offsetPlace, partitions []int32) []int32 {
+func dedupePartitions(seen *keyIndex[offsetKey], of offsetKey, partitions []int32) []int32 {
 	return slices.DeleteFunc(partitions, func(index int32) bool {
 		of.index = index
 		_, isNew := seen.at(of)
@@ -62,18 +62,18 @@ func onceEach(seen *places[offsetPlace], of offsetPlace, partitions []int32) []i
 	})
 }
 
-// oneEach removes duplicate groups and partitions from a request.
-func oneEach(groups []wire.OffsetFetchRequestGroup) []wire.OffsetFetchRequestGroup {
-	var seen places[string]
+// dedupeGroups removes duplicate groups and partitions from a request.
+func dedupeGroups(groups []wire.OffsetFetchRequestGroup) []wire.OffsetFetchRequestGroup {
+	var seen keyIndex[string]
 	groups = slices.DeleteFunc(groups, func(g wire.OffsetFetchRequestGroup) bool {
 		_, isNew := seen.at(g.GroupID)
 		return !isNew
 	})
 	for i := range groups {
-		var seen places[offsetPlace]
+		var seen keyIndex[offsetKey]
 		for j := range groups[i].Topics {
 			t := &groups[i].Topics[j]
-			t.PartitionIndexes = onceEach(&seen, offsetPlace{topic: t.Name, id: t.TopicID}, t.PartitionIndexes)
+			t.PartitionIndexes = dedupePartitions(&seen, offsetKey{topic: t.Name, id: t.TopicID}, t.PartitionIndexes)
 		}
 	}
 	return groups
@@ -81,7 +81,7 @@ func oneEach(groups []wire.OffsetFetchRequestGroup) []wire.OffsetFetchRequestGro
 
 // offsetFetches asks the shard of each group.
 func (s *session) offsetFetches(c *call, q *wire.OffsetFetchRequest) {
-	q.Groups = oneEach(q.Groups)
+	q.Groups = dedupeGroups(q.Groups)
 	r := wire.NewOffsetFetchResponse()
 	for i := range q.Groups {
 		x := wire.Extend(&r.Groups)
@@ -95,9 +95,9 @@ func (s *session) offsetFetches(c *call, q *wire.OffsetFetchRequest) {
 		for _, at := range parts[i].at {
 			one.Groups = append(one.Groups, q.Groups[at])
 		}
-		parts[i].in = s.groupQuestion(c, one)
+		parts[i].in = s.groupInput(c, one)
 	}
-	s.gather(c, parts, func(p part, got any, e wire.ErrorCode) {
+	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.at {
 			if r.Groups[at].ErrorCode = int16(e); e == wire.None {
 				r.Groups[at] = got.(*wire.OffsetFetchResponse).Groups[n]

@@ -19,7 +19,7 @@ func (s *session) offsetForLeaderEpoch(c *call, q *wire.OffsetForLeaderEpochRequ
 		x := wire.Extend(&r.Topics)
 		x.Topic = t.Topic
 		topic := image.Topic(t.Topic)
-		denied := !copies && !s.mayTopic(c, acl.Describe, t.Topic)
+		denied := !copies && !s.authorizeTopic(c, acl.Describe, t.Topic)
 		for j := range t.Partitions {
 			in := &t.Partitions[j]
 			y := wire.Extend(&x.Partitions)

@@ -23,35 +23,35 @@ func (s *session) serveProduce(c *call) {
 	x := &s.produce
 	defer x.reset()
 	if err := x.request.ReadFrom(&s.reader, c.Version); err != nil {
-		s.malformed(c.a, c.RequestHeader, err)
+		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
 	p := s.produces.get()
 	if p == nil {
-		p = &produceAnswer{session: s}
+		p = &produceOp{session: s}
 	}
 	s.chargeProduce(c)
 	p.begin(c, &x.request)
 	x.collect()
 	switch id := x.request.TransactionalID; {
 	case id == nil:
-	case x.transactional && !s.may(c, acl.Write, acl.TransactionalID, *id):
-		x.nameless = true
+	case x.transactional && !s.authorize(c, acl.Write, acl.TransactionalID, *id):
+		x.txnDenied = true
 	default:
 		x.verdicts = p.verify(c, x)
 	}
-	for i := range x.wanted {
-		p.partition(c, x, &x.wanted[i])
+	for i := range x.batches {
+		p.partition(c, x, &x.batches[i])
 	}
 	switch {
 	case p.acks == 0 && p.failed:
 		p.free()
 		s.stats.unanswered(c.Key)
-		c.a.Hangup() // With acks=0, this is the only way to signal an error.
+		c.response.Hangup() // With acks=0, this is the only way to signal an error.
 	case p.acks == 0:
 		p.free()
 		s.stats.unanswered(c.Key)
-		c.a.Skip()
+		c.response.Skip()
 	case len(p.waits) == 0:
 		p.send()
 	default:
@@ -62,19 +62,19 @@ func (s *session) serveProduce(c *call) {
 // produceScratch is a request while it is handled.
 type produceScratch struct {
 	request wire.ProduceRequest
-	wanted  []wantedBatch
-	topics  places[topicKey]
+	batches []requestedBatch
+	topics  keyIndex[topicKey]
 	found   []*metadata.Topic // Indexed like topics; nil for an unknown topic.
 	denied  []bool            // Indexed like topics.
-	parts   places[partKey]
+	parts   keyIndex[partKey]
 	// transactional means that some batch is transactional. txnDenied means that this is not allowed, because the
 	// transactional ID is missing or the client is not authorized for it.
-	transactional, nameless bool
-	verdicts                verdicts // Nil without a transaction.
+	transactional, txnDenied bool
+	verdicts                 verdicts // Nil without a transaction.
 }
 
-// wantedBatch is one partition of a request.
-type wantedBatch struct {
+// requestedBatch is one partition of a request.
+type requestedBatch struct {
 	topic *wire.ProduceRequestTopicProduceData
 	in    *wire.ProduceRequestPartitionProduceData
 }
@@ -91,12 +91,12 @@ func (x *produceScratch) collect() {
 		for j := range t.PartitionData {
 			in := &t.PartitionData[j]
 			if transactional(in.Records) {
-				x.transactional, x.nameless = true, x.request.TransactionalID == nil
+				x.transactional, x.txnDenied = true, x.request.TransactionalID == nil
 			}
 			if place, isNew := x.parts.at(partKey{t.Name, t.TopicID, in.Index}); isNew {
-				x.wanted = append(x.wanted, wantedBatch{t, in})
+				x.batches = append(x.batches, requestedBatch{t, in})
 			} else {
-				x.wanted[place].in = in
+				x.batches[place].in = in
 			}
 		}
 	}
@@ -110,7 +110,7 @@ func transactional(records []byte) bool {
 
 // reset clears the request and frees the memory of a large one.
 func (x *produceScratch) reset() {
-	if cap(x.wanted) > keptParts || cap(x.request.TopicData) > keptTopics {
+	if cap(x.batches) > maxReusedParts || cap(x.request.TopicData) > maxReusedTopics {
 		*x = produceScratch{}
 		return
 	}
@@ -120,26 +120,26 @@ func (x *produceScratch) reset() {
 		t.Name = ""
 	}
 	x.request.Reset()
-	clear(x.wanted)
-	x.wanted, x.transactional, x.nameless, x.verdicts = x.wanted[:0], false, false, nil
+	clear(x.batches)
+	x.batches, x.transactional, x.txnDenied, x.verdicts = x.batches[:0], false, false, nil
 	clear(x.found)
 	x.found, x.denied = x.found[:0], x.denied[:0]
 	x.topics.reset()
 	x.parts.reset()
 }
 
-// produceAnswer is a Produce response under construction.
-type produceAnswer struct {
-	session  *session
-	call     call
-	acks     int16
-	response wire.ProduceResponse
-	waits    []produceWait
-	count    int // Of partitions.
-	failed   bool
-	deadline time.Time // For other replicas.
-	last     time.Time // For this node's disk.
-	alarm    alarm
+// produceOp is a Produce response under construction.
+type produceOp struct {
+	session      *session
+	call         call
+	acks         int16
+	response     wire.ProduceResponse
+	waits        []produceWait
+	count        int // Of partitions.
+	failed       bool
+	deadline     time.Time // For other replicas.
+	diskDeadline time.Time // For this node's disk.
+	timer        deadlineTimer
 }
 
 // produceWait is a partition whose batch is not committed yet.
@@ -151,19 +151,19 @@ type produceWait struct {
 	index     int
 }
 
-func (p *produceAnswer) begin(c *call, q *wire.ProduceRequest) {
+func (p *produceOp) begin(c *call, q *wire.ProduceRequest) {
 	p.call, p.acks, p.failed = *c, q.Acks, false
-	p.call.client = p.session.named(c.client)
+	p.call.client = p.session.quotaClientID(c.client)
 	p.call.ClientID = nil // Both aliased the frame.
 	p.response.Reset()
 	p.waits, p.count = p.waits[:0], 0
 }
 
 // partition appends one batch. Names in the response must not alias the frame, because it may be parked.
-func (p *produceAnswer) partition(c *call, x *produceScratch, w *wantedBatch) {
+func (p *produceOp) partition(c *call, x *produceScratch, w *requestedBatch) {
 	at, isNew := x.topics.at(topicKey{w.topic.Name, w.topic.TopicID})
 	if isNew {
-		p.begins(c, x, w.topic)
+		p.beginTopic(c, x, w.topic)
 	}
 	t := x.found[at]
 	p.count++
@@ -171,7 +171,7 @@ func (p *produceAnswer) partition(c *call, x *produceScratch, w *wantedBatch) {
 	out.Index, out.LogStartOffset = w.in.Index, -1
 	var err error
 	switch {
-	case x.nameless:
+	case x.txnDenied:
 		err = wire.TransactionalIDAuthorizationFailed
 	case x.denied[at]:
 		err = wire.TopicAuthorizationFailed
@@ -183,34 +183,34 @@ func (p *produceAnswer) partition(c *call, x *produceScratch, w *wantedBatch) {
 		err = p.append(c, x, t, w.in, at, out)
 	}
 	if err != nil {
-		p.refuse(c, out, err)
+		p.reject(c, out, err)
 	}
 }
 
-// begins adds a topic to the response.
-func (p *produceAnswer) begins(c *call, x *produceScratch, asked *wire.ProduceRequestTopicProduceData) {
+// beginTopic adds a topic to the response.
+func (p *produceOp) beginTopic(c *call, x *produceScratch, requested *wire.ProduceRequestTopicProduceData) {
 	image := p.session.opts.Metadata.Image()
 	out := wire.Extend(&p.response.Responses)
-	out.TopicID = asked.TopicID
+	out.TopicID = requested.TopicID
 	var t *metadata.Topic
 	if c.Version >= produceByID {
-		t = image.TopicByID(asked.TopicID)
+		t = image.TopicByID(requested.TopicID)
 	} else {
-		t = image.Topic(asked.Name)
+		t = image.Topic(requested.Name)
 	}
 	if x.found = append(x.found, t); t != nil {
 		out.Name = t.Name
 	} else {
-		out.Name = strings.Clone(asked.Name)
+		out.Name = strings.Clone(requested.Name)
 	}
-	x.denied = append(x.denied, (t != nil || c.Version < produceByID) && !p.session.mayTopic(c, acl.Write, out.Name))
+	x.denied = append(x.denied, (t != nil || c.Version < produceByID) && !p.session.authorizeTopic(c, acl.Write, out.Name))
 }
 
 // produceByID is the first Produce that names topics by id (KIP-516).
 const produceByID = 13
 
 // append appends one partition's batch.
-func (p *produceAnswer) append(c *call, x *produceScratch, t *metadata.Topic, in *wire.ProduceRequestPartitionProduceData, topic int, out *wire.ProduceResponsePartitionProduceResponse) error {
+func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wire.ProduceRequestPartitionProduceData, topic int, out *wire.ProduceResponsePartitionProduceResponse) error {
 	s := p.session
 	if p.acks < acksAll || p.acks > 1 {
 		return wire.InvalidRequiredAcks
@@ -225,7 +225,7 @@ func (p *produceAnswer) append(c *call, x *produceScratch, t *metadata.Topic, in
 	if err != nil {
 		return err
 	}
-	if s.isSevered() && s.mayBeLedElsewhere(t.Partitions[in.Index]) {
+	if s.isIsolated() && s.mayBeLedElsewhere(t.Partitions[in.Index]) {
 		return wire.NotLeaderOrFollower
 	}
 	batch, err := record.Single(in.Records)
@@ -245,7 +245,7 @@ func (p *produceAnswer) append(c *call, x *produceScratch, t *metadata.Topic, in
 	at, err := replica.AppendWith(batch, o, s.opts.Now())
 	if err != nil {
 		err = leaderFirst(replica, err)
-		if tellsStart(code(err)) {
+		if reportsLogStart(code(err)) {
 			out.LogStartOffset = int64(replica.Start())
 		}
 		return err
@@ -268,16 +268,16 @@ func (p *produceAnswer) append(c *call, x *produceScratch, t *metadata.Topic, in
 
 // leaderFirst returns the error for a rejected batch. As in Kafka, a leadership error takes precedence over a
 // validation error.
-func leaderFirst(replica *partition.Partition, refused error) error {
+func leaderFirst(replica *partition.Partition, rejected error) error {
 	if _, err := replica.State(model.NoEpoch); err != nil {
 		return err
 	}
-	return refused
+	return rejected
 }
 
-// tellsStart reports whether Kafka returns the log start offset with an error. It does so only for errors found
+// reportsLogStart reports whether Kafka returns the log start offset with an error. It does so only for errors found
 // during batch validation.
-func tellsStart(e wire.ErrorCode) bool {
+func reportsLogStart(e wire.ErrorCode) bool {
 	switch e {
 	case wire.CorruptMessage, wire.MessageTooLarge, wire.RecordListTooLarge, wire.NotLeaderOrFollower, wire.KafkaStorageError,
 		wire.UnknownTopicOrPartition:
@@ -292,8 +292,8 @@ const zstdProduce = 7
 // adminClient is the client id that may write to internal topics.
 const adminClient = "__admin_client"
 
-// refuse sets a partition's error in the response.
-func (p *produceAnswer) refuse(c *call, out *wire.ProduceResponsePartitionProduceResponse, err error) {
+// reject sets a partition's error in the response.
+func (p *produceOp) reject(c *call, out *wire.ProduceResponsePartitionProduceResponse, err error) {
 	p.failed = true
 	p.session.stats.ProduceErrors.Add(1)
 	out.ErrorCode = p.session.codeOf(err, c)
@@ -307,7 +307,7 @@ func (p *produceAnswer) refuse(c *call, out *wire.ProduceResponsePartitionProduc
 	case errors.As(err, &v):
 		out.ErrorMessage = &v.message
 	case errors.Is(err, partition.ErrWrongProducerType):
-		out.ErrorMessage = new(foreignTopic)
+		out.ErrorMessage = new(dafkaTopicMessage)
 	}
 	if !errors.As(err, &r) || !r.Shown {
 		return
@@ -322,36 +322,36 @@ func (p *produceAnswer) refuse(c *call, out *wire.ProduceResponsePartitionProduc
 	}
 }
 
-// foreignTopic is the error message for Kafka producers that write to a Dafka topic.
-const foreignTopic = "The topic belongs to Dafka producers, whose sequences are its offsets: nobody else can write to it."
+// dafkaTopicMessage is the error message for Kafka producers that write to a Dafka topic.
+const dafkaTopicMessage = "The topic belongs to Dafka producers, whose sequences are its offsets: nobody else can write to it."
 
-// leastProduceWait is the minimum time allowed for the leader's own disk. The client's timeout applies to
+// minDiskWait is the minimum time allowed for the leader's own disk. The client's timeout applies to
 // replication; a Kafka leader that is configured to fsync does so before it checks the timeout.
-const leastProduceWait = 5 * time.Second
+const minDiskWait = 5 * time.Second
 
 // park waits for the high watermarks to pass the appended batches.
-func (p *produceAnswer) park(timeoutMs int32) {
+func (p *produceOp) park(timeoutMs int32) {
 	d := time.Duration(max(0, timeoutMs)) * time.Millisecond
 	now := p.session.opts.Now()
 	p.call.park(now)
-	p.deadline, p.last = now.Add(d), now.Add(max(d, leastProduceWait))
-	p.alarm.set(d, p.call.a)
+	p.deadline, p.diskDeadline = now.Add(d), now.Add(max(d, minDiskWait))
+	p.timer.set(d, p.call.response)
 	done := false
 	for _, w := range p.waits {
-		if !w.partition.AwaitCommitted(w.end, w.epoch, p.call.a) {
+		if !w.partition.AwaitCommitted(w.end, w.epoch, p.call.response) {
 			done = true
 		}
 	}
-	p.call.a.Park(p)
+	p.call.response.Park(p)
 	if done {
-		p.call.a.Wake()
+		p.call.response.Wake()
 	}
 }
 
 // Poll looks which of the waits have ended. See [listener.Pending].
-func (p *produceAnswer) Poll(*listener.Answer) {
+func (p *produceOp) Poll(*listener.Response) {
 	now := p.session.opts.Now()
-	overdue, ends := !now.Before(p.deadline), !now.Before(p.last)
+	overdue, ends := !now.Before(p.deadline), !now.Before(p.diskDeadline)
 	left := p.waits[:0]
 	for _, w := range p.waits {
 		done, err := w.partition.Acknowledged(w.end, w.epoch)
@@ -360,7 +360,7 @@ func (p *produceAnswer) Poll(*listener.Answer) {
 				left = append(left, w)
 				continue
 			}
-			w.partition.CancelAwaitCommitted(p.call.a)
+			w.partition.CancelAwaitCommitted(p.call.response)
 			err = wire.RequestTimedOut // The records remain in the log.
 		}
 		if err != nil {
@@ -373,36 +373,36 @@ func (p *produceAnswer) Poll(*listener.Answer) {
 	}
 	p.waits = left
 	if len(left) == 0 {
-		p.alarm.stop()
+		p.timer.stop()
 		p.send()
 	} else if overdue {
-		p.alarm.set(p.last.Sub(now), p.call.a)
+		p.timer.set(p.diskDeadline.Sub(now), p.call.response)
 	}
 }
 
 // Cancel forgets the waits of a connection that has ended.
-func (p *produceAnswer) Cancel() {
+func (p *produceOp) Cancel() {
 	p.session.stats.unanswered(p.call.Key)
-	p.alarm.stop()
+	p.timer.stop()
 	for _, w := range p.waits {
-		w.partition.CancelAwaitCommitted(p.call.a)
+		w.partition.CancelAwaitCommitted(p.call.response)
 	}
 }
 
-func (p *produceAnswer) send() {
+func (p *produceOp) send() {
 	s := p.session
 	p.nameLeaders()
 	s.reply(&p.call, &p.response)
 	p.free()
 }
 
-func (p *produceAnswer) free() {
+func (p *produceOp) free() {
 	clear(p.waits)
 	p.waits = p.waits[:0]
-	if len(p.response.Responses) <= keptTopics && p.count <= keptParts {
+	if len(p.response.Responses) <= maxReusedTopics && p.count <= maxReusedParts {
 		p.session.produces.put(p)
 	}
 }
 
-// keptTopics is the most topics that a request may have for its memory to be reused.
-const keptTopics = 64
+// maxReusedTopics is the most topics that a request may have for its memory to be reused.
+const maxReusedTopics = 64

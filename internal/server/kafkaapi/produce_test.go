@@ -48,8 +48,8 @@ func TestProduceResponsesAreReused(t *testing.T) {
 				}
 				next++
 			}
-			if took := time.Since(began); want != wire.None && took != leastProduceWait {
-				t.Errorf("timed out after %v: the disk has %v, whatever the client says", took, leastProduceWait)
+			if took := time.Since(began); want != wire.None && took != minDiskWait {
+				t.Errorf("timed out after %v: the disk has %v, whatever the client says", took, minDiskWait)
 			}
 			n.sync(model.Partition{Topic: "t", Index: 0})
 		}
@@ -100,7 +100,7 @@ func TestClosedConnectionCancelsProduce(t *testing.T) {
 			n.sync(model.Partition{Topic: "t", Index: 0}) // No waiter is left to wake.
 		}
 		c := n.dial()
-		if p := ask[*wire.FetchResponse](c, fetch("t", 0), 12).Responses[0].Partitions[0]; p.HighWatermark != 100 {
+		if p := roundTrip[*wire.FetchResponse](c, fetch("t", 0), 12).Responses[0].Partitions[0]; p.HighWatermark != 100 {
 			t.Errorf("high watermark %d, want 100", p.HighWatermark)
 		}
 	})
@@ -112,7 +112,7 @@ func TestProduceWithoutAcks(t *testing.T) {
 	n.topic("t", 1)
 	c := n.dial()
 	c.write(produce("t", 0, 0, batch(t, record.BuilderOptions{}, "v")), 9)
-	if r := ask[*wire.FetchResponse](c, fetch("t", 0), 12); r.Responses[0].Partitions[0].HighWatermark != 1 {
+	if r := roundTrip[*wire.FetchResponse](c, fetch("t", 0), 12); r.Responses[0].Partitions[0].HighWatermark != 1 {
 		t.Errorf("%+v", r.Responses)
 	}
 	c.write(produce("nothing", 0, 0, batch(t, record.BuilderOptions{}, "v")), 9)
@@ -131,7 +131,7 @@ func TestProduceMergesDuplicates(t *testing.T) {
 	for i := range int32(40) { // More than are searched one by one.
 		q.TopicData = append(q.TopicData, produce("t", i, -1, batch(t, record.BuilderOptions{}, "second")).TopicData...)
 	}
-	r := ask[*wire.ProduceResponse](c, q, 9)
+	r := roundTrip[*wire.ProduceResponse](c, q, 9)
 	if len(r.Responses) != 1 || len(r.Responses[0].PartitionResponses) != 40 {
 		t.Fatalf("%+v", r.Responses)
 	}
@@ -140,7 +140,7 @@ func TestProduceMergesDuplicates(t *testing.T) {
 			t.Errorf("%d: %+v", i, p)
 		}
 	}
-	records := record.Batch(ask[*wire.FetchResponse](c, fetch("t", 0), 12).Responses[0].Partitions[0].Records)
+	records := record.Batch(roundTrip[*wire.FetchResponse](c, fetch("t", 0), 12).Responses[0].Partitions[0].Records)
 	for x, err := range records.Records(0) {
 		if err != nil || string(x.Value) != "second" {
 			t.Errorf("%q, %v", x.Value, err)

@@ -64,7 +64,7 @@ func (s *session) newProducerID() (model.ProducerID, error) {
 
 // newBlock gets producer ids that no other node will hand out.
 func (s *session) newBlock() (first, end model.ProducerID, err error) {
-	if !s.isElsewhere(&s.call) {
+	if !s.mustForward(&s.call) {
 		err = s.propose(producerIDMillis, func(image *metadata.Image) (records []metadata.Record, err error) {
 			records, first, end = s.opts.Rules.ProducerIDs(image, s.opts.Self)
 			return records, nil
@@ -75,11 +75,11 @@ func (s *session) newBlock() (first, end model.ProducerID, err error) {
 	q.BrokerID, q.BrokerEpoch = int32(s.opts.Self), s.opts.Cluster.BrokerEpoch()
 	ctx, cancel := context.WithTimeout(s.ctx, producerIDMillis*time.Millisecond)
 	defer cancel()
-	answer, err := s.opts.Cluster.Ask(ctx, q)
+	resp, err := s.opts.Cluster.Ask(ctx, q)
 	if err != nil {
 		return 0, 0, err
 	}
-	r, ok := answer.(*wire.AllocateProducerIDsResponse)
+	r, ok := resp.(*wire.AllocateProducerIDsResponse)
 	if !ok || r.ErrorCode != 0 || r.ProducerIDLen <= 0 {
 		return 0, 0, wire.CoordinatorNotAvailable
 	}

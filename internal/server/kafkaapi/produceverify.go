@@ -43,36 +43,36 @@ type unverified struct {
 func (u *unverified) Error() string { return u.message }
 func (u *unverified) Unwrap() error { return u.code }
 
-// verifyPatience is the timeout for the transaction coordinator, whether local or remote.
-const verifyPatience = 30 * time.Second
+// verifyTimeout is the timeout for the transaction coordinator, whether local or remote.
+const verifyTimeout = 30 * time.Second
 
 // verify checks with the transaction coordinator for partitions where the transaction is not open yet, so that a
 // late batch cannot start a hanging transaction. It blocks, because later requests on the connection must not
 // overtake this one. This happens once per transaction and partition.
-func (p *produceAnswer) verify(c *call, x *produceScratch) verdicts {
+func (p *produceOp) verify(c *call, x *produceScratch) verdicts {
 	s, out := p.session, verdicts{}
 	by := supportOf(c.Version, firstAbortableProduce, firstImplicitProduce)
 	var ask []model.Partition
-	var asks record.Producer
-	for i := range x.wanted {
-		at, batch, ok := p.wantedTransactional(c, &x.wanted[i])
+	var changes record.Producer
+	for i := range x.batches {
+		at, batch, ok := p.transactionalPartition(c, &x.batches[i])
 		if !ok {
 			continue
 		}
 		of := record.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch(), Sequence: batch.BaseSequence()}
-		if len(ask) > 0 && of.ID != asks.ID {
+		if len(ask) > 0 && of.ID != changes.ID {
 			out[at] = verdict{err: wire.InvalidProducerIDMapping}
 			continue
 		}
 		v := s.verification(at, of, by)
 		if out[at] = v; v.err == nil && v.guard != producerstate.NoGuard {
-			ask, asks = append(ask, at), of
+			ask, changes = append(ask, at), of
 		}
 	}
 	if len(ask) == 0 {
 		return out
 	}
-	codes := s.addPatiently(addQuestion(*x.request.TransactionalID, int64(asks.ID), asks.Epoch, by, ask), *x.request.TransactionalID, by)
+	codes := s.addWithRetries(addPartitionsInput(*x.request.TransactionalID, int64(changes.ID), changes.Epoch, by, ask), *x.request.TransactionalID, by)
 	p.call.idle = c.idle // The wait was the coordinator's.
 	for i, at := range ask {
 		e := codes[min(i, len(codes)-1)]
@@ -83,36 +83,36 @@ func (p *produceAnswer) verify(c *call, x *produceScratch) verdicts {
 	return out
 }
 
-// wantedTransactional is where a batch of the request goes, if it is
+// transactionalPartition is where a batch of the request goes, if it is
 // transactional and its topic exists.
-func (p *produceAnswer) wantedTransactional(c *call, w *wantedBatch) (model.Partition, record.Batch, bool) {
+func (p *produceOp) transactionalPartition(c *call, w *requestedBatch) (model.Partition, record.Batch, bool) {
 	image := p.session.opts.Metadata.Image()
 	t := image.Topic(w.topic.Name)
 	if c.Version >= produceByID {
 		t = image.TopicByID(w.topic.TopicID)
 	}
-	if t == nil || !transactional(w.in.Records) || !p.session.decide(c, acl.Write, acl.Topic, t.Name).Allowed {
+	if t == nil || !transactional(w.in.Records) || !p.session.evaluateACLs(c, acl.Write, acl.Topic, t.Name).Allowed {
 		return model.Partition{}, nil, false
 	}
 	b := record.Batch(w.in.Records)
 	return model.Partition{Topic: t.Name, Index: w.in.Index}, b, !b.IsControl()
 }
 
-func (s *session) verification(at model.Partition, of record.Producer, by support) verdict {
+func (s *session) verification(at model.Partition, of record.Producer, by txnClientSupport) verdict {
 	replica, err := s.opts.Replicas.Partition(at)
 	if err != nil {
 		return verdict{err: err}
 	}
-	guard, err := replica.VerifyTransaction(of, by == addsByWriting, s.opts.Now())
+	guard, err := replica.VerifyTransaction(of, by == addsImplicitly, s.opts.Now())
 	return verdict{guard, err}
 }
 
-// addPatiently is askAdded with retries while the previous transaction is still completing. Only clients whose
+// addWithRetries is addAndWait with retries while the previous transaction is still completing. Only clients whose
 // writes add partitions need that: they continue as soon as EndTxn returns, before the markers are written. The
 // backoff starts at a millisecond, within which most transactions complete.
-func (s *session) addPatiently(question txn.Request, id string, by support) []wire.ErrorCode {
-	codes := s.askAdded(question, id, by)
-	if by != addsByWriting {
+func (s *session) addWithRetries(input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
+	codes := s.addAndWait(input, id, by)
+	if by != addsImplicitly {
 		return codes
 	}
 	settings := &s.opts.Config.Coordinators.Txn
@@ -122,7 +122,7 @@ func (s *session) addPatiently(question txn.Request, id string, by support) []wi
 		if s.opts.Now().Add(pause).After(until) || !s.pause(pause) {
 			break
 		}
-		codes = s.askAdded(question, id, by)
+		codes = s.addAndWait(input, id, by)
 	}
 	return codes
 }
@@ -140,8 +140,8 @@ func (s *session) pause(d time.Duration) bool {
 	}
 }
 
-// askAdded asks the coordinator of a transaction, and waits.
-func (s *session) askAdded(question txn.Request, id string, by support) []wire.ErrorCode {
+// addAndWait asks the coordinator of a transaction, and waits.
+func (s *session) addAndWait(input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
 	shard := s.txnShard(id)
 	if shard < 0 {
 		return []wire.ErrorCode{wire.CoordinatorNotAvailable}
@@ -149,19 +149,19 @@ func (s *session) askAdded(question txn.Request, id string, by support) []wire.E
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
 	got := make(chan []wire.ErrorCode, 1)
-	err := s.submitAdded(shard, question, func(answer any, err error) { got <- addedCodes(answer, err, by) })
+	err := s.submitAdd(shard, input, func(resp any, err error) { got <- addedCodes(resp, err, by) })
 	if err != nil {
 		return addedCodes(nil, err, by)
 	}
-	patience := time.NewTimer(verifyPatience)
-	defer patience.Stop()
+	timeout := time.NewTimer(verifyTimeout)
+	defer timeout.Stop()
 	select {
 	case codes := <-got:
 		if len(codes) == 0 {
 			return []wire.ErrorCode{wire.UnknownServerError}
 		}
 		return codes
-	case <-patience.C:
+	case <-timeout.C:
 		return []wire.ErrorCode{wire.NetworkException}
 	case <-s.ctx.Done():
 		return []wire.ErrorCode{wire.NetworkException}
@@ -170,12 +170,12 @@ func (s *session) askAdded(question txn.Request, id string, by support) []wire.E
 
 // produceCode translates a coordinator error into one that all producer versions handle correctly. All of them
 // retry NOT_ENOUGH_REPLICAS without looking for a new leader.
-func produceCode(e wire.ErrorCode, by support) error {
+func produceCode(e wire.ErrorCode, by txnClientSupport) error {
 	switch e {
 	case wire.InvalidTxnState:
 		return &unverified{e, "Partition was not added to the transaction"}
 	case wire.ConcurrentTransactions:
-		if by == addsByWriting {
+		if by == addsImplicitly {
 			return e
 		}
 	case wire.NetworkException, wire.CoordinatorLoadInProgress, wire.CoordinatorNotAvailable, wire.NotCoordinator:

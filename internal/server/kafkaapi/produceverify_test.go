@@ -69,7 +69,7 @@ func TestAddPartitionRetrySettings(t *testing.T) {
 				q := produce("t", 0, -1, batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}, "v"))
 				q.TransactionalID = new("x")
 				var r *wire.ProduceResponse
-				took := elapsed(func() { r = ask[*wire.ProduceResponse](n.dial(), q, x.version) })
+				took := elapsed(func() { r = roundTrip[*wire.ProduceResponse](n.dial(), q, x.version) })
 				code := wire.ErrorCode(r.Responses[0].PartitionResponses[0].ErrorCode)
 				if took != x.took || code != x.code || len(busy.asked) != x.tries {
 					t.Errorf("%v, error %d after %v and %d tries: %v", x.name, code, took, len(busy.asked), busy.asked)

@@ -18,10 +18,10 @@ func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metad
 	return s.opts.Metadata.Propose(ctx, decide)
 }
 
-// decidedImage returns the controller's latest image, for reads before a proposal or response. The applied image
+// controllerImage returns the controller's latest image, for reads before a proposal or response. The applied image
 // will not do: a new controller may still be opening logs for older changes, and would contradict what its
 // predecessor told clients.
-func (s *session) decidedImage(timeoutMs int32) (image *metadata.Image, err error) {
+func (s *session) controllerImage(timeoutMs int32) (image *metadata.Image, err error) {
 	err = s.propose(timeoutMs, func(newest *metadata.Image) ([]metadata.Record, error) {
 		image = newest
 		return nil, nil
@@ -29,8 +29,8 @@ func (s *session) decidedImage(timeoutMs int32) (image *metadata.Image, err erro
 	return image, err
 }
 
-// left returns the remainder of a request's timeout.
-func (s *session) left(c *call, timeoutMs int32) int32 {
+// remainingTimeout returns the remainder of a request's timeout.
+func (s *session) remainingTimeout(c *call, timeoutMs int32) int32 {
 	return int32(max(0, int64(timeoutMs)-s.opts.Now().Sub(c.began).Milliseconds()))
 }
 

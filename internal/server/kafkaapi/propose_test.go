@@ -24,7 +24,7 @@ func TestConcurrentTopicDeletionSucceedsOnce(t *testing.T) {
 			n.slowLog.Store(int64(time.Second))
 			a.write(deleteTopic("t"), 6)
 			time.Sleep(time.Millisecond)
-			late := ask[*wire.DeleteTopicsResponse](b, q, 6).Responses[0]
+			late := roundTrip[*wire.DeleteTopicsResponse](b, q, 6).Responses[0]
 			early := decode[*wire.DeleteTopicsResponse](t, a.frame(), 6).Responses[0]
 			if early.ErrorCode != 0 || late.ErrorCode != int16(second.want) {
 				t.Errorf("%+v, then %+v, want %v", early, late, second.want)
@@ -39,14 +39,14 @@ func TestNewControllerSeesUnappliedMetadata(t *testing.T) {
 	n := newNode(t, "durability=os")
 	before := n.Image()
 	n.topic("t", 1)
-	n.behind.Store(before)
+	n.appliedImage.Store(before)
 	c := n.dial()
 	elect := wire.NewElectLeadersRequest()
 	elect.TopicPartitions, elect.TimeoutMs = nil, 5000
-	if r := ask[*wire.ElectLeadersResponse](c, elect, 2); len(r.ReplicaElectionResults) != 1 {
+	if r := roundTrip[*wire.ElectLeadersResponse](c, elect, 2); len(r.ReplicaElectionResults) != 1 {
 		t.Errorf("an election of all: %+v", r)
 	}
-	if r := ask[*wire.DeleteTopicsResponse](c, deleteTopic("t"), 6).Responses[0]; r.ErrorCode != 0 {
+	if r := roundTrip[*wire.DeleteTopicsResponse](c, deleteTopic("t"), 6).Responses[0]; r.ErrorCode != 0 {
 		t.Errorf("a deletion: %+v", r)
 	}
 }

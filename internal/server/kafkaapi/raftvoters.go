@@ -22,7 +22,7 @@ func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Respon
 	}
 	if code == wire.None && s.hasVoters() {
 		q.ClusterID, q.Listeners = nil, nil // The node reports its own endpoints.
-		return s.askQuorum(c, q)
+		return s.submitToQuorum(c, q)
 	}
 	if code == wire.None {
 		code, text = wire.UnsupportedVersion, "Cluster doesn't support adding voter because the kraft.version feature is 0"
@@ -36,7 +36,7 @@ func (s *session) removeRaftVoter(c *call, q *wire.RemoveRaftVoterRequest) wire.
 	code, text := s.checkVoter("Remove", q.ClusterID, q.VoterID, q.VoterDirectoryID)
 	if code == wire.None && s.hasVoters() {
 		q.ClusterID = nil
-		return s.askQuorum(c, q)
+		return s.submitToQuorum(c, q)
 	}
 	if code == wire.None {
 		code, text = wire.UnsupportedVersion, "Cluster doesn't support removing voter because the kraft.version feature is 0"
@@ -47,10 +47,10 @@ func (s *session) removeRaftVoter(c *call, q *wire.RemoveRaftVoterRequest) wire.
 
 func (s *session) hasVoters() bool { return s.opts.Cluster != nil && !isAlone(s.opts.Cluster.Status()) }
 
-// askQuorum passes a request to the quorum in the background, because it may take several elections.
-func (s *session) askQuorum(c *call, q wire.Request) wire.Response {
-	p := s.coordinated(c)
-	s.serving.Go(func() { p.give(s.opts.Cluster.Serve(s.ctx, q)) })
+// submitToQuorum passes a request to the quorum in the background, because it may take several elections.
+func (s *session) submitToQuorum(c *call, q wire.Request) wire.Response {
+	p := s.newCoordinatorCall(c)
+	s.serving.Go(func() { p.complete(s.opts.Cluster.Serve(s.ctx, q)) })
 	p.park()
 	return nil
 }

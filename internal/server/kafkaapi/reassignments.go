@@ -16,18 +16,18 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 	if len(q.Topics) == 0 {
 		return r
 	}
-	var wishes []controller.Reassignment
+	var moves []controller.Reassignment
 	for i := range q.Topics {
 		topic := strings.Clone(q.Topics[i].Name)
 		for _, p := range q.Topics[i].Partitions {
-			wishes = append(wishes, controller.Reassignment{
+			moves = append(moves, controller.Reassignment{
 				Partition: model.Partition{Topic: topic, Index: p.PartitionIndex}, Replicas: nodeIDs(p.Replicas),
 			})
 		}
 	}
-	errs := make([]error, len(wishes))
+	errs := make([]error, len(moves))
 	err := s.propose(q.TimeoutMs, func(image *metadata.Image) ([]metadata.Record, error) {
-		records, each := s.opts.Rules.Reassign(image, wishes, !q.AllowReplicationFactorChange)
+		records, each := s.opts.Rules.Reassign(image, moves, !q.AllowReplicationFactorChange)
 		copy(errs, each)
 		return records, nil
 	})
@@ -52,7 +52,7 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 // listPartitionReassignments tells which partitions are being moved.
 func (s *session) listPartitionReassignments(c *call, q *wire.ListPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewListPartitionReassignmentsResponse()
-	image, err := s.decidedImage(max(q.TimeoutMs, 1000)) // A request without a timeout should normally succeed too.
+	image, err := s.controllerImage(max(q.TimeoutMs, 1000)) // A request without a timeout should normally succeed too.
 	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
 	if err != nil {
 		return r

@@ -11,17 +11,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// copyThrottle limits all out-of-sync followers together to leader.replication.throttled.rate (KIP-73). In-sync
+// replicationThrottle limits all out-of-sync followers together to leader.replication.throttled.rate (KIP-73). In-sync
 // followers are never throttled.
-type copyThrottle struct {
+type replicationThrottle struct {
 	mu struct {
 		sync.Mutex
-		pace quota.Pace
+		pace quota.Pacer
 	}
 }
 
 // rateOf returns the replication throttle rate for this fetch.
-func (f *fetchAnswer) rateOf(image *metadata.Image) int64 {
+func (f *fetchOp) rateOf(image *metadata.Image) int64 {
 	if f.follower.ID == model.NoNode {
 		return config.Unlimited
 	}
@@ -29,34 +29,34 @@ func (f *fetchAnswer) rateOf(image *metadata.Image) int64 {
 }
 
 // wait returns how long replication throttling withholds a partition's records from this fetch.
-func (c *copyThrottle) wait(f *fetchAnswer, p *fetchPart) time.Duration {
+func (c *replicationThrottle) wait(f *fetchOp, p *fetchPart) time.Duration {
 	p.throttled = false
-	if f.copyRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.session.opts.Self)) ||
+	if f.throttleRate == config.Unlimited || !config.IsThrottled(p.partition.Config().ThrottledLeaders, p.index, int32(f.session.opts.Self)) ||
 		p.inSync {
 		return 0
 	}
 	p.throttled = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.pace.Wait(f.copyRate, f.session.opts.Now())
+	return c.mu.pace.Wait(f.throttleRate, f.session.opts.Now())
 }
 
-// givesWay returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync
+// yieldTime returns how much longer this node prioritizes producers, if this fetch returns records to an out-of-sync
 // follower. The follower receives the value and pauses between fetches.
-func (f *fetchAnswer) givesWay() time.Duration {
-	if f.isolation != partition.ReadToLogEnd || f.session.opts.Busy == nil {
+func (f *fetchOp) yieldTime() time.Duration {
+	if f.isolation != partition.ReadToLogEnd || f.session.opts.YieldTime == nil {
 		return 0
 	}
 	for i := range f.parts {
 		if p := &f.parts[i]; !p.inSync && p.read.View.Size() > 0 {
-			return f.session.opts.Busy()
+			return f.session.opts.YieldTime()
 		}
 	}
 	return 0
 }
 
-// spend charges the throttled bytes of a response.
-func (c *copyThrottle) spend(f *fetchAnswer, now time.Time) {
+// charge charges the throttled bytes of a response.
+func (c *replicationThrottle) charge(f *fetchOp, now time.Time) {
 	bytes := 0
 	for i := range f.parts {
 		if f.parts[i].throttled {

@@ -20,35 +20,35 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// loginPatience is how long a client may take to authenticate.
-const loginPatience = 30 * time.Second
+// authTimeout is how long a client may take to authenticate.
+const authTimeout = 30 * time.Second
 
 var errUnknownClient = errors.New("api: the client has not logged in")
 
-// login is a connection's SASL authentication state. Only Handle uses it.
-type login struct {
-	settings  *config.Logins
-	users     authn.Users
-	began     time.Time
-	mechanism string          // Of the last handshake.
-	dialogue  *authn.Exchange // Nil unless a SASL exchange is in progress.
-	known     bool
-	until     time.Time // When the client must re-authenticate; zero means never.
-	refused   bool      // The next request ends the connection.
-	bare      bool      // The next frame is a raw SASL token, not a request.
-	// toldVersions says that an ApiVersions request has succeeded.
-	toldVersions bool
+// saslState is a connection's SASL authentication state. Only Handle uses it.
+type saslState struct {
+	settings      *config.Logins
+	users         authn.Users
+	began         time.Time
+	mechanism     string          // Of the last handshake.
+	exchange      *authn.Exchange // Nil unless a SASL exchange is in progress.
+	authenticated bool
+	until         time.Time // When the client must re-authenticate; zero means never.
+	failed        bool      // The next request ends the connection.
+	rawToken      bool      // The next frame is a raw SASL token, not a request.
+	// sentVersions says that an ApiVersions request has succeeded.
+	sentVersions bool
 }
 
-// newLogin restricts a connection to SASL authentication.
-func (a *API) newLogin(c *listener.Conn, name string) *login {
+// newSASLState restricts a connection to SASL authentication.
+func (a *API) newSASLState(c *listener.Conn, name string) *saslState {
 	image := a.opts.Metadata.Image()
-	l := &login{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
+	l := &saslState{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
 	l.users = authn.Users{
 		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID,
 		Scram: a.scramKeysOf, DelegationToken: a.delegated, ForEachScramUser: a.eachScramUser,
 	}
-	c.Bound(l.settings.MaxBytes, loginPatience)
+	c.LimitUnauthenticated(l.settings.MaxBytes, authTimeout)
 	return l
 }
 
@@ -86,9 +86,9 @@ func scramNumber(mechanism string) int8 {
 	return metadata.ScramSHA256
 }
 
-// tokensOf returns a listener's OAUTHBEARER token validator, which keeps its cached keys. It returns nil if the
+// tokenValidator returns a listener's OAUTHBEARER token validator, which keeps its cached keys. It returns nil if the
 // listener accepts no tokens.
-func (a *API) tokensOf(ctx context.Context, listener string, s *config.Tokens) func(string) (string, time.Time, error) {
+func (a *API) tokenValidator(ctx context.Context, listener string, s *config.Tokens) func(string) (string, time.Time, error) {
 	if s == nil {
 		return nil
 	}
@@ -98,62 +98,62 @@ func (a *API) tokensOf(ctx context.Context, listener string, s *config.Tokens) f
 		a.tokens.CompareAndSwap(listener, known, fresh)
 		known = fresh
 	}
-	return func(text string) (string, time.Time, error) { return known.(*issuer).judge.User(ctx, text) }
+	return func(text string) (string, time.Time, error) { return known.(*issuer).validator.User(ctx, text) }
 }
 
 // issuer is a listener's token validator and its settings.
 type issuer struct {
-	settings *config.Tokens
-	judge    *oauth.Judge
+	settings  *config.Tokens
+	validator *oauth.Judge
 }
 
 func newSecret() []byte { return []byte(rand.Text()) }
 
 // admits reports whether a request is allowed in the current authentication state.
-func (l *login) admits(k wire.Key, now time.Time) bool {
+func (l *saslState) admits(k wire.Key, now time.Time) bool {
 	switch {
-	case l.refused || !l.known && now.Sub(l.began) > loginPatience:
+	case l.failed || !l.authenticated && now.Sub(l.began) > authTimeout:
 		return false
 	case k == wire.ApiVersionsKey, k == wire.SaslHandshakeKey, k == wire.SaslAuthenticateKey:
 		return true
 	}
-	return l.known && (l.until.IsZero() || now.Before(l.until))
+	return l.authenticated && (l.until.IsZero() || now.Before(l.until))
 }
 
 // saslHandshake starts SASL authentication. An authenticated client may re-authenticate if its session has a
 // lifetime (KIP-368).
 func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Response {
-	r, l := wire.NewSaslHandshakeResponse(), s.login
-	if l == nil || l.known && l.until.IsZero() {
+	r, l := wire.NewSaslHandshakeResponse(), s.sasl
+	if l == nil || l.authenticated && l.until.IsZero() {
 		r.ErrorCode = int16(wire.IllegalSaslState)
 		return r
 	}
-	if l.dialogue != nil { // Restarting would let a client try many tokens without the failure delay.
-		l.refused, r.ErrorCode = true, int16(wire.IllegalSaslState)
+	if l.exchange != nil { // Restarting would let a client try many tokens without the failure delay.
+		l.failed, r.ErrorCode = true, int16(wire.IllegalSaslState)
 		return r
 	}
 	l.settings = s.configs.In(s.opts.Metadata.Image()).Logins(s.listener) // A password may have changed since the last authentication.
-	l.users.Plain, l.users.Token = l.settings.Plain, s.tokensOf(s.ctx, s.listener, l.settings.Tokens)
+	l.users.Plain, l.users.Token = l.settings.Plain, s.tokenValidator(s.ctx, s.listener, l.settings.Tokens)
 	r.Mechanisms = l.settings.Mechanisms
 	if !slices.Contains(l.settings.Mechanisms, q.Mechanism) {
-		l.refused, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
+		l.failed, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
 		return r
 	}
-	if l.known && q.Mechanism != l.mechanism { // Kafka also returns no error and closes the connection.
-		l.refused = true
+	if l.authenticated && q.Mechanism != l.mechanism { // Kafka also returns no error and closes the connection.
+		l.failed = true
 		return r
 	}
 	var err error
 	l.mechanism = strings.Clone(q.Mechanism)
-	if l.dialogue, err = l.users.Begin(l.mechanism); err != nil {
-		l.refused, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
+	if l.exchange, err = l.users.Begin(l.mechanism); err != nil {
+		l.failed, r.ErrorCode = true, int16(wire.UnsupportedSaslMechanism)
 	}
-	l.bare = err == nil && c.Version == 0
+	l.rawToken = err == nil && c.Version == 0
 	return r
 }
 
-// bareWords is saslAuthenticate for old clients, which send raw SASL tokens (KIP-43).
-func (s *session) bareWords(words []byte, a *listener.Answer) {
+// authenticateRaw is saslAuthenticate for old clients, which send raw SASL tokens (KIP-43).
+func (s *session) authenticateRaw(words []byte, a *listener.Response) {
 	q := wire.NewSaslAuthenticateRequest()
 	q.AuthBytes = words
 	r := s.saslAuthenticate(new(call), q).(*wire.SaslAuthenticateResponse)
@@ -161,63 +161,63 @@ func (s *session) bareWords(words []byte, a *listener.Answer) {
 		a.Hangup()
 		return
 	}
-	s.login.bare = s.login.dialogue != nil
+	s.sasl.rawToken = s.sasl.exchange != nil
 	out, start := wire.BeginFrame(a.Buffer())
 	a.Send(wire.EndFrame(append(out, r.AuthBytes...), start))
 }
 
 func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wire.Response {
-	r, l := wire.NewSaslAuthenticateResponse(), s.login
+	r, l := wire.NewSaslAuthenticateResponse(), s.sasl
 	r.AuthBytes = []byte{}
-	if l == nil || l.known && l.dialogue == nil {
+	if l == nil || l.authenticated && l.exchange == nil {
 		r.ErrorCode, r.ErrorMessage = int16(wire.IllegalSaslState), new("SaslAuthenticate request received after successful authentication")
 		return r
 	}
-	if l.dialogue == nil {
-		l.refused, r.ErrorCode, r.ErrorMessage = true, int16(wire.IllegalSaslState), new("SaslAuthenticate request received before a handshake")
+	if l.exchange == nil {
+		l.failed, r.ErrorCode, r.ErrorMessage = true, int16(wire.IllegalSaslState), new("SaslAuthenticate request received before a handshake")
 		return r
 	}
-	answer, done, err := l.dialogue.Next(q.AuthBytes)
-	if done && checkUser(l.dialogue.User()) != nil {
+	resp, done, err := l.exchange.Next(q.AuthBytes)
+	if done && checkUser(l.exchange.User()) != nil {
 		err = &authn.AuthError{Message: "Authentication failed: nobody can have that name"}
 	}
-	if done && l.known && l.dialogue.User() != s.user {
+	if done && l.authenticated && l.exchange.User() != s.user {
 		err = &authn.AuthError{Message: "Authentication failed: another user than before"}
 	}
 	if err != nil {
-		s.refuseLogin(err, r)
+		s.failAuthentication(err, r)
 		return r
 	}
-	r.AuthBytes = append(r.AuthBytes, answer...)
-	if why := l.dialogue.FailureCause(); why != nil && s.limit.allow() { // Log now: the client gets less detail and may not reply.
-		s.opts.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", why)
+	r.AuthBytes = append(r.AuthBytes, resp...)
+	if cause := l.exchange.FailureCause(); cause != nil && s.logLimit.allow() { // Log now: the client gets less detail and may not reply.
+		s.opts.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", cause)
 	}
 	if !done {
 		return r
 	}
-	ends := l.dialogue.Expiry()
-	if !l.known {
-		l.known, s.user = true, strings.Clone(l.dialogue.User())
-		s.conn.Bound(0, 0)
+	ends := l.exchange.Expiry()
+	if !l.authenticated {
+		l.authenticated, s.user = true, strings.Clone(l.exchange.User())
+		s.conn.LimitUnauthenticated(0, 0)
 	}
-	s.byToken, l.dialogue = l.dialogue.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
+	s.byToken, l.exchange = l.exchange.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
 	l.until = time.Time{}
-	life := l.settings.Life[l.mechanism]
-	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (life <= 0 || left < life) {
-		life = max(left, time.Millisecond)
+	lifetime := l.settings.Life[l.mechanism]
+	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (lifetime <= 0 || left < lifetime) {
+		lifetime = max(left, time.Millisecond)
 	}
-	if life > 0 {
-		l.until = s.opts.Now().Add(life)
+	if lifetime > 0 {
+		l.until = s.opts.Now().Add(lifetime)
 		if c.Version >= 1 { // Older clients do not learn the lifetime, and reconnect.
-			r.SessionLifetimeMs = life.Milliseconds()
+			r.SessionLifetimeMs = lifetime.Milliseconds()
 		}
 	}
 	return r
 }
 
-// namesAt returns a function that gives a listener's current principal mapping rules. The rules are nil on
+// principalMappingOf returns a function that gives a listener's current principal mapping rules. The rules are nil on
 // listeners where certificates do not determine the principal.
-func (a *API) namesAt(by config.Listener) func() keystore.Names {
+func (a *API) principalMappingOf(by config.Listener) func() keystore.Names {
 	if !by.Encrypted() || by.Authenticated() {
 		return func() keystore.Names { return nil }
 	}
@@ -254,7 +254,7 @@ func (s *session) identify() bool {
 		err = checkUser(user)
 	}
 	if err != nil {
-		if s.limit.allow() {
+		if s.logLimit.allow() {
 			s.opts.Log.Warn("cannot determine the client's principal, closing the connection", "peer", s.conn.RemoteAddr(), "err", err)
 		}
 		return false
@@ -263,17 +263,17 @@ func (s *session) identify() bool {
 	return true
 }
 
-// refuseLogin fails authentication after a delay, to slow down password guessing.
-func (s *session) refuseLogin(err error, r *wire.SaslAuthenticateResponse) {
-	s.login.refused, s.login.dialogue = true, nil
+// failAuthentication fails authentication after a delay, to slow down password guessing.
+func (s *session) failAuthentication(err error, r *wire.SaslAuthenticateResponse) {
+	s.sasl.failed, s.sasl.exchange = true, nil
 	select {
-	case <-time.After(s.login.settings.Pause):
+	case <-time.After(s.sasl.settings.Pause):
 	case <-s.ctx.Done():
 	}
-	if s.limit.allow() {
+	if s.logLimit.allow() {
 		s.opts.Log.Warn("SASL authentication failed", "peer", s.conn.RemoteAddr(), "err", err)
 	}
-	r.ErrorCode, r.ErrorMessage = int16(wire.SaslAuthenticationFailed), fitting(err.Error())
+	r.ErrorCode, r.ErrorMessage = int16(wire.SaslAuthenticationFailed), truncateMessage(err.Error())
 }
 
 // maxUser is how long a name may be, in bytes.

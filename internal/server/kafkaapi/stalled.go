@@ -21,7 +21,7 @@ func servedWhileStalled(op *operation) bool {
 		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.OffsetForLeaderEpochKey, wire.DeleteRecordsKey:
 		return true
 	}
-	return op.nodes
+	return op.nodesOnly
 }
 
 // stallGuard hides the replicas of a stalled node that another node may lead by now. It takes no

@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// IsEarly reports whether a node can handle the request in frame before it has opened its partitions. That is true
+// IsServedDuringStartup reports whether a node can handle the request in frame before it has opened its partitions. That is true
 // of node requests and of those that need only the metadata log.
-func IsEarly(of listener.Session, frame []byte) bool {
+func IsServedDuringStartup(of listener.Session, frame []byte) bool {
 	if len(frame) < 2 {
 		return true // It will be rejected.
 	}
@@ -19,24 +19,24 @@ func IsEarly(of listener.Session, frame []byte) bool {
 		return true
 	case key == wire.SaslHandshakeKey, key == wire.SaslAuthenticateKey:
 		return s.claimsNode()
-	case s.login != nil && !s.isPeer(): // See Introduce.
+	case s.sasl != nil && !s.isPeer(): // See Introduce.
 		return false
 	case s.awaitsACLs() && !s.actsForCluster(&call{user: s.user}):
 		// A client waits for the ACLs: it would not retry after an authorization error. Node requests are rejected at once.
-		return int(k) < len(s.operations) && s.operations[k] != nil && s.operations[k].nodes
+		return int(k) < len(s.operations) && s.operations[k] != nil && s.operations[k].nodesOnly
 	case key == wire.FetchKey:
 		return true
 	}
-	return int(k) >= len(s.operations) || s.operations[k] == nil || s.operations[k].nodes || s.operations[k].decided
+	return int(k) >= len(s.operations) || s.operations[k] == nil || s.operations[k].nodesOnly || s.operations[k].onController
 }
 
-// Introduce passes the client's identity from a connection's startup session to its regular one. Only a node's
+// TransferIdentity passes the client's identity from a connection's startup session to its regular one. Only a node's
 // authentication carries over, because it was checked against old metadata that may have included deleted users.
-func Introduce(to, from listener.Session) {
+func TransferIdentity(to, from listener.Session) {
 	s, before := to.(*session), from.(*session)
 	s.software = before.software
-	if s.login != nil && before.isPeer() {
-		s.login, s.user = before.login, before.user
-		s.conn.Bound(0, 0)
+	if s.sasl != nil && before.isPeer() {
+		s.sasl, s.user = before.sasl, before.user
+		s.conn.LimitUnauthenticated(0, 0)
 	}
 }

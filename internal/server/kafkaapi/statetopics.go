@@ -15,7 +15,7 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 	if t := s.opts.Metadata.Image().Topic(name); t != nil {
 		return t, nil
 	}
-	err := s.makeStateTopic(name)
+	err := s.createStateTopic(name)
 	if err != nil {
 		s.opts.Log.Warn("cannot create internal coordinator topic", "topic", name, "err", err)
 		return nil, errNoCoordinator
@@ -26,23 +26,23 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 	return nil, errNoCoordinator // The topic exists, but this node has not applied it yet.
 }
 
-// makeStateTopic creates the topic of a coordinator. As in Kafka, the settings of the broker that needs it apply. If
+// createStateTopic creates the topic of a coordinator. As in Kafka, the settings of the broker that needs it apply. If
 // that broker has none, the controller's do: it creates the topic when it is asked where a coordinator is.
-func (s *session) makeStateTopic(name string) error {
+func (s *session) createStateTopic(name string) error {
 	prefix := "offsets.topic."
 	if name == controller.TransactionsTopic {
 		prefix = "transaction.state.log."
 	}
-	if s.isElsewhere(&s.call) && s.opts.Config.SetsAny(prefix) {
+	if s.mustForward(&s.call) && s.opts.Config.SetsAny(prefix) {
 		return s.requestStateTopic(name)
 	}
-	if s.isElsewhere(&s.call) {
+	if s.mustForward(&s.call) {
 		q := wire.NewFindCoordinatorRequest()
 		q.CoordinatorKeys = []string{""}
 		if name == controller.TransactionsTopic {
 			q.KeyType = txnCoordinator
 		}
-		_, err := s.askController(q, autoCreateMillis*time.Millisecond)
+		_, err := s.sendToController(q, autoCreateMillis*time.Millisecond)
 		return err
 	}
 	return s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
@@ -61,11 +61,11 @@ func (s *session) requestStateTopic(name string) error {
 		x := wire.Extend(&t.Configs)
 		x.Name, x.Value = o.Name, o.Value
 	}
-	r, err := peers.As[*wire.CreateTopicsResponse](s.askController(q, autoCreateMillis*time.Millisecond))
+	r, err := peers.As[*wire.CreateTopicsResponse](s.sendToController(q, autoCreateMillis*time.Millisecond))
 	if err != nil || len(r.Topics) != 1 || r.Topics[0].ErrorCode == int16(wire.TopicAlreadyExists) {
 		return err
 	}
-	return refusedThere(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
+	return remoteError(r.Topics[0].ErrorCode, r.Topics[0].ErrorMessage)
 }
 
 // shardOf returns the coordinator partition for a key, or -1 if the internal topic does not exist yet.

@@ -20,18 +20,18 @@ type Stats struct {
 	ProduceErrors, FetchErrors atomic.Uint64
 
 	// apis and errors are indexed by API key. Out-of-range keys share the last slot, which is not exported.
-	apis [tallies]apiStats
+	apis [apiSlots]apiStats
 	// errors counts returned errors by API and error code.
-	errors [tallies][maxCode]atomic.Uint64
+	errors [apiSlots][maxCode]atomic.Uint64
 }
 
-// tallies is more than Kafka has APIs.
-const tallies = 128
+// apiSlots is more than Kafka has APIs.
+const apiSlots = 128
 
-// tallyOf is where an API is counted.
-func tallyOf(k wire.Key) int {
-	if k < 0 || k >= tallies {
-		return tallies - 1
+// apiSlot is where an API is counted.
+func apiSlot(k wire.Key) int {
+	if k < 0 || k >= apiSlots {
+		return apiSlots - 1
 	}
 	return int(k)
 }
@@ -43,65 +43,65 @@ const maxCode = 160
 // apiStats holds the counters of one API. Most responses are immediate. For delayed ones, waiting and processing
 // time are tracked separately.
 type apiStats struct {
-	received, requestBytes, answerBytes atomic.Uint64
-	unanswered                          atomic.Uint64       // acks=0, and those whose connection ended first.
-	direct                              histogram.Durations // Total time of immediate responses.
-	whole, worked, waited               histogram.Durations // Times of delayed responses.
+	received, requestBytes, responseBytes atomic.Uint64
+	unanswered                            atomic.Uint64       // acks=0, and those whose connection ended first.
+	direct                                histogram.Durations // Total time of immediate responses.
+	total, processing, waited             histogram.Durations // Times of delayed responses.
 }
 
 // received counts a request of so many bytes.
 func (s *Stats) received(k wire.Key, bytes int) {
-	a := &s.apis[tallyOf(k)]
+	a := &s.apis[apiSlot(k)]
 	a.received.Add(1)
 	a.requestBytes.Add(uint64(bytes))
 }
 
-// answered counts a response of the given size.
-func (s *Stats) answered(c *call, now time.Time, bytes int) {
-	a := &s.apis[tallyOf(c.Key)]
-	a.answerBytes.Add(uint64(bytes))
+// responded counts a response of the given size.
+func (s *Stats) responded(c *call, now time.Time, bytes int) {
+	a := &s.apis[apiSlot(c.Key)]
+	a.responseBytes.Add(uint64(bytes))
 	whole := now.Sub(c.began)
 	if !c.parked {
 		a.direct.Observe(whole)
 		return
 	}
-	a.whole.Observe(whole)
-	a.worked.Observe(c.worked)
-	a.waited.Observe(whole - c.worked)
+	a.total.Observe(whole)
+	a.processing.Observe(c.processingTime)
+	a.waited.Observe(whole - c.processingTime)
 }
 
 // unanswered counts a request that gets no response.
-func (s *Stats) unanswered(k wire.Key) { s.apis[tallyOf(k)].unanswered.Add(1) }
+func (s *Stats) unanswered(k wire.Key) { s.apis[apiSlot(k)].unanswered.Add(1) }
 
 func (s *Stats) failed(k wire.Key, e wire.ErrorCode) {
 	if e != wire.None {
-		s.errors[tallyOf(k)][max(0, min(int(e), maxCode-1))].Add(1) // -1, UNKNOWN_SERVER_ERROR, has place 0.
+		s.errors[apiSlot(k)][max(0, min(int(e), maxCode-1))].Add(1) // -1, UNKNOWN_SERVER_ERROR, has place 0.
 	}
 }
 
 // APIStats is a snapshot of one API's request statistics.
 type APIStats struct {
-	Received                  uint64
-	RequestBytes, AnswerBytes uint64
-	Parked                    int64 // Received and not answered yet.
+	Received                    uint64
+	RequestBytes, ResponseBytes uint64
+	Parked                      int64 // Received and not answered yet.
 	// Total is the time from reading a request to its response. Processing excludes waits for an fsync, a timeout or
 	// other requests. Waited is the remainder, for delayed responses only.
-	Whole, Worked, Waited histogram.Counts
+	Total, Processing, Waited histogram.Counts
 }
 
 // APIs calls each for every API that has received a request.
 func (s *Stats) APIs(each func(k wire.Key, a *APIStats)) {
-	for i := range s.apis[:tallies-1] {
+	for i := range s.apis[:apiSlots-1] {
 		a := &s.apis[i]
 		if a.received.Load() == 0 {
 			continue
 		}
-		out := APIStats{AnswerBytes: a.answerBytes.Load()}
+		out := APIStats{ResponseBytes: a.responseBytes.Load()}
 		direct := a.direct.Counts()
-		out.Whole, out.Worked, out.Waited = a.whole.Counts(), a.worked.Counts(), a.waited.Counts()
-		out.Whole.Add(direct)
-		out.Worked.Add(direct)
-		ended := out.Whole.Total() + a.unanswered.Load()
+		out.Total, out.Processing, out.Waited = a.total.Counts(), a.processing.Counts(), a.waited.Counts()
+		out.Total.Add(direct)
+		out.Processing.Add(direct)
+		ended := out.Total.Total() + a.unanswered.Load()
 		out.Received, out.RequestBytes = a.received.Load(), a.requestBytes.Load()
 		out.Parked = max(0, int64(out.Received)-int64(ended))
 		each(wire.Key(i), &out)
@@ -115,21 +115,23 @@ func (s *Stats) Errors(each func(k wire.Key, e wire.ErrorCode, n uint64)) {
 	for _, op := range operations() {
 		served[op.key] = true
 	}
-	for i := range s.errors[:tallies-1] {
+	for i := range s.errors[:apiSlots-1] {
 		for code := range s.errors[i] {
 			e := wire.ErrorCode(code)
 			if code == 0 {
 				e = wire.UnknownServerError
 			}
-			if n := s.errors[i][code].Load(); n > 0 || served[i] && grave(e) {
+			if n := s.errors[i][code].Load(); n > 0 || served[i] && isCritical(e) {
 				each(wire.Key(i), e, n)
 			}
 		}
 	}
 }
 
-// grave reports errors of which a single one is worth an alert.
-func grave(e wire.ErrorCode) bool { return e == wire.UnknownServerError || e == wire.KafkaStorageError }
+// isCritical reports errors of which a single one is worth an alert.
+func isCritical(e wire.ErrorCode) bool {
+	return e == wire.UnknownServerError || e == wire.KafkaStorageError
+}
 
 // logLimit rate-limits log lines that clients can trigger.
 type logLimit struct {

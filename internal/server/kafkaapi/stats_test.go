@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// tally formats the counters.
-func (n *node) tally() map[string]uint64 {
+// formatCounters formats the counters.
+func (n *node) formatCounters() map[string]uint64 {
 	out := map[string]uint64{}
 	n.api.Stats().Errors(func(k wire.Key, e wire.ErrorCode, count uint64) {
 		if count > 0 {
@@ -30,16 +30,16 @@ func TestErrorsAreCounted(t *testing.T) {
 		n := newNode(t, "durability=fsync")
 		n.topic("t", 1)
 		c := n.dial()
-		ask[*wire.ProduceResponse](c, produce("missing", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
-		ask[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9) // The batch is never synced.
-		ask[*wire.FetchResponse](c, fetch("missing", 0, 1), 11)
+		roundTrip[*wire.ProduceResponse](c, produce("missing", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
+		roundTrip[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9) // The batch is never synced.
+		roundTrip[*wire.FetchResponse](c, fetch("missing", 0, 1), 11)
 		q := fetch("t", 0)
 		q.SessionID, q.SessionEpoch = 99, 5
-		ask[*wire.FetchResponse](c, q, 11)
+		roundTrip[*wire.FetchResponse](c, q, 11)
 		m := wire.NewMetadataRequest()
 		m.Topics = []wire.MetadataRequestTopic{{Name: new("missing")}, {Name: new("no good")}}
 		m.AllowAutoTopicCreation = false
-		ask[*wire.MetadataResponse](c, m, 9)
+		roundTrip[*wire.MetadataResponse](c, m, 9)
 		want := map[string]uint64{
 			"Produce UNKNOWN_TOPIC_OR_PARTITION":  1,
 			"Produce REQUEST_TIMED_OUT":           1,
@@ -48,7 +48,7 @@ func TestErrorsAreCounted(t *testing.T) {
 			"Metadata UNKNOWN_TOPIC_OR_PARTITION": 1,
 			"Metadata INVALID_TOPIC_EXCEPTION":    1,
 		}
-		if d := cmp.Diff(want, n.tally()); d != "" {
+		if d := cmp.Diff(want, n.formatCounters()); d != "" {
 			t.Error(d)
 		}
 	})
@@ -71,21 +71,21 @@ func TestTimesAreCounted(t *testing.T) {
 		n.slow.Store(int64(2 * time.Second))
 		c.write(produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
 		time.Sleep(5 * time.Second)
-		if s := of(wire.ProduceKey); s.Received != 1 || s.Parked != 1 || s.Whole.Total() != 0 || s.AnswerBytes != 0 {
+		if s := of(wire.ProduceKey); s.Received != 1 || s.Parked != 1 || s.Total.Total() != 0 || s.ResponseBytes != 0 {
 			t.Errorf("%+v", s)
 		}
 		n.slow.Store(0)
 		n.sync(model.Partition{Topic: "t", Index: 0})
-		answer := c.frame()
+		resp := c.frame()
 		s := of(wire.ProduceKey)
-		if s.Parked != 0 || s.Whole.Total() != 1 || s.Whole.Sum != 5*time.Second || s.Worked.Sum != 2*time.Second || s.Waited.Sum != 3*time.Second {
-			t.Errorf("whole %v, work %v, wait %v, %d parked", s.Whole.Sum, s.Worked.Sum, s.Waited.Sum, s.Parked)
+		if s.Parked != 0 || s.Total.Total() != 1 || s.Total.Sum != 5*time.Second || s.Processing.Sum != 2*time.Second || s.Waited.Sum != 3*time.Second {
+			t.Errorf("whole %v, work %v, wait %v, %d parked", s.Total.Sum, s.Processing.Sum, s.Waited.Sum, s.Parked)
 		}
-		if s.AnswerBytes != uint64(len(answer)+wire.FrameSizeBytes) || s.RequestBytes < 50 {
-			t.Errorf("%d and %d bytes", s.RequestBytes, s.AnswerBytes)
+		if s.ResponseBytes != uint64(len(resp)+wire.FrameSizeBytes) || s.RequestBytes < 50 {
+			t.Errorf("%d and %d bytes", s.RequestBytes, s.ResponseBytes)
 		}
-		ask[*wire.ApiVersionsResponse](c, wire.NewApiVersionsRequest(), 0)
-		if s := of(wire.ApiVersionsKey); s.Whole.Total() != 1 || s.Worked.Total() != 1 || s.Waited.Total() != 0 {
+		roundTrip[*wire.ApiVersionsResponse](c, wire.NewApiVersionsRequest(), 0)
+		if s := of(wire.ApiVersionsKey); s.Total.Total() != 1 || s.Processing.Total() != 1 || s.Waited.Total() != 0 {
 			t.Errorf("%+v", s)
 		}
 		c.write(produce("t", 0, 0, batch(t, record.BuilderOptions{}, "v")), 9)
@@ -110,7 +110,7 @@ func TestTimesAreCounted(t *testing.T) {
 
 func TestUnknownAPIKeysAreNotMiscounted(t *testing.T) {
 	var s Stats
-	for _, k := range []wire.Key{-32768, -1, tallies, tallies + wire.MetadataKey, 32767} {
+	for _, k := range []wire.Key{-32768, -1, apiSlots, apiSlots + wire.MetadataKey, 32767} {
 		s.received(k, 10)
 		s.unanswered(k)
 		s.failed(k, wire.UnknownServerError)

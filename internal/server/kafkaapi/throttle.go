@@ -37,11 +37,11 @@ type meter struct {
 }
 
 // throttled counts throttled responses and their total throttle time.
-type throttled struct{ Answers, Nanos atomic.Uint64 }
+type throttled struct{ Responses, Nanos atomic.Uint64 }
 
 func (t *throttled) count(wait time.Duration) {
 	if wait > 0 {
-		t.Answers.Add(1)
+		t.Responses.Add(1)
 		t.Nanos.Add(uint64(wait))
 	}
 }
@@ -91,18 +91,18 @@ func (m *meter) charge(now time.Time, user, client string, v float64) time.Durat
 // refund takes back what was charged and then not given.
 func (m *meter) refund(now time.Time, user, client string, v float64) {
 	m.mu.Lock()
-	m.m.Note(now, user, client, -v)
+	m.m.Record(now, user, client, -v)
 	m.mu.Unlock()
 }
 
-// largest caps n at what a client can use at once without certainly being throttled.
-func (m *meter) largest(user, client string, n int) int {
+// maxPerRequest caps n at what a client can use at once without certainly being throttled.
+func (m *meter) maxPerRequest(user, client string, n int) int {
 	if !m.on.Load() {
 		return n
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if most, limited := m.m.Largest(user, client); limited && most < float64(n) {
+	if most, limited := m.m.MaxPerRequest(user, client); limited && most < float64(n) {
 		return int(most)
 	}
 	return n
@@ -122,7 +122,7 @@ type mutationMeter struct {
 	throttled
 }
 
-func (m *mutationMeter) charge(now time.Time, user, client string, n int, strict bool) (wait time.Duration, refused bool) {
+func (m *mutationMeter) charge(now time.Time, user, client string, n int, strict bool) (wait time.Duration, rejected bool) {
 	if !m.on.Load() {
 		return 0, false
 	}
@@ -137,9 +137,9 @@ func (m *mutationMeter) clients() int {
 	return m.m.Clients()
 }
 
-// named returns a copy of the client ID for charging quotas after the frame is released, or "" if no quota needs
+// quotaClientID returns a copy of the client ID for charging quotas after the frame is released, or "" if no quota needs
 // it.
-func (s *session) named(client string) string {
+func (s *session) quotaClientID(client string) string {
 	if !s.throttle.fetch.on.Load() && !s.throttle.request.on.Load() {
 		return ""
 	}
@@ -155,8 +155,8 @@ func (c *call) mute(wait time.Duration) {
 	if wait <= 0 {
 		return
 	}
-	if c.wait = max(c.wait, wait); c.envelope == nil {
-		c.a.Conn().Mute(wait)
+	if c.throttleTime = max(c.throttleTime, wait); c.envelope == nil {
+		c.response.Conn().Mute(wait)
 	}
 }
 
@@ -167,26 +167,26 @@ func (s *session) chargeProduce(c *call) {
 
 // chargeTime charges a request's processing time to the request quota.
 func (s *session) chargeTime(c *call, now time.Time) {
-	if s.throttle.request.on.Load() && !c.free && (c.envelope != nil || !s.isNode()) {
-		c.mute(s.throttle.request.charge(now, c.user, c.client, percent(c.work(now))))
+	if s.throttle.request.on.Load() && !c.quotaExempt && (c.envelope != nil || !s.isNode()) {
+		c.mute(s.throttle.request.charge(now, c.user, c.client, percent(c.processing(now))))
 	}
 }
 
 // percent is how much of a second of one core it was, in percent (KIP-124).
 func percent(d time.Duration) float64 { return 100 * d.Seconds() }
 
-// tell sets the throttle time in a response. Only throttled responses pay for the reflection.
-func (c *call) tell(r wire.Response) {
-	if c.wait <= 0 {
+// setThrottleTime sets the throttle time in a response. Only throttled responses pay for the reflection.
+func (c *call) setThrottleTime(r wire.Response) {
+	if c.throttleTime <= 0 {
 		return
 	}
 	if f := reflect.ValueOf(r).Elem().FieldByName("ThrottleTimeMs"); f.IsValid() {
-		f.SetInt(c.wait.Milliseconds())
+		f.SetInt(c.throttleTime.Milliseconds())
 	}
 }
 
-// toldIn reads what setThrottleTime wrote on another node.
-func toldIn(r wire.Response) time.Duration {
+// throttleTimeOf reads what setThrottleTime wrote on another node.
+func throttleTimeOf(r wire.Response) time.Duration {
 	if f := reflect.ValueOf(r).Elem().FieldByName("ThrottleTimeMs"); f.IsValid() {
 		return time.Duration(f.Int()) * time.Millisecond
 	}
@@ -215,13 +215,13 @@ func (s *session) mutations(c *call, strictFrom int16) *mutations {
 func (m *mutations) charge(partitions int) error {
 	s := m.session
 	now := s.opts.Now()
-	wait, refused := s.throttle.mutation.charge(now, m.user, m.client, partitions, m.strict)
+	wait, rejected := s.throttle.mutation.charge(now, m.user, m.client, partitions, m.strict)
 	if wait > 0 {
 		m.mu.Lock()
 		m.until = now.Add(wait)
 		m.mu.Unlock()
 	}
-	if refused {
+	if rejected {
 		return wire.ThrottlingQuotaExceeded
 	}
 	return nil
@@ -247,17 +247,17 @@ func (m *mutations) end(c *call) {
 
 // Throttled holds the statistics of one kind of quota.
 type Throttled struct {
-	Kind    quota.Kind
-	Answers uint64        // Throttled responses.
-	Wait    time.Duration // Total throttle time.
-	Clients int           // Clients currently tracked.
+	Kind      quota.Kind
+	Responses uint64        // Throttled responses.
+	Wait      time.Duration // Total throttle time.
+	Clients   int           // Clients currently tracked.
 }
 
 // Throttled returns the statistics of each kind of quota.
 func (a *API) Throttled() []Throttled {
 	t := &a.throttle
 	of := func(k quota.Kind, x *throttled, clients int) Throttled {
-		return Throttled{k, x.Answers.Load(), time.Duration(x.Nanos.Load()), clients}
+		return Throttled{k, x.Responses.Load(), time.Duration(x.Nanos.Load()), clients}
 	}
 	return []Throttled{
 		of(quota.Produce, &t.produce.throttled, t.produce.clients()),

@@ -51,7 +51,7 @@ func TestProduceQuota(t *testing.T) {
 		c := n.dial()
 		f := func(wait time.Duration) {
 			t.Helper()
-			r := ask[*wire.ProduceResponse](c, q, 9)
+			r := roundTrip[*wire.ProduceResponse](c, q, 9)
 			if got := time.Duration(r.ThrottleTimeMs) * time.Millisecond; got != wait || r.Responses[0].PartitionResponses[0].ErrorCode != 0 {
 				t.Errorf("throttled %v, want %v: %+v", got, wait, r)
 			}
@@ -65,10 +65,10 @@ func TestProduceQuota(t *testing.T) {
 		}
 		other := n.dial()
 		other.id = "other"
-		if r := ask[*wire.ProduceResponse](other, q, 9); r.ThrottleTimeMs != 0 {
+		if r := roundTrip[*wire.ProduceResponse](other, q, 9); r.ThrottleTimeMs != 0 {
 			t.Errorf("another client waits %d ms", r.ThrottleTimeMs)
 		}
-		if x := n.api.Throttled()[quota.Produce]; x.Answers != 2 || x.Wait != 30*time.Second || x.Clients != 1 {
+		if x := n.api.Throttled()[quota.Produce]; x.Responses != 2 || x.Wait != 30*time.Second || x.Clients != 1 {
 			t.Errorf("%+v", x)
 		}
 	})
@@ -84,7 +84,7 @@ func TestProduceQuotaWithoutAcks(t *testing.T) {
 		c := n.dial()
 		c.write(q, 9)
 		c.write(q, 9)
-		took := elapsed(func() { ask[*wire.ApiVersionsResponse](c, wire.NewApiVersionsRequest(), 0) })
+		took := elapsed(func() { roundTrip[*wire.ApiVersionsResponse](c, wire.NewApiVersionsRequest(), 0) })
 		if took != 10*time.Second {
 			t.Errorf("muted for %v", took)
 		}
@@ -97,14 +97,14 @@ func TestFetchQuota(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
 		c := n.dial()
-		ask[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, string(make([]byte, 1000)))), 9)
+		roundTrip[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, string(make([]byte, 1000)))), 9)
 		const size = 1000
 		n.limit(quota.Fetch, 2.5*size/10)
 		q := fetch("t", 0)
 		q.SessionEpoch = finalEpoch
 		f := func(records, throttled bool) {
 			t.Helper()
-			r := ask[*wire.FetchResponse](c, q, 12)
+			r := roundTrip[*wire.FetchResponse](c, q, 12)
 			if (r.ThrottleTimeMs > 0) != throttled || (len(r.Responses) > 0) != records || r.ErrorCode != 0 {
 				t.Errorf("throttled %d ms, %d topics, %d", r.ThrottleTimeMs, len(r.Responses), r.ErrorCode)
 			}
@@ -119,7 +119,7 @@ func TestFetchQuota(t *testing.T) {
 		}
 		time.Sleep(12 * time.Second)
 		f(true, false)
-		if x := n.api.Throttled()[quota.Fetch]; x.Answers != 2 {
+		if x := n.api.Throttled()[quota.Fetch]; x.Responses != 2 {
 			t.Errorf("%+v", x)
 		}
 	})
@@ -133,28 +133,28 @@ func TestFetchQuotaInSessions(t *testing.T) {
 		n.topic("t", 2)
 		c := n.dial()
 		for i := range int32(2) {
-			ask[*wire.ProduceResponse](c, produce("t", i, -1, batch(t, record.BuilderOptions{}, string(make([]byte, 1000)))), 9)
+			roundTrip[*wire.ProduceResponse](c, produce("t", i, -1, batch(t, record.BuilderOptions{}, string(make([]byte, 1000)))), 9)
 		}
 		n.limit(quota.Fetch, 120)
 		q := fetch("t", 0)
 		q.SessionEpoch = initialEpoch
-		full := ask[*wire.FetchResponse](c, q, 12)
+		full := roundTrip[*wire.FetchResponse](c, q, 12)
 		if full.SessionID == 0 || full.ThrottleTimeMs != 0 {
 			t.Fatalf("%+v", full)
 		}
 		more := fetch("t", 1)
 		more.SessionID, more.SessionEpoch = full.SessionID, 1
-		r := ask[*wire.FetchResponse](c, more, 12)
+		r := roundTrip[*wire.FetchResponse](c, more, 12)
 		if r.SessionID != full.SessionID || r.ThrottleTimeMs == 0 || len(r.Responses) != 0 {
 			t.Errorf("%+v", r)
 		}
 		time.Sleep(30 * time.Second)
 		more.SessionEpoch = 2
-		r = ask[*wire.FetchResponse](c, more, 12)
+		r = roundTrip[*wire.FetchResponse](c, more, 12)
 		if r.ThrottleTimeMs != 0 || len(r.Responses) != 1 || r.ErrorCode != 0 {
 			t.Errorf("the fetch session is broken: %+v", r)
 		}
-		r = ask[*wire.FetchResponse](c, q, 12)
+		r = roundTrip[*wire.FetchResponse](c, q, 12)
 		if r.SessionID != 0 || r.ThrottleTimeMs == 0 || n.api.FetchSessions() != 1 {
 			t.Errorf("session %d was created by an empty response, of %d", r.SessionID, n.api.FetchSessions())
 		}
@@ -168,12 +168,12 @@ func TestFetchQuotaLimitsResponseSize(t *testing.T) {
 		n.topic("t", 1)
 		c := n.dial()
 		for range 20 {
-			ask[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, string(make([]byte, 1000)))), 9)
+			roundTrip[*wire.ProduceResponse](c, produce("t", 0, -1, batch(t, record.BuilderOptions{}, string(make([]byte, 1000)))), 9)
 		}
 		n.limit(quota.Fetch, 500)
 		q := fetch("t", 0)
 		q.MinBytes = 10_000
-		r := ask[*wire.FetchResponse](c, q, 11)
+		r := roundTrip[*wire.FetchResponse](c, q, 11)
 		if r.ThrottleTimeMs != 0 || len(r.Responses) == 0 {
 			t.Fatalf("%+v", r)
 		}
@@ -194,7 +194,7 @@ func TestRequestQuota(t *testing.T) {
 		f := func(slow, want time.Duration) {
 			t.Helper()
 			n.slow.Store(int64(slow))
-			r := ask[*wire.ProduceResponse](c, q, 9)
+			r := roundTrip[*wire.ProduceResponse](c, q, 9)
 			if got := time.Duration(r.ThrottleTimeMs) * time.Millisecond; got != want {
 				t.Errorf("%v of work: throttled %v, want %v", slow, got, want)
 			}
@@ -206,7 +206,7 @@ func TestRequestQuota(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		f(200*time.Millisecond, time.Second)
-		r := ask[*wire.MetadataResponse](c, wire.NewMetadataRequest(), 9)
+		r := roundTrip[*wire.MetadataResponse](c, wire.NewMetadataRequest(), 9)
 		if r.ThrottleTimeMs == 0 {
 			t.Error("other requests do not wait")
 		}
@@ -222,7 +222,7 @@ func TestRequestQuotaExcludesWaits(t *testing.T) {
 		c := n.dial()
 		q := fetch("t", 0)
 		q.MaxWaitMs = 5000
-		r := ask[*wire.FetchResponse](c, q, 11)
+		r := roundTrip[*wire.FetchResponse](c, q, 11)
 		if r.ThrottleTimeMs != 0 {
 			t.Errorf("a fetch that waited is throttled %d ms", r.ThrottleTimeMs)
 		}
@@ -233,7 +233,7 @@ func TestRequestQuotaExcludesWaits(t *testing.T) {
 			t.Errorf("a produce that waited is throttled %d ms", r.ThrottleTimeMs)
 		}
 		n.slowLog.Store(int64(3 * time.Second))
-		if r := ask[*wire.CreateTopicsResponse](c, createTopics(1, "new"), 5); r.ThrottleTimeMs != 0 {
+		if r := roundTrip[*wire.CreateTopicsResponse](c, createTopics(1, "new"), 5); r.ThrottleTimeMs != 0 {
 			t.Errorf("a change that waited is throttled %d ms", r.ThrottleTimeMs)
 		}
 	})
@@ -263,7 +263,7 @@ func TestRequestQuotaExcludesCoordinatorWaits(t *testing.T) {
 		c := n.dial()
 		q := wire.NewHeartbeatRequest()
 		q.GroupID = "g"
-		if r := ask[*wire.HeartbeatResponse](c, q, 4); r.ErrorCode != 0 || r.ThrottleTimeMs != 0 {
+		if r := roundTrip[*wire.HeartbeatResponse](c, q, 4); r.ErrorCode != 0 || r.ThrottleTimeMs != 0 {
 			t.Errorf("%+v", r)
 		}
 		of := func() (found APIStats) {
@@ -274,8 +274,8 @@ func TestRequestQuotaExcludesCoordinatorWaits(t *testing.T) {
 			})
 			return found
 		}
-		if s := of(); s.Waited.Sum != 3*time.Second || s.Worked.Sum != 0 {
-			t.Errorf("waited %v, worked %v", s.Waited.Sum, s.Worked.Sum)
+		if s := of(); s.Waited.Sum != 3*time.Second || s.Processing.Sum != 0 {
+			t.Errorf("waited %v, worked %v", s.Waited.Sum, s.Processing.Sum)
 		}
 		c.write(q, 4)
 		synctest.Wait()
@@ -306,7 +306,7 @@ func TestRequestQuotaExcludesVerification(t *testing.T) {
 		q := produce("t", 0, -1, batch(t, record.BuilderOptions{Producer: &record.Producer{ID: 1}, Transactional: true}, "v"))
 		q.TransactionalID = new("x")
 		var r *wire.ProduceResponse
-		if took := elapsed(func() { r = ask[*wire.ProduceResponse](c, q, 12) }); took != 3*time.Second {
+		if took := elapsed(func() { r = roundTrip[*wire.ProduceResponse](c, q, 12) }); took != 3*time.Second {
 			t.Errorf("verified in %v", took)
 		}
 		if r.ThrottleTimeMs != 0 || r.Responses[0].PartitionResponses[0].ErrorCode != 0 {
@@ -339,7 +339,7 @@ func TestMutationQuota(t *testing.T) {
 		c := n.dial()
 		create := func(version int16, partitions int32, name string, want wire.ErrorCode, wait time.Duration) {
 			t.Helper()
-			r := ask[*wire.CreateTopicsResponse](c, createTopics(partitions, name), version)
+			r := roundTrip[*wire.CreateTopicsResponse](c, createTopics(partitions, name), version)
 			if got := wire.ErrorCode(r.Topics[0].ErrorCode); got != want || time.Duration(r.ThrottleTimeMs)*time.Millisecond != wait {
 				t.Errorf("%s: %v, throttled %d ms", name, got, r.ThrottleTimeMs)
 			}
@@ -357,22 +357,22 @@ func TestMutationQuota(t *testing.T) {
 		time.Sleep(time.Minute)
 		remove := func(name string, want wire.ErrorCode, wait time.Duration) {
 			t.Helper()
-			r := ask[*wire.DeleteTopicsResponse](c, deleteTopics(name), 5)
+			r := roundTrip[*wire.DeleteTopicsResponse](c, deleteTopics(name), 5)
 			if got := wire.ErrorCode(r.Responses[0].ErrorCode); got != want || time.Duration(r.ThrottleTimeMs)*time.Millisecond != wait {
 				t.Errorf("%s: %v, throttled %d ms", name, got, r.ThrottleTimeMs)
 			}
 		}
 		more := wire.NewCreatePartitionsRequest()
 		more.TimeoutMs, more.Topics = 10_000, []wire.CreatePartitionsRequestCreatePartitionsTopic{{Name: "old", Count: 2}}
-		if r := ask[*wire.CreatePartitionsResponse](c, more, 3); r.Results[0].ErrorCode != 0 || r.ThrottleTimeMs != 0 {
+		if r := roundTrip[*wire.CreatePartitionsResponse](c, more, 3); r.Results[0].ErrorCode != 0 || r.ThrottleTimeMs != 0 {
 			t.Errorf("%+v", r)
 		}
 		more.Topics[0].Count = 20
-		if r := ask[*wire.CreatePartitionsResponse](c, more, 3); r.Results[0].ErrorCode != 0 || r.ThrottleTimeMs != 0 {
+		if r := roundTrip[*wire.CreatePartitionsResponse](c, more, 3); r.Results[0].ErrorCode != 0 || r.ThrottleTimeMs != 0 {
 			t.Errorf("%+v", r)
 		}
 		more.Topics[0].Count = 21
-		r := ask[*wire.CreatePartitionsResponse](c, more, 3)
+		r := roundTrip[*wire.CreatePartitionsResponse](c, more, 3)
 		if wire.ErrorCode(r.Results[0].ErrorCode) != wire.ThrottlingQuotaExceeded || r.ThrottleTimeMs != 8000 {
 			t.Errorf("%+v", r)
 		}
@@ -386,7 +386,7 @@ func TestMutationQuota(t *testing.T) {
 		q.Topics, q.AllowAutoTopicCreation = []wire.MetadataRequestTopic{{Name: new("auto")}}, true
 		time.Sleep(time.Minute)
 		create(6, 30, "thirty", wire.None, 0)
-		if r := ask[*wire.MetadataResponse](c, q, 9); wire.ErrorCode(r.Topics[0].ErrorCode) != wire.UnknownTopicOrPartition {
+		if r := roundTrip[*wire.MetadataResponse](c, q, 9); wire.ErrorCode(r.Topics[0].ErrorCode) != wire.UnknownTopicOrPartition {
 			t.Errorf("created above the quota: %+v", r.Topics[0])
 		}
 	})
@@ -399,8 +399,8 @@ func TestEveryResponseCarriesThrottleTime(t *testing.T) {
 			api, _ := wire.LookupAPI(op.key)
 			r := api.NewRequest().NewResponse()
 			r.Reset()
-			c := call{wait: 1234 * time.Millisecond}
-			c.tell(r)
+			c := call{throttleTime: 1234 * time.Millisecond}
+			c.setThrottleTime(r)
 			b, err := r.AppendTo(nil, v)
 			if err != nil {
 				t.Errorf("%s, version %d: %v", op.key, v, err)
@@ -411,15 +411,15 @@ func TestEveryResponseCarriesThrottleTime(t *testing.T) {
 			if err := wire.ReadExactly(wire.NewReader(b), again, v); err != nil {
 				t.Errorf("%s, version %d: %v", op.key, v, err)
 			}
-			if v == op.max && !told(again) {
+			if v == op.max && !hasThrottleTime(again) {
 				t.Errorf("%s lacks the throttle time", op.key)
 			}
 		}
 	}
 }
 
-// told reports whether a response has a throttle time of 1234 ms, or no field for it.
-func told(r wire.Response) bool {
+// hasThrottleTime reports whether a response has a throttle time of 1234 ms, or no field for it.
+func hasThrottleTime(r wire.Response) bool {
 	f := reflect.ValueOf(r).Elem().FieldByName("ThrottleTimeMs")
 	return !f.IsValid() || f.Int() == 1234
 }
@@ -438,9 +438,9 @@ func TestNoQuotaCostsNothing(t *testing.T) {
 // quotaChecks runs the quota checks of a Produce request.
 func (s *session) quotaChecks(c *call, now time.Time) {
 	s.chargeProduce(c)
-	s.named(c.client)
+	s.quotaClientID(c.client)
 	s.chargeTime(c, now)
-	c.tell(nil)
+	c.setThrottleTime(nil)
 }
 
 func BenchmarkNoQuota(b *testing.B) {
@@ -456,13 +456,13 @@ func BenchmarkNoQuota(b *testing.B) {
 
 func TestClientQuotasDoNotLimitFollowers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := newFollowed(t, 1)
+		f := newLeaderFixture(t, 1)
 		f.limit(quota.Fetch, 1)
 		one := batch(t, record.BuilderOptions{}, "v")
 		for range 3 {
-			ask[*wire.ProduceResponse](f.client, produce("t", 0, 1, one), 9)
+			roundTrip[*wire.ProduceResponse](f.client, produce("t", 0, 1, one), 9)
 		}
-		if got := len(ask[*wire.FetchResponse](f.client, f.fetch, 17).Responses[0].Partitions[0].Records); got != 3*len(one) {
+		if got := len(roundTrip[*wire.FetchResponse](f.client, f.fetch, 17).Responses[0].Partitions[0].Records); got != 3*len(one) {
 			t.Errorf("%d bytes of %d", got, 3*len(one))
 		}
 	})

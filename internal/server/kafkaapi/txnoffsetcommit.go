@@ -20,16 +20,16 @@ const (
 // offsets partition, so that a late commit cannot start a hanging transaction.
 func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 	switch {
-	case !s.may(c, acl.Write, acl.TransactionalID, q.TransactionalID):
-		s.reply(c, txnOffsetsRefused(q.Topics, wire.TransactionalIDAuthorizationFailed))
+	case !s.authorize(c, acl.Write, acl.TransactionalID, q.TransactionalID):
+		s.reply(c, txnOffsetCommitError(q.Topics, wire.TransactionalIDAuthorizationFailed))
 		return
-	case !s.may(c, acl.Read, acl.Group, q.GroupID):
-		s.reply(c, txnOffsetsRefused(q.Topics, wire.GroupAuthorizationFailed))
+	case !s.authorize(c, acl.Read, acl.Group, q.GroupID):
+		s.reply(c, txnOffsetCommitError(q.Topics, wire.GroupAuthorizationFailed))
 		return
 	}
-	allowed, denied := divide(s, c, acl.Read, q.Topics, func(t *wire.TxnOffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
+	allowed, denied := splitByAuthorization(s, c, acl.Read, q.Topics, func(t *wire.TxnOffsetCommitRequestTopic) (string, model.TopicID) { return t.Name, t.TopicID })
 	if len(denied) > 0 {
-		none := txnOffsetsRefused(denied, wire.TopicAuthorizationFailed)
+		none := txnOffsetCommitError(denied, wire.TopicAuthorizationFailed)
 		if len(allowed) == 0 {
 			s.reply(c, none)
 			return
@@ -40,58 +40,58 @@ func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 		}
 	}
 	q.Topics = allowed
-	refused := func(e wire.ErrorCode) wire.Response { return txnOffsetsRefused(q.Topics, e) }
+	rejected := func(e wire.ErrorCode) wire.Response { return txnOffsetCommitError(q.Topics, e) }
 	shard, of := s.groupShard(q.GroupID), s.txnShard(q.TransactionalID)
 	switch {
 	case shard < 0:
-		s.reply(c, refused(wire.NotCoordinator))
+		s.reply(c, rejected(wire.NotCoordinator))
 		return
 	case of < 0:
-		s.reply(c, refused(wire.CoordinatorNotAvailable))
+		s.reply(c, rejected(wire.CoordinatorNotAvailable))
 		return
 	}
 	by := supportOf(c.Version, firstAbortableOffsets, firstImplicitOffsets)
 	at := model.Partition{Topic: controller.OffsetsTopic, Index: shard}
 	v := s.verification(at, record.Producer{ID: model.ProducerID(q.ProducerID), Epoch: q.ProducerEpoch, Sequence: record.NoSequence}, by)
 	if v.err != nil {
-		s.reply(c, refused(offsetsCode(code(v.err))))
+		s.reply(c, rejected(offsetsCode(code(v.err))))
 		return
 	}
 	if v.guard == producerstate.NoGuard {
-		s.ask(c, s.opts.Groups, shard, s.groupQuestion(c, q), refused)
+		s.submit(c, s.opts.Groups, shard, s.groupInput(c, q), rejected)
 		return
 	}
-	in, p := s.groupQuestion(c, q), s.coordinated(c)
-	give := func(answer any, err error) {
+	in, p := s.groupInput(c, q), s.newCoordinatorCall(c)
+	give := func(resp any, err error) {
 		if err != nil {
-			p.give(refused(code(err)))
+			p.complete(rejected(code(err)))
 			return
 		}
-		p.give(answer.(wire.Response))
+		p.complete(resp.(wire.Response))
 	}
-	verified := func(answer any, err error) {
-		e := addedCode(answer, err, by)
+	verified := func(resp any, err error) {
+		e := addedCode(resp, err, by)
 		if e == wire.None {
-			e = s.confirm(at, q, v.guard)
+			e = s.confirmTransaction(at, q, v.guard)
 		}
 		if e != wire.None {
-			p.give(refused(offsetsCode(e)))
+			p.complete(rejected(offsetsCode(e)))
 			return
 		}
 		if err := s.opts.Groups.Submit(shard, in, give); err != nil {
-			p.give(refused(code(err)))
+			p.complete(rejected(code(err)))
 		}
 	}
-	question := addQuestion(q.TransactionalID, q.ProducerID, q.ProducerEpoch, by, []model.Partition{at})
-	if err := s.submitAdded(of, question, verified); err != nil {
+	input := addPartitionsInput(q.TransactionalID, q.ProducerID, q.ProducerEpoch, by, []model.Partition{at})
+	if err := s.submitAdd(of, input, verified); err != nil {
 		verified(nil, err)
 	}
 	p.park()
 }
 
-// confirm tells the partition of a group's offsets that the transaction may
+// confirmTransaction tells the partition of a group's offsets that the transaction may
 // write there.
-func (s *session) confirm(at model.Partition, q *wire.TxnOffsetCommitRequest, g producerstate.Guard) wire.ErrorCode {
+func (s *session) confirmTransaction(at model.Partition, q *wire.TxnOffsetCommitRequest, g producerstate.Guard) wire.ErrorCode {
 	replica, err := s.opts.Replicas.Partition(at)
 	if err != nil {
 		return code(err)
@@ -113,7 +113,7 @@ func offsetsCode(e wire.ErrorCode) wire.ErrorCode {
 	return e
 }
 
-func txnOffsetsRefused(topics []wire.TxnOffsetCommitRequestTopic, e wire.ErrorCode) *wire.TxnOffsetCommitResponse {
+func txnOffsetCommitError(topics []wire.TxnOffsetCommitRequestTopic, e wire.ErrorCode) *wire.TxnOffsetCommitResponse {
 	r := wire.NewTxnOffsetCommitResponse()
 	for i := range topics {
 		x := wire.Extend(&r.Topics)

@@ -10,33 +10,33 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// support is a client's level of support for KIP-890.
-type support uint8
+// txnClientSupport is a client's level of support for KIP-890.
+type txnClientSupport uint8
 
 const (
-	oldErrors     support = iota
-	knowsAbort            // It understands TRANSACTION_ABORTABLE.
-	addsByWriting         // Its writes add partitions implicitly.
+	oldErrors         txnClientSupport = iota
+	supportsAbortable                  // It understands TRANSACTION_ABORTABLE.
+	addsImplicitly                     // Its writes add partitions implicitly.
 )
 
-func supportOf(version, abort, adds int16) support {
+func supportOf(version, abort, adds int16) txnClientSupport {
 	switch {
 	case version >= adds:
-		return addsByWriting
+		return addsImplicitly
 	case version >= abort:
-		return knowsAbort
+		return supportsAbortable
 	}
 	return oldErrors
 }
 
-// brokersAdd is the AddPartitionsToTxn version that brokers send.
-const brokersAdd = 5
+// brokerAddVersion is the AddPartitionsToTxn version that brokers send.
+const brokerAddVersion = 5
 
-// addQuestion builds the request that verifies that partitions are in a transaction, or adds them.
-func addQuestion(id string, producer int64, epoch int16, by support, partitions []model.Partition) txn.Request {
+// addPartitionsInput builds the request that verifies that partitions are in a transaction, or adds them.
+func addPartitionsInput(id string, producer int64, epoch int16, by txnClientSupport, partitions []model.Partition) txn.Request {
 	q := wire.NewAddPartitionsToTxnRequest()
 	t := wire.Extend(&q.Transactions)
-	t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = id, producer, epoch, by != addsByWriting
+	t.TransactionalID, t.ProducerID, t.ProducerEpoch, t.VerifyOnly = id, producer, epoch, by != addsImplicitly
 	for _, p := range partitions {
 		if n := len(t.Topics); n == 0 || t.Topics[n-1].Name != p.Topic {
 			wire.Extend(&t.Topics).Name = p.Topic
@@ -44,18 +44,18 @@ func addQuestion(id string, producer int64, epoch int16, by support, partitions 
 		last := &t.Topics[len(t.Topics)-1]
 		last.Partitions = append(last.Partitions, p.Index)
 	}
-	return txn.Request{Body: q, Version: brokersAdd}
+	return txn.Request{Body: q, Version: brokerAddVersion}
 }
 
-// submitAdded gives an addQuestion to the shard of a transaction, on whichever node that
+// submitAdd gives an addPartitionsInput to the shard of a transaction, on whichever node that
 // is.
-func (s *session) submitAdded(shard int32, question txn.Request, done coordinator.Done) error {
+func (s *session) submitAdd(shard int32, input txn.Request, done coordinator.Done) error {
 	leader := s.opts.Self
 	if t := s.opts.Metadata.Image().Topic(controller.TransactionsTopic); t != nil {
 		leader = t.Partitions[shard].Leader
 	}
 	if leader == s.opts.Self || s.opts.Cluster == nil {
-		return s.opts.Transactions.Submit(shard, question, done)
+		return s.opts.Transactions.Submit(shard, input, done)
 	}
 	if leader == model.NoNode {
 		return coordinator.ErrUnavailable
@@ -63,31 +63,31 @@ func (s *session) submitAdded(shard int32, question txn.Request, done coordinato
 	s.serving.Go(func() {
 		ctx, cancel := context.WithTimeout(s.ctx, s.opts.Config.RequestTimeout())
 		defer cancel()
-		answer, err := s.opts.Cluster.AskNode(ctx, leader, question.Body)
+		resp, err := s.opts.Cluster.AskNode(ctx, leader, input.Body)
 		if err != nil {
 			err = wire.NetworkException
 		}
-		done(answer, err)
+		done(resp, err)
 	})
 	return nil
 }
 
-// addedCode returns the result of an addQuestion with one partition.
-func addedCode(answer any, err error, by support) wire.ErrorCode {
-	codes := addedCodes(answer, err, by)
+// addedCode returns the result of an addPartitionsInput with one partition.
+func addedCode(resp any, err error, by txnClientSupport) wire.ErrorCode {
+	codes := addedCodes(resp, err, by)
 	if len(codes) != 1 {
 		return wire.UnknownServerError
 	}
 	return codes[0]
 }
 
-// addedCodes returns the results of an addQuestion in request order, translated for the client. A shard error
+// addedCodes returns the results of an addPartitionsInput in request order, translated for the client. A shard error
 // yields one code for all partitions.
-func addedCodes(answer any, err error, by support) (codes []wire.ErrorCode) {
+func addedCodes(resp any, err error, by txnClientSupport) (codes []wire.ErrorCode) {
 	if err != nil {
 		return []wire.ErrorCode{code(err)}
 	}
-	for _, t := range answer.(*wire.AddPartitionsToTxnResponse).ResultsByTransaction {
+	for _, t := range resp.(*wire.AddPartitionsToTxnResponse).ResultsByTransaction {
 		for i := range t.TopicResults {
 			for j := range t.TopicResults[i].ResultsByPartition {
 				codes = append(codes, clientCode(wire.ErrorCode(t.TopicResults[i].ResultsByPartition[j].PartitionErrorCode), by))
@@ -98,7 +98,7 @@ func addedCodes(answer any, err error, by support) (codes []wire.ErrorCode) {
 }
 
 // clientCode translates a coordinator's error code into one that the producer understands.
-func clientCode(e wire.ErrorCode, by support) wire.ErrorCode {
+func clientCode(e wire.ErrorCode, by txnClientSupport) wire.ErrorCode {
 	switch {
 	case e == wire.ProducerFenced:
 		return wire.InvalidProducerEpoch

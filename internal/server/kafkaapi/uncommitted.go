@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// leastCommitWait is how long a request waits for the leader's own disk to commit earlier records.
-const leastCommitWait = 5 * time.Second
+// minCommitWait is how long a request waits for the leader's own disk to commit earlier records.
+const minCommitWait = 5 * time.Second
 
 // followerGrace is how long a request waits for followers to replicate what the leader had when
 // it came. It covers a healthy round of replication; after it the high watermark is used as it
@@ -25,14 +25,14 @@ type uncommitted struct {
 	replicated bool
 }
 
-// everything stands for the log end offset.
-const everything = partition.ToHighWatermark
+// logEnd stands for the log end offset.
+const logEnd = partition.ToHighWatermark
 
 // addUncommitted appends a partition to all if it has uncommitted records below an offset and is able to commit
 // them.
 func addUncommitted(all []uncommitted, replica *partition.Partition, below model.Offset) []uncommitted {
 	state, err := replica.State(model.NoEpoch)
-	if below == everything {
+	if below == logEnd {
 		below = state.End
 	}
 	if err != nil || below <= state.HighWatermark || below > state.End || state.UnderMinISR {
@@ -41,11 +41,11 @@ func addUncommitted(all []uncommitted, replica *partition.Partition, below model
 	return append(all, uncommitted{replica, below, state.Epoch, state.Replicated})
 }
 
-// bell signals that a partition may have reached the awaited offset.
-type bell chan struct{}
+// chanWaker signals that a partition may have reached the awaited offset.
+type chanWaker chan struct{}
 
 // Wake signals the channel. See [partition.Waker].
-func (b bell) Wake() {
+func (b chanWaker) Wake() {
 	select {
 	case b <- struct{}{}:
 	default:
@@ -54,7 +54,7 @@ func (b bell) Wake() {
 
 // awaitCommitted waits until all that was there is committed, and returns the
 // partitions whose own disk takes too long. Slow followers do not make a partition late.
-func (s *session) awaitCommitted(all []uncommitted, patience time.Duration) (late map[*partition.Partition]bool) {
+func (s *session) awaitCommitted(all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
 	var local, replicated []uncommitted
 	for _, u := range all {
 		if u.replicated {
@@ -64,19 +64,19 @@ func (s *session) awaitCommitted(all []uncommitted, patience time.Duration) (lat
 		}
 	}
 	s.awaitAll(replicated, followerGrace)
-	return s.awaitAll(local, patience)
+	return s.awaitAll(local, timeout)
 }
 
 // awaitAll returns the partitions that are still uncommitted when the time is up.
-func (s *session) awaitAll(all []uncommitted, patience time.Duration) (late map[*partition.Partition]bool) {
+func (s *session) awaitAll(all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
 	if len(all) == 0 {
 		return nil
 	}
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
-	timer := time.NewTimer(patience)
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
-	done := make(bell, 1)
+	done := make(chanWaker, 1)
 	for i, u := range all {
 		for u.replica.AwaitCommitted(u.end, u.epoch, done) {
 			select {

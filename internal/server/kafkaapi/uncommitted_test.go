@@ -31,7 +31,7 @@ func TestRequestsSeeAcknowledgedRecords(t *testing.T) {
 		producer, c := n.dial(), n.dial()
 		put := func() {
 			t.Helper()
-			if r := ask[*wire.ProduceResponse](producer, produce("t", 0, 1, batch(t, record.BuilderOptions{}, "v")), 9); r.Responses[0].PartitionResponses[0].ErrorCode != 0 {
+			if r := roundTrip[*wire.ProduceResponse](producer, produce("t", 0, 1, batch(t, record.BuilderOptions{}, "v")), 9); r.Responses[0].PartitionResponses[0].ErrorCode != 0 {
 				t.Fatalf("%+v", r)
 			}
 		}
@@ -87,13 +87,13 @@ func TestSlowDiskNeverYieldsStaleEndOffset(t *testing.T) {
 		n := newNode(t)
 		n.topic("t", 1)
 		c := n.dial()
-		ask[*wire.ProduceResponse](c, produce("t", 0, 1, batch(t, record.BuilderOptions{}, "v")), 9)
+		roundTrip[*wire.ProduceResponse](c, produce("t", 0, 1, batch(t, record.BuilderOptions{}, "v")), 9)
 		for version, want := range map[int16]wire.ErrorCode{4: wire.LeaderNotAvailable, 5: wire.OffsetNotAvailable} {
-			if p := ask[*wire.ListOffsetsResponse](c, endOf("t", latestOffset), version).Topics[0].Partitions[0]; p.ErrorCode != int16(want) {
+			if p := roundTrip[*wire.ListOffsetsResponse](c, endOf("t", latestOffset), version).Topics[0].Partitions[0]; p.ErrorCode != int16(want) {
 				t.Errorf("version %d: %+v, want %v", version, p, want)
 			}
 		}
-		if p := ask[*wire.DeleteRecordsResponse](c, deleteRecords(-1, "t"), 2).Topics[0].Partitions[0]; p.ErrorCode != int16(wire.RequestTimedOut) {
+		if p := roundTrip[*wire.DeleteRecordsResponse](c, deleteRecords(-1, "t"), 2).Topics[0].Partitions[0]; p.ErrorCode != int16(wire.RequestTimedOut) {
 			t.Errorf("%+v", p)
 		}
 	})
@@ -111,10 +111,10 @@ func TestPipelinedRequestsNeverSeeOlderState(t *testing.T) {
 		reader.write(q, 12)
 		reader.write(endOf("t", latestOffset), 7)
 		synctest.Wait()
-		ask[*wire.ProduceResponse](writer, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
-		told := decode[*wire.FetchResponse](t, reader.frame(), 12).Responses[0].Partitions[0].HighWatermark
-		if end := decode[*wire.ListOffsetsResponse](t, reader.frame(), 7).Topics[0].Partitions[0].Offset; told != 1 || end != 1 {
-			t.Errorf("the end is %d after a high watermark of %d, want 1", end, told)
+		roundTrip[*wire.ProduceResponse](writer, produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v")), 9)
+		reported := decode[*wire.FetchResponse](t, reader.frame(), 12).Responses[0].Partitions[0].HighWatermark
+		if end := decode[*wire.ListOffsetsResponse](t, reader.frame(), 7).Topics[0].Partitions[0].Offset; reported != 1 || end != 1 {
+			t.Errorf("the end is %d after a high watermark of %d, want 1", end, reported)
 		}
 	})
 }

@@ -10,7 +10,7 @@ import (
 func (s *session) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wire.Response {
 	r := wire.NewUnregisterBrokerResponse()
 	id := model.NodeID(q.BrokerID)
-	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		return s.opts.Rules.Unregister(image, id)
 	})
 	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
@@ -20,7 +20,7 @@ func (s *session) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wir
 // unregisterController removes the registration of a decommissioned controller-only node.
 func (s *session) unregisterController(c *call, q *wire.UnregisterControllerRequest) wire.Response {
 	r := wire.NewUnregisterControllerResponse()
-	err := s.propose(configMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		return s.opts.Rules.UnregisterController(image, model.NodeID(q.ControllerID))
 	})
 	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)

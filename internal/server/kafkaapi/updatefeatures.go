@@ -24,14 +24,14 @@ func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Re
 	if err != nil {
 		r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
 		if errors.Is(err, wire.InvalidUpdateVersion) {
-			r.ErrorMessage = fitting("The update failed for all features since the following feature had an error: " + err.Error())
+			r.ErrorMessage = truncateMessage("The update failed for all features since the following feature had an error: " + err.Error())
 		}
 		return r
 	}
 	if r.ErrorMessage = nil; c.Version > 1 {
 		return r
 	}
-	var seen places[string]
+	var seen keyIndex[string]
 	for i := range q.FeatureUpdates {
 		if _, isNew := seen.at(q.FeatureUpdates[i].Feature); isNew {
 			x := wire.Extend(&r.Results)
@@ -57,7 +57,7 @@ func (s *session) changeFeatures(q *wire.UpdateFeaturesRequest, updates []contro
 // secure changes the cluster TLS feature. Unlike other features, it needs every node to confirm each intermediate
 // level.
 func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
-	image, err := s.decidedImage(featuresMillis)
+	image, err := s.controllerImage(featuresMillis)
 	if err != nil {
 		return err
 	}
@@ -73,15 +73,15 @@ func (s *session) secure(u controller.FeatureUpdate, dry bool) error {
 	return s.opts.Cluster.Secure(s.ctx, to, dry)
 }
 
-// shutsOutAsker rejects a request to secure the cluster if it arrives on the listener that would then serve only
+// checkCallerKeepsAccess rejects a request to secure the cluster if it arrives on the listener that would then serve only
 // nodes. The request itself shows that clients use that listener.
-func (s *session) shutsOutAsker(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
+func (s *session) checkCallerKeepsAccess(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
 	secures := len(q.FeatureUpdates) == 1 && q.FeatureUpdates[0].Feature == clustertls.Feature && q.FeatureUpdates[0].MaxVersionLevel == int16(clustertls.RejectPlain)
-	if !secures || c.envelope != nil || s.listener != s.nodeDoor.Name || !s.claimsNode() {
+	if !secures || c.envelope != nil || s.listener != s.interBrokerListener.Name || !s.claimsNode() {
 		return nil
 	}
 	r := wire.NewUpdateFeaturesResponse()
 	r.ErrorCode = int16(wire.InvalidRequest)
-	r.ErrorMessage = fitting("Listener " + s.listener + " would serve nodes alone: move its clients to another one, and ask there.")
+	r.ErrorMessage = truncateMessage("Listener " + s.listener + " would serve nodes alone: move its clients to another one, and ask there.")
 	return r
 }

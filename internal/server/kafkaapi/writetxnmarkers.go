@@ -38,9 +38,9 @@ func (a *API) writeOffsetMarker(shard int32, m partition.Marker, done func(error
 		Producer:  record.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch, Sequence: record.NoSequence},
 		Committed: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch, TransactionVersion: m.TransactionVersion,
 	}
-	err := a.opts.Groups.Submit(shard, in, func(answer any, err error) {
+	err := a.opts.Groups.Submit(shard, in, func(resp any, err error) {
 		if err == nil {
-			if c := answer.(wire.ErrorCode); c != wire.None {
+			if c := resp.(wire.ErrorCode); c != wire.None {
 				err = c
 			}
 		}
@@ -86,15 +86,15 @@ func (w *commitWait) finish(err error) {
 // writeTxnMarkers writes markers for other coordinators, and for administrators who abort a hanging transaction.
 func (s *session) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 	r := wire.NewWriteTxnMarkersResponse()
-	denied := !s.actsForCluster(c) && !s.mayCluster(c, acl.Alter)
-	p := s.coordinated(c)
+	denied := !s.actsForCluster(c) && !s.authorizeCluster(c, acl.Alter)
+	p := s.newCoordinatorCall(c)
 	var mu sync.Mutex
 	left := 1 // This function.
 	one := func() {
 		mu.Lock()
 		defer mu.Unlock()
 		if left--; left == 0 {
-			p.give(r)
+			p.complete(r)
 		}
 	}
 	for i := range q.Markers {

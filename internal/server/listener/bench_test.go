@@ -27,7 +27,7 @@ func BenchmarkPipelined(b *testing.B) {
 
 type echo struct{}
 
-func (echo) Handle(frame []byte, a *Answer) {
+func (echo) Handle(frame []byte, a *Response) {
 	out := binary.BigEndian.AppendUint32(a.Buffer(), 8)
 	a.Send(append(out, frame[:8]...))
 }
@@ -52,9 +52,9 @@ func benchmarkPipelined(b *testing.B, inFlight, size int) {
 	frame := append(binary.BigEndian.AppendUint32(nil, uint32(size)), make([]byte, size)...)
 	w := bufio.NewWriterSize(c, max(len(frame), 4<<10))
 	responses := bufio.NewReaderSize(c, 64<<10)
-	answer := make([]byte, 12)
+	resp := make([]byte, 12)
 	read := func() {
-		if _, err := io.ReadFull(responses, answer); err != nil {
+		if _, err := io.ReadFull(responses, resp); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -68,7 +68,7 @@ func benchmarkPipelined(b *testing.B, inFlight, size int) {
 		}
 		w.Flush()
 		read()
-		for got++; responses.Buffered() >= len(answer); got++ {
+		for got++; responses.Buffered() >= len(resp); got++ {
 			read()
 		}
 	}

@@ -12,15 +12,15 @@ import (
 // does.
 const smallFrame = 16 << 10
 
-// maxStrangers limits the total frame memory of unauthenticated clients. It allows thousands of long tokens a
+// maxUnauthenticatedBytes limits the total frame memory of unauthenticated clients. It allows thousands of long tokens a
 // second, or sixteen requests of Kafka's sasl.server.max.receive.size.
-const maxStrangers = 8 << 20
+const maxUnauthenticatedBytes = 8 << 20
 
 // Budget bounds the bytes of all frames in flight.
 type Budget struct {
 	large, small pool
-	// strangers is separate from the total, so that authenticated clients never wait for unauthenticated ones.
-	strangers pool
+	// unauthenticated is separate from the total, so that authenticated clients never wait for unauthenticated ones.
+	unauthenticated pool
 	// Waits is how often and how long a frame had to wait for its turn.
 	Waits histogram.Durations
 }
@@ -32,7 +32,7 @@ func NewBudget(total int64) *Budget {
 	b := &Budget{}
 	b.large.init(max(total-reserve, 1))
 	b.small.init(reserve)
-	b.strangers.init(maxStrangers)
+	b.unauthenticated.init(maxUnauthenticatedBytes)
 	return b
 }
 
@@ -80,7 +80,7 @@ func (c *claim) acquire(n int, stop <-chan struct{}) bool {
 		p.mu.Unlock()
 		return true
 	}
-	t := &turn{c, n, make(chan struct{})}
+	t := &budgetWaiter{c, n, make(chan struct{})}
 	q := p.queueLocked(c)
 	*q = append(*q, t)
 	p.mu.Unlock()
@@ -119,14 +119,14 @@ type pool struct {
 		sync.Mutex
 		used int64
 		// Claims in growing hold memory and need more. Claims in waiting hold none yet.
-		growing, waiting []*turn
+		growing, waiting []*budgetWaiter
 		// overdrawn is the one claim that may exceed the total. Without it, partial frames could hold all memory
 		// and deadlock.
 		overdrawn *claim
 	}
 }
 
-type turn struct {
+type budgetWaiter struct {
 	c       *claim
 	n       int
 	granted chan struct{}
@@ -141,7 +141,7 @@ func (p *pool) inUse() int64 {
 }
 
 // queueLocked is where a claim waits.
-func (p *pool) queueLocked(c *claim) *[]*turn {
+func (p *pool) queueLocked(c *claim) *[]*budgetWaiter {
 	if c.held > 0 {
 		return &p.mu.growing
 	}
@@ -168,7 +168,7 @@ func (p *pool) takeLocked(c *claim, n int) bool {
 }
 
 func (p *pool) grantLocked() {
-	for _, q := range [...]*[]*turn{&p.mu.growing, &p.mu.waiting} {
+	for _, q := range [...]*[]*budgetWaiter{&p.mu.growing, &p.mu.waiting} {
 		for len(*q) > 0 {
 			t := (*q)[0]
 			if !p.takeLocked(t.c, t.n) {

@@ -17,54 +17,54 @@ import (
 const (
 	maxQueued      = 256     // Queued responses. Java clients have five requests in flight, kcat up to a few hundred.
 	maxQueuedBytes = 4 << 20 // Bytes of responses that are built but not yet sent.
-	maxFree        = 64      // Responses kept for the next requests, each with a buffer of up to keptAnswer.
+	maxFree        = 64      // Responses kept for the next requests, each with a buffer of up to maxReusedBuffer.
 )
 
 // Session is the per-connection state of the layer above. One goroutine calls Handle, in request order.
 type Session interface {
 	// Handle takes one request, without its size prefix. The frame is valid
 	// until Handle returns. Handle must complete or park a.
-	Handle(frame []byte, a *Answer)
+	Handle(frame []byte, a *Response)
 	// Close is called once, after the last Handle and the last Poll.
 	Close()
 }
 
 // Conn is one client's connection.
 type Conn struct {
-	socket  net.Conn
-	net     net.Conn                 // The socket, or TLS over it: that is settled before the first request.
-	secret  atomic.Pointer[tls.Conn] // Nil without TLS.
-	server  *Server
-	session Session
-	frames  frames
-	wake    chan struct{} // Holds a token when the writer has something to look at.
-	gone    chan struct{} // Closed when the connection closes.
-	halt    chan struct{} // Closed when the server stops.
-	muted   mute
-	parked  atomic.Int32 // The number of parked responses.
-	hurried atomic.Bool  // The next request is waiting for the parked responses.
-	lane    Lane         // Of the last request. Used by the reader only.
-	unknown *time.Timer  // See LimitUnauthenticated. Used by the reader only.
+	socket           net.Conn
+	net              net.Conn                 // The socket, or TLS over it: that is settled before the first request.
+	tlsConn          atomic.Pointer[tls.Conn] // Nil without TLS.
+	server           *Server
+	session          Session
+	frames           frameReader
+	wake             chan struct{} // Holds a token when the writer has something to look at.
+	closedCh         chan struct{} // Closed when the connection closes.
+	serverStop       chan struct{} // Closed when the server stops.
+	muted            mute
+	parked           atomic.Int32 // The number of parked responses.
+	nextRequestWaits atomic.Bool  // The next request is waiting for the parked responses.
+	lane             Lane         // Of the last request. Used by the reader only.
+	authTimer        *time.Timer  // See LimitUnauthenticated. Used by the reader only.
 
 	mu struct {
 		sync.Mutex
-		queue   []*Answer // In the order of the requests.
-		free    []*Answer
+		queue   []*Response // In the order of the requests.
+		free    []*Response
 		bytes   int  // The size of the ready responses in queue.
 		writing bool // A goroutine is in flush.
 		closed  bool
 	}
-	space   *sync.Cond // Uses mu. Signaled when the queue shrinks, no response is parked, or the connection ends.
-	scratch net.Buffers
-	joined  []byte        // Small responses, coalesced into one write.
-	cork    func(on bool) // See corker.
-	ends    sync.Once
-	why     error // Why the connection was closed. Set once, in ends.
+	space     *sync.Cond // Uses mu. Signaled when the queue shrinks, no response is parked, or the connection ends.
+	scratch   net.Buffers
+	coalesced []byte        // Small responses, coalesced into one write.
+	cork      func(on bool) // See corker.
+	closeOnce sync.Once
+	closeErr  error // Why the connection was closed. Set once, in ends.
 
 	writeDeadline time.Time // Guarded by being in flush.
 
-	stopping atomic.Bool // The server stops: no further request is read.
-	dying    atomic.Bool // A response is a Hangup: no further request is read.
+	stopping  atomic.Bool // The server stops: no further request is read.
+	hangingUp atomic.Bool // A response is a Hangup: no further request is read.
 }
 
 // RemoteAddr is the client's address.
@@ -73,19 +73,19 @@ func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 // LocalAddr is the address that the client reached us by.
 func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 
-// Bound restricts an unauthenticated client until it is called again with zeros. Requests are limited to frame
+// LimitUnauthenticated restricts an unauthenticated client until it is called again with zeros. Requests are limited to frame
 // bytes and use a separate memory pool, and the connection closes after timeout regardless of activity. Call it
 // only while creating the session or from Handle.
-func (c *Conn) Bound(frame int, patience time.Duration) {
-	c.frames.max, c.frames.stranger = c.server.opts.MaxFrame, frame > 0 || patience > 0
+func (c *Conn) LimitUnauthenticated(frame int, timeout time.Duration) {
+	c.frames.max, c.frames.unauthenticated = c.server.opts.MaxFrame, frame > 0 || timeout > 0
 	if frame > 0 {
 		c.frames.max = min(c.frames.max, frame)
 	}
-	if c.unknown != nil {
-		c.unknown.Stop()
+	if c.authTimer != nil {
+		c.authTimer.Stop()
 	}
-	if patience > 0 {
-		c.unknown = time.AfterFunc(patience, func() { c.close(errIdle) })
+	if timeout > 0 {
+		c.authTimer = time.AfterFunc(timeout, func() { c.close(errIdle) })
 	}
 }
 
@@ -93,19 +93,19 @@ func (c *Conn) Bound(frame int, patience time.Duration) {
 func (c *Conn) serve() {
 	var writer sync.WaitGroup
 	writer.Go(c.write)
-	err := c.shakeHands()
+	err := c.handshake()
 	if err == nil {
 		err = c.read()
 	}
 	c.drain(err)
 	c.close(err)
-	c.Bound(0, 0)
+	c.LimitUnauthenticated(0, 0)
 	writer.Wait()
-	c.abandon()
+	c.releaseUnsent()
 	c.session.Close()
 	c.frames.close()
-	if !expected(c.why) {
-		c.server.opts.Dropped(c.RemoteAddr(), c.why)
+	if !isNormalClose(c.closeErr) {
+		c.server.opts.Dropped(c.RemoteAddr(), c.closeErr)
 	}
 }
 
@@ -124,10 +124,10 @@ func (c *Conn) read() error {
 		}
 		c.session.Handle(frame, a)
 		c.frames.release()
-		if c.dying.Load() {
+		if c.hangingUp.Load() {
 			return errHangup
 		}
-		if c.frames.stranger || !c.frames.hasFrame() { // Do not accumulate responses for an unauthenticated client.
+		if c.frames.unauthenticated || !c.frames.hasFrame() { // Do not accumulate responses for an unauthenticated client.
 			c.flush()
 		}
 	}
@@ -139,27 +139,27 @@ func (c *Conn) write() {
 		select {
 		case <-c.wake:
 			c.flush()
-		case <-c.gone:
+		case <-c.closedCh:
 			return
 		}
 	}
 }
 
-// takeTurn waits until the next request, identified by its first bytes, may be handled. A handler that ran while an
+// awaitEarlierResponses waits until the next request, identified by its first bytes, may be handled. A handler that ran while an
 // earlier response is parked would read older state than that response later reports. The client would see state go
 // backwards: a log end offset below a high watermark it already received, or a group still rebalancing after the
 // join completed. While waiting, the request uses no memory beyond the connection's buffer.
-func (c *Conn) takeTurn(head []byte) error {
+func (c *Conn) awaitEarlierResponses(head []byte) error {
 	if c.server.opts.Lane == nil {
 		return nil
 	}
 	last := c.lane
 	c.lane = c.server.opts.Lane(head)
-	if c.parked.Load() == 0 || c.lane == last && c.lane != Alone {
+	if c.parked.Load() == 0 || c.lane == last && c.lane != NoPipelining {
 		return nil
 	}
-	c.hurried.Store(true)
-	defer c.hurried.Store(false)
+	c.nextRequestWaits.Store(true)
+	defer c.nextRequestWaits.Store(false)
 	c.flush()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -170,7 +170,7 @@ func (c *Conn) takeTurn(head []byte) error {
 		c.space.Wait()
 	}
 	switch {
-	case c.dying.Load():
+	case c.hangingUp.Load():
 		return errHangup
 	case c.mu.closed || c.stopping.Load():
 		return errStopped
@@ -187,7 +187,7 @@ func (c *Conn) wakeWriter() {
 
 // enqueue reserves the next slot in the response queue, waiting for space. It returns nil if the connection has
 // closed.
-func (c *Conn) enqueue() *Answer {
+func (c *Conn) enqueue() *Response {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.mu.queue) >= maxQueued || c.mu.bytes >= maxQueuedBytes {
@@ -201,11 +201,11 @@ func (c *Conn) enqueue() *Answer {
 	if c.mu.closed {
 		return nil
 	}
-	var a *Answer
+	var a *Response
 	if n := len(c.mu.free); n > 0 {
 		a, c.mu.free = c.mu.free[n-1], c.mu.free[:n-1]
 	} else {
-		a = &Answer{conn: c}
+		a = &Response{conn: c}
 	}
 	c.mu.queue = append(c.mu.queue, a)
 	return a
@@ -229,7 +229,7 @@ func (c *Conn) flush() {
 			continue
 		}
 		run := c.mu.queue[:n]
-		hangup := run[n-1].state == answerHangup
+		hangup := run[n-1].state == responseHangup
 		c.mu.Unlock()
 		err := c.send(run)
 		for _, a := range run {
@@ -256,8 +256,8 @@ func (c *Conn) flush() {
 func (c *Conn) readyLocked() int {
 	for i, a := range c.mu.queue {
 		switch a.state {
-		case answerReady, answerSkip:
-		case answerHangup:
+		case responseReady, responseSkip:
+		case responseHangup:
 			return i + 1
 		default:
 			return i
@@ -272,7 +272,7 @@ func (c *Conn) pollLocked() bool {
 		return false
 	}
 	a := c.mu.queue[0]
-	if a.state != answerParked || !a.woken.Swap(false) {
+	if a.state != responseParked || !a.woken.Swap(false) {
 		return false
 	}
 	p := a.pending
@@ -296,26 +296,26 @@ func (c *Conn) recycleLocked(n int) {
 	c.space.Broadcast()
 }
 
-// joinUpTo is the largest response that is copied so that it can share a write with its neighbours.
-const joinUpTo = 4 << 10
+// maxCoalescedResponse is the largest response that is copied so that it can share a write with its neighbours.
+const maxCoalescedResponse = 4 << 10
 
-// maxJoined limits the bytes copied for one write. Beyond it, another system call costs less than the memory that
+// maxCoalescedBytes limits the bytes copied for one write. Beyond it, another system call costs less than the memory that
 // the connection would retain.
-const maxJoined = 16 << 10
+const maxCoalescedBytes = 16 << 10
 
 // send writes a run of ready responses in as few calls as possible.
-func (c *Conn) send(run []*Answer) error {
+func (c *Conn) send(run []*Response) error {
 	began := time.Now()
-	c.armWrite(began)
+	c.setWriteDeadline(began)
 	defer func() { c.server.stats.Sends.Observe(time.Since(began)) }()
-	c.joined = c.joined[:0]
+	c.coalesced = c.coalesced[:0]
 	corked := false
 	for _, a := range run {
 		var err error
 		switch {
-		case a.state != answerReady:
-		case len(a.views) == 0 && len(a.out) <= joinUpTo:
-			err = c.join(a.out)
+		case a.state != responseReady:
+		case len(a.views) == 0 && len(a.out) <= maxCoalescedResponse:
+			err = c.coalesce(a.out)
 		default:
 			if !corked {
 				c.cork(true)
@@ -328,12 +328,12 @@ func (c *Conn) send(run []*Answer) error {
 			return err
 		}
 	}
-	return c.sendJoined()
+	return c.sendCoalesced()
 }
 
-// armWrite sets the write deadline to the idle timeout, so that a client that stops reading cannot hold views and
+// setWriteDeadline sets the write deadline to the idle timeout, so that a client that stops reading cannot hold views and
 // memory forever. As for reads, the deadline moves only after a sixteenth of the timeout has passed.
-func (c *Conn) armWrite(now time.Time) {
+func (c *Conn) setWriteDeadline(now time.Time) {
 	idle := c.server.opts.Idle
 	if idle <= 0 {
 		return
@@ -345,30 +345,30 @@ func (c *Conn) armWrite(now time.Time) {
 	}
 }
 
-// join appends b, at most joinUpTo bytes, to the next write.
-func (c *Conn) join(b []byte) error {
-	if len(c.joined)+len(b) > maxJoined {
-		if err := c.sendJoined(); err != nil {
+// coalesce appends b, at most maxCoalescedResponse bytes, to the next write.
+func (c *Conn) coalesce(b []byte) error {
+	if len(c.coalesced)+len(b) > maxCoalescedBytes {
+		if err := c.sendCoalesced(); err != nil {
 			return err
 		}
 	}
-	c.joined = append(c.joined, b...)
+	c.coalesced = append(c.coalesced, b...)
 	return nil
 }
 
-func (c *Conn) sendJoined() error {
-	if len(c.joined) == 0 {
+func (c *Conn) sendCoalesced() error {
+	if len(c.coalesced) == 0 {
 		return nil
 	}
-	c.server.stats.BytesOut.Add(uint64(len(c.joined)))
-	_, err := c.net.Write(c.joined)
-	c.joined = c.joined[:0]
+	c.server.stats.BytesOut.Add(uint64(len(c.coalesced)))
+	_, err := c.net.Write(c.coalesced)
+	c.coalesced = c.coalesced[:0]
 	return err
 }
 
 // sendLarge writes what was joined so far and then a response that has views or
 // is too long to copy.
-func (c *Conn) sendLarge(a *Answer) error {
+func (c *Conn) sendLarge(a *Response) error {
 	at := 0
 	for _, p := range a.views {
 		if err := c.sendPiece(a.out[at:p.at]); err != nil {
@@ -378,7 +378,7 @@ func (c *Conn) sendLarge(a *Answer) error {
 		if p.view.Size() == 0 {
 			continue
 		}
-		if err := c.sendJoined(); err != nil {
+		if err := c.sendCoalesced(); err != nil {
 			return err
 		}
 		n, err := p.view.WriteTo(c.net)
@@ -396,18 +396,18 @@ func (c *Conn) sendLarge(a *Answer) error {
 // sendPiece joins a small piece and writes a large one, with what was joined
 // before it.
 func (c *Conn) sendPiece(b []byte) error {
-	if len(b) <= joinUpTo {
-		return c.join(b)
+	if len(b) <= maxCoalescedResponse {
+		return c.coalesce(b)
 	}
 	c.scratch = c.scratch[:0]
-	if len(c.joined) > 0 {
-		c.scratch = append(c.scratch, c.joined)
+	if len(c.coalesced) > 0 {
+		c.scratch = append(c.scratch, c.coalesced)
 	}
 	c.scratch = append(c.scratch, b)
-	c.server.stats.BytesOut.Add(uint64(len(c.joined) + len(b)))
+	c.server.stats.BytesOut.Add(uint64(len(c.coalesced) + len(b)))
 	pieces := c.scratch
 	_, err := pieces.WriteTo(c.net)
-	c.joined = c.joined[:0]
+	c.coalesced = c.coalesced[:0]
 	return err
 }
 
@@ -418,11 +418,11 @@ const maxLinger = 5 * time.Second
 // drain sends the ready responses and waits for the pending ones, until they are sent or the server times out and
 // calls close. A half-closed client may still be reading, which only a write can reveal, so its last requests get
 // maxLinger to complete.
-func (c *Conn) drain(why error) {
+func (c *Conn) drain(cause error) {
 	c.flush()
 	switch {
-	case errors.Is(why, errStopped), errors.Is(why, errHangup), errors.Is(why, errFrameSize):
-	case why != io.EOF: // The connection broke, or ended in the middle of a request.
+	case errors.Is(cause, errStopped), errors.Is(cause, errHangup), errors.Is(cause, errFrameSize):
+	case cause != io.EOF: // The connection broke, or ended in the middle of a request.
 		return
 	default:
 		defer time.AfterFunc(maxLinger, func() { c.close(errIdle) }).Stop()
@@ -439,7 +439,7 @@ func (c *Conn) stopReading() {
 	if c.stopping.Swap(true) {
 		return
 	}
-	close(c.halt)
+	close(c.serverStop)
 	c.socket.SetReadDeadline(time.Unix(1, 0))
 	c.mu.Lock()
 	c.space.Broadcast()
@@ -454,20 +454,20 @@ func (c *Conn) busy() bool {
 }
 
 // close closes the connection and records the first reason given. The reader then cleans up.
-func (c *Conn) close(why error) {
-	c.ends.Do(func() {
-		c.why = why
+func (c *Conn) close(cause error) {
+	c.closeOnce.Do(func() {
+		c.closeErr = cause
 		c.mu.Lock()
 		c.mu.closed = true
 		c.space.Broadcast()
 		c.mu.Unlock()
-		close(c.gone)
+		close(c.closedCh)
 		c.hangUp()
 	})
 }
 
-// abandon releases the resources of unsent responses. The reader and writer have exited.
-func (c *Conn) abandon() {
+// releaseUnsent releases the resources of unsent responses. The reader and writer have exited.
+func (c *Conn) releaseUnsent() {
 	c.mu.Lock() // Shed may look at it still.
 	queue := c.mu.queue
 	c.mu.queue = nil
@@ -480,8 +480,8 @@ func (c *Conn) abandon() {
 	}
 }
 
-// expected reports whether err is a normal end of a connection that need not be reported.
-func expected(err error) bool {
+// isNormalClose reports whether err is a normal end of a connection that need not be reported.
+func isNormalClose(err error) bool {
 	for _, e := range []error{io.EOF, net.ErrClosed, os.ErrDeadlineExceeded, syscall.EPIPE, syscall.ECONNRESET, errIdle, errStopped, errHangup, errShed} {
 		if errors.Is(err, e) {
 			return true
@@ -491,16 +491,16 @@ func expected(err error) bool {
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
-	c := &Conn{socket: nc, net: nc, server: s, wake: make(chan struct{}, 1), gone: make(chan struct{}), halt: make(chan struct{}), cork: corker(nc)}
-	c.muted.born = time.Now()
+	c := &Conn{socket: nc, net: nc, server: s, wake: make(chan struct{}, 1), closedCh: make(chan struct{}), serverStop: make(chan struct{}), cork: corker(nc)}
+	c.muted.created = time.Now()
 	c.space = sync.NewCond(&c.mu)
-	c.frames = frames{
+	c.frames = frameReader{
 		conn: nc, budget: s.opts.Budget, max: s.opts.MaxFrame, idle: s.opts.Idle, body: 30 * time.Second,
-		stop: c.gone, busy: c.busy, flush: c.flush, stopping: &c.stopping,
-		muted: &c.muted, sitOut: c.sitOut, turn: c.takeTurn,
+		stop: c.closedCh, busy: c.busy, flush: c.flush, stopping: &c.stopping,
+		muted: &c.muted, awaitUnmuted: c.awaitUnmuted, awaitTurn: c.awaitEarlierResponses,
 	}
 	if s.opts.TLS != nil {
-		c.encrypt(nc, s.opts.TLS)
+		c.enableTLS(nc, s.opts.TLS)
 	}
 	return c
 }

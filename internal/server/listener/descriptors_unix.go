@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// keptDescriptors is the number of file descriptors reserved for logs, capped at an eighth of the limit. Otherwise
+// reservedDescriptors is the number of file descriptors reserved for logs, capped at an eighth of the limit. Otherwise
 // a connection flood could take partitions offline, because directories could no longer be synced.
-const keptDescriptors = 1000
+const reservedDescriptors = 1000
 
 // descriptorLimit returns the lowest file descriptor that connections may not use. The system always allocates the
 // lowest free one.
@@ -20,7 +20,7 @@ func descriptorLimit() uintptr {
 		return math.MaxInt
 	}
 	most := uint64(r.Cur)
-	return uintptr(min(most-min(most/8, keptDescriptors), math.MaxInt))
+	return uintptr(min(most-min(most/8, reservedDescriptors), math.MaxInt))
 }
 
 // descriptorOf is the descriptor of a connection, 0 of one that has none.

@@ -40,8 +40,8 @@ var (
 	errShed      = errors.New("listener: closed to come down to max.connections")
 )
 
-// frames cuts requests out of a connection. It is used by one goroutine.
-type frames struct {
+// frameReader cuts requests out of a connection. It is used by one goroutine.
+type frameReader struct {
 	conn   net.Conn
 	budget *Budget
 	max    int
@@ -51,13 +51,13 @@ type frames struct {
 	busy   func() bool // Reports whether responses are outstanding, in which case the connection is not idle.
 	flush  func()      // Sends what is ready: called before waiting for the budget.
 
-	stranger bool // See [Conn.LimitUnauthenticated].
+	unauthenticated bool // See [Conn.LimitUnauthenticated].
 
-	stopping *atomic.Bool // Set before a deadline in the past ends the wait.
-	muted    *mute
-	sitOut   func() error // Waits until muted is over.
-	// turn waits until a request may be handled, by its first bytes.
-	turn func(head []byte) error
+	stopping     *atomic.Bool // Set before a deadline in the past ends the wait.
+	muted        *mute
+	awaitUnmuted func() error // Waits until muted is over.
+	// awaitTurn waits until a request may be handled, by its first bytes.
+	awaitTurn func(head []byte) error
 
 	small    []byte
 	busyBuf  *buffer // Borrowed, or nil.
@@ -72,15 +72,15 @@ type frames struct {
 }
 
 // hasFrame reports whether a whole request is already in the buffer.
-func (f *frames) hasFrame() bool {
+func (f *frameReader) hasFrame() bool {
 	n := f.w - f.r
 	return n >= 4 && int64(n-4) >= int64(int32(binary.BigEndian.Uint32(f.buf[f.r:])))
 }
 
 // next returns the next request without its size, valid until release is
 // called. It returns io.EOF when the client closed between two requests.
-func (f *frames) next() (frame []byte, err error) {
-	if err := f.listen(); err != nil {
+func (f *frameReader) next() (frame []byte, err error) {
+	if err := f.waitWhileMuted(); err != nil {
 		return nil, err
 	}
 	for f.w-f.r < 4 {
@@ -101,18 +101,18 @@ func (f *frames) next() (frame []byte, err error) {
 	if err := f.begin(n); err != nil {
 		return nil, err
 	}
-	if err := f.turn(f.buf[f.r+4 : min(f.w, f.r+4+n)]); err != nil {
+	if err := f.awaitTurn(f.buf[f.r+4 : min(f.w, f.r+4+n)]); err != nil {
 		return nil, err
 	}
-	if err := f.listen(); err != nil { // The connection may have been muted during the waits above.
+	if err := f.waitWhileMuted(); err != nil { // The connection may have been muted during the waits above.
 		return nil, err
 	}
 	f.claim = f.budget.claim(n)
-	if f.stranger {
-		f.claim.pool = &f.budget.strangers
+	if f.unauthenticated {
+		f.claim.pool = &f.budget.unauthenticated
 	}
 	if f.w-f.r >= 4+n { // All here: hand out the buffer itself.
-		if !f.stranger && !f.charge(n) { // A typical SASL request fits the buffer, and so never waits for other clients.
+		if !f.unauthenticated && !f.charge(n) { // A typical SASL request fits the buffer, and so never waits for other clients.
 			return nil, errStopped
 		}
 		frame = f.buf[f.r+4 : f.r+4+n : f.r+4+n]
@@ -137,22 +137,22 @@ func (f *frames) next() (frame []byte, err error) {
 	return f.heldBody.b[:n:n], nil
 }
 
-// listen waits while the connection is muted.
-func (f *frames) listen() error {
+// waitWhileMuted waits while the connection is muted.
+func (f *frameReader) waitWhileMuted() error {
 	if f.muted.until.Load() == 0 {
 		return nil
 	}
-	return f.sitOut()
+	return f.awaitUnmuted()
 }
 
 // begin waits for the first bytes of a frame of size n. Nothing is charged until they arrive, because announcing a
 // size costs a client nothing.
-func (f *frames) begin(n int) error {
+func (f *frameReader) begin(n int) error {
 	want := min(4+n, idleBuffer)
 	if f.w-f.r >= want {
 		return nil
 	}
-	if err := f.armBody(); err != nil {
+	if err := f.setBodyDeadline(); err != nil {
 		return err
 	}
 	f.shift()
@@ -168,7 +168,7 @@ func (f *frames) begin(n int) error {
 }
 
 // charge takes n more bytes of the budget, after waiting if it must.
-func (f *frames) charge(n int) bool {
+func (f *frameReader) charge(n int) bool {
 	if f.claim.try(n) {
 		return true
 	}
@@ -177,7 +177,7 @@ func (f *frames) charge(n int) bool {
 }
 
 // release gives back the frame that next returned.
-func (f *frames) release() {
+func (f *frameReader) release() {
 	f.claim.release()
 	if f.heldBody != nil {
 		putBuffer(f.heldBody)
@@ -187,12 +187,12 @@ func (f *frames) release() {
 
 // readBody reads the rest of an n-byte frame, of which have bytes have arrived, directly into its buffer. It never
 // reads more than has been charged.
-func (f *frames) readBody(have, n int) error {
+func (f *frameReader) readBody(have, n int) error {
 	for have < n {
 		if have == f.claim.held && !f.grow(min(n, 4*have)) {
 			return errStopped
 		}
-		if err := f.armBody(); err != nil {
+		if err := f.setBodyDeadline(); err != nil {
 			return err
 		}
 		end := min(f.claim.held, have+bodyStep)
@@ -205,7 +205,7 @@ func (f *frames) readBody(have, n int) error {
 }
 
 // grow raises the claim to n bytes and enlarges the body buffer to match.
-func (f *frames) grow(n int) bool {
+func (f *frameReader) grow(n int) bool {
 	if !f.charge(n - f.claim.held) {
 		return false
 	}
@@ -218,8 +218,8 @@ func (f *frames) grow(n int) bool {
 	return true
 }
 
-// armBody sets the read deadline for the next part of a body.
-func (f *frames) armBody() error {
+// setBodyDeadline sets the read deadline for the next part of a body.
+func (f *frameReader) setBodyDeadline() error {
 	f.conn.SetReadDeadline(time.Now().Add(f.body))
 	f.deadline = time.Time{}
 	if f.stopping.Load() { // Checked after setting the deadline, as in fill.
@@ -228,7 +228,7 @@ func (f *frames) armBody() error {
 	return nil
 }
 
-func (f *frames) bodyError(err error) error {
+func (f *frameReader) bodyError(err error) error {
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded) && f.stopping.Load():
 		return errStopped
@@ -241,7 +241,7 @@ func (f *frames) bodyError(err error) error {
 }
 
 // shift moves what is unread to the front of the buffer.
-func (f *frames) shift() {
+func (f *frameReader) shift() {
 	if f.r > 0 {
 		f.w = copy(f.buf, f.buf[f.r:f.w])
 		f.r = 0
@@ -249,7 +249,7 @@ func (f *frames) shift() {
 }
 
 // fill reads once into the buffer.
-func (f *frames) fill() error {
+func (f *frameReader) fill() error {
 	if f.r == f.w {
 		f.r, f.w = 0, 0
 		f.resize()
@@ -257,7 +257,7 @@ func (f *frames) fill() error {
 		f.shift()
 	}
 	for {
-		f.arm()
+		f.setIdleDeadline()
 		if f.stopping.Load() { // Checked after setting the deadline, because stopReading sets the flag and then moves the deadline.
 			return errStopped
 		}
@@ -283,9 +283,9 @@ func (f *frames) fill() error {
 	}
 }
 
-// arm sets the idle deadline, but not for every read: it is moved only when a
+// setIdleDeadline sets the idle deadline, but not for every read: it is moved only when a
 // sixteenth of it has passed.
-func (f *frames) arm() {
+func (f *frameReader) setIdleDeadline() {
 	if f.idle <= 0 {
 		if f.deadline.IsZero() {
 			f.conn.SetReadDeadline(time.Time{})
@@ -301,8 +301,8 @@ func (f *frames) arm() {
 }
 
 // resize picks the buffer for what comes next; nothing is unread.
-func (f *frames) resize() {
-	f.filled = f.filled && !f.stranger
+func (f *frameReader) resize() {
+	f.filled = f.filled && !f.unauthenticated
 	switch {
 	case f.filled && f.busyBuf == nil:
 		f.busyBuf = getBuffer(busyBuffer)
@@ -318,7 +318,7 @@ func (f *frames) resize() {
 }
 
 // close gives back the borrowed buffer.
-func (f *frames) close() {
+func (f *frameReader) close() {
 	if f.busyBuf != nil {
 		putBuffer(f.busyBuf)
 		f.busyBuf = nil
@@ -339,7 +339,7 @@ const (
 
 var buffers [maxClass - minClass + 1]sync.Pool
 
-func class(n int) int {
+func bufferClass(n int) int {
 	if n <= 1<<minClass+slack {
 		return 0
 	}
@@ -347,7 +347,7 @@ func class(n int) int {
 }
 
 func getBuffer(n int) *buffer {
-	k := class(n)
+	k := bufferClass(n)
 	if k >= len(buffers) {
 		return &buffer{make([]byte, n)}
 	}
@@ -359,7 +359,7 @@ func getBuffer(n int) *buffer {
 
 func putBuffer(b *buffer) {
 	b.b = b.b[:cap(b.b)]
-	k := class(len(b.b))
+	k := bufferClass(len(b.b))
 	if k < len(buffers) && len(b.b) == 1<<(k+minClass)+slack {
 		buffers[k].Put(b)
 	}

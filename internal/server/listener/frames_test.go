@@ -28,14 +28,14 @@ func FuzzFrames(f *testing.F) {
 	f.Fuzz(func(t *testing.T, stream []byte, seed uint64) {
 		const maxFrame = 1 << 16
 		budget := NewBudget(1 << 20)
-		c := &frames{
-			turn: func([]byte) error { return nil },
-			conn: &splitConn{left: stream, r: rand.New(rand.NewPCG(seed, 0))}, budget: budget, max: maxFrame,
+		c := &frameReader{
+			awaitTurn: func([]byte) error { return nil },
+			conn:      &splitConn{left: stream, r: rand.New(rand.NewPCG(seed, 0))}, budget: budget, max: maxFrame,
 			idle: time.Hour, body: time.Hour, busy: func() bool { return false }, flush: func() {}, stopping: new(atomic.Bool), muted: &mute{},
 		}
 		defer c.close()
 		for left := stream; ; {
-			want, rest, wantErr := cut(left, maxFrame)
+			want, rest, wantErr := splitFrames(left, maxFrame)
 			whole := c.hasFrame() && wantErr == nil
 			got, err := c.next()
 			if !errors.Is(err, wantErr) {
@@ -68,9 +68,9 @@ func TestMemoryFollowsReceivedBytes(t *testing.T) {
 	stream := append(binary.BigEndian.AppendUint32(nil, claims), make([]byte, sent)...)
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	c := &frames{
-		turn: func([]byte) error { return nil },
-		conn: &splitConn{left: stream, r: rand.New(rand.NewPCG(1, 0))}, budget: NewBudget(1 << 30), max: claims,
+	c := &frameReader{
+		awaitTurn: func([]byte) error { return nil },
+		conn:      &splitConn{left: stream, r: rand.New(rand.NewPCG(1, 0))}, budget: NewBudget(1 << 30), max: claims,
 		idle: time.Hour, body: time.Hour, busy: func() bool { return false }, flush: func() {}, stopping: new(atomic.Bool), muted: &mute{},
 	}
 	if _, err := c.next(); !errors.Is(err, io.ErrUnexpectedEOF) {
@@ -82,8 +82,8 @@ func TestMemoryFollowsReceivedBytes(t *testing.T) {
 	}
 }
 
-// cut is a reference implementation of frames, without buffers.
-func cut(b []byte, maxFrame int) (frame, rest []byte, err error) {
+// splitFrames is a reference implementation of frames, without buffers.
+func splitFrames(b []byte, maxFrame int) (frame, rest []byte, err error) {
 	if len(b) == 0 {
 		return nil, nil, io.EOF
 	}

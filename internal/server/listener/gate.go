@@ -38,8 +38,8 @@ func NoLimits() Limits {
 // accepting, so that connections wait in the kernel backlog. A connection that exceeds a per-address limit is
 // rejected.
 type Gate struct {
-	window quota.Window
-	born   time.Time
+	window  quota.Window
+	created time.Time
 
 	mu struct {
 		sync.Mutex
@@ -57,9 +57,9 @@ type Gate struct {
 // NewGate returns a gate. Rates are measured, and waits for them are bounded,
 // by the window.
 func NewGate(w quota.Window, l Limits) *Gate {
-	g := &Gate{window: w, born: time.Now()}
+	g := &Gate{window: w, created: time.Now()}
 	g.mu.byListener, g.mu.byAddress, g.mu.rates = map[string]int{}, map[netip.Addr]int{}, map[string]*quota.Rate{}
-	g.mu.addresses = quota.NewMeter(quota.Connection, w, g.born)
+	g.mu.addresses = quota.NewMeter(quota.Connection, w, g.created)
 	g.mu.changed = make(chan struct{})
 	g.Update(l)
 	return g
@@ -80,8 +80,8 @@ func (g *Gate) wakeLocked() {
 	g.mu.changed = make(chan struct{})
 }
 
-// verdict is the gate's decision on a connection.
-type verdict struct {
+// admission is the gate's decision on a connection.
+type admission struct {
 	admitted bool
 	// wait delays closing a rejected connection, so that the client does not reconnect at once.
 	wait time.Duration
@@ -89,9 +89,9 @@ type verdict struct {
 
 // enter waits until a listener may take another connection, then admits or rejects it. The caller must call leave
 // for an admitted connection.
-func (g *Gate) enter(listener string, from netip.Addr, halt <-chan struct{}) verdict {
-	if wait := g.pace(listener); wait > 0 && !sleep(wait, halt, nil) {
-		return verdict{}
+func (g *Gate) enter(listener string, from netip.Addr, halt <-chan struct{}) admission {
+	if wait := g.recordConnection(listener); wait > 0 && !sleep(wait, halt, nil) {
+		return admission{}
 	}
 	for {
 		v, changed := g.decide(listener, from)
@@ -101,14 +101,14 @@ func (g *Gate) enter(listener string, from netip.Addr, halt <-chan struct{}) ver
 		select {
 		case <-changed:
 		case <-halt:
-			return verdict{}
+			return admission{}
 		}
 	}
 }
 
-// pace counts one more connection and returns how long to wait for the rates
+// recordConnection counts one more connection and returns how long to wait for the rates
 // to come down.
-func (g *Gate) pace(listener string) time.Duration {
+func (g *Gate) recordConnection(listener string) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	now := g.nowMillis()
@@ -125,7 +125,7 @@ func (g *Gate) pace(listener string) time.Duration {
 	return min(time.Duration(ms)*time.Millisecond, g.window.Length)
 }
 
-func (g *Gate) nowMillis() int64 { return time.Since(g.born).Milliseconds() }
+func (g *Gate) nowMillis() int64 { return time.Since(g.created).Milliseconds() }
 
 func (g *Gate) rateLocked(listener string) *quota.Rate {
 	r := g.mu.rates[listener]
@@ -145,25 +145,25 @@ func (g *Gate) listenerLocked(name string) ListenerLimits {
 
 // decide admits a connection or turns it away, or returns a channel to wait on
 // for space.
-func (g *Gate) decide(listener string, from netip.Addr) (verdict, <-chan struct{}) {
+func (g *Gate) decide(listener string, from netip.Addr) (admission, <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	l := &g.mu.limits
 	if g.mu.total >= l.Connections || g.mu.byListener[listener] >= g.listenerLocked(listener).Connections {
-		return verdict{}, g.mu.changed
+		return admission{}, g.mu.changed
 	}
 	if !l.Addresses.None() {
 		if wait := g.addressWaitLocked(listener, from); wait > 0 {
-			return verdict{wait: wait}, nil
+			return admission{wait: wait}, nil
 		}
 	}
 	if g.mu.byAddress[from] >= g.perAddressLocked(from) {
-		return verdict{}, nil
+		return admission{}, nil
 	}
 	g.mu.total++
 	g.mu.byListener[listener]++
 	g.mu.byAddress[from]++
-	return verdict{admitted: true}, nil
+	return admission{admitted: true}, nil
 }
 
 // addressWaitLocked records a connection from an address and returns its throttle time. A throttled connection does
@@ -172,7 +172,7 @@ func (g *Gate) addressWaitLocked(listener string, from netip.Addr) time.Duration
 	now, name := time.Now(), from.String()
 	wait := g.mu.addresses.Charge(now, "", name, 1)
 	if wait > 0 {
-		g.mu.addresses.Note(now, "", name, -1)
+		g.mu.addresses.Record(now, "", name, -1)
 		g.mu.rate.Record(g.window, -1, g.nowMillis())
 		g.rateLocked(listener).Record(g.window, -1, g.nowMillis())
 	}

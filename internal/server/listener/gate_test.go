@@ -10,24 +10,24 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/quota"
 )
 
-var usual = quota.Window{Samples: 11, Length: time.Second}
+var defaultWindow = quota.Window{Samples: 11, Length: time.Second}
 
-// gated runs a test with a server whose gate has the given limits.
-func gated(t *testing.T, change func(*Limits), f func(t *testing.T, w *world, g *Gate)) {
+// withGate runs a test with a server whose gate has the given limits.
+func withGate(t *testing.T, change func(*Limits), f func(t *testing.T, w *fixture, g *Gate)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		l := NoLimits()
 		change(&l)
-		g := NewGate(usual, l)
-		inBubble(t, Options{Name: "PLAINTEXT", Gate: g}, func(t *testing.T, w *world) { f(t, w, g) })
+		g := NewGate(defaultWindow, l)
+		inBubble(t, Options{Name: "PLAINTEXT", Gate: g}, func(t *testing.T, w *fixture) { f(t, w, g) })
 		if g.mu.total != 0 || len(g.mu.byAddress) != 0 || g.mu.byListener["PLAINTEXT"] != 0 {
 			t.Errorf("connection slots were not released: %d", g.mu.total)
 		}
 	})
 }
 
-// works reports whether a client is served.
-func (c *client) works() bool {
+// isServed reports whether a client is served.
+func (c *client) isServed() bool {
 	synctest.Wait()
 	c.mu.Lock()
 	ended := c.err != nil
@@ -41,21 +41,21 @@ func (c *client) works() bool {
 	if _, err := c.Write(request(opEcho, 1)); err != nil {
 		return false
 	}
-	return slices.Equal(c.got(), []int{1})
+	return slices.Equal(c.responseIDs(), []int{1})
 }
 
 // A connection beyond the limit waits until there is room, and later ones queue behind it.
 func TestMaxConnections(t *testing.T) {
-	gated(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *world, _ *Gate) {
+	withGate(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *fixture, _ *Gate) {
 		a, b, c := w.dial(), w.dialFrom("10.0.0.2"), w.dialFrom("10.0.0.3")
-		if !a.works() || !b.works() || c.works() || c.closed() {
+		if !a.isServed() || !b.isServed() || c.isServed() || c.closed() {
 			t.Error("the wrong ones are served")
 		}
 		a.Close()
-		if !c.works() {
+		if !c.isServed() {
 			t.Error("there is room, but no connection was admitted")
 		}
-		if n := w.server.Stats().Refused.Load(); n != 0 {
+		if n := w.server.Stats().Rejected.Load(); n != 0 {
 			t.Errorf("%d refused", n)
 		}
 	})
@@ -66,9 +66,9 @@ func TestListenerMaxConnections(t *testing.T) {
 	limit := func(l *Limits) {
 		l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {1, Unlimited}, "OTHER": {0, Unlimited}}
 	}
-	gated(t, limit, func(t *testing.T, w *world, _ *Gate) {
+	withGate(t, limit, func(t *testing.T, w *fixture, _ *Gate) {
 		a, b := w.dial(), w.dial()
-		if !a.works() || b.works() || b.closed() {
+		if !a.isServed() || b.isServed() || b.closed() {
 			t.Error("the wrong ones are served")
 		}
 	})
@@ -79,11 +79,11 @@ func TestMaxConnectionsPerAddress(t *testing.T) {
 	limit := func(l *Limits) {
 		l.PerAddress, l.Overrides = 1, map[netip.Addr]int{netip.MustParseAddr("10.0.0.2"): 2, netip.MustParseAddr("10.0.0.3"): 0}
 	}
-	gated(t, limit, func(t *testing.T, w *world, _ *Gate) {
+	withGate(t, limit, func(t *testing.T, w *fixture, _ *Gate) {
 		f := func(ip string, served bool) *client {
 			t.Helper()
 			c := w.dialFrom(ip)
-			if c.works() != served || c.closed() == served {
+			if c.isServed() != served || c.closed() == served {
 				t.Errorf("%s: served is not %v", ip, served)
 			}
 			return c
@@ -97,7 +97,7 @@ func TestMaxConnectionsPerAddress(t *testing.T) {
 		first.Close()
 		synctest.Wait()
 		f("10.0.0.1", true)
-		if n := w.server.Stats().Refused.Load(); n != 3 {
+		if n := w.server.Stats().Rejected.Load(); n != 3 {
 			t.Errorf("%d refused", n)
 		}
 	})
@@ -105,14 +105,14 @@ func TestMaxConnectionsPerAddress(t *testing.T) {
 
 // Lowering the limit closes connections, idle ones first. Raising it admits those that wait.
 func TestConnectionLimitsChange(t *testing.T) {
-	gated(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *world, g *Gate) {
+	withGate(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *fixture, g *Gate) {
 		busy, idle, waiting := w.dial(), w.dial(), w.dial()
 		busy.send(request(opPark, 7))
 		synctest.Wait()
 		l := NoLimits()
 		l.Connections = 3
 		g.Update(l)
-		if !waiting.works() {
+		if !waiting.isServed() {
 			t.Error("the limit was raised, but no connection was admitted")
 		}
 		l.Connections = 1
@@ -131,7 +131,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 func TestConnectionRate(t *testing.T) {
 	f := func(change func(*Limits)) {
 		t.Helper()
-		gated(t, change, func(t *testing.T, w *world, _ *Gate) {
+		withGate(t, change, func(t *testing.T, w *fixture, _ *Gate) {
 			began := time.Now()
 			for range 60 {
 				c := w.dial()
@@ -158,22 +158,22 @@ func TestConnectionRate(t *testing.T) {
 // An address that connects too fast is rejected after a delay, and other addresses are unaffected.
 func TestConnectionRatePerAddress(t *testing.T) {
 	limit := func(l *Limits) {
-		l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Everybody(): 1, quota.Named("10.0.0.9"): 100})
+		l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Default(): 1, quota.Named("10.0.0.9"): 100})
 		l.Rate = 3
 	}
-	gated(t, limit, func(t *testing.T, w *world, g *Gate) {
+	withGate(t, limit, func(t *testing.T, w *fixture, g *Gate) {
 		for range 10 {
-			if c := w.dialFrom("10.0.0.1"); !c.works() {
+			if c := w.dialFrom("10.0.0.1"); !c.isServed() {
 				t.Fatal("refused within the quota")
 			}
 		}
 		began := time.Now()
 		c := w.dialFrom("10.0.0.1")
-		if c.closed() || c.works() {
+		if c.closed() || c.isServed() {
 			t.Error("closed at once, or served")
 		}
 		for range 15 {
-			if c := w.dialFrom("10.0.0.9"); !c.works() {
+			if c := w.dialFrom("10.0.0.9"); !c.isServed() {
 				t.Fatal("another address was refused")
 			}
 		}
@@ -185,7 +185,7 @@ func TestConnectionRatePerAddress(t *testing.T) {
 			t.Error("not closed after its time")
 		}
 		time.Sleep(time.Minute)
-		if c := w.dialFrom("10.0.0.1"); !c.works() {
+		if c := w.dialFrom("10.0.0.1"); !c.isServed() {
 			t.Error("still rejected after the throttle time")
 		}
 	})
@@ -193,8 +193,8 @@ func TestConnectionRatePerAddress(t *testing.T) {
 
 // A flood of rejected connections holds a bounded number of sockets, and none after the server has stopped.
 func TestDelayedClosesAreBounded(t *testing.T) {
-	limit := func(l *Limits) { l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Everybody(): 0.1}) }
-	gated(t, limit, func(t *testing.T, w *world, _ *Gate) {
+	limit := func(l *Limits) { l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Default(): 0.1}) }
+	withGate(t, limit, func(t *testing.T, w *fixture, _ *Gate) {
 		var last *client
 		for range maxDelayed + 10 {
 			last = w.dial()
@@ -206,8 +206,8 @@ func TestDelayedClosesAreBounded(t *testing.T) {
 }
 
 func TestStopWhileWaitingForConnectionLimit(t *testing.T) {
-	gated(t, func(l *Limits) { l.Connections = 0 }, func(t *testing.T, w *world, _ *Gate) {
-		if c := w.dial(); c.works() || c.closed() {
+	withGate(t, func(l *Limits) { l.Connections = 0 }, func(t *testing.T, w *fixture, _ *Gate) {
+		if c := w.dial(); c.isServed() || c.closed() {
 			t.Error("served or closed")
 		}
 	})

@@ -22,18 +22,18 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // The first byte of a test request selects an operation, and a four-byte ID follows.
 const (
-	opEcho   = 'e' // Respond at once.
-	opPark   = 'p' // Respond when the test says so.
-	opSkip   = 's' // No response.
-	opHangup = 'h'
-	opViews  = 'v' // Respond at once, mostly from views.
-	opLarge  = 'l' // Respond at once with largeAnswer bytes.
-	opHold   = 'b' // Handle waits for the test: the frame stays in use.
-	opMute   = 'm' // Respond at once, and mute the connection for muteFor.
-	opLogIn  = 'i' // Respond at once, and treat the client as authenticated.
+	opEcho         = 'e' // Respond at once.
+	opPark         = 'p' // Respond when the test says so.
+	opSkip         = 's' // No response.
+	opHangup       = 'h'
+	opViews        = 'v' // Respond at once, mostly from views.
+	opLarge        = 'l' // Respond at once with largeResponse bytes.
+	opHold         = 'b' // Handle waits for the test: the frame stays in use.
+	opMute         = 'm' // Respond at once, and mute the connection for muteFor.
+	opAuthenticate = 'i' // Respond at once, and treat the client as authenticated.
 )
 
-const largeAnswer = 1 << 20
+const largeResponse = 1 << 20
 
 const muteFor = 30 * time.Second
 
@@ -46,15 +46,15 @@ func request(op byte, id int, payload ...byte) []byte {
 }
 
 // response returns the expected response to a request frame: its ID, length and checksum.
-func answer(frame []byte) []byte {
+func expectedResponse(frame []byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, 12)
 	b = append(b, frame[1:5]...)
 	b = binary.BigEndian.AppendUint32(b, uint32(len(frame)))
 	return binary.BigEndian.AppendUint32(b, crc32.ChecksumIEEE(frame))
 }
 
-// world is a server in a synctest bubble, with counters of what its sessions saw.
-type world struct {
+// fixture is a server in a synctest bubble, with counters of what its sessions saw.
+type fixture struct {
 	t       *testing.T
 	server  *Server
 	l       *memoryListener
@@ -68,7 +68,7 @@ type world struct {
 
 	mu struct {
 		sync.Mutex
-		parked  []*parkedAnswer
+		parked  []*parkedResponse
 		dropped []error
 	}
 }
@@ -83,17 +83,17 @@ func (c *counter) check(t *testing.T, what string) {
 	}
 }
 
-// inWorld runs f in a bubble with a server, stops the server and checks that
+// withServer runs f in a bubble with a server, stops the server and checks that
 // nothing is left.
-func inWorld(t *testing.T, opts Options, f func(t *testing.T, w *world)) {
+func withServer(t *testing.T, opts Options, f func(t *testing.T, w *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { inBubble(t, opts, f) })
 }
 
-// inBubble is inWorld within a bubble.
-func inBubble(t *testing.T, opts Options, f func(t *testing.T, w *world)) {
+// inBubble is withServer within a bubble.
+func inBubble(t *testing.T, opts Options, f func(t *testing.T, w *fixture)) {
 	t.Helper()
-	w := &world{t: t, l: newMemoryListener(), hold: make(chan struct{}), budget: opts.Budget}
+	w := &fixture{t: t, l: newMemoryListener(), hold: make(chan struct{}), budget: opts.Budget}
 	if w.budget == nil {
 		w.budget = NewBudget(64 << 20)
 	}
@@ -122,12 +122,12 @@ func inBubble(t *testing.T, opts Options, f func(t *testing.T, w *world)) {
 	w.checkEnd()
 }
 
-func (w *world) checkEnd() {
+func (w *fixture) checkEnd() {
 	w.t.Helper()
 	w.views.check(w.t, "views")
 	w.parks.check(w.t, "parked responses")
 	w.opens.check(w.t, "sessions")
-	if n := w.budget.InUse() + w.budget.strangers.inUse(); n != 0 {
+	if n := w.budget.InUse() + w.budget.unauthenticated.inUse(); n != 0 {
 		w.t.Errorf("%d bytes are charged without any connection", n)
 	}
 	if n := w.server.Stats().Open.Load(); n != 0 {
@@ -135,22 +135,22 @@ func (w *world) checkEnd() {
 	}
 }
 
-func (w *world) open(c *Conn) Session {
+func (w *fixture) open(c *Conn) Session {
 	w.opens.begun.Add(1)
-	if addressOf(c.RemoteAddr()).String() == strangersHost {
-		c.Bound(512<<10, strangersTime)
+	if addressOf(c.RemoteAddr()).String() == unauthenticatedHost {
+		c.LimitUnauthenticated(512<<10, authTimeout)
 	}
 	return &session{w}
 }
 
-func (w *world) dropped() []error {
+func (w *fixture) dropped() []error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return append([]error(nil), w.mu.dropped...)
 }
 
 // take removes the i-th response parked.
-func (w *world) take(i int) *parkedAnswer {
+func (w *fixture) take(i int) *parkedResponse {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.mu.parked[i]
@@ -158,15 +158,15 @@ func (w *world) take(i int) *parkedAnswer {
 	return p
 }
 
-func (w *world) parkedNow() int {
+func (w *fixture) parkedNow() int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.mu.parked)
 }
 
-type session struct{ w *world }
+type session struct{ w *fixture }
 
-func (s *session) Handle(frame []byte, a *Answer) {
+func (s *session) Handle(frame []byte, a *Response) {
 	s.w.handled.Add(1)
 	if len(frame) < 5 {
 		a.Hangup()
@@ -174,7 +174,7 @@ func (s *session) Handle(frame []byte, a *Answer) {
 	}
 	switch frame[0] {
 	case opPark:
-		p := &parkedAnswer{w: s.w, a: a, out: answer(frame)}
+		p := &parkedResponse{w: s.w, a: a, out: expectedResponse(frame)}
 		s.w.parks.begun.Add(1)
 		a.Park(p)
 		s.w.mu.Lock()
@@ -185,27 +185,27 @@ func (s *session) Handle(frame []byte, a *Answer) {
 	case opHangup:
 		a.Hangup()
 	case opViews:
-		s.w.sendInViews(a, answer(frame))
+		s.w.sendInViews(a, expectedResponse(frame))
 	case opLarge:
-		a.Send(append(binary.BigEndian.AppendUint32(a.Buffer(), largeAnswer), make([]byte, largeAnswer)...))
+		a.Send(append(binary.BigEndian.AppendUint32(a.Buffer(), largeResponse), make([]byte, largeResponse)...))
 	case opMute:
 		a.Conn().Mute(muteFor)
-		a.Send(append(a.Buffer(), answer(frame)...))
-	case opLogIn:
-		a.Conn().Bound(0, 0)
-		a.Send(append(a.Buffer(), answer(frame)...))
+		a.Send(append(a.Buffer(), expectedResponse(frame)...))
+	case opAuthenticate:
+		a.Conn().LimitUnauthenticated(0, 0)
+		a.Send(append(a.Buffer(), expectedResponse(frame)...))
 	case opHold:
 		<-s.w.hold
-		a.Send(append(a.Buffer(), answer(frame)...))
+		a.Send(append(a.Buffer(), expectedResponse(frame)...))
 	default:
-		a.Send(append(a.Buffer(), answer(frame)...))
+		a.Send(append(a.Buffer(), expectedResponse(frame)...))
 	}
 }
 
 func (s *session) Close() { s.w.opens.ended.Add(1) }
 
 // sendInViews responses with every third byte in a view.
-func (w *world) sendInViews(a *Answer, b []byte) {
+func (w *fixture) sendInViews(a *Response, b []byte) {
 	out := a.Buffer()
 	for i, c := range b {
 		if i%3 != 0 {
@@ -219,13 +219,13 @@ func (w *world) sendInViews(a *Answer, b []byte) {
 	a.Send(out)
 }
 
-func (w *world) emptyView() *view {
+func (w *fixture) emptyView() *view {
 	w.views.begun.Add(1)
 	return &view{w: w}
 }
 
 type view struct {
-	w      *world
+	w      *fixture
 	b      []byte
 	closed atomic.Bool
 }
@@ -247,10 +247,10 @@ func (v *view) Close() {
 	v.w.views.ended.Add(1)
 }
 
-// parkedAnswer is completed when the test has set ready.
-type parkedAnswer struct {
-	w     *world
-	a     *Answer
+// parkedResponse is completed when the test has set ready.
+type parkedResponse struct {
+	w     *fixture
+	a     *Response
 	out   []byte
 	ready atomic.Bool
 	done  atomic.Bool
@@ -258,11 +258,11 @@ type parkedAnswer struct {
 	hurried atomic.Bool
 }
 
-func (p *parkedAnswer) Poll(a *Answer) {
+func (p *parkedResponse) Poll(a *Response) {
 	if a != p.a {
 		p.w.t.Error("polled with another's answer")
 	}
-	p.hurried.Store(a.Hurried())
+	p.hurried.Store(a.BlocksNextRequest())
 	if !p.ready.Load() {
 		return
 	}
@@ -270,16 +270,16 @@ func (p *parkedAnswer) Poll(a *Answer) {
 	p.w.sendInViews(a, p.out)
 }
 
-func (p *parkedAnswer) Cancel() { p.end() }
+func (p *parkedResponse) Cancel() { p.end() }
 
-func (p *parkedAnswer) end() {
+func (p *parkedResponse) end() {
 	if p.done.Swap(true) {
 		p.w.t.Error("a parked response ended twice")
 	}
 	p.w.parks.ended.Add(1)
 }
 
-func (p *parkedAnswer) release() {
+func (p *parkedResponse) release() {
 	p.ready.Store(true)
 	p.a.Wake()
 }
@@ -295,10 +295,10 @@ type client struct {
 	done chan struct{}
 }
 
-func (w *world) dial() *client { return w.dialFrom("10.0.0.1") }
+func (w *fixture) dial() *client { return w.dialFrom("10.0.0.1") }
 
-func (w *world) dialFrom(ip string) *client {
-	c := w.deaf(ip)
+func (w *fixture) dialFrom(ip string) *client {
+	c := w.dialWithoutReading(ip)
 	go func() {
 		defer close(c.done)
 		buf := make([]byte, 64<<10)
@@ -316,8 +316,8 @@ func (w *world) dialFrom(ip string) *client {
 	return c
 }
 
-// deaf returns a client that never reads.
-func (w *world) deaf(ip string) *client {
+// dialWithoutReading returns a client that never reads.
+func (w *fixture) dialWithoutReading(ip string) *client {
 	w.t.Helper()
 	nc, err := w.l.dial(ip)
 	if err != nil {
@@ -337,8 +337,8 @@ func (c *client) send(b []byte) {
 	}
 }
 
-// got waits until everything is quiet and returns the ids answered so far.
-func (c *client) got() (ids []int) {
+// responseIDs waits until everything is quiet and returns the ids answered so far.
+func (c *client) responseIDs() (ids []int) {
 	c.t.Helper()
 	synctest.Wait()
 	c.mu.Lock()

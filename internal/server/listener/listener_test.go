@@ -28,8 +28,8 @@ func TestDisconnectReleasesEverything(t *testing.T) {
 	}
 }
 
-func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
-	inWorld(t, opts, func(t *testing.T, w *world) {
+func testOrder(t *testing.T, opts Options, seed uint64, disconnect bool) {
+	withServer(t, opts, func(t *testing.T, w *fixture) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		c := w.dial()
 		var want []int
@@ -43,7 +43,7 @@ func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
 			stream = append(stream, request(op, id, make([]byte, r.IntN(1<<r.IntN(15)))...)...)
 		}
 		die := len(stream)
-		if death {
+		if disconnect {
 			die = r.IntN(len(stream))
 		}
 		ended := make(chan struct{})
@@ -52,7 +52,7 @@ func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
 			c.sendSplit(r, stream[:die])
 		}()
 		wr := rand.New(rand.NewPCG(seed, 2))
-		var old []*parkedAnswer
+		var old []*parkedResponse
 		for {
 			synctest.Wait()
 			k := w.parkedNow()
@@ -61,7 +61,7 @@ func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
 			}
 			p := w.take(wr.IntN(min(k, 5)))
 			old = append(old, p)
-			if death && wr.IntN(20) == 0 {
+			if disconnect && wr.IntN(20) == 0 {
 				break
 			}
 			if wr.IntN(3) == 0 {
@@ -72,13 +72,13 @@ func testOrder(t *testing.T, opts Options, seed uint64, death bool) {
 			}
 			p.release()
 		}
-		if death {
+		if disconnect {
 			c.Close()
 			<-ended
 			return
 		}
 		<-ended
-		if got := c.got(); !slices.Equal(got, want) {
+		if got := c.responseIDs(); !slices.Equal(got, want) {
 			t.Errorf("seed %d: responses %v, want %v", seed, got, want)
 		}
 		if d := w.dropped(); len(d) > 0 {
@@ -101,7 +101,7 @@ func TestFrameSizes(t *testing.T) {
 		sizes = append(sizes, border-1, border, border+1)
 	}
 	for seed := range uint64(2) {
-		inWorld(t, Options{}, func(t *testing.T, w *world) {
+		withServer(t, Options{}, func(t *testing.T, w *fixture) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			r.Shuffle(len(sizes), func(i, j int) { sizes[i], sizes[j] = sizes[j], sizes[i] })
 			c := w.dial()
@@ -112,7 +112,7 @@ func TestFrameSizes(t *testing.T) {
 					payload[i] = byte(r.Uint32())
 				}
 				b := request(opEcho, id, payload...)
-				want = append(want, answer(b[4:])...)
+				want = append(want, expectedResponse(b[4:])...)
 				c.sendSplit(r, b)
 			}
 			synctest.Wait()
@@ -128,7 +128,7 @@ func TestFrameSizes(t *testing.T) {
 func TestInvalidFrameSizeClosesConnection(t *testing.T) {
 	f := func(size int64) {
 		t.Helper()
-		inWorld(t, Options{MaxFrame: 1000}, func(t *testing.T, w *world) {
+		withServer(t, Options{MaxFrame: 1000}, func(t *testing.T, w *fixture) {
 			c := w.dial()
 			bad := binary.BigEndian.AppendUint32(nil, uint32(size))
 			c.send(slices.Concat(request(opPark, 1), request(opEcho, 2), bad))
@@ -136,7 +136,7 @@ func TestInvalidFrameSizeClosesConnection(t *testing.T) {
 				t.Errorf("%d: closed before the responses", size)
 			}
 			w.take(0).release()
-			if got := c.got(); !slices.Equal(got, []int{1, 2}) || !c.closed() {
+			if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) || !c.closed() {
 				t.Errorf("%d: responses %v, closed %v", size, got, c.closed())
 			}
 			if d := w.dropped(); len(d) != 1 || !errors.Is(d[0], errFrameSize) {
@@ -152,7 +152,7 @@ func TestInvalidFrameSizeClosesConnection(t *testing.T) {
 
 // An empty frame is passed to the session, which decides whether to reject it.
 func TestEmptyFrame(t *testing.T) {
-	inWorld(t, Options{}, func(t *testing.T, w *world) {
+	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(make([]byte, 4))
 		if !c.closed() || w.handled.Load() != 1 {
@@ -163,14 +163,14 @@ func TestEmptyFrame(t *testing.T) {
 
 // A hangup waits for earlier responses, and later requests are not handled.
 func TestHangup(t *testing.T) {
-	inWorld(t, Options{}, func(t *testing.T, w *world) {
+	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(slices.Concat(request(opPark, 1), request(opEcho, 2), request(opHangup, 3), request(opEcho, 4)))
-		if got := c.got(); len(got) != 0 || c.closed() {
+		if got := c.responseIDs(); len(got) != 0 || c.closed() {
 			t.Errorf("answers %v before the first is ready", got)
 		}
 		w.take(0).release()
-		if got := c.got(); !slices.Equal(got, []int{1, 2}) || !c.closed() {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) || !c.closed() {
 			t.Errorf("answers %v, closed %v", got, c.closed())
 		}
 		if n := w.handled.Load(); n != 3 {
@@ -180,14 +180,14 @@ func TestHangup(t *testing.T) {
 }
 
 func TestSmallResponsesShareWrites(t *testing.T) {
-	inWorld(t, Options{}, func(t *testing.T, w *world) {
+	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		var b []byte
 		for id := range 300 {
 			b = append(b, request(opEcho, id)...)
 		}
 		c.send(b) // 2,700 bytes: one read.
-		if got := len(c.got()); got != 300 {
+		if got := len(c.responseIDs()); got != 300 {
 			t.Errorf("%d responses", got)
 		}
 		if n := w.l.writes.Load(); n > 3 { // One, and one each time that maxQueued is full.
@@ -200,8 +200,8 @@ func TestSmallResponsesShareWrites(t *testing.T) {
 func TestClientThatDoesNotReadIsPaused(t *testing.T) {
 	f := func(op byte, atMost int64) {
 		t.Helper()
-		inWorld(t, Options{Idle: time.Minute}, func(t *testing.T, w *world) {
-			c := w.deaf("10.0.0.1")
+		withServer(t, Options{Idle: time.Minute}, func(t *testing.T, w *fixture) {
+			c := w.dialWithoutReading("10.0.0.1")
 			ended := make(chan struct{})
 			go func() {
 				defer close(ended)
@@ -231,14 +231,14 @@ func TestClientThatDoesNotReadIsPaused(t *testing.T) {
 		})
 	}
 	f(opEcho, maxQueued+1)
-	f(opLarge, maxQueuedBytes/largeAnswer+1)
+	f(opLarge, maxQueuedBytes/largeResponse+1)
 	f(opViews, maxQueued+1)
 	f(opPark, maxQueued)
 }
 
 // A frame larger than the budget is handled alone. An exhausted budget pauses large frames but not small ones.
 func TestExhaustedBudgetPausesLargeFrames(t *testing.T) {
-	inWorld(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *world) {
+	withServer(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *fixture) {
 		holder, large, small := w.dial(), w.dial(), w.dial()
 		holder.send(request(opHold, 1, make([]byte, 2<<20)...)) // Larger than the whole budget.
 		sent := make(chan struct{})
@@ -247,15 +247,15 @@ func TestExhaustedBudgetPausesLargeFrames(t *testing.T) {
 			large.send(request(opEcho, 2, make([]byte, 100<<10)...))
 		}()
 		small.send(request(opEcho, 3))
-		if got := small.got(); !slices.Equal(got, []int{3}) {
+		if got := small.responseIDs(); !slices.Equal(got, []int{3}) {
 			t.Errorf("small: responses %v", got)
 		}
-		if got := large.got(); len(got) != 0 || w.handled.Load() != 2 {
+		if got := large.responseIDs(); len(got) != 0 || w.handled.Load() != 2 {
 			t.Errorf("large: responses %v while the budget is spent", got)
 		}
 		close(w.hold)
 		<-sent
-		if got := large.got(); !slices.Equal(got, []int{2}) {
+		if got := large.responseIDs(); !slices.Equal(got, []int{2}) {
 			t.Errorf("large: responses %v", got)
 		}
 	})
@@ -263,18 +263,18 @@ func TestExhaustedBudgetPausesLargeFrames(t *testing.T) {
 
 // Ready responses are sent while the reader waits for the budget.
 func TestBudgetWaitFlushes(t *testing.T) {
-	inWorld(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *world) {
+	withServer(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *fixture) {
 		holder, c := w.dial(), w.dial()
 		holder.send(request(opHold, 1, make([]byte, 2<<20)...))
 		// Fill the small buffer exactly, so that the rest is read with the large
 		// one and lies there as a whole.
 		c.send(slices.Concat(request(opEcho, 1, make([]byte, idleBuffer-9)...),
 			request(opEcho, 2), request(opEcho, 3, make([]byte, smallFrame)...)))
-		if got := c.got(); !slices.Equal(got, []int{1, 2}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) {
 			t.Errorf("answers %v while the third request waits for the budget", got)
 		}
 		close(w.hold)
-		if got := c.got(); !slices.Equal(got, []int{1, 2, 3}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2, 3}) {
 			t.Errorf("answers %v", got)
 		}
 	})
@@ -283,7 +283,7 @@ func TestBudgetWaitFlushes(t *testing.T) {
 // All clients are served, however many there are and however large their requests.
 func TestBudgetNeverDeadlocks(t *testing.T) {
 	for seed := range uint64(20) {
-		inWorld(t, Options{Budget: NewBudget(600 << 10), Idle: time.Hour}, func(t *testing.T, w *world) {
+		withServer(t, Options{Budget: NewBudget(600 << 10), Idle: time.Hour}, func(t *testing.T, w *fixture) {
 			r := rand.New(rand.NewPCG(seed, 4))
 			var clients []*client
 			for range 8 {
@@ -297,7 +297,7 @@ func TestBudgetNeverDeadlocks(t *testing.T) {
 				}()
 			}
 			for i, c := range clients {
-				if got := c.got(); len(got) != 10 || !slices.IsSorted(got) {
+				if got := c.responseIDs(); len(got) != 10 || !slices.IsSorted(got) {
 					t.Errorf("seed %d: client %d: responses %v", seed, i, got)
 				}
 			}
@@ -307,7 +307,7 @@ func TestBudgetNeverDeadlocks(t *testing.T) {
 
 // A client that announces a large request and sends little delays no other client.
 func TestStalledFrameDoesNotBlockOthers(t *testing.T) {
-	inWorld(t, Options{Budget: NewBudget(1 << 20), Idle: time.Hour}, func(t *testing.T, w *world) {
+	withServer(t, Options{Budget: NewBudget(1 << 20), Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		var stalled []*client
 		for id := range 8 {
 			c := w.dial()
@@ -320,7 +320,7 @@ func TestStalledFrameDoesNotBlockOthers(t *testing.T) {
 		}
 		c := w.dial()
 		c.send(request(opEcho, 9, make([]byte, 200<<10)...))
-		if got := c.got(); !slices.Equal(got, []int{9}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{9}) {
 			t.Errorf("answers %v", got)
 		}
 		for i, c := range stalled {
@@ -397,7 +397,7 @@ func TestBudgetIsFIFOAndExact(t *testing.T) {
 // A size without a body costs nothing. A stalled body closes the connection after 30 seconds, whereas a slow one
 // does not.
 func TestSlowBody(t *testing.T) {
-	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(request(opEcho, 1, make([]byte, 50<<20)...)[:4+100])
 		synctest.Wait()
@@ -413,7 +413,7 @@ func TestSlowBody(t *testing.T) {
 			t.Errorf("closed %v, dropped %v", c.closed(), d)
 		}
 	})
-	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		b := request(opEcho, 1, make([]byte, 4<<20)...)
 		for len(b) > 0 {
@@ -422,7 +422,7 @@ func TestSlowBody(t *testing.T) {
 			b = b[n:]
 			time.Sleep(20 * time.Second)
 		}
-		if got := c.got(); !slices.Equal(got, []int{1}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1}) {
 			t.Errorf("answers %v", got)
 		}
 	})
@@ -430,7 +430,7 @@ func TestSlowBody(t *testing.T) {
 
 // An idle connection is closed, but not while a response is pending.
 func TestIdleTimeout(t *testing.T) {
-	inWorld(t, Options{Idle: time.Minute}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: time.Minute}, func(t *testing.T, w *fixture) {
 		silent, halfway, waiting := w.dial(), w.dial(), w.dial()
 		halfway.send([]byte{0, 0, 0})
 		waiting.send(request(opPark, 1))
@@ -447,7 +447,7 @@ func TestIdleTimeout(t *testing.T) {
 			t.Error("closed with an response due")
 		}
 		w.take(0).release()
-		if got := waiting.got(); !slices.Equal(got, []int{1}) {
+		if got := waiting.responseIDs(); !slices.Equal(got, []int{1}) {
 			t.Errorf("answers %v", got)
 		}
 		time.Sleep(2 * time.Minute)
@@ -462,7 +462,7 @@ func TestIdleTimeout(t *testing.T) {
 
 // Stop sends the responses that complete in time, and closes the remaining connections.
 func TestStop(t *testing.T) {
-	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		idle, ready, never, body := w.dial(), w.dial(), w.dial(), w.dial()
 		ready.send(request(opPark, 1))
 		synctest.Wait()
@@ -483,10 +483,10 @@ func TestStop(t *testing.T) {
 			t.Error("a stopped server accepts")
 		}
 		w.take(0).release()
-		if got := ready.got(); !slices.Equal(got, []int{1}) || !ready.closed() {
+		if got := ready.responseIDs(); !slices.Equal(got, []int{1}) || !ready.closed() {
 			t.Errorf("answers %v, closed %v", got, ready.closed())
 		}
-		if got := body.got(); !slices.Equal(got, []int{3}) {
+		if got := body.responseIDs(); !slices.Equal(got, []int{3}) {
 			t.Errorf("amid a body: responses %v", got)
 		}
 		<-stopped
@@ -504,11 +504,11 @@ func TestUnreadableViewClosesConnection(t *testing.T) {
 	torn := errors.New("torn")
 	f := func(viewErr, want error) {
 		t.Helper()
-		inWorld(t, Options{}, func(t *testing.T, w *world) {
+		withServer(t, Options{}, func(t *testing.T, w *fixture) {
 			w.viewErr = viewErr
 			c := w.dial()
 			c.send(slices.Concat(request(opEcho, 1), request(opViews, 2), request(opEcho, 3)))
-			if got := c.got(); !slices.Equal(got, []int{1}) || !c.closed() {
+			if got := c.responseIDs(); !slices.Equal(got, []int{1}) || !c.closed() {
 				t.Errorf("answers %v, closed %v", got, c.closed())
 			}
 			if d := w.dropped(); len(d) != 1 || !errors.Is(d[0], want) {

@@ -8,13 +8,13 @@ import (
 // mute is the time until which a connection is not read. It throttles a client that exceeds its quota (KIP-219).
 // Responses are still sent.
 type mute struct {
-	until atomic.Int64 // Nanoseconds after born; 0 is not muted.
-	born  time.Time
+	until   atomic.Int64 // Nanoseconds after born; 0 is not muted.
+	created time.Time
 }
 
 // set mutes the connection for d from now, unless it is already muted for longer.
 func (m *mute) set(d time.Duration) {
-	until := int64(time.Since(m.born) + d)
+	until := int64(time.Since(m.created) + d)
 	for {
 		old := m.until.Load()
 		if old >= until || m.until.CompareAndSwap(old, until) {
@@ -23,13 +23,13 @@ func (m *mute) set(d time.Duration) {
 	}
 }
 
-// left is how long is left, at most 0 if nothing is.
-func (m *mute) left() time.Duration {
+// remaining is how long is left, at most 0 if nothing is.
+func (m *mute) remaining() time.Duration {
 	until := m.until.Load()
 	if until == 0 { // The usual case looks at no clock.
 		return 0
 	}
-	left := time.Duration(until) - time.Since(m.born)
+	left := time.Duration(until) - time.Since(m.created)
 	if left <= 0 {
 		m.until.CompareAndSwap(until, 0)
 	}
@@ -45,10 +45,10 @@ func (c *Conn) Mute(d time.Duration) {
 	}
 }
 
-// sitOut waits until the connection is unmuted. The idle timeout still applies, or a departed client would hold the
+// awaitUnmuted waits until the connection is unmuted. The idle timeout still applies, or a departed client would hold the
 // connection for the whole throttle time.
-func (c *Conn) sitOut() error {
-	left := c.muted.left()
+func (c *Conn) awaitUnmuted() error {
+	left := c.muted.remaining()
 	if left <= 0 {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (c *Conn) sitOut() error {
 	defer c.server.stats.Muted.Add(-1)
 	c.flush()
 	idle := c.server.opts.Idle
-	for began := time.Now(); left > 0; left = c.muted.left() {
+	for began := time.Now(); left > 0; left = c.muted.remaining() {
 		if idle > 0 {
 			rest := idle - time.Since(began)
 			if rest <= 0 {
@@ -64,7 +64,7 @@ func (c *Conn) sitOut() error {
 			}
 			left = min(left, rest)
 		}
-		if !sleep(left, c.halt, c.gone) {
+		if !sleep(left, c.serverStop, c.closedCh) {
 			return errStopped
 		}
 	}

@@ -10,18 +10,18 @@ import (
 // A muted connection is not read until the throttle time has passed, but its pending responses are sent at once
 // (KIP-219).
 func TestMute(t *testing.T) {
-	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(slices.Concat(request(opMute, 1), request(opEcho, 2)))
-		if got := c.got(); !slices.Equal(got, []int{1}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1}) {
 			t.Errorf("answers %v: not muted, or not answered", got)
 		}
 		time.Sleep(muteFor - time.Millisecond)
-		if got := c.got(); len(got) != 1 || w.server.Stats().Muted.Load() != 1 {
+		if got := c.responseIDs(); len(got) != 1 || w.server.Stats().Muted.Load() != 1 {
 			t.Errorf("answers %v before the time was over", got)
 		}
 		time.Sleep(time.Millisecond)
-		if got := c.got(); !slices.Equal(got, []int{1, 2}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) {
 			t.Errorf("answers %v", got)
 		}
 		if s := w.server.Stats(); s.Mutes.Load() != 1 || s.Muted.Load() != 0 {
@@ -32,7 +32,7 @@ func TestMute(t *testing.T) {
 
 // A connection can be muted while it waits for the next request, as happens when the writer completes a long poll.
 func TestMuteWhileReading(t *testing.T) {
-	inWorld(t, Options{Idle: time.Hour}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(request(opPark, 1))
 		synctest.Wait()
@@ -40,16 +40,16 @@ func TestMuteWhileReading(t *testing.T) {
 		p.a.Conn().Mute(muteFor)
 		p.release()
 		c.send(request(opEcho, 2)[:3])
-		if got := c.got(); !slices.Equal(got, []int{1}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1}) {
 			t.Errorf("answers %v", got)
 		}
 		go c.send(request(opEcho, 2)[3:])
 		time.Sleep(muteFor - time.Millisecond)
-		if got := c.got(); len(got) != 1 {
+		if got := c.responseIDs(); len(got) != 1 {
 			t.Errorf("answers %v before the time was over", got)
 		}
 		time.Sleep(time.Millisecond)
-		if got := c.got(); !slices.Equal(got, []int{1, 2}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) {
 			t.Errorf("answers %v", got)
 		}
 	})
@@ -57,7 +57,7 @@ func TestMuteWhileReading(t *testing.T) {
 
 // The longest of several mutes applies, and a muted connection can be muted again.
 func TestLongestMuteApplies(t *testing.T) {
-	inWorld(t, Options{}, func(t *testing.T, w *world) {
+	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(request(opPark, 1))
 		synctest.Wait()
@@ -70,11 +70,11 @@ func TestLongestMuteApplies(t *testing.T) {
 		p.release()
 		go c.send(request(opEcho, 2)[4:])
 		time.Sleep(9 * time.Second)
-		if got := c.got(); !slices.Equal(got, []int{1}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1}) {
 			t.Errorf("answers %v", got)
 		}
 		time.Sleep(time.Second)
-		if got := c.got(); !slices.Equal(got, []int{1, 2}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) {
 			t.Errorf("answers %v", got)
 		}
 	})
@@ -82,7 +82,7 @@ func TestLongestMuteApplies(t *testing.T) {
 
 // The idle timeout applies while muted, so that a tiny quota cannot keep a connection open for long.
 func TestMutedConnectionIsIdle(t *testing.T) {
-	inWorld(t, Options{Idle: muteFor / 2}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: muteFor / 2}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(request(opMute, 1))
 		time.Sleep(muteFor/2 - time.Millisecond)
@@ -90,7 +90,7 @@ func TestMutedConnectionIsIdle(t *testing.T) {
 			t.Error("closed early")
 		}
 		time.Sleep(2 * time.Millisecond)
-		if !c.closed() || len(c.got()) != 1 {
+		if !c.closed() || len(c.responseIDs()) != 1 {
 			t.Error("not closed")
 		}
 	})
@@ -98,7 +98,7 @@ func TestMutedConnectionIsIdle(t *testing.T) {
 
 // A server stops while connections are muted, and still sends their responses.
 func TestStopWhileMuted(t *testing.T) {
-	inWorld(t, Options{}, func(t *testing.T, w *world) {
+	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(slices.Concat(request(opPark, 1), request(opMute, 2)))
 		synctest.Wait()
@@ -109,7 +109,7 @@ func TestStopWhileMuted(t *testing.T) {
 			p.release()
 		}()
 		w.server.Stop(t.Context())
-		if got := c.got(); !slices.Equal(got, []int{1, 2}) || time.Since(began) != time.Second {
+		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) || time.Since(began) != time.Second {
 			t.Errorf("answers %v after %v", got, time.Since(began))
 		}
 	})

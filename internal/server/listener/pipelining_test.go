@@ -16,9 +16,9 @@ func TestRequestsWaitForEarlierResponses(t *testing.T) {
 		if head[0] == opPark {
 			return 1
 		}
-		return Alone
+		return NoPipelining
 	}
-	inWorld(t, Options{Lane: parksTogether}, func(t *testing.T, w *world) {
+	withServer(t, Options{Lane: parksTogether}, func(t *testing.T, w *fixture) {
 		handled := func(want int64) {
 			t.Helper()
 			synctest.Wait()
@@ -42,7 +42,7 @@ func TestRequestsWaitForEarlierResponses(t *testing.T) {
 		handled(2)
 		first.release()
 		handled(5)
-		if got := c.got(); !slices.Equal(got, []int{0, 1, 2, 3}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{0, 1, 2, 3}) {
 			t.Errorf("answered %v", got)
 		}
 		go c.send(request(opEcho, 5, make([]byte, idleBuffer)...))
@@ -51,7 +51,7 @@ func TestRequestsWaitForEarlierResponses(t *testing.T) {
 			t.Errorf("a request that waits for its turn is charged %d bytes", n)
 		}
 		w.take(0).release()
-		if got := c.got(); !slices.Equal(got, []int{0, 1, 2, 3, 4, 5}) {
+		if got := c.responseIDs(); !slices.Equal(got, []int{0, 1, 2, 3, 4, 5}) {
 			t.Errorf("answered %v", got)
 		}
 	})
@@ -59,8 +59,8 @@ func TestRequestsWaitForEarlierResponses(t *testing.T) {
 
 // A disconnect or a server stop ends a request's wait for earlier responses.
 func TestDisconnectEndsWaitForEarlierResponses(t *testing.T) {
-	alone := func([]byte) Lane { return Alone }
-	inWorld(t, Options{Lane: alone, Idle: time.Minute}, func(t *testing.T, w *world) {
+	alone := func([]byte) Lane { return NoPipelining }
+	withServer(t, Options{Lane: alone, Idle: time.Minute}, func(t *testing.T, w *fixture) {
 		gone, stays := w.dial(), w.dial()
 		for _, c := range []*client{gone, stays} {
 			c.send(slices.Concat(request(opPark, 0), request(opEcho, 1)))
@@ -87,7 +87,7 @@ func (h *halfOpen) Close() error                      { return errors.Join(h.in.
 
 // A client that half-closes its connection still gets its pending responses, within the idle timeout.
 func TestHalfClose(t *testing.T) {
-	inWorld(t, Options{Idle: time.Minute}, func(t *testing.T, w *world) {
+	withServer(t, Options{Idle: time.Minute}, func(t *testing.T, w *fixture) {
 		in, asks := net.Pipe()
 		out, listens := net.Pipe()
 		defer listens.Close()
@@ -98,12 +98,12 @@ func TestHalfClose(t *testing.T) {
 		asks.Close()
 		synctest.Wait()
 		go w.take(0).release()
-		answer := make([]byte, 16)
-		if _, err := io.ReadFull(listens, answer); err != nil {
+		resp := make([]byte, 16)
+		if _, err := io.ReadFull(listens, resp); err != nil {
 			t.Fatalf("no response after the client has closed its side: %v", err)
 		}
-		if _, err := listens.Read(answer); err != io.EOF {
-			t.Errorf("a second response %x, %v", answer, err)
+		if _, err := listens.Read(resp); err != io.EOF {
+			t.Errorf("a second response %x, %v", resp, err)
 		}
 		synctest.Wait()
 		if n := w.parks.ended.Load(); n != 2 {

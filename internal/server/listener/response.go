@@ -20,41 +20,41 @@ type View interface {
 type Pending interface {
 	// Poll is called when the response is next on its connection and Wake has been called since the last Poll. It
 	// completes the response with Send, Skip or Hangup, or leaves it parked. It must not block.
-	Poll(a *Answer)
+	Poll(a *Response)
 	// Cancel is called instead when the connection ends first.
 	Cancel()
 }
 
 // Response is one response's slot in its connection's response queue. Exactly one of Send, Skip, Hangup or Park must
 // be called before Handle returns. A parked response is completed by its Pending.
-type Answer struct {
+type Response struct {
 	conn    *Conn
 	buf     *buffer
 	out     []byte
-	views   []placed
+	views   []insertedView
 	pending Pending
 	woken   atomic.Bool
-	state   answerState // Guarded by conn.mu once the response is queued.
+	state   responseState // Guarded by conn.mu once the response is queued.
 }
 
-type answerState int8
+type responseState int8
 
 const (
-	answerOpen answerState = iota
-	answerParked
-	answerReady  // out and views are to be written.
-	answerSkip   // Nothing is to be written.
-	answerHangup // The connection is to be closed here.
+	responseOpen responseState = iota
+	responseParked
+	responseReady  // out and views are to be written.
+	responseSkip   // Nothing is to be written.
+	responseHangup // The connection is to be closed here.
 )
 
-type placed struct {
+type insertedView struct {
 	at   int // Before out[at].
 	view View
 }
 
 // Buffer returns an empty slice to append the response to, including the size prefix (see [Response.Send]). It is
 // recycled with the Response.
-func (a *Answer) Buffer() []byte {
+func (a *Response) Buffer() []byte {
 	if a.buf == nil {
 		a.buf = &buffer{make([]byte, 0, 512)}
 	}
@@ -63,12 +63,12 @@ func (a *Answer) Buffer() []byte {
 
 // Insert puts a view between the bytes: it will be written before out[at] of
 // what is sent. Insertions come in order. The response owns the view from now on.
-func (a *Answer) Insert(at int, v View) {
-	a.views = append(a.views, placed{at, v})
+func (a *Response) Insert(at int, v View) {
+	a.views = append(a.views, insertedView{at, v})
 }
 
 // ViewBytes is the size of all views inserted.
-func (a *Answer) ViewBytes() int {
+func (a *Response) ViewBytes() int {
 	n := 0
 	for _, p := range a.views {
 		n += p.view.Size()
@@ -78,49 +78,49 @@ func (a *Answer) ViewBytes() int {
 
 // Send completes the response with a whole frame: size, header and body, except for the parts in views. out is
 // usually built on Buffer.
-func (a *Answer) Send(out []byte) {
+func (a *Response) Send(out []byte) {
 	a.out = out
-	a.complete(answerReady)
+	a.complete(responseReady)
 }
 
 // Skip completes the response without sending anything, as acks=0 requires.
-func (a *Answer) Skip() { a.complete(answerSkip) }
+func (a *Response) Skip() { a.complete(responseSkip) }
 
 // Hangup closes the connection once all earlier responses are sent. Later requests are not read. Kafka does the
 // same for a request that it cannot parse.
-func (a *Answer) Hangup() { a.complete(answerHangup) }
+func (a *Response) Hangup() { a.complete(responseHangup) }
 
 // Park delays the response. From now on Poll is called after each Wake. A Wake that came before Park is not lost.
-func (a *Answer) Park(p Pending) {
+func (a *Response) Park(p Pending) {
 	a.conn.mu.Lock()
 	a.conn.parked.Add(1)
 	a.pending = p
-	a.state = answerParked
+	a.state = responseParked
 	a.conn.mu.Unlock()
 }
 
 // Wake requests a Poll. Any goroutine may call it at any time, even after the response is complete. A late Wake
 // causes a spurious Poll of a later response, so Poll must check its own condition.
-func (a *Answer) Wake() {
+func (a *Response) Wake() {
 	if a.woken.Swap(true) {
 		return
 	}
 	a.conn.wakeWriter()
 }
 
-// Hurried reports whether the client has sent another request that is blocked on this response. The response is
+// BlocksNextRequest reports whether the client has sent another request that is blocked on this response. The response is
 // woken when that happens.
-func (a *Answer) Hurried() bool { return a.conn.hurried.Load() }
+func (a *Response) BlocksNextRequest() bool { return a.conn.nextRequestWaits.Load() }
 
 // Conn returns the response's connection.
-func (a *Answer) Conn() *Conn { return a.conn }
+func (a *Response) Conn() *Conn { return a.conn }
 
-func (a *Answer) complete(s answerState) {
-	if s == answerHangup {
-		a.conn.dying.Store(true)
+func (a *Response) complete(s responseState) {
+	if s == responseHangup {
+		a.conn.hangingUp.Store(true)
 	}
 	a.conn.mu.Lock()
-	if a.state == answerParked && a.conn.parked.Add(-1) == 0 {
+	if a.state == responseParked && a.conn.parked.Add(-1) == 0 {
 		a.conn.space.Broadcast()
 	}
 	a.state = s
@@ -131,27 +131,27 @@ func (a *Answer) complete(s answerState) {
 
 // closeViews releases the views. It must not run under conn.mu, because it may take locks that callers of Park
 // hold.
-func (a *Answer) closeViews() {
+func (a *Response) closeViews() {
 	for i := range a.views {
 		a.views[i].view.Close()
-		a.views[i] = placed{}
+		a.views[i] = insertedView{}
 	}
 	a.views = a.views[:0]
 }
 
 // reset prepares a used Response, whose views are closed, for reuse. It keeps the buffer unless that grew large.
-func (a *Answer) reset() {
+func (a *Response) reset() {
 	if a.buf != nil && a.out != nil {
-		if cap(a.out) <= keptAnswer {
+		if cap(a.out) <= maxReusedBuffer {
 			a.buf.b = a.out[:0]
 		} else {
 			a.buf = nil
 		}
 	}
-	a.out, a.pending, a.state = nil, nil, answerOpen
+	a.out, a.pending, a.state = nil, nil, responseOpen
 	a.woken.Store(false)
 }
 
-// keptAnswer is the largest response buffer that a connection reuses. Produce, Heartbeat and empty Fetch responses
+// maxReusedBuffer is the largest response buffer that a connection reuses. Produce, Heartbeat and empty Fetch responses
 // fit.
-const keptAnswer = 4 << 10
+const maxReusedBuffer = 4 << 10

@@ -28,7 +28,7 @@ type Options struct {
 	// Gate enforces connection limits. Nil admits every connection.
 	Gate *Gate
 	// Lane classifies a request by its first bytes. A request may be handled while responses of the same lane are
-	// parked; otherwise it waits for all earlier responses (see [Conn.takeTurn]). If Lane is nil, no request waits.
+	// parked; otherwise it waits for all earlier responses (see [Conn.awaitEarlierResponses]). If Lane is nil, no request waits.
 	Lane func(head []byte) Lane
 	// TLS is for connections that are encrypted; nil for none.
 	TLS *tls.Config
@@ -47,14 +47,14 @@ type Options struct {
 // Lane is a class of requests that do not wait for each other's responses.
 type Lane int8
 
-// Alone is the lane of requests that wait for all earlier responses.
-const Alone Lane = 0
+// NoPipelining is the lane of requests that wait for all earlier responses.
+const NoPipelining Lane = 0
 
 // Stats counts what a server has seen.
 type Stats struct {
 	Accepted, Requests, BytesOut atomic.Uint64
-	// Refused counts rejected connections. Throttled counts those rejected by a rate limit.
-	Refused, Throttled atomic.Uint64
+	// Rejected counts rejected connections. Throttled counts those rejected by a rate limit.
+	Rejected, Throttled atomic.Uint64
 	// WaitNanos is the sum of the finished waits for the gate. See AcceptWait.
 	WaitNanos atomic.Uint64
 	waits     acceptWaits
@@ -132,7 +132,7 @@ func (s *Server) Admit(nc net.Conn) {
 	s.stats.Accepted.Add(1)
 	if descriptorOf(nc) >= s.descriptors {
 		s.opts.Dropped(nc.RemoteAddr(), errDescriptors)
-		s.refuse(nc, 0)
+		s.reject(nc, 0)
 		return
 	}
 	s.tune(nc)
@@ -141,14 +141,14 @@ func (s *Server) Admit(nc net.Conn) {
 	v := s.opts.Gate.enter(s.opts.Name, from, s.halt)
 	endWait()
 	if !v.admitted {
-		s.refuse(nc, v.wait)
+		s.reject(nc, v.wait)
 		return
 	}
 	s.mu.Lock()
 	if s.mu.stopped {
 		s.mu.Unlock()
 		s.opts.Gate.leave(s.opts.Name, from)
-		s.refuse(nc, 0)
+		s.reject(nc, 0)
 		return
 	}
 	c := newConn(s, nc)
@@ -172,9 +172,9 @@ func (s *Server) Admit(nc net.Conn) {
 // flood and are closed at once.
 const maxDelayed = 1000
 
-// refuse closes a rejected connection after wait.
-func (s *Server) refuse(nc net.Conn, wait time.Duration) {
-	s.stats.Refused.Add(1)
+// reject closes a rejected connection after wait.
+func (s *Server) reject(nc net.Conn, wait time.Duration) {
+	s.stats.Rejected.Add(1)
 	if wait > 0 {
 		s.stats.Throttled.Add(1)
 	}

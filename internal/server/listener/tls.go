@@ -13,54 +13,54 @@ import (
 	"time"
 )
 
-// handshakePatience is the TLS handshake timeout. Until the handshake completes, the peer is unidentified.
-const handshakePatience = 10 * time.Second
+// handshakeTimeout is the TLS handshake timeout. Until the handshake completes, the peer is unidentified.
+const handshakeTimeout = 10 * time.Second
 
 // handshakeRecord is the first byte of a TLS handshake. A Kafka request starting with it would exceed 350 MiB.
 const handshakeRecord = 0x16
 
-// encrypt routes all traffic through TLS.
-func (c *Conn) encrypt(over net.Conn, config *tls.Config) {
-	g := &gather{Conn: over}
+// enableTLS routes all traffic through TLS.
+func (c *Conn) enableTLS(over net.Conn, config *tls.Config) {
+	g := &tlsWriteBuffer{Conn: over}
 	t := tls.Server(g, config)
 	c.net, c.frames.conn, c.cork = t, t, g.hold
-	c.secret.Store(t)
+	c.tlsConn.Store(t)
 }
 
-// letChoose inspects the first bytes of a connection on which TLS is optional. A plaintext client keeps the raw
+// detectTLS inspects the first bytes of a connection on which TLS is optional. A plaintext client keeps the raw
 // socket, and with it sendfile.
-func (c *Conn) letChoose() error {
+func (c *Conn) detectTLS() error {
 	f := &c.frames
 	if err := f.fill(); err != nil || f.buf[0] != handshakeRecord {
 		return err
 	}
 	if config := c.server.opts.OptionalTLS(); config != nil {
-		c.encrypt(reread{c.socket, io.MultiReader(bytes.NewReader(bytes.Clone(f.buf[:f.w])), c.socket)}, config)
+		c.enableTLS(peekedConn{c.socket, io.MultiReader(bytes.NewReader(bytes.Clone(f.buf[:f.w])), c.socket)}, config)
 		f.w = 0
 	}
 	return nil
 }
 
-// reread is a connection whose first bytes were looked at.
-type reread struct {
+// peekedConn is a connection whose first bytes were looked at.
+type peekedConn struct {
 	net.Conn
 	whole io.Reader
 }
 
-func (r reread) Read(b []byte) (int, error) { return r.whole.Read(b) }
+func (r peekedConn) Read(b []byte) (int, error) { return r.whole.Read(b) }
 
-// shakeHands performs the TLS handshake if the listener requires TLS, or allows it and the client starts it.
-func (c *Conn) shakeHands() error {
+// handshake performs the TLS handshake if the listener requires TLS, or allows it and the client starts it.
+func (c *Conn) handshake() error {
 	if o := &c.server.opts; o.TLS == nil && o.OptionalTLS != nil {
-		if err := c.letChoose(); err != nil {
+		if err := c.detectTLS(); err != nil {
 			return err
 		}
 	}
-	t := c.secret.Load()
+	t := c.tlsConn.Load()
 	if t == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), handshakePatience)
+	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
 	err := t.HandshakeContext(ctx)
 	if plain := (tls.RecordHeaderError{}); errors.As(err, &plain) && plain.Conn != nil {
@@ -71,7 +71,7 @@ func (c *Conn) shakeHands() error {
 
 // Certificate returns the verified client certificate, or nil if there is none. Call it from Handle.
 func (c *Conn) Certificate() *x509.Certificate {
-	if t := c.secret.Load(); t != nil {
+	if t := c.tlsConn.Load(); t != nil {
 		if chain := t.ConnectionState().VerifiedChains; len(chain) > 0 {
 			return chain[0][0]
 		}
@@ -82,12 +82,12 @@ func (c *Conn) Certificate() *x509.Certificate {
 // hangUp closes the connection. Sending the TLS close_notify alert can block if the client is not reading, so it
 // runs in the background.
 func (c *Conn) hangUp() {
-	t := c.secret.Load()
+	t := c.tlsConn.Load()
 	if t == nil {
 		c.socket.Close()
 		return
 	}
-	if g, ok := t.NetConn().(*gather); ok {
+	if g, ok := t.NetConn().(*tlsWriteBuffer); ok {
 		if !g.mu.TryLock() { // A write is in progress and may never finish, so close without close_notify.
 			g.Conn.Close()
 			return
@@ -98,14 +98,14 @@ func (c *Conn) hangUp() {
 	c.server.running.Go(func() { t.Close() })
 }
 
-// gatherBytes is how much is written at once: TLS writes each of its records, 16 KiB, by itself, and
+// tlsWriteBytes is how much is written at once: TLS writes each of its records, 16 KiB, by itself, and
 // the calls cost more than the encryption.
-const gatherBytes = 128 << 10
+const tlsWriteBytes = 128 << 10
 
-var gathered = sync.Pool{New: func() any { b := make([]byte, 0, gatherBytes); return &b }}
+var tlsWritePool = sync.Pool{New: func() any { b := make([]byte, 0, tlsWriteBytes); return &b }}
 
-// gather buffers TLS records while a response is sent in pieces, as corker does for plaintext connections.
-type gather struct {
+// tlsWriteBuffer buffers TLS records while a response is sent in pieces, as corker does for plaintext connections.
+type tlsWriteBuffer struct {
 	net.Conn
 
 	mu  sync.Mutex // Alerts come from the reader.
@@ -113,7 +113,7 @@ type gather struct {
 	err error      // Of an earlier write.
 }
 
-func (g *gather) Write(b []byte) (int, error) {
+func (g *tlsWriteBuffer) Write(b []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.buf == nil {
@@ -122,7 +122,7 @@ func (g *gather) Write(b []byte) (int, error) {
 		}
 		return g.Conn.Write(b)
 	}
-	if len(*g.buf)+len(b) > gatherBytes {
+	if len(*g.buf)+len(b) > tlsWriteBytes {
 		g.flushLocked()
 	}
 	if g.err != nil {
@@ -132,7 +132,7 @@ func (g *gather) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (g *gather) flushLocked() {
+func (g *tlsWriteBuffer) flushLocked() {
 	if g.err == nil && len(*g.buf) > 0 {
 		if _, g.err = g.Conn.Write(*g.buf); g.err != nil {
 			g.Conn.Close() // The sender assumes that the write succeeded, so the reader must notice the failure.
@@ -141,16 +141,16 @@ func (g *gather) flushLocked() {
 	*g.buf = (*g.buf)[:0]
 }
 
-func (g *gather) hold(on bool) {
+func (g *tlsWriteBuffer) hold(on bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if on {
-		g.buf = gathered.Get().(*[]byte)
+		g.buf = tlsWritePool.Get().(*[]byte)
 		return
 	}
 	g.flushLocked()
-	if cap(*g.buf) == gatherBytes {
-		gathered.Put(g.buf)
+	if cap(*g.buf) == tlsWriteBytes {
+		tlsWritePool.Put(g.buf)
 	}
 	g.buf = nil
 }

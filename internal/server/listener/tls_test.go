@@ -33,7 +33,7 @@ func TestTLSIsTransparent(t *testing.T) {
 
 // A client that starts no handshake or speaks another protocol is soon disconnected, and does not delay others.
 func TestTLSHandshakeTimeout(t *testing.T) {
-	inWorld(t, encryptedOptions(t), func(t *testing.T, w *world) {
+	withServer(t, encryptedOptions(t), func(t *testing.T, w *fixture) {
 		for range 1000 {
 			if _, err := w.l.dial("10.0.0.2"); err != nil {
 				t.Fatal(err)
@@ -41,10 +41,10 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 		}
 		c := w.dial()
 		c.send(request(opEcho, 1))
-		if got := c.got(); len(got) != 1 {
+		if got := c.responseIDs(); len(got) != 1 {
 			t.Errorf("answers %v", got)
 		}
-		time.Sleep(handshakePatience + time.Second)
+		time.Sleep(handshakeTimeout + time.Second)
 		synctest.Wait()
 		if n := w.server.Stats().Open.Load(); n != 1 {
 			t.Errorf("%d connections are open", n)
@@ -67,7 +67,7 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 
 // If a client speaks TLS to a plaintext listener, the broker's log says so.
 func TestTLSOnPlaintextListenerIsReported(t *testing.T) {
-	inWorld(t, Options{}, func(t *testing.T, w *world) {
+	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		nc, err := w.l.dial("10.0.0.1")
 		if err != nil {
 			t.Fatal(err)
@@ -85,7 +85,7 @@ func TestTLSOnPlaintextListenerIsReported(t *testing.T) {
 // One port serves clients with and without TLS once it has a certificate.
 func TestOptionalTLS(t *testing.T) {
 	var config atomic.Pointer[tls.Config]
-	inWorld(t, Options{OptionalTLS: config.Load}, func(t *testing.T, w *world) {
+	withServer(t, Options{OptionalTLS: config.Load}, func(t *testing.T, w *fixture) {
 		echo := func(encrypted bool) error {
 			nc, err := w.l.dial("10.0.0.1")
 			if err != nil {
@@ -99,7 +99,7 @@ func TestOptionalTLS(t *testing.T) {
 			if _, err := nc.Write(q); err != nil {
 				return err
 			}
-			want := answer(q[4:])
+			want := expectedResponse(q[4:])
 			got := make([]byte, len(want))
 			if _, err = io.ReadFull(nc, got); err == nil && !bytes.Equal(got, want) {
 				t.Errorf("answer %x, want %x", got, want)
@@ -124,12 +124,12 @@ func TestTLSClientThatDoesNotReadTimesOut(t *testing.T) {
 	o := encryptedOptions(t)
 	o.Idle, o.TLS.SessionTicketsDisabled = time.Minute, true // Tickets would wait for the client, too.
 	for _, op := range []byte{opEcho, opViews, opLarge} {
-		inWorld(t, o, func(t *testing.T, w *world) {
-			c := w.deaf("10.0.0.1")
+		withServer(t, o, func(t *testing.T, w *fixture) {
+			c := w.dialWithoutReading("10.0.0.1")
 			if _, err := c.Write(request(op, 1)); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(o.Idle + handshakePatience)
+			time.Sleep(o.Idle + handshakeTimeout)
 			synctest.Wait()
 			if n := w.server.Stats().Open.Load(); n != 0 {
 				t.Errorf("%c: %d connections are open", op, n)
@@ -142,8 +142,8 @@ func TestTLSClientThatDoesNotReadDoesNotBlockStop(t *testing.T) {
 	o := encryptedOptions(t)
 	o.Idle, o.TLS.SessionTicketsDisabled = time.Hour, true
 	for _, op := range []byte{opEcho, opViews, opLarge} {
-		inWorld(t, o, func(t *testing.T, w *world) {
-			c := w.deaf("10.0.0.1")
+		withServer(t, o, func(t *testing.T, w *fixture) {
+			c := w.dialWithoutReading("10.0.0.1")
 			if _, err := c.Write(request(op, 1)); err != nil {
 				t.Fatal(err)
 			}

@@ -47,11 +47,11 @@ func (c *scrape) collectAPI(s sink) {
 	st.APIs(func(k wire.Key, x *kafkaapi.APIStats) {
 		name := k.String()
 		s.counter("api_requests_total", x.Received, name)
-		s.histogram("api_request_seconds", x.Whole, name)
-		s.histogram("api_request_work_seconds", x.Worked, name)
+		s.histogram("api_request_seconds", x.Total, name)
+		s.histogram("api_request_work_seconds", x.Processing, name)
 		s.histogram("api_request_wait_seconds", x.Waited, name)
 		s.counter("api_request_bytes_total", x.RequestBytes, name)
-		s.counter("api_answer_bytes_total", x.AnswerBytes, name)
+		s.counter("api_answer_bytes_total", x.ResponseBytes, name)
 		s.gauge("api_parked_answers", x.Parked, name)
 	})
 	st.Errors(func(k wire.Key, e wire.ErrorCode, n uint64) { s.counter("api_errors_total", n, k.String(), e.Error()) })
@@ -73,7 +73,7 @@ func (c *scrape) collectQuotas(s sink) {
 	for _, t := range c.API.Throttled() {
 		key := t.Kind.Key()
 		s.gauge("quota_clients", int64(t.Clients), key)
-		s.counter("quota_throttled_answers_total", t.Answers, key)
+		s.counter("quota_throttled_answers_total", t.Responses, key)
 		s.send("quota_throttle_seconds_total", t.Wait.Seconds(), key)
 	}
 }

@@ -23,7 +23,7 @@ func (c *scrape) collectListeners(s sink) {
 		st := l.Stats()
 		s.gauge("listener_connections", st.Open.Load(), name)
 		s.counter("listener_connections_accepted_total", st.Accepted.Load(), name)
-		s.counter("listener_connections_refused_total", st.Refused.Load(), name)
+		s.counter("listener_connections_refused_total", st.Rejected.Load(), name)
 		s.counter("listener_connections_throttled_total", st.Throttled.Load(), name)
 		s.send("listener_accept_wait_seconds_total", st.AcceptWait().Seconds(), name)
 		s.counter("listener_sent_bytes_total", st.BytesOut.Load(), name)

@@ -40,30 +40,30 @@ type Entity struct{ User, Client, IP Part }
 
 // Part is one side of an entity. The zero Part is absent.
 type Part struct {
-	is   int8
+	kind int8
 	name string
 }
 
 const (
 	absent int8 = iota
-	everybody
+	defaultPart
 	named
 )
 
-// Everybody returns Kafka's default entity, which applies to names without their own quota.
-func Everybody() Part { return Part{is: everybody} }
+// Default returns Kafka's default entity, which applies to names without their own quota.
+func Default() Part { return Part{kind: defaultPart} }
 
 // Named is the part for one user, client id or address.
 func Named(name string) Part { return Part{named, name} }
 
 // Absent reports whether the entity omits this component.
-func (p Part) Absent() bool { return p.is == absent }
+func (p Part) Absent() bool { return p.kind == absent }
 
 // Name returns the name, or false for an absent or default component.
-func (p Part) Name() (string, bool) { return p.name, p.is == named }
+func (p Part) Name() (string, bool) { return p.name, p.kind == named }
 
 // clone returns a part that aliases no foreign memory.
-func (p Part) clone() Part { return Part{p.is, strings.Clone(p.name)} }
+func (p Part) clone() Part { return Part{p.kind, strings.Clone(p.name)} }
 
 // Clone returns an entity that aliases no foreign memory.
 func (e Entity) Clone() Entity { return Entity{e.User.clone(), e.Client.clone(), e.IP.clone()} }
@@ -75,5 +75,5 @@ func (e Entity) Compare(o Entity) int {
 }
 
 func (p Part) compare(o Part) int {
-	return cmp.Or(cmp.Compare(p.is, o.is), strings.Compare(p.name, o.name))
+	return cmp.Or(cmp.Compare(p.kind, o.kind), strings.Compare(p.name, o.name))
 }

@@ -45,7 +45,7 @@ func replay(t *testing.T, use []string) string {
 	}
 	w := Window{int(num(use[1])), time.Duration(num(use[2])) * time.Second}
 	began := time.Unix(0, 0)
-	limits := NewLimits(map[Entity]float64{{Client: Everybody()}: num(use[3])})
+	limits := NewLimits(map[Entity]float64{{Client: Default()}: num(use[3])})
 	rates, buckets := NewMeter(Produce, w, began), NewMutations(w, began)
 	rates.SetLimits(limits)
 	buckets.SetLimits(limits)

@@ -31,24 +31,24 @@ func atLevel(i int, user, client string) Entity {
 	case 0:
 		return Entity{User: Named(user), Client: Named(client)}
 	case 1:
-		return Entity{User: Named(user), Client: Everybody()}
+		return Entity{User: Named(user), Client: Default()}
 	case 2:
 		return Entity{User: Named(user)}
 	case 3:
-		return Entity{User: Everybody(), Client: Named(client)}
+		return Entity{User: Default(), Client: Named(client)}
 	case 4:
-		return Entity{User: Everybody(), Client: Everybody()}
+		return Entity{User: Default(), Client: Default()}
 	case 5:
-		return Entity{User: Everybody()}
+		return Entity{User: Default()}
 	case 6:
 		return Entity{Client: Named(client)}
 	}
-	return Entity{Client: Everybody()}
+	return Entity{Client: Default()}
 }
 
 func ofLevel(i int, e Entity) bool {
 	o := atLevel(i, "", "")
-	return o.User.is == e.User.is && o.Client.is == e.Client.is
+	return o.User.kind == e.User.kind && o.Client.kind == e.Client.kind
 }
 
 // account identifies the clients that share a quota. A default quota is tracked separately for each name.

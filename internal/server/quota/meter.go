@@ -46,17 +46,17 @@ func (m *Meter) wait(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// Note records v without checking the quota. The next Charge checks it.
-func (m *Meter) Note(now time.Time, user, client string, v float64) {
+// Record records v without checking the quota. The next Charge checks it.
+func (m *Meter) Record(now time.Time, user, client string, v float64) {
 	if _, who, ok := m.limits.find(user, client); ok {
 		at := millis(m.start, now)
 		m.rates.get(who, at).Record(m.window, v, at)
 	}
 }
 
-// Largest returns the most that one request can use without certainly being throttled, or false if the client has
+// MaxPerRequest returns the most that one request can use without certainly being throttled, or false if the client has
 // no quota.
-func (m *Meter) Largest(user, client string) (float64, bool) {
+func (m *Meter) MaxPerRequest(user, client string) (float64, bool) {
 	bound, _, ok := m.limits.find(user, client)
 	if !ok {
 		return math.MaxFloat64, false

@@ -2,9 +2,9 @@ package quota
 
 import "time"
 
-// Pace limits the rate of work after the fact: a caller that is ahead waits until its work would have been due.
+// Pacer limits the rate of work after the fact: a caller that is ahead waits until its work would have been due.
 // Changing the rate resets it, because work done at a low rate may not be due for days.
-type Pace struct {
+type Pacer struct {
 	rate int64
 	due  time.Time // When the work done so far is paid for.
 }
@@ -13,7 +13,7 @@ type Pace struct {
 const longestWait = time.Second
 
 // Wait returns how long to pause at the given rate per second. At rate 0 it always returns longestWait.
-func (p *Pace) Wait(rate int64, now time.Time) time.Duration {
+func (p *Pacer) Wait(rate int64, now time.Time) time.Duration {
 	if rate != p.rate {
 		p.rate, p.due = rate, time.Time{}
 	}
@@ -24,7 +24,7 @@ func (p *Pace) Wait(rate int64, now time.Time) time.Duration {
 }
 
 // Spend notes what was done.
-func (p *Pace) Spend(n int, now time.Time) {
+func (p *Pacer) Spend(n int, now time.Time) {
 	if p.due.Before(now) {
 		p.due = now
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 func TestPace(t *testing.T) {
-	var p Pace
+	var p Pacer
 	now := time.Unix(1e9, 0)
 	f := func(what string, rate int64, want time.Duration) {
 		t.Helper()

@@ -10,11 +10,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
-var usual = Window{11, time.Second}
+var defaultWindow = Window{11, time.Second}
 
 // The most specific quota applies, and determines which clients share it.
 func TestQuotaPrecedence(t *testing.T) {
-	u, c, all := Named("u"), Named("c"), Everybody()
+	u, c, all := Named("u"), Named("c"), Default()
 	order := []Entity{
 		{User: u, Client: c},
 		{User: u, Client: all},
@@ -53,11 +53,11 @@ func TestEmptyClientID(t *testing.T) {
 			t.Errorf("%+v: %v %+v", e, ok, who)
 		}
 	}
-	f(Entity{Client: Everybody()}, false)
-	f(Entity{User: Everybody(), Client: Everybody()}, false)
-	f(Entity{User: Named("u"), Client: Everybody()}, false)
+	f(Entity{Client: Default()}, false)
+	f(Entity{User: Default(), Client: Default()}, false)
+	f(Entity{User: Named("u"), Client: Default()}, false)
 	f(Entity{User: Named("u")}, true)
-	f(Entity{User: Everybody()}, true)
+	f(Entity{User: Default()}, true)
 	f(Entity{User: Named("other")}, false)
 }
 
@@ -66,17 +66,17 @@ func TestEmptyClientID(t *testing.T) {
 // for, so a few percent more pass.
 func TestThrottledClientGetsItsQuota(t *testing.T) {
 	for seed := range seeds.Each(t, 50) {
-		obey(t, rand.New(rand.NewPCG(seed, 0)), seed)
+		runThrottledClient(t, rand.New(rand.NewPCG(seed, 0)), seed)
 	}
 }
 
-func obey(t *testing.T, rng *rand.Rand, seed uint64) {
+func runThrottledClient(t *testing.T, rng *rand.Rand, seed uint64) {
 	t.Helper()
 	bound := float64(1000 + rng.IntN(1_000_000))
 	largest := bound * (0.01 + 3*rng.Float64())
 	began := time.Unix(1_700_000_000, 0)
-	m := NewMeter(Produce, usual, began)
-	m.SetLimits(NewLimits(map[Entity]float64{{User: Everybody()}: bound}))
+	m := NewMeter(Produce, defaultWindow, began)
+	m.SetLimits(NewLimits(map[Entity]float64{{User: Default()}: bound}))
 	now, sent, waited := began, 0.0, time.Duration(0)
 	for now.Sub(began) < 5*time.Minute {
 		v := largest * rng.Float64()
@@ -86,7 +86,7 @@ func obey(t *testing.T, rng *rand.Rand, seed uint64) {
 		now = now.Add(wait + time.Millisecond)
 	}
 	elapsed := now.Sub(began).Seconds()
-	window := float64(usual.Samples) * usual.Length.Seconds()
+	window := float64(defaultWindow.Samples) * defaultWindow.Length.Seconds()
 	if most := bound*(1.1*elapsed+window) + largest; sent > most {
 		t.Errorf("seed %d: sent %.0f, at most %.0f", seed, sent, most)
 	}
@@ -99,12 +99,12 @@ func obey(t *testing.T, rng *rand.Rand, seed uint64) {
 // for long.
 func TestRequestWaitIsBounded(t *testing.T) {
 	now := time.Unix(0, 0)
-	m := NewMeter(Request, usual, now)
+	m := NewMeter(Request, defaultWindow, now)
 	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 1}))
 	if wait := m.Charge(now, "u", "c", 1e6); wait != time.Second {
 		t.Errorf("%v", wait)
 	}
-	m = NewMeter(Produce, usual, now)
+	m = NewMeter(Produce, defaultWindow, now)
 	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 1}))
 	if wait := m.Charge(now, "u", "c", 1e6); wait != 999_990*time.Second {
 		t.Errorf("%v", wait)
@@ -117,9 +117,9 @@ func TestRequestWaitIsBounded(t *testing.T) {
 // Refunded usage does not count, and recorded usage counts at the next charge.
 func TestRefundAndRecord(t *testing.T) {
 	now := time.Unix(0, 0)
-	m := NewMeter(Fetch, usual, now)
+	m := NewMeter(Fetch, defaultWindow, now)
 	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 10}))
-	largest, _ := m.Largest("u", "c")
+	largest, _ := m.MaxPerRequest("u", "c")
 	if largest != 100 {
 		t.Errorf("largest %v", largest)
 	}
@@ -129,22 +129,22 @@ func TestRefundAndRecord(t *testing.T) {
 	if wait := m.Charge(now, "u", "c", 10); wait != time.Second {
 		t.Errorf("%v", wait)
 	}
-	m.Note(now, "u", "c", -110)
+	m.Record(now, "u", "c", -110)
 	if r := m.Rate(now, "u", "c"); r != 0 {
 		t.Errorf("rate %v", r)
 	}
-	m.Note(now, "u", "c", 200)
+	m.Record(now, "u", "c", 200)
 	if wait := m.Charge(now, "u", "c", 0); wait != 10*time.Second {
 		t.Errorf("%v", wait)
 	}
-	if _, limited := m.Largest("u", "other"); limited || m.Charge(now, "u", "other", 1e9) != 0 || m.Rate(now, "u", "other") != 0 {
+	if _, limited := m.MaxPerRequest("u", "other"); limited || m.Charge(now, "u", "other", 1e9) != 0 || m.Rate(now, "u", "other") != 0 {
 		t.Error("another client's quota applies")
 	}
 }
 
 func TestLimitChangeKeepsUsage(t *testing.T) {
 	now := time.Unix(0, 0)
-	m := NewMeter(Produce, usual, now)
+	m := NewMeter(Produce, defaultWindow, now)
 	set := func(v float64) { m.SetLimits(NewLimits(map[Entity]float64{{User: Named("u")}: v})) }
 	set(1000)
 	if wait := m.Charge(now, "u", "c", 1000); wait != 0 {
@@ -163,7 +163,7 @@ func TestLimitChangeKeepsUsage(t *testing.T) {
 // Strict mutations are rejected while the bucket is overdrawn, and take no tokens.
 func TestStrictMutationsAreRejectedWhileOverdrawn(t *testing.T) {
 	now := time.Unix(0, 0)
-	m := NewMutations(usual, now)
+	m := NewMutations(defaultWindow, now)
 	m.SetLimits(NewLimits(map[Entity]float64{{User: Named("u")}: 1}))
 	f := func(v float64, strict bool, wait time.Duration, refused bool) {
 		t.Helper()
@@ -188,8 +188,8 @@ func TestStrictMutationsAreRejectedWhileOverdrawn(t *testing.T) {
 // A client that keeps changing its name cannot exhaust memory, and idle accounts expire.
 func TestAccountsAreBounded(t *testing.T) {
 	now := time.Unix(0, 0)
-	m := NewMeter(Produce, usual, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{Client: Everybody()}: 1}))
+	m := NewMeter(Produce, defaultWindow, now)
+	m.SetLimits(NewLimits(map[Entity]float64{{Client: Default()}: 1}))
 	m.Charge(now, "u", "first", 1e6)
 	for i := range 3 * maxAccounts {
 		if i%1000 == 0 {
@@ -212,8 +212,8 @@ func TestAccountsAreBounded(t *testing.T) {
 // A clock that jumps back causes no throttle time longer than the window.
 func TestClockGoesBack(t *testing.T) {
 	now := time.Unix(2_000_000_000, 0)
-	m := NewMeter(Produce, usual, now)
-	m.SetLimits(NewLimits(map[Entity]float64{{Client: Everybody()}: 1000}))
+	m := NewMeter(Produce, defaultWindow, now)
+	m.SetLimits(NewLimits(map[Entity]float64{{Client: Default()}: 1000}))
 	m.Charge(now, "u", "c", 500)
 	if wait := m.Charge(now.Add(-10*365*24*time.Hour), "u", "c", 500); wait > time.Minute || wait < 0 {
 		t.Errorf("%v", wait)
@@ -227,11 +227,11 @@ func TestEntities(t *testing.T) {
 			t.Errorf("%+v, %+v", less, more)
 		}
 	}
-	f(Entity{}, Entity{User: Everybody()})
-	f(Entity{User: Everybody()}, Entity{User: Named("")})
+	f(Entity{}, Entity{User: Default()})
+	f(Entity{User: Default()}, Entity{User: Named("")})
 	f(Entity{User: Named("a")}, Entity{User: Named("b")})
-	f(Entity{Client: Named("z")}, Entity{User: Everybody()})
-	f(Entity{IP: Named("z")}, Entity{Client: Everybody()})
+	f(Entity{Client: Named("z")}, Entity{User: Default()})
+	f(Entity{IP: Named("z")}, Entity{Client: Default()})
 	for k := range Kind(Kinds) {
 		if got, ok := KindOf(k.Key()); !ok || got != k {
 			t.Errorf("%d is %q", k, k.Key())
@@ -247,7 +247,7 @@ func BenchmarkCharge(b *testing.B) {
 	f := func(name string, l Limits) {
 		b.Run(name, func(b *testing.B) {
 			now := time.Now()
-			m := NewMeter(Produce, usual, now)
+			m := NewMeter(Produce, defaultWindow, now)
 			m.SetLimits(l)
 			b.ReportAllocs()
 			for b.Loop() {
