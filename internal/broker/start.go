@@ -232,7 +232,7 @@ func (b *Broker) register(ctx context.Context) error {
 func (b *Broker) openReplicas(ctx context.Context) error {
 	image := b.quorum.Image()
 	r, err := replicas.Open(replicas.Options{
-		Self: b.NodeID(), Dirs: b.dirs.Logs, Unusable: b.dirs.Unusable, MetadataDir: b.dirs.Metadata.Path(), Removed: b.quorum.TakeRemoved(),
+		Self: b.NodeID(), Dirs: b.dirs.Logs, Unusable: b.dirs.Unusable, MetadataDir: b.dirs.Metadata.Path(), DeletedTopics: b.quorum.TakeRemoved(),
 		SendToController: b.client.SendToController, SendToBroker: b.client.SendFetch, SendBulk: b.client.SendCatchUpFetch, BrokerEpoch: b.client.BrokerEpoch,
 		Config: b.configFor(image), RenameStrays: b.opts.RenameStrays, Heartbeat: b.member.HeartbeatSoon, Fatal: b.fail,
 		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader,

@@ -181,9 +181,9 @@ func (c *classicActor) sync(w *simulation) {
 }
 
 // assignAll assigns partitions round-robin to their subscribers, as a group leader does.
-func assignAll(w *simulation, roll []wire.JoinGroupResponseMember) []wire.SyncGroupRequestAssignment {
+func assignAll(w *simulation, members []wire.JoinGroupResponseMember) []wire.SyncGroupRequestAssignment {
 	takers := map[string][]int{}
-	for i, member := range roll {
+	for i, member := range members {
 		s, ok := readSubscription(member.Metadata)
 		if !ok {
 			panic("a subscription was changed on its way")
@@ -192,7 +192,7 @@ func assignAll(w *simulation, roll []wire.JoinGroupResponseMember) []wire.SyncGr
 			takers[topic] = append(takers[topic], i)
 		}
 	}
-	shares := make([]map[string][]int32, len(roll))
+	shares := make([]map[string][]int32, len(members))
 	for _, topic := range sortedKeys(takers) {
 		t := w.cluster.image().Topic(topic)
 		if t == nil {
@@ -207,7 +207,7 @@ func assignAll(w *simulation, roll []wire.JoinGroupResponseMember) []wire.SyncGr
 		}
 	}
 	var list []wire.SyncGroupRequestAssignment
-	for i, member := range roll {
+	for i, member := range members {
 		a := wire.NewConsumerProtocolAssignment()
 		for _, topic := range sortedKeys(shares[i]) {
 			a.AssignedPartitions = append(a.AssignedPartitions, wire.ConsumerProtocolAssignmentTopicPartition{Topic: topic, Partitions: shares[i][topic]})
@@ -410,7 +410,7 @@ func (c *consumerActor) reconcile() {
 func (c *consumerActor) sendHeartbeat(w *simulation) {
 	r := wire.NewConsumerGroupHeartbeatRequest()
 	r.GroupID, r.MemberID, r.MemberEpoch, r.InstanceID = c.group, c.id, c.epoch, c.instance
-	said := c.reportedOwned && !c.full && c.epoch != 0
+	hasOutput := c.reportedOwned && !c.full && c.epoch != 0
 	if c.epoch == 0 || c.full {
 		// An assignment that it has not adopted may be outdated; the response brings the current one.
 		c.target = nil
@@ -428,7 +428,7 @@ func (c *consumerActor) sendHeartbeat(w *simulation) {
 	for _, id := range ids {
 		r.TopicPartitions = append(r.TopicPartitions, wire.ConsumerGroupHeartbeatRequestTopicPartitions{TopicID: id, Partitions: slices.Clone(c.owned[id])})
 	}
-	if said {
+	if hasOutput {
 		r.TopicPartitions = nil // Null means unchanged, so the coordinator must not assume a revocation.
 	}
 	c.full, c.reportedOwned = false, true

@@ -235,7 +235,7 @@ func BenchmarkJoin(b *testing.B) {
 	}
 }
 
-// The same with the classic protocol: a hundred members join and sync.
+// BenchmarkClassicJoin has a hundred classic members join and sync.
 func BenchmarkClassicJoin(b *testing.B) {
 	c := benchCluster()
 	b.ReportAllocs()

@@ -114,7 +114,7 @@ func (m *classicManager) cleanUpAfterJoin(g *group, c *classicGroup) {
 		}
 		m.dropIfUnused(g)
 	case g.consumer != nil && len(g.consumer.members) == 0:
-		m.script.deleteConsumerGroup(g.id, g.consumer, "", "")
+		m.writer.deleteConsumerGroup(g.id, g.consumer, "", "")
 	}
 	if m.groups[g.id] == g {
 		m.noteUnrecorded(g)
@@ -297,9 +297,9 @@ func (m *classicManager) replaceStatic(c *classicGroup, p pendingJoin, body *wir
 			m.rebalanceOrComplete(c)
 			return
 		}
-		m.script.classic(c.group.id, c.toRecord())
+		m.writer.classic(c.group.id, c.toRecord())
 		if !m.eachRecordFits(c.group.id) {
-			m.script.reset()
+			m.writer.reset()
 			m.prepareRebalance(c)
 			return
 		}
@@ -429,7 +429,7 @@ func (m *classicManager) completeJoin(c *classicGroup) {
 		c.protocol, c.leader = nil, ""
 		c.updateSubscribedTopics()
 		m.transition(c, empty)
-		m.script.classic(c.group.id, c.toRecord())
+		m.writer.classic(c.group.id, c.toRecord())
 		return
 	}
 	protocol := c.selectProtocol()
@@ -481,7 +481,7 @@ func (m *classicManager) pendingTimeout(g *group, id string) {
 
 // dropIdleState drops live state that adds nothing to the group's record.
 func (m *classicManager) dropIdleState(g *group) {
-	if c := g.classic; c != nil && c.isIdle() && (g.record != nil || g.hasDurableState()) && len(m.script.records) == 0 {
+	if c := g.classic; c != nil && c.isIdle() && (g.record != nil || g.hasDurableState()) && len(m.writer.records) == 0 {
 		g.clearClassic()
 	}
 }

@@ -62,7 +62,7 @@ func (m *classicManager) writeTombstones(g *group) {
 		m.dropIfUnused(g) // No tombstone will be applied that would drop it.
 		return
 	}
-	m.script.deleteClassic(g.id)
+	m.writer.deleteClassic(g.id)
 }
 
 func (m *classicManager) release(g *group) {

@@ -65,7 +65,7 @@ func (m *classicManager) storeAssignment(c *classicGroup, assignments []wire.Syn
 		}
 	}
 	record := c.toRecord()
-	m.script.classic(c.group.id, record)
+	m.writer.classic(c.group.id, record)
 	why := wire.None
 	switch {
 	case !m.eachRecordFits(c.group.id):
@@ -74,7 +74,7 @@ func (m *classicManager) storeAssignment(c *classicGroup, assignments []wire.Syn
 		why = wire.GroupMaxSizeReached
 	}
 	if why != wire.None {
-		m.script.reset()
+		m.writer.reset()
 		for _, id := range c.ids() {
 			m.failSync(c, c.members[id], why)
 		}

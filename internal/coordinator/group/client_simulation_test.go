@@ -113,7 +113,7 @@ func (c *memberActor) member(w *simulation) bool {
 		m := g.consumer.members[id]
 		return m != nil && m.epoch >= 0 && (epoch == m.epoch || epoch == m.previousEpoch)
 	case g.classic != nil:
-		// A static one that is busy for too long stays a member, and is fenced when it commits.
+		// A static member that is busy for too long stays in the group, and is fenced when it commits.
 		return g.classic.members[id] != nil && (c.o.InstanceID == "" || epoch == g.classic.generation)
 	}
 	return false
@@ -218,12 +218,12 @@ func (c *memberActor) next(w *simulation) {
 
 func (c *memberActor) ask(w *simulation, q wire.Request) {
 	c.callID++
-	asked := c.callID
+	checked := c.callID
 	c.waits = true
 	api, _ := wire.LookupAPI(q.Key())
 	w.trace("%s asks %s", c.clientName, lazyString{q})
 	w.send(api.MaxVersion, q, c.clientName, func(a any, err error) {
-		if c.callID != asked {
+		if c.callID != checked {
 			return
 		}
 		c.waits = false

@@ -13,7 +13,7 @@ import (
 func (m *consumerManager) joinConsumer(g *group, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	r, rejected := m.tryJoinConsumer(g, p, q, body)
 	if rejected != nil {
-		m.script.reset()
+		m.writer.reset()
 		r = joinError(p.version, "", rejected.code)
 	}
 	m.reply(p.to, r)

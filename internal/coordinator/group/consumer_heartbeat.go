@@ -47,7 +47,7 @@ func (m *consumerManager) consumerHeartbeat(q *Request, body *wire.ConsumerGroup
 		rejected = m.handleMemberHeartbeat(q, body, r)
 	}
 	if rejected != nil {
-		m.script.reset()
+		m.writer.reset()
 		r.Reset()
 		r.ErrorCode = int16(rejected.code)
 		if rejected.code != wire.UnknownServerError {
@@ -209,7 +209,7 @@ func (m *consumerManager) findOrCreateGroup(g *group, s *memberUpdate, joins boo
 		return notConsumer(s.id)
 	case g == nil || m.classic.isEmpty(g):
 		if g != nil && g.record != nil {
-			m.script.deleteClassic(g.id)
+			m.writer.deleteClassic(g.id)
 		}
 		s.c = newConsumerGroup()
 		s.upgraded = g != nil
@@ -282,10 +282,10 @@ func (m *consumerManager) replaceMember(s *memberUpdate, old *member, id string)
 	next := *old
 	next.id, next.epoch, next.previousEpoch = id, 0, 0
 	s.replaced = old.id
-	m.script.deleteMember(s.id, old.id)
-	m.script.memberMetadata(s.id, &next)
-	m.script.target(s.id, id, s.c.targets[old.id])
-	m.script.currentAssignment(s.id, &next)
+	m.writer.deleteMember(s.id, old.id)
+	m.writer.memberMetadata(s.id, &next)
+	m.writer.target(s.id, id, s.c.targets[old.id])
+	m.writer.currentAssignment(s.id, &next)
 	return &next
 }
 
@@ -328,7 +328,7 @@ func (h ownedPartitions) covers(owned []wire.ConsumerGroupHeartbeatRequestTopicP
 // writeMemberMetadata records changed member metadata, and returns its effect on the group's regular expressions.
 func (m *consumerManager) writeMemberMetadata(s *memberUpdate, q *Request) (regexChange, *rejection) {
 	if s.c.members[s.next.id] == nil || !s.next.sameMetadata(s.member) {
-		m.script.memberMetadata(s.id, s.next)
+		m.writer.memberMetadata(s.id, s.next)
 	}
 	return m.changeRegex(s)
 }
@@ -369,10 +369,10 @@ func (m *consumerManager) maybeBumpEpoch(s *memberUpdate, g *group, bump bool) {
 	hash := m.hashOf(s.subscribers)
 	if bump || hash != s.c.hash {
 		s.epoch++
-		m.script.groupEpoch(s.id, s.epoch, hash)
+		m.writer.groupEpoch(s.id, s.epoch, hash)
 	}
 	if s.c.hasLegacyTopicRecord {
-		m.script.deleteLegacyTopics(s.id)
+		m.writer.deleteLegacyTopics(s.id)
 	}
 }
 
@@ -481,9 +481,9 @@ func (m *consumerManager) handleLeaveHeartbeat(body *wire.ConsumerGroupHeartbeat
 	}
 	r.MemberID, r.MemberEpoch = &body.MemberID, body.MemberEpoch
 	if body.InstanceID != nil && body.MemberEpoch == leaveStaticEpoch {
-		away := *member
-		away.epoch, away.revoking, away.assigned = leaveStaticEpoch, nil, member.assigned.withEpoch(0)
-		m.script.currentAssignment(g.id, &away)
+		departed := *member
+		departed.epoch, departed.revoking, departed.assigned = leaveStaticEpoch, nil, member.assigned.withEpoch(0)
+		m.writer.currentAssignment(g.id, &departed)
 		return nil
 	}
 	m.removeMembers(g, member)
@@ -493,7 +493,7 @@ func (m *consumerManager) handleLeaveHeartbeat(body *wire.ConsumerGroupHeartbeat
 // checkMemory checks that a step fits the memory budget. If not, a new member or a metadata change is rejected. An
 // unchanged member keeps its assignment and gets a retriable error.
 func (m *consumerManager) checkMemory(g *group, s *memberUpdate) *rejection {
-	if len(m.script.records) == 0 || m.hasMemory(g, s.grownBy(g)) {
+	if len(m.writer.records) == 0 || m.hasMemory(g, s.grownBy(g)) {
 		return nil
 	}
 	old := s.c.members[s.replacedOr(s.next.id)]

@@ -57,7 +57,7 @@ func (m *consumerManager) listing(g *group) wire.ListGroupsResponseListedGroup {
 }
 
 func (m *consumerManager) writeTombstones(g *group) {
-	m.script.deleteConsumerGroup(g.id, g.consumer, "", "")
+	m.writer.deleteConsumerGroup(g.id, g.consumer, "", "")
 }
 
 func (m *consumerManager) release(g *group) {

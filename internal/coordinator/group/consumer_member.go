@@ -57,7 +57,7 @@ func (h ownedPartitions) equal(o ownedPartitions) bool {
 	return slices.EqualFunc(h, o, func(a, b ownedTopic) bool { return a.id == b.id && slices.Equal(a.partitions, b.partitions) })
 }
 
-// withEpoch is the holding with all epochs set.
+// withEpoch returns the partitions with all epochs set.
 func (h ownedPartitions) withEpoch(epoch int32) ownedPartitions {
 	out := make(ownedPartitions, len(h))
 	for i, t := range h {

@@ -50,7 +50,7 @@ func (m *consumerManager) upgrade(g *group) (*consumerGroup, *rejection) {
 	}
 	next.hash = m.hashOf(next.subscribers)
 	if g.record != nil {
-		m.script.deleteClassic(g.id)
+		m.writer.deleteClassic(g.id)
 	}
 	m.writeConsumer(g.id, next)
 	return next, nil
@@ -60,15 +60,15 @@ func (m *consumerManager) upgrade(g *group) (*consumerGroup, *rejection) {
 func (m *consumerManager) writeConsumer(id string, c *consumerGroup) {
 	ids := c.ids()
 	for _, member := range ids {
-		m.script.memberMetadata(id, c.members[member])
+		m.writer.memberMetadata(id, c.members[member])
 	}
-	m.script.groupEpoch(id, c.epoch, c.hash)
+	m.writer.groupEpoch(id, c.epoch, c.hash)
 	for _, member := range ids {
-		m.script.target(id, member, c.targets[member])
+		m.writer.target(id, member, c.targets[member])
 	}
-	m.script.targetEpoch(id, c.assignmentEpoch, c.assignedAt)
+	m.writer.targetEpoch(id, c.assignmentEpoch, c.assignedAt)
 	for _, member := range ids {
-		m.script.currentAssignment(id, c.members[member])
+		m.writer.currentAssignment(id, c.members[member])
 	}
 }
 
@@ -111,7 +111,7 @@ func (m *member) setSubscription(s *wire.ConsumerProtocolSubscription) {
 	}
 }
 
-// assignmentOf is a holding without its epochs.
+// assignmentOf is a member's partitions without its epochs.
 func assignmentOf(h ownedPartitions) (a assign.Assignment) {
 	for _, t := range h {
 		list := make([]int32, len(t.partitions))
@@ -135,7 +135,7 @@ func (m *consumerManager) removeMembers(g *group, members ...*member) {
 	}
 	regexes := map[string]int{}
 	for _, member := range members {
-		m.script.deleteMember(g.id, member.id)
+		m.writer.deleteMember(g.id, member.id)
 		m.stopMemberTimers(g, member.id)
 		for _, topic := range member.topics {
 			addSubscribers(counts, topic, subscribers{names: -1})
@@ -148,16 +148,16 @@ func (m *consumerManager) removeMembers(g *group, members ...*member) {
 		if regexes[regex] < c.regexSubscribers[regex] {
 			continue
 		}
-		m.script.deleteRegex(g.id, regex)
+		m.writer.deleteRegex(g.id, regex)
 		if r := c.regexes[regex]; r != nil {
 			for _, topic := range r.topics {
 				addSubscribers(counts, topic, subscribers{regexes: -1})
 			}
 		}
 	}
-	m.script.groupEpoch(g.id, c.epoch+1, m.hashOf(counts))
+	m.writer.groupEpoch(g.id, c.epoch+1, m.hashOf(counts))
 	if len(members) == len(c.members) {
-		m.script.targetEpoch(g.id, c.epoch+1, 0)
+		m.writer.targetEpoch(g.id, c.epoch+1, 0)
 	}
 }
 
@@ -200,15 +200,15 @@ func (m *consumerManager) downgrade(g *group, without []*member, joins *member, 
 			return false
 		}
 	}
-	before := m.script.position()
+	before := m.writer.position()
 	by := ""
 	if joins != nil {
 		by = joins.id
 	}
-	m.script.deleteConsumerGroup(g.id, c, replaced, by)
-	m.script.classic(g.id, next.toRecord())
+	m.writer.deleteConsumerGroup(g.id, c, replaced, by)
+	m.writer.classic(g.id, next.toRecord())
 	if !m.eachRecordFits(g.id) {
-		m.script.rewind(before)
+		m.writer.rewind(before)
 		return false
 	}
 	m.stopGroupTimers(g)

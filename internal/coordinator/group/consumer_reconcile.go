@@ -29,14 +29,14 @@ func (m *consumerManager) updateTarget(s *memberUpdate) (epoch int32, target ass
 			target = a
 		}
 		if old, ok := s.c.targets[s.predecessor(id)]; !ok || !old.Equal(a) {
-			m.script.target(s.id, id, a)
+			m.writer.target(s.id, id, a)
 			s.targetGrowth += bytesOfTarget(id, a)
 			if ok {
 				s.targetGrowth -= bytesOfTarget(id, old)
 			}
 		}
 	}
-	m.script.targetEpoch(s.id, s.epoch, m.millis)
+	m.writer.targetEpoch(s.id, s.epoch, m.millis)
 	return s.epoch, target
 }
 
@@ -154,7 +154,7 @@ func (m *consumerManager) reconcile(s *memberUpdate, epoch int32, target assign.
 		return rejected
 	}
 	if !next.sameAssignment(s.next) {
-		m.script.currentAssignment(s.id, next)
+		m.writer.currentAssignment(s.id, next)
 	}
 	s.next = next
 	return nil
@@ -231,13 +231,13 @@ func (r *reconciler) revokeUnsubscribed() *member {
 	}
 	next := *r.member
 	next.previousEpoch, next.assigned = r.member.epoch, keep
-	if away := mergeOwned(r.member.revoking, drop); r.owns(away) {
-		next.state, next.revoking = revoking, away
+	if departed := mergeOwned(r.member.revoking, drop); r.owns(departed) {
+		next.state, next.revoking = revoking, departed
 	}
 	return &next
 }
 
-// mergeOwned puts two holdings together.
+// mergeOwned puts two sets of partitions together.
 func mergeOwned(a, b ownedPartitions) ownedPartitions {
 	all := append(slices.Clone(a), b...)
 	slices.SortStableFunc(all, func(x, y ownedTopic) int { return assign.Compare(x.id, y.id) })
@@ -304,7 +304,7 @@ func (h ownedPartitions) with(id model.TopicID, list []ownedPartition) ownedPart
 	return append(h, ownedTopic{id, list})
 }
 
-// zipTopics goes over the topics of a target and a holding, in order.
+// zipTopics goes over the topics of a target and a member's partitions, in order.
 func zipTopics(target assign.Assignment, has ownedPartitions, visit func(id model.TopicID, target []int32, has []ownedPartition)) {
 	for len(target) > 0 || len(has) > 0 {
 		order := 0

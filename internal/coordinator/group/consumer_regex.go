@@ -41,7 +41,7 @@ func (m *consumerManager) changeRegex(s *memberUpdate) (regexChange, *rejection)
 		return regexSame, nil
 	}
 	if old != "" && s.c.regexSubscribers[old] == 1 {
-		m.script.deleteRegex(s.id, old)
+		m.writer.deleteRegex(s.id, old)
 	}
 	switch {
 	case next == "" && old != "":
@@ -139,14 +139,14 @@ func (m *consumerManager) maybeResolveRegexes(g *group, s *memberUpdate, q *Requ
 
 // chargeJob updates a job's memory charge. It returns false if the increase, plus beside bytes about to be applied, does
 // not fit.
-func (m *consumerManager) chargeJob(g *group, j *regexJob, beside int) bool {
+func (m *consumerManager) chargeJob(g *group, j *regexJob, alsoPending int) bool {
 	bytes := 0
 	for i, e := range j.expressions {
 		if e != nil {
 			bytes += instructionBytes*e.Cost + matchBytes*len(j.found[i])
 		}
 	}
-	if more := bytes - j.chargedBytes; more > 0 && !m.hasMemory(g, more+beside) {
+	if more := bytes - j.chargedBytes; more > 0 && !m.hasMemory(g, more+alsoPending) {
 		return false
 	}
 	m.charge(bytes - j.chargedBytes)
@@ -189,7 +189,7 @@ func (j *regexJob) step() (done bool) {
 			j.next, done = t.Name, false
 			return false
 		}
-		seen, asked := false, j.canDescribe == nil
+		seen, checked := false, j.canDescribe == nil
 		for i, e := range j.expressions {
 			if e == nil {
 				continue
@@ -198,8 +198,8 @@ func (j *regexJob) step() (done bool) {
 			if !e.MatchString(t.Name) {
 				continue
 			}
-			if !asked {
-				seen, asked = j.canDescribe(t.Name), true
+			if !checked {
+				seen, checked = j.canDescribe(t.Name), true
 			}
 			if seen || j.canDescribe == nil {
 				j.found[i] = append(j.found[i], t.Name)
@@ -212,7 +212,7 @@ func (j *regexJob) step() (done bool) {
 
 // writeMatches records a job's matches, and bumps the group epoch if they changed.
 func (m *consumerManager) writeMatches(g *group, j *regexJob) {
-	c, before := g.consumer, m.script.position()
+	c, before := g.consumer, m.writer.position()
 	counts := make(map[string]subscribers, len(c.subscribers))
 	for topic, n := range c.subscribers {
 		counts[topic] = n
@@ -223,7 +223,7 @@ func (m *consumerManager) writeMatches(g *group, j *regexJob) {
 			continue
 		}
 		found := &resolvedRegex{j.found[i], j.version, j.at}
-		m.script.regex(g.id, name, found)
+		m.writer.regex(g.id, name, found)
 		grown += found.bytesOf(name) - c.regexes[name].bytesOf(name)
 		if old := c.regexes[name]; !found.same(old) {
 			bump = true
@@ -239,10 +239,10 @@ func (m *consumerManager) writeMatches(g *group, j *regexJob) {
 	}
 	hash := m.hashOf(counts)
 	if bump || hash != c.hash {
-		m.script.groupEpoch(g.id, c.epoch+1, hash)
+		m.writer.groupEpoch(g.id, c.epoch+1, hash)
 	}
 	if !m.eachRecordFits(g.id) || !m.hasMemory(g, grown) {
-		m.script.rewind(before) // The matches do not fit a record or the memory budget. Resolution is retried later.
+		m.writer.rewind(before) // The matches do not fit a record or the memory budget. Resolution is retried later.
 		return
 	}
 	m.liveStateOf(g).lastRegexAttempt = 0 // The records hold the time for as long as there are expressions.

@@ -50,7 +50,7 @@ func (c *cluster) apply(records ...wire.MetadataRecord) *metadata.Delta {
 	return d
 }
 
-// grow makes a topic, or gives it more partitions.
+// grow creates a topic, or adds partitions to it.
 func (c *cluster) grow(name string, partitions int) *metadata.Delta {
 	var records []wire.MetadataRecord
 	have := 0

@@ -157,11 +157,11 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 
 func (m *Machine) begin(now time.Time) {
 	m.setTime(now)
-	if cap(m.script.buffer) > maxReusedBuffer { // There may be a hundred shards.
-		m.script, m.offsets.scratch, m.batches = recordWriter{}, applyScratch{}, nil
+	if cap(m.writer.buffer) > maxReusedBuffer { // There may be a hundred shards.
+		m.writer, m.offsets.scratch, m.batches = recordWriter{}, applyScratch{}, nil
 		m.reader.Reset(nil)
 	}
-	m.script.reset()
+	m.writer.reset()
 	m.producer, m.marker, m.replies, m.sends = nil, nil, nil, nil
 }
 
@@ -185,19 +185,19 @@ func withDefaults(s config.Groups) config.Groups {
 // those records applied.
 func (m *Machine) fireTimers() {
 	clear(m.wroteThisTick)
-	for m.script.bytes < m.opts.MaxBatch {
+	for m.writer.bytes < m.opts.MaxBatch {
 		t := m.timers.due(m.now)
 		if t == nil {
 			return
 		}
 		alone := t.kind == sweepStep
-		if m.wroteThisTick[t.group] || alone && len(m.script.records) > 0 {
+		if m.wroteThisTick[t.group] || alone && len(m.writer.records) > 0 {
 			m.timers.start(t, m.now)
 			return
 		}
-		before := len(m.script.records)
+		before := len(m.writer.records)
 		m.fire(t)
-		if len(m.script.records) > before {
+		if len(m.writer.records) > before {
 			m.wroteThisTick[t.group] = true
 		}
 		// Sweeps and regex resolution run in steps, so yield to other inputs.

@@ -215,7 +215,7 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	}
 	s.applyEffects(s.Handle(s.now, 0, Marker{Producer: recordProducer(1_000_000), Committed: true}))
 	codes := map[string]map[wire.ErrorCode]int{}
-	saw := func(what string, code wire.ErrorCode) {
+	observe := func(what string, code wire.ErrorCode) {
 		if codes[what] == nil {
 			codes[what] = map[wire.ErrorCode]int{}
 		}
@@ -226,26 +226,26 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 		switch i % 6 {
 		case 0:
 			for _, p := range s.call(9, commitRequest(name, 3, strings.Repeat("m", 3000))).(*wire.OffsetCommitResponse).Topics[0].Partitions {
-				saw("commit", wire.ErrorCode(p.ErrorCode))
+				observe("commit", wire.ErrorCode(p.ErrorCode))
 			}
 		case 1:
-			saw("transaction", txnCommit(name, int64(i)))
+			observe("transaction", txnCommit(name, int64(i)))
 		case 2:
-			saw("join", wire.ErrorCode(s.joinGroup(classicJoin(name, "", "range")).ErrorCode))
+			observe("join", wire.ErrorCode(s.joinGroup(classicJoin(name, "", "range")).ErrorCode))
 		case 3:
 			q := heartbeatRequest(name, "m", joinEpoch)
 			for n := range 100 {
 				q.SubscribedTopicNames = append(q.SubscribedTopicNames, fmt.Sprint(name, n))
 			}
-			saw("consumer", wire.ErrorCode(s.call(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
+			observe("consumer", wire.ErrorCode(s.call(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
 		case 4:
 			q, regex := heartbeatRequest(name, "m", joinEpoch), fmt.Sprint(".*|", i)
 			q.SubscribedTopicRegex = &regex
-			saw("regex", wire.ErrorCode(s.call(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
+			observe("regex", wire.ErrorCode(s.call(1, q).(*wire.ConsumerGroupHeartbeatResponse).ErrorCode))
 		case 5:
 			q := commitRequest("known", 50, strings.Repeat("m", 50+i))
 			for _, p := range s.call(9, q).(*wire.OffsetCommitResponse).Topics[0].Partitions {
-				saw("metadata", wire.ErrorCode(p.ErrorCode))
+				observe("metadata", wire.ErrorCode(p.ErrorCode))
 			}
 		}
 		if i%100 == 0 {
@@ -300,7 +300,7 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	if r := s.call(3, sync).(*wire.SyncGroupResponse); r.ErrorCode != 0 || string(r.Assignment) != "mine" {
 		t.Errorf("a rebalance of existing members: %s", show(r))
 	}
-	// Topics grow: a member keeps what it has until there is space.
+	// When a topic grows, a member keeps its assignment until there is memory for the new one.
 	s.publishMetadata(s.cluster.grow("t", 500))
 	for range 2 {
 		s.wait(2 * time.Second)

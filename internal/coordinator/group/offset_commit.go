@@ -118,7 +118,7 @@ func (m *offsetManager) txnCommit(q *Request, body *wire.TxnOffsetCommitRequest)
 		return r
 	}
 	m.commitAll(&committer{body.GroupID, body.MemberID, body.GroupInstanceID, body.GenerationIDOrMemberEpoch, q.Version, true, p.ID}, -1)
-	if len(m.script.records) > 0 {
+	if len(m.writer.records) > 0 {
 		m.producer = &p
 	}
 	return r
@@ -141,7 +141,7 @@ func (m *offsetManager) commitAll(sender *committer, expires int64) {
 		code = m.commitEach(sender, check, expires)
 	}
 	if code != wire.None {
-		m.script.reset()
+		m.writer.reset()
 		m.setQueuedErrors(sender.compatibleCode(code))
 	}
 	clear(m.queued) // They reference the request.
@@ -167,7 +167,7 @@ func (m *offsetManager) commitEach(sender *committer, check commitCheck, expires
 			*w.code = int16(wire.InvalidCommitOffsetSize)
 			continue
 		}
-		m.script.offset(sender.group, w.topic.Name, &c)
+		m.writer.offset(sender.group, w.topic.Name, &c)
 	}
 	if !m.fitsOneBatch() {
 		return wire.UnknownServerError // Kafka's error for a batch that is too large to write.

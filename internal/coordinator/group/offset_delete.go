@@ -44,7 +44,7 @@ func (m *offsetManager) deleteOffset(g *group, t *metadata.Topic, name string, p
 	case m.policyOf(g).isSubscribed(g, name):
 		return wire.GroupSubscribedToTopic
 	case g.offsets.get(name, partition) != nil || g.pendingOffsets.has(name, partition):
-		m.script.deleteOffset(g.id, name, partition)
+		m.writer.deleteOffset(g.id, name, partition)
 	}
 	return wire.None
 }
@@ -66,7 +66,7 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 		}
 		for _, c := range topic.sorted() {
 			if !g.pendingOffsets.has(name, c.partition) && m.expired(&c, since) {
-				m.script.deleteOffset(g.id, name, c.partition)
+				m.writer.deleteOffset(g.id, name, c.partition)
 			} else {
 				remaining = true
 			}
@@ -89,13 +89,13 @@ func (m *offsetManager) expired(c *committedOffset, since int64) bool {
 func (m *offsetManager) deleteAllOffsets(g *group) {
 	for _, name := range g.offsets.topics() {
 		for _, c := range g.offsets[name].sorted() {
-			m.script.deleteOffset(g.id, name, c.partition)
+			m.writer.deleteOffset(g.id, name, c.partition)
 		}
 	}
 	for _, name := range sortedKeys(g.pendingOffsets) {
 		for _, n := range sortedPartitions(g.pendingOffsets[name]) {
 			if g.offsets.get(name, n) == nil {
-				m.script.deleteOffset(g.id, name, n)
+				m.writer.deleteOffset(g.id, name, n)
 			}
 		}
 	}
@@ -116,7 +116,7 @@ func (m *offsetManager) deleteOffsetsOfTopic(g *group, t *metadata.Topic) {
 	if topic := g.offsets[t.Name]; topic != nil {
 		for _, c := range topic.sorted() {
 			if of(&c) {
-				m.script.deleteOffset(g.id, t.Name, c.partition)
+				m.writer.deleteOffset(g.id, t.Name, c.partition)
 			}
 		}
 	}
@@ -126,7 +126,7 @@ func (m *offsetManager) deleteOffsetsOfTopic(g *group, t *metadata.Topic) {
 		}
 		for _, p := range g.pendingOffsets[t.Name][n] {
 			if of(m.pending[p][g.id].get(t.Name, n)) {
-				m.script.deleteOffset(g.id, t.Name, n)
+				m.writer.deleteOffset(g.id, t.Name, n)
 				break
 			}
 		}

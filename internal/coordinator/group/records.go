@@ -30,7 +30,7 @@ func (s *recordWriter) reset() { *s = recordWriter{records: s.records[:0], buffe
 // maxReusedBuffer is the largest record buffer that is reused.
 const maxReusedBuffer = 256 << 10
 
-// position returns the script's position; rewind discards what was written since.
+// position returns the writer's position; rewind discards what was written since.
 func (s *recordWriter) position() recordWriter { return *s }
 
 func (s *recordWriter) rewind(to recordWriter) {

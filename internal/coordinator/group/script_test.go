@@ -59,18 +59,18 @@ func (p *player) run(text string) string {
 		if i > 0 {
 			out.WriteString("\n")
 		}
-		said := false
+		hasOutput := false
 		for line := range strings.Lines(block) {
 			if line = strings.TrimSpace(line); line == "----" {
 				break
 			}
 			out.WriteString(line + "\n")
 			if !strings.HasPrefix(line, "#") {
-				said = true
+				hasOutput = true
 				p.play(line)
 			}
 		}
-		if said {
+		if hasOutput {
 			out.WriteString("----\n" + p.take())
 		}
 	}
@@ -253,7 +253,7 @@ func (p *player) send(c *client, a args, version int64, body wire.Request) {
 	p.put(c, q)
 }
 
-// put gives an input, to the machine or to Kafka.
+// put submits an input to the machine or to Kafka.
 func (p *player) put(c *client, in any) {
 	sender := pendingRequest{name: c.name}
 	if q, ok := in.(Request); ok {

@@ -34,7 +34,7 @@ type shard struct {
 	timers       timers
 
 	// The output of the current input, and its memory.
-	script   recordWriter
+	writer   recordWriter
 	producer *record.Producer
 	marker   *coordinator.Marker
 	replies  []coordinator.Reply
@@ -52,7 +52,7 @@ type group struct {
 	record           *wire.GroupMetadataRecordValue // Of a classic group.
 	consumer         *consumerGroup
 	pendingBytes     int // The memory of pending transactional offsets, in bytes.
-	peakPendingBytes int // The peak of held.
+	peakPendingBytes int // The peak of pendingBytes.
 
 	// Volatile state.
 	classic      *classicGroup
@@ -129,7 +129,7 @@ func (m *shard) startTimer(t *timer, millis int32) {
 func (m *shard) finish() coordinator.Effects {
 	e := coordinator.Effects{Replies: m.replies, Sends: m.sends}
 	m.batches = m.batches[:0]
-	switch records := m.script.records; {
+	switch records := m.writer.records; {
 	case m.marker != nil:
 		m.batches = append(m.batches, coordinator.Batch{Producer: m.producer, Marker: m.marker})
 	case m.producer != nil:
@@ -146,15 +146,15 @@ func (m *shard) finish() coordinator.Effects {
 }
 
 // fitsOneBatch reports whether what was written is small enough for one batch.
-func (m *shard) fitsOneBatch() bool { return m.script.bytes+record.HeaderSize <= m.opts.MaxBatch }
+func (m *shard) fitsOneBatch() bool { return m.writer.bytes+record.HeaderSize <= m.opts.MaxBatch }
 
 // eachRecordFits reports whether each written record fits a batch. If not, it sends TooLarge to the node, because the
 // client's error gives no reason.
 func (m *shard) eachRecordFits(group string) bool {
-	if m.script.largest+record.HeaderSize <= m.opts.MaxBatch {
+	if m.writer.largest+record.HeaderSize <= m.opts.MaxBatch {
 		return true
 	}
-	m.sends = append(m.sends, TooLarge{Group: group, Bytes: m.script.largest, Limit: m.opts.MaxBatch - record.HeaderSize})
+	m.sends = append(m.sends, TooLarge{Group: group, Bytes: m.writer.largest, Limit: m.opts.MaxBatch - record.HeaderSize})
 	return false
 }
 

@@ -151,7 +151,7 @@ func (w *simulation) populate() {
 	w.clients = append(w.clients, &admin{})
 }
 
-// send gives a request of a client to the shard.
+// send submits a client's request to the shard.
 func (w *simulation) send(version int16, body wire.Request, id string, done func(any, error)) {
 	w.submit(Request{Body: body, Version: version, ClientID: id, ClientHost: "/h"}, done)
 }
@@ -236,10 +236,10 @@ func (w *simulation) crash(end int) {
 	w.load(w.log)
 	w.peakMemory = int64(w.bytes)
 	w.committed = len(w.log)
-	owed := w.pendingCalls
+	pendingCalls := w.pendingCalls
 	w.pendingCalls = map[coordinator.Token]*call{}
 	for to := coordinator.Token(1); to <= w.token; to++ {
-		if c := owed[to]; c != nil {
+		if c := pendingCalls[to]; c != nil {
 			c.done(nil, errDown)
 		}
 	}

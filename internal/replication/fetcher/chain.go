@@ -28,9 +28,9 @@ func (l *chainLink) leaderFetchDelay(now time.Time) time.Duration {
 	if l == nil {
 		return 0
 	}
-	fed := l.lastDelivery.Load()
-	if fed == nil {
+	delivered := l.lastDelivery.Load()
+	if delivered == nil {
 		return 0
 	}
-	return fed.Add(predecessorTimeout).Sub(now)
+	return delivered.Add(predecessorTimeout).Sub(now)
 }

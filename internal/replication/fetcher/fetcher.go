@@ -477,12 +477,12 @@ func (f *fetcher) resetOutOfRange(ctx context.Context) {
 	if len(f.outOfRange) == 0 {
 		return
 	}
-	lost := f.outOfRange
+	outOfRange := f.outOfRange
 	f.outOfRange = nil
 	const earliest = -2
 	q := wire.NewListOffsetsRequest()
 	q.ReplicaID = int32(f.manager.opts.Self)
-	for _, x := range lost {
+	for _, x := range outOfRange {
 		q.Topics = append(q.Topics, wire.ListOffsetsRequestListOffsetsTopic{Name: x.ID.Topic, Partitions: []wire.ListOffsetsRequestListOffsetsPartition{
 			{PartitionIndex: x.ID.Index, CurrentLeaderEpoch: int32(x.position.Epoch), Timestamp: earliest},
 		}})
@@ -496,7 +496,7 @@ func (f *fetcher) resetOutOfRange(ctx context.Context) {
 			}
 		}
 	}
-	for _, x := range lost {
+	for _, x := range outOfRange {
 		start, ok := starts[x.ID]
 		switch code := wire.ErrorCode(start.ErrorCode); {
 		case err != nil:

@@ -18,15 +18,15 @@ type throttle struct {
 	}
 }
 
-func (t *throttle) appliesTo(x *partitionState) (rate int64, held bool) {
+func (t *throttle) appliesTo(x *partitionState) (rate int64, throttled bool) {
 	rate = t.manager.opts.Config().Cluster.Throttle.Follower
 	return rate, rate != config.Unlimited && config.IsThrottled(x.Config().ThrottledFollowers, x.ID.Index, int32(t.manager.opts.Self))
 }
 
 // wait returns how long to delay fetching a partition.
 func (t *throttle) wait(x *partitionState, now time.Time) time.Duration {
-	rate, held := t.appliesTo(x)
-	if !held || x.caughtUp || x.IsInSync() {
+	rate, throttled := t.appliesTo(x)
+	if !throttled || x.caughtUp || x.IsInSync() {
 		return 0
 	}
 	t.mu.Lock()
@@ -36,7 +36,7 @@ func (t *throttle) wait(x *partitionState, now time.Time) time.Duration {
 
 // charge charges fetched bytes to the throttle.
 func (t *throttle) charge(x *partitionState, bytes int, now time.Time) {
-	if _, held := t.appliesTo(x); !held || bytes == 0 {
+	if _, throttled := t.appliesTo(x); !throttled || bytes == 0 {
 		return
 	}
 	t.mu.Lock()

@@ -3,9 +3,9 @@
 //
 // It is a state machine. Inputs report events; HighWatermark and ProposeChange return the results:
 //
-//	Assigned ──▶ leader ────Appended, Synced, Reported──▶ the high watermark rises to the lowest end in the ISR
-//	         │              Reported, Passed────────────▶ Wish proposes an ISR change; Answered
-//	         └─▶ follower ──Learned─────────────────────▶ the high watermark follows the leader's
+//	Assigned ──▶ leader ────Appended, Synced, FollowerFetched──▶ the high watermark rises to the ISR's lowest end
+//	         │              FollowerFetched, Tick──────────────▶ ProposeChange, then CompleteChange
+//	         └─▶ follower ──LeaderHighWatermark────────────────▶ the high watermark follows the leader's
 //
 // With durability=os a replica's end is its log end offset. With durability=fsync it is the synced offset, so
 // records that a power failure could lose are never committed and never read.

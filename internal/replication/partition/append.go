@@ -221,11 +221,11 @@ func (p *Partition) highWatermarkRoseLocked(w *wakeList) {
 // fetches gain. With no open transaction they gain the same bytes as other fetches. If one is open or has just
 // ended, the amount is unknown and they must read again.
 func (p *Partition) updateLastStableLocked(to model.Offset) stableGain {
-	was, held := p.mu.stable, p.mu.held
+	was, heldBack := p.mu.stable, p.mu.heldBack
 	p.mu.stable = p.mu.producers.LastStable(to)
-	p.mu.held = p.mu.stable != to
+	p.mu.heldBack = p.mu.stable != to
 	switch {
-	case !held && !p.mu.held:
+	case !heldBack && !p.mu.heldBack:
 		return gainSame
 	case p.mu.stable > was:
 		return gainUnknown

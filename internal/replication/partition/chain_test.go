@@ -28,18 +28,18 @@ func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 		}
 	}
 	// ask has node 3 fetch from node 2, and returns the errors of both sides.
-	ask := func() (takes, gives error) {
-		at, takes := p.nodes[3].ChainPosition()
-		if takes != nil {
+	ask := func() (fetchErr, serveErr error) {
+		at, fetchErr := p.nodes[3].ChainPosition()
+		if fetchErr != nil {
 			at, _ = p.nodes[3].Position()
 		}
-		r, gives := p.nodes[2].Read(ReadRequest{
+		r, serveErr := p.nodes[2].Read(ReadRequest{
 			From: at.End, MaxBytes: 1 << 20, Isolation: ReadToLogEnd, CurrentEpoch: at.Epoch, LastEpoch: at.LastEpoch,
 			Follower: isr.Follower{ID: 3, Epoch: 1}, Synced: model.NoOffset, Now: p.now,
 		})
-		if takes != nil || gives != nil {
+		if fetchErr != nil || serveErr != nil {
 			r.View.Close()
-			return takes, gives
+			return fetchErr, serveErr
 		}
 		b, err := r.View.Bytes(nil)
 		if r.View.Close(); err == nil {
@@ -54,33 +54,33 @@ func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 	add(3, "nobody has this", "nor this", "nor that")
 	lead(2, 1)
 	add(1, "a")
-	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || !errors.Is(gives, ErrNotLeader) {
-		t.Errorf("before the leader compared anything: %v, %v", takes, gives)
+	if fetchErr, serveErr := ask(); !errors.Is(fetchErr, ErrNotAligned) || !errors.Is(serveErr, ErrNotLeader) {
+		t.Errorf("before the leader compared anything: %v, %v", fetchErr, serveErr)
 	}
 	p.fetch(2)
-	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || gives != nil {
-		t.Errorf("before the leader compared the log of the tail: %v, %v", takes, gives)
+	if fetchErr, serveErr := ask(); !errors.Is(fetchErr, ErrNotAligned) || serveErr != nil {
+		t.Errorf("before the leader compared the log of the tail: %v, %v", fetchErr, serveErr)
 	}
 	p.fetch(3) // Its log is truncated.
-	if takes, _ := ask(); !errors.Is(takes, ErrNotAligned) {
-		t.Errorf("after truncation: %v", takes)
+	if fetchErr, _ := ask(); !errors.Is(fetchErr, ErrNotAligned) {
+		t.Errorf("after truncation: %v", fetchErr)
 	}
 	p.fetch(3)
 	add(1, "b")
 	p.fetch(2)
-	if takes, gives := ask(); takes != nil || gives != nil {
-		t.Errorf("after all was compared: %v, %v", takes, gives)
+	if fetchErr, serveErr := ask(); fetchErr != nil || serveErr != nil {
+		t.Errorf("after all was compared: %v, %v", fetchErr, serveErr)
 	}
 	if got := p.nodes[3].Log().End(); got != 2 {
 		t.Errorf("the tail of the chain has %d records, want 2", got)
 	}
-	held, err := p.nodes[3].ReportablePosition()
-	if err != nil || held.End != 2 || held.Leader != 1 {
-		t.Errorf("position reported to the leader: %+v, %v", held, err)
+	heldBack, err := p.nodes[3].ReportablePosition()
+	if err != nil || heldBack.End != 2 || heldBack.Leader != 1 {
+		t.Errorf("position reported to the leader: %+v, %v", heldBack, err)
 	}
 	lead(3, 1)
-	if takes, gives := ask(); !errors.Is(takes, ErrNotAligned) || !errors.Is(gives, ErrNotLeader) {
-		t.Errorf("in another epoch: %v, %v", takes, gives)
+	if fetchErr, serveErr := ask(); !errors.Is(fetchErr, ErrNotAligned) || !errors.Is(serveErr, ErrNotLeader) {
+		t.Errorf("in another epoch: %v, %v", fetchErr, serveErr)
 	}
 }
 

@@ -108,8 +108,8 @@ type Partition struct {
 		alignedEpoch      model.Epoch // See chain.go.
 		since             model.Epoch // See ledSinceLocked.
 		// The last stable offset when the high watermark last rose, and whether an open transaction held it back.
-		stable model.Offset
-		held   bool
+		stable   model.Offset
+		heldBack bool
 		// Messages and the time since the last sync, for flush.messages and
 		// flush.ms with durability=os.
 		unflushed   int64

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// What the cleaner, the trimmer and the movers do to each other.
+// These tests cover how the cleaner, the trimmer and the movers interact.
 
 // The cleaner checks disk usage while the trimmer deletes segments and tracks their readers.
 func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
@@ -30,9 +30,9 @@ func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 	w.flush()
 	d := w.disks[0]
 	ctx, cancel := context.WithCancel(t.Context())
-	var askers sync.WaitGroup
+	var checkers sync.WaitGroup
 	for range 2 {
-		askers.Go(func() {
+		checkers.Go(func() {
 			for ctx.Err() == nil {
 				d.hasSpaceToCompact(ctx, 1)
 			}
@@ -45,7 +45,7 @@ func TestCleanerChecksSpaceWhileTrimmerDeletes(t *testing.T) {
 		d.trimmer.enforceLimit(t.Context())
 	}
 	cancel()
-	askers.Wait()
+	checkers.Wait()
 }
 
 func TestRaisedRateTakesEffectAtOnce(t *testing.T) {

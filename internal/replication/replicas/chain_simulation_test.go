@@ -77,16 +77,16 @@ func (w *chainSimulation) change() {
 
 // reassignToChains reassigns partitions to the nodes of their chains, in chain order, and reports whether all are in place.
 func (w *chainSimulation) reassignToChains() bool {
-	chains, home := w.chains(), true
+	chains, diskOf := w.chains(), true
 	for i := range w.parts {
 		var to []model.NodeID
 		for _, n := range chains.ChainOf(topicLetter(i)).Nodes {
 			to = append(to, model.NodeID(n))
 		}
 		if p := w.assignment("x", int32(i)); !slices.Equal(p.Replicas, to) || len(p.Adding)+len(p.Removing) > 0 {
-			home = false
+			diskOf = false
 			_ = w.reassignTo("x", int32(i), to...) // This fails if a node is down, and is retried later.
 		}
 	}
-	return home
+	return diskOf
 }

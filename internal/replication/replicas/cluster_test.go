@@ -134,7 +134,7 @@ func (c *testCluster) expire(ctx context.Context) {
 	}
 }
 
-// start starts a node, for the first time or again on its disk.
+// start starts a node, or restarts it on its existing disk.
 func (c *testCluster) start(id model.NodeID) {
 	c.t.Helper()
 	disk := vfs.NewMem()

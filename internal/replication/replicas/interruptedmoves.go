@@ -54,15 +54,15 @@ func (r *Replicas) selectLogs(assigned map[model.Partition]*metadata.Topic, all 
 			open[f.disk] = append(open[f.disk], f.LogDir)
 		}
 	}
-	home := map[model.Partition]*disk{}
+	diskOf := map[model.Partition]*disk{}
 	for p, fs := range live {
 		for _, f := range r.chooseLog(p, assigned[p], fs) {
 			open[f.disk] = append(open[f.disk], f.LogDir)
-			home[p] = f.disk
+			diskOf[p] = f.disk
 		}
 	}
 	for p, fs := range futures {
-		r.resumeMove(p, assigned[p], fs, home[p])
+		r.resumeMove(p, assigned[p], fs, diskOf[p])
 	}
 	return open
 }
@@ -241,14 +241,14 @@ func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 
 // resumeMove resumes a partition's move from an existing future replica, and deletes future replicas that are not
 // needed.
-func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLog, home *disk) {
+func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLog, diskOf *disk) {
 	taken := false
 	for _, f := range fs {
 		id, known, err := f.disk.dir.TopicID(f.Name)
 		switch {
-		case err == nil && known && t != nil && id == t.ID && home == nil:
+		case err == nil && known && t != nil && id == t.ID && diskOf == nil:
 			r.opts.Log.Warn("keeping a directory of an offline partition unchanged", "dir", f.path())
-		case err == nil && known && t != nil && id == t.ID && home != f.disk && f.disk.recovery.HasPoints && !taken:
+		case err == nil && known && t != nil && id == t.ID && diskOf != f.disk && f.disk.recovery.HasPoints && !taken:
 			taken = true
 			r.enqueueMove(&move{p: p, to: f.disk, name: f.Name})
 		default:

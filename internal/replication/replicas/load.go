@@ -161,6 +161,6 @@ func (d *disk) syncRecovered(opened []*replica) error {
 
 // wasRemoved reports whether the metadata log says that a topic was deleted.
 func (r *Replicas) wasRemoved(id model.TopicID) bool {
-	_, removed := r.opts.Removed[id]
+	_, removed := r.opts.DeletedTopics[id]
 	return removed
 }

@@ -80,11 +80,11 @@ func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
 
 // truncate runs a follower's truncation, and logs it if it drops committed records or is refused for that reason.
 func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
-	committed, end, troubled := p.HighWatermark(), p.End(), p.HasLossOrConflict()
+	committed, end, hadConflict := p.HighWatermark(), p.End(), p.HasLossOrConflict()
 	err := do()
 	switch d, onDisk := p.Disk().(*disk); {
 	case errors.Is(err, partition.ErrLeaderLacksCommitted):
-		if !troubled { // The fetcher retries, and the regular heartbeats repeat the report.
+		if !hadConflict { // The fetcher retries, and the regular heartbeats repeat the report.
 			r.requestLogReport()
 			r.opts.Log.Error("follower refuses to truncate committed records that its leader lacks; if the partition stays under-replicated, "+
 				"stop this broker and move the partition's directory out of the data directory, which keeps the records and rebuilds the replica",

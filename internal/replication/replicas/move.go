@@ -229,10 +229,10 @@ func (r *Replicas) forgetMove(m *move) {
 // changing.
 func (r *Replicas) endMove(p model.Partition) {
 	r.moves.Lock()
-	under, finishing := r.moves.copying[p], r.moves.finishing[p]
+	copying, finishing := r.moves.copying[p], r.moves.finishing[p]
 	r.moves.Unlock()
-	if under != nil {
-		r.cancelMove(under)
+	if copying != nil {
+		r.cancelMove(copying)
 	}
 	if finishing != nil {
 		r.retireOldLog(finishing)

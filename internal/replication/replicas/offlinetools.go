@@ -41,7 +41,7 @@ func OpenForRepair(fsys vfs.FS, dir string, c *config.Topic) (*OfflineLog, error
 	return openOffline(fsys, dir, c, true)
 }
 
-func openOffline(fsys vfs.FS, dir string, c *config.Topic, asIs bool) (*OfflineLog, error) {
+func openOffline(fsys vfs.FS, dir string, c *config.Topic, skipRecovery bool) (*OfflineLog, error) {
 	name, ok := datadir.ParseLogDir(filepath.Base(dir))
 	if info, err := fsys.Stat(dir); err != nil {
 		return nil, err
@@ -58,16 +58,16 @@ func openOffline(fsys vfs.FS, dir string, c *config.Topic, asIs bool) (*OfflineL
 			return nil, errors.Join(err, o.data.Close())
 		}
 	}
-	if err := o.open(fsys, dir, name.Partition, c, asIs); err != nil {
+	if err := o.open(fsys, dir, name.Partition, c, skipRecovery); err != nil {
 		return nil, errors.Join(err, o.release())
 	}
 	return o, nil
 }
 
 // open opens the log as the only replica of its partition, so everything synced is committed.
-func (o *OfflineLog) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, asIs bool) (err error) {
+func (o *OfflineLog) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, skipRecovery bool) (err error) {
 	log := o.recovery.Options(p, commitlog.Options{CleanedTo: o.cleanedEnd(p)})
-	log.Clean = log.Clean || asIs
+	log.Clean = log.Clean || skipRecovery
 	o.Partition, err = partition.Open(partition.Options{
 		FS: fsys, Dir: dir, ID: p, Self: 0, Log: log, Config: c, ProducerExpiry: time.Hour,
 	})

@@ -45,8 +45,8 @@ type Options struct {
 	// MetadataDir is the path of the data directory that holds the metadata log.
 	// When it fails, so does the node.
 	MetadataDir string
-	// Removed are the topics that the metadata log records as deleted. Their remaining logs are removed.
-	Removed map[model.TopicID]struct{}
+	// DeletedTopics are the topics that the metadata log records as deleted. Their remaining logs are removed.
+	DeletedTopics map[model.TopicID]struct{}
 	// RenameStrays lets startup rename the logs of unknown topics to -stray even if that affects nearly all logs.
 	RenameStrays bool
 	// JournalMinLogs is the number of logs in one group from which the journal is used. 0 selects the default.
@@ -249,9 +249,9 @@ func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition) *disk {
 // lookup returns the local replica, or nil. It opens a deferred log first.
 func (r *Replicas) lookup(p model.Partition) *replica {
 	r.mu.RLock()
-	x, isLate := r.mu.parts[p], r.mu.deferred[p] != nil
+	x, isDeferred := r.mu.parts[p], r.mu.deferred[p] != nil
 	r.mu.RUnlock()
-	if !isLate {
+	if !isDeferred {
 		return x
 	}
 	r.openDeferred(p)
@@ -336,11 +336,11 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	defer r.fetchers.Apply()
 	r.image.Store(image)
 	r.expirePlans()
-	var made []newPartition
+	var toCreate []newPartition
 	for _, id := range slices.Compact(delta.Topics) {
-		made = append(made, r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)...)
+		toCreate = append(toCreate, r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)...)
 	}
-	r.createAll(image, made)
+	r.createAll(image, toCreate)
 	for _, id := range delta.Topics {
 		if from, to := delta.From.TopicByID(id), image.TopicByID(id); from != nil && to != nil && len(from.Partitions) != len(to.Partitions) {
 			r.configure(image, to.Name) // Limits shared across the topic's partitions must be divided again.

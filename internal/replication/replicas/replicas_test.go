@@ -84,7 +84,7 @@ func (w *fixture) tryStart() error {
 	}
 	o := Options{
 		Self: 1, Dirs: w.dirs, Config: cfg, Now: func() time.Time { return w.now }, Log: slog.New(slog.DiscardHandler), Random: w.random,
-		Removed: w.removed,
+		DeletedTopics: w.removed,
 	}
 	for _, change := range w.optionHooks {
 		change(&o)

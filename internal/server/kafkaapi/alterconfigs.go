@@ -80,14 +80,14 @@ func (a *configChange) add(op controller.ConfigOp, name string, value *string) {
 // changeConfigs applies all valid changes in one write to the metadata log. Log levels are changed locally, and a
 // broker validates its own configuration first because no other node can. Only what remains goes to the active
 // controller.
-func (s *session) changeConfigs(c *call, asks []configChange, replace, validateOnly bool) {
-	rejectDuplicates(asks)
+func (s *session) changeConfigs(c *call, requested []configChange, replace, validateOnly bool) {
+	rejectDuplicates(requested)
 	var (
 		changes []controller.ConfigChange
 		at      []int // The index in asks of each change.
 	)
-	for i := range asks {
-		a := &asks[i]
+	for i := range requested {
+		a := &requested[i]
 		if a.done {
 			continue
 		}
@@ -114,7 +114,7 @@ func (s *session) changeConfigs(c *call, asks []configChange, replace, validateO
 	if s.mustForward(c) {
 		if errs, ok := s.forwardConfigs(c, changes, validateOnly); ok {
 			for i, n := range at {
-				asks[n].err = errs[i]
+				requested[n].err = errs[i]
 			}
 			return
 		} // With no controller, the local proposal below produces the error.
@@ -129,8 +129,8 @@ func (s *session) changeConfigs(c *call, asks []configChange, replace, validateO
 		return records, err
 	})
 	for i, n := range at {
-		if asks[n].err = err; err == nil {
-			asks[n].err = errs[i]
+		if requested[n].err = err; err == nil {
+			requested[n].err = errs[i]
 		}
 	}
 }

@@ -84,7 +84,7 @@ func versions(low, high int16) string {
 	return fmt.Sprintf("%d–%d", low, high)
 }
 
-// remarks say what is missing in what is partial, and who serves what is not.
+// remarks describe the limits of partly supported APIs, and the alternatives to unsupported ones.
 func remarks() map[wire.Key]string {
 	return map[wire.Key]string{
 		wire.FindCoordinatorKey: "share groups have no coordinator yet: COORDINATOR_NOT_AVAILABLE",

@@ -133,7 +133,7 @@ func code(err error) wire.ErrorCode {
 	return wire.UnknownServerError
 }
 
-// codeOf is code for responses. It also logs unexpected errors with the request, subject to a rate limit.
+// codeOf is code for use in responses. It also logs unexpected errors with the request, subject to a rate limit.
 func (s *session) codeOf(err error, c *call) int16 {
 	k := code(err)
 	if k == wire.UnknownServerError && !isExpectedUnknownError(err) && s.logLimit.allow() {

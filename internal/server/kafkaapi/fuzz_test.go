@@ -11,9 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxFuzzAlloc bounds what one request may allocate: a few hundred bytes for
-// each of its own (an entry of a response is larger than one of a request), and
-// what any request costs, documentation of all configs included.
+// maxFuzzAlloc limits the allocations for one request: a few hundred bytes per request byte, because response
+// entries are larger than request entries, plus a fixed amount that covers the documentation of all configs.
 func maxFuzzAlloc(frame int) uint64 { return uint64(frame)*1024 + 4<<20 }
 
 // FuzzHandle sends one request to a small broker, which must respond, close the connection or, for acks=0, stay

@@ -196,8 +196,8 @@ func (n *node) Partition(p model.Partition) (*partition.Partition, error) {
 
 func (n *node) CleanedEnd(model.Partition) model.Offset { return 0 }
 
-// PersistLogStarts, LogDirs and Move are what the API needs of data directories: one,
-// whose starts are always durable.
+// PersistLogStarts, LogDirs and Move implement Disks, with one directory whose log start offsets are always
+// durable.
 func (n *node) PersistLogStarts(ps []model.Partition) []error { return make([]error, len(ps)) }
 
 func (n *node) LogDirs() []replicas.LogDir {

@@ -239,7 +239,7 @@ func TestRequestQuotaExcludesWaits(t *testing.T) {
 	})
 }
 
-// slowCoordinator is the only shard of a coordinator, and takes its time.
+// slowCoordinator is a coordinator with one shard that responds after a delay.
 type slowCoordinator struct {
 	answer any
 	takes  time.Duration

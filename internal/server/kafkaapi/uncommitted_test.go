@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// endOf asks for an offset of partition 0 of a topic.
+// endOf sends ListOffsets for partition 0 of a topic.
 func endOf(topic string, timestamp int64) *wire.ListOffsetsRequest {
 	q := wire.NewListOffsetsRequest()
 	q.ReplicaID = -1

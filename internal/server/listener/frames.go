@@ -45,7 +45,7 @@ type frameReader struct {
 	conn   net.Conn
 	budget *Budget
 	max    int
-	idle   time.Duration // How long a connection may send nothing; 0 is for ever.
+	idle   time.Duration // How long a connection may send nothing; 0 is forever.
 	body   time.Duration // How long bodyStep bytes of a request's body may take to arrive.
 	stop   <-chan struct{}
 	busy   func() bool // Reports whether responses are outstanding, in which case the connection is not idle.
@@ -283,7 +283,7 @@ func (f *frameReader) fill() error {
 	}
 }
 
-// setIdleDeadline sets the idle deadline, but not for every read: it is moved only when a
+// setIdleDeadline sets the idle deadline, but not forevery read: it is moved only when a
 // sixteenth of it has passed.
 func (f *frameReader) setIdleDeadline() {
 	if f.idle <= 0 {

@@ -142,7 +142,7 @@ func TestConnectionRate(t *testing.T) {
 			}
 			synctest.Wait()
 			took := time.Since(began)
-			// 20 pass at once: two a second over ten samples.
+			// 20 connections pass at once: two a second over ten samples.
 			if took < 18*time.Second || took > 30*time.Second {
 				t.Errorf("60 connections at 2 a second took %v", took)
 			}

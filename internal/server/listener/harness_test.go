@@ -45,7 +45,7 @@ func request(op byte, id int, payload ...byte) []byte {
 	return append(b, payload...)
 }
 
-// response returns the expected response to a request frame: its ID, length and checksum.
+// expectedResponse returns the expected response to a request frame: its ID, length and checksum.
 func expectedResponse(frame []byte) []byte {
 	b := binary.BigEndian.AppendUint32(nil, 12)
 	b = append(b, frame[1:5]...)

@@ -266,8 +266,7 @@ func TestBudgetWaitFlushes(t *testing.T) {
 	withServer(t, Options{Budget: NewBudget(1 << 20)}, func(t *testing.T, w *fixture) {
 		holder, c := w.dial(), w.dial()
 		holder.send(request(opHold, 1, make([]byte, 2<<20)...))
-		// Fill the small buffer exactly, so that the rest is read with the large
-		// one and lies there as a whole.
+		// Fill the small buffer exactly, so that the rest is read into the large one in a single read.
 		c.send(slices.Concat(request(opEcho, 1, make([]byte, idleBuffer-9)...),
 			request(opEcho, 2), request(opEcho, 3, make([]byte, smallFrame)...)))
 		if got := c.responseIDs(); !slices.Equal(got, []int{1, 2}) {

@@ -21,7 +21,7 @@ type Options struct {
 	// MaxFrame is the greatest request in bytes (socket.request.max.bytes).
 	MaxFrame int
 	// Idle is how long a connection may be silent (connections.max.idle.ms); 0
-	// is for ever.
+	// is forever.
 	Idle time.Duration
 	// Name is that of the listener, in the gate's limits.
 	Name string

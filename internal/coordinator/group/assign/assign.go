@@ -75,7 +75,7 @@ type ownerTable struct {
 	group  *Group
 	ids    []model.TopicID
 	index  map[model.TopicID]int
-	owners [][]int32 // By topic and partition: the member's index, or nobody.
+	owners [][]int32 // By topic and partition: the member's index, or noOwner.
 	sizes  []int     // How many partitions each member owns.
 }
 

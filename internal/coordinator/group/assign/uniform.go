@@ -56,7 +56,7 @@ func (t *ownerTable) assignHomogeneous() {
 	}
 }
 
-// maxRounds bounds how often mix goes over all topics. It is Kafka's number.
+// maxRounds bounds how often assignHeterogeneous goes over all topics. It is Kafka's number.
 const maxRounds = 16
 
 // assignHeterogeneous handles heterogeneous subscriptions. Unassigned partitions go to the least loaded members. Then, topic by
