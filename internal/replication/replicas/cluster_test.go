@@ -112,6 +112,7 @@ func withCluster(t *testing.T, n int, do func(*testCluster), options ...string) 
 		for id := range model.NodeID(n) {
 			c.start(id + 1)
 		}
+		synctest.Wait() // A node that was still fenced when a topic is created would lose its leaderships.
 		do(c)
 	})
 }
@@ -528,7 +529,7 @@ func (c *testCluster) create(name string, partitions int, configs map[string]str
 func (c *testCluster) reassignTo(name string, index int32, to ...model.NodeID) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	records, errs := controller.Rules{Config: c.config(1)}.Reassign(c.mu.tracker.Image(), []controller.Reassignment{
+	records, errs := controller.Rules{Config: c.mu.nodes[1].cfg}.Reassign(c.mu.tracker.Image(), []controller.Reassignment{
 		{Partition: model.Partition{Topic: name, Index: index}, Replicas: to},
 	}, false)
 	c.applyLocked(records...)

@@ -223,7 +223,6 @@ func TestCommitWaitsForSlowestSync(t *testing.T) {
 // The last ISR member stays the leader.
 func TestFailedLogOnHealthyDisk(t *testing.T) {
 	withCluster(t, 3, func(c *testCluster) {
-		synctest.Wait() // If node 1 were still fenced when the topic is created, it could end up leading nothing.
 		c.create("x", 3, nil)
 		for i := range int32(3) {
 			c.append("x", i, "a")
