@@ -121,13 +121,8 @@ func load(s *config.TLS) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.Certificates, err = keys(text, s.KeystorePassword, cmp.Or(s.KeyPassword, s.KeystorePassword)); err != nil {
+	if c.Certificates, err = new(reader).keys(text, s.KeystorePassword, cmp.Or(s.KeyPassword, s.KeystorePassword)); err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
-	}
-	for i := range c.Certificates {
-		if err := fits(&c.Certificates[i]); err != nil {
-			return nil, fmt.Errorf("%s: %w", key, err)
-		}
 	}
 	switch strings.ToLower(s.ClientAuth) {
 	case "required":
@@ -150,7 +145,7 @@ func Roots(s *config.TLS) (*x509.CertPool, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := trusted(text, s.TruststorePassword)
+	all, err := new(reader).trusted(text, s.TruststorePassword)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
@@ -159,6 +154,22 @@ func Roots(s *config.TLS) (*x509.CertPool, error) {
 		roots.AddCert(x)
 	}
 	return roots, nil
+}
+
+// Skipped describes the entries of the keystore and truststore that are ignored because Go cannot use them.
+func Skipped(s *config.TLS) (entries []error) {
+	var keys, roots reader // A store that cannot be read at all is reported by Open.
+	text, keysFrom, _ := read("ssl.keystore.location", s.Keystore, "ssl.keystore.key", s.Key+"\n"+s.Chain)
+	_, _ = keys.keys(text, s.KeystorePassword, cmp.Or(s.KeyPassword, s.KeystorePassword))
+	for _, err := range keys.skipped {
+		entries = append(entries, fmt.Errorf("%s: %w", keysFrom, err))
+	}
+	text, rootsFrom, _ := read("ssl.truststore.location", s.Truststore, "ssl.truststore.certificates", s.Trusted)
+	_, _ = roots.trusted(text, s.TruststorePassword)
+	for _, err := range roots.skipped {
+		entries = append(entries, fmt.Errorf("%s: %w", rootsFrom, err))
+	}
+	return entries
 }
 
 // read returns the contents of file or, if it is unset, the inline text. from names the source for error messages.

@@ -77,9 +77,9 @@ func TestDamagedStores(t *testing.T) {
 	for _, file := range []string{"server.p12", "server.jks", "trust.p12", "trust.jks", "server.pem", "encrypted.pem"} {
 		whole := []byte(readText(t, "testdata/"+file))
 		for n := range whole {
-			_, _ = keys(whole[:n], "castle1", "village2") // An error or not: it must come back.
-			_, _ = trusted(whole[:n], "castle1")
-			if _, err := keys(whole[:n], "castle1", "village2"); err == nil && n < len(whole)/2 {
+			_, _ = new(reader).keys(whole[:n], "castle1", "village2") // An error or not: it must come back.
+			_, _ = new(reader).trusted(whole[:n], "castle1")
+			if _, err := new(reader).keys(whole[:n], "castle1", "village2"); err == nil && n < len(whole)/2 {
 				t.Fatalf("%s: %d of %d bytes are enough", file, n, len(whole))
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"slices"
 
 	jks "github.com/pavlo-v-chernykh/keystore-go/v4"
-	"software.sslmate.com/src/go-pkcs12"
+	"golang.org/x/text/encoding/charmap"
 
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
@@ -28,14 +28,19 @@ const (
 	asPEM form = iota
 	asPKCS12
 	asJKS
+	asJCEKS
 )
 
-const magicJKS = 0xfeedfeed
+const magicJKS, magicJCEKS = 0xfeedfeed, 0xcececece
+
+var errJCEKS = errors.New("the format JCEKS is not supported: convert it with keytool -importkeystore -deststoretype PKCS12")
 
 func formOf(text []byte) form {
 	switch {
 	case len(text) >= 4 && binary.BigEndian.Uint32(text) == magicJKS:
 		return asJKS
+	case len(text) >= 4 && binary.BigEndian.Uint32(text) == magicJCEKS:
+		return asJCEKS
 	case len(text) > 0 && text[0] == 0x30 && !bytes.Contains(text, []byte("-----BEGIN")): // A sequence in ASN.1.
 		return asPKCS12
 	}
@@ -44,11 +49,7 @@ func formOf(text []byte) form {
 
 // ReadKeys reads a client's keystore in any supported format.
 func ReadKeys(text []byte, password, keyPassword string) ([]tls.Certificate, error) {
-	all, err := keys(text, password, cmp.Or(keyPassword, password))
-	for i := 0; err == nil && i < len(all); i++ {
-		err = fits(&all[i])
-	}
-	return all, err
+	return new(reader).keys(text, password, cmp.Or(keyPassword, password))
 }
 
 // ReadRoots reads a client's truststore in any supported format. Unreadable certificates in a PEM bundle are
@@ -58,7 +59,7 @@ func ReadRoots(text []byte, password string) (*x509.CertPool, error) {
 	if roots.AppendCertsFromPEM(text) {
 		return roots, nil
 	}
-	all, err := trusted(text, password)
+	all, err := new(reader).trusted(text, password)
 	if err != nil {
 		return nil, err
 	}
@@ -68,56 +69,90 @@ func ReadRoots(text []byte, password string) (*x509.CertPool, error) {
 	return roots, nil
 }
 
-// keys reads private keys with their certificates.
-func keys(text []byte, password, keyPassword string) ([]tls.Certificate, error) {
+// reader parses stores. It skips entries that it cannot use, because one unusual certificate or key must not make
+// the others useless.
+type reader struct{ skipped []error }
+
+func (r *reader) skip(entry string, why error) {
+	r.skipped = append(r.skipped, fmt.Errorf("%s: %w", entry, why))
+}
+
+// parseCertificates returns the certificate in der, or none.
+func (r *reader) parseCertificates(entry string, der []byte) []*x509.Certificate {
+	c, err := x509.ParseCertificate(der)
+	if err != nil {
+		r.skip(entry, err)
+		return nil
+	}
+	return []*x509.Certificate{c}
+}
+
+// keys reads the private keys that match their certificates.
+func (r *reader) keys(text []byte, password, keyPassword string) (usable []tls.Certificate, err error) {
+	var all []tls.Certificate
 	switch formOf(text) {
+	case asJCEKS:
+		return nil, errJCEKS
 	case asPKCS12:
-		key, own, above, err := pkcs12.DecodeChain(text, password)
+		store, err := r.openPKCS12(text, password)
 		if err != nil {
 			return nil, err
 		}
-		c := tls.Certificate{PrivateKey: key, Leaf: own, Certificate: [][]byte{own.Raw}}
-		for _, x := range above {
-			c.Certificate = append(c.Certificate, x.Raw)
-		}
-		return []tls.Certificate{c}, nil
+		all = store.chains()
 	case asJKS:
-		return keysOfJKS(text, password, keyPassword)
+		all, err = r.keysOfJKS(text, password, cmp.Or(keyPassword, password))
+	default:
+		all = make([]tls.Certificate, 1)
+		all[0], err = keyOfPEM(text, keyPassword)
 	}
-	c, err := keyOfPEM(text, keyPassword)
-	return []tls.Certificate{c}, err
+	if err != nil {
+		return nil, err
+	}
+	for i, c := range all {
+		if err := fits(&c); err != nil {
+			r.skip(fmt.Sprint("private key ", i+1), err)
+			continue
+		}
+		usable = append(usable, c)
+	}
+	if len(usable) == 0 {
+		return nil, cmp.Or(errors.Join(r.skipped...), errors.New("it has no private key"))
+	}
+	return usable, nil
 }
 
-func keysOfJKS(text []byte, password, keyPassword string) ([]tls.Certificate, error) {
+func (r *reader) keysOfJKS(text []byte, password, keyPassword string) (all []tls.Certificate, err error) {
 	store, err := openJKS(text, password)
 	if err != nil {
 		return nil, err
 	}
-	if keyPassword == "" {
-		keyPassword = password
-	}
-	var all []tls.Certificate
 	for _, alias := range store.Aliases() {
 		if !store.IsPrivateKeyEntry(alias) {
 			continue
 		}
-		e, err := store.GetPrivateKeyEntry(alias, []byte(keyPassword))
-		if err != nil {
-			return nil, fmt.Errorf("the key %s: %w", alias, err)
+		var c tls.Certificate
+		e, err := store.GetPrivateKeyEntry(alias, jksPassword(keyPassword))
+		if err == nil {
+			c.PrivateKey, err = x509.ParsePKCS8PrivateKey(e.PrivateKey)
 		}
-		c := tls.Certificate{}
-		if c.PrivateKey, err = x509.ParsePKCS8PrivateKey(e.PrivateKey); err != nil {
-			return nil, fmt.Errorf("the key %s: %w", alias, err)
+		if err != nil {
+			r.skip("the key "+alias, err)
+			continue
 		}
 		for _, x := range e.CertificateChain {
 			c.Certificate = append(c.Certificate, x.Content)
 		}
 		all = append(all, c)
 	}
-	if len(all) == 0 {
-		return nil, errors.New("it has no private key")
-	}
 	return all, nil
+}
+
+// jksPassword encodes a password in Latin-1, because the library widens each byte to one of Java's characters.
+func jksPassword(password string) []byte {
+	if latin1, err := charmap.ISO8859_1.NewEncoder().Bytes([]byte(password)); err == nil {
+		return latin1
+	}
+	return []byte(password)
 }
 
 // openJKS reads a JKS store. Its trailing digest verifies the password and the contents. Without a password Java
@@ -128,7 +163,7 @@ func openJKS(text []byte, password string) (jks.KeyStore, error) {
 		proof := sha1.Sum(append([]byte("Mighty Aphrodite"), text[:at]...)) // The words are part of the format.
 		text = append(text[:at:at], proof[:]...)
 	}
-	return store, store.Load(bytes.NewReader(text), []byte(password))
+	return store, store.Load(bytes.NewReader(text), jksPassword(password))
 }
 
 var block = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END `)
@@ -177,7 +212,7 @@ func keyOfPEM(text []byte, password string) (tls.Certificate, error) {
 	}
 	switch {
 	case bytes.Contains(text, []byte("Proc-Type:")):
-		return c, errors.New("the private key is encrypted in an old way: openssl pkcs8 -topk8 makes a new one of it")
+		return c, errors.New("the private key has OpenSSL's legacy encryption: convert it with openssl pkcs8 -topk8")
 	case c.PrivateKey == nil:
 		return c, errors.New("it has no private key in PEM")
 	case len(c.Certificate) == 0:
@@ -186,93 +221,67 @@ func keyOfPEM(text []byte, password string) (tls.Certificate, error) {
 	return c, nil
 }
 
-// trustedOfPKCS12 reads a truststore, which may also be a keystore. In that case keytool writes the key's chain
-// first and the trusted certificates after it.
-func trustedOfPKCS12(text []byte, password string) ([]*x509.Certificate, error) {
-	all, err := pkcs12.DecodeTrustStore(text, password)
-	if err == nil {
-		return all, nil
-	}
-	_, own, rest, notKeys := pkcs12.DecodeChain(text, password)
-	if notKeys != nil {
-		return nil, err
-	}
-	for last := own; len(rest) > 0 && !bytes.Equal(last.RawIssuer, last.RawSubject) && bytes.Equal(last.RawIssuer, rest[0].RawSubject); {
-		last, rest = rest[0], rest[1:]
-	}
-	return append(rest, own), nil
-}
-
 // trusted reads the trusted certificates. For a private key entry, Java trusts the key's own certificate but not
 // its issuer.
-func trusted(text []byte, password string) (all []*x509.Certificate, err error) {
+func (r *reader) trusted(text []byte, password string) (all []*x509.Certificate, err error) {
 	switch formOf(text) {
+	case asJCEKS:
+		return nil, errJCEKS
 	case asPKCS12:
-		all, err = trustedOfPKCS12(text, password)
+		store, err := r.openPKCS12(text, password)
+		if err != nil {
+			return nil, err
+		}
+		all = store.anchors()
 	case asJKS:
-		store, e := openJKS(text, password)
-		if e != nil {
-			return nil, e
+		store, err := openJKS(text, password)
+		if err != nil {
+			return nil, err
 		}
 		for _, alias := range store.Aliases() {
-			if chain, e := store.GetPrivateKeyEntryCertificateChain(alias); e == nil && len(chain) > 0 {
-				if own, e := x509.ParseCertificate(chain[0].Content); e == nil {
-					all = append(all, own)
-				}
+			if chain, err := store.GetPrivateKeyEntryCertificateChain(alias); err == nil && len(chain) > 0 {
+				all = append(all, r.parseCertificates(alias, chain[0].Content)...)
+			} else if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
+				all = append(all, r.parseCertificates(alias, entry.Certificate.Content)...)
 			}
-			if !store.IsTrustedCertificateEntry(alias) {
-				continue
-			}
-			entry, e := store.GetTrustedCertificateEntry(alias)
-			if e != nil {
-				return nil, e
-			}
-			c, e := x509.ParseCertificate(entry.Certificate.Content)
-			all, err = append(all, c), errors.Join(err, e)
 		}
 	default:
-		found, e := blocks(text)
-		if e != nil {
-			return nil, e
+		found, err := blocks(text)
+		if err != nil {
+			return nil, err
 		}
-		for _, b := range found {
+		for i, b := range found {
 			if b.Type == "CERTIFICATE" {
-				c, e := x509.ParseCertificate(b.Bytes)
-				all, err = append(all, c), errors.Join(err, e)
+				all = append(all, r.parseCertificates(fmt.Sprint("certificate ", i+1), b.Bytes)...)
 			}
 		}
 	}
-	if err == nil && len(all) == 0 {
-		err = errors.New("it has no certificate")
+	if len(all) == 0 {
+		return nil, errors.Join(append([]error{errors.New("it has no certificate that can be trusted")}, r.skipped...)...)
 	}
-	return all, err
+	return all, nil
 }
 
-// fits checks that the leaf certificate matches the private key.
+// fits moves the certificate of the private key to the front of the chain. PEM files are concatenated in any order.
 func fits(c *tls.Certificate) error {
 	if len(c.Certificate) == 0 {
 		return errors.New("the private key has no certificate")
 	}
-	leaf, err := x509.ParseCertificate(c.Certificate[0])
-	if err != nil {
-		return err
-	}
-	c.Leaf = leaf
-	key, ok := c.PrivateKey.(crypto.Signer)
-	if !ok {
-		return errors.New("the key cannot sign")
-	}
-	public, ok := key.Public().(interface{ Equal(crypto.PublicKey) bool })
-	if ok && public.Equal(leaf.PublicKey) {
-		return nil
-	}
-	// Files are concatenated in any order, so another certificate may match the key.
 	for i, raw := range c.Certificate {
-		if x, err := x509.ParseCertificate(raw); err == nil && ok && public.Equal(x.PublicKey) {
-			c.Certificate = slices.Insert(slices.Delete(c.Certificate, i, i+1), 0, raw)
-			c.Leaf = x
+		if x, err := x509.ParseCertificate(raw); err == nil && matchesKey(x, c.PrivateKey) {
+			c.Certificate, c.Leaf = slices.Insert(slices.Delete(c.Certificate, i, i+1), 0, raw), x
 			return nil
 		}
 	}
-	return errors.New("the certificate is not that of the private key")
+	_, err := x509.ParseCertificate(c.Certificate[0])
+	return cmp.Or(err, errors.New("the certificate is not that of the private key"))
+}
+
+func matchesKey(c *x509.Certificate, key any) bool {
+	signer, ok := key.(crypto.Signer)
+	if !ok {
+		return false
+	}
+	public, ok := signer.Public().(interface{ Equal(crypto.PublicKey) bool })
+	return ok && public.Equal(c.PublicKey)
 }

@@ -53,7 +53,7 @@ func TestShortEncryptedKey(t *testing.T) {
 func TestKeystoreAsTruststore(t *testing.T) {
 	f := func(file string, want ...string) {
 		t.Helper()
-		all, err := trusted([]byte(readText(t, "testdata/"+file)), "castle1")
+		all, err := new(reader).trusted([]byte(readText(t, "testdata/"+file)), "castle1")
 		var got []string
 		for _, c := range all {
 			got = append(got, c.Subject.CommonName)
@@ -76,14 +76,14 @@ func FuzzStores(f *testing.F) {
 	key, _, _ := bytes.Cut([]byte(readText(f, "testdata/server.jks")), []byte("\x00\x00\x00\x01\x00\x05X.509"))
 	f.Add(append(key, make([]byte, 4+20)...)) // No certificates, and the checksum.
 	f.Fuzz(func(t *testing.T, text []byte) {
-		if all, err := keys(text, "", "village2"); err == nil {
+		if all, err := new(reader).keys(text, "", "village2"); err == nil {
 			for i := range all {
 				if fits(&all[i]) == nil && all[i].Leaf == nil {
 					t.Error("a key without a certificate")
 				}
 			}
 		}
-		if all, err := trusted(text, ""); err == nil && (len(all) == 0 || slices.Contains(all, nil)) {
+		if all, err := new(reader).trusted(text, ""); err == nil && (len(all) == 0 || slices.Contains(all, nil)) {
 			t.Errorf("trusted: %v", all)
 		}
 	})
