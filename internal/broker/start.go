@@ -273,6 +273,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)
+	b.running.Go(func() { b.api.PrefetchIssuerKeys(ctx) })
 	close(b.serving)
 	if l := b.limits.Load(); l != nil { // The listeners already accept other nodes, with the limits of an older image.
 		l.apply(image)

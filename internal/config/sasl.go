@@ -32,6 +32,8 @@ type Tokens struct {
 	UserClaim string   // the claim that holds the principal
 	Skew      time.Duration
 	Refresh   time.Duration // how long keys are cached
+	// Backoff is the first wait after a failed request for the keys, and MaxBackoff the total of all waits.
+	Backoff, MaxBackoff time.Duration
 }
 
 const (
@@ -51,6 +53,7 @@ func saslKeys() []string {
 		"sasl.enabled.mechanisms", "connections.max.reauth.ms", "sasl.server.max.receive.size", "sasl.jaas.config",
 		"sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.sub.claim.name",
 		"sasl.oauthbearer.clock.skew.seconds", "sasl.oauthbearer.jwks.endpoint.refresh.ms", "sasl.oauthbearer.allow.unverified.issuer", "sasl.oauthbearer.allow.unverified.audience",
+		"sasl.oauthbearer.jwks.endpoint.retry.backoff.ms", "sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
 	}
 }
 
@@ -71,6 +74,7 @@ func (b *Broker) Logins(listener string) *Logins {
 		l.Tokens = &Tokens{
 			KeysURL: of("jwks.endpoint.url").text, Issuer: of("expected.issuer").text, Audiences: of("expected.audience").list, UserClaim: of("sub.claim.name").text,
 			Trust: b.issuerTrust(listener), Skew: time.Duration(of("clock.skew.seconds").int) * time.Second, Refresh: time.Duration(of("jwks.endpoint.refresh.ms").int) * time.Millisecond,
+			Backoff: time.Duration(of("jwks.endpoint.retry.backoff.ms").int) * time.Millisecond, MaxBackoff: time.Duration(of("jwks.endpoint.retry.backoff.max.ms").int) * time.Millisecond,
 		}
 	}
 	for _, m := range l.Mechanisms {

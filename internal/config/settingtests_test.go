@@ -46,12 +46,13 @@ func proofs() map[string]string {
 			"sasl.oauthbearer.sub.claim.name sasl.oauthbearer.clock.skew.seconds sasl.oauthbearer.allow.unverified.issuer sasl.oauthbearer.allow.unverified.audience",
 		"security/oauth.TestGrantSettings": "sasl.oauthbearer.token.endpoint.url sasl.oauthbearer.client.credentials.client.id sasl.oauthbearer.client.credentials.client.secret " +
 			"sasl.oauthbearer.scope",
-		"security/oauth.TestRenewalSettings": "sasl.login.refresh.window.factor sasl.login.retry.backoff.ms sasl.login.retry.backoff.max.ms",
-		"security/keystore.TestNameSettings": "ssl.principal.mapping.rules",
-		"security/keystore.TestCallSettings": "ssl.endpoint.identification.algorithm",
-		"broker.TestDynamicKeystoreSettings": "ssl.allow.dn.changes ssl.allow.san.changes",
-		"config.TestProtocolOfNodes":         "security.inter.broker.protocol",
-		"broker.TestAuthorizerSettings":      "authorizer.class.name super.users allow.everyone.if.no.acl.found",
+		"security/oauth.TestKeyRequestsAreRetried": "sasl.oauthbearer.jwks.endpoint.retry.backoff.ms sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms",
+		"security/oauth.TestRenewalSettings":       "sasl.login.refresh.window.factor sasl.login.retry.backoff.ms sasl.login.retry.backoff.max.ms",
+		"security/keystore.TestNameSettings":       "ssl.principal.mapping.rules",
+		"security/keystore.TestCallSettings":       "ssl.endpoint.identification.algorithm",
+		"broker.TestDynamicKeystoreSettings":       "ssl.allow.dn.changes ssl.allow.san.changes",
+		"config.TestProtocolOfNodes":               "security.inter.broker.protocol",
+		"broker.TestAuthorizerSettings":            "authorizer.class.name super.users allow.everyone.if.no.acl.found",
 		"broker.TestTLSSettings": "ssl.keystore.type ssl.truststore.type ssl.keystore.location ssl.keystore.key ssl.keystore.certificate.chain ssl.keystore.password ssl.key.password " +
 			"ssl.truststore.location ssl.truststore.certificates ssl.truststore.password ssl.client.auth ssl.enabled.protocols ssl.cipher.suites",
 		"broker.TestProfiles":         "http.pprof",
@@ -108,11 +109,11 @@ func proofs() map[string]string {
 			"group.consumer.session.timeout.ms group.consumer.min.session.timeout.ms group.consumer.max.session.timeout.ms " +
 			"group.consumer.migration.policy group.consumer.assignment.interval.ms group.consumer.min.assignment.interval.ms " +
 			"group.consumer.max.assignment.interval.ms group.consumer.regex.refresh.interval.ms",
-		"broker.TestPerGroupSettings":     "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
+		"broker.TestPerGroupSettings":                   "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
 		"server/kafkaapi.TestAddPartitionRetrySettings": "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
-		"tests/dafka.TestBridge":          "dafka.enable dafka.config dafka.producers",
-		"tests/dafka.TestMostPartitions":  "dafka.max.partitions",
-		"tests/dafka.TestPublishedTopic":  "dafka.publish",
+		"tests/dafka.TestBridge":                        "dafka.enable dafka.config dafka.producers",
+		"tests/dafka.TestMostPartitions":                "dafka.max.partitions",
+		"tests/dafka.TestPublishedTopic":                "dafka.publish",
 
 		"broker.TestTransactionSettings": "transaction.max.timeout.ms transactional.id.expiration.ms transaction.partition.verification.enable " +
 			"transaction.abort.timed.out.transaction.cleanup.interval.ms transaction.remove.expired.transaction.cleanup.interval.ms",

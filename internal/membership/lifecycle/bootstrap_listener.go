@@ -64,7 +64,7 @@ func (c *candidate) usersFor(ctx context.Context, listener string) *authn.Users 
 	s := c.Config.Logins(listener)
 	u := &authn.Users{Plain: s.Plain, Secret: []byte(rand.Text())}
 	if s.Tokens != nil {
-		judge := oauth.New(s.Tokens, c.Now)
+		judge := oauth.New(s.Tokens, c.Now, c.Log)
 		u.Token = func(text string) (string, time.Time, error) { return judge.User(ctx, text) }
 	}
 	return u

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -51,7 +52,7 @@ func hold(t *testing.T, keys string, options ...string) (*Holder, *Judge, *atomi
 	var running sync.WaitGroup
 	running.Go(func() { h.Run(t.Context(), func(error) { failures.Add(1) }) })
 	t.Cleanup(running.Wait)
-	return h, New(b.Logins("SASL_PLAINTEXT").Tokens, time.Now), failures
+	return h, New(b.Logins("SASL_PLAINTEXT").Tokens, time.Now, slog.New(slog.DiscardHandler)), failures
 }
 
 // A node asks an issuer whom only its login module trusts, by Kafka's keys or that module's options.

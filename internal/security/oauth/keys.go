@@ -1,35 +1,69 @@
 package oauth
 
 import (
+	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"strings"
 
 	"github.com/go-jose/go-jose/v4"
 )
 
-// parseKeys parses a JWKS (RFC 7517). It skips keys that it does not understand.
-func parseKeys(text []byte) (*jose.JSONWebKeySet, error) {
+// parseKeys parses a JWKS (RFC 7517). It returns the signature keys, and the reason for each key that it dropped.
+func parseKeys(text []byte) (keys *jose.JSONWebKeySet, dropped []string, err error) {
 	var set struct {
-		Keys []json.RawMessage `json:"keys"`
+		Keys []map[string]any `json:"keys"`
 	}
-	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, err
+	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &set); err != nil {
+		return nil, nil, err
 	}
-	out := new(jose.JSONWebKeySet)
-	for _, one := range set.Keys {
-		var k jose.JSONWebKey
-		if err := k.UnmarshalJSON(one); err != nil || k.Use != "" && k.Use != "sig" {
+	keys = new(jose.JSONWebKeySet)
+	for _, fields := range set.Keys {
+		if use, _ := fields["use"].(string); use != "" && use != "sig" {
+			continue // Issuers publish their encryption keys in the same set.
+		}
+		if key, err := parseKey(fields); err != nil {
+			dropped = append(dropped, fmt.Sprintf("kid %.64q: %v", fmt.Sprint(fields["kid"]), err))
+		} else {
+			keys.Keys = append(keys.Keys, key)
+		}
+	}
+	if len(keys.Keys) == 0 {
+		return nil, dropped, errors.New("the key set has no usable public key")
+	}
+	return keys, dropped, nil
+}
+
+// parseKey reads only the public key itself, as leniently as Kafka does. The library rejects a key for a malformed
+// certificate or thumbprint, which signatures do not need, and for numbers that are padded or encoded differently
+// than the RFC says.
+func parseKey(fields map[string]any) (key jose.JSONWebKey, err error) {
+	public := map[string]any{"kty": fields["kty"], "kid": fields["kid"], "crv": fields["crv"]}
+	for _, name := range []string{"n", "e", "x", "y"} {
+		text, ok := fields[name].(string)
+		if !ok {
 			continue
 		}
-		if !k.IsPublic() { // A file may hold a whole key pair or a shared secret.
-			if k = k.Public(); !k.Valid() {
-				continue
-			}
+		number, err := base64.RawURLEncoding.DecodeString(strings.NewReplacer("+", "-", "/", "_", "=", "").Replace(text))
+		if err != nil {
+			return key, fmt.Errorf("%s: %w", name, err)
 		}
-		out.Keys = append(out.Keys, k)
+		if size := coordinateBytes[fmt.Sprint(fields["crv"])]; size > 0 {
+			number = bytes.TrimLeft(number, "\x00")
+			number = append(make([]byte, max(size-len(number), 0)), number...)
+		}
+		public[name] = base64.RawURLEncoding.EncodeToString(number)
 	}
-	if len(out.Keys) == 0 {
-		return nil, errors.New("there is no public key in it")
+	text, err := json.Marshal(public)
+	if err == nil {
+		err = key.UnmarshalJSON(text)
 	}
-	return out, nil
+	if err == nil && !key.IsPublic() {
+		err = errors.New("it is not a public key")
+	}
+	return key, err
 }
+
+var coordinateBytes = map[string]int{"P-256": 32, "P-384": 48, "P-521": 66}

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -29,6 +31,8 @@ const (
 type Judge struct {
 	settings *config.Tokens
 	now      func() time.Time
+	log      *slog.Logger
+	dropped  []string // The keys that the last load ignored. Only one load runs at a time.
 
 	mu     sync.Mutex
 	keys   jose.JSONWebKeySet
@@ -39,7 +43,9 @@ type Judge struct {
 }
 
 // New returns a Judge that loads the keys on first use.
-func New(s *config.Tokens, now func() time.Time) *Judge { return &Judge{settings: s, now: now} }
+func New(s *config.Tokens, now func() time.Time, log *slog.Logger) *Judge {
+	return &Judge{settings: s, now: now, log: log}
+}
 
 // algorithms returns the accepted signature algorithms. All are asymmetric, so the issuer's public keys cannot be
 // used to sign.
@@ -76,6 +82,7 @@ func (j *Judge) User(ctx context.Context, text string) (user string, until time.
 	case s.Issuer != "" && common.Issuer != s.Issuer:
 		return "", until, fmt.Errorf("tokens: issuer %q, want %q", common.Issuer, s.Issuer)
 	}
+	common.IssuedAt = nil // Kafka requires iat, but accepts one in the future.
 	if err := common.ValidateWithLeeway(jwt.Expected{AnyAudience: s.Audiences, Time: j.now()}, s.Skew); err != nil {
 		return "", until, fmt.Errorf("tokens: %w", err)
 	}
@@ -92,8 +99,8 @@ func (j *Judge) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, erro
 	found, mine, others := j.look(id)
 	switch {
 	case mine:
-		keys, err := load(ctx, j.settings)
-		j.take(keys, err)
+		keys, err := j.load(ctx, len(found) == 0)
+		j.take(keys, err, ctx.Err() != nil)
 	case len(found) > 0:
 		return found, nil
 	case others != nil:
@@ -136,23 +143,52 @@ func (j *Judge) look(id string) (found []jose.JSONWebKey, mine bool, others chan
 	return found, false, j.asking
 }
 
-// take records the result of a reload.
-func (j *Judge) take(keys *jose.JSONWebKeySet, err error) {
+// take records the result of a reload. One that its caller abandoned says nothing about the issuer, so it does not
+// delay the next.
+func (j *Judge) take(keys *jose.JSONWebKeySet, err error, abandoned bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.failed = err; err == nil {
 		j.keys, j.loaded = *keys, j.now()
 	}
-	j.asked = j.now()
+	if !abandoned || err == nil {
+		j.asked = j.now()
+	}
 	close(j.asking)
 	j.asking = nil
 }
 
-// load reads the JWKS from a file or from the issuer.
-func load(ctx context.Context, s *config.Tokens) (*jose.JSONWebKeySet, error) {
+// Prefetch loads the keys, so that the first client does not wait for them and a wrong URL is logged at startup.
+func (j *Judge) Prefetch(ctx context.Context) {
+	if _, err := j.keysFor(ctx, ""); err != nil && ctx.Err() == nil {
+		j.log.Warn("cannot load the token issuer's keys, OAUTHBEARER authentication fails until they load", "err", err)
+	}
+}
+
+// load reads the JWKS from a file or from the issuer. If retry is set, it repeats a failed request with exponential
+// backoff until the waits add up to the maximum backoff, as Kafka does.
+func (j *Judge) load(ctx context.Context, retry bool) (*jose.JSONWebKeySet, error) {
+	s := j.settings
+	_, isFile := fileOf(s.KeysURL)
 	text, err := get(ctx, s.KeysURL, &s.Trust)
+	for wait, left := max(s.Backoff, time.Millisecond), s.MaxBackoff; err != nil && retry && !isFile && left > 0; wait *= 2 {
+		select {
+		case <-time.After(min(wait, left)):
+		case <-ctx.Done():
+			return nil, err
+		}
+		left -= wait
+		text, err = get(ctx, s.KeysURL, &s.Trust)
+	}
 	if err != nil {
 		return nil, err
 	}
-	return parseKeys(text)
+	keys, dropped, err := parseKeys(text)
+	if !slices.Equal(dropped, j.dropped) { // Clients can provoke reloads, so each problem is logged once.
+		j.dropped = dropped
+		for _, why := range dropped {
+			j.log.Warn("ignoring a key of the token issuer", "err", why)
+		}
+	}
+	return keys, err
 }

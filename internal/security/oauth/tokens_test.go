@@ -5,6 +5,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"encoding/json"
+	"log/slog"
 	"os"
 	"strings"
 	"testing"
@@ -66,7 +67,7 @@ func TestUser(t *testing.T) {
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 	j := New(&config.Tokens{
 		KeysURL: "file:" + i.file, Issuer: "https://castle", Audiences: []string{"letters", "diary"}, UserClaim: "sub", Skew: 30 * time.Second, Refresh: time.Hour,
-	}, func() time.Time { return now })
+	}, func() time.Time { return now }, slog.New(slog.DiscardHandler))
 	good := func(change map[string]any) map[string]any {
 		c := map[string]any{"iss": "https://castle", "aud": "letters", "sub": "olga", "iat": now.Unix(), "exp": now.Add(time.Minute).Unix()}
 		for k, v := range change {
@@ -87,7 +88,7 @@ func TestUser(t *testing.T) {
 	f(i.sign("one", good(map[string]any{"aud": []string{"x", "diary"}})), "")
 	f(i.sign("one", good(map[string]any{"exp": now.Add(-29 * time.Second).Unix()})), "")
 	f(i.sign("one", good(map[string]any{"exp": now.Add(-31 * time.Second).Unix()})), "expired")
-	f(i.sign("one", good(map[string]any{"iat": now.Add(time.Minute).Unix()})), "issued in the future")
+	f(i.sign("one", good(map[string]any{"iat": now.Add(2 * time.Minute).Unix()})), "")
 	f(i.sign("one", good(map[string]any{"nbf": now.Add(time.Minute).Unix()})), "not valid yet")
 	f(i.sign("one", good(map[string]any{"exp": nil})), "no exp")
 	f(i.sign("one", good(map[string]any{"aud": "else"})), "audience")

@@ -86,19 +86,34 @@ func scramNumber(mechanism string) int8 {
 	return metadata.ScramSHA256
 }
 
-// tokenValidator returns a listener's OAUTHBEARER token validator, which keeps its cached keys. It returns nil if the
-// listener accepts no tokens.
+// tokenValidator returns the function that validates a listener's OAUTHBEARER tokens, or nil if it accepts none.
 func (a *API) tokenValidator(ctx context.Context, listener string, s *config.Tokens) func(string) (string, time.Time, error) {
 	if s == nil {
 		return nil
 	}
-	fresh := &issuer{s, oauth.New(s, a.opts.Now)}
+	validator := a.validatorFor(listener, s)
+	return func(text string) (string, time.Time, error) { return validator.User(ctx, text) }
+}
+
+// PrefetchIssuerKeys loads the token issuer's keys for each listener that accepts OAUTHBEARER.
+func (a *API) PrefetchIssuerKeys(ctx context.Context) {
+	c := a.configs.In(a.opts.Metadata.Image())
+	for _, l := range c.Doors() {
+		if s := c.Logins(l.Name).Tokens; s != nil && l.Authenticated() {
+			a.validatorFor(l.Name, s).Prefetch(ctx)
+		}
+	}
+}
+
+// validatorFor returns a listener's token validator, which keeps its cached keys.
+func (a *API) validatorFor(listener string, s *config.Tokens) *oauth.Judge {
+	fresh := &issuer{s, oauth.New(s, a.opts.Now, a.opts.Log)}
 	known, _ := a.tokens.LoadOrStore(listener, fresh)
 	if !reflect.DeepEqual(known.(*issuer).settings, s) { // The settings changed, so the previous issuer's keys no longer apply.
 		a.tokens.CompareAndSwap(listener, known, fresh)
 		known = fresh
 	}
-	return func(text string) (string, time.Time, error) { return known.(*issuer).validator.User(ctx, text) }
+	return known.(*issuer).validator
 }
 
 // issuer is a listener's token validator and its settings.
