@@ -308,7 +308,7 @@ func moreBrokerRows() []row {
 		{"group.coordinator.append.linger.ms", Int, "-1", atLeast(-1), readOnly, notApplicable,
 			"Time the group coordinator gathers writes: here what comes while one batch is made durable is the next one."},
 		{"ssl.keystore.location", String, null, nil, perBroker, works,
-			"File of the key and its certificates: PEM, PKCS12 or JKS. A renewed one is taken within seconds."},
+			"File with the key and its certificates (PEM, PKCS12 or JKS), or a directory with tls.key and tls.crt. It is reloaded within seconds of a change."},
 		{"remote.list.offsets.request.timeout.ms", Long, "30000", atLeast(1), 0, later,
 			"Longest search by time in remote storage."},
 		{"num.replica.alter.log.dirs.threads", Int, null, nil, readOnly, works,

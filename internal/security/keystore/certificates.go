@@ -101,7 +101,7 @@ func stateOf(file string) state {
 	if file == "" {
 		return state{}
 	}
-	i, err := os.Stat(file)
+	i, err := os.Stat(watchedFile(file))
 	if err != nil {
 		return state{}
 	}
@@ -180,7 +180,7 @@ func read(fileKey, file, textKey, text string) (_ []byte, from string, err error
 		}
 		return []byte(text), textKey, nil
 	}
-	b, err := os.ReadFile(file)
+	b, err := readStore(file)
 	if err != nil {
 		return nil, "", fmt.Errorf("%s: %w", fileKey, err)
 	}
