@@ -165,6 +165,15 @@ func principalOf(user string) string { return acl.Principal(strings.TrimPrefix(u
 
 // changeACLs creates or deletes ACLs and prints them.
 func changeACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {
+	err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return change(admin.New(m), ctx, adminACLs(acls)...) })
+	if err != nil {
+		return adviseOnMissingAuthorizer(err)
+	}
+	return printACLs(cmd.OutOrStdout(), f, acls, how)
+}
+
+// adminACLs converts ACLs to the type of the admin client.
+func adminACLs(acls []acl.Binding) []admin.ACL {
 	var all []admin.ACL
 	for i := range acls {
 		r := &acls[i]
@@ -173,11 +182,7 @@ func changeACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, change
 			Operation: int8(r.Operation), Deny: r.Permission == acl.Deny,
 		})
 	}
-	err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return change(admin.New(m), ctx, all...) })
-	if err != nil {
-		return adviseOnMissingAuthorizer(err)
-	}
-	return printACLs(cmd.OutOrStdout(), f, acls, how)
+	return all
 }
 
 // adviseOnMissingAuthorizer adds advice to the error from a cluster that has no authorizer.

@@ -37,7 +37,7 @@ SASL/PLAIN users are defined in the broker configuration.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newUserAddCmd(f), newUserListCmd(f), newUserRemoveCmd(f))
+	cmd.AddCommand(newUserAddCmd(f), newUserApplyCmd(f), newUserListCmd(f), newUserRemoveCmd(f))
 	return cmd
 }
 
@@ -55,13 +55,7 @@ func newUserAddCmd(f *connect.Flags) *cobra.Command {
 				return err
 			}
 			err = f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-				a := admin.New(m)
-				for _, how := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} { // Kafka accepts one mechanism per request.
-					if err := a.SetPassword(ctx, names[0], password, how); err != nil {
-						return err
-					}
-				}
-				return nil
+				return setPassword(ctx, admin.New(m), names[0], password)
 			})
 			if err != nil {
 				return err
@@ -74,6 +68,16 @@ func newUserAddCmd(f *connect.Flags) *cobra.Command {
 	}
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from the first line of standard input")
 	return cmd
+}
+
+// setPassword stores a user's credentials for both SCRAM mechanisms. Kafka accepts one mechanism per request.
+func setPassword(ctx context.Context, a *admin.Client, user, password string) error {
+	for _, mechanism := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} {
+		if err := a.SetPassword(ctx, user, password, mechanism); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // newPassword asks for a password twice, or reads a line.

@@ -1,0 +1,23 @@
+package cli_test
+
+import (
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+)
+
+// TestScriptsWithAuthorizer runs the scripts that need a broker which stores ACLs.
+func TestScriptsWithAuthorizer(t *testing.T) {
+	t.Parallel()
+	testscript.Run(t, testscript.Params{
+		Dir:                 "testdata/authorizer",
+		RequireExplicitExec: true,
+		Setup: func(env *testscript.Env) error {
+			env.Setenv("BARNABAS_BROKERS", serveProcess(env.T().(testing.TB), env.Defer, env.WorkDir,
+				"-o", "authorizer.class.name="+config.StandardAuthorizer, "-o", "super.users=User:ANONYMOUS"))
+			return nil
+		},
+	})
+}
