@@ -65,6 +65,7 @@ type Broker struct {
 	localAddress  discovery.LocalAddress
 	listeners     listeners
 	http          *httpapi.Server // Nil without an HTTP listener.
+	httpGateway   httpGateway
 	discovery     *lifecycle.Discovery
 	auth          *nodeauth.Auth
 	dialer        *interbroker.Dialer
@@ -116,6 +117,9 @@ func (b *Broker) ClusterID() string { return b.dirs.ClusterID() }
 // NodeID is the node's id.
 func (b *Broker) NodeID() model.NodeID { return b.dirs.NodeID() }
 
+// Image returns the latest metadata that the node has applied.
+func (b *Broker) Image() *metadata.Image { return b.quorum.Image() }
+
 // log returns the logger of one of this broker's components.
 func (b *Broker) log(name string) *slog.Logger { return b.loggers.Logger(name) }
 
@@ -140,6 +144,7 @@ func (b *Broker) Fatal() <-chan error { return b.fatal }
 // shutdown marker. It gives up if the node is stalled.
 func (b *Broker) Stop() error {
 	b.ready.Store(false)
+	b.stopGateway()
 	b.member.Shutdown() // Only waits for other nodes, so it runs outside the stall watchdog.
 	return b.watchdog.AwaitStop(b.stop)
 }

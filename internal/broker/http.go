@@ -29,7 +29,7 @@ func (b *Broker) startHTTP() (err error) {
 
 func (b *Broker) httpOptions() httpapi.Options {
 	return httpapi.Options{
-		Config: b.config, Node: nodeStatus{b}, Collector: b.Collector(), Log: b.log("broker"),
+		Config: b.config, Node: nodeStatus{b}, Collector: b.Collector(), Gateway: b.Gateway, Log: b.log("broker"),
 		CertificatesReloaded: func(err error) { b.listeners.logReload(config.HTTPListener, err) },
 	}
 }

@@ -269,11 +269,12 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Replicas: replicasAdapter{r}, Disks: r, YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
-		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
+		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable, ServeHTTP: b.serveForwardedHTTP,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)
 	b.running.Go(func() { b.api.PrefetchIssuerKeys(ctx) })
+	b.enableGateway(ctx)
 	close(b.serving)
 	if l := b.limits.Load(); l != nil { // The listeners already accept other nodes, with the limits of an older image.
 		l.apply(image)

@@ -86,6 +86,7 @@ type Broker struct {
 	HTTPTLS         bool
 	HTTPLogin       string // name:password, or none
 	HTTPPprof       bool
+	HTTPAPI         HTTPAPI
 
 	Topic Topic // the defaults for a topic without overrides
 
@@ -362,6 +363,7 @@ func (b *Broker) fillIdentity() error {
 	b.HTTPListen = http.text
 	_, b.HTTPListenGiven = b.static["http.listen"]
 	b.HTTPTLS = b.bool("http.tls")
+	b.fillHTTPAPI()
 	login, _ := b.value("http.login")
 	b.HTTPLogin = login.text
 	format, _ := b.value("log.format")

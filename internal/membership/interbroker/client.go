@@ -33,7 +33,10 @@ type Client struct {
 	control, fetch, catchUp *peers.Peers
 	// monitoring carries lag queries, so that a slow one delays no other request.
 	monitoring *peers.Peers
-	epoch      atomic.Int64
+	// spare holds idle pools of SendAlone.
+	spare       chan *peers.Peers
+	peerOptions peers.Options
+	epoch       atomic.Int64
 
 	// Set by Attach.
 	quorum       *quorum.Quorum
@@ -48,6 +51,7 @@ func NewClient(self model.NodeID, cfg *config.Broker, dialer *Dialer) *Client {
 	o := dialer.PeerOptions(fmt.Sprintf("node-%d", self))
 	o.RequestTimeout = cfg.Cluster.Fetch.Timeout
 	c := &Client{self: self, config: cfg, dialer: dialer, control: peers.New(o), monitoring: peers.New(o)}
+	c.peerOptions, c.spare = o, make(chan *peers.Peers, maxSparePools)
 	o.Reuse = true // Each node has a single replica fetcher.
 	c.fetch, c.catchUp = peers.New(o), peers.New(o)
 	c.epoch.Store(-1)
@@ -69,6 +73,7 @@ func (c *Client) Close() {
 	for _, p := range c.pools() {
 		p.Close()
 	}
+	c.closeSpare()
 }
 
 // Redial makes all later requests use new connections.
@@ -76,6 +81,7 @@ func (c *Client) Redial() {
 	for _, p := range c.pools() {
 		p.Redial()
 	}
+	c.closeSpare()
 }
 
 func (c *Client) pools() []*peers.Peers {

@@ -5,6 +5,9 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/pprof"
+	"path"
+	"slices"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
@@ -12,6 +15,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
 )
 
 // Node is what the routes need from a node. Its methods may be called from the beginning of startup.
@@ -33,6 +37,8 @@ type Options struct {
 	Config    *config.Broker
 	Node      Node
 	Collector prometheus.Collector
+	// Gateway returns the handler of all other routes, or the reason why there is none yet.
+	Gateway func() (*gateway.Gateway, error)
 	// CertificatesReloaded receives the result of each reload of the listener's certificates.
 	CertificatesReloaded func(error)
 	Log                  *slog.Logger
@@ -56,4 +62,25 @@ func NewHandler(o Options) http.Handler {
 		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	}
 	return mux
+}
+
+// withGateway passes the requests that are not for monitoring to the gateway, if it is enabled. The monitoring routes
+// keep their own authentication.
+func withGateway(o Options, monitoring http.Handler) http.Handler {
+	if !o.Config.HTTPAPI.Enabled {
+		return monitoring
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		first, _, _ := strings.Cut(strings.TrimPrefix(path.Clean(r.URL.Path), "/"), "/")
+		if slices.Contains([]string{"metrics", "live", "ready", "cluster", "debug"}, first) {
+			monitoring.ServeHTTP(w, r)
+			return
+		}
+		g, err := o.Gateway()
+		if err != nil {
+			gateway.WriteError(w, gateway.Errorf(50301, "%v", err))
+			return
+		}
+		g.ServeHTTP(w, r)
+	})
 }

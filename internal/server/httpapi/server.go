@@ -51,7 +51,7 @@ func Listen(o Options) (*Server, error) {
 		}
 		l = tls.NewListener(l, certificates.Config())
 	}
-	return &Server{http: NewHTTPServer(requireBasicAuth(c.HTTPLogin, NewHandler(o)), o.Log), listener: l, log: o.Log}, nil
+	return &Server{http: NewHTTPServer(withGateway(o, requireBasicAuth(c.HTTPLogin, NewHandler(o))), o.Log), listener: l, log: o.Log}, nil
 }
 
 // Run serves requests until Shutdown or Close.

@@ -84,6 +84,8 @@ type Options struct {
 	Stalled func() bool
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
 	LogDirReport func(model.NodeID) []byte
+	// ServeHTTP serves an HTTP request that another node has forwarded. It is nil during startup.
+	ServeHTTP func(ctx context.Context, client acl.Client, request []byte) []byte
 	// IsHost reports whether a name resolves to a host. If it is nil, only IP addresses are accepted.
 	IsHost func(ctx context.Context, name string) bool
 }
@@ -111,6 +113,7 @@ type API struct {
 	secret              []byte                         // See [authn.Users].
 	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // See authorizer.
 	denials             denialLog
+	passwords           authn.PasswordVerifier
 	tokens              sync.Map // Maps a listener name to its *issuer.
 }
 
@@ -219,6 +222,7 @@ type session struct {
 	names           keystore.Names         // Maps a certificate to a principal; nil once that is done.
 	user            string                 // The client's principal. Written before any response is parked.
 	byToken         bool                   // See call.
+	delegated       bool                   // A node uses the connection for an HTTP client, and has only that client's rights.
 	host            netip.Addr             // The client's address.
 	advertised      Address                // This node's address as advertised to the client.
 	ctx             context.Context        // Ends with the connection.
@@ -533,6 +537,9 @@ func (s *session) replyIn(c *call, version int16, r wire.Response) {
 
 // address is where this client finds a broker.
 func (s *session) address(b *metadata.Broker) (Address, bool) {
+	if s.delegated {
+		return DelegatedAddress(b, s.listener), true
+	}
 	if b.ID == s.opts.Self {
 		at := s.advertised
 		if at.Host == "" {

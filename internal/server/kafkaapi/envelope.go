@@ -16,6 +16,9 @@ func (s *session) serveEnvelope(c *call) {
 		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
+	if s.serveClientEnvelope(c, q) {
+		return
+	}
 	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) {
 		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
 		return

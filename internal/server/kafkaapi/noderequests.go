@@ -24,7 +24,7 @@ func IsNode(c *config.Cluster, conn *listener.Conn, name string) bool {
 // and the authorizer over the listener.
 func (s *session) isPeer() bool {
 	switch {
-	case s.opts.Cluster == nil:
+	case s.opts.Cluster == nil || s.delegated:
 		return false
 	case s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert):
 		return true
@@ -46,7 +46,7 @@ func (s *session) isPeer() bool {
 
 // claimsNode reports whether the client identifies itself as a node or uses a listener for nodes.
 func (s *session) claimsNode() bool {
-	return s.software.name == peers.SoftwareName || s.opts.Config.Cluster.IsForNodes(s.listener)
+	return !s.delegated && (s.software.name == peers.SoftwareName || s.opts.Config.Cluster.IsForNodes(s.listener))
 }
 
 var errClusterKeyRequired = errors.New("api: the cluster is secured, and its nodes have the cluster.key")
@@ -55,7 +55,7 @@ var errClusterKeyRequired = errors.New("api: the cluster is secured, and its nod
 // uses the nodes' own listener. Other listeners configured for nodes are exempt, because clients may share them and
 // nodes do not use them.
 func (s *session) lacksClusterKey() bool {
-	return s.opts.ClusterTLS.Step() == clustertls.RejectPlain && !s.isPeer() &&
+	return s.opts.ClusterTLS.Step() == clustertls.RejectPlain && !s.isPeer() && !s.delegated &&
 		(s.software.name == peers.SoftwareName || s.listener == s.interBrokerListener.Name && s.claimsNode())
 }
 

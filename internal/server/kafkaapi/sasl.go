@@ -46,7 +46,7 @@ func (a *API) newSASLState(c *listener.Conn, name string) *saslState {
 	l := &saslState{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
 	l.users = authn.Users{
 		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID,
-		Scram: a.scramKeysOf, DelegationToken: a.delegated, ForEachScramUser: a.eachScramUser,
+		Scram: a.scramKeysOf, DelegationToken: a.delegationToken, ForEachScramUser: a.eachScramUser,
 	}
 	c.LimitUnauthenticated(l.settings.MaxBytes, authTimeout)
 	return l
@@ -69,8 +69,8 @@ func (a *API) scramKeysOf(mechanism, user string) (keys authn.Keys, found bool) 
 	return keys, found
 }
 
-// delegated returns the secret, owner and expiry time of a valid delegation token.
-func (a *API) delegated(id string) (secret []byte, owner string, until time.Time) {
+// delegationToken returns the secret, owner and expiry time of a valid delegation token.
+func (a *API) delegationToken(id string) (secret []byte, owner string, until time.Time) {
 	t := a.opts.Metadata.Image().Token(id)
 	if t == nil || a.opts.Config.TokenKey == "" || t.ExpirationTimestamp <= a.opts.Now().UnixMilli() {
 		return nil, "", until

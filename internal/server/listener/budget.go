@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +22,9 @@ type Budget struct {
 	large, small pool
 	// unauthenticated is separate from the total, so that authenticated clients never wait for unauthenticated ones.
 	unauthenticated pool
+	// bodies is the share for HTTP request bodies. It is a pool of its own, because a body is held while the Produce
+	// request made of it waits for memory.
+	bodies pool
 	// Waits is how often and how long a frame had to wait for its turn.
 	Waits histogram.Durations
 }
@@ -32,15 +36,33 @@ func NewBudget(total int64) *Budget {
 	b := &Budget{}
 	b.large.init(max(total-reserve, 1))
 	b.small.init(reserve)
+	b.bodies.init(max(total/4, 1))
 	b.unauthenticated.init(maxUnauthenticatedBytes)
 	return b
 }
 
 // InUse returns the bytes charged now.
-func (b *Budget) InUse() int64 { return b.large.inUse() + b.small.inUse() }
+func (b *Budget) InUse() int64 { return b.large.inUse() + b.small.inUse() + b.bodies.inUse() }
 
 // Total returns what may be charged at most.
 func (b *Budget) Total() int64 { return b.large.total + b.small.total }
+
+// BodyClaim is the memory that an HTTP request body holds.
+type BodyClaim struct {
+	budget *Budget
+	claim  claim
+}
+
+// NewBodyClaim returns an empty claim.
+func (b *Budget) NewBodyClaim() *BodyClaim { return &BodyClaim{b, claim{pool: &b.bodies}} }
+
+// Grow charges n more bytes, waiting for them if necessary. It reports false if ctx ends first.
+func (c *BodyClaim) Grow(ctx context.Context, n int) bool {
+	return c.claim.try(n) || c.budget.acquire(&c.claim, n, ctx.Done())
+}
+
+// Release returns everything that was charged.
+func (c *BodyClaim) Release() { c.claim.release() }
 
 // claim returns an empty claim for a frame of n bytes.
 func (b *Budget) claim(n int) claim {

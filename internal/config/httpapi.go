@@ -1,0 +1,22 @@
+package config
+
+import "net"
+
+// HTTPAPI holds the settings of the REST proxy, the schema registry and the console.
+type HTTPAPI struct {
+	Enabled      bool     // http.api.enable, with auto resolved
+	Hosts        []string // http.api.hosts
+	MaxBodyBytes int64    // http.api.max.body.bytes
+}
+
+// fillHTTPAPI needs HTTPListen. The API is off by default beyond loopback, because an HTTP listener that was opened
+// for Prometheus must not start to serve records after an upgrade.
+func (b *Broker) fillHTTPAPI() {
+	enable, _ := b.value("http.api.enable")
+	hosts, _ := b.value("http.api.hosts")
+	host, _, _ := net.SplitHostPort(b.HTTPListen)
+	b.HTTPAPI = HTTPAPI{
+		Enabled: enable.text == "true" || enable.text == "auto" && isLoopback(host), MaxBodyBytes: b.int("http.api.max.body.bytes"),
+		Hosts: append([]string(nil), hosts.list...),
+	}
+}

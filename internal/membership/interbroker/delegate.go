@@ -1,0 +1,141 @@
+package interbroker
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/sasl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// maxHandshakeResponse bounds the responses of the handshake, which are small.
+const maxHandshakeResponse = 1 << 20
+
+// DialAndHandOver connects to a node, authenticates as this node, and sends an envelope that gives the connection to a
+// client. It returns the connection only if the node has accepted that. The handshake is done here and not by package
+// conn, which would keep the connection and redial without the envelope.
+func (c *Client) DialAndHandOver(ctx context.Context, id model.NodeID, handOver *wire.EnvelopeRequest) (net.Conn, error) {
+	address, err := c.address(id)
+	if err != nil {
+		return nil, err
+	}
+	nc, err := c.peerOptions.Dial(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, func() { nc.Close() })
+	err = identifyAsNode(ctx, nc, c.peerOptions.SASL(address))
+	if err == nil {
+		err = exchange(nc, handOver, 0, wire.NewEnvelopeResponse())
+	}
+	if !stop() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		nc.Close()
+		return nil, fmt.Errorf("node %d does not accept requests on behalf of HTTP clients: %w", id, err)
+	}
+	return nc, nil
+}
+
+// identifyAsNode reports the software name of a node, and authenticates if mechanism is not nil.
+func identifyAsNode(ctx context.Context, nc net.Conn, mechanism sasl.Mechanism) error {
+	versions := wire.NewApiVersionsRequest()
+	versions.ClientSoftwareName, versions.ClientSoftwareVersion = peers.SoftwareName, "1"
+	if err := exchange(nc, versions, 3, wire.NewApiVersionsResponse()); err != nil || mechanism == nil {
+		return err
+	}
+	if err := exchange(nc, &wire.SaslHandshakeRequest{Mechanism: mechanism.Name()}, 1, wire.NewSaslHandshakeResponse()); err != nil {
+		return err
+	}
+	steps, err := mechanism.Begin(ctx)
+	if err != nil {
+		return err
+	}
+	for challenge := []byte(nil); ; {
+		message, done, err := steps.Next(challenge)
+		if err != nil || done && len(message) == 0 {
+			return err
+		}
+		response := wire.NewSaslAuthenticateResponse()
+		if err := exchange(nc, &wire.SaslAuthenticateRequest{AuthBytes: message}, 1, response); err != nil || done {
+			return err
+		}
+		challenge = response.AuthBytes
+	}
+}
+
+// exchange sends one request and reads its response. An error code in the response is returned as the error.
+func exchange(nc net.Conn, request wire.Request, version int16, response wire.Response) error {
+	frame, err := wire.AppendRequest(nil, wire.RequestHeader{Version: version, ClientID: new("barnabas-http")}, request)
+	if err != nil {
+		return err
+	}
+	if _, err := nc.Write(frame); err != nil {
+		return err
+	}
+	var size uint32
+	if err := binary.Read(nc, binary.BigEndian, &size); err != nil {
+		return err
+	}
+	if size > maxHandshakeResponse {
+		return fmt.Errorf("the response to %s has %d bytes", request.Key(), size)
+	}
+	frame = make([]byte, size)
+	if _, err := io.ReadFull(nc, frame); err != nil {
+		return err
+	}
+	r := wire.NewReader(frame)
+	if _, err := wire.ReadResponseHeader(r, request.Key(), version); err != nil {
+		return err
+	}
+	if err := response.ReadFrom(r, version); err != nil {
+		return err
+	}
+	response.EachError(func(code wire.ErrorCode) { err = code })
+	return err
+}
+
+// SendAlone sends a request that may take long on a connection of its own, so that it delays no other.
+func (c *Client) SendAlone(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
+	var pool *peers.Peers
+	select {
+	case pool = <-c.spare:
+	default:
+		o := c.peerOptions
+		o.RequestTimeout = maxAloneWait
+		pool = peers.New(o)
+	}
+	defer func() {
+		select {
+		case c.spare <- pool:
+		default:
+			pool.Close()
+		}
+	}()
+	return c.send(ctx, pool, id, req)
+}
+
+const (
+	// maxSparePools bounds the idle connections that SendAlone keeps to each node.
+	maxSparePools = 16
+	// maxAloneWait exceeds the longest poll of a REST consumer.
+	maxAloneWait = 5 * time.Minute
+)
+
+func (c *Client) closeSpare() {
+	for {
+		select {
+		case pool := <-c.spare:
+			pool.Close()
+		default:
+			return
+		}
+	}
+}

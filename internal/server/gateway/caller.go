@@ -1,0 +1,106 @@
+package gateway
+
+import (
+	"errors"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+)
+
+// Caller is the authenticated sender of one request. It is valid until the handler returns, and is not safe for
+// concurrent use.
+type Caller struct {
+	Identity
+	// Until is when the credentials expire, or zero. A stream must end then.
+	Until time.Time
+	// Forwarded means that another node received the request, so it must not be forwarded again.
+	Forwarded bool
+
+	gateway *Gateway
+	client  *pooledClient
+	claim   Claim
+}
+
+// Cluster returns a client that acts as the caller. The caller's other requests share its connections, so it must not
+// be closed, and long polls belong on connections of their own.
+func (c *Caller) Cluster() *cluster.Map {
+	if c.client == nil {
+		c.client = c.gateway.clients.get(c.Identity)
+	}
+	return c.client.cluster
+}
+
+// Connect returns a new client that acts as the caller and may outlive the request. The handler must close it.
+func (c *Caller) Connect() *cluster.Map { return c.gateway.opts.Backend.Connect(c.Identity) }
+
+// Authorize evaluates and audits the ACLs for something that is not a Kafka request.
+func (c *Caller) Authorize(o acl.Operation, t acl.ResourceType, name string) bool {
+	return c.gateway.opts.Backend.Authorize(c.Identity, o, t, name)
+}
+
+func (c *Caller) release() {
+	if c.client != nil {
+		c.gateway.clients.put(c.client)
+	}
+	if c.claim != nil {
+		c.claim.Release()
+	}
+}
+
+func (g *Gateway) authenticate(r *http.Request) (*Caller, error) {
+	if id, forwarded := r.Context().Value(forwardedKey{}).(Identity); forwarded {
+		return &Caller{Identity: id, Forwarded: true, gateway: g}, nil
+	}
+	user, until, err := g.opts.Backend.Authenticate(r.Context(), credentialsOf(r))
+	switch {
+	case errors.Is(err, ErrUnauthenticated):
+		return nil, Errorf(40101, "%v", err)
+	case err != nil:
+		return nil, Errorf(50301, "%v", err)
+	case user == Anonymous && !g.servesHost(r.Host):
+		return nil, Errorf(40302, "the host name %q is not allowed without authentication: add it to http.api.hosts", r.Host)
+	}
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // The zero address matches only ACLs for any host.
+	return &Caller{Identity: Identity{User: user, Host: peer.Addr().Unmap().WithZone("")}, Until: until, gateway: g}, nil
+}
+
+func credentialsOf(r *http.Request) (c Credentials) {
+	c.User, c.Password, _ = r.BasicAuth()
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		c.Token = strings.TrimSpace(token)
+	}
+	if r.TLS != nil && len(r.TLS.VerifiedChains) > 0 {
+		c.Certificate = r.TLS.VerifiedChains[0][0]
+	}
+	return c
+}
+
+// servesHost guards against DNS rebinding, in which a web page points its own name at this node to become its
+// origin. That gains nothing where credentials are required, because browsers keep them per origin.
+func (g *Gateway) servesHost(host string) bool {
+	if name, _, err := net.SplitHostPort(host); err == nil {
+		host = name
+	}
+	host = strings.TrimSuffix(strings.Trim(host, "[]"), ".")
+	if _, err := netip.ParseAddr(host); err == nil || strings.EqualFold(host, "localhost") {
+		return true
+	}
+	return slices.ContainsFunc(g.opts.Hosts, func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, host) })
+}
+
+// checkOrigin rejects requests that a browser sends for a page of another origin. Unlike the standard library it also
+// rejects GET, which advances a REST consumer, unless the user follows a link to a page.
+func checkOrigin(r *http.Request) error {
+	site := r.Header.Get("Sec-Fetch-Site")
+	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "document"
+	if new(http.CrossOriginProtection).Check(r) != nil || (site == "cross-site" || site == "same-site") && !isLink {
+		return Errorf(40303, "cross-origin requests are not allowed")
+	}
+	return nil
+}

@@ -1,0 +1,89 @@
+package gateway
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"maps"
+	"net/http"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// forwardedKey is the context key for the Identity that another node has authenticated.
+type forwardedKey struct{}
+
+// Forward has another node serve the request as the same caller, and copies its response to w. body is what
+// ReadBody returned. The response is buffered, so it must be bounded and cannot be a stream.
+func (c *Caller) Forward(w http.ResponseWriter, r *http.Request, body []byte, to model.NodeID) error {
+	if c.Forwarded {
+		return Errorf(50003, "the request was forwarded to a node that is no longer responsible for it: retry")
+	}
+	out := r.Clone(r.Context())
+	out.Header.Del("Authorization")
+	out.Header.Del("Cookie")
+	out.Header.Del("Expect")
+	out.Body, out.ContentLength, out.TransferEncoding = io.NopCloser(bytes.NewReader(body)), int64(len(body)), nil
+	if len(body) == 0 {
+		out.Body = nil
+	}
+	var request bytes.Buffer
+	if err := out.Write(&request); err != nil {
+		return err
+	}
+	reply, err := c.gateway.opts.Backend.Forward(r.Context(), to, c.Identity, request.Bytes())
+	if err != nil {
+		return Errorf(50003, "cannot forward the request to node %d: %v", to, err)
+	}
+	response, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(reply)), out)
+	if err != nil {
+		return err
+	}
+	maps.Copy(w.Header(), response.Header)
+	w.WriteHeader(response.StatusCode)
+	_, _ = io.Copy(w, response.Body) // It fails only if the client has disconnected.
+	return nil
+}
+
+// ServeForwarded serves a request that [Caller.Forward] has serialized on another node.
+func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byte) []byte {
+	w := newBufferedResponse()
+	if r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request))); err != nil {
+		WriteError(w, Errorf(400, "invalid forwarded request: %v", err))
+	} else {
+		g.ServeHTTP(w, r.WithContext(context.WithValue(ctx, forwardedKey{}, id)))
+	}
+	return w.serialize()
+}
+
+// ForwardedError returns the serialized response for a forwarded request that no gateway can serve.
+func ForwardedError(err error) []byte {
+	w := newBufferedResponse()
+	WriteError(w, err)
+	return w.serialize()
+}
+
+func (b *bufferedResponse) serialize() []byte {
+	response := http.Response{
+		StatusCode: cmp.Or(b.status, http.StatusOK), ProtoMajor: 1, ProtoMinor: 1, Header: b.header,
+		ContentLength: int64(b.body.Len()), Body: io.NopCloser(&b.body),
+	}
+	var reply bytes.Buffer
+	_ = response.Write(&reply) // Both ends are in memory.
+	return reply.Bytes()
+}
+
+// bufferedResponse is an [http.ResponseWriter] in memory.
+type bufferedResponse struct {
+	header http.Header
+	status int
+	body   bytes.Buffer
+}
+
+func newBufferedResponse() *bufferedResponse { return &bufferedResponse{header: http.Header{}} }
+
+func (b *bufferedResponse) Header() http.Header         { return b.header }
+func (b *bufferedResponse) WriteHeader(status int)      { b.status = cmp.Or(b.status, status) }
+func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p) }

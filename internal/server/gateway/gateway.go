@@ -1,0 +1,116 @@
+// Package gateway is the front of the REST proxy, the schema registry and the console. It authenticates each HTTP
+// request as a Kafka principal, and gives the route a Kafka client that acts as that principal, so that ACLs, quotas
+// and the audit log have one implementation. It knows nothing of what the routes do.
+package gateway
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Identity is a Kafka principal, without the prefix "User:", and the address that it connects from.
+type Identity struct {
+	User string
+	Host netip.Addr
+}
+
+// Anonymous is the user of a request without authentication.
+const Anonymous = "ANONYMOUS"
+
+// Credentials are what a request presents. All fields may be empty.
+type Credentials struct {
+	User, Password string
+	Token          string            // An OAuth bearer token.
+	Certificate    *x509.Certificate // A verified client certificate.
+}
+
+// ErrUnauthenticated marks credentials that are missing or wrong.
+var ErrUnauthenticated = errors.New("authentication failed")
+
+// Backend is the cluster behind a gateway.
+type Backend interface {
+	// Authenticate returns the user that credentials prove, or [Anonymous] if none are required, and when they
+	// expire, or zero. The error wraps [ErrUnauthenticated], or else means that the backend is not available.
+	Authenticate(ctx context.Context, c Credentials) (user string, until time.Time, err error)
+	// Connect returns a client whose requests are made as id. The caller closes it.
+	Connect(id Identity) *cluster.Map
+	// Authorize evaluates and audits the ACLs for something that is not a Kafka request.
+	Authorize(id Identity, o acl.Operation, t acl.ResourceType, name string) bool
+	// Forward passes a serialized request to [Gateway.ServeForwarded] on another node, and returns the result.
+	// After an error the other node may or may not have acted.
+	Forward(ctx context.Context, to model.NodeID, id Identity, request []byte) ([]byte, error)
+}
+
+// Options configure a Gateway.
+type Options struct {
+	Backend Backend
+	// Hosts are the names, besides localhost and IP addresses, under which anonymous requests are served. "*" is any.
+	Hosts []string
+	// MaxBodyBytes limits a request body that is read whole.
+	MaxBodyBytes int64
+	// NewClaim returns an empty claim on the memory for request bodies. If it is nil, memory is not limited.
+	NewClaim func() Claim
+	Log      *slog.Logger
+}
+
+// Gateway routes HTTP requests. Register all routes before it serves the first.
+type Gateway struct {
+	opts     Options
+	mux      *http.ServeMux
+	patterns []string
+	clients  clientPool
+}
+
+// New returns a Gateway without routes.
+func New(o Options) *Gateway {
+	return &Gateway{opts: o, mux: http.NewServeMux(), clients: clientPool{backend: o.Backend}}
+}
+
+// Handler serves a request of an authenticated caller. If it returns an error, it must not have written a response;
+// the error is sent as [WriteError] does.
+type Handler func(w http.ResponseWriter, r *http.Request, c *Caller) error
+
+// Handle registers a route, with a pattern of [http.ServeMux].
+func (g *Gateway) Handle(pattern string, h Handler) {
+	g.patterns = append(g.patterns, pattern)
+	g.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		c, err := g.authenticate(r)
+		if err == nil {
+			defer c.release()
+			err = h(w, r, c)
+		}
+		if err != nil {
+			WriteError(w, err)
+		}
+	})
+}
+
+// Patterns returns the routes that Handle has registered.
+func (g *Gateway) Patterns() []string { return slices.Clone(g.patterns) }
+
+// ServeHTTP implements [http.Handler].
+func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	if err := checkOrigin(r); err != nil {
+		WriteError(w, err)
+		return
+	}
+	if unmatched, pattern := g.mux.Handler(r); pattern == "" {
+		writeRoutingError(w, r, unmatched)
+		return
+	}
+	g.mux.ServeHTTP(w, r)
+}
+
+// Close closes the pooled clients. Requests that are still running fail.
+func (g *Gateway) Close() { g.clients.close() }

@@ -1,0 +1,80 @@
+package kafkaapi
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/security/authn"
+	"github.com/barnabas-log/barnabas/internal/security/keystore"
+)
+
+// clientListeners returns the configuration in effect, and its listeners that are not reserved for nodes.
+func (a *API) clientListeners() (*config.Broker, []config.Listener) {
+	c := a.configs.In(a.opts.Metadata.Image())
+	return c, slices.DeleteFunc(slices.Clone(c.Listeners), func(l config.Listener) bool { return slices.Contains(c.Cluster.Controllers, l.Name) })
+}
+
+// RequiresAuthentication reports whether any listener that clients can use authenticates them.
+func (a *API) RequiresAuthentication() bool {
+	c, listeners := a.clientListeners()
+	return slices.ContainsFunc(listeners, c.AuthenticatesClients)
+}
+
+// CheckPassword reports whether a user could authenticate with a password on some listener, by PLAIN or SCRAM.
+func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.Duration) {
+	c, listeners := a.clientListeners()
+	for _, l := range listeners {
+		if !l.Authenticated() {
+			continue
+		}
+		settings := c.Logins(l.Name)
+		users := authn.Users{Plain: settings.Plain, Scram: a.scramKeysOf}
+		if checkUser(user) == nil && a.passwords.Verify(&users, settings.Mechanisms, user, password) {
+			return true, 0
+		}
+		failureDelay = settings.Pause
+	}
+	return false, failureDelay
+}
+
+// CheckToken returns the user and expiry of a token that some listener would accept by OAUTHBEARER.
+func (a *API) CheckToken(ctx context.Context, token string) (user string, until time.Time, err error) {
+	c, listeners := a.clientListeners()
+	err = errors.New("no listener enables OAUTHBEARER")
+	for _, l := range listeners {
+		if s := c.Logins(l.Name).Tokens; s != nil && l.Authenticated() {
+			if user, until, err = a.validatorFor(l.Name, s).User(ctx, token); err == nil {
+				return user, until, checkUser(user)
+			}
+		}
+	}
+	return "", time.Time{}, err
+}
+
+// CertificateUser returns the user of a client certificate that the HTTP listener has verified.
+func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
+	settings := a.opts.Config.TLS(config.HTTPListener)
+	if settings.Truststore == "" && settings.Trusted == "" { // Any public CA could then issue a principal.
+		return "", errors.New("client certificates need a truststore: set listener.name.http.ssl.truststore.location")
+	}
+	names, err := keystore.ParseNames(settings.Names)
+	if err != nil {
+		return "", err
+	}
+	user, err := names.User(certificate)
+	if err != nil {
+		return "", err
+	}
+	return user, checkUser(user)
+}
+
+// LogFailedAuthentication logs the failure of an HTTP client, at a limited rate.
+func (a *API) LogFailedAuthentication(err error) {
+	if a.logLimit.allow() {
+		a.opts.Log.Warn("HTTP authentication failed", "err", err)
+	}
+}

@@ -1,0 +1,203 @@
+// Package httpapi_test tests the HTTP routes on clusters of in-process nodes with real sockets.
+package httpapi_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/broker"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/sasl"
+)
+
+// testTimeout is only reached by a failing test.
+const testTimeout = time.Minute
+
+// secured are the settings of a cluster with SASL, ACLs and a controller listener. The users admin, olga and hans
+// have the password "secret". admin is a super user, and the others start without any rights.
+var secured = []string{
+	"listeners=CLIENTS://127.0.0.1:0,CONTROLLER://127.0.0.1:0", "controller.listener.names=CONTROLLER", "inter.broker.listener.name=CLIENTS",
+	"listener.security.protocol.map=CLIENTS:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256",
+	"sasl.mechanism.inter.broker.protocol=PLAIN", "sasl.mechanism.controller.protocol=SCRAM-SHA-256",
+	`listener.name.clients.plain.sasl.jaas.config=M required username=node password=secret user_node=secret user_admin=secret user_olga=secret user_hans=secret;`,
+	"listener.name.controller.sasl.enabled.mechanisms=SCRAM-SHA-256",
+	`listener.name.controller.scram-sha-256.sasl.jaas.config=M required username=node password=secret;`,
+	"authorizer.class.name=" + config.StandardAuthorizer, "super.users=User:admin;User:node", "connection.failed.authentication.delay.ms=1",
+}
+
+// testCluster is a cluster whose nodes have the ids 1 to n.
+type testCluster struct {
+	t     testing.TB
+	nodes []*testNode
+	// kafka is a Kafka client with all rights.
+	kafka *barnabas.Client
+}
+
+type testNode struct {
+	*broker.Broker
+	t    testing.TB
+	stop func()
+	log  *lockedBuffer
+}
+
+func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
+	t.Helper()
+	c := &testCluster{t: t}
+	var addresses []string
+	for id := 1; id <= nodes; id++ {
+		own := []string{
+			fmt.Sprint("node.id=", id), "log.dirs=" + t.TempDir(), "durability=os", "listeners=PLAINTEXT://127.0.0.1:0", "http.listen=127.0.0.1:0",
+			"group.initial.rebalance.delay.ms=0", "group.consumer.assignment.interval.ms=0", "offsets.topic.num.partitions=1",
+			"transaction.state.log.num.partitions=1", "controlled.shutdown.enable=false",
+		}
+		if id > 1 {
+			bound := c.nodes[0].Bound()
+			own = append(own, "cluster.join="+bound[len(bound)-1].Addr.String())
+		}
+		n := startNode(t, append(own, settings...))
+		c.nodes, addresses = append(c.nodes, n), append(addresses, n.Bound()[0].Addr.String())
+	}
+	var options []barnabas.DialOption
+	if slices.Contains(settings, secured[0]) {
+		options = append(options, barnabas.SASL(sasl.Plain("admin", "secret")))
+	}
+	var err error
+	c.kafka, err = barnabas.Dial(t.Context(), strings.Join(addresses, ","), options...)
+	must(t, err)
+	t.Cleanup(func() { c.kafka.Close() })
+	for _, n := range c.nodes {
+		eventually(t, "every node sees a complete cluster", func() bool {
+			status := n.do("", "GET /cluster", "").body
+			return strings.Count(status, `"fenced":false`) == nodes && (nodes < 3 || strings.Count(status, `"votes":true`) >= 3)
+		})
+	}
+	return c
+}
+
+func startNode(t testing.TB, settings []string) *testNode {
+	t.Helper()
+	cfg, _, err := config.Load(config.Sources{Options: settings})
+	must(t, err)
+	n := &testNode{t: t, log: new(lockedBuffer)}
+	n.Broker, err = broker.Start(broker.Options{Config: cfg, FS: vfs.OS{}, Now: time.Now, Log: slog.New(slog.NewTextHandler(n.log, nil))})
+	must(t, err)
+	n.stop = sync.OnceFunc(func() {
+		if err := n.Stop(); err != nil {
+			t.Error(err)
+		}
+	})
+	t.Cleanup(func() {
+		if n.stop(); t.Failed() {
+			t.Logf("log of node %d:\n%s", n.NodeID(), n.log)
+		}
+	})
+	return n
+}
+
+func (n *testNode) url() string { return "http://" + n.HTTPAddr().String() }
+
+type response struct {
+	status int
+	header http.Header
+	body   string
+}
+
+// do sends a request such as "GET /topics" with "Name: value" headers. user is a name with the password "secret",
+// NAME:PASSWORD, or empty.
+func (n *testNode) do(user, request, body string, headers ...string) response {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(n.t.Context(), testTimeout)
+	defer cancel()
+	method, path, _ := strings.Cut(request, " ")
+	q, err := http.NewRequestWithContext(ctx, method, n.url()+path, strings.NewReader(body))
+	must(n.t, err)
+	if name, password, ok := strings.Cut(user, ":"); ok {
+		q.SetBasicAuth(name, password)
+	} else if user != "" {
+		q.SetBasicAuth(user, "secret")
+	}
+	for _, h := range headers {
+		name, value, _ := strings.Cut(h, ": ")
+		if q.Header.Set(name, value); name == "Host" {
+			q.Host = value
+		}
+	}
+	r, err := http.DefaultClient.Do(q)
+	must(n.t, err)
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	must(n.t, err)
+	return response{r.StatusCode, r.Header, strings.TrimSpace(string(text))}
+}
+
+// expect fails the test unless the response has the status and contains the text.
+func (r response) expect(t testing.TB, status int, text string) response {
+	t.Helper()
+	if r.status != status || !strings.Contains(r.body, text) {
+		t.Errorf("got %d %s\nwant %d with %s", r.status, r.body, status, text)
+	}
+	return r
+}
+
+// allow adds an ACL, and waits until every node has it.
+func (c *testCluster) allow(acl admin.ACL) {
+	c.t.Helper()
+	must(c.t, c.kafka.Admin().AddACLs(c.t.Context(), acl))
+	c.awaitMetadata()
+}
+
+// awaitMetadata waits until all nodes have applied the metadata changes so far.
+func (c *testCluster) awaitMetadata() {
+	var end model.Offset
+	for _, n := range c.nodes {
+		end = max(end, n.Image().End())
+	}
+	for _, n := range c.nodes {
+		eventually(c.t, "the metadata reaches every node", func() bool { return n.Image().End() >= end })
+	}
+}
+
+func eventually(t testing.TB, what string, done func() bool) {
+	t.Helper()
+	for end := time.Now().Add(testTimeout); !done(); time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("timed out until %s", what)
+		}
+	}
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+type lockedBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
