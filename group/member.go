@@ -189,7 +189,7 @@ func (m *Member) Gone() bool { return m.state == gone }
 
 // Subscribe replaces the subscription.
 func (m *Member) Subscribe(topics []string) {
-	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	topics = append([]string{}, slices.Compact(slices.Sorted(slices.Values(topics)))...) // An empty subscription is not nil.
 	if slices.Equal(topics, m.topics) && m.topics != nil {
 		return
 	}
