@@ -317,7 +317,7 @@ func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.
 	}
 	resp, ok := r.(*wire.MetadataResponse)
 	if !ok {
-		return nil, fmt.Errorf("cluster: metadata answered by %T", r)
+		return nil, fmt.Errorf("cluster: unexpected response to Metadata: %T", r)
 	}
 	if code := wire.ErrorCode(resp.ErrorCode); code != wire.None {
 		return nil, fmt.Errorf("cluster: metadata: %w", code)

@@ -168,7 +168,7 @@ func (o *Options) check() (pattern *regexp.Regexp, err error) {
 	}
 	for _, s := range o.Strategies {
 		if !s.Known() {
-			return nil, fmt.Errorf("consume: there is no strategy %q", string(s))
+			return nil, fmt.Errorf("consume: unknown assignment strategy %q", string(s))
 		}
 	}
 	if slices.Min([]int{o.MaxRecords, o.MinBytes, o.MaxBytes, o.PartitionBytes, o.BufferBytes}) < 0 || o.MaxWait < 0 || o.Refresh < 0 ||

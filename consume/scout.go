@@ -446,7 +446,7 @@ func (c *Consumer) names(ctx context.Context) ([]string, error) {
 	}
 	all, ok := c.cluster.(catalog)
 	if !ok {
-		return nil, errors.New("consume: a Pattern needs a cluster that can name all its topics")
+		return nil, errors.New("consume: a Pattern needs a cluster that can list its topics, such as a cluster.Map")
 	}
 	m, err := all.Metadata(ctx, nil, false)
 	if err != nil {
