@@ -36,9 +36,8 @@ type Map struct {
 		closed     bool
 		clusterID  string // from the first metadata response
 		conns      map[string]Conn
-		answered   string              // address of the broker that answered last
-		former     []string            // addresses of the brokers before a rebootstrap, until metadata arrives
-		srvTargets map[string][]string // the last addresses of each srv: seed
+		answered   string   // address of the broker that answered last
+		former     []string // addresses of the brokers before a rebootstrap, until metadata arrives
 		brokers    map[model.NodeID]Node
 		controller model.NodeID
 		topics     map[string]Topic // at most maxTopics
@@ -50,12 +49,11 @@ type Map struct {
 // maxTopics limits the topic cache, so that listing a million topics does not keep them all in memory.
 const maxTopics = 10_000
 
-// New returns a map that bootstraps from seeds, which are host:port or srv:NAME (see [LookupSRV]). SRV records are
-// looked up whenever no known address responds. dial should return at once and connect on first use.
+// New returns a map that bootstraps from seeds, which are host:port. dial should return at once and connect on
+// first use.
 func New(seeds []string, dial func(address string) Conn) *Map {
 	m := &Map{seeds: seeds, dial: dial}
 	m.mu.conns = make(map[string]Conn)
-	m.mu.srvTargets = make(map[string][]string)
 	m.mu.brokers = make(map[model.NodeID]Node)
 	m.mu.coordinators = make(map[coordinated]model.NodeID)
 	m.mu.topics = make(map[string]Topic)
@@ -110,7 +108,7 @@ func (m *Map) addresses() []string {
 	for _, id := range slices.Sorted(maps.Keys(m.mu.brokers)) {
 		out = append(out, m.mu.brokers[id].Address)
 	}
-	for _, s := range slices.Concat(m.seedAddressesLocked(), m.mu.former) {
+	for _, s := range slices.Concat(m.seeds, m.mu.former) {
 		if !slices.Contains(out, s) {
 			out = append(out, s)
 		}
@@ -135,20 +133,18 @@ const turnPatience = 3 * time.Second
 const lastTurnTimeout = 30 * time.Second
 
 // ask is askEach, followed by a rebootstrap if no broker answered and the known addresses have proved to be wrong.
-func (m *Map) ask(ctx context.Context, req wire.Request, limit time.Duration) (resp wire.Response, err error) {
-	err = m.withSRVFallback(ctx, func() (err error) {
-		resp, err = m.askEach(ctx, req, limit)
-		if errors.Is(err, wire.RebootstrapRequired) && ctx.Err() == nil && m.rebootstrap() {
-			resp, err = m.askEach(ctx, req, limit)
-		}
-		return err
-	})
+func (m *Map) ask(ctx context.Context, req wire.Request, limit time.Duration) (wire.Response, error) {
+	resp, err := m.askEach(ctx, req, limit)
+	if errors.Is(err, wire.RebootstrapRequired) && ctx.Err() == nil && m.rebootstrap() {
+		return m.askEach(ctx, req, limit)
+	}
 	return resp, err
 }
 
 // askEach is Do with a time limit for each broker but the last. With a limit of 0, no broker has one.
 func (m *Map) askEach(ctx context.Context, req wire.Request, limit time.Duration) (wire.Response, error) {
 	err := ErrNoBroker
+	var rejected error // The first failed TLS or SASL handshake.
 	addresses := m.addresses()
 	for i, address := range addresses {
 		b, dead := m.conn(address)
@@ -174,24 +170,36 @@ func (m *Map) askEach(ctx context.Context, req wire.Request, limit time.Duration
 			return resp, nil
 		}
 		err = fmt.Errorf("%w: %w", err, failed)
+		if h := handshakeFailure(nil); rejected == nil && errors.As(failed, &h) && h.HandshakeFailed() {
+			rejected = failed
+		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
+	if rejected != nil {
+		return nil, &rejectedError{rejected, err}
+	}
 	return nil, err
 }
 
+// handshakeFailure is an error of a Conn whose broker was reached, but failed the TLS or SASL handshake.
+type handshakeFailure interface{ HandshakeFailed() bool }
+
+// rejectedError is an ErrNoBroker whose message is that of a failed handshake, which is what the user has to fix.
+type rejectedError struct{ handshake, all error }
+
+func (e *rejectedError) Error() string { return e.handshake.Error() }
+
+func (e *rejectedError) Unwrap() error { return e.all }
+
 // Any returns a known broker, or the first seed.
-func (m *Map) Any(ctx context.Context) (b Broker, err error) {
-	err = m.withSRVFallback(ctx, func() (err error) {
-		addresses := m.addresses()
-		if len(addresses) == 0 {
-			return ErrNoBroker
-		}
-		b, err = m.conn(addresses[0])
-		return err
-	})
-	return b, err
+func (m *Map) Any(context.Context) (Broker, error) {
+	addresses := m.addresses()
+	if len(addresses) == 0 {
+		return nil, ErrNoBroker
+	}
+	return m.conn(addresses[0])
 }
 
 // Controller returns the broker that metadata names as the controller.
@@ -317,7 +325,7 @@ func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.
 	}
 	resp, ok := r.(*wire.MetadataResponse)
 	if !ok {
-		return nil, fmt.Errorf("cluster: unexpected response to Metadata: %T", r)
+		return nil, fmt.Errorf("cluster: metadata answered by %T", r)
 	}
 	if code := wire.ErrorCode(resp.ErrorCode); code != wire.None {
 		return nil, fmt.Errorf("cluster: metadata: %w", code)

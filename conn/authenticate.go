@@ -5,10 +5,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/tlsname"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -25,21 +25,13 @@ func (c *Conn) dial(ctx context.Context) (net.Conn, error) {
 	if err != nil || c.opts.TLS == nil {
 		return nc, err
 	}
-	config := c.opts.TLS
-	if config.ServerName == "" { // Proxies route by the server name (SNI), so it is sent even if it is not verified.
-		host, _, err := net.SplitHostPort(c.address)
-		if err != nil && !config.InsecureSkipVerify {
-			return nil, errors.Join(err, nc.Close())
-		}
-		config = config.Clone()
-		config.ServerName = host
+	host, _, err := net.SplitHostPort(c.address)
+	if err != nil && c.opts.TLS.ServerName == "" && !c.opts.TLS.InsecureSkipVerify {
+		return nil, errors.Join(err, nc.Close())
 	}
-	secure := tls.Client(nc, config)
+	secure := tls.Client(nc, tlsname.ForHost(c.opts.TLS, host)) // Proxies route by the server name (SNI), so it is sent even if it is not verified.
 	if err := secure.HandshakeContext(ctx); err != nil {
-		if errors.Is(err, io.EOF) {
-			err = fmt.Errorf("%w; the broker may not speak it there", err)
-		}
-		return nil, errors.Join(fmt.Errorf("TLS: %w", err), nc.Close())
+		return nil, errors.Join(c.tlsError(err), nc.Close())
 	}
 	return secure, nil
 }
@@ -65,12 +57,16 @@ func (s *session) authenticate(ctx context.Context) error {
 	if err := s.exchange(ctx, hello, 1, agreed); err != nil {
 		return err
 	}
-	if code := wire.ErrorCode(agreed.ErrorCode); code != wire.None {
-		return fmt.Errorf("%w: %w: the broker knows %v, not %s", ErrAuthentication, code, agreed.Mechanisms, m.Name())
+	switch code := wire.ErrorCode(agreed.ErrorCode); {
+	case code == wire.None:
+	case len(agreed.Mechanisms) == 0:
+		return s.authenticationError(fmt.Errorf("the listener does not use SASL: %w", code))
+	default:
+		return s.authenticationError(fmt.Errorf("%w: the broker knows %v, not %s", code, agreed.Mechanisms, m.Name()))
 	}
 	talk, err := m.Begin(ctx)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrAuthentication, err)
+		return s.authenticationError(err)
 	}
 	_, newest, err := s.spoken(wire.SaslAuthenticateKey)
 	if err != nil {
@@ -80,7 +76,7 @@ func (s *session) authenticate(ctx context.Context) error {
 	for began := time.Now(); ; {
 		words, done, err := talk.Next(said)
 		if err != nil {
-			return fmt.Errorf("%w: %w", ErrAuthentication, err)
+			return s.authenticationError(err)
 		}
 		if done && len(words) == 0 { // The broker's last message proved its identity.
 			return nil
@@ -91,7 +87,7 @@ func (s *session) authenticate(ctx context.Context) error {
 			return err
 		}
 		if code := wire.ErrorCode(resp.ErrorCode); code != wire.None {
-			return fmt.Errorf("%w: %w", ErrAuthentication, refusal(code, resp.ErrorMessage))
+			return s.authenticationError(refusal(code, resp.ErrorMessage))
 		}
 		if resp.SessionLifetimeMs > 0 {
 			s.expires = began.Add(time.Duration(resp.SessionLifetimeMs) * time.Millisecond * 9 / 10)
@@ -138,7 +134,7 @@ func (s *session) retire() {
 		case <-s.dead:
 			return
 		case <-late:
-			s.fail(errors.New("the broker did not respond before the SASL session expired"))
+			s.fail(errors.New("the broker did not answer before it asks again who we are"))
 			return
 		}
 	}

@@ -275,6 +275,9 @@ func (c *Conn) make(ctx context.Context, making chan struct{}) (*session, error)
 	}
 	c.mu.Unlock()
 	close(making)
+	if errors.As(err, new(*handshakeError)) { // It names the address already.
+		return nil, withCause(ctx, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("conn: connect %s: %w", c.address, withCause(ctx, err))
 	}
