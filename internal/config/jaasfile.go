@@ -23,6 +23,9 @@ func JAASFilePath(environ []string) string {
 	return path
 }
 
+// SystemProperty returns the value of a -Dname=value option in KAFKA_OPTS, or "".
+func SystemProperty(environ []string, name string) string { return systemProperties(environ)[name] }
+
 // systemProperties returns the -Dname=value options of KAFKA_OPTS. Quotes that a compose file's list syntax left
 // around them are removed.
 func systemProperties(environ []string) map[string]string {

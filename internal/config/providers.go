@@ -26,16 +26,9 @@ type provider func(path, key string) (string, error)
 // resolve replaces placeholders with values from the providers in config.providers. An unresolved placeholder is an
 // error, because it would be used as a literal value.
 func resolve(values map[string]string, environ []string) error {
-	providers := map[string]provider{}
-	for name := range strings.SplitSeq(values[providersKey], ",") {
-		if name = strings.TrimSpace(name); name == "" {
-			continue
-		}
-		p, err := newProvider(values, name, environ)
-		if err != nil {
-			return err
-		}
-		providers[name] = p
+	providers, err := newProviders(values, environ)
+	if err != nil {
+		return err
 	}
 	for _, key := range sortedKeys(values) {
 		if k, ok := LookupBrokerKey(key); !isListenerKey(key) && (!ok || k.Status == Later || k.Status == NotApplicable) {
@@ -51,6 +44,29 @@ func resolve(values map[string]string, environ []string) error {
 		values[key] = value
 	}
 	return nil
+}
+
+// newProviders returns the providers that config.providers names.
+func newProviders(values map[string]string, environ []string) (map[string]provider, error) {
+	providers := map[string]provider{}
+	for name := range strings.SplitSeq(values[providersKey], ",") {
+		if name = strings.TrimSpace(name); name == "" {
+			continue
+		}
+		p, err := newProvider(values, name, environ)
+		if err != nil {
+			return nil, err
+		}
+		providers[name] = p
+	}
+	return providers, nil
+}
+
+// Resolver returns a function that replaces the placeholders in a value of a client's properties, using the config providers
+// that those properties declare. It treats every value as a secret.
+func Resolver(values map[string]string, environ []string) (func(value string) (string, error), error) {
+	providers, err := newProviders(values, environ)
+	return func(value string) (string, error) { return resolveValue(value, providers, true) }, err
 }
 
 // resolveValue replaces the placeholders in one value. A secret may contain something that only looks like one,

@@ -216,9 +216,20 @@ func keyOfPEM(text []byte, password string) (tls.Certificate, error) {
 	case c.PrivateKey == nil:
 		return c, errors.New("it has no private key in PEM")
 	case len(c.Certificate) == 0:
-		return c, errors.New("it has no certificate in PEM")
+		return c, errNoCertificate
 	}
 	return c, nil
+}
+
+var errNoCertificate = errors.New("it has no certificate in PEM")
+
+// ReadPrivateKey reads a private key in PEM, which may be encrypted.
+func ReadPrivateKey(text []byte, password string) (crypto.PrivateKey, error) {
+	c, err := keyOfPEM(text, password)
+	if err != nil && !errors.Is(err, errNoCertificate) {
+		return nil, err
+	}
+	return c.PrivateKey, nil
 }
 
 // trusted reads the trusted certificates. For a private key entry, Java trusts the key's own certificate but not

@@ -3,13 +3,9 @@ package oauth
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
-	"os"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -131,30 +127,10 @@ func (h *Holder) next(ctx context.Context) (*held, error) {
 
 // obtain reads a token from a file or requests one with the client credentials grant (RFC 6749, 4.4).
 func obtain(ctx context.Context, s *config.Grant) (string, error) {
-	if file, ok := fileOf(s.URL); ok {
-		text, err := os.ReadFile(file)
-		return strings.TrimSpace(string(text)), err
-	}
 	form := url.Values{"grant_type": {"client_credentials"}}
 	if s.Scope != "" {
 		form.Set("scope", s.Scope)
 	}
-	q, err := http.NewRequestWithContext(ctx, http.MethodPost, s.URL, strings.NewReader(form.Encode()))
-	if err != nil {
-		return "", err
-	}
-	q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	q.Header.Set("Accept", "application/json")
-	q.SetBasicAuth(s.Client, s.Secret) // Not URL-encoded as the RFC requires, because Kafka's brokers send them unencoded.
-	text, err := ask(q, &s.Trust)
-	if err != nil {
-		return "", err
-	}
-	var answer struct {
-		Token string `json:"access_token"`
-	}
-	if json.Unmarshal(text, &answer) != nil || answer.Token == "" {
-		return "", fmt.Errorf("%s: the answer has no access_token", q.URL.Redacted())
-	}
-	return answer.Token, nil
+	token, _, err := RequestToken(ctx, s, form)
+	return token, err
 }
