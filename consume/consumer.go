@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -25,8 +24,6 @@ type Consumer struct {
 	cluster cluster.Cluster
 	opts    Options
 	pattern *regexp.Regexp
-	// hasSubscription is set, under mu, once the consumer has had topics or a pattern. It is never cleared.
-	hasSubscription atomic.Bool
 
 	turn       chan struct{} // Held by Poll and Close.
 	closing    chan struct{} // Closed by Close, to end a waiting Poll.
@@ -63,12 +60,6 @@ type Consumer struct {
 		wrong           map[string]string  // The error last reported for each unreadable topic.
 		identity        identity           // The last member id and epoch.
 		leaving         bool
-		polling         bool // The application is in Poll.
-
-		topics              []string         // The topics that are subscribed to by name.
-		subscriptionChanged bool             // The background goroutines have yet to apply a change of topics.
-		addedTopics         map[string]int32 // The partition counts of topics when Subscribe added them, or notCounted.
-		missingTopics       map[string]bool  // Subscribed topics that did not exist at the last lookup.
 	}
 }
 
@@ -87,8 +78,6 @@ func New(c cluster.Cluster, o Options) *Consumer {
 	k.mu.partitions = make(map[model.Partition]*partition)
 	k.mu.ids = make(map[model.TopicID]string)
 	k.mu.sources = make(map[cluster.Broker]*source)
-	k.mu.topics, k.mu.addedTopics, k.mu.missingTopics = slices.Clone(o.Topics), map[string]int32{}, map[string]bool{}
-	k.hasSubscription.Store(len(o.Topics) > 0 || o.Pattern != "")
 	return k
 }
 
@@ -96,7 +85,7 @@ func New(c cluster.Cluster, o Options) *Consumer {
 func (c *Consumer) isMember() bool { return c.opts.Group != "" && c.subscribes() }
 
 // subscribes reports whether the partitions come from a subscription rather than from Assign.
-func (c *Consumer) subscribes() bool { return c.hasSubscription.Load() }
+func (c *Consumer) subscribes() bool { return len(c.opts.Topics) > 0 || c.opts.Pattern != "" }
 
 func wake(c chan struct{}) {
 	select {
@@ -152,7 +141,7 @@ func (c *Consumer) begin() error {
 // their fetch response in memory, unless [Options.Reuse] is set.
 //
 // Poll returns at least one record or an error. When ctx ends, the error wraps its cause and any failure that
-// prevented fetching, such as [wire.UnknownTopicOrPartition] for a subscribed topic that does not exist.
+// prevented fetching.
 func (c *Consumer) Poll(ctx context.Context) ([]cluster.Record, error) {
 	return c.poll(ctx, c.opts.MaxRecords, nil)
 }
@@ -226,11 +215,8 @@ func (c *Consumer) ended() bool {
 	return c.mu.closed || !c.mu.started || c.mu.member != nil && c.mu.member.Err() != nil
 }
 
-// Again is the former name of [Consumer.Redeliver].
-func (c *Consumer) Again() { c.Redeliver() }
-
-// Redeliver makes the next Poll return the records of the last one again, for example after an aborted transaction.
-func (c *Consumer) Redeliver() {
+// Again makes the next Poll return the records of the last one again, for example after an aborted transaction.
+func (c *Consumer) Again() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.mu.given {
@@ -395,9 +381,6 @@ func (c *Consumer) whyNothing(cause error) error {
 	if c.mu.member != nil && obstacle == nil {
 		obstacle = c.mu.member.Trouble()
 	}
-	if obstacle == nil {
-		obstacle = c.missingTopicLocked()
-	}
 	if obstacle != nil {
 		return fmt.Errorf("%w: %w", cause, obstacle)
 	}
@@ -435,7 +418,6 @@ func compare(a, b model.Partition) int {
 // add starts consuming a partition.
 func (c *Consumer) add(p *partition) {
 	p.stop = c.endOf(p.Partition)
-	p.unsubscribed = c.isMember() && !c.selectsLocked(p.Topic) // The assignment may predate Unsubscribe.
 	c.mu.partitions[p.Partition], c.mu.order = p, nil
 	wake(c.look)
 }

@@ -6,8 +6,11 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"os"
 	"os/exec"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -36,6 +39,66 @@ func mustRun(t *testing.T, address, line string, want ...string) string {
 		t.Fatalf("%s: %v; want %q in:\n%s", line, err, want, out)
 	}
 	return out
+}
+
+// mustFail fails the test unless the command fails and prints the wanted string.
+func mustFail(t *testing.T, address, line, want string) {
+	t.Helper()
+	if out, err := runAt(t, address, line); err == nil || !strings.Contains(out, want) {
+		t.Errorf("%s: %v; want a failure with %q in:\n%s", line, err, want, out)
+	}
+}
+
+func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
+	t.Parallel()
+	nodes := barnabastest.Cluster(t, 3)
+	at := nodes[0].Address()
+	awaitReplicas := func(pattern string) {
+		t.Helper()
+		for end := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+			if out := mustRun(t, at, "topic describe letters"); regexp.MustCompile(`(?m)^0 +` + pattern).MatchString(out) {
+				return
+			} else if time.Now().After(end) {
+				t.Fatalf("want %q in:\n%s", pattern, out)
+			}
+		}
+	}
+	mustRun(t, at, "topic create letters --partitions 2 --replication-factor 1")
+	produceLines(t, at, "letters", "one\n")
+	mustRun(t, at, "partition move letters -p 0 --to 3,2 --throttle 10MB", "[3 2]")
+	awaitReplicas(`3 +\d+ +\[3 2\]`)
+	mustRun(t, at, "partition move letters -p 0:3,2", "already")
+	mustRun(t, at, "topic set-replication-factor letters -r 3", "[3 2 1]")
+	mustRun(t, at, "topic set-replication-factor letters -r 1 --dry-run", "warning: this lowers the replication factor from 3 to 1")
+	mustRun(t, at, "partition move letters -p 0:1,2,3 -p 1:1,2,3")
+	awaitReplicas(`1 +\d+ +\[1 2 3\]`)
+	mustRun(t, at, "cluster health", "all is well")
+	mustFail(t, at, "partition move letters -p 2 --to 1", "no partition letters-2")
+	mustFail(t, at, "partition move letters -p 0 --to 1,9", "no node 9")
+	mustFail(t, at, "partition move letters -p 0 --to 1,1", "named twice")
+	mustFail(t, at, "topic set-replication-factor letters -r 4", "needs as many nodes")
+	mustFail(t, at, "topic set-replication-factor letters -r 0", "want 1 or more")
+	mustFail(t, at, "topic set-replication-factor missing -r 1", "UNKNOWN_TOPIC_OR_PARTITION")
+
+	stopNode(t, nodes[2], at)
+	mustFail(t, at, "cluster health", "cluster is not healthy")
+	mustFail(t, at, "doctor", "the node at "+nodes[2].Address()+" is down")
+	mustRun(t, at, "topic alter letters --replication-factor 2", "from 3 to 2")
+	awaitReplicas(`1 +\d+ +\[1 2\]`) // The replica outside the ISR was removed.
+	mustFail(t, at, "partition move letters -p 0 --to 1,3", "node 3 cannot take a replica")
+	mustRun(t, at, "consume letters -o :end", "one\n")
+}
+
+// The new controller does not list the fourth node as an observer until that has fetched from it.
+func TestRemoveFormerControllerKeepsQuorumSize(t *testing.T) {
+	t.Parallel()
+	nodes := barnabastest.Cluster(t, 4)
+	at := nodes[1].Address()
+	mustRun(t, at, "cluster status", "controller 1")
+	stopNode(t, nodes[0], at)
+	if out := mustRun(t, at, "cluster remove 1", "node 1 is removed"); strings.Contains(out, "quorum") {
+		t.Errorf("unexpected warning:\n%s", out)
+	}
 }
 
 func TestLoweringRedundancyWarns(t *testing.T) {
@@ -127,7 +190,8 @@ func TestDevClusterIsReadyWithAllVoters(t *testing.T) {
 	var log strings.Builder
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		fmt.Fprintln(&log, lines.Text())
-		if !strings.HasPrefix(lines.Text(), "3 nodes ready") {
+		brokers, ready := strings.CutPrefix(lines.Text(), "  export BARNABAS_BROKERS=")
+		if !ready {
 			continue
 		}
 		req := wire.NewDescribeQuorumRequest()
@@ -139,10 +203,28 @@ func TestDevClusterIsReadyWithAllVoters(t *testing.T) {
 			voters = len(resp.(*wire.DescribeQuorumResponse).Topics[0].Partitions[0].CurrentVoters)
 		}
 		c.Close()
+		checkFailover(t, log.String(), brokers)
 		stop()
 	}
 	if err := cmd.Wait(); err != nil || voters != 3 {
 		t.Errorf("reported ready with %d voters, exit: %v\n%s", voters, err, &log)
+	}
+}
+
+// checkFailover kills the first node of a development cluster, and continues with the addresses that the cluster printed.
+func checkFailover(t *testing.T, log, brokers string) {
+	pid, _ := strconv.Atoi(regexp.MustCompile(`process (\d+)`).FindStringSubmatch(log)[1])
+	node, err := os.FindProcess(pid)
+	if err == nil {
+		err = node.Kill()
+	}
+	if err != nil {
+		t.Error(err)
+	}
+	for _, line := range []string{"cluster status", "topic list", "topic create after --replicas 2", "group list"} {
+		if out, err := runAt(t, brokers, line); err != nil || strings.Contains(out, "start one") {
+			t.Errorf("%s after the first node was killed: %v\n%s", line, err, out)
+		}
 	}
 }
 

@@ -34,7 +34,6 @@ func TestSuggestions(t *testing.T) {
 	f(`unknown command "nonsense" for "barnabas"`, "nonsense")
 	f(`unknown flag: --patitions (did you mean --partitions?)`, "topic", "create", "letters", "--patitions", "3")
 	f(`unknown flag: --broker (did you mean --brokers?)`, "topic", "list", "--broker", "127.0.0.1:1")
-	f(`unknown flag: --bootstrap-server (did you mean --brokers?)`, "topic", "list", "--bootstrap-server", "127.0.0.1:1")
 	f(`unknown flag: --nonsense`, "topic", "list", "--nonsense")
 }
 
@@ -94,6 +93,9 @@ func TestEveryCommandHasValidExamples(t *testing.T) {
 		}
 		if usage := cmd.UsageString(); strings.Contains(usage, "Slice") || strings.Contains(usage, "(default [])") || strings.Contains(usage, "(default )") {
 			t.Errorf("%s shows Go type names or empty defaults:\n%s", cmd.CommandPath(), usage)
+		}
+		if cmd.HasParent() && !cmd.Parent().HasParent() && cmd.GroupID == "" {
+			t.Errorf("%s is in no section of the help", cmd.CommandPath())
 		}
 		if !cmd.Runnable() {
 			t.Errorf("%s accepts unknown subcommands", cmd.CommandPath())

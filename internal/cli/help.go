@@ -36,6 +36,9 @@ var describedItem = regexp.MustCompile(`^( *(-\w, )?--[\w-]+( \S+)?| {0,2}[\w-]+
 // commandEntry matches an entry in a list of subcommands. The longest name is followed by a single space.
 var commandEntry = regexp.MustCompile(`^  [\w-]+ +`)
 
+// commandsTitle matches the heading of a list of subcommands.
+var commandsTitle = regexp.MustCompile(`^\w[\w ]* [Cc]ommands:$`)
+
 const (
 	// minContinuedLine is the minimum length of a help line that continues on the next line.
 	minContinuedLine = 100
@@ -59,7 +62,7 @@ func FoldHelp(text string, width int) string {
 	inList := false
 	for i, line := range lines {
 		word := describedItem.FindString(line)
-		if inList = line == "Available Commands:" || inList && line != ""; inList {
+		if inList = commandsTitle.MatchString(line) || inList && line != ""; inList {
 			word = commandEntry.FindString(line)
 		}
 		switch indent := strings.Repeat(" ", utf8.RuneCountInString(word)); {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -49,7 +50,7 @@ func Run(args []string) int {
 	ctx, stop := signal.NotifyContext(context.Background(), process.StopSignals()...)
 	defer stop()
 	root := NewRoot()
-	root.SetArgs(args)
+	root.SetArgs(actionAsSubcommand(root, args))
 	err := root.ExecuteContext(ctx)
 	switch {
 	case err == nil:
@@ -57,7 +58,7 @@ func Run(args []string) int {
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
 		return exitInterrupted
 	}
-	fmt.Fprintln(os.Stderr, output.Styled(os.Stderr, output.Red, "barnabas:"), output.FormatError(err))
+	fmt.Fprintln(os.Stderr, output.Styled(os.Stderr, output.Red, "barnabas:"), strings.TrimPrefix(output.FormatError(err), "conn: "))
 	connect.PrintAdvice(err)
 	if usage.Is(err) {
 		return ExitUsage
@@ -85,10 +86,33 @@ Exit codes: 0 success; 1 failure (unreachable, rejected, not found); 2 usage err
 	}
 	root.SetFlagErrorFunc(cmdline.FlagError)
 	root.SetVersionTemplate("{{.Version}}\n")
-	root.AddCommand(commands()...)
+	addCommands(root)
 	hideEmptyDefaults(root)
 	fitHelp(root)
 	return root
+}
+
+// addCommands adds the top-level commands, in the sections in which help lists them.
+func addCommands(root *cobra.Command) {
+	section := func(title string, commands ...*cobra.Command) {
+		root.AddGroup(&cobra.Group{ID: title, Title: title + " commands:"})
+		for _, c := range commands {
+			c.GroupID = title
+		}
+		root.AddCommand(commands...)
+	}
+	topic := topiccmd.New()
+	topic.AddCommand(recordcmd.NewProduce(), recordcmd.NewTopicConsume()) // This is where rpk has them.
+	section("Server", servecmd.New(), servecmd.NewDev(), dafkacmd.New())
+	section("Record", recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), shellcmd.New(NewRoot))
+	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta())
+	section("Group and transaction", groupcmd.New(), groupcmd.NewRollback(), groupcmd.NewCoord(), txncmd.New())
+	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), configcmd.New())
+	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
+	section("Diagnostic", topcmd.New(), doctorcmd.New(), logcmd.New(), benchcmd.New())
+	section("Other", newVersionCmd())
+	root.SetHelpCommandGroupID("Other")
+	root.SetCompletionCommandGroupID("Other")
 }
 
 // hideEmptyDefaults keeps "(default [])" out of help, which cobra shows of lists of numbers.
@@ -100,38 +124,5 @@ func hideEmptyDefaults(cmd *cobra.Command) {
 	})
 	for _, c := range cmd.Commands() {
 		hideEmptyDefaults(c)
-	}
-}
-
-// commands returns the top-level commands.
-func commands() []*cobra.Command {
-	return []*cobra.Command{
-		servecmd.New(),
-		topiccmd.New(),
-		partitioncmd.New(),
-		recordcmd.NewProduce(),
-		recordcmd.NewConsume(),
-		recordcmd.NewTail(),
-		shellcmd.New(NewRoot),
-		topcmd.New(),
-		configcmd.New(),
-		groupcmd.New(),
-		txncmd.New(),
-		groupcmd.NewRollback(),
-		topiccmd.NewOffset(),
-		topiccmd.NewMeta(),
-		groupcmd.NewCoord(),
-		configcmd.NewQuota(),
-		securitycmd.NewUser(),
-		securitycmd.NewACL(),
-		clustercmd.New(),
-		chaincmd.New(),
-		nodecmd.New(),
-		servecmd.NewDev(),
-		doctorcmd.New(),
-		logcmd.New(),
-		dafkacmd.New(),
-		benchcmd.New(),
-		newVersionCmd(),
 	}
 }

@@ -117,7 +117,7 @@ func (s *seen) command(name string) {
 	}
 	help := string(out)
 	s.add("command %s", name)
-	if _, below, ok := strings.Cut(help, "Available Commands:\n"); ok {
+	for _, below := range regexp.MustCompile(`(?m)^\w[\w ]* [Cc]ommands:\n`).Split(help, -1)[1:] {
 		below, _, _ = strings.Cut(below, "\n\n")
 		for _, m := range subcommand.FindAllStringSubmatch(below, -1) {
 			if m[1] != "help" && m[1] != "completion" {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -57,16 +58,20 @@ func ReadClusters(file string) (*Clusters, error) {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
 	if err := d.Decode(n); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("%s: %w", file, err)
+		return nil, fmt.Errorf("%s: %s", file, quotedYAML.ReplaceAllString(err.Error(), "(value not shown)"))
 	}
 	for name, l := range n.Clusters {
 		if l == nil {
 			return nil, fmt.Errorf("%s: cluster %s has no brokers", file, name)
 		}
-		l.relativeTo(filepath.Dir(file))
+		l.resolvePaths(func(path string) string { return filepath.Join(filepath.Dir(file), path) })
 	}
 	return n, nil
 }
+
+// quotedYAML matches the parts of a file that the YAML parser quotes in its errors. An unquoted password that starts with
+// * or ! is taken for an alias or a tag.
+var quotedYAML = regexp.MustCompile("`.*`|'.*'|\\B![^!\\s]\\S*")
 
 // Lookup returns a cluster's connection settings. The name "" selects the default cluster, or nil if there is none.
 func (n *Clusters) Lookup(name, file string) (*Settings, error) {

@@ -6,79 +6,293 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"time"
+	"unicode"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
 
-// ReadProperties reads a client properties file of Kafka's tools or kcat.
-func ReadProperties(file string) (*Settings, error) {
+// Properties are client properties under the names of Kafka's Java client, of librdkafka (which kcat uses) or of rpk.
+type Properties struct {
+	values map[string]string
+	dir    string // The directory of the file, or "".
+	// resolve replaces the placeholders of config providers. It is nil for kcat's format, which has none.
+	resolve func(string) (string, error)
+	used    map[string]bool
+	err     error // The first value that could not be resolved.
+}
+
+// ReadProperties reads a properties file of Kafka's tools or a configuration file of kcat. The name "" gives no properties.
+func ReadProperties(file string) (*Properties, error) {
+	if file == "" {
+		return ParseProperties(nil)
+	}
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err
 	}
-	if text, err = bom.Text(text); err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	values, err := config.ParseProperties(text)
+	p, err := ParseProperties(text)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	l, err := fromProperties(values)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
-	}
-	l.relativeTo(filepath.Dir(file))
-	return l, nil
+	p.dir = filepath.Dir(file)
+	return p, nil
 }
 
-// fromProperties extracts the connection settings from client properties. It accepts both Kafka's names and those of
-// librdkafka, which kcat uses, and ignores other properties.
-func fromProperties(values map[string]string) (*Settings, error) {
-	first := func(keys ...string) string {
-		for _, k := range keys {
-			if values[k] != "" {
-				return values[k]
+// ParseProperties parses the content of a file for [ReadProperties].
+func ParseProperties(text []byte) (_ *Properties, err error) {
+	if text, err = bom.Text(text); err != nil {
+		return nil, err
+	}
+	p := &Properties{values: parseKcat(text), used: map[string]bool{}}
+	if p.values != nil {
+		return p, nil
+	}
+	if p.values, err = config.ParseProperties(text); err != nil {
+		return nil, err
+	}
+	for key, value := range p.values {
+		p.values[key] = strings.TrimSpace(value) // Kafka trims every value, even a password.
+	}
+	p.resolve, err = config.Resolver(p.values, os.Environ())
+	return p, err
+}
+
+// The two formats differ in that a backslash is an escape only in Java's. These keys tell which one a file has.
+var (
+	librdkafkaKey = regexp.MustCompile(`^(metadata\.broker\.list|sasl\.(username|password|mechanisms|oauthbearer\.(method|config|client\.(id|secret)))|ssl\.(ca|certificate|key)\.location|enable\.ssl\..*)$`)
+	javaKey       = regexp.MustCompile(`^(sasl\.jaas\.config|ssl\.truststore\..*|config\.providers)$`)
+)
+
+// parseKcat parses key=value lines without escapes. It returns nil unless the keys show that the file is kcat's.
+func parseKcat(text []byte) map[string]string {
+	values, isKcat := map[string]string{}, false
+	for line := range strings.Lines(string(text)) {
+		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+			continue
+		}
+		key, value, ok := strings.Cut(line, "=")
+		if key = strings.TrimSpace(key); !ok || javaKey.MatchString(key) {
+			return nil
+		}
+		values[strings.TrimPrefix(key, "topic.")], isKcat = strings.TrimSpace(value), isKcat || librdkafkaKey.MatchString(key)
+	}
+	if !isKcat {
+		return nil
+	}
+	return values
+}
+
+// Set sets a property, as kcat's and rpk's -X does.
+func (p *Properties) Set(key, value string) {
+	for _, names := range synonyms {
+		if slices.Contains(names, key) {
+			for _, name := range names {
+				delete(p.values, name)
 			}
 		}
-		return ""
 	}
-	l := new(Settings)
-	if brokers := first("bootstrap.servers", "metadata.broker.list"); brokers != "" {
-		l.Brokers = strings.Split(brokers, ",")
+	p.values[key] = value
+}
+
+// IsUsed reports whether [Properties.Settings] has read a property.
+func (p *Properties) IsUsed(key string) bool { return p.used[key] }
+
+// synonyms lists the names of the properties that have several. The code uses the first.
+var synonyms = [][]string{
+	{"bootstrap.servers", "metadata.broker.list", "brokers", "bootstrap.controllers"},
+	{"sasl.mechanism", "sasl.mechanisms"},
+	{"sasl.username", "user"},
+	{"sasl.password", "pass"},
+	{"sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.id"},
+	{"sasl.oauthbearer.client.credentials.client.secret", "sasl.oauthbearer.client.secret"},
+	{"ssl.truststore.location", "ssl.ca.location", "tls.ca"},
+	{"ssl.truststore.certificates", "ssl.ca.pem"},
+	{"ssl.keystore.location", "ssl.certificate.location", "tls.cert"},
+	{"ssl.key.location", "tls.key"},
+	{"ssl.keystore.key", "ssl.key.pem"},
+	{"ssl.keystore.certificate.chain", "ssl.certificate.pem"},
+	{"schema.registry.basic.auth.user.info", "basic.auth.user.info"},
+	{"acks", "request.required.acks"},
+	{"compression.type", "compression.codec"},
+}
+
+// get returns the value of a property under any of its names. Placeholders are resolved only here, so that a
+// property that is not needed cannot fail the command.
+func (p *Properties) get(key string) string {
+	names := []string{key}
+	if i := slices.IndexFunc(synonyms, func(names []string) bool { return names[0] == key }); i >= 0 {
+		names = synonyms[i]
 	}
-	if l.Registry, _, _ = strings.Cut(values["schema.registry.url"], ","); l.Registry != "" {
-		if user, password, ok := strings.Cut(first("schema.registry.basic.auth.user.info", "basic.auth.user.info"), ":"); ok {
-			l.Registry = strings.Replace(l.Registry, "://", "://"+url.UserPassword(user, password).String()+"@", 1)
+	for _, name := range names {
+		value := p.values[name]
+		if p.used[name] = true; value == "" {
+			continue
+		}
+		if p.resolve == nil {
+			return value
+		}
+		resolved, err := p.resolve(value)
+		if err != nil {
+			p.fail(fmt.Errorf("%s: %w", name, err))
+		}
+		if resolved != value { // A mounted secret often ends with a newline.
+			resolved = strings.TrimSpace(resolved)
+		}
+		return resolved
+	}
+	return ""
+}
+
+func (p *Properties) fail(err error) { p.err = cmp.Or(p.err, err) }
+
+func (p *Properties) is(key, value string) bool { return strings.EqualFold(p.get(key), value) }
+
+func (p *Properties) list(key string) []string {
+	items := strings.FieldsFunc(p.get(key), func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+	if len(items) == 0 {
+		return nil
+	}
+	return items
+}
+
+func (p *Properties) seconds(key string, defaultValue int) time.Duration {
+	n, err := strconv.Atoi(cmp.Or(p.get(key), strconv.Itoa(defaultValue)))
+	if err != nil {
+		p.fail(fmt.Errorf("%s: want a number of seconds", key))
+	}
+	return time.Duration(n) * time.Second
+}
+
+// Settings extracts the connection settings, and ignores other properties.
+func (p *Properties) Settings() (*Settings, error) {
+	s := &Settings{
+		ClientID: p.get("client.id"), Group: p.get("group.id"),
+		Acks: p.get("acks"), Compression: p.get("compression.type"), Isolation: strings.ToLower(p.get("isolation.level")),
+	}
+	for _, address := range p.list("bootstrap.servers") {
+		if _, rest, ok := strings.Cut(address, "://"); ok { // Kafka ignores the listener name: security.protocol decides.
+			address = rest
+		}
+		s.Brokers = append(s.Brokers, address)
+	}
+	if s.Registry, _, _ = strings.Cut(p.get("schema.registry.url"), ","); s.Registry != "" {
+		if user, password, ok := strings.Cut(p.get("schema.registry.basic.auth.user.info"), ":"); ok {
+			s.Registry = strings.Replace(s.Registry, "://", "://"+url.UserPassword(user, password).String()+"@", 1)
 		}
 	}
-	protocol := strings.ToUpper(first("security.protocol"))
-	switch protocol {
-	case "", "PLAINTEXT", "SASL_PLAINTEXT":
-	case "SSL", "SASL_SSL":
-		l.TLS = true
-	default:
-		return nil, fmt.Errorf("security.protocol %s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
+	protocol := strings.ToUpper(p.get("security.protocol"))
+	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
+		return nil, cmp.Or(p.err, fmt.Errorf("security.protocol %s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", quoteWord(protocol)))
 	}
-	if strings.HasPrefix(protocol, "SASL") { // Otherwise any SASL properties are unused.
-		l.SASL = cmp.Or(first("sasl.mechanism", "sasl.mechanisms"), "GSSAPI") // Kafka's default, which is rejected explicitly.
-		l.User, l.Password = first("sasl.username"), first("sasl.password")
-		if jaas := values["sasl.jaas.config"]; jaas != "" {
-			options := config.JAASOptions(jaas)
-			l.User, l.Password, l.Delegated = options["username"], options["password"], strings.EqualFold(options["tokenauth"], "true")
+	// rpk has no security.protocol: its properties take effect by being set.
+	rpk := func(keys ...string) bool {
+		return protocol == "" && slices.ContainsFunc(keys, func(key string) bool { return p.values[key] != "" })
+	}
+	if strings.HasSuffix(protocol, "SSL") || p.is("tls.enabled", "true") || rpk("tls.ca", "tls.cert", "tls.insecure_skip_verify") {
+		p.readTLS(s)
+	}
+	if rpk("user") {
+		p.readSASL(s, "SCRAM-SHA-256")
+	} else if strings.HasPrefix(protocol, "SASL") {
+		p.readSASL(s, "GSSAPI") // Kafka's default, which is rejected by name.
+	}
+	s.resolvePaths(p.locate)
+	return s, p.err
+}
+
+// locate finds a relative path in the working directory, as Kafka's tools do, and otherwise beside the file.
+func (p *Properties) locate(path string) string {
+	beside := filepath.Join(p.dir, path)
+	if _, err := os.Stat(path); err != nil {
+		if _, err := os.Stat(beside); err == nil {
+			return beside
 		}
 	}
-	if l.TLS {
-		l.CA, l.Cert, l.Key = first("ssl.truststore.location", "ssl.ca.location"), first("ssl.keystore.location", "ssl.certificate.location"), first("ssl.key.location")
-		l.CAPassword, l.StorePassword, l.KeyPassword = values["ssl.truststore.password"], values["ssl.keystore.password"], values["ssl.key.password"]
-		l.CAText = first("ssl.truststore.certificates", "ssl.ca.pem")
-		l.KeyText = strings.TrimSpace(first("ssl.keystore.key", "ssl.key.pem") + "\n" + first("ssl.keystore.certificate.chain", "ssl.certificate.pem"))
-		if l.Cert != "" && l.Key == "" { // Kafka has both in one file.
-			l.Key = l.Cert
-		}
-		algorithm, named := values["ssl.endpoint.identification.algorithm"]
-		l.AnyHost = named && (algorithm == "" || algorithm == "none")
+	return path
+}
+
+func (p *Properties) readTLS(s *Settings) {
+	s.TLS = true
+	s.CA, s.CAText, s.CAPassword = p.get("ssl.truststore.location"), p.get("ssl.truststore.certificates"), p.get("ssl.truststore.password")
+	if s.CA == "probe" { // librdkafka's word for the system's certificates.
+		s.CA = ""
+	} else if file := config.SystemProperty(os.Environ(), "javax.net.ssl.trustStore"); s.CA+s.CAText == "" && file != "" {
+		s.CA, s.CAPassword = file, config.SystemProperty(os.Environ(), "javax.net.ssl.trustStorePassword")
 	}
-	return l, nil
+	s.Cert, s.Key = p.get("ssl.keystore.location"), p.get("ssl.key.location")
+	s.StorePassword, s.KeyPassword = p.get("ssl.keystore.password"), p.get("ssl.key.password")
+	s.KeyText = strings.TrimSpace(p.get("ssl.keystore.key") + "\n" + p.get("ssl.keystore.certificate.chain"))
+	if s.Key == "" && s.KeyText == "" { // Kafka has both in one file.
+		s.Key = s.Cert
+	}
+	const hostCheck = "ssl.endpoint.identification.algorithm"
+	_, isSet := p.values[hostCheck]
+	s.AnyHost = isSet && (p.is(hostCheck, "") || p.is(hostCheck, "none"))
+	s.Unverified = p.is("enable.ssl.certificate.verification", "false") || p.is("tls.insecure_skip_verify", "true")
+	s.CRL, s.Protocols = p.get("ssl.crl.location"), p.list("ssl.enabled.protocols")
+	if s.Protocols == nil && p.is("ssl.protocol", "TLSv1.2") {
+		s.Protocols = []string{"TLSv1.2"}
+	}
+	if suites := p.list("ssl.cipher.suites"); len(suites) > 0 && strings.HasPrefix(suites[0], "TLS_") { // librdkafka has OpenSSL's syntax.
+		s.CipherSuites = suites
+	}
+}
+
+func (p *Properties) readSASL(s *Settings, defaultMechanism string) {
+	s.SASL = cmp.Or(p.get("sasl.mechanism"), defaultMechanism)
+	if strings.EqualFold(s.SASL, "OAUTHBEARER") {
+		s.OAuth = p.readOAuth()
+	}
+	s.useJAAS(p.get("sasl.jaas.config"))
+	if user := p.get("sasl.username"); user != "" || s.User == "" {
+		s.User, s.Password = user, p.get("sasl.password")
+	}
+}
+
+func (p *Properties) readOAuth() OAuth {
+	get := func(key string) string { return p.get("sasl.oauthbearer." + key) }
+	o := OAuth{
+		Grant: config.Grant{
+			URL: get("token.endpoint.url"), Client: get("client.credentials.client.id"), Secret: get("client.credentials.client.secret"), Scope: get("scope"),
+			Trust: config.TLS{Truststore: p.get("https.ca.location"), Trusted: p.get("https.ca.pem")},
+		},
+		URLEncode: p.is("sasl.oauthbearer.header.urlencode", "true"),
+		JWTBearer: strings.HasSuffix(get("jwt.retriever.class"), ".JwtBearerJwtRetriever") || strings.HasSuffix(get("grant.type"), ":jwt-bearer"),
+		Assertion: Assertion{
+			File: get("assertion.file"), KeyFile: get("assertion.private.key.file"), Passphrase: get("assertion.private.key.passphrase"),
+			TemplateFile: cmp.Or(get("assertion.template.file"), get("assertion.jwt.template.file")),
+			Issuer:       get("assertion.claim.iss"), Subject: get("assertion.claim.sub"), Audience: get("assertion.claim.aud"),
+			Lifetime: p.seconds("sasl.oauthbearer.assertion.claim.exp.seconds", 300), NotBefore: p.seconds("sasl.oauthbearer.assertion.claim.nbf.seconds", 60),
+			IncludeID: p.is("sasl.oauthbearer.assertion.claim.jti.include", "true"),
+		},
+	}
+	for _, pair := range p.list("sasl.oauthbearer.extensions") {
+		key, value, _ := strings.Cut(pair, "=")
+		put(&o.Grant.Extensions, key, value)
+	}
+	if p.is("enable.sasl.oauthbearer.unsecure.jwt", "true") {
+		o.useJAAS(unsecuredOptions(get("config")))
+	}
+	return o
+}
+
+// unsecuredOptions translates librdkafka's sasl.oauthbearer.config to the JAAS options of Kafka's unsecured login.
+func unsecuredOptions(text string) map[string]string {
+	given := config.JAASOptions(text)
+	options := map[string]string{"unsecuredLoginStringClaim_" + cmp.Or(given["principalClaimName"], "sub"): given["principal"]}
+	if given["scope"] != "" {
+		options["unsecuredLoginListClaim_"+cmp.Or(given["scopeClaimName"], "scope")] = "," + given["scope"]
+	}
+	for name, value := range given {
+		if strings.HasPrefix(name, "extension_") {
+			options[name] = value
+		}
+	}
+	return options
 }

@@ -19,7 +19,7 @@ func New() *cobra.Command {
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newClusterStatusCmd(f), newClusterSpreadCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f), newClusterMaintenanceCmd(f), newClusterRebalanceCmd(f), newClusterVotersCmd(f), newClusterRecoverCmd(f),
+	cmd.AddCommand(newClusterStatusCmd(f), newClusterHealthCmd(f), newClusterSpreadCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f), newClusterMaintenanceCmd(f), newClusterRebalanceCmd(f), newClusterVotersCmd(f), newClusterRecoverCmd(f),
 		newClusterSecureCmd(f), newClusterKeyCmd(f))
 	return cmd
 }

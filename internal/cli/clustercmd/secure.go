@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -47,8 +46,8 @@ func secure(cmd *cobra.Command, f *connect.Flags, on bool) error {
 	if on {
 		change, to, text = (*admin.Client).Upgrade, clustertls.RejectPlain, "all nodes now connect with mutual TLS, and reject plaintext from nodes\nnew nodes need the key: barnabas cluster key\n"
 	}
-	err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-		return change(admin.New(m), ctx, map[string]int16{clustertls.Feature: int16(to)})
+	err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+		return change(a, ctx, map[string]int16{clustertls.Feature: int16(to)})
 	})
 	if errors.Is(err, wire.InvalidUpdateVersion) {
 		return errors.New("the controller does not support cluster secure: it runs an older release, or Kafka")

@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -23,8 +24,9 @@ import (
 func newClusterStatusCmd(f *connect.Flags) *cobra.Command {
 	var wait time.Duration
 	cmd := &cobra.Command{
-		Use:   "status",
-		Short: "Show the nodes, the metadata quorum and any problems",
+		Use:     "status",
+		Aliases: []string{"info"},
+		Short:   "Show the nodes, the metadata quorum and any problems",
 		Long: `Show the nodes, the metadata quorum, and offline or under-replicated partitions.
 
 VOTE is "leads" for the active controller, "yes" for the other voters, and "-" for observers. A majority of voters must be up. LAG
@@ -38,16 +40,34 @@ With --wait, the command returns as soon as the cluster is healthy, or fails aft
 rolling restart.`,
 		Example: "  barnabas cluster status\n  barnabas cluster status --wait 2m",
 		Args:    cmdline.Args(cobra.NoArgs),
-		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, f, wait) },
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, f, wait, wait != 0) },
 	}
 	cmdline.DurationVar(cmd.Flags(), &wait, "wait", 0, "how long to wait for the cluster to become healthy")
+	return cmd
+}
+
+func newClusterHealthCmd(f *connect.Flags) *cobra.Command {
+	var wait time.Duration
+	cmd := &cobra.Command{
+		Use:     "health",
+		Short:   "Show the cluster's status, and fail if it has problems",
+		Long:    `Print the same report as "cluster status". Exit code 1 if a node is down, a partition is offline or under-replicated, or a disk needs attention.`,
+		Example: "  barnabas cluster health\n  barnabas cluster health --wait 2m",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return runStatus(cmd, f, wait, true) },
+	}
+	cmdline.DurationVar(cmd.Flags(), &wait, "wait", 0, "how long to wait for the cluster to become healthy")
+	for _, name := range []string{"exit-when-healthy", "e"} { // rpk waits without a limit.
+		cmdline.HiddenSwitch(cmd.Flags(), name, func() { wait = cmp.Or(wait, 365*24*time.Hour) })
+	}
 	return cmd
 }
 
 // pollInterval is the polling interval of --wait.
 const pollInterval = 500 * time.Millisecond
 
-func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration) error {
+// runStatus prints the cluster's health, after waiting for it to be healthy. With mustBeHealthy, problems are an error.
+func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration, mustBeHealthy bool) error {
 	until := time.Now().Add(wait)
 	for {
 		var h *health.Cluster
@@ -61,10 +81,10 @@ func runStatus(cmd *cobra.Command, f *connect.Flags, wait time.Duration) error {
 		case err != nil:
 			return err
 		default:
-			if err := f.Print(cmd.OutOrStdout(), h, func(out io.Writer) error { return printHealth(out, h) }); err != nil || healthy || wait == 0 {
+			if err := f.Print(cmd.OutOrStdout(), h, func(out io.Writer) error { return printHealth(out, h) }); err != nil || healthy || !mustBeHealthy {
 				return err
 			}
-			return fmt.Errorf("cluster is not healthy after %v", wait)
+			return errors.New("cluster is not healthy" + phrase.If(wait != 0, " after "+wait.String()))
 		}
 		select {
 		case <-time.After(pollInterval):

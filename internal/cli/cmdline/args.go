@@ -42,9 +42,6 @@ func flagsLike(cmd *cobra.Command, name string) []string {
 	flags := &cobra.Command{} // Cobra only computes suggestions for commands.
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		word := &cobra.Command{Use: "--" + f.Name, Hidden: f.Hidden, Run: func(*cobra.Command, []string) {}}
-		if f.Name == "brokers" {
-			word.SuggestFor = []string{"--bootstrap-server"} // As Kafka's tools call it.
-		}
 		flags.AddCommand(word)
 	})
 	return commandsLike(flags, "--"+name)

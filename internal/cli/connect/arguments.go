@@ -22,6 +22,7 @@ func (f *Flags) TopicCommand(cmd *cobra.Command, run func(cmd *cobra.Command, to
 	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
 	cmd.ValidArgsFunction = f.CompleteTopics
 	cmd.RunE = func(cmd *cobra.Command, a []string) error { return run(cmd, a[0]) }
+	cmdline.ArgumentFlag(cmd, "topic", "t")
 	return cmd
 }
 
@@ -32,6 +33,7 @@ func (f *Flags) TopicsCommand(cmd *cobra.Command, run func(cmd *cobra.Command, t
 		return f.CompleteTopics(cmd, nil, word)
 	}
 	cmd.RunE = run
+	cmdline.ArgumentFlag(cmd, "topic", "t")
 	return cmd
 }
 
@@ -59,6 +61,7 @@ func (f *Flags) GroupCommand(cmd *cobra.Command, run func(cmd *cobra.Command, gr
 	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
 	cmd.ValidArgsFunction = f.CompleteGroups
 	cmd.RunE = func(cmd *cobra.Command, a []string) error { return run(cmd, a[0]) }
+	cmdline.ArgumentFlag(cmd, "group")
 	return cmd
 }
 

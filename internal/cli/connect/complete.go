@@ -24,24 +24,29 @@ const CompletionTimeout = 2 * time.Second
 func (f *Flags) CompleteFrom(list func(ctx context.Context, a *admin.Client) ([]string, error)) ([]string, cobra.ShellCompDirective) {
 	ctx, cancel := context.WithTimeout(context.Background(), CompletionTimeout)
 	defer cancel()
+	f.quiet = true
 	if f.check() != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
-	f.quiet = true
 	m := f.Open()
 	defer m.Close()
 	w, err := list(ctx, admin.New(m).Once())
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
-	return slices.DeleteFunc(w, isUnprintable), cmdline.NoFiles
+	return printable(w), cmdline.NoFiles
 }
 
-// isUnprintable reports whether a word is unsafe as a completion. Untrusted names may contain newlines and other
-// control characters.
-func isUnprintable(word string) bool {
-	name, _, _ := strings.Cut(word, "\t")
-	return phrase.Printable(name) != name
+// printable drops the completions whose names contain control characters, and escapes them in descriptions. Clients
+// choose those names, and shells write completions to the terminal as they are.
+func printable(completions []string) (safe []string) {
+	for _, c := range completions {
+		name, description, described := strings.Cut(c, "\t")
+		if phrase.Printable(name) == name {
+			safe = append(safe, name+phrase.If(described, "\t"+phrase.Printable(strings.Join(strings.Fields(description), " "))))
+		}
+	}
+	return safe
 }
 
 // CompleteTopics offers the cluster's topics as the first argument.
@@ -72,7 +77,7 @@ func (f *Flags) CompleteGroups(_ *cobra.Command, _ []string, prefix string) ([]s
 	return f.CompleteFrom(func(ctx context.Context, a *admin.Client) (names []string, _ error) {
 		listed, _ := a.Groups(ctx) // The groups of the brokers that respond are better than none.
 		for _, g := range listed {
-			if strings.HasPrefix(g.Group, prefix) {
+			if strings.HasPrefix(g.Group, prefix) && !strings.Contains(g.Group, "\t") { // A tab would start a description.
 				names = append(names, g.Group)
 			}
 		}
@@ -85,5 +90,5 @@ func completeClusters(*cobra.Command, []string, string) ([]string, cobra.ShellCo
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
-	return slices.Sorted(maps.Keys(n.Clusters)), cobra.ShellCompDirectiveNoFileComp
+	return printable(slices.Sorted(maps.Keys(n.Clusters))), cobra.ShellCompDirectiveNoFileComp
 }

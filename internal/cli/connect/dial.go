@@ -2,15 +2,19 @@ package connect
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -23,8 +27,9 @@ type dialer struct {
 	notes     io.Writer
 	mu        struct {
 		sync.Mutex
-		failing  map[string]*time.Timer // since the first attempt, until one succeeds
-		notified map[string]bool
+		connected bool                   // Some address has been reached.
+		failing   map[string]*time.Timer // since the first attempt, until one succeeds
+		notified  map[string]bool
 	}
 }
 
@@ -46,6 +51,7 @@ func (d *dialer) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.mu.connected = true
 	if timer := d.mu.failing[address]; timer != nil { // Another attempt may have succeeded, too.
 		timer.Stop()
 		delete(d.mu.failing, address)
@@ -57,7 +63,8 @@ func (d *dialer) dial(ctx context.Context, address string) (net.Conn, error) {
 func (d *dialer) advise(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mu.notified[address] {
+	// One bootstrap address is enough: the others are there because any node may be down.
+	if d.mu.notified[address] || d.mu.connected && len(d.bootstrap) > 1 && slices.Contains(d.bootstrap, address) {
 		return
 	}
 	d.mu.notified[address] = true
@@ -81,7 +88,31 @@ func PrintAdvice(err error) {
 	if u := new(unreachableError); errors.As(err, &u) {
 		u.advise()
 	}
+	if advice := handshakeAdvice(err); advice != "" {
+		fmt.Fprintln(os.Stderr, "barnabas:", advice)
+	}
 	if errors.Is(err, wire.UnknownTopicOrPartition) {
 		fmt.Fprintln(os.Stderr, `barnabas: there is no such topic: "barnabas topic list" lists the topics`)
 	}
+}
+
+// handshakeAdvice names the flags that fix a failure of TLS or SASL, or returns "".
+func handshakeAdvice(err error) string {
+	switch {
+	case errors.Is(err, wire.SaslAuthenticationFailed):
+		return "check the credentials and the mechanism (--user, --sasl)"
+	case errors.Is(err, wire.UnsupportedSaslMechanism):
+		return "choose one of the broker's mechanisms with --sasl or sasl.mechanism"
+	case errors.Is(err, conn.ErrTLS) && errors.As(err, new(x509.UnknownAuthorityError)):
+		return "name the CA that signed the broker's certificate with --ca or ssl.truststore.location"
+	case errors.Is(err, conn.ErrTLS) && errors.As(err, new(x509.HostnameError)):
+		return "connect with a name that the certificate has, and advertise that name in advertised.listeners"
+	case errors.Is(err, conn.ErrTLS) && strings.Contains(err.Error(), "client certificate"):
+		return "name a certificate that the broker's truststore accepts with --cert and --key, or with ssl.keystore.location"
+	case errors.Is(err, conn.ErrTLS):
+		return ""
+	case errors.Is(err, cluster.ErrNoBroker) && (errors.Is(err, io.EOF) || errors.Is(err, conn.ErrProtocol)):
+		return "the broker closed the connection: check whether its listener requires TLS (--tls) or SASL authentication (--user)"
+	}
+	return ""
 }

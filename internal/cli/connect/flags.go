@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -24,21 +25,29 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/clientconfig"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/lib/buildinfo"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
 // Flags are those of every command that talks to a cluster.
 type Flags struct {
 	Brokers []string
-	Timeout time.Duration
-	JSON    bool
-	quiet   bool // Suppresses notes during shell completion.
+	// BrokersGiven is false if Brokers is only the default address.
+	BrokersGiven bool
+	Timeout      time.Duration
+	JSON         bool
+	quiet        bool // Suppresses notes during shell completion.
 	// cluster and properties name the source of the connection settings, which the other flags extend.
 	cluster, properties string
-	Settings            clientconfig.Settings
-	Conn                conn.Options // Set by check.
-	Registry            string       // The schema registry, or "" if there is none.
-	FlagSet             *pflag.FlagSet
+	overrides           []string // The values of -X.
+	// Settings holds the values of the flags, and Resolved the result of combining them with the files.
+	Settings clientconfig.Settings
+	Resolved *clientconfig.Settings
+	// KeyWithoutCert, if not nil, receives the value of --key when that cannot be a TLS key.
+	KeyWithoutCert func(value string)
+	Conn           conn.Options // Set by check.
+	Registry       string       // The schema registry, or "" if there is none.
+	FlagSet        *pflag.FlagSet
 }
 
 // Add registers the flags for cmd and its subcommands, and validates them before a command runs.
@@ -48,11 +57,12 @@ func (f *Flags) Add(cmd *cobra.Command) {
 		brokers = "127.0.0.1:9092"
 	}
 	flags := cmd.PersistentFlags()
-	flags.StringSliceVarP(&f.Brokers, "brokers", "b", strings.Split(brokers, ","), "bootstrap brokers, host:port or srv:NAME (BARNABAS_BROKERS)")
+	flags.StringSliceVarP(&f.Brokers, "brokers", "b", strings.Split(brokers, ","), "bootstrap brokers, host:port (BARNABAS_BROKERS)")
 	cmdline.DurationVar(flags, &f.Timeout, "timeout", 30*time.Second, "timeout for one request, including retries")
 	flags.BoolVar(&f.JSON, "json", false, "print JSON")
 	flags.StringVar(&f.cluster, "cluster", os.Getenv("BARNABAS_CLUSTER"), "`name` of a cluster in ~/.config/barnabas/config.yaml (BARNABAS_CLUSTER)")
 	flags.StringVar(&f.properties, "command-config", "", "client properties `file`, as used by Kafka's tools and kcat")
+	flags.StringArrayVarP(&f.overrides, "client-property", "X", nil, "a client property, `key=value`, as in kcat and rpk; may be repeated")
 	flags.BoolVar(&f.Settings.TLS, "tls", false, "encrypt connections")
 	flags.StringVar(&f.Settings.CA, "ca", "", "PEM `file` with trusted CA certificates (default: the system's)")
 	flags.StringVar(&f.Settings.Cert, "cert", "", "PEM `file` with the client certificate")
@@ -61,6 +71,14 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	flags.StringVar(&f.Settings.SASL, "sasl", "", "`mechanism`: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER (default SCRAM-SHA-512)")
 	cmdline.CompleteFlag(cmd, "cluster", completeClusters)
 	cmdline.CompleteFlag(cmd, "sasl", cmdline.Words("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"))
+	cmdline.Alias(flags, "brokers", "bootstrap-server", "broker-list", "bootstrap-controller")
+	cmdline.Alias(flags, "command-config", "F", "consumer.config", "producer.config")
+	cmdline.Alias(flags, "client-property", "command-property", "consumer-property", "producer-property")
+	cmdline.Alias(flags, "sasl", "sasl-mechanism")
+	cmdline.Alias(flags, "tls", "tls-enabled")
+	cmdline.Alias(flags, "ca", "tls-truststore")
+	cmdline.Alias(flags, "cert", "tls-cert")
+	cmdline.Alias(flags, "key", "tls-key")
 	f.FlagSet = flags
 	cmd.PersistentPreRunE = func(*cobra.Command, []string) error { return f.check() }
 }
@@ -79,49 +97,80 @@ func (f *Flags) check() error {
 }
 
 // resolveSettings resolves the connection settings. Flags take precedence over files.
-func (f *Flags) resolveSettings() error {
+func (f *Flags) resolveSettings() (err error) {
 	if f.FlagSet == nil { // There are no flags to apply.
 		return nil
 	}
-	brokersGiven := f.FlagSet.Changed("brokers") || os.Getenv("BARNABAS_BROKERS") != ""
-	var found *clientconfig.Settings
-	var err error
-	switch {
-	case f.properties != "" && f.FlagSet.Changed("cluster"):
+	if f.properties != "" && f.FlagSet.Changed("cluster") {
 		return usage.Errorf("--cluster and --command-config exclude each other")
-	case f.properties != "":
-		found, err = clientconfig.ReadProperties(f.properties)
-	case f.cluster != "" || !brokersGiven:
-		file := clientconfig.ClustersFile()
-		var clusters *clientconfig.Clusters
-		if clusters, err = clientconfig.ReadClusters(file); err == nil {
-			found, err = clusters.Lookup(f.cluster, file)
-		}
 	}
+	s, err := f.readProperties()
 	if err != nil {
 		return err
 	}
-	l := f.Settings
-	if found != nil {
-		if l.User != "" && l.User != found.User { // The stored credentials belong to a different user.
-			found.Password, found.Token, found.Delegated = "", "", false
-		}
-		if len(found.Brokers) > 0 && !brokersGiven {
-			f.Brokers = found.Brokers
-		}
-		l = clientconfig.Settings{
-			TLS: l.TLS || found.TLS, CA: cmp.Or(l.CA, found.CA), Cert: cmp.Or(l.Cert, found.Cert), Key: cmp.Or(l.Key, found.Key), AnyHost: found.AnyHost,
-			CAPassword: found.CAPassword, StorePassword: found.StorePassword, KeyPassword: found.KeyPassword, CAText: found.CAText, KeyText: found.KeyText,
-			SASL: cmp.Or(l.SASL, found.SASL), User: cmp.Or(l.User, found.User), Password: found.Password, Token: found.Token, Delegated: found.Delegated,
-			Registry: cmp.Or(l.Registry, found.Registry),
+	brokersGiven := f.FlagSet.Changed("brokers") || os.Getenv("BARNABAS_BROKERS") != ""
+	if f.properties == "" && (f.cluster != "" || !brokersGiven && s.Brokers == nil) {
+		if s, err = f.overNamedCluster(s); err != nil {
+			return err
 		}
 	}
-	f.Conn, f.Registry = conn.Options{}, l.Registry
-	ask := clientconfig.AskPassword
+	if len(s.Brokers) > 0 && !brokersGiven {
+		f.Brokers = s.Brokers
+	}
+	f.BrokersGiven = brokersGiven || len(s.Brokers) > 0
+	if key := f.Settings.Key; f.KeyWithoutCert != nil && key != "" && f.Settings.Cert+s.Cert+s.KeyText == "" {
+		if _, err := os.Stat(key); err != nil { // A file name means that --cert was forgotten.
+			f.KeyWithoutCert(key)
+			f.Settings.Key = ""
+		}
+	}
+	f.Resolved = f.Settings.Over(s)
+	f.Conn, f.Registry = conn.Options{}, f.Resolved.Registry
 	if f.quiet {
-		ask = nil
+		return f.Resolved.Apply(&f.Conn, nil)
 	}
-	return l.Apply(&f.Conn, ask)
+	return f.Resolved.Apply(&f.Conn, clientconfig.AskPassword)
+}
+
+// readProperties returns the settings of --command-config and -X.
+func (f *Flags) readProperties() (*clientconfig.Settings, error) {
+	p, err := clientconfig.ReadProperties(f.properties)
+	if err != nil {
+		return nil, err
+	}
+	var keys []string
+	for _, pair := range f.overrides {
+		key, value, ok := strings.Cut(pair, "=")
+		if !ok {
+			return nil, usage.Errorf("-X: want key=value") // The text may be a password.
+		}
+		p.Set(key, value)
+		keys = append(keys, key)
+	}
+	s, err := p.Settings()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", cmp.Or(f.properties, "-X"), err)
+	}
+	for _, key := range keys {
+		if !p.IsUsed(key) && !f.quiet {
+			fmt.Fprintf(os.Stderr, "note: the client property %s has no effect here\n", phrase.Printable(key))
+		}
+	}
+	return s, nil
+}
+
+// overNamedCluster completes s from the entry in the clusters file that --cluster names, or from the default entry.
+func (f *Flags) overNamedCluster(s *clientconfig.Settings) (*clientconfig.Settings, error) {
+	file := clientconfig.ClustersFile()
+	clusters, err := clientconfig.ReadClusters(file)
+	if err != nil {
+		return nil, err
+	}
+	named, err := clusters.Lookup(f.cluster, file)
+	if err != nil || named == nil {
+		return s, err
+	}
+	return s.Over(named), nil
 }
 
 // brokerAddresses normalizes broker addresses to host:port. A bare host gets Kafka's default port, and the form
@@ -133,14 +182,6 @@ func brokerAddresses(named []string) ([]string, error) {
 		if address == "" {
 			continue
 		}
-		if cluster.IsSRV(address) {
-			targets, err := cluster.LookupSRV(context.Background(), address)
-			if err != nil {
-				return nil, err
-			}
-			out = append(out, targets...)
-			continue
-		}
 		if scheme, rest, ok := strings.Cut(address, "://"); ok && strings.EqualFold(scheme, "PLAINTEXT") {
 			address = rest
 		}
@@ -149,7 +190,10 @@ func brokerAddresses(named []string) ([]string, error) {
 			host, port = strings.TrimSuffix(strings.TrimPrefix(address, "["), "]"), "9092"
 		}
 		n, err := strconv.ParseUint(port, 10, 16)
-		if err != nil || n == 0 || host == "" || strings.ContainsAny(host, "/[] ") || strings.Contains(host, ":") && !isIP(host) {
+		if err != nil || n == 0 || host == "" || strings.ContainsAny(host, "/[] @=") || strings.Contains(host, ":") && !isIP(host) {
+			if strings.ContainsAny(text, "@=") {
+				text = "(not shown, because it may hold a password)"
+			}
 			return nil, usage.Errorf("broker %q: want host:port", text)
 		}
 		out = append(out, net.JoinHostPort(host, port))
@@ -172,7 +216,7 @@ func (f *Flags) Open() *cluster.Map {
 		notes = io.Discard
 	}
 	o := f.Conn
-	o.ClientID, o.SoftwareVersion, o.Dial = "barnabas-cli", buildinfo.SoftwareVersion(), newDialer(f.Brokers, notes).dial
+	o.ClientID, o.SoftwareVersion, o.Dial = cmp.Or(o.ClientID, "barnabas-cli"), buildinfo.SoftwareVersion(), newDialer(f.Brokers, notes).dial
 	return cluster.New(f.Brokers, func(address string) cluster.Conn { return conn.New(address, o) })
 }
 
@@ -195,9 +239,24 @@ func (f *Flags) WithAdmin(ctx context.Context, do func(ctx context.Context, a *a
 	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error { return do(ctx, admin.New(m).Once()) })
 }
 
-// WithRetries is like [Flags.WithAdmin], but the client retries until the request timeout.
+// WithRetries is like [Flags.WithAdmin], but the client retries until the request timeout, unless a broker rejects the
+// TLS or SASL handshake.
 func (f *Flags) WithRetries(ctx context.Context, do func(ctx context.Context, a *admin.Client) error) error {
-	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error { return do(ctx, admin.New(m)) })
+	return f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error {
+		if err := CheckHandshake(ctx, m); err != nil {
+			return err
+		}
+		return do(ctx, admin.New(m))
+	})
+}
+
+// CheckHandshake connects to a broker, and returns an error if that fails because of TLS or SASL settings. Retries would
+// not help then, although a client treats a TLS alert as a network error.
+func CheckHandshake(ctx context.Context, m *cluster.Map) error {
+	if _, err := m.Nodes(ctx); errors.Is(err, conn.ErrTLS) || errors.Is(err, conn.ErrAuthentication) {
+		return err
+	}
+	return nil
 }
 
 // WithSession calls do with an admin client for an operation that may take longer than the request timeout. It fails at

@@ -4,7 +4,6 @@ package doctorcmd
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"unicode/utf8"
 
@@ -35,7 +34,7 @@ reach the disk, whether clients can reach every advertised address, and which po
 The command checks the directories in --data-dir, or else those of the broker if it runs on this machine. It measures disks with
 small writes and up to 64 MiB in an unnamed temporary file. Without a broker it checks only the machine.
 
-Exit code 1 if something must be fixed.`,
+Exit code 1 if something must be fixed, which includes a node that is down outside maintenance mode.`,
 		Example: `  barnabas doctor
   barnabas doctor --data-dir /var/lib/barnabas
   barnabas doctor -b broker.example.com:9092 --json`,
@@ -55,7 +54,7 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	defer m.Close()
 	status := output.StatusLine(cmd.ErrOrStderr())
 	findings := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
-		Brokers: f.Brokers, BrokersGiven: cmd.Flags().Changed("brokers") || os.Getenv("BARNABAS_BROKERS") != "",
+		Brokers: f.Brokers, BrokersGiven: f.BrokersGiven,
 		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status,
 	})
 	status("")

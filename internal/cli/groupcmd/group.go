@@ -32,13 +32,13 @@ func New() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newGroupListCmd(f), newGroupDescribeCmd(f), newGroupMembersCmd(f), newGroupLagCmd(f), newGroupResetCmd(f), newGroupDeleteCmd(f))
+	cmd.AddCommand(newGroupListCmd(f), newGroupDescribeCmd(f), newGroupMembersCmd(f), newGroupLagCmd(f), newGroupResetCmd(f), newGroupSeekCmd(f), newGroupDeleteCmd(f))
 	return cmd
 }
 
 func newGroupListCmd(f *connect.Flags) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List groups", Example: "  barnabas group list --json", Args: cmdline.Args(cobra.NoArgs),
+		Use: "list", Aliases: []string{"ls"}, Short: "List groups", Example: "  barnabas group list --json", Args: cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
 				listed, err := groups.List(ctx, a)

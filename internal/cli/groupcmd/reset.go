@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,6 +25,7 @@ type resetFlags struct {
 	earliest, latest   bool
 	offset, shift      int64
 	time, file         string
+	sourceGroup        string // Its offsets are copied.
 	dryRun, yes        bool
 	offsetSet, shifted bool
 }
@@ -42,7 +45,7 @@ of the partition.`,
   barnabas group reset-offsets payments --from-file offsets.csv    # topic,partition,offset`,
 	}
 	flags := cmd.Flags()
-	flags.StringArrayVar(&f.topics, "topic", nil, "reset only this topic, even if the group has no offsets for it yet; may be repeated")
+	flags.StringArrayVar(&f.topics, "topic", nil, "reset only this topic, or its partitions as in orders:0,1, even if the group has no offsets for it yet; may be repeated")
 	flags.BoolVar(&f.earliest, "to-earliest", false, "reset to the earliest offset")
 	flags.BoolVar(&f.latest, "to-latest", false, "reset to the latest offset")
 	flags.Int64Var(&f.offset, "to-offset", 0, "reset to this offset")
@@ -51,6 +54,15 @@ of the partition.`,
 	flags.StringVar(&f.file, "from-file", "", "read the offsets from a file with lines topic,partition,offset; - is standard input")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	// These are the flags of kafka-consumer-groups.
+	cmdline.HiddenSwitch(flags, "all-topics", func() {}) // That is the default.
+	cmdline.HiddenSwitch(flags, "execute", func() { f.yes = true })
+	cmdline.Hidden(flags, "to-datetime", func(text string) error {
+		if _, err := time.Parse("2006-01-02T15:04:05", text); err == nil {
+			text += "Z" // Kafka assumes UTC, and --to-time the local zone.
+		}
+		return flags.Set("to-time", text)
+	})
 	cmdline.CompleteFlag(cmd, "topic", f.CompleteTopics)
 	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
 		f.offsetSet, f.shifted = cmd.Flags().Changed("to-offset"), cmd.Flags().Changed("shift-by")
@@ -108,10 +120,37 @@ func (f *resetFlags) planner(cmd *cobra.Command, group string) (func(context.Con
 			return groups.PlanResetTo(ctx, a, offsets)
 		}, err
 	}
+	selection, err := parseSelection(f.topics)
+	if err != nil {
+		return nil, err
+	}
+	if f.sourceGroup != "" {
+		return func(ctx context.Context, a *admin.Client) ([]groups.Offset, error) {
+			return groups.PlanCopy(ctx, a, f.sourceGroup, selection)
+		}, nil
+	}
 	target, err := f.target()
 	return func(ctx context.Context, a *admin.Client) ([]groups.Offset, error) {
-		return groups.PlanReset(ctx, a, group, f.topics, target)
+		return groups.PlanReset(ctx, a, group, selection, target)
 	}, err
+}
+
+// parseSelection parses topics of the form NAME or NAME:PARTITION,PARTITION.
+func parseSelection(topics []string) (groups.Selection, error) {
+	selection := groups.Selection{}
+	for _, text := range topics {
+		topic, partitions, _ := strings.Cut(text, ":")
+		indexes := selection[topic]
+		for _, number := range strings.FieldsFunc(partitions, func(r rune) bool { return r == ',' }) {
+			index, err := strconv.ParseUint(number, 10, 31)
+			if err != nil {
+				return nil, usage.Errorf("topic %q: want NAME, or NAME:0,1 for some partitions", text)
+			}
+			indexes = append(indexes, int32(index))
+		}
+		selection[topic] = indexes
+	}
+	return selection, nil
 }
 
 func (f *resetFlags) target() (groups.Target, error) {

@@ -2,6 +2,7 @@ package partitioncmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -39,6 +40,15 @@ With --unclean, elect a leader for each offline partition instead. The command s
 	cmd.Flags().BoolVar(&e.unclean, "unclean", false, "elect leaders for offline partitions, accepting data loss")
 	cmd.Flags().BoolVar(&e.dryRun, "dry-run", false, "show the partitions and their replicas, and elect nothing")
 	cmdline.AddYesFlag(cmd, &e.yes)
+	// These are the flags of kafka-leader-election.
+	cmdline.ArgumentFlag(cmd, "topic", "t")
+	cmdline.HiddenSwitch(cmd.Flags(), "all-topic-partitions", func() {}) // That is the default.
+	cmdline.Hidden(cmd.Flags(), "election-type", func(kind string) error {
+		if e.unclean = strings.EqualFold(kind, "unclean"); !e.unclean && !strings.EqualFold(kind, "preferred") {
+			return errors.New("want preferred or unclean")
+		}
+		return nil
+	})
 	return cmd
 }
 

@@ -13,12 +13,12 @@ func New() *cobra.Command {
 	f := new(connect.Flags)
 	cmd := &cobra.Command{
 		Use:     "partition",
-		Short:   "Elect partition leaders",
+		Short:   "Move partitions and elect their leaders",
 		Example: `  barnabas partition elect letters`,
 		Args:    cmdline.Args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newPartitionElectCmd(f))
+	cmd.AddCommand(newPartitionElectCmd(f), newPartitionMoveCmd(f))
 	return cmd
 }

@@ -9,28 +9,48 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // consumeFlags select the records to read and their output format.
 type consumeFlags struct {
 	connect.Flags
-	fromBeginning bool
-	offset        string
-	from, to      string
-	partitions    []int32
-	number        int
-	follow        bool
-	format        string
-	group         string
-	level         isolation
-	encoding      encoding
-	timeField     timeFieldFilter
+	fromBeginning  bool
+	offset         string
+	from, to       string
+	partitions     []int32
+	number         int
+	follow         bool
+	exitAtEnd      bool
+	endOffset      *model.Offset // Exclusive; nil if there is none.
+	stored         bool          // The start position is the group's.
+	idleTimeout    time.Duration
+	quiet          bool
+	formatter      consoleProperties
+	startByDefault bool // Without a start position, read from the beginning and follow.
+	format         string
+	group          string
+	level          isolation
+	encoding       encoding
+	timeField      timeFieldFilter
 }
 
 // NewConsume returns the consume command.
-func NewConsume() *cobra.Command {
-	f := new(consumeFlags)
+func NewConsume() *cobra.Command { return newConsumeCmd(new(consumeFlags)) }
+
+// NewTopicConsume returns the consume command with the default start position of "rpk topic consume".
+func NewTopicConsume() *cobra.Command {
+	cmd := newConsumeCmd(&consumeFlags{startByDefault: true})
+	cmd.Short = "Print records from topics, by default from the beginning"
+	cmd.Long = "Print records like \"barnabas consume\". Without a start position, this command starts at the beginning and waits for new records, as rpk does."
+	cmd.Example = "  barnabas topic consume letters -o :end"
+	return cmd
+}
+
+func newConsumeCmd(f *consumeFlags) *cobra.Command {
+	f.formatter = newFormatterProperties()
 	cmd := f.TopicsCommand(&cobra.Command{
 		Use:   "consume TOPIC...",
 		Short: "Print records from topics",
@@ -39,6 +59,13 @@ command starts.
 
 With a start position (--from-beginning, --offset, --from-time), the command stops at the current end of the log, unless --follow
 is given. Without one, it prints new records as they arrive, and waits for a topic that does not exist yet. -n stops it earlier.
+
+--offset takes a number, -N for N before the end, start, end, a range such as 10:20 or :end (the end is exclusive), or times such
+as @-1h and @-2h:-1h. kcat's s@TIME and e@TIME work too.
+
+--format takes a Go template, or the fields of kcat and rpk: %t topic, %p partition, %o offset, %k key, %v or %s value, %K and %V
+their sizes, %h headers, %T or %d timestamp in milliseconds, %e leader epoch. {hex} or {base64} after a field encodes it. A format
+that ends with a field and has no newline gets one.
 
 With --group, it joins the consumer group, resumes from the committed offsets, and commits its progress. The start position
 applies only to partitions without a committed offset. It waits while all partitions are assigned to other members.
@@ -60,6 +87,7 @@ JSON values are embedded as JSON.`,
   barnabas consume letters --from-beginning -n 1
   barnabas consume letters 'parcels-*' --format '{{.Topic}} {{.Value}}'
   barnabas consume letters --offset -5 --partition 0
+  barnabas consume letters -p 0 -o 10:20 --format '%o %k %v'
   barnabas consume letters --from-time -1h --to-time 2026-11-21T12:00:00Z
   barnabas consume letters --follow --format '{{.Partition}}:{{.Offset}} {{.Key}} {{.Value}}'
   barnabas consume letters --group readers --from-beginning
@@ -71,13 +99,18 @@ JSON values are embedded as JSON.`,
 	f.add(cmd, 0, "stop after this many records, 0 for no limit")
 	flags := cmd.Flags()
 	flags.BoolVar(&f.fromBeginning, "from-beginning", false, "start with the oldest record")
-	flags.StringVar(&f.offset, "offset", "", "start at this offset; -N for N before the end")
+	flags.FuncP("offset", "o", "start `position` or range: a number, -N for N before the end, start, end, START:END, @TIME", f.setOffset)
+	cmdline.CompleteFlag(cmd, "offset", cmdline.Words("start", "end", ":end"))
+	flags.BoolVarP(&f.exitAtEnd, "exit-at-end", "e", false, "stop at the current end of the log; without a start position, start at the beginning")
+	cmdline.DurationVar(flags, &f.idleTimeout, "idle-timeout", 0, "stop when no record has arrived for this long")
 	flags.StringVar(&f.from, "from-time", "", "start at the first record at or after this time: 2006-01-02T15:04:05Z, Unix seconds or milliseconds, or relative such as -90m or -7d")
 	flags.StringVar(&f.to, "to-time", "", "stop before the first record at or after this time")
 	flags.StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group")
 	cmdline.CompleteFlag(cmd, "group", f.CompleteGroups)
 	flags.BoolVarP(&f.follow, "follow", "f", false, "wait for new records at the end")
 	f.timeField.add(flags)
+	flags.AddFlag(f.FlagSet.Lookup("json"))
+	f.addAliases(flags)
 	return cmd
 }
 
@@ -85,16 +118,23 @@ JSON values are embedded as JSON.`,
 func (f *consumeFlags) add(cmd *cobra.Command, number int, numberHelp string) {
 	f.Flags.Add(cmd)
 	flags := cmd.Flags()
-	flags.Int32SliceVar(&f.partitions, "partition", nil, "read only the partition with this `number`; may be repeated")
+	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "read only the partition with this `number`; may be repeated")
 	flags.IntVarP(&f.number, "number", "n", number, numberHelp)
-	flags.StringVar(&f.format, "format", "", "Go template for one record: .Topic .Partition .Offset .Timestamp .Time .Key .Value .Headers")
+	flags.StringVar(&f.format, "format", "", "layout of one record, such as '%k %v', or a Go template with .Topic .Partition .Offset .Timestamp .Time .Key .Value .Headers")
 	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
 	f.level.add(cmd)
 	f.encoding.add(cmd, "decode values for printing: json, url, msgpack, string, hex, schema (with --registry), or auto to detect each value's encoding", string(autoEncoding))
 	addRegistryFlag(cmd, &f.Flags)
 }
 
-func (f *consumeFlags) run(cmd *cobra.Command, topics []string) error {
+// resolve validates the flags, and derives the start position and whether to follow.
+func (f *consumeFlags) resolve() error {
+	if len(f.formatter.values) > 0 && f.format == "" {
+		f.format = f.formatter.format()
+	}
+	if f.stored && f.group == "" {
+		return usage.Errorf("--offset stored requires --group")
+	}
 	positions := 0
 	for _, set := range []bool{f.fromBeginning, f.offset != "", f.from != ""} {
 		if set {
@@ -104,8 +144,8 @@ func (f *consumeFlags) run(cmd *cobra.Command, topics []string) error {
 	if positions > 1 {
 		return usage.Errorf("--from-beginning, --offset and --from-time exclude each other")
 	}
-	if f.group != "" && (f.to != "" || len(f.partitions) > 0) {
-		return usage.Errorf("--group excludes --to-time and --partition: the group assigns the partitions and tracks the offsets")
+	if f.group != "" && (f.to != "" || f.endOffset != nil || len(f.partitions) > 0) {
+		return usage.Errorf("--group excludes --to-time and --partition, and an end offset: the group assigns the partitions and tracks the offsets")
 	}
 	if err := f.timeField.check(time.Now()); err != nil {
 		return err
@@ -117,12 +157,27 @@ func (f *consumeFlags) run(cmd *cobra.Command, topics []string) error {
 		f.fromBeginning = f.fromBeginning || positions == 0
 		positions++
 	}
-	f.follow = f.follow || positions == 0
+	f.fromBeginning = f.fromBeginning || positions == 0 && (f.exitAtEnd || f.startByDefault)
+	f.follow = (f.follow || positions == 0 || f.startByDefault) && !f.exitAtEnd
+	return nil
+}
+
+func (f *consumeFlags) run(cmd *cobra.Command, args []string) error {
+	topics := f.takeFormatArgument(args)
+	if len(topics) == 0 {
+		return usage.Errorf("missing topic; usage: %s", cmd.UseLine())
+	}
+	if err := f.resolve(); err != nil {
+		return err
+	}
 	d, err := f.openSession(cmd, topics)
 	if err != nil {
 		return err
 	}
 	defer d.close()
+	if group := f.Resolved.Group; group != "" && f.group == "" { // Joining an application's group by accident would move its offsets.
+		d.note("group.id in the client properties is not used: to join that group, add --group %s", phrase.Printable(group))
+	}
 	if f.group != "" {
 		return f.runGroup(d)
 	}
@@ -148,7 +203,7 @@ func (f *consumeFlags) run(cmd *cobra.Command, topics []string) error {
 			return errLimitReached
 		}
 		return nil
-	}, d.out.Flush)
+	}, d.flush)
 	if errors.Is(err, errLimitReached) {
 		err = nil
 	}

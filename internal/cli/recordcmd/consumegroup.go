@@ -66,7 +66,9 @@ func (g *groupMember) read() error {
 				return err
 			}
 		}
-		if g.writeErr = g.out.Flush(); g.writeErr != nil {
+		if g.writeErr = g.flush(); errors.Is(g.writeErr, errLimitReached) {
+			return nil
+		} else if g.writeErr != nil {
 			return g.writeErr
 		}
 		if left > 0 && len(records) == left {

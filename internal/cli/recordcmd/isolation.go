@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 )
@@ -39,11 +38,6 @@ func (l *isolation) Set(s string) error {
 func (l *isolation) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.Var(l, "isolation", "read_committed hides records of aborted and open transactions; read_uncommitted shows all")
-	flags.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		if name == "isolation-level" {
-			name = "isolation"
-		}
-		return pflag.NormalizedName(name)
-	})
+	cmdline.Alias(flags, "isolation", "isolation-level")
 	cmdline.CompleteFlag(cmd, "isolation", cmdline.Words(isolations...))
 }

@@ -24,6 +24,7 @@ type lineField struct {
 // parseLineFormat reads --format.
 func parseLineFormat(s string) (lineFormat, error) {
 	var f lineFormat
+	s = strings.TrimSuffix(strings.TrimSuffix(s, `\n`), "\n") // rpk's formats include the end of the line.
 	text := &f.before
 	for i := 0; i < len(s); {
 		if s[i] != '%' {

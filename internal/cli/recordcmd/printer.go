@@ -36,6 +36,8 @@ func newPrinter(out io.Writer, format string, asJSON bool, valueOf valueReader) 
 			}
 			return enc.Encode(j)
 		}, nil
+	case isPercentFormat(format):
+		return percentPrinter(out, format, valueOf)
 	case format != "":
 		return templatePrinter(out, format, valueOf)
 	}

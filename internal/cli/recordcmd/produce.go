@@ -31,6 +31,8 @@ import (
 
 type produceFlags struct {
 	connect.Flags
+	key         *string // nil for records without a key
+	reader      consoleProperties
 	separator   string
 	format      string
 	tombstone   bool
@@ -62,6 +64,7 @@ Records with a key go to the partition that Kafka's Java client would choose. Re
 then move to another. With --acks all, the default, the producer is idempotent: a request that is retried after a broken
 connection is stored once.`,
 		Example: `  echo "hello, K." | barnabas produce letters
+  echo "where is the castle?" | barnabas produce letters -k Olga -H from=village
   barnabas produce letters --key-separator : <<< 'Olga:where is the castle?'
   barnabas produce letters --format '%k %h %v' <<< 'Olga from=village where is the castle?'
   echo Olga: | barnabas produce letters --key-separator : --tombstone
@@ -70,16 +73,21 @@ connection is stored once.`,
 	}, f.run)
 	f.Add(cmd)
 	flags := cmd.Flags()
-	flags.StringVar(&f.separator, "key-separator", "", "separator between key and value in a line; without it records have no key")
+	flags.FuncP("record-key", "k", "`key` of every record whose line has none; --key means the same unless there is a client certificate", func(key string) error {
+		f.key = &key
+		return nil
+	})
+	flags.StringVarP(&f.separator, "key-separator", "K", "", "separator between key and value in a line; without it records have no key")
 	flags.StringVarP(&f.format, "format", "f", "", "layout of an input line, such as '%k %v %h'")
 	flags.BoolVarP(&f.tombstone, "tombstone", "Z", false, "write null for each empty value")
-	flags.StringArrayVar(&f.headers, "header", nil, "header of every record, key=value; may be repeated")
-	flags.Int32Var(&f.partition, "partition", -1, "write to this partition only")
-	flags.StringVar(&f.compression, "compression", "none", "none, gzip, snappy, lz4 or zstd")
+	flags.StringArrayVarP(&f.headers, "header", "H", nil, "header of every record, key=value or key:value; may be repeated")
+	flags.Int32VarP(&f.partition, "partition", "p", -1, "write to this partition only")
+	flags.StringVarP(&f.compression, "compression", "z", "none", "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&f.acks, "acks", "all", "acknowledgments required for a write: 0, 1 or all")
 	f.encoding.add(cmd, "encode values: msgpack, url or schema (with --registry) from a JSON line, bytes from a hex line; json and string only validate")
 	addRegistryFlag(cmd, &f.Flags)
 	flags.StringVar(&f.file, "file", "", "read this file instead of standard input")
+	f.addAliases(flags)
 	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
 	cmdline.CompleteFlag(cmd, "compression", cmdline.Words("none", "gzip", "snappy", "lz4", "zstd"))
 	cmdline.CompleteFlag(cmd, "acks", cmdline.Words("all\tafter the data is durable", "1\tafter the leader has appended it", "0\twithout a response"))
@@ -110,6 +118,12 @@ func (f *produceFlags) options() (stream.WriterOptions, error) {
 }
 
 func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
+	if err := applyDefaults(cmd.Flags(), map[string]string{"acks": f.Resolved.Acks, "compression": f.Resolved.Compression}); err != nil {
+		return err
+	}
+	if f.reader.is("parse.key") && f.separator == "" {
+		f.separator = f.reader.keySeparator()
+	}
 	o, err := f.options()
 	if err != nil {
 		return err
@@ -166,6 +180,9 @@ func (f *produceFlags) report(cmd *cobra.Command, topic string, w *stream.Writer
 func (f *produceFlags) awaitTopic(ctx context.Context, m *cluster.Map, name string) (cluster.Topic, error) {
 	ctx, cancel := f.WithTimeout(ctx)
 	defer cancel()
+	if err := connect.CheckHandshake(ctx, m); err != nil {
+		return cluster.Topic{}, err
+	}
 	// A broker that auto-creates topics reports an unknown topic once or twice first. One that does not would
 	// report it forever.
 	creation, done := context.WithTimeout(ctx, 5*time.Second)
@@ -211,6 +228,9 @@ func (f *produceFlags) lineParser(encode func(text []byte) ([]byte, error)) (fun
 	}
 	return func(line []byte) (record.Record, error) {
 		r := record.Record{Timestamp: time.Now().UnixMilli(), Headers: headers}
+		if f.key != nil {
+			r.Key = []byte(*f.key)
+		}
 		err := into(line, &r)
 		if f.tombstone && len(r.Value) == 0 {
 			r.Value = nil
@@ -226,6 +246,9 @@ func parseHeaders(words []string) ([]record.Header, error) {
 	var out []record.Header
 	for _, w := range words {
 		key, value, ok := strings.Cut(w, "=")
+		if !ok {
+			key, value, ok = strings.Cut(w, ":") // This is rpk's form.
+		}
 		if !ok {
 			return nil, usage.Errorf("--header %q: want key=value", w)
 		}

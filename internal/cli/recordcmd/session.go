@@ -37,7 +37,26 @@ type session struct {
 	awaited map[string]bool
 	out     *bufio.Writer
 	notes   io.Writer // for messages other than records and errors
-	show    func(cluster.Record) error
+	print   func(cluster.Record) error
+	// lastRecord is when the session last printed a record, or when it started.
+	lastRecord time.Time
+}
+
+// show prints a record.
+func (d *session) show(r cluster.Record) error {
+	d.lastRecord = time.Time{} // The next flush reads the clock, which is cheaper than doing so for each record.
+	return d.print(r)
+}
+
+// flush writes the printed records. It returns errLimitReached if there have been none for the idle timeout.
+func (d *session) flush() error {
+	if d.lastRecord.IsZero() {
+		d.lastRecord = time.Now()
+	}
+	if err := d.out.Flush(); err != nil || d.flags.idleTimeout <= 0 || time.Since(d.lastRecord) < d.flags.idleTimeout {
+		return err
+	}
+	return errLimitReached
 }
 
 // openSession checks the flags and looks up the topics, which may be patterns.
@@ -46,6 +65,12 @@ func (f *consumeFlags) openSession(cmd *cobra.Command, topics []string) (*sessio
 		return nil, usage.Errorf("-n %d: want 0 or more", f.number)
 	}
 	d := &session{flags: f, ctx: cmd.Context(), awaited: map[string]bool{}, out: bufio.NewWriter(cmd.OutOrStdout()), notes: cmd.ErrOrStderr()}
+	if err := applyDefaults(cmd.Flags(), map[string]string{"isolation": f.Resolved.Isolation}); err != nil {
+		return nil, err
+	}
+	if f.quiet {
+		d.notes = io.Discard
+	}
 	valueOf, err := newValueReader(d.ctx, &f.Flags, f.encoding)
 	if err != nil {
 		return nil, err
@@ -53,7 +78,7 @@ func (f *consumeFlags) openSession(cmd *cobra.Command, topics []string) (*sessio
 	if f.encoding == noEncoding && !f.JSON && output.IsTerminal(cmd.OutOrStdout()) {
 		valueOf = decodeBinary(valueOf)
 	}
-	if d.show, err = newPrinter(d.out, f.format, f.JSON, valueOf); err != nil {
+	if d.print, err = newPrinter(d.out, f.format, f.JSON, valueOf); err != nil {
 		return nil, err
 	}
 	if f.timeField.field != "" {
@@ -191,6 +216,8 @@ func (d *session) startsAt(parts []model.Partition, firsts, ends lookup.Offsets,
 	var past []string
 	for _, p := range parts {
 		switch end := ends[p]; {
+		case strings.HasPrefix(d.flags.offset, "+"):
+			starts[p] = min(firsts[p]+offset, end)
 		case fromEnd && d.awaited[p.Topic]:
 			starts[p] = firsts[p]
 		case fromEnd:
@@ -229,7 +256,13 @@ func (d *session) ends() (lookup.Offsets, error) {
 	case f.follow:
 		return nil, nil
 	}
-	return d.offsetsAt(ctx, lookup.Latest)
+	ends, err := d.offsetsAt(ctx, lookup.Latest)
+	if limit := d.flags.endOffset; limit != nil {
+		for p, end := range ends {
+			ends[p] = min(end, *limit)
+		}
+	}
+	return ends, err
 }
 
 func (d *session) offsetsOrEnd(ctx context.Context, timestamp int64) (lookup.Offsets, error) {

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -41,7 +40,8 @@ takes precedence over any allow ACL, and whatever no ACL allows is denied.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newACLAddCmd(f, "allow"), newACLAddCmd(f, "deny"), newACLListCmd(f), newACLRemoveCmd(f), newACLTestCmd(f))
+	cmd.AddCommand(newACLAddCmd(f, "allow"), newACLAddCmd(f, "deny"), newACLListCmd(f), newACLRemoveCmd(f), newACLTestCmd(f),
+		newACLCreateCmd(f), newACLDeleteCmd(f))
 	return cmd
 }
 
@@ -165,7 +165,7 @@ func principalOf(user string) string { return acl.Principal(strings.TrimPrefix(u
 
 // changeACLs creates or deletes ACLs and prints them.
 func changeACLs(cmd *cobra.Command, f *connect.Flags, acls []acl.Binding, change func(*admin.Client, context.Context, ...admin.ACL) error, how string) error {
-	err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error { return change(admin.New(m), ctx, adminACLs(acls)...) })
+	err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return change(a, ctx, adminACLs(acls)...) })
 	if err != nil {
 		return adviseOnMissingAuthorizer(err)
 	}
@@ -273,8 +273,8 @@ func newACLListCmd(f *connect.Flags) *cobra.Command {
 
 // fetchACLs returns the cluster's ACLs.
 func fetchACLs(ctx context.Context, f *connect.Flags) (acls []acl.Binding, err error) {
-	err = f.WithCluster(ctx, func(ctx context.Context, m *cluster.Map) error {
-		acls, err = listACLs(ctx, admin.New(m))
+	err = f.WithRetries(ctx, func(ctx context.Context, a *admin.Client) error {
+		acls, err = listACLs(ctx, a)
 		return err
 	})
 	return acls, err
@@ -364,8 +364,8 @@ func newACLTestCmd(f *connect.Flags) *cobra.Command {
 				return usage.Errorf("want one operation, one name and one address")
 			}
 			var j *acl.Authorizer
-			err = f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-				j, err = brokerAuthorizer(ctx, admin.New(m))
+			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+				j, err = brokerAuthorizer(ctx, a)
 				return err
 			})
 			if err != nil {

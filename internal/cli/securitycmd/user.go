@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/clientconfig"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
@@ -43,19 +42,28 @@ SASL/PLAIN users are defined in the broker configuration.`,
 
 func newUserAddCmd(f *connect.Flags) *cobra.Command {
 	var stdin bool
+	var password string
+	mechanisms := scramMechanisms()
 	cmd := &cobra.Command{
-		Use:   "add NAME",
-		Short: "Create a user, or change a user's password",
+		Use:     "add NAME",
+		Aliases: []string{"create", "update"},
+		Short:   "Create a user, or change a user's password",
 		Example: `  barnabas user add olga
   echo "$PASSWORD" | barnabas user add olga --password-stdin`,
 		Args: cmdline.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			password, err := newPassword(cmd, names[0], stdin)
+			var err error
+			switch given := cmd.Flags().Changed("password"); {
+			case given && (stdin || password == ""):
+				err = usage.Errorf("--password must not be empty, and excludes --password-stdin")
+			case !given:
+				password, err = newPassword(cmd, names[0], stdin)
+			}
 			if err != nil {
 				return err
 			}
-			err = f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-				return setPassword(ctx, admin.New(m), names[0], password)
+			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+				return setPassword(ctx, a, names[0], password, mechanisms)
 			})
 			if err != nil {
 				return err
@@ -67,18 +75,30 @@ func newUserAddCmd(f *connect.Flags) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from the first line of standard input")
+	cmd.Flags().StringVarP(&password, "password", "p", "", "the password; other users of this machine can see it, so prefer --password-stdin")
+	cmdline.Alias(cmd.Flags(), "password", "new-password")
+	cmd.Flags().Func("mechanism", "set the password only for this `mechanism`: SCRAM-SHA-256 or SCRAM-SHA-512 (default both)", func(name string) error {
+		mechanism, ok := map[string]admin.Scram{"SCRAM-SHA-256": admin.ScramSHA256, "SCRAM-SHA-512": admin.ScramSHA512}[strings.ToUpper(name)]
+		if !ok {
+			return errors.New("want SCRAM-SHA-256 or SCRAM-SHA-512")
+		}
+		mechanisms = []admin.Scram{mechanism}
+		return nil
+	})
 	return cmd
 }
 
-// setPassword stores a user's credentials for both SCRAM mechanisms. Kafka accepts one mechanism per request.
-func setPassword(ctx context.Context, a *admin.Client, user, password string) error {
-	for _, mechanism := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} {
+// setPassword stores a user's credentials for the given SCRAM mechanisms. Kafka accepts one mechanism per request.
+func setPassword(ctx context.Context, a *admin.Client, user, password string, mechanisms []admin.Scram) error {
+	for _, mechanism := range mechanisms {
 		if err := a.SetPassword(ctx, user, password, mechanism); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+func scramMechanisms() []admin.Scram { return []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} }
 
 // newPassword asks for a password twice, or reads a line.
 func newPassword(cmd *cobra.Command, user string, stdin bool) (string, error) {
@@ -122,8 +142,8 @@ func newUserListCmd(f *connect.Flags) *cobra.Command {
 				Mechanisms []string `json:"mechanisms"`
 			}
 			var all []user
-			err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-				users, err := admin.New(m).ScramUsers(ctx)
+			err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+				users, err := a.ScramUsers(ctx)
 				for _, name := range slices.Sorted(maps.Keys(users)) {
 					u := user{User: name}
 					for _, how := range users[name] {
@@ -151,13 +171,13 @@ func newUserListCmd(f *connect.Flags) *cobra.Command {
 func newUserRemoveCmd(f *connect.Flags) *cobra.Command {
 	return &cobra.Command{
 		Use:     "remove NAME",
+		Aliases: []string{"delete"},
 		Short:   "Delete a user's SCRAM credentials",
 		Long:    "Delete a user's SCRAM credentials. Existing connections stay open.",
 		Example: `  barnabas user remove olga`,
 		Args:    cmdline.Args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-				a := admin.New(m)
+			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
 				users, err := a.ScramUsers(ctx)
 				if err != nil {
 					return err

@@ -184,7 +184,7 @@ func (u *userEntry) apply(ctx context.Context, a *admin.Client, existing []acl.B
 		err = a.DeleteACLs(ctx, adminACLs(stale)...)
 	}
 	if err == nil && u.password != "" {
-		err = setPassword(ctx, a, u.Name, u.password)
+		err = setPassword(ctx, a, u.Name, u.password, scramMechanisms())
 	}
 	return userChange{User: u.Name, PasswordSet: u.password != "", Added: len(missing), Removed: len(stale)}, err
 }

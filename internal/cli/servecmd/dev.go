@@ -84,20 +84,23 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 	}
 	d := &devCluster{out: cmd.OutOrStdout(), ready: make(chan struct{}, f.nodes), exited: make(chan struct{}, f.nodes)}
 	defer d.stop()
-	address := func(i int) string { return net.JoinHostPort(host, strconv.Itoa(int(port)+i)) }
+	addresses := make([]string, f.nodes)
+	for i := range addresses {
+		addresses[i] = net.JoinHostPort(host, strconv.Itoa(int(port)+i))
+	}
 	for i := range f.nodes {
-		args := []string{"serve", "--data-dir", filepath.Join(f.dataDir, strconv.Itoa(i+1)), "--listen", address(i), "--http", "off"}
+		args := []string{"serve", "--data-dir", filepath.Join(f.dataDir, strconv.Itoa(i+1)), "--listen", addresses[i], "--http", "off"}
 		if i > 0 {
-			args = append(args, "--join", address(0))
+			args = append(args, "--join", addresses[0])
 		}
 		for _, o := range f.options {
 			args = append(args, "-o", o)
 		}
-		if err := d.start(exec.Command(self, args...), fmt.Sprintf("node at %s", address(i))); err != nil {
+		if err := d.start(exec.Command(self, args...), fmt.Sprintf("node at %s", addresses[i])); err != nil {
 			return err
 		}
 	}
-	return d.await(cmd.Context(), f.nodes, address(0))
+	return d.await(cmd.Context(), addresses)
 }
 
 // devCluster holds the processes of a development cluster.
@@ -150,16 +153,19 @@ func (d *devCluster) printf(format string, args ...any) {
 
 // await returns when the user stops the cluster or all nodes have exited. A single exit is expected, because users
 // kill nodes to try failover.
-func (d *devCluster) await(ctx context.Context, nodes int, first string) error {
+func (d *devCluster) await(ctx context.Context, addresses []string) error {
+	nodes := len(addresses)
 	for left, up := nodes, 0; left > 0; {
 		select {
 		case <-d.ready:
 			if up++; up == nodes {
-				d.awaitVoters(ctx, nodes, first)
+				d.awaitVoters(ctx, nodes, addresses[0])
 				if ctx.Err() != nil {
 					return nil
 				}
-				d.printf("%s ready. Try in another terminal:  barnabas cluster status -b %s", phrase.Count(nodes, "node"), first)
+				// All addresses are named, so that the commands keep working after the user kills a node.
+				d.printf("%s ready. Try in another terminal:\n  export BARNABAS_BROKERS=%s\n  %s cluster status",
+					phrase.Count(nodes, "node"), strings.Join(addresses, ","), os.Args[0])
 			}
 		case <-d.exited:
 			left--

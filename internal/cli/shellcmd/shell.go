@@ -187,8 +187,15 @@ func (s *shell) runCommand(ctx context.Context, words []string) error {
 	}
 	args := slices.Clone(words[:len(words)-len(rest)])
 	s.flags.FlagSet.VisitAll(func(f *pflag.Flag) {
-		if f.Changed && cmd.Flag(f.Name) != nil && f.Name != "json" {
-			args = append(args, "--"+f.Name+"="+strings.Trim(f.Value.String(), "[]"))
+		if !f.Changed || f.Hidden || cmd.Flag(f.Name) == nil || f.Name == "json" { // An alias has set its target too.
+			return
+		}
+		values := []string{f.Value.String()}
+		if list, ok := f.Value.(pflag.SliceValue); ok {
+			values = list.GetSlice()
+		}
+		for _, value := range values {
+			args = append(args, "--"+f.Name+"="+value)
 		}
 	})
 	path, err := exec.LookPath(os.Args[0])

@@ -8,20 +8,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
-	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // New returns the top command.
@@ -29,6 +27,7 @@ func New() *cobra.Command {
 	f := new(connect.Flags)
 	var every time.Duration
 	var once bool
+	var sortBy string
 	views := topViews()
 	names := slices.Collect(func(yield func(string) bool) {
 		for _, v := range views {
@@ -42,9 +41,11 @@ func New() *cobra.Command {
 		Short: "Watch topics, groups and nodes",
 		Long: `Watch topics, groups and nodes: current write and read rates, sizes, and lag.
 
-Keys: t, g and n show topics, groups and nodes; s sorts by the next column; r reverses the order; q quits. With --once, or if the
-output is not a terminal, the table is printed once with the rates of one interval. --json also prints once: the time, and the
-rows under the name of the view.`,
+The busiest topics and the groups with the most lag come first. Keys: t, g and n show topics, groups and nodes; s sorts by the next
+column; r reverses the order; the arrow keys, j, k, Page Up, Page Down, Home and End scroll; q quits.
+
+With --once, or if the output is not a terminal, the table is printed once, sorted by name, with the rates of one interval. --json
+also prints once: the time, and the rows under the name of the view.`,
 		Example: `  barnabas top
   barnabas top groups --every 10s
   barnabas top topics --once
@@ -61,7 +62,11 @@ rows under the name of the view.`,
 			if len(a) > 0 {
 				t.view = views[slices.Index(names, a[0])]
 			}
-			if once || f.JSON || !output.IsTerminal(cmd.OutOrStdout()) || !output.IsTerminal(cmd.InOrStdin()) {
+			once = once || f.JSON || !output.IsTerminal(cmd.OutOrStdout()) || !output.IsTerminal(cmd.InOrStdin())
+			if err := t.setSort(sortBy, !once); err != nil {
+				return err
+			}
+			if once {
 				return t.once(cmd.Context(), f, cmd.OutOrStdout())
 			}
 			return t.live(cmd.Context(), cmd.OutOrStdout())
@@ -70,6 +75,7 @@ rows under the name of the view.`,
 	f.Add(cmd)
 	cmd.Flags().DurationVar(&every, "every", 2*time.Second, "refresh interval")
 	cmd.Flags().BoolVar(&once, "once", false, "print the table once")
+	cmd.Flags().StringVar(&sortBy, "sort", "", "`column` to sort by, such as lag or bytes")
 	return cmd
 }
 
@@ -82,6 +88,23 @@ type top struct {
 	now     *sample
 	sort    int // column
 	reverse bool
+	// firstRow is the index of the first visible row, and pageRows the number of rows that fit the screen.
+	firstRow, pageRows int
+}
+
+// setSort selects the sort column by its header or its JSON name. The default depends on whether the table is live.
+func (t *top) setSort(column string, live bool) error {
+	if column == "" {
+		if live {
+			t.sort = t.view.liveSort
+		}
+		return nil
+	}
+	is := func(name string) bool { return strings.EqualFold(name, column) }
+	if t.sort = max(slices.IndexFunc(t.view.header, is), slices.IndexFunc(t.view.fields, is)); t.sort < 0 {
+		return usage.Errorf("--sort %q: want one of %s", column, strings.ToLower(strings.Join(t.view.header, ", ")))
+	}
+	return nil
 }
 
 // sampleResult is the outcome of taking a sample.
@@ -142,13 +165,15 @@ func (t *top) table() (string, error) {
 	return b.String(), err
 }
 
-// compareCells sorts text ascending and numbers descending.
+// compareCells sorts text and node ids ascending, and figures descending.
 func compareCells(a, b any) int {
 	switch x := a.(type) {
 	case string:
 		return strings.Compare(x, b.(string))
 	case nameCell:
 		return strings.Compare(x.String(), b.(nameCell).String())
+	case model.NodeID:
+		return cmp.Compare(x, b.(model.NodeID))
 	case int:
 		return cmp.Compare(b.(int), x)
 	case int64:
@@ -187,115 +212,4 @@ func (t *top) jsonView() map[string]any {
 		rows = append(rows, row)
 	}
 	return map[string]any{"time": t.now.at.UTC().Truncate(time.Millisecond), t.view.name: rows}
-}
-
-// live refreshes the table until the user quits.
-func (t *top) live(ctx context.Context, out io.Writer) error {
-	in := int(os.Stdin.Fd())
-	before, err := term.MakeRaw(in)
-	if err != nil {
-		return err
-	}
-	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // Switch to the alternate screen and hide the cursor.
-	defer func() {
-		fmt.Fprint(out, "\x1b[?25h\x1b[?1049l")
-		_ = term.Restore(in, before) // Nothing can be done about it.
-	}()
-	keys := make(chan byte)
-	go func() { // Runs until exit, because a terminal read cannot be canceled.
-		var b [1]byte
-		for {
-			if _, err := os.Stdin.Read(b[:]); err != nil {
-				b[0] = 'q'
-			}
-			select {
-			case keys <- b[0]:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	samples := make(chan sampleResult, 1)
-	next := time.After(0) // nil while a sample is being taken
-	var sampleErr error
-	for {
-		if err := t.draw(out, sampleErr); err != nil {
-			return err
-		}
-		pressed := keys
-		if t.now == nil && sampleErr == nil { // Ignore keys until something is displayed.
-			pressed = nil
-		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-next:
-			next = nil
-			go func(view *topView) { samples <- takeSample(ctx, t.a, view) }(t.view)
-		case f := <-samples:
-			t.accept(f)
-			sampleErr, next = f.err, time.After(t.every)
-			if f.view != t.view { // The user switched views.
-				next = time.After(0)
-			}
-		case k := <-pressed:
-			const ctrlC = 3
-			if k == 'q' || k == ctrlC {
-				return nil
-			}
-			shown := t.view
-			if t.handleKey(k); t.view != shown {
-				sampleErr = nil
-				if next != nil {
-					next = time.After(0)
-				}
-			}
-		}
-	}
-}
-
-// handleKey handles a key press.
-func (t *top) handleKey(k byte) {
-	switch k {
-	case 's':
-		t.sort = (t.sort + 1) % len(t.view.header)
-	case 'r':
-		t.reverse = !t.reverse
-	}
-	for _, v := range topViews() {
-		if v.key == k && v.name != t.view.name {
-			t.view, t.now, t.before, t.sort, t.reverse = v, nil, nil, 0, false
-		}
-	}
-}
-
-// draw redraws the screen, clipped to its size.
-func (t *top) draw(out io.Writer, sampleErr error) error {
-	width, height, err := term.GetSize(int(os.Stdout.Fd()))
-	if err != nil || width <= 0 || height <= 0 {
-		width, height = 80, 24
-	}
-	text := ""
-	if t.now != nil {
-		if text, err = t.table(); err != nil {
-			return err
-		}
-	}
-	lines := strings.Split(strings.TrimRight(text, "\n"), "\n")
-	last := "t topics  g groups  n nodes  s sort  r reverse  q quit"
-	if sampleErr != nil {
-		last = phrase.Printable(sampleErr.Error())
-	}
-	if rest := len(lines) - (height - 1); rest > 0 {
-		lines = lines[:height-1]
-		last = fmt.Sprintf("%d more  %s", rest, last)
-	}
-	var b strings.Builder
-	b.WriteString("\x1b[H")
-	for _, l := range append(lines, last) {
-		letters := []rune(l)
-		b.WriteString(string(letters[:min(len(letters), width)]) + "\x1b[K\r\n")
-	}
-	_, err = io.WriteString(out, strings.TrimSuffix(b.String(), "\r\n")+"\x1b[J")
-	return err
 }

@@ -32,6 +32,8 @@ type topView struct {
 	name   string
 	key    byte
 	header []string
+	// liveSort is the column that the live table is sorted by at first.
+	liveSort int
 	// fields are the names of the columns in JSON.
 	fields []string
 	// fill fills a sample from the responses that it gets.
@@ -44,18 +46,21 @@ func topViews() []*topView {
 		{
 			"topics", 't',
 			[]string{"TOPIC", "PARTITIONS", "RECORDS/S", "RECORDS", "BYTES", "BEHIND"},
+			2,
 			[]string{"topic", "partitions", "recordsPerSecond", "records", "bytes", "behind"},
 			sampleTopics, topicRows,
 		},
 		{
 			"groups", 'g',
 			[]string{"GROUP", "STATE", "READ/S", "LAG"},
+			3,
 			[]string{"group", "state", "readPerSecond", "lag"},
 			sampleGroups, groupRows,
 		},
 		{
 			"nodes", 'n',
 			[]string{"NODE", "ADDRESS", "RACK", "LEADS", "COPIES", "BYTES", "FREE"},
+			0,
 			[]string{"node", "address", "rack", "leads", "copies", "bytes", "free"},
 			sampleNodes, nodeRows,
 		},
@@ -166,7 +171,7 @@ func nodeRows(now, _ *sample) [][]any {
 			}
 			free += byteCount(max(0, d.Free))
 		}
-		rows = append(rows, []any{int(n.ID), n.Address, nameCell(n.Rack), leads[n.ID], copies[n.ID], used, free})
+		rows = append(rows, []any{n.ID, n.Address, nameCell(n.Rack), leads[n.ID], copies[n.ID], used, free})
 	}
 	return rows
 }

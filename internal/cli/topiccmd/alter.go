@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/configcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/moves"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
@@ -21,10 +22,13 @@ import (
 func newTopicAlterCmd(f *connect.Flags) *cobra.Command {
 	var configs, unset []string
 	var dryRun, yes bool
+	var partitions int32
+	var factor int
 	cmd := f.TopicCommand(&cobra.Command{
-		Use:   "alter NAME",
-		Short: "Change a topic's settings",
-		Long:  "Change a topic's settings atomically: if one is rejected, none is changed. See also 'config set topic', which can edit lists.",
+		Use:     "alter NAME",
+		Aliases: []string{"alter-config"},
+		Short:   "Change a topic's settings, partition count or replication factor",
+		Long:    "Change a topic's settings atomically: if one is rejected, none is changed. See also 'config set topic', which can edit lists.",
 		Example: `  barnabas topic alter letters -c retention.ms=7d -c cleanup.policy=compact
   barnabas topic alter letters --unset retention.ms`,
 	}, func(cmd *cobra.Command, name string) error {
@@ -33,7 +37,15 @@ func newTopicAlterCmd(f *connect.Flags) *cobra.Command {
 		if a.Set, err = cmdline.ParseSettings("--config", configs); err != nil {
 			return err
 		}
-		if a.IsEmpty() {
+		setsPartitions, setsFactor := cmd.Flags().Changed("partitions"), cmd.Flags().Changed("replication-factor")
+		switch {
+		case setsPartitions && setsFactor || (setsPartitions || setsFactor) && !a.IsEmpty():
+			return usage.Errorf("settings, --partitions and --replication-factor cannot change atomically: alter one at a time")
+		case setsPartitions:
+			return addPartitions(cmd, f, name, partitions, dryRun)
+		case setsFactor:
+			return setReplicationFactor(cmd, f, &moves.Flags{DryRun: dryRun, Yes: yes}, []string{name}, factor)
+		case a.IsEmpty():
 			return usage.Errorf("nothing to alter: want -c key=value or --unset key")
 		}
 		return configcmd.Alter(cmd, f, dynconfig.Resource{Kind: dynconfig.Topic, Name: name}, a, yes)
@@ -41,6 +53,10 @@ func newTopicAlterCmd(f *connect.Flags) *cobra.Command {
 	cmd.Flags().StringArrayVarP(&configs, "config", "c", nil, "topic setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
 	cmd.Flags().StringArrayVar(&unset, "unset", nil, "`key` of a setting to reset to its default; may be repeated")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check only")
+	cmd.Flags().Int32VarP(&partitions, "partitions", "p", 0, "new total number of partitions, as in add-partitions")
+	cmd.Flags().IntVarP(&factor, "replication-factor", "r", 0, "new replication factor, as in set-replication-factor")
+	cmdline.Alias(cmd.Flags(), "config", "set", "s")
+	cmdline.Alias(cmd.Flags(), "unset", "delete", "d", "delete-config")
 	cmdline.AddYesFlag(cmd, &yes)
 	cmdline.CompleteFlag(cmd, "config", cmdline.CompleteTopicConfig)
 	cmdline.CompleteFlag(cmd, "unset", func(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {

@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
@@ -38,7 +39,7 @@ func New() *cobra.Command {
 	}
 	f.Add(cmd)
 	cmd.AddCommand(newTopicCreateCmd(f), newTopicListCmd(f), newTopicDescribeCmd(f), newTopicAlterCmd(f),
-		newTopicAddPartitionsCmd(f), newTopicTrimCmd(f), newTopicDeleteCmd(f))
+		newTopicAddPartitionsCmd(f), newTopicSetReplicationFactorCmd(f), newTopicTrimCmd(f), newTopicDeleteCmd(f))
 	return cmd
 }
 
@@ -55,6 +56,8 @@ func newTopicListCmd(f *connect.Flags) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&internal, "internal", false, "include internal topics")
+	cmdline.Alias(cmd.Flags(), "internal", "i")
+	cmdline.HiddenSwitch(cmd.Flags(), "exclude-internal", func() { internal = false })
 	return cmd
 }
 
@@ -193,7 +196,7 @@ func (d *topicDescription) print(out io.Writer) error {
 	slices.Sort(keys)
 	for _, k := range keys {
 		if k != dafkaProducersKey { // It is shown with the partitions.
-			fmt.Fprintf(out, "config %s=%s\n", k, d.Configs[k])
+			fmt.Fprintf(out, "config %s=%s\n", k, phrase.Printable(d.Configs[k]))
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(d.RetentionPercents)) {

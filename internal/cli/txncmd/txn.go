@@ -13,7 +13,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
@@ -55,8 +54,8 @@ func newTxnListCmd(f *connect.Flags) *cobra.Command {
 		Example: `  barnabas txn list --state Ongoing --longer-than 1m`,
 		Args:    cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-				found, err := admin.New(m).FindTransactions(ctx, admin.TransactionFilter{States: states, OpenFor: longer})
+			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+				found, err := a.FindTransactions(ctx, admin.TransactionFilter{States: states, OpenFor: longer})
 				unknown := slices.DeleteFunc(slices.Clone(states), func(s string) bool { return !errors.Is(err, admin.UnknownState(s)) })
 				if len(unknown) > 0 {
 					return usage.Errorf("no such state: %q", unknown)
@@ -99,11 +98,11 @@ func newTxnDescribeCmd(f *connect.Flags) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe TRANSACTIONAL-ID", Short: "Show a transaction and its partitions", Example: "  barnabas txn describe payments-1",
 		Args: cmdline.Args(cobra.ExactArgs(1)),
-		RunE: func(cmd *cobra.Command, a []string) error {
-			return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-				t, err := admin.New(m).Transaction(ctx, a[0])
+		RunE: func(cmd *cobra.Command, ids []string) error {
+			return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+				t, err := a.Transaction(ctx, ids[0])
 				if err != nil {
-					return adminerr.Wrap("transactional id "+a[0], err)
+					return adminerr.Wrap("transactional id "+ids[0], err)
 				}
 				v := viewOfTxn(t)
 				return f.Print(cmd.OutOrStdout(), v, v.show)
@@ -156,8 +155,8 @@ consumers indefinitely. Abort them with txn abort.`,
 	}
 	cmdline.DurationVar(cmd.Flags(), &longer, "longer-than", 15*time.Minute, "minimum idle time of a transaction; the default is that of transaction.max.timeout.ms")
 	return f.TopicCommand(cmd, func(cmd *cobra.Command, topic string) error {
-		return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-			t, err := m.Topic(ctx, topic)
+		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			t, err := a.Cluster().Topic(ctx, topic)
 			if err != nil {
 				return err
 			}
@@ -165,7 +164,7 @@ consumers indefinitely. Abort them with txn abort.`,
 			for _, i := range lookup.Indexes(t) {
 				parts = append(parts, model.Partition{Topic: topic, Index: i})
 			}
-			found, err := admin.New(m).Hanging(ctx, longer, parts...)
+			found, err := a.Hanging(ctx, longer, parts...)
 			if err != nil {
 				return adminerr.Cause(err)
 			}
@@ -206,11 +205,11 @@ producer is still writing breaks its atomicity.`,
 		}
 		p := model.Partition{Topic: topic, Index: partition}
 		var producer admin.ActiveProducer
-		err := f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-			if _, err := m.Leader(ctx, topic, partition); err != nil {
+		err := f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			if _, err := a.Cluster().Leader(ctx, topic, partition); err != nil {
 				return err
 			}
-			found, err := admin.New(m).Producers(ctx, p)
+			found, err := a.Producers(ctx, p)
 			if err != nil {
 				return adminerr.Cause(err)
 			}
@@ -228,8 +227,8 @@ producer is still writing breaks its atomicity.`,
 		if err := cmdline.ConfirmDestructive(cmd, yes, effect); err != nil {
 			return err
 		}
-		return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
-			return adminerr.Cause(admin.New(m).AbortHanging(ctx, p, producer))
+		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
+			return adminerr.Cause(a.AbortHanging(ctx, p, producer))
 		})
 	})
 }

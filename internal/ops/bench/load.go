@@ -16,6 +16,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/tlsname"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/record"
@@ -213,9 +214,8 @@ type rawConn struct {
 func (s *connectionShare) dial(ctx context.Context) (*rawConn, error) {
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", s.address)
 	if err == nil && s.tls != nil {
-		o := s.tls.Clone()
-		o.ServerName, _, _ = net.SplitHostPort(s.address)
-		c = tls.Client(c, o)
+		host, _, _ := net.SplitHostPort(s.address)
+		c = tls.Client(c, tlsname.ForHost(s.tls, host))
 	}
 	return &rawConn{Conn: c}, err
 }

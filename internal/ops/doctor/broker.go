@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
@@ -38,6 +39,9 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 	})
 	brokers := strings.Join(d.Brokers, ", ")
 	switch {
+	case errors.Is(err, conn.ErrTLS) || errors.Is(err, conn.ErrAuthentication):
+		d.change(check, "check the TLS and SASL settings of this command", "%v", err)
+		return nil
 	case err != nil && !d.BrokersGiven:
 		d.ok(check, "none at %s: checking only the machine", brokers)
 		return nil
@@ -46,6 +50,7 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 		return nil
 	}
 	d.ok(check, "%s: cluster %s, %s", brokers, status.Cluster, phrase.Count(len(status.Nodes), "node"))
+	d.checkCluster(ctx, a)
 	var seen []*brokerNode
 	for _, n := range status.Nodes {
 		x := &brokerNode{Node: *n, cluster: status.Cluster}
@@ -53,6 +58,37 @@ func (d *doctor) checkBroker(ctx context.Context, a *admin.Client) []*brokerNode
 		seen = append(seen, x)
 	}
 	return seen
+}
+
+// checkCluster looks for what the live brokers' own status does not show: nodes that are down, and a missing controller.
+func (d *doctor) checkCluster(ctx context.Context, a *admin.Client) {
+	var h *health.Cluster
+	err := d.withTimeout(ctx, func(ctx context.Context) (err error) {
+		h, err = health.Examine(ctx, a.Cluster(), time.Now())
+		return err
+	})
+	if err != nil {
+		d.note("cluster", "run doctor as a user who may describe the cluster", "cannot tell whether nodes are down: %v", err)
+		return
+	}
+	d.checkHealth(h)
+}
+
+func (d *doctor) checkHealth(h *health.Cluster) {
+	if h.Controller == model.NoNode {
+		d.change("cluster", "start the voters that are down: docs/operating/recovery.md", "there is no active controller")
+	}
+	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
+		switch check := fmt.Sprintf("node %d", n.ID); {
+		case n.Fenced && n.Maintenance != nil:
+			d.note(check, "start it before its maintenance ends", "down for maintenance until %s", n.Maintenance.Format(time.RFC3339))
+		case n.Fenced:
+			d.change(check, fmt.Sprintf("start it, or remove it for good: barnabas cluster remove %d", n.ID), "the node at %s is down", n.Address)
+		}
+	}
+	if h.Leaderless > 0 {
+		d.change("cluster", "start the nodes that have their replicas", "%s without a leader", phrase.Count(h.Leaderless, "partition"))
+	}
 }
 
 // withTimeout bounds one request by --timeout, capped at ten seconds, because a longer wait is a finding in itself.

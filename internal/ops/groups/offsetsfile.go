@@ -16,9 +16,13 @@ import (
 func separator(text *bufio.Reader) rune {
 	begin, _ := text.Peek(text.Size()) // A shorter input is fine.
 	for line := range bytes.Lines(begin) {
-		if i := bytes.IndexAny(line, ",;\t"); i >= 0 && line[0] != '#' { // No topic's name has any of these.
+		if line[0] == '#' || len(bytes.TrimSpace(line)) == 0 {
+			continue
+		}
+		if i := bytes.IndexAny(line, ",;\t"); i >= 0 { // No topic name has any of these.
 			return rune(line[i])
 		}
+		return ' ' // This is rpk's format.
 	}
 	return ','
 }

@@ -49,10 +49,14 @@ func ToTime(unixMillis int64) Target {
 	}}
 }
 
-// PlanReset computes a group's new offsets for the given topics, or for all topics that it has offsets for. They are
+// Selection maps topics to some of their partitions, or to nil for all. An empty selection means the partitions that the
+// group has offsets for.
+type Selection map[string][]int32
+
+// PlanReset computes a group's new offsets for the selected partitions. They are
 // clamped to each partition's range. It changes nothing: pass the result to [Commit].
-func PlanReset(ctx context.Context, a *admin.Client, group string, topics []string, target Target) ([]Offset, error) {
-	offsets, err := currentOffsets(ctx, a, group, topics)
+func PlanReset(ctx context.Context, a *admin.Client, group string, selection Selection, target Target) ([]Offset, error) {
+	offsets, err := currentOffsets(ctx, a, group, selection)
 	if err != nil {
 		return nil, err
 	}
@@ -80,10 +84,22 @@ func PlanResetTo(ctx context.Context, a *admin.Client, offsets []Offset) ([]Offs
 	return offsets, ShiftBy(0).apply(ctx, a, offsets)
 }
 
-// currentOffsets returns the committed offsets, with -1 for partitions of the given topics that have none.
-func currentOffsets(ctx context.Context, a *admin.Client, group string, topics []string) ([]Offset, error) {
+// PlanCopy is like [PlanReset], but takes the new offsets from another group.
+func PlanCopy(ctx context.Context, a *admin.Client, source string, selection Selection) ([]Offset, error) {
+	offsets, err := currentOffsets(ctx, a, source, selection)
+	if err != nil {
+		return nil, err
+	}
+	if offsets = slices.DeleteFunc(offsets, func(o Offset) bool { return o.Offset < 0 }); len(offsets) == 0 {
+		return nil, fmt.Errorf("group %s has no offsets to copy", source)
+	}
+	return offsets, ShiftBy(0).apply(ctx, a, offsets)
+}
+
+// currentOffsets returns the committed offsets, with -1 for selected partitions that have none.
+func currentOffsets(ctx context.Context, a *admin.Client, group string, selection Selection) ([]Offset, error) {
 	committed, err := Offsets(ctx, a, group)
-	if err != nil || len(topics) == 0 {
+	if err != nil || len(selection) == 0 {
 		return committed, err
 	}
 	known := map[model.Partition]Offset{}
@@ -91,13 +107,18 @@ func currentOffsets(ctx context.Context, a *admin.Client, group string, topics [
 		known[o.partition()] = o
 	}
 	var offsets []Offset
+	topics := slices.Sorted(maps.Keys(selection))
 	lookup.Prefetch(ctx, a, topics)
 	for _, topic := range topics {
 		t, err := a.Cluster().Topic(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
-		for _, p := range lookup.Partitions(topic, lookup.Indexes(t)) {
+		indexes, err := lookup.SelectPartitions(t, selection[topic])
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range lookup.Partitions(topic, indexes) {
 			o, ok := known[p]
 			if !ok {
 				o = Offset{Topic: topic, Partition: p.Index, Offset: -1}

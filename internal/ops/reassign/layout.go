@@ -39,11 +39,12 @@ type Layout struct {
 	// leader maps each partition to its leader, or to model.NoNode. A leaderless partition cannot be reassigned
 	// because there is no source to replicate from.
 	leader map[model.Partition]model.NodeID
+	inSync map[model.Partition][]model.NodeID
 }
 
 // ReadLayout fetches everything that a reassignment plan needs.
 func ReadLayout(ctx context.Context, a *admin.Client) (_ *Layout, err error) {
-	l := &Layout{fenced: map[model.NodeID]bool{}, leader: map[model.Partition]model.NodeID{}}
+	l := &Layout{fenced: map[model.NodeID]bool{}, leader: map[model.Partition]model.NodeID{}, inSync: map[model.Partition][]model.NodeID{}}
 	// List reassignments first, so that one that completes in between is not missed.
 	if l.Moving, err = a.Reassignments(ctx); err != nil {
 		return nil, adminerr.Cause(err)
@@ -67,7 +68,7 @@ func ReadLayout(ctx context.Context, a *admin.Client) (_ *Layout, err error) {
 	for _, t := range meta.Topics {
 		for _, p := range t.Partitions {
 			id := model.Partition{Topic: t.Name, Index: p.Index}
-			l.leader[id] = p.Leader
+			l.leader[id], l.inSync[id] = p.Leader, p.InSync
 			remaining := slices.DeleteFunc(p.Replicas, func(n model.NodeID) bool { return slices.Contains(l.Moving[id].Removing, n) })
 			l.Partitions = append(l.Partitions, balance.Partition{Partition: id, Replicas: remaining, Bytes: sizes[id]})
 		}

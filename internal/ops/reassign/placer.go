@@ -62,3 +62,19 @@ func (p *placer) extend(replicas []model.NodeID, factor int) []model.NodeID {
 	}
 	return replicas
 }
+
+// shrink removes nodes until the replication factor is reached. It keeps the leader, and removes replicas outside the ISR
+// first, then those in the racks with the most replicas, then those on the nodes with the most replicas.
+func (p *placer) shrink(replicas, inSync []model.NodeID, leader model.NodeID, factor int) []model.NodeID {
+	replicas = slices.Clone(replicas)
+	for len(replicas) > factor {
+		candidates := slices.DeleteFunc(slices.Clone(replicas), func(n model.NodeID) bool { return slices.Contains(inSync, n) })
+		if len(candidates) == 0 {
+			candidates = slices.DeleteFunc(slices.Clone(replicas), func(n model.NodeID) bool { return n == leader })
+		}
+		removed := slices.MaxFunc(candidates, p.byCrowding(replicas))
+		p.replicas[removed]--
+		replicas = slices.DeleteFunc(replicas, func(n model.NodeID) bool { return n == removed })
+	}
+	return replicas
+}

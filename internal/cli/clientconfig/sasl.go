@@ -1,0 +1,105 @@
+package clientconfig
+
+import (
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"golang.org/x/term"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/sasl"
+)
+
+// ErrNoPassword is returned when a required password is missing.
+var ErrNoPassword = errors.New("no password: set BARNABAS_PASSWORD, or add it to the clusters file")
+
+const wantMechanism = "want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
+
+func (s *Settings) mechanism(prompt func(user string) (string, error)) (sasl.Mechanism, error) {
+	name := strings.ToUpper(s.SASL)
+	if name == "" && s.Token != "" {
+		name = "OAUTHBEARER"
+	}
+	switch name { // Check before prompting.
+	case "OAUTHBEARER":
+		return s.oauthMechanism()
+	case "", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":
+	case "GSSAPI":
+		return nil, usage.Errorf("Kerberos (GSSAPI, Kafka's default) is not supported yet: %s", wantMechanism)
+	default:
+		return nil, usage.Errorf("SASL mechanism %s: %s", quoteWord(s.SASL), wantMechanism)
+	}
+	if s.User == "" {
+		if err := s.useJAASFile(); err != nil {
+			return nil, err
+		}
+	}
+	if s.User == "" {
+		return nil, usage.Errorf("SASL needs a user: set --user, sasl.jaas.config or sasl.username, or name a JAAS file with a KafkaClient section in KAFKA_OPTS")
+	}
+	password, err := s.password(prompt)
+	switch {
+	case err != nil:
+		return nil, err
+	case name == "PLAIN":
+		return sasl.Plain(s.User, password), nil
+	case !s.Delegated && name == "SCRAM-SHA-256":
+		return sasl.ScramSHA256(s.User, password), nil
+	case !s.Delegated:
+		return sasl.ScramSHA512(s.User, password), nil
+	}
+	secret, err := base64.StdEncoding.DecodeString(password)
+	if err != nil {
+		return nil, errors.New("tokenauth: the password of a delegation token is its HMAC in base64, as kafka-delegation-tokens shows it")
+	}
+	if name == "SCRAM-SHA-256" {
+		return sasl.TokenSHA256(s.User, secret), nil
+	}
+	return sasl.TokenSHA512(s.User, secret), nil
+}
+
+func (s *Settings) password(prompt func(user string) (string, error)) (string, error) {
+	if password := cmp.Or(s.Password, os.Getenv("BARNABAS_PASSWORD")); password != "" {
+		return password, nil
+	}
+	if prompt == nil {
+		return "", ErrNoPassword
+	}
+	return prompt(s.User)
+}
+
+// useJAASFile takes the credentials from the KafkaClient section of the JAAS file that KAFKA_OPTS names, if there is one.
+func (s *Settings) useJAASFile() error {
+	sections, err := config.ReadJAASFile(os.Environ())
+	for _, entry := range sections["KafkaClient"] {
+		s.useJAAS(entry)
+	}
+	return err
+}
+
+// useJAAS fills in the credentials that are still missing from the options of a login module.
+func (s *Settings) useJAAS(entry string) {
+	options := config.JAASOptions(entry)
+	if s.User == "" && options["username"] != "" {
+		s.User, s.Password, s.Delegated = options["username"], options["password"], strings.EqualFold(options["tokenauth"], "true")
+	}
+	s.Token = cmp.Or(s.Token, options["oauth.access.token"])
+	s.OAuth.useJAAS(options)
+}
+
+// AskPassword prompts for a password on the terminal, without echo.
+func AskPassword(user string) (string, error) {
+	in := int(os.Stdin.Fd())
+	if !term.IsTerminal(in) {
+		return "", ErrNoPassword
+	}
+	fmt.Fprintf(os.Stderr, "Password of %s: ", user)
+	password, err := term.ReadPassword(in)
+	fmt.Fprintln(os.Stderr)
+	return string(password), err
+}

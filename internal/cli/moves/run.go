@@ -1,0 +1,60 @@
+package moves
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+)
+
+// Flags are those of a command that plans reassignments and executes them.
+type Flags struct {
+	Throttle    Throttle
+	DryRun, Yes bool
+}
+
+// Add registers the flags.
+func (f *Flags) Add(cmd *cobra.Command) {
+	f.Throttle.Add(cmd)
+	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false, "only show what would be done")
+	cmdline.AddYesFlag(cmd, &f.Yes)
+}
+
+// Run makes a plan, asks if it lowers a replication factor, executes it and prints its moves.
+func (f *Flags) Run(cmd *cobra.Command, connection *connect.Flags, makePlan func(context.Context, *admin.Client) (reassign.Plan, error)) error {
+	plan, err := connect.Query(cmd.Context(), connection, makePlan)
+	if err == nil {
+		err = cmdline.ConfirmDestructive(cmd, f.Yes || f.DryRun, reassign.ReplicationEffects(plan.Moves)...)
+	}
+	if err == nil && !f.DryRun {
+		err = connection.WithSession(cmd.Context(), func(a *admin.Client) error {
+			return reassign.Execute(cmd.Context(), a, plan, Options(cmd, connection, f.Throttle))
+		})
+	}
+	if err != nil {
+		return err
+	}
+	moves := []reassign.PlannedMove{}
+	for _, m := range plan.Moves {
+		moves = append(moves, reassign.PlannedMove{Topic: m.Topic, Partition: m.Index, From: m.From, To: m.Replicas, Bytes: m.Bytes})
+	}
+	report := map[string]any{"moves": moves, "dryRun": f.DryRun}
+	if len(moves) == 0 {
+		return connection.Printf(cmd, report, "the partitions already have these replicas\n")
+	}
+	return connection.Print(cmd.OutOrStdout(), report, func(out io.Writer) error {
+		return output.WriteTable(out, "TOPIC\tPARTITION\tFROM\tTO\tBYTES", func(w io.Writer) {
+			for _, m := range moves {
+				fmt.Fprintf(w, "%s\t%d\t%v\t%v\t%s\n", m.Topic, m.Partition, m.From, m.To, units.FormatBytes(float64(m.Bytes)))
+			}
+		})
+	})
+}

@@ -1,0 +1,108 @@
+package recordcmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+)
+
+// addAliases registers the flags of consume under the names that kcat, rpk and kafka-console-consumer use.
+func (f *consumeFlags) addAliases(flags *pflag.FlagSet) {
+	cmdline.Alias(flags, "partition", "partitions")
+	cmdline.Alias(flags, "number", "c", "num", "max-messages")
+	cmdline.Alias(flags, "group", "G")
+	cmdline.Alias(flags, "json", "J")
+	cmdline.HiddenSwitch(flags, "read-committed", func() { f.level = readCommitted })
+	cmdline.HiddenSwitch(flags, "q", func() { f.quiet = true })
+	cmdline.Hidden(flags, "K", func(separator string) error {
+		f.format = "%k" + strings.ReplaceAll(separator, "%", "%%") + `%v\n`
+		return nil
+	})
+	cmdline.Hidden(flags, "timeout-ms", func(ms string) error { return flags.Set("idle-timeout", ms+"ms") })
+	for _, name := range []string{"property", "formatter-property"} {
+		cmdline.Hidden(flags, name, f.formatter.set)
+	}
+}
+
+// takeFormatArgument moves the format of "-f FORMAT" from the arguments to --format. Here -f means --follow, which is
+// what kcat and rpk do by default, and no topic name can contain a percent sign.
+func (f *consumeFlags) takeFormatArgument(args []string) (topics []string) {
+	if i := slices.IndexFunc(args, isPercentFormat); i >= 0 && f.follow && f.format == "" {
+		f.format = args[i]
+		return slices.Delete(slices.Clone(args), i, i+1)
+	}
+	return args
+}
+
+// consoleProperties are the values of --property for the formatter of kafka-console-consumer or the reader of
+// kafka-console-producer.
+type consoleProperties struct {
+	known  []string
+	values map[string]string
+}
+
+func newConsoleProperties(known ...string) consoleProperties {
+	return consoleProperties{known, map[string]string{}}
+}
+
+func (p consoleProperties) set(pair string) error {
+	key, value, ok := strings.Cut(pair, "=")
+	if !ok || !slices.Contains(p.known, key) {
+		return fmt.Errorf("want key=value with one of %s", strings.Join(p.known, ", "))
+	}
+	p.values[key] = value
+	return nil
+}
+
+func (p consoleProperties) is(key string) bool { return strings.EqualFold(p.values[key], "true") }
+
+func (p consoleProperties) keySeparator() string { return cmp.Or(p.values["key.separator"], `\t`) }
+
+func newFormatterProperties() consoleProperties {
+	return newConsoleProperties("print.key", "print.value", "print.partition", "print.offset", "print.timestamp", "print.headers", "key.separator", "line.separator")
+}
+
+// format returns the format that prints the fields that Kafka's default formatter would, in its order.
+func (p consoleProperties) format() string {
+	var fields []string
+	for _, f := range [][2]string{{"timestamp", "Timestamp:%T"}, {"partition", "Partition:%p"}, {"offset", "Offset:%o"}, {"headers", "%h"}, {"key", "%k"}} {
+		if p.is("print." + f[0]) {
+			fields = append(fields, f[1])
+		}
+	}
+	if _, isSet := p.values["print.value"]; !isSet || p.is("print.value") {
+		fields = append(fields, "%v")
+	}
+	escape := strings.NewReplacer("%", "%%").Replace
+	return strings.Join(fields, escape(p.keySeparator())) + escape(cmp.Or(p.values["line.separator"], `\n`))
+}
+
+// addAliases registers the flags of produce under the names that kcat, rpk and kafka-console-producer use.
+func (f *produceFlags) addAliases(flags *pflag.FlagSet) {
+	cmdline.Alias(flags, "file", "l")
+	cmdline.Alias(flags, "compression", "compression-codec")
+	cmdline.Alias(flags, "acks", "request-required-acks")
+	f.KeyWithoutCert = func(key string) { _ = flags.Set("record-key", key) } // Any string is valid.
+	f.reader = newConsoleProperties("parse.key", "key.separator")
+	for _, name := range []string{"property", "reader-property"} {
+		cmdline.Hidden(flags, name, f.reader.set)
+	}
+}
+
+// applyDefaults gives the flags that the user has not set their values from the client properties.
+func applyDefaults(flags *pflag.FlagSet, defaults map[string]string) error {
+	for name, value := range defaults {
+		if value != "" && !flags.Changed(name) {
+			if err := flags.Set(name, value); err != nil {
+				return usage.Errorf("the client properties: %w", err)
+			}
+		}
+	}
+	return nil
+}

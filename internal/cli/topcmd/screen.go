@@ -1,0 +1,230 @@
+package topcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/term"
+	"golang.org/x/text/width"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+)
+
+// live refreshes the table until the user quits.
+func (t *top) live(ctx context.Context, out io.Writer) error {
+	in := int(os.Stdin.Fd())
+	before, err := term.MakeRaw(in)
+	if err != nil {
+		return err
+	}
+	fmt.Fprint(out, "\x1b[?1049h\x1b[?25l") // Switch to the alternate screen and hide the cursor.
+	defer func() {
+		fmt.Fprint(out, "\x1b[?25h\x1b[?1049l")
+		_ = term.Restore(in, before) // Nothing can be done about it.
+	}()
+	keys := make(chan string)
+	go sendKeys(ctx, os.Stdin, keys) // Runs until exit, because a terminal read cannot be canceled.
+	samples := make(chan sampleResult, 1)
+	next := time.After(0) // nil while a sample is being taken
+	var sampleErr error
+	for {
+		if err := t.draw(out, sampleErr); err != nil {
+			return err
+		}
+		pressed := keys
+		if t.now == nil && sampleErr == nil { // Ignore keys until something is displayed.
+			pressed = nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-next:
+			next = nil
+			go func(view *topView) { samples <- takeSample(ctx, t.a, view) }(t.view)
+		case result := <-samples:
+			t.accept(result)
+			sampleErr, next = result.err, time.After(t.every)
+			if result.view != t.view { // The user switched views.
+				next = time.After(0)
+			}
+		case key := <-pressed:
+			const ctrlC = "\x03"
+			if key == "q" || key == ctrlC {
+				return nil
+			}
+			shown := t.view
+			if t.handleKey(key); t.view != shown {
+				sampleErr = nil
+				if next != nil {
+					next = time.After(0)
+				}
+			}
+		}
+	}
+}
+
+// keyPattern matches one key press: an escape sequence, or a single character.
+var keyPattern = regexp.MustCompile(`\x1b[\[O][0-9;]*[A-Za-z~]|(?s:.)`)
+
+// sendKeys sends the keys that are pressed, and "q" at the end of the input.
+func sendKeys(ctx context.Context, in io.Reader, keys chan<- string) {
+	buf := make([]byte, 256)
+	for {
+		n, err := in.Read(buf) // A terminal delivers an escape sequence in one piece.
+		for _, key := range keyPattern.FindAllString(string(buf[:n])+phrase.If(err != nil, "q"), -1) {
+			select {
+			case keys <- key:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// handleKey changes the view, the order or the scroll position. The next render keeps that position in range.
+func (t *top) handleKey(key string) {
+	switch strings.Replace(key, "\x1bO", "\x1b[", 1) { // Terminals have two forms of the cursor keys.
+	case "s":
+		t.sort, t.firstRow = (t.sort+1)%len(t.view.header), 0
+	case "r":
+		t.reverse, t.firstRow = !t.reverse, 0
+	case "j", "\x1b[B":
+		t.firstRow++
+	case "k", "\x1b[A":
+		t.firstRow--
+	case " ", "\x1b[6~":
+		t.firstRow += t.pageRows
+	case "b", "\x1b[5~":
+		t.firstRow -= t.pageRows
+	case "\x1b[H", "\x1b[1~":
+		t.firstRow = 0
+	case "G", "\x1b[F", "\x1b[4~":
+		t.firstRow = math.MaxInt32
+	}
+	for _, v := range topViews() {
+		if string(v.key) == key && v.name != t.view.name {
+			*t = top{a: t.a, every: t.every, view: v, sort: v.liveSort}
+		}
+	}
+}
+
+// draw redraws the screen.
+func (t *top) draw(out io.Writer, sampleErr error) error {
+	columns, rows, err := term.GetSize(int(os.Stdout.Fd()))
+	if err != nil || columns <= 0 || rows <= 0 {
+		columns, rows = 80, 24
+	}
+	_, err = io.WriteString(out, "\x1b[H"+strings.Join(t.render(columns, rows, sampleErr), "\x1b[K\r\n")+"\x1b[K\x1b[J")
+	return err
+}
+
+// render returns the lines of a screen: the header, a page of rows, and a status line.
+func (t *top) render(screenWidth, screenHeight int, sampleErr error) []string {
+	status := "t topics  g groups  n nodes  s sort  r reverse  q quit"
+	if sampleErr != nil {
+		status = phrase.Printable(sampleErr.Error())
+	}
+	if t.now == nil {
+		return []string{shorten(status, screenWidth)}
+	}
+	rows := t.rows()
+	t.pageRows = max(1, screenHeight-2)
+	t.firstRow = max(0, min(t.firstRow, len(rows)-t.pageRows))
+	last := min(len(rows), t.firstRow+t.pageRows)
+	if len(rows) > t.pageRows {
+		status = fmt.Sprintf("%d-%d of %d ↑↓  %s", t.firstRow+1, last, len(rows), status)
+	}
+	header := make([]any, len(t.view.header))
+	for i, title := range t.view.header {
+		header[i] = title + phrase.If(i == t.sort, "*")
+	}
+	widths := fitColumns(header, rows, t.sort, screenWidth)
+	var lines []string
+	for _, row := range append([][]any{header}, rows[t.firstRow:last]...) {
+		var line strings.Builder
+		for i, cell := range row {
+			if text := shorten(fmt.Sprint(cell), widths[i]); widths[i] > 0 {
+				line.WriteString(text + strings.Repeat(" ", widths[i]-displayWidth(text)+columnGap))
+			}
+		}
+		lines = append(lines, strings.TrimRight(line.String(), " "))
+	}
+	return append(lines, shorten(status, screenWidth))
+}
+
+const (
+	columnGap = 2
+	// minTextWidth is how far a column of names is narrowed before other columns are hidden.
+	minTextWidth = 12
+)
+
+// fitColumns returns the width of each column, or 0 for a hidden one. A figure is never cut, because that would show
+// another number. Instead, names are shortened, and then columns are hidden from the right, the sort column last.
+func fitColumns(header []any, rows [][]any, sortColumn, screenWidth int) []int {
+	widths, minimums := make([]int, len(header)), make([]int, len(header))
+	for _, row := range append([][]any{header}, rows...) {
+		for i, cell := range row {
+			widths[i] = max(widths[i], displayWidth(fmt.Sprint(cell)))
+			minimums[i] = widths[i]
+		}
+	}
+	for i := 0; len(rows) > 0 && i < len(header); i++ {
+		switch rows[0][i].(type) {
+		case string, nameCell:
+			minimums[i] = min(widths[i], minTextWidth)
+		}
+	}
+	total := func(widths []int) int {
+		sum := -columnGap
+		for _, w := range widths {
+			if w > 0 {
+				sum += w + columnGap
+			}
+		}
+		return sum
+	}
+	for i := len(header) - 1; i > 0 && total(minimums) > screenWidth; i-- {
+		if i != sortColumn {
+			widths[i], minimums[i] = 0, 0
+		}
+	}
+	if total(minimums) > screenWidth && sortColumn != 0 {
+		widths[sortColumn], minimums[sortColumn] = 0, 0
+	}
+	for i := range widths {
+		widths[i] = max(minimums[i], widths[i]-max(0, total(widths)-screenWidth))
+	}
+	widths[0] = min(widths[0], screenWidth)
+	return widths
+}
+
+// displayWidth returns the number of terminal columns that text takes. East Asian characters take two.
+func displayWidth(text string) (n int) {
+	for _, r := range text {
+		if n++; r >= 0x1100 && slices.Contains([]width.Kind{width.EastAsianWide, width.EastAsianFullwidth}, width.LookupRune(r).Kind()) {
+			n++
+		}
+	}
+	return n
+}
+
+// shorten replaces the middle of a text that is too wide with an ellipsis, because names often differ only at the end.
+func shorten(text string, limit int) string {
+	if displayWidth(text) <= limit {
+		return text
+	}
+	runes := []rune(text)
+	for keep := min(len(runes), limit) - 1; keep >= 0; keep-- {
+		if short := string(runes[:keep-keep/2]) + "…" + string(runes[len(runes)-keep/2:]); displayWidth(short) <= limit {
+			return short
+		}
+	}
+	return ""
+}
