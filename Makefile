@@ -21,7 +21,7 @@ SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
 # These are separate modules, so that only the programs that use them get their dependencies.
 OBSERVERS  = observe/metrics observe/traces
-MODULES    = . tools tests $(OBSERVERS)
+MODULES    = . tools tests examples $(OBSERVERS)
 # Tests of state machines start no goroutines, so the race detector has nothing to find in them.
 MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]*\*' | tr -d '*')
 

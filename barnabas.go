@@ -56,16 +56,16 @@ type Client struct {
 // closePatience is how long Close waits for buffered records, and how long Consume waits for its last commit.
 const closePatience = 10 * time.Second
 
-// Dial connects to a cluster. address is a comma-separated list of bootstrap servers, each host:port. Dial returns
-// when one of them has responded with the cluster's metadata.
+// Dial connects to a cluster. address is a comma-separated list of bootstrap servers, each host:port, or srv:NAME
+// for the targets of a DNS SRV record. Dial returns when one of them has responded with the cluster's metadata.
 func Dial(ctx context.Context, address string, options ...DialOption) (*Client, error) {
 	var seeds []string
 	for a := range strings.SplitSeq(address, ",") {
 		if a = strings.TrimSpace(a); a == "" {
 			continue
 		}
-		if _, _, err := net.SplitHostPort(a); err != nil {
-			return nil, fmt.Errorf("barnabas: address %q: want host:port", a)
+		if _, _, err := net.SplitHostPort(a); err != nil || a == "srv:" {
+			return nil, fmt.Errorf("barnabas: address %q: want host:port or srv:NAME", a)
 		}
 		seeds = append(seeds, a)
 	}
@@ -118,7 +118,9 @@ func naming(dial func(context.Context, string) (net.Conn, error), seeds []string
 	}
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		c, err := dial(ctx, address)
-		if err != nil && !slices.Contains(seeds, address) {
+		host, _, _ := net.SplitHostPort(address)
+		isSRVTarget := strings.HasSuffix(host, ".") && slices.ContainsFunc(seeds, cluster.IsSRV)
+		if err != nil && !slices.Contains(seeds, address) && !isSRVTarget {
 			err = fmt.Errorf("%w: a broker gave this address for clients: change its advertised.listeners to one that they can reach", err)
 		}
 		return c, err
@@ -128,17 +130,33 @@ func naming(dial func(context.Context, string) (net.Conn, error), seeds []string
 // Produce writes records and waits until all are acknowledged. If some fail, the error is a *produce.Failed that
 // identifies them. Brokers create missing topics if auto.create.topics.enable is set.
 func (c *Client) Produce(ctx context.Context, records ...Record) error {
+	p, err := c.defaultProducer()
+	if err != nil {
+		return err
+	}
+	return p.Produce(ctx, records...)
+}
+
+// ProduceSync is like [Client.Produce], but also returns the partition and offset of each record. See
+// [produce.Producer.ProduceSync].
+func (c *Client) ProduceSync(ctx context.Context, records ...Record) ([]produce.Result, error) {
+	p, err := c.defaultProducer()
+	if err != nil {
+		return nil, err
+	}
+	return p.ProduceSync(ctx, records...)
+}
+
+func (c *Client) defaultProducer() (*produce.Producer, error) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.mu.closed {
-		c.mu.Unlock()
-		return produce.ErrClosed
+		return nil, produce.ErrClosed
 	}
 	if c.mu.producer == nil {
 		c.mu.producer = c.newProducerLocked(produce.Options{})
 	}
-	p := c.mu.producer
-	c.mu.Unlock()
-	return p.Produce(ctx, records...)
+	return c.mu.producer, nil
 }
 
 // Producer returns a producer for asynchronous sends, compression or transactions. Close it to choose how long to
@@ -182,8 +200,14 @@ type ConsumeOption func(*consume.Options)
 func Group(name string) ConsumeOption { return func(o *consume.Options) { o.Group = name } }
 
 // From sets where to start in a partition without a committed offset: consume.Earliest (the default),
-// consume.Latest or consume.Since(time).
+// consume.Latest or another [consume.Start]. For an offset use [FromOffset]: From(3) means 3 ms after 1970.
 func From(start consume.Start) ConsumeOption { return func(o *consume.Options) { o.Start = start } }
+
+// FromOffset starts at an offset in each partition without a committed offset. See [consume.AtOffset].
+func FromOffset(offset model.Offset) ConsumeOption { return From(consume.AtOffset(offset)) }
+
+// FromTime starts at the first record with that timestamp or a later one, in each partition without a committed offset.
+func FromTime(t time.Time) ConsumeOption { return From(consume.Since(t)) }
 
 // Committed selects read_committed, which omits records of open and aborted transactions.
 func Committed() ConsumeOption {

@@ -15,8 +15,7 @@ import (
 
 // ACL allows or denies a principal an operation on resources. The numeric values are Kafka's.
 type ACL struct {
-	// Resource is 2 for topics, 3 groups, 4 the cluster, 5 transactional ids, 6 delegation
-	// tokens, 7 users.
+	// Resource is the resource type, such as [ResourceTopic].
 	Resource int8
 	// Name is the resource name, or a name prefix if Prefixed is set.
 	Name     string
@@ -24,7 +23,7 @@ type ACL struct {
 	// Principal is "User:name", or "User:*" for all.
 	Principal string
 	Host      string // "" or "*" for any
-	// Operation is 2 for all, 3 read, 4 write, 5 create, 6 delete, 7 alter, 8 describe, and so on.
+	// Operation is the operation, such as [OperationRead].
 	Operation int8
 	Deny      bool
 }

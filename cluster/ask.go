@@ -22,7 +22,7 @@ func Ask[R wire.Response](ctx context.Context, b Broker, req wire.Request) (R, e
 	}
 	r, ok := resp.(R)
 	if !ok {
-		return none, fmt.Errorf("%s answered by %T", req.Key(), resp)
+		return none, fmt.Errorf("unexpected response to %s: %T", req.Key(), resp)
 	}
 	return r, nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Who gives up hears what was in the way, and can tell that it was its own context that ended.
+// After the context ends, the error has the last failure and also matches the context's error.
 func TestRetryGivenUp(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -21,6 +21,6 @@ func TestRetryGivenUp(t *testing.T) {
 		t.Errorf("%#v", err)
 	}
 	if err.Error() != wire.LeaderNotAvailable.Error() {
-		t.Errorf("it says %q", err)
+		t.Errorf("got %q", err)
 	}
 }

@@ -74,7 +74,7 @@ func (m *Map) findCoordinator(ctx context.Context, kind CoordinatorKind, key str
 		return model.NoNode, err
 	}
 	if len(resp.Coordinators) != 1 {
-		return model.NoNode, errors.New("the answer is about something else")
+		return model.NoNode, errors.New("the response does not have exactly one coordinator")
 	}
 	c := &resp.Coordinators[0]
 	return model.NodeID(c.NodeID), Refusal(c.ErrorCode, c.ErrorMessage)

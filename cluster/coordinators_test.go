@@ -11,10 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// coordinating is a cluster of two brokers that says who coordinates.
+// coordinating is a fake cluster of two brokers that responds to FindCoordinator.
 type coordinating struct {
 	*fake
-	old         bool // speaks the versions of before Kafka 3.0
+	old         bool // The brokers predate Kafka 3.0.
 	coordinator int32
 	code        wire.ErrorCode
 	questions   int
@@ -60,11 +60,11 @@ func TestCoordinator(t *testing.T) {
 		}
 		is("[::1]:2", nil, 1)
 		f.coordinator = 1
-		is("[::1]:2", nil, 1) // From memory.
+		is("[::1]:2", nil, 1) // This lookup is cached.
 		m.ForgetCoordinator(cluster.OfGroup, "castle")
 		is("a:1", nil, 2)
 		m.ForgetCoordinator(cluster.OfGroup, "castle")
-		f.coordinator = 3 // Metadata does not know it: it has gone.
+		f.coordinator = 3 // This broker is no longer in the metadata.
 		is("none", wire.CoordinatorNotAvailable, 3)
 		f.code = wire.CoordinatorLoadInProgress
 		is("none", wire.CoordinatorLoadInProgress, 4)

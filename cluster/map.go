@@ -36,8 +36,9 @@ type Map struct {
 		closed     bool
 		clusterID  string // from the first metadata response
 		conns      map[string]Conn
-		answered   string   // address of the broker that answered last
-		former     []string // addresses of the brokers before a rebootstrap, until metadata arrives
+		answered   string              // address of the broker that answered last
+		former     []string            // addresses of the brokers before a rebootstrap, until metadata arrives
+		srvTargets map[string][]string // the last addresses of each srv: seed
 		brokers    map[model.NodeID]Node
 		controller model.NodeID
 		topics     map[string]Topic // at most maxTopics
@@ -49,11 +50,12 @@ type Map struct {
 // maxTopics limits the topic cache, so that listing a million topics does not keep them all in memory.
 const maxTopics = 10_000
 
-// New returns a map that bootstraps from seeds, which are host:port. dial should return at once and connect on
-// first use.
+// New returns a map that bootstraps from seeds, which are host:port or srv:NAME (see [LookupSRV]). SRV records are
+// looked up whenever no known address responds. dial should return at once and connect on first use.
 func New(seeds []string, dial func(address string) Conn) *Map {
 	m := &Map{seeds: seeds, dial: dial}
 	m.mu.conns = make(map[string]Conn)
+	m.mu.srvTargets = make(map[string][]string)
 	m.mu.brokers = make(map[model.NodeID]Node)
 	m.mu.coordinators = make(map[coordinated]model.NodeID)
 	m.mu.topics = make(map[string]Topic)
@@ -108,7 +110,7 @@ func (m *Map) addresses() []string {
 	for _, id := range slices.Sorted(maps.Keys(m.mu.brokers)) {
 		out = append(out, m.mu.brokers[id].Address)
 	}
-	for _, s := range slices.Concat(m.seeds, m.mu.former) {
+	for _, s := range slices.Concat(m.seedAddressesLocked(), m.mu.former) {
 		if !slices.Contains(out, s) {
 			out = append(out, s)
 		}
@@ -133,11 +135,14 @@ const turnPatience = 3 * time.Second
 const lastTurnTimeout = 30 * time.Second
 
 // ask is askEach, followed by a rebootstrap if no broker answered and the known addresses have proved to be wrong.
-func (m *Map) ask(ctx context.Context, req wire.Request, limit time.Duration) (wire.Response, error) {
-	resp, err := m.askEach(ctx, req, limit)
-	if errors.Is(err, wire.RebootstrapRequired) && ctx.Err() == nil && m.rebootstrap() {
-		return m.askEach(ctx, req, limit)
-	}
+func (m *Map) ask(ctx context.Context, req wire.Request, limit time.Duration) (resp wire.Response, err error) {
+	err = m.withSRVFallback(ctx, func() (err error) {
+		resp, err = m.askEach(ctx, req, limit)
+		if errors.Is(err, wire.RebootstrapRequired) && ctx.Err() == nil && m.rebootstrap() {
+			resp, err = m.askEach(ctx, req, limit)
+		}
+		return err
+	})
 	return resp, err
 }
 
@@ -194,12 +199,16 @@ func (e *rejectedError) Error() string { return e.handshake.Error() }
 func (e *rejectedError) Unwrap() error { return e.all }
 
 // Any returns a known broker, or the first seed.
-func (m *Map) Any(context.Context) (Broker, error) {
-	addresses := m.addresses()
-	if len(addresses) == 0 {
-		return nil, ErrNoBroker
-	}
-	return m.conn(addresses[0])
+func (m *Map) Any(ctx context.Context) (b Broker, err error) {
+	err = m.withSRVFallback(ctx, func() (err error) {
+		addresses := m.addresses()
+		if len(addresses) == 0 {
+			return ErrNoBroker
+		}
+		b, err = m.conn(addresses[0])
+		return err
+	})
+	return b, err
 }
 
 // Controller returns the broker that metadata names as the controller.
@@ -325,7 +334,7 @@ func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.
 	}
 	resp, ok := r.(*wire.MetadataResponse)
 	if !ok {
-		return nil, fmt.Errorf("cluster: metadata answered by %T", r)
+		return nil, fmt.Errorf("cluster: unexpected response to Metadata: %T", r)
 	}
 	if code := wire.ErrorCode(resp.ErrorCode); code != wire.None {
 		return nil, fmt.Errorf("cluster: metadata: %w", code)

@@ -10,8 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// fake is a cluster of brokers in memory: what each address answers to
-// metadata, and how often it was asked.
+// fake is an in-memory cluster. It holds the Metadata response and counts the requests to each address.
 type fake struct {
 	down   map[string]bool
 	answer *wire.MetadataResponse
@@ -45,7 +44,7 @@ func newFake() *fake {
 	return f
 }
 
-// topic sets the leaders of the partitions of topic "letters", listed backwards.
+// topic sets the partition leaders of the topic "letters". The response lists the partitions in reverse order.
 func (f *fake) topic(code wire.ErrorCode, leaders ...int32) {
 	name := "letters"
 	t := wire.MetadataResponseTopic{Name: &name, ErrorCode: int16(code)}
@@ -82,10 +81,10 @@ func TestLeader(t *testing.T) {
 	leader(2, "none", wire.LeaderNotAvailable)
 	leader(3, "none", wire.UnknownTopicOrPartition)
 	if n := f.asked["seed:1"]; n != 1 {
-		t.Errorf("metadata was asked for %d times", n)
+		t.Errorf("metadata was requested %d times", n)
 	}
 	f.topic(wire.None, 2)
-	leader(0, "a:1", nil) // From memory.
+	leader(0, "a:1", nil) // This lookup is cached.
 	m.Forget("letters")
 	leader(0, "[::1]:2", nil)
 	f.topic(wire.UnknownTopicOrPartition)
@@ -117,15 +116,15 @@ func TestNode(t *testing.T) {
 		}
 	}
 	if n := f.asked["seed:1"]; n != 1 {
-		t.Errorf("metadata was asked for %d times", n)
+		t.Errorf("metadata was requested %d times", n)
 	}
 	if _, err := m.Node(ctx, 3); !errors.Is(err, cluster.ErrNoBroker) {
 		t.Errorf("no such node: %v", err)
 	}
 }
 
-// One broker that is up is enough, seeds that are down are passed over, and
-// when all brokers of the metadata are gone the seeds are asked again.
+// One live broker is enough, and seeds that are down are skipped. If all brokers in the metadata are down, the seeds
+// are tried again.
 func TestFailover(t *testing.T) {
 	f := newFake()
 	f.down["seed:1"] = true

@@ -134,7 +134,7 @@ func (s *session) retire() {
 		case <-s.dead:
 			return
 		case <-late:
-			s.fail(errors.New("the broker did not answer before it asks again who we are"))
+			s.fail(errors.New("the broker did not respond before the SASL session expired"))
 			return
 		}
 	}

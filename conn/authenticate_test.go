@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// suspicious lets in who knows the password, for ten seconds.
+// suspicious is a broker that requires a SASL password and grants sessions of ten seconds.
 func suspicious(nc net.Conn) {
 	if greet(nc, map[wire.Key][2]int16{wire.MetadataKey: {0, 9}, wire.SaslHandshakeKey: {0, 1}, wire.SaslAuthenticateKey: {0, 2}}) != nil {
 		return
@@ -52,7 +52,7 @@ func suspicious(nc net.Conn) {
 	}
 }
 
-// Before a broker asks again who we are a new connection takes over, and no request fails.
+// A new connection takes over before the SASL session expires, and no request fails.
 func TestAuthenticateAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{serve: suspicious}
@@ -92,7 +92,7 @@ func TestAuthenticationFails(t *testing.T) {
 	f(sasl.ScramSHA256("olga", "castle"), "the broker knows [PLAIN]")
 }
 
-// Who speaks TLS where nobody does, or does not where it is wanted, is told so.
+// The error explains a mismatch between TLS and plaintext, in either direction.
 func TestWrongProtocol(t *testing.T) {
 	f := func(o conn.Options, answer, want string) {
 		t.Helper()

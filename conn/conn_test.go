@@ -22,8 +22,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fake is a broker on the other end of pipes. Serve is called for each
-// connection and owns it.
+// fake is a broker behind in-memory pipes. serve is called for each connection and owns it.
 type fake struct {
 	serve func(nc net.Conn)
 	dials atomic.Int32
@@ -76,7 +75,7 @@ func respond(nc net.Conn, version int16, id int32, resp wire.Response) error {
 	return err
 }
 
-// versions offers keys at the ranges given, and ApiVersions up to 3.
+// versions returns an ApiVersions response with the given ranges, and with ApiVersions up to v3.
 func versions(keys map[wire.Key][2]int16) *wire.ApiVersionsResponse {
 	resp := wire.NewApiVersionsResponse()
 	resp.ApiKeys = append(resp.ApiKeys, wire.ApiVersionsResponseApiVersion{ApiKey: int16(wire.ApiVersionsKey), MaxVersion: 3})
@@ -86,7 +85,7 @@ func versions(keys map[wire.Key][2]int16) *wire.ApiVersionsResponse {
 	return resp
 }
 
-// greet answers ApiVersions as Kafka does: version 5 is unknown to this broker.
+// greet responds to ApiVersions like a Kafka broker that does not support v5.
 func greet(nc net.Conn, keys map[wire.Key][2]int16) error {
 	for {
 		h, _, err := readRequest(nc)
@@ -109,7 +108,7 @@ func metadata() map[wire.Key][2]int16 {
 	return map[wire.Key][2]int16{wire.MetadataKey: {0, 9}, wire.ProduceKey: {0, 7}}
 }
 
-// echo answers each metadata request with its topics' names.
+// echo responds to each Metadata request with the requested topic names.
 func echo(nc net.Conn) {
 	if greet(nc, metadata()) != nil {
 		return
@@ -155,7 +154,7 @@ func TestVersionIsNegotiated(t *testing.T) {
 	}
 }
 
-// A proxy that cuts the connection at versions it does not know is asked again.
+// If a proxy closes the connection on an unknown ApiVersions version, the client retries with an older one.
 func TestVersionCutOff(t *testing.T) {
 	f := &fake{serve: func(nc net.Conn) {
 		h, _, err := readRequest(nc)
@@ -169,7 +168,7 @@ func TestVersionCutOff(t *testing.T) {
 	}
 }
 
-// Many requests at once share one connection, and each gets its own answer.
+// Concurrent requests share one connection, and each gets its own response.
 func TestPipelining(t *testing.T) {
 	f := &fake{serve: echo}
 	c := f.conn(t)
@@ -195,7 +194,7 @@ func TestPipelining(t *testing.T) {
 	}
 }
 
-// A large answer is whole until the next one is asked for, and has no memory of its own.
+// With Reuse, a large response recycles the previous one's memory, and stays valid until the next request.
 func TestReuse(t *testing.T) {
 	f := &fake{serve: echo}
 	c := conn.New("broker:9092", conn.Options{Dial: f.dial, Reuse: true})
@@ -214,13 +213,13 @@ func TestReuse(t *testing.T) {
 		}
 	}
 	if (*first)[0] != 'c' {
-		t.Error("the first answer's memory was not used again")
+		t.Error("the first response's memory was not reused")
 	}
 	c.Close()
 	f.all.Wait()
 }
 
-// Requests go out before the answers to those before them have come.
+// Requests are sent before the responses to earlier ones arrive.
 func TestInFlight(t *testing.T) {
 	f := &fake{serve: func(nc net.Conn) {
 		if greet(nc, metadata()) != nil {
@@ -261,7 +260,7 @@ func TestReconnects(t *testing.T) {
 		if err == nil {
 			_ = respond(nc, h.Version, h.CorrelationID, wire.NewMetadataResponse())
 		}
-		_, _, _ = readRequest(nc) // The second request gets no answer.
+		_, _, _ = readRequest(nc) // The second request gets no response.
 	}}
 	c := f.conn(t)
 	for i := range 4 {
@@ -290,8 +289,8 @@ func TestAcksZero(t *testing.T) {
 	}
 }
 
-// A deadline ends the wait and the connection; a cancellation ends the wait
-// alone, and the late answer does not reach another request.
+// A deadline closes the connection. A cancellation ends only the wait, and the late response does not reach another
+// request.
 func TestContexts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{serve: func(nc net.Conn) {
@@ -305,7 +304,7 @@ func TestContexts(t *testing.T) {
 				}
 				resp := wire.NewMetadataResponse()
 				resp.Topics = []wire.MetadataResponseTopic{{Name: req.(*wire.MetadataRequest).Topics[0].Name}}
-				time.Sleep(time.Minute) // Of the bubble's own time.
+				time.Sleep(time.Minute) // This is virtual time.
 				if respond(nc, h.Version, h.CorrelationID, resp) != nil {
 					return
 				}
@@ -358,8 +357,7 @@ func TestCloseInFlight(t *testing.T) {
 	}
 }
 
-// hostile gives what bytes say as answer to the first request after the
-// handshake.
+// hostile returns a broker that sends the given bytes in response to the first request after the handshake.
 func hostile(answer []byte) *fake {
 	return &fake{serve: func(nc net.Conn) {
 		if greet(nc, metadata()) != nil {
@@ -388,7 +386,7 @@ func TestHostileAnswers(t *testing.T) {
 	f("body cut short", []byte{0, 0, 0, 5, 0, 0, 0, 2, 0})
 }
 
-// No bytes make Do panic, hang or leak.
+// No response makes Do panic, hang or leak.
 func FuzzAnswer(f *testing.F) {
 	good, err := wire.AppendResponse(nil, 9, 2, wire.NewMetadataResponse())
 	if err != nil {

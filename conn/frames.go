@@ -73,7 +73,7 @@ func (f *frames) size() (int, error) {
 		return 0, fmt.Errorf("%w: the broker speaks TLS", ErrProtocol)
 	}
 	if size < 4 || size > f.most {
-		return 0, fmt.Errorf("%w: an answer of %d bytes, at most %d are taken", ErrProtocol, size, f.most)
+		return 0, fmt.Errorf("%w: a response of %d bytes, but the limit is %d", ErrProtocol, size, f.most)
 	}
 	return size, nil
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Large answers that grow a little each time take their memory once, and each keeps its own.
+// Large responses that grow slightly each time are allocated once each, and do not share memory.
 func TestLargeAnswers(t *testing.T) {
 	const count, size = 6, 1<<20 + 1<<16
 	var records, frames [count][]byte
@@ -42,7 +42,7 @@ func TestLargeAnswers(t *testing.T) {
 	var got [count][]byte
 	var before, after runtime.MemStats
 	for i := range got {
-		if i == 1 { // The first one shows that this broker sends as much as it announces.
+		if i == 1 { // The first response shows that this broker's length prefix can be trusted.
 			runtime.ReadMemStats(&before)
 		}
 		resp, err := c.Do(t.Context(), wire.NewFetchRequest())
@@ -53,12 +53,12 @@ func TestLargeAnswers(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	if each := (after.TotalAlloc - before.TotalAlloc) / (count - 1); each > size*3/2 {
-		t.Errorf("an answer of %d bytes takes %d", size, each)
+		t.Errorf("a response of %d bytes allocates %d", size, each)
 	}
 	runtime.GC()
 	for i := range got {
 		if !bytes.Equal(got[i], records[i]) {
-			t.Errorf("answer %d is not what was sent", i)
+			t.Errorf("response %d differs from what was sent", i)
 		}
 	}
 }

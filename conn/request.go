@@ -17,12 +17,12 @@ func (s *session) spoken(key wire.Key) (least, most int16, err error) {
 	}
 	least, most = max(ours.MinVersion, theirs.MinVersion), min(ours.MaxVersion, theirs.MaxVersion)
 	if least > most {
-		return 0, 0, fmt.Errorf("%w: %s %d to %d, ours are %d to %d", ErrUnsupported, key, theirs.MinVersion, theirs.MaxVersion,
+		return 0, 0, fmt.Errorf("%w: the broker supports %s versions %d to %d, the client %d to %d", ErrUnsupported, key, theirs.MinVersion, theirs.MaxVersion,
 			ours.MinVersion, ours.MaxVersion)
 	}
 	if v, wanted := s.opts.Versions[key]; wanted {
 		if v < least || v > most {
-			return 0, 0, fmt.Errorf("%w: %s version %d was asked for, both speak %d to %d", ErrUnsupported, key, v, least, most)
+			return 0, 0, fmt.Errorf("%w: %s is pinned to version %d, but both sides support only %d to %d", ErrUnsupported, key, v, least, most)
 		}
 		return v, v, nil
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Requests go out in the order of Send, and their outcomes come in it, whatever they are.
+// Requests are written in the order of the Send calls, and their callbacks run in that order, also after errors.
 func TestSend(t *testing.T) {
 	var once atomic.Bool
 	f := &fake{serve: func(nc net.Conn) {
@@ -29,7 +29,7 @@ func TestSend(t *testing.T) {
 		for i := 0; ; i++ {
 			h, req, err := readRequest(nc)
 			if err != nil || i == 700 {
-				return // The rest gets no answer.
+				return // The remaining requests get no response.
 			}
 			resp := wire.NewMetadataResponse()
 			resp.Topics = []wire.MetadataResponseTopic{{Name: req.(*wire.MetadataRequest).Topics[0].Name}}
@@ -46,7 +46,7 @@ func TestSend(t *testing.T) {
 		err := c.Send(t.Context(), ask(fmt.Sprint(i)), func(resp wire.Response, err error) {
 			defer all.Done()
 			if i != next {
-				t.Errorf("outcome %d came as number %d", i, next)
+				t.Errorf("callback %d ran at position %d", i, next)
 			}
 			next++
 			if i >= 700 {
@@ -58,10 +58,10 @@ func TestSend(t *testing.T) {
 			if err != nil {
 				t.Errorf("%d: %v", i, err)
 			} else if got := *resp.(*wire.MetadataResponse).Topics[0].Name; got != fmt.Sprint(i) {
-				t.Errorf("%d was answered by %s", i, got)
+				t.Errorf("request %d got the response %s", i, got)
 			}
 		})
-		if err != nil { // The connection ended before.
+		if err != nil { // The connection has already ended.
 			all.Done()
 			if i < 700 {
 				t.Fatal(err)
@@ -75,7 +75,7 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// Produce requests without an answer have an outcome all the same.
+// The callback runs even for a Produce request with acks=0, which has no response.
 func TestSendSilent(t *testing.T) {
 	f := &fake{serve: echo}
 	c := f.conn(t)
@@ -94,8 +94,7 @@ func TestSendSilent(t *testing.T) {
 	}
 }
 
-// A broker that does not answer until the deadline of a request loses the connection, and
-// those behind have their outcome.
+// If a request's deadline passes without a response, the connection is closed and later requests fail too.
 func TestSendDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fake{serve: func(nc net.Conn) {
@@ -116,7 +115,7 @@ func TestSendDeadline(t *testing.T) {
 			if err := c.Send(ctx, ask("a"), func(_ wire.Response, err error) { outcomes <- err }); err != nil {
 				t.Fatal(err)
 			}
-			cancel() // Means nothing any more.
+			cancel() // Canceling after Send has returned has no effect.
 		}
 		for range 2 {
 			if err := <-outcomes; !errors.Is(err, context.DeadlineExceeded) {
@@ -131,7 +130,7 @@ func TestSendDeadline(t *testing.T) {
 	})
 }
 
-// Each exchange is told of, also one that fails.
+// Observers see every request, including failed ones.
 func TestObserve(t *testing.T) {
 	f := &fake{serve: echo}
 	seen := make(chan conn.Exchange, 10)
@@ -139,7 +138,7 @@ func TestObserve(t *testing.T) {
 	if _, err := c.Do(t.Context(), ask("a")); err != nil {
 		t.Fatal(err)
 	}
-	<-seen // ApiVersions, in a version that the broker does not know, and in one that it does.
+	<-seen // These are two ApiVersions requests: one in an unsupported version, and one in a supported version.
 	<-seen
 	e := <-seen
 	if e.Address != "broker:9092" || e.Key != wire.MetadataKey || e.Version != 9 || e.Sent == 0 || e.Received == 0 || e.Err != nil {
@@ -149,7 +148,7 @@ func TestObserve(t *testing.T) {
 	f.all.Wait()
 }
 
-// recorder keeps what it was asked, and in which version.
+// recorder returns a broker that reports each request and its version.
 func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
 	return &fake{serve: func(nc net.Conn) {
 		if greet(nc, keys) != nil {
@@ -169,7 +168,7 @@ func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
 	}}
 }
 
-// The version is the newest that can say everything.
+// The client uses the newest version that has every field that is set.
 func TestVersionSaysAll(t *testing.T) {
 	asked := make(chan any, 2)
 	all := map[wire.Key][2]int16{wire.ProduceKey: {3, 13}, wire.FetchKey: {4, 18}, wire.FindCoordinatorKey: {0, 6}, wire.OffsetCommitKey: {2, 10}}
@@ -222,12 +221,12 @@ func TestVersionsArePinned(t *testing.T) {
 		t.Errorf("a version that the broker lacks: %v", err)
 	}
 	byID := &wire.FetchRequest{ForgottenTopicsData: []wire.FetchRequestForgottenTopic{{TopicID: wire.UUID{1}}}}
-	if _, err := c.Do(context.Background(), byID); err != nil { // Kafka calls the id ignorable.
+	if _, err := c.Do(context.Background(), byID); err != nil { // Kafka's schema marks the id as ignorable.
 		t.Errorf("a field that the version lacks: %v", err)
 	}
 }
 
-// A request written as a literal means what it seems to, and is left as it is.
+// A request written as a struct literal gets Kafka's defaults, and the caller's value is not modified.
 func TestLiterals(t *testing.T) {
 	asked := make(chan any, 2)
 	c := recorder(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.ListOffsetsKey: {1, 11}, wire.OffsetCommitKey: {2, 10}}, asked).conn(t)
@@ -255,7 +254,7 @@ func TestLiterals(t *testing.T) {
 	f(&wire.FetchRequest{Topics: literal.Topics}, fetch(none))
 	f(literal, fetch(none))
 	first := none
-	first.CurrentLeaderEpoch = 0 // Known, as somebody sees who began with the defaults.
+	first.CurrentLeaderEpoch = 0 // The caller started from the defaults, so this zero is intended.
 	f(fetch(first), fetch(first))
 	follower := literal
 	follower.ReplicaState = wire.FetchRequestReplicaState{ReplicaID: 2, ReplicaEpoch: 7}
@@ -274,7 +273,7 @@ func TestLiterals(t *testing.T) {
 	f(&wire.OffsetCommitRequest{GroupID: "castle"}, commit)
 }
 
-// A context that ends while the connection is made is in the error, whatever the dialer says.
+// If the context ends during the dial, the error wraps it, whatever the dialer returns.
 func TestEndsWhileDialling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := conn.New("castle:1", conn.Options{Dial: func(context.Context, string) (net.Conn, error) {
@@ -290,7 +289,7 @@ func TestEndsWhileDialling(t *testing.T) {
 	})
 }
 
-// Nothing is sent for a context that has ended, and the connection, which others use, stays.
+// Nothing is sent for a context that has ended, and the shared connection stays open.
 func TestEndedContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32

@@ -284,7 +284,7 @@ func (s *session) read() {
 		}
 		c := s.oldest()
 		if c == nil {
-			s.fail(fmt.Errorf("%w: an answer that nobody asked for", ErrProtocol))
+			s.fail(fmt.Errorf("%w: a response without a request", ErrProtocol))
 			break
 		}
 		c.received = len(frame) + wire.FrameSizeBytes
@@ -376,7 +376,7 @@ func (c *call) take(frame []byte) error {
 		return fmt.Errorf("%w: %s: %w", ErrProtocol, c.key, err)
 	}
 	if c.cuts != nil && !c.written.Load() {
-		return fmt.Errorf("%w: %s was answered before it was sent", ErrProtocol, c.key)
+		return fmt.Errorf("%w: the response to %s arrived before the request was sent", ErrProtocol, c.key)
 	}
 	if id != c.id {
 		return fmt.Errorf("%w: %s: correlation id %d, want %d", ErrProtocol, c.key, id, c.id)

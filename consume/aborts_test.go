@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Of committed records those are dropped that the answer lists as aborted, from where each
-// transaction begins to its marker, and nothing else: not what the same producer wrote before and
-// after, not what others wrote in between. The position ends behind all.
+// With read_committed, only the records of the listed aborted transactions are dropped, from each first offset to
+// its marker. The same producer's other records and those of other producers are kept. The position ends after the
+// last batch.
 func TestAborts(t *testing.T) {
 	batch := func(base model.Offset, producer model.ProducerID, transactional bool, count int) record.Batch {
 		o := record.BuilderOptions{BaseOffset: base, Transactional: transactional}
@@ -49,7 +49,7 @@ func TestAborts(t *testing.T) {
 		p := newPartition(model.Partition{Topic: "t"}, model.TopicID{}, Earliest)
 		p.seek(from, model.NoEpoch)
 		k := &chunk{partition: p, rest: all, aborts: newAborts([]wire.FetchResponseAbortedTransaction{
-			{ProducerID: 2, FirstOffset: 5}, {ProducerID: 1, FirstOffset: 2}, {ProducerID: 1, FirstOffset: 12}, // In no order.
+			{ProducerID: 2, FirstOffset: 5}, {ProducerID: 1, FirstOffset: 2}, {ProducerID: 1, FirstOffset: 12}, // The list is unsorted.
 		})}
 		var seen []model.Offset
 		for empty := false; !empty; {

@@ -53,7 +53,7 @@ func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record)
 		r := &records[i]
 		at := model.Partition{Topic: r.Topic, Index: r.Partition}
 		if p := c.mu.partitions[at]; p == nil || r.Offset < p.floor || r.Offset >= p.position {
-			strange = fmt.Errorf("%w: %s, of which the record at %d was", ErrNotAssigned, at, r.Offset)
+			strange = fmt.Errorf("%w: %s: cannot commit the record at offset %d", ErrNotAssigned, at, r.Offset)
 		} else if r.Offset >= to[p].Offset && r.Offset >= p.kept {
 			to[p] = Committed{r.Offset + 1, r.Epoch}
 		}
@@ -168,11 +168,11 @@ func (c *Consumer) offsets(to func(*partition) Committed, list []*partition) (_ 
 	}
 	if m := c.mu.member; m != nil {
 		if change := m.Change(); len(change.Lost) > 0 { // Other members may have consumed further by now.
-			return nil, fmt.Errorf("%w: the group went on without this member", ErrNotAssigned)
+			return nil, fmt.Errorf("%w: the consumer has lost its partitions", ErrNotAssigned)
 		}
 		var ok bool
 		if q.MemberID, q.GenerationIDOrMemberEpoch, ok = m.Identity(); !ok {
-			return nil, fmt.Errorf("%w: the group goes on without this member", ErrNotAssigned)
+			return nil, fmt.Errorf("%w: the consumer is no longer a member of the group", ErrNotAssigned)
 		}
 		if c.opts.InstanceID != "" {
 			q.GroupInstanceID = &c.opts.InstanceID

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -24,6 +25,8 @@ type Consumer struct {
 	cluster cluster.Cluster
 	opts    Options
 	pattern *regexp.Regexp
+	// hasSubscription is set, under mu, once the consumer has had topics or a pattern. It is never cleared.
+	hasSubscription atomic.Bool
 
 	turn       chan struct{} // Held by Poll and Close.
 	closing    chan struct{} // Closed by Close, to end a waiting Poll.
@@ -60,6 +63,12 @@ type Consumer struct {
 		wrong           map[string]string  // The error last reported for each unreadable topic.
 		identity        identity           // The last member id and epoch.
 		leaving         bool
+		polling         bool // The application is in Poll.
+
+		topics              []string         // The topics that are subscribed to by name.
+		subscriptionChanged bool             // The background goroutines have yet to apply a change of topics.
+		addedTopics         map[string]int32 // The partition counts of topics when Subscribe added them, or notCounted.
+		missingTopics       map[string]bool  // Subscribed topics that did not exist at the last lookup.
 	}
 }
 
@@ -78,6 +87,8 @@ func New(c cluster.Cluster, o Options) *Consumer {
 	k.mu.partitions = make(map[model.Partition]*partition)
 	k.mu.ids = make(map[model.TopicID]string)
 	k.mu.sources = make(map[cluster.Broker]*source)
+	k.mu.topics, k.mu.addedTopics, k.mu.missingTopics = slices.Clone(o.Topics), map[string]int32{}, map[string]bool{}
+	k.hasSubscription.Store(len(o.Topics) > 0 || o.Pattern != "")
 	return k
 }
 
@@ -85,7 +96,7 @@ func New(c cluster.Cluster, o Options) *Consumer {
 func (c *Consumer) isMember() bool { return c.opts.Group != "" && c.subscribes() }
 
 // subscribes reports whether the partitions come from a subscription rather than from Assign.
-func (c *Consumer) subscribes() bool { return len(c.opts.Topics) > 0 || c.opts.Pattern != "" }
+func (c *Consumer) subscribes() bool { return c.hasSubscription.Load() }
 
 func wake(c chan struct{}) {
 	select {
@@ -141,7 +152,7 @@ func (c *Consumer) begin() error {
 // their fetch response in memory, unless [Options.Reuse] is set.
 //
 // Poll returns at least one record or an error. When ctx ends, the error wraps its cause and any failure that
-// prevented fetching.
+// prevented fetching, such as [wire.UnknownTopicOrPartition] for a subscribed topic that does not exist.
 func (c *Consumer) Poll(ctx context.Context) ([]cluster.Record, error) {
 	return c.poll(ctx, c.opts.MaxRecords, nil)
 }
@@ -215,8 +226,11 @@ func (c *Consumer) ended() bool {
 	return c.mu.closed || !c.mu.started || c.mu.member != nil && c.mu.member.Err() != nil
 }
 
-// Again makes the next Poll return the records of the last one again, for example after an aborted transaction.
-func (c *Consumer) Again() {
+// Again is the former name of [Consumer.Redeliver].
+func (c *Consumer) Again() { c.Redeliver() }
+
+// Redeliver makes the next Poll return the records of the last one again, for example after an aborted transaction.
+func (c *Consumer) Redeliver() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.mu.given {
@@ -381,6 +395,9 @@ func (c *Consumer) whyNothing(cause error) error {
 	if c.mu.member != nil && obstacle == nil {
 		obstacle = c.mu.member.Trouble()
 	}
+	if obstacle == nil {
+		obstacle = c.missingTopicLocked()
+	}
 	if obstacle != nil {
 		return fmt.Errorf("%w: %w", cause, obstacle)
 	}
@@ -418,6 +435,7 @@ func compare(a, b model.Partition) int {
 // add starts consuming a partition.
 func (c *Consumer) add(p *partition) {
 	p.stop = c.endOf(p.Partition)
+	p.unsubscribed = c.isMember() && !c.selectsLocked(p.Topic) // The assignment may predate Unsubscribe.
 	c.mu.partitions[p.Partition], c.mu.order = p, nil
 	wake(c.look)
 }

@@ -18,10 +18,10 @@ var (
 	// ErrRecreated means that a topic was deleted and created again. Consumption continues at the first record of
 	// the new topic. Brokers before Kafka 2.8 have no topic ids, so there the new topic looks like the old log,
 	// possibly truncated.
-	ErrRecreated = errors.New("consume: the topic was made anew")
+	ErrRecreated = errors.New("consume: the topic was deleted and created again")
 )
 
-// OffsetError means that a partition has no valid position and [Options.Start] is [Fail].
+// OffsetError means that a partition has no valid position and [Options.Start] is [Fail] or [AtOffset].
 type OffsetError struct {
 	Partition model.Partition
 	// Offset is the position that is out of range, or model.NoOffset if the group has no committed offset.

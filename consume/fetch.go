@@ -119,7 +119,7 @@ func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 				c.answered(s, r, in)
 				return
 			}
-			err = fmt.Errorf("consume: a fetch is answered with %T", resp)
+			err = fmt.Errorf("consume: unexpected response to Fetch: %T", resp)
 		}
 		c.unanswered(s, err)
 	}

@@ -21,6 +21,7 @@ func (c *Consumer) join() {
 		Group: o.Group, ID: rand.Text(), InstanceID: o.InstanceID, Rack: o.Rack, Protocol: o.Protocol, Strategies: o.Strategies,
 		SessionTimeout: o.SessionTimeout, Heartbeat: o.Heartbeat, RebalanceTimeout: o.RebalanceTimeout,
 	}, time.Now())
+	c.mu.member.Poll(time.Now(), c.mu.polling) // Subscribe may be called while Poll waits.
 	c.running.Go(func() { c.belong(c.ctx) })
 }
 
@@ -30,7 +31,7 @@ func (c *Consumer) belong(ctx context.Context) {
 	defer line.close()
 	var news time.Time // When to refresh the topic metadata.
 	for ctx.Err() == nil {
-		if now := time.Now(); !now.Before(news) {
+		if now := time.Now(); c.takeSubscriptionChange() || !now.Before(news) {
 			news = now.Add(c.learn(ctx))
 		}
 		step, gone := c.next()
@@ -39,7 +40,10 @@ func (c *Consumer) belong(ctx context.Context) {
 			return
 		case step.Know: // The member cannot proceed without metadata.
 			again, failed := c.know(ctx)
-			if news = time.Now().Add(again); failed || again <= cluster.RetryPause {
+			if at := time.Now().Add(again); at.Before(news) { // The retry of a failed subscription lookup must not be postponed.
+				news = at
+			}
+			if failed || again <= cluster.RetryPause {
 				pause(ctx, again, c.belongs)
 			}
 		case step.Request != nil:
@@ -68,10 +72,10 @@ func (c *Consumer) next() (step group.Step, gone bool) {
 	}
 	step = m.Next(time.Now())
 	c.mu.stirred = true
-	if id, epoch, ok := m.Identity(); ok {
+	change := m.Change()
+	if id, epoch, ok := m.Identity(); ok && len(change.Lost) == 0 {
 		c.mu.identity = identity{id, epoch}
 	}
-	change := m.Change()
 	going := setOf(placesOf(slices.Concat(change.Revoked, change.Lost)))
 	for _, p := range c.mu.partitions { // A revocation may also have been withdrawn.
 		if frozen := p.revoked || going[p.Partition]; frozen != p.frozen {
@@ -214,6 +218,7 @@ func (c *Consumer) forgetCoordinator() {
 func (c *Consumer) attend(polling bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.mu.polling = polling
 	if m := c.mu.member; m != nil {
 		was := m.Away()
 		m.Poll(time.Now(), polling)
@@ -313,10 +318,7 @@ func (c *Consumer) returned(change group.Change) (list []model.Partition) {
 // takeOver starts consuming newly assigned partitions.
 func (c *Consumer) takeOver(assigned []group.Partition) []model.Partition {
 	for _, a := range assigned {
-		goal := c.opts.Start
-		if a.Index >= c.mu.first[a.Topic] { // The partition was created after the consumer started, so none of its records may be skipped.
-			goal = Earliest
-		}
+		goal := c.startLocked(a.Topic, a.Index, a.Index < c.mu.first[a.Topic])
 		p := newPartition(model.Partition{Topic: a.Topic, Index: a.Index}, a.ID, goal)
 		p.unknown = c.opts.OnAssigned != nil
 		c.add(p)

@@ -21,6 +21,7 @@ type Options struct {
 	// shares the partitions with the other members.
 	Group string
 	// Topics are the topics to subscribe to. A topic that does not exist yet is consumed once it is created.
+	// [Consumer.Subscribe] and [Consumer.Unsubscribe] change them later.
 	Topics []string
 	// Pattern subscribes to every topic whose whole name matches this regular expression (RE2).
 	Pattern string
@@ -84,7 +85,8 @@ type Observer interface {
 	Given(records []cluster.Record)
 }
 
-// Start is a starting position: [Earliest], [Latest], [Fail], or the result of [Since].
+// Start is a starting position: [Earliest], [Latest], [Fail], or the result of [Since] or [AtOffset]. A
+// plain positive number is a time in milliseconds since 1970, not an offset.
 type Start int64
 
 const (
@@ -99,9 +101,29 @@ const (
 // Since starts at the first record with that timestamp or a later one.
 func Since(t time.Time) Start { return Start(max(1, t.UnixMilli())) }
 
+// AtOffset starts at an offset in each partition, or at the log start offset if that is later. If the offset is past
+// the end of a partition, Poll returns an [OffsetError], and the partition waits for [Consumer.Seek].
+func AtOffset(offset model.Offset) Start {
+	if offset < 0 {
+		return invalidStart
+	}
+	return firstOffsetStart + Start(min(offset, model.Offset(lastOffsetStart-firstOffsetStart)))
+}
+
+// Offsets are encoded in the lowest quarter of the range of Start, because the positive numbers are timestamps.
+const (
+	firstOffsetStart Start = math.MinInt64
+	lastOffsetStart  Start = math.MinInt64 / 2
+	invalidStart     Start = Fail - 1
+)
+
+func (s Start) isOffset() bool { return s <= lastOffsetStart }
+
+func (s Start) offset() model.Offset { return model.Offset(s - firstOffsetStart) }
+
 // timestamp returns the position in the encoding of ListOffsets.
 func (s Start) timestamp() int64 {
-	if s == Earliest {
+	if s == Earliest || s.isOffset() {
 		return -2
 	}
 	return int64(s)
@@ -146,15 +168,15 @@ func (o *Options) check() (pattern *regexp.Regexp, err error) {
 	}
 	for _, s := range o.Strategies {
 		if !s.Known() {
-			return nil, fmt.Errorf("consume: there is no strategy %q", string(s))
+			return nil, fmt.Errorf("consume: unknown assignment strategy %q", string(s))
 		}
 	}
 	if slices.Min([]int{o.MaxRecords, o.MinBytes, o.MaxBytes, o.PartitionBytes, o.BufferBytes}) < 0 || o.MaxWait < 0 || o.Refresh < 0 ||
 		o.SessionTimeout < 0 || o.Heartbeat < 0 || o.RebalanceTimeout < 0 {
 		return nil, errors.New("consume: a number in the options is negative")
 	}
-	if o.Start < Fail {
-		return nil, fmt.Errorf("consume: Start %d: want Earliest, Latest, Fail or Since", o.Start)
+	if o.Start < Fail && !o.Start.isOffset() {
+		return nil, fmt.Errorf("consume: Start %d: want Earliest, Latest, Fail, Since, or AtOffset with an offset from 0", o.Start)
 	}
 	return pattern, nil
 }

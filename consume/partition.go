@@ -34,15 +34,16 @@ type partition struct {
 	held   bool         // The partition waits for Seek.
 
 	// The state of fetching.
-	next      model.Offset // The fetch offset, which is ahead of position by the buffered records.
-	nextEpoch model.Epoch
-	life      int          // Incremented when the buffered records become invalid.
-	stop      model.Offset // The offset set by StopAt, or NoOffset.
-	overtaken bool         // The fetch offset is out of range. It is retried when the buffer is consumed.
-	paused    bool
-	unknown   bool // OnAssigned has not returned.
-	frozen    bool // The partition is being revoked.
-	revoked   bool // OnRevoked has been called.
+	next         model.Offset // The fetch offset, which is ahead of position by the buffered records.
+	nextEpoch    model.Epoch
+	life         int          // Incremented when the buffered records become invalid.
+	stop         model.Offset // The offset set by StopAt, or NoOffset.
+	overtaken    bool         // The fetch offset is out of range. It is retried when the buffer is consumed.
+	paused       bool
+	unknown      bool // OnAssigned has not returned.
+	frozen       bool // The partition is being revoked.
+	revoked      bool // OnRevoked has been called.
+	unsubscribed bool // The topic has left the subscription, but the group has not revoked the partition yet.
 
 	// Routing.
 	source      *source
@@ -114,7 +115,7 @@ func (p *partition) rewind() {
 func (p *partition) ended() bool { return p.stop != model.NoOffset && p.position >= p.stop }
 
 func (p *partition) fetchable() bool {
-	return !p.ended() && p.position != model.NoOffset && !p.paused && !p.frozen && !p.unknown && !p.check && !p.held && p.source != nil &&
+	return !p.ended() && p.position != model.NoOffset && !p.paused && !p.unsubscribed && !p.frozen && !p.unknown && !p.check && !p.held && p.source != nil &&
 		(!p.overtaken || p.next == p.position)
 }
 

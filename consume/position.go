@@ -9,17 +9,17 @@ import (
 )
 
 // errSubscribed is returned by Assign if the consumer has a subscription.
-var errSubscribed = errors.New("consume: topics are subscribed to: what is read is not for Assign to say")
+var errSubscribed = errors.New("consume: cannot assign partitions to a consumer with a subscription")
 
-// Assign replaces the set of consumed partitions. It is for consumers without Topics or Pattern. Partitions that
+// Assign replaces the set of consumed partitions. It is for consumers that never subscribed. Partitions that
 // were already assigned keep their position. Others start at the Group's committed offset, or else at
 // [Options.Start].
 func (c *Consumer) Assign(partitions ...model.Partition) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.subscribes() {
 		return errSubscribed
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	wanted := setOf(partitions)
 	for _, p := range c.sorted() {
 		if !wanted[p.Partition] {
@@ -72,7 +72,7 @@ func (c *Consumer) with(partitions []model.Partition, f func(*partition)) error 
 // Seek sets the offset of the next record of a partition.
 func (c *Consumer) Seek(at model.Partition, offset model.Offset) error {
 	if offset < 0 {
-		return fmt.Errorf("consume: there is no offset %d; SeekTo knows the first and the last", offset)
+		return fmt.Errorf("consume: offset %d is negative: use SeekTo for the earliest or latest offset", offset)
 	}
 	return c.with([]model.Partition{at}, func(p *partition) {
 		p.seek(offset, model.NoEpoch)
@@ -80,13 +80,14 @@ func (c *Consumer) Seek(at model.Partition, offset model.Offset) error {
 	})
 }
 
-// SeekTo moves these partitions, or all, to [Earliest], [Latest] or [Since].
+// SeekTo moves these partitions, or all, to [Earliest], [Latest], [Since] or [AtOffset].
 func (c *Consumer) SeekTo(start Start, partitions ...model.Partition) error {
-	if start < Latest {
-		return fmt.Errorf("consume: there is no place %d", start)
+	if start < Latest && !start.isOffset() {
+		return fmt.Errorf("consume: cannot seek to %d: want Earliest, Latest, Since, or AtOffset with an offset from 0", start)
 	}
 	return c.with(partitions, func(p *partition) {
 		p.aim(start)
+		p.missed = model.NoOffset
 		p.kept = model.NoOffset // The next commit may move the offset back.
 	})
 }
@@ -188,7 +189,10 @@ func (c *Consumer) Membership() (id string, epoch int32, ok bool) {
 	if c.mu.member == nil {
 		return "", -1, false
 	}
-	if id, epoch, ok = c.mu.member.Identity(); !ok && c.mu.identity.id != "" {
+	id, epoch, ok = c.mu.member.Identity()
+	// A classic member that missed a generation has a valid identity, but must not commit its old partitions with it.
+	ok = ok && len(c.mu.member.Change().Lost) == 0
+	if !ok && c.mu.identity.id != "" {
 		return c.mu.identity.id, c.mu.identity.epoch, false
 	}
 	return id, epoch, ok

@@ -20,7 +20,7 @@ import (
 func (c *Consumer) scout(ctx context.Context) {
 	var news time.Time // When to refresh the subscription.
 	for ctx.Err() == nil {
-		if c.subscribes() && !c.isMember() && !time.Now().Before(news) {
+		if c.subscribes() && !c.isMember() && (c.takeSubscriptionChange() || !time.Now().Before(news)) {
 			news = time.Now().Add(c.subscribe(ctx))
 		}
 		c.route(ctx)
@@ -310,7 +310,9 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 		}
 		switch {
 		case err != nil:
-			c.trouble(p, fmt.Errorf("consume: %s: where to begin: %w", p, err))
+			c.trouble(p, fmt.Errorf("consume: %s: list offsets: %w", p, err))
+		case p.goal.isOffset():
+			c.startAtOffset(p, model.Offset(a.Offset))
 		case p.seeksEnd():
 			p.end0 = model.Offset(a.Offset)
 			wake(c.look)
@@ -319,6 +321,19 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 		default:
 			p.seek(model.Offset(a.Offset), model.Epoch(a.LeaderEpoch))
 		}
+	}
+}
+
+// startAtOffset positions a partition whose starting position is the result of [AtOffset].
+func (c *Consumer) startAtOffset(p *partition, logStart model.Offset) {
+	switch {
+	case p.missed == model.NoOffset:
+		p.seek(max(p.goal.offset(), logStart), model.NoEpoch)
+	case p.missed < logStart: // Retention has overtaken the consumer.
+		p.seek(logStart, model.NoEpoch)
+	default:
+		p.held = true
+		c.hand(&OffsetError{p.Partition, p.missed})
 	}
 }
 
@@ -333,7 +348,7 @@ func livesOf(list []*partition) []int {
 }
 
 // errNotThis means that a response lacks a requested partition.
-var errNotThis = errors.New("the answer is about something else")
+var errNotThis = errors.New("the response lacks a requested partition")
 
 // questionPatience is the timeout of requests that a broker responds to immediately.
 const questionPatience = 10 * time.Second
@@ -425,13 +440,13 @@ type catalog interface {
 
 // names returns the topics that Topics and Pattern select.
 func (c *Consumer) names(ctx context.Context) ([]string, error) {
-	names := slices.Clone(c.opts.Topics)
-	if c.pattern == nil {
-		return names, nil
+	names, err := c.namedTopics(ctx)
+	if err != nil || c.pattern == nil {
+		return names, err
 	}
 	all, ok := c.cluster.(catalog)
 	if !ok {
-		return nil, errors.New("consume: a Pattern needs a cluster that can name all its topics")
+		return nil, errors.New("consume: a Pattern needs a cluster that can list its topics, such as a cluster.Map")
 	}
 	m, err := all.Metadata(ctx, nil, false)
 	if err != nil {
@@ -454,6 +469,7 @@ func (c *Consumer) topics(ctx context.Context, names []string) (found []cluster.
 	}
 	for _, name := range names {
 		t, err := c.cluster.Topic(ctx, name)
+		c.noteMissing(name, errors.Is(err, wire.UnknownTopicOrPartition))
 		switch {
 		case errors.Is(err, wire.UnknownTopicOrPartition):
 		case err != nil && !passes(err): // The other topics are still consumed.
@@ -499,14 +515,13 @@ func (c *Consumer) subscribe(ctx context.Context) time.Duration {
 	}
 	c.mu.lookupFailures = 0
 	for i := range found {
+		if !c.selectsLocked(found[i].Name) { // Unsubscribe was called during the lookup.
+			continue
+		}
 		for _, q := range found[i].Partitions {
 			at := model.Partition{Topic: found[i].Name, Index: q.Index}
 			if c.mu.partitions[at] == nil {
-				goal := c.opts.Start
-				if c.mu.subscribed {
-					goal = Earliest
-				}
-				c.add(newPartition(at, found[i].ID, goal))
+				c.add(newPartition(at, found[i].ID, c.startLocked(at.Topic, at.Index, !c.mu.subscribed)))
 			}
 		}
 	}

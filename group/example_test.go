@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A member says what to ask the coordinator, is told the answer, and has its partitions.
+// A member returns the request for the coordinator, receives the response, and takes its partitions.
 func ExampleMember() {
 	now := time.Now()
 	m := group.New(group.Options{Group: "castle", ID: "me", Protocol: group.Consumer}, now)

@@ -91,7 +91,7 @@ var (
 	// ErrFenced means that another member has the same instance id.
 	ErrFenced = errors.New("group: another member has the same instance id")
 	// ErrStrategy means that the members have no assignor in common.
-	ErrStrategy = errors.New("group: the other members know none of this member's strategies")
+	ErrStrategy = errors.New("group: no assignment strategy in common with the other members")
 )
 
 // state is a member's position in the protocol.
@@ -189,7 +189,7 @@ func (m *Member) Gone() bool { return m.state == gone }
 
 // Subscribe replaces the subscription.
 func (m *Member) Subscribe(topics []string) {
-	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
+	topics = append([]string{}, slices.Compact(slices.Sorted(slices.Values(topics)))...) // An empty subscription is not nil.
 	if slices.Equal(topics, m.topics) && m.topics != nil {
 		return
 	}
@@ -414,7 +414,7 @@ func (m *Member) Answer(now time.Time, resp wire.Response, err error) {
 	case *wire.DescribeGroupsResponse:
 		m.audited(r)
 	default:
-		m.fail(fmt.Errorf("group: a member is answered with %T", resp))
+		m.fail(fmt.Errorf("group: unexpected response %T", resp))
 	}
 }
 

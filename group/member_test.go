@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A topic that the broker speaks of, and nobody knows, is asked for now and then, not all the time.
+// An assigned topic id that is not in the metadata is looked up at intervals, not in a busy loop.
 func TestUnknownTopic(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", ID: "a", Protocol: Consumer}, now)
@@ -34,9 +34,9 @@ func TestUnknownTopic(t *testing.T) {
 	if got := m.Take(); len(got) != 1 || got[0].Topic != "t" {
 		t.Errorf("%v is taken", got)
 	}
-	m.Know(now, nil) // It is deleted. That is for the broker to take back.
+	m.Know(now, nil) // The topic is deleted. The member keeps it until the coordinator revokes it.
 	if c := m.Change(); !c.Empty() {
-		t.Errorf("%+v is let go of before the broker says so", c)
+		t.Errorf("%+v was given up before the coordinator revoked it", c)
 	}
 	now = now.Add(time.Hour)
 	m.Poll(now, true)
@@ -44,12 +44,12 @@ func TestUnknownTopic(t *testing.T) {
 	r.Assignment = &wire.ConsumerGroupHeartbeatResponseAssignment{}
 	m.Answer(now, r, nil)
 	if c := m.Change(); len(c.Revoked) != 1 {
-		t.Errorf("%+v is let go of", c)
+		t.Errorf("%+v was given up", c)
 	}
 }
 
-// A member whose program was busy for too long leaves and joins again, also before Kafka 2.4, which has
-// other words for leaving.
+// A member that exceeds the poll interval leaves and rejoins. This includes brokers before Kafka 2.4, whose
+// LeaveGroup has another format.
 func TestTiredMember(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", Protocol: Classic}, now)
@@ -59,38 +59,38 @@ func TestTiredMember(t *testing.T) {
 		t.Helper()
 		m.Poll(now, true)
 		if q, ok := m.Next(now).Request.(*wire.JoinGroupRequest); !ok {
-			t.Fatalf("it asks %T", q)
+			t.Fatalf("the member sends %T", q)
 		}
 		r := wire.NewJoinGroupResponse()
 		r.MemberID, r.GenerationID, r.Leader, r.ProtocolName = "a", 1, "b", new("range")
 		m.Answer(now, r, nil)
 		if _, ok := m.Next(now).Request.(*wire.SyncGroupRequest); !ok {
-			t.Fatal("it does not ask for its partitions")
+			t.Fatal("the member does not request its assignment")
 		}
 		m.Answer(now, wire.NewSyncGroupResponse(), nil)
 		if _, _, ok := m.Identity(); !ok {
-			t.Fatal("it is no member")
+			t.Fatal("the member has no identity")
 		}
 	}
 	join()
 	m.Poll(now, false)
 	now = now.Add(time.Hour)
 	if _, ok := m.Next(now).Request.(*wire.LeaveGroupRequest); !ok {
-		t.Fatal("it does not leave")
+		t.Fatal("the member does not leave")
 	}
 	m.Answer(now, nil, &wire.EncodeError{})
 	if q, ok := m.Next(now).Request.(*wire.LeaveGroupRequest); !ok || q.MemberID != "a" {
-		t.Fatalf("it leaves with %+v", q)
+		t.Fatalf("the leave request is %+v", q)
 	}
 	m.Answer(now, wire.NewLeaveGroupResponse(), nil)
 	if s := m.Next(now); s.Request != nil {
-		t.Fatalf("it asks %T before its program does", s.Request)
+		t.Fatalf("the member sends %T before the application polls", s.Request)
 	}
 	join()
 }
 
-// A member whose commit is refused because the group goes on without it has lost its partitions, also when
-// it was about to let go of them in peace.
+// If a commit is rejected because the member was fenced, its partitions are lost, even those that were being
+// revoked.
 func TestCommitRefused(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", Protocol: Classic}, now)
@@ -106,7 +106,7 @@ func TestCommitRefused(t *testing.T) {
 	synced.Assignment = appendShares(nil, []subscriber{{}}, [][]place{{{"t", 0}}})[0].Assignment
 	m.Answer(now, synced, nil)
 	if got := m.Take(); len(got) != 1 {
-		t.Fatalf("it gets %v", got)
+		t.Fatalf("the member gets %v", got)
 	}
 	now = now.Add(time.Minute)
 	m.Next(now)
@@ -114,21 +114,21 @@ func TestCommitRefused(t *testing.T) {
 	beaten.ErrorCode = int16(wire.RebalanceInProgress)
 	m.Answer(now, beaten, nil)
 	if c := m.Change(); len(c.Revoked) != 1 {
-		t.Fatalf("others come, and it lets go of %+v", c)
+		t.Fatalf("after a rebalance began, the change is %+v", c)
 	}
 	m.Refused(now, wire.UnknownMemberID)
 	c := m.Change()
 	if len(c.Lost) != 1 || len(c.Revoked) != 0 {
-		t.Errorf("the group went on without it, and it lets go of %+v", c)
+		t.Errorf("after the member was fenced, the change is %+v", c)
 	}
 	m.Changed(c)
 	if q, ok := m.Next(now).Request.(*wire.JoinGroupRequest); !ok || q.MemberID != "" {
-		t.Errorf("then it asks %+v", q)
+		t.Errorf("the next request is %+v", q)
 	}
 }
 
-// A member that leaves while its first heartbeat has no answer says goodbye: the group may have given it
-// partitions, which would wait for its session to end.
+// A member that leaves while its first heartbeat has no response still sends a leave request. Otherwise any
+// partitions assigned to it would wait for its session timeout.
 func TestLeaveWhileJoining(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", ID: "a"}, now)
@@ -138,9 +138,9 @@ func TestLeaveWhileJoining(t *testing.T) {
 	m.Leave()
 	m.Answer(now, nil, context.Canceled)
 	if q, ok := m.Next(now).Request.(*wire.ConsumerGroupHeartbeatRequest); !ok || q.MemberID != "a" || q.MemberEpoch != epochLeave {
-		t.Fatalf("it leaves with %+v", q)
+		t.Fatalf("the leave request is %+v", q)
 	}
 	if m.Answer(now, nil, context.Canceled); !m.Gone() {
-		t.Error("it stays until somebody hears it")
+		t.Error("the member is not gone after its leave request")
 	}
 }

@@ -140,7 +140,7 @@ func readRoll(members []wire.JoinGroupResponseMember) ([]subscriber, error) {
 		version, rest := wire.NewReader(m.Metadata), m.Metadata
 		v := version.Int16()
 		if len(rest) < 2 || v < 0 {
-			return nil, fmt.Errorf("subscription of %q is none", m.MemberID)
+			return nil, fmt.Errorf("the subscription of %q is malformed", m.MemberID)
 		}
 		if err := s.ReadFrom(wire.NewReader(rest[2:]), min(v, 3)); err != nil {
 			return nil, fmt.Errorf("subscription of %q: %w", m.MemberID, err)
@@ -202,7 +202,7 @@ func appendPrevious(dst []byte, previous []Partition, generation int32) []byte {
 	return wire.AppendInt32(dst, generation)
 }
 
-var errPrevious = errors.New("what a member remembers makes no sense")
+var errPrevious = errors.New("malformed user data of the sticky assignor")
 
 func readPrevious(b []byte) (previous []place, generation int32, err error) {
 	r := wire.NewReader(b)
@@ -251,7 +251,7 @@ func readShare(b []byte) ([]Partition, error) {
 	}
 	a := wire.NewConsumerProtocolAssignment()
 	if err := a.ReadFrom(wire.NewReader(b[2:]), shareVersion); err != nil {
-		return nil, fmt.Errorf("what the leader gave: %w", err)
+		return nil, fmt.Errorf("malformed assignment from the group leader: %w", err)
 	}
 	var out []Partition
 	for _, t := range a.AssignedPartitions {

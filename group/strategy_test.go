@@ -48,8 +48,8 @@ func TestDivide(t *testing.T) {
 	f(Range, "")
 }
 
-// Whatever members claim to have, sticky strategies deal everything out, evenly if all want the
-// same, move no more than that takes, and give nothing to a cooperative member that another has.
+// Whatever partitions the members claim, the sticky assignors assign all of them, evenly if the subscriptions are
+// equal, and with the fewest moves. A cooperative member never gets a partition that another still owns.
 func TestStickyWorlds(t *testing.T) {
 	for seed := range seeds.Each(t, 2000) {
 		r := rand.New(rand.NewPCG(seed, 11))
@@ -78,7 +78,7 @@ func TestStickyWorlds(t *testing.T) {
 				t.Fatalf("seed %d, %s: %v: %s", seed, s, err, show(members, shares))
 			}
 		}
-		// Who has what was dealt out keeps it.
+		// Members that own the previous assignment keep it.
 		shares, _ := divide(Sticky, members, topics)
 		for i := range members {
 			members[i].owned, members[i].generation = shares[i], 7
@@ -123,8 +123,8 @@ func checkShares(members []subscriber, topics []Topic, shares [][]place, coopera
 	return nil
 }
 
-// Members say what they have as Java's do, and what they say comes back; bytes that make no sense
-// are an error, or say nothing.
+// Subscriptions are encoded as in the Java client and survive a round trip. Malformed bytes cause an error or are
+// ignored.
 func TestSubscription(t *testing.T) {
 	m := New(Options{Group: "g", InstanceID: "i", Strategies: []Strategy{Sticky}}, time.Time{})
 	m.topics, m.epoch, m.previousGeneration = []string{"t", "u"}, 5, 5
@@ -144,7 +144,7 @@ func TestSubscription(t *testing.T) {
 	}
 }
 
-// Whatever other members say, a member reads it or refuses it, and can deal out.
+// Any subscription of another member is either rejected, or decoded into one that the assignors can handle.
 func FuzzMembers(f *testing.F) {
 	m := Member{topics: []string{"t"}, owned: []Partition{{Topic: "t", Index: 1}}}
 	m.previous = m.owned

@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// sink is a cluster of one broker that stores nothing and says it did. Like a connection it
-// makes a frame of each request.
+// sink is a one-broker cluster that acknowledges records without storing them. It encodes each request, as a
+// connection would.
 type sink struct{ frame []byte }
 
 func (s *sink) Any(context.Context) (cluster.Broker, error)        { return s, nil }

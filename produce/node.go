@@ -238,7 +238,7 @@ func answersOf(resp wire.Response, err error, unsent bool) func(*batch) outcome 
 	}
 	r, ok := resp.(*wire.ProduceResponse)
 	if !ok {
-		return func(*batch) outcome { return outcome{err: fmt.Errorf("produce answered by %T", resp)} }
+		return func(*batch) outcome { return outcome{err: fmt.Errorf("unexpected response to Produce: %T", resp)} }
 	}
 	return func(b *batch) outcome {
 		if b.lane.t.p.opts.Acks == NoAck {
@@ -246,7 +246,7 @@ func answersOf(resp wire.Response, err error, unsent bool) func(*batch) outcome 
 		}
 		q := answerFor(b, r)
 		if q == nil {
-			return outcome{err: errors.New("the broker's answer says nothing of it")}
+			return outcome{err: errors.New("the response lacks the partition")}
 		}
 		return outcome{err: refusal(q), offset: model.Offset(q.BaseOffset)}
 	}

@@ -262,7 +262,7 @@ func (p *Producer) waitForRoomLocked(ctx context.Context, size int) error {
 			return nil
 		}
 		if err := p.waitLocked(ctx); err != nil {
-			return fmt.Errorf("produce: %d bytes wait for brokers: %w", p.mu.held, err)
+			return fmt.Errorf("produce: the buffer is full with %d unacknowledged bytes: %w", p.mu.held, err)
 		}
 	}
 }

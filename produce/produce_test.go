@@ -16,11 +16,11 @@ import (
 	"github.com/barnabas-log/barnabas/produce"
 )
 
-// silent is a cluster that tells of a topic of a thousand partitions until it is down.
+// silent is a cluster that returns metadata for a topic of a thousand partitions until it goes down.
 type silent struct {
 	*world
 	down  atomic.Bool
-	asked atomic.Int32 // while it is down
+	asked atomic.Int32 // The lookups while it is down.
 }
 
 func (s *silent) Topic(_ context.Context, name string) (cluster.Topic, error) {
@@ -49,7 +49,7 @@ func newSilent(t *testing.T) *silent {
 	return s
 }
 
-// Where nobody tells of a topic it is asked for once in each round, not once for each partition that waits.
+// While metadata is unavailable, the topic is looked up once for each retry, not once for each waiting partition.
 func TestTopicIsAskedForOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSilent(t)
@@ -64,17 +64,17 @@ func TestTopicIsAskedForOnce(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		s.asked.Store(0) // They came one by one. From now on all are due together.
+		s.asked.Store(0) // The partitions failed one by one, but from now on they retry together.
 		if err := p.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		if n, rounds := s.asked.Load(), int32(time.Second/cluster.RetryPause)+1; n == 0 || n > rounds {
-			t.Errorf("the topic was asked for %d times in %d rounds", n, rounds)
+			t.Errorf("the topic was looked up %d times in %d rounds", n, rounds)
 		}
 	})
 }
 
-// A record whose topic is not found in time says both: that its context ended, and what was in the way.
+// If the topic is not found in time, the error wraps both the context's error and the cause.
 func TestSendGivenUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSilent(t)
@@ -89,8 +89,7 @@ func TestSendGivenUp(t *testing.T) {
 	})
 }
 
-// A closed producer holds neither the last record nor memory for batches, however long the program holds the
-// producer.
+// A closed producer releases its last record and its batch buffers, even while the program still references it.
 func TestCloseFreesRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSilent(t)
@@ -104,7 +103,7 @@ func TestCloseFreesRecords(t *testing.T) {
 		}
 		synctest.Wait()
 		if runtime.GC(); value.Value() != nil || batch.Value() != nil {
-			t.Errorf("the value is held: %t, its batch: %t", value.Value() != nil, batch.Value() != nil)
+			t.Errorf("the value is still in memory: %t, its batch: %t", value.Value() != nil, batch.Value() != nil)
 		}
 		runtime.KeepAlive(p)
 	})

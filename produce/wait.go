@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // Failed is the error that [Producer.Produce] returns if some records were not stored.
@@ -34,17 +35,21 @@ func (f *Failed) Unwrap() []error {
 // outcomes collects the results of one Produce call.
 type outcomes struct {
 	sync.Mutex
-	errs []error
-	bad  bool
-	left int
-	all  chan struct{}
+	errs    []error
+	results []Result // Nil if the caller wants only the errors.
+	bad     bool
+	left    int
+	all     chan struct{}
 }
 
-func (o *outcomes) note(i int, err error) {
+func (o *outcomes) note(i int, r Result) {
 	o.Lock()
 	defer o.Unlock()
-	if err != nil {
-		o.errs[i], o.bad = err, true
+	if o.results != nil {
+		o.results[i] = r
+	}
+	if r.Err != nil {
+		o.errs[i], o.bad = r.Err, true
 	}
 	if o.left--; o.left == 0 {
 		close(o.all)
@@ -52,15 +57,30 @@ func (o *outcomes) note(i int, err error) {
 }
 
 // Produce sends records and waits for all results. If some fail, the error is a *Failed. If ctx ends first, some
-// records may still be stored later.
+// records may still be stored later. [Producer.ProduceSync] also returns the offsets.
 func (p *Producer) Produce(ctx context.Context, records ...cluster.Record) error {
+	return p.sendAndWait(ctx, records, nil)
+}
+
+// ProduceSync is like [Producer.Produce], but also returns the partition and offset of each record, in the order of
+// the arguments. The results accompany a *Failed error too, and are nil if ctx ends while records are pending.
+func (p *Producer) ProduceSync(ctx context.Context, records ...cluster.Record) ([]Result, error) {
+	results := make([]Result, len(records))
+	err := p.sendAndWait(ctx, records, results)
+	if _, complete := err.(*Failed); err != nil && !complete {
+		return nil, err // Callbacks may still write to results.
+	}
+	return results, err
+}
+
+func (p *Producer) sendAndWait(ctx context.Context, records []cluster.Record, results []Result) error {
 	if len(records) == 0 {
 		return nil
 	}
-	o := &outcomes{errs: make([]error, len(records)), left: len(records), all: make(chan struct{})}
+	o := &outcomes{errs: make([]error, len(records)), results: results, left: len(records), all: make(chan struct{})}
 	for i := range records {
-		if err := p.Send(ctx, records[i], func(r Result) { o.note(i, r.Err) }); err != nil {
-			o.note(i, err)
+		if err := p.Send(ctx, records[i], func(r Result) { o.note(i, r) }); err != nil {
+			o.note(i, Result{Topic: records[i].Topic, Partition: records[i].Partition, Offset: model.NoOffset, Err: err})
 		}
 	}
 	select {

@@ -30,27 +30,27 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var usual = flag.Int("worlds", 300, "how many worlds TestWorlds plays")
 
-// poison is in values that the world's brokers refuse for good.
+// poison marks values that the simulated brokers reject with a permanent error.
 const poison = "poison"
 
-// world is a cluster in which much goes wrong. Its partitions know producers as real ones do.
+// world is a simulated cluster with injected faults. Its partitions check producer sequences as real ones do.
 type world struct {
 	mu      sync.Mutex
 	rnd     *rand.Rand
-	calm    bool // nothing goes wrong any more
+	calm    bool // No more faults are injected.
 	brokers []*broker
-	leaders []int // of partitions
+	leaders []int // The leader of each partition.
 	logs    []*partition
 	ids     int64
-	seen    func(records []byte) // is shown the producer's own memory, if it is not nil
+	seen    func(records []byte) // If it is not nil, it receives the producer's own buffers.
 }
 
 type partition struct {
 	state  *producerstate.State
-	values []string // by offset
+	values []string // The value at each offset.
 }
 
-// broker is one with one connection at a time.
+// broker is a simulated broker with one connection at a time.
 type broker struct {
 	w     *world
 	id    int
@@ -77,7 +77,7 @@ func (w *world) end() {
 	}
 }
 
-// chance is true once in n, while things go wrong.
+// chance returns true with probability 1/n while faults are injected.
 func (w *world) chance(n int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -97,7 +97,7 @@ func (b *broker) run() {
 			next(false)
 			continue
 		}
-		// The connection breaks: all that is on it has no answer.
+		// The connection breaks, so no queued request gets a response.
 		next(true)
 		for range len(b.queue) {
 			(<-b.queue)(true)
@@ -126,7 +126,7 @@ func (b *broker) Send(ctx context.Context, req wire.Request, done func(wire.Resp
 		if b.w.seen != nil {
 			b.w.seen(p.TopicData[0].PartitionData[0].Records)
 		}
-		p = copied(p) // The producer may use it again.
+		p = copied(p) // The producer may reuse the request.
 		answer = func() wire.Response { return b.produce(p) }
 	}
 	b.queue <- func(dead bool) {
@@ -163,7 +163,7 @@ func (b *broker) newID() wire.Response {
 	resp := wire.NewInitProducerIDResponse()
 	resp.ProducerID = b.w.ids
 	if b.w.rnd.IntN(3) == 0 {
-		resp.ProducerEpoch = math.MaxInt16 - int16(b.w.rnd.IntN(3)) // Few are left.
+		resp.ProducerEpoch = math.MaxInt16 - int16(b.w.rnd.IntN(3)) // This leaves only a few epochs.
 	}
 	return resp
 }
@@ -180,7 +180,7 @@ func (b *broker) produce(req *wire.ProduceRequest) *wire.ProduceResponse {
 	return resp
 }
 
-const largest = 700 // of a batch
+const largest = 700 // largest is the size limit of a batch, in bytes.
 
 func (b *broker) append(i int, records []byte) (wire.ErrorCode, model.Offset) {
 	w := b.w
@@ -266,15 +266,15 @@ func (w *world) Topic(_ context.Context, name string) (cluster.Topic, error) {
 
 func (w *world) Forget(string) {}
 
-// outcome of a record, as a user sees it.
+// outcome is a record's result as the application sees it.
 type outcome struct {
 	produce.Result
 	value string
 	told  int
 }
 
-// TestWorlds: whatever happens, a record that is said to be stored is, once, where it was said
-// to be, and behind those that were sent before it to its partition.
+// Despite all faults, an acknowledged record is stored once, at the reported offset, and after the records that were
+// sent to its partition before it.
 func TestWorlds(t *testing.T) {
 	stored, failed := 0, 0
 	for seed := range seeds.Each(t, *usual) {
@@ -284,7 +284,7 @@ func TestWorlds(t *testing.T) {
 			s, f := w.play(t)
 			stored, failed = stored+s, failed+f
 			if t.Failed() {
-				t.Logf("in world %d", seed)
+				t.Logf("with seed %d", seed)
 			}
 		})
 	}
@@ -345,7 +345,7 @@ func (w *world) compare(t *testing.T, outcomes []outcome) (stored, failed int) {
 				t.Fatal(err)
 			}
 			if n <= newest {
-				t.Errorf("partition %d: record %d is behind %d", i, n, newest)
+				t.Errorf("partition %d: record %d is stored after %d", i, n, newest)
 			}
 			newest = n
 		}
@@ -360,7 +360,7 @@ func (w *world) compare(t *testing.T, outcomes []outcome) (stored, failed int) {
 		case x.Err == nil && x.Offset != model.NoOffset && log.values[x.Offset] != x.value:
 			t.Errorf("record %s is not at %d", x.value, x.Offset)
 		case x.Err == nil && places[x.value] == 0:
-			t.Errorf("record %s is not stored, though it was said to be", x.value)
+			t.Errorf("record %s was acknowledged but is not stored", x.value)
 		case x.Err != nil && places[x.value] > 0 && !errors.Is(x.Err, io.EOF) && !cluster.Retriable(x.Err):
 			t.Errorf("record %s is stored, though it failed: %v", x.value, x.Err)
 		case x.Err == nil:

@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// What one test in virtual time leaves in the pools is of use in the next, and outside.
+// Decoders that one synctest bubble leaves in the pools work in the next bubble, and outside.
 func TestBubbles(t *testing.T) {
-	var stream bytes.Buffer // Without a size, so that it is unpacked as a stream.
+	var stream bytes.Buffer // The frame has no content size, so it is decompressed as a stream.
 	z, err := zstd.NewWriter(&stream)
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +25,7 @@ func TestBubbles(t *testing.T) {
 	}
 	use := func(t *testing.T) {
 		for c := record.Gzip; c <= record.Zstd; c++ {
-			for _, n := range []int{1, 500} { // Within a window, and beyond.
+			for _, n := range []int{1, 500} { // The first batch fits in one window, and the second does not.
 				if _, err := record.Check(fill(t, c, n, 1000), record.CheckOptions{}); err != nil {
 					t.Errorf("%s: %v", c, err)
 				}

@@ -33,7 +33,7 @@ func build(t testing.TB, o record.BuilderOptions, rs ...record.Record) record.Ba
 	return batch
 }
 
-// What Check changes in the header, and that the checksum follows.
+// Check rewrites some header fields, and updates the checksum.
 func TestCheckRewrites(t *testing.T) {
 	const now = 5_000
 	f := func(name string, change func(b []byte), o record.CheckOptions, want record.Info, wantLAT bool) {
@@ -68,8 +68,8 @@ func TestCheckRewrites(t *testing.T) {
 	f("claimed append time", claim, record.CheckOptions{}, record.Info{MaxTimestamp: 300, MaxTimestampDelta: 0, Rewritten: true}, false)
 }
 
-// As in Kafka 4.4.0, max.decompressed.message.bytes bounds each record of a
-// compressed batch, not the batch, and not what is uncompressed.
+// As in Kafka 4.4.0, max.decompressed.message.bytes limits each record of a compressed batch. It does not limit the
+// whole batch or uncompressed records.
 func TestCheckMaxDecompressed(t *testing.T) {
 	f := func(c record.Codec, n, value, want int) {
 		t.Helper()
@@ -92,7 +92,7 @@ func TestCheckMaxDecompressed(t *testing.T) {
 	}
 }
 
-// A million bad records are not answered by a million texts.
+// A million invalid records do not produce a million error messages.
 func TestCheckBoundsRecordErrors(t *testing.T) {
 	b := record.NewBuilder(record.BuilderOptions{})
 	for range 50_000 {
@@ -141,8 +141,8 @@ func anyRecord(t *rapid.T, offset model.Offset) record.Record {
 	return r
 }
 
-// What is built passes Check, with the findings that a naive look gives, reads
-// back the same, and survives being packed anew with any codec.
+// A built batch passes Check with the expected results, reads back unchanged, and survives recompression with any
+// codec.
 func TestRoundTrip(t *testing.T) {
 	seeds.ForRapid(t)
 	rapid.Check(t, func(rt *rapid.T) {
@@ -164,7 +164,7 @@ func TestRoundTrip(t *testing.T) {
 		if maxTime > -1 && (info.MaxTimestamp != maxTime || info.MaxTimestampDelta != maxDelta) || info.Rewritten {
 			rt.Fatalf("found %+v, want maximum %d at %d", info, maxTime, maxDelta)
 		}
-		// cmp is too slow to be asked first.
+		// cmp.Diff is too slow to run on equal values.
 		if got := collect(t, b); !reflect.DeepEqual(want, got) {
 			rt.Fatalf("(-want +got)\n%s", cmp.Diff(want, got))
 		}
@@ -179,8 +179,7 @@ func TestRoundTrip(t *testing.T) {
 	})
 }
 
-// Uncompressed records may have gaps; where the topic asks for another codec,
-// they are numbered anew, as in Kafka.
+// Uncompressed records may have offset gaps. Recompression for the topic's codec renumbers them, as in Kafka.
 func TestRecompressRenumbers(t *testing.T) {
 	b := build(t, record.BuilderOptions{}, record.Record{Offset: 0, Timestamp: 1, Value: []byte("a")},
 		record.Record{Offset: 5, Timestamp: 2, Value: []byte("b")})
@@ -199,7 +198,7 @@ func TestRecompressRenumbers(t *testing.T) {
 	}
 }
 
-// Every level that Kafka allows is taken, and the result read back.
+// Every level that Kafka allows is accepted, and the result decompresses.
 func TestCompressLevels(t *testing.T) {
 	src := bytes.Repeat([]byte("barnabas keeps a log. "), 5000)
 	f := func(c record.Codec, levels ...int) {
@@ -233,7 +232,7 @@ func TestDecompressPlainSnappy(t *testing.T) {
 	buf.Release()
 }
 
-// The limit is exact: what fills it is taken, one byte more is not.
+// The limit is exact: output that fills it is accepted, and one more byte is not.
 func TestDecompressLimit(t *testing.T) {
 	for c := record.None; c <= record.Zstd; c++ {
 		for _, size := range []int{1, 1000, 64 << 10, 64<<10 + 1, 1 << 20, 3<<20 + 7} {
@@ -253,8 +252,7 @@ func TestDecompressLimit(t *testing.T) {
 	}
 }
 
-// A bomb of 64 MiB of zeros costs memory in proportion to the limit, whatever
-// it claims about itself.
+// A decompression bomb of 64 MiB of zeros costs memory in proportion to the limit, whatever size it declares.
 func TestBombsAreBounded(t *testing.T) {
 	zeros := make([]byte, 64<<20)
 	const limit = 2 << 20
@@ -275,7 +273,7 @@ func TestBombsAreBounded(t *testing.T) {
 			t.Errorf("snappy claim: %v", err)
 		}
 	})
-	// A zstd frame that says: single segment, 120 MiB content; and then ends.
+	// This zstd frame declares a single segment of 120 MiB, and then ends.
 	costs(t, "zstd claim", 2<<20, func() {
 		if _, err := record.Decompress(record.Zstd, []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0x80, 7, 1, 0, 0}, 0); err == nil {
 			t.Error("zstd claim: no error")
@@ -283,7 +281,7 @@ func TestBombsAreBounded(t *testing.T) {
 	})
 }
 
-// costs fails if what f allocates in all exceeds most bytes.
+// costs fails the test if f allocates more than the limit in total.
 func costs(t *testing.T, name string, most uint64, f func()) {
 	t.Helper()
 	var before, after runtime.MemStats
@@ -295,7 +293,7 @@ func costs(t *testing.T, name string, most uint64, f func()) {
 	}
 }
 
-// Many bombs at once wait for each other, none is lost, and the slots come back.
+// Concurrent decompression bombs wait for each other, all complete, and their slots are released.
 func TestBombsTakeTurns(t *testing.T) {
 	big, err := record.Compress(record.Zstd, 1, nil, make([]byte, 20<<20))
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// A batch is built, goes over a wire or into a file, and is read again.
+// This example builds a batch, as for a request or a file, and reads it back.
 func Example() {
 	b := record.NewBuilder(record.BuilderOptions{Codec: record.Zstd})
 	for _, name := range []string{"Olga", "Nicholas"} {

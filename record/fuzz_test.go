@@ -27,8 +27,8 @@ func lastTab(s string) int {
 	return -1
 }
 
-// What Check takes, Records reads: as many records, the same maximum, and Check
-// has nothing more to change the second time.
+// Records can read any batch that Check accepts, with the same count and maximum timestamp. A second Check changes
+// nothing.
 func FuzzCheck(f *testing.F) {
 	corpus(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -38,7 +38,7 @@ func FuzzCheck(f *testing.F) {
 		}
 		b.UpdateCRC()
 		o := record.CheckOptions{Name: "t-0", Now: 1 << 41}
-		claimed := b.IsLogAppendTime() // Its header is believed, as Kafka does, although the records say otherwise.
+		claimed := b.IsLogAppendTime() // As in Kafka, the header's timestamp overrides those of the records.
 		info, err := record.Check(b, o)
 		if err != nil {
 			if e := new(record.Error); !errors.As(err, &e) || e.Kind == 0 || e.Message == "" {
@@ -69,7 +69,7 @@ func FuzzCheck(f *testing.F) {
 	})
 }
 
-// No input makes Records panic or yield more than the header promises.
+// No input makes Records panic, or yield more records than the header declares.
 func FuzzRecords(f *testing.F) {
 	corpus(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -92,7 +92,7 @@ func FuzzRecords(f *testing.F) {
 	})
 }
 
-// Decompress stays within its limit, and gives the same answer twice.
+// Decompress stays within its limit, and is deterministic.
 func FuzzDecompress(f *testing.F) {
 	for _, b := range javaBatches(f) {
 		f.Add(uint8(b.Codec()), []byte(b.Payload()))

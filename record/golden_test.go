@@ -58,7 +58,7 @@ func unhex(t testing.TB, s string) []byte {
 	return b
 }
 
-// javaRecords are what the Java program put into each of its data batches.
+// javaRecords returns the records that the Java program put into each of its data batches.
 func javaRecords() []record.Record {
 	return []record.Record{
 		{
@@ -95,7 +95,7 @@ func at(rs []record.Record, offsets ...model.Offset) []record.Record {
 	return rs
 }
 
-// Every Java batch reads back as what went in, and passes Check.
+// Every batch from the Java client decodes to its input, and passes Check.
 func TestReadJava(t *testing.T) {
 	batches := javaBatches(t)
 	f := func(name string, want []record.Record) {
@@ -124,8 +124,7 @@ func TestReadJava(t *testing.T) {
 	f("logappendtime", stamped)
 }
 
-// A Builder given Java's input writes Java's bytes; compressed blocks may differ,
-// the headers around them may not.
+// A Builder writes the same bytes as the Java client. Only compressed blocks may differ.
 func TestBuildLikeJava(t *testing.T) {
 	batches := javaBatches(t)
 	f := func(name string, o record.BuilderOptions, rs []record.Record) {
@@ -144,7 +143,7 @@ func TestBuildLikeJava(t *testing.T) {
 		if diff := cmp.Diff(collect(t, want), collect(t, got)); diff != "" {
 			t.Errorf("%s: (-want +got)\n%s", name, diff)
 		}
-		if o.Codec != record.None { // Length and checksum follow the block.
+		if o.Codec != record.None { // The length and checksum depend on the compressed block.
 			got, want = got[:record.HeaderSize], want[:record.HeaderSize]
 			copy(want[8:12], got[8:12])
 			copy(want[17:21], got[17:21])
@@ -205,7 +204,7 @@ func TestControlLikeJava(t *testing.T) {
 	f("kraftversion", control(record.ControlRecord(record.KRaftVersion, now, []byte{0, 0, 0, 1, 0})), record.KRaftVersion, 0)
 }
 
-// kafkaCode is the code that the broker's API gives a kind.
+// kafkaCode returns the error code that the broker maps an error to.
 func kafkaCode(err error) int {
 	var e *record.Error
 	if !errors.As(err, &e) {
@@ -217,16 +216,14 @@ func kafkaCode(err error) int {
 	}[e.Kind]
 }
 
-// ours are the raw batches on which we differ from Kafka on purpose, with the
-// code we give.
+// ours lists the raw batches on which Barnabas differs from Kafka on purpose, with its error code.
 var ours = map[string]int{
 	// Kafka stores these although no consumer can read them.
 	"rec size 0 lz4": 87, "rec size +1 lz4": 87, "rec size -1 short lz4": 87, "rec size 63 lz4": 87,
 }
 
-// Some 140 raw batches, most of them wrong, were sent to Apache Kafka 4.4.0;
-// its answers are in testdata: "label, topic, code, error_message, record
-// errors, hex".
+// About 140 raw batches, most of them invalid, were sent to Apache Kafka 4.4.0. Its responses are in testdata, as
+// "label, topic, code, error_message, record errors, hex".
 func TestKafkaVerdicts(t *testing.T) {
 	topics := map[string]record.CheckOptions{
 		"plain":   {TimestampAfter: 3600_000},
@@ -250,7 +247,7 @@ func TestKafkaVerdicts(t *testing.T) {
 		b, err := record.Single(unhex(t, v[5]))
 		if err == nil {
 			if label == "narrow ok" {
-				o.Now = b.BaseTimestamp() // It was built later than the others.
+				o.Now = b.BaseTimestamp() // This batch was built later than the others.
 			}
 			_, err = record.Check(b, o)
 		}
@@ -268,7 +265,7 @@ func TestKafkaVerdicts(t *testing.T) {
 	}
 }
 
-// checkTexts compares messages, except where Kafka's hold the time of day.
+// checkTexts compares error messages, except where Kafka's contain the current time.
 func checkTexts(t *testing.T, label string, err error, message, faulty string) {
 	t.Helper()
 	var e *record.Error

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// oldEntry is one entry of format 0 or 1.
+// oldEntry encodes one message of format v0 or v1.
 func oldEntry(magic byte, attributes byte, at model.Offset, value []byte) []byte {
 	be := binary.BigEndian
 	b := be.AppendUint64(nil, uint64(at))
@@ -28,7 +28,7 @@ func oldEntry(magic byte, attributes byte, at model.Offset, value []byte) []byte
 	return b
 }
 
-// Records that contradict themselves are refused, never taken for others.
+// Inconsistent legacy messages are rejected, never misread.
 func TestUpgradeRefuses(t *testing.T) {
 	f := func(name string, b []byte, want error) {
 		t.Helper()
@@ -58,7 +58,7 @@ func TestUpgradeRefuses(t *testing.T) {
 	f("zeros", make([]byte, 100), ErrMagic)
 }
 
-// Batches stay as they are, and where they are if there is nothing else.
+// Batches in format v2 stay unchanged, and are not copied if there is no legacy message.
 func TestUpgradeAll(t *testing.T) {
 	b, err := os.ReadFile("../internal/storage/commitlog/testdata/kafka/old-0/00000000000000000000.log")
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Headers with the keys of the record before cost no allocation of their own, and each record still has its
-// own: a program may change them, and add to them.
+// Headers with the same keys as in the previous record need no allocation. Each record still owns its headers, so a
+// program may change and extend them.
 func TestHeadersOfManyRecords(t *testing.T) {
 	const n = 1000
 	headers := func(i int) []record.Header {

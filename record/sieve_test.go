@@ -16,10 +16,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Batches that MemoryRecords.filterTo of kafka-clients 4.4.0 filtered: name,
-// bit mask of the records to be kept, whether the batch is the marker of
-// nothing, clock, delete.retention.ms, whether it is kept if empty, the batch,
-// what was left.
+// The test data holds batches filtered by MemoryRecords.filterTo of kafka-clients 4.4.0. Its columns are the name,
+// the bit mask of the records to keep, whether the batch is the marker of an empty transaction, the clock,
+// delete.retention.ms, whether an empty batch is kept, the batch, and the result.
 func TestSiftLikeKafka(t *testing.T) {
 	cases := 0
 	for line := range lines(t, "testdata/kafka-4.4.0-filtered.txt") {
@@ -60,7 +59,7 @@ func number(t testing.TB, s string) int64 {
 	return n
 }
 
-// nth keeps the records whose bits are set.
+// nth returns a filter that keeps the records whose bits are set in mask.
 func nth(mask int64) func(record.Item) bool {
 	n := -1
 	return func(record.Item) bool {
@@ -69,8 +68,7 @@ func nth(mask int64) func(record.Item) bool {
 	}
 }
 
-// sameBatch compares byte by byte, or, what two compressors made, the header
-// and the records.
+// sameBatch compares two batches byte by byte or, if they are compressed, by header and records.
 func sameBatch(got, want record.Batch) string {
 	if len(got) == 0 || len(want) == 0 || want.Codec() == record.None {
 		if !bytes.Equal(got, want) {
@@ -108,8 +106,8 @@ func sameBatch(got, want record.Batch) string {
 	return ""
 }
 
-// What is kept is what was there, at its offset and time, with its key, value
-// and headers; a second sieve that keeps all changes nothing.
+// Retained records keep their offset, timestamp, key, value and headers. A second pass that keeps everything changes
+// nothing.
 func TestSift(t *testing.T) {
 	seeds.ForRapid(t)
 	rapid.Check(t, func(t *rapid.T) {
@@ -182,8 +180,7 @@ func values(t *rapid.T, b record.Batch) func(func(record.Record) bool) {
 	}
 }
 
-// No input makes a sieve panic; what it makes of a batch that Records reads can
-// be read, too.
+// No input makes a Sieve panic, and the result for a readable batch is readable.
 func FuzzSift(f *testing.F) {
 	corpus(f)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -202,7 +199,7 @@ func FuzzSift(f *testing.F) {
 		out, r, err := s.Sift(nil, b, record.SiftOptions{Horizon: 5}, func(record.Item) bool { i++; return i%3 > 0 })
 		if err != nil {
 			if readable {
-				t.Fatalf("%d records can be read, not sifted: %v", n, err)
+				t.Fatalf("%d records are readable, but Sift failed: %v", n, err)
 			}
 			return
 		}

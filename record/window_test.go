@@ -18,8 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// sized builds a batch with values of the given sizes, of letters that compress
-// some four times.
+// sized builds a batch with values of the given sizes, which compress about four to one.
 func sized(t testing.TB, c record.Codec, sizes ...int) record.Batch {
 	t.Helper()
 	random := rand.New(rand.NewPCG(1, uint64(len(sizes))))
@@ -44,8 +43,7 @@ func sized(t testing.TB, c record.Codec, sizes ...int) record.Batch {
 	return batch
 }
 
-// What Check learns of a batch does not depend on how it is packed, wherever
-// the borders of its records lie in the pieces it is unpacked by.
+// The result of Check does not depend on the codec, or on where the window boundaries fall within the records.
 func TestCheckUnpacksInPieces(t *testing.T) {
 	const window = 256 << 10
 	f := func(name string, sizes ...int) {
@@ -71,13 +69,13 @@ func TestCheckUnpacksInPieces(t *testing.T) {
 	f("a window and a bit", repeat(1000, 300)...)
 	f("one huge", 3*window)
 	f("huge among small", 10, window, 10, 5*window+1, 10, 10, 2*window, 10)
-	for n := window - 60; n < window+20; n += 7 { // The border falls into every field.
+	for n := window - 60; n < window+20; n += 7 { // The window boundary falls into each field in turn.
 		f("border", n, 5, 7)
 	}
 }
 
-// Zstd that packs well is read without a size in the frame, as Java writes it,
-// whatever space was there first.
+// A highly compressed zstd frame without a content size, as Java writes it, is decompressed whatever the initial
+// buffer size.
 func TestDecompressZstdOfNoSize(t *testing.T) {
 	z, err := zstd.NewWriter(nil)
 	if err != nil {
@@ -86,7 +84,7 @@ func TestDecompressZstdOfNoSize(t *testing.T) {
 	for _, size := range []int{0, 1, 60_000, 64 << 10, 70_000, 129 << 10, 900_000, 5 << 20} {
 		var packed bytes.Buffer
 		z.Reset(&packed)
-		for left := size; left > 0; left -= min(left, 1000) { // A stream does not know its size.
+		for left := size; left > 0; left -= min(left, 1000) { // A streaming encoder does not write the content size.
 			if _, err := z.Write(make([]byte, min(left, 1000))); err != nil {
 				t.Fatal(err)
 			}
@@ -113,7 +111,7 @@ func repeat(size, n int) []int {
 	return sizes
 }
 
-// A lie deep within a batch is found, and told as it is in a small one.
+// An invalid field deep in a large batch is detected, and reported as in a small batch.
 func TestCheckFindsLiesInLargeBatches(t *testing.T) {
 	f := func(name string, at func(records []byte) int, to ...byte) {
 		t.Helper()
@@ -142,8 +140,7 @@ func TestCheckFindsLiesInLargeBatches(t *testing.T) {
 	f("bytes after the last", func(r []byte) int { return 0 }, 0x02)
 }
 
-// Large plain snappy blocks, of which one is unpacked at a time: sound and
-// broken ones give their memory back.
+// Large raw snappy blocks are decompressed one at a time. Both valid and corrupt ones release their memory.
 func TestCheckLargeSnappyBlocks(t *testing.T) {
 	plain := sized(t, record.None, 12<<20)
 	block := s2.EncodeSnappy(nil, plain.Payload())
@@ -168,7 +165,7 @@ func TestCheckLargeSnappyBlocks(t *testing.T) {
 	}
 }
 
-// rewrap gives a batch other records, compressed already.
+// rewrap replaces a batch's payload with one that is already compressed.
 func rewrap(b record.Batch, c record.Codec, payload []byte) record.Batch {
 	out := append(bytes.Clone(b[:record.HeaderSize]), payload...)
 	n := len(out) - 12
@@ -178,8 +175,8 @@ func rewrap(b record.Batch, c record.Codec, payload []byte) record.Batch {
 	return out
 }
 
-// A batch that unpacks to 100 MiB costs a window and a decoder, sound or not:
-// one huge record, many small ones, and no records at all.
+// A batch that decompresses to 100 MiB costs only a window and a decoder, valid or not. It may hold one huge record,
+// many small ones, or none.
 func TestCheckBombsCostAWindow(t *testing.T) {
 	header := sized(t, record.None, 1)
 	for c := record.Gzip; c <= record.Zstd; c++ {
@@ -208,7 +205,7 @@ func TestCheckBombsCostAWindow(t *testing.T) {
 	}
 }
 
-// Batches of many pieces are packed anew as they are unpacked.
+// A batch larger than the window is recompressed as a stream.
 func TestRecompressInPieces(t *testing.T) {
 	for from := record.None; from <= record.Zstd; from++ {
 		b := sized(t, from, 10, 700_000, 10, 400_000, 10)
@@ -231,8 +228,7 @@ func TestRecompressInPieces(t *testing.T) {
 	}
 }
 
-// FirstSince finds what a look at all records finds, packed or not, with gaps
-// as compaction leaves them.
+// FirstSince agrees with a scan of all records, with any codec and with the offset gaps that compaction leaves.
 func TestFirstSince(t *testing.T) {
 	for c := record.None; c <= record.Zstd; c++ {
 		b := record.NewBuilder(record.BuilderOptions{BaseOffset: 100, Codec: c})
@@ -260,13 +256,13 @@ func TestFirstSince(t *testing.T) {
 	}
 }
 
-// More bombs than turns: all are answered, and every turn comes back.
+// With more decompression bombs than slots, all checks complete and every slot is released.
 func TestCheckTakesTurns(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 40 {
 		c := record.Gzip + record.Codec(i%4)
 		b := sized(t, c, 300_000, 10, 300_000)
-		if i%8 > 4 { // Broken behind the first window.
+		if i%8 > 4 { // The batch is corrupt after the first window.
 			b = rewrap(b, c, b.Payload()[:len(b.Payload())-1000])
 		}
 		all.Go(func() {
@@ -278,15 +274,15 @@ func TestCheckTakesTurns(t *testing.T) {
 	all.Wait()
 }
 
-// A frame that claims a wider window than is kept is read all the same, as
-// producers with zstd levels above 19 write them.
+// A frame that declares a larger window than the decoder keeps is still read. Producers with zstd levels above 19
+// write such frames.
 func TestCheckWideZstd(t *testing.T) {
 	f := func(size, want int) {
 		t.Helper()
 		b := sized(t, record.None, size)
 		var raw []byte
 		records := b.Payload()
-		raw = append(raw, 0x28, 0xb5, 0x2f, 0xfd, 0, 17<<3) // No size, a window of 128 MiB.
+		raw = append(raw, 0x28, 0xb5, 0x2f, 0xfd, 0, 17<<3) // The frame has no content size, and a window of 128 MiB.
 		for len(records) > 0 {
 			n := min(len(records), 128<<10)
 			last := 0
@@ -306,7 +302,7 @@ func TestCheckWideZstd(t *testing.T) {
 	f(300_000, 0)
 	f(15<<20, 0)
 	f(20<<20, 0)
-	// What does refer back further than is kept is refused.
+	// A frame that really refers back further than the decoder's window is rejected.
 	random := make([]byte, 9<<20)
 	for i, r := 0, rand.New(rand.NewPCG(1, 2)); i < len(random); i += 8 {
 		binary.LittleEndian.PutUint64(random[i:], r.Uint64())
@@ -332,8 +328,8 @@ func TestCheckWideZstd(t *testing.T) {
 	}
 }
 
-// A batch of a Java producer whose one record unpacks from 360 bytes to
-// 900,014: the decoder with a limit calls its blocks too large.
+// This batch from a Java producer has one record that decompresses from 360 bytes to 900,014. A decoder with a size
+// limit reports its blocks as too large.
 func TestCheckJavaZstd(t *testing.T) {
 	b, err := os.ReadFile("testdata/java-zstd-900014.batch")
 	if err != nil {

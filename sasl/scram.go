@@ -85,16 +85,16 @@ const (
 func (s *scram) prove(words string) (string, error) {
 	fields := strings.Split(words, ",")
 	if len(fields) < 3 {
-		return "", fmt.Errorf("the broker says %q", words)
+		return "", fmt.Errorf("malformed server-first message %q", words)
 	}
 	nonces, ok1 := strings.CutPrefix(fields[0], "r=")
 	salted, ok2 := strings.CutPrefix(fields[1], "s=")
 	counted, ok3 := strings.CutPrefix(fields[2], "i=")
 	if !ok1 || !ok2 || !ok3 {
-		return "", fmt.Errorf("the broker says %q", words)
+		return "", fmt.Errorf("malformed server-first message %q", words)
 	}
 	if !strings.HasPrefix(nonces, s.nonce) || nonces == s.nonce {
-		return "", errors.New("the broker answers somebody else")
+		return "", errors.New("the broker's nonce does not extend the client's")
 	}
 	salt, err := base64.StdEncoding.DecodeString(salted)
 	if err != nil {
@@ -102,7 +102,7 @@ func (s *scram) prove(words string) (string, error) {
 	}
 	rounds, err := strconv.Atoi(counted)
 	if err != nil || rounds < fewestRounds || rounds > mostRounds {
-		return "", fmt.Errorf("the broker wants %s rounds, not %d to %d", counted, fewestRounds, mostRounds)
+		return "", fmt.Errorf("the broker requires %s iterations, but only %d to %d are accepted", counted, fewestRounds, mostRounds)
 	}
 	size := s.hash().Size()
 	key, err := pbkdf2.Key(s.hash, s.password, salt, rounds, size)
@@ -128,7 +128,7 @@ func (s *scram) judge(words string) error {
 	signature, _ := strings.CutPrefix(words, "v=")
 	got, err := base64.StdEncoding.DecodeString(signature)
 	if err != nil || !hmac.Equal(got, s.expected) {
-		return errors.New("the broker does not know the password itself")
+		return errors.New("the broker's signature is invalid")
 	}
 	return nil
 }

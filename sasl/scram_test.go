@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The example of RFC 7677, and brokers that do not keep to it.
+// The client follows the example in RFC 7677, and rejects brokers that deviate from it.
 func TestScram(t *testing.T) {
 	const (
 		challenge = "r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"
@@ -23,7 +23,7 @@ func TestScram(t *testing.T) {
 		done := false
 		if answer, _, err = s.next(challenge); err == nil {
 			if answer != proof {
-				t.Errorf("%s is answered by %s", challenge, answer)
+				t.Errorf("%s got the response %s", challenge, answer)
 			}
 			_, done, err = s.next(verdict)
 		}

@@ -137,7 +137,7 @@ func BenchmarkAppendMetadataResponse(b *testing.B) {
 	})
 }
 
-// The hot messages allocate nothing once their memory is there.
+// The messages on the hot path allocate nothing once their buffers exist.
 func TestNoAllocations(t *testing.T) {
 	f := func(what string, run func()) {
 		t.Helper()
@@ -172,8 +172,8 @@ func TestNoAllocations(t *testing.T) {
 	}
 	f("append Fetch answer", appended(fetched, 17, func() { fetchResponse(fetched, 64) }))
 	metadata := wire.NewMetadataResponse()
-	// Reset gives each topic a name of its own, since Kafka's default is "" and
-	// not null; so count the encoding alone.
+	// Reset allocates a name for each topic, because Kafka's default is "" and not null. So only the encoding is
+	// measured.
 	metadataResponse(metadata, 10, 10)
 	f("append Metadata answer", appended(metadata, 12, func() {}))
 	produced := wire.NewProduceResponse()

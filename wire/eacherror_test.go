@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
 
-// EachError finds every error code of an answer, wherever it stands.
+// EachError finds every error code in a response, at any depth.
 func TestEachError(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	found := 0
@@ -31,11 +31,11 @@ func TestEachError(t *testing.T) {
 		}
 	}
 	if found < 1000 {
-		t.Errorf("only %d codes were looked for", found)
+		t.Errorf("only %d error codes were checked", found)
 	}
 }
 
-// codes finds them by the names of fields.
+// codes collects the error codes by field name.
 func codes(v reflect.Value, all *[]wire.ErrorCode) {
 	switch v.Kind() {
 	case reflect.Pointer:

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A request becomes a frame, as a client sends it, and is read as a broker does.
+// This example encodes a request as a client does, and decodes it as a broker does.
 func Example() {
 	req := wire.NewDeleteTopicsRequest()
 	req.TopicNames = []string{"letters"}

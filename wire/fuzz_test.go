@@ -27,8 +27,7 @@ func FuzzRequests(f *testing.F) {
 	})
 }
 
-// FuzzResponses is FuzzRequests for answers, which a client reads from a broker
-// that it need not trust.
+// FuzzResponses is FuzzRequests for responses, which a client reads from a broker that it need not trust.
 func FuzzResponses(f *testing.F) {
 	apis := wire.APIs()
 	f.Add([]byte{16, 3, 0, 0, 1, 0, 0, 0, 0, 0})
@@ -119,7 +118,7 @@ func FuzzRecords(f *testing.F) {
 	})
 }
 
-// FuzzReader makes the calls that the input spells, over the rest of it.
+// FuzzReader interprets the start of the input as a list of Reader calls, and runs them on the rest.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte{3, 8, 12, 13, 1, 2, 3, 4, 5, 6, 7, 8, 9})
 	f.Fuzz(func(t *testing.T, data []byte) {

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Request headers byte by byte: v1, v2 with its classic client id, and
-// ApiVersions from a client that is newer than we are.
+// Request headers are checked byte by byte: v1, v2 with its non-compact client id, and ApiVersions from a newer
+// client.
 func TestRequestHeader(t *testing.T) {
 	t.Parallel()
 	id := "cli"
@@ -76,7 +76,7 @@ func TestResponseHeader(t *testing.T) {
 	f(wire.SaslHandshakeKey, 1, "00000102")
 }
 
-// A whole frame of each direction, through the helpers.
+// The helper functions encode and decode whole request and response frames.
 func TestFrames(t *testing.T) {
 	t.Parallel()
 	req := wire.NewApiVersionsRequest()

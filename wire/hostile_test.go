@@ -20,7 +20,7 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// refuse reads b as a request body and wants it refused cheaply.
+// refuse checks that b is rejected as a request body, with little allocation.
 func refuse(t *testing.T, what string, m wire.Message, version int16, b []byte, problem string) {
 	t.Helper()
 	var err error
@@ -41,7 +41,7 @@ func TestBombs(t *testing.T) {
 	}
 	zeros := make([]byte, 1<<20)
 
-	// Seven bytes that held kmsg for a minute and a half.
+	// These seven bytes kept franz-go's kmsg busy for a minute and a half.
 	refuse(t, "2^32-1 tags", wire.NewApiVersionsRequest(), 3, append([]byte{1, 1}, uvarint(1<<32-1)...), "more than 10000 tagged fields")
 	refuse(t, "10001 tags", wire.NewApiVersionsRequest(), 3, apiVersions(10001, zeros[:30000]...), "more than 10000 tagged fields")
 	refuse(t, "more tags than bytes", wire.NewApiVersionsRequest(), 3, apiVersions(9, 1, 0), "frame ends too early")
@@ -57,7 +57,7 @@ func TestBombs(t *testing.T) {
 	refuse(t, "-1 topics", wire.NewProduceRequest(), 3, produce(-1, nil), "null array")
 	refuse(t, "-2 topics", wire.NewProduceRequest(), 3, produce(-2, zeros), "null array")
 	refuse(t, "more topics than bytes", wire.NewProduceRequest(), 3, produce(200_000, zeros), "array longer than the frame")
-	// 1 MiB of smallest elements: 64 MiB in kmsg.
+	// This is 1 MiB of minimal elements, for which kmsg allocates 64 MiB.
 	flexible := append([]byte{0, 0, 1, 0, 0, 0, 0}, wire.AppendCompactArrayLen(nil, len(zeros)/3)...)
 	refuse(t, "empty topics", wire.NewProduceRequest(), 9, append(flexible, bytes.Repeat([]byte{1, 1, 0}, len(zeros)/3)...), "message needs more memory than its length allows")
 	refuse(t, "long string", wire.NewApiVersionsRequest(), 3, append(uvarint(32769), zeros...), "string longer than 32767 bytes")
@@ -66,7 +66,7 @@ func TestBombs(t *testing.T) {
 	refuse(t, "bytes after the message", wire.NewApiVersionsRequest(), 0, []byte{0}, "bytes after the message")
 }
 
-// A frame of nothing but smallest elements is valid while it is small.
+// A small frame that holds only minimal elements is valid.
 func TestEmptyElementsAreValid(t *testing.T) {
 	t.Parallel()
 	for n := range 1000 {
@@ -79,8 +79,8 @@ func TestEmptyElementsAreValid(t *testing.T) {
 	}
 }
 
-// Tagged fields in any order and twice are taken as Kafka takes them: the last
-// one counts. One that does not fill its size is refused.
+// As in Kafka, tagged fields may come in any order and may repeat; the last one wins. A field that does not fill its
+// declared size is rejected.
 func TestTags(t *testing.T) {
 	t.Parallel()
 	read := func(tags ...byte) (*wire.FetchRequest, error) {
@@ -109,7 +109,7 @@ func TestTags(t *testing.T) {
 	}
 	for _, bad := range [][]byte{
 		{1, 0, 3, 2, 'a', 0},                           // the value ends before its size
-		{1, 0, 1, 2, 'a'},                              // and after it
+		{1, 0, 1, 2, 'a'},                              // the value ends after its size
 		{1, 1, 13, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, // the frame ends before both
 	} {
 		if _, err := read(bad...); !errors.Is(err, wire.ErrMalformed) {
@@ -121,7 +121,7 @@ func TestTags(t *testing.T) {
 	}
 }
 
-// Bytes that are not UTF-8 stay as they are.
+// Invalid UTF-8 is passed through unchanged.
 func TestInvalidUTF8(t *testing.T) {
 	t.Parallel()
 	m := wire.NewApiVersionsRequest()
@@ -154,7 +154,7 @@ func TestEncodeErrors(t *testing.T) {
 	}
 }
 
-// Values of every size around those where a tag's size takes another byte.
+// The values have sizes around those at which a tag's size field grows by a byte.
 func TestTagSizes(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{0, 1, 60, 61, 62, 120, 125, 126, 127, 128, 129, 200, 16380, 16381, 16382, 16383, 16384, 16385, 32767} {

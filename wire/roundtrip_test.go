@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
 
-// Every message in every version, filled at random, must come back as it was,
-// also when it is read into a struct that holds another one.
+// Every message in every version, filled at random, survives a round trip, also when it is decoded into a used
+// struct.
 func TestRoundTrip(t *testing.T) {
 	t.Parallel()
 	seed := seeds.One(t)
@@ -57,8 +57,7 @@ func roundTrip(t *testing.T, name string, m, reused wire.Message, version int16)
 	if d := cmp.Diff(fresh, reused, cmpopts.EquateEmpty()); d != "" {
 		t.Fatalf("%s %d: a used struct differs after reading (-fresh +used):\n%s", name, version, d)
 	}
-	// Any shorter frame is malformed, unless it ends where nothing is missing:
-	// never, as the last byte belongs to something.
+	// Every truncated frame is malformed, because the last byte always belongs to a field.
 	for n := range b[:min(len(b), 64)] {
 		if wire.ReadExactly(wire.NewReader(b[:n]), fresh, version) == nil {
 			t.Fatalf("%s %d: %d of %d bytes are accepted", name, version, n, len(b))

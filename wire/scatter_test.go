@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// With the records where the cuts are, the frame is that of AppendRequest.
+// Inserting the records at the cuts gives the same frame as AppendRequest.
 func TestAppendProduce(t *testing.T) {
 	id := "castle"
 	req := &ProduceRequest{Acks: -1, TimeoutMs: 5, TransactionalID: &id, TopicData: []ProduceRequestTopicProduceData{

@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What fails is counted, and is not among what took its time.
+// Failures are counted, but not included in the latency histograms.
 func TestFailures(t *testing.T) {
 	o := metrics.New()
 	o.Connected("a:1", time.Second, errors.New("refused"))
@@ -45,7 +45,7 @@ func Example() {
 	o := metrics.New()
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(o)
-	// Then: barnabas.Dial(ctx, address, barnabas.Observer(o))
+	// A program would pass barnabas.Observer(o) to barnabas.Dial instead.
 
 	o.Exchanged(context.Background(), conn.Exchange{Address: "127.0.0.1:9092", Key: wire.MetadataKey})
 	families, err := registry.Gather()

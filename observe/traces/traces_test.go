@@ -17,7 +17,7 @@ func parent(ctx context.Context) context.Context {
 	return trace.ContextWithSpanContext(ctx, trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{15: 1}, SpanID: trace.SpanID{7: 2}}))
 }
 
-// There is one header of a trace, whatever the record had.
+// A record ends up with exactly one trace header, whatever headers it had.
 func TestHeader(t *testing.T) {
 	f := func(headers ...record.Header) {
 		t.Helper()
@@ -33,7 +33,7 @@ func TestHeader(t *testing.T) {
 
 func Example() {
 	o := traces.New(traces.Options{Propagator: propagation.TraceContext{}})
-	// Then: barnabas.Dial(ctx, address, barnabas.Observer(o)), and for each record that is read:
+	// A program would pass barnabas.Observer(o) to barnabas.Dial, and do this for each consumed record.
 	r := cluster.Record{Headers: []record.Header{{Key: "traceparent", Value: []byte("00-00000000000000000000000000000001-0000000000000002-01")}}}
 	ctx, span := o.Process(context.Background(), r)
 	defer span.End()

@@ -32,3 +32,13 @@ func TestClientOnlyProgramDownloadsFewModules(t *testing.T) {
 		t.Errorf("downloaded %q, want %q", downloaded, want)
 	}
 }
+
+// TestCommitLogLinksFewModules keeps the broker's dependencies out of a program that imports only commitlog.
+func TestCommitLogLinksFewModules(t *testing.T) {
+	out := goCommand(t, top(t), "list", "-tags=", "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", "./commitlog")
+	got := slices.Compact(slices.Sorted(strings.FieldsSeq(out)))
+	want := []string{"github.com/barnabas-log/barnabas", "github.com/klauspost/compress", "github.com/pierrec/lz4/v4", "golang.org/x/sys"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -268,7 +268,7 @@ func (w *mill) write(writing context.Context, lane int) {
 	}
 }
 
-// copy is the loop of docs/go.md. Every fifth round is given up.
+// copy is a consume-transform-produce loop that aborts every fifth transaction.
 func (w *mill) copy(ctx context.Context) {
 	m := dial(w.t, w.site.addr)
 	in := consume.New(m, consume.Options{Group: miller, Topics: []string{grain}, Isolation: consume.ReadCommitted, CommitEvery: -1, MaxRecords: 10_000})

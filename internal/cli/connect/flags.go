@@ -57,7 +57,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 		brokers = "127.0.0.1:9092"
 	}
 	flags := cmd.PersistentFlags()
-	flags.StringSliceVarP(&f.Brokers, "brokers", "b", strings.Split(brokers, ","), "bootstrap brokers, host:port (BARNABAS_BROKERS)")
+	flags.StringSliceVarP(&f.Brokers, "brokers", "b", strings.Split(brokers, ","), "bootstrap brokers, host:port or srv:NAME (BARNABAS_BROKERS)")
 	cmdline.DurationVar(flags, &f.Timeout, "timeout", 30*time.Second, "timeout for one request, including retries")
 	flags.BoolVar(&f.JSON, "json", false, "print JSON")
 	flags.StringVar(&f.cluster, "cluster", os.Getenv("BARNABAS_CLUSTER"), "`name` of a cluster in ~/.config/barnabas/config.yaml (BARNABAS_CLUSTER)")
@@ -180,6 +180,14 @@ func brokerAddresses(named []string) ([]string, error) {
 	for _, text := range named {
 		address := strings.TrimSpace(text)
 		if address == "" {
+			continue
+		}
+		if cluster.IsSRV(address) {
+			targets, err := cluster.LookupSRV(context.Background(), address)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, targets...)
 			continue
 		}
 		if scheme, rest, ok := strings.Cut(address, "://"); ok && strings.EqualFold(scheme, "PLAINTEXT") {

@@ -26,7 +26,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// An address that a broker gives for itself and nobody reaches is named, with what to change.
+// The error for an unreachable advertised address names it, and the setting to change.
 func TestAdvertisedAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const nobody = "127.0.0.1:1"
@@ -50,8 +50,8 @@ func TestAdvertisedAddress(t *testing.T) {
 	})
 }
 
-// One of three nodes ends within a transaction that it coordinates, and of which it leads a partition. What
-// is committed is there once and in its order, and nothing else.
+// One of three nodes stops during a transaction, while it is the coordinator and leads one of the partitions. Only
+// the committed records are visible, once and in order.
 func TestCoordinatorEnds(t *testing.T) {
 	nodes := barnabastest.Cluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/observe/logs"
 )
 
-// What went well is there for who looks for it; what failed is a warning.
+// Successful requests are logged at debug level, and failures as warnings.
 func TestLevels(t *testing.T) {
 	b := barnabastest.Start(t)
 	var text bytes.Buffer

@@ -22,20 +22,20 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// crier writes transactions over a line that can keep a request back.
+// crier is a transactional producer whose connection can hold back a request.
 type crier struct {
 	*produce.Producer
 	t      *testing.T
 	client *barnabas.Client
 	broker *broker.Broker
-	// The next request with the key that keep points to goes to kept, and its connection breaks.
+	// The next request with this key is held back instead of sent, and its connection breaks.
 	keep atomic.Pointer[wire.Key]
 	kept chan []byte
-	// enlisted counts the requests that only the first version of transactions has.
+	// enlisted counts the AddPartitionsToTxn and AddOffsetsToTxn requests, which only transaction version 1 uses.
 	enlisted atomic.Int32
 }
 
-// inBothVersions runs f with the second version of transactions, and for each reason to use the first.
+// inBothVersions runs f with transaction version 2, and once for each reason to fall back to version 1.
 func inBothVersions(t *testing.T, f func(t *testing.T, c *crier, second bool)) {
 	run := func(name string, level int16, pins map[wire.Key]int16) {
 		t.Run(name, func(t *testing.T) {
@@ -58,7 +58,7 @@ func inBothVersions(t *testing.T, f func(t *testing.T, c *crier, second bool)) {
 	})
 }
 
-// withCrier runs f in virtual time, at a broker with that level of transaction.version.
+// withCrier runs f in virtual time, against a broker with that level of transaction.version.
 func withCrier(t *testing.T, level int16, pins map[wire.Key]int16, f func(t *testing.T, c *crier)) {
 	synctest.Test(t, func(t *testing.T) {
 		b, err := broker.Start(t.Context(), broker.Options{Private: true})
@@ -96,7 +96,7 @@ type line struct {
 }
 
 func (l line) Write(frame []byte) (int, error) {
-	// Only the first part of a large request begins with its size and key. Those here are small.
+	// Only the first write of a large request begins with its size and key, but these requests are small.
 	if key := l.c.keep.Load(); key != nil && *key == wire.Key(binary.BigEndian.Uint16(frame[wire.FrameSizeBytes:])) {
 		l.c.keep.Store(nil)
 		l.c.kept <- slices.Clone(frame)
@@ -105,7 +105,7 @@ func (l line) Write(frame []byte) (int, error) {
 	return l.Conn.Write(frame)
 }
 
-// deliver has the broker get what was kept, and returns when it has answered.
+// deliver sends the held request to the broker, and waits for the response.
 func (c *crier) deliver() {
 	nc, err := c.broker.Dial(c.t.Context(), c.broker.Address())
 	must(c.t, err)
@@ -151,7 +151,7 @@ func (c *crier) want(committed ...string) {
 	}
 }
 
-// Where brokers name the partitions of a transaction, the producer does not.
+// With transaction version 2, the producer does not add partitions and groups to the transaction itself.
 func TestTransactionVersions(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *crier, second bool) {
 		for _, value := range []string{"a", "b"} {
@@ -161,12 +161,12 @@ func TestTransactionVersions(t *testing.T) {
 		}
 		c.want("a", "b")
 		if n := c.enlisted.Load(); (n == 0) != second {
-			t.Errorf("%d requests named partitions and groups", n)
+			t.Errorf("%d AddPartitionsToTxn and AddOffsetsToTxn requests", n)
 		}
 	})
 }
 
-// An abort that is held up on its way, and was sent again, does not take records from the next transaction.
+// A delayed abort request that was retried does not abort records of the next transaction.
 func TestLateAbort(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
 		c.begin("aborted")
@@ -179,7 +179,7 @@ func TestLateAbort(t *testing.T) {
 	})
 }
 
-// Nor are the offsets of an aborted transaction committed with the next one: records would be skipped.
+// Delayed offsets of an aborted transaction are not committed with the next one, which would skip records.
 func TestLateOffsets(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
 		c.begin("aborted")
@@ -199,7 +199,8 @@ func TestLateOffsets(t *testing.T) {
 	})
 }
 
-// A commit that was given up arrives before the abort, or after it. Abort says which, and the producer goes on.
+// A commit that timed out reaches the broker before or after the abort. Abort reports which, and the producer stays
+// usable.
 func TestLateCommit(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
 		giveUp := func(value string) {
@@ -208,7 +209,7 @@ func TestLateCommit(t *testing.T) {
 			short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
 			if err := c.Commit(short); !errors.Is(err, context.DeadlineExceeded) {
-				t.Fatalf("a commit without an answer: %v", err)
+				t.Fatalf("a commit without a response: %v", err)
 			}
 		}
 		giveUp("a")
@@ -227,15 +228,15 @@ func TestLateCommit(t *testing.T) {
 	})
 }
 
-// A transaction that took too long is not committed, whichever call finds that out. In the second version the
-// producer can go on.
+// A transaction that has timed out is not committed, whichever call detects that. With version 2 the producer stays
+// usable.
 func TestTransactionTimesOut(t *testing.T) {
 	for _, withOffsets := range []bool{false, true} {
 		inBothVersions(t, func(t *testing.T, c *crier, second bool) {
 			c.begin("slow")
 			time.Sleep(2 * time.Minute)
 			if withOffsets && c.SendOffsets(t.Context(), offset(1)) == nil {
-				t.Error("it takes offsets")
+				t.Error("SendOffsets succeeded after the timeout")
 			}
 			commit, abort := c.Commit(t.Context()), c.Abort(t.Context())
 			if !second {
@@ -255,7 +256,7 @@ func TestTransactionTimesOut(t *testing.T) {
 	}
 }
 
-// Offsets that are still to be sent again when their transaction is aborted do not touch the next one.
+// Offsets that await a retry when their transaction is aborted do not affect the next one.
 func TestAbortOvertakesOffsets(t *testing.T) {
 	overtake := func(t *testing.T, c *crier) {
 		c.begin("a")
@@ -271,7 +272,7 @@ func TestAbortOvertakesOffsets(t *testing.T) {
 		c.begin("b")
 		c.sendOffset(2)
 		if <-sent == nil {
-			t.Error("the offsets were taken")
+			t.Error("SendOffsets succeeded after the abort")
 		}
 		c.commit()
 		c.want("a", "b")
@@ -282,7 +283,8 @@ func TestAbortOvertakesOffsets(t *testing.T) {
 
 func beforeKafka25() map[wire.Key]int16 { return map[wire.Key]int16{wire.InitProducerIDKey: 2} }
 
-// Before Kafka 2.5 whoever asks for an epoch fences all others. So a broken connection is no reason to ask.
+// Before Kafka 2.5, requesting an epoch fences all other producers, so a broken connection must not cause a request
+// for one.
 func TestOldestKeepsItsEpoch(t *testing.T) {
 	withCrier(t, 2, beforeKafka25(), func(t *testing.T, c *crier) {
 		c.begin("a")

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Groups share a request where they can, and are found where they cannot.
+// Offsets of several groups are fetched in one request if the broker supports it, and separately otherwise.
 func TestCommitsOf(t *testing.T) {
 	var asked atomic.Int32
 	address := barnabastest.Scripted(t, func(q wire.Request) (wire.Response, error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What Kafka 2.1 speaks is enough to make topics, and to describe the cluster and its settings.
+// The API versions of Kafka 2.1 are enough to create topics, and to describe the cluster and its configuration.
 func TestOldBrokers(t *testing.T) {
 	t.Parallel()
 	a := dial(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
@@ -22,7 +22,7 @@ func TestOldBrokers(t *testing.T) {
 			return resp, nil
 		case *wire.CreateTopicsRequest:
 			if q.Topics[0].NumPartitions != 3 || q.Topics[0].ReplicationFactor != 1 || q.Topics[1].NumPartitions != 2 {
-				t.Errorf("it is asked for %+v", q.Topics)
+				t.Errorf("unexpected step %+v", q.Topics)
 			}
 		}
 		return nil, nil

@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// heir is one of two brokers. The first that lives is controller, coordinator and leader of all.
+// heir is one of two fake brokers. The first live one is the controller, the coordinator and every leader.
 type heir struct {
 	id    int32
 	first *int32
@@ -44,7 +44,7 @@ func (h heir) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 		resp := wire.NewFindCoordinatorResponse()
 		wire.Extend(&resp.Coordinators).NodeID = *h.first
 		return resp, nil
-	case *wire.ListGroupsRequest: // It is the death of broker 1.
+	case *wire.ListGroupsRequest: // This request makes broker 1 fail.
 		if *h.first = 2; h.id == 1 {
 			return nil, io.EOF
 		}
@@ -61,8 +61,8 @@ func (h heir) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 
 func (heir) Close() error { return nil }
 
-// A broker that is gone cannot say who has its office now. A client finds out; one that asks nobody twice
-// does so for the next call.
+// After a broker fails, the client finds the new controller, coordinator or leader. A client without retries does so
+// for its next call.
 func TestBrokerIsGone(t *testing.T) {
 	t.Parallel()
 	f := func(office string, call func(context.Context, *admin.Client) error) {
@@ -77,7 +77,7 @@ func TestBrokerIsGone(t *testing.T) {
 				first++
 				if once {
 					if a = a.Once(); call(t.Context(), a) == nil {
-						t.Errorf("%s: it asks twice", office)
+						t.Errorf("%s: the request was retried", office)
 					}
 				}
 				if err := call(t.Context(), a); err != nil {
@@ -94,7 +94,7 @@ func TestBrokerIsGone(t *testing.T) {
 	})
 }
 
-// A leader is gone of which the client has heard so already, though not who leads now.
+// The client knows that the leader has failed, but not yet which broker has replaced it.
 func TestLeaderIsUnknown(t *testing.T) {
 	t.Parallel()
 	f := func(call func(context.Context, *cluster.Map) error) {
@@ -122,7 +122,7 @@ func TestLeaderIsUnknown(t *testing.T) {
 	})
 }
 
-// refuser is a broker that names itself as leader, and then says that it is none.
+// refuser is a broker that metadata names as the leader, but that rejects requests for the partition.
 type refuser struct{ heir }
 
 func (r refuser) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
@@ -139,7 +139,7 @@ func (r refuser) Do(ctx context.Context, req wire.Request) (wire.Response, error
 	return resp, nil
 }
 
-// When time is up the error still says which node refused which partition, and why.
+// After a timeout, the error still names the node, the partition and the cause.
 func TestRefusedUntilTimeIsUp(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -154,7 +154,7 @@ func TestRefusedUntilTimeIsUp(t *testing.T) {
 	})
 }
 
-// A node dies while all are asked. The others tell what it had.
+// A node fails during a request to all nodes. The others report what it had.
 func TestNodeDiesWhenAsked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -167,7 +167,7 @@ func TestNodeDiesWhenAsked(t *testing.T) {
 	})
 }
 
-// A client that lives long sees the partitions that others add.
+// A long-lived client sees partitions that other clients add.
 func TestTopicGrows(t *testing.T) {
 	t.Parallel()
 	ctx, b := t.Context(), barnabastest.Start(t)
@@ -188,7 +188,7 @@ func TestTopicGrows(t *testing.T) {
 	}
 }
 
-// Stable offsets are waited for.
+// The client waits for offsets that an open transaction may still change.
 func TestStableOffsets(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Bool

@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// All partitions of a topic are read without a group, each in its order.
+// Without a group, all partitions of a topic are consumed, each in order.
 func TestTopics(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -25,7 +25,7 @@ func TestTopics(t *testing.T) {
 	}
 }
 
-// A partition that the program names is read from where it says.
+// A manually assigned partition is consumed from the requested position.
 func TestAssign(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -55,7 +55,7 @@ func TestAssign(t *testing.T) {
 	}
 }
 
-// Reading ends where the program says: also before markers and what is behind them.
+// Consumption ends at the offsets passed to StopAt, even before markers and later records.
 func TestStopAt(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -81,7 +81,7 @@ func TestStopAt(t *testing.T) {
 	}
 }
 
-// Partitions that the program names go on where a group has come, without being its member.
+// Manually assigned partitions start at a group's committed offsets, without joining the group.
 func TestAssignWithOffsetsOfGroup(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))

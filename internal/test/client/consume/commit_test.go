@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// refusing is a connection on which commits are refused with the code that refuse returns, if that is one.
+// refusing is a connection that rejects commits with the code that its function returns, unless that is None.
 type refusing struct {
 	*conn.Conn
 	refuse func() wire.ErrorCode
@@ -41,8 +41,8 @@ func (c *refusing) Do(ctx context.Context, req wire.Request) (wire.Response, err
 	return resp, nil
 }
 
-// One goroutine commits while another polls, and the partitions are lost before the commit gets through. It
-// is told so, and is not made later, when the member has them again: others may have come further meanwhile.
+// One goroutine commits while another polls, and the partitions are lost before the commit succeeds. The commit
+// fails and is not retried after the member regains them, because other members may have advanced meanwhile.
 func TestCommitOvertaken(t *testing.T) {
 	t.Parallel()
 	f := func(name string, code wire.ErrorCode, after time.Duration) {
@@ -80,9 +80,9 @@ func commitOvertaken(t *testing.T, code wire.ErrorCode, after time.Duration) {
 	go func() { outcome <- r.Commit(t.Context()) }()
 	time.Sleep(after * 3 / 4)
 	clear(r.next)
-	r.want(2) // Once more.
+	r.want(2) // The records are redelivered.
 	if err := <-outcome; !errors.Is(err, consume.ErrNotAssigned) || lost != 2 {
-		t.Errorf("%d partitions are lost, and the commit says %v", lost, err)
+		t.Errorf("%d partitions are lost, and the commit returned %v", lost, err)
 	}
 	if got, err := r.Committed(enough(t), r.Assignment()...); err != nil || len(got) > 0 {
 		t.Errorf("committed: %v, %v", got, err)

@@ -21,7 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// bootstrap is $BARNABAS_TEST_CLUSTER, host:port of any Kafka, or a broker of the test's own.
+// bootstrap returns $BARNABAS_TEST_CLUSTER, the host:port of any Kafka, or else starts a broker for the test.
 func bootstrap(t testing.TB) string {
 	t.Helper()
 	if address := os.Getenv("BARNABAS_TEST_CLUSTER"); address != "" {
@@ -30,13 +30,13 @@ func bootstrap(t testing.TB) string {
 	return barnabastest.Start(t, "group.consumer.heartbeat.interval.ms=100", "group.consumer.min.heartbeat.interval.ms=100").Address()
 }
 
-// site is where a broker is, and how it is reached.
+// site is a broker's address and the options for connecting to it.
 type site struct {
 	address string
 	options conn.Options
 }
 
-// timed runs a test in which time matters. That is virtual, unless $BARNABAS_TEST_CLUSTER names a Kafka.
+// timed runs a test in virtual time, unless $BARNABAS_TEST_CLUSTER names a real cluster.
 func timed(t *testing.T, f func(*testing.T, site)) {
 	if address := os.Getenv("BARNABAS_TEST_CLUSTER"); address != "" {
 		f(t, site{address: address})
@@ -45,7 +45,7 @@ func timed(t *testing.T, f func(*testing.T, site)) {
 	synctest.Test(t, func(t *testing.T) { f(t, private(t)) })
 }
 
-// private starts a broker without a port: a socket would stop virtual time.
+// private starts a broker without a port, because a socket would stop virtual time.
 func private(t *testing.T) site {
 	t.Helper()
 	b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{"offsets.topic.num.partitions": "1"}})
@@ -77,7 +77,7 @@ func (s site) dial(t testing.TB) *cluster.Map {
 	return m
 }
 
-// patience is for machines that are busy: tests end as soon as what they wait for is there.
+// patience is generous for overloaded machines. Tests end as soon as their condition holds.
 const patience = time.Minute
 
 func enough(t testing.TB) context.Context {
@@ -87,7 +87,7 @@ func enough(t testing.TB) context.Context {
 	return ctx
 }
 
-// create makes a topic whose name no other test has.
+// create creates a topic with a unique name.
 func create(t testing.TB, m *cluster.Map, name string, partitions int32) string {
 	t.Helper()
 	topic := strings.ReplaceAll(t.Name(), "/", ".") + "." + name + "." + fmt.Sprint(time.Now().UnixNano())
@@ -103,12 +103,12 @@ func makeTopic(t testing.TB, m *cluster.Map, topic string, partitions int32) {
 		if err == nil {
 			break
 		}
-		if !errors.Is(err, wire.TopicAlreadyExists) { // With ZooKeeper one that was deleted takes a moment to go.
+		if !errors.Is(err, wire.TopicAlreadyExists) { // With ZooKeeper, a deleted topic takes a moment to disappear.
 			t.Fatal(err)
 		}
 		time.Sleep(quick)
 	}
-	err := cluster.Retry(ctx, func() error { // Brokers hear of it a little later.
+	err := cluster.Retry(ctx, func() error { // Brokers learn of the topic a little later.
 		_, err := m.Topic(ctx, topic)
 		return err
 	})
@@ -183,7 +183,7 @@ func numbers(from, to int) []string {
 	return out
 }
 
-// reader checks what a consumer gives: each partition in its order, without gaps.
+// reader wraps a consumer, and checks that each partition arrives in order and without gaps.
 type reader struct {
 	testing.TB
 	*consume.Consumer
@@ -197,7 +197,7 @@ func read(t testing.TB, m cluster.Cluster, o consume.Options) *reader {
 	return r
 }
 
-// close ends the consumer after all that it gave is finished.
+// close commits all returned records and closes the consumer.
 func (r *reader) close() {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -220,7 +220,7 @@ func (r *reader) poll() (values []string) {
 	for _, rec := range records {
 		at := model.Partition{Topic: rec.Topic, Index: rec.Partition}
 		if next, ok := r.next[at]; ok && rec.Offset != next {
-			r.Fatalf("%s: offset %d comes where %d should", at, rec.Offset, next)
+			r.Fatalf("%s: got offset %d, want %d", at, rec.Offset, next)
 		}
 		r.next[at] = rec.Offset + 1
 		values = append(values, string(rec.Value))
@@ -228,19 +228,19 @@ func (r *reader) poll() (values []string) {
 	return values
 }
 
-// want reads until n values are there.
+// want polls until it has n values.
 func (r *reader) want(n int) (values []string) {
 	r.Helper()
 	for len(values) < n {
 		values = append(values, r.poll()...)
 	}
 	if len(values) > n {
-		r.Fatalf("%d records are there, want %d", len(values), n)
+		r.Fatalf("got %d records, want %d", len(values), n)
 	}
 	return values
 }
 
-// begin reads until it is known where a partition goes on, which gives no records.
+// begin polls until the partition's position is known. No record may arrive meanwhile.
 func (r *reader) begin(at model.Partition) {
 	r.Helper()
 	ctx := enough(r.TB)

@@ -16,10 +16,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// quick members learn soon that others came.
+// quick is short, so that members notice a rebalance quickly.
 const quick = 100 * time.Millisecond
 
-// protocols runs a test with each way to be in a group.
+// protocols runs a test with the consumer protocol, and with eager and cooperative classic rebalancing.
 func protocols(t *testing.T, f func(*testing.T, *cluster.Map, consume.Options)) {
 	for name, o := range map[string]consume.Options{
 		"consumer":    {Protocol: group.Consumer},
@@ -33,7 +33,7 @@ func protocols(t *testing.T, f func(*testing.T, *cluster.Map, consume.Options)) 
 	}
 }
 
-// A member goes on where the one before it ended.
+// A new member resumes at the offsets that the previous one committed.
 func TestGroupGoesOn(t *testing.T) {
 	t.Parallel()
 	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
@@ -54,7 +54,7 @@ func TestGroupGoesOn(t *testing.T) {
 	})
 }
 
-// tally counts how often each record was given, by all members of a group.
+// tally counts how often each record was delivered, across all members of a group.
 type tally struct {
 	sync.Mutex
 	counts map[string]int
@@ -90,8 +90,8 @@ func (y *tally) work(ctx context.Context, t *testing.T, c *consume.Consumer) {
 	}
 }
 
-// Members come and go while records are written, and each gets a share. As long as all of them
-// leave in peace, each record is given once.
+// Members join and leave while records are produced, and each gets partitions. As long as they leave cleanly, each
+// record is delivered once.
 func TestMembersComeAndGo(t *testing.T) {
 	t.Parallel()
 	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
@@ -102,7 +102,7 @@ func TestMembersComeAndGo(t *testing.T) {
 		var all sync.WaitGroup
 		total := 0
 		members := map[*consume.Consumer]context.CancelFunc{}
-		// rest writes until all members have the partitions between them.
+		// rest produces records until all partitions are assigned and every member has some.
 		rest := func() {
 			t.Helper()
 			for have := 0; have != 6 && ctx.Err() == nil; {
@@ -110,7 +110,7 @@ func TestMembersComeAndGo(t *testing.T) {
 					write(t, m, topic, p, numbers(total, total+10)...)
 				}
 				total += 10
-				time.Sleep(quick) // Virtual time passes only while all wait.
+				time.Sleep(quick) // Virtual time advances only while all goroutines are blocked.
 				have = 0
 				for c := range members {
 					n := len(c.Assignment())
@@ -143,18 +143,18 @@ func TestMembersComeAndGo(t *testing.T) {
 		}
 		all.Wait()
 		if len(y.counts) != 6*total {
-			t.Errorf("%d of %d records were given", len(y.counts), 6*total)
+			t.Errorf("%d of %d records were delivered", len(y.counts), 6*total)
 		}
 		for value, n := range y.counts {
 			if n != 1 {
-				t.Errorf("record %s was given %d times", value, n)
+				t.Errorf("record %s was delivered %d times", value, n)
 			}
 		}
 	})
 }
 
-// What a member that dies has committed nobody gets again, and all else somebody gets. When it
-// finds out that it was left behind, it is told, and cannot commit.
+// After a member stalls, the others get exactly the records that it had not committed. The stalled member is
+// notified of the loss and cannot commit.
 func TestMemberDies(t *testing.T) {
 	t.Parallel()
 	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
@@ -186,7 +186,7 @@ func TestMemberDies(t *testing.T) {
 		if err := first.CommitRecords(enough(t), done...); err != nil {
 			t.Fatal(err)
 		}
-		second := read(t, m, o) // The first is busy for longer than it may.
+		second := read(t, m, o) // The first member exceeds the poll interval.
 		got := second.want(16)
 		slices.Sort(got)
 		if want := slices.Sorted(slices.Values(append(numbers(12, 20), numbers(12, 20)...))); !slices.Equal(got, want) {
@@ -197,7 +197,7 @@ func TestMemberDies(t *testing.T) {
 		}
 		second.close()
 		if _, err := first.Poll(untold); !errors.Is(err, context.Canceled) {
-			t.Errorf("who has nothing to read: %v", err)
+			t.Errorf("a consumer with nothing to read: %v", err)
 		}
 		if len(lost) != 2 {
 			t.Errorf("%v are lost", lost)
@@ -205,7 +205,7 @@ func TestMemberDies(t *testing.T) {
 	})
 }
 
-// The program can finish and commit by hand what it is about to lose.
+// OnRevoked can commit the revoked partitions manually.
 func TestRevoked(t *testing.T) {
 	t.Parallel()
 	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
@@ -219,7 +219,7 @@ func TestRevoked(t *testing.T) {
 		revoked := 0
 		first.OnRevoked = func(ctx context.Context, list []model.Partition) {
 			if revoked += len(list); revoked > 0 {
-				if err := c.Commit(context.WithoutCancel(ctx)); err != nil { // Polls are short here.
+				if err := c.Commit(context.WithoutCancel(ctx)); err != nil { // The contexts of Poll are short in this test.
 					t.Error(err)
 				}
 			}
@@ -267,8 +267,7 @@ func TestRevoked(t *testing.T) {
 	})
 }
 
-// A static member that is away for a moment has its partitions when it comes back, and nobody else
-// notices.
+// A static member that restarts quickly gets its partitions back, without a rebalance for the others.
 func TestStaticMember(t *testing.T) {
 	t.Parallel()
 	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
@@ -304,12 +303,12 @@ func TestStaticMember(t *testing.T) {
 			turn()
 		}
 		if got := members[1].Assignment(); !slices.Equal(got, had) || changes != 1 {
-			t.Errorf("it had %v and gets %v, after %d changes", had, got, changes)
+			t.Errorf("the member had %v and gets %v, after %d changes", had, got, changes)
 		}
 	})
 }
 
-// A member may wait for a topic that is made later.
+// A member can subscribe to a topic that is created later.
 func TestTopicComesLater(t *testing.T) {
 	t.Parallel()
 	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
@@ -326,7 +325,7 @@ func TestTopicComesLater(t *testing.T) {
 	})
 }
 
-// A topic that is deleted does not keep the others from being read.
+// Deleting one topic does not stop the consumption of the others.
 func TestTopicDeleted(t *testing.T) {
 	t.Parallel()
 	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
@@ -338,7 +337,7 @@ func TestTopicDeleted(t *testing.T) {
 			for ctx := enough(t); ; {
 				records, err := c.Poll(ctx)
 				if ctx.Err() != nil {
-					t.Fatalf("%s does not come: %v", value, err)
+					t.Fatalf("%s was not delivered: %v", value, err)
 				}
 				if len(records) > 0 && string(records[0].Value) == value {
 					return
@@ -354,7 +353,7 @@ func TestTopicDeleted(t *testing.T) {
 		}
 		for ctx := enough(t); len(c.Assignment()) > 1; {
 			short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-			_, _ = c.Poll(short) // It may say that a topic is no more.
+			_, _ = c.Poll(short) // Poll may report the deleted topic.
 			cancel()
 			if ctx.Err() != nil {
 				t.Fatalf("%v are read", c.Assignment())
@@ -366,7 +365,7 @@ func TestTopicDeleted(t *testing.T) {
 	})
 }
 
-// A commit within the loop is about the records that the loop has seen.
+// A commit inside the Records loop covers only the records that the loop has seen.
 func TestCommitInLoop(t *testing.T) {
 	m := dial(t, bootstrap(t))
 	topic := create(t, m, "loop", 1)
@@ -396,7 +395,7 @@ func TestCommitInLoop(t *testing.T) {
 	}
 }
 
-// What came to nothing is given again.
+// The records of the last Poll are redelivered on request.
 func TestAgain(t *testing.T) {
 	m := dial(t, bootstrap(t))
 	topic := create(t, m, "again", 1)

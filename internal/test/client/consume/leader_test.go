@@ -14,15 +14,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// script is a cluster of two brokers that do what a test says. They have one partition, which
-// broker 1 leads.
+// script is a fake cluster of two brokers with one partition, which broker 1 leads.
 type script struct {
 	mu    sync.Mutex
-	log   []model.Epoch // Of each record.
-	epoch model.Epoch   // Of the leader.
-	near  int32         // The copy that the leader recommends, or -1.
-	asked []int32       // Who was asked for records.
-	// diverges has fetches told that the log is another one (Kafka 2.7); else only leaders know.
+	log   []model.Epoch // The leader epoch of each record.
+	epoch model.Epoch   // The current leader epoch.
+	near  int32         // The preferred read replica, or -1.
+	asked []int32       // The brokers that received a Fetch.
+	// diverges makes Fetch responses report a diverging epoch (Kafka 2.7). Otherwise only OffsetForLeaderEpoch reveals
+	// it.
 	diverges bool
 }
 
@@ -51,7 +51,7 @@ func (s *script) Topic(_ context.Context, name string) (cluster.Topic, error) {
 	return cluster.Topic{Name: name, Partitions: []cluster.Partition{{Leader: 1, Epoch: s.epoch}}}, nil
 }
 
-// end is where the last epoch up to that one ends.
+// end returns the largest epoch up to the given one, and its end offset.
 func (s *script) end(epoch model.Epoch) (model.Epoch, model.Offset) {
 	i := len(s.log)
 	for i > 0 && s.log[i-1] > epoch {
@@ -121,8 +121,8 @@ func (s *script) set(do func()) {
 	do()
 }
 
-// A leader that lacks what was read is found out, however that shows, and reading goes on where
-// the logs part.
+// The consumer detects a leader that lacks consumed records, however that shows, and continues where the logs
+// diverge.
 func TestTruncated(t *testing.T) {
 	t.Parallel()
 	f := func(name string, start consume.Start, change func(*script)) {
@@ -161,8 +161,7 @@ func TestTruncated(t *testing.T) {
 	f("the same epoch", consume.Earliest, func(s *script) { s.log, s.diverges = []model.Epoch{1, 1, 1, 2, 2, 2}, true })
 }
 
-// A topic that is made anew counts its leaders from 0 again. Where no id tells of that, it is read all
-// the same.
+// A recreated topic's leader epochs restart at 0. It is consumed even without topic ids.
 func TestEpochFalls(t *testing.T) {
 	t.Parallel()
 	s := &script{log: []model.Epoch{3}, epoch: 3, near: -1}
@@ -172,7 +171,7 @@ func TestEpochFalls(t *testing.T) {
 	r.want(1)
 }
 
-// Records come from the copy that the leader recommends.
+// Records are fetched from the preferred read replica.
 func TestClosestCopy(t *testing.T) {
 	t.Parallel()
 	s := &script{log: []model.Epoch{1, 1}, epoch: 1, near: 2}
@@ -180,7 +179,7 @@ func TestClosestCopy(t *testing.T) {
 	r.want(2)
 	s.set(func() {
 		if s.asked[0] != 1 || s.asked[1] != 2 {
-			t.Errorf("asked were %d", s.asked)
+			t.Errorf("fetched from brokers %d", s.asked)
 		}
 	})
 }

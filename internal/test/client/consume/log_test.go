@@ -25,7 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Records of aborted transactions are not given; the position moves past them and all markers.
+// Records of aborted transactions are not returned, and the position moves past them and all markers.
 func TestReadCommitted(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -65,7 +65,7 @@ func TestReadCommitted(t *testing.T) {
 	if !slices.Equal(got, []string{"a", "c"}) {
 		t.Errorf("%q come", got)
 	}
-	for ctx := enough(t); ctx.Err() == nil; { // Only a Poll moves it: there may have been two answers.
+	for ctx := enough(t); ctx.Err() == nil; { // Only Poll advances the position, and there may have been two responses.
 		short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 		if _, err := r.Poll(short); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("something comes: %v", err)
@@ -78,7 +78,7 @@ func TestReadCommitted(t *testing.T) {
 	t.Error("the position stays before the last marker")
 }
 
-// Every codec is read, with headers, nulls and times.
+// Every codec is decoded, with headers, null values and timestamps.
 func TestCodecs(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -139,7 +139,7 @@ func trim(t *testing.T, m *cluster.Map, topic string, to int64) {
 	}
 }
 
-// Where the next record is no more, reading goes on as Start says.
+// If the position is out of range, the consumer resets it according to Start.
 func TestOutOfRange(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -178,7 +178,7 @@ func TestOutOfRange(t *testing.T) {
 	f("latest", consume.Latest, "new")
 }
 
-// Another topic of the same name is noticed, and read from its first record.
+// A recreated topic is detected, and consumed from its first record.
 func TestRecreated(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -197,16 +197,16 @@ func TestRecreated(t *testing.T) {
 	remove(t, m, topic)
 	makeTopic(t, m, topic, 1)
 	write(t, m, topic, 0, numbers(10, 15)...)
-	if old.ID.IsZero() { // Nothing tells the two apart, but reading goes on.
+	if old.ID.IsZero() { // Without topic ids the recreation is undetectable, but consumption continues.
 		for ctx := enough(t); ctx.Err() == nil; {
 			short, cancel := context.WithTimeout(ctx, time.Second)
-			records, _ := r.Poll(short) // It may say that the log has become shorter.
+			records, _ := r.Poll(short) // Poll may report a truncation.
 			if cancel(); len(records) > 0 {
 				return
 			}
 			write(t, m, topic, 0, "more")
 		}
-		t.Fatal("nothing comes of the new topic")
+		t.Fatal("no record of the new topic was delivered")
 	}
 	if _, err := r.Poll(enough(t)); !errors.Is(err, consume.ErrRecreated) {
 		t.Fatalf("Poll: %v", err)
@@ -217,7 +217,7 @@ func TestRecreated(t *testing.T) {
 	}
 }
 
-// Topics that a pattern means are read as they are made, and new partitions, too.
+// New topics that match the pattern, and new partitions, are consumed as they are created.
 func TestPattern(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -244,7 +244,7 @@ func TestPattern(t *testing.T) {
 	}
 }
 
-// A paused partition gives nothing, and misses nothing.
+// A paused partition returns no records, and skips none after Resume.
 func TestPause(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -258,7 +258,7 @@ func TestPause(t *testing.T) {
 	}
 	write(t, m, topic, 1, "other")
 	if got := r.want(1); got[0] != "other" {
-		t.Errorf("%q comes of a paused partition", got)
+		t.Errorf("got %q from a paused partition", got)
 	}
 	if err := r.Resume(at); err != nil {
 		t.Fatal(err)
@@ -268,8 +268,8 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// Who leaves the loop over records has the rest later. That at which it was left is not finished,
-// unless the program says so.
+// After a break from the Records loop, the remaining records are delivered later. The current record is not
+// processed unless the application commits it.
 func TestRecords(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -303,10 +303,10 @@ func TestRecords(t *testing.T) {
 	}
 }
 
-// Nobody waits longer than it wants to, is told what is in the way, and nothing is left behind.
+// With an unreachable broker, calls end with their context, report the cause and leak no goroutine.
 func TestUnreachable(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, unreachable) // It fails if a goroutine is left.
+	synctest.Test(t, unreachable) // synctest fails the test if a goroutine leaks.
 }
 
 func unreachable(t *testing.T) {
@@ -332,8 +332,8 @@ func unreachable(t *testing.T) {
 	}
 }
 
-// Nothing is skipped or repeated while a broker ends, which led partitions and perhaps the group;
-// and what was committed is known to those that are left.
+// No record is skipped or repeated when a broker stops that led partitions and perhaps coordinated the group. The
+// committed offsets survive.
 func TestLeadersEnd(t *testing.T) {
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 3)
@@ -373,7 +373,7 @@ func TestLeadersEnd(t *testing.T) {
 	again.want(6)
 }
 
-// cut is a connection that breaks after some bytes, within an answer more often than not.
+// cut is a connection that breaks after some bytes, usually in the middle of a response.
 type cut struct {
 	net.Conn
 	left int
@@ -389,7 +389,7 @@ func (c *cut) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Whatever breaks, each record comes once, and in its place.
+// However connections break, each record is delivered once and in order.
 func TestConnectionsBreak(t *testing.T) {
 	t.Parallel()
 	address := bootstrap(t)

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A thousand partitions have no goroutine of their own, nor has a fetch that waits.
+// Neither the thousand partitions nor a waiting fetch need a goroutine of their own.
 func TestManyPartitions(t *testing.T) {
 	m := dial(t, bootstrap(t))
 	topic := create(t, m, "a", 1000)
@@ -30,7 +30,7 @@ func TestManyPartitions(t *testing.T) {
 	r.want(60)
 	write(t, m, topic, 999, "last")
 	r.want(1)
-	if n := fallsTo(t, 3, goroutines); n > 3 { // Places, group, commits.
+	if n := fallsTo(t, 3, goroutines); n > 3 { // These are for position lookups, membership and auto-commit.
 		t.Errorf("the consumer has %d goroutines", n)
 	}
 	r.close()
@@ -39,8 +39,8 @@ func TestManyPartitions(t *testing.T) {
 	}
 }
 
-// fallsTo counts until there are at most so many: a goroutine is still there for a moment after it has
-// said that it is done.
+// fallsTo repeats count until it is at most the limit, because a goroutine lingers briefly after it has signaled its
+// end.
 func fallsTo(t *testing.T, most int, count func() int) int {
 	for late := enough(t); ; runtime.Gosched() {
 		if n := count(); n <= most || late.Err() != nil {
@@ -49,7 +49,7 @@ func fallsTo(t *testing.T, most int, count func() int) int {
 	}
 }
 
-// goroutines are those in which a consumer does something.
+// goroutines counts the goroutines that run consumer code.
 func goroutines() (n int) {
 	stacks := make([]byte, 4<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
@@ -61,8 +61,7 @@ func goroutines() (n int) {
 	return n
 }
 
-// A thousand partitions of three nodes cost a goroutine for each connection, and the few that a
-// consumer has whatever it reads.
+// A thousand partitions on three nodes cost one goroutine for each connection, plus a constant few.
 func TestManyPartitionsOfThreeNodes(t *testing.T) {
 	nodes := barnabastest.Cluster(t, 3, "default.replication.factor=1")
 	m := dial(t, nodes[0].Address())
@@ -73,7 +72,7 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 		}
 	}
 	var open atomic.Int32
-	mine := pprof.Labels("side", t.Name()) // Goroutines inherit it: those of the nodes have none.
+	mine := pprof.Labels("side", t.Name()) // The consumer's goroutines inherit the label, and those of the nodes have none.
 	pprof.Do(t.Context(), mine, func(context.Context) {
 		own := cluster.New([]string{nodes[0].Address()}, func(a string) cluster.Conn {
 			return conn.New(a, conn.Options{Dial: func(ctx context.Context, address string) (net.Conn, error) {
@@ -86,7 +85,7 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 		})
 		r := read(t, own, consume.Options{Topics: []string{topic}})
 		r.want(100)
-		const others = 2 // This one, and the scout. What is being sent has one more for a moment.
+		const others = 2 // These are the test's goroutine and the resolver. A request that is being sent briefly adds one.
 		for late := enough(t); ; {
 			n, conns := labelled(t.Name()), int(open.Load())
 			if n >= conns && n <= conns+others {
@@ -106,10 +105,10 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 	})
 }
 
-// labelled is how many goroutines have a label of that value.
+// labelled counts the goroutines with a profiler label of that value.
 func labelled(value string) (n int) {
 	var text strings.Builder
-	_ = pprof.Lookup("goroutine").WriteTo(&text, 1)  // Into memory.
+	_ = pprof.Lookup("goroutine").WriteTo(&text, 1)  // Writing to memory cannot fail.
 	_, groups, _ := strings.Cut(text.String(), "\n") // The first line has the total.
 	for group := range strings.SplitSeq(groups, "\n\n") {
 		if strings.Contains(group, fmt.Sprintf("%q", value)) {
@@ -121,13 +120,13 @@ func labelled(value string) (n int) {
 	return n
 }
 
-// A program that says for each of thousands of partitions where to begin pays for one each time, not for all.
+// The cost of a Seek does not grow with the number of assigned partitions.
 func TestSeekInManyPartitions(t *testing.T) {
 	all := make([]model.Partition, 2000)
 	for i := range all {
 		all[i] = model.Partition{Topic: "a", Index: int32(i)}
 	}
-	c := consume.New(nil, consume.Options{}) // Nobody is asked before the first Poll.
+	c := consume.New(nil, consume.Options{}) // No request is sent before the first Poll.
 	if err := c.Assign(all...); err != nil {
 		t.Fatal(err)
 	}
@@ -140,11 +139,11 @@ func TestSeekInManyPartitions(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	if each := (after.TotalAlloc - before.TotalAlloc) / uint64(len(all)); each > uint64(len(all)) {
-		t.Errorf("a Seek takes %d bytes", each)
+		t.Errorf("a Seek allocates %d bytes", each)
 	}
 }
 
-// Few partitions share a large answer, unless the program says how much one may have of it.
+// With few partitions each may fill a larger part of the response, unless PartitionBytes is set.
 func TestAnswersOfFewPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := private(t)
@@ -165,7 +164,7 @@ func TestAnswersOfFewPartitions(t *testing.T) {
 			defer r.close()
 			r.want(24)
 			if got := (largest.Load() + 4096) >> 20; got != wantMiB {
-				t.Errorf("%s: answers of up to %d MiB, want %d", name, got, wantMiB)
+				t.Errorf("%s: responses of up to %d MiB, want %d", name, got, wantMiB)
 			}
 		}
 		f("one", 1, 0, 8)

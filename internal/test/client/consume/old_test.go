@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What Kafka 2.1 speaks is enough: topics have no ids there, and members leave in other words.
+// The API versions of Kafka 2.1 are enough, although topics have no ids and LeaveGroup has another format.
 func TestOldBrokers(t *testing.T) {
 	t.Parallel()
 	address := bootstrap(t)

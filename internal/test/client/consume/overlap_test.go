@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// late is a connection on which the first answer of a kind takes a second.
+// late is a connection that delays the first response of one API by a second.
 type late struct {
 	*conn.Conn
 	key  wire.Key
@@ -35,7 +35,7 @@ func (c *late) Do(ctx context.Context, req wire.Request) (wire.Response, error) 
 	return resp, err
 }
 
-// withLate is a broker in virtual time, and a topic with ten records.
+// withLate starts a broker in virtual time, with a topic of ten records.
 func withLate(t *testing.T, key wire.Key) (m *cluster.Map, at model.Partition, been *atomic.Bool) {
 	s := private(t)
 	been = new(atomic.Bool)
@@ -47,7 +47,7 @@ func withLate(t *testing.T, key wire.Key) (m *cluster.Map, at model.Partition, b
 	return m, at, been
 }
 
-// idle polls for a while in which nothing comes.
+// idle polls for a duration in which no record may arrive.
 func (r *reader) idle(d time.Duration) {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(r.Context(), d)
@@ -64,7 +64,7 @@ func (r *reader) wantCommitted(at model.Partition, want model.Offset) {
 	}
 }
 
-// The program seeks while a broker is asked where to begin. The answer is to another question then.
+// The application seeks while the starting offset is being looked up. The stale response is ignored.
 func TestSeekWhilePlaceIsLookedFor(t *testing.T) {
 	t.Parallel()
 	f := func(name string, key wire.Key, group string) {
@@ -93,7 +93,7 @@ func TestSeekWhilePlaceIsLookedFor(t *testing.T) {
 	f("what is committed", wire.OffsetFetchKey, "g")
 }
 
-// A worker commits its record while the commit of a later one is on its way. The group stays at the later one.
+// A worker commits its record while the commit of a later one is in flight. The committed offset does not move back.
 func TestCommitsOfWorkers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestCommitsOfWorkers(t *testing.T) {
 	})
 }
 
-// A group that waits for records has no lag: markers and aborted records behind the last one are done, too.
+// An idle group has no lag, because the markers and aborted records after the last record are committed too.
 func TestCommitPassesMarkers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -135,14 +135,14 @@ func TestCommitPassesMarkers(t *testing.T) {
 	})
 }
 
-// Retention overtakes a slow reader. It gets what was fetched for it before it goes on behind the gap.
+// Retention overtakes a slow consumer. It gets its buffered records before it continues after the gap.
 func TestFetchedBeforeRetention(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := private(t).dial(t)
 		topic := create(t, m, "a", 1)
 		write(t, m, topic, 0, numbers(0, 10)...)
-		// The fetch behind these waits for more than is written: its answer comes when the log is trimmed.
+		// The next fetch waits for more bytes than are written, so it completes only when the records are deleted.
 		r := read(t, m, consume.Options{Topics: []string{topic}, MaxRecords: 1, MinBytes: 1 << 20, MaxWait: time.Second})
 		r.want(1)
 		write(t, m, topic, 0, numbers(10, 20)...)
@@ -153,13 +153,13 @@ func TestFetchedBeforeRetention(t *testing.T) {
 		}
 		clear(r.next)
 		if got := r.want(5); !slices.Equal(got, numbers(15, 20)) {
-			t.Errorf("%q come behind the gap", got)
+			t.Errorf("got %q after the gap", got)
 		}
 	})
 }
 
-// A program that is interrupted closes its consumer with the context that has ended. What it has finished is
-// committed all the same, and the others do not wait for it.
+// An interrupted program closes its consumer with a context that has ended. The processed records are still
+// committed, and the other members need not wait for a session timeout.
 func TestCloseWhenInterrupted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -174,7 +174,7 @@ func TestCloseWhenInterrupted(t *testing.T) {
 		}
 		r.wantCommitted(at, 10)
 		write(t, m, at.Topic, 0, "new")
-		soon, cancel := context.WithTimeout(t.Context(), 20*time.Second) // A session lasts 45.
+		soon, cancel := context.WithTimeout(t.Context(), 20*time.Second) // The session timeout is 45 s.
 		defer cancel()
 		if _, err := read(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}}).Poll(soon); err != nil {
 			t.Errorf("the next member: %v", err)
@@ -182,7 +182,7 @@ func TestCloseWhenInterrupted(t *testing.T) {
 	})
 }
 
-// A closed consumer holds nothing of what it had fetched, however long the program holds the consumer.
+// A closed consumer releases its fetched records, even while the program still references it.
 func TestCloseFreesRecords(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -196,19 +196,19 @@ func TestCloseFreesRecords(t *testing.T) {
 		r.close()
 		synctest.Wait()
 		if runtime.GC(); answer.Value() != nil {
-			t.Error("the answer is still there")
+			t.Error("the response is still in memory")
 		}
 	})
 }
 
-// The loop over records allocates for each answer, not for each record.
+// The Records loop allocates for each response, not for each record.
 func TestRecordsAllocate(t *testing.T) {
 	m := private(t).dial(t)
 	topic := create(t, m, "a", 1)
 	const n = 10_000
 	write(t, m, topic, 0, numbers(0, 2*n+1)...)
 	r := read(t, m, consume.Options{Topics: []string{topic}})
-	allocations := testing.AllocsPerRun(1, func() { // It runs twice: the first time has fetched all.
+	allocations := testing.AllocsPerRun(1, func() { // AllocsPerRun calls the function twice, and the first call fetches everything.
 		left := n
 		for _, err := range r.Records(t.Context()) {
 			if err != nil {
@@ -219,7 +219,7 @@ func TestRecordsAllocate(t *testing.T) {
 			}
 		}
 	})
-	if allocations > n/2 { // The broker's are counted, too.
+	if allocations > n/2 { // The count includes the broker's allocations.
 		t.Errorf("%.0f allocations for %d records", allocations, n)
 	}
 }

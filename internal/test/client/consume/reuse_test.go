@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// While a slow program looks at its records further answers come, and some records are given again. With Reuse
-// those of the last Poll stay as they are, and memory is used again; without it all stay.
+// More responses arrive while a slow program processes records, and some records are redelivered. With Reuse, the
+// records of the last Poll stay intact and memory is recycled. Without it, all records stay intact.
 func TestReuse(t *testing.T) {
 	for _, reuse := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -32,7 +32,7 @@ func TestReuse(t *testing.T) {
 			r := read(t, m, consume.Options{Topics: []string{topic}, Reuse: reuse, MaxRecords: 5, PartitionBytes: 6000, BufferBytes: 60_000})
 			defer r.close()
 			var held []cluster.Record
-			places, shared := map[*byte]model.Offset{}, false // Its keys keep the collector from using any again.
+			places, shared := map[*byte]model.Offset{}, false // The map's keys keep the garbage collector from reusing these addresses.
 			for n, polls := 0, 1; n < partitions*each; polls++ {
 				records, err := r.Poll(enough(t))
 				if err != nil {
@@ -59,7 +59,7 @@ func TestReuse(t *testing.T) {
 				}
 			}
 			if shared != reuse {
-				t.Errorf("reuse %v: records have shared a place: %v", reuse, shared)
+				t.Errorf("reuse %v: records shared memory: %v", reuse, shared)
 			}
 		})
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// sessions are the fetch sessions that went over connections, and the epoch that comes next.
+// sessions records the fetch sessions seen on the connections, and the next epoch of each.
 type sessions struct {
 	sync.Mutex
 	next map[int32]int32
@@ -32,7 +32,7 @@ func (w watched) Send(ctx context.Context, req wire.Request, done func(wire.Resp
 	return w.Conn.Send(ctx, req, done)
 }
 
-// Brokers have place for few fetch sessions: none is left when a consumer is closed.
+// A broker caches only a few fetch sessions, so a closed consumer must leave none.
 func TestCloseEndsSessions(t *testing.T) {
 	timed(t, closeEndsSessions)
 }
@@ -44,7 +44,7 @@ func closeEndsSessions(t *testing.T, s site) {
 	defer m.Close()
 	topic := create(t, m, "a", 1)
 	r := read(t, m, consume.Options{Topics: []string{topic}})
-	for range 3 { // From the second fetch on the session is named.
+	for range 3 { // The session id is sent from the second fetch on.
 		write(t, m, topic, 0, "x")
 		r.want(1)
 	}
@@ -55,13 +55,13 @@ func closeEndsSessions(t *testing.T, s site) {
 	}
 	seen.Lock()
 	defer seen.Unlock()
-	if len(seen.next) == 0 { // With a broker before Kafka 2.7 it begins a second one, in an older version.
+	if len(seen.next) == 0 { // With a broker before Kafka 2.7, the consumer starts a second session in an older version.
 		t.Fatal("there was no session")
 	}
 	for id, epoch := range seen.next {
 		q := wire.NewFetchRequest()
 		q.SessionID, q.SessionEpoch = id, epoch
-		for code := wire.None; code != wire.FetchSessionIDNotFound; { // A fetch that still waits for records has it until then.
+		for code := wire.None; code != wire.FetchSessionIDNotFound; { // A fetch that is still waiting for records keeps the session until it completes.
 			resp, err := cluster.Ask[*wire.FetchResponse](late, leader, q)
 			if err != nil {
 				t.Fatalf("the broker still has the session: %s, %v", code, err)
