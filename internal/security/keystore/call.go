@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"net"
 	"reflect"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 )
@@ -44,8 +45,9 @@ func (k *Keeper) Follow(s *config.TLS) error {
 }
 
 // Call performs the client TLS handshake with address. The server's certificate must be trusted and, unless
-// ssl.endpoint.identification.algorithm disables the check, must match the host.
-func (k *Keeper) Call(ctx context.Context, c net.Conn, address string) (net.Conn, error) {
+// ssl.endpoint.identification.algorithm disables the check, must match the host or one of the names
+// from which address was resolved.
+func (k *Keeper) Call(ctx context.Context, c net.Conn, address string, names ...string) (net.Conn, error) {
 	own := k.now()
 	k.mu.Lock()
 	roots, anyHost := k.roots, k.settings.AnyHost
@@ -58,21 +60,12 @@ func (k *Keeper) Call(ctx context.Context, c net.Conn, address string) (net.Conn
 	if err != nil {
 		return nil, err
 	}
+	hosts := append(slices.Clone(names), host)
 	secret := tls.Client(c, &tls.Config{
 		MinVersion: own.MinVersion, MaxVersion: maxVersion, CipherSuites: own.CipherSuites, DynamicRecordSizingDisabled: true,
-		ServerName: host, RootCAs: roots, InsecureSkipVerify: anyHost,
+		ServerName: hosts[0], InsecureSkipVerify: true, // VerifyConnection verifies, with Java's rules for host names.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own.Certificates[0], nil },
-		VerifyConnection: func(s tls.ConnectionState) error {
-			if !anyHost {
-				return nil // crypto/tls has already verified it.
-			}
-			o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-			for _, x := range s.PeerCertificates[1:] {
-				o.Intermediates.AddCert(x)
-			}
-			_, err := s.PeerCertificates[0].Verify(o)
-			return err
-		},
+		VerifyConnection:     func(s tls.ConnectionState) error { return verifyServer(s.PeerCertificates, roots, hosts, anyHost) },
 	})
 	if err := secret.HandshakeContext(ctx); err != nil {
 		c.Close()

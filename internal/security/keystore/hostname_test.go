@@ -1,0 +1,24 @@
+package keystore
+
+import (
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"testing"
+)
+
+func TestVerifyHost(t *testing.T) {
+	f := func(host string, want bool, commonName string, dnsNames []string, ca x509.Certificate) {
+		t.Helper()
+		leaf := &x509.Certificate{Subject: pkix.Name{CommonName: commonName}, DNSNames: dnsNames}
+		if err := VerifyHost([]*x509.Certificate{leaf, &ca}, host); (err == nil) != want {
+			t.Errorf("%s with CN=%s and %q: %v", host, commonName, dnsNames, err)
+		}
+	}
+	f("kafka-1", true, "kafka-1", nil, x509.Certificate{})
+	f("kafka-1.example.com", true, "*.example.com", nil, x509.Certificate{})
+	f("kafka-2", false, "kafka-1", nil, x509.Certificate{})
+	f("kafka-1", false, "kafka-1", []string{"other"}, x509.Certificate{})
+	f("other", true, "kafka-1", []string{"other"}, x509.Certificate{})
+	f("10.0.0.1", false, "10.0.0.1", nil, x509.Certificate{})
+	f("kafka-1", false, "kafka-1", nil, x509.Certificate{PermittedDNSDomains: []string{"example.com"}})
+}
