@@ -44,6 +44,8 @@ func (s *session) isNodeByAddress(isWay bool) bool {
 	switch {
 	case s.isOnDedicatedListener():
 		return true
+	case len(c.Controllers) > 0 && s.listener == c.Listener && SharesListenerWithNodes(s.opts.Config, s.opts.Cluster.LocalImage(), s.opts.Self):
+		return true // A broker without a controller listener replicates here, from any machine: see isForControllersOnly.
 	case !s.restrictsAccess():
 		return (isWay || s.interBrokerListener.Plain()) && IsNode(c, s.conn, s.listener)
 	}
@@ -72,16 +74,18 @@ var errForControllersOnly = errors.New("api: without node credentials, quorum re
 
 // isForControllersOnly reports whether this node rejects a node request that the peer should send to a controller.
 //
-// A broker with separate controllers may have to replicate with peers that have no credentials. Those peers reach the
-// controllers directly, so it need not accept their quorum requests, or forward their registrations in its own name.
+// In Kafka's layouts, a broker may have to replicate with peers that have no credentials. Those peers reach the
+// controller listeners directly, so it need not accept their quorum requests, or forward their registrations in its own name.
 func (s *session) isForControllersOnly(k wire.Key) bool {
 	c := s.opts.Config
 	switch {
-	case !c.Cluster.Observer || c.Cluster.Remote == nil:
-		return false
 	case k == wire.EnvelopeKey, k == wire.BrokerHeartbeatKey: // Brokers also query each other with these.
 		return false
-	case !s.restrictsAccess() || s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert) || s.hasOwnPrincipal():
+	case s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert) || s.hasOwnPrincipal():
+		return false
+	case c.Authorizer == nil && !c.Cluster.IsForNodes(s.listener) && !isLocal(s.conn.RemoteAddr(), s.conn.LocalAddr()):
+		return true // It may be any client, and must not get the metadata log.
+	case !c.Cluster.Observer || c.Cluster.Remote == nil || !s.restrictsAccess():
 		return false
 	case c.Authorizer == nil:
 		return true

@@ -16,8 +16,11 @@ import (
 
 // IsNode reports whether a connection without authentication may send node requests. It must arrive on a listener
 // reserved for nodes or, if nodes share their listener with clients, come from this machine.
+//
+// A broker with separate controllers accepts other machines too, as in Kafka, whose sample configuration has a single
+// listener. They get no more than a client of that listener has: see isForControllersOnly.
 func IsNode(c *config.Cluster, conn *listener.Conn, name string) bool {
-	return c.IsForNodes(name) || !c.OwnListener && isLocal(conn.RemoteAddr(), conn.LocalAddr())
+	return c.IsForNodes(name) || !c.OwnListener && (isLocal(conn.RemoteAddr(), conn.LocalAddr()) || c.Observer && name == c.Listener)
 }
 
 // isPeer reports whether a connection may send node requests. The cluster key takes precedence over the authorizer,
