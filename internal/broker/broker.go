@@ -65,7 +65,7 @@ type Broker struct {
 	localAddress  discovery.LocalAddress
 	listeners     listeners
 	http          *httpapi.Server // Nil without an HTTP listener.
-	discovery     *lifecycle.Discovery
+	discovery     atomic.Pointer[lifecycle.Discovery]
 	auth          *nodeauth.Auth
 	dialer        *interbroker.Dialer
 	dirs          *logdirs.Set
@@ -97,14 +97,6 @@ type Broker struct {
 	fatal   chan error
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-}
-
-// LowestLevel is Kafka's TRACE. The handler of [Options.Log] must enable it for all levels to be available.
-const LowestLevel = loggers.LowestLevel
-
-// RootLogger is [loggers.RootLogger].
-func RootLogger(base slog.Handler, levels string) (*slog.Logger, error) {
-	return loggers.RootLogger(base, levels)
 }
 
 // ErrGivenUp means that [Options.GiveUp] aborted the startup.

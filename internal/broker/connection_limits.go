@@ -96,12 +96,12 @@ func (l *connectionLimits) perIPOverrides(cfg *config.Broker, unknown map[string
 // ipQuotas returns the connection rate quotas by IP address.
 func (l *connectionLimits) ipQuotas(image *metadata.Image, unknown map[string]bool) quota.Limits {
 	bounds := map[quota.Part]float64{}
-	image.Quotas(func(req *metadata.Quota) bool {
-		v, ok := req.Values[quota.Connection.Key()]
-		if !ok || req.Entity.IP.Absent() {
+	image.Quotas(func(q *metadata.Quota) bool {
+		v, ok := q.Values[quota.Connection.Key()]
+		if !ok || q.Entity.IP.Absent() {
 			return true
 		}
-		name, named := req.Entity.IP.Name()
+		name, named := q.Entity.IP.Name()
 		if !named {
 			bounds[quota.Default()] = v
 		}

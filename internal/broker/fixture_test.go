@@ -23,6 +23,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/server/loggers"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -74,7 +75,7 @@ func (w *fixture) start() {
 		w.t.Fatal(err)
 	}
 	w.b, err = Start(Options{
-		Config: cfg, FS: vfs.NewFaulty(emptyReserveFS{w.mem}, w.recordDiskOp), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: LowestLevel})), Now: time.Now, Listen: w.listen,
+		Config: cfg, FS: vfs.NewFaulty(emptyReserveFS{w.mem}, w.recordDiskOp), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: loggers.LowestLevel})), Now: time.Now, Listen: w.listen,
 		Dial: func(_ context.Context, address string) (net.Conn, error) {
 			return w.dialFrom(clientIP, address).conn, nil
 		},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/server/httpapi"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
@@ -58,6 +59,13 @@ func (b nodeStatus) DiskMonitor() *logdirs.Monitor { return b.diskMonitor.Load()
 func (b nodeStatus) MetricSources() *metrics.Sources { return b.metricSources.Load() }
 
 func (b nodeStatus) NotInSyncReason() string { return b.member.NotInSyncReason() }
+
+func (b nodeStatus) GossipMembers() []discovery.Member {
+	if d := b.discovery.Load(); d != nil {
+		return d.GossipMembers()
+	}
+	return nil
+}
 
 func (b nodeStatus) FullDirs() (paths []string) {
 	for _, d := range b.dirs.All() {

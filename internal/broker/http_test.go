@@ -12,13 +12,14 @@ import (
 	"testing/synctest"
 
 	"github.com/barnabas-log/barnabas/internal/server/httpapi"
+	"github.com/barnabas-log/barnabas/internal/server/loggers"
 )
 
 // A plaintext request to an HTTPS listener appears in the node's log, at DEBUG level.
 func TestHTTPHandshakeErrorsAreLoggedAtDebug(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var logged bytes.Buffer
-		server := httpapi.NewHTTPServer(http.NotFoundHandler(), slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: LowestLevel})))
+		server := httpapi.NewHTTPServer(http.NotFoundHandler(), slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: loggers.LowestLevel})))
 		l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{}), at: &net.TCPAddr{}}
 		go server.Serve(tls.NewListener(l, new(tls.Config)))
 		defer server.Close()

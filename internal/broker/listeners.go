@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"net"
 	"reflect"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -25,7 +27,9 @@ import (
 type listeners struct {
 	b       *Broker
 	changed chan struct{} // Signalled when wanted changes.
-	mu      struct {
+	// listedAddress is [lifecycle.Options.ListedAddress]. It is set before the listeners are opened.
+	listedAddress string
+	mu            struct {
 		sync.Mutex
 		open    []*openListener
 		wanted  *config.Broker // The desired configuration.
@@ -159,15 +163,16 @@ func (l *listeners) advertised() map[string]kafkaapi.Address {
 
 // advertisedAddress returns a listener's advertised address. An empty host means the address that the client connected to.
 func (l *listeners) advertisedAddress(d *openListener) kafkaapi.Address {
-	for _, a := range slices.Concat(l.b.config.Advertised, l.b.config.AdvertisedNodes) {
-		if a.Name == d.Name {
-			return kafkaapi.Address{Host: a.Host, Port: int32(a.Port)}
-		}
+	host, port := l.b.config.AdvertisedAddress(d.Listener)
+	if l.listedAddress != "" && d.Name == l.b.config.NodeDoor().Name {
+		var portText string
+		host, portText, _ = net.SplitHostPort(l.listedAddress) // The configuration has validated it.
+		port, _ = strconv.Atoi(portText)
 	}
 	if tcp, ok := d.socket.Addr().(*net.TCPAddr); ok {
-		return kafkaapi.Address{Host: l.b.config.ControllerHost(d.Name), Port: int32(tcp.Port)}
+		return kafkaapi.Address{Host: host, Port: int32(cmp.Or(port, tcp.Port))}
 	}
-	return kafkaapi.Address{Port: int32(d.Port)}
+	return kafkaapi.Address{Host: host, Port: int32(cmp.Or(port, d.Port))}
 }
 
 // securityProtocol is Kafka's number for the protocol of a listener.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -47,6 +48,7 @@ func Start(o Options) (*Broker, error) {
 	o.FS = commitlog.NewFiles(disk, 0)
 	b := &Broker{opts: o, config: o.Config, loggers: registry, disk: disk, fatal: make(chan error, 1), serving: make(chan struct{})}
 	b.watchdog = watchdog.New(disk, b.log("broker"), o.Alive)
+	b.localAddress.Log = b.log("broker")
 	b.listeners.init(b)
 	ctx, cancel := context.WithCancel(context.Background())
 	b.cancel = cancel
@@ -93,12 +95,13 @@ func (b *Broker) start(ctx context.Context) error {
 // openDirs determines the node's identity, which may need other nodes, and opens the data directories. It reports
 // whether the node starts a new cluster of its own.
 func (b *Broker) openDirs(ctx context.Context) (newCluster bool, err error) {
-	b.discovery, err = lifecycle.StartDiscovery(ctx, lifecycle.DiscoveryOptions{
+	finder, err := lifecycle.StartDiscovery(ctx, lifecycle.DiscoveryOptions{
 		Config: b.config, Resolver: b.opts.Resolver, LocalAddress: &b.localAddress, Go: b.running.Go, Log: b.log("broker"),
 	})
 	if err != nil {
 		return false, err
 	}
+	b.discovery.Store(finder)
 	metadataDir, err := filepath.Abs(b.config.Disks.Metadata)
 	if err != nil {
 		return false, err
@@ -109,16 +112,17 @@ func (b *Broker) openDirs(ctx context.Context) (newCluster bool, err error) {
 	if err := b.createDialer(ctx, metadataDir); err != nil {
 		return false, err
 	}
-	id, newCluster, err := lifecycle.Identify(ctx, b.lifecycleOptions(), metadataDir)
+	id, err := lifecycle.Identify(ctx, b.lifecycleOptions(), metadataDir)
 	if err != nil {
 		return false, err
 	}
-	if b.dirs, err = logdirs.Open(b.opts.FS, b.log("broker"), metadataDir, b.config.LogDirs, id); err != nil {
+	b.listeners.listedAddress = id.ListedAddress
+	if b.dirs, err = logdirs.Open(b.opts.FS, b.log("broker"), metadataDir, b.config.LogDirs, id.Identity); err != nil {
 		return false, err
 	}
-	b.discovery.SetClusterID(b.ClusterID())
+	finder.SetClusterID(b.ClusterID())
 	b.config, err = b.config.WithNodeID(int32(b.NodeID()))
-	return newCluster, err
+	return id.NewCluster, err
 }
 
 // checkDirs runs the checks that must precede any write to the data directories.
@@ -141,7 +145,7 @@ func (b *Broker) createDialer(ctx context.Context, metadataDir string) (err erro
 		return err
 	}
 	b.dialer = interbroker.NewDialer(interbroker.DialerOptions{
-		Config: b.config, Dial: b.opts.Dial, Trust: b.auth.Trust, Mechanism: b.auth.Mechanism, TLS: b.listeners.tlsSettings,
+		Config: b.config, Dial: b.opts.Dial, NamesOf: b.discovery.Load().NamesOf, Trust: b.auth.Trust, Mechanism: b.auth.Mechanism, TLS: b.listeners.tlsSettings,
 	})
 	return nil
 }
@@ -149,7 +153,7 @@ func (b *Broker) createDialer(ctx context.Context, metadataDir string) (err erro
 func (b *Broker) lifecycleOptions() lifecycle.Options {
 	return lifecycle.Options{
 		Config: b.config, FS: b.opts.FS, Log: b.log("broker"), Now: b.opts.Now, Listen: b.opts.Listen, Abort: b.opts.GiveUp,
-		LocalAddress: &b.localAddress, Discovery: b.discovery, Dialer: b.dialer, Auth: b.auth,
+		LocalAddress: &b.localAddress, Discovery: b.discovery.Load(), ListedAddress: b.listeners.listedAddress, Dialer: b.dialer, Auth: b.auth,
 	}
 }
 
@@ -161,24 +165,35 @@ func (b *Broker) openQuorum() error {
 		return err
 	}
 	b.client = interbroker.NewClient(b.NodeID(), b.config, b.dialer)
-	req, err := quorum.Open(quorum.Options{
+	q, err := quorum.Open(quorum.Options{
 		Dir: b.dirs.Metadata, Self: b.NodeID(), Now: b.opts.Now, Log: b.log("quorum"), Publish: b.publish, AllLogsCreated: b.allLogsCreated,
 		SnapshotBytes: log.SnapshotBytes, SnapshotInterval: log.SnapshotInterval, SegmentBytes: log.SegmentBytes, SegmentAge: log.SegmentAge,
 		Synced: b.dirs.SyncedMetadataOffset(), FromBackup: replicas.IsCopiedDir(b.dirs.Metadata),
 		Peers: b.client.ControlPool(), InitialVoters: initialVoters, Join: cluster.Joins() || initialVoters != nil, Observer: cluster.Observer,
 		ElectionTimeout: cluster.ElectionTimeout, FetchTimeout: cluster.QuorumFetch,
-		Endpoint: b.listeners.interBrokerEndpoint, CurrentAddress: b.discovery.GossipedAddress,
-		Seeds:   func() []string { return b.member.Seeds() },
+		Endpoint: b.listeners.interBrokerEndpoint, CurrentAddress: b.discovery.Load().GossipedAddress,
+		Seeds:            func() []string { return b.member.Seeds() },
+		IsConfiguredSize: b.isConfiguredQuorumSize,
+		CompleteFormat: func(formatted []metadata.Record) ([]metadata.Record, error) {
+			return controller.CompleteFormat(formatted, b.config.Topic.MinISR)
+		},
 		MayVote: func(id model.NodeID) bool { return b.member.MayVote(id) },
 	}, controller.Bootstrap(b.config.Topic.MinISR))
 	if err != nil {
 		return err
 	}
-	b.quorum = req
+	b.quorum = q
+	b.listeners.listedAddress = cmp.Or(b.listeners.listedAddress, lifecycle.ListedAddress(b.config, q))
 	if err := lifecycle.RemovePromise(b.opts.FS, b.dirs); err != nil {
 		return err
 	}
-	return controller.CheckLevel(req.Image())
+	return controller.CheckLevel(q.Image())
+}
+
+// isConfiguredQuorumSize reports whether Kafka's settings list this many voters, including this node.
+func (b *Broker) isConfiguredQuorumSize(voters int) bool {
+	c := &b.config.Cluster
+	return voters == len(c.QuorumAddresses) && (voters == c.Founders || b.listeners.listedAddress != "")
 }
 
 // createMember creates the controller and the node's membership, and starts monitoring the disks.

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -21,7 +23,8 @@ func TestGossip(t *testing.T) {
 	at := func(i int) string { return fmt.Sprintf("%s.%d:7946", network, i) }
 	key := func(letter string) string { return "cluster.gossip.key=" + strings.Repeat(letter, 43) + "=" }
 	first := serveProcess(t, t.Cleanup, t.TempDir(), "--gossip", at(1), "-o", key("A"), "--bootstrap-expect", "1")
-	serveProcess(t, t.Cleanup, t.TempDir(), "--gossip", at(2), "--gossip-join", at(1), "-o", key("A"))
+	serveProcess(t, t.Cleanup, t.TempDir(), "--gossip", at(2), "--gossip-join", at(1), "-o", key("A")+","+strings.Repeat("C", 43)+"=", "--http", network+".2:7947")
+	expectGossipMembers(t, network+".2:7947", at(1), at(2))
 	out, err := exec.Command("barnabas", "cluster", "status", "--brokers", first, "--json").Output()
 	var h health.Cluster
 	if err := json.Unmarshal(out, &h); err != nil || len(h.Nodes) != 2 {
@@ -49,5 +52,26 @@ func TestGossip(t *testing.T) {
 	_ = wrongKey.Process.Signal(syscall.SIGTERM)
 	if err := wrongKey.Wait(); err != nil {
 		t.Error(err)
+	}
+}
+
+// expectGossipMembers checks the member list that a node serves over HTTP.
+func expectGossipMembers(t *testing.T, httpAddress string, want ...string) {
+	t.Helper()
+	resp, err := http.Get("http://" + httpAddress + "/cluster/gossip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	var members []struct{ GossipAddress string }
+	if err := json.NewDecoder(resp.Body).Decode(&members); err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, m := range members {
+		got = append(got, m.GossipAddress)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("gossip members %q, want %q", got, want)
 	}
 }

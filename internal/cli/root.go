@@ -103,7 +103,7 @@ func addCommands(root *cobra.Command) {
 	}
 	topic := topiccmd.New()
 	topic.AddCommand(recordcmd.NewProduce(), recordcmd.NewTopicConsume()) // This is where rpk has them.
-	section("Server", servecmd.New(), servecmd.NewDev(), dafkacmd.New())
+	section("Server", servecmd.New(), servecmd.NewFormat(), servecmd.NewDev(), dafkacmd.New())
 	section("Record", recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), shellcmd.New(NewRoot))
 	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta())
 	section("Group and transaction", groupcmd.New(), groupcmd.NewRollback(), groupcmd.NewCoord(), txncmd.New())

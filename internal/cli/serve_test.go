@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/cli/servecmd"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/server/loggers"
 )
 
 // A starting broker prints only its address and a command to try, with or without existing data, and that command works.
@@ -124,7 +124,7 @@ func TestLogSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		var out bytes.Buffer
-		log, err := broker.RootLogger(servecmd.LogHandler(&out, cfg), cfg.LogLevels)
+		log, err := loggers.RootLogger(servecmd.LogHandler(&out, cfg), cfg.LogLevels)
 		if err != nil {
 			t.Fatal(err)
 		}

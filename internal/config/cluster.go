@@ -15,7 +15,16 @@ type Cluster struct {
 	// Founders is the number of nodes, including this one, that bootstrap the cluster together
 	// (cluster.bootstrap.expect, or Kafka's settings). It is 0 for a joining or standalone node.
 	Founders int
-	Gossip   Gossip
+	// ExpectGiven means that Founders comes from cluster.bootstrap.expect.
+	ExpectGiven bool
+	// QuorumAddresses are the controllers' addresses as Kafka's settings list them, including this node's.
+	// StaticVoters means that they come from controller.quorum.voters.
+	QuorumAddresses []string
+	StaticVoters    bool
+	// MayBeListed means that this node can be a controller, and that its settings do not show whether one of the
+	// QuorumAddresses is its own.
+	MayBeListed bool
+	Gossip      Gossip
 	// Key is the key for built-in inter-broker TLS (cluster.key), or nil.
 	Key []byte
 	// Observer means that this node is never a quorum voter (process.roles=broker).
@@ -65,9 +74,10 @@ type Cluster struct {
 
 // Gossip configures node discovery by gossip. It is off if Listen is empty.
 type Gossip struct {
-	Listen string   // cluster.gossip.listen
-	Join   []string // cluster.gossip.join
-	Key    []byte   // cluster.gossip.key
+	Listen    string   // cluster.gossip.listen
+	Join      []string // cluster.gossip.join
+	Advertise string   // cluster.gossip.advertise
+	Keys      [][]byte // cluster.gossip.key; the first one encrypts.
 }
 
 // Joins reports whether a node with a new directory waits for other nodes instead of bootstrapping a cluster alone.

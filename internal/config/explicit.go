@@ -1,9 +1,7 @@
 package config
 
 import (
-	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -38,29 +36,4 @@ func (b *Broker) TokenExpiryCheck() time.Duration {
 // AllCordoned reports whether cordoned.log.dirs covers every log directory.
 func (b *Broker) AllCordoned() bool {
 	return !slices.ContainsFunc(b.LogDirs, func(dir string) bool { return !slices.Contains(b.Disks.Cordoned, dir) })
-}
-
-// ControllerHost returns the host name under which a controller listener without an advertised address is
-// registered, or "" if its IP address is. Nodes connect to what is registered, so on the listener that they use a
-// name counts only if the addresses of the quorum show that other nodes resolve it.
-func (b *Broker) ControllerHost(listener string) string {
-	i := slices.IndexFunc(b.NodeDoors, func(l Listener) bool { return l.Name == listener })
-	if i < 0 {
-		return ""
-	}
-	l := b.NodeDoors[i]
-	isName := func(host string) bool { return host != "" && net.ParseIP(host) == nil }
-	voters, _ := b.value("controller.quorum.voters")
-	servers, _ := b.value("controller.quorum.bootstrap.servers")
-	if isName(l.Host) && (l != b.NodeDoor() || isLoopback(l.Host) || slices.Contains(servers.list, l.Address()) || slices.Contains(b.Cluster.Join, l.Address())) {
-		return l.Host
-	}
-	for _, v := range voters.list {
-		id, address, _ := strings.Cut(v, "@")
-		host, port, _ := net.SplitHostPort(address)
-		if id == strconv.Itoa(int(b.NodeID)) && port == strconv.Itoa(l.Port) && isName(host) && (l.Host == host || !isLoopback(host)) {
-			return host
-		}
-	}
-	return ""
 }

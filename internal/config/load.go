@@ -133,7 +133,7 @@ func Load(s Sources) (*Broker, []string, error) {
 		warnings = append(warnings, c+": Kafka would not start with these settings")
 	}
 	secured := b.Cluster.Key != nil || s.Secured != nil && s.Secured(b.Disks.Metadata)
-	for _, w := range []string{b.hardToReach(secured), b.openToAll(secured), b.cannotCall()} {
+	for _, w := range []string{b.hardToReach(secured), b.openToAll(secured), b.cannotCall(), EvenQuorumWarning(b.Cluster.Founders), b.misplacedControllerSettings()} {
 		if w != "" {
 			warnings = append(warnings, w)
 		}

@@ -24,6 +24,7 @@ func (b *Broker) fillOthers() error {
 	ours := slices.Concat(join.list, discover.list)
 	named, members, err := b.controllers()
 	b.Cluster.Join = slices.Concat(ours, named)
+	b.Cluster.QuorumAddresses, b.Cluster.StaticVoters = b.quorumAddresses()
 	b.Cluster.Observer, b.Cluster.ControllerOnly = !controls, slices.Equal(roles.list, []string{"controller"})
 	switch {
 	case err != nil:
@@ -40,9 +41,11 @@ func (b *Broker) fillOthers() error {
 	case given && expect.int == 1 && len(b.Cluster.Join) > 0:
 		return invalid("cluster.bootstrap.expect", "1", "a node that bootstraps a cluster alone cannot also join one: remove this setting, or the addresses of other nodes")
 	case given:
-		b.Cluster.Founders = int(expect.int)
+		b.Cluster.Founders, b.Cluster.ExpectGiven = int(expect.int), true
 	case members > 1 && len(ours) == 0:
 		b.Cluster.Founders = members
+	case controls && members == 0 && len(ours) == 0 && len(named) > 0:
+		b.Cluster.MayBeListed = len(b.NodeDoors) > 0
 	}
 	return nil
 }
@@ -51,14 +54,21 @@ func (b *Broker) fillGossip() error {
 	listen, _ := b.value("cluster.gossip.listen")
 	join, _ := b.value("cluster.gossip.join")
 	key, _ := b.value("cluster.gossip.key")
-	b.Cluster.Gossip = Gossip{Listen: listen.text, Join: join.list}
-	if key.text != "" {
-		b.Cluster.Gossip.Key, _ = base64.StdEncoding.DecodeString(key.text) // See gossipKey.
+	advertise, _ := b.value("cluster.gossip.advertise")
+	b.Cluster.Gossip = Gossip{Listen: listen.text, Join: join.list, Advertise: advertise.text}
+	for _, text := range splitList(key.text) {
+		decoded, _ := base64.StdEncoding.DecodeString(text) // See gossipKey.
+		b.Cluster.Gossip.Keys = append(b.Cluster.Gossip.Keys, decoded)
 	}
+	advertisedHost, _, _ := net.SplitHostPort(advertise.text)
 	host, _, _ := net.SplitHostPort(listen.text)
 	switch {
 	case listen.text == "" && len(join.list) > 0:
 		return invalid("cluster.gossip.join", join.String(), "also set cluster.gossip.listen, so that other nodes can gossip with this one")
+	case advertise.text != "" && listen.text == "":
+		return invalid("cluster.gossip.advertise", advertise.text, "also set cluster.gossip.listen")
+	case advertise.text != "" && isWildcard(advertisedHost):
+		return invalid("cluster.gossip.advertise", advertise.text, "it must be an address at which other nodes reach this one")
 	case listen.text != "" && key.text == "" && !isLoopback(host):
 		return invalid("cluster.gossip.listen", listen.text, "gossip on a non-loopback address requires a key: set cluster.gossip.key on all nodes to the same output of openssl rand -base64 32")
 	}
@@ -74,18 +84,20 @@ func gossipAddress(name string, v value) (value, error) {
 	return v, nil
 }
 
-// gossipKey accepts a base64 AES key.
+// gossipKey accepts a comma-separated list of base64 AES keys.
 func gossipKey(name string, v value) (value, error) {
-	if key, err := base64.StdEncoding.DecodeString(v.text); err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 {
-		return v, invalid(name, "[hidden]", "it must be 16, 24 or 32 bytes in base64, as openssl rand -base64 32 prints")
+	for text := range strings.SplitSeq(v.text, ",") {
+		if key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text)); err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 {
+			return v, invalid(name, "[hidden]", "each key must be 16, 24 or 32 bytes in base64, as openssl rand -base64 32 prints")
+		}
 	}
 	return v, nil
 }
 
 // founders accepts the valid sizes of an initial quorum.
 func founders(name string, v value) (value, error) {
-	if v.int != 1 && v.int != 3 && v.int != 5 {
-		return v, invalid(name, v.String(), "it must be 1, 3 or 5: an even number tolerates no more failures than one node fewer, and more than five voters are slow to agree. Additional nodes can join later")
+	if v.int < 1 || v.int > MaxVoters {
+		return v, invalid(name, v.String(), "it must be 1 to 5, preferably 3 or 5: more than five voters are slow to agree. Additional nodes can join later")
 	}
 	return v, nil
 }
@@ -116,24 +128,31 @@ func (b *Broker) controllers() (others []string, founders int, err error) {
 	if here {
 		founders = 1 + len(others)
 	}
-	if founders > maxFounders {
-		return nil, 0, invalid("controller.quorum.bootstrap.servers", servers.String(), fmt.Sprintf("the quorum has at most %d voters: list fewer, and let the other nodes join", maxFounders))
+	if founders > MaxVoters {
+		key, list := "controller.quorum.bootstrap.servers", servers
+		if len(voters.list) > 0 {
+			key, list = "controller.quorum.voters", voters
+		}
+		return nil, 0, invalid(key, list.String(), fmt.Sprintf("the quorum has at most %d voters: list fewer, and let the other nodes join", MaxVoters))
 	}
 	return others, founders, nil
 }
 
-// maxFounders is the maximum number of voters.
-const maxFounders = 5
+// MaxVoters is the maximum number of voters.
+const MaxVoters = 5
 
 // isHere reports whether an address is one by which this node is reached, as far as its configuration says.
 func (b *Broker) isHere(address string) bool {
+	if slices.ContainsFunc(b.AdvertisedNodes, func(a Listener) bool { return strings.EqualFold(a.Address(), address) }) {
+		return true
+	}
 	host, port, _ := net.SplitHostPort(address)
 	for _, l := range b.Doors() {
 		if strconv.Itoa(l.Port) != port {
 			continue
 		}
-		everywhere := l.Host == "" || l.Host == "0.0.0.0" || l.Host == "::"
-		if strings.EqualFold(l.Host, host) || isLoopback(host) && (everywhere || isLoopback(l.Host)) {
+		everywhere := isWildcard(l.Host)
+		if strings.EqualFold(l.Host, host) || isWildcard(host) || isLoopback(host) && (everywhere || isLoopback(l.Host)) {
 			return true
 		}
 		for _, a := range slices.Concat(b.Advertised, b.AdvertisedNodes) {
@@ -196,7 +215,7 @@ func (b *Broker) Doors() []Listener { return slices.Concat(b.Listeners, b.NodeDo
 // are recognized by the listener they use.
 func (b *Broker) hardToReach(secured bool) string {
 	l := b.Doors()[0]
-	if !b.Cluster.Joins() || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || secured || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
+	if !b.Cluster.Joins() || b.Cluster.Observer || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || secured || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
 		return ""
 	}
 	return fmt.Sprintf("clients also use the listener %s, so only nodes on this machine can use it for inter-broker requests: configure a dedicated listener (inter.broker.listener.name or controller.listener.names)", l.Name)

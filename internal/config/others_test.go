@@ -35,6 +35,7 @@ func TestOthers(t *testing.T) {
 	f("k2:9093,k3:9093 3 false", with(at("k1:9092"), "controller.quorum.bootstrap.servers="+three)...)
 	f("k1:9093,k2:9093,k3:9093 0 false", with(at("k4:9092"), "controller.quorum.bootstrap.servers="+three)...)
 	f("a:1,k2:9093,k3:9093 0 false", with(at("k1:9092"), "cluster.join=a:1", "controller.quorum.bootstrap.servers="+three)...)
+	f("k2:9093,k3:9093 3 false", with(at("k1:9092"), "advertised.listeners=CONTROLLER://gateway:1", "controller.quorum.bootstrap.servers=gateway:1,k2:9093,k3:9093")...)
 	f("must be HOST:PORT", "controller.quorum.bootstrap.servers=k1")
 
 	f("k1:9093,k3:9093 3 false", "node.id=2", "controller.quorum.voters=1@k1:9093,2@k2:9093,3@k3:9093")
@@ -49,7 +50,12 @@ func TestOthers(t *testing.T) {
 	f("must be HOST:PORT", "cluster.gossip.listen=127.0.0.1:0")
 	f("16, 24 or 32 bytes", "cluster.gossip.listen=:7946", "cluster.gossip.key=secret")
 	f("also set cluster.gossip.listen", "cluster.gossip.join=a:1")
-	f("must be 1, 3 or 5", "cluster.join=a:1", "cluster.bootstrap.expect=2")
+	f("must be 1 to 5", "cluster.join=a:1", "cluster.bootstrap.expect=6")
+	f("a:1 2 false", "cluster.join=a:1", "cluster.bootstrap.expect=2")
+	f(" 0 false", "cluster.gossip.listen=:7946", key+", "+strings.Repeat("B", 43)+"=")
+	f("16, 24 or 32 bytes", "cluster.gossip.listen=:7946", key+",")
+	f("also set cluster.gossip.listen", "cluster.gossip.advertise=k1:7946")
+	f("at which other nodes reach", "cluster.gossip.listen=:7946", key, "cluster.gossip.advertise=0.0.0.0:7946")
 	f("cannot also join one", "cluster.join=a:1", "cluster.bootstrap.expect=1")
 	f("bootstraps a cluster must be a voter", "process.roles=broker", "cluster.join=a:1", "cluster.bootstrap.expect=3")
 

@@ -28,8 +28,9 @@ func vonnegut(static map[string]string, environ []string) (warnings []string, er
 	if strings.ContainsAny(name, ":,") {
 		return nil, fmt.Errorf("%w: CHAIN_NAME=%s: the name of a chain has no colon and no comma", ErrSource, name)
 	}
-	if !slices.Contains([]string{"1", "3", "5"}, count) {
-		return nil, fmt.Errorf("%w: REPLICAS=%s: a chain begins with 1, 3 or 5 nodes; barnabas chain extend adds others", ErrSource, count)
+	replicas, err := strconv.Atoi(count)
+	if err != nil || replicas < 1 || replicas > MaxVoters {
+		return nil, fmt.Errorf("%w: REPLICAS=%s: a chain begins with 1 to 5 nodes; barnabas chain extend adds others", ErrSource, count)
 	}
 	has := func(key string) bool { return static[key] != "" }
 	set := func(key, value string) {
@@ -43,16 +44,14 @@ func vonnegut(static map[string]string, environ []string) (warnings []string, er
 	}
 	chain := Chain{Name: name, Nodes: []int32{int32(id)}}
 	switch {
-	case count == "1" && domain != "":
+	case replicas == 1 && domain != "":
 		return []string{"DISCOVERY_DOMAIN has no effect, because REPLICAS=1 means a single node"}, nil
-	case count == "1":
+	case replicas == 1:
 		return nil, nil
 	case domain == "" && !slices.ContainsFunc([]string{"cluster.discover", "cluster.join", "cluster.gossip.listen"}, has):
 		return nil, fmt.Errorf("%w: REPLICAS=%s: set DISCOVERY_DOMAIN, too, to the SRV record that lists the nodes", ErrSource, count)
 	default:
-		if chain.Nodes = []int32{1, 2, 3, 4, 5}; count == "3" {
-			chain.Nodes = chain.Nodes[:3]
-		}
+		chain.Nodes = []int32{1, 2, 3, 4, 5}[:replicas]
 		if !slices.Contains(chain.Nodes, int32(id)) {
 			return nil, fmt.Errorf("%w: node.id=%d: with REPLICAS=%s the nodes of the chain %s are 1 to %s; without node.id each gets a number", ErrSource, id, count, name, count)
 		}

@@ -27,6 +27,7 @@ func TestVonnegutsVariables(t *testing.T) {
 	f("CHAIN_NAME=c", "", "", 0)
 	f("CHAIN_NAME=c BARNABAS_NODE_ID=7 DISCOVERY_DOMAIN=idle.example.com", "", "", 0)
 	f("CHAIN_NAME=c REPLICAS=3 DISCOVERY_DOMAIN=_p._tcp.example.com", "c:1-2-3::", "srv:_p._tcp.example.com", 3)
+	f("CHAIN_NAME=c REPLICAS=2 DISCOVERY_DOMAIN=d", "c:1-2::", "srv:d", 2)
 	f("CHAIN_NAME=c REPLICAS=5 BARNABAS_CLUSTER_JOIN=a:9092", "c:1-2-3-4-5::", "a:9092", 5)
 	f("CHAIN_NAME=c REPLICAS=3 DISCOVERY_DOMAIN=a BARNABAS_CLUSTER_DISCOVER=srv:b BARNABAS_CLUSTER_BOOTSTRAP_EXPECT=5 BARNABAS_CLUSTER_CHAINS=d:2:x:",
 		"d:2:x:", "srv:b", 5)
@@ -37,7 +38,7 @@ func TestVonnegutsVariables(t *testing.T) {
 		}
 	}
 	refuses("CHAIN_NAME=a:b", "no colon")
-	refuses("CHAIN_NAME=c REPLICAS=2 DISCOVERY_DOMAIN=d", "REPLICAS=2: a chain begins with 1, 3 or 5")
+	refuses("CHAIN_NAME=c REPLICAS=6 DISCOVERY_DOMAIN=d", "REPLICAS=6: a chain begins with 1 to 5")
 	refuses("CHAIN_NAME=c REPLICAS=many", "REPLICAS=many")
 	refuses("CHAIN_NAME=c REPLICAS=3", "set DISCOVERY_DOMAIN")
 	refuses("CHAIN_NAME=c REPLICAS=3 DISCOVERY_DOMAIN=d BARNABAS_NODE_ID=4", "node.id=4")

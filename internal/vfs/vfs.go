@@ -186,7 +186,7 @@ func modeOf(name string) fs.FileMode {
 	if strings.HasSuffix(strings.TrimSuffix(name, tempSuffix), SecretSuffix) {
 		return 0o600
 	}
-	if filepath.Base(filepath.Dir(name)) == RestrictedDir {
+	if filepath.Base(filepath.Dir(name)) == RestrictedDir || strings.HasPrefix(filepath.Base(name), "bootstrap.checkpoint") { // Both hold SCRAM credentials.
 		return 0o640
 	}
 	return 0o644

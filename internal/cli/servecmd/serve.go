@@ -1,4 +1,4 @@
-// Package servecmd implements the serve and dev commands, which run brokers.
+// Package servecmd implements the serve and dev commands, which run brokers, and format, which prepares their directories.
 package servecmd
 
 import (
@@ -25,6 +25,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/sdnotify"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
+	"github.com/barnabas-log/barnabas/internal/server/loggers"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -77,7 +78,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	flags.StringVar(&f.discover, "discover", "", "join the cluster of the nodes in this DNS SRV record, such as srv:_barnabas._tcp.example.com (cluster.discover)")
 	flags.StringVar(&f.gossip, "gossip", "", "HOST:PORT for gossip-based discovery (cluster.gossip.listen); a non-loopback address requires cluster.gossip.key")
 	flags.StringVar(&f.gossipJoin, "gossip-join", "", "gossip addresses of other nodes, HOST:PORT, comma-separated (cluster.gossip.join)")
-	flags.StringVar(&f.expect, "bootstrap-expect", "", "number of nodes that bootstrap a new cluster, 3 or 5; they find each other by --join, --discover or --gossip (cluster.bootstrap.expect)")
+	flags.StringVar(&f.expect, "bootstrap-expect", "", "number of nodes that bootstrap a new cluster, preferably 3 or 5; they find each other by --join, --discover or --gossip (cluster.bootstrap.expect)")
 	flags.StringVar(&f.file, "config", "", "configuration file: Kafka's server.properties, or YAML")
 	flags.StringVar(&f.http, "http", "", "HOST:PORT for /metrics, /live and /ready, or 'off' (http.listen; default 127.0.0.1:9644)")
 	flags.BoolVar(&f.dev, "dev", false, "use settings for fast tests: no initial rebalance delay, one partition per coordinator topic")
@@ -153,7 +154,7 @@ func (f *Flags) Sources() config.Sources {
 
 // LogHandler returns a handler for the configured log format. The broker filters by level.
 func LogHandler(w io.Writer, cfg *config.Broker) slog.Handler {
-	o := &slog.HandlerOptions{Level: broker.LowestLevel}
+	o := &slog.HandlerOptions{Level: loggers.LowestLevel}
 	if cfg.LogFormat == "json" {
 		return slog.NewJSONHandler(w, o)
 	}
@@ -172,7 +173,7 @@ func serve(cmd *cobra.Command, f *Flags) error {
 		return &usage.Error{Err: err}
 	}
 	handler := LogHandler(cmd.ErrOrStderr(), cfg)
-	log, err := broker.RootLogger(handler, cfg.LogLevels)
+	log, err := loggers.RootLogger(handler, cfg.LogLevels)
 	if err != nil {
 		return &usage.Error{Err: err}
 	}

@@ -32,7 +32,7 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 	if b.NodeDoor().Plain() {
 		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
 	}
-	return out
+	return append(out, keptSmallFeatures(b)...)
 }
 
 func featuresOf(list []Feature) []metadata.Feature {
@@ -115,7 +115,7 @@ func validateRegistration(
 	switch {
 	case q.ClusterID != cluster:
 		return wire.InconsistentClusterID
-	case q.BrokerID < 0 || len(q.LogDirs) == 0 || hasDuplicates(q.LogDirs) || slices.ContainsFunc(q.LogDirs, isReservedDirectory):
+	case q.BrokerID < 0 || len(q.LogDirs) == 0 || hasDuplicates(q.LogDirs) || slices.ContainsFunc(q.LogDirs, IsReservedDirectory):
 		return wire.InvalidRegistration
 	case old != nil && old.Incarnation != q.IncarnationID && !shareDirectory(old.Directories, q.LogDirs) && hasSession(old.ID):
 		return wire.DuplicateBrokerRegistration
@@ -141,8 +141,8 @@ func featuresIn(q *wire.BrokerRegistrationRequest) (out []metadata.Feature) {
 	return out
 }
 
-// isReservedDirectory reports whether d is one of the reserved directory ids 0 to 99 (KIP-858).
-func isReservedDirectory(d model.UUID) bool {
+// IsReservedDirectory reports whether d is one of the reserved directory ids 0 to 99 (KIP-858).
+func IsReservedDirectory(d model.UUID) bool {
 	last := d[15]
 	d[15] = 0
 	return d.IsZero() && last < 100

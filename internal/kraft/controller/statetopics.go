@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"strconv"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -82,11 +83,37 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	placer := newPlacer(live, 0)
 	var records []metadata.Record
 	for _, name := range []string{OffsetsTopic, TransactionsTopic} {
-		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication {
+		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication && !isKeptSmall(image, name) {
 			records = append(records, r.grow(image, t, placer)...)
 		}
 	}
 	return records
+}
+
+// keptSmallFeature returns the feature with which a broker that has separate controllers registers if its configuration
+// asks for fewer than three replicas of a coordinator's topic. As in Kafka, that is the broker's decision.
+func keptSmallFeature(topic string) string {
+	if topic == TransactionsTopic {
+		return "barnabas.small.transactions.version"
+	}
+	return "barnabas.small.offsets.version"
+}
+
+// keptSmallFeatures returns those features for a node's configuration.
+func keptSmallFeatures(b *config.Broker) (features []metadata.Feature) {
+	for _, topic := range []string{OffsetsTopic, TransactionsTopic} {
+		if b.Cluster.Observer && (Rules{Config: b}).stateTopic(topic).Replication < minBrokersForReplication {
+			features = append(features, metadata.Feature{Name: keptSmallFeature(topic), Max: 1})
+		}
+	}
+	return features
+}
+
+func isKeptSmall(image *metadata.Image, topic string) bool {
+	name := keptSmallFeature(topic)
+	return slices.ContainsFunc(image.Brokers(), func(b *metadata.Broker) bool {
+		return slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return f.Name == name })
+	})
 }
 
 func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *placer) []metadata.Record {

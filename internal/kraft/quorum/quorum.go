@@ -61,9 +61,15 @@ type Options struct {
 	// Join prevents this node from bootstrapping a cluster. With an empty log it waits to join one through the
 	// seeds.
 	Join bool
-	// InitialVoters are the initial voters, including this node, if it bootstraps a cluster with several voters.
+	// InitialVoters are the initial voters, including this node, if it bootstraps a cluster by agreement.
 	// Otherwise it is nil.
 	InitialVoters []raft.Voter
+	// CompleteFormat validates the records of a formatted directory and returns the first records of the cluster, which
+	// replace those given to Open. If it is nil, formatted records are ignored.
+	CompleteFormat func([]metadata.Record) ([]metadata.Record, error)
+	// IsConfiguredSize reports whether an even number of voters is what the administrator asked for, so that the
+	// quorum must not shrink by itself. It may be nil.
+	IsConfiguredSize func(voters int) bool
 	// Observer prevents this node from becoming a voter.
 	Observer bool
 	// MayVote reports whether a non-voter, this node or another, may become a voter; nil allows all. It must not
@@ -114,6 +120,7 @@ type Quorum struct {
 
 	beat, publishBeat chan struct{}
 	caughtUp          atomic.Bool
+	formatted         []metadata.Record // See FormattedRecords.
 
 	// removed holds the topics whose deletion was seen in the log. The map is nil after TakeRemoved.
 	removed struct {
@@ -217,6 +224,11 @@ func (q *Quorum) open() error {
 	// Finish an interrupted installation of a snapshot from the leader.
 	if q.log.End() < s.Offset || last != model.NoEpoch && last < s.Epoch {
 		if err := q.log.TruncateFullyAndStartAt(s.Offset); err != nil {
+			return err
+		}
+	}
+	if s.Offset == 0 {
+		if err := q.adoptFormat(&s); err != nil {
 			return err
 		}
 	}

@@ -46,25 +46,6 @@ func (q *Quorum) prepareDir() error {
 	return q.fs.SyncDir(q.opts.Dir.Path())
 }
 
-// bootstrapVoters bootstraps the log of a new cluster with several voters. As in Kafka's storage format command, an
-// empty snapshot lists the voters. It also writes a quorum-state with no vote cast.
-func (q *Quorum) bootstrapVoters() error {
-	_, err := q.fs.Stat(q.path(stateFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		err = q.writeState(dynamicQuorumState{int32(model.NoNode), 0, int32(model.NoNode), model.UUID{}.String(), 1})
-	}
-	if err != nil {
-		return err
-	}
-	names, err := q.snapshots()
-	if err != nil || len(names) > 0 {
-		return err
-	}
-	q.lastPublished = pendingChange{image: metadata.Empty(), voters: q.opts.InitialVoters}
-	defer q.trimmed.Store(nil)
-	return q.opts.Dir.WithReserve(q.writeSnapshot)
-}
-
 // snapshotName returns Kafka's file name for a snapshot with the given end offset and epoch.
 func snapshotName(end model.Offset, epoch model.Epoch) string {
 	return fmt.Sprintf("%020d-%010d%s", end, epoch, snapshotSuffix)
@@ -105,6 +86,8 @@ type snapshot struct {
 	raft.Position
 	image  *metadata.Image
 	voters []raft.Voter // Nil if the snapshot has no voter set.
+	// bootstrapRecords are the records of a snapshot at offset 0, which only formatting writes.
+	bootstrapRecords []metadata.Record
 }
 
 // loadSnapshot returns the newest complete snapshot. An incomplete one was being written when the node stopped, and
@@ -172,6 +155,9 @@ func parseSnapshot(name string, b []byte) (s snapshot, err error) {
 	if !complete {
 		return s, fmt.Errorf("%w: no footer", errIncompleteSnapshot)
 	}
+	if s.Offset == 0 {
+		s.bootstrapRecords = records
+	}
 	s.image, err = metadata.FromSnapshot(s.Offset, records)
 	return s, err
 }
@@ -201,12 +187,25 @@ func (q *Quorum) maybeSnapshot() error {
 
 // writeSnapshot writes a snapshot of the latest published image.
 func (q *Quorum) writeSnapshot() error {
-	image, epoch, now := q.lastPublished.image, q.lastPublished.epoch, q.opts.Now().UnixMilli()
-	head := []record.Record{record.SnapshotHeaderRecord(now, q.lastPublished.time)}
-	if len(q.lastPublished.voters) > 0 {
-		more, err := votersRecords(q.lastPublished.voters, now)
+	last := &q.lastPublished
+	b, err := encodeSnapshot(last.image.Snapshot(), last.voters, last.epoch, last.time, q.opts.Now().UnixMilli())
+	if err != nil {
+		return err
+	}
+	if err := vfs.WriteFile(q.fs, q.path(snapshotName(last.image.End(), last.epoch)), b); err != nil {
+		return err
+	}
+	q.trimmed.Store(&raft.Position{Epoch: last.epoch, Offset: last.image.End()})
+	return nil
+}
+
+// encodeSnapshot returns a snapshot file. lastAppend is the timestamp of the newest batch that it covers.
+func encodeSnapshot(state []metadata.Record, voters []raft.Voter, epoch model.Epoch, lastAppend, now int64) ([]byte, error) {
+	head := []record.Record{record.SnapshotHeaderRecord(now, lastAppend)}
+	if len(voters) > 0 {
+		more, err := votersRecords(voters, now)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		head = append(head, more...)
 	}
@@ -225,29 +224,25 @@ func (q *Quorum) writeSnapshot() error {
 		return err
 	}
 	if err := batch(true, head); err != nil {
-		return err
+		return nil, err
 	}
-	for some := range slices.Chunk(image.Snapshot(), snapshotBatchRecords) {
+	for some := range slices.Chunk(state, snapshotBatchRecords) {
 		records := make([]record.Record, 0, len(some))
 		for _, r := range some {
 			value, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)
 			if err != nil {
-				return err
+				return nil, err
 			}
 			records = append(records, record.Record{Timestamp: now, Value: value})
 		}
 		if err := batch(false, records); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	if err := batch(true, []record.Record{record.SnapshotFooterRecord(now)}); err != nil {
-		return err
+		return nil, err
 	}
-	if err := vfs.WriteFile(q.fs, q.path(snapshotName(image.End(), epoch)), out); err != nil {
-		return err
-	}
-	q.trimmed.Store(&raft.Position{Epoch: epoch, Offset: image.End()})
-	return nil
+	return out, nil
 }
 
 // trim removes the snapshots before the newest, and segments that lie wholly

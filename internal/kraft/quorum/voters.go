@@ -168,7 +168,8 @@ func (q *Quorum) adjustVoters() error {
 	}
 	to := nextVoters(voters, candidates, alive)
 	if to == nil && !slices.ContainsFunc(q.voterRequests, func(w voterRequest) bool { return !q.raft.IsVoter(w.voter.Replica) && !isDown(w.voter.Replica) }) {
-		to = shrinkVoters(voters, func(v raft.Voter) bool { return v.Replica == q.voterToRemove && isDown(v.Replica) }, q.self)
+		keepEven := q.opts.IsConfiguredSize != nil && q.opts.IsConfiguredSize(len(voters))
+		to = shrinkVoters(voters, func(v raft.Voter) bool { return v.Replica == q.voterToRemove && isDown(v.Replica) }, q.self, keepEven)
 	}
 	if to == nil || q.raft.CheckVoterChange(to) != nil {
 		return nil
@@ -200,10 +201,10 @@ func nextVoters(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []
 
 // shrinkVoters returns the next voter set of a shrinking cluster, or nil if no change is due. A departing voter is
 // removed without a replacement, and then one more, because an even-sized quorum tolerates no more failures than one
-// with a voter less.
-func shrinkVoters(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica) []raft.Voter {
+// with a voter less. keepEven prevents that second step.
+func shrinkVoters(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica, keepEven bool) []raft.Voter {
 	at := slices.IndexFunc(voters, leaves)
-	if at < 0 && len(voters)%2 == 0 {
+	if at < 0 && len(voters)%2 == 0 && !keepEven {
 		at = slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica != leader })
 	}
 	if at < 0 || len(voters) == 1 {

@@ -14,6 +14,11 @@
 // Two clusters cannot form, because a cluster needs every member's promise and each node gives only one. A node
 // that sees different peers than the rest may make a promise that no other node shares, and then no cluster forms.
 //
+// # Formatted disks
+//
+// Disks that were formatted for static voters have a cluster ID but do not know each other's directory IDs, so their
+// nodes take part too. The proposal then uses that cluster ID, and still assigns new directory IDs.
+//
 // # Replaced disks
 //
 // A node whose disk was replaced has lost its promise. As long as no node has bootstrapped, it adopts the same

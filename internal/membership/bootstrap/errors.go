@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,6 +37,9 @@ func (e awaitingProposalError) Error() string {
 	return fmt.Sprintf("%s has not proposed the cluster yet", string(e))
 }
 
+// errJoining is the failure of a node that takes no part in bootstrapping.
+var errJoining = errors.New("it is waiting to join a cluster: check that it is listed in its own controller.quorum.* settings, and was not formatted with --no-initial-controllers")
+
 // duplicateAddressError reports another node that advertises this node's address.
 type duplicateAddressError struct{ at, address string }
 
@@ -48,13 +52,20 @@ func (e duplicateAddressError) Error() string {
 func (m *Machine) checkMembers(known []*peer) error {
 	all := []string{m.self.Address}
 	ids := map[model.NodeID]string{m.self.Node: m.self.Address}
+	formatted := m.self // A node with a formatted cluster ID, if there is one.
 	for _, o := range known {
 		all = append(all, o.Address)
+		if formatted.Formatted == "" {
+			formatted = o.Status
+		}
 		switch same := ids[o.Node]; {
 		case o.Promise != nil:
 			return fmt.Errorf("%s has agreed to bootstrap cluster %s with %s; if that is left from an earlier attempt, empty its data directory", o.Address, o.Promise.Cluster, o.Promise.addresses())
+		case o.Formatted != "" && o.Formatted != formatted.Formatted:
+			return fmt.Errorf("%s is formatted for cluster %s, and %s for cluster %s: empty the data directory of one, and format it with the other's id",
+				formatted.Address, formatted.Formatted, o.Address, o.Formatted)
 		case o.Size != m.self.Size:
-			return fmt.Errorf("%s expects to bootstrap a cluster of %d nodes, but this node expects %d: set the same cluster.bootstrap.expect on both", o.Address, o.Size, m.self.Size)
+			return fmt.Errorf("%s expects to bootstrap a cluster of %d nodes, but this node expects %d: set the same cluster.bootstrap.expect or controller.quorum.* on both", o.Address, o.Size, m.self.Size)
 		case o.Node != model.NoNode && same != "":
 			return fmt.Errorf("%s and %s both have node.id %d: change it on one of them", same, o.Address, o.Node)
 		}
@@ -65,19 +76,23 @@ func (m *Machine) checkMembers(known []*peer) error {
 	case len(all) > m.self.Size:
 		return fmt.Errorf("%d nodes are trying to bootstrap a cluster of %d: %s; stop %d of them, and let them join once the cluster exists", len(all), m.self.Size, strings.Join(all, ", "), len(all)-m.self.Size)
 	case len(all) < m.self.Size:
-		return &MissingNodesError{Known: all, Size: m.self.Size, Cause: m.firstFailure()}
+		return &MissingNodesError{Known: all, Size: m.self.Size, Cause: m.failures()}
 	}
 	return nil
 }
 
-// firstFailure returns the error of a node that does not respond, or nil if all do.
-func (m *Machine) firstFailure() error {
+// failures returns an error that names each node that does not respond, or nil if all do.
+func (m *Machine) failures() error {
+	var all []string
 	for _, address := range m.Addresses() {
 		if o := m.peers[address]; !o.fresh && o.lastErr != nil {
-			return o.lastErr
+			all = append(all, fmt.Sprintf("waiting for %s: %v", address, o.lastErr))
 		}
 	}
-	return nil
+	if all == nil {
+		return nil
+	}
+	return errors.New(strings.Join(all, "; "))
 }
 
 func (p *Promise) addresses() string {

@@ -22,6 +22,14 @@ type Promise struct {
 	Cluster string   `json:"cluster"`
 	Members []Member `json:"members"` // The first member is the proposer.
 	Self    int      `json:"me"`      // Index of the member that made this promise.
+	// Formatted means that Cluster was chosen when the disks were formatted, so other promises may have the same.
+	Formatted bool `json:"formatted,omitempty"`
+}
+
+// isSameProposal reports whether two promises are for the same cluster with the same members. Directory IDs are
+// generated for each proposal.
+func (p *Promise) isSameProposal(other *Promise) bool {
+	return p.Cluster == other.Cluster && slices.Equal(p.Members, other.Members)
 }
 
 // Status is what a node reports about itself.
@@ -34,6 +42,11 @@ type Status struct {
 	Promise     *Promise     `json:"promise,omitempty"` // The promise on its disk.
 	Cluster     string       `json:"cluster,omitempty"` // Set if the node belongs to a cluster.
 	Known       []string     `json:"known,omitempty"`   // Addresses of other nodes that respond to it.
+	// Formatted is the cluster ID with which the node's disk was formatted, if any.
+	Formatted string `json:"formatted,omitempty"`
+	// Joining means that the node is neither a candidate nor evidence that a cluster exists. A formatted broker that
+	// is waiting for its controllers is such a node, although it has a cluster ID.
+	Joining bool `json:"joining,omitempty"`
 	// NowMillis is the clock of a node that belongs to a cluster, in Unix milliseconds, or 0 if not reported.
 	NowMillis int64 `json:"now,omitempty"`
 }
@@ -94,7 +107,7 @@ func (m *Machine) responding() (all []*peer) {
 
 // HandleRequest records a request from another node. Call it before responding.
 func (m *Machine) HandleRequest(s Status) {
-	if s.Address != m.self.Address {
+	if s.Address != m.self.Address && !s.Joining {
 		m.recordIncarnation(s)
 	}
 }
@@ -133,6 +146,9 @@ func (m *Machine) HandleResponse(request int, address string, s Status) {
 	m.clearDuplicate(address)
 	switch {
 	case s.Incarnation == m.self.Incarnation:
+		return
+	case s.Joining:
+		m.HandleFailure(address, errJoining)
 		return
 	case s.Address == m.self.Address:
 		m.duplicate = address
@@ -196,7 +212,7 @@ func (m *Machine) Next(random io.Reader) (Outcome, error) {
 	if cause := m.checkMembers(known); cause != nil {
 		return Outcome{WaitingFor: cause}, nil
 	}
-	if known[0].Address < m.self.Address {
+	if len(known) > 0 && known[0].Address < m.self.Address {
 		return Outcome{WaitingFor: awaitingProposalError(known[0].Address)}, nil
 	}
 	p, err := m.propose(known, random)
@@ -211,18 +227,29 @@ func (m *Machine) checkPromises(p *Promise) Outcome {
 			missing = append(missing, x.Address)
 		}
 	}
-	// A node that belongs to the cluster proves that all members have promised.
-	if missing == nil || slices.ContainsFunc(m.responding(), func(o *peer) bool { return o.Cluster == p.Cluster }) {
+	if missing == nil || slices.ContainsFunc(m.responding(), p.isProvenBy) {
 		return Outcome{Bootstrap: true}
 	}
+	for _, o := range m.responding() {
+		if o.Cluster == p.Cluster {
+			return Outcome{Join: o.Address} // It may have come from another proposal.
+		}
+	}
 	return Outcome{WaitingFor: &MissingNodesError{Promised: p.Cluster, Addresses: missing}}
+}
+
+// isProvenBy reports whether a node proves that all members have promised, by belonging to the cluster. A formatted
+// cluster ID does not identify the proposal, so the node must then be one of its members. A node that belongs to a
+// cluster reports its directory ID as its incarnation.
+func (p *Promise) isProvenBy(o *peer) bool {
+	return o.Cluster == p.Cluster && (!p.Formatted || slices.ContainsFunc(p.Members, func(x Member) bool { return x.Directory == o.Incarnation }))
 }
 
 // memberNode returns the node that fills a member's slot in a promise: one that made the same promise or, if the
 // promise was lost, the node at that member's address.
 func (m *Machine) memberNode(p *Promise, member int) *peer {
 	for _, o := range m.responding() {
-		if o.Promise != nil && o.Promise.Cluster == p.Cluster && o.Promise.Self == member {
+		if o.Promise != nil && o.Promise.isSameProposal(p) && o.Promise.Self == member {
 			return o
 		}
 	}
@@ -237,7 +264,7 @@ func (m *Machine) memberNode(p *Promise, member int) *peer {
 // proposer's promise is accepted, unless the proposer was an earlier incarnation of this node; then any member's
 // is.
 func (m *Machine) adoptPromise(o *peer) *Promise {
-	if o.Promise == nil {
+	if o.Promise == nil || m.self.Formatted != "" && m.self.Formatted != o.Promise.Cluster {
 		return nil
 	}
 	p := *o.Promise
@@ -260,6 +287,9 @@ func (m *Machine) propose(known []*peer, random io.Reader) (*Promise, error) {
 	taken := map[model.NodeID]bool{}
 	for _, o := range append([]*peer{{Status: m.self}}, known...) {
 		taken[o.Node] = true
+		if o.Formatted != "" {
+			p.Cluster, p.Formatted = o.Formatted, true
+		}
 		directory, err2 := model.NewUUID(random)
 		err = cmp.Or(err, err2)
 		p.Members = append(p.Members, Member{Listener: o.Listener, Address: o.Address, Node: o.Node, Directory: directory.String()})

@@ -32,7 +32,7 @@ func TestWaitingNodeExplainsWhy(t *testing.T) {
 		change(&s)
 		return s
 	}
-	f("1 of 3 nodes are present: 10.0.0.1:9092; no response")
+	f("1 of 3 nodes are present: 10.0.0.1:9092; waiting for 10.0.0.9:9092: no response")
 	f("4 nodes are trying to bootstrap a cluster of 3: 10.0.0.1:9092, 10.0.0.2:9092, 10.0.0.3:9092, 10.0.0.4:9092; stop 1 of them", status(2), status(3), status(4))
 	f("expects to bootstrap a cluster of 5 nodes, but this node expects 3", as(2, func(s *bootstrap.Status) { s.Size = 5 }))
 	seven := func(s *bootstrap.Status) { s.Node = 7 }
@@ -41,6 +41,9 @@ func TestWaitingNodeExplainsWhy(t *testing.T) {
 	f("has agreed to bootstrap cluster x with a:1, b:1, c:1", as(2, func(s *bootstrap.Status) {
 		s.Promise = &bootstrap.Promise{Cluster: "x", Members: []bootstrap.Member{{Address: "a:1"}, {Address: "b:1"}, {Address: "c:1"}}}
 	}))
+	f("10.0.0.2:9092 is formatted for cluster x, and 10.0.0.3:9092 for cluster y",
+		as(2, func(s *bootstrap.Status) { s.Formatted = "x" }), as(3, func(s *bootstrap.Status) { s.Formatted = "y" }))
+	f("waiting for 10.0.0.2:9092: it is waiting to join", as(2, func(s *bootstrap.Status) { s.Cluster, s.Joining = "x", true }))
 	f("10.0.0.2:9092", as(2, func(s *bootstrap.Status) { s.Cluster = "x" }))
 }
 
@@ -57,6 +60,21 @@ func TestRequestEncoding(t *testing.T) {
 	for _, bad := range []string{"", "{}", "founding {}", "founding", `founding {"life":1}`} {
 		if _, err := bootstrap.DecodeRequest([]byte(bad)); err == nil {
 			t.Errorf("%q was accepted", bad)
+		}
+	}
+}
+
+// With a formatted cluster ID, a running cluster may have come from another proposal. Only one of the promise's own
+// members proves that it has not.
+func TestFormattedPromiseNeedsItsOwnMembers(t *testing.T) {
+	promise := &bootstrap.Promise{Cluster: "x", Formatted: true, Members: []bootstrap.Member{
+		{Address: "a:1", Directory: "disk-a"}, {Address: "b:1", Directory: "disk-b"}, {Address: "c:1", Directory: "disk-c"},
+	}}
+	for directory, want := range map[string]bootstrap.Outcome{"disk-b": {Bootstrap: true}, "another-disk": {Join: "b:1"}} {
+		m := bootstrap.New(bootstrap.Status{Incarnation: "1", Address: "a:1", Size: 3, Formatted: "x", Promise: promise})
+		m.HandleResponse(m.NextRequest(), "b:1", bootstrap.Status{Incarnation: directory, Address: "b:1", Cluster: "x"})
+		if got, err := m.Next(rand.Reader); got != want || err != nil {
+			t.Errorf("%s: %+v, %v", directory, got, err)
 		}
 	}
 }

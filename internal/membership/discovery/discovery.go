@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -38,7 +39,7 @@ type Options struct {
 	// Seeds are HOST:PORT, where a host may have several addresses, or srv:NAME.
 	Seeds    []string
 	Resolver Resolver // Nil selects the system resolver.
-	// Heard, if not nil, returns additional addresses. It must not block.
+	// Gossiped, if not nil, returns additional addresses. It must not block.
 	Gossiped func() []string
 }
 
@@ -53,7 +54,8 @@ type Finder struct {
 // lookupResult is the result of a lookup.
 type lookupResult struct {
 	addresses []string
-	err       error // Errors for the seeds that did not resolve.
+	names     map[string][]string // See NamesOf.
+	err       error               // Errors for the seeds that did not resolve.
 	at        time.Time
 }
 
@@ -97,25 +99,43 @@ func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	now := &lookupResult{}
-	var errs []error
-	for _, seed := range f.opts.Seeds {
-		some, err := f.resolveSeed(ctx, seed)
-		if err != nil {
-			errs = append(errs, err)
-		}
-		for _, a := range some {
-			if len(now.addresses) < maxAddresses && !slices.Contains(now.addresses, a) {
-				now.addresses = append(now.addresses, a)
+	all, err := resolveAll(f.opts.Seeds, func(seed string) ([]resolved, error) { return f.resolveSeed(ctx, seed) })
+	now := &lookupResult{names: map[string][]string{}, err: err, at: time.Now()}
+	for _, r := range all {
+		if !slices.Contains(now.addresses, r.address) {
+			if len(now.addresses) == maxAddresses {
+				break
 			}
+			now.addresses = append(now.addresses, r.address)
+		}
+		if r.name != "" {
+			now.names[r.address] = append(now.names[r.address], r.name)
 		}
 	}
-	now.err, now.at = errors.Join(errs...), time.Now()
 	f.last.Store(now)
 	return f.withHints(now.addresses), now.err
 }
 
-func (f *Finder) resolveSeed(ctx context.Context, seed string) ([]string, error) {
+// NamesOf returns the host names that resolved to an address in the last lookup. A TLS certificate is verified against
+// them, because it rarely lists IP addresses.
+func (f *Finder) NamesOf(address string) []string { return f.last.Load().names[address] }
+
+// resolved is an IP address with its port, and the host name that it came from, if any.
+type resolved struct{ address, name string }
+
+// resolveAll resolves its inputs concurrently, so that a name whose DNS server is silent does not use up the time of
+// the others. The results keep the order of the inputs.
+func resolveAll[T any](inputs []T, resolve func(T) ([]resolved, error)) ([]resolved, error) {
+	results, errs := make([][]resolved, len(inputs)), make([]error, len(inputs))
+	var resolving sync.WaitGroup
+	for i, input := range inputs {
+		resolving.Go(func() { results[i], errs[i] = resolve(input) })
+	}
+	resolving.Wait()
+	return slices.Concat(results...), errors.Join(errs...)
+}
+
+func (f *Finder) resolveSeed(ctx context.Context, seed string) ([]resolved, error) {
 	name, isSRV := strings.CutPrefix(seed, SRV)
 	if !isSRV {
 		host, port, err := net.SplitHostPort(seed)
@@ -125,30 +145,28 @@ func (f *Finder) resolveSeed(ctx context.Context, seed string) ([]string, error)
 		return f.resolveHost(ctx, host, port)
 	}
 	_, records, err := f.opts.Resolver.LookupSRV(ctx, "", "", name)
-	if err != nil {
+	if err != nil && len(records) == 0 { // Malformed records yield an error beside the valid ones.
 		return nil, lookupError(name, err)
 	}
-	var all []string
-	var errs []error
-	for _, r := range records[:min(len(records), maxAddresses)] {
-		some, err := f.resolveHost(ctx, strings.TrimSuffix(r.Target, "."), strconv.Itoa(int(r.Port)))
-		all, errs = append(all, some...), append(errs, err)
-	}
-	return all, errors.Join(errs...)
+	// A target keeps its trailing dot. Without it, the resolver would try the search domains first.
+	return resolveAll(records[:min(len(records), maxAddresses)], func(r *net.SRV) ([]resolved, error) {
+		return f.resolveHost(ctx, r.Target, strconv.Itoa(int(r.Port)))
+	})
 }
 
 // resolveHost resolves a host to HOST:PORT addresses.
-func (f *Finder) resolveHost(ctx context.Context, host, port string) ([]string, error) {
-	if _, err := netip.ParseAddr(host); err == nil {
-		return []string{net.JoinHostPort(host, port)}, nil
+func (f *Finder) resolveHost(ctx context.Context, host, port string) ([]resolved, error) {
+	name := strings.TrimSuffix(host, ".")
+	if _, err := netip.ParseAddr(name); err == nil {
+		return []resolved{{address: net.JoinHostPort(name, port)}}, nil
 	}
 	ips, err := f.opts.Resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil {
-		return nil, lookupError(host, err)
+		return nil, lookupError(name, err)
 	}
-	all := make([]string, len(ips))
+	all := make([]resolved, len(ips))
 	for i, ip := range ips {
-		all[i] = net.JoinHostPort(ip.Unmap().String(), port)
+		all[i] = resolved{net.JoinHostPort(ip.Unmap().String(), port), name}
 	}
 	return all, nil
 }
@@ -160,7 +178,7 @@ func lookupError(name string, err error) error {
 	if errors.As(err, &e) && e.IsNotFound {
 		return fmt.Errorf("%s is not in DNS yet", name)
 	}
-	return fmt.Errorf("DNS: %w", err)
+	return fmt.Errorf("cannot resolve %s: %w", name, err)
 }
 
 // Cached returns the addresses from the last lookup without blocking, and asks Run to refresh them.
@@ -172,7 +190,7 @@ func (f *Finder) Cached() []string {
 	return f.withHints(f.last.Load().addresses)
 }
 
-// Run performs the lookups that Known requests, until ctx ends.
+// Run performs the lookups that Cached requests, until ctx ends.
 func (f *Finder) Run(ctx context.Context) {
 	for {
 		select {

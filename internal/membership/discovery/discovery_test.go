@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,11 +19,17 @@ import (
 type fakeDNS struct {
 	hosts   map[string][]string
 	records map[string][]*net.SRV
-	lookups int
+	lookups atomic.Int32
 }
 
-func (z *fakeDNS) LookupNetIP(_ context.Context, _, host string) ([]netip.Addr, error) {
-	z.lookups++
+func (z *fakeDNS) LookupNetIP(ctx context.Context, _, host string) ([]netip.Addr, error) {
+	z.lookups.Add(1)
+	if strings.HasPrefix(host, "silent") {
+		<-ctx.Done()
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
 	var all []netip.Addr
 	for _, a := range z.hosts[host] {
 		all = append(all, netip.MustParseAddr(a))
@@ -46,7 +53,7 @@ func (z *fakeDNS) LookupSRV(_ context.Context, service, proto, name string) (str
 // A seed resolves to all of its addresses, and an unknown name does not hide the others.
 func TestSeedsResolveToAllAddresses(t *testing.T) {
 	z := &fakeDNS{
-		hosts: map[string][]string{"kafka-headless": {"10.0.0.1", "::ffff:10.0.0.2", "fd00::3"}, "a.example.com": {"10.0.0.7"}, "b.example.com": {"10.0.0.8"}},
+		hosts: map[string][]string{"kafka-headless": {"10.0.0.1", "::ffff:10.0.0.2", "fd00::3"}, "a.example.com": {"10.0.0.7"}, "a.example.com.": {"10.0.0.7"}, "b.example.com.": {"10.0.0.8"}},
 		records: map[string][]*net.SRV{"_barnabas._tcp.example.com": {
 			{Target: "a.example.com.", Port: 9093}, {Target: "b.example.com.", Port: 9094}, {Target: "c.example.com.", Port: 9095},
 		}},
@@ -92,9 +99,27 @@ func TestLookupsAreRateLimited(t *testing.T) {
 		z.hosts["kafka"] = []string{"10.0.0.2"}
 		time.Sleep(time.Second)
 		known("10.0.0.2:9092")
-		if z.lookups != 3 {
-			t.Errorf("DNS was queried %d times, want 3", z.lookups)
+		if z.lookups.Load() != 3 {
+			t.Errorf("DNS was queried %d times, want 3", z.lookups.Load())
 		}
 		cancel()
+	})
+}
+
+// A name whose DNS server never responds hides neither the seeds nor the SRV targets after it.
+func TestSilentNameStarvesNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		z := &fakeDNS{
+			hosts:   map[string][]string{"a": {"10.0.0.1"}, "b.example.com.": {"10.0.0.2"}},
+			records: map[string][]*net.SRV{"nodes": {{Target: "silent.example.com.", Port: 1}, {Target: "b.example.com.", Port: 2}}},
+		}
+		f := discovery.New(discovery.Options{Seeds: []string{"silent:1", "a:1", "srv:nodes"}, Resolver: z})
+		got, err := f.Lookup(t.Context())
+		if !slices.Equal(got, []string{"10.0.0.1:1", "10.0.0.2:2"}) || err == nil || !strings.Contains(err.Error(), "cannot resolve silent") {
+			t.Errorf("%q, %v", got, err)
+		}
+		if names := f.NamesOf("10.0.0.2:2"); !slices.Equal(names, []string{"b.example.com"}) {
+			t.Errorf("10.0.0.2:2 has the names %q", names)
+		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"maps"
 	"net"
 	"slices"
-	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -40,11 +40,16 @@ type Tags struct {
 // GossipOptions configure gossip.
 type GossipOptions struct {
 	Listen string // HOST:PORT, for both UDP and TCP.
-	Key    []byte // AES key of 16, 24 or 32 bytes; nil disables encryption.
-	Peers  *Finder
-	Name   string // Unique to this process, and never reused.
-	Tags   Tags
-	Log    *slog.Logger
+	// Advertise is the HOST:PORT at which others reach Listen. If it is "", that is Listen or, for a wildcard, an address
+	// from LocalAddress.
+	Advertise    string
+	LocalAddress *LocalAddress
+	// Keys are AES keys of 16, 24 or 32 bytes. The first encrypts, and all decrypt. Nil disables encryption.
+	Keys  [][]byte
+	Peers *Finder
+	Name  string // Unique to this process, and never reused.
+	Tags  Tags
+	Log   *slog.Logger
 	// Transport replaces the network; nil means real sockets.
 	Transport memberlist.Transport
 }
@@ -55,6 +60,7 @@ type Gossip struct {
 	opts             GossipOptions
 	list             *memberlist.Memberlist
 	tags             atomic.Pointer[[]byte] // This node's encoded tags.
+	advertised       string                 // This node's gossip address.
 	members          memberSet
 	warnedOfClusters atomic.Bool // The warning about multiple clusters has been logged.
 }
@@ -68,32 +74,51 @@ func NewGossip(o GossipOptions) (*Gossip, error) {
 	if err := g.setTags(o.Tags); err != nil {
 		return nil, err
 	}
-	host, text, err := net.SplitHostPort(o.Listen)
-	if err != nil {
-		return nil, err
-	}
-	port, err := strconv.ParseUint(text, 10, 16)
-	if err != nil {
-		return nil, err
-	}
 	c := memberlist.DefaultLANConfig()
-	c.Name, c.Label, c.SecretKey, c.Transport = o.Name, gossipLabel, o.Key, o.Transport
-	c.BindAddr, c.BindPort, c.AdvertisePort = host, int(port), int(port)
-	if o.Transport == nil { // Memberlist would treat a host name as all interfaces.
-		at, err := net.ResolveIPAddr("ip", host)
-		if err != nil {
-			return nil, fmt.Errorf("gossip on %s: %w", o.Listen, err)
-		}
-		if c.BindAddr = at.IP.String(); len(at.IP) == 0 || at.IP.IsUnspecified() {
-			c.BindAddr = "0.0.0.0"
-		}
+	c.Name, c.Label, c.Transport = o.Name, gossipLabel, o.Transport
+	err := o.setAddresses(c)
+	if err == nil && len(o.Keys) > 0 {
+		c.Keyring, err = memberlist.NewKeyring(o.Keys, o.Keys[0])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("gossip on %s: %w", o.Listen, err)
 	}
 	c.Delegate, c.Alive, c.Events = tagDelegate{g}, &g.members, &g.members
 	c.Logger = slog.NewLogLogger(o.Log.Handler(), slog.LevelDebug)
 	if g.list, err = memberlist.Create(c); err != nil {
 		return nil, fmt.Errorf("gossip on %s: %w", o.Listen, err)
 	}
+	g.advertised = g.list.LocalNode().Address()
 	return g, nil
+}
+
+// setAddresses sets the IP addresses and ports that memberlist needs. By itself it would treat a host name as all
+// interfaces, and would advertise only a private IPv4 address.
+func (o *GossipOptions) setAddresses(c *memberlist.Config) error {
+	bind, err := net.ResolveTCPAddr("tcp", o.Listen)
+	if err != nil {
+		return err
+	}
+	advertise := *bind
+	c.BindAddr, c.BindPort = bind.IP.String(), bind.Port
+	if len(bind.IP) == 0 || bind.IP.IsUnspecified() {
+		c.BindAddr = "0.0.0.0" // In Go this includes IPv6.
+		advertise.IP = nil
+	}
+	switch {
+	case o.Advertise != "":
+		given, err := net.ResolveTCPAddr("tcp", o.Advertise)
+		if err != nil {
+			return fmt.Errorf("cluster.gossip.advertise: %w", err)
+		}
+		advertise = *given
+	case advertise.IP == nil:
+		if advertise.IP, err = o.LocalAddress.PreferPrivate(); err != nil {
+			return fmt.Errorf("%w: set cluster.gossip.advertise, or listen on one address", err)
+		}
+	}
+	c.AdvertiseAddr, c.AdvertisePort = advertise.IP.String(), advertise.Port
+	return nil
 }
 
 func (g *Gossip) setTags(t Tags) error {
@@ -184,6 +209,27 @@ func (g *Gossip) Address(cluster string, id model.NodeID) string {
 		}
 	}
 	return ""
+}
+
+// Member describes a live member of the gossip group.
+type Member struct {
+	GossipAddress string       `json:"gossipAddress"`
+	Address       string       `json:"address"` // Of its inter-broker listener.
+	Node          model.NodeID `json:"node"`    // -1 while it has no id.
+	Cluster       string       `json:"cluster"` // "" while it belongs to none.
+	Self          bool         `json:"self"`
+}
+
+// Members returns the live members, including this node, sorted by gossip address.
+func (g *Gossip) Members() []Member {
+	var own Tags
+	_ = json.Unmarshal(*g.tags.Load(), &own) // setTags has encoded them.
+	all := []Member{{g.advertised, own.Address, own.Node, own.Cluster, true}}
+	for _, m := range *g.members.all.Load() {
+		all = append(all, Member{m.gossipAddress, m.Address, m.Node, m.Cluster, false})
+	}
+	slices.SortFunc(all, func(a, b Member) int { return strings.Compare(a.GossipAddress, b.GossipAddress) })
+	return all
 }
 
 // tagDelegate is a memberlist.Delegate that supplies only this node's tags.

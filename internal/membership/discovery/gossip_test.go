@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -49,7 +50,10 @@ func (a *fakeNetwork) transportAt(address string) *fakeTransport {
 }
 
 // FinalAdvertiseAddr implements memberlist.Transport.
-func (e *fakeTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
+func (e *fakeTransport) FinalAdvertiseAddr(ip string, port int) (net.IP, int, error) {
+	if ip != "127.0.0.1" {
+		return net.ParseIP(ip), port, nil
+	}
 	return net.IPv4(127, 0, 0, 1), e.port, nil
 }
 
@@ -95,10 +99,10 @@ func (e *fakeTransport) Shutdown() error {
 }
 
 // startGossip starts a node that knows the gossip address of the first node.
-func startGossip(t *testing.T, a *fakeNetwork, name string, key []byte, tags discovery.Tags) (*discovery.Gossip, func()) {
+func startGossip(t *testing.T, a *fakeNetwork, name string, tags discovery.Tags, keys ...[]byte) (*discovery.Gossip, func()) {
 	t.Helper()
 	g, err := discovery.NewGossip(discovery.GossipOptions{
-		Listen: "127.0.0.1:1", Key: key, Name: name, Tags: tags, Log: slog.New(slog.DiscardHandler), Transport: a.newTransport(),
+		Listen: "127.0.0.1:1", Keys: keys, Name: name, Tags: tags, Log: slog.New(slog.DiscardHandler), Transport: a.newTransport(),
 		Peers: discovery.New(discovery.Options{Seeds: []string{"127.0.0.1:1"}}),
 	})
 	if err != nil {
@@ -120,10 +124,10 @@ func TestGossipSpreadsAddresses(t *testing.T) {
 		at := func(address string, id model.NodeID, cluster string) discovery.Tags {
 			return discovery.Tags{Address: address, Node: id, Cluster: cluster}
 		}
-		one, stop1 := startGossip(t, network, "a", key, at("10.0.0.1:9092", 1, "x"))
-		two, stop2 := startGossip(t, network, "b", key, at("10.0.0.2:9092", 2, "x"))
-		three, stop3 := startGossip(t, network, "c", key, at("10.0.0.3:9092", model.NoNode, ""))
-		wrongKey, stop4 := startGossip(t, network, "d", []byte("0123456789abcdef"), at("10.0.0.4:9092", 4, "x"))
+		one, stop1 := startGossip(t, network, "a", at("10.0.0.1:9092", 1, "x"), key)
+		two, stop2 := startGossip(t, network, "b", at("10.0.0.2:9092", 2, "x"), key)
+		three, stop3 := startGossip(t, network, "c", at("10.0.0.3:9092", model.NoNode, ""), key)
+		wrongKey, stop4 := startGossip(t, network, "d", at("10.0.0.4:9092", 4, "x"), []byte("0123456789abcdef"))
 		awaitAddresses := func(g *discovery.Gossip, cluster string, want ...string) {
 			t.Helper()
 			for range 60 {
@@ -144,7 +148,7 @@ func TestGossipSpreadsAddresses(t *testing.T) {
 			t.Error(err)
 		}
 		stop2()
-		moved, stop5 := startGossip(t, network, "e", key, at("10.0.0.9:9092", 2, "x"))
+		moved, stop5 := startGossip(t, network, "e", at("10.0.0.9:9092", 2, "x"), key)
 		awaitAddresses(moved, "") // It sees two clusters, so it returns no address.
 		awaitAddresses(one, "x", "10.0.0.9:9092")
 		if got := one.Address("x", 2) + one.Address("x", 3); got != "10.0.0.9:9092" {
@@ -164,4 +168,62 @@ func TestOversizedTagsAreRejected(t *testing.T) {
 	if err == nil {
 		t.Error("an address of 500 bytes was accepted")
 	}
+}
+
+// In each step of a key rotation, nodes that have restarted with the new keys gossip with those that have not.
+func TestGossipKeyRotation(t *testing.T) {
+	old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+	steps := [][][]byte{{old}, {old, next}, {next, old}, {next}}
+	for i := range steps[1:] {
+		synctest.Test(t, func(t *testing.T) {
+			network := &fakeNetwork{transports: map[string]*fakeTransport{}}
+			before, stopBefore := startGossip(t, network, "a", discovery.Tags{Address: "10.0.0.1:9092", Node: 1, Cluster: "x"}, steps[i]...)
+			after, stopAfter := startGossip(t, network, "b", discovery.Tags{Address: "10.0.0.2:9092", Node: 2, Cluster: "x"}, steps[i+1]...)
+			time.Sleep(30 * time.Second)
+			want := []discovery.Member{
+				{GossipAddress: "127.0.0.1:1", Address: "10.0.0.1:9092", Node: 1, Cluster: "x", Self: true},
+				{GossipAddress: "127.0.0.1:2", Address: "10.0.0.2:9092", Node: 2, Cluster: "x"},
+			}
+			if got := before.Members(); !slices.Equal(got, want) || len(after.Members()) != 2 {
+				t.Errorf("step %d: members %+v and %+v", i+1, got, after.Members())
+			}
+			stopBefore()
+			stopAfter()
+			time.Sleep(time.Minute)
+		})
+	}
+}
+
+// A node that listens on all interfaces advertises what is configured, or else a private address, or else any.
+func TestGossipAdvertisedAddress(t *testing.T) {
+	f := func(listen, advertise, want string, interfaces ...string) {
+		synctest.Test(t, func(t *testing.T) {
+			local := &discovery.LocalAddress{Interfaces: func() (all []net.Addr, err error) {
+				for _, ip := range append(interfaces, "127.0.0.1", "fe80::1") {
+					all = append(all, &net.IPNet{IP: net.ParseIP(ip)})
+				}
+				return all, nil
+			}}
+			g, err := discovery.NewGossip(discovery.GossipOptions{
+				Listen: listen, Advertise: advertise, LocalAddress: local, Name: "a", Peers: discovery.New(discovery.Options{}),
+				Log: slog.New(slog.DiscardHandler), Transport: (&fakeNetwork{transports: map[string]*fakeTransport{}}).newTransport(),
+			})
+			got := fmt.Sprint(err)
+			if err == nil {
+				got = g.Members()[0].GossipAddress
+				ctx, cancel := context.WithCancel(t.Context())
+				cancel()
+				g.Run(ctx)
+				time.Sleep(time.Minute)
+			}
+			if !strings.Contains(got, want) {
+				t.Errorf("%s, %q, %q: %s, want %s", listen, advertise, interfaces, got, want)
+			}
+		})
+	}
+	f("0.0.0.0:7946", "", "10.0.0.1:7946", "203.0.113.1", "10.0.0.1")
+	f(":7946", "", "203.0.113.1:7946", "203.0.113.1")
+	f("[::]:7946", "", "[2001:db8::1]:7946", "2001:db8::1")
+	f("0.0.0.0:7946", "203.0.113.9:17946", "203.0.113.9:17946", "10.0.0.1")
+	f("0.0.0.0:7946", "", "set cluster.gossip.advertise")
 }

@@ -23,6 +23,8 @@ type DialerOptions struct {
 	Config *config.Broker
 	// Dial opens a plain connection to HOST:PORT.
 	Dial func(ctx context.Context, address string) (net.Conn, error)
+	// NamesOf returns the host names that were resolved to an address.
+	NamesOf func(address string) []string
 	// Trust encrypts connections to PLAINTEXT listeners once the cluster is secured with its own key.
 	Trust *clustertls.Manager
 	// Mechanism returns the SASL mechanism for a listener, or nil.
@@ -70,7 +72,7 @@ func (d *poolDialer) dial(ctx context.Context, address string) (net.Conn, error)
 		nc.Close()
 		return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 	}
-	return k.Call(ctx, nc, address)
+	return k.Call(ctx, nc, address, d.opts.NamesOf(address)...)
 }
 
 // keystoreFor returns a listener's certificates under its current settings.

@@ -41,8 +41,10 @@ type candidate struct {
 	dir          string
 	listenerName string
 	peers        *peers.Peers
-	mu           sync.Mutex // Guards machine.
-	machine      *bootstrap.Machine
+	// fallbackPeers carries requests to nodes that have failed a status query, which peers backs off from.
+	fallbackPeers *peers.Peers
+	mu            sync.Mutex // Guards machine.
+	machine       *bootstrap.Machine
 }
 
 // readPromise returns the persisted bootstrap promise, or nil.
@@ -65,45 +67,41 @@ func readPromise(fsys vfs.FS, dir string) (*bootstrap.Promise, error) {
 	return p, nil
 }
 
-// bootstrap bootstraps a cluster with other nodes. It returns the node's identity or, if a cluster already exists, its
-// address.
-func (n *node) bootstrap(ctx context.Context, dir string, promise *bootstrap.Promise, want datadir.Identity) (id datadir.Identity, cluster string, err error) {
-	size := n.Config.Cluster.Founders
-	if promise != nil {
-		size = len(promise.Members)
-	}
-	if size%2 == 0 {
-		return want, "", fmt.Errorf("cannot bootstrap a cluster with %d nodes: an even number tolerates no more failures than one node fewer, so use 1, 3 or 5, and let the others join", size)
-	}
+// bootstrap bootstraps a cluster with other nodes and returns their promise. It returns nil if a cluster already
+// exists.
+func (n *node) bootstrap(ctx context.Context, dir string, self bootstrap.Status) (*bootstrap.Promise, error) {
 	lock, err := n.createAndLock(dir)
 	if err != nil {
-		return want, "", err
+		return nil, err
 	}
 	defer lock.Close()
-	c, stop, err := n.startCandidate(dir, bootstrap.Status{Node: want.Node, Size: size, Promise: promise})
+	c, stop, err := n.startCandidate(dir, self)
 	if err != nil {
-		return want, "", err
+		return nil, err
 	}
 	defer stop()
 	ctx, cancel := n.abortable(ctx)
 	defer cancel()
+	var existing string
 	var failed error
 	err = n.retryUntilDone(ctx, "the other nodes that bootstrap the cluster", func(ctx context.Context) (reason error) {
 		lookupErr := c.pollAll(ctx)
-		cluster, reason, failed = c.next()
+		existing, reason, failed = c.next()
 		if reason != nil && lookupErr != nil {
 			reason = fmt.Errorf("%w; %w", reason, lookupErr)
 		}
 		return reason
 	})
-	if err = cmp.Or(err, failed); err != nil || cluster != "" {
-		return want, cluster, err
+	if err = cmp.Or(err, failed); err != nil {
+		return nil, err
+	}
+	if existing != "" {
+		n.Discovery.finder.Hint(existing)
+		return nil, nil
 	}
 	p := c.machine.Status().Promise
 	n.Log.Info("bootstrapping a new cluster", "cluster", p.Cluster, "nodes", len(p.Members))
-	want.Cluster, want.Node = p.Cluster, p.Members[p.Self].Node
-	want.Directory, err = model.ParseUUID(p.Members[p.Self].Directory)
-	return want, "", err
+	return p, nil
 }
 
 // startCandidate makes this node a candidate that responds to other nodes until stop is called.
@@ -123,7 +121,7 @@ func (n *node) startCandidate(dir string, self bootstrap.Status) (c *candidate, 
 	self.Incarnation, self.Listener, self.Address = incarnation.String(), l.Name, n.ownAddress()
 	o := n.Dialer.PeerOptions("founding")
 	o.RequestTimeout = time.Second
-	c = &candidate{node: n, dir: dir, listenerName: l.Name, machine: bootstrap.New(self), peers: peers.New(o)}
+	c = &candidate{node: n, dir: dir, listenerName: l.Name, machine: bootstrap.New(self), peers: peers.New(o), fallbackPeers: peers.New(o)}
 	stopServing, err := c.serve(socket, l)
 	if err != nil {
 		socket.Close()
@@ -132,6 +130,7 @@ func (n *node) startCandidate(dir string, self bootstrap.Status) (c *candidate, 
 	return c, func() {
 		stopServing()
 		c.peers.Close()
+		c.fallbackPeers.Close()
 	}, nil
 }
 
@@ -225,10 +224,10 @@ func statusResponse(req *wire.EnvelopeRequest, self func(sender bootstrap.Status
 }
 
 // InitialVoters returns the initial voters from the bootstrap promise, or nil if there is no promise for this node's
-// cluster.
+// cluster and directory.
 func InitialVoters(fsys vfs.FS, dirs *logdirs.Set) ([]raft.Voter, error) {
 	p, err := readPromise(fsys, dirs.Metadata.Path())
-	if err != nil || p == nil || p.Cluster != dirs.ClusterID() {
+	if err != nil || p == nil || p.Cluster != dirs.ClusterID() || p.Members[p.Self].Directory != dirs.Metadata.Meta().Directory.String() {
 		return nil, err
 	}
 	voters := make([]raft.Voter, len(p.Members))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"log/slog"
+	"net"
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -14,6 +15,7 @@ import (
 
 // Discovery finds the addresses of other nodes from the configuration, DNS and gossip.
 type Discovery struct {
+	resolver  discovery.Resolver
 	finder    *discovery.Finder
 	gossip    *discovery.Gossip      // Nil without cluster.gossip.listen.
 	clusterID atomic.Pointer[string] // Points to "" until the node has an identity.
@@ -32,7 +34,10 @@ type DiscoveryOptions struct {
 
 // StartDiscovery looks for other nodes until ctx ends.
 func StartDiscovery(ctx context.Context, o DiscoveryOptions) (*Discovery, error) {
-	d := &Discovery{}
+	d := &Discovery{resolver: o.Resolver}
+	if d.resolver == nil {
+		d.resolver = net.DefaultResolver
+	}
 	d.clusterID.Store(new(string))
 	if err := d.startGossip(ctx, o); err != nil {
 		return nil, err
@@ -56,7 +61,7 @@ func (d *Discovery) startGossip(ctx context.Context, o DiscoveryOptions) error {
 		tags.Address = advertisedAddress(o.Config, o.LocalAddress, l)
 	}
 	d.gossip, err = discovery.NewGossip(discovery.GossipOptions{
-		Listen: c.Listen, Key: c.Key, Name: incarnation.String(), Log: o.Log, Tags: tags,
+		Listen: c.Listen, Advertise: c.Advertise, LocalAddress: o.LocalAddress, Keys: c.Keys, Name: incarnation.String(), Log: o.Log, Tags: tags,
 		Peers: discovery.New(discovery.Options{Seeds: c.Join, Resolver: o.Resolver}),
 	})
 	if err != nil {
@@ -82,4 +87,15 @@ func (d *Discovery) GossipedAddress(id model.NodeID) string {
 		return ""
 	}
 	return d.gossip.Address(*d.clusterID.Load(), id)
+}
+
+// NamesOf returns the host names of the seeds that resolved to an address.
+func (d *Discovery) NamesOf(address string) []string { return d.finder.NamesOf(address) }
+
+// GossipMembers returns the members of the gossip group, or nil if this node does not gossip.
+func (d *Discovery) GossipMembers() []discovery.Member {
+	if d.gossip == nil {
+		return nil
+	}
+	return d.gossip.Members()
 }

@@ -18,49 +18,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Identify returns the identity with which to open the metadata directory. If the directory is new, the node first
-// bootstraps a cluster with others or joins the configured one. newCluster means that it does neither, and so will
-// start a cluster of its own.
-func Identify(ctx context.Context, o Options, dir string) (id datadir.Identity, newCluster bool, err error) {
-	id = datadir.Identity{Node: model.NoNode, DefaultNode: model.NodeID(o.Config.NodeID)}
-	if o.Config.NodeIDGiven {
-		id.Node = model.NodeID(o.Config.NodeID)
-	}
-	if contents, err := datadir.Inspect(o.FS, dir); err != nil || contents.Meta.Cluster != "" {
-		return id, false, nil // An error is reported when the directory is opened.
-	}
-	id, err = (&node{o}).bootstrapOrJoin(ctx, dir, id)
-	return id, id.Cluster == "", err
-}
-
-// bootstrapOrJoin determines the identity of a node with a new data directory. The node bootstraps a cluster, alone or
-// with others, or joins the configured one. A persisted bootstrap promise overrides the configuration.
-func (n *node) bootstrapOrJoin(ctx context.Context, dir string, want datadir.Identity) (datadir.Identity, error) {
-	promise, err := readPromise(n.FS, dir)
-	if err != nil {
-		return want, err
-	}
-	if err := n.Auth.CheckBootstrap(); err != nil && !n.joinsRunningCluster(ctx) {
-		return want, err
-	}
-	if promise != nil || n.Config.Cluster.Founders > 1 {
-		id, cluster, err := n.bootstrap(ctx, dir, promise, want)
-		if err != nil || cluster == "" {
-			return id, err
-		}
-		n.Discovery.finder.Hint(cluster)
-	}
-	if !n.Config.Cluster.Joins() {
-		return want, nil
-	}
-	return n.join(ctx, want)
-}
-
 // joinsRunningCluster reports whether a seed accepts this node, as it does if a node with a replaced disk returns.
 func (n *node) joinsRunningCluster(ctx context.Context) bool {
+	seeds, _ := n.Discovery.finder.Lookup(ctx)
 	ctx, cancel := context.WithTimeout(ctx, firstWaitLog)
 	defer cancel()
-	seeds, _ := n.Discovery.finder.Lookup(ctx)
 	return slices.ContainsFunc(seeds, func(address string) bool {
 		return interbroker.CheckAccepted(ctx, n.Dialer.PeerOptions("joining"), address) == nil
 	})

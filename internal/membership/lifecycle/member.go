@@ -78,6 +78,7 @@ func NewMember(o Options, c Components) *Member {
 
 // StartBackgroundTasks starts what a registered node keeps doing besides heartbeats, until ctx ends.
 func (m *Member) StartBackgroundTasks(ctx context.Context) {
+	m.warnOfUnusedFormat()
 	if m.Config.Cluster.Joins() {
 		m.Go(func() { m.warnOfForeignSeeds(ctx) })
 	}
@@ -124,6 +125,7 @@ func (m *Member) status() bootstrap.Status {
 	return bootstrap.Status{
 		Incarnation: m.Dirs.Metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
 		Node: m.self, Cluster: m.clusterID, NowMillis: m.Now().UnixMilli(),
+		Joining: len(m.Quorum.Voters()) == 0 && m.Quorum.HintImage().End() == 0,
 	}
 }
 

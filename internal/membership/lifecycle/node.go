@@ -8,18 +8,22 @@
 package lifecycle
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/security/nodeauth"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -34,6 +38,10 @@ type Options struct {
 	Listen func(network, address string) (net.Listener, error)
 	// Closing Abort ends a startup that is waiting for other nodes. It may be nil.
 	Abort <-chan struct{}
+
+	// ListedAddress is this node's entry in controller.quorum.bootstrap.servers, if its settings do not show it: see
+	// [Identity] and [ListedAddress].
+	ListedAddress string
 
 	LocalAddress *discovery.LocalAddress
 	Discovery    *Discovery
@@ -50,6 +58,8 @@ const (
 	// firstWaitLog is the delay before startup first logs that it is waiting for other nodes, and waitLogInterval is
 	// the interval after that.
 	firstWaitLog, waitLogInterval = 2 * time.Second, 10 * time.Second
+	// slowAttemptLog is the delay before that log line if the first attempt has not ended yet.
+	slowAttemptLog = firstWaitLog + 2*statusTimeout
 )
 
 // ErrAborted means that [Options.Abort] aborted the startup.
@@ -76,10 +86,13 @@ func (n *node) abortable(ctx context.Context) (context.Context, context.CancelFu
 // waiting for.
 func (n *node) retryUntilDone(ctx context.Context, what string, try func(context.Context) error) error {
 	var inUseSince time.Time // Since when the controller has been saying that the node id is in use.
+	// A first attempt at a silent address takes its whole timeout, and the operator should not have to wait for that.
+	slow := time.AfterFunc(slowAttemptLog, func() { n.Log.Warn("waiting for "+what, "err", "no response yet") })
 	for logged := n.Now().Add(firstWaitLog - waitLogInterval); ; {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := try(attempt)
 		cancel()
+		slow.Stop()
 		// A new controller gives the old incarnation a whole session, so time spent waiting for one does not count.
 		if !errors.Is(err, errIDInUse) {
 			inUseSince = time.Time{}
@@ -103,12 +116,9 @@ func (n *node) retryUntilDone(ctx context.Context, what string, try func(context
 
 // advertisedAddress returns the address at which other nodes reach a listener, which need not be open yet.
 func advertisedAddress(c *config.Broker, local *discovery.LocalAddress, l config.Listener) string {
-	for _, a := range slices.Concat(c.Advertised, c.AdvertisedNodes) {
-		if a.Name == l.Name {
-			return a.Address()
-		}
-	}
-	if ip := net.ParseIP(l.Host); l.Host == "" || ip != nil && ip.IsUnspecified() {
+	host, port := c.AdvertisedAddress(l)
+	l.Host, l.Port = cmp.Or(host, l.Host), cmp.Or(port, l.Port)
+	if l.Host == "" || net.ParseIP(l.Host).IsUnspecified() {
 		l.Host = local.Host()
 	}
 	return l.Address()
@@ -116,5 +126,36 @@ func advertisedAddress(c *config.Broker, local *discovery.LocalAddress, l config
 
 // ownAddress returns the advertised address of the inter-broker listener.
 func (n *node) ownAddress() string {
+	if n.ListedAddress != "" {
+		return n.ListedAddress
+	}
 	return advertisedAddress(n.Config, n.LocalAddress, n.Config.NodeDoor())
+}
+
+// queryAs sends a status to the node at an address and returns that node's. It uses its own connection, because a
+// failed one backs off before it reconnects.
+func (n *node) queryAs(ctx context.Context, address string, self bootstrap.Status) (bootstrap.Status, error) {
+	o := n.Dialer.PeerOptions("inquiring")
+	o.ConnectTimeout, o.RequestTimeout = statusTimeout, statusTimeout
+	p := peers.New(o)
+	defer p.Close()
+	return exchangeStatus(ctx, p, address, self)
+}
+
+// forEach calls f concurrently for each address, and returns an error of one line that names those that failed.
+func forEach(addresses []string, f func(address string) error) error {
+	failures := make([]string, len(addresses))
+	var running sync.WaitGroup
+	for i, address := range addresses {
+		running.Go(func() {
+			if err := f(address); err != nil {
+				failures[i] = address + ": " + err.Error()
+			}
+		})
+	}
+	running.Wait()
+	if failures = slices.DeleteFunc(failures, func(s string) bool { return s == "" }); len(failures) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(failures, "; "))
 }

@@ -6,10 +6,12 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -47,22 +49,43 @@ func (m *Member) Register(ctx context.Context, acceptNodes func()) error {
 // awaitQuorum waits until this node has caught up with the metadata log. If that is slow, it diagnoses the cause,
 // because the quorum knows only that no response arrived.
 func (m *Member) awaitQuorum(ctx context.Context) error {
-	shortCtx, cancel := context.WithTimeout(ctx, attemptTimeout/2)
+	shortCtx, cancel := context.WithTimeout(ctx, firstWaitLog)
 	defer cancel()
 	err := m.Quorum.AwaitCaughtUp(shortCtx)
 	if err == nil {
 		return nil
 	}
-	shortCtx, cancel = context.WithTimeout(ctx, time.Second)
+	shortCtx, cancel = context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	var reason error
+	// A diagnosis must not delay a node that catches up meanwhile.
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		if err = m.Quorum.AwaitCaughtUp(shortCtx); err == nil {
+			cancel()
+		}
+	})
+	reason := m.diagnoseQuorum(shortCtx)
+	if watching.Wait(); err == nil {
+		return nil
+	}
+	return cmp.Or(reason, errNoController)
+}
+
+var errNoController = errors.New("no active controller has responded yet")
+
+// diagnoseQuorum says which voters do not respond and why. A node that knows no voters yet examines its seeds.
+func (m *Member) diagnoseQuorum(ctx context.Context) error {
+	voters := map[string]model.NodeID{}
 	for _, v := range m.Quorum.Voters() {
 		if v.ID != m.self && len(v.Endpoints) > 0 {
-			address := net.JoinHostPort(v.Endpoints[0].Host, strconv.Itoa(int(v.Endpoints[0].Port)))
-			reason = errors.Join(reason, m.diagnoseVoter(shortCtx, v.ID, address))
+			voters[net.JoinHostPort(v.Endpoints[0].Host, strconv.Itoa(int(v.Endpoints[0].Port)))] = v.ID
 		}
 	}
-	return cmp.Or(reason, err)
+	if len(voters) > 0 {
+		return forEach(slices.Sorted(maps.Keys(voters)), func(address string) error { return m.diagnoseVoter(ctx, voters[address], address) })
+	}
+	_, lookupErr := m.Discovery.finder.Lookup(ctx)
+	return errors.Join(lookupErr, forEach(m.Seeds(), func(address string) error { return m.diagnoseSeed(ctx, address) }))
 }
 
 // diagnoseVoter returns the reason why a voter does not respond, if it can find one.
@@ -72,6 +95,23 @@ func (m *Member) diagnoseVoter(ctx context.Context, voter model.NodeID, address 
 	}
 	if s, err := m.queryStatus(ctx, address); err == nil && s.Cluster != "" && s.Cluster != m.clusterID {
 		return fmt.Errorf("node %d was at %s, where a node of another cluster now runs: restore its data directory, or see barnabas cluster recover", voter, address)
+	}
+	return nil
+}
+
+// diagnoseSeed returns the reason why this node cannot get the metadata log through a seed, if it can find one.
+func (m *Member) diagnoseSeed(ctx context.Context, address string) error {
+	if err := interbroker.CheckAccepted(ctx, m.Dialer.PeerOptions("starting"), address); err != nil {
+		return explainNotAccepted(err, address)
+	}
+	switch s, err := m.queryStatus(ctx, address); {
+	case err != nil || s.Incarnation == m.status().Incarnation:
+	case s.Cluster == "":
+		return errNoClusterYet
+	case s.Cluster != m.clusterID:
+		return fmt.Errorf("it belongs to cluster %s, and this node to cluster %s: format all nodes with the same cluster id", s.Cluster, m.clusterID)
+	case s.Joining:
+		return errors.New("it is waiting for a quorum too: format one controller with --standalone, or all of them with --initial-controllers")
 	}
 	return nil
 }
@@ -199,7 +239,10 @@ func (m *Member) isDirect(ctx context.Context) bool {
 	name, host, port := m.interBrokerEndpoint()
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if ip := net.ParseIP(host); ip != nil {
+		return m.Listeners.IsBoundTo(name, ip, int(port))
+	}
+	found, err := m.Discovery.resolver.LookupNetIP(ctx, "ip", host)
 	if err != nil || len(found) == 0 {
 		return false
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
-	"github.com/barnabas-log/barnabas/internal/membership/peers"
 )
 
 // Registration cannot detect three problems that make a node unfit for its cluster: a data directory copied from a
@@ -35,16 +34,11 @@ func (m *Member) CheckIdentity(ctx context.Context) error {
 	return m.checkCluster(ctx, m.Quorum.HintImage())
 }
 
-// queryStatus queries the status of the node at an address. It uses its own connection, because a failed one backs off
-// before it reconnects.
+// queryStatus queries the status of the node at an address.
 func (m *Member) queryStatus(ctx context.Context, address string) (bootstrap.Status, error) {
-	o := m.Dialer.PeerOptions("inquiring")
-	o.ConnectTimeout, o.RequestTimeout = statusTimeout, statusTimeout
-	p := peers.New(o)
-	defer p.Close()
 	self := m.status()
 	self.Address = m.ownAddress() // The listener may not be open yet.
-	return exchangeStatus(ctx, p, address, self)
+	return m.queryAs(ctx, address, self)
 }
 
 // verdict is what the status of another node says about this one.

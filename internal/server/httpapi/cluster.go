@@ -38,3 +38,17 @@ func clusterHandler(node Node) http.HandlerFunc {
 		_ = e.Encode(h) // Fails only if the client has disconnected.
 	}
 }
+
+// gossipHandler lists the members of the gossip group. It also works while the node is still looking for its cluster,
+// which is when the list is needed most.
+func gossipHandler(node Node) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) {
+		members := node.GossipMembers()
+		if members == nil {
+			http.Error(w, "this node does not gossip: see cluster.gossip.listen", http.StatusNotFound)
+			return
+		}
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(members) // Fails only if the client has disconnected.
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
@@ -24,6 +25,8 @@ type Node interface {
 	NotInSyncReason() string
 	// FullDirs returns the data directories that reject records for lack of space. The node must be ready.
 	FullDirs() []string
+	// GossipMembers returns the members of the gossip group, or nil if the node does not gossip.
+	GossipMembers() []discovery.Member
 	// ExamineCluster returns the report of barnabas cluster status, or an error if the node cannot produce it.
 	ExamineCluster(ctx context.Context) (*health.Cluster, error)
 }
@@ -48,6 +51,7 @@ func NewHandler(o Options) http.Handler {
 	mux.HandleFunc("GET /ready", readyHandler(o.Node))
 	mux.HandleFunc("GET /ready/in-sync", inSyncHandler(o.Node))
 	mux.HandleFunc("GET /cluster", clusterHandler(o.Node))
+	mux.HandleFunc("GET /cluster/gossip", gossipHandler(o.Node))
 	if o.Config.HTTPPprof {
 		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
 		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)

@@ -100,10 +100,7 @@ func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) error {
 			return err
 		}
 	}
-	if err := vfs.WriteFile(d.fs, path, d.meta.Format()); err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	return nil
+	return WriteMeta(d.fs, d.path, d.meta)
 }
 
 // checkNew rejects a directory that has a metadata log but no meta.properties. That file was lost, and with a new
@@ -119,12 +116,20 @@ func (d *Dir) checkNew() error {
 	return nil
 }
 
+// WriteMeta durably writes the meta.properties of a directory that the caller has locked.
+func WriteMeta(fsys vfs.FS, path string, m Meta) error {
+	if err := vfs.WriteFile(fsys, filepath.Join(path, MetaFile), m.Format()); err != nil {
+		return fmt.Errorf("datadir: %w", err)
+	}
+	return nil
+}
+
 // SetClusterID changes the directory's cluster id. Its node must be stopped.
 func (d *Dir) SetClusterID(cluster string) error {
 	m := d.meta
 	m.Cluster = cluster
-	if err := vfs.WriteFile(d.fs, filepath.Join(d.path, MetaFile), m.Format()); err != nil {
-		return fmt.Errorf("datadir: %w", err)
+	if err := WriteMeta(d.fs, d.path, m); err != nil {
+		return err
 	}
 	d.meta = m
 	return nil

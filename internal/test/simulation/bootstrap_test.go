@@ -75,7 +75,7 @@ func TestDNSDiscovery(t *testing.T) {
 		}
 		dns.Lock()
 		dns.srv["_barnabas._tcp.example.com"] = []*net.SRV{{Target: "one.example.com.", Port: 9092}}
-		dns.hosts["one.example.com"] = []string{"10.0.0.1"}
+		dns.hosts["one.example.com."] = []string{"10.0.0.1"}
 		dns.hosts["kafka-headless"] = []string{"10.0.0.3", "10.0.0.2", "10.0.0.1"}
 		dns.Unlock()
 		if err := errors.Join(second.await(), third.await(), c.AddWriter(1), c.Settle()); err != nil {

@@ -22,6 +22,9 @@ type network struct {
 	}
 	// tap sees all bytes. It must be set before the first host is created.
 	tap func(link, []byte)
+	// names maps host names to machines. If it is not nil, connections also have TCP addresses; otherwise brokers take
+	// every connection for a local one. It must be set before the first host is created.
+	names map[string]string
 }
 
 // link is a one-directional link between hosts. An empty name matches all hosts.
@@ -142,7 +145,12 @@ func (h *host) isSilent() bool {
 
 // listen is the brokers' Listen function.
 func (h *host) listen(_, address string) (net.Listener, error) {
-	d := &listener{host: h, address: address, accepted: make(chan net.Conn), closed: make(chan struct{})}
+	bound, port, _ := net.SplitHostPort(address)
+	wildcard := bound == "" || bound == "0.0.0.0"
+	if wildcard || h.net.names[bound] != "" {
+		address = net.JoinHostPort(h.name, port)
+	}
+	d := &listener{host: h, address: address, wildcard: wildcard, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	if !h.track(d) {
 		return nil, syscall.ENETDOWN
 	}
@@ -157,9 +165,12 @@ func (h *host) listen(_, address string) (net.Listener, error) {
 
 // dial is the Dial function of brokers and clients.
 func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
-	to, _, err := net.SplitHostPort(address)
+	to, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, err
+	}
+	if machine := h.net.names[to]; machine != "" {
+		to, address = machine, net.JoinHostPort(machine, port)
 	}
 	forth, back := link{h.name, to}, link{to, h.name}
 	if !h.net.traverse(forth, ctx.Done()) || !h.net.traverse(back, ctx.Done()) {
@@ -175,6 +186,9 @@ func (h *host) dial(ctx context.Context, address string) (net.Conn, error) {
 	in, far := net.Pipe()
 	if !h.track(near) || !d.host.track(far) {
 		return nil, syscall.ECONNRESET
+	}
+	if h.net.names != nil {
+		far = addressedConn{far, &net.TCPAddr{IP: net.ParseIP(to)}, &net.TCPAddr{IP: net.ParseIP(h.name)}}
 	}
 	select {
 	case d.accepted <- far:
@@ -212,6 +226,7 @@ func (h *host) forward(w link, from, to net.Conn) {
 type listener struct {
 	host     *host
 	address  string
+	wildcard bool
 	accepted chan net.Conn
 	closed   chan struct{}
 	once     sync.Once
@@ -242,5 +257,20 @@ func (d *listener) Close() error {
 func (d *listener) Addr() net.Addr {
 	host, port, _ := net.SplitHostPort(d.address)
 	p, _ := strconv.Atoi(port)
+	if d.wildcard {
+		host = "0.0.0.0"
+	}
 	return &net.TCPAddr{IP: net.ParseIP(host), Port: p}
 }
+
+// addressedConn is a connection that reports the addresses of its machines.
+type addressedConn struct {
+	net.Conn
+	local, remote net.Addr
+}
+
+// LocalAddr implements net.Conn.
+func (c addressedConn) LocalAddr() net.Addr { return c.local }
+
+// RemoteAddr implements net.Conn.
+func (c addressedConn) RemoteAddr() net.Addr { return c.remote }

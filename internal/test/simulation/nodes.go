@@ -26,6 +26,7 @@ type node struct {
 	current *incarnation // Nil while it is down.
 	// options are further settings, key=value.
 	options   []string
+	environ   []string           // Environment variables, NAME=value.
 	resolver  discovery.Resolver // Nil uses the system resolver.
 	clockSkew time.Duration      // Clock skew, applied from the next start.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
@@ -75,7 +76,7 @@ func (n *node) start(seed uint64) {
 	}()
 }
 
-func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
+func (n *node) config() (*config.Broker, error) {
 	flags := map[string]string{"http.listen": ""}
 	options := []string{
 		"log.dirs=/data", "listeners=PLAINTEXT://" + n.address(), "advertised.listeners=PLAINTEXT://" + n.address(),
@@ -85,7 +86,12 @@ func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 		options = append(options, "cluster.join="+n.join)
 	}
 	options = append(options, n.options...)
-	cfg, _, err := config.Load(config.Sources{Flags: flags, Options: options, MemoryBytes: 1 << 30})
+	cfg, _, err := config.Load(config.Sources{Flags: flags, Options: options, Environ: n.environ, MemoryBytes: 1 << 30})
+	return cfg, err
+}
+
+func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
+	cfg, err := n.config()
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,109 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// quorumAddresses returns the controllers' addresses in Kafka's settings, and whether they are static voters.
+func (b *Broker) quorumAddresses() (all []string, static bool) {
+	voters, _ := b.value("controller.quorum.voters")
+	for _, v := range voters.list {
+		_, address, _ := strings.Cut(v, "@")
+		all = append(all, address)
+	}
+	if len(all) > 0 {
+		return all, true
+	}
+	servers, _ := b.value("controller.quorum.bootstrap.servers")
+	return servers.list, false
+}
+
+// ownQuorumAddress returns this node's entry in Kafka's settings, or "" if they do not show one.
+func (b *Broker) ownQuorumAddress() string {
+	voters, _ := b.value("controller.quorum.voters")
+	for i, address := range b.Cluster.QuorumAddresses {
+		if b.Cluster.StaticVoters && strings.HasPrefix(voters.list[i], fmt.Sprint(b.NodeID, "@")) || !b.Cluster.StaticVoters && b.isHere(address) {
+			return address
+		}
+	}
+	return ""
+}
+
+// AdvertisedAddress returns the address under which a listener is registered. The host is "" if it is to be an IP
+// address of the listener, and the port is 0 if it is the listener's.
+func (b *Broker) AdvertisedAddress(l Listener) (host string, port int) {
+	for _, a := range slices.Concat(b.Advertised, b.AdvertisedNodes) {
+		if a.Name == l.Name {
+			return a.Host, a.Port
+		}
+	}
+	if slices.Contains(b.NodeDoors, l) {
+		if host, port = b.controllerAddress(l); host != "" {
+			return host, port
+		}
+	}
+	if isName(l.Host) && l.Encrypted() && b.Cluster.Joins() && slices.Contains(b.Cluster.Ways(), l.Name) {
+		return l.Host, 0 // Other nodes verify the certificate against what they connect to.
+	}
+	return "", 0
+}
+
+// controllerAddress is AdvertisedAddress for a controller listener. Nodes connect to what is registered, so on the
+// listener that they use, a name applies only if the addresses of the quorum show that other nodes resolve it.
+func (b *Broker) controllerAddress(l Listener) (host string, port int) {
+	isListed := slices.Contains(b.Cluster.QuorumAddresses, l.Address()) || slices.Contains(b.Cluster.Join, l.Address())
+	if isName(l.Host) && (l != b.NodeDoor() || isLoopback(l.Host) || isListed) {
+		return l.Host, 0
+	}
+	host, portText, _ := net.SplitHostPort(b.ownQuorumAddress())
+	port, _ = strconv.Atoi(portText)
+	switch {
+	case isWildcard(host), isLoopback(host) && !b.isLocalQuorum(): // The entry means "this node", and is of no use to others.
+		return "", 0
+	case port == l.Port && (isName(host) || isWildcard(l.Host)):
+		return host, 0
+	case l == b.NodeDoor() && isWildcard(l.Host) && l.Port != 0 && !isLoopback(host) && !slices.ContainsFunc(b.Doors(), func(d Listener) bool { return d.Port == port }):
+		return host, port // A port that is forwarded to the listener.
+	}
+	return "", 0
+}
+
+// isLocalQuorum reports whether there are several controllers, all on this machine.
+func (b *Broker) isLocalQuorum() bool {
+	return len(b.Cluster.QuorumAddresses) > 1 && !slices.ContainsFunc(b.Cluster.QuorumAddresses, func(address string) bool {
+		host, _, _ := net.SplitHostPort(address)
+		return !isLoopback(host)
+	})
+}
+
+func isName(host string) bool { return host != "" && net.ParseIP(host) == nil }
+
+func isWildcard(host string) bool { return host == "" || net.ParseIP(host).IsUnspecified() }
+
+// EvenQuorumWarning returns the warning for a cluster that starts with this many voters, or "" if the number is odd.
+func EvenQuorumWarning(voters int) string {
+	switch voters {
+	case 2:
+		return "a metadata quorum of two nodes is not highly available: while a voter is down, no leaders are elected and no topics can be changed; use three nodes"
+	case 4:
+		return "a metadata quorum of four nodes tolerates one failure, as one of three does: use three or five voters"
+	}
+	return ""
+}
+
+// misplacedControllerSettings warns of settings that only the active controller applies, on a node that is never one.
+// As in Kafka, they have no effect there.
+func (b *Broker) misplacedControllerSettings() string {
+	names := slices.DeleteFunc([]string{
+		"auto.leader.rebalance.enable", "delete.topic.enable", "leader.imbalance.check.interval.seconds", "replica.replacement.delay.ms",
+		"unclean.leader.election.enable", "unclean.leader.election.interval.ms",
+	}, func(name string) bool { _, given := b.static[name]; return !given })
+	if !b.Cluster.Observer || len(names) == 0 {
+		return ""
+	}
+	return "these settings take effect only in the configuration of the controllers: " + strings.Join(names, ", ")
+}
