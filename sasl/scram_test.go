@@ -32,11 +32,11 @@ func TestScram(t *testing.T) {
 		}
 	}
 	f(challenge, verdict, "")
-	f(challenge, "v=NrriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=", "does not know the password")
-	f(challenge, "", "does not know the password")
+	f(challenge, "v=NrriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=", "signature is invalid")
+	f(challenge, "", "signature is invalid")
 	f(challenge, "e=unknown-user", "unknown-user")
-	f(strings.Replace(challenge, "r=r", "r=R", 1), "", "somebody else")
-	f("r=rOprNGfwEbeRWgbNEkqO,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096", "", "somebody else")
+	f(strings.Replace(challenge, "r=r", "r=R", 1), "", "nonce")
+	f("r=rOprNGfwEbeRWgbNEkqO,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096", "", "nonce")
 	f(strings.Replace(challenge, "4096", "1", 1), "", "rounds")
 	f(strings.Replace(challenge, "4096", "2000000000", 1), "", "rounds")
 	f(strings.Replace(challenge, "s=W", "s=?", 1), "", "salt")
