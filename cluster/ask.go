@@ -13,8 +13,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Ask is Do with a typed response.
+// Ask is the former name of [Request].
 func Ask[R wire.Response](ctx context.Context, b Broker, req wire.Request) (R, error) {
+	return Request[R](ctx, b, req)
+}
+
+// Request sends a request with [Broker.Do], and returns the response as type R.
+func Request[R wire.Response](ctx context.Context, b Broker, req wire.Request) (R, error) {
 	var none R
 	resp, err := b.Do(ctx, req)
 	if err != nil {
@@ -27,9 +32,12 @@ func Ask[R wire.Response](ctx context.Context, b Broker, req wire.Request) (R, e
 	return r, nil
 }
 
-// Refusal converts a response's error code and message to an error that wraps a [wire.ErrorCode]. It returns nil
+// Refusal is the former name of [ResponseError].
+func Refusal(code int16, message *string) error { return ResponseError(code, message) }
+
+// ResponseError converts a response's error code and message to an error that wraps a [wire.ErrorCode]. It returns nil
 // for [wire.None].
-func Refusal(code int16, message *string) error {
+func ResponseError(code int16, message *string) error {
 	c := wire.ErrorCode(code)
 	switch {
 	case c == wire.None:

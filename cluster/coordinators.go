@@ -62,12 +62,12 @@ func (m *Map) findCoordinator(ctx context.Context, kind CoordinatorKind, key str
 	req := wire.NewFindCoordinatorRequest()
 	req.KeyType, req.CoordinatorKeys = int8(kind), []string{key}
 	any := patient{m}
-	resp, err := Ask[*wire.FindCoordinatorResponse](ctx, any, req)
+	resp, err := Request[*wire.FindCoordinatorResponse](ctx, any, req)
 	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 3.0 a request has one key.
 		req.CoordinatorKeys, req.CoordinatorKey = nil, key
-		resp, err = Ask[*wire.FindCoordinatorResponse](ctx, any, req)
+		resp, err = Request[*wire.FindCoordinatorResponse](ctx, any, req)
 		if err == nil {
-			return model.NodeID(resp.NodeID), Refusal(resp.ErrorCode, resp.ErrorMessage)
+			return model.NodeID(resp.NodeID), ResponseError(resp.ErrorCode, resp.ErrorMessage)
 		}
 	}
 	if err != nil {
@@ -77,7 +77,7 @@ func (m *Map) findCoordinator(ctx context.Context, kind CoordinatorKind, key str
 		return model.NoNode, errors.New("the response does not have exactly one coordinator")
 	}
 	c := &resp.Coordinators[0]
-	return model.NodeID(c.NodeID), Refusal(c.ErrorCode, c.ErrorMessage)
+	return model.NodeID(c.NodeID), ResponseError(c.ErrorCode, c.ErrorMessage)
 }
 
 // Nodes returns the live brokers, sorted by id.

@@ -31,7 +31,7 @@ func Example() {
 	t := wire.Extend(&req.Topics)
 	t.Topic = "letters"
 	wire.Extend(&t.Partitions).LeaderEpoch = 0
-	resp, err := cluster.Ask[*wire.OffsetForLeaderEpochResponse](ctx, leader, req)
+	resp, err := cluster.Request[*wire.OffsetForLeaderEpochResponse](ctx, leader, req)
 	if err != nil {
 		panic(err)
 	}

@@ -283,7 +283,7 @@ func (c *Consumer) committed(ctx context.Context, list []model.Partition) (map[m
 	}
 	out := map[model.Partition]Committed{}
 	take := func(topic string, index int32, offset int64, epoch int32, code int16) {
-		if e := cluster.Refusal(code, nil); e != nil {
+		if e := cluster.ResponseError(code, nil); e != nil {
 			err = fmt.Errorf("%s-%d: %w", topic, index, e)
 		} else if offset >= 0 {
 			out[model.Partition{Topic: topic, Index: index}] = Committed{model.Offset(offset), model.Epoch(epoch)}

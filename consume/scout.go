@@ -306,7 +306,7 @@ func (c *Consumer) listOffsets(ctx context.Context, s *source, list []*partition
 		case err == nil && a == nil:
 			err = errNotThis
 		case err == nil:
-			err = cluster.Refusal(a.ErrorCode, nil)
+			err = cluster.ResponseError(a.ErrorCode, nil)
 		}
 		switch {
 		case err != nil:
@@ -356,7 +356,7 @@ const questionPatience = 10 * time.Second
 func ask[R wire.Response](ctx context.Context, b cluster.Broker, q wire.Request) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, questionPatience)
 	defer cancel()
-	return cluster.Ask[R](ctx, b, q)
+	return cluster.Request[R](ctx, b, q)
 }
 
 // examine checks logs for truncation (KIP-320).
@@ -404,7 +404,7 @@ func (c *Consumer) askEpochs(ctx context.Context, s *source, list []*partition) 
 		case err == nil && a == nil:
 			err = errNotThis
 		case err == nil:
-			err = cluster.Refusal(a.ErrorCode, nil)
+			err = cluster.ResponseError(a.ErrorCode, nil)
 		}
 		if err != nil {
 			c.trouble(p, fmt.Errorf("consume: %s: epochs: %w", p, err))

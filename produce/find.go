@@ -228,14 +228,14 @@ func (p *Producer) identify(ctx context.Context) error {
 }
 
 func initProducer(ctx context.Context, b cluster.Broker, req *wire.InitProducerIDRequest) (identity, error) {
-	resp, err := cluster.Ask[*wire.InitProducerIDResponse](ctx, b, req)
+	resp, err := cluster.Request[*wire.InitProducerIDResponse](ctx, b, req)
 	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 2.5 the request cannot name the last epoch, and always gets a new one.
 		first := *req
 		first.ProducerID, first.ProducerEpoch = int64(noIdentity.id), noIdentity.epoch
-		resp, err = cluster.Ask[*wire.InitProducerIDResponse](ctx, b, &first)
+		resp, err = cluster.Request[*wire.InitProducerIDResponse](ctx, b, &first)
 	}
 	if err == nil {
-		err = cluster.Refusal(resp.ErrorCode, nil)
+		err = cluster.ResponseError(resp.ErrorCode, nil)
 	}
 	if err != nil {
 		return noIdentity, err

@@ -278,7 +278,7 @@ func answerFor(b *batch, r *wire.ProduceResponse) *wire.ProduceResponsePartition
 
 // refusal returns a partition's error, including the first record error.
 func refusal(q *wire.ProduceResponsePartitionProduceResponse) error {
-	err := cluster.Refusal(q.ErrorCode, q.ErrorMessage)
+	err := cluster.ResponseError(q.ErrorCode, q.ErrorMessage)
 	if err != nil && len(q.RecordErrors) > 0 && q.RecordErrors[0].BatchIndexErrorMessage != nil {
 		return fmt.Errorf("%w: record %d of the batch: %s", err, q.RecordErrors[0].BatchIndex, *q.RecordErrors[0].BatchIndexErrorMessage)
 	}

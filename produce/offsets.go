@@ -69,11 +69,11 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 func (p *Producer) addOffsets(ctx context.Context, b cluster.Broker, id identity, group string) error {
 	req := wire.NewAddOffsetsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.GroupID = p.opts.TransactionalID, int64(id.id), id.epoch, group
-	resp, err := cluster.Ask[*wire.AddOffsetsToTxnResponse](ctx, b, req)
+	resp, err := cluster.Request[*wire.AddOffsetsToTxnResponse](ctx, b, req)
 	if err != nil {
 		return err
 	}
-	return cluster.Refusal(resp.ErrorCode, nil)
+	return cluster.ResponseError(resp.ErrorCode, nil)
 }
 
 func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id identity, version txnVersion, o *GroupOffsets) error {
@@ -96,7 +96,7 @@ func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id ident
 		q := wire.Extend(&req.Topics[i].Partitions)
 		q.PartitionIndex, q.CommittedOffset, q.CommittedMetadata = place.Index, int64(next), new("")
 	}
-	resp, err := cluster.Ask[*wire.TxnOffsetCommitResponse](ctx, b, version.of(req))
+	resp, err := cluster.Request[*wire.TxnOffsetCommitResponse](ctx, b, version.of(req))
 	if err != nil {
 		return err
 	}

@@ -30,8 +30,11 @@ func LibrdkafkaPartitioner(r *cluster.Record, partitions int) int {
 	return int(crc32.ChecksumIEEE(r.Key) % uint32(partitions))
 }
 
-// ByHand uses the record's Partition field.
-func ByHand(r *cluster.Record, _ int) int { return int(r.Partition) }
+// ManualPartitioner uses the record's Partition field.
+func ManualPartitioner(r *cluster.Record, _ int) int { return int(r.Partition) }
+
+// ByHand is the former name of [ManualPartitioner].
+func ByHand(r *cluster.Record, partitions int) int { return ManualPartitioner(r, partitions) }
 
 // RoundRobin returns a partitioner that cycles through the partitions and ignores keys.
 func RoundRobin() Partitioner {

@@ -244,7 +244,7 @@ func (p *Producer) usableLocked() error {
 	case p.opts.TransactionalID != "" && !p.mu.txn.open:
 		return ErrNoTransaction
 	case p.mu.txn.spoiled != nil:
-		return fmt.Errorf("%w: %w", ErrSpoiled, p.mu.txn.spoiled)
+		return fmt.Errorf("%w: %w", ErrAbortRequired, p.mu.txn.spoiled)
 	case p.mu.txn.ending:
 		return fmt.Errorf("%w: the last one is being committed", ErrNoTransaction)
 	}

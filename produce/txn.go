@@ -15,8 +15,10 @@ import (
 var (
 	// ErrNoTransaction is returned if a transactional producer has no open transaction.
 	ErrNoTransaction = errors.New("produce: no transaction is open: call Begin")
-	// ErrSpoiled is returned if part of the transaction failed, so that it can only be aborted.
-	ErrSpoiled = errors.New("produce: the transaction can only be aborted")
+	// ErrAbortRequired is returned if part of the transaction failed, so that it can only be aborted.
+	ErrAbortRequired = errors.New("produce: the transaction can only be aborted")
+	// ErrSpoiled is the former name of [ErrAbortRequired], and the same error.
+	ErrSpoiled = ErrAbortRequired
 	// ErrCommitted is returned by Abort if an earlier Commit, whose response was lost, succeeded.
 	ErrCommitted = errors.New("produce: the transaction was committed")
 )
@@ -68,7 +70,7 @@ func (p *Producer) Begin(ctx context.Context) error {
 	return nil
 }
 
-// Commit flushes the transaction's records and commits them. If one has failed, the error wraps ErrSpoiled and the
+// Commit flushes the transaction's records and commits them. If one has failed, the error wraps ErrAbortRequired and the
 // caller must call Abort. After any other error the outcome is unknown: call Commit again, or call Abort, which
 // reports it.
 func (p *Producer) Commit(ctx context.Context) error {
@@ -125,7 +127,7 @@ func (p *Producer) spoilLocked(err error) {
 	}
 	for _, t := range p.mu.topics {
 		for _, l := range t.lanes {
-			l.giveUpQueuedLocked(fmt.Errorf("%w: %w", ErrSpoiled, err))
+			l.giveUpQueuedLocked(fmt.Errorf("%w: %w", ErrAbortRequired, err))
 		}
 	}
 }
@@ -147,7 +149,7 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 	case !txn.open:
 		return ErrNoTransaction
 	case commit && txn.spoiled != nil:
-		return fmt.Errorf("%w: %w", ErrSpoiled, txn.spoiled)
+		return fmt.Errorf("%w: %w", ErrAbortRequired, txn.spoiled)
 	}
 	var late error
 	if txn.told {
@@ -156,7 +158,7 @@ func (p *Producer) end(ctx context.Context, commit bool) error {
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.spoilLocked(err)
-			return fmt.Errorf("%w: %w", ErrSpoiled, err)
+			return fmt.Errorf("%w: %w", ErrAbortRequired, err)
 		}
 		if !commit && errors.Is(err, wire.InvalidTxnState) { // It is over, or never began.
 			if err = nil; txn.asked {
@@ -197,7 +199,7 @@ func (p *Producer) endTxn(ctx context.Context, commit bool) error {
 	req := wire.NewEndTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Committed = p.opts.TransactionalID, int64(id.id), id.epoch, commit
 	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
-		resp, err := cluster.Ask[*wire.EndTxnResponse](ctx, b, version.of(req))
+		resp, err := cluster.Request[*wire.EndTxnResponse](ctx, b, version.of(req))
 		if err != nil {
 			return err
 		}
@@ -206,7 +208,7 @@ func (p *Producer) endTxn(ctx context.Context, commit bool) error {
 			defer p.mu.Unlock()
 			p.becomeLocked(identity{model.ProducerID(resp.ProducerID), resp.ProducerEpoch})
 		}
-		return cluster.Refusal(resp.ErrorCode, nil)
+		return cluster.ResponseError(resp.ErrorCode, nil)
 	})
 }
 
@@ -331,7 +333,7 @@ func (p *Producer) addPartitions(ctx context.Context, id identity, lanes []*lane
 		t.Partitions = append(t.Partitions, l.index)
 	}
 	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
-		resp, err := cluster.Ask[*wire.AddPartitionsToTxnResponse](ctx, b, wire.UpTo{Request: req, Version: newestAddPartitions})
+		resp, err := cluster.Request[*wire.AddPartitionsToTxnResponse](ctx, b, wire.UpTo{Request: req, Version: newestAddPartitions})
 		if err != nil {
 			return err
 		}
