@@ -53,8 +53,8 @@ type Client struct {
 	}
 }
 
-// closePatience is how long Close waits for buffered records, and how long Consume waits for its last commit.
-const closePatience = 10 * time.Second
+// closeTimeout is how long Close waits for buffered records, and how long Consume waits for its last commit.
+const closeTimeout = 10 * time.Second
 
 // Dial connects to a cluster. address is a comma-separated list of bootstrap servers, each host:port, or srv:NAME
 // for the targets of a DNS SRV record. Dial returns when one of them has responded with the cluster's metadata.
@@ -73,7 +73,7 @@ func Dial(ctx context.Context, address string, options ...DialOption) (*Client, 
 	for _, set := range options {
 		set(&o)
 	}
-	o.Dial = naming(o.Dial, seeds)
+	o.Dial = withAdvertisedHint(o.Dial, seeds)
 	m := cluster.New(seeds, func(a string) cluster.Conn { return conn.New(a, o) })
 	if _, err := m.Nodes(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("barnabas: %w", err), m.Close())
@@ -108,9 +108,9 @@ func Dialer(dial func(ctx context.Context, address string) (net.Conn, error)) Di
 	return func(o *conn.Options) { o.Dial = dial }
 }
 
-// naming adds a hint to the error for an unreachable advertised address. Without it, users look for the mistake in
+// withAdvertisedHint adds a hint to the error for an unreachable advertised address. Without it, users look for the mistake in
 // the bootstrap address.
-func naming(dial func(context.Context, string) (net.Conn, error), seeds []string) func(context.Context, string) (net.Conn, error) {
+func withAdvertisedHint(dial func(context.Context, string) (net.Conn, error), seeds []string) func(context.Context, string) (net.Conn, error) {
 	if dial == nil {
 		dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -168,7 +168,7 @@ func (c *Client) Producer(o produce.Options) *produce.Producer {
 }
 
 func (c *Client) newProducerLocked(o produce.Options) *produce.Producer {
-	o.Observers = observing(c, o.Observers)
+	o.Observers = observersOf(c, o.Observers)
 	p := produce.New(c.cluster, o)
 	c.mu.producers = slices.DeleteFunc(c.mu.producers, func(w weak.Pointer[produce.Producer]) bool { return w.Value() == nil })
 	c.mu.producers = append(c.mu.producers, weak.Make(p))
@@ -178,12 +178,12 @@ func (c *Client) newProducerLocked(o produce.Options) *produce.Producer {
 // Consumer returns a consumer for manual commits, seeking or several topics. The caller must close it before the
 // client.
 func (c *Client) Consumer(o consume.Options) *consume.Consumer {
-	o.Observers = observing(c, o.Observers)
+	o.Observers = observersOf(c, o.Observers)
 	return consume.New(c.cluster, o)
 }
 
-// observing appends the client's observers that implement O.
-func observing[O any](c *Client, list []O) []O {
+// observersOf appends the client's observers that implement O.
+func observersOf[O any](c *Client, list []O) []O {
 	list = slices.Clip(list)
 	for _, x := range c.observers {
 		if o, ok := x.(O); ok {
@@ -227,7 +227,7 @@ func (c *Client) Consume(ctx context.Context, topic string, options ...ConsumeOp
 		}
 		reader := c.Consumer(o)
 		defer func() {
-			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closePatience)
+			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 			defer cancel()
 			_ = reader.Close(end) // Uncommitted records are redelivered.
 		}()
@@ -261,7 +261,7 @@ func (c *Client) Close() error {
 	}
 	c.mu.producer, c.mu.producers, c.mu.closed = nil, nil, true
 	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	errs := make([]error, len(producers))
 	var closing sync.WaitGroup

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// lags serves every group's consumer lag in Prometheus's text format.
-func lags(a *admin.Client) http.HandlerFunc {
+// lagHandler serves every group's consumer lag in Prometheus's text format.
+func lagHandler(a *admin.Client) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		groups, err := a.Groups(r.Context())
 		if err != nil {
@@ -48,7 +48,7 @@ func ExampleClient_Admin() {
 	}
 
 	page := httptest.NewRecorder()
-	lags(cl.Admin())(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	lagHandler(cl.Admin())(page, httptest.NewRequest(http.MethodGet, "/metrics", nil))
 	fmt.Print(page.Body)
 	// Prints: lag{group="castle",topic="letters",partition="0"} 1
 }

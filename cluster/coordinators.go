@@ -14,7 +14,7 @@ import (
 // maxCoordinators limits the cache, which is cleared when it is full.
 const maxCoordinators = 10_000
 
-type coordinated struct {
+type coordinatorKey struct {
 	kind CoordinatorKind
 	key  string
 }
@@ -22,7 +22,7 @@ type coordinated struct {
 // Coordinator returns the coordinator of a group or transactional id, from the cache if possible.
 func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string) (Broker, error) {
 	m.mu.Lock()
-	id, ok := m.mu.coordinators[coordinated{kind, key}]
+	id, ok := m.mu.coordinators[coordinatorKey{kind, key}]
 	m.mu.Unlock()
 	if !ok {
 		var err error
@@ -33,7 +33,7 @@ func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string)
 		if len(m.mu.coordinators) >= maxCoordinators {
 			clear(m.mu.coordinators)
 		}
-		m.mu.coordinators[coordinated{kind, key}] = id
+		m.mu.coordinators[coordinatorKey{kind, key}] = id
 		m.mu.Unlock()
 	}
 	b, err := m.Node(ctx, id)
@@ -44,24 +44,24 @@ func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string)
 	return b, nil
 }
 
-// patient tries each broker with a time limit.
-type patient struct{ m *Map }
+// timeLimitedBroker tries each broker with a time limit.
+type timeLimitedBroker struct{ m *Map }
 
-func (p patient) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
-	return p.m.ask(ctx, req, turnPatience)
+func (p timeLimitedBroker) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	return p.m.send(ctx, req, brokerTimeout)
 }
 
 // ForgetCoordinator removes a coordinator from the cache.
 func (m *Map) ForgetCoordinator(kind CoordinatorKind, key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.mu.coordinators, coordinated{kind, key})
+	delete(m.mu.coordinators, coordinatorKey{kind, key})
 }
 
 func (m *Map) findCoordinator(ctx context.Context, kind CoordinatorKind, key string) (model.NodeID, error) {
 	req := wire.NewFindCoordinatorRequest()
 	req.KeyType, req.CoordinatorKeys = int8(kind), []string{key}
-	any := patient{m}
+	any := timeLimitedBroker{m}
 	resp, err := Request[*wire.FindCoordinatorResponse](ctx, any, req)
 	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 3.0 a request has one key.
 		req.CoordinatorKeys, req.CoordinatorKey = nil, key

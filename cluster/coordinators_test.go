@@ -11,21 +11,21 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// coordinating is a fake cluster of two brokers that responds to FindCoordinator.
-type coordinating struct {
-	*fake
+// coordinatorCluster is a fake cluster of two brokers that responds to FindCoordinator.
+type coordinatorCluster struct {
+	*fakeCluster
 	old         bool // The brokers predate Kafka 3.0.
 	coordinator int32
 	code        wire.ErrorCode
-	questions   int
+	requests    int
 }
 
-type coordinatingConn struct {
+type coordinatorConn struct {
 	fakeConn
-	c *coordinating
+	c *coordinatorCluster
 }
 
-func (c coordinatingConn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+func (c coordinatorConn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 	q, ok := req.(*wire.FindCoordinatorRequest)
 	if !ok {
 		return c.fakeConn.Do(ctx, req)
@@ -39,23 +39,23 @@ func (c coordinatingConn) Do(ctx context.Context, req wire.Request) (wire.Respon
 	default:
 		resp.Coordinators = []wire.FindCoordinatorResponseCoordinator{{Key: q.CoordinatorKeys[0], NodeID: c.c.coordinator, ErrorCode: int16(c.c.code)}}
 	}
-	c.c.questions++
+	c.c.requests++
 	return resp, nil
 }
 
-func TestCoordinator(t *testing.T) {
+func TestCoordinatorIsFoundAndCached(t *testing.T) {
 	for _, old := range []bool{false, true} {
-		f := &coordinating{fake: newFake(), old: old, coordinator: 2}
-		m := cluster.New([]string{"seed:1"}, func(a string) cluster.Conn { return coordinatingConn{fakeConn{f.fake, a}, f} })
-		is := func(want string, wantErr error, questions int) {
+		f := &coordinatorCluster{fakeCluster: newFakeCluster(), old: old, coordinator: 2}
+		m := cluster.New([]string{"seed:1"}, func(a string) cluster.Conn { return coordinatorConn{fakeConn{f.fakeCluster, a}, f} })
+		is := func(want string, wantErr error, requests int) {
 			t.Helper()
 			b, err := m.Coordinator(t.Context(), cluster.OfGroup, "castle")
 			got := "none"
-			if c, ok := b.(coordinatingConn); ok {
+			if c, ok := b.(coordinatorConn); ok {
 				got = c.address
 			}
-			if got != want || !errors.Is(err, wantErr) || f.questions != questions {
-				t.Errorf("coordinator %s, %v after %d questions; want %s, %v, %d", got, err, f.questions, want, wantErr, questions)
+			if got != want || !errors.Is(err, wantErr) || f.requests != requests {
+				t.Errorf("coordinator %s, %v after %d questions; want %s, %v, %d", got, err, f.requests, want, wantErr, requests)
 			}
 		}
 		is("[::1]:2", nil, 1)
@@ -71,9 +71,9 @@ func TestCoordinator(t *testing.T) {
 	}
 }
 
-func TestNodes(t *testing.T) {
-	f := newFake()
-	f.answer.Brokers[1].Rack = new("east")
+func TestNodesListsLiveBrokers(t *testing.T) {
+	f := newFakeCluster()
+	f.response.Brokers[1].Rack = new("east")
 	got, err := f.cluster("seed:1").Nodes(t.Context())
 	if d := cmp.Diff([]cluster.Node{{ID: 1, Address: "a:1"}, {ID: 2, Address: "[::1]:2", Rack: "east"}}, got); d != "" || err != nil {
 		t.Error(err, d)

@@ -73,14 +73,14 @@ func (m *Map) rebootstrap() bool {
 	defer m.mu.Unlock()
 	known := len(m.mu.brokers) > 0
 	if known {
-		m.mu.former = nil
+		m.mu.formerBrokers = nil
 	}
 	for _, id := range slices.Sorted(maps.Keys(m.mu.brokers)) {
-		m.mu.former = append(m.mu.former, m.mu.brokers[id].Address)
+		m.mu.formerBrokers = append(m.mu.formerBrokers, m.mu.brokers[id].Address)
 	}
 	clear(m.mu.brokers)
 	clear(m.mu.topics)
 	clear(m.mu.coordinators)
-	m.mu.controller, m.mu.answered = model.NoNode, ""
+	m.mu.controller, m.mu.lastResponder = model.NoNode, ""
 	return known
 }

@@ -33,17 +33,17 @@ type Map struct {
 	dial  func(address string) Conn
 	mu    struct {
 		sync.Mutex
-		closed     bool
-		clusterID  string // from the first metadata response
-		conns      map[string]Conn
-		answered   string              // address of the broker that answered last
-		former     []string            // addresses of the brokers before a rebootstrap, until metadata arrives
-		srvTargets map[string][]string // the last addresses of each srv: seed
-		brokers    map[model.NodeID]Node
-		controller model.NodeID
-		topics     map[string]Topic // at most maxTopics
+		closed        bool
+		clusterID     string // from the first metadata response
+		conns         map[string]Conn
+		lastResponder string              // address of the broker that answered last
+		formerBrokers []string            // addresses of the brokers before a rebootstrap, until metadata arrives
+		srvTargets    map[string][]string // the last addresses of each srv: seed
+		brokers       map[model.NodeID]Node
+		controller    model.NodeID
+		topics        map[string]Topic // at most maxTopics
 		// coordinators are at most maxCoordinators.
-		coordinators map[coordinated]model.NodeID
+		coordinators map[coordinatorKey]model.NodeID
 	}
 }
 
@@ -57,7 +57,7 @@ func New(seeds []string, dial func(address string) Conn) *Map {
 	m.mu.conns = make(map[string]Conn)
 	m.mu.srvTargets = make(map[string][]string)
 	m.mu.brokers = make(map[model.NodeID]Node)
-	m.mu.coordinators = make(map[coordinated]model.NodeID)
+	m.mu.coordinators = make(map[coordinatorKey]model.NodeID)
 	m.mu.topics = make(map[string]Topic)
 	m.mu.controller = model.NoNode
 	return m
@@ -110,44 +110,44 @@ func (m *Map) addresses() []string {
 	for _, id := range slices.Sorted(maps.Keys(m.mu.brokers)) {
 		out = append(out, m.mu.brokers[id].Address)
 	}
-	for _, s := range slices.Concat(m.seedAddressesLocked(), m.mu.former) {
+	for _, s := range slices.Concat(m.seedAddressesLocked(), m.mu.formerBrokers) {
 		if !slices.Contains(out, s) {
 			out = append(out, s)
 		}
 	}
-	if i := slices.Index(out, m.mu.answered); i > 0 {
-		out = slices.Insert(slices.Delete(out, i, i+1), 0, m.mu.answered)
+	if i := slices.Index(out, m.mu.lastResponder); i > 0 {
+		out = slices.Insert(slices.Delete(out, i, i+1), 0, m.mu.lastResponder)
 	}
 	return out
 }
 
 // Do tries one broker after another until one responds, starting with the last one that did.
 func (m *Map) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
-	return m.ask(ctx, req, 0)
+	return m.send(ctx, req, 0)
 }
 
-// turnPatience limits a lookup at one broker while there are others to try, because a host that is down gives no
+// brokerTimeout limits a lookup at one broker while there are others to try, because a host that is down gives no
 // error.
-const turnPatience = 3 * time.Second
+const brokerTimeout = 3 * time.Second
 
-// lastTurnTimeout bounds a lookup at the last broker, so that a connection that died silently is replaced. It is the default of
+// lastBrokerTimeout bounds a lookup at the last broker, so that a connection that died silently is replaced. It is the default of
 // request.timeout.ms in Kafka's clients.
-const lastTurnTimeout = 30 * time.Second
+const lastBrokerTimeout = 30 * time.Second
 
-// ask is askEach, followed by a rebootstrap if no broker answered and the known addresses have proved to be wrong.
-func (m *Map) ask(ctx context.Context, req wire.Request, limit time.Duration) (resp wire.Response, err error) {
+// send is tryBrokers, followed by a rebootstrap if no broker answered and the known addresses have proved to be wrong.
+func (m *Map) send(ctx context.Context, req wire.Request, limit time.Duration) (resp wire.Response, err error) {
 	err = m.withSRVFallback(ctx, func() (err error) {
-		resp, err = m.askEach(ctx, req, limit)
+		resp, err = m.tryBrokers(ctx, req, limit)
 		if errors.Is(err, wire.RebootstrapRequired) && ctx.Err() == nil && m.rebootstrap() {
-			resp, err = m.askEach(ctx, req, limit)
+			resp, err = m.tryBrokers(ctx, req, limit)
 		}
 		return err
 	})
 	return resp, err
 }
 
-// askEach is Do with a time limit for each broker but the last. With a limit of 0, no broker has one.
-func (m *Map) askEach(ctx context.Context, req wire.Request, limit time.Duration) (wire.Response, error) {
+// tryBrokers is Do with a time limit for each broker but the last. With a limit of 0, no broker has one.
+func (m *Map) tryBrokers(ctx context.Context, req wire.Request, limit time.Duration) (wire.Response, error) {
 	err := ErrNoBroker
 	var rejected error // The first failed TLS or SASL handshake.
 	addresses := m.addresses()
@@ -156,21 +156,21 @@ func (m *Map) askEach(ctx context.Context, req wire.Request, limit time.Duration
 		if dead != nil {
 			return nil, dead
 		}
-		turn, cancel := ctx, func() {}
+		attemptCtx, cancel := ctx, func() {}
 		if limit > 0 && i == len(addresses)-1 {
-			limit = lastTurnTimeout
+			limit = lastBrokerTimeout
 		}
 		if limit > 0 {
-			turn, cancel = context.WithTimeout(ctx, limit)
+			attemptCtx, cancel = context.WithTimeout(ctx, limit)
 		}
-		resp, failed := b.Do(turn, req)
+		resp, failed := b.Do(attemptCtx, req)
 		cancel()
 		if failed == nil {
 			failed = m.checkMetadata(address, resp)
 		}
 		if failed == nil {
 			m.mu.Lock()
-			m.mu.answered = address
+			m.mu.lastResponder = address
 			m.mu.Unlock()
 			return resp, nil
 		}
@@ -243,16 +243,16 @@ func (m *Map) broker(id model.NodeID) (Broker, error) {
 	n, ok := m.mu.brokers[id]
 	m.mu.Unlock()
 	if !ok {
-		return nil, &unknownNode{id}
+		return nil, &unknownNodeError{id}
 	}
 	return m.conn(n.Address)
 }
 
-// unknownNode is an ErrNoBroker for an id that a reachable cluster does not list.
-type unknownNode struct{ id model.NodeID }
+// unknownNodeError is an ErrNoBroker for an id that a reachable cluster does not list.
+type unknownNodeError struct{ id model.NodeID }
 
-func (e *unknownNode) Error() string        { return fmt.Sprintf("the cluster has no broker %d", e.id) }
-func (e *unknownNode) Is(target error) bool { return target == ErrNoBroker }
+func (e *unknownNodeError) Error() string        { return fmt.Sprintf("the cluster has no broker %d", e.id) }
+func (e *unknownNodeError) Is(target error) bool { return target == ErrNoBroker }
 
 // Leader returns the partition's leader, from the cache if possible.
 func (m *Map) Leader(ctx context.Context, topic string, partition int32) (Broker, error) {
@@ -268,7 +268,7 @@ func (m *Map) Leader(ctx context.Context, topic string, partition int32) (Broker
 		return nil, fmt.Errorf("cluster: %s-%d: %w", topic, partition, cmp.Or(p.Err, wire.LeaderNotAvailable))
 	}
 	b, err := m.broker(t.Partitions[i].Leader)
-	if errors.As(err, new(*unknownNode)) { // The broker has left since the topic was cached.
+	if errors.As(err, new(*unknownNodeError)) { // The broker has left since the topic was cached.
 		m.Forget(topic)
 		err = fmt.Errorf("cluster: %s-%d: %w: %w", topic, partition, wire.LeaderNotAvailable, err)
 	}
@@ -283,16 +283,16 @@ func (m *Map) Topic(ctx context.Context, name string) (Topic, error) {
 	if ok {
 		return t, nil
 	}
-	return m.fresh(ctx, name, false)
+	return m.fetchTopic(ctx, name, false)
 }
 
 // CreateTopic is like Topic, but lets the broker create a missing topic if auto.create.topics.enable is set. The
 // first calls for a new topic return retriable wire.ErrorCodes.
 func (m *Map) CreateTopic(ctx context.Context, name string) (Topic, error) {
-	return m.fresh(ctx, name, true)
+	return m.fetchTopic(ctx, name, true)
 }
 
-func (m *Map) fresh(ctx context.Context, name string, create bool) (Topic, error) {
+func (m *Map) fetchTopic(ctx context.Context, name string, create bool) (Topic, error) {
 	resp, err := m.Metadata(ctx, []string{name}, create)
 	if err != nil {
 		return Topic{}, err
@@ -328,7 +328,7 @@ func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.
 	for _, n := range names {
 		req.Topics = append(req.Topics, wire.MetadataRequestTopic{Name: &n})
 	}
-	r, err := m.ask(ctx, req, turnPatience)
+	r, err := m.send(ctx, req, brokerTimeout)
 	if err != nil {
 		return nil, err
 	}
@@ -339,16 +339,16 @@ func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.
 	if code := wire.ErrorCode(resp.ErrorCode); code != wire.None {
 		return nil, fmt.Errorf("cluster: metadata: %w", code)
 	}
-	m.learn(resp)
+	m.updateCache(resp)
 	return resp, nil
 }
 
-func (m *Map) learn(resp *wire.MetadataResponse) {
+func (m *Map) updateCache(resp *wire.MetadataResponse) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(resp.Brokers) > 0 {
 		clear(m.mu.brokers)
-		m.mu.former = nil
+		m.mu.formerBrokers = nil
 	}
 	for _, b := range resp.Brokers {
 		n := Node{ID: model.NodeID(b.NodeID), Address: net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))}
@@ -380,14 +380,14 @@ func TopicOf(t *wire.MetadataResponseTopic) Topic {
 	for _, p := range t.Partitions {
 		out.Partitions = append(out.Partitions, Partition{
 			Index: p.PartitionIndex, Leader: model.NodeID(p.LeaderID), Epoch: model.Epoch(p.LeaderEpoch),
-			Replicas: nodes(p.ReplicaNodes), InSync: nodes(p.IsrNodes), Offline: nodes(p.OfflineReplicas), Err: wire.ErrorCode(p.ErrorCode),
+			Replicas: nodeIDs(p.ReplicaNodes), InSync: nodeIDs(p.IsrNodes), Offline: nodeIDs(p.OfflineReplicas), Err: wire.ErrorCode(p.ErrorCode),
 		})
 	}
 	slices.SortFunc(out.Partitions, func(a, b Partition) int { return cmp.Compare(a.Index, b.Index) })
 	return out
 }
 
-func nodes(ids []int32) []model.NodeID {
+func nodeIDs(ids []int32) []model.NodeID {
 	out := make([]model.NodeID, len(ids))
 	for i, id := range ids {
 		out[i] = model.NodeID(id)

@@ -10,16 +10,16 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// fake is an in-memory cluster. It holds the Metadata response and counts the requests to each address.
-type fake struct {
-	down   map[string]bool
-	answer *wire.MetadataResponse
-	asked  map[string]int
-	closed int
+// fakeCluster is an in-memory cluster. It holds the Metadata response and counts the requests to each address.
+type fakeCluster struct {
+	down     map[string]bool
+	response *wire.MetadataResponse
+	asked    map[string]int
+	closed   int
 }
 
 type fakeConn struct {
-	f       *fake
+	f       *fakeCluster
 	address string
 }
 
@@ -31,30 +31,30 @@ func (c fakeConn) Do(_ context.Context, req wire.Request) (wire.Response, error)
 	if _, ok := req.(*wire.MetadataRequest); !ok {
 		return nil, errors.New("metadata only")
 	}
-	return c.f.answer, nil
+	return c.f.response, nil
 }
 
 func (c fakeConn) Close() error { c.f.closed++; return nil }
 
-func newFake() *fake {
-	f := &fake{down: map[string]bool{}, asked: map[string]int{}, answer: wire.NewMetadataResponse()}
-	f.answer.ControllerID = 2
-	f.answer.Brokers = []wire.MetadataResponseBroker{{NodeID: 1, Host: "a", Port: 1}, {NodeID: 2, Host: "::1", Port: 2}}
+func newFakeCluster() *fakeCluster {
+	f := &fakeCluster{down: map[string]bool{}, asked: map[string]int{}, response: wire.NewMetadataResponse()}
+	f.response.ControllerID = 2
+	f.response.Brokers = []wire.MetadataResponseBroker{{NodeID: 1, Host: "a", Port: 1}, {NodeID: 2, Host: "::1", Port: 2}}
 	f.topic(wire.None, 1, 2, -1)
 	return f
 }
 
 // topic sets the partition leaders of the topic "letters". The response lists the partitions in reverse order.
-func (f *fake) topic(code wire.ErrorCode, leaders ...int32) {
+func (f *fakeCluster) topic(code wire.ErrorCode, leaders ...int32) {
 	name := "letters"
 	t := wire.MetadataResponseTopic{Name: &name, ErrorCode: int16(code)}
 	for i := len(leaders) - 1; i >= 0; i-- {
 		t.Partitions = append(t.Partitions, wire.MetadataResponsePartition{PartitionIndex: int32(i), LeaderID: leaders[i]})
 	}
-	f.answer.Topics = []wire.MetadataResponseTopic{t}
+	f.response.Topics = []wire.MetadataResponseTopic{t}
 }
 
-func (f *fake) cluster(seeds ...string) *cluster.Map {
+func (f *fakeCluster) cluster(seeds ...string) *cluster.Map {
 	return cluster.New(seeds, func(address string) cluster.Conn { return fakeConn{f, address} })
 }
 
@@ -65,8 +65,8 @@ func address(b cluster.Broker) string {
 	return "none"
 }
 
-func TestLeader(t *testing.T) {
-	f := newFake()
+func TestLeaderIsFoundAndCached(t *testing.T) {
+	f := newFakeCluster()
 	m := f.cluster("seed:1")
 	ctx := context.Background()
 	leader := func(p int32, want string, wantErr error) {
@@ -98,16 +98,16 @@ func TestLeader(t *testing.T) {
 	}
 }
 
-func TestController(t *testing.T) {
-	f := newFake()
+func TestControllerLookup(t *testing.T) {
+	f := newFakeCluster()
 	b, err := f.cluster("seed:1").Controller(context.Background())
 	if err != nil || address(b) != "[::1]:2" {
 		t.Errorf("%s, %v", address(b), err)
 	}
 }
 
-func TestNode(t *testing.T) {
-	f := newFake()
+func TestNodeLookupByID(t *testing.T) {
+	f := newFakeCluster()
 	m := f.cluster("seed:1")
 	ctx := context.Background()
 	for range 2 {
@@ -125,8 +125,8 @@ func TestNode(t *testing.T) {
 
 // One live broker is enough, and seeds that are down are skipped. If all brokers in the metadata are down, the seeds
 // are tried again.
-func TestFailover(t *testing.T) {
-	f := newFake()
+func TestMetadataFailsOverToOtherBrokers(t *testing.T) {
+	f := newFakeCluster()
 	f.down["seed:1"] = true
 	m := f.cluster("seed:1", "seed:2")
 	ctx := context.Background()

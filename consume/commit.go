@@ -23,11 +23,11 @@ type Committed struct {
 	Epoch  model.Epoch
 }
 
-// commitsByItself reports whether auto-commit is enabled.
-func (c *Consumer) commitsByItself() bool { return c.opts.Group != "" && c.opts.CommitEvery > 0 }
+// autoCommits reports whether auto-commit is enabled.
+func (c *Consumer) autoCommits() bool { return c.opts.Group != "" && c.opts.CommitEvery > 0 }
 
-// commits returns an error if this consumer cannot commit offsets.
-func (c *Consumer) commits() error {
+// checkCanCommit returns an error if this consumer cannot commit offsets.
+func (c *Consumer) checkCanCommit() error {
 	if _, ok := c.cluster.(cluster.Coordinators); !ok && c.opts.Group != "" {
 		return errors.New("consume: a group needs a cluster that finds coordinators")
 	}
@@ -40,89 +40,89 @@ func (c *Consumer) commits() error {
 // Commit commits everything that Poll has returned, and waits for the group coordinator. It returns ErrNotAssigned
 // for partitions that have moved to another member.
 func (c *Consumer) Commit(ctx context.Context) error {
-	return c.commit(ctx, func(p *partition) Committed { return Committed{p.position, p.epoch} }, c.held(nil))
+	return c.commit(ctx, func(p *partition) Committed { return Committed{p.position, p.epoch} }, c.assignedPartitions(nil))
 }
 
 // CommitRecords commits these records and all earlier ones in their partitions. It returns ErrNotAssigned for
 // records that were consumed before a seek, or before the consumer lost their partition.
 func (c *Consumer) CommitRecords(ctx context.Context, records ...cluster.Record) error {
 	to := map[*partition]Committed{}
-	var strange error
+	var notAssigned error
 	c.mu.Lock()
 	for i := range records {
 		r := &records[i]
 		at := model.Partition{Topic: r.Topic, Index: r.Partition}
-		if p := c.mu.partitions[at]; p == nil || r.Offset < p.floor || r.Offset >= p.position {
-			strange = fmt.Errorf("%w: %s: cannot commit the record at offset %d", ErrNotAssigned, at, r.Offset)
-		} else if r.Offset >= to[p].Offset && r.Offset >= p.kept {
+		if p := c.mu.partitions[at]; p == nil || r.Offset < p.startOffset || r.Offset >= p.position {
+			notAssigned = fmt.Errorf("%w: %s: cannot commit the record at offset %d", ErrNotAssigned, at, r.Offset)
+		} else if r.Offset >= to[p].Offset && r.Offset >= p.committed {
 			to[p] = Committed{r.Offset + 1, r.Epoch}
 		}
 	}
 	c.mu.Unlock()
 	if len(to) == 0 {
-		return strange
+		return notAssigned
 	}
-	held := slices.SortedFunc(maps.Keys(to), func(a, b *partition) int { return compare(a.Partition, b.Partition) })
-	return errors.Join(strange, c.commit(ctx, func(p *partition) Committed {
-		if to[p].Offset < p.kept { // Never move a committed offset back, even one that was committed while this call waited.
+	held := slices.SortedFunc(maps.Keys(to), func(a, b *partition) int { return comparePartitions(a.Partition, b.Partition) })
+	return errors.Join(notAssigned, c.commit(ctx, func(p *partition) Committed {
+		if to[p].Offset < p.committed { // Never move a committed offset back, even one that was committed while this call waited.
 			return Committed{model.NoOffset, model.NoEpoch}
 		}
 		return to[p]
 	}, held))
 }
 
-// commitDone commits the processed records of some partitions, or of all if list is nil.
-func (c *Consumer) commitDone(ctx context.Context, list []model.Partition) error {
-	return c.commit(ctx, func(p *partition) Committed { return Committed{p.done, p.doneAt} }, c.held(list))
+// commitProcessed commits the processed records of some partitions, or of all if list is nil.
+func (c *Consumer) commitProcessed(ctx context.Context, list []model.Partition) error {
+	return c.commit(ctx, func(p *partition) Committed { return Committed{p.processed, p.processedEpoch} }, c.assignedPartitions(list))
 }
 
-// held returns the current state of these partitions, or of all, in order. A commit applies to that state only,
+// assignedPartitions returns the current state of these partitions, or of all, in order. A commit applies to that state only,
 // because other members may have advanced a partition that was lost and reassigned in the meantime.
-func (c *Consumer) held(list []model.Partition) []*partition {
+func (c *Consumer) assignedPartitions(list []model.Partition) []*partition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	wanted := setOf(list)
-	return slices.DeleteFunc(slices.Clone(c.sorted()), func(p *partition) bool { return list != nil && !wanted[p.Partition] })
+	return slices.DeleteFunc(slices.Clone(c.sortedPartitions()), func(p *partition) bool { return list != nil && !wanted[p.Partition] })
 }
 
-// commitOften is the auto-commit loop.
-func (c *Consumer) commitOften(ctx context.Context) {
+// autoCommitLoop is the auto-commit loop.
+func (c *Consumer) autoCommitLoop(ctx context.Context) {
 	for {
-		pause(ctx, c.opts.CommitEvery, nil)
+		sleep(ctx, c.opts.CommitEvery, nil)
 		if ctx.Err() != nil {
 			return
 		}
-		short, cancel := context.WithTimeout(ctx, questionPatience) // A stuck auto-commit must not block the application's own commits.
-		err := c.commitDone(short, nil)
+		short, cancel := context.WithTimeout(ctx, requestTimeout) // A stuck auto-commit must not block the application's own commits.
+		err := c.commitProcessed(short, nil)
 		cancel()
-		if err != nil && !errors.Is(err, ErrNotAssigned) && !passes(err) && ctx.Err() == nil {
+		if err != nil && !errors.Is(err, ErrNotAssigned) && !isTransient(err) && ctx.Err() == nil {
 			c.mu.Lock()
-			c.report(err)
+			c.reportError(err)
 			c.mu.Unlock()
 		}
 	}
 }
 
-// commitAtEnd commits for a consumer that is not a group member. Members commit when their partitions are revoked.
-func (c *Consumer) commitAtEnd(ctx context.Context) error {
-	if c.isMember() || !c.commitsByItself() {
+// commitOnClose commits for a consumer that is not a group member. Members commit when their partitions are revoked.
+func (c *Consumer) commitOnClose(ctx context.Context) error {
+	if c.isMember() || !c.autoCommits() {
 		return nil
 	}
-	return c.commitDone(ctx, nil)
+	return c.commitProcessed(ctx, nil)
 }
 
 // commit sends the offsets that have changed to the coordinator, with retries. Only one goroutine commits at a
 // time, so that offsets never move back.
 func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, list []*partition) error {
-	if err := c.commits(); err != nil {
+	if err := c.checkCanCommit(); err != nil {
 		return err
 	}
-	if err := acquire(ctx, c.committing); err != nil {
+	if err := acquire(ctx, c.commitLock); err != nil {
 		return err
 	}
-	defer func() { <-c.committing }()
+	defer func() { <-c.commitLock }()
 	for failures := 0; ; failures++ {
-		q, left := c.offsets(to, list)
+		q, left := c.buildCommitRequest(to, list)
 		if q == nil {
 			return left
 		}
@@ -138,20 +138,20 @@ func (c *Consumer) commit(ctx context.Context, to func(*partition) Committed, li
 	}
 }
 
-// offsets builds the request for the uncommitted offsets, or returns nil if there are none. The error names
+// buildCommitRequest builds the request for the uncommitted offsets, or returns nil if there are none. The error names
 // partitions that were left out because another member owns them.
-func (c *Consumer) offsets(to func(*partition) Committed, list []*partition) (_ *wire.OffsetCommitRequest, left error) {
+func (c *Consumer) buildCommitRequest(to func(*partition) Committed, list []*partition) (_ *wire.OffsetCommitRequest, left error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	q := wire.NewOffsetCommitRequest()
 	q.GroupID, q.GenerationIDOrMemberEpoch = c.opts.Group, -1
 	for _, p := range list {
 		at := to(p)
-		if at.Offset < 0 || at.Offset == p.kept {
+		if at.Offset < 0 || at.Offset == p.committed {
 			continue
 		}
 		if c.mu.partitions[p.Partition] != p {
-			if at.Offset > p.kept {
+			if at.Offset > p.committed {
 				left = fmt.Errorf("%w: %s", ErrNotAssigned, p)
 			}
 			continue
@@ -186,11 +186,11 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 	b, err := c.coordinator(ctx)
 	var resp *wire.OffsetCommitResponse
 	if err == nil {
-		resp, err = ask[*wire.OffsetCommitResponse](ctx, b, q)
+		resp, err = sendRequest[*wire.OffsetCommitResponse](ctx, b, q)
 	}
 	if err != nil {
 		c.forgetCoordinator()
-		return passes(err) && ctx.Err() == nil, fmt.Errorf("consume: commit: %w", err)
+		return isTransient(err) && ctx.Err() == nil, fmt.Errorf("consume: commit: %w", err)
 	}
 	sent := map[model.Partition]Committed{}
 	ids := map[wire.UUID]string{}
@@ -205,25 +205,25 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 	for _, t := range resp.Topics {
 		for _, a := range t.Partitions {
 			at := model.Partition{Topic: cmp.Or(t.Name, ids[t.TopicID]), Index: a.PartitionIndex}
-			to, asked := sent[at]
-			if !asked {
-				return false, fmt.Errorf("consume: commit: %w", errNotThis)
+			to, requested := sent[at]
+			if !requested {
+				return false, fmt.Errorf("consume: commit: %w", errPartitionMissing)
 			}
 			code := wire.ErrorCode(a.ErrorCode)
 			switch code {
 			case wire.None:
 				if p := c.mu.partitions[at]; p != nil {
-					p.commit(to)
+					p.setCommitted(to)
 				}
 				continue
 			case wire.IllegalGeneration, wire.UnknownMemberID, wire.FencedMemberEpoch, wire.FencedInstanceID:
-				if c.becomes(q) {
+				if c.epochChangedSince(q) {
 					again, err = true, fmt.Errorf("consume: commit of %s: %w", at, code)
 					continue
 				}
 				if c.mu.member != nil {
 					c.mu.member.Refused(time.Now(), code)
-					wake(c.belongs)
+					wake(c.wakeMembership)
 				}
 				err = fmt.Errorf("%w: commit of %s: %w", ErrNotAssigned, at, code)
 				continue
@@ -232,7 +232,7 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 				continue
 			case wire.RebalanceInProgress, wire.StaleMemberEpoch: // The retry uses the member's new epoch.
 				again = true
-				wake(c.belongs)
+				wake(c.wakeMembership)
 			case wire.NotCoordinator, wire.CoordinatorNotAvailable:
 				c.forgetCoordinator()
 			}
@@ -242,8 +242,8 @@ func (c *Consumer) commitOnce(ctx context.Context, q *wire.OffsetCommitRequest) 
 	return again, err
 }
 
-// becomes reports whether the member's epoch has changed since the request was built, or is about to change.
-func (c *Consumer) becomes(q *wire.OffsetCommitRequest) bool {
+// epochChangedSince reports whether the member's epoch has changed since the request was built, or is about to change.
+func (c *Consumer) epochChangedSince(q *wire.OffsetCommitRequest) bool {
 	if c.mu.member == nil {
 		return false
 	}
@@ -253,27 +253,27 @@ func (c *Consumer) becomes(q *wire.OffsetCommitRequest) bool {
 
 // Committed fetches the group's committed offsets. Partitions without one are absent from the result.
 func (c *Consumer) Committed(ctx context.Context, partitions ...model.Partition) (map[model.Partition]Committed, error) {
-	if err := c.commits(); err != nil {
+	if err := c.checkCanCommit(); err != nil {
 		return nil, err
 	}
 	var out map[model.Partition]Committed
 	err := cluster.Retry(ctx, func() (err error) {
-		out, err = c.committed(ctx, partitions)
+		out, err = c.fetchCommitted(ctx, partitions)
 		return err
 	})
 	return out, err
 }
 
-// committed makes one attempt. The broker returns a retriable error for offsets that an open transaction may still
+// fetchCommitted makes one attempt. The broker returns a retriable error for offsets that an open transaction may still
 // change (KIP-447).
-func (c *Consumer) committed(ctx context.Context, list []model.Partition) (map[model.Partition]Committed, error) {
+func (c *Consumer) fetchCommitted(ctx context.Context, list []model.Partition) (map[model.Partition]Committed, error) {
 	b, err := c.coordinator(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var resp *wire.OffsetFetchResponse
-	for _, q := range c.committedRequests(list) {
-		if resp, err = ask[*wire.OffsetFetchResponse](ctx, b, q); !errors.As(err, new(*wire.EncodeError)) {
+	for _, q := range c.offsetFetchRequests(list) {
+		if resp, err = sendRequest[*wire.OffsetFetchResponse](ctx, b, q); !errors.As(err, new(*wire.EncodeError)) {
 			break
 		}
 	}
@@ -312,10 +312,10 @@ func (c *Consumer) committed(ctx context.Context, list []model.Partition) (map[m
 	return out, err
 }
 
-// committedRequests returns the forms of the request, newest first. Kafka 3.0 added Groups, and 2.5 added
+// offsetFetchRequests returns the forms of the request, newest first. Kafka 3.0 added Groups, and 2.5 added
 // RequireStable.
-func (c *Consumer) committedRequests(list []model.Partition) []*wire.OffsetFetchRequest {
-	list = slices.SortedFunc(slices.Values(list), compare)
+func (c *Consumer) offsetFetchRequests(list []model.Partition) []*wire.OffsetFetchRequest {
+	list = slices.SortedFunc(slices.Values(list), comparePartitions)
 	newest, older, oldest := wire.NewOffsetFetchRequest(), wire.NewOffsetFetchRequest(), wire.NewOffsetFetchRequest()
 	g := wire.OffsetFetchRequestGroup{GroupID: c.opts.Group, MemberEpoch: -1, Topics: []wire.OffsetFetchRequestTopics{}}
 	older.Topics = []wire.OffsetFetchRequestTopic{}

@@ -28,42 +28,42 @@ type Consumer struct {
 	// hasSubscription is set, under mu, once the consumer has had topics or a pattern. It is never cleared.
 	hasSubscription atomic.Bool
 
-	turn       chan struct{} // Held by Poll and Close.
-	closing    chan struct{} // Closed by Close, to end a waiting Poll.
-	close      func()
-	committing chan struct{} // Held during a commit, so that offsets never move back.
+	pollLock      chan struct{} // Held by Poll and Close.
+	closing       chan struct{} // Closed by Close, to end a waiting Poll.
+	signalClosing func()
+	commitLock    chan struct{} // Held during a commit, so that offsets never move back.
 	// These wake Poll, the scout goroutine and the membership goroutine, respectively.
-	more, look, belongs chan struct{}
-	ctx                 context.Context // Canceled by Close, which stops all background goroutines.
-	stop                context.CancelFunc
-	running             sync.WaitGroup
-	spares              spares
+	wakePoll, wakeResolver, wakeMembership chan struct{}
+	ctx                                    context.Context // Canceled by Close, which stops all background goroutines.
+	stop                                   context.CancelFunc
+	running                                sync.WaitGroup
+	buffers                                bufferPool
 
 	mu struct {
 		sync.Mutex
-		started, closed bool
-		partitions      map[model.Partition]*partition
-		order           []*partition // The partitions in sorted order; nil after a change.
-		ids             map[model.TopicID]string
-		sources         map[cluster.Broker]*source
-		queue           []*chunk
-		given           []*partition                     // Partitions whose position moved since the last Poll.
-		spent           []*buffer                        // Buffers of the chunks that were consumed since the last Poll.
-		list            []cluster.Record                 // The slice that Poll returned, with Options.Reuse.
-		ends            map[model.Partition]model.Offset // Set by StopAt, or nil.
-		reports         []error                          // Errors for Poll to return; at most maxReports.
-		member          *group.Member
-		subscribed      bool               // The subscribed topics have been looked up at least once.
-		retries         backoff.Schedule   // The retry times of failed partitions.
-		lookupFailures  int                // Consecutive failures to look up the subscribed topics.
-		obstacle        error              // The error of the last metadata lookup.
-		interrupt       context.CancelFunc // Cancels the current request to the group coordinator.
-		stirred         bool               // The assignment may have changed.
-		first           map[string]int32   // Partition counts at the first lookup; nil before it.
-		wrong           map[string]string  // The error last reported for each unreadable topic.
-		identity        identity           // The last member id and epoch.
-		leaving         bool
-		polling         bool // The application is in Poll.
+		started, closed   bool
+		partitions        map[model.Partition]*partition
+		order             []*partition // The partitions in sorted order; nil after a change.
+		ids               map[model.TopicID]string
+		sources           map[cluster.Broker]*source
+		queue             []*chunk
+		advanced          []*partition                     // Partitions whose position moved since the last Poll.
+		consumedBuffers   []*buffer                        // Buffers of the chunks that were consumed since the last Poll.
+		list              []cluster.Record                 // The slice that Poll returned, with Options.Reuse.
+		ends              map[model.Partition]model.Offset // Set by StopAt, or nil.
+		queuedErrors      []error                          // Errors for Poll to return; at most maxQueuedErrors.
+		member            *group.Member
+		subscribed        bool               // The subscribed topics have been looked up at least once.
+		retries           backoff.Schedule   // The retry times of failed partitions.
+		lookupFailures    int                // Consecutive failures to look up the subscribed topics.
+		lookupErr         error              // The error of the last metadata lookup.
+		interrupt         context.CancelFunc // Cancels the current request to the group coordinator.
+		assignmentChanged bool               // The assignment may have changed.
+		initialCounts     map[string]int32   // Partition counts at the first lookup; nil before it.
+		topicErrors       map[string]string  // The error last reported for each unreadable topic.
+		identity          memberIdentity     // The last member id and epoch.
+		leaving           bool
+		polling           bool // The application is in Poll.
 
 		topics              []string         // The topics that are subscribed to by name.
 		subscriptionChanged bool             // The background goroutines have yet to apply a change of topics.
@@ -72,17 +72,17 @@ type Consumer struct {
 	}
 }
 
-// maxReports limits the errors that are queued for Poll. The earliest are kept.
-const maxReports = 100
+// maxQueuedErrors limits the errors that are queued for Poll. The earliest are kept.
+const maxQueuedErrors = 100
 
 // New returns a consumer. It sends no request before the first Poll.
 func New(c cluster.Cluster, o Options) *Consumer {
 	k := &Consumer{
-		cluster: c, opts: o.filled(), turn: make(chan struct{}, 1), committing: make(chan struct{}, 1),
-		more: make(chan struct{}, 1), look: make(chan struct{}, 1), belongs: make(chan struct{}, 1),
+		cluster: c, opts: o.withDefaults(), pollLock: make(chan struct{}, 1), commitLock: make(chan struct{}, 1),
+		wakePoll: make(chan struct{}, 1), wakeResolver: make(chan struct{}, 1), wakeMembership: make(chan struct{}, 1),
 	}
 	k.closing = make(chan struct{})
-	k.close = sync.OnceFunc(func() { close(k.closing) })
+	k.signalClosing = sync.OnceFunc(func() { close(k.closing) })
 	k.ctx, k.stop = context.WithCancel(context.Background())
 	k.mu.partitions = make(map[model.Partition]*partition)
 	k.mu.ids = make(map[model.TopicID]string)
@@ -119,8 +119,8 @@ func acquire(ctx context.Context, c chan struct{}) error {
 	}
 }
 
-// begin starts the background goroutines.
-func (c *Consumer) begin() error {
+// start starts the background goroutines.
+func (c *Consumer) start() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.mu.closed {
@@ -129,20 +129,20 @@ func (c *Consumer) begin() error {
 	if c.mu.started {
 		return nil
 	}
-	pattern, err := c.opts.check()
+	pattern, err := c.opts.validate()
 	if err == nil && c.opts.Group != "" {
-		err = c.commits()
+		err = c.checkCanCommit()
 	}
 	if err != nil {
 		return err
 	}
 	c.pattern, c.mu.started = pattern, true
-	c.running.Go(func() { c.scout(c.ctx) })
+	c.running.Go(func() { c.resolverLoop(c.ctx) })
 	if c.isMember() {
 		c.join()
 	}
-	if c.commitsByItself() {
-		c.running.Go(func() { c.commitOften(c.ctx) })
+	if c.autoCommits() {
+		c.running.Go(func() { c.autoCommitLoop(c.ctx) })
 	}
 	return nil
 }
@@ -158,25 +158,25 @@ func (c *Consumer) Poll(ctx context.Context) ([]cluster.Record, error) {
 }
 
 // poll appends to room if it is not nil.
-func (c *Consumer) poll(ctx context.Context, most int, room []cluster.Record) ([]cluster.Record, error) {
-	if err := acquire(ctx, c.turn); err != nil {
+func (c *Consumer) poll(ctx context.Context, limit int, dst []cluster.Record) ([]cluster.Record, error) {
+	if err := acquire(ctx, c.pollLock); err != nil {
 		return nil, err
 	}
-	defer func() { <-c.turn }()
-	if err := c.begin(); err != nil {
+	defer func() { <-c.pollLock }()
+	if err := c.start(); err != nil {
 		return nil, err
 	}
-	c.finish()
-	c.attend(true)
-	defer c.attend(false)
+	c.markProcessed()
+	c.setPolling(true)
+	defer c.setPolling(false)
 	for {
 		if ctx.Err() != nil {
-			return nil, c.whyNothing(context.Cause(ctx))
+			return nil, c.withFetchFailure(context.Cause(ctx))
 		}
 		if err := c.rebalance(ctx); err != nil {
 			return nil, err
 		}
-		records, err := c.take(most, room)
+		records, err := c.takeRecords(limit, dst)
 		if len(records) > 0 {
 			for _, o := range c.opts.Observers {
 				o.Given(records)
@@ -186,7 +186,7 @@ func (c *Consumer) poll(ctx context.Context, most int, room []cluster.Record) ([
 			return records, err
 		}
 		select {
-		case <-c.more:
+		case <-c.wakePoll:
 		case <-c.closing:
 			return nil, ErrClosed
 		case <-ctx.Done():
@@ -199,17 +199,17 @@ func (c *Consumer) poll(ctx context.Context, most int, room []cluster.Record) ([
 // breaks.
 func (c *Consumer) Records(ctx context.Context) iter.Seq2[cluster.Record, error] {
 	return func(yield func(cluster.Record, error) bool) {
-		var room []cluster.Record
+		var dst []cluster.Record
 		if len(c.opts.Observers) == 0 { // Observers may keep the slice, so it cannot be reused.
-			room = make([]cluster.Record, 0, 1)
+			dst = make([]cluster.Record, 0, 1)
 		}
 		for {
-			records, err := c.poll(ctx, 1, room)
+			records, err := c.poll(ctx, 1, dst)
 			switch {
 			case err == io.EOF:
 				return
 			case err != nil:
-				if !yield(cluster.Record{}, err) || ctx.Err() != nil || c.ended() {
+				if !yield(cluster.Record{}, err) || ctx.Err() != nil || c.isTerminated() {
 					return
 				}
 			case !yield(records[0], nil):
@@ -219,8 +219,8 @@ func (c *Consumer) Records(ctx context.Context) iter.Seq2[cluster.Record, error]
 	}
 }
 
-// ended reports whether Poll will never return records again.
-func (c *Consumer) ended() bool {
+// isTerminated reports whether Poll will never return records again.
+func (c *Consumer) isTerminated() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.mu.closed || !c.mu.started || c.mu.member != nil && c.mu.member.Err() != nil
@@ -233,39 +233,39 @@ func (c *Consumer) Again() { c.Redeliver() }
 func (c *Consumer) Redeliver() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.mu.given {
-		p.position, p.epoch, p.given = p.done, p.doneAt, false
-		p.rewind()
+	for _, p := range c.mu.advanced {
+		p.position, p.epoch, p.advanced = p.processed, p.processedEpoch, false
+		p.discardBuffered()
 	}
-	c.mu.given = c.mu.given[:0]
+	c.mu.advanced = c.mu.advanced[:0]
 	c.fetch()
 }
 
-// finish marks the records that Poll returned as processed.
-func (c *Consumer) finish() {
+// markProcessed marks the records that Poll returned as processed.
+func (c *Consumer) markProcessed() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.finishLocked()
+	c.markProcessedLocked()
 }
 
-func (c *Consumer) finishLocked() {
-	for _, p := range c.mu.given {
-		p.done, p.doneAt, p.given = p.position, p.epoch, false
+func (c *Consumer) markProcessedLocked() {
+	for _, p := range c.mu.advanced {
+		p.processed, p.processedEpoch, p.advanced = p.position, p.epoch, false
 	}
-	c.mu.given = c.mu.given[:0]
-	for _, b := range c.mu.spent {
-		c.spares.drop(b)
+	c.mu.advanced = c.mu.advanced[:0]
+	for _, b := range c.mu.consumedBuffers {
+		c.buffers.release(b)
 	}
-	c.mu.spent = nil
+	c.mu.consumedBuffers = nil
 }
 
-// take appends buffered records to out.
-func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error) {
+// takeRecords appends buffered records to out.
+func (c *Consumer) takeRecords(limit int, out []cluster.Record) ([]cluster.Record, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.mu.reports) > 0 {
-		err := c.mu.reports[0]
-		c.mu.reports = c.mu.reports[1:]
+	if len(c.mu.queuedErrors) > 0 {
+		err := c.mu.queuedErrors[0]
+		c.mu.queuedErrors = c.mu.queuedErrors[1:]
 		return nil, err
 	}
 	if c.mu.member != nil && c.mu.member.Err() != nil {
@@ -276,26 +276,26 @@ func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error
 		out = c.mu.list[:0]
 		defer func() { c.mu.list = out }()
 	}
-	for len(c.mu.queue) > 0 && len(out) < most {
+	for len(c.mu.queue) > 0 && len(out) < limit {
 		k := c.mu.queue[0]
-		empty, err := k.life != k.partition.life, error(nil)
+		empty, err := k.generation != k.partition.bufferGeneration, error(nil)
 		if !empty {
 			if out == nil {
-				out = make([]cluster.Record, 0, c.waiting(most))
+				out = make([]cluster.Record, 0, c.bufferedCount(limit))
 			}
-			out, empty, err = k.read(out, most)
-			c.moved(k.partition)
+			out, empty, err = k.read(out, limit)
+			c.markAdvanced(k.partition)
 		}
 		if err != nil {
-			k.rewind()
-			c.trouble(k.partition, err)
+			k.discardBuffered()
+			c.retryWithNewLeader(k.partition, err)
 		}
 		if !empty && err == nil {
 			break
 		}
-		k.source.waiting -= k.size
-		if k.in != nil {
-			c.mu.spent = append(c.mu.spent, k.in)
+		k.source.bufferedBytes -= k.size
+		if k.buffer != nil {
+			c.mu.consumedBuffers = append(c.mu.consumedBuffers, k.buffer)
 		}
 		c.mu.queue[0] = nil
 		c.mu.queue = c.mu.queue[1:]
@@ -304,109 +304,111 @@ func (c *Consumer) take(most int, out []cluster.Record) ([]cluster.Record, error
 	if len(out) > 0 {
 		return out, nil
 	}
-	c.finishLocked() // Markers and aborted records need no processing, and the next Poll may be much later.
-	if c.finished() {
+	c.markProcessedLocked() // Markers and aborted records need no processing, and the next Poll may be much later.
+	if c.reachedAllStops() {
 		return nil, io.EOF
 	}
 	return nil, nil
 }
 
-// waiting returns an upper bound on the records that the next Poll can return.
-func (c *Consumer) waiting(most int) (n int) {
+// bufferedCount returns an upper bound on the records that the next Poll can return.
+func (c *Consumer) bufferedCount(limit int) (n int) {
 	for _, k := range c.mu.queue {
-		if n += k.count; n >= most {
-			return most
+		if n += k.count; n >= limit {
+			return limit
 		}
 	}
 	return n
 }
 
-// moved notes that a partition's position has changed since the last Poll.
-func (c *Consumer) moved(p *partition) {
-	if !p.given {
-		p.given = true
-		c.mu.given = append(c.mu.given, p)
+// markAdvanced notes that a partition's position has changed since the last Poll.
+func (c *Consumer) markAdvanced(p *partition) {
+	if !p.advanced {
+		p.advanced = true
+		c.mu.advanced = append(c.mu.advanced, p)
 	}
 }
 
-// patience is how long a transient error is retried before Poll reports it.
-const patience = 30 * time.Second
+// transientErrorTimeout is how long a transient error is retried before Poll reports it.
+const transientErrorTimeout = 30 * time.Second
 
 // maxElectionBackoffSteps stops the backoff at 400 ms while brokers respond with an error, as during a leader election. They are
 // reachable, and a longer delay would only add to the consumer's failover time.
 const maxElectionBackoffSteps = 2
 
-// trouble makes a partition look up its leader again after a backoff.
-func (c *Consumer) trouble(p *partition, err error) {
-	c.leaveSource(p)
+// retryWithNewLeader makes a partition look up its leader again after a backoff.
+func (c *Consumer) retryWithNewLeader(p *partition, err error) {
+	c.detachFromSource(p)
 	c.cluster.Forget(p.Topic)
-	c.rest(p, err)
+	c.backOff(p, err)
 }
 
-// rest backs off from a partition. Poll reports permanent errors at once, and transient ones if they persist.
-func (c *Consumer) rest(p *partition, err error) {
+// backOff backs off from a partition. Poll reports permanent errors at once, and transient ones if they persist.
+func (c *Consumer) backOff(p *partition, err error) {
 	now := time.Now()
-	if p.since.IsZero() {
-		p.since = now
+	if p.failingSince.IsZero() {
+		p.failingSince = now
 	}
 	failures := p.failures
 	if errors.As(err, new(wire.ErrorCode)) {
 		failures = min(failures, maxElectionBackoffSteps)
 	}
-	p.last, p.retryAt = err, c.mu.retries.Next(now, failures)
+	p.lastErr, p.retryAt = err, c.mu.retries.Next(now, failures)
 	p.failures++
-	if !passes(err) {
+	if !isTransient(err) {
 		p.retryAt = now.Add(time.Second)
 	}
-	if !passes(err) || now.Sub(p.since) > patience {
-		p.since = time.Time{}
-		c.report(err)
+	if !isTransient(err) || now.Sub(p.failingSince) > transientErrorTimeout {
+		p.failingSince = time.Time{}
+		c.reportError(err)
 	}
-	wake(c.look)
+	wake(c.wakeResolver)
 }
 
-// passes reports whether an error is transient.
-func passes(err error) bool { return cluster.Retriable(err) || errors.Is(err, cluster.ErrNoBroker) }
+// isTransient reports whether an error is transient.
+func isTransient(err error) bool {
+	return cluster.Retriable(err) || errors.Is(err, cluster.ErrNoBroker)
+}
 
-// report makes the next Poll return the error.
-func (c *Consumer) report(err error) {
-	if len(c.mu.reports) < maxReports && !slices.ContainsFunc(c.mu.reports, func(e error) bool { return e.Error() == err.Error() }) {
-		c.mu.reports = append(c.mu.reports, err)
+// reportError makes the next Poll return the error.
+func (c *Consumer) reportError(err error) {
+	if len(c.mu.queuedErrors) < maxQueuedErrors && !slices.ContainsFunc(c.mu.queuedErrors, func(e error) bool { return e.Error() == err.Error() }) {
+		c.mu.queuedErrors = append(c.mu.queuedErrors, err)
 	}
-	wake(c.more)
+	wake(c.wakePoll)
 }
 
-// hand is report without the limit, for errors that block a partition. Each partition has at most one.
-func (c *Consumer) hand(err error) {
-	c.mu.reports = append(c.mu.reports, err)
-	wake(c.more)
+// reportBlocking is report without the limit, for errors that block a partition. Each partition has at most one.
+func (c *Consumer) reportBlocking(err error) {
+	c.mu.queuedErrors = append(c.mu.queuedErrors, err)
+	wake(c.wakePoll)
 }
 
-// whyNothing adds the failure that prevented fetching to a context's error.
-func (c *Consumer) whyNothing(cause error) error {
+// withFetchFailure adds the failure that prevented fetching to a context's error.
+func (c *Consumer) withFetchFailure(cause error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, p := range c.sorted() {
-		if !p.since.IsZero() && p.last != nil {
-			return fmt.Errorf("%w: %w", cause, p.last)
+	for _, p := range c.sortedPartitions() {
+		if !p.failingSince.IsZero() && p.lastErr != nil {
+			return fmt.Errorf("%w: %w", cause, p.lastErr)
 		}
 	}
-	obstacle := c.mu.obstacle
-	if c.mu.member != nil && obstacle == nil {
-		obstacle = c.mu.member.Trouble()
+	lookupErr := c.mu.lookupErr
+	if c.mu.member != nil && lookupErr == nil {
+		lookupErr = c.mu.member.Trouble()
 	}
-	if obstacle == nil {
-		obstacle = c.missingTopicLocked()
+	if lookupErr == nil {
+		lookupErr = c.missingTopicLocked()
 	}
-	if obstacle != nil {
-		return fmt.Errorf("%w: %w", cause, obstacle)
+	if lookupErr != nil {
+		return fmt.Errorf("%w: %w", cause, lookupErr)
 	}
 	return cause
 }
 
-// sorted returns all partitions in order. The slice is cached and must not be modified, because sorting thousands
+// sortedPartitions returns all partitions in order. The slice is cached and must not be modified, because sorting thousands
 // of partitions for every commit would cost more than consuming them.
-func (c *Consumer) sorted() []*partition {
+func (c *Consumer) sortedPartitions() []*partition {
 	if c.mu.order != nil {
 		return c.mu.order
 	}
@@ -414,7 +416,7 @@ func (c *Consumer) sorted() []*partition {
 	for _, p := range c.mu.partitions {
 		list = append(list, p)
 	}
-	slices.SortFunc(list, func(a, b *partition) int { return compare(a.Partition, b.Partition) })
+	slices.SortFunc(list, func(a, b *partition) int { return comparePartitions(a.Partition, b.Partition) })
 	c.mu.order = list
 	return list
 }
@@ -428,22 +430,22 @@ func setOf(list []model.Partition) map[model.Partition]bool {
 	return set
 }
 
-func compare(a, b model.Partition) int {
+func comparePartitions(a, b model.Partition) int {
 	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Index, b.Index))
 }
 
-// add starts consuming a partition.
-func (c *Consumer) add(p *partition) {
-	p.stop = c.endOf(p.Partition)
+// addPartition starts consuming a partition.
+func (c *Consumer) addPartition(p *partition) {
+	p.stopOffset = c.stopOffsetOf(p.Partition)
 	p.unsubscribed = c.isMember() && !c.selectsLocked(p.Topic) // The assignment may predate Unsubscribe.
 	c.mu.partitions[p.Partition], c.mu.order = p, nil
-	wake(c.look)
+	wake(c.wakeResolver)
 }
 
-func (c *Consumer) drop(p *partition) {
-	p.life++
-	p.frozen = true
-	c.leaveSource(p)
+func (c *Consumer) removePartition(p *partition) {
+	p.bufferGeneration++
+	p.revoking = true
+	c.detachFromSource(p)
 	delete(c.mu.partitions, p.Partition)
 	c.mu.order = nil
 }
@@ -453,34 +455,34 @@ func (c *Consumer) drop(p *partition) {
 // ErrClosed. If ctx ends first, the group removes the member after its session timeout. If ctx has already ended,
 // as after an interrupt, Close still takes up to a second.
 func (c *Consumer) Close(ctx context.Context) error {
-	c.close()
+	c.signalClosing()
 	if ctx.Err() != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), farewell)
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 		defer cancel()
 	}
-	if err := acquire(ctx, c.turn); err != nil { // The application is still inside a callback.
-		c.end()
+	if err := acquire(ctx, c.pollLock); err != nil { // The application is still inside a callback.
+		c.shutDown()
 		return err
 	}
-	defer func() { <-c.turn }()
+	defer func() { <-c.pollLock }()
 	c.mu.Lock()
 	started := c.mu.started && !c.mu.closed
 	c.mu.Unlock()
 	var err error
 	if started {
-		err = errors.Join(c.leave(ctx), c.commitAtEnd(ctx))
+		err = errors.Join(c.leave(ctx), c.commitOnClose(ctx))
 		c.endSessions(ctx)
 	}
-	c.end()
+	c.shutDown()
 	c.running.Wait()
 	return err
 }
 
-// end stops the background goroutines.
-func (c *Consumer) end() {
+// shutDown stops the background goroutines.
+func (c *Consumer) shutDown() {
 	c.mu.Lock()
-	c.mu.closed, c.mu.queue, c.mu.spent, c.mu.list = true, nil, nil, nil
+	c.mu.closed, c.mu.queue, c.mu.consumedBuffers, c.mu.list = true, nil, nil, nil
 	c.stop()
 	c.mu.Unlock()
 	c.closeSources()

@@ -19,20 +19,20 @@ import (
 // (KIP-227).
 type source struct {
 	broker cluster.Broker // The cluster's shared connection.
-	own    cluster.Conn   // A dedicated connection to the same broker, or nil.
+	conn   cluster.Conn   // A dedicated connection to the same broker, or nil.
 
-	partitions []*partition
-	forgotten  []*partition // Partitions to remove from the session.
-	waiting    int          // Fetched bytes that Poll has not returned yet.
-	busy       bool         // A request is in flight.
-	session    int32
-	epoch      int32 // The epoch of the next request; 0 starts a session.
-	plain      bool  // The broker predates Kafka 2.7 and does not accept LastFetchedEpoch.
-	turn       int   // Rotates which partition comes first in a full fetch.
+	partitions         []*partition
+	forgotten          []*partition // Partitions to remove from the session.
+	bufferedBytes      int          // Fetched bytes that Poll has not returned yet.
+	busy               bool         // A request is in flight.
+	session            int32
+	epoch              int32 // The epoch of the next request; 0 starts a session.
+	noLastFetchedEpoch bool  // The broker predates Kafka 2.7 and does not accept LastFetchedEpoch.
+	rotation           int   // Rotates which partition comes first in a full fetch.
 }
 
-// answerPatience is how long a fetch may take beyond MaxWait.
-const answerPatience = 30 * time.Second
+// fetchTimeoutMargin is how long a fetch may take beyond MaxWait.
+const fetchTimeoutMargin = 30 * time.Second
 
 // fetch sends a request to every idle broker for which there is buffer space. It never blocks.
 func (c *Consumer) fetch() {
@@ -48,60 +48,60 @@ func (c *Consumer) fetch() {
 
 func (c *Consumer) fetchFrom(s *source) {
 	share := c.opts.BufferBytes / len(c.mu.sources)
-	space := share - s.waiting
-	if s.waiting > 0 && space < share/2 { // One large response later is cheaper than many small ones.
+	space := share - s.bufferedBytes
+	if s.bufferedBytes > 0 && space < share/2 { // One large response later is cheaper than many small ones.
 		return
 	}
-	q := c.request(s)
+	q := c.buildFetchRequest(s)
 	if q == nil {
 		return
 	}
 	q.MaxBytes = int32(min(c.opts.MaxBytes, max(space, 1)))
 	s.busy = true
-	c.running.Go(func() { c.send(s, q) })
+	c.running.Go(func() { c.sendFetch(s, q) })
 }
 
-// request builds the next incremental fetch, or returns nil if there is nothing to fetch.
-func (c *Consumer) request(s *source) *wire.FetchRequest {
+// buildFetchRequest builds the next incremental fetch, or returns nil if there is nothing to fetch.
+func (c *Consumer) buildFetchRequest(s *source) *wire.FetchRequest {
 	q := wire.NewFetchRequest()
 	q.MaxWaitMs, q.MinBytes, q.IsolationLevel = int32(c.opts.MaxWait.Milliseconds()), int32(c.opts.MinBytes), int8(c.opts.Isolation)
 	q.SessionID, q.SessionEpoch, q.RackID = s.session, s.epoch, c.opts.Rack
-	whole, something, turn := s.epoch == 0, false, s.turn
-	if whole {
+	fullFetch, hasFetchable, turn := s.epoch == 0, false, s.rotation
+	if fullFetch {
 		s.forgotten = nil
-		s.turn++
+		s.rotation++
 	}
 	for i := range s.partitions {
 		p := s.partitions[(i+turn)%len(s.partitions)]
 		if !p.fetchable() {
-			if p.told.in == s && !whole {
+			if p.inSession.source == s && !fullFetch {
 				s.forgotten = append(s.forgotten, p)
 			}
-			p.told = told{}
+			p.inSession = sessionEntry{}
 			continue
 		}
-		something = true
-		now := told{s, p.next, p.nextEpoch, p.leaderEpoch}
-		if s.plain {
-			now.nextEpoch = model.NoEpoch
+		hasFetchable = true
+		now := sessionEntry{s, p.fetchOffset, p.fetchEpoch, p.leaderEpoch}
+		if s.noLastFetchedEpoch {
+			now.fetchEpoch = model.NoEpoch
 		}
-		if !whole && p.told == now {
+		if !fullFetch && p.inSession == now {
 			continue
 		}
-		p.told = now
+		p.inSession = now
 		if n := len(q.Topics); n == 0 || q.Topics[n-1].Topic != p.Topic {
 			t := wire.Extend(&q.Topics)
 			t.Topic, t.TopicID = p.Topic, wire.UUID(p.id)
 		}
 		x := wire.Extend(&q.Topics[len(q.Topics)-1].Partitions)
-		x.Partition, x.FetchOffset, x.PartitionMaxBytes = p.Index, int64(now.next), c.opts.partitionBytes(len(s.partitions))
-		x.CurrentLeaderEpoch, x.LastFetchedEpoch = int32(now.leaderEpoch), int32(now.nextEpoch)
+		x.Partition, x.FetchOffset, x.PartitionMaxBytes = p.Index, int64(now.fetchOffset), c.opts.partitionBytes(len(s.partitions))
+		x.CurrentLeaderEpoch, x.LastFetchedEpoch = int32(now.leaderEpoch), int32(now.fetchEpoch)
 	}
-	if !something {
+	if !hasFetchable {
 		return nil // Forgotten partitions are sent with the next request.
 	}
 	for _, p := range s.forgotten {
-		if now := c.mu.partitions[p.Partition]; now != nil && now.told.in == s && now.id == p.id { // The partition was added again.
+		if now := c.mu.partitions[p.Partition]; now != nil && now.inSession.source == s && now.id == p.id { // The partition was added again.
 			continue
 		}
 		q.ForgottenTopicsData = append(q.ForgottenTopicsData, wire.FetchRequestForgottenTopic{Topic: p.Topic, TopicID: wire.UUID(p.id), Partitions: []int32{p.Index}})
@@ -110,31 +110,31 @@ func (c *Consumer) request(s *source) *wire.FetchRequest {
 	return q
 }
 
-// send sends a request and passes the result to answered or unanswered.
-func (c *Consumer) send(s *source, q *wire.FetchRequest) {
+// sendFetch sends a request and passes the result to answered or unanswered.
+func (c *Consumer) sendFetch(s *source, q *wire.FetchRequest) {
 	var in *buffer
 	done := func(resp wire.Response, err error) {
 		if err == nil {
 			if r, ok := resp.(*wire.FetchResponse); ok {
-				c.answered(s, r, in)
+				c.handleFetchResponse(s, r, in)
 				return
 			}
 			err = fmt.Errorf("consume: unexpected response to Fetch: %T", resp)
 		}
-		c.unanswered(s, err)
+		c.handleFetchFailure(s, err)
 	}
 	b := s.broker
-	if s.own != nil {
-		b = s.own
+	if s.conn != nil {
+		b = s.conn
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, c.opts.MaxWait+answerPatience)
+	ctx, cancel := context.WithTimeout(c.ctx, c.opts.MaxWait+fetchTimeoutMargin)
 	defer cancel()
 	if c.opts.Reuse {
 		ctx = conn.WithMemory(ctx, func(size int) []byte {
 			if size > int(q.MaxBytes)+1<<20 { // The response has an oversized batch or an implausible size.
 				return nil
 			}
-			in = c.spares.get(size)
+			in = c.buffers.get(size)
 			return in.bytes
 		})
 	}
@@ -147,51 +147,51 @@ func (c *Consumer) send(s *source, q *wire.FetchRequest) {
 	done(b.Do(ctx, q))
 }
 
-// unanswered makes the source's partitions look up their leaders again.
-func (c *Consumer) unanswered(s *source, err error) {
+// handleFetchFailure makes the source's partitions look up their leaders again.
+func (c *Consumer) handleFetchFailure(s *source, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if errors.As(err, new(*wire.EncodeError)) && !s.plain {
-		s.plain, s.busy = true, false
-		s.restart()
+	if errors.As(err, new(*wire.EncodeError)) && !s.noLastFetchedEpoch {
+		s.noLastFetchedEpoch, s.busy = true, false
+		s.resetSession()
 		c.fetch()
 		return
 	}
-	c.lose(s, err)
+	c.failSource(s, err)
 }
 
-// restart starts a new fetch session, which also closes the old one on the broker.
-func (s *source) restart() { s.epoch = 0 }
+// resetSession starts a new fetch session, which also closes the old one on the broker.
+func (s *source) resetSession() { s.epoch = 0 }
 
-// lose closes the connection to a broker that did not respond.
-func (c *Consumer) lose(s *source, err error) {
+// failSource closes the connection to a broker that did not respond.
+func (c *Consumer) failSource(s *source, err error) {
 	if c.mu.closed { // All connections are being closed.
 		return
 	}
 	for _, p := range slices.Clone(s.partitions) {
-		p.near = model.NoNode
-		c.trouble(p, fmt.Errorf("consume: %s: %w", p, err))
+		p.readReplica = model.NoNode
+		c.retryWithNewLeader(p, fmt.Errorf("consume: %s: %w", p, err))
 	}
 	s.session = 0 // The broker is unreachable, so its session cannot be closed.
-	c.abandon(s)
+	c.closeSource(s)
 }
 
-// abandon closes the connection to a broker that has no partitions left.
-func (c *Consumer) abandon(s *source) {
+// closeSource closes the connection to a broker that has no partitions left.
+func (c *Consumer) closeSource(s *source) {
 	if c.mu.sources[s.broker] == s {
 		delete(c.mu.sources, s.broker)
 	}
 	session := s.session
 	c.running.Go(func() {
 		endSession(c.ctx, s.broker, session)
-		if s.own != nil {
-			_ = s.own.Close() // Close waits for the callback that may have called this function.
+		if s.conn != nil {
+			_ = s.conn.Close() // Close waits for the callback that may have called this function.
 		}
 	})
 }
 
-// farewell is the timeout of the requests that are sent while closing.
-const farewell = time.Second
+// closeTimeout is the timeout of the requests that are sent while closing.
+const closeTimeout = time.Second
 
 // endSession closes a fetch session; 0 means none. A broker caches only a thousand sessions and keeps an idle one
 // for two minutes. The request uses the shared connection, because a fetch may be waiting on the dedicated one.
@@ -199,7 +199,7 @@ func endSession(ctx context.Context, b cluster.Broker, session int32) {
 	if session == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, farewell)
+	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	q := wire.NewFetchRequest()
 	q.SessionID, q.SessionEpoch = session, -1
@@ -219,8 +219,8 @@ func (c *Consumer) endSessions(ctx context.Context) {
 	all.Wait()
 }
 
-// leaveSource detaches a partition from the broker it was fetched from.
-func (c *Consumer) leaveSource(p *partition) {
+// detachFromSource detaches a partition from the broker it was fetched from.
+func (c *Consumer) detachFromSource(p *partition) {
 	s := p.source
 	if s == nil {
 		return
@@ -229,29 +229,29 @@ func (c *Consumer) leaveSource(p *partition) {
 	last := s.partitions[len(s.partitions)-1] // Removal takes constant time, because thousands of partitions leave when a broker fails.
 	s.partitions[p.slot], last.slot = last, p.slot
 	s.partitions = slices.Delete(s.partitions, len(s.partitions)-1, len(s.partitions))
-	if p.told.in == s {
+	if p.inSession.source == s {
 		s.forgotten = append(s.forgotten, p)
 	}
-	p.told = told{}
+	p.inSession = sessionEntry{}
 }
 
-// answered handles a fetch response. If in is not nil, it holds the response's memory.
-func (c *Consumer) answered(s *source, r *wire.FetchResponse, in *buffer) {
+// handleFetchResponse handles a fetch response. If in is not nil, it holds the response's memory.
+func (c *Consumer) handleFetchResponse(s *source, r *wire.FetchResponse, in *buffer) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer c.spares.drop(in)
+	defer c.buffers.release(in)
 	if s.busy = false; c.ctx.Err() != nil { // The consumer is closed.
 		return
 	}
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 	case wire.FetchSessionIDNotFound, wire.InvalidFetchSessionEpoch, wire.FetchSessionTopicIDError:
-		s.restart()
+		s.resetSession()
 		c.fetch()
 		return
 	default:
 		for _, p := range slices.Clone(s.partitions) {
-			c.trouble(p, fmt.Errorf("consume: fetch %s: %w", p, code))
+			c.retryWithNewLeader(p, fmt.Errorf("consume: fetch %s: %w", p, code))
 		}
 		return
 	}
@@ -269,83 +269,83 @@ func (c *Consumer) answered(s *source, r *wire.FetchResponse, in *buffer) {
 		for j := range t.Partitions {
 			a := &t.Partitions[j]
 			p := c.mu.partitions[model.Partition{Topic: name, Index: a.PartitionIndex}]
-			if p != nil && p.told.in == s && p.told.next == p.next && p.fetchable() { // Otherwise the position has changed since the request.
-				c.receive(p, a, in)
+			if p != nil && p.inSession.source == s && p.inSession.fetchOffset == p.fetchOffset && p.fetchable() { // Otherwise the position has changed since the request.
+				c.handlePartitionData(p, a, in)
 			}
 		}
 	}
 	c.fetch()
 }
 
-// receive handles one partition of a fetch response.
-func (c *Consumer) receive(p *partition, a *wire.FetchResponsePartitionData, in *buffer) {
+// handlePartitionData handles one partition of a fetch response.
+func (c *Consumer) handlePartitionData(p *partition, a *wire.FetchResponsePartitionData, in *buffer) {
 	switch code := wire.ErrorCode(a.ErrorCode); code {
 	case wire.None:
 	case wire.OffsetOutOfRange:
-		c.outOfRange(p)
+		c.handleOutOfRange(p)
 		return
 	default:
-		p.near = model.NoNode
-		c.trouble(p, fmt.Errorf("consume: fetch %s at %d: %w", p, p.next, code))
+		p.readReplica = model.NoNode
+		c.retryWithNewLeader(p, fmt.Errorf("consume: fetch %s at %d: %w", p, p.fetchOffset, code))
 		return
 	}
 	s := p.source
-	p.since, p.last, p.overtaken, p.failures = time.Time{}, nil, false, 0
-	p.high, p.stable = model.Offset(a.HighWatermark), model.Offset(a.LastStableOffset)
+	p.failingSince, p.lastErr, p.fetchOutOfRange, p.failures = time.Time{}, nil, false, 0
+	p.highWatermark, p.lastStable = model.Offset(a.HighWatermark), model.Offset(a.LastStableOffset)
 	if a.DivergingEpoch.EndOffset >= 0 { // The leader's log has diverged from what was consumed.
-		c.verify(p)
+		c.requestTruncationCheck(p)
 		return
 	}
-	if near := model.NodeID(a.PreferredReadReplica); near != model.NoNode && near != p.near {
-		p.near, p.nearUntil = near, time.Now().Add(c.opts.Refresh)
-		c.leaveSource(p)
-		wake(c.look)
+	if readReplica := model.NodeID(a.PreferredReadReplica); readReplica != model.NoNode && readReplica != p.readReplica {
+		p.readReplica, p.readReplicaUntil = readReplica, time.Now().Add(c.opts.Refresh)
+		c.detachFromSource(p)
+		wake(c.wakeResolver)
 	}
-	k := &chunk{partition: p, life: p.life, source: s, in: in, rest: a.Records, aborts: newAborts(a.AbortedTransactions)}
+	k := &chunk{partition: p, generation: p.bufferGeneration, source: s, buffer: in, rest: a.Records, aborted: newAbortedTxns(a.AbortedTransactions)}
 	for rest := a.Records; ; {
 		b, after, err := record.Next(rest)
 		if errors.Is(err, record.ErrShort) { // The broker may truncate the last batch.
 			break
 		}
 		if err != nil {
-			c.trouble(p, fmt.Errorf("consume: %s at %d: %w", p, p.next, err))
+			c.retryWithNewLeader(p, fmt.Errorf("consume: %s at %d: %w", p, p.fetchOffset, err))
 			break
 		}
 		rest = after
 		k.count += int(max(0, b.Count()))
-		p.next, p.nextEpoch = max(p.next, b.End()), b.LeaderEpoch()
+		p.fetchOffset, p.fetchEpoch = max(p.fetchOffset, b.End()), b.LeaderEpoch()
 	}
 	if len(a.Records) > 0 {
 		k.size = len(a.Records)
-		s.waiting += k.size
+		s.bufferedBytes += k.size
 		if in != nil {
-			in.users++
+			in.refs++
 		}
 		c.mu.queue = append(c.mu.queue, k)
-		wake(c.more)
+		wake(c.wakePoll)
 	}
 }
 
-// outOfRange handles OFFSET_OUT_OF_RANGE.
-func (c *Consumer) outOfRange(p *partition) {
+// handleOutOfRange handles OFFSET_OUT_OF_RANGE.
+func (c *Consumer) handleOutOfRange(p *partition) {
 	switch {
-	case p.near != model.NoNode: // A follower may be lagging, so ask the leader.
-		p.near = model.NoNode
-		c.leaveSource(p)
-		wake(c.look)
-	case p.next != p.position: // The buffered records are consumed first.
-		p.overtaken = true
+	case p.readReplica != model.NoNode: // A follower may be lagging, so ask the leader.
+		p.readReplica = model.NoNode
+		c.detachFromSource(p)
+		wake(c.wakeResolver)
+	case p.fetchOffset != p.position: // The buffered records are consumed first.
+		p.fetchOutOfRange = true
 	default:
-		p.beyond = true
-		c.verify(p)
+		p.outOfRange = true
+		c.requestTruncationCheck(p)
 	}
 }
 
-// verify makes the scout check whether the log was truncated.
-func (c *Consumer) verify(p *partition) {
-	p.check = true
-	p.rewind()
-	wake(c.look)
+// requestTruncationCheck makes the scout check whether the log was truncated.
+func (c *Consumer) requestTruncationCheck(p *partition) {
+	p.needsValidation = true
+	p.discardBuffered()
+	wake(c.wakeResolver)
 }
 
 // closeSources closes all dedicated connections, which cancels their requests.
@@ -355,8 +355,8 @@ func (c *Consumer) closeSources() {
 	c.mu.sources = nil
 	c.mu.Unlock()
 	for _, s := range sources {
-		if s.own != nil {
-			_ = s.own.Close() // No request on it matters any more.
+		if s.conn != nil {
+			_ = s.conn.Close() // No request on it matters any more.
 		}
 	}
 }

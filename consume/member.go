@@ -22,104 +22,104 @@ func (c *Consumer) join() {
 		SessionTimeout: o.SessionTimeout, Heartbeat: o.Heartbeat, RebalanceTimeout: o.RebalanceTimeout,
 	}, time.Now())
 	c.mu.member.Poll(time.Now(), c.mu.polling) // Subscribe may be called while Poll waits.
-	c.running.Go(func() { c.belong(c.ctx) })
+	c.running.Go(func() { c.membershipLoop(c.ctx) })
 }
 
-// belong sends the member's requests, independently of the application's calls.
-func (c *Consumer) belong(ctx context.Context) {
-	var line line
-	defer line.close()
-	var news time.Time // When to refresh the topic metadata.
+// membershipLoop sends the member's requests, independently of the application's calls.
+func (c *Consumer) membershipLoop(ctx context.Context) {
+	var coordinator coordinatorConn
+	defer coordinator.close()
+	var refreshAt time.Time // When to refresh the topic metadata.
 	for ctx.Err() == nil {
-		if now := time.Now(); c.takeSubscriptionChange() || !now.Before(news) {
-			news = now.Add(c.learn(ctx))
+		if now := time.Now(); c.takeSubscriptionChange() || !now.Before(refreshAt) {
+			refreshAt = now.Add(c.refreshSubscription(ctx))
 		}
-		step, gone := c.next()
+		step, gone := c.nextMemberStep()
 		switch {
 		case gone:
 			return
 		case step.Know: // The member cannot proceed without metadata.
-			again, failed := c.know(ctx)
-			if at := time.Now().Add(again); at.Before(news) { // The retry of a failed subscription lookup must not be postponed.
-				news = at
+			again, failed := c.refreshMemberMetadata(ctx)
+			if at := time.Now().Add(again); at.Before(refreshAt) { // The retry of a failed subscription lookup must not be postponed.
+				refreshAt = at
 			}
 			if failed || again <= cluster.RetryPause {
-				pause(ctx, again, c.belongs)
+				sleep(ctx, again, c.wakeMembership)
 			}
 		case step.Request != nil:
-			resp, err := c.coordinate(ctx, &line, step)
+			resp, err := c.sendToCoordinator(ctx, &coordinator, step)
 			c.mu.Lock()
 			c.mu.member.Answer(time.Now(), resp, err)
 			c.mu.Unlock()
 		default:
-			until := news
-			if !step.At.IsZero() && step.At.Before(news) {
+			until := refreshAt
+			if !step.At.IsZero() && step.At.Before(refreshAt) {
 				until = step.At
 			}
-			pause(ctx, max(time.Until(until), 0), c.belongs)
+			sleep(ctx, max(time.Until(until), 0), c.wakeMembership)
 		}
 	}
 }
 
-// next returns the member's next step, and tells Poll about changes of the assignment.
-func (c *Consumer) next() (step group.Step, gone bool) {
+// nextMemberStep returns the member's next step, and tells Poll about changes of the assignment.
+func (c *Consumer) nextMemberStep() (step group.Step, gone bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := c.mu.member
 	if m.Gone() {
-		wake(c.more)
+		wake(c.wakePoll)
 		return step, true
 	}
 	step = m.Next(time.Now())
-	c.mu.stirred = true
+	c.mu.assignmentChanged = true
 	change := m.Change()
 	if id, epoch, ok := m.Identity(); ok && len(change.Lost) == 0 {
-		c.mu.identity = identity{id, epoch}
+		c.mu.identity = memberIdentity{id, epoch}
 	}
-	going := setOf(placesOf(slices.Concat(change.Revoked, change.Lost)))
+	releasing := setOf(toModelPartitions(slices.Concat(change.Revoked, change.Lost)))
 	for _, p := range c.mu.partitions { // A revocation may also have been withdrawn.
-		if frozen := p.revoked || going[p.Partition]; frozen != p.frozen {
-			p.frozen = frozen
-			p.rewind()
-			wake(c.look)
+		if frozen := p.revoked || releasing[p.Partition]; frozen != p.revoking {
+			p.revoking = frozen
+			p.discardBuffered()
+			wake(c.wakeResolver)
 		}
 	}
-	wake(c.more) // Partitions may have been assigned or revoked.
+	wake(c.wakePoll) // Partitions may have been assigned or revoked.
 	return step, false
 }
 
-// learn resolves the subscription to topic names, and returns when to do so again.
-func (c *Consumer) learn(ctx context.Context) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, c.knowPatience())
+// refreshSubscription resolves the subscription to topic names, and returns when to do so again.
+func (c *Consumer) refreshSubscription(ctx context.Context) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, c.metadataTimeout())
 	defer cancel()
-	names, err := c.names(ctx)
+	names, err := c.subscribedTopics(ctx)
 	c.mu.Lock()
-	if c.hinder(err) {
+	if c.recordLookupError(err) {
 		defer c.mu.Unlock()
 		return c.lookupBackoffLocked()
 	}
 	c.mu.member.Subscribe(names)
 	c.mu.Unlock()
-	again, _ := c.know(ctx)
+	again, _ := c.refreshMemberMetadata(ctx)
 	return again
 }
 
-// knowPatience keeps a slow metadata lookup from delaying heartbeats past the session timeout.
-func (c *Consumer) knowPatience() time.Duration {
-	return min(questionPatience, c.opts.SessionTimeout/4)
+// metadataTimeout keeps a slow metadata lookup from delaying heartbeats past the session timeout.
+func (c *Consumer) metadataTimeout() time.Duration {
+	return min(requestTimeout, c.opts.SessionTimeout/4)
 }
 
-// know gives the member the metadata of its topics, and returns when to refresh it.
-func (c *Consumer) know(ctx context.Context) (again time.Duration, failed bool) {
-	ctx, cancel := context.WithTimeout(ctx, c.knowPatience())
+// refreshMemberMetadata gives the member the metadata of its topics, and returns when to refresh it.
+func (c *Consumer) refreshMemberMetadata(ctx context.Context) (again time.Duration, failed bool) {
+	ctx, cancel := context.WithTimeout(ctx, c.metadataTimeout())
 	defer cancel()
 	c.mu.Lock()
 	names := slices.Clone(c.mu.member.Wants())
 	c.mu.Unlock()
-	found, err := c.topics(ctx, names)
+	found, err := c.lookUpTopics(ctx, names)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hinder(err) {
+	if c.recordLookupError(err) {
 		return c.lookupBackoffLocked(), true
 	}
 	c.mu.lookupFailures = 0
@@ -127,41 +127,41 @@ func (c *Consumer) know(ctx context.Context) (again time.Duration, failed bool) 
 	for i, t := range found {
 		topics[i] = group.Topic{Name: t.Name, ID: t.ID, Partitions: int32(len(t.Partitions))}
 	}
-	if c.mu.first == nil {
-		c.mu.first = map[string]int32{}
+	if c.mu.initialCounts == nil {
+		c.mu.initialCounts = map[string]int32{}
 		for _, t := range topics {
-			c.mu.first[t.Name] = t.Partitions
+			c.mu.initialCounts[t.Name] = t.Partitions
 		}
 	}
 	c.mu.member.Know(time.Now(), topics)
 	if len(found) < len(names) {
-		return min(missingPause, c.opts.Refresh), false
+		return min(missingTopicInterval, c.opts.Refresh), false
 	}
 	return c.opts.Refresh, false
 }
 
-// identity is a member's id and epoch.
-type identity struct {
+// memberIdentity is a member's id and epoch.
+type memberIdentity struct {
 	id    string
 	epoch int32
 }
 
-// line is a dedicated connection to the group coordinator. JoinGroup waits for the other members, and would block a
+// coordinatorConn is a dedicated connection to the group coordinator. JoinGroup waits for the other members, and would block a
 // shared connection.
-type line struct {
+type coordinatorConn struct {
 	broker cluster.Broker
-	own    cluster.Conn
+	conn   cluster.Conn
 }
 
-func (l *line) close() {
-	if l.own != nil {
-		_ = l.own.Close() // No request on it matters any more.
+func (l *coordinatorConn) close() {
+	if l.conn != nil {
+		_ = l.conn.Close() // No request on it matters any more.
 	}
-	*l = line{}
+	*l = coordinatorConn{}
 }
 
-// coordinate sends a request to the group coordinator.
-func (c *Consumer) coordinate(ctx context.Context, l *line, step group.Step) (wire.Response, error) {
+// sendToCoordinator sends a request to the group coordinator.
+func (c *Consumer) sendToCoordinator(ctx context.Context, l *coordinatorConn, step group.Step) (wire.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, step.Patience)
 	defer cancel()
 	c.mu.Lock()
@@ -178,14 +178,14 @@ func (c *Consumer) coordinate(ctx context.Context, l *line, step group.Step) (wi
 		l.close()
 		l.broker = b
 		if o, ok := c.cluster.(cluster.Opener); ok {
-			if l.own, err = o.Open(b); err != nil {
+			if l.conn, err = o.Open(b); err != nil {
 				l.close()
 				return nil, err
 			}
 		}
 	}
-	if l.own != nil {
-		b = l.own
+	if l.conn != nil {
+		b = l.conn
 	}
 	resp, err := b.Do(ctx, step.Request)
 	switch {
@@ -214,8 +214,8 @@ func (c *Consumer) forgetCoordinator() {
 	c.cluster.(cluster.Coordinators).ForgetCoordinator(cluster.OfGroup, c.opts.Group)
 }
 
-// attend tells the member whether the application is in Poll.
-func (c *Consumer) attend(polling bool) {
+// setPolling tells the member whether the application is in Poll.
+func (c *Consumer) setPolling(polling bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.mu.polling = polling
@@ -223,7 +223,7 @@ func (c *Consumer) attend(polling bool) {
 		was := m.Away()
 		m.Poll(time.Now(), polling)
 		if was {
-			wake(c.belongs)
+			wake(c.wakeMembership)
 		}
 	}
 }
@@ -233,65 +233,65 @@ func (c *Consumer) rebalance(ctx context.Context) error {
 	for {
 		c.mu.Lock()
 		m := c.mu.member
-		if m == nil || !c.mu.stirred {
+		if m == nil || !c.mu.assignmentChanged {
 			c.mu.Unlock()
 			return nil
 		}
 		change := m.Change()
-		assigned := c.returned(change)
+		assigned := c.restoreUnrevoked(change)
 		if len(assigned) == 0 && change.Empty() {
-			assigned = c.takeOver(m.Take())
+			assigned = c.addAssigned(m.Take())
 		}
-		c.mu.stirred = len(assigned) > 0 || !change.Empty()
+		c.mu.assignmentChanged = len(assigned) > 0 || !change.Empty()
 		c.mu.Unlock()
 		switch {
 		case len(assigned) > 0:
-			c.begun(ctx, assigned)
+			c.notifyAssigned(ctx, assigned)
 		case change.Empty():
 			return nil
 		default:
-			if err := c.letGo(ctx, change); err != nil {
+			if err := c.releasePartitions(ctx, change); err != nil {
 				c.mu.Lock()
-				c.mu.stirred = true
+				c.mu.assignmentChanged = true
 				c.mu.Unlock()
 				return err
 			}
 		}
-		wake(c.belongs)
+		wake(c.wakeMembership)
 	}
 }
 
-// letGo runs the callbacks and the final commit for revoked and lost partitions.
-func (c *Consumer) letGo(ctx context.Context, change group.Change) error {
-	revoked, lost := placesOf(change.Revoked), placesOf(change.Lost)
-	call(ctx, c.opts.OnRevoked, c.untold(revoked))
-	if len(revoked) > 0 && c.commitsByItself() {
-		err := c.commitDone(ctx, revoked)
+// releasePartitions runs the callbacks and the final commit for revoked and lost partitions.
+func (c *Consumer) releasePartitions(ctx context.Context, change group.Change) error {
+	revoked, lost := toModelPartitions(change.Revoked), toModelPartitions(change.Lost)
+	runCallback(ctx, c.opts.OnRevoked, c.markRevoked(revoked))
+	if len(revoked) > 0 && c.autoCommits() {
+		err := c.commitProcessed(ctx, revoked)
 		switch {
 		case err == nil, errors.Is(err, ErrNotAssigned):
 		case ctx.Err() != nil: // The next Poll retries.
 			return err
 		default: // The next owner consumes the records again.
 			c.mu.Lock()
-			c.report(err)
+			c.reportError(err)
 			c.mu.Unlock()
 		}
 	}
-	call(ctx, c.opts.OnLost, lost)
+	runCallback(ctx, c.opts.OnLost, lost)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, at := range slices.Concat(revoked, lost) {
 		if p := c.mu.partitions[at]; p != nil {
-			c.drop(p)
+			c.removePartition(p)
 		}
 	}
 	c.mu.member.Changed(change)
 	return nil
 }
 
-// untold returns the partitions for which OnRevoked has not been called. A Poll may have ended between the callback
+// markRevoked returns the partitions for which OnRevoked has not been called. A Poll may have ended between the callback
 // and the commit.
-func (c *Consumer) untold(revoked []model.Partition) (list []model.Partition) {
+func (c *Consumer) markRevoked(revoked []model.Partition) (list []model.Partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, at := range revoked {
@@ -303,31 +303,31 @@ func (c *Consumer) untold(revoked []model.Partition) (list []model.Partition) {
 	return list
 }
 
-// returned returns the partitions whose revocation was withdrawn after OnRevoked.
-func (c *Consumer) returned(change group.Change) (list []model.Partition) {
-	going := setOf(placesOf(change.Revoked))
-	for _, p := range c.sorted() {
-		if p.revoked && !going[p.Partition] && len(change.Lost) == 0 {
-			p.revoked, p.frozen, p.unknown = false, false, c.opts.OnAssigned != nil
+// restoreUnrevoked returns the partitions whose revocation was withdrawn after OnRevoked.
+func (c *Consumer) restoreUnrevoked(change group.Change) (list []model.Partition) {
+	releasing := setOf(toModelPartitions(change.Revoked))
+	for _, p := range c.sortedPartitions() {
+		if p.revoked && !releasing[p.Partition] && len(change.Lost) == 0 {
+			p.revoked, p.revoking, p.awaitsOnAssigned = false, false, c.opts.OnAssigned != nil
 			list = append(list, p.Partition)
 		}
 	}
 	return list
 }
 
-// takeOver starts consuming newly assigned partitions.
-func (c *Consumer) takeOver(assigned []group.Partition) []model.Partition {
+// addAssigned starts consuming newly assigned partitions.
+func (c *Consumer) addAssigned(assigned []group.Partition) []model.Partition {
 	for _, a := range assigned {
-		goal := c.startLocked(a.Topic, a.Index, a.Index < c.mu.first[a.Topic])
-		p := newPartition(model.Partition{Topic: a.Topic, Index: a.Index}, a.ID, goal)
-		p.unknown = c.opts.OnAssigned != nil
-		c.add(p)
+		start := c.startLocked(a.Topic, a.Index, a.Index < c.mu.initialCounts[a.Topic])
+		p := newPartition(model.Partition{Topic: a.Topic, Index: a.Index}, a.ID, start)
+		p.awaitsOnAssigned = c.opts.OnAssigned != nil
+		c.addPartition(p)
 	}
-	return placesOf(assigned)
+	return toModelPartitions(assigned)
 }
 
-// begun calls OnAssigned before the partitions are fetched, so that the callback can seek.
-func (c *Consumer) begun(ctx context.Context, assigned []model.Partition) {
+// notifyAssigned calls OnAssigned before the partitions are fetched, so that the callback can seek.
+func (c *Consumer) notifyAssigned(ctx context.Context, assigned []model.Partition) {
 	if c.opts.OnAssigned == nil {
 		return
 	}
@@ -336,19 +336,19 @@ func (c *Consumer) begun(ctx context.Context, assigned []model.Partition) {
 	defer c.mu.Unlock()
 	for _, at := range assigned {
 		if p := c.mu.partitions[at]; p != nil {
-			p.unknown = false
+			p.awaitsOnAssigned = false
 		}
 	}
-	wake(c.look)
+	wake(c.wakeResolver)
 }
 
-func call(ctx context.Context, f func(context.Context, []model.Partition), list []model.Partition) {
+func runCallback(ctx context.Context, f func(context.Context, []model.Partition), list []model.Partition) {
 	if f != nil && len(list) > 0 {
 		f(ctx, list)
 	}
 }
 
-func placesOf(list []group.Partition) []model.Partition {
+func toModelPartitions(list []group.Partition) []model.Partition {
 	out := make([]model.Partition, len(list))
 	for i, p := range list {
 		out[i] = model.Partition{Topic: p.Topic, Index: p.Index}
@@ -365,7 +365,7 @@ func (c *Consumer) leave(ctx context.Context) error {
 		return nil
 	}
 	m.Leave()
-	c.mu.leaving, c.mu.stirred = true, true
+	c.mu.leaving, c.mu.assignmentChanged = true, true
 	if c.mu.interrupt != nil {
 		c.mu.interrupt() // A rebalance may take minutes.
 	}
@@ -374,7 +374,7 @@ func (c *Consumer) leave(ctx context.Context) error {
 		if err := c.rebalance(ctx); err != nil {
 			return err
 		}
-		wake(c.belongs)
+		wake(c.wakeMembership)
 		c.mu.Lock()
 		gone := m.Gone()
 		c.mu.Unlock()
@@ -382,7 +382,7 @@ func (c *Consumer) leave(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-c.more:
+		case <-c.wakePoll:
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -139,7 +139,7 @@ const (
 	ReadCommitted
 )
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	o.SessionTimeout = cmp.Or(o.SessionTimeout, 45*time.Second)
 	o.RebalanceTimeout = cmp.Or(o.RebalanceTimeout, 5*time.Minute)
 	o.CommitEvery = cmp.Or(o.CommitEvery, 5*time.Second)
@@ -159,8 +159,8 @@ func (o *Options) partitionBytes(of int) int32 {
 	return int32(cmp.Or(o.PartitionBytes, max(1<<20, 8<<20/of)))
 }
 
-// check validates the options.
-func (o *Options) check() (pattern *regexp.Regexp, err error) {
+// validate validates the options.
+func (o *Options) validate() (pattern *regexp.Regexp, err error) {
 	if o.Pattern != "" {
 		if pattern, err = regexp.Compile("^(?:" + o.Pattern + ")$"); err != nil {
 			return nil, fmt.Errorf("consume: Pattern: %w", err)

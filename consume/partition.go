@@ -16,144 +16,148 @@ type partition struct {
 	id model.TopicID // Zero if the broker has no topic ids.
 
 	// The application's progress.
-	position model.Offset // NoOffset until it is looked up.
-	epoch    model.Epoch  // The leader epoch of the record before position, or NoEpoch.
-	done     model.Offset // Records before this offset are processed.
-	doneAt   model.Epoch
-	kept     model.Offset // The last known committed offset.
-	given    bool         // The position has moved since the last Poll.
-	floor    model.Offset // The starting offset. This consumer returned no record before it.
+	position       model.Offset // NoOffset until it is looked up.
+	epoch          model.Epoch  // The leader epoch of the record before position, or NoEpoch.
+	processed      model.Offset // Records before this offset are processed.
+	processedEpoch model.Epoch
+	committed      model.Offset // The last known committed offset.
+	advanced       bool         // The position has moved since the last Poll.
+	startOffset    model.Offset // The starting offset. This consumer returned no record before it.
 
 	// The state of the position lookup.
-	goal   Start
-	asked  bool         // The group has no committed offset.
-	end0   model.Offset // The log end offset before a lookup by timestamp, or NoOffset.
-	missed model.Offset // The offset that was out of range, or NoOffset.
-	check  bool         // The log must be checked for truncation.
-	beyond bool         // The offset is out of range.
-	held   bool         // The partition waits for Seek.
+	resetTo           Start
+	noCommittedOffset bool         // The group has no committed offset.
+	endBeforeLookup   model.Offset // The log end offset before a lookup by timestamp, or NoOffset.
+	outOfRangeOffset  model.Offset // The offset that was out of range, or NoOffset.
+	needsValidation   bool         // The log must be checked for truncation.
+	outOfRange        bool         // The offset is out of range.
+	awaitsSeek        bool         // The partition waits for Seek.
 
 	// The state of fetching.
-	next         model.Offset // The fetch offset, which is ahead of position by the buffered records.
-	nextEpoch    model.Epoch
-	life         int          // Incremented when the buffered records become invalid.
-	stop         model.Offset // The offset set by StopAt, or NoOffset.
-	overtaken    bool         // The fetch offset is out of range. It is retried when the buffer is consumed.
-	paused       bool
-	unknown      bool // OnAssigned has not returned.
-	frozen       bool // The partition is being revoked.
-	revoked      bool // OnRevoked has been called.
-	unsubscribed bool // The topic has left the subscription, but the group has not revoked the partition yet.
+	fetchOffset      model.Offset // The fetch offset, which is ahead of position by the buffered records.
+	fetchEpoch       model.Epoch
+	bufferGeneration int          // Incremented when the buffered records become invalid.
+	stopOffset       model.Offset // The offset set by StopAt, or NoOffset.
+	fetchOutOfRange  bool         // The fetch offset is out of range. It is retried when the buffer is consumed.
+	paused           bool
+	awaitsOnAssigned bool // OnAssigned has not returned.
+	revoking         bool // The partition is being revoked.
+	revoked          bool // OnRevoked has been called.
+	unsubscribed     bool // The topic has left the subscription, but the group has not revoked the partition yet.
 
 	// Routing.
-	source      *source
-	slot        int // The index in source.partitions.
-	leaderEpoch model.Epoch
-	near        model.NodeID // The preferred read replica, or NoNode.
-	nearUntil   time.Time
-	told        told // What the fetch session has recorded.
+	source           *source
+	slot             int // The index in source.partitions.
+	leaderEpoch      model.Epoch
+	readReplica      model.NodeID // The preferred read replica, or NoNode.
+	readReplicaUntil time.Time
+	inSession        sessionEntry // What the fetch session has recorded.
 
 	// The offsets in the last fetch response.
-	high, stable model.Offset
+	highWatermark, lastStable model.Offset
 
 	// The current failure.
-	last     error
-	failures int       // Consecutive failures, for the backoff.
-	since    time.Time // When the failures began.
-	retryAt  time.Time
+	lastErr      error
+	failures     int       // Consecutive failures, for the backoff.
+	failingSince time.Time // When the failures began.
+	retryAt      time.Time
 }
 
-// told is the state of a partition in a fetch session.
-type told struct {
-	in          *source
-	next        model.Offset
-	nextEpoch   model.Epoch
+// sessionEntry is the state of a partition in a fetch session.
+type sessionEntry struct {
+	source      *source
+	fetchOffset model.Offset
+	fetchEpoch  model.Epoch
 	leaderEpoch model.Epoch
 }
 
-func newPartition(p model.Partition, id model.TopicID, goal Start) *partition {
+func newPartition(p model.Partition, id model.TopicID, start Start) *partition {
 	return &partition{
-		Partition: p, id: id, goal: goal, missed: model.NoOffset, end0: model.NoOffset, position: model.NoOffset, epoch: model.NoEpoch, done: model.NoOffset, doneAt: model.NoEpoch, kept: model.NoOffset,
-		next: model.NoOffset, nextEpoch: model.NoEpoch, leaderEpoch: model.NoEpoch, near: model.NoNode, high: model.NoOffset, stable: model.NoOffset, stop: model.NoOffset,
+		Partition: p, id: id, resetTo: start, outOfRangeOffset: model.NoOffset, endBeforeLookup: model.NoOffset, position: model.NoOffset, epoch: model.NoEpoch, processed: model.NoOffset, processedEpoch: model.NoEpoch, committed: model.NoOffset,
+		fetchOffset: model.NoOffset, fetchEpoch: model.NoEpoch, leaderEpoch: model.NoEpoch, readReplica: model.NoNode, highWatermark: model.NoOffset, lastStable: model.NoOffset, stopOffset: model.NoOffset,
 	}
 }
 
 // seek sets the position. The epoch is that of the record before it.
 func (p *partition) seek(to model.Offset, epoch model.Epoch) {
 	p.position, p.epoch = to, epoch
-	p.done, p.doneAt, p.floor = to, epoch, to
-	p.held, p.beyond, p.check = false, false, false
-	p.rewind()
+	p.processed, p.processedEpoch, p.startOffset = to, epoch, to
+	p.awaitsSeek, p.outOfRange, p.needsValidation = false, false, false
+	p.discardBuffered()
 }
 
-// aim discards the position so that it is looked up.
-func (p *partition) aim(goal Start) {
+// resetPosition discards the position so that it is looked up.
+func (p *partition) resetPosition(start Start) {
 	p.seek(model.NoOffset, model.NoEpoch)
-	p.goal, p.asked, p.end0 = goal, true, model.NoOffset
+	p.resetTo, p.noCommittedOffset, p.endBeforeLookup = start, true, model.NoOffset
 }
 
-// seeksEnd reports whether the log end offset must be fetched before a lookup by timestamp. If no record is that
+// needsEndOffset reports whether the log end offset must be fetched before a lookup by timestamp. If no record is that
 // recent, the consumer must not skip records that arrive during the lookup.
-func (p *partition) seeksEnd() bool { return p.goal > 0 && p.end0 == model.NoOffset }
+func (p *partition) needsEndOffset() bool {
+	return p.resetTo > 0 && p.endBeforeLookup == model.NoOffset
+}
 
-// commit records a committed offset. Committed records count as processed, unless the application has since moved
+// setCommitted records a committed offset. Committed records count as processed, unless the application has since moved
 // back.
-func (p *partition) commit(to Committed) {
-	p.kept = to.Offset
-	if to.Offset > p.done && to.Offset <= p.position {
-		p.done, p.doneAt = to.Offset, to.Epoch
+func (p *partition) setCommitted(to Committed) {
+	p.committed = to.Offset
+	if to.Offset > p.processed && to.Offset <= p.position {
+		p.processed, p.processedEpoch = to.Offset, to.Epoch
 	}
 }
 
-// rewind discards the buffered records.
-func (p *partition) rewind() {
-	p.next, p.nextEpoch, p.overtaken = p.position, p.epoch, false
-	p.life++
+// discardBuffered discards the buffered records.
+func (p *partition) discardBuffered() {
+	p.fetchOffset, p.fetchEpoch, p.fetchOutOfRange = p.position, p.epoch, false
+	p.bufferGeneration++
 }
 
-// ended reports whether the offset set by StopAt is reached.
-func (p *partition) ended() bool { return p.stop != model.NoOffset && p.position >= p.stop }
+// reachedStop reports whether the offset set by StopAt is reached.
+func (p *partition) reachedStop() bool {
+	return p.stopOffset != model.NoOffset && p.position >= p.stopOffset
+}
 
 func (p *partition) fetchable() bool {
-	return !p.ended() && p.position != model.NoOffset && !p.paused && !p.unsubscribed && !p.frozen && !p.unknown && !p.check && !p.held && p.source != nil &&
-		(!p.overtaken || p.next == p.position)
+	return !p.reachedStop() && p.position != model.NoOffset && !p.paused && !p.unsubscribed && !p.revoking && !p.awaitsOnAssigned && !p.needsValidation && !p.awaitsSeek && p.source != nil &&
+		(!p.fetchOutOfRange || p.fetchOffset == p.position)
 }
 
 // end returns the end of the readable records at an isolation level.
 func (p *partition) end(i Isolation) model.Offset {
-	if i == ReadCommitted && p.stable != model.NoOffset {
-		return p.stable
+	if i == ReadCommitted && p.lastStable != model.NoOffset {
+		return p.lastStable
 	}
-	return p.high
+	return p.highWatermark
 }
 
 // chunk is the unread part of one partition in a fetch response.
 type chunk struct {
 	*partition
-	life   int
-	source *source
-	in     *buffer // Nil if the application owns the memory.
-	size   int
-	count  int    // An upper bound on the number of records.
-	rest   []byte // The unopened batches.
-	aborts aborts
-	epoch  model.Epoch
-	reader record.Reader
-	end    model.Offset // The end offset of the open batch, or 0.
+	generation int
+	source     *source
+	buffer     *buffer // Nil if the application owns the memory.
+	size       int
+	count      int    // An upper bound on the number of records.
+	rest       []byte // The unopened batches.
+	aborted    abortedTxns
+	epoch      model.Epoch
+	reader     record.Reader
+	end        model.Offset // The end offset of the open batch, or 0.
 }
 
 // read appends records until out has most, and reports whether the chunk is empty. The position also advances over
 // skipped records.
-func (k *chunk) read(out []cluster.Record, most int) (_ []cluster.Record, empty bool, err error) {
+func (k *chunk) read(out []cluster.Record, limit int) (_ []cluster.Record, empty bool, err error) {
 	p := k.partition
 	for {
 		if k.end == 0 {
-			if empty, err = k.begin(); empty || err != nil {
+			if empty, err = k.openNextBatch(); empty || err != nil {
 				return out, empty, err
 			}
 		}
 		for {
-			if len(out) >= most {
+			if len(out) >= limit {
 				return out, false, nil
 			}
 			r, err := k.reader.Next()
@@ -166,8 +170,8 @@ func (k *chunk) read(out []cluster.Record, most int) (_ []cluster.Record, empty 
 			if r.Offset < p.position {
 				continue
 			}
-			if p.stop != model.NoOffset && r.Offset >= p.stop {
-				p.position = p.stop
+			if p.stopOffset != model.NoOffset && r.Offset >= p.stopOffset {
+				p.position = p.stopOffset
 				return out, true, nil
 			}
 			out = append(out, cluster.Record{
@@ -179,8 +183,8 @@ func (k *chunk) read(out []cluster.Record, most int) (_ []cluster.Record, empty 
 	}
 }
 
-// begin opens the next visible batch. It skips control batches and aborted transactions.
-func (k *chunk) begin() (empty bool, err error) {
+// openNextBatch opens the next visible batch. It skips control batches and aborted transactions.
+func (k *chunk) openNextBatch() (empty bool, err error) {
 	for {
 		b, rest, err := record.Next(k.rest)
 		if err != nil { // Only the last batch can be incomplete, because receive checked the others.
@@ -191,7 +195,7 @@ func (k *chunk) begin() (empty bool, err error) {
 		if b.CRC() != b.ComputeCRC() {
 			return false, fmt.Errorf("consume: %s: batch at %d: %w: checksum", p, b.BaseOffset(), record.ErrCorrupt)
 		}
-		hidden, err := k.aborts.hides(b)
+		hidden, err := k.aborted.isAborted(b)
 		if err != nil {
 			return false, fmt.Errorf("consume: %s: batch at %d: %w", p, b.BaseOffset(), err)
 		}

@@ -21,14 +21,14 @@ func (c *Consumer) Assign(partitions ...model.Partition) error {
 		return errSubscribed
 	}
 	wanted := setOf(partitions)
-	for _, p := range c.sorted() {
+	for _, p := range c.sortedPartitions() {
 		if !wanted[p.Partition] {
-			c.drop(p)
+			c.removePartition(p)
 		}
 	}
 	for _, at := range partitions {
 		if c.mu.partitions[at] == nil {
-			c.add(newPartition(at, model.TopicID{}, c.opts.Start))
+			c.addPartition(newPartition(at, model.TopicID{}, c.opts.Start))
 		}
 	}
 	return nil
@@ -39,20 +39,20 @@ func (c *Consumer) Assignment() []model.Partition {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var out []model.Partition
-	for _, p := range c.sorted() {
+	for _, p := range c.sortedPartitions() {
 		out = append(out, p.Partition)
 	}
 	return out
 }
 
-// with calls f for each of these partitions, or for all if none are given. If one is not assigned, it returns
+// forEachAssigned calls f for each of these partitions, or for all if none are given. If one is not assigned, it returns
 // ErrNotAssigned without calling f.
-func (c *Consumer) with(partitions []model.Partition, f func(*partition)) error {
+func (c *Consumer) forEachAssigned(partitions []model.Partition, f func(*partition)) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var list []*partition
 	if len(partitions) == 0 {
-		list = c.sorted()
+		list = c.sortedPartitions()
 	}
 	for _, at := range partitions {
 		p := c.mu.partitions[at]
@@ -64,7 +64,7 @@ func (c *Consumer) with(partitions []model.Partition, f func(*partition)) error 
 	for _, p := range list {
 		f(p)
 	}
-	wake(c.look)
+	wake(c.wakeResolver)
 	c.fetch()
 	return nil
 }
@@ -74,9 +74,9 @@ func (c *Consumer) Seek(at model.Partition, offset model.Offset) error {
 	if offset < 0 {
 		return fmt.Errorf("consume: offset %d is negative: use SeekTo for the earliest or latest offset", offset)
 	}
-	return c.with([]model.Partition{at}, func(p *partition) {
+	return c.forEachAssigned([]model.Partition{at}, func(p *partition) {
 		p.seek(offset, model.NoEpoch)
-		p.kept = model.NoOffset // The next commit may move the offset back.
+		p.committed = model.NoOffset // The next commit may move the offset back.
 	})
 }
 
@@ -85,24 +85,24 @@ func (c *Consumer) SeekTo(start Start, partitions ...model.Partition) error {
 	if start < Latest && !start.isOffset() {
 		return fmt.Errorf("consume: cannot seek to %d: want Earliest, Latest, Since, or AtOffset with an offset from 0", start)
 	}
-	return c.with(partitions, func(p *partition) {
-		p.aim(start)
-		p.missed = model.NoOffset
-		p.kept = model.NoOffset // The next commit may move the offset back.
+	return c.forEachAssigned(partitions, func(p *partition) {
+		p.resetPosition(start)
+		p.outOfRangeOffset = model.NoOffset
+		p.committed = model.NoOffset // The next commit may move the offset back.
 	})
 }
 
 // Pause stops Poll from returning records of these partitions, or of all, until Resume.
 func (c *Consumer) Pause(partitions ...model.Partition) error {
-	return c.with(partitions, func(p *partition) {
+	return c.forEachAssigned(partitions, func(p *partition) {
 		p.paused = true
-		p.rewind()
+		p.discardBuffered()
 	})
 }
 
 // Resume undoes Pause.
 func (c *Consumer) Resume(partitions ...model.Partition) error {
-	return c.with(partitions, func(p *partition) { p.paused = false })
+	return c.forEachAssigned(partitions, func(p *partition) { p.paused = false })
 }
 
 // StopAt limits the consumer to these partitions and end offsets, as admin.Client returns them. Poll returns io.EOF
@@ -112,31 +112,31 @@ func (c *Consumer) StopAt(ends map[model.Partition]model.Offset) {
 	defer c.mu.Unlock()
 	c.mu.ends = maps.Clone(ends)
 	for _, p := range c.mu.partitions {
-		p.stop = c.endOf(p.Partition)
+		p.stopOffset = c.stopOffsetOf(p.Partition)
 	}
 	c.fetch()
 }
 
-// endOf returns the offset at which a partition stops, or NoOffset.
-func (c *Consumer) endOf(at model.Partition) model.Offset {
+// stopOffsetOf returns the offset at which a partition stops, or NoOffset.
+func (c *Consumer) stopOffsetOf(at model.Partition) model.Offset {
 	if c.mu.ends == nil {
 		return model.NoOffset
 	}
 	return c.mu.ends[at]
 }
 
-// finished reports whether all offsets of StopAt are reached.
-func (c *Consumer) finished() bool {
+// reachedAllStops reports whether all offsets of StopAt are reached.
+func (c *Consumer) reachedAllStops() bool {
 	if c.isMember() {
 		for _, p := range c.mu.partitions {
-			if !p.ended() {
+			if !p.reachedStop() {
 				return false
 			}
 		}
 		return c.mu.ends != nil && len(c.mu.partitions) > 0
 	}
 	for at := range c.mu.ends {
-		if p := c.mu.partitions[at]; p == nil || !p.ended() {
+		if p := c.mu.partitions[at]; p == nil || !p.reachedStop() {
 			return false
 		}
 	}
@@ -160,7 +160,7 @@ func (c *Consumer) Lag(partition model.Partition) (n int64, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := c.mu.partitions[partition]
-	if p == nil || p.position == model.NoOffset || p.high == model.NoOffset {
+	if p == nil || p.position == model.NoOffset || p.highWatermark == model.NoOffset {
 		return 0, false
 	}
 	return int64(max(0, p.end(c.opts.Isolation)-p.position)), true

@@ -64,7 +64,7 @@ func (c *Consumer) Unsubscribe(topics ...string) error {
 	c.mu.topics = slices.DeleteFunc(c.mu.topics, func(topic string) bool { return slices.Contains(topics, topic) })
 	for _, topic := range topics {
 		delete(c.mu.missingTopics, topic)
-		delete(c.mu.wrong, topic)
+		delete(c.mu.topicErrors, topic)
 		if !c.selectsLocked(topic) {
 			delete(c.mu.addedTopics, topic)
 		}
@@ -97,18 +97,18 @@ func (c *Consumer) selectsLocked(topic string) bool {
 // subscriptionChangedLocked stops the delivery from removed topics, and makes the background goroutines apply the new
 // subscription. A member keeps the partitions of removed topics until the group revokes them, so that it can commit.
 func (c *Consumer) subscriptionChangedLocked() {
-	for _, p := range c.sorted() {
+	for _, p := range c.sortedPartitions() {
 		switch removed := !c.selectsLocked(p.Topic); {
 		case removed && !c.isMember():
-			c.drop(p)
+			c.removePartition(p)
 		case removed != p.unsubscribed:
 			p.unsubscribed = removed
-			p.rewind()
+			p.discardBuffered()
 		}
 	}
 	c.mu.subscriptionChanged = true
-	wake(c.look)
-	wake(c.belongs)
+	wake(c.wakeResolver)
+	wake(c.wakeMembership)
 }
 
 // takeSubscriptionChange reports whether Subscribe or Unsubscribe was called since it last returned true.
@@ -127,7 +127,7 @@ func (c *Consumer) namedTopics(ctx context.Context) ([]string, error) {
 	names := slices.Clone(c.mu.topics)
 	added := slices.DeleteFunc(slices.Clone(names), func(topic string) bool { return c.mu.addedTopics[topic] != notCounted })
 	c.mu.Unlock()
-	found, err := c.topics(ctx, added)
+	found, err := c.lookUpTopics(ctx, added)
 	if err != nil {
 		return nil, err
 	}

@@ -14,15 +14,15 @@ const protocolType = "consumer"
 
 // classicMember is the state that only the classic protocol needs.
 type classicMember struct {
-	rejoin   bool // The membership or the subscription has changed.
-	strategy Strategy
-	roll     []subscriber // All members, if this one is the group leader.
-	skip     bool         // The coordinator told the leader to skip the assignment.
-	fenced   bool         // JoinGroup has returned FENCED_INSTANCE_ID once.
-	// withheld means that the leader waits for other members to revoke partitions and rejoin. At dueAt it rejoins
+	rejoin         bool // The membership or the subscription has changed.
+	strategy       Strategy
+	members        []subscriber // All members, if this one is the group leader.
+	skipAssignment bool         // The coordinator told the leader to skip the assignment.
+	fenced         bool         // JoinGroup has returned FENCED_INSTANCE_ID once.
+	// withheld means that the leader waits for other members to revoke partitions and rejoin. At rejoinAt it rejoins
 	// itself, because they may have restarted instead.
 	withheld bool
-	dueAt    time.Time
+	rejoinAt time.Time
 	// previous is the last assignment and its generation, for the sticky assignor.
 	previous           []Partition
 	previousGeneration int32
@@ -30,34 +30,34 @@ type classicMember struct {
 
 func (m *Member) nextClassic(now time.Time) Step {
 	switch {
-	case m.state == dividing:
+	case m.state == stateAssigning:
 		return Step{Know: true}
-	case m.state == syncing:
-		return m.ask(m.sync())
-	case m.state == out && m.changing():
+	case m.state == stateSyncing:
+		return m.send(m.syncRequest())
+	case m.state == stateUnjoined && m.mustRelease():
 		return Step{}
-	case m.state == out, (m.rejoin || m.withheld && now.After(m.dueAt)) && !m.changing():
-		return m.ask(m.join())
-	case m.skip && m.leads():
-		return m.ask(m.audit())
+	case m.state == stateUnjoined, (m.rejoin || m.withheld && now.After(m.rejoinAt)) && !m.mustRelease():
+		return m.send(m.joinRequest())
+	case m.skipAssignment && m.isLeader():
+		return m.send(m.describeRequest())
 	}
-	return m.wait(now)
+	return m.heartbeatWhenDue(now)
 }
 
-func (m *Member) leads() bool { return !m.consumer && m.roll != nil }
+func (m *Member) isLeader() bool { return !m.consumer && m.members != nil }
 
 // groupTopics returns the union of all members' subscriptions.
 func (m *Member) groupTopics() []string {
 	var all []string
-	for i := range m.roll {
-		all = append(all, m.roll[i].topics...)
+	for i := range m.members {
+		all = append(all, m.members[i].topics...)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-func (m *Member) join() wire.Request {
-	m.state, m.rejoin, m.settled, m.roll = joining, false, false, nil
+func (m *Member) joinRequest() wire.Request {
+	m.state, m.rejoin, m.hasTarget, m.members = stateJoining, false, false, nil
 	q := wire.NewJoinGroupRequest()
 	q.GroupID, q.MemberID, q.GroupInstanceID, q.ProtocolType = m.o.Group, m.id, m.instance(), protocolType
 	q.SessionTimeoutMs, q.RebalanceTimeoutMs = int32(m.o.SessionTimeout.Milliseconds()), int32(m.o.RebalanceTimeout.Milliseconds())
@@ -89,7 +89,7 @@ func (m *Member) subscription(s Strategy) []byte {
 	case CooperativeSticky:
 		c.UserData = wire.AppendInt32(nil, m.epoch)
 	case Sticky:
-		c.UserData = appendPrevious(nil, m.previous, m.previousGeneration)
+		c.UserData = appendStickyUserData(nil, m.previous, m.previousGeneration)
 	}
 	data, err := c.AppendTo(wire.AppendInt16(nil, version), version)
 	if err != nil { // Only a topic name longer than 32 KiB fails, and none exists.
@@ -98,116 +98,116 @@ func (m *Member) subscription(s Strategy) []byte {
 	return data
 }
 
-func (m *Member) joined(now time.Time, r *wire.JoinGroupResponse) {
-	m.state = out
+func (m *Member) handleJoinResponse(now time.Time, r *wire.JoinGroupResponse) {
+	m.state = stateUnjoined
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 	case wire.MemberIDRequired: // The next JoinGroup uses this id.
 		m.id = strings.Clone(r.MemberID)
 		return
 	case wire.RebalanceInProgress:
-		m.pause(now, code)
+		m.backOff(now, code)
 		return
 	default:
-		m.unjoined(now, code)
+		m.handleJoinError(now, code)
 		return
 	}
 	// After a missed generation, the partitions may have been assigned to others.
 	m.lost = m.lost || m.epoch >= 0 && r.GenerationID != m.epoch+1
-	m.failures, m.state = 0, syncing
-	m.id, m.epoch, m.skip = strings.Clone(r.MemberID), r.GenerationID, r.SkipAssignment
+	m.failures, m.state = 0, stateSyncing
+	m.id, m.epoch, m.skipAssignment = strings.Clone(r.MemberID), r.GenerationID, r.SkipAssignment
 	if r.ProtocolName != nil {
 		m.strategy = Strategy(strings.Clone(*r.ProtocolName))
 	}
 	if r.Leader != r.MemberID {
 		return
 	}
-	roll, err := readRoll(r.Members)
+	subscribers, err := decodeSubscriptions(r.Members)
 	if err != nil {
 		m.fail(fmt.Errorf("group %s: %w", m.o.Group, err))
 		return
 	}
-	m.state, m.roll = dividing, roll
+	m.state, m.members = stateAssigning, subscribers
 }
 
-// sync builds the SyncGroup request. The leader's contains every member's assignment.
-func (m *Member) sync() wire.Request {
+// syncRequest builds the SyncGroup request. The leader's contains every member's assignment.
+func (m *Member) syncRequest() wire.Request {
 	q := wire.NewSyncGroupRequest()
 	name, kind := string(m.strategy), protocolType
 	q.GroupID, q.GenerationID, q.MemberID, q.GroupInstanceID, q.ProtocolType, q.ProtocolName = m.o.Group, m.epoch, m.id, m.instance(), &kind, &name
-	if m.withheld = false; m.roll != nil && !m.skip {
-		var shares [][]place
-		shares, m.withheld = divide(m.strategy, m.roll, m.known)
-		q.Assignments = appendShares(nil, m.roll, shares)
+	if m.withheld = false; m.members != nil && !m.skipAssignment {
+		var assignments [][]topicPartition
+		assignments, m.withheld = assign(m.strategy, m.members, m.metadata)
+		q.Assignments = appendAssignments(nil, m.members, assignments)
 	}
 	return q
 }
 
-// audit requests every member's assignment. A returning static leader does not receive them and must not reassign,
+// describeRequest requests every member's assignment. A returning static leader does not receive them and must not reassign,
 // but partitions may have been added while it was down.
-func (m *Member) audit() wire.Request {
+func (m *Member) describeRequest() wire.Request {
 	q := wire.NewDescribeGroupsRequest()
 	q.Groups = []string{m.o.Group}
 	return q
 }
 
-func (m *Member) audited(r *wire.DescribeGroupsResponse) {
-	m.skip = false
-	dealt := map[string]int32{}
+func (m *Member) handleDescribeResponse(r *wire.DescribeGroupsResponse) {
+	m.skipAssignment = false
+	assignedCount := map[string]int32{}
 	for _, g := range r.Groups {
 		for _, member := range g.Members {
-			share, _ := readShare(member.MemberAssignment) // An unreadable assignment counts as empty, which causes a rebalance.
-			for _, p := range share {
-				dealt[p.Topic]++
+			assignment, _ := decodeAssignment(member.MemberAssignment) // An unreadable assignment counts as empty, which causes a rebalance.
+			for _, p := range assignment {
+				assignedCount[p.Topic]++
 			}
 		}
 	}
-	for _, t := range m.known {
-		m.rejoin = m.rejoin || dealt[t.Name] != t.Partitions
+	for _, t := range m.metadata {
+		m.rejoin = m.rejoin || assignedCount[t.Name] != t.Partitions
 	}
 }
 
-func (m *Member) synced(now time.Time, r *wire.SyncGroupResponse) {
+func (m *Member) handleSyncResponse(now time.Time, r *wire.SyncGroupResponse) {
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 	case wire.RebalanceInProgress: // Another rebalance has started.
-		m.state = out
+		m.state = stateUnjoined
 		return
 	default:
-		m.state = out
-		m.unjoined(now, code)
+		m.state = stateUnjoined
+		m.handleJoinError(now, code)
 		return
 	}
-	target, err := readShare(r.Assignment)
+	target, err := decodeAssignment(r.Assignment)
 	if err != nil {
 		m.fail(fmt.Errorf("group %s: %w", m.o.Group, err))
 		return
 	}
-	m.state, m.failures, m.fenced, m.beatAt = in, 0, false, now.Add(m.interval)
-	m.target, m.settled, m.dueAt = target, true, now.Add(m.o.SessionTimeout)
+	m.state, m.failures, m.fenced, m.heartbeatAt = stateStable, 0, false, now.Add(m.interval)
+	m.target, m.hasTarget, m.rejoinAt = target, true, now.Add(m.o.SessionTimeout)
 	m.previous, m.previousGeneration = target, m.epoch
 }
 
-// unjoined handles an error during a join. After a failover the coordinator may know a static member by its
+// handleJoinError handles an error during a join. After a failover the coordinator may know a static member by its
 // previous member id, so FENCED_INSTANCE_ID is fatal only the second time.
-func (m *Member) unjoined(now time.Time, code wire.ErrorCode) {
+func (m *Member) handleJoinError(now time.Time, code wire.ErrorCode) {
 	if code == wire.FencedInstanceID && !m.fenced {
-		m.drop()
+		m.resetMembership()
 		m.id, m.fenced = "", true
 		return
 	}
-	m.refuse(now, code, nil)
+	m.handleErrorCode(now, code, nil)
 }
 
-func (m *Member) beaten(now time.Time, r *wire.HeartbeatResponse) {
-	m.beatAt = now.Add(m.interval)
+func (m *Member) handleHeartbeatResponse(now time.Time, r *wire.HeartbeatResponse) {
+	m.heartbeatAt = now.Add(m.interval)
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 		m.failures = 0
 	case wire.RebalanceInProgress:
 		m.rejoin = true
 	default:
-		m.refuse(now, code, nil)
+		m.handleErrorCode(now, code, nil)
 	}
 }
 
@@ -218,7 +218,7 @@ func (m *Member) leaveClassic() wire.Request {
 	}
 	q := wire.NewLeaveGroupRequest()
 	q.GroupID = m.o.Group
-	if m.old {
+	if m.legacyLeave {
 		q.MemberID = m.id
 	} else {
 		q.Members = []wire.LeaveGroupRequestMemberIdentity{{MemberID: m.id}}

@@ -11,48 +11,48 @@ import (
 
 // consumerMember is the state that only the consumer protocol needs.
 type consumerMember struct {
-	// given is the last assignment, by topic id; nil before the first.
-	given []wire.ConsumerGroupHeartbeatResponseTopicPartitions
-	// said and subscribed mean that the coordinator knows the owned partitions and the subscription, respectively.
-	said, subscribed bool
-	// claiming is true while a heartbeat with the owned partitions is in flight. Partitions that it omits may be
+	// assignedByID is the last assignment, by topic id; nil before the first.
+	assignedByID []wire.ConsumerGroupHeartbeatResponseTopicPartitions
+	// ownedSent and subscribed mean that the coordinator knows the owned partitions and the subscription, respectively.
+	ownedSent, subscriptionSent bool
+	// ownedInFlight is true while a heartbeat with the owned partitions is in flight. Partitions that it omits may be
 	// assigned to others.
-	claiming bool
-	// knocked means that a joining heartbeat got no response, so the member may be in the group.
-	knocked bool
-	// knowAt is when to retry resolving unknown topic ids.
-	knowAt time.Time
-	// unreleased is when UNRELEASED_INSTANCE_ID was first returned.
-	unreleased time.Time
+	ownedInFlight bool
+	// maybeJoined means that a joining heartbeat got no response, so the member may be in the group.
+	maybeJoined bool
+	// lookupAt is when to retry resolving unknown topic ids.
+	lookupAt time.Time
+	// unreleasedSince is when UNRELEASED_INSTANCE_ID was first returned.
+	unreleasedSince time.Time
 }
 
 // Member epochs with a special meaning.
 const (
-	epochJoin   = 0
-	epochLeave  = -1
-	epochAbsent = -2 // A static member leaves temporarily.
+	epochJoin        = 0
+	epochLeave       = -1
+	epochStaticLeave = -2 // A static member leaves temporarily.
 )
 
-// unknownPause is the delay before an unknown topic id is looked up again. The topic was deleted, or the broker's
+// unknownTopicInterval is the delay before an unknown topic id is looked up again. The topic was deleted, or the broker's
 // metadata lags.
-const unknownPause = time.Second
+const unknownTopicInterval = time.Second
 
 func (m *Member) nextConsumer(now time.Time) Step {
 	switch {
-	case m.state == out && m.changing(): // A member must own no partitions when it joins.
+	case m.state == stateUnjoined && m.mustRelease(): // A member must own no partitions when it joins.
 		return Step{}
-	case m.state == out, !m.said, !m.subscribed, !now.Before(m.beatAt):
-		return m.ask(m.beat())
-	case !m.knowAt.IsZero() && !now.Before(m.knowAt):
+	case m.state == stateUnjoined, !m.ownedSent, !m.subscriptionSent, !now.Before(m.heartbeatAt):
+		return m.send(m.heartbeatRequest())
+	case !m.lookupAt.IsZero() && !now.Before(m.lookupAt):
 		return Step{Know: true}
-	case !m.knowAt.IsZero() && m.knowAt.Before(m.beatAt):
-		return Step{At: m.knowAt}
+	case !m.lookupAt.IsZero() && m.lookupAt.Before(m.heartbeatAt):
+		return Step{At: m.lookupAt}
 	}
-	return Step{At: m.beatAt}
+	return Step{At: m.heartbeatAt}
 }
 
-// beat builds the heartbeat of either protocol.
-func (m *Member) beat() wire.Request {
+// heartbeatRequest builds the heartbeat of either protocol.
+func (m *Member) heartbeatRequest() wire.Request {
 	if !m.consumer {
 		q := wire.NewHeartbeatRequest()
 		q.GroupID, q.GenerationID, q.MemberID, q.GroupInstanceID = m.o.Group, m.epoch, m.id, m.instance()
@@ -60,17 +60,17 @@ func (m *Member) beat() wire.Request {
 	}
 	q := wire.NewConsumerGroupHeartbeatRequest()
 	q.GroupID, q.MemberID, q.MemberEpoch, q.InstanceID = m.o.Group, m.id, m.epoch, m.instance()
-	if m.epoch == epochJoin || !m.subscribed {
+	if m.epoch == epochJoin || !m.subscriptionSent {
 		q.SubscribedTopicNames = append([]string{}, m.topics...)
 		q.RebalanceTimeoutMs = int32(m.o.RebalanceTimeout.Milliseconds())
 		if m.o.Rack != "" {
 			q.RackID = &m.o.Rack
 		}
 	}
-	if m.epoch == epochJoin || !m.subscribed || !m.said {
-		q.TopicPartitions, m.claiming = m.ownedByID(), true
+	if m.epoch == epochJoin || !m.subscriptionSent || !m.ownedSent {
+		q.TopicPartitions, m.ownedInFlight = m.ownedByID(), true
 	}
-	m.said, m.subscribed = true, true // Reset if the request fails.
+	m.ownedSent, m.subscriptionSent = true, true // Reset if the request fails.
 	return q
 }
 
@@ -87,9 +87,9 @@ func (m *Member) ownedByID() []wire.ConsumerGroupHeartbeatRequestTopicPartitions
 	return list
 }
 
-// leave builds the request that leaves the group, or returns nil if none is needed.
-func (m *Member) leave() wire.Request {
-	if m.state == out && m.epoch <= 0 && (m.id == "" || m.consumer && !m.knocked) {
+// leaveRequest builds the request that leaves the group, or returns nil if none is needed.
+func (m *Member) leaveRequest() wire.Request {
+	if m.state == stateUnjoined && m.epoch <= 0 && (m.id == "" || m.consumer && !m.maybeJoined) {
 		return nil
 	}
 	if !m.consumer {
@@ -98,68 +98,68 @@ func (m *Member) leave() wire.Request {
 	q := wire.NewConsumerGroupHeartbeatRequest()
 	q.GroupID, q.MemberID, q.MemberEpoch, q.InstanceID = m.o.Group, m.id, epochLeave, m.instance()
 	if m.o.InstanceID != "" {
-		q.MemberEpoch = epochAbsent
+		q.MemberEpoch = epochStaticLeave
 	}
 	return q
 }
 
-// heard handles a ConsumerGroupHeartbeat response.
-func (m *Member) heard(now time.Time, r *wire.ConsumerGroupHeartbeatResponse) {
-	m.knocked = m.knocked && wire.ErrorCode(r.ErrorCode) != wire.None
+// handleConsumerHeartbeatResponse handles a ConsumerGroupHeartbeat response.
+func (m *Member) handleConsumerHeartbeatResponse(now time.Time, r *wire.ConsumerGroupHeartbeatResponse) {
+	m.maybeJoined = m.maybeJoined && wire.ErrorCode(r.ErrorCode) != wire.None
 	switch code := wire.ErrorCode(r.ErrorCode); code {
 	case wire.None:
 	case wire.UnsupportedVersion, wire.GroupIDNotFound, wire.InconsistentGroupProtocol:
 		switch {
 		case m.epoch != epochJoin: // The group no longer uses this protocol.
-			m.drop()
+			m.resetMembership()
 		case m.o.Protocol == Automatic:
 			m.becomeClassic()
 		default:
-			m.refuse(now, code, r.ErrorMessage)
+			m.handleErrorCode(now, code, r.ErrorMessage)
 		}
 		return
 	case wire.UnreleasedInstanceID: // The id is held by a crashed incarnation of this member, or by another member.
-		if m.unreleased.IsZero() {
-			m.unreleased = now
+		if m.unreleasedSince.IsZero() {
+			m.unreleasedSince = now
 		}
-		if now.Sub(m.unreleased) > m.o.SessionTimeout+answerPatience {
+		if now.Sub(m.unreleasedSince) > m.o.SessionTimeout+requestTimeout {
 			m.fail(ErrFenced)
 			return
 		}
-		m.pause(now, code)
+		m.backOff(now, code)
 		return
 	default:
-		m.said, m.subscribed = false, false
-		m.refuse(now, code, r.ErrorMessage)
+		m.ownedSent, m.subscriptionSent = false, false
+		m.handleErrorCode(now, code, r.ErrorMessage)
 		return
 	}
-	m.state, m.epoch, m.failures, m.unreleased, m.claiming = in, r.MemberEpoch, 0, time.Time{}, false
+	m.state, m.epoch, m.failures, m.unreleasedSince, m.ownedInFlight = stateStable, r.MemberEpoch, 0, time.Time{}, false
 	m.interval = time.Duration(r.HeartbeatIntervalMs) * time.Millisecond
-	m.beatAt = now.Add(m.interval)
+	m.heartbeatAt = now.Add(m.interval)
 	if r.MemberID != nil && *r.MemberID != "" {
 		m.id = string([]byte(*r.MemberID))
 	}
 	if r.Assignment != nil {
 		before := m.target
-		m.given = append([]wire.ConsumerGroupHeartbeatResponseTopicPartitions{}, r.Assignment.TopicPartitions...)
-		m.resolve(now)
+		m.assignedByID = append([]wire.ConsumerGroupHeartbeatResponseTopicPartitions{}, r.Assignment.TopicPartitions...)
+		m.resolveTopicIDs(now)
 		if len(without(before, m.target)) > 0 { // A revoked partition may never have been taken, so nothing else would acknowledge the revocation.
-			m.said = false
+			m.ownedSent = false
 		}
 	}
 }
 
-// resolve maps the assigned topic ids to names. Unknown ids are looked up again at the given time.
-func (m *Member) resolve(again time.Time) {
-	if m.given == nil {
+// resolveTopicIDs maps the assigned topic ids to names. Unknown ids are looked up again at the given time.
+func (m *Member) resolveTopicIDs(again time.Time) {
+	if m.assignedByID == nil {
 		return
 	}
 	before := slices.Concat(m.target, m.owned)
-	m.settled, m.target, m.knowAt = true, nil, time.Time{}
-	for _, t := range m.given {
+	m.hasTarget, m.target, m.lookupAt = true, nil, time.Time{}
+	for _, t := range m.assignedByID {
 		name, known := m.nameOf(model.TopicID(t.TopicID), before)
 		if !known {
-			m.knowAt = again
+			m.lookupAt = again
 			continue
 		}
 		for _, p := range t.Partitions {
@@ -173,8 +173,8 @@ func (m *Member) resolve(again time.Time) {
 // could release such a topic early, and a coordinator that has not seen the deletion would wait forever for the
 // acknowledgement.
 func (m *Member) nameOf(id model.TopicID, before []Partition) (name string, known bool) {
-	if i := slices.IndexFunc(m.known, func(k Topic) bool { return k.ID == id }); i >= 0 {
-		return m.known[i].Name, true
+	if i := slices.IndexFunc(m.metadata, func(k Topic) bool { return k.ID == id }); i >= 0 {
+		return m.metadata[i].Name, true
 	}
 	if i := slices.IndexFunc(before, func(p Partition) bool { return p.ID == id }); i >= 0 {
 		return before[i].Topic, true
@@ -182,14 +182,14 @@ func (m *Member) nameOf(id model.TopicID, before []Partition) (name string, know
 	return "", false
 }
 
-// mayChoose reports whether the member has not joined yet and may fall back to the classic protocol.
-func (m *Member) mayChoose() bool {
+// canFallBack reports whether the member has not joined yet and may fall back to the classic protocol.
+func (m *Member) canFallBack() bool {
 	return m.consumer && m.o.Protocol == Automatic && m.epoch == epochJoin
 }
 
 func (m *Member) becomeClassic() {
-	m.consumer, m.id, m.epoch, m.rejoin, m.claiming = false, "", -1, true, false
-	m.state, m.interval = out, min(m.o.Heartbeat, m.o.SessionTimeout/3)
+	m.consumer, m.id, m.epoch, m.rejoin, m.ownedInFlight = false, "", -1, true, false
+	m.state, m.interval = stateUnjoined, min(m.o.Heartbeat, m.o.SessionTimeout/3)
 }
 
 // String describes the member's state, for logs and tests.

@@ -19,12 +19,12 @@ func ExampleMember() {
 	fmt.Println(ask.GroupID, ask.MemberEpoch, ask.SubscribedTopicNames)
 
 	id := wire.UUID{1}
-	answer := wire.NewConsumerGroupHeartbeatResponse()
-	answer.MemberEpoch, answer.HeartbeatIntervalMs = 1, 5000
-	answer.Assignment = &wire.ConsumerGroupHeartbeatResponseAssignment{
+	response := wire.NewConsumerGroupHeartbeatResponse()
+	response.MemberEpoch, response.HeartbeatIntervalMs = 1, 5000
+	response.Assignment = &wire.ConsumerGroupHeartbeatResponseAssignment{
 		TopicPartitions: []wire.ConsumerGroupHeartbeatResponseTopicPartitions{{TopicID: id, Partitions: []int32{0, 1}}},
 	}
-	m.Answer(now, answer, nil)
+	m.Answer(now, response, nil)
 	m.Know(now, []group.Topic{{Name: "letters", ID: id, Partitions: 2}})
 	for _, p := range m.Take() {
 		fmt.Println(p.Topic, p.Index)

@@ -98,12 +98,12 @@ var (
 type state int8
 
 const (
-	out      state = iota // Not in the group.
-	joining               // JoinGroup is in flight.
-	dividing              // The leader needs topic metadata for the assignment.
-	syncing               // SyncGroup is next.
-	in
-	gone
+	stateUnjoined  state = iota // Not in the group.
+	stateJoining                // JoinGroup is in flight.
+	stateAssigning              // The leader needs topic metadata for the assignment.
+	stateSyncing                // SyncGroup is next.
+	stateStable
+	stateLeft
 )
 
 // Member is the state machine of one group member. It is not safe for concurrent use.
@@ -112,35 +112,35 @@ type Member struct {
 	consumer    bool // The member uses the consumer protocol.
 	cooperative bool // The member keeps its partitions during a rebalance.
 
-	state  state
-	id     string
-	epoch  int32 // The member epoch, or the generation.
-	topics []string
-	known  []Topic
-	err    error
+	state    state
+	id       string
+	epoch    int32 // The member epoch, or the generation.
+	topics   []string
+	metadata []Topic
+	err      error
 
 	// Partitions.
-	owned   []Partition
-	target  []Partition // The assignment, once settled is true.
-	settled bool
-	lost    bool // The owned partitions may already belong to others.
+	owned     []Partition
+	target    []Partition // The assignment, once settled is true.
+	hasTarget bool
+	lost      bool // The owned partitions may already belong to others.
 
 	// Requests, of which one at a time is in flight.
-	busy     bool
-	retryAt  time.Time
-	failures int
-	trouble  error // The error of the last request.
-	beatAt   time.Time
-	interval time.Duration
+	busy        bool
+	retryAt     time.Time
+	failures    int
+	lastErr     error // The error of the last request.
+	heartbeatAt time.Time
+	interval    time.Duration
 
 	// The application.
-	polling  bool
-	polledAt time.Time
-	away     bool   // The poll interval was exceeded.
-	leaving  bool   // Leave was called.
-	parting  bool   // The leave request is in flight.
-	old      bool   // LeaveGroup uses the format before Kafka 2.4.
-	tiredAs  string // The member id that tire gave up, until the coordinator is told.
+	polling       bool
+	polledAt      time.Time
+	pollTimedOut  bool   // The poll interval was exceeded.
+	leaving       bool   // Leave was called.
+	leaveInFlight bool   // The leave request is in flight.
+	legacyLeave   bool   // LeaveGroup uses the format before Kafka 2.4.
+	timedOutID    string // The member id that tire gave up, until the coordinator is told.
 
 	classicMember
 	consumerMember
@@ -172,20 +172,20 @@ func New(o Options, now time.Time) *Member {
 // Identity returns the member id and the epoch or generation, for commits. ok is false while the member is not in
 // the group.
 func (m *Member) Identity() (id string, epoch int32, ok bool) {
-	return m.id, m.epoch, m.state != gone && m.epoch >= 0 && !(m.consumer && m.epoch == 0)
+	return m.id, m.epoch, m.state != stateLeft && m.epoch >= 0 && !(m.consumer && m.epoch == 0)
 }
 
 // Joining reports whether the coordinator may have a newer epoch than the member knows.
-func (m *Member) Joining() bool { return m.state == joining }
+func (m *Member) Joining() bool { return m.state == stateJoining }
 
 // Err returns the fatal error that ended the membership, or nil.
 func (m *Member) Err() error { return m.err }
 
 // Trouble returns the retriable error of the last request, or nil.
-func (m *Member) Trouble() error { return m.trouble }
+func (m *Member) Trouble() error { return m.lastErr }
 
 // Gone reports whether the member has left.
-func (m *Member) Gone() bool { return m.state == gone }
+func (m *Member) Gone() bool { return m.state == stateLeft }
 
 // Subscribe replaces the subscription.
 func (m *Member) Subscribe(topics []string) {
@@ -193,12 +193,12 @@ func (m *Member) Subscribe(topics []string) {
 	if slices.Equal(topics, m.topics) && m.topics != nil {
 		return
 	}
-	m.topics, m.rejoin, m.subscribed = topics, true, false
+	m.topics, m.rejoin, m.subscriptionSent = topics, true, false
 }
 
 // Wants returns the topics whose metadata the member needs.
 func (m *Member) Wants() []string {
-	if m.leads() {
+	if m.isLeader() {
 		return m.groupTopics()
 	}
 	return m.topics
@@ -207,14 +207,14 @@ func (m *Member) Wants() []string {
 // Know provides the metadata of the topics in [Member.Wants]. Omitted topics do not exist.
 func (m *Member) Know(now time.Time, topics []Topic) {
 	topics = slices.SortedFunc(slices.Values(topics), func(a, b Topic) int { return cmp.Compare(a.Name, b.Name) })
-	changed := !slices.Equal(topics, m.known)
-	m.known = topics
+	changed := !slices.Equal(topics, m.metadata)
+	m.metadata = topics
 	switch {
 	case m.consumer:
-		m.resolve(now.Add(unknownPause))
-	case m.state == dividing:
-		m.state = syncing
-	case changed && m.leads(): // The assignment must be computed again.
+		m.resolveTopicIDs(now.Add(unknownTopicInterval))
+	case m.state == stateAssigning:
+		m.state = stateSyncing
+	case changed && m.isLeader(): // The assignment must be computed again.
 		m.rejoin = true
 	}
 }
@@ -223,7 +223,7 @@ func (m *Member) Know(now time.Time, topics []Topic) {
 func (m *Member) Poll(now time.Time, polling bool) {
 	m.polling, m.polledAt = polling, now
 	if polling {
-		m.away = false
+		m.pollTimedOut = false
 	}
 }
 
@@ -240,9 +240,9 @@ func (m *Member) change() Change {
 	switch {
 	case m.lost:
 		return Change{Lost: m.owned}
-	case m.leaving, !m.consumer && !m.cooperative && m.rejoin && m.state == in:
+	case m.leaving, !m.consumer && !m.cooperative && m.rejoin && m.state == stateStable:
 		return Change{Revoked: m.owned}
-	case m.settled:
+	case m.hasTarget:
 		return Change{Revoked: without(m.owned, m.target)}
 	}
 	return Change{}
@@ -253,7 +253,7 @@ func (m *Member) Changed(c Change) {
 	if m.owned = without(without(m.owned, c.Lost), c.Revoked); len(m.owned) == 0 {
 		m.lost = false
 	}
-	m.said = false
+	m.ownedSent = false
 	if !m.consumer && m.cooperative && len(c.Revoked) > 0 {
 		m.rejoin = true // Other members wait for these partitions.
 	}
@@ -261,13 +261,13 @@ func (m *Member) Changed(c Change) {
 
 // Take returns the newly assigned partitions, which the application owns from now on.
 func (m *Member) Take() []Partition {
-	if !m.settled || m.claiming || m.leaving || m.changing() {
+	if !m.hasTarget || m.ownedInFlight || m.leaving || m.mustRelease() {
 		return nil
 	}
 	assigned := without(m.target, m.owned)
 	if len(assigned) > 0 {
 		m.owned = slices.SortedFunc(slices.Values(slices.Concat(m.owned, assigned)), comparePartitions)
-		m.said = false
+		m.ownedSent = false
 	}
 	return assigned
 }
@@ -278,19 +278,19 @@ func (m *Member) Leave() { m.leaving = true }
 // Next returns the next action.
 func (m *Member) Next(now time.Time) Step {
 	switch idle := m.polledAt.Add(m.o.RebalanceTimeout); {
-	case m.busy, m.state == gone, m.err != nil && !m.leaving:
+	case m.busy, m.state == stateLeft, m.err != nil && !m.leaving:
 		return Step{}
-	case m.tiredAs != "": // Repeat the request in the old format.
-		m.parting = true
-		return m.ask(&wire.LeaveGroupRequest{GroupID: m.o.Group, MemberID: m.tiredAs})
-	case m.leaving && m.changing(): // The application commits first.
-		return m.wait(now)
+	case m.timedOutID != "": // Repeat the request in the old format.
+		m.leaveInFlight = true
+		return m.send(&wire.LeaveGroupRequest{GroupID: m.o.Group, MemberID: m.timedOutID})
+	case m.leaving && m.mustRelease(): // The application commits first.
+		return m.heartbeatWhenDue(now)
 	case m.leaving:
-		return m.part()
-	case m.away:
+		return m.sendLeave()
+	case m.pollTimedOut:
 		return Step{}
 	case !m.polling && !now.Before(idle):
-		return m.tire()
+		return m.leaveOnPollTimeout()
 	case now.Before(m.retryAt):
 		return Step{At: m.retryAt}
 	default:
@@ -312,143 +312,143 @@ func (m *Member) next(now time.Time) Step {
 	return m.nextClassic(now)
 }
 
-// changing reports whether partitions must be given up before the member may join.
-func (m *Member) changing() bool {
+// mustRelease reports whether partitions must be given up before the member may join.
+func (m *Member) mustRelease() bool {
 	c := m.change()
 	return !c.Empty()
 }
 
-// wait keeps sending heartbeats.
-func (m *Member) wait(now time.Time) Step {
+// heartbeatWhenDue keeps sending heartbeats.
+func (m *Member) heartbeatWhenDue(now time.Time) Step {
 	switch {
-	case m.state != in:
+	case m.state != stateStable:
 		return Step{}
 	case now.Before(m.retryAt):
 		return Step{At: m.retryAt}
-	case now.Before(m.beatAt):
-		return Step{At: m.beatAt}
+	case now.Before(m.heartbeatAt):
+		return Step{At: m.heartbeatAt}
 	}
-	return m.ask(m.beat())
+	return m.send(m.heartbeatRequest())
 }
 
-// part sends the leave request, if one is needed.
-func (m *Member) part() Step {
-	request := m.leave()
+// sendLeave sends the leave request, if one is needed.
+func (m *Member) sendLeave() Step {
+	request := m.leaveRequest()
 	if request == nil {
-		m.parted()
+		m.finishLeave()
 		return Step{}
 	}
-	m.parting = true
-	return m.ask(request)
+	m.leaveInFlight = true
+	return m.send(request)
 }
 
-// parted is called when the coordinator knows that the member left, or will time it out.
-func (m *Member) parted() {
-	if m.leaving && !m.changing() { // Otherwise it left for exceeding the poll interval, and must still give up its partitions.
-		m.state = gone
+// finishLeave is called when the coordinator knows that the member left, or will time it out.
+func (m *Member) finishLeave() {
+	if m.leaving && !m.mustRelease() { // Otherwise it left for exceeding the poll interval, and must still give up its partitions.
+		m.state = stateLeft
 	}
 }
 
-// tire leaves the group after the poll interval is exceeded, so that other members get the partitions.
-func (m *Member) tire() Step {
-	s := m.part()
-	m.drop()
-	m.away = true
+// leaveOnPollTimeout leaves the group after the poll interval is exceeded, so that other members get the partitions.
+func (m *Member) leaveOnPollTimeout() Step {
+	s := m.sendLeave()
+	m.resetMembership()
+	m.pollTimedOut = true
 	if !m.consumer {
-		if m.parting {
-			m.tiredAs = m.id
+		if m.leaveInFlight {
+			m.timedOutID = m.id
 		}
 		m.id = ""
 	}
 	return s
 }
 
-// drop resets a member that is no longer in the group.
-func (m *Member) drop() {
-	m.state, m.settled, m.target, m.lost = out, false, nil, true
-	m.epoch, m.rejoin, m.said, m.subscribed = -1, true, false, false
-	m.roll, m.given = nil, nil
+// resetMembership resets a member that is no longer in the group.
+func (m *Member) resetMembership() {
+	m.state, m.hasTarget, m.target, m.lost = stateUnjoined, false, nil, true
+	m.epoch, m.rejoin, m.ownedSent, m.subscriptionSent = -1, true, false, false
+	m.members, m.assignedByID = nil, nil
 	if m.consumer {
 		m.epoch = 0
 	}
 }
 
-// answerPatience is the timeout of requests that the coordinator responds to immediately.
-const answerPatience = 10 * time.Second
+// requestTimeout is the timeout of requests that the coordinator responds to immediately.
+const requestTimeout = 10 * time.Second
 
-func (m *Member) ask(request wire.Request) Step {
+func (m *Member) send(request wire.Request) Step {
 	m.busy = true
-	patience := answerPatience
+	timeout := requestTimeout
 	switch request.(type) {
 	case *wire.JoinGroupRequest, *wire.SyncGroupRequest: // These wait for all members.
-		patience += m.o.RebalanceTimeout
+		timeout += m.o.RebalanceTimeout
 	}
-	return Step{Request: request, Patience: patience}
+	return Step{Request: request, Patience: timeout}
 }
 
 // Answer provides the response to the last request, or its error.
 func (m *Member) Answer(now time.Time, resp wire.Response, err error) {
-	m.busy, m.trouble = false, nil
-	if m.parting {
-		if m.parting = false; errors.As(err, new(*wire.EncodeError)) && !m.old {
-			m.old = true
+	m.busy, m.lastErr = false, nil
+	if m.leaveInFlight {
+		if m.leaveInFlight = false; errors.As(err, new(*wire.EncodeError)) && !m.legacyLeave {
+			m.legacyLeave = true
 			return
 		}
-		m.tiredAs = ""
-		m.parted()
+		m.timedOutID = ""
+		m.finishLeave()
 		return
 	}
 	if err != nil {
-		m.unanswered(now, err)
+		m.handleRequestFailure(now, err)
 		return
 	}
 	switch r := resp.(type) {
 	case *wire.ConsumerGroupHeartbeatResponse:
-		m.heard(now, r)
+		m.handleConsumerHeartbeatResponse(now, r)
 	case *wire.JoinGroupResponse:
-		m.joined(now, r)
+		m.handleJoinResponse(now, r)
 	case *wire.SyncGroupResponse:
-		m.synced(now, r)
+		m.handleSyncResponse(now, r)
 	case *wire.HeartbeatResponse:
-		m.beaten(now, r)
+		m.handleHeartbeatResponse(now, r)
 	case *wire.DescribeGroupsResponse:
-		m.audited(r)
+		m.handleDescribeResponse(r)
 	default:
 		m.fail(fmt.Errorf("group: unexpected response %T", resp))
 	}
 }
 
-// unanswered handles a request that the coordinator may or may not have processed.
-func (m *Member) unanswered(now time.Time, err error) {
-	m.said, m.subscribed = false, false
-	if m.state == joining || m.state == syncing {
-		m.state = out
+// handleRequestFailure handles a request that the coordinator may or may not have processed.
+func (m *Member) handleRequestFailure(now time.Time, err error) {
+	m.ownedSent, m.subscriptionSent = false, false
+	if m.state == stateJoining || m.state == stateSyncing {
+		m.state = stateUnjoined
 	}
 	switch code := wire.ErrorCode(0); {
-	case errors.Is(err, wire.UnsupportedVersion) && m.mayChoose():
+	case errors.Is(err, wire.UnsupportedVersion) && m.canFallBack():
 		m.becomeClassic()
 	case errors.As(err, new(*wire.EncodeError)):
 		m.fail(fmt.Errorf("group: the cluster is too old for this member: %w", err))
 	case errors.As(err, &code):
-		m.refuse(now, code, nil)
+		m.handleErrorCode(now, code, nil)
 	default:
-		m.knocked = m.consumer && m.epoch == epochJoin
-		m.pause(now, err)
+		m.maybeJoined = m.consumer && m.epoch == epochJoin
+		m.backOff(now, err)
 	}
 }
 
-// pause delays the next request with exponential backoff.
-func (m *Member) pause(now time.Time, why error) {
-	m.trouble = why
+// backOff delays the next request with exponential backoff.
+func (m *Member) backOff(now time.Time, cause error) {
+	m.lastErr = cause
 	m.retryAt = now.Add(100 * time.Millisecond << min(m.failures, 4))
 	m.failures++
 }
 
-// refuse handles the error codes that both protocols share.
-func (m *Member) refuse(now time.Time, code wire.ErrorCode, message *string) {
+// handleErrorCode handles the error codes that both protocols share.
+func (m *Member) handleErrorCode(now time.Time, code wire.ErrorCode, message *string) {
 	switch code {
 	case wire.UnknownMemberID, wire.IllegalGeneration, wire.FencedMemberEpoch, wire.StaleMemberEpoch:
-		m.drop()
+		m.resetMembership()
 		if code == wire.UnknownMemberID && !m.consumer {
 			m.id = ""
 		}
@@ -458,7 +458,7 @@ func (m *Member) refuse(now time.Time, code wire.ErrorCode, message *string) {
 		m.fail(ErrStrategy)
 	default:
 		if code.Retriable() || code == wire.RebootstrapRequired {
-			m.pause(now, code)
+			m.backOff(now, code)
 			return
 		}
 		if message != nil && *message != "" {
@@ -472,14 +472,14 @@ func (m *Member) refuse(now time.Time, code wire.ErrorCode, message *string) {
 // Refused reports that the coordinator rejected a commit made with [Member.Identity]. If the code means that the
 // member was fenced, its partitions are lost and it rejoins without waiting for the next heartbeat.
 func (m *Member) Refused(now time.Time, code wire.ErrorCode) {
-	if m.state == in { // Otherwise the pending join will tell.
-		m.refuse(now, code, nil)
+	if m.state == stateStable { // Otherwise the pending join will tell.
+		m.handleErrorCode(now, code, nil)
 	}
 }
 
 // fail ends the membership permanently.
 func (m *Member) fail(err error) {
-	m.drop()
+	m.resetMembership()
 	m.err = err
 }
 
@@ -502,4 +502,4 @@ func (m *Member) instance() *string {
 }
 
 // Away reports whether the member stopped participating because the poll interval was exceeded.
-func (m *Member) Away() bool { return m.away }
+func (m *Member) Away() bool { return m.pollTimedOut }

@@ -9,7 +9,7 @@ import (
 )
 
 // An assigned topic id that is not in the metadata is looked up at intervals, not in a busy loop.
-func TestUnknownTopic(t *testing.T) {
+func TestUnknownTopicIDIsRetriedAtIntervals(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", ID: "a", Protocol: Consumer}, now)
 	m.Subscribe([]string{"t"})
@@ -50,7 +50,7 @@ func TestUnknownTopic(t *testing.T) {
 
 // A member that exceeds the poll interval leaves and rejoins. This includes brokers before Kafka 2.4, whose
 // LeaveGroup has another format.
-func TestTiredMember(t *testing.T) {
+func TestMemberLeavesOnPollTimeout(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", Protocol: Classic}, now)
 	m.Subscribe([]string{"t"})
@@ -91,7 +91,7 @@ func TestTiredMember(t *testing.T) {
 
 // If a commit is rejected because the member was fenced, its partitions are lost, even those that were being
 // revoked.
-func TestCommitRefused(t *testing.T) {
+func TestRejectedCommitLosesPartitions(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", Protocol: Classic}, now)
 	m.Subscribe([]string{"t"})
@@ -103,16 +103,16 @@ func TestCommitRefused(t *testing.T) {
 	m.Answer(now, joined, nil)
 	m.Next(now)
 	synced := wire.NewSyncGroupResponse()
-	synced.Assignment = appendShares(nil, []subscriber{{}}, [][]place{{{"t", 0}}})[0].Assignment
+	synced.Assignment = appendAssignments(nil, []subscriber{{}}, [][]topicPartition{{{"t", 0}}})[0].Assignment
 	m.Answer(now, synced, nil)
 	if got := m.Take(); len(got) != 1 {
 		t.Fatalf("the member gets %v", got)
 	}
 	now = now.Add(time.Minute)
 	m.Next(now)
-	beaten := wire.NewHeartbeatResponse()
-	beaten.ErrorCode = int16(wire.RebalanceInProgress)
-	m.Answer(now, beaten, nil)
+	heartbeat := wire.NewHeartbeatResponse()
+	heartbeat.ErrorCode = int16(wire.RebalanceInProgress)
+	m.Answer(now, heartbeat, nil)
 	if c := m.Change(); len(c.Revoked) != 1 {
 		t.Fatalf("after a rebalance began, the change is %+v", c)
 	}

@@ -5,42 +5,42 @@ import (
 	"slices"
 )
 
-// deal computes a sticky assignment. Members keep their partitions, unassigned partitions go to the least loaded
+// stickyAssignor computes a sticky assignment. Members keep their partitions, unassigned partitions go to the least loaded
 // members, and then partitions move until the load is even.
-type deal struct {
-	members []subscriber
-	order   []int
-	topics  []Topic
-	takers  [][]int // The subscribers of each topic, in order.
-	owner   [][]int // The new owner, by topic and partition, or nobody.
-	claimed [][]int // The member that claims to own it now, nobody or several.
-	size    []int   // The number of partitions of each member.
+type stickyAssignor struct {
+	members     []subscriber
+	order       []int
+	topics      []Topic
+	subscribers [][]int // The subscribers of each topic, in order.
+	owner       [][]int // The new owner, by topic and partition, or nobody.
+	claimed     [][]int // The member that claims to own it now, nobody or several.
+	size        []int   // The number of partitions of each member.
 }
 
 const (
-	nobody  = -1
-	several = -2
+	noOwner        = -1
+	multipleOwners = -2
 )
 
-func newDeal(members []subscriber, order []int, topics []Topic) *deal {
-	d := &deal{members: members, order: order, topics: topics, size: make([]int, len(members))}
+func newStickyAssignor(members []subscriber, order []int, topics []Topic) *stickyAssignor {
+	d := &stickyAssignor{members: members, order: order, topics: topics, size: make([]int, len(members))}
 	for _, t := range topics {
-		var takers []int
+		var subscribers []int
 		for _, i := range order {
 			if _, wants := slices.BinarySearch(members[i].topics, t.Name); wants {
-				takers = append(takers, i)
+				subscribers = append(subscribers, i)
 			}
 		}
-		d.takers = append(d.takers, takers)
-		d.owner = append(d.owner, slices.Repeat([]int{nobody}, int(t.Partitions)))
-		d.claimed = append(d.claimed, slices.Repeat([]int{nobody}, int(t.Partitions)))
+		d.subscribers = append(d.subscribers, subscribers)
+		d.owner = append(d.owner, slices.Repeat([]int{noOwner}, int(t.Partitions)))
+		d.claimed = append(d.claimed, slices.Repeat([]int{noOwner}, int(t.Partitions)))
 	}
 	return d
 }
 
-// keep leaves partitions with their owners. Among conflicting claims the latest generation wins. If two have the
+// keepOwned leaves partitions with their owners. Among conflicting claims the latest generation wins. If two have the
 // same generation, neither keeps the partition.
-func (d *deal) keep() {
+func (d *stickyAssignor) keepOwned() {
 	since := make([][]int32, len(d.topics))
 	for i, t := range d.topics {
 		since[i] = slices.Repeat([]int32{-2}, int(t.Partitions))
@@ -52,26 +52,26 @@ func (d *deal) keep() {
 			if !ok || p.index < 0 || p.index >= d.topics[t].Partitions {
 				continue
 			}
-			if claimed := &d.claimed[t][p.index]; *claimed == nobody {
+			if claimed := &d.claimed[t][p.index]; *claimed == noOwner {
 				*claimed = i
 			} else if *claimed != i {
-				*claimed = several
+				*claimed = multipleOwners
 			}
-			switch wants := slices.Contains(d.takers[t], i); {
+			switch wants := slices.Contains(d.subscribers[t], i); {
 			case m.generation > since[t][p.index]:
 				since[t][p.index] = m.generation
-				d.give(t, p.index, nobody)
+				d.setOwner(t, p.index, noOwner)
 				if wants {
-					d.give(t, p.index, i)
+					d.setOwner(t, p.index, i)
 				}
 			case m.generation == since[t][p.index]:
-				d.give(t, p.index, nobody)
+				d.setOwner(t, p.index, noOwner)
 			}
 		}
 	}
 }
 
-func (d *deal) give(topic int, partition int32, to int) {
+func (d *stickyAssignor) setOwner(topic int, partition int32, to int) {
 	owner := &d.owner[topic][partition]
 	if *owner >= 0 {
 		d.size[*owner]--
@@ -81,43 +81,43 @@ func (d *deal) give(topic int, partition int32, to int) {
 	}
 }
 
-// least returns the topic's subscriber with the fewest partitions.
-func (d *deal) least(topic int) int {
-	return slices.MinFunc(d.takers[topic], func(a, b int) int { return cmp.Compare(d.size[a], d.size[b]) })
+// leastLoaded returns the topic's subscriber with the fewest partitions.
+func (d *stickyAssignor) leastLoaded(topic int) int {
+	return slices.MinFunc(d.subscribers[topic], func(a, b int) int { return cmp.Compare(d.size[a], d.size[b]) })
 }
 
-// fill assigns the unowned partitions. Topics with few subscribers come first, because they leave the least choice.
-func (d *deal) fill() {
+// assignUnowned assigns the unowned partitions. Topics with few subscribers come first, because they leave the least choice.
+func (d *stickyAssignor) assignUnowned() {
 	order := make([]int, len(d.topics))
 	for t := range order {
 		order[t] = t
 	}
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(len(d.takers[a]), len(d.takers[b])) })
+	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(len(d.subscribers[a]), len(d.subscribers[b])) })
 	for _, t := range order {
-		if len(d.takers[t]) == 0 {
+		if len(d.subscribers[t]) == 0 {
 			continue
 		}
 		for p, owner := range d.owner[t] {
-			if owner == nobody {
-				d.give(t, int32(p), d.least(t))
+			if owner == noOwner {
+				d.setOwner(t, int32(p), d.leastLoaded(t))
 			}
 		}
 	}
 }
 
-// level moves partitions to members that have at least two fewer. Each move lowers the sum of the squared sizes, so
+// balance moves partitions to members that have at least two fewer. Each move lowers the sum of the squared sizes, so
 // the loop ends.
-func (d *deal) level() {
+func (d *stickyAssignor) balance() {
 	for moved := true; moved; {
 		moved = false
 		smallest := slices.Min(d.size)
 		for t := range d.topics {
 			for p, owner := range d.owner[t] {
-				if owner == nobody || d.size[owner] <= smallest+1 {
+				if owner == noOwner || d.size[owner] <= smallest+1 {
 					continue
 				}
-				if to := d.least(t); d.size[to]+1 < d.size[owner] {
-					d.give(t, int32(p), to)
+				if to := d.leastLoaded(t); d.size[to]+1 < d.size[owner] {
+					d.setOwner(t, int32(p), to)
 					moved = true
 				}
 			}
@@ -125,20 +125,20 @@ func (d *deal) level() {
 	}
 }
 
-// shares returns each member's assignment. In a cooperative rebalance, a partition that another member still owns
+// assignments returns each member's assignment. In a cooperative rebalance, a partition that another member still owns
 // is withheld until that member revokes it and rejoins.
-func (d *deal) shares(cooperative bool) (shares [][]place, withheld bool) {
-	shares = make([][]place, len(d.members))
+func (d *stickyAssignor) assignments(cooperative bool) (assignments [][]topicPartition, withheld bool) {
+	assignments = make([][]topicPartition, len(d.members))
 	for t := range d.topics {
 		for p, owner := range d.owner[t] {
 			switch claimed := d.claimed[t][p]; {
-			case owner == nobody:
-			case cooperative && claimed != nobody && claimed != owner:
+			case owner == noOwner:
+			case cooperative && claimed != noOwner && claimed != owner:
 				withheld = true
 			default:
-				shares[owner] = append(shares[owner], place{d.topics[t].Name, int32(p)})
+				assignments[owner] = append(assignments[owner], topicPartition{d.topics[t].Name, int32(p)})
 			}
 		}
 	}
-	return shares, withheld
+	return assignments, withheld
 }

@@ -11,53 +11,53 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// identity is the producer id and epoch, by which a broker deduplicates and orders batches (KIP-98).
-type identity struct {
+// producerIdentity is the producer id and epoch, by which a broker deduplicates and orders batches (KIP-98).
+type producerIdentity struct {
 	id    model.ProducerID // or NoProducer
 	epoch int16
 }
 
 // noIdentity is the identity of a producer that is not idempotent.
-var noIdentity = identity{id: model.NoProducer, epoch: -1}
+var noIdentity = producerIdentity{id: model.NoProducer, epoch: -1}
 
 // batch holds records for one partition that succeed or fail together.
 type batch struct {
-	lane *lane
-	// place orders the batch within its lane. If it is split, the parts get places within span.
-	place, span int
+	partition *partitionQueue
+	// order orders the batch within its lane. If it is split, the parts get places within span.
+	order, span int
 	builder     *record.Builder
-	told        []func(Result) // The callback of each record.
-	bounds      []bound
+	callbacks   []func(Result) // The callback of each record.
+	contexts    []contextRange
 	bytes       int // as counted by sizeOf
-	born        time.Time
-	// numbered is set when the batch is first sent and gets its identity and sequence number.
-	numbered bool
-	id       identity
-	sequence int32
-	// doubtful is set if a broker may have stored the batch without acknowledging it.
-	doubtful bool
+	createdAt   time.Time
+	// hasSequence is set when the batch is first sent and gets its identity and sequence number.
+	hasSequence bool
+	id          producerIdentity
+	sequence    int32
+	// maybeStored is set if a broker may have stored the batch without acknowledging it.
+	maybeStored bool
 	// topicID and at locate the batch in its request.
-	topicID model.TopicID
-	at      struct{ topic, partition int }
-	result  Result // of the first record
+	topicID      model.TopicID
+	requestIndex struct{ topic, partition int }
+	result       Result // of the first record
 }
 
-// bound is the context of the records from an index on.
-type bound struct {
+// contextRange is the context of the records from an index on.
+type contextRange struct {
 	from int
 	ctx  context.Context
 }
 
 const (
-	// mostSpare and largestSpare limit the batch buffers kept for reuse. Faulting in new memory costs more than
+	// maxSpareBuilders and maxSpareBuilderBytes limit the batch buffers kept for reuse. Faulting in new memory costs more than
 	// filling it.
-	mostSpare    = 16
-	largestSpare = 2 << 20
+	maxSpareBuilders     = 16
+	maxSpareBuilderBytes = 2 << 20
 )
 
-func newBatch(l *lane, now time.Time) *batch {
-	spare := &l.t.p.mu.spare
-	b := &batch{lane: l, born: now}
+func newBatch(l *partitionQueue, now time.Time) *batch {
+	spare := &l.topic.p.mu.spare
+	b := &batch{partition: l, createdAt: now}
 	if n := len(*spare); n > 0 {
 		b.builder, *spare = (*spare)[n-1], (*spare)[:n-1]
 	} else {
@@ -90,33 +90,33 @@ func (b *batch) add(ctx context.Context, r *cluster.Record, size int, done func(
 	if err := b.builder.Add(record.Record{Timestamp: at, Key: r.Key, Value: r.Value, Headers: r.Headers}); err != nil {
 		return err
 	}
-	if ctx.Done() != nil || len(b.bounds) > 0 {
+	if ctx.Done() != nil || len(b.contexts) > 0 {
 		// A caller's context may not be comparable, but its channel is.
-		if n := len(b.bounds); n == 0 || b.bounds[n-1].ctx.Done() != ctx.Done() {
-			b.bounds = append(b.bounds, bound{len(b.told), ctx})
+		if n := len(b.contexts); n == 0 || b.contexts[n-1].ctx.Done() != ctx.Done() {
+			b.contexts = append(b.contexts, contextRange{len(b.callbacks), ctx})
 		}
 	}
-	b.told = append(b.told, done)
+	b.callbacks = append(b.callbacks, done)
 	b.bytes += size
 	return nil
 }
 
-// deal copies each record, with its context and callback, to the batch that the function chooses.
-func (b *batch) deal(to func(i int, ctx context.Context) *batch) error {
+// redistribute copies each record, with its context and callback, to the batch that the function chooses.
+func (b *batch) redistribute(to func(i int, ctx context.Context) *batch) error {
 	_, all, err := b.builder.Build(nil)
 	if err != nil {
 		return err
 	}
-	ctx, bounds, i := context.Background(), b.bounds, 0
+	ctx, contexts, i := context.Background(), b.contexts, 0
 	for r, err := range all.Records(0) {
 		if err != nil {
 			return err
 		}
-		if len(bounds) > 0 && bounds[0].from == i {
-			ctx, bounds = bounds[0].ctx, bounds[1:]
+		if len(contexts) > 0 && contexts[0].from == i {
+			ctx, contexts = contexts[0].ctx, contexts[1:]
 		}
 		placed := cluster.Record{Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value, Headers: r.Headers}
-		if err := to(i, ctx).add(ctx, &placed, sizeOf(&placed), b.told[i], b.born); err != nil {
+		if err := to(i, ctx).add(ctx, &placed, sizeOf(&placed), b.callbacks[i], b.createdAt); err != nil {
 			return err
 		}
 		i++
@@ -124,22 +124,22 @@ func (b *batch) deal(to func(i int, ctx context.Context) *batch) error {
 	return nil
 }
 
-// withdrawLocked removes the records whose contexts have ended, and reports whether there were any. The batch must
+// dropCanceledLocked removes the records whose contexts have ended, and reports whether there were any. The batch must
 // not have been sent.
-func (b *batch) withdrawLocked() bool {
-	if !slices.ContainsFunc(b.bounds, func(x bound) bool { return x.ctx.Err() != nil }) {
+func (b *batch) dropCanceledLocked() bool {
+	if !slices.ContainsFunc(b.contexts, func(x contextRange) bool { return x.ctx.Err() != nil }) {
 		return false
 	}
-	kept := newBatch(b.lane, b.born)
+	kept := newBatch(b.partition, b.createdAt)
 	ended := map[<-chan struct{}]*batch{}
 	causes := map[*batch]error{}
-	err := b.deal(func(_ int, ctx context.Context) *batch {
+	err := b.redistribute(func(_ int, ctx context.Context) *batch {
 		if ctx.Err() == nil {
 			return kept
 		}
 		gone := ended[ctx.Done()]
 		if gone == nil {
-			gone = newBatch(b.lane, b.born)
+			gone = newBatch(b.partition, b.createdAt)
 			ended[ctx.Done()], causes[gone] = gone, context.Cause(ctx)
 		}
 		return gone
@@ -147,18 +147,18 @@ func (b *batch) withdrawLocked() bool {
 	if err != nil {
 		return false // The batch is too large; sending it reports that.
 	}
-	b.builder, b.told, b.bounds, b.bytes = kept.builder, kept.told, kept.bounds, kept.bytes
+	b.builder, b.callbacks, b.contexts, b.bytes = kept.builder, kept.callbacks, kept.contexts, kept.bytes
 	for gone, cause := range causes {
 		gone.finishLocked(cause)
 	}
 	return len(causes) > 0
 }
 
-// halves splits a batch that exceeded the topic's size limit. The halves keep consecutive sequence numbers.
-func (b *batch) halves() ([]*batch, error) {
-	first, second := newBatch(b.lane, b.born), newBatch(b.lane, b.born)
-	err := b.deal(func(i int, _ context.Context) *batch {
-		if i < len(b.told)/2 {
+// split splits a batch that exceeded the topic's size limit. The halves keep consecutive sequence numbers.
+func (b *batch) split() ([]*batch, error) {
+	first, second := newBatch(b.partition, b.createdAt), newBatch(b.partition, b.createdAt)
+	err := b.redistribute(func(i int, _ context.Context) *batch {
+		if i < len(b.callbacks)/2 {
 			return first
 		}
 		return second
@@ -166,72 +166,72 @@ func (b *batch) halves() ([]*batch, error) {
 	if err != nil {
 		return nil, err
 	}
-	first.place, first.span, second.place, second.span = b.place, b.span/2, b.place+b.span/2, b.span/2
-	first.numbered, first.id, first.sequence = b.numbered, b.id, b.sequence
-	second.numbered, second.id = b.numbered, b.id
+	first.order, first.span, second.order, second.span = b.order, b.span/2, b.order+b.span/2, b.span/2
+	first.hasSequence, first.id, first.sequence = b.hasSequence, b.id, b.sequence
+	second.hasSequence, second.id = b.hasSequence, b.id
 	second.sequence = record.AddSequence(b.sequence, first.builder.Count())
 	return []*batch{first, second}, nil
 }
 
-// unnumbered marks the batch as definitely not stored, so that it gets new sequence numbers when it is sent.
-func (b *batch) unnumbered() *batch {
-	b.numbered, b.doubtful = false, false
+// clearSequence marks the batch as definitely not stored, so that it gets new sequence numbers when it is sent.
+func (b *batch) clearSequence() *batch {
+	b.hasSequence, b.maybeStored = false, false
 	return b
 }
 
 // finishLocked sets the batch's result. The caller must call tell after unlocking.
 func (b *batch) finishLocked(err error) {
 	b.result.Err = err
-	p := b.lane.t.p
-	p.mu.outcomes = append(p.mu.outcomes, b)
+	p := b.partition.topic.p
+	p.mu.completed = append(p.mu.completed, b)
 	p.mu.finished++
 }
 
-// tell runs the pending callbacks one at a time, without the lock, unless another goroutine is already doing so.
+// runCallbacks runs the pending callbacks one at a time, without the lock, unless another goroutine is already doing so.
 // Buffer space is released afterwards, so slow callbacks slow the producer down instead of using up memory.
-func (p *Producer) tell() {
+func (p *Producer) runCallbacks() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.telling {
+	if p.mu.inCallbacks {
 		return
 	}
-	p.mu.telling = true
-	for len(p.mu.outcomes)+len(p.mu.troubles) > 0 {
-		batches, troubles := p.mu.outcomes, p.mu.troubles
-		p.mu.outcomes, p.mu.troubles = nil, nil
+	p.mu.inCallbacks = true
+	for len(p.mu.completed)+len(p.mu.retryNotices) > 0 {
+		batches, retryNotices := p.mu.completed, p.mu.retryNotices
+		p.mu.completed, p.mu.retryNotices = nil, nil
 		p.mu.Unlock()
-		for _, t := range troubles {
-			p.opts.OnTrouble(t.of, t.err)
+		for _, t := range retryNotices {
+			p.opts.OnTrouble(t.partition, t.err)
 		}
-		freed := call(batches)
+		freed := runBatchCallbacks(batches)
 		p.mu.Lock()
-		p.mu.held -= freed
-		p.mu.told += len(batches)
+		p.mu.bufferedBytes -= freed
+		p.mu.notified += len(batches)
 		for _, b := range batches {
 			// After Close, a connection may still be reading an abandoned batch.
-			if p.ctx.Err() == nil && len(p.mu.spare) < mostSpare && b.builder.Size() <= largestSpare {
+			if p.ctx.Err() == nil && len(p.mu.spare) < maxSpareBuilders && b.builder.Size() <= maxSpareBuilderBytes {
 				b.builder.Reset(record.BuilderOptions{})
 				p.mu.spare = append(p.mu.spare, b.builder)
 			}
 		}
-		if p.mu.news != nil {
-			close(p.mu.news)
-			p.mu.news = nil
+		if p.mu.progress != nil {
+			close(p.mu.progress)
+			p.mu.progress = nil
 		}
 	}
-	p.mu.telling = false
+	p.mu.inCallbacks = false
 }
 
-// call runs each record's callback and returns the number of buffer bytes freed.
-func call(batches []*batch) (freed int) {
+// runBatchCallbacks runs each record's callback and returns the number of buffer bytes freed.
+func runBatchCallbacks(batches []*batch) (freed int) {
 	for _, b := range batches {
 		r := b.result
-		r.Topic, r.Partition = b.lane.t.name, b.lane.index
+		r.Topic, r.Partition = b.partition.topic.name, b.partition.index
 		if r.Err != nil {
 			r.Offset = model.NoOffset
 			r.Err = fmt.Errorf("produce: %s-%d: %w", r.Topic, r.Partition, r.Err)
 		}
-		for _, done := range b.told {
+		for _, done := range b.callbacks {
 			if done != nil {
 				done(r)
 			}

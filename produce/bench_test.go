@@ -10,22 +10,22 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// sink is a one-broker cluster that acknowledges records without storing them. It encodes each request, as a
+// discardCluster is a one-broker cluster that acknowledges records without storing them. It encodes each request, as a
 // connection would.
-type sink struct{ frame []byte }
+type discardCluster struct{ frame []byte }
 
-func (s *sink) Any(context.Context) (cluster.Broker, error)        { return s, nil }
-func (s *sink) Controller(context.Context) (cluster.Broker, error) { return s, nil }
-func (s *sink) Forget(string)                                      {}
-func (s *sink) Leader(context.Context, string, int32) (cluster.Broker, error) {
+func (s *discardCluster) Any(context.Context) (cluster.Broker, error)        { return s, nil }
+func (s *discardCluster) Controller(context.Context) (cluster.Broker, error) { return s, nil }
+func (s *discardCluster) Forget(string)                                      {}
+func (s *discardCluster) Leader(context.Context, string, int32) (cluster.Broker, error) {
 	return s, nil
 }
 
-func (s *sink) Topic(_ context.Context, name string) (cluster.Topic, error) {
+func (s *discardCluster) Topic(_ context.Context, name string) (cluster.Topic, error) {
 	return cluster.Topic{Name: name, Partitions: []cluster.Partition{{Index: 0}, {Index: 1}, {Index: 2}, {Index: 3}}}, nil
 }
 
-func (s *sink) Do(_ context.Context, req wire.Request) (wire.Response, error) {
+func (s *discardCluster) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 	r, ok := req.(*wire.ProduceRequest)
 	if !ok {
 		return req.NewResponse(), nil
@@ -48,7 +48,7 @@ func (s *sink) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 func BenchmarkSend(b *testing.B) {
 	for _, size := range []int{100, 1024} {
 		b.Run(fmt.Sprintf("%dB", size), func(b *testing.B) {
-			p := produce.New(new(sink), produce.Options{})
+			p := produce.New(new(discardCluster), produce.Options{})
 			r := cluster.Record{Topic: "letters", Value: make([]byte, size)}
 			done := func(r produce.Result) {
 				if r.Err != nil {

@@ -24,14 +24,14 @@ func disconnects(b cluster.Broker) uint64 {
 // rerouteLocked sends lanes whose leader may have changed back to the finder, before they send another batch.
 func (n *node) rerouteLocked() {
 	current := disconnects(n.broker)
-	suspect := func(l *lane) bool { return (l.refreshed || l.disconnects != current) && len(l.inFlight) == 0 }
-	if !slices.ContainsFunc(n.lanes, suspect) {
+	suspect := func(l *partitionQueue) bool { return (l.refreshed || l.disconnects != current) && len(l.inFlight) == 0 }
+	if !slices.ContainsFunc(n.ready, suspect) {
 		return
 	}
-	for _, l := range slices.Clone(n.lanes) {
+	for _, l := range slices.Clone(n.ready) {
 		if suspect(l) {
-			l.moved = l.disconnects != current
-			l.restart()
+			l.needsLeader = l.disconnects != current
+			l.requeueRetries()
 		}
 	}
 }

@@ -18,52 +18,52 @@ const (
 	requestsInFlight = 5
 	// requestBytes bounds the batches of one request, before compression. One always fits.
 	requestBytes = 1 << 20
-	// answerPatience is the request timeout, after which the connection is closed. The broker's timeout for
+	// requestTimeout is the request timeout, after which the connection is closed. The broker's timeout for
 	// replication is slightly shorter.
-	answerPatience = 30 * time.Second
+	requestTimeout = 30 * time.Second
 )
 
 // node is a broker that leads partitions.
 type node struct {
 	p      *Producer
 	broker cluster.Broker
-	// lanes have something to send, in sending order. full counts their full batches.
-	lanes    []*lane
-	full     int
-	inFlight int // requests
-	working  bool
-	alarm    *time.Timer // Fires when the linger time ends.
+	// ready have something to send, in sending order. full counts their full batches.
+	ready       []*partitionQueue
+	full        int
+	inFlight    int // requests
+	working     bool
+	lingerTimer *time.Timer // Fires when the linger time ends.
 }
 
-// wantLocked queues a lane that has something to send.
-func (n *node) wantLocked(l *lane) {
+// enqueueLocked queues a lane that has something to send.
+func (n *node) enqueueLocked(l *partitionQueue) {
 	if !l.waiting {
 		l.waiting = true
-		n.lanes = append(n.lanes, l)
+		n.ready = append(n.ready, l)
 	}
 	n.wakeLocked()
 }
 
 // dropLocked forgets a lane.
-func (n *node) dropLocked(l *lane) {
-	n.full -= len(l.queue)
+func (n *node) dropLocked(l *partitionQueue) {
+	n.full -= len(l.sealed)
 	if l.waiting {
 		l.waiting = false
-		n.lanes = slices.DeleteFunc(n.lanes, func(x *lane) bool { return x == l })
+		n.ready = slices.DeleteFunc(n.ready, func(x *partitionQueue) bool { return x == l })
 	}
 }
 
 // wakeLocked starts the node's goroutine if there may be something to send.
 func (n *node) wakeLocked() {
-	if n.working || len(n.lanes) == 0 || n.inFlight >= requestsInFlight || n.inFlight > 0 && n.full == 0 || n.p.ctx.Err() != nil {
+	if n.working || len(n.ready) == 0 || n.inFlight >= requestsInFlight || n.inFlight > 0 && n.full == 0 || n.p.ctx.Err() != nil {
 		return
 	}
 	n.working = true
-	n.p.run.Go(n.work)
+	n.p.run.Go(n.sendLoop)
 }
 
-// work sends requests until there is nothing more to be sent now.
-func (n *node) work() {
+// sendLoop sends requests until there is nothing more to be sent now.
+func (n *node) sendLoop() {
 	for {
 		n.p.mu.Lock()
 		batches := n.collectLocked(time.Now())
@@ -71,10 +71,10 @@ func (n *node) work() {
 		if n.working {
 			n.inFlight++
 		}
-		withdrawn := len(n.p.mu.outcomes) > 0
+		withdrawn := len(n.p.mu.completed) > 0
 		n.p.mu.Unlock()
 		if withdrawn {
-			n.p.tell()
+			n.p.runCallbacks()
 		}
 		if len(batches) == 0 {
 			return
@@ -92,19 +92,19 @@ func (n *node) collectLocked(now time.Time) []*batch {
 	if n.p.opts.Acks == NoAck {
 		n.rerouteLocked()
 	}
-	all := n.inFlight == 0 || n.p.mu.hurried > 0
+	all := n.inFlight == 0 || n.p.mu.activeFlushes > 0
 	var batches []*batch
-	var again []*lane
+	var again []*partitionQueue
 	linger, size := time.Duration(0), 0
-	left := n.lanes[:0]
-	for _, l := range n.lanes {
+	left := n.ready[:0]
+	for _, l := range n.ready {
 		wait := time.Duration(0)
-		if l.open != nil && n.p.mu.hurried == 0 {
-			wait = l.open.born.Add(n.p.opts.Linger).Sub(now)
+		if l.open != nil && n.p.mu.activeFlushes == 0 {
+			wait = l.open.createdAt.Add(n.p.opts.Linger).Sub(now)
 		}
 		var b *batch
 		if size < requestBytes {
-			b = l.take(now, all && wait <= 0)
+			b = l.nextBatch(now, all && wait <= 0)
 		}
 		switch {
 		case b != nil:
@@ -124,14 +124,14 @@ func (n *node) collectLocked(now time.Time) []*batch {
 			left = append(left, l)
 		}
 	}
-	clear(n.lanes[len(left):])
-	n.lanes = append(left, again...)
-	for _, l := range slices.Clone(n.lanes) {
-		if l.usedUp() {
-			l.leave()
-			l.begin(noIdentity)
+	clear(n.ready[len(left):])
+	n.ready = append(left, again...)
+	for _, l := range slices.Clone(n.ready) {
+		if l.epochsExhausted() {
+			l.detachFromLeader()
+			l.resetSequence(noIdentity)
 			n.p.mu.id = noIdentity
-			n.p.loseLocked(l)
+			n.p.requestLeaderLocked(l)
 		}
 	}
 	if len(batches) == 0 && linger > 0 {
@@ -141,11 +141,11 @@ func (n *node) collectLocked(now time.Time) []*batch {
 }
 
 func (n *node) wakeInLocked(d time.Duration) {
-	if n.alarm != nil {
-		n.alarm.Reset(d)
+	if n.lingerTimer != nil {
+		n.lingerTimer.Reset(d)
 		return
 	}
-	n.alarm = time.AfterFunc(d, func() {
+	n.lingerTimer = time.AfterFunc(d, func() {
 		n.p.mu.Lock()
 		defer n.p.mu.Unlock()
 		n.wakeLocked()
@@ -161,78 +161,78 @@ func (n *node) send(batches []*batch) {
 	if buffer == nil {
 		buffer = new([]byte)
 	}
-	req, unfit := n.request(batches, buffer)
-	for _, u := range unfit {
-		n.settle([]*batch{u.batch}, func(*batch) outcome { return outcome{err: u.err, unsent: true} })
+	req, unencodable := n.buildRequest(batches, buffer)
+	for _, u := range unencodable {
+		n.applyOutcomes([]*batch{u.batch}, func(*batch) outcome { return outcome{err: u.err, unsent: true} })
 		batches = slices.DeleteFunc(batches, func(b *batch) bool { return b == u.batch })
 	}
 	if len(batches) == 0 {
 		buffers.Put(buffer)
-		n.answered(nil, nil)
+		n.finishRequest(nil, nil)
 		return
 	}
-	ctx, cancel := context.WithTimeout(n.p.ctx, min(answerPatience, n.p.opts.Timeout))
+	ctx, cancel := context.WithTimeout(n.p.ctx, min(requestTimeout, n.p.opts.Timeout))
 	defer cancel()
 	if s, ok := n.broker.(cluster.Sender); ok {
 		err := s.Send(ctx, req, func(resp wire.Response, err error) {
 			buffers.Put(buffer)
-			n.answered(batches, answersOf(resp, err, false))
+			n.finishRequest(batches, outcomesOf(resp, err, false))
 		})
 		if err != nil {
-			n.answered(batches, answersOf(nil, err, true))
+			n.finishRequest(batches, outcomesOf(nil, err, true))
 		}
 		return
 	}
 	resp, err := n.broker.Do(ctx, req)
 	buffers.Put(buffer)
-	n.answered(batches, answersOf(resp, err, false))
+	n.finishRequest(batches, outcomesOf(resp, err, false))
 }
 
-type unfit struct {
+type unencodableBatch struct {
 	batch *batch
 	err   error
 }
 
-// request builds a Produce request. Compressed batches are written to buffer.
-func (n *node) request(batches []*batch, buffer *[]byte) (wire.Request, []unfit) {
+// buildRequest builds a Produce request. Compressed batches are written to buffer.
+func (n *node) buildRequest(batches []*batch, buffer *[]byte) (wire.Request, []unencodableBatch) {
 	o := &n.p.opts
 	req := wire.NewProduceRequest()
 	req.Acks = [...]int16{AllAcks: -1, LeaderAck: 1, NoAck: 0}[o.Acks]
-	req.TimeoutMs = int32((min(answerPatience, o.Timeout) * 9 / 10).Milliseconds())
+	req.TimeoutMs = int32((min(requestTimeout, o.Timeout) * 9 / 10).Milliseconds())
 	if o.TransactionalID != "" {
 		req.TransactionalID = &o.TransactionalID
 	}
-	var bad []unfit
+	var bad []unencodableBatch
 	places := map[*topic]int{}
 	*buffer = (*buffer)[:0]
 	for _, b := range batches {
 		records, err := b.build(o, buffer)
 		if err != nil {
-			bad = append(bad, unfit{b, err})
+			bad = append(bad, unencodableBatch{b, err})
 			continue
 		}
 		var ok bool
-		if b.at.topic, ok = places[b.lane.t]; !ok {
-			b.at.topic = len(req.TopicData)
-			places[b.lane.t] = b.at.topic
+		if b.requestIndex.topic, ok = places[b.partition.topic]; !ok {
+			b.requestIndex.topic = len(req.TopicData)
+			places[b.partition.topic] = b.requestIndex.topic
 			t := wire.Extend(&req.TopicData)
-			t.Name, t.TopicID = b.lane.t.name, wire.UUID(b.topicID)
+			t.Name, t.TopicID = b.partition.topic.name, wire.UUID(b.topicID)
 		}
-		partitions := &req.TopicData[b.at.topic].PartitionData
-		b.at.partition = len(*partitions)
+		partitions := &req.TopicData[b.requestIndex.topic].PartitionData
+		b.requestIndex.partition = len(*partitions)
 		q := wire.Extend(partitions)
-		q.Index, q.Records = b.lane.index, records
+		q.Index, q.Records = b.partition.index, records
 	}
 	if o.TransactionalID == "" {
 		return req, bad
 	}
 	n.p.mu.Lock()
 	defer n.p.mu.Unlock()
-	return n.p.mu.txnVersion.of(req), bad
+	return n.p.mu.txnVersion.capRequest(req), bad
 }
 
-// answersOf returns a function that extracts a batch's outcome from a response.
-func answersOf(resp wire.Response, err error, unsent bool) func(*batch) outcome {
+// outcomesOf returns a function that extracts a batch's outcome from a response.
+func outcomesOf(resp wire.Response, err error, unsent bool) func(*batch) outcome {
 	if err != nil {
 		return func(*batch) outcome { return outcome{err: err, unsent: unsent} }
 	}
@@ -241,33 +241,33 @@ func answersOf(resp wire.Response, err error, unsent bool) func(*batch) outcome 
 		return func(*batch) outcome { return outcome{err: fmt.Errorf("unexpected response to Produce: %T", resp)} }
 	}
 	return func(b *batch) outcome {
-		if b.lane.t.p.opts.Acks == NoAck {
+		if b.partition.topic.p.opts.Acks == NoAck {
 			return outcome{offset: model.NoOffset}
 		}
-		q := answerFor(b, r)
+		q := partitionResponse(b, r)
 		if q == nil {
 			return outcome{err: errors.New("the response lacks the partition")}
 		}
-		return outcome{err: refusal(q), offset: model.Offset(q.BaseOffset)}
+		return outcome{err: partitionError(q), offset: model.Offset(q.BaseOffset)}
 	}
 }
 
-// answerFor finds a batch's entry in a response. It tries the batch's position in the request first.
-func answerFor(b *batch, r *wire.ProduceResponse) *wire.ProduceResponsePartitionProduceResponse {
-	ours := func(t *wire.ProduceResponseTopicProduceResponse) bool {
-		return t.Name == b.lane.t.name || t.Name == "" && t.TopicID == wire.UUID(b.topicID)
+// partitionResponse finds a batch's entry in a response. It tries the batch's position in the request first.
+func partitionResponse(b *batch, r *wire.ProduceResponse) *wire.ProduceResponsePartitionProduceResponse {
+	matches := func(t *wire.ProduceResponseTopicProduceResponse) bool {
+		return t.Name == b.partition.topic.name || t.Name == "" && t.TopicID == wire.UUID(b.topicID)
 	}
-	if b.at.topic < len(r.Responses) {
-		if t := &r.Responses[b.at.topic]; ours(t) && b.at.partition < len(t.PartitionResponses) {
-			if q := &t.PartitionResponses[b.at.partition]; q.Index == b.lane.index {
+	if b.requestIndex.topic < len(r.Responses) {
+		if t := &r.Responses[b.requestIndex.topic]; matches(t) && b.requestIndex.partition < len(t.PartitionResponses) {
+			if q := &t.PartitionResponses[b.requestIndex.partition]; q.Index == b.partition.index {
 				return q
 			}
 		}
 	}
 	for i := range r.Responses {
-		if t := &r.Responses[i]; ours(t) {
+		if t := &r.Responses[i]; matches(t) {
 			for j := range t.PartitionResponses {
-				if q := &t.PartitionResponses[j]; q.Index == b.lane.index {
+				if q := &t.PartitionResponses[j]; q.Index == b.partition.index {
 					return q
 				}
 			}
@@ -276,8 +276,8 @@ func answerFor(b *batch, r *wire.ProduceResponse) *wire.ProduceResponsePartition
 	return nil
 }
 
-// refusal returns a partition's error, including the first record error.
-func refusal(q *wire.ProduceResponsePartitionProduceResponse) error {
+// partitionError returns a partition's error, including the first record error.
+func partitionError(q *wire.ProduceResponsePartitionProduceResponse) error {
 	err := cluster.ResponseError(q.ErrorCode, q.ErrorMessage)
 	if err != nil && len(q.RecordErrors) > 0 && q.RecordErrors[0].BatchIndexErrorMessage != nil {
 		return fmt.Errorf("%w: record %d of the batch: %s", err, q.RecordErrors[0].BatchIndex, *q.RecordErrors[0].BatchIndexErrorMessage)
@@ -285,20 +285,20 @@ func refusal(q *wire.ProduceResponsePartitionProduceResponse) error {
 	return err
 }
 
-// answered handles the outcome of a request.
-func (n *node) answered(batches []*batch, of func(*batch) outcome) {
+// finishRequest handles the outcome of a request.
+func (n *node) finishRequest(batches []*batch, of func(*batch) outcome) {
 	n.p.mu.Lock()
 	n.inFlight--
 	n.p.mu.Unlock()
-	n.settle(batches, of)
+	n.applyOutcomes(batches, of)
 }
 
-func (n *node) settle(batches []*batch, of func(*batch) outcome) {
+func (n *node) applyOutcomes(batches []*batch, of func(*batch) outcome) {
 	n.p.mu.Lock()
 	for _, b := range batches {
-		b.lane.settleLocked(b, of(b))
+		b.partition.handleOutcomeLocked(b, of(b))
 	}
 	n.wakeLocked()
 	n.p.mu.Unlock()
-	n.p.tell()
+	n.p.runCallbacks()
 }

@@ -26,16 +26,16 @@ type GroupOffsets struct {
 func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 	p.mu.Lock()
 	err := p.usableLocked()
-	id, version, number := p.mu.id, p.mu.txnVersion, p.mu.begun
+	id, version, number := p.mu.id, p.mu.txnVersion, p.mu.txnCount
 	some := err == nil && len(o.Next) > 0 // Without offsets Kafka would not start the transaction, and the commit would fail.
-	p.mu.txn.told = p.mu.txn.told || some
+	p.mu.txn.started = p.mu.txn.started || some
 	p.mu.Unlock()
 	if !some {
 		return err
 	}
-	overLocked := func() bool { return !p.mu.txn.open || p.mu.begun != number }
-	ask := func(kind cluster.CoordinatorKind, key string, once func(cluster.Broker) error) error {
-		return p.coordinated(ctx, kind, key, func(b cluster.Broker) error {
+	overLocked := func() bool { return !p.mu.txn.open || p.mu.txnCount != number }
+	send := func(kind cluster.CoordinatorKind, key string, once func(cluster.Broker) error) error {
+		return p.sendToCoordinator(ctx, kind, key, func(b cluster.Broker) error {
 			p.mu.Lock()
 			over := overLocked()
 			p.mu.Unlock()
@@ -46,10 +46,10 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 		})
 	}
 	if version != txnV2 {
-		err = ask(cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error { return p.addOffsets(ctx, b, id, o.Group) })
+		err = send(cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error { return p.addOffsets(ctx, b, id, o.Group) })
 	}
 	if err == nil {
-		err = ask(cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
+		err = send(cluster.OfGroup, o.Group, func(b cluster.Broker) error { return p.commitOffsets(ctx, b, id, version, &o) })
 	}
 	if err == nil {
 		return nil
@@ -58,15 +58,15 @@ func (p *Producer) SendOffsets(ctx context.Context, o GroupOffsets) error {
 	err = fmt.Errorf("produce: offsets of group %s: %w", o.Group, err)
 	p.mu.Lock()
 	if !overLocked() {
-		p.spoilLocked(err)
+		p.requireAbortLocked(err)
 	}
 	p.mu.Unlock()
-	p.tell()
+	p.runCallbacks()
 	return err
 }
 
 // addOffsets adds a group to the transaction.
-func (p *Producer) addOffsets(ctx context.Context, b cluster.Broker, id identity, group string) error {
+func (p *Producer) addOffsets(ctx context.Context, b cluster.Broker, id producerIdentity, group string) error {
 	req := wire.NewAddOffsetsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.GroupID = p.opts.TransactionalID, int64(id.id), id.epoch, group
 	resp, err := cluster.Request[*wire.AddOffsetsToTxnResponse](ctx, b, req)
@@ -76,7 +76,7 @@ func (p *Producer) addOffsets(ctx context.Context, b cluster.Broker, id identity
 	return cluster.ResponseError(resp.ErrorCode, nil)
 }
 
-func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id identity, version txnVersion, o *GroupOffsets) error {
+func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id producerIdentity, version txnVersion, o *GroupOffsets) error {
 	req := wire.NewTxnOffsetCommitRequest()
 	req.TransactionalID, req.GroupID, req.ProducerID, req.ProducerEpoch = p.opts.TransactionalID, o.Group, int64(id.id), id.epoch
 	if o.Member != "" {
@@ -96,7 +96,7 @@ func (p *Producer) commitOffsets(ctx context.Context, b cluster.Broker, id ident
 		q := wire.Extend(&req.Topics[i].Partitions)
 		q.PartitionIndex, q.CommittedOffset, q.CommittedMetadata = place.Index, int64(next), new("")
 	}
-	resp, err := cluster.Request[*wire.TxnOffsetCommitResponse](ctx, b, version.of(req))
+	resp, err := cluster.Request[*wire.TxnOffsetCommitResponse](ctx, b, version.capRequest(req))
 	if err != nil {
 		return err
 	}

@@ -72,7 +72,7 @@ type Observer interface {
 	Sending(ctx context.Context, r *cluster.Record) func(Result)
 }
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	if o.BatchBytes <= 0 {
 		o.BatchBytes = 512 << 10
 	}
@@ -94,10 +94,10 @@ func (o Options) filled() Options {
 // idempotent reports whether brokers deduplicate this producer's batches.
 func (o *Options) idempotent() bool { return o.Acks == AllAcks }
 
-// trouble is a pending call of OnTrouble.
-type trouble struct {
-	of  model.Partition
-	err error
+// retryNotice is a pending call of OnTrouble.
+type retryNotice struct {
+	partition model.Partition
+	err       error
 }
 
 // Result is the result of sending a record.
@@ -120,38 +120,38 @@ type Producer struct {
 	ctx     context.Context // ends with Close
 	cancel  context.CancelFunc
 	run     sync.WaitGroup
-	// enlisting is a semaphore that serializes adding partitions to a transaction and ending it.
-	enlisting chan struct{}
-	mu        struct {
+	// txnLock is a semaphore that serializes adding partitions to a transaction and ending it.
+	txnLock chan struct{}
+	mu      struct {
 		sync.Mutex
-		closing bool
-		topics  map[string]*topic
-		nodes   map[cluster.Broker]*node
-		record  cluster.Record // The record in the current Send call.
-		held    int            // Bytes of records whose callbacks have not run.
-		hurried int            // Flush calls in progress, which disable lingering.
-		finder  finder
-		// outcomes are the batches whose callbacks have yet to run, and telling is set while a goroutine runs them.
+		closing       bool
+		topics        map[string]*topic
+		nodes         map[cluster.Broker]*node
+		record        cluster.Record // The record in the current Send call.
+		bufferedBytes int            // Bytes of records whose callbacks have not run.
+		activeFlushes int            // Flush calls in progress, which disable lingering.
+		resolver      resolver
+		// completed are the batches whose callbacks have yet to run, and telling is set while a goroutine runs them.
 		// finished and told count the batches that were queued and completed.
-		outcomes       []*batch
-		troubles       []trouble
-		telling        bool
-		finished, told int
-		spare          []*record.Builder
-		news           chan struct{} // Closed after callbacks have run; nil if there is no waiter.
-		id             identity
-		txn            transaction
-		begun          int        // counts transactions
-		txnVersion     txnVersion // changes only with the epoch
-		// broken is a fatal error, such as being fenced by another producer.
-		broken error
+		completed          []*batch
+		retryNotices       []retryNotice
+		inCallbacks        bool
+		finished, notified int
+		spare              []*record.Builder
+		progress           chan struct{} // Closed after callbacks have run; nil if there is no waiter.
+		id                 producerIdentity
+		txn                transaction
+		txnCount           int        // counts transactions
+		txnVersion         txnVersion // changes only with the epoch
+		// fatalErr is a fatal error, such as being fenced by another producer.
+		fatalErr error
 	}
 }
 
 // New returns a producer. It sends no request before the first record. The brokers that c returns must be
 // comparable, as pointers are.
 func New(c cluster.Cluster, o Options) *Producer {
-	p := &Producer{cluster: c, opts: o.filled(), enlisting: make(chan struct{}, 1)}
+	p := &Producer{cluster: c, opts: o.withDefaults(), txnLock: make(chan struct{}, 1)}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.mu.topics, p.mu.nodes = map[string]*topic{}, map[cluster.Broker]*node{}
 	p.mu.id = noIdentity
@@ -173,28 +173,28 @@ func (p *Producer) Send(ctx context.Context, r cluster.Record, done func(Result)
 
 func (p *Producer) sendObserved(ctx context.Context, r cluster.Record, done func(Result)) error {
 	r.Headers = slices.Clone(r.Headers) // The caller may share the slice between records.
-	var told []func(Result)
+	var notified []func(Result)
 	for _, o := range p.opts.Observers {
 		if f := o.Sending(ctx, &r); f != nil {
-			told = append(told, f)
+			notified = append(notified, f)
 		}
 	}
-	if len(told) == 0 {
+	if len(notified) == 0 {
 		return p.send(ctx, r, done)
 	}
-	tell := func(x Result) {
-		for _, f := range told {
+	notify := func(x Result) {
+		for _, f := range notified {
 			f(x)
 		}
 	}
 	err := p.send(ctx, r, func(x Result) {
-		tell(x)
+		notify(x)
 		if done != nil {
 			done(x)
 		}
 	})
 	if err != nil {
-		tell(Result{Topic: r.Topic, Partition: r.Partition, Offset: model.NoOffset, Err: err})
+		notify(Result{Topic: r.Topic, Partition: r.Partition, Offset: model.NoOffset, Err: err})
 	}
 	return err
 }
@@ -212,14 +212,14 @@ func (p *Producer) send(ctx context.Context, r cluster.Record, done func(Result)
 		return err
 	}
 	p.mu.record = r // Taking the address of this copy does not allocate.
-	l, err := t.choose(&p.mu.record)
+	l, err := t.partitionFor(&p.mu.record)
 	if err != nil {
 		return err
 	}
 	if err := l.add(ctx, &p.mu.record, size, done, now); err != nil {
 		return fmt.Errorf("produce: %s-%d: %w", t.name, l.index, err)
 	}
-	p.mu.held += size
+	p.mu.bufferedBytes += size
 	return nil
 }
 
@@ -239,12 +239,12 @@ func (p *Producer) usableLocked() error {
 	switch {
 	case p.mu.closing:
 		return ErrClosed
-	case p.mu.broken != nil:
-		return p.mu.broken
+	case p.mu.fatalErr != nil:
+		return p.mu.fatalErr
 	case p.opts.TransactionalID != "" && !p.mu.txn.open:
 		return ErrNoTransaction
-	case p.mu.txn.spoiled != nil:
-		return fmt.Errorf("%w: %w", ErrAbortRequired, p.mu.txn.spoiled)
+	case p.mu.txn.abortCause != nil:
+		return fmt.Errorf("%w: %w", ErrAbortRequired, p.mu.txn.abortCause)
 	case p.mu.txn.ending:
 		return fmt.Errorf("%w: the last one is being committed", ErrNoTransaction)
 	}
@@ -258,11 +258,11 @@ func (p *Producer) waitForRoomLocked(ctx context.Context, size int) error {
 		if err := p.usableLocked(); err != nil {
 			return err
 		}
-		if p.mu.held == 0 || p.mu.held+size <= p.opts.BufferBytes {
+		if p.mu.bufferedBytes == 0 || p.mu.bufferedBytes+size <= p.opts.BufferBytes {
 			return nil
 		}
 		if err := p.waitLocked(ctx); err != nil {
-			return fmt.Errorf("produce: the buffer is full with %d unacknowledged bytes: %w", p.mu.held, err)
+			return fmt.Errorf("produce: the buffer is full with %d unacknowledged bytes: %w", p.mu.bufferedBytes, err)
 		}
 	}
 }

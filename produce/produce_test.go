@@ -16,16 +16,16 @@ import (
 	"github.com/barnabas-log/barnabas/produce"
 )
 
-// silent is a cluster that returns metadata for a topic of a thousand partitions until it goes down.
-type silent struct {
-	*world
-	down  atomic.Bool
-	asked atomic.Int32 // The lookups while it is down.
+// flakyCluster is a cluster that returns metadata for a topic of a thousand partitions until it goes down.
+type flakyCluster struct {
+	*simCluster
+	down    atomic.Bool
+	lookups atomic.Int32 // The lookups while it is down.
 }
 
-func (s *silent) Topic(_ context.Context, name string) (cluster.Topic, error) {
+func (s *flakyCluster) Topic(_ context.Context, name string) (cluster.Topic, error) {
 	if s.down.Load() {
-		s.asked.Add(1)
+		s.lookups.Add(1)
 		return cluster.Topic{}, fmt.Errorf("metadata: %w", io.EOF)
 	}
 	t := cluster.Topic{Name: name}
@@ -35,24 +35,24 @@ func (s *silent) Topic(_ context.Context, name string) (cluster.Topic, error) {
 	return t, nil
 }
 
-func (s *silent) Leader(ctx context.Context, name string, i int32) (cluster.Broker, error) {
+func (s *flakyCluster) Leader(ctx context.Context, name string, i int32) (cluster.Broker, error) {
 	if _, err := s.Topic(ctx, name); err != nil {
 		return nil, err
 	}
-	return s.world.Leader(ctx, name, i)
+	return s.simCluster.Leader(ctx, name, i)
 }
 
-func newSilent(t *testing.T) *silent {
-	s := &silent{world: newWorld(0)}
-	s.calm = true
-	t.Cleanup(s.end)
+func newFlakyCluster(t *testing.T) *flakyCluster {
+	s := &flakyCluster{simCluster: newSimCluster(0)}
+	s.faultsDisabled = true
+	t.Cleanup(s.close)
 	return s
 }
 
 // While metadata is unavailable, the topic is looked up once for each retry, not once for each waiting partition.
-func TestTopicIsAskedForOnce(t *testing.T) {
+func TestTopicIsLookedUpOncePerRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSilent(t)
+		s := newFlakyCluster(t)
 		p := produce.New(s, produce.Options{Partitioner: produce.ByHand, Timeout: time.Second})
 		if err := p.Produce(t.Context(), cluster.Record{Topic: "letters"}); err != nil {
 			t.Fatal(err)
@@ -64,20 +64,20 @@ func TestTopicIsAskedForOnce(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		s.asked.Store(0) // The partitions failed one by one, but from now on they retry together.
+		s.lookups.Store(0) // The partitions failed one by one, but from now on they retry together.
 		if err := p.Close(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if n, rounds := s.asked.Load(), int32(time.Second/cluster.RetryPause)+1; n == 0 || n > rounds {
+		if n, rounds := s.lookups.Load(), int32(time.Second/cluster.RetryPause)+1; n == 0 || n > rounds {
 			t.Errorf("the topic was looked up %d times in %d rounds", n, rounds)
 		}
 	})
 }
 
 // If the topic is not found in time, the error wraps both the context's error and the cause.
-func TestSendGivenUp(t *testing.T) {
+func TestSendTimeoutReportsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSilent(t)
+		s := newFlakyCluster(t)
 		s.down.Store(true)
 		p := produce.New(s, produce.Options{})
 		defer p.Close(t.Context())
@@ -92,7 +92,7 @@ func TestSendGivenUp(t *testing.T) {
 // A closed producer releases its last record and its batch buffers, even while the program still references it.
 func TestCloseFreesRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newSilent(t)
+		s := newFlakyCluster(t)
 		var batch weak.Pointer[byte]
 		s.seen = func(records []byte) { batch = weak.Make(&records[0]) }
 		p := produce.New(s, produce.Options{Partitioner: produce.ByHand})

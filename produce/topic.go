@@ -14,11 +14,11 @@ import (
 )
 
 const (
-	// unknownPatience is how long UNKNOWN_TOPIC_OR_PARTITION is retried. A broker returns it briefly while it
+	// unknownTopicTimeout is how long UNKNOWN_TOPIC_OR_PARTITION is retried. A broker returns it briefly while it
 	// creates a topic, and forever if it does not.
-	unknownPatience = 5 * time.Second
-	// growthCheck is how often an active topic is checked for new partitions.
-	growthCheck = time.Minute
+	unknownTopicTimeout = 5 * time.Second
+	// partitionRefreshInterval is how often an active topic is checked for new partitions.
+	partitionRefreshInterval = time.Minute
 )
 
 // topic is a topic that the producer has written to.
@@ -26,17 +26,17 @@ type topic struct {
 	p    *Producer
 	name string
 	id   model.TopicID
-	// lanes are the partitions, by their index.
-	lanes   []*lane
-	checked time.Time
+	// partitions are the partitions, by their index.
+	partitions []*partitionQueue
+	checked    time.Time
 	// sticky is the current partition for AnyPartition, or nil if one has to be picked.
-	sticky *lane
+	sticky *partitionQueue
 	// retries schedules the lanes that have failed.
 	retries backoff.Schedule
 }
 
-// creator is a cluster that can request automatic topic creation, as cluster.Map can.
-type creator interface {
+// topicCreator is a cluster that can request automatic topic creation, as cluster.Map can.
+type topicCreator interface {
 	CreateTopic(ctx context.Context, name string) (cluster.Topic, error)
 }
 
@@ -46,10 +46,10 @@ func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) 
 		return nil, err
 	}
 	if t := p.mu.topics[name]; t != nil {
-		if age := now.Sub(t.checked); age > growthCheck || age > noAckRefresh && p.opts.Acks == NoAck {
+		if age := now.Sub(t.checked); age > partitionRefreshInterval || age > noAckRefresh && p.opts.Acks == NoAck {
 			t.checked = now
-			p.mu.finder.grown = append(p.mu.finder.grown, t)
-			p.findLocked()
+			p.mu.resolver.staleTopics = append(p.mu.resolver.staleTopics, t)
+			p.wakeResolverLocked()
 		}
 		return t, nil
 	}
@@ -61,7 +61,7 @@ func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) 
 	}
 	if p.mu.topics[name] == nil { // Another goroutine may have added it meanwhile.
 		t := &topic{p: p, name: name, id: found.ID}
-		t.grow(found)
+		t.addNewPartitions(found)
 		p.mu.topics[name] = t
 	}
 	return p.mu.topics[name], nil
@@ -69,19 +69,19 @@ func (p *Producer) topicLocked(ctx context.Context, name string, now time.Time) 
 
 // lookUp fetches a topic's metadata, retrying until the topic exists or the time is up.
 func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, error) {
-	ask := p.cluster.Topic
-	if c, ok := p.cluster.(creator); ok && !p.opts.MustExist {
-		ask = c.CreateTopic
+	send := p.cluster.Topic
+	if c, ok := p.cluster.(topicCreator); ok && !p.opts.MustExist {
+		send = c.CreateTopic
 	}
 	ctx, cancel := context.WithTimeout(ctx, p.opts.Timeout)
 	defer cancel()
 	defer context.AfterFunc(p.ctx, cancel)()
 	for began, failures := time.Now(), 0; ; failures++ {
-		t, err := ask(ctx, name)
+		t, err := send(ctx, name)
 		if err == nil && len(t.Partitions) == 0 {
 			err = fmt.Errorf("topic %s has no partitions: %w", name, wire.LeaderNotAvailable)
 		}
-		if err == nil || !cluster.Retriable(err) || errors.Is(err, wire.UnknownTopicOrPartition) && time.Since(began) > unknownPatience {
+		if err == nil || !cluster.Retriable(err) || errors.Is(err, wire.UnknownTopicOrPartition) && time.Since(began) > unknownTopicTimeout {
 			return t, err
 		}
 		select {
@@ -92,37 +92,37 @@ func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, erro
 	}
 }
 
-// grow adds lanes for new partitions.
-func (t *topic) grow(found cluster.Topic) {
+// addNewPartitions adds lanes for new partitions.
+func (t *topic) addNewPartitions(found cluster.Topic) {
 	t.checked = time.Now()
-	for i := len(t.lanes); i < len(found.Partitions); i++ {
-		t.lanes = append(t.lanes, &lane{t: t, index: found.Partitions[i].Index, id: noIdentity})
+	for i := len(t.partitions); i < len(found.Partitions); i++ {
+		t.partitions = append(t.partitions, &partitionQueue{topic: t, index: found.Partitions[i].Index, id: noIdentity})
 	}
 }
 
-// choose returns the lane of the partition that the record is for.
-func (t *topic) choose(r *cluster.Record) (*lane, error) {
-	i := t.p.opts.Partitioner(r, len(t.lanes))
+// partitionFor returns the lane of the partition that the record is for.
+func (t *topic) partitionFor(r *cluster.Record) (*partitionQueue, error) {
+	i := t.p.opts.Partitioner(r, len(t.partitions))
 	switch {
 	case i == AnyPartition:
 		if t.sticky == nil {
-			t.sticky = t.pick()
+			t.sticky = t.pickSticky()
 		}
 		return t.sticky, nil
-	case i < 0 || i >= len(t.lanes):
-		return nil, fmt.Errorf("produce: topic %s has no partition %d, there are %d", t.name, i, len(t.lanes))
+	case i < 0 || i >= len(t.partitions):
+		return nil, fmt.Errorf("produce: topic %s has no partition %d, there are %d", t.name, i, len(t.partitions))
 	}
-	return t.lanes[i], nil
+	return t.partitions[i], nil
 }
 
-// pick chooses a random partition, preferring one that is not backing off.
-func (t *topic) pick() *lane {
-	l := t.lanes[rand.IntN(len(t.lanes))]
+// pickSticky chooses a random partition, preferring one that is not backing off.
+func (t *topic) pickSticky() *partitionQueue {
+	l := t.partitions[rand.IntN(len(t.partitions))]
 	for range 3 {
-		if !l.stuck() {
+		if !l.isRetrying() {
 			break
 		}
-		l = t.lanes[rand.IntN(len(t.lanes))]
+		l = t.partitions[rand.IntN(len(t.partitions))]
 	}
 	return l
 }

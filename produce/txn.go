@@ -31,13 +31,13 @@ type transaction struct {
 	open bool
 	// ending is set by Commit, after which no records are accepted.
 	ending bool
-	// told is set if the coordinator may know of the transaction. spoiled is the reason why it cannot be committed.
-	told    bool
-	spoiled error
-	// asked is set once a commit request has been sent.
-	asked bool
-	// bump is set if the epoch must be bumped, because of a sequence gap or a request that may still arrive.
-	bump bool
+	// started is set if the coordinator may know of the transaction. spoiled is the reason why it cannot be committed.
+	started    bool
+	abortCause error
+	// commitSent is set once a commit request has been sent.
+	commitSent bool
+	// needsEpochBump is set if the epoch must be bumped, because of a sequence gap or a request that may still arrive.
+	needsEpochBump bool
 }
 
 // Begin starts a transaction. read_committed consumers see either all or none of the records sent before
@@ -48,7 +48,7 @@ func (p *Producer) Begin(ctx context.Context) error {
 		return errors.New("produce: a transaction needs Options.TransactionalID")
 	}
 	p.mu.Lock()
-	id, txn, err := p.mu.id, p.mu.txn, p.mu.broken
+	id, txn, err := p.mu.id, p.mu.txn, p.mu.fatalErr
 	if p.mu.closing {
 		err = ErrClosed
 	}
@@ -58,15 +58,15 @@ func (p *Producer) Begin(ctx context.Context) error {
 		return err
 	case txn.open:
 		return errors.New("produce: a transaction is open already")
-	case id == noIdentity, txn.bump:
-		if err := p.renew(ctx); err != nil {
+	case id == noIdentity, txn.needsEpochBump:
+		if err := p.renewEpoch(ctx); err != nil {
 			return fmt.Errorf("produce: begin: %w", err)
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.txn = transaction{open: true}
-	p.mu.begun++
+	p.mu.txnCount++
 	return nil
 }
 
@@ -80,7 +80,7 @@ func (p *Producer) Commit(ctx context.Context) error {
 	if err := p.Flush(ctx); err != nil {
 		return err
 	}
-	return p.end(ctx, true)
+	return p.endTransaction(ctx, true)
 }
 
 // Abort aborts the transaction. Unsent records fail, and read_committed consumers never see the others. If an
@@ -99,19 +99,19 @@ func (p *Producer) Abort(ctx context.Context) error {
 		p.mu.Unlock()
 		return ErrNoTransaction
 	}
-	p.spoilLocked(errors.New("the transaction was aborted"))
+	p.requireAbortLocked(errors.New("the transaction was aborted"))
 	p.mu.Unlock()
-	p.tell()
+	p.runCallbacks()
 	if err := p.Flush(ctx); err != nil { // Wait for the batches in flight.
 		return err
 	}
-	return p.end(ctx, false)
+	return p.endTransaction(ctx, false)
 }
 
 // abortOnClose aborts the open transaction, if there is one. If that fails, the coordinator aborts it when it times out.
 func (p *Producer) abortOnClose(ctx context.Context) {
 	p.mu.Lock()
-	open := p.mu.txn.open && p.mu.broken == nil
+	open := p.mu.txn.open && p.mu.fatalErr == nil
 	p.mu.Unlock()
 	if open {
 		ctx, cancel := context.WithTimeout(ctx, abortTimeout)
@@ -120,135 +120,135 @@ func (p *Producer) abortOnClose(ctx context.Context) {
 	}
 }
 
-// spoilLocked makes the transaction abort-only and fails all batches that are not in flight.
-func (p *Producer) spoilLocked(err error) {
-	if p.mu.txn.spoiled == nil {
-		p.mu.txn.spoiled = err
+// requireAbortLocked makes the transaction abort-only and fails all batches that are not in flight.
+func (p *Producer) requireAbortLocked(err error) {
+	if p.mu.txn.abortCause == nil {
+		p.mu.txn.abortCause = err
 	}
 	for _, t := range p.mu.topics {
-		for _, l := range t.lanes {
-			l.giveUpQueuedLocked(fmt.Errorf("%w: %w", ErrAbortRequired, err))
+		for _, l := range t.partitions {
+			l.failQueuedLocked(fmt.Errorf("%w: %w", ErrAbortRequired, err))
 		}
 	}
 }
 
-func (p *Producer) end(ctx context.Context, commit bool) error {
+func (p *Producer) endTransaction(ctx context.Context, commit bool) error {
 	// No partition may be added once the transaction has ended.
 	select {
-	case p.enlisting <- struct{}{}:
-		defer func() { <-p.enlisting }()
+	case p.txnLock <- struct{}{}:
+		defer func() { <-p.txnLock }()
 	case <-ctx.Done():
 		return fmt.Errorf("produce: end of the transaction: %w", context.Cause(ctx))
 	}
 	p.mu.Lock()
-	txn, version, broken := p.mu.txn, p.mu.txnVersion, p.mu.broken
+	txn, version, fatalErr := p.mu.txn, p.mu.txnVersion, p.mu.fatalErr
 	p.mu.Unlock()
 	switch {
-	case broken != nil:
-		return broken
+	case fatalErr != nil:
+		return fatalErr
 	case !txn.open:
 		return ErrNoTransaction
-	case commit && txn.spoiled != nil:
-		return fmt.Errorf("%w: %w", ErrAbortRequired, txn.spoiled)
+	case commit && txn.abortCause != nil:
+		return fmt.Errorf("%w: %w", ErrAbortRequired, txn.abortCause)
 	}
-	var late error
-	if txn.told {
+	var lateResult error
+	if txn.started {
 		err := p.endTxn(ctx, commit)
 		if commit && version == txnV2 && errors.Is(err, wire.InvalidTxnState) { // The coordinator has aborted it.
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.spoilLocked(err)
+			p.requireAbortLocked(err)
 			return fmt.Errorf("%w: %w", ErrAbortRequired, err)
 		}
 		if !commit && errors.Is(err, wire.InvalidTxnState) { // It is over, or never began.
-			if err = nil; txn.asked {
-				late = ErrCommitted
+			if err = nil; txn.commitSent {
+				lateResult = ErrCommitted
 			}
-			if txn.asked && version == txnV2 { // The lost response carried the next epoch.
+			if txn.commitSent && version == txnV2 { // The lost response carried the next epoch.
 				err = p.endTxn(ctx, true)
 			}
 		}
 		if err != nil {
-			return fmt.Errorf("produce: end of the transaction: %w", p.fenced(err))
+			return fmt.Errorf("produce: end of the transaction: %w", p.checkFenced(err))
 		}
 	}
 	p.mu.Lock()
-	bump := p.mu.txn.bump
+	bump := p.mu.txn.needsEpochBump
 	p.mu.Unlock()
 	if bump {
-		_ = p.renew(ctx) // The transaction has ended regardless. Begin retries and reports any error.
+		_ = p.renewEpoch(ctx) // The transaction has ended regardless. Begin retries and reports any error.
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.txn = transaction{bump: p.mu.txn.bump}
+	p.mu.txn = transaction{needsEpochBump: p.mu.txn.needsEpochBump}
 	for _, t := range p.mu.topics {
-		for _, l := range t.lanes {
-			l.enlisted = false // The next transaction must add the partition again.
-			l.leave()
+		for _, l := range t.partitions {
+			l.inTransaction = false // The next transaction must add the partition again.
+			l.detachFromLeader()
 		}
 	}
-	return late
+	return lateResult
 }
 
 // endTxn tells the coordinator to commit or abort.
 func (p *Producer) endTxn(ctx context.Context, commit bool) error {
 	p.mu.Lock()
 	id, version := p.mu.id, p.mu.txnVersion
-	p.mu.txn.asked = p.mu.txn.asked || commit
+	p.mu.txn.commitSent = p.mu.txn.commitSent || commit
 	p.mu.Unlock()
 	req := wire.NewEndTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Committed = p.opts.TransactionalID, int64(id.id), id.epoch, commit
-	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
-		resp, err := cluster.Request[*wire.EndTxnResponse](ctx, b, version.of(req))
+	return p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
+		resp, err := cluster.Request[*wire.EndTxnResponse](ctx, b, version.capRequest(req))
 		if err != nil {
 			return err
 		}
 		if resp.ErrorCode == 0 && version == txnV2 {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.becomeLocked(identity{model.ProducerID(resp.ProducerID), resp.ProducerEpoch})
+			p.setIdentityLocked(producerIdentity{model.ProducerID(resp.ProducerID), resp.ProducerEpoch})
 		}
 		return cluster.ResponseError(resp.ErrorCode, nil)
 	})
 }
 
-// renew gets the next epoch for the transactional id, and with it sequences from 0 (KIP-360).
-func (p *Producer) renew(ctx context.Context) error {
+// renewEpoch gets the next epoch for the transactional id, and with it sequences from 0 (KIP-360).
+func (p *Producer) renewEpoch(ctx context.Context) error {
 	p.mu.Lock()
 	req := wire.NewInitProducerIDRequest()
 	req.TransactionalID, req.TransactionTimeoutMs = &p.opts.TransactionalID, int32(p.opts.TransactionTimeout.Milliseconds())
 	req.ProducerID, req.ProducerEpoch = int64(p.mu.id.id), p.mu.id.epoch
 	p.mu.Unlock()
-	var id identity
+	var id producerIdentity
 	var version txnVersion
-	err := p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) (err error) {
+	err := p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) (err error) {
 		if version, err = txnVersionOf(ctx, b); err == nil {
 			id, err = initProducer(ctx, b, req)
 		}
 		return err
 	})
 	if err != nil {
-		return p.fenced(err)
+		return p.checkFenced(err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.txnVersion = version
-	p.becomeLocked(id)
+	p.setIdentityLocked(id)
 	return nil
 }
 
-// becomeLocked switches to a new epoch between two transactions.
-func (p *Producer) becomeLocked(id identity) {
-	p.mu.id, p.mu.txn.bump = id, false
+// setIdentityLocked switches to a new epoch between two transactions.
+func (p *Producer) setIdentityLocked(id producerIdentity) {
+	p.mu.id, p.mu.txn.needsEpochBump = id, false
 	for _, t := range p.mu.topics {
-		for _, l := range t.lanes {
-			l.begin(id)
+		for _, l := range t.partitions {
+			l.resetSequence(id)
 		}
 	}
 }
 
-// coordinated sends a request to the coordinator of a group or transactional id, with retries.
-func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind, key string, ask func(cluster.Broker) error) error {
+// sendToCoordinator sends a request to the coordinator of a group or transactional id, with retries.
+func (p *Producer) sendToCoordinator(ctx context.Context, kind cluster.CoordinatorKind, key string, send func(cluster.Broker) error) error {
 	c, ok := p.cluster.(cluster.Coordinators)
 	if !ok {
 		return errors.New("transactions need a cluster that finds coordinators, as a cluster.Map does")
@@ -258,7 +258,7 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 		if err != nil {
 			return err
 		}
-		err = ask(b)
+		err = send(b)
 		// The previous transaction is still completing. That takes only a write or two, so the backoff starts
 		// short.
 		for wait := time.Millisecond; wait < cluster.RetryPause && errors.Is(err, wire.ConcurrentTransactions); wait *= 2 {
@@ -266,7 +266,7 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 			case <-ctx.Done():
 				return err
 			case <-time.After(wait):
-				err = ask(b)
+				err = send(b)
 			}
 		}
 		if err != nil && !errors.Is(err, wire.ConcurrentTransactions) {
@@ -274,65 +274,65 @@ func (p *Producer) coordinated(ctx context.Context, kind cluster.CoordinatorKind
 		}
 		if err != nil && !errors.As(err, new(wire.ErrorCode)) { // The request may still arrive, and must not affect the next transaction.
 			p.mu.Lock()
-			p.mu.txn.bump = p.mu.txn.bump || p.mu.txnVersion == txnV1
+			p.mu.txn.needsEpochBump = p.mu.txn.needsEpochBump || p.mu.txnVersion == txnV1
 			p.mu.Unlock()
 		}
 		return err
 	})
 }
 
-// fenced stores the error as fatal if another producer has taken over the transactional id.
-func (p *Producer) fenced(err error) error {
+// checkFenced stores the error as fatal if another producer has taken over the transactional id.
+func (p *Producer) checkFenced(err error) error {
 	if errors.Is(err, wire.ProducerFenced) || errors.Is(err, wire.InvalidProducerEpoch) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.mu.broken = fmt.Errorf("produce: another producer has taken over %s: %w", p.opts.TransactionalID, err)
-		return p.mu.broken
+		p.mu.fatalErr = fmt.Errorf("produce: another producer has taken over %s: %w", p.opts.TransactionalID, err)
+		return p.mu.fatalErr
 	}
 	return err
 }
 
-// enlist adds partitions to the transaction. Before txnV2 that takes an AddPartitionsToTxn request.
-func (p *Producer) enlist(ctx context.Context, lanes []*lane) error {
+// addToTransaction adds partitions to the transaction. Before txnV2 that takes an AddPartitionsToTxn request.
+func (p *Producer) addToTransaction(ctx context.Context, queues []*partitionQueue) error {
 	select {
-	case p.enlisting <- struct{}{}:
-		defer func() { <-p.enlisting }()
+	case p.txnLock <- struct{}{}:
+		defer func() { <-p.txnLock }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	p.mu.Lock()
-	lanes = slices.DeleteFunc(slices.Clone(lanes), func(l *lane) bool { return l.enlisted || l.empty() })
-	p.mu.txn.told = p.mu.txn.told || len(lanes) > 0
+	queues = slices.DeleteFunc(slices.Clone(queues), func(l *partitionQueue) bool { return l.inTransaction || l.empty() })
+	p.mu.txn.started = p.mu.txn.started || len(queues) > 0
 	id, version := p.mu.id, p.mu.txnVersion
 	p.mu.Unlock()
-	if len(lanes) > 0 && version != txnV2 {
-		if err := p.addPartitions(ctx, id, lanes); err != nil {
-			return p.fenced(err)
+	if len(queues) > 0 && version != txnV2 {
+		if err := p.addPartitions(ctx, id, queues); err != nil {
+			return p.checkFenced(err)
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, l := range lanes {
-		l.enlisted = true
+	for _, l := range queues {
+		l.inTransaction = true
 	}
 	return nil
 }
 
-func (p *Producer) addPartitions(ctx context.Context, id identity, lanes []*lane) error {
+func (p *Producer) addPartitions(ctx context.Context, id producerIdentity, queues []*partitionQueue) error {
 	req := wire.NewAddPartitionsToTxnRequest()
 	req.V3AndBelowTransactionalID, req.V3AndBelowProducerID, req.V3AndBelowProducerEpoch = p.opts.TransactionalID, int64(id.id), id.epoch
 	at := map[*topic]int{}
-	for _, l := range lanes {
-		i, ok := at[l.t]
+	for _, l := range queues {
+		i, ok := at[l.topic]
 		if !ok {
 			i = len(req.V3AndBelowTopics)
-			at[l.t] = i
-			wire.Extend(&req.V3AndBelowTopics).Name = l.t.name
+			at[l.topic] = i
+			wire.Extend(&req.V3AndBelowTopics).Name = l.topic.name
 		}
 		t := &req.V3AndBelowTopics[i]
 		t.Partitions = append(t.Partitions, l.index)
 	}
-	return p.coordinated(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
+	return p.sendToCoordinator(ctx, cluster.OfTransaction, p.opts.TransactionalID, func(b cluster.Broker) error {
 		resp, err := cluster.Request[*wire.AddPartitionsToTxnResponse](ctx, b, wire.UpTo{Request: req, Version: newestAddPartitions})
 		if err != nil {
 			return err

@@ -31,16 +31,16 @@ const (
 	newestAddPartitions = 3
 )
 
-// of limits a request to the versions that imply this transaction version.
-func (v txnVersion) of(req wire.Request) wire.Request {
+// capRequest limits a request to the versions that imply this transaction version.
+func (v txnVersion) capRequest(req wire.Request) wire.Request {
 	if v == txnV2 {
 		return req
 	}
 	return wire.UpTo{Request: req, Version: sinceV2[req.Key()] - 1}
 }
 
-// negotiated is a broker that exposes its API versions and features, as conn.Conn does.
-type negotiated interface {
+// versionedBroker is a broker that exposes its API versions and features, as conn.Conn does.
+type versionedBroker interface {
 	Version(ctx context.Context, key wire.Key) (int16, error)
 	Feature(ctx context.Context, name string) (int16, error)
 }
@@ -48,7 +48,7 @@ type negotiated interface {
 // txnVersionOf returns the highest version that a coordinator supports. The feature level is not enough, because
 // the program or a proxy may cap request versions.
 func txnVersionOf(ctx context.Context, coordinator cluster.Broker) (txnVersion, error) {
-	b, ok := coordinator.(negotiated)
+	b, ok := coordinator.(versionedBroker)
 	if !ok { // Fencing a successor on an old broker is the smaller risk, compared with late requests on any broker.
 		return txnV1, nil
 	}

@@ -70,7 +70,7 @@ type Batch []byte
 // by [Upgrade].
 func Next(b []byte) (batch Batch, rest []byte, err error) {
 	if len(b) < HeaderSize || b[posMagic] != MagicV2 {
-		return nextOther(b)
+		return nextSlow(b)
 	}
 	n, err := Size(b)
 	if err != nil {

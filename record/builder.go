@@ -180,7 +180,7 @@ func Recompress(b Batch, c Codec, level, limit int) (Batch, error) {
 	if limit <= 0 {
 		limit = maxRecord
 	}
-	out, err := b.repack(c, level, limit)
+	out, err := b.recompress(c, level, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -194,13 +194,13 @@ func Recompress(b Batch, c Codec, level, limit int) (Batch, error) {
 	return n, nil
 }
 
-// repack returns the batch's unchanged header followed by its recompressed records.
-func (b Batch) repack(c Codec, level, limit int) ([]byte, error) {
+// recompress returns the batch's unchanged header followed by its recompressed records.
+func (b Batch) recompress(c Codec, level, limit int) ([]byte, error) {
 	header := append([]byte(nil), b[:HeaderSize]...)
 	if from := b.Codec(); from != None {
 		in := openWindow(from, b.Payload())
 		defer in.release()
-		return in.repack(c, level, header, limit)
+		return in.recompress(c, level, header, limit)
 	}
 	records, err := b.renumber(b.Payload())
 	if err != nil {
@@ -212,15 +212,15 @@ func (b Batch) repack(c Codec, level, limit int) ([]byte, error) {
 // renumber returns the records with offset deltas 0, 1, 2 … It returns payload itself if they are already
 // consecutive.
 func (b Batch) renumber(payload []byte) ([]byte, error) {
-	w := walk{count: b.Count(), low: math.MinInt64, high: math.MaxInt64, maxRecord: math.MaxInt}
-	if err := w.records(payload, nil); err != nil {
+	w := recordScanner{count: b.Count(), low: math.MinInt64, high: math.MaxInt64, maxRecord: math.MaxInt}
+	if err := w.scanAll(payload, nil); err != nil {
 		return nil, err
 	}
 	if !w.gaps {
 		return payload, nil
 	}
 	out := make([]byte, 0, len(payload))
-	var room headerRoom
+	var room headerArena
 	for i := range b.Count() {
 		r, rest, err := b.cut(payload, &room, int(b.Count()-i))
 		if err != nil {

@@ -117,7 +117,7 @@ func Check(b Batch, o CheckOptions) (Info, error) {
 	if err := checkHeader(b, &o); err != nil {
 		return Info{}, err
 	}
-	w := walk{base: b.BaseTimestamp(), count: b.Count(), keys: o.KeysRequired, low: math.MinInt64, high: math.MaxInt64}
+	w := recordScanner{base: b.BaseTimestamp(), count: b.Count(), keysRequired: o.KeysRequired, low: math.MinInt64, high: math.MaxInt64}
 	if !o.LogAppendTime {
 		w.low, w.high = o.window()
 	}
@@ -126,11 +126,11 @@ func Check(b Batch, o CheckOptions) (Info, error) {
 			return Info{}, claimed(b, &o)
 		}
 		// Kafka applies the header's timestamp to every record and clears the bit.
-		w.claimed, w.claim = true, b.MaxTimestamp()
+		w.useBatchTime, w.batchTime = true, b.MaxTimestamp()
 	}
 	info := Info{Count: w.count, MaxTimestamp: b.MaxTimestamp(), MaxTimestampDelta: b.LastOffsetDelta()}
 	if o.Validation == Full {
-		if err := w.batch(b, &o); err != nil {
+		if err := w.scanBatch(b, &o); err != nil {
 			return Info{}, err
 		}
 		info.MaxTimestamp, info.MaxTimestampDelta, info.Size = w.max, w.maxDelta, w.size
@@ -138,13 +138,13 @@ func Check(b Batch, o CheckOptions) (Info, error) {
 	if o.LogAppendTime {
 		info.MaxTimestamp, info.MaxTimestampDelta = o.Now, b.LastOffsetDelta()
 	}
-	info.Rewritten = b.stamp(info.MaxTimestamp, o.LogAppendTime)
+	info.Rewritten = b.setTimestamps(info.MaxTimestamp, o.LogAppendTime)
 	return info, nil
 }
 
-// stamp sets the timestamp type and the maximum timestamp. If that changes the header, it updates the checksum and
+// setTimestamps sets the timestamp type and the maximum timestamp. If that changes the header, it updates the checksum and
 // reports true.
-func (b Batch) stamp(maxTimestamp int64, logAppendTime bool) bool {
+func (b Batch) setTimestamps(maxTimestamp int64, logAppendTime bool) bool {
 	if b.MaxTimestamp() == maxTimestamp && b.IsLogAppendTime() == logAppendTime {
 		return false
 	}
@@ -175,12 +175,12 @@ func (o *CheckOptions) window() (low, high int64) {
 func claimed(b Batch, o *CheckOptions) error {
 	e := &Error{Kind: InvalidTimestamp, Shown: true, Message: messageTimestamps}
 	i := int32(0)
-	for r, err := range b.Records(maxWide) { // The batch is rejected anyway, so a low limit will do.
+	for r, err := range b.Records(maxSnappyBlock) { // The batch is rejected anyway, so a low limit will do.
 		switch {
 		case errors.As(err, new(*Error)):
 			return err
 		case err != nil:
-			return unpackError(err)
+			return decompressError(err)
 		case i < maxRecordErrors:
 			e.Records = append(e.Records, RecordError{Index: i, Message: fmt.Sprintf(
 				"Invalid timestamp type in message DefaultRecord(offset=%d, timestamp=%d, key=%d bytes, value=%d bytes). Producer should not set timestamp type to LogAppendTime.",
@@ -204,19 +204,19 @@ func Single(records []byte) (Batch, error) {
 	}
 	switch {
 	case n == 0:
-		return nil, refuse(InvalidRecord, "Produce requests must have at least one record batch per partition")
+		return nil, checkError(InvalidRecord, "Produce requests must have at least one record batch per partition")
 	case records[posMagic] != MagicV2:
-		return nil, refuse(InvalidRecord, "Produce requests are only allowed to contain record batches with magic version 2")
+		return nil, checkError(InvalidRecord, "Produce requests are only allowed to contain record batches with magic version 2")
 	}
 	more, err := peek(records[n:])
 	if err != nil {
 		return nil, &Error{Kind: CorruptMessage, Message: err.Error()}
 	}
 	if more > 0 {
-		return nil, refuse(InvalidRecord, "Produce requests are only allowed to contain exactly one record batch per partition")
+		return nil, checkError(InvalidRecord, "Produce requests are only allowed to contain exactly one record batch per partition")
 	}
 	if n < HeaderSize {
-		return nil, refuse(CorruptMessage, "Record batch is corrupt (the size %d is smaller than the minimum allowed overhead %d)", n, HeaderSize)
+		return nil, checkError(CorruptMessage, "Record batch is corrupt (the size %d is smaller than the minimum allowed overhead %d)", n, HeaderSize)
 	}
 	return Batch(records[:n:n]), nil
 }
@@ -247,18 +247,18 @@ func peek(b []byte) (int, error) {
 
 func checkHeader(b Batch, o *CheckOptions) error {
 	if !o.Internal && b.BaseOffset() != 0 {
-		return refuse(InvalidRecord, "The baseOffset of the record batch in the append to %s should be 0, but it is %d",
+		return checkError(InvalidRecord, "The baseOffset of the record batch in the append to %s should be 0, but it is %d",
 			o.Name, b.BaseOffset())
 	}
 	if o.MaxBytes > 0 && len(b) > o.MaxBytes {
-		return refuse(TooLarge, "The record batch size in the append to %s is %d bytes which exceeds the maximum configured value of %d.",
+		return checkError(TooLarge, "The record batch size in the append to %s is %d bytes which exceeds the maximum configured value of %d.",
 			o.Name, len(b), o.MaxBytes)
 	}
 	if b.CRC() != b.ComputeCRC() {
-		return refuse(CorruptMessage, "Record is corrupt (stored crc = %d) in topic partition %s.", b.CRC(), o.Name)
+		return checkError(CorruptMessage, "Record is corrupt (stored crc = %d) in topic partition %s.", b.CRC(), o.Name)
 	}
 	if b.Codec() > Zstd {
-		return refuse(Unreadable, "Unknown compression type id: %d", int(b.Codec()))
+		return checkError(Unreadable, "Unknown compression type id: %d", int(b.Codec()))
 	}
 	return checkCounts(b, o)
 }
@@ -268,24 +268,24 @@ func checkCounts(b Batch, o *CheckOptions) error {
 	switch {
 	case o.Internal:
 		if count < 0 {
-			return refuse(InvalidRecord, "Found invalid record count %d in magic v2 batch", count)
+			return checkError(InvalidRecord, "Found invalid record count %d in magic v2 batch", count)
 		}
 		return nil
 	case last < 0:
-		return refuse(InvalidRecord, "Batch has an invalid offset range: [0, %d] in topic partition %s", last, o.Name)
+		return checkError(InvalidRecord, "Batch has an invalid offset range: [0, %d] in topic partition %s", last, o.Name)
 	case count <= 0:
-		return refuse(InvalidRecord, "Invalid reported count for record batch: %d in topic partition %s", count, o.Name)
+		return checkError(InvalidRecord, "Invalid reported count for record batch: %d in topic partition %s", count, o.Name)
 	case last+1 != model.Offset(count):
-		return refuse(InvalidRecord, "Inconsistent batch offset range [0, %d] and count of records %d in topic partition %s", last, count, o.Name)
+		return checkError(InvalidRecord, "Inconsistent batch offset range [0, %d] and count of records %d in topic partition %s", last, count, o.Name)
 	case b.IsControl():
-		return refuse(InvalidRecord, "Clients are not allowed to write control records in topic partition %s", o.Name)
+		return checkError(InvalidRecord, "Clients are not allowed to write control records in topic partition %s", o.Name)
 	case b.ProducerID() > model.NoProducer && b.BaseSequence() < 0:
-		return refuse(InvalidRecord, "Invalid sequence number %d in record batch with producerId %d in topic partition %s",
+		return checkError(InvalidRecord, "Invalid sequence number %d in record batch with producerId %d in topic partition %s",
 			b.BaseSequence(), b.ProducerID(), o.Name)
 	}
 	return nil
 }
 
-func refuse(k Kind, format string, args ...any) *Error {
+func checkError(k Kind, format string, args ...any) *Error {
 	return &Error{Kind: k, Message: fmt.Sprintf(format, args...)}
 }

@@ -34,7 +34,7 @@ func build(t testing.TB, o record.BuilderOptions, rs ...record.Record) record.Ba
 }
 
 // Check rewrites some header fields, and updates the checksum.
-func TestCheckRewrites(t *testing.T) {
+func TestCheckRewritesHeader(t *testing.T) {
 	const now = 5_000
 	f := func(name string, change func(b []byte), o record.CheckOptions, want record.Info, wantLAT bool) {
 		t.Helper()
@@ -204,12 +204,12 @@ func TestCompressLevels(t *testing.T) {
 	f := func(c record.Codec, levels ...int) {
 		t.Helper()
 		for _, level := range levels {
-			packed, err := record.Compress(c, level, []byte("before"), src)
-			if err != nil || !bytes.HasPrefix(packed, []byte("before")) {
+			compressed, err := record.Compress(c, level, []byte("before"), src)
+			if err != nil || !bytes.HasPrefix(compressed, []byte("before")) {
 				t.Errorf("%s/%d: %v", c, level, err)
 				continue
 			}
-			buf, err := record.Decompress(c, packed[len("before"):], 0)
+			buf, err := record.Decompress(c, compressed[len("before"):], 0)
 			if err != nil || !bytes.Equal(buf.Bytes(), src) {
 				t.Errorf("%s/%d: %v", c, level, err)
 			}
@@ -236,16 +236,16 @@ func TestDecompressPlainSnappy(t *testing.T) {
 func TestDecompressLimit(t *testing.T) {
 	for c := record.None; c <= record.Zstd; c++ {
 		for _, size := range []int{1, 1000, 64 << 10, 64<<10 + 1, 1 << 20, 3<<20 + 7} {
-			packed, err := record.Compress(c, record.DefaultLevel, nil, bytes.Repeat([]byte("ab7"), size/3+1)[:size])
+			compressed, err := record.Compress(c, record.DefaultLevel, nil, bytes.Repeat([]byte("ab7"), size/3+1)[:size])
 			if err != nil {
 				t.Fatal(err)
 			}
-			buf, err := record.Decompress(c, packed, size)
+			buf, err := record.Decompress(c, compressed, size)
 			if err != nil || len(buf.Bytes()) != size {
 				t.Errorf("%s, %d bytes: %v", c, size, err)
 			}
 			buf.Release()
-			if _, err := record.Decompress(c, packed, size-1); size > 1 && !errors.Is(err, record.ErrTooBig) {
+			if _, err := record.Decompress(c, compressed, size-1); size > 1 && !errors.Is(err, record.ErrTooBig) {
 				t.Errorf("%s, %d bytes and one less allowed: %v", c, size, err)
 			}
 		}
@@ -261,28 +261,28 @@ func TestBombsAreBounded(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		costs(t, c.String(), 4*limit, func() {
+		checkAllocation(t, c.String(), 4*limit, func() {
 			if _, err := record.Decompress(c, bomb, limit); !errors.Is(err, record.ErrTooBig) {
 				t.Errorf("%s: %v", c, err)
 			}
 		})
 	}
-	liar := []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0}
-	costs(t, "snappy claim", 1<<20, func() {
-		if _, err := record.Decompress(record.Snappy, liar, 0); !errors.Is(err, record.ErrCompressed) {
+	invalidBatch := []byte{0xff, 0xff, 0xff, 0xff, 0x0f, 0}
+	checkAllocation(t, "snappy claim", 1<<20, func() {
+		if _, err := record.Decompress(record.Snappy, invalidBatch, 0); !errors.Is(err, record.ErrCompressed) {
 			t.Errorf("snappy claim: %v", err)
 		}
 	})
 	// This zstd frame declares a single segment of 120 MiB, and then ends.
-	costs(t, "zstd claim", 2<<20, func() {
+	checkAllocation(t, "zstd claim", 2<<20, func() {
 		if _, err := record.Decompress(record.Zstd, []byte{0x28, 0xb5, 0x2f, 0xfd, 0xa0, 0, 0, 0x80, 7, 1, 0, 0}, 0); err == nil {
 			t.Error("zstd claim: no error")
 		}
 	})
 }
 
-// costs fails the test if f allocates more than the limit in total.
-func costs(t *testing.T, name string, most uint64, f func()) {
+// checkAllocation fails the test if f allocates more than the limit in total.
+func checkAllocation(t *testing.T, name string, most uint64, f func()) {
 	t.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -294,7 +294,7 @@ func costs(t *testing.T, name string, most uint64, f func()) {
 }
 
 // Concurrent decompression bombs wait for each other, all complete, and their slots are released.
-func TestBombsTakeTurns(t *testing.T) {
+func TestConcurrentBombsShareSlots(t *testing.T) {
 	big, err := record.Compress(record.Zstd, 1, nil, make([]byte, 20<<20))
 	if err != nil {
 		t.Fatal(err)

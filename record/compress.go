@@ -43,13 +43,13 @@ func Compress(c Codec, level int, dst, src []byte) ([]byte, error) {
 	case None:
 		return append(dst, src...), nil
 	case Gzip:
-		return zip(level, dst, src)
+		return compressGzip(level, dst, src)
 	case Snappy:
-		return snap(dst, src), nil
+		return compressSnappy(dst, src), nil
 	case LZ4:
-		return lz4Frame(level, dst, src)
+		return compressLZ4(level, dst, src)
 	case Zstd:
-		return zstdFrame(level, dst, src)
+		return compressZstd(level, dst, src)
 	}
 	return nil, fmt.Errorf("%w: %d", ErrCodec, c)
 }
@@ -61,7 +61,7 @@ var encoders struct {
 	zstd [int(zstd.SpeedBestCompression) + 1]sync.Pool
 }
 
-func zip(level int, dst, src []byte) ([]byte, error) {
+func compressGzip(level int, dst, src []byte) ([]byte, error) {
 	level = gzipLevel(level)
 	z, _ := encoders.gzip[level].Get().(*gzip.Writer)
 	if z == nil {
@@ -72,7 +72,7 @@ func zip(level int, dst, src []byte) ([]byte, error) {
 	}
 	out := bytes.NewBuffer(dst)
 	z.Reset(out)
-	if err := finish(z, src); err != nil {
+	if err := writeAndClose(z, src); err != nil {
 		return nil, fmt.Errorf("record: gzip: %w", err)
 	}
 	encoders.gzip[level].Put(z)
@@ -101,7 +101,7 @@ var lz4Levels = [10]lz4.CompressionLevel{
 	5: lz4.Level5, 6: lz4.Level6, 7: lz4.Level7, 8: lz4.Level8, 9: lz4.Level9, 0: lz4.Fast,
 }
 
-func lz4Frame(level int, dst, src []byte) ([]byte, error) {
+func compressLZ4(level int, dst, src []byte) ([]byte, error) {
 	level = lz4Level(level)
 	z, _ := encoders.lz4[level].Get().(*lz4.Writer)
 	if z == nil {
@@ -112,7 +112,7 @@ func lz4Frame(level int, dst, src []byte) ([]byte, error) {
 	}
 	out := bytes.NewBuffer(dst)
 	z.Reset(out)
-	if err := finish(z, src); err != nil {
+	if err := writeAndClose(z, src); err != nil {
 		return nil, fmt.Errorf("record: lz4: %w", err)
 	}
 	encoders.lz4[level].Put(z)
@@ -137,14 +137,14 @@ func newLZ4(level int) (*lz4.Writer, error) {
 	return z, nil
 }
 
-func finish(w io.WriteCloser, src []byte) error {
+func writeAndClose(w io.WriteCloser, src []byte) error {
 	if _, err := w.Write(src); err != nil {
 		return err
 	}
 	return w.Close()
 }
 
-func zstdFrame(level int, dst, src []byte) ([]byte, error) {
+func compressZstd(level int, dst, src []byte) ([]byte, error) {
 	speed := zstdSpeed(level)
 	z, _ := encoders.zstd[speed].Get().(*zstd.Encoder)
 	if z == nil {
@@ -152,7 +152,7 @@ func zstdFrame(level int, dst, src []byte) ([]byte, error) {
 		if z, err = zstd.NewWriter(nil, zstdOptions(level)...); err != nil {
 			return nil, fmt.Errorf("record: zstd: %w", err)
 		}
-		if inBubble() {
+		if inSynctestBubble() {
 			return z.EncodeAll(src, dst), nil
 		}
 	}
@@ -177,19 +177,21 @@ func zstdOptions(level int) []zstd.EOption {
 	}
 }
 
-func snap(dst, src []byte) []byte { return snapBlocks(append(dst, xerialHead...), src) }
+func compressSnappy(dst, src []byte) []byte {
+	return appendSnappyBlocks(append(dst, xerialHead...), src)
+}
 
-// snapBlocks writes independently compressed blocks of 32 KiB, as snappy-java's stream does.
-func snapBlocks(dst, src []byte) []byte {
+// appendSnappyBlocks writes independently compressed blocks of 32 KiB, as snappy-java's stream does.
+func appendSnappyBlocks(dst, src []byte) []byte {
 	for len(src) > 0 {
 		block := src[:min(len(src), xerialBlock)]
 		src = src[len(block):]
 		at := len(dst)
 		space := s2.MaxEncodedLen(len(block))
 		dst = append(dst, make([]byte, 4+space)...)
-		packed := s2.EncodeSnappy(dst[at+4:], block)
-		binary.BigEndian.PutUint32(dst[at:], uint32(len(packed)))
-		dst = dst[:at+4+len(packed)]
+		compressed := s2.EncodeSnappy(dst[at+4:], block)
+		binary.BigEndian.PutUint32(dst[at:], uint32(len(compressed)))
+		dst = dst[:at+4+len(compressed)]
 	}
 	return dst
 }

@@ -107,7 +107,7 @@ func ControlRecord(t ControlType, timestamp int64, value []byte) Record {
 func EndTxnMarker(id model.ProducerID, epoch int16, coordinatorEpoch int32, t ControlType, timestamp int64) Batch {
 	value := binary.BigEndian.AppendUint16(make([]byte, 0, 6), 0) // version
 	value = binary.BigEndian.AppendUint32(value, uint32(coordinatorEpoch))
-	return one(BuilderOptions{Producer: &Producer{ID: id, Epoch: epoch, Sequence: NoSequence}, Transactional: true, Control: true},
+	return singleRecordBatch(BuilderOptions{Producer: &Producer{ID: id, Epoch: epoch, Sequence: NoSequence}, Transactional: true, Control: true},
 		ControlRecord(t, timestamp, value))
 }
 
@@ -124,7 +124,7 @@ func LeaderChangeBatch(base model.Offset, epoch model.Epoch, timestamp int64, le
 		}
 	}
 	value = append(value, 0)
-	return one(BuilderOptions{BaseOffset: base, LeaderEpoch: epoch, Control: true}, ControlRecord(LeaderChange, timestamp, value))
+	return singleRecordBatch(BuilderOptions{BaseOffset: base, LeaderEpoch: epoch, Control: true}, ControlRecord(LeaderChange, timestamp, value))
 }
 
 // SnapshotHeaderRecord returns the first record of a metadata snapshot (KIP-630). lastContained is the timestamp of
@@ -140,8 +140,8 @@ func SnapshotFooterRecord(timestamp int64) Record {
 	return ControlRecord(SnapshotFooter, timestamp, []byte{0, 0, 0})
 }
 
-// one builds a batch of one small record, which cannot fail.
-func one(o BuilderOptions, r Record) Batch {
+// singleRecordBatch builds a batch of one small record, which cannot fail.
+func singleRecordBatch(o BuilderOptions, r Record) Batch {
 	b := NewBuilder(o)
 	if err := b.Add(r); err != nil {
 		panic(err)

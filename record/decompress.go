@@ -32,20 +32,20 @@ const (
 	// maxPooled is the largest buffer that goes back to the pool: one hostile
 	// batch must not pin its decompressed size for the life of the process.
 	maxPooled = 8 << 20
-	// maxBig is how many buffers larger than maxPooled may be in use at once; further callers wait. It limits the
+	// maxLargeBuffers is how many buffers larger than maxPooled may be in use at once; further callers wait. It limits the
 	// cost of decompression bombs on many connections. Legitimate batches are far smaller, and [Check] needs such a
-	// buffer only for snappy blocks of up to maxWide.
-	maxBig = 1
+	// buffer only for snappy blocks of up to maxSnappyBlock.
+	maxLargeBuffers = 1
 )
 
 // Buffer holds the output of [Decompress]. Its memory is reused after Release.
 type Buffer struct {
-	b   []byte
-	big bool // holds a slot of bigSlots
+	b     []byte
+	large bool // holds a slot of largeBufferSlots
 }
 
-// bigSlots is a semaphore with maxBig slots. A goroutine holds at most one, and takes it before any turn.
-var bigSlots = make(chan struct{}, maxBig)
+// largeBufferSlots is a semaphore with maxLargeBuffers slots. A goroutine holds at most one, and takes it before any turn.
+var largeBufferSlots = make(chan struct{}, maxLargeBuffers)
 
 func newBuffer() *Buffer {
 	if b, ok := pools.buffers.Get().(*Buffer); ok {
@@ -62,12 +62,12 @@ func (b *Buffer) Release() {
 	switch {
 	case b == nil:
 		return
-	case b.big:
-		if cap(b.b) <= maxWide {
+	case b.large:
+		if cap(b.b) <= maxSnappyBlock {
 			pools.wide.Put(&Buffer{b: b.b[:0]})
 		}
-		b.b, b.big = nil, false
-		<-bigSlots
+		b.b, b.large = nil, false
+		<-largeBufferSlots
 		return
 	}
 	b.b = b.b[:0]
@@ -89,15 +89,15 @@ func (b *Buffer) grow(limit int) error {
 
 // resize moves the contents of b to a buffer of at least the given size.
 func (b *Buffer) resize(size int) {
-	if size > maxPooled && !b.big {
-		bigSlots <- struct{}{}
-		b.big = true
+	if size > maxPooled && !b.large {
+		largeBufferSlots <- struct{}{}
+		b.large = true
 		if w, ok := pools.wide.Get().(*Buffer); ok && cap(w.b) >= size {
 			b.b = append(w.b, b.b...)
 			return
 		}
-		if size < maxWide {
-			size = maxWide // Make it large enough for later users of the pool.
+		if size < maxSnappyBlock {
+			size = maxSnappyBlock // Make it large enough for later users of the pool.
 		}
 	}
 	grown := make([]byte, len(b.b), size)
@@ -108,14 +108,14 @@ func (b *Buffer) resize(size int) {
 // pools keeps decoders and buffers between batches, because creating a zstd decoder costs more than decoding most
 // batches. It carries no state: every decoder is reset before use.
 var pools struct {
-	buffers, wide, zstd, turns sync.Pool
+	buffers, wide, zstd, slots sync.Pool
 }
 
-// inBubble reports whether the caller runs under testing/synctest. A zstd encoder or decoder created there must not
+// inSynctestBubble reports whether the caller runs under testing/synctest. A zstd encoder or decoder created there must not
 // be pooled, because using its channel outside the bubble crashes the program. Those created elsewhere work in any
 // bubble, so only the creator has to check. Go has no API for this, but only a bubble's clock lacks the monotonic
 // reading that Round strips.
-func inBubble() bool {
+func inSynctestBubble() bool {
 	now := time.Now()
 	return now == now.Round(0)
 }
@@ -156,25 +156,25 @@ func decompress(c Codec, buf *Buffer, src []byte, limit int) (err error) {
 		buf.b = append(buf.b, src...)
 		return nil
 	case Gzip, LZ4:
-		return unstream(c, buf, src, limit)
+		return decompressStream(c, buf, src, limit)
 	case Snappy:
-		return unsnap(buf, src, limit)
+		return decompressSnappy(buf, src, limit)
 	case Zstd:
-		return unzstd(buf, src, limit)
+		return decompressZstd(buf, src, limit)
 	}
 	return fmt.Errorf("%w: %d", ErrCodec, c)
 }
 
-// unstream decompresses a payload with a streaming decoder.
-func unstream(c Codec, buf *Buffer, src []byte, limit int) error {
+// decompressStream decompresses a payload with a streaming decoder.
+func decompressStream(c Codec, buf *Buffer, src []byte, limit int) error {
 	s, err := openStream(c, src)
 	if err != nil {
 		return err
 	}
-	sound := false
-	defer func() { s.release(sound) }() // Also after a panic.
+	reusable := false
+	defer func() { s.release(reusable) }() // Also after a panic.
 	err = drain(buf, s, limit)
-	sound = true
+	reusable = true
 	return err
 }
 
@@ -216,9 +216,9 @@ func probeEnd(r io.Reader) error {
 	}
 }
 
-// unzstd first tries to decompress in one call, using the declared or an estimated size. If that fails it uses the
+// decompressZstd first tries to decompress in one call, using the declared or an estimated size. If that fails it uses the
 // streaming decoder, which also gives a precise error.
-func unzstd(buf *Buffer, src []byte, limit int) error {
+func decompressZstd(buf *Buffer, src []byte, limit int) error {
 	var h zstd.Header
 	if h.Decode(src) == nil && h.HasFCS {
 		// The declared size is untrusted. A block takes at least four bytes and yields at most zstdMaxBlock, so a
@@ -231,26 +231,26 @@ func unzstd(buf *Buffer, src []byte, limit int) error {
 		}
 	}
 	space := max(minBuffer, 8*len(src), int(h.FrameContentSize))
-	if unzstdAtOnce(buf, src, min(space, limit)) {
+	if decompressZstdAtOnce(buf, src, min(space, limit)) {
 		return nil
 	}
 	if zstdWindow(src) <= zstdStreamWindow {
-		return unzstdStream(buf, src, limit)
+		return decompressZstdStream(buf, src, limit)
 	}
 	// The frame may refer back further than the streaming decoder's window, so retry with larger buffers first.
 	for space < limit {
-		if space *= 4; unzstdAtOnce(buf, src, min(space, limit)) {
+		if space *= 4; decompressZstdAtOnce(buf, src, min(space, limit)) {
 			return nil
 		}
 	}
-	return unzstdStream(buf, src, limit)
+	return decompressZstdStream(buf, src, limit)
 }
 
-// unzstdAtOnce decompresses in one call and reports whether the records fit in space. If not, they are either
+// decompressZstdAtOnce decompresses in one call and reports whether the records fit in space. If not, they are either
 // corrupt or too large; the decoder reports some oversized blocks as corrupt.
-func unzstdAtOnce(buf *Buffer, src []byte, space int) bool {
+func decompressZstdAtOnce(buf *Buffer, src []byte, space int) bool {
 	z, _ := pools.zstd.Get().(*zstd.Decoder)
-	keep := z != nil || !inBubble()
+	keep := z != nil || !inSynctestBubble()
 	if z == nil {
 		var err error
 		// The capacity given to DecodeAll is the only limit; the output is the
@@ -274,10 +274,10 @@ func unzstdAtOnce(buf *Buffer, src []byte, space int) bool {
 	return err == nil
 }
 
-func unzstdStream(buf *Buffer, src []byte, limit int) error {
-	t, _ := pools.turns.Get().(*turn)
+func decompressZstdStream(buf *Buffer, src []byte, limit int) error {
+	t, _ := pools.slots.Get().(*codecSlot)
 	if t == nil {
-		t = &turn{zstdWindow: zstdStreamWindow}
+		t = &codecSlot{zstdWindow: zstdStreamWindow}
 	}
 	s, err := t.openZstd(src)
 	if err != nil {
@@ -286,13 +286,13 @@ func unzstdStream(buf *Buffer, src []byte, limit int) error {
 	buf.b = buf.b[:0]
 	err = drain(buf, s, limit)
 	s.release(true)
-	pools.turns.Put(t)
+	pools.slots.Put(t)
 	return err
 }
 
-// unsnap decompresses each block directly into buf. A stream would hold a large block in memory twice.
-func unsnap(buf *Buffer, src []byte, limit int) error {
-	for plain := !xerial(src); ; {
+// decompressSnappy decompresses each block directly into buf. A stream would hold a large block in memory twice.
+func decompressSnappy(buf *Buffer, src []byte, limit int) error {
+	for plain := !hasXerialHeader(src); ; {
 		block, rest, err := cutSnappy(src, &plain)
 		if err == io.EOF {
 			return nil

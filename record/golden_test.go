@@ -216,15 +216,15 @@ func kafkaCode(err error) int {
 	}[e.Kind]
 }
 
-// ours lists the raw batches on which Barnabas differs from Kafka on purpose, with its error code.
-var ours = map[string]int{
+// intendedDifferences lists the raw batches on which Barnabas differs from Kafka on purpose, with its error code.
+var intendedDifferences = map[string]int{
 	// Kafka stores these although no consumer can read them.
 	"rec size 0 lz4": 87, "rec size +1 lz4": 87, "rec size -1 short lz4": 87, "rec size 63 lz4": 87,
 }
 
 // About 140 raw batches, most of them invalid, were sent to Apache Kafka 4.4.0. Its responses are in testdata, as
 // "label, topic, code, error_message, record errors, hex".
-func TestKafkaVerdicts(t *testing.T) {
+func TestCheckMatchesKafkaResponses(t *testing.T) {
 	topics := map[string]record.CheckOptions{
 		"plain":   {TimestampAfter: 3600_000},
 		"compact": {TimestampAfter: 3600_000, KeysRequired: true},
@@ -251,22 +251,22 @@ func TestKafkaVerdicts(t *testing.T) {
 			}
 			_, err = record.Check(b, o)
 		}
-		if want, ok := ours[label]; ok {
+		if want, ok := intendedDifferences[label]; ok {
 			code = want
 		}
 		if got := kafkaCode(err); got != code {
 			t.Errorf("%s: code %d, Kafka %d: %v", label, got, code, err)
 			continue
 		}
-		checkTexts(t, label, err, message, faulty)
+		checkMessages(t, label, err, message, faulty)
 	}
 	if n < 130 {
 		t.Errorf("only %d verdicts in testdata", n)
 	}
 }
 
-// checkTexts compares error messages, except where Kafka's contain the current time.
-func checkTexts(t *testing.T, label string, err error, message, faulty string) {
+// checkMessages compares error messages, except where Kafka's contain the current time.
+func checkMessages(t *testing.T, label string, err error, message, faulty string) {
 	t.Helper()
 	var e *record.Error
 	if !errors.As(err, &e) {

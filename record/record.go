@@ -49,24 +49,24 @@ type Reader struct {
 	batch Batch
 	data  []byte
 	left  int32
-	room  headerRoom
+	arena headerArena
 }
 
-// headerRoom avoids per-record allocations for header slices and header keys. Most records have the same keys as
+// headerArena avoids per-record allocations for header slices and header keys. Most records have the same keys as
 // the previous one.
-type headerRoom struct {
+type headerArena struct {
 	free []Header
 	keys [8]string // keys of the previous record, by position
 }
 
-// headersAtOnce is the number of headers allocated at a time. That is 5 KiB, all of which one retained record keeps
+// headerArenaSize is the number of headers allocated at a time. That is 5 KiB, all of which one retained record keeps
 // alive.
-const headersAtOnce = 128
+const headerArenaSize = 128
 
 // list returns a slice of n headers. records is the number of remaining records, which may each need as many.
-func (h *headerRoom) list(n, records int) []Header {
+func (h *headerArena) list(n, records int) []Header {
 	if len(h.free) < n {
-		h.free = make([]Header, n*max(1, min(records, headersAtOnce/n)))
+		h.free = make([]Header, n*max(1, min(records, headerArenaSize/n)))
 	}
 	list := h.free[:n:n]
 	h.free = h.free[n:]
@@ -74,7 +74,7 @@ func (h *headerRoom) list(n, records int) []Header {
 }
 
 // key returns the key of header i as a string, reusing the previous record's if it is equal.
-func (h *headerRoom) key(i int, key []byte) string {
+func (h *headerArena) key(i int, key []byte) string {
 	if i >= len(h.keys) {
 		return string(key)
 	}
@@ -102,11 +102,11 @@ func (b Batch) Reader(limit int) (Reader, error) {
 func (r *Reader) Next() (Record, error) {
 	if r.left <= 0 {
 		if len(r.data) > 0 {
-			return Record{}, refuse(InvalidRecord, "Incorrect declared batch size, records still remaining in file")
+			return Record{}, checkError(InvalidRecord, "Incorrect declared batch size, records still remaining in file")
 		}
 		return Record{}, io.EOF
 	}
-	rec, rest, err := r.batch.cut(r.data, &r.room, int(r.left))
+	rec, rest, err := r.batch.cut(r.data, &r.arena, int(r.left))
 	if err != nil {
 		return Record{}, err
 	}
@@ -116,11 +116,11 @@ func (r *Reader) Next() (Record, error) {
 }
 
 // cut parses the first record in data. records is the number of records remaining.
-func (b Batch) cut(data []byte, room *headerRoom, records int) (r Record, rest []byte, err error) {
+func (b Batch) cut(data []byte, room *headerArena, records int) (r Record, rest []byte, err error) {
 	u, p := uvarint(data, 0)
 	size := unzigzag(u)
 	if p == invalid {
-		return r, nil, refuse(InvalidRecord, "Incorrect declared batch size, premature EOF reached")
+		return r, nil, checkError(InvalidRecord, "Incorrect declared batch size, premature EOF reached")
 	}
 	if size < 0 || int(size) > len(data)-p {
 		return r, nil, badSize(size, len(data)-p)
@@ -159,9 +159,9 @@ func field(body []byte, p int) ([]byte, int) {
 	return body[p:end:end], end
 }
 
-func (h *headerRoom) read(body []byte, p int, n int32, records int) ([]Header, int) {
+func (h *headerArena) read(body []byte, p int, n int32, records int) ([]Header, int) {
 	// Each header takes at least two bytes. A header count therefore cannot allocate more than about twenty times
-	// the input size, or headersAtOnce headers.
+	// the input size, or headerArenaSize headers.
 	if p > len(body) || n <= 0 || int(n) > (len(body)-p)/2 {
 		return nil, invalid
 	}

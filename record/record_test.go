@@ -11,7 +11,7 @@ import (
 
 // Headers with the same keys as in the previous record need no allocation. Each record still owns its headers, so a
 // program may change and extend them.
-func TestHeadersOfManyRecords(t *testing.T) {
+func TestRecordsOwnTheirHeaders(t *testing.T) {
 	const n = 1000
 	headers := func(i int) []record.Header {
 		list := []record.Header{{Key: "traceparent", Value: fmt.Append(nil, i)}, {Key: "kind"}, {Key: fmt.Sprint("rare", i)}}

@@ -45,7 +45,7 @@ type span struct{ from, to int }
 // Each calls do with every record's key, until it returns false. Errors are of
 // type *Error or those of Decompress.
 func (s *Sieve) Each(b Batch, do func(Item) bool) error {
-	return s.unpacked(b, func(data []byte) error {
+	return s.withDecompressed(b, func(data []byte) error {
 		_, err := b.items(data, func(i Item, _ span) bool { return do(i) })
 		return err
 	})
@@ -57,7 +57,7 @@ func (s *Sieve) Each(b Batch, do func(Item) bool) error {
 // and otherwise the timestamp of the first retained record.
 func (s *Sieve) Sift(dst []byte, b Batch, o SiftOptions, keep func(Item) bool) (out []byte, r Sifted, err error) {
 	out = dst
-	err = s.unpacked(b, func(data []byte) error {
+	err = s.withDecompressed(b, func(data []byte) error {
 		s.kept = s.kept[:0]
 		tombstones := false
 		r.Read, err = b.items(data, func(i Item, at span) bool {
@@ -88,8 +88,8 @@ func (s *Sieve) Sift(dst []byte, b Batch, o SiftOptions, keep func(Item) bool) (
 	return out, r, err
 }
 
-// unpacked calls do with the batch's decompressed records, which are valid only during the call.
-func (s *Sieve) unpacked(b Batch, do func(data []byte) error) error {
+// withDecompressed calls do with the batch's decompressed records, which are valid only during the call.
+func (s *Sieve) withDecompressed(b Batch, do func(data []byte) error) error {
 	if b.Codec() == None {
 		return do(b.Payload())
 	}
@@ -127,7 +127,7 @@ func (b Batch) items(data []byte, each func(Item, span) bool) (n int32, err erro
 		p = end
 	}
 	if p != len(data) {
-		return n, refuse(InvalidRecord, messageRemaining)
+		return n, checkError(InvalidRecord, messageRemaining)
 	}
 	return n, nil
 }
@@ -143,7 +143,7 @@ func (b Batch) item(data []byte, p int) (i Item, end int, err error) {
 	i.Key, p = field(body, p)
 	n, p := skip(body, p)
 	if p >= len(body) { // At least the count of headers follows.
-		return i, 0, refuse(InvalidRecord, "Found invalid record structure")
+		return i, 0, checkError(InvalidRecord, "Found invalid record structure")
 	}
 	i.Offset, i.Tombstone = b.BaseOffset()+model.Offset(unzigzag(delta)), n < 0
 	return i, len(body), nil
@@ -153,7 +153,7 @@ func (b Batch) item(data []byte, p int) (i Item, end int, err error) {
 func recordBody(data []byte, p int) (body []byte, start int, err error) {
 	u, start := uvarint(data, p)
 	if start == invalid {
-		return nil, 0, refuse(InvalidRecord, "Incorrect declared batch size, premature EOF reached")
+		return nil, 0, checkError(InvalidRecord, "Incorrect declared batch size, premature EOF reached")
 	}
 	size := unzigzag(u)
 	if size < minRecord || int(size) > len(data)-start {
@@ -170,9 +170,9 @@ func (s *Sieve) rebuild(dst []byte, b Batch, data []byte, horizon int64) ([]byte
 	}
 	at := len(dst)
 	dst = append(dst, b[:HeaderSize]...)
-	packed := b.Codec() != None
+	compressed := b.Codec() != None
 	records := dst
-	if packed {
+	if compressed {
 		records = s.records[:0]
 	}
 	for _, k := range s.kept {
@@ -184,7 +184,7 @@ func (s *Sieve) rebuild(dst []byte, b Batch, data []byte, horizon int64) ([]byte
 		}
 	}
 	out := records
-	if packed {
+	if compressed {
 		s.records = records[:0]
 		var err error
 		if out, err = Compress(b.Codec(), DefaultLevel, dst, records); err != nil {
@@ -194,12 +194,12 @@ func (s *Sieve) rebuild(dst []byte, b Batch, data []byte, horizon int64) ([]byte
 			s.records = nil
 		}
 	}
-	Batch(out[at:]).refit(int32(len(s.kept)), base, latest, horizon >= 0)
+	Batch(out[at:]).updateHeader(int32(len(s.kept)), base, latest, horizon >= 0)
 	return out, nil
 }
 
-// refit updates the header of a batch to match its records.
-func (b Batch) refit(count int32, base, latest int64, horizon bool) {
+// updateHeader updates the header of a batch to match its records.
+func (b Batch) updateHeader(count int32, base, latest int64, horizon bool) {
 	be := binary.BigEndian
 	be.PutUint32(b[posLength:], uint32(len(b)-prefixSize))
 	be.PutUint32(b[posCount:], uint32(count))
@@ -240,6 +240,6 @@ func AppendEmptied(dst []byte, b Batch) []byte {
 	dst = append(dst, b[:HeaderSize]...)
 	e := Batch(dst[at:])
 	binary.BigEndian.PutUint16(e[posAttributes:], uint16(b.Attributes()&^attrCodec))
-	e.refit(0, NoTimestamp, b.MaxTimestamp(), false)
+	e.updateHeader(0, NoTimestamp, b.MaxTimestamp(), false)
 	return dst
 }

@@ -26,7 +26,7 @@ func TestSiftLikeKafka(t *testing.T) {
 		mask, now, retention := number(t, f[1]), number(t, f[3]), number(t, f[4])
 		in, want := record.Batch(unhex(t, f[6])), record.Batch(unhex(t, f[7]))
 		var s record.Sieve
-		got, r, err := s.Sift([]byte("before"), in, record.SiftOptions{Horizon: now + retention, Marker: f[2] == "true"}, nth(mask))
+		got, r, err := s.Sift([]byte("before"), in, record.SiftOptions{Horizon: now + retention, Marker: f[2] == "true"}, keepByMask(mask))
 		if err != nil {
 			t.Fatalf("%s: %v", f[0], err)
 		}
@@ -59,8 +59,8 @@ func number(t testing.TB, s string) int64 {
 	return n
 }
 
-// nth returns a filter that keeps the records whose bits are set in mask.
-func nth(mask int64) func(record.Item) bool {
+// keepByMask returns a filter that keeps the records whose bits are set in mask.
+func keepByMask(mask int64) func(record.Item) bool {
 	n := -1
 	return func(record.Item) bool {
 		n++
@@ -130,7 +130,7 @@ func TestSift(t *testing.T) {
 		mask := rapid.Int64().Draw(t, "mask")
 		horizon := rapid.Int64Range(-1, 1<<42).Draw(t, "horizon")
 		var s record.Sieve
-		out, r, err := s.Sift(nil, in, record.SiftOptions{Horizon: horizon}, nth(mask))
+		out, r, err := s.Sift(nil, in, record.SiftOptions{Horizon: horizon}, keepByMask(mask))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 // panicked and is not reused.
 type stream interface {
 	io.Reader
-	release(sound bool)
+	release(reusable bool)
 }
 
 // streams pools the streaming decompressors; see [pools].
@@ -102,9 +102,9 @@ func (s *gzipStream) Read(p []byte) (int, error) {
 	}
 }
 
-func (s *gzipStream) release(sound bool) {
+func (s *gzipStream) release(reusable bool) {
 	s.src.b = nil
-	if sound {
+	if reusable {
 		streams.gzip.Put(s)
 	}
 }
@@ -136,8 +136,8 @@ func (s *lz4Stream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (s *lz4Stream) release(sound bool) {
-	if !sound {
+func (s *lz4Stream) release(reusable bool) {
+	if !reusable {
 		return
 	}
 	s.src.b = nil
@@ -199,8 +199,8 @@ const zstdStreamWindow = 8 << 20
 // zstdMaxBlock is the most that one block holds (RFC 8878, 3.1.1.2.4).
 const zstdMaxBlock = 128 << 10
 
-// zstdNarrow is the window of zstd's default level, and of most content.
-const zstdNarrow = 2 << 20
+// zstdDefaultWindow is the window of zstd's default level, and of most content.
+const zstdDefaultWindow = 2 << 20
 
 // zstdWindow returns the window size that the first frame declares, which for a single-segment frame is the content
 // size. Later frames must not declare more than the turn chosen for the first one allows.
@@ -215,10 +215,10 @@ func zstdWindow(src []byte) uint64 {
 	return h.WindowSize
 }
 
-// narrow splits a frame into a replacement header and the rest, so that it declares a window of at most
+// capZstdWindow splits a frame into a replacement header and the rest, so that it declares a window of at most
 // zstdStreamWindow. Producers with levels above 19 declare up to 128 MiB even for the smallest batch. Their data
 // still decodes unless it really refers back further than zstdStreamWindow, in which case the decoder fails.
-func narrow(src []byte) (head [6]byte, headSize int, rest []byte) {
+func capZstdWindow(src []byte) (head [6]byte, headSize int, rest []byte) {
 	const (
 		single     = 1 << 5 // The content is the window, and its size follows.
 		descriptor = 13 << 3
@@ -240,26 +240,26 @@ func narrow(src []byte) (head [6]byte, headSize int, rest []byte) {
 }
 
 type zstdStream struct {
-	turn *turn
+	slot *codecSlot
 	head [6]byte
 	src  source
 	z    *zstd.Decoder
-	keep bool // Whether the turn may reuse it for the next batch; see inBubble.
+	keep bool // Whether the turn may reuse it for the next batch; see inSynctestBubble.
 }
 
-func (t *turn) openZstd(src []byte) (stream, error) {
-	s := t.unzstd
+func (t *codecSlot) openZstd(src []byte) (stream, error) {
+	s := t.zstdDecoder
 	if s == nil {
 		z, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 			zstd.WithDecoderMaxWindow(uint64(t.zstdWindow)))
 		if err != nil {
 			return nil, fmt.Errorf("%w: zstd: %w", ErrCompressed, err)
 		}
-		s = &zstdStream{turn: t, z: z, keep: !inBubble()}
+		s = &zstdStream{slot: t, z: z, keep: !inSynctestBubble()}
 	}
-	t.unzstd = nil
+	t.zstdDecoder = nil
 	var n int
-	s.head, n, s.src.b = narrow(src)
+	s.head, n, s.src.b = capZstdWindow(src)
 	s.src.head = s.head[:n]
 	if err := s.z.Reset(&s.src); err != nil {
 		return nil, fmt.Errorf("%w: zstd: %w", ErrCompressed, err)
@@ -275,10 +275,10 @@ func (s *zstdStream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (s *zstdStream) release(sound bool) {
+func (s *zstdStream) release(reusable bool) {
 	s.src.b = nil
-	if sound && s.keep && s.z.Reset(nil) == nil {
-		s.turn.unzstd = s
+	if reusable && s.keep && s.z.Reset(nil) == nil {
+		s.slot.zstdDecoder = s
 	}
 }
 
@@ -303,12 +303,12 @@ func openSnappy(src []byte) (stream, error) {
 	if s == nil {
 		s = new(snappyStream)
 	}
-	*s = snappyStream{src: src, plain: !xerial(src), block: newBuffer()}
+	*s = snappyStream{src: src, plain: !hasXerialHeader(src), block: newBuffer()}
 	largest, err := s.largest()
 	if err != nil {
 		return nil, err
 	}
-	if largest > maxWide {
+	if largest > maxSnappyBlock {
 		return nil, fmt.Errorf("snappy: %w: a block of %d bytes", ErrTooBig, largest)
 	}
 	// Wait for the memory for large blocks here, before taking a turn.
@@ -318,7 +318,7 @@ func openSnappy(src []byte) (stream, error) {
 	return s, nil
 }
 
-func xerial(src []byte) bool {
+func hasXerialHeader(src []byte) bool {
 	return len(src) >= xerialHeaderSize && string(src[:len(xerialMagic)]) == xerialMagic
 }
 
@@ -338,7 +338,7 @@ func cutSnappy(src []byte, plain *bool) (block, rest []byte, err error) {
 		*plain = false
 		return src, nil, nil
 	}
-	for xerial(src) { // Java's stream reader accepts a header between blocks, too.
+	for hasXerialHeader(src) { // Java's stream reader accepts a header between blocks, too.
 		src = src[xerialHeaderSize:]
 	}
 	if len(src) < 4 {

@@ -12,41 +12,41 @@ import (
 const (
 	// windowSize is how many decompressed bytes are processed at a time. Most client batches fit in one window.
 	windowSize = 256 << 10
-	// maxWide limits a snappy block, which Check has to decompress in one piece. It is sixteen times the default
+	// maxSnappyBlock limits a snappy block, which Check has to decompress in one piece. It is sixteen times the default
 	// maximum batch size.
-	maxWide = 16 << 20
+	maxSnappyBlock = 16 << 20
 )
 
-// turns limit the concurrent decompression of batches that do not fit one window. Decompression is CPU-bound, so
+// codecSlots limit the concurrent decompression of batches that do not fit one window. Decompression is CPU-bound, so
 // running more than there are processors would only slow down other work. The limit also bounds the memory that
 // decompression bombs on many connections can take. A goroutine that holds a turn never blocks; it takes a slot of
-// bigSlots first.
+// largeBufferSlots first.
 //
-// A zstd decoder allocates the whole window that a frame declares. The few frames that need more than zstdNarrow
-// use wideTurns.
+// A zstd decoder allocates the whole window that a frame declares. The few frames that need more than zstdDefaultWindow
+// use largeWindowSlots.
 var (
-	turns     = newTurns(maxTurns, zstdNarrow)
-	wideTurns = newTurns(maxTurns/2, zstdStreamWindow)
+	codecSlots       = newCodecSlots(maxCodecSlots, zstdDefaultWindow)
+	largeWindowSlots = newCodecSlots(maxCodecSlots/2, zstdStreamWindow)
 )
 
-// maxTurns bounds the memory of the turns' encoders and decoders, about ten megabytes per turn.
-const maxTurns = 8
+// maxCodecSlots bounds the memory of the turns' encoders and decoders, about ten megabytes per turn.
+const maxCodecSlots = 8
 
-func newTurns(most, zstdWindow int) chan *turn {
-	n := max(1, min(most, runtime.GOMAXPROCS(0)*most/maxTurns))
-	c := make(chan *turn, n)
+func newCodecSlots(most, zstdWindow int) chan *codecSlot {
+	n := max(1, min(most, runtime.GOMAXPROCS(0)*most/maxCodecSlots))
+	c := make(chan *codecSlot, n)
 	for range n {
-		c <- &turn{turns: c, zstdWindow: zstdWindow}
+		c <- &codecSlot{pool: c, zstdWindow: zstdWindow}
 	}
 	return c
 }
 
-// turn holds encoders and decoders that are too large to create or pool per batch.
-type turn struct {
-	turns      chan *turn
-	zstdWindow int
-	unzstd     *zstdStream
-	zstd       [zstd.SpeedBestCompression + 1]*zstd.Encoder
+// codecSlot holds encoders and decoders that are too large to create or pool per batch.
+type codecSlot struct {
+	pool        chan *codecSlot
+	zstdWindow  int
+	zstdDecoder *zstdStream
+	zstd        [zstd.SpeedBestCompression + 1]*zstd.Encoder
 }
 
 // window exposes the decompressed records of a batch one piece at a time.
@@ -59,8 +59,8 @@ type window struct {
 	total int     // Bytes decompressed so far.
 	err   error   // The decompression error, if any.
 
-	panicked bool  // The stream panicked, so its state is unknown.
-	turn     *turn // One of turns or wideTurns, if it is held.
+	panicked bool       // The stream panicked, so its state is unknown.
+	slot     *codecSlot // One of turns or largeWindowSlots, if it is held.
 }
 
 var windows sync.Pool
@@ -79,41 +79,41 @@ func openWindow(c Codec, src []byte) *window {
 }
 
 func (w *window) open(c Codec, src []byte) {
-	defer w.survive(c)
-	if c == Zstd && w.unzstd(src) {
+	defer w.recoverPanic(c)
+	if c == Zstd && w.tryZstdAtOnce(src) {
 		return
 	}
 	if c == Zstd {
-		from := turns
-		if zstdWindow(src) > zstdNarrow {
-			from = wideTurns
+		from := codecSlots
+		if zstdWindow(src) > zstdDefaultWindow {
+			from = largeWindowSlots
 		}
-		w.from, w.err = w.takeTurn(from).openZstd(src)
+		w.from, w.err = w.acquireSlot(from).openZstd(src)
 	} else {
 		w.from, w.err = openStream(c, src)
 	}
 }
 
-// takeTurn waits for a turn, unless one is held.
-func (w *window) takeTurn(from chan *turn) *turn {
-	if w.turn == nil {
-		w.turn = <-from
+// acquireSlot waits for a turn, unless one is held.
+func (w *window) acquireSlot(from chan *codecSlot) *codecSlot {
+	if w.slot == nil {
+		w.slot = <-from
 	}
-	return w.turn
+	return w.slot
 }
 
-// survive turns a panic of a third-party decompressor into an error: see
+// recoverPanic turns a panic of a third-party decompressor into an error: see
 // decompress.
-func (w *window) survive(c Codec) {
+func (w *window) recoverPanic(c Codec) {
 	if p := recover(); p != nil {
 		w.panicked = true
 		w.err = fmt.Errorf("%w: %s: panic: %v", ErrCompressed, c, p)
 	}
 }
 
-// unzstd decompresses a batch that fits the window in one call, which is faster than streaming. It reports whether
+// tryZstdAtOnce decompresses a batch that fits the window in one call, which is faster than streaming. It reports whether
 // it succeeded.
-func (w *window) unzstd(src []byte) (done bool) {
+func (w *window) tryZstdAtOnce(src []byte) (done bool) {
 	var h zstd.Header
 	if h.Decode(src) != nil {
 		h = zstd.Header{} // Let the decoder say what is wrong.
@@ -122,7 +122,7 @@ func (w *window) unzstd(src []byte) (done bool) {
 		return false
 	}
 	w.whole = newBuffer()
-	if unzstdAtOnce(w.whole, src, windowSize) {
+	if decompressZstdAtOnce(w.whole, src, windowSize) {
 		w.data, w.total, w.ended = w.whole.b, len(w.whole.b), true
 		return true
 	}
@@ -131,21 +131,21 @@ func (w *window) unzstd(src []byte) (done bool) {
 	return false
 }
 
-// more moves the remaining data to the front and refills the window. It reports whether it added any data.
-func (w *window) more() bool {
+// refill moves the remaining data to the front and refills the window. It reports whether it added any data.
+func (w *window) refill() bool {
 	if w.ended || w.err != nil {
 		return false
 	}
 	have := len(w.data)
 	w.data = w.mem[:copy(w.mem, w.data)]
-	w.takeTurn(turns)
+	w.acquireSlot(codecSlots)
 	w.fill()
 	return w.err == nil && len(w.data) > have
 }
 
 // fill decompresses until the window is full or the stream ends. data must start at the front of mem.
 func (w *window) fill() {
-	defer w.survive(None)
+	defer w.recoverPanic(None)
 	if w.data == nil {
 		w.data = w.mem[:0]
 	}
@@ -171,24 +171,24 @@ func (w *window) release() {
 	if w.from != nil {
 		w.from.release(!w.panicked)
 	}
-	if w.turn != nil {
-		w.turn.turns <- w.turn
+	if w.slot != nil {
+		w.slot.pool <- w.slot
 	}
 	*w = window{mem: w.mem}
 	windows.Put(w)
 }
 
-// unpack walks the records of a compressed batch through a window. Memory use does not depend on the decompressed
+// scanCompressed walks the records of a compressed batch through a window. Memory use does not depend on the decompressed
 // size, and the first malformed record ends the work.
-func (w *walk) unpack(c Codec, src []byte, o *CheckOptions) error {
+func (w *recordScanner) scanCompressed(c Codec, src []byte, o *CheckOptions) error {
 	in := openWindow(c, src)
 	defer in.release()
 	w.max = NoTimestamp
 	for {
 		if in.err != nil {
-			return unpackError(in.err)
+			return decompressError(in.err)
 		}
-		n, err := w.some(in.data, in.ended, o)
+		n, err := w.scanComplete(in.data, in.ended, o)
 		if err != nil {
 			return err
 		}
@@ -197,32 +197,32 @@ func (w *walk) unpack(c Codec, src []byte, o *CheckOptions) error {
 			break
 		}
 		if len(in.data) < len(in.mem) {
-			in.more()
+			in.refill()
 			continue
 		}
-		if err := w.huge(in, o); err != nil {
+		if err := w.scanOversized(in, o); err != nil {
 			return err
 		}
 	}
 	if w.gaps && w.search == nil {
-		return refuse(Unreadable, messageGaps)
+		return checkError(Unreadable, messageGaps)
 	}
-	for len(in.data) == 0 && in.more() { // This also makes the stream verify its trailer.
+	for len(in.data) == 0 && in.refill() { // This also makes the stream verify its trailer.
 	}
 	w.size = in.total
 	switch {
 	case in.err != nil:
-		return unpackError(in.err)
+		return decompressError(in.err)
 	case len(in.data) > 0:
-		return refuse(InvalidRecord, messageRemaining)
+		return checkError(InvalidRecord, messageRemaining)
 	}
 	return nil
 }
 
 const messageGaps = "Offsets of compressed records are not consecutive"
 
-// whole reports whether data begins with a whole record, or with bytes that more data cannot make valid.
-func whole(data []byte) bool {
+// hasWholeRecord reports whether data begins with a whole record, or with bytes that more data cannot make valid.
+func hasWholeRecord(data []byte) bool {
 	u, p := uvarint(data, 0)
 	if p == invalid {
 		return len(data) >= maxVarint
@@ -237,8 +237,8 @@ const (
 	maxVarlong = 10
 )
 
-// huge parses a record that starts at the front of the window and is larger than it.
-func (w *walk) huge(in *window, o *CheckOptions) error {
+// scanOversized parses a record that starts at the front of the window and is larger than it.
+func (w *recordScanner) scanOversized(in *window, o *CheckOptions) error {
 	u, start := uvarint(in.data, 0)
 	size := int(unzigzag(u))
 	if err := w.checkSize(in.data, 0); err != nil {
@@ -257,13 +257,13 @@ func (w *walk) huge(in *window, o *CheckOptions) error {
 	}
 	switch {
 	case in.err != nil:
-		return unpackError(in.err)
+		return decompressError(in.err)
 	case c.bad:
-		return refuse(InvalidRecord, "Found invalid record structure")
+		return checkError(InvalidRecord, "Found invalid record structure")
 	case c.left != 0:
 		return badBody(int32(size), start+size-c.left, start, start+size)
 	}
-	w.found(entry{timestamp: timestamp, offset: delta, key: key}, o)
+	w.observe(recordSummary{timestamp: timestamp, offset: delta, key: key}, o)
 	return nil
 }
 
@@ -283,7 +283,7 @@ func (c *cursor) skip(n int) {
 		n -= len(c.in.data)
 		c.left -= len(c.in.data)
 		c.in.data = c.in.data[:0]
-		c.bad = !c.in.more()
+		c.bad = !c.in.refill()
 	}
 	if !c.bad {
 		c.in.data = c.in.data[n:]
@@ -306,20 +306,20 @@ func (c *cursor) headers() int32 {
 }
 
 func (c *cursor) uvarint() uint32 {
-	u, p := uvarint(c.near(), 0)
+	u, p := uvarint(c.peekVarint(), 0)
 	c.advance(p)
 	return u
 }
 
 func (c *cursor) uvarlong() uint64 {
-	u, p := uvarlong(c.near(), 0)
+	u, p := uvarlong(c.peekVarint(), 0)
 	c.advance(p)
 	return u
 }
 
-// near returns enough bytes for the next varint, but none past the end of the record.
-func (c *cursor) near() []byte {
-	for len(c.in.data) < min(maxVarlong, c.left) && c.in.more() {
+// peekVarint returns enough bytes for the next varint, but none past the end of the record.
+func (c *cursor) peekVarint() []byte {
+	for len(c.in.data) < min(maxVarlong, c.left) && c.in.refill() {
 	}
 	return c.in.data[:min(len(c.in.data), c.left)]
 }

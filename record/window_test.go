@@ -18,8 +18,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// sized builds a batch with values of the given sizes, which compress about four to one.
-func sized(t testing.TB, c record.Codec, sizes ...int) record.Batch {
+// batchWithSizes builds a batch with values of the given sizes, which compress about four to one.
+func batchWithSizes(t testing.TB, c record.Codec, sizes ...int) record.Batch {
 	t.Helper()
 	random := rand.New(rand.NewPCG(1, uint64(len(sizes))))
 	b := record.NewBuilder(record.BuilderOptions{Codec: c})
@@ -44,22 +44,22 @@ func sized(t testing.TB, c record.Codec, sizes ...int) record.Batch {
 }
 
 // The result of Check does not depend on the codec, or on where the window boundaries fall within the records.
-func TestCheckUnpacksInPieces(t *testing.T) {
+func TestCheckAcrossWindowBoundaries(t *testing.T) {
 	const window = 256 << 10
 	f := func(name string, sizes ...int) {
 		t.Helper()
-		plain := sized(t, record.None, sizes...)
+		plain := batchWithSizes(t, record.None, sizes...)
 		want, err := record.Check(plain, record.CheckOptions{})
 		if err != nil {
 			t.Fatal(err)
 		}
 		for c := record.Gzip; c <= record.Zstd; c++ {
-			packed := sized(t, c, sizes...)
-			got, err := record.Check(packed, record.CheckOptions{})
+			compressed := batchWithSizes(t, c, sizes...)
+			got, err := record.Check(compressed, record.CheckOptions{})
 			if err != nil || got != want {
 				t.Errorf("%s, %s: %+v, %v; want %+v", name, c, got, err, want)
 			}
-			if _, err := record.Check(packed, record.CheckOptions{KeysRequired: true}); err == nil {
+			if _, err := record.Check(compressed, record.CheckOptions{KeysRequired: true}); err == nil {
 				t.Errorf("%s, %s: records without keys were not found", name, c)
 			}
 		}
@@ -76,14 +76,14 @@ func TestCheckUnpacksInPieces(t *testing.T) {
 
 // A highly compressed zstd frame without a content size, as Java writes it, is decompressed whatever the initial
 // buffer size.
-func TestDecompressZstdOfNoSize(t *testing.T) {
+func TestDecompressZstdWithoutContentSize(t *testing.T) {
 	z, err := zstd.NewWriter(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, size := range []int{0, 1, 60_000, 64 << 10, 70_000, 129 << 10, 900_000, 5 << 20} {
-		var packed bytes.Buffer
-		z.Reset(&packed)
+		var compressed bytes.Buffer
+		z.Reset(&compressed)
 		for left := size; left > 0; left -= min(left, 1000) { // A streaming encoder does not write the content size.
 			if _, err := z.Write(make([]byte, min(left, 1000))); err != nil {
 				t.Fatal(err)
@@ -92,12 +92,12 @@ func TestDecompressZstdOfNoSize(t *testing.T) {
 		if err := z.Close(); err != nil {
 			t.Fatal(err)
 		}
-		buf, err := record.Decompress(record.Zstd, packed.Bytes(), 0)
+		buf, err := record.Decompress(record.Zstd, compressed.Bytes(), 0)
 		if err != nil || len(buf.Bytes()) != size {
-			t.Fatalf("%d bytes in %d: %v", size, packed.Len(), err)
+			t.Fatalf("%d bytes in %d: %v", size, compressed.Len(), err)
 		}
 		buf.Release()
-		if _, err := record.Decompress(record.Zstd, packed.Bytes(), size-1); size > 1 && !errors.Is(err, record.ErrTooBig) {
+		if _, err := record.Decompress(record.Zstd, compressed.Bytes(), size-1); size > 1 && !errors.Is(err, record.ErrTooBig) {
 			t.Errorf("%d bytes, one less allowed: %v", size, err)
 		}
 	}
@@ -112,18 +112,18 @@ func repeat(size, n int) []int {
 }
 
 // An invalid field deep in a large batch is detected, and reported as in a small batch.
-func TestCheckFindsLiesInLargeBatches(t *testing.T) {
+func TestCheckFindsInvalidFieldsInLargeBatches(t *testing.T) {
 	f := func(name string, at func(records []byte) int, to ...byte) {
 		t.Helper()
 		for c := record.Gzip; c <= record.Zstd; c++ {
-			plain := sized(t, record.None, 10, 900_000, 10)
+			plain := batchWithSizes(t, record.None, 10, 900_000, 10)
 			records := bytes.Clone(plain.Payload())
 			copy(records[at(records):], to)
-			packed, err := record.Compress(c, record.DefaultLevel, nil, records)
+			compressed, err := record.Compress(c, record.DefaultLevel, nil, records)
 			if err != nil {
 				t.Fatal(err)
 			}
-			b := rewrap(plain, c, packed)
+			b := withPayload(plain, c, compressed)
 			if _, err := record.Check(b, record.CheckOptions{}); kafkaCode(err) != 87 {
 				t.Errorf("%s, %s: %v", name, c, err)
 			}
@@ -142,12 +142,12 @@ func TestCheckFindsLiesInLargeBatches(t *testing.T) {
 
 // Large raw snappy blocks are decompressed one at a time. Both valid and corrupt ones release their memory.
 func TestCheckLargeSnappyBlocks(t *testing.T) {
-	plain := sized(t, record.None, 12<<20)
+	plain := batchWithSizes(t, record.None, 12<<20)
 	block := s2.EncodeSnappy(nil, plain.Payload())
 	for i := range 6 {
-		b, want := rewrap(plain, record.Snappy, block), 0
+		b, want := withPayload(plain, record.Snappy, block), 0
 		if i%2 == 1 {
-			b, want = rewrap(plain, record.Snappy, block[:len(block)-9]), -1
+			b, want = withPayload(plain, record.Snappy, block[:len(block)-9]), -1
 		}
 		if _, err := record.Check(b, record.CheckOptions{}); kafkaCode(err) != want {
 			t.Errorf("%d: %v, want %d", i, err, want)
@@ -158,15 +158,15 @@ func TestCheckLargeSnappyBlocks(t *testing.T) {
 		}
 		buf.Release()
 	}
-	large := sized(t, record.None, 17<<20)
-	b := rewrap(large, record.Snappy, s2.EncodeSnappy(nil, large.Payload()))
+	large := batchWithSizes(t, record.None, 17<<20)
+	b := withPayload(large, record.Snappy, s2.EncodeSnappy(nil, large.Payload()))
 	if _, err := record.Check(b, record.CheckOptions{}); kafkaCode(err) != 10 {
 		t.Errorf("a block of 17 MiB: %v", err)
 	}
 }
 
-// rewrap replaces a batch's payload with one that is already compressed.
-func rewrap(b record.Batch, c record.Codec, payload []byte) record.Batch {
+// withPayload replaces a batch's payload with one that is already compressed.
+func withPayload(b record.Batch, c record.Codec, payload []byte) record.Batch {
 	out := append(bytes.Clone(b[:record.HeaderSize]), payload...)
 	n := len(out) - 12
 	out[8], out[9], out[10], out[11] = byte(n>>24), byte(n>>16), byte(n>>8), byte(n)
@@ -178,14 +178,14 @@ func rewrap(b record.Batch, c record.Codec, payload []byte) record.Batch {
 // A batch that decompresses to 100 MiB costs only a window and a decoder, valid or not. It may hold one huge record,
 // many small ones, or none.
 func TestCheckBombsCostAWindow(t *testing.T) {
-	header := sized(t, record.None, 1)
+	header := batchWithSizes(t, record.None, 1)
 	for c := record.Gzip; c <= record.Zstd; c++ {
 		huge, err := record.Compress(c, 1, nil, make([]byte, 100<<20))
 		if err != nil {
 			t.Fatal(err)
 		}
-		costs(t, c.String()+" zeros", 14<<20, func() {
-			if _, err := record.Check(rewrap(header, c, huge), record.CheckOptions{}); kafkaCode(err) != 87 {
+		checkAllocation(t, c.String()+" zeros", 14<<20, func() {
+			if _, err := record.Check(withPayload(header, c, huge), record.CheckOptions{}); kafkaCode(err) != 87 {
 				t.Errorf("%s: %v", c, err)
 			}
 		})
@@ -197,7 +197,7 @@ func TestCheckBombsCostAWindow(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		costs(t, c.String()+" one record", 14<<20, func() {
+		checkAllocation(t, c.String()+" one record", 14<<20, func() {
 			if info, err := record.Check(one, record.CheckOptions{}); err != nil || info.Size < 60<<20 {
 				t.Errorf("%s: %+v, %v", c, info, err)
 			}
@@ -206,9 +206,9 @@ func TestCheckBombsCostAWindow(t *testing.T) {
 }
 
 // A batch larger than the window is recompressed as a stream.
-func TestRecompressInPieces(t *testing.T) {
+func TestRecompressStreamsLargeBatches(t *testing.T) {
 	for from := record.None; from <= record.Zstd; from++ {
-		b := sized(t, from, 10, 700_000, 10, 400_000, 10)
+		b := batchWithSizes(t, from, 10, 700_000, 10, 400_000, 10)
 		want := collect(t, b)
 		for to := record.None; to <= record.Zstd; to++ {
 			again, err := record.Recompress(b, to, record.DefaultLevel, 0)
@@ -257,13 +257,13 @@ func TestFirstSince(t *testing.T) {
 }
 
 // With more decompression bombs than slots, all checks complete and every slot is released.
-func TestCheckTakesTurns(t *testing.T) {
+func TestCheckReleasesCodecSlots(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 40 {
 		c := record.Gzip + record.Codec(i%4)
-		b := sized(t, c, 300_000, 10, 300_000)
+		b := batchWithSizes(t, c, 300_000, 10, 300_000)
 		if i%8 > 4 { // The batch is corrupt after the first window.
-			b = rewrap(b, c, b.Payload()[:len(b.Payload())-1000])
+			b = withPayload(b, c, b.Payload()[:len(b.Payload())-1000])
 		}
 		all.Go(func() {
 			if _, err := record.Check(b, record.CheckOptions{}); (err != nil) != (i%8 > 4) {
@@ -276,10 +276,10 @@ func TestCheckTakesTurns(t *testing.T) {
 
 // A frame that declares a larger window than the decoder keeps is still read. Producers with zstd levels above 19
 // write such frames.
-func TestCheckWideZstd(t *testing.T) {
+func TestCheckZstdWithLargeWindow(t *testing.T) {
 	f := func(size, want int) {
 		t.Helper()
-		b := sized(t, record.None, size)
+		b := batchWithSizes(t, record.None, size)
 		var raw []byte
 		records := b.Payload()
 		raw = append(raw, 0x28, 0xb5, 0x2f, 0xfd, 0, 17<<3) // The frame has no content size, and a window of 128 MiB.
@@ -293,7 +293,7 @@ func TestCheckWideZstd(t *testing.T) {
 			raw = append(append(raw, byte(h), byte(h>>8), byte(h>>16)), records[:n]...)
 			records = records[n:]
 		}
-		_, err := record.Check(rewrap(b, record.Zstd, raw), record.CheckOptions{})
+		_, err := record.Check(withPayload(b, record.Zstd, raw), record.CheckOptions{})
 		if got := kafkaCode(err); got != want {
 			t.Errorf("%d bytes: %d, want %d: %v", size, got, want, err)
 		}
@@ -320,10 +320,10 @@ func TestCheckWideZstd(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		packed := z.EncodeAll(plain.Payload(), nil)
-		_, err = record.Check(rewrap(plain, record.Zstd, packed), record.CheckOptions{})
+		compressed := z.EncodeAll(plain.Payload(), nil)
+		_, err = record.Check(withPayload(plain, record.Zstd, compressed), record.CheckOptions{})
 		if (err != nil) != (window > 8<<20) {
-			t.Errorf("window %d, %d bytes: %v", window, len(packed), err)
+			t.Errorf("window %d, %d bytes: %v", window, len(compressed), err)
 		}
 	}
 }

@@ -24,7 +24,7 @@ type Exchange interface {
 	// Next returns the response to the broker's last message, which is nil on the first call. If done is set, only
 	// the broker's acceptance is outstanding. An error means that the broker rejected the client or failed to prove
 	// its own identity.
-	Next(said []byte) (answer []byte, done bool, err error)
+	Next(challenge []byte) (response []byte, done bool, err error)
 }
 
 type mechanism struct {
@@ -38,15 +38,15 @@ func (m *mechanism) Begin(ctx context.Context) (Exchange, error) { return m.begi
 // String returns only the name, to keep secrets out of logs.
 func (m *mechanism) String() string { return m.name }
 
-// next adapts a function to Exchange.
-type next func(said []byte) ([]byte, bool, error)
+// exchangeFunc adapts a function to Exchange.
+type exchangeFunc func(challenge []byte) ([]byte, bool, error)
 
-func (f next) Next(said []byte) ([]byte, bool, error) { return f(said) }
+func (f exchangeFunc) Next(challenge []byte) ([]byte, bool, error) { return f(challenge) }
 
 // Plain sends the user name and password in clear text. Use it only with TLS.
 func Plain(user, password string) Mechanism {
 	return &mechanism{"PLAIN", func(context.Context) (Exchange, error) {
-		return next(func([]byte) ([]byte, bool, error) { return []byte("\x00" + user + "\x00" + password), true, nil }), nil
+		return exchangeFunc(func([]byte) ([]byte, bool, error) { return []byte("\x00" + user + "\x00" + password), true, nil }), nil
 	}}
 }
 
@@ -58,17 +58,17 @@ func OAuthBearer(token func(ctx context.Context) (string, error), extensions map
 		if err != nil {
 			return nil, fmt.Errorf("sasl: token: %w", err)
 		}
-		var words strings.Builder
-		words.WriteString("n,,\x01auth=Bearer " + t + "\x01")
+		var message strings.Builder
+		message.WriteString("n,,\x01auth=Bearer " + t + "\x01")
 		for _, key := range slices.Sorted(maps.Keys(extensions)) {
-			words.WriteString(key + "=" + extensions[key] + "\x01")
+			message.WriteString(key + "=" + extensions[key] + "\x01")
 		}
-		words.WriteString("\x01")
-		return next(func(said []byte) ([]byte, bool, error) {
-			if len(said) > 0 { // The broker sends a message only on failure.
-				return nil, false, errors.New("sasl: the broker refuses the token: " + string(said))
+		message.WriteString("\x01")
+		return exchangeFunc(func(challenge []byte) ([]byte, bool, error) {
+			if len(challenge) > 0 { // The broker sends a message only on failure.
+				return nil, false, errors.New("sasl: the broker refuses the token: " + string(challenge))
 			}
-			return []byte(words.String()), true, nil
+			return []byte(message.String()), true, nil
 		}), nil
 	}}
 }

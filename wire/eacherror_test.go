@@ -21,7 +21,7 @@ func TestEachError(t *testing.T) {
 			wiretest.Fill(rng, r, api.MaxVersion)
 			var got, want []wire.ErrorCode
 			r.EachError(func(e wire.ErrorCode) { got = append(got, e) })
-			codes(reflect.ValueOf(r).Elem(), &want)
+			collectErrorCodes(reflect.ValueOf(r).Elem(), &want)
 			slices.Sort(got)
 			slices.Sort(want)
 			if !slices.Equal(got, want) {
@@ -35,16 +35,16 @@ func TestEachError(t *testing.T) {
 	}
 }
 
-// codes collects the error codes by field name.
-func codes(v reflect.Value, all *[]wire.ErrorCode) {
+// collectErrorCodes collects the error codes by field name.
+func collectErrorCodes(v reflect.Value, all *[]wire.ErrorCode) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			codes(v.Elem(), all)
+			collectErrorCodes(v.Elem(), all)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			codes(v.Index(i), all)
+			collectErrorCodes(v.Index(i), all)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -52,7 +52,7 @@ func codes(v reflect.Value, all *[]wire.ErrorCode) {
 			if f.Kind() == reflect.Int16 && strings.HasSuffix(v.Type().Field(i).Name, "ErrorCode") && f.Int() != 0 {
 				*all = append(*all, wire.ErrorCode(f.Int()))
 			}
-			codes(f, all)
+			collectErrorCodes(f, all)
 		}
 	}
 }

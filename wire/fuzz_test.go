@@ -23,7 +23,7 @@ func FuzzRequests(f *testing.F) {
 			highest++
 		}
 		version := api.MinVersion + int16(data[1])%(highest-api.MinVersion+1)
-		stable(t, data[2:], version, func() wire.Message { return api.NewRequest() })
+		checkStableRoundTrip(t, data[2:], version, func() wire.Message { return api.NewRequest() })
 	})
 }
 
@@ -37,11 +37,11 @@ func FuzzResponses(f *testing.F) {
 		}
 		api := apis[int(data[0])%len(apis)]
 		version := api.MinVersion + int16(data[1])%(api.MaxVersion-api.MinVersion+1)
-		stable(t, data[2:], version, func() wire.Message { return api.NewRequest().NewResponse() })
+		checkStableRoundTrip(t, data[2:], version, func() wire.Message { return api.NewRequest().NewResponse() })
 	})
 }
 
-func stable(t *testing.T, frame []byte, version int16, newMessage func() wire.Message) {
+func checkStableRoundTrip(t *testing.T, frame []byte, version int16, newMessage func() wire.Message) {
 	t.Helper()
 	m := newMessage()
 	var err error

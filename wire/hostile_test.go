@@ -20,8 +20,8 @@ func allocated(f func()) uint64 {
 	return after.TotalAlloc - before.TotalAlloc
 }
 
-// refuse checks that b is rejected as a request body, with little allocation.
-func refuse(t *testing.T, what string, m wire.Message, version int16, b []byte, problem string) {
+// wantRejected checks that b is rejected as a request body, with little allocation.
+func wantRejected(t *testing.T, what string, m wire.Message, version int16, b []byte, problem string) {
 	t.Helper()
 	var err error
 	spent := allocated(func() { err = wire.ReadExactly(wire.NewReader(b), m, version) })
@@ -34,7 +34,7 @@ func refuse(t *testing.T, what string, m wire.Message, version int16, b []byte, 
 	}
 }
 
-func TestBombs(t *testing.T) {
+func TestOversizedLengthsAreRejected(t *testing.T) {
 	uvarint := func(v uint32) []byte { return wire.AppendUvarint(nil, v) }
 	apiVersions := func(tags uint32, rest ...byte) []byte {
 		return append(append([]byte{2, 'a', 2, 'b'}, uvarint(tags)...), rest...)
@@ -42,28 +42,28 @@ func TestBombs(t *testing.T) {
 	zeros := make([]byte, 1<<20)
 
 	// These seven bytes kept franz-go's kmsg busy for a minute and a half.
-	refuse(t, "2^32-1 tags", wire.NewApiVersionsRequest(), 3, append([]byte{1, 1}, uvarint(1<<32-1)...), "more than 10000 tagged fields")
-	refuse(t, "10001 tags", wire.NewApiVersionsRequest(), 3, apiVersions(10001, zeros[:30000]...), "more than 10000 tagged fields")
-	refuse(t, "more tags than bytes", wire.NewApiVersionsRequest(), 3, apiVersions(9, 1, 0), "frame ends too early")
-	refuse(t, "a tag beyond the frame", wire.NewApiVersionsRequest(), 3, apiVersions(1, 9, 200, 1, 0, 0), "frame ends too early")
-	refuse(t, "varint of six bytes", wire.NewApiVersionsRequest(), 3, []byte{0x81, 0x80, 0x80, 0x80, 0x80, 0}, "varint above 32 bits")
-	refuse(t, "varint of 33 bits", wire.NewApiVersionsRequest(), 3, []byte{0x81, 0x80, 0x80, 0x80, 0x1f}, "varint above 32 bits")
+	wantRejected(t, "2^32-1 tags", wire.NewApiVersionsRequest(), 3, append([]byte{1, 1}, uvarint(1<<32-1)...), "more than 10000 tagged fields")
+	wantRejected(t, "10001 tags", wire.NewApiVersionsRequest(), 3, apiVersions(10001, zeros[:30000]...), "more than 10000 tagged fields")
+	wantRejected(t, "more tags than bytes", wire.NewApiVersionsRequest(), 3, apiVersions(9, 1, 0), "frame ends too early")
+	wantRejected(t, "a tag beyond the frame", wire.NewApiVersionsRequest(), 3, apiVersions(1, 9, 200, 1, 0, 0), "frame ends too early")
+	wantRejected(t, "varint of six bytes", wire.NewApiVersionsRequest(), 3, []byte{0x81, 0x80, 0x80, 0x80, 0x80, 0}, "varint above 32 bits")
+	wantRejected(t, "varint of 33 bits", wire.NewApiVersionsRequest(), 3, []byte{0x81, 0x80, 0x80, 0x80, 0x1f}, "varint above 32 bits")
 
 	produce := func(topics int32, rest []byte) []byte {
 		b := []byte{0xff, 0xff, 0, 1, 0, 0, 0, 0}
 		return append(wire.AppendInt32(b, topics), rest...)
 	}
-	refuse(t, "2^31-1 topics", wire.NewProduceRequest(), 3, produce(1<<31-1, nil), "array of more than 1000000 elements")
-	refuse(t, "-1 topics", wire.NewProduceRequest(), 3, produce(-1, nil), "null array")
-	refuse(t, "-2 topics", wire.NewProduceRequest(), 3, produce(-2, zeros), "null array")
-	refuse(t, "more topics than bytes", wire.NewProduceRequest(), 3, produce(200_000, zeros), "array longer than the frame")
+	wantRejected(t, "2^31-1 topics", wire.NewProduceRequest(), 3, produce(1<<31-1, nil), "array of more than 1000000 elements")
+	wantRejected(t, "-1 topics", wire.NewProduceRequest(), 3, produce(-1, nil), "null array")
+	wantRejected(t, "-2 topics", wire.NewProduceRequest(), 3, produce(-2, zeros), "null array")
+	wantRejected(t, "more topics than bytes", wire.NewProduceRequest(), 3, produce(200_000, zeros), "array longer than the frame")
 	// This is 1 MiB of minimal elements, for which kmsg allocates 64 MiB.
 	flexible := append([]byte{0, 0, 1, 0, 0, 0, 0}, wire.AppendCompactArrayLen(nil, len(zeros)/3)...)
-	refuse(t, "empty topics", wire.NewProduceRequest(), 9, append(flexible, bytes.Repeat([]byte{1, 1, 0}, len(zeros)/3)...), "message needs more memory than its length allows")
-	refuse(t, "long string", wire.NewApiVersionsRequest(), 3, append(uvarint(32769), zeros...), "string longer than 32767 bytes")
-	refuse(t, "null string", wire.NewApiVersionsRequest(), 3, []byte{0, 1, 0}, "null string")
-	refuse(t, "negative bytes", wire.NewSaslAuthenticateRequest(), 0, []byte{0xff, 0xff, 0xff, 0xfe}, "null bytes")
-	refuse(t, "bytes after the message", wire.NewApiVersionsRequest(), 0, []byte{0}, "bytes after the message")
+	wantRejected(t, "empty topics", wire.NewProduceRequest(), 9, append(flexible, bytes.Repeat([]byte{1, 1, 0}, len(zeros)/3)...), "message needs more memory than its length allows")
+	wantRejected(t, "long string", wire.NewApiVersionsRequest(), 3, append(uvarint(32769), zeros...), "string longer than 32767 bytes")
+	wantRejected(t, "null string", wire.NewApiVersionsRequest(), 3, []byte{0, 1, 0}, "null string")
+	wantRejected(t, "negative bytes", wire.NewSaslAuthenticateRequest(), 0, []byte{0xff, 0xff, 0xff, 0xfe}, "null bytes")
+	wantRejected(t, "bytes after the message", wire.NewApiVersionsRequest(), 0, []byte{0}, "bytes after the message")
 }
 
 // A small frame that holds only minimal elements is valid.
@@ -81,7 +81,7 @@ func TestEmptyElementsAreValid(t *testing.T) {
 
 // As in Kafka, tagged fields may come in any order and may repeat; the last one wins. A field that does not fill its
 // declared size is rejected.
-func TestTags(t *testing.T) {
+func TestTaggedFields(t *testing.T) {
 	t.Parallel()
 	read := func(tags ...byte) (*wire.FetchRequest, error) {
 		b := make([]byte, 0, 64)

@@ -27,16 +27,16 @@ func must(t *testing.T, err error) {
 }
 
 // The error for an unreachable advertised address names it, and the setting to change.
-func TestAdvertisedAddress(t *testing.T) {
+func TestUnreachableAdvertisedAddressIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const nobody = "127.0.0.1:1"
+		const unreachable = "127.0.0.1:1"
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		b, err := broker.Start(ctx, broker.Options{Private: true, Settings: map[string]string{"advertised.listeners": "PLAINTEXT://" + nobody}})
+		b, err := broker.Start(ctx, broker.Options{Private: true, Settings: map[string]string{"advertised.listeners": "PLAINTEXT://" + unreachable}})
 		must(t, err)
 		defer b.Close()
 		cl, err := barnabas.Dial(ctx, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
-			if address == nobody {
+			if address == unreachable {
 				return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
 			}
 			return b.DialContext(ctx, "tcp", address)
@@ -44,7 +44,7 @@ func TestAdvertisedAddress(t *testing.T) {
 		must(t, err)
 		defer cl.Close()
 		err = cl.Produce(ctx, barnabas.Record{Topic: "letters"})
-		if err == nil || !strings.Contains(err.Error(), nobody) || !strings.Contains(err.Error(), "advertised.listeners") {
+		if err == nil || !strings.Contains(err.Error(), unreachable) || !strings.Contains(err.Error(), "advertised.listeners") {
 			t.Errorf("%v", err)
 		}
 	})
@@ -52,7 +52,7 @@ func TestAdvertisedAddress(t *testing.T) {
 
 // One of three nodes stops during a transaction, while it is the coordinator and leads one of the partitions. Only
 // the committed records are visible, once and in order.
-func TestCoordinatorEnds(t *testing.T) {
+func TestTransactionSurvivesCoordinatorFailure(t *testing.T) {
 	nodes := barnabastest.Cluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

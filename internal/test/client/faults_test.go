@@ -44,8 +44,8 @@ func dial(t *testing.T, address string, options ...barnabas.DialOption) *barnaba
 	return cl
 }
 
-// stored returns the number of records in a topic.
-func stored(t *testing.T, cl *barnabas.Client, topic string) (n int) {
+// recordCount returns the number of records in a topic.
+func recordCount(t *testing.T, cl *barnabas.Client, topic string) (n int) {
 	t.Helper()
 	ends, err := cl.Admin().Ends(t.Context(), topic)
 	must(t, err)
@@ -77,8 +77,8 @@ func TestAddressTakenOverByAnotherCluster(t *testing.T) {
 		}
 		must(t, cl.Produce(t.Context(), barnabas.Record{Topic: "letters", Key: fmt.Append(nil, i)}))
 	}
-	if own, astray := stored(t, dial(t, nodes[1].Address()), "letters"), stored(t, foreign, "letters"); own != 40 || astray != 0 {
-		t.Errorf("%d records are in the client's cluster and %d in the other one", own, astray)
+	if own, misrouted := recordCount(t, dial(t, nodes[1].Address()), "letters"), recordCount(t, foreign, "letters"); own != 40 || misrouted != 0 {
+		t.Errorf("%d records are in the client's cluster and %d in the other one", own, misrouted)
 	}
 }
 
@@ -99,8 +99,8 @@ func TestClusterIDIsCheckedWithEveryBrokerVersion(t *testing.T) {
 			current.Store(second)
 			must(t, first.Close())
 			err := cl.Produce(t.Context(), barnabas.Record{Topic: "letters"})
-			if !errors.Is(err, wire.RebootstrapRequired) || stored(t, foreign, "letters") != 0 {
-				t.Errorf("ApiVersions v%d: %v; the other cluster has %d records", apiVersions, err, stored(t, foreign, "letters"))
+			if !errors.Is(err, wire.RebootstrapRequired) || recordCount(t, foreign, "letters") != 0 {
+				t.Errorf("ApiVersions v%d: %v; the other cluster has %d records", apiVersions, err, recordCount(t, foreign, "letters"))
 			}
 		})
 	}
@@ -234,7 +234,7 @@ func TestAcksZeroFollowsLeader(t *testing.T) {
 	p := cl.Producer(produce.Options{Acks: produce.NoAck})
 	sendUntil := func(want int) {
 		t.Helper()
-		for stored(t, observer, "letters") < want {
+		for recordCount(t, observer, "letters") < want {
 			must(t, p.Produce(ctx, barnabas.Record{Topic: "letters"}))
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -251,7 +251,7 @@ func TestAcksZeroFollowsLeader(t *testing.T) {
 	for leader() != next {
 		time.Sleep(10 * time.Millisecond)
 	}
-	sendUntil(stored(t, observer, "letters") + 10)
+	sendUntil(recordCount(t, observer, "letters") + 10)
 }
 
 // bufferedConn accepts writes while the peer is not reading, as a socket does and a pipe does not.
@@ -311,7 +311,7 @@ func TestThrottledRecordIsStoredOnce(t *testing.T) {
 		must(t, p.Produce(t.Context(), barnabas.Record{Topic: "letters", Value: make([]byte, 60_000)}))
 		must(t, p.Produce(t.Context(), barnabas.Record{Topic: "letters"}))
 		time.Sleep(5 * time.Minute)
-		if n := stored(t, observer, "letters"); n != 2 {
+		if n := recordCount(t, observer, "letters"); n != 2 {
 			t.Errorf("2 records were sent and %d stored", n)
 		}
 	})
@@ -416,7 +416,7 @@ func TestCloseFlushesProducers(t *testing.T) {
 		}
 		must(t, cl.Close())
 		cl = dial(t, b.Address(), barnabas.Dialer(b.Dial))
-		if n := stored(t, cl, "letters"); n != 100 {
+		if n := recordCount(t, cl, "letters"); n != 100 {
 			t.Errorf("%d of 100 records are stored", n)
 		}
 

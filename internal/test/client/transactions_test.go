@@ -22,31 +22,31 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// crier is a transactional producer whose connection can hold back a request.
-type crier struct {
+// txnFixture is a transactional producer whose connection can hold back a request.
+type txnFixture struct {
 	*produce.Producer
 	t      *testing.T
 	client *barnabas.Client
 	broker *broker.Broker
 	// The next request with this key is held back instead of sent, and its connection breaks.
-	keep atomic.Pointer[wire.Key]
-	kept chan []byte
-	// enlisted counts the AddPartitionsToTxn and AddOffsetsToTxn requests, which only transaction version 1 uses.
-	enlisted atomic.Int32
+	holdKey atomic.Pointer[wire.Key]
+	held    chan []byte
+	// addRequests counts the AddPartitionsToTxn and AddOffsetsToTxn requests, which only transaction version 1 uses.
+	addRequests atomic.Int32
 }
 
 // inBothVersions runs f with transaction version 2, and once for each reason to fall back to version 1.
-func inBothVersions(t *testing.T, f func(t *testing.T, c *crier, second bool)) {
+func inBothVersions(t *testing.T, f func(t *testing.T, c *txnFixture, second bool)) {
 	run := func(name string, level int16, pins map[wire.Key]int16) {
 		t.Run(name, func(t *testing.T) {
-			withCrier(t, level, pins, func(t *testing.T, c *crier) { f(t, c, level == 2 && pins == nil) })
+			withTxnFixture(t, level, pins, func(t *testing.T, c *txnFixture) { f(t, c, level == 2 && pins == nil) })
 		})
 	}
 	run("second", 2, nil)
 	run("first, by the feature", 1, nil)
 	run("first, by a pin", 2, map[wire.Key]int16{wire.ProduceKey: 9})
 	t.Run("first, behind a wrapper", func(t *testing.T) {
-		withCrier(t, 2, nil, func(t *testing.T, c *crier) {
+		withTxnFixture(t, 2, nil, func(t *testing.T, c *txnFixture) {
 			m := cluster.New([]string{c.broker.Address()}, func(address string) cluster.Conn {
 				return &struct{ cluster.Conn }{conn.New(address, conn.Options{Dial: c.dial, Observe: c.count})}
 			})
@@ -58,8 +58,8 @@ func inBothVersions(t *testing.T, f func(t *testing.T, c *crier, second bool)) {
 	})
 }
 
-// withCrier runs f in virtual time, against a broker with that level of transaction.version.
-func withCrier(t *testing.T, level int16, pins map[wire.Key]int16, f func(t *testing.T, c *crier)) {
+// withTxnFixture runs f in virtual time, against a broker with that level of transaction.version.
+func withTxnFixture(t *testing.T, level int16, pins map[wire.Key]int16, f func(t *testing.T, c *txnFixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		b, err := broker.Start(t.Context(), broker.Options{Private: true})
 		must(t, err)
@@ -69,7 +69,7 @@ func withCrier(t *testing.T, level int16, pins map[wire.Key]int16, f func(t *tes
 		defer other.Close()
 		must(t, other.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "letters", Partitions: 1}))
 		must(t, other.Admin().Downgrade(t.Context(), map[string]int16{"transaction.version": level}))
-		c := &crier{t: t, broker: b, kept: make(chan []byte, 1)}
+		c := &txnFixture{t: t, broker: b, held: make(chan []byte, 1)}
 		c.client, err = barnabas.Dial(t.Context(), b.Address(), barnabas.Dialer(c.dial), barnabas.Observe(c.count), func(o *conn.Options) { o.Versions = pins })
 		must(t, err)
 		defer c.client.Close()
@@ -79,64 +79,64 @@ func withCrier(t *testing.T, level int16, pins map[wire.Key]int16, f func(t *tes
 	})
 }
 
-func (c *crier) count(e conn.Exchange) {
+func (c *txnFixture) count(e conn.Exchange) {
 	if e.Key == wire.AddPartitionsToTxnKey || e.Key == wire.AddOffsetsToTxnKey {
-		c.enlisted.Add(1)
+		c.addRequests.Add(1)
 	}
 }
 
-func (c *crier) dial(ctx context.Context, address string) (net.Conn, error) {
+func (c *txnFixture) dial(ctx context.Context, address string) (net.Conn, error) {
 	nc, err := c.broker.Dial(ctx, address)
-	return line{nc, c}, err
+	return holdingConn{nc, c}, err
 }
 
-type line struct {
+type holdingConn struct {
 	net.Conn
-	c *crier
+	c *txnFixture
 }
 
-func (l line) Write(frame []byte) (int, error) {
+func (l holdingConn) Write(frame []byte) (int, error) {
 	// Only the first write of a large request begins with its size and key, but these requests are small.
-	if key := l.c.keep.Load(); key != nil && *key == wire.Key(binary.BigEndian.Uint16(frame[wire.FrameSizeBytes:])) {
-		l.c.keep.Store(nil)
-		l.c.kept <- slices.Clone(frame)
+	if key := l.c.holdKey.Load(); key != nil && *key == wire.Key(binary.BigEndian.Uint16(frame[wire.FrameSizeBytes:])) {
+		l.c.holdKey.Store(nil)
+		l.c.held <- slices.Clone(frame)
 		return 0, &net.OpError{Op: "write", Err: net.ErrClosed}
 	}
 	return l.Conn.Write(frame)
 }
 
-// deliver sends the held request to the broker, and waits for the response.
-func (c *crier) deliver() {
+// deliverHeld sends the held request to the broker, and waits for the response.
+func (c *txnFixture) deliverHeld() {
 	nc, err := c.broker.Dial(c.t.Context(), c.broker.Address())
 	must(c.t, err)
 	defer nc.Close()
-	_, err = nc.Write(<-c.kept)
+	_, err = nc.Write(<-c.held)
 	must(c.t, err)
 	_, err = nc.Read(make([]byte, 100))
 	must(c.t, err)
 }
 
-func (c *crier) begin(value string) {
+func (c *txnFixture) begin(value string) {
 	c.t.Helper()
 	must(c.t, c.Begin(c.t.Context()))
 	must(c.t, c.Produce(c.t.Context(), barnabas.Record{Topic: "letters", Value: []byte(value)}))
 }
 
-func (c *crier) sendOffset(next model.Offset) {
+func (c *txnFixture) sendOffset(next model.Offset) {
 	c.t.Helper()
-	must(c.t, c.SendOffsets(c.t.Context(), offset(next)))
+	must(c.t, c.SendOffsets(c.t.Context(), groupOffsets(next)))
 }
 
-func offset(next model.Offset) produce.GroupOffsets {
+func groupOffsets(next model.Offset) produce.GroupOffsets {
 	return produce.GroupOffsets{Group: "criers", Next: map[model.Partition]model.Offset{{Topic: "letters"}: next}}
 }
 
-func (c *crier) commit() {
+func (c *txnFixture) commit() {
 	c.t.Helper()
 	must(c.t, c.Commit(c.t.Context()))
 }
 
-func (c *crier) want(committed ...string) {
+func (c *txnFixture) wantCommitted(committed ...string) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), 5*time.Second)
 	defer cancel()
@@ -153,42 +153,42 @@ func (c *crier) want(committed ...string) {
 
 // With transaction version 2, the producer does not add partitions and groups to the transaction itself.
 func TestTransactionVersions(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, c *crier, second bool) {
+	inBothVersions(t, func(t *testing.T, c *txnFixture, second bool) {
 		for _, value := range []string{"a", "b"} {
 			c.begin(value)
 			c.sendOffset(1)
 			c.commit()
 		}
-		c.want("a", "b")
-		if n := c.enlisted.Load(); (n == 0) != second {
+		c.wantCommitted("a", "b")
+		if n := c.addRequests.Load(); (n == 0) != second {
 			t.Errorf("%d AddPartitionsToTxn and AddOffsetsToTxn requests", n)
 		}
 	})
 }
 
 // A delayed abort request that was retried does not abort records of the next transaction.
-func TestLateAbort(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
+func TestDelayedAbortSparesNextTransaction(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *txnFixture, _ bool) {
 		c.begin("aborted")
-		c.keep.Store(new(wire.EndTxnKey))
+		c.holdKey.Store(new(wire.EndTxnKey))
 		must(t, c.Abort(t.Context()))
 		c.begin("a")
-		c.deliver()
+		c.deliverHeld()
 		c.commit()
-		c.want("a")
+		c.wantCommitted("a")
 	})
 }
 
 // Delayed offsets of an aborted transaction are not committed with the next one, which would skip records.
-func TestLateOffsets(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
+func TestDelayedOffsetsAreNotCommitted(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *txnFixture, _ bool) {
 		c.begin("aborted")
-		c.keep.Store(new(wire.TxnOffsetCommitKey))
+		c.holdKey.Store(new(wire.TxnOffsetCommitKey))
 		c.sendOffset(9)
 		must(t, c.Abort(t.Context()))
 		c.begin("a")
 		c.sendOffset(1)
-		c.deliver()
+		c.deliverHeld()
 		c.commit()
 		reader := c.client.Consumer(consume.Options{Group: "criers"})
 		defer reader.Close(t.Context())
@@ -201,11 +201,11 @@ func TestLateOffsets(t *testing.T) {
 
 // A commit that timed out reaches the broker before or after the abort. Abort reports which, and the producer stays
 // usable.
-func TestLateCommit(t *testing.T) {
-	inBothVersions(t, func(t *testing.T, c *crier, _ bool) {
+func TestAbortReportsDelayedCommit(t *testing.T) {
+	inBothVersions(t, func(t *testing.T, c *txnFixture, _ bool) {
 		giveUp := func(value string) {
 			c.begin(value)
-			c.keep.Store(new(wire.EndTxnKey))
+			c.holdKey.Store(new(wire.EndTxnKey))
 			short, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 			defer cancel()
 			if err := c.Commit(short); !errors.Is(err, context.DeadlineExceeded) {
@@ -213,18 +213,18 @@ func TestLateCommit(t *testing.T) {
 			}
 		}
 		giveUp("a")
-		c.deliver()
+		c.deliverHeld()
 		if err := c.Abort(t.Context()); !errors.Is(err, produce.ErrCommitted) {
 			t.Fatalf("an abort after the commit: %v", err)
 		}
 		giveUp("aborted")
 		must(t, c.Abort(t.Context()))
 		c.begin("aborted, too")
-		c.deliver()
+		c.deliverHeld()
 		must(t, c.Abort(t.Context()))
 		c.begin("b")
 		c.commit()
-		c.want("a", "b")
+		c.wantCommitted("a", "b")
 	})
 }
 
@@ -232,10 +232,10 @@ func TestLateCommit(t *testing.T) {
 // usable.
 func TestTransactionTimesOut(t *testing.T) {
 	for _, withOffsets := range []bool{false, true} {
-		inBothVersions(t, func(t *testing.T, c *crier, second bool) {
+		inBothVersions(t, func(t *testing.T, c *txnFixture, second bool) {
 			c.begin("slow")
 			time.Sleep(2 * time.Minute)
-			if withOffsets && c.SendOffsets(t.Context(), offset(1)) == nil {
+			if withOffsets && c.SendOffsets(t.Context(), groupOffsets(1)) == nil {
 				t.Error("SendOffsets succeeded after the timeout")
 			}
 			commit, abort := c.Commit(t.Context()), c.Abort(t.Context())
@@ -243,7 +243,7 @@ func TestTransactionTimesOut(t *testing.T) {
 				if !errors.Is(commit, wire.ProducerFenced) || !errors.Is(abort, wire.ProducerFenced) {
 					t.Errorf("commit: %v; abort: %v", commit, abort)
 				}
-				c.want()
+				c.wantCommitted()
 				return
 			}
 			if !errors.Is(commit, produce.ErrSpoiled) || abort != nil {
@@ -251,22 +251,22 @@ func TestTransactionTimesOut(t *testing.T) {
 			}
 			c.begin("a")
 			c.commit()
-			c.want("a")
+			c.wantCommitted("a")
 		})
 	}
 }
 
 // Offsets that await a retry when their transaction is aborted do not affect the next one.
 func TestAbortOvertakesOffsets(t *testing.T) {
-	overtake := func(t *testing.T, c *crier) {
+	overtake := func(t *testing.T, c *txnFixture) {
 		c.begin("a")
 		c.sendOffset(1)
 		c.commit()
 		c.begin("aborted")
-		c.keep.Store(new(wire.TxnOffsetCommitKey))
+		c.holdKey.Store(new(wire.TxnOffsetCommitKey))
 		sent := make(chan error)
-		go func() { sent <- c.SendOffsets(t.Context(), offset(9)) }()
-		<-c.kept
+		go func() { sent <- c.SendOffsets(t.Context(), groupOffsets(9)) }()
+		<-c.held
 		synctest.Wait()
 		must(t, c.Abort(t.Context()))
 		c.begin("b")
@@ -275,20 +275,20 @@ func TestAbortOvertakesOffsets(t *testing.T) {
 			t.Error("SendOffsets succeeded after the abort")
 		}
 		c.commit()
-		c.want("a", "b")
+		c.wantCommitted("a", "b")
 	}
-	inBothVersions(t, func(t *testing.T, c *crier, _ bool) { overtake(t, c) })
-	withCrier(t, 2, beforeKafka25(), overtake)
+	inBothVersions(t, func(t *testing.T, c *txnFixture, _ bool) { overtake(t, c) })
+	withTxnFixture(t, 2, beforeKafka25(), overtake)
 }
 
 func beforeKafka25() map[wire.Key]int16 { return map[wire.Key]int16{wire.InitProducerIDKey: 2} }
 
 // Before Kafka 2.5, requesting an epoch fences all other producers, so a broken connection must not cause a request
 // for one.
-func TestOldestKeepsItsEpoch(t *testing.T) {
-	withCrier(t, 2, beforeKafka25(), func(t *testing.T, c *crier) {
+func TestEpochIsKeptBeforeKafka25(t *testing.T) {
+	withTxnFixture(t, 2, beforeKafka25(), func(t *testing.T, c *txnFixture) {
 		c.begin("a")
-		c.keep.Store(new(wire.EndTxnKey))
+		c.holdKey.Store(new(wire.EndTxnKey))
 		c.commit()
 		if x, err := c.client.Admin().Transaction(t.Context(), "crier"); err != nil || x.Epoch != 0 {
 			t.Errorf("%+v, %v", x, err)

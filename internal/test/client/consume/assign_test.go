@@ -10,17 +10,17 @@ import (
 )
 
 // Without a group, all partitions of a topic are consumed, each in order.
-func TestTopics(t *testing.T) {
+func TestConsumeWithoutGroup(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 3)
+	topic := createUniqueTopic(t, m, "a", 3)
 	for p := range int32(3) {
-		write(t, m, topic, p, numbers(0, 700)...)
+		produceValues(t, m, topic, p, numbers(0, 700)...)
 	}
-	r := read(t, m, consume.Options{Topics: []string{topic}})
-	r.want(2100)
-	write(t, m, topic, 1, "new")
-	if got := r.want(1); got[0] != "new" {
+	r := newReader(t, m, consume.Options{Topics: []string{topic}})
+	r.readN(2100)
+	produceValues(t, m, topic, 1, "new")
+	if got := r.readN(1); got[0] != "new" {
 		t.Errorf("%q comes", got)
 	}
 }
@@ -29,10 +29,10 @@ func TestTopics(t *testing.T) {
 func TestAssign(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 2)
-	write(t, m, topic, 0, numbers(0, 10)...)
-	write(t, m, topic, 1, "other")
-	r := read(t, m, consume.Options{})
+	topic := createUniqueTopic(t, m, "a", 2)
+	produceValues(t, m, topic, 0, numbers(0, 10)...)
+	produceValues(t, m, topic, 1, "other")
+	r := newReader(t, m, consume.Options{})
 	at := model.Partition{Topic: topic}
 	if err := r.Assign(at); err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func TestAssign(t *testing.T) {
 	if err := r.Seek(at, 7); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.want(3); !slices.Equal(got, numbers(7, 10)) {
+	if got := r.readN(3); !slices.Equal(got, numbers(7, 10)) {
 		t.Errorf("%q come", got)
 	}
 	if n, ok := r.Lag(at); n != 0 || !ok {
@@ -50,7 +50,7 @@ func TestAssign(t *testing.T) {
 	if err := r.SeekTo(consume.Earliest); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.want(10); !slices.Equal(got, numbers(0, 10)) {
+	if got := r.readN(10); !slices.Equal(got, numbers(0, 10)) {
 		t.Errorf("%q come", got)
 	}
 }
@@ -59,14 +59,14 @@ func TestAssign(t *testing.T) {
 func TestStopAt(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 3)
-	write(t, m, topic, 0, numbers(0, 10)...)
-	write(t, m, topic, 1, "other")
+	topic := createUniqueTopic(t, m, "a", 3)
+	produceValues(t, m, topic, 0, numbers(0, 10)...)
+	produceValues(t, m, topic, 1, "other")
 	for _, group := range []string{"", topic} {
-		r := read(t, m, consume.Options{Topics: []string{topic}, Group: group})
+		r := newReader(t, m, consume.Options{Topics: []string{topic}, Group: group})
 		r.StopAt(map[model.Partition]model.Offset{{Topic: topic}: 7, {Topic: topic, Index: 2}: 0})
 		var got []string
-		for rec, err := range r.Records(enough(t)) {
+		for rec, err := range r.Records(testContext(t)) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -75,27 +75,27 @@ func TestStopAt(t *testing.T) {
 		if !slices.Equal(got, numbers(0, 7)) {
 			t.Errorf("%q come", got)
 		}
-		if _, err := r.Poll(enough(t)); err != io.EOF {
+		if _, err := r.Poll(testContext(t)); err != io.EOF {
 			t.Errorf("Poll: %v", err)
 		}
 	}
 }
 
 // Manually assigned partitions start at a group's committed offsets, without joining the group.
-func TestAssignWithOffsetsOfGroup(t *testing.T) {
+func TestAssignResumesAtGroupOffsets(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 1)
-	write(t, m, topic, 0, numbers(0, 10)...)
+	topic := createUniqueTopic(t, m, "a", 1)
+	produceValues(t, m, topic, 0, numbers(0, 10)...)
 	for _, want := range [][]string{numbers(0, 10), {"new"}} {
-		r := read(t, m, consume.Options{Group: topic})
+		r := newReader(t, m, consume.Options{Group: topic})
 		if err := r.Assign(model.Partition{Topic: topic}); err != nil {
 			t.Fatal(err)
 		}
-		if got := r.want(len(want)); !slices.Equal(got, want) {
+		if got := r.readN(len(want)); !slices.Equal(got, want) {
 			t.Errorf("%q come, want %q", got, want)
 		}
 		r.close()
-		write(t, m, topic, 0, "new")
+		produceValues(t, m, topic, 0, "new")
 	}
 }

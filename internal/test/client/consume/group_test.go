@@ -16,51 +16,51 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// quick is short, so that members notice a rebalance quickly.
-const quick = 100 * time.Millisecond
+// shortInterval is short, so that members notice a rebalance quickly.
+const shortInterval = 100 * time.Millisecond
 
-// protocols runs a test with the consumer protocol, and with eager and cooperative classic rebalancing.
-func protocols(t *testing.T, f func(*testing.T, *cluster.Map, consume.Options)) {
+// forEachProtocol runs a test with the consumer protocol, and with eager and cooperative classic rebalancing.
+func forEachProtocol(t *testing.T, f func(*testing.T, *cluster.Map, consume.Options)) {
 	for name, o := range map[string]consume.Options{
 		"consumer":    {Protocol: group.Consumer},
-		"eager":       {Protocol: group.Classic, Heartbeat: quick},
-		"cooperative": {Protocol: group.Classic, Heartbeat: quick, Strategies: []group.Strategy{group.CooperativeSticky}},
+		"eager":       {Protocol: group.Classic, Heartbeat: shortInterval},
+		"cooperative": {Protocol: group.Classic, Heartbeat: shortInterval, Strategies: []group.Strategy{group.CooperativeSticky}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			timed(t, func(t *testing.T, s site) { f(t, s.dial(t), o) })
+			inVirtualTime(t, func(t *testing.T, s endpoint) { f(t, s.dial(t), o) })
 		})
 	}
 }
 
 // A new member resumes at the offsets that the previous one committed.
-func TestGroupGoesOn(t *testing.T) {
+func TestGroupResumesAtCommittedOffsets(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		topic := create(t, m, "a", 3)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		topic := createUniqueTopic(t, m, "a", 3)
 		o.Group, o.Topics = topic, []string{topic}
 		for p := range int32(3) {
-			write(t, m, topic, p, numbers(0, 100)...)
+			produceValues(t, m, topic, p, numbers(0, 100)...)
 		}
-		r := read(t, m, o)
-		r.want(300)
+		r := newReader(t, m, o)
+		r.readN(300)
 		r.close()
 		for p := range int32(3) {
-			write(t, m, topic, p, numbers(100, 150)...)
+			produceValues(t, m, topic, p, numbers(100, 150)...)
 		}
-		again := read(t, m, o)
+		again := newReader(t, m, o)
 		again.next = r.next
-		again.want(150)
+		again.readN(150)
 	})
 }
 
-// tally counts how often each record was delivered, across all members of a group.
-type tally struct {
+// deliveryCounts counts how often each record was delivered, across all members of a group.
+type deliveryCounts struct {
 	sync.Mutex
 	counts map[string]int
 }
 
-func (y *tally) add(records []cluster.Record) {
+func (y *deliveryCounts) add(records []cluster.Record) {
 	y.Lock()
 	defer y.Unlock()
 	for _, r := range records {
@@ -68,14 +68,14 @@ func (y *tally) add(records []cluster.Record) {
 	}
 }
 
-func (y *tally) len() int {
+func (y *deliveryCounts) len() int {
 	y.Lock()
 	defer y.Unlock()
 	return len(y.counts)
 }
 
-// work reads until ctx ends, and then leaves the group.
-func (y *tally) work(ctx context.Context, t *testing.T, c *consume.Consumer) {
+// consume reads until ctx ends, and then leaves the group.
+func (y *deliveryCounts) consume(ctx context.Context, t *testing.T, c *consume.Consumer) {
 	for ctx.Err() == nil {
 		records, err := c.Poll(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -83,7 +83,7 @@ func (y *tally) work(ctx context.Context, t *testing.T, c *consume.Consumer) {
 		}
 		y.add(records)
 	}
-	end, cancel := context.WithTimeout(context.Background(), patience)
+	end, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := errors.Join(c.Commit(end), c.Close(end)); err != nil {
 		t.Error(err)
@@ -92,13 +92,13 @@ func (y *tally) work(ctx context.Context, t *testing.T, c *consume.Consumer) {
 
 // Members join and leave while records are produced, and each gets partitions. As long as they leave cleanly, each
 // record is delivered once.
-func TestMembersComeAndGo(t *testing.T) {
+func TestRebalancesDeliverEachRecordOnce(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		topic := create(t, m, "a", 6)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		topic := createUniqueTopic(t, m, "a", 6)
 		o.Group, o.Topics, o.MaxRecords = topic, []string{topic}, 7
-		y := &tally{counts: map[string]int{}}
-		ctx := enough(t)
+		y := &deliveryCounts{counts: map[string]int{}}
+		ctx := testContext(t)
 		var all sync.WaitGroup
 		total := 0
 		members := map[*consume.Consumer]context.CancelFunc{}
@@ -107,10 +107,10 @@ func TestMembersComeAndGo(t *testing.T) {
 			t.Helper()
 			for have := 0; have != 6 && ctx.Err() == nil; {
 				for p := range int32(6) {
-					write(t, m, topic, p, numbers(total, total+10)...)
+					produceValues(t, m, topic, p, numbers(total, total+10)...)
 				}
 				total += 10
-				time.Sleep(quick) // Virtual time advances only while all goroutines are blocked.
+				time.Sleep(shortInterval) // Virtual time advances only while all goroutines are blocked.
 				have = 0
 				for c := range members {
 					n := len(c.Assignment())
@@ -124,7 +124,7 @@ func TestMembersComeAndGo(t *testing.T) {
 			c := consume.New(m, o)
 			ctx, stop := context.WithCancel(ctx)
 			members[c] = stop
-			all.Go(func() { y.work(ctx, t, c) })
+			all.Go(func() { y.consume(ctx, t, c) })
 			rest()
 		}
 		for c, stop := range members {
@@ -155,18 +155,18 @@ func TestMembersComeAndGo(t *testing.T) {
 
 // After a member stalls, the others get exactly the records that it had not committed. The stalled member is
 // notified of the loss and cannot commit.
-func TestMemberDies(t *testing.T) {
+func TestStalledMemberLosesPartitions(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		topic := create(t, m, "a", 2)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		topic := createUniqueTopic(t, m, "a", 2)
 		o.Group, o.Topics, o.CommitEvery = topic, []string{topic}, -1
 		for p := range int32(2) {
-			write(t, m, topic, p, numbers(0, 20)...)
+			produceValues(t, m, topic, p, numbers(0, 20)...)
 		}
 		var lost []model.Partition
 		busy := o
 		busy.RebalanceTimeout = 5 * time.Second
-		untold, told := context.WithCancel(enough(t))
+		untold, told := context.WithCancel(testContext(t))
 		defer told()
 		busy.OnLost = func(_ context.Context, list []model.Partition) {
 			lost = append(lost, list...)
@@ -176,23 +176,23 @@ func TestMemberDies(t *testing.T) {
 		defer first.Close(context.Background())
 		var records []cluster.Record
 		for len(records) < 40 {
-			got, err := first.Poll(enough(t))
+			got, err := first.Poll(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
 			records = append(records, got...)
 		}
 		done := slices.DeleteFunc(slices.Clone(records), func(r cluster.Record) bool { n, _ := strconv.Atoi(string(r.Value)); return n >= 12 })
-		if err := first.CommitRecords(enough(t), done...); err != nil {
+		if err := first.CommitRecords(testContext(t), done...); err != nil {
 			t.Fatal(err)
 		}
-		second := read(t, m, o) // The first member exceeds the poll interval.
-		got := second.want(16)
+		second := newReader(t, m, o) // The first member exceeds the poll interval.
+		got := second.readN(16)
 		slices.Sort(got)
 		if want := slices.Sorted(slices.Values(append(numbers(12, 20), numbers(12, 20)...))); !slices.Equal(got, want) {
 			t.Errorf("%q come", got)
 		}
-		if err := first.CommitRecords(enough(t), records...); !errors.Is(err, consume.ErrNotAssigned) {
+		if err := first.CommitRecords(testContext(t), records...); !errors.Is(err, consume.ErrNotAssigned) {
 			t.Errorf("records of lost partitions are committed: %v", err)
 		}
 		second.close()
@@ -206,13 +206,13 @@ func TestMemberDies(t *testing.T) {
 }
 
 // OnRevoked can commit the revoked partitions manually.
-func TestRevoked(t *testing.T) {
+func TestOnRevokedCanCommit(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		topic := create(t, m, "a", 2)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		topic := createUniqueTopic(t, m, "a", 2)
 		o.Group, o.Topics, o.CommitEvery = topic, []string{topic}, -1
 		for p := range int32(2) {
-			write(t, m, topic, p, numbers(0, 20)...)
+			produceValues(t, m, topic, p, numbers(0, 20)...)
 		}
 		var c *consume.Consumer
 		first := o
@@ -224,13 +224,13 @@ func TestRevoked(t *testing.T) {
 				}
 			}
 		}
-		r := read(t, m, first)
+		r := newReader(t, m, first)
 		c = r.Consumer
-		r.want(40)
+		r.readN(40)
 		others := o
 		others.OnAssigned = func(context.Context, []model.Partition) {}
 		second := consume.New(m, others)
-		ctx, stop := context.WithCancel(enough(t))
+		ctx, stop := context.WithCancel(testContext(t))
 		var all sync.WaitGroup
 		all.Go(func() {
 			records, err := second.Poll(ctx)
@@ -254,11 +254,11 @@ func TestRevoked(t *testing.T) {
 			}
 		}
 		for p := range int32(2) {
-			write(t, m, topic, p, "new")
+			produceValues(t, m, topic, p, "new")
 		}
 		all.Wait()
 		stop()
-		if err := second.Close(enough(t)); err != nil {
+		if err := second.Close(testContext(t)); err != nil {
 			t.Error(err)
 		}
 		if revoked == 0 {
@@ -270,8 +270,8 @@ func TestRevoked(t *testing.T) {
 // A static member that restarts quickly gets its partitions back, without a rebalance for the others.
 func TestStaticMember(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		topic := create(t, m, "a", 2)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		topic := createUniqueTopic(t, m, "a", 2)
 		o.Group, o.Topics, o.SessionTimeout = topic, []string{topic}, 30*time.Second
 		changes := 0
 		o.OnAssigned = func(context.Context, []model.Partition) { changes++ }
@@ -279,9 +279,9 @@ func TestStaticMember(t *testing.T) {
 		members := make([]*reader, 2)
 		for i := range members {
 			o.InstanceID = fmt.Sprint("member ", i)
-			members[i] = read(t, m, o)
+			members[i] = newReader(t, m, o)
 		}
-		ctx := enough(t)
+		ctx := testContext(t)
 		turn := func() {
 			for _, r := range members {
 				short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
@@ -297,7 +297,7 @@ func TestStaticMember(t *testing.T) {
 		had := members[1].Assignment()
 		members[1].close()
 		o.InstanceID = "member 1"
-		members[1] = read(t, m, o)
+		members[1] = newReader(t, m, o)
 		changes = 0
 		for len(members[1].Assignment()) != 1 {
 			turn()
@@ -309,17 +309,17 @@ func TestStaticMember(t *testing.T) {
 }
 
 // A member can subscribe to a topic that is created later.
-func TestTopicComesLater(t *testing.T) {
+func TestTopicCreatedAfterJoin(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		first := create(t, m, "a", 1)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		first := createUniqueTopic(t, m, "a", 1)
 		o.Group, o.Topics = first, []string{first, first + ".later"}
-		r := read(t, m, o)
-		write(t, m, first, 0, "a")
-		r.want(1)
-		makeTopic(t, m, first+".later", 1)
-		write(t, m, first+".later", 0, "b")
-		if got := r.want(1); got[0] != "b" {
+		r := newReader(t, m, o)
+		produceValues(t, m, first, 0, "a")
+		r.readN(1)
+		createTopic(t, m, first+".later", 1)
+		produceValues(t, m, first+".later", 0, "b")
+		if got := r.readN(1); got[0] != "b" {
 			t.Errorf("%q comes", got)
 		}
 	})
@@ -328,13 +328,13 @@ func TestTopicComesLater(t *testing.T) {
 // Deleting one topic does not stop the consumption of the others.
 func TestTopicDeleted(t *testing.T) {
 	t.Parallel()
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		gone, stays := create(t, m, "a", 1), create(t, m, "b", 1)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		gone, stays := createUniqueTopic(t, m, "a", 1), createUniqueTopic(t, m, "b", 1)
 		o.Group, o.Topics, o.Refresh, o.CommitEvery = stays, []string{gone, stays}, 100*time.Millisecond, 100*time.Millisecond
 		c := consume.New(m, o)
 		want := func(value string) {
 			t.Helper()
-			for ctx := enough(t); ; {
+			for ctx := testContext(t); ; {
 				records, err := c.Poll(ctx)
 				if ctx.Err() != nil {
 					t.Fatalf("%s was not delivered: %v", value, err)
@@ -344,14 +344,14 @@ func TestTopicDeleted(t *testing.T) {
 				}
 			}
 		}
-		write(t, m, gone, 0, "a")
+		produceValues(t, m, gone, 0, "a")
 		want("a")
-		remove(t, m, gone)
+		deleteTopic(t, m, gone)
 		for i := range 3 {
-			write(t, m, stays, 0, fmt.Sprint(i))
+			produceValues(t, m, stays, 0, fmt.Sprint(i))
 			want(fmt.Sprint(i))
 		}
-		for ctx := enough(t); len(c.Assignment()) > 1; {
+		for ctx := testContext(t); len(c.Assignment()) > 1; {
 			short, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
 			_, _ = c.Poll(short) // Poll may report the deleted topic.
 			cancel()
@@ -359,7 +359,7 @@ func TestTopicDeleted(t *testing.T) {
 				t.Fatalf("%v are read", c.Assignment())
 			}
 		}
-		if err := errors.Join(c.Commit(enough(t)), c.Close(enough(t))); err != nil {
+		if err := errors.Join(c.Commit(testContext(t)), c.Close(testContext(t))); err != nil {
 			t.Error(err)
 		}
 	})
@@ -368,13 +368,13 @@ func TestTopicDeleted(t *testing.T) {
 // A commit inside the Records loop covers only the records that the loop has seen.
 func TestCommitInLoop(t *testing.T) {
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "loop", 1)
-	write(t, m, topic, 0, numbers(0, 50)...)
+	topic := createUniqueTopic(t, m, "loop", 1)
+	produceValues(t, m, topic, 0, numbers(0, 50)...)
 	o := consume.Options{Group: topic, Topics: []string{topic}, CommitEvery: -1}
 	next := model.Offset(0)
 	for range 3 {
 		c := consume.New(m, o)
-		for r, err := range c.Records(enough(t)) {
+		for r, err := range c.Records(testContext(t)) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -382,28 +382,28 @@ func TestCommitInLoop(t *testing.T) {
 				t.Fatalf("record %d is given, not %d", r.Offset, next)
 			}
 			next++
-			if err := c.Commit(enough(t)); err != nil {
+			if err := c.Commit(testContext(t)); err != nil {
 				t.Fatal(err)
 			}
 			if next%5 == 0 {
 				break
 			}
 		}
-		if err := c.Close(enough(t)); err != nil {
+		if err := c.Close(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
 // The records of the last Poll are redelivered on request.
-func TestAgain(t *testing.T) {
+func TestRedeliverLastPoll(t *testing.T) {
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "again", 1)
-	write(t, m, topic, 0, numbers(0, 10)...)
+	topic := createUniqueTopic(t, m, "again", 1)
+	produceValues(t, m, topic, 0, numbers(0, 10)...)
 	c := consume.New(m, consume.Options{Topics: []string{topic}, MaxRecords: 4})
-	defer c.Close(enough(t))
+	defer c.Close(testContext(t))
 	for i, want := range []model.Offset{0, 4, 4, 8} {
-		records, err := c.Poll(enough(t))
+		records, err := c.Poll(testContext(t))
 		if err != nil || records[0].Offset != want {
 			t.Fatalf("%v, %v; want %d", records, err, want)
 		}

@@ -14,45 +14,47 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// script is a fake cluster of two brokers with one partition, which broker 1 leads.
-type script struct {
-	mu    sync.Mutex
-	log   []model.Epoch // The leader epoch of each record.
-	epoch model.Epoch   // The current leader epoch.
-	near  int32         // The preferred read replica, or -1.
-	asked []int32       // The brokers that received a Fetch.
+// fakeCluster is a fake cluster of two brokers with one partition, which broker 1 leads.
+type fakeCluster struct {
+	mu          sync.Mutex
+	log         []model.Epoch // The leader epoch of each record.
+	epoch       model.Epoch   // The current leader epoch.
+	readReplica int32         // The preferred read replica, or -1.
+	fetchedFrom []int32       // The brokers that received a Fetch.
 	// diverges makes Fetch responses report a diverging epoch (Kafka 2.7). Otherwise only OffsetForLeaderEpoch reveals
 	// it.
 	diverges bool
 }
 
-type scripted struct {
-	*script
+type fakeBroker struct {
+	*fakeCluster
 	id int32
 }
 
-func (s *script) Any(context.Context) (cluster.Broker, error)        { return scripted{s, 1}, nil }
-func (s *script) Controller(context.Context) (cluster.Broker, error) { return scripted{s, 1}, nil }
-func (s *script) Forget(string)                                      {}
+func (s *fakeCluster) Any(context.Context) (cluster.Broker, error) { return fakeBroker{s, 1}, nil }
+func (s *fakeCluster) Controller(context.Context) (cluster.Broker, error) {
+	return fakeBroker{s, 1}, nil
+}
+func (s *fakeCluster) Forget(string) {}
 
-func (s *script) Leader(context.Context, string, int32) (cluster.Broker, error) {
-	return scripted{s, 1}, nil
+func (s *fakeCluster) Leader(context.Context, string, int32) (cluster.Broker, error) {
+	return fakeBroker{s, 1}, nil
 }
 
-func (s *script) Nodes(context.Context) ([]cluster.Node, error) { return nil, nil }
+func (s *fakeCluster) Nodes(context.Context) ([]cluster.Node, error) { return nil, nil }
 
-func (s *script) Node(_ context.Context, id model.NodeID) (cluster.Broker, error) {
-	return scripted{s, int32(id)}, nil
+func (s *fakeCluster) Node(_ context.Context, id model.NodeID) (cluster.Broker, error) {
+	return fakeBroker{s, int32(id)}, nil
 }
 
-func (s *script) Topic(_ context.Context, name string) (cluster.Topic, error) {
+func (s *fakeCluster) Topic(_ context.Context, name string) (cluster.Topic, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return cluster.Topic{Name: name, Partitions: []cluster.Partition{{Leader: 1, Epoch: s.epoch}}}, nil
 }
 
 // end returns the largest epoch up to the given one, and its end offset.
-func (s *script) end(epoch model.Epoch) (model.Epoch, model.Offset) {
+func (s *fakeCluster) end(epoch model.Epoch) (model.Epoch, model.Offset) {
 	i := len(s.log)
 	for i > 0 && s.log[i-1] > epoch {
 		i--
@@ -63,7 +65,7 @@ func (s *script) end(epoch model.Epoch) (model.Epoch, model.Offset) {
 	return s.log[i-1], model.Offset(i)
 }
 
-func (b scripted) Do(_ context.Context, q wire.Request) (wire.Response, error) {
+func (b fakeBroker) Do(_ context.Context, q wire.Request) (wire.Response, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch q := q.(type) {
@@ -84,16 +86,16 @@ func (b scripted) Do(_ context.Context, q wire.Request) (wire.Response, error) {
 	return nil, errors.New("not in the script")
 }
 
-func (b scripted) fetch(q *wire.FetchRequest) wire.Response {
-	b.asked = append(b.asked, b.id)
+func (b fakeBroker) fetch(q *wire.FetchRequest) wire.Response {
+	b.fetchedFrom = append(b.fetchedFrom, b.id)
 	asked := q.Topics[0].Partitions[0]
 	var a wire.FetchResponsePartitionData
 	a.Reset()
 	a.HighWatermark = int64(len(b.log))
 	epoch, end := b.end(model.Epoch(asked.LastFetchedEpoch))
 	switch {
-	case b.id == 1 && b.near >= 0:
-		a.PreferredReadReplica = b.near
+	case b.id == 1 && b.readReplica >= 0:
+		a.PreferredReadReplica = b.readReplica
 	case model.Epoch(asked.CurrentLeaderEpoch) < b.epoch:
 		a.ErrorCode = int16(wire.FencedLeaderEpoch)
 	case model.Epoch(asked.CurrentLeaderEpoch) > b.epoch:
@@ -115,7 +117,7 @@ func (b scripted) fetch(q *wire.FetchRequest) wire.Response {
 	return r
 }
 
-func (s *script) set(do func()) {
+func (s *fakeCluster) set(do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	do()
@@ -123,23 +125,23 @@ func (s *script) set(do func()) {
 
 // The consumer detects a leader that lacks consumed records, however that shows, and continues where the logs
 // diverge.
-func TestTruncated(t *testing.T) {
+func TestTruncationIsDetected(t *testing.T) {
 	t.Parallel()
-	f := func(name string, start consume.Start, change func(*script)) {
+	f := func(name string, start consume.Start, change func(*fakeCluster)) {
 		t.Run(name, func(t *testing.T) {
-			s := &script{log: []model.Epoch{1, 1, 1, 1, 1}, epoch: 1, near: -1}
-			r := read(t, s, consume.Options{Topics: []string{"t"}, Start: start})
+			s := &fakeCluster{log: []model.Epoch{1, 1, 1, 1, 1}, epoch: 1, readReplica: -1}
+			r := newReader(t, s, consume.Options{Topics: []string{"t"}, Start: start})
 			if start == consume.Fail {
-				if _, err := r.Poll(enough(t)); !errors.As(err, new(*consume.OffsetError)) {
+				if _, err := r.Poll(testContext(t)); !errors.As(err, new(*consume.OffsetError)) {
 					t.Fatalf("Poll: %v", err)
 				}
 				if err := r.SeekTo(consume.Earliest); err != nil {
 					t.Fatal(err)
 				}
 			}
-			r.want(5)
+			r.readN(5)
 			s.set(func() { change(s) })
-			_, err := r.Poll(enough(t))
+			_, err := r.Poll(testContext(t))
 			var e *consume.TruncatedError
 			if !errors.As(err, &e) || e.Offset != 5 || e.End != 3 {
 				t.Fatalf("Poll: %v", err)
@@ -150,36 +152,36 @@ func TestTruncated(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := r.want(3); !slices.Equal(got, []string{"2", "2", "2"}) {
+			if got := r.readN(3); !slices.Equal(got, []string{"2", "2", "2"}) {
 				t.Errorf("%q come", got)
 			}
 		})
 	}
-	elected := func(s *script) { s.log, s.epoch = []model.Epoch{1, 1, 1, 2, 2, 2}, 2 }
+	elected := func(s *fakeCluster) { s.log, s.epoch = []model.Epoch{1, 1, 1, 2, 2, 2}, 2 }
 	f("a new epoch", consume.Earliest, elected)
 	f("a new epoch, and the program decides", consume.Fail, elected)
-	f("the same epoch", consume.Earliest, func(s *script) { s.log, s.diverges = []model.Epoch{1, 1, 1, 2, 2, 2}, true })
+	f("the same epoch", consume.Earliest, func(s *fakeCluster) { s.log, s.diverges = []model.Epoch{1, 1, 1, 2, 2, 2}, true })
 }
 
 // A recreated topic's leader epochs restart at 0. It is consumed even without topic ids.
-func TestEpochFalls(t *testing.T) {
+func TestLeaderEpochRestartsWithoutTopicID(t *testing.T) {
 	t.Parallel()
-	s := &script{log: []model.Epoch{3}, epoch: 3, near: -1}
-	r := read(t, s, consume.Options{Topics: []string{"t"}})
-	r.want(1)
+	s := &fakeCluster{log: []model.Epoch{3}, epoch: 3, readReplica: -1}
+	r := newReader(t, s, consume.Options{Topics: []string{"t"}})
+	r.readN(1)
 	s.set(func() { s.log, s.epoch = []model.Epoch{0, 0}, 0 })
-	r.want(1)
+	r.readN(1)
 }
 
 // Records are fetched from the preferred read replica.
-func TestClosestCopy(t *testing.T) {
+func TestPreferredReadReplica(t *testing.T) {
 	t.Parallel()
-	s := &script{log: []model.Epoch{1, 1}, epoch: 1, near: 2}
-	r := read(t, s, consume.Options{Topics: []string{"t"}, Rack: "here"})
-	r.want(2)
+	s := &fakeCluster{log: []model.Epoch{1, 1}, epoch: 1, readReplica: 2}
+	r := newReader(t, s, consume.Options{Topics: []string{"t"}, Rack: "here"})
+	r.readN(2)
 	s.set(func() {
-		if s.asked[0] != 1 || s.asked[1] != 2 {
-			t.Errorf("fetched from brokers %d", s.asked)
+		if s.fetchedFrom[0] != 1 || s.fetchedFrom[1] != 2 {
+			t.Errorf("fetched from brokers %d", s.fetchedFrom)
 		}
 	})
 }

@@ -29,12 +29,12 @@ import (
 func TestReadCommitted(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 1)
+	topic := createUniqueTopic(t, m, "a", 1)
 	p := produce.New(m, produce.Options{TransactionalID: topic})
 	defer p.Close(t.Context())
 	say := func(value string, end func(context.Context) error) {
 		t.Helper()
-		ctx := enough(t)
+		ctx := testContext(t)
 		if err := p.Begin(ctx); err != nil {
 			t.Fatal(err)
 		}
@@ -54,7 +54,7 @@ func TestReadCommitted(t *testing.T) {
 	defer r.Close(t.Context())
 	var got []string
 	for len(got) < 2 {
-		records, err := r.Poll(enough(t))
+		records, err := r.Poll(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -65,7 +65,7 @@ func TestReadCommitted(t *testing.T) {
 	if !slices.Equal(got, []string{"a", "c"}) {
 		t.Errorf("%q come", got)
 	}
-	for ctx := enough(t); ctx.Err() == nil; { // Only Poll advances the position, and there may have been two responses.
+	for ctx := testContext(t); ctx.Err() == nil; { // Only Poll advances the position, and there may have been two responses.
 		short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 		if _, err := r.Poll(short); !errors.Is(err, context.DeadlineExceeded) {
 			t.Fatalf("something comes: %v", err)
@@ -82,8 +82,8 @@ func TestReadCommitted(t *testing.T) {
 func TestCodecs(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 1)
-	r := read(t, m, consume.Options{Topics: []string{topic}})
+	topic := createUniqueTopic(t, m, "a", 1)
+	r := newReader(t, m, consume.Options{Topics: []string{topic}})
 	for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4, record.Zstd} {
 		b := record.NewBuilder(record.BuilderOptions{Codec: codec})
 		for i := range 10 {
@@ -96,9 +96,9 @@ func TestCodecs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		send(t, m, topic, 0, batch, nil)
+		produceBatch(t, m, topic, 0, batch, nil)
 		for n := 0; n < 10; {
-			records, err := r.Poll(enough(t))
+			records, err := r.Poll(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -117,12 +117,12 @@ func TestCodecs(t *testing.T) {
 	}
 }
 
-func trim(t *testing.T, m *cluster.Map, topic string, to int64) {
+func deleteRecords(t *testing.T, m *cluster.Map, topic string, to int64) {
 	t.Helper()
 	q := wire.NewDeleteRecordsRequest()
 	q.TimeoutMs = 30_000
 	q.Topics = []wire.DeleteRecordsRequestDeleteRecordsTopic{{Name: topic, Partitions: []wire.DeleteRecordsRequestDeleteRecordsPartition{{Offset: to}}}}
-	ctx := enough(t)
+	ctx := testContext(t)
 	err := cluster.Retry(ctx, func() error {
 		b, err := m.Leader(ctx, topic, 0)
 		if err != nil {
@@ -143,18 +143,18 @@ func trim(t *testing.T, m *cluster.Map, topic string, to int64) {
 func TestOutOfRange(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 1)
-	write(t, m, topic, 0, numbers(0, 10)...)
-	trim(t, m, topic, 5)
+	topic := createUniqueTopic(t, m, "a", 1)
+	produceValues(t, m, topic, 0, numbers(0, 10)...)
+	deleteRecords(t, m, topic, 5)
 	at := model.Partition{Topic: topic}
 	f := func(name string, start consume.Start, want ...string) {
 		t.Run(name, func(t *testing.T) {
-			r := read(t, m, consume.Options{Start: start})
+			r := newReader(t, m, consume.Options{Start: start})
 			if err := errors.Join(r.Assign(at), r.Seek(at, 2)); err != nil {
 				t.Fatal(err)
 			}
 			if start == consume.Fail {
-				_, err := r.Poll(enough(t))
+				_, err := r.Poll(testContext(t))
 				var e *consume.OffsetError
 				if !errors.As(err, &e) || e.Offset != 2 || e.Partition != at {
 					t.Errorf("Poll: %v", err)
@@ -164,10 +164,10 @@ func TestOutOfRange(t *testing.T) {
 				}
 			}
 			if start == consume.Latest {
-				r.begin(at)
-				write(t, m, topic, 0, "new")
+				r.awaitPosition(at)
+				produceValues(t, m, topic, 0, "new")
 			}
-			if got := r.want(len(want)); !slices.Equal(got, want) {
+			if got := r.readN(len(want)); !slices.Equal(got, want) {
 				t.Errorf("%q come, want %q", got, want)
 			}
 		})
@@ -179,40 +179,40 @@ func TestOutOfRange(t *testing.T) {
 }
 
 // A recreated topic is detected, and consumed from its first record.
-func TestRecreated(t *testing.T) {
+func TestRecreatedTopicIsDetected(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 1)
-	write(t, m, topic, 0, numbers(0, 5)...)
-	r := read(t, m, consume.Options{Topics: []string{topic}, Start: consume.Latest, Refresh: 100 * time.Millisecond})
-	r.begin(model.Partition{Topic: topic})
-	write(t, m, topic, 0, "last")
-	if got := r.want(1); got[0] != "last" {
+	topic := createUniqueTopic(t, m, "a", 1)
+	produceValues(t, m, topic, 0, numbers(0, 5)...)
+	r := newReader(t, m, consume.Options{Topics: []string{topic}, Start: consume.Latest, Refresh: 100 * time.Millisecond})
+	r.awaitPosition(model.Partition{Topic: topic})
+	produceValues(t, m, topic, 0, "last")
+	if got := r.readN(1); got[0] != "last" {
 		t.Errorf("%q comes", got)
 	}
-	old, err := m.Topic(enough(t), topic)
+	old, err := m.Topic(testContext(t), topic)
 	if err != nil {
 		t.Fatal(err)
 	}
-	remove(t, m, topic)
-	makeTopic(t, m, topic, 1)
-	write(t, m, topic, 0, numbers(10, 15)...)
+	deleteTopic(t, m, topic)
+	createTopic(t, m, topic, 1)
+	produceValues(t, m, topic, 0, numbers(10, 15)...)
 	if old.ID.IsZero() { // Without topic ids the recreation is undetectable, but consumption continues.
-		for ctx := enough(t); ctx.Err() == nil; {
+		for ctx := testContext(t); ctx.Err() == nil; {
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			records, _ := r.Poll(short) // Poll may report a truncation.
 			if cancel(); len(records) > 0 {
 				return
 			}
-			write(t, m, topic, 0, "more")
+			produceValues(t, m, topic, 0, "more")
 		}
 		t.Fatal("no record of the new topic was delivered")
 	}
-	if _, err := r.Poll(enough(t)); !errors.Is(err, consume.ErrRecreated) {
+	if _, err := r.Poll(testContext(t)); !errors.Is(err, consume.ErrRecreated) {
 		t.Fatalf("Poll: %v", err)
 	}
 	clear(r.next)
-	if got := r.want(5); !slices.Equal(got, numbers(10, 15)) {
+	if got := r.readN(5); !slices.Equal(got, numbers(10, 15)) {
 		t.Errorf("%q come", got)
 	}
 }
@@ -221,25 +221,25 @@ func TestRecreated(t *testing.T) {
 func TestPattern(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	first := create(t, m, "a", 1)
+	first := createUniqueTopic(t, m, "a", 1)
 	prefix := strings.TrimSuffix(first, "a") + "x"
-	r := read(t, m, consume.Options{Topics: []string{first}, Pattern: "x.*|" + strings.ReplaceAll(prefix, ".", `\.`) + "[0-9]", Refresh: 20 * time.Millisecond})
-	write(t, m, first, 0, "a")
-	r.want(1)
-	makeTopic(t, m, prefix+"1", 1)
-	makeTopic(t, m, prefix+"one", 1)
-	write(t, m, prefix+"one", 0, "not meant")
-	write(t, m, prefix+"1", 0, "b")
-	if got := r.want(1); got[0] != "b" {
+	r := newReader(t, m, consume.Options{Topics: []string{first}, Pattern: "x.*|" + strings.ReplaceAll(prefix, ".", `\.`) + "[0-9]", Refresh: 20 * time.Millisecond})
+	produceValues(t, m, first, 0, "a")
+	r.readN(1)
+	createTopic(t, m, prefix+"1", 1)
+	createTopic(t, m, prefix+"one", 1)
+	produceValues(t, m, prefix+"one", 0, "not meant")
+	produceValues(t, m, prefix+"1", 0, "b")
+	if got := r.readN(1); got[0] != "b" {
 		t.Errorf("%q comes", got)
 	}
 	q := wire.NewCreatePartitionsRequest()
 	q.TimeoutMs, q.Topics = 30_000, []wire.CreatePartitionsRequestCreatePartitionsTopic{{Name: prefix + "1", Count: 2}}
-	if resp, err := cluster.Ask[*wire.CreatePartitionsResponse](enough(t), m, q); err != nil || resp.Results[0].ErrorCode != 0 {
+	if resp, err := cluster.Ask[*wire.CreatePartitionsResponse](testContext(t), m, q); err != nil || resp.Results[0].ErrorCode != 0 {
 		t.Fatal(err, resp)
 	}
-	write(t, m, prefix+"1", 1, "c")
-	if got := r.want(1); got[0] != "c" {
+	produceValues(t, m, prefix+"1", 1, "c")
+	if got := r.readN(1); got[0] != "c" {
 		t.Errorf("%q comes", got)
 	}
 }
@@ -248,36 +248,36 @@ func TestPattern(t *testing.T) {
 func TestPause(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 2)
-	r := read(t, m, consume.Options{Topics: []string{topic}, MaxRecords: 3})
-	write(t, m, topic, 0, numbers(0, 10)...)
+	topic := createUniqueTopic(t, m, "a", 2)
+	r := newReader(t, m, consume.Options{Topics: []string{topic}, MaxRecords: 3})
+	produceValues(t, m, topic, 0, numbers(0, 10)...)
 	r.poll()
 	at := model.Partition{Topic: topic}
 	if err := r.Pause(at); err != nil {
 		t.Fatal(err)
 	}
-	write(t, m, topic, 1, "other")
-	if got := r.want(1); got[0] != "other" {
+	produceValues(t, m, topic, 1, "other")
+	if got := r.readN(1); got[0] != "other" {
 		t.Errorf("got %q from a paused partition", got)
 	}
 	if err := r.Resume(at); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.want(7); !slices.Equal(got, numbers(3, 10)) {
+	if got := r.readN(7); !slices.Equal(got, numbers(3, 10)) {
 		t.Errorf("%q come", got)
 	}
 }
 
 // After a break from the Records loop, the remaining records are delivered later. The current record is not
 // processed unless the application commits it.
-func TestRecords(t *testing.T) {
+func TestRecordsLoopResumesAfterBreak(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 1)
-	write(t, m, topic, 0, numbers(0, 10)...)
+	topic := createUniqueTopic(t, m, "a", 1)
+	produceValues(t, m, topic, 0, numbers(0, 10)...)
 	c := consume.New(m, consume.Options{Topics: []string{topic}, Group: topic})
 	for _, want := range []string{"0", "1", "2"} {
-		for r, err := range c.Records(enough(t)) {
+		for r, err := range c.Records(testContext(t)) {
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -287,24 +287,24 @@ func TestRecords(t *testing.T) {
 			break
 		}
 	}
-	if err := c.Close(enough(t)); err != nil {
+	if err := c.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	r := read(t, m, consume.Options{Topics: []string{topic}, Group: topic})
-	if got := r.want(8); !slices.Equal(got, numbers(2, 10)) {
+	r := newReader(t, m, consume.Options{Topics: []string{topic}, Group: topic})
+	if got := r.readN(8); !slices.Equal(got, numbers(2, 10)) {
 		t.Errorf("%q come", got)
 	}
-	if err := r.Commit(enough(t)); err != nil {
+	if err := r.Commit(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	at := model.Partition{Topic: topic}
-	if got, err := r.Committed(enough(t), at); err != nil || got[at].Offset != 10 {
+	if got, err := r.Committed(testContext(t), at); err != nil || got[at].Offset != 10 {
 		t.Errorf("committed: %v, %v", got, err)
 	}
 }
 
 // With an unreachable broker, calls end with their context, report the cause and leak no goroutine.
-func TestUnreachable(t *testing.T) {
+func TestUnreachableBrokerIsReported(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, unreachable) // synctest fails the test if a goroutine leaks.
 }
@@ -323,7 +323,7 @@ func unreachable(t *testing.T) {
 			t.Errorf("Poll: %v", err)
 		}
 		cancel()
-		if err := c.Close(enough(t)); err != nil {
+		if err := c.Close(testContext(t)); err != nil {
 			t.Error(err)
 		}
 		if _, err := c.Poll(t.Context()); !errors.Is(err, consume.ErrClosed) {
@@ -334,22 +334,22 @@ func unreachable(t *testing.T) {
 
 // No record is skipped or repeated when a broker stops that led partitions and perhaps coordinated the group. The
 // committed offsets survive.
-func TestLeadersEnd(t *testing.T) {
+func TestConsumerSurvivesBrokerFailure(t *testing.T) {
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 3)
 	m := cluster.New([]string{nodes[0].Address(), nodes[1].Address(), nodes[2].Address()}, func(a string) cluster.Conn { return conn.New(a, conn.Options{}) })
 	t.Cleanup(func() { m.Close() })
-	topic := create(t, m, "a", 6)
+	topic := createUniqueTopic(t, m, "a", 6)
 	o := consume.Options{Topics: []string{topic}, Group: topic}
-	r := read(t, m, o)
+	r := newReader(t, m, o)
 	for p := range int32(6) {
-		write(t, m, topic, p, numbers(0, 50)...)
+		produceValues(t, m, topic, p, numbers(0, 50)...)
 	}
-	r.want(300)
-	if err := r.Commit(enough(t)); err != nil {
+	r.readN(300)
+	if err := r.Commit(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	b, err := m.Coordinator(enough(t), cluster.OfGroup, topic)
+	b, err := m.Coordinator(testContext(t), cluster.OfGroup, topic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -361,25 +361,25 @@ func TestLeadersEnd(t *testing.T) {
 		}
 	}
 	for p := range int32(6) {
-		write(t, m, topic, p, numbers(50, 100)...)
+		produceValues(t, m, topic, p, numbers(50, 100)...)
 	}
-	r.want(300)
+	r.readN(300)
 	r.close()
 	for p := range int32(6) {
-		write(t, m, topic, p, "new")
+		produceValues(t, m, topic, p, "new")
 	}
-	again := read(t, m, o)
+	again := newReader(t, m, o)
 	again.next = r.next
-	again.want(6)
+	again.readN(6)
 }
 
-// cut is a connection that breaks after some bytes, usually in the middle of a response.
-type cut struct {
+// breakingConn is a connection that breaks after some bytes, usually in the middle of a response.
+type breakingConn struct {
 	net.Conn
 	left int
 }
 
-func (c *cut) Read(p []byte) (int, error) {
+func (c *breakingConn) Read(p []byte) (int, error) {
 	if c.left <= 0 {
 		_ = c.Close()
 		return 0, io.ErrUnexpectedEOF
@@ -394,10 +394,10 @@ func TestConnectionsBreak(t *testing.T) {
 	t.Parallel()
 	address := bootstrap(t)
 	m := dial(t, address)
-	topic := create(t, m, "a", 3)
+	topic := createUniqueTopic(t, m, "a", 3)
 	for p := range int32(3) {
 		for i := range 40 {
-			write(t, m, topic, p, numbers(100*i, 100*(i+1))...)
+			produceValues(t, m, topic, p, numbers(100*i, 100*(i+1))...)
 		}
 	}
 	var breaks atomic.Int32
@@ -409,12 +409,12 @@ func TestConnectionsBreak(t *testing.T) {
 			breaks.Add(1)
 			mu.Lock()
 			defer mu.Unlock()
-			return &cut{c, 3000 + r.IntN(40_000)}, err
+			return &breakingConn{c, 3000 + r.IntN(40_000)}, err
 		}})
 	})
 	t.Cleanup(func() { broken.Close() })
-	c := read(t, broken, consume.Options{Topics: []string{topic}, Group: topic, PartitionBytes: 10_000})
-	c.want(12_000)
+	c := newReader(t, broken, consume.Options{Topics: []string{topic}, Group: topic, PartitionBytes: 10_000})
+	c.readN(12_000)
 	if breaks.Load() < 5 {
 		t.Errorf("only %d connections were made", breaks.Load())
 	}

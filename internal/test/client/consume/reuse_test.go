@@ -19,22 +19,22 @@ func TestReuse(t *testing.T) {
 	for _, reuse := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const partitions, each = 3, 200
-			m := private(t).dial(t)
-			topic := create(t, m, "a", partitions)
+			m := privateBroker(t).dial(t)
+			topic := createUniqueTopic(t, m, "a", partitions)
 			value := func(partition int32, offset int) string {
 				return strings.Repeat(fmt.Sprintf("%d %03d,", partition, offset), 200)
 			}
 			for p := range int32(partitions) {
 				for i := 0; i < each; i += 2 {
-					write(t, m, topic, p, value(p, i), value(p, i+1))
+					produceValues(t, m, topic, p, value(p, i), value(p, i+1))
 				}
 			}
-			r := read(t, m, consume.Options{Topics: []string{topic}, Reuse: reuse, MaxRecords: 5, PartitionBytes: 6000, BufferBytes: 60_000})
+			r := newReader(t, m, consume.Options{Topics: []string{topic}, Reuse: reuse, MaxRecords: 5, PartitionBytes: 6000, BufferBytes: 60_000})
 			defer r.close()
 			var held []cluster.Record
 			places, shared := map[*byte]model.Offset{}, false // The map's keys keep the garbage collector from reusing these addresses.
 			for n, polls := 0, 1; n < partitions*each; polls++ {
-				records, err := r.Poll(enough(t))
+				records, err := r.Poll(testContext(t))
 				if err != nil {
 					t.Fatal(err)
 				}

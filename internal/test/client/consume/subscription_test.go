@@ -17,10 +17,10 @@ import (
 // withAndWithoutGroup runs a test without a group, and with each group protocol.
 func withAndWithoutGroup(t *testing.T, f func(*testing.T, *cluster.Map, consume.Options)) {
 	t.Run("no group", func(t *testing.T) {
-		timed(t, func(t *testing.T, s site) { f(t, s.dial(t), consume.Options{}) })
+		inVirtualTime(t, func(t *testing.T, s endpoint) { f(t, s.dial(t), consume.Options{}) })
 	})
-	protocols(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		o.Group = create(t, m, "group", 1)
+	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
+		o.Group = createUniqueTopic(t, m, "group", 1)
 		f(t, m, o)
 	})
 }
@@ -34,7 +34,7 @@ func check(t *testing.T, err error) {
 
 func (r *reader) wantValues(want ...string) {
 	r.Helper()
-	if got := r.want(len(want)); !slices.Equal(got, want) {
+	if got := r.readN(len(want)); !slices.Equal(got, want) {
 		r.Fatalf("got %q, want %q", got, want)
 	}
 }
@@ -42,8 +42,8 @@ func (r *reader) wantValues(want ...string) {
 // pollUntilAssigned polls until the consumer has n partitions. No record may arrive meanwhile.
 func (r *reader) pollUntilAssigned(n int) {
 	r.Helper()
-	for ctx := enough(r.TB); ; {
-		short, cancel := context.WithTimeout(ctx, quick)
+	for ctx := testContext(r.TB); ; {
+		short, cancel := context.WithTimeout(ctx, shortInterval)
 		records, err := r.Poll(short)
 		cancel()
 		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
@@ -58,11 +58,11 @@ func (r *reader) pollUntilAssigned(n int) {
 func TestSubscriptionChangesWhileConsuming(t *testing.T) {
 	t.Parallel()
 	withAndWithoutGroup(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		a, b := create(t, m, "a", 1), create(t, m, "b", 1)
-		write(t, m, a, 0, "a0", "a1")
-		write(t, m, b, 0, "b0")
+		a, b := createUniqueTopic(t, m, "a", 1), createUniqueTopic(t, m, "b", 1)
+		produceValues(t, m, a, 0, "a0", "a1")
+		produceValues(t, m, b, 0, "b0")
 		o.Topics, o.MaxRecords = []string{a}, 1
-		r := read(t, m, o)
+		r := newReader(t, m, o)
 		r.wantValues("a0")
 
 		// a1 has been fetched already, and must not be returned.
@@ -87,18 +87,18 @@ func TestSubscriptionChangesWhileConsuming(t *testing.T) {
 func TestSubscribeWakesWaitingPoll(t *testing.T) {
 	t.Parallel()
 	withAndWithoutGroup(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		topic := create(t, m, "a", 1)
+		topic := createUniqueTopic(t, m, "a", 1)
 		o.RebalanceTimeout = 5 * time.Second // The member must know that Poll is waiting, or it leaves the group.
-		r := read(t, m, o)
-		polled, ctx := make(chan error, 1), enough(t)
+		r := newReader(t, m, o)
+		polled, ctx := make(chan error, 1), testContext(t)
 		go func() {
 			_, err := r.Poll(ctx)
 			polled <- err
 		}()
-		time.Sleep(quick)
+		time.Sleep(shortInterval)
 		check(t, r.Subscribe(topic))
 		time.Sleep(2 * o.RebalanceTimeout)
-		write(t, m, topic, 0, "a0")
+		produceValues(t, m, topic, 0, "a0")
 		check(t, <-polled)
 	})
 }
@@ -106,17 +106,17 @@ func TestSubscribeWakesWaitingPoll(t *testing.T) {
 func TestSubscribeHonoursLatestOnlyForExistingTopics(t *testing.T) {
 	t.Parallel()
 	withAndWithoutGroup(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		a, b := create(t, m, "a", 1), create(t, m, "b", 1)
-		write(t, m, b, 0, "old")
+		a, b := createUniqueTopic(t, m, "a", 1), createUniqueTopic(t, m, "b", 1)
+		produceValues(t, m, b, 0, "old")
 		o.Topics, o.Start = []string{a}, consume.Latest
-		r := read(t, m, o)
-		r.begin(model.Partition{Topic: a})
+		r := newReader(t, m, o)
+		r.awaitPosition(model.Partition{Topic: a})
 		check(t, r.Subscribe(b, b+".later"))
-		r.begin(model.Partition{Topic: b})
-		write(t, m, b, 0, "new")
+		r.awaitPosition(model.Partition{Topic: b})
+		produceValues(t, m, b, 0, "new")
 		r.wantValues("new")
-		makeTopic(t, m, b+".later", 1)
-		write(t, m, b+".later", 0, "first")
+		createTopic(t, m, b+".later", 1)
+		produceValues(t, m, b+".later", 0, "first")
 		r.wantValues("first")
 	})
 }
@@ -140,9 +140,9 @@ func TestInvalidSubscribeIsRejected(t *testing.T) {
 func TestPollNamesMissingTopic(t *testing.T) {
 	t.Parallel()
 	withAndWithoutGroup(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
-		missing := create(t, m, "a", 1) + ".missing"
+		missing := createUniqueTopic(t, m, "a", 1) + ".missing"
 		o.Topics = []string{missing}
-		r := read(t, m, o)
+		r := newReader(t, m, o)
 		poll := func() error {
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()
@@ -152,7 +152,7 @@ func TestPollNamesMissingTopic(t *testing.T) {
 		if err := poll(); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, wire.UnknownTopicOrPartition) || !strings.Contains(err.Error(), missing) {
 			t.Errorf("before the topic exists: %v", err)
 		}
-		makeTopic(t, m, missing, 1)
+		createTopic(t, m, missing, 1)
 		if err := poll(); err != context.DeadlineExceeded {
 			t.Errorf("after the topic is created: %v", err)
 		}
@@ -160,28 +160,28 @@ func TestPollNamesMissingTopic(t *testing.T) {
 }
 
 func TestStartAtOffset(t *testing.T) {
-	timed(t, func(t *testing.T, s site) {
+	inVirtualTime(t, func(t *testing.T, s endpoint) {
 		m := s.dial(t)
-		topic := create(t, m, "a", 1)
-		write(t, m, topic, 0, numbers(0, 6)...)
+		topic := createUniqueTopic(t, m, "a", 1)
+		produceValues(t, m, topic, 0, numbers(0, 6)...)
 		from := func(offset model.Offset) *reader {
-			return read(t, m, consume.Options{Topics: []string{topic}, Start: consume.AtOffset(offset)})
+			return newReader(t, m, consume.Options{Topics: []string{topic}, Start: consume.AtOffset(offset)})
 		}
 		from(0).wantValues(numbers(0, 6)...)
 		from(3).wantValues("3", "4", "5")
-		if _, err := from(-1).Poll(enough(t)); err == nil || !strings.Contains(err.Error(), "AtOffset") {
+		if _, err := from(-1).Poll(testContext(t)); err == nil || !strings.Contains(err.Error(), "AtOffset") {
 			t.Errorf("a negative offset: %v", err)
 		}
 
 		r := from(7)
 		var outOfRange *consume.OffsetError
-		if _, err := r.Poll(enough(t)); !errors.As(err, &outOfRange) || outOfRange.Offset != 7 {
+		if _, err := r.Poll(testContext(t)); !errors.As(err, &outOfRange) || outOfRange.Offset != 7 {
 			t.Fatalf("an offset past the end: %v", err)
 		}
 		check(t, r.SeekTo(consume.AtOffset(5)))
 		r.wantValues("5")
 
-		trim(t, m, topic, 4)
+		deleteRecords(t, m, topic, 4)
 		from(1).wantValues("4", "5")
 		clear(r.next)
 		check(t, r.Seek(model.Partition{Topic: topic}, 2)) // The position is below the log start offset.

@@ -22,27 +22,27 @@ import (
 // Neither the thousand partitions nor a waiting fetch need a goroutine of their own.
 func TestManyPartitions(t *testing.T) {
 	m := dial(t, bootstrap(t))
-	topic := create(t, m, "a", 1000)
-	r := read(t, m, consume.Options{Group: topic, Topics: []string{topic}})
+	topic := createUniqueTopic(t, m, "a", 1000)
+	r := newReader(t, m, consume.Options{Group: topic, Topics: []string{topic}})
 	for p := range int32(20) {
-		write(t, m, topic, 50*p, numbers(0, 3)...)
+		produceValues(t, m, topic, 50*p, numbers(0, 3)...)
 	}
-	r.want(60)
-	write(t, m, topic, 999, "last")
-	r.want(1)
-	if n := fallsTo(t, 3, goroutines); n > 3 { // These are for position lookups, membership and auto-commit.
+	r.readN(60)
+	produceValues(t, m, topic, 999, "last")
+	r.readN(1)
+	if n := awaitAtMost(t, 3, goroutines); n > 3 { // These are for position lookups, membership and auto-commit.
 		t.Errorf("the consumer has %d goroutines", n)
 	}
 	r.close()
-	if n := fallsTo(t, 0, goroutines); n > 0 {
+	if n := awaitAtMost(t, 0, goroutines); n > 0 {
 		t.Errorf("%d goroutines are left after Close", n)
 	}
 }
 
-// fallsTo repeats count until it is at most the limit, because a goroutine lingers briefly after it has signaled its
+// awaitAtMost repeats count until it is at most the limit, because a goroutine lingers briefly after it has signaled its
 // end.
-func fallsTo(t *testing.T, most int, count func() int) int {
-	for late := enough(t); ; runtime.Gosched() {
+func awaitAtMost(t *testing.T, most int, count func() int) int {
+	for late := testContext(t); ; runtime.Gosched() {
 		if n := count(); n <= most || late.Err() != nil {
 			return n
 		}
@@ -65,10 +65,10 @@ func goroutines() (n int) {
 func TestManyPartitionsOfThreeNodes(t *testing.T) {
 	nodes := barnabastest.Cluster(t, 3, "default.replication.factor=1")
 	m := dial(t, nodes[0].Address())
-	topic := create(t, m, "a", 1000)
+	topic := createUniqueTopic(t, m, "a", 1000)
 	for p := range int32(1000) {
 		if p%10 == 0 {
-			write(t, m, topic, p, "x")
+			produceValues(t, m, topic, p, "x")
 		}
 	}
 	var open atomic.Int32
@@ -83,10 +83,10 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 				return nc, err
 			}})
 		})
-		r := read(t, own, consume.Options{Topics: []string{topic}})
-		r.want(100)
+		r := newReader(t, own, consume.Options{Topics: []string{topic}})
+		r.readN(100)
 		const others = 2 // These are the test's goroutine and the resolver. A request that is being sent briefly adds one.
-		for late := enough(t); ; {
+		for late := testContext(t); ; {
 			n, conns := labelled(t.Name()), int(open.Load())
 			if n >= conns && n <= conns+others {
 				break
@@ -99,7 +99,7 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 		if err := own.Close(); err != nil {
 			t.Error(err)
 		}
-		if n := fallsTo(t, 1, func() int { return labelled(t.Name()) }); n > 1 {
+		if n := awaitAtMost(t, 1, func() int { return labelled(t.Name()) }); n > 1 {
 			t.Errorf("%d goroutines are left", n-1)
 		}
 	})
@@ -144,9 +144,9 @@ func TestSeekInManyPartitions(t *testing.T) {
 }
 
 // With few partitions each may fill a larger part of the response, unless PartitionBytes is set.
-func TestAnswersOfFewPartitions(t *testing.T) {
+func TestFetchSizeWithFewPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := private(t)
+		s := privateBroker(t)
 		var largest atomic.Int64
 		s.options.Observe = func(e conn.Exchange) {
 			if e.Key == wire.FetchKey && int64(e.Received) > largest.Load() {
@@ -155,14 +155,14 @@ func TestAnswersOfFewPartitions(t *testing.T) {
 		}
 		m := s.dial(t)
 		f := func(name string, partitions int32, bytes int, wantMiB int64) {
-			topic := create(t, m, name, partitions)
+			topic := createUniqueTopic(t, m, name, partitions)
 			for range 24 {
-				write(t, m, topic, 0, strings.Repeat("x", 512<<10-100))
+				produceValues(t, m, topic, 0, strings.Repeat("x", 512<<10-100))
 			}
 			largest.Store(0)
-			r := read(t, m, consume.Options{Topics: []string{topic}, PartitionBytes: bytes})
+			r := newReader(t, m, consume.Options{Topics: []string{topic}, PartitionBytes: bytes})
 			defer r.close()
-			r.want(24)
+			r.readN(24)
 			if got := (largest.Load() + 4096) >> 20; got != wantMiB {
 				t.Errorf("%s: responses of up to %d MiB, want %d", name, got, wantMiB)
 			}

@@ -13,7 +13,7 @@ import (
 )
 
 // Decoders that one synctest bubble leaves in the pools work in the next bubble, and outside.
-func TestBubbles(t *testing.T) {
+func TestPoolsWorkAcrossSynctestBubbles(t *testing.T) {
 	var stream bytes.Buffer // The frame has no content size, so it is decompressed as a stream.
 	z, err := zstd.NewWriter(&stream)
 	if err != nil {

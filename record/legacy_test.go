@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// oldEntry encodes one message of format v0 or v1.
-func oldEntry(magic byte, attributes byte, at model.Offset, value []byte) []byte {
+// legacyEntry encodes one message of format v0 or v1.
+func legacyEntry(magic byte, attributes byte, at model.Offset, value []byte) []byte {
 	be := binary.BigEndian
 	b := be.AppendUint64(nil, uint64(at))
 	b = append(b, make([]byte, 8)...) // Length and checksum.
@@ -24,12 +24,12 @@ func oldEntry(magic byte, attributes byte, at model.Offset, value []byte) []byte
 	b = be.AppendUint32(b, uint32(len(value)))
 	b = append(b, value...)
 	be.PutUint32(b[posLength:], uint32(len(b)-prefixSize))
-	be.PutUint32(b[posOldCRC:], crc32.ChecksumIEEE(b[posMagic:]))
+	be.PutUint32(b[posLegacyCRC:], crc32.ChecksumIEEE(b[posMagic:]))
 	return b
 }
 
 // Inconsistent legacy messages are rejected, never misread.
-func TestUpgradeRefuses(t *testing.T) {
+func TestUpgradeRejectsCorruptEntries(t *testing.T) {
 	f := func(name string, b []byte, want error) {
 		t.Helper()
 		if _, _, err := Next(b); !errors.Is(err, want) {
@@ -43,18 +43,18 @@ func TestUpgradeRefuses(t *testing.T) {
 		}
 		return z
 	}
-	good := oldEntry(1, 0, 7, []byte("a"))
+	good := legacyEntry(1, 0, 7, []byte("a"))
 	f("good", good, nil)
 	for n := range good {
 		f("short", good[:n], ErrShort)
 	}
 	f("flipped", append(bytes.Clone(good[:len(good)-1]), 'b'), ErrCorrupt)
-	f("nothing packed", oldEntry(1, 1, 7, gzip(nil)), ErrCorrupt)
-	f("packed twice", oldEntry(1, 1, 7, gzip(oldEntry(1, 1, 0, gzip(good)))), ErrCorrupt)
-	f("another format inside", oldEntry(1, 1, 7, gzip(oldEntry(0, 0, 0, nil))), ErrCorrupt)
-	f("out of order", oldEntry(0, 1, 7, gzip(append(oldEntry(0, 0, 7, nil), oldEntry(0, 0, 6, nil)...))), ErrCorrupt)
-	f("no gzip", oldEntry(1, 1, 7, []byte("a")), ErrCompressed)
-	f("codec that came later", oldEntry(1, 4, 7, gzip(good)), ErrCompressed)
+	f("nothing packed", legacyEntry(1, 1, 7, gzip(nil)), ErrCorrupt)
+	f("packed twice", legacyEntry(1, 1, 7, gzip(legacyEntry(1, 1, 0, gzip(good)))), ErrCorrupt)
+	f("another format inside", legacyEntry(1, 1, 7, gzip(legacyEntry(0, 0, 0, nil))), ErrCorrupt)
+	f("out of order", legacyEntry(0, 1, 7, gzip(append(legacyEntry(0, 0, 7, nil), legacyEntry(0, 0, 6, nil)...))), ErrCorrupt)
+	f("no gzip", legacyEntry(1, 1, 7, []byte("a")), ErrCompressed)
+	f("codec that came later", legacyEntry(1, 4, 7, gzip(good)), ErrCompressed)
 	f("zeros", make([]byte, 100), ErrMagic)
 }
 

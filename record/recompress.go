@@ -8,22 +8,22 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// repack compresses everything that the window yields and appends it to dst. A batch larger than the window is
+// recompress compresses everything that the window yields and appends it to dst. A batch larger than the window is
 // recompressed as a stream.
-func (w *window) repack(c Codec, level int, dst []byte, limit int) ([]byte, error) {
+func (w *window) recompress(c Codec, level int, dst []byte, limit int) ([]byte, error) {
 	if w.err != nil || w.ended {
 		if w.err != nil {
 			return nil, w.err
 		}
 		return Compress(c, level, dst, w.data)
 	}
-	out := &bounded{limit: limit}
+	out := &limitedBuffer{limit: limit}
 	out.Write(dst)
-	p, err := w.takeTurn(turns).openPacker(c, level, out)
+	p, err := w.acquireSlot(codecSlots).openCompressor(c, level, out)
 	if err != nil {
 		return nil, err
 	}
-	for more := true; more; more = w.more() {
+	for more := true; more; more = w.refill() {
 		if _, err := p.Write(w.data); err != nil {
 			return nil, err
 		}
@@ -38,13 +38,13 @@ func (w *window) repack(c Codec, level int, dst []byte, limit int) ([]byte, erro
 	return out.Bytes(), nil
 }
 
-// bounded is a buffer whose writes fail if they would exceed limit.
-type bounded struct {
+// limitedBuffer is a buffer whose writes fail if they would exceed limit.
+type limitedBuffer struct {
 	bytes.Buffer
 	limit int
 }
 
-func (b *bounded) Write(p []byte) (int, error) {
+func (b *limitedBuffer) Write(p []byte) (int, error) {
 	if b.Len()+len(p) > b.limit {
 		return 0, fmt.Errorf("%w: a batch of more than %d bytes", ErrTooBig, b.limit)
 	}
@@ -52,14 +52,14 @@ func (b *bounded) Write(p []byte) (int, error) {
 }
 
 // Close does nothing. It lets bounded serve as the writer for uncompressed output.
-func (*bounded) Close() error { return nil }
+func (*limitedBuffer) Close() error { return nil }
 
-// packerWindow is the zstd window size for recompression. With the library's default of 8 MiB or more per level,
+// recompressWindow is the zstd window size for recompression. With the library's default of 8 MiB or more per level,
 // every batch would allocate that much up front.
-const packerWindow = 1 << 20
+const recompressWindow = 1 << 20
 
-// openPacker returns a writer that compresses into out.
-func (t *turn) openPacker(c Codec, level int, out *bounded) (io.WriteCloser, error) {
+// openCompressor returns a writer that compresses into out.
+func (t *codecSlot) openCompressor(c Codec, level int, out *limitedBuffer) (io.WriteCloser, error) {
 	switch c {
 	case Gzip:
 		z, err := newGzip(level)
@@ -68,7 +68,7 @@ func (t *turn) openPacker(c Codec, level int, out *bounded) (io.WriteCloser, err
 		}
 		return z, err
 	case Snappy:
-		return &snappyPacker{out: out}, nil
+		return &snappyWriter{out: out}, nil
 	case LZ4:
 		z, err := newLZ4(lz4Level(level))
 		if err == nil {
@@ -76,16 +76,16 @@ func (t *turn) openPacker(c Codec, level int, out *bounded) (io.WriteCloser, err
 		}
 		return z, err
 	case Zstd:
-		return t.openZstdPacker(level, out)
+		return t.openZstdCompressor(level, out)
 	}
 	return out, nil
 }
 
-func (t *turn) openZstdPacker(level int, out *bounded) (io.WriteCloser, error) {
+func (t *codecSlot) openZstdCompressor(level int, out *limitedBuffer) (io.WriteCloser, error) {
 	z := t.zstd[zstdSpeed(level)]
 	if z == nil {
 		var err error
-		if z, err = zstd.NewWriter(nil, append(zstdOptions(level), zstd.WithWindowSize(packerWindow))...); err != nil {
+		if z, err = zstd.NewWriter(nil, append(zstdOptions(level), zstd.WithWindowSize(recompressWindow))...); err != nil {
 			return nil, fmt.Errorf("record: zstd: %w", err)
 		}
 		t.zstd[zstdSpeed(level)] = z
@@ -94,26 +94,26 @@ func (t *turn) openZstdPacker(level int, out *bounded) (io.WriteCloser, error) {
 	return z, nil
 }
 
-// snappyPacker writes snappy in Java's xerial framing.
-type snappyPacker struct {
-	out   *bounded
+// snappyWriter writes snappy in Java's xerial framing.
+type snappyWriter struct {
+	out   *limitedBuffer
 	block []byte
 	begun bool
 }
 
-func (s *snappyPacker) Write(p []byte) (int, error) {
+func (s *snappyWriter) Write(p []byte) (int, error) {
 	s.block = s.block[:0]
 	if !s.begun {
 		s.block, s.begun = append(s.block, xerialHead...), true
 	}
-	s.block = snapBlocks(s.block, p)
+	s.block = appendSnappyBlocks(s.block, p)
 	if _, err := s.out.Write(s.block); err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-func (*snappyPacker) Close() error { return nil }
+func (*snappyWriter) Close() error { return nil }
 
 // xerialHead is the magic, the version and the least compatible version.
 const xerialHead = xerialMagic + "\x00\x00\x00\x01\x00\x00\x00\x01"

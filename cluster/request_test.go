@@ -10,7 +10,7 @@ import (
 )
 
 // After the context ends, the error has the last failure and also matches the context's error.
-func TestRetryGivenUp(t *testing.T) {
+func TestRetryTimeoutKeepsLastError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	err := cluster.Retry(ctx, func() error {

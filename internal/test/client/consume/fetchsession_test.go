@@ -18,12 +18,12 @@ type sessions struct {
 	next map[int32]int32
 }
 
-type watched struct {
+type sessionWatchingConn struct {
 	*conn.Conn
 	to *sessions
 }
 
-func (w watched) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
+func (w sessionWatchingConn) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
 	if q, ok := req.(*wire.FetchRequest); ok && q.SessionID != 0 && q.SessionEpoch > 0 {
 		w.to.Lock()
 		w.to.next[q.SessionID] = q.SessionEpoch + 1
@@ -34,19 +34,19 @@ func (w watched) Send(ctx context.Context, req wire.Request, done func(wire.Resp
 
 // A broker caches only a few fetch sessions, so a closed consumer must leave none.
 func TestCloseEndsSessions(t *testing.T) {
-	timed(t, closeEndsSessions)
+	inVirtualTime(t, closeEndsSessions)
 }
 
-func closeEndsSessions(t *testing.T, s site) {
-	late := enough(t)
+func closeEndsSessions(t *testing.T, s endpoint) {
+	late := testContext(t)
 	seen := &sessions{next: map[int32]int32{}}
-	m := cluster.New([]string{s.address}, func(a string) cluster.Conn { return watched{conn.New(a, s.options), seen} })
+	m := cluster.New([]string{s.address}, func(a string) cluster.Conn { return sessionWatchingConn{conn.New(a, s.options), seen} })
 	defer m.Close()
-	topic := create(t, m, "a", 1)
-	r := read(t, m, consume.Options{Topics: []string{topic}})
+	topic := createUniqueTopic(t, m, "a", 1)
+	r := newReader(t, m, consume.Options{Topics: []string{topic}})
 	for range 3 { // The session id is sent from the second fetch on.
-		write(t, m, topic, 0, "x")
-		r.want(1)
+		produceValues(t, m, topic, 0, "x")
+		r.readN(1)
 	}
 	r.close()
 	leader, err := m.Leader(late, topic, 0)
@@ -67,7 +67,7 @@ func closeEndsSessions(t *testing.T, s site) {
 				t.Fatalf("the broker still has the session: %s, %v", code, err)
 			}
 			code = wire.ErrorCode(resp.ErrorCode)
-			time.Sleep(quick)
+			time.Sleep(shortInterval)
 		}
 	}
 }

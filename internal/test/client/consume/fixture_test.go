@@ -30,23 +30,23 @@ func bootstrap(t testing.TB) string {
 	return barnabastest.Start(t, "group.consumer.heartbeat.interval.ms=100", "group.consumer.min.heartbeat.interval.ms=100").Address()
 }
 
-// site is a broker's address and the options for connecting to it.
-type site struct {
+// endpoint is a broker's address and the options for connecting to it.
+type endpoint struct {
 	address string
 	options conn.Options
 }
 
-// timed runs a test in virtual time, unless $BARNABAS_TEST_CLUSTER names a real cluster.
-func timed(t *testing.T, f func(*testing.T, site)) {
+// inVirtualTime runs a test in virtual time, unless $BARNABAS_TEST_CLUSTER names a real cluster.
+func inVirtualTime(t *testing.T, f func(*testing.T, endpoint)) {
 	if address := os.Getenv("BARNABAS_TEST_CLUSTER"); address != "" {
-		f(t, site{address: address})
+		f(t, endpoint{address: address})
 		return
 	}
-	synctest.Test(t, func(t *testing.T) { f(t, private(t)) })
+	synctest.Test(t, func(t *testing.T) { f(t, privateBroker(t)) })
 }
 
-// private starts a broker without a port, because a socket would stop virtual time.
-func private(t *testing.T) site {
+// privateBroker starts a broker without a port, because a socket would stop virtual time.
+func privateBroker(t *testing.T) endpoint {
 	t.Helper()
 	b, err := broker.Start(t.Context(), broker.Options{Private: true, Settings: map[string]string{"offsets.topic.num.partitions": "1"}})
 	if err != nil {
@@ -57,15 +57,15 @@ func private(t *testing.T) site {
 			t.Error(err)
 		}
 	})
-	return site{b.Address(), conn.Options{Dial: b.Dial}}
+	return endpoint{b.Address(), conn.Options{Dial: b.Dial}}
 }
 
 func dial(t testing.TB, address string) *cluster.Map {
 	t.Helper()
-	return site{address: address}.dial(t)
+	return endpoint{address: address}.dial(t)
 }
 
-func (s site) dial(t testing.TB) *cluster.Map {
+func (s endpoint) dial(t testing.TB) *cluster.Map {
 	t.Helper()
 	s.options.ClientID = t.Name()
 	m := cluster.New([]string{s.address}, func(a string) cluster.Conn { return conn.New(a, s.options) })
@@ -77,27 +77,27 @@ func (s site) dial(t testing.TB) *cluster.Map {
 	return m
 }
 
-// patience is generous for overloaded machines. Tests end as soon as their condition holds.
-const patience = time.Minute
+// testTimeout is generous for overloaded machines. Tests end as soon as their condition holds.
+const testTimeout = time.Minute
 
-func enough(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// create creates a topic with a unique name.
-func create(t testing.TB, m *cluster.Map, name string, partitions int32) string {
+// createUniqueTopic creates a topic with a unique name.
+func createUniqueTopic(t testing.TB, m *cluster.Map, name string, partitions int32) string {
 	t.Helper()
 	topic := strings.ReplaceAll(t.Name(), "/", ".") + "." + name + "." + fmt.Sprint(time.Now().UnixNano())
-	makeTopic(t, m, topic, partitions)
+	createTopic(t, m, topic, partitions)
 	return topic
 }
 
-func makeTopic(t testing.TB, m *cluster.Map, topic string, partitions int32) {
+func createTopic(t testing.TB, m *cluster.Map, topic string, partitions int32) {
 	t.Helper()
-	ctx := enough(t)
+	ctx := testContext(t)
 	for {
 		err := admin.New(m).CreateTopics(ctx, admin.NewTopic{Name: topic, Partitions: partitions})
 		if err == nil {
@@ -106,7 +106,7 @@ func makeTopic(t testing.TB, m *cluster.Map, topic string, partitions int32) {
 		if !errors.Is(err, wire.TopicAlreadyExists) { // With ZooKeeper, a deleted topic takes a moment to disappear.
 			t.Fatal(err)
 		}
-		time.Sleep(quick)
+		time.Sleep(shortInterval)
 	}
 	err := cluster.Retry(ctx, func() error { // Brokers learn of the topic a little later.
 		_, err := m.Topic(ctx, topic)
@@ -117,9 +117,9 @@ func makeTopic(t testing.TB, m *cluster.Map, topic string, partitions int32) {
 	}
 }
 
-func remove(t testing.TB, m *cluster.Map, topic string) {
+func deleteTopic(t testing.TB, m *cluster.Map, topic string) {
 	t.Helper()
-	ctx, a := enough(t), admin.New(m)
+	ctx, a := testContext(t), admin.New(m)
 	if err := a.DeleteTopics(ctx, topic); err != nil {
 		t.Fatal(err)
 	}
@@ -128,8 +128,8 @@ func remove(t testing.TB, m *cluster.Map, topic string) {
 	}
 }
 
-// write appends a batch of records with these values.
-func write(t testing.TB, m *cluster.Map, topic string, partition int32, values ...string) {
+// produceValues appends a batch of records with these values.
+func produceValues(t testing.TB, m *cluster.Map, topic string, partition int32, values ...string) {
 	t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{})
 	for _, v := range values {
@@ -141,12 +141,12 @@ func write(t testing.TB, m *cluster.Map, topic string, partition int32, values .
 	if err != nil {
 		t.Fatal(err)
 	}
-	send(t, m, topic, partition, batch, nil)
+	produceBatch(t, m, topic, partition, batch, nil)
 }
 
-func send(t testing.TB, m *cluster.Map, topic string, partition int32, batch record.Batch, txn *string) {
+func produceBatch(t testing.TB, m *cluster.Map, topic string, partition int32, batch record.Batch, txn *string) {
 	t.Helper()
-	ctx := enough(t)
+	ctx := testContext(t)
 	err := cluster.Retry(ctx, func() error {
 		m.Forget(topic)
 		b, err := m.Leader(ctx, topic, partition)
@@ -190,7 +190,7 @@ type reader struct {
 	next map[model.Partition]model.Offset
 }
 
-func read(t testing.TB, m cluster.Cluster, o consume.Options) *reader {
+func newReader(t testing.TB, m cluster.Cluster, o consume.Options) *reader {
 	t.Helper()
 	r := &reader{t, consume.New(m, o), map[model.Partition]model.Offset{}}
 	t.Cleanup(r.close)
@@ -200,7 +200,7 @@ func read(t testing.TB, m cluster.Cluster, o consume.Options) *reader {
 // close commits all returned records and closes the consumer.
 func (r *reader) close() {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := r.Commit(ctx); err != nil && !errors.Is(err, consume.ErrNoGroup) {
 		r.Error(err)
@@ -213,7 +213,7 @@ func (r *reader) close() {
 // poll returns the values of the next records.
 func (r *reader) poll() (values []string) {
 	r.Helper()
-	records, err := r.Poll(enough(r.TB))
+	records, err := r.Poll(testContext(r.TB))
 	if err != nil {
 		r.Fatal(err)
 	}
@@ -228,8 +228,8 @@ func (r *reader) poll() (values []string) {
 	return values
 }
 
-// want polls until it has n values.
-func (r *reader) want(n int) (values []string) {
+// readN polls until it has n values.
+func (r *reader) readN(n int) (values []string) {
 	r.Helper()
 	for len(values) < n {
 		values = append(values, r.poll()...)
@@ -240,10 +240,10 @@ func (r *reader) want(n int) (values []string) {
 	return values
 }
 
-// begin polls until the partition's position is known. No record may arrive meanwhile.
-func (r *reader) begin(at model.Partition) {
+// awaitPosition polls until the partition's position is known. No record may arrive meanwhile.
+func (r *reader) awaitPosition(at model.Partition) {
 	r.Helper()
-	ctx := enough(r.TB)
+	ctx := testContext(r.TB)
 	for _, ok := r.Lag(at); !ok; _, ok = r.Lag(at) {
 		short, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 		if _, err := r.Poll(short); !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {

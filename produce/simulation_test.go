@@ -33,16 +33,16 @@ var usual = flag.Int("worlds", 300, "how many worlds TestWorlds plays")
 // poison marks values that the simulated brokers reject with a permanent error.
 const poison = "poison"
 
-// world is a simulated cluster with injected faults. Its partitions check producer sequences as real ones do.
-type world struct {
-	mu      sync.Mutex
-	rnd     *rand.Rand
-	calm    bool // No more faults are injected.
-	brokers []*broker
-	leaders []int // The leader of each partition.
-	logs    []*partition
-	ids     int64
-	seen    func(records []byte) // If it is not nil, it receives the producer's own buffers.
+// simCluster is a simulated cluster with injected faults. Its partitions check producer sequences as real ones do.
+type simCluster struct {
+	mu             sync.Mutex
+	rnd            *rand.Rand
+	faultsDisabled bool // No more faults are injected.
+	brokers        []*broker
+	leaders        []int // The leader of each partition.
+	logs           []*partition
+	ids            int64
+	seen           func(records []byte) // If it is not nil, it receives the producer's own buffers.
 }
 
 type partition struct {
@@ -52,13 +52,13 @@ type partition struct {
 
 // broker is a simulated broker with one connection at a time.
 type broker struct {
-	w     *world
+	w     *simCluster
 	id    int
 	queue chan func(dead bool)
 }
 
-func newWorld(seed uint64) *world {
-	w := &world{rnd: rand.New(rand.NewPCG(seed, 0))}
+func newSimCluster(seed uint64) *simCluster {
+	w := &simCluster{rnd: rand.New(rand.NewPCG(seed, 0))}
 	for i := range 1 + w.rnd.IntN(3) {
 		b := &broker{w: w, id: i, queue: make(chan func(bool), 100)}
 		w.brokers = append(w.brokers, b)
@@ -71,20 +71,20 @@ func newWorld(seed uint64) *world {
 	return w
 }
 
-func (w *world) end() {
+func (w *simCluster) close() {
 	for _, b := range w.brokers {
 		close(b.queue)
 	}
 }
 
 // chance returns true with probability 1/n while faults are injected.
-func (w *world) chance(n int) bool {
+func (w *simCluster) chance(n int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return !w.calm && w.rnd.IntN(n) == 0
+	return !w.faultsDisabled && w.rnd.IntN(n) == 0
 }
 
-func (w *world) number(n int) int {
+func (w *simCluster) randomInt(n int) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.rnd.IntN(n)
@@ -92,7 +92,7 @@ func (w *world) number(n int) int {
 
 func (b *broker) run() {
 	for next := range b.queue {
-		time.Sleep(time.Duration(b.w.number(3000)) * time.Microsecond)
+		time.Sleep(time.Duration(b.w.randomInt(3000)) * time.Microsecond)
 		if !b.w.chance(40) {
 			next(false)
 			continue
@@ -118,21 +118,21 @@ func (b *broker) Do(ctx context.Context, req wire.Request) (wire.Response, error
 
 func (b *broker) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
 	if b.w.chance(50) {
-		time.Sleep(time.Duration(b.w.number(500)) * time.Millisecond)
+		time.Sleep(time.Duration(b.w.randomInt(500)) * time.Millisecond)
 		return fmt.Errorf("dial: %w", io.EOF)
 	}
-	answer := b.newID
+	response := b.newID
 	if p, ok := req.(*wire.ProduceRequest); ok {
 		if b.w.seen != nil {
 			b.w.seen(p.TopicData[0].PartitionData[0].Records)
 		}
-		p = copied(p) // The producer may reuse the request.
-		answer = func() wire.Response { return b.produce(p) }
+		p = cloneRequest(p) // The producer may reuse the request.
+		response = func() wire.Response { return b.produce(p) }
 	}
 	b.queue <- func(dead bool) {
 		var resp wire.Response
 		if !dead || b.w.chance(2) {
-			resp = answer()
+			resp = response()
 		}
 		if dead {
 			done(nil, fmt.Errorf("read: %w", io.EOF))
@@ -143,7 +143,7 @@ func (b *broker) Send(ctx context.Context, req wire.Request, done func(wire.Resp
 	return nil
 }
 
-func copied(req *wire.ProduceRequest) *wire.ProduceRequest {
+func cloneRequest(req *wire.ProduceRequest) *wire.ProduceRequest {
 	const version = 12
 	body, err := req.AppendTo(nil, version)
 	if err == nil {
@@ -180,12 +180,12 @@ func (b *broker) produce(req *wire.ProduceRequest) *wire.ProduceResponse {
 	return resp
 }
 
-const largest = 700 // largest is the size limit of a batch, in bytes.
+const maxBatchBytes = 700 // largest is the size limit of a batch, in bytes.
 
 func (b *broker) append(i int, records []byte) (wire.ErrorCode, model.Offset) {
 	w := b.w
 	if w.chance(100) { // The leader moves.
-		to := w.number(len(w.brokers))
+		to := w.randomInt(len(w.brokers))
 		w.mu.Lock()
 		w.leaders[i] = to
 		w.mu.Unlock()
@@ -199,7 +199,7 @@ func (b *broker) append(i int, records []byte) (wire.ErrorCode, model.Offset) {
 		return wire.CorruptMessage, model.NoOffset
 	case w.leaders[i] != b.id:
 		return wire.NotLeaderOrFollower, model.NoOffset
-	case len(batch) > largest:
+	case len(batch) > maxBatchBytes:
 		return wire.MessageTooLarge, model.NoOffset
 	case notEnough:
 		return wire.NotEnoughReplicas, model.NoOffset
@@ -236,15 +236,15 @@ func (b *broker) append(i int, records []byte) (wire.ErrorCode, model.Offset) {
 	return wire.None, base
 }
 
-func (w *world) Any(context.Context) (cluster.Broker, error) {
-	return w.brokers[w.number(len(w.brokers))], nil
+func (w *simCluster) Any(context.Context) (cluster.Broker, error) {
+	return w.brokers[w.randomInt(len(w.brokers))], nil
 }
 
-func (w *world) Controller(ctx context.Context) (cluster.Broker, error) {
+func (w *simCluster) Controller(ctx context.Context) (cluster.Broker, error) {
 	return w.Any(ctx)
 }
 
-func (w *world) Leader(_ context.Context, _ string, i int32) (cluster.Broker, error) {
+func (w *simCluster) Leader(_ context.Context, _ string, i int32) (cluster.Broker, error) {
 	if w.chance(20) {
 		return nil, wire.LeaderNotAvailable
 	}
@@ -253,7 +253,7 @@ func (w *world) Leader(_ context.Context, _ string, i int32) (cluster.Broker, er
 	return w.brokers[w.leaders[i]], nil
 }
 
-func (w *world) Topic(_ context.Context, name string) (cluster.Topic, error) {
+func (w *simCluster) Topic(_ context.Context, name string) (cluster.Topic, error) {
 	if w.chance(20) {
 		return cluster.Topic{}, fmt.Errorf("metadata: %w", io.EOF)
 	}
@@ -264,24 +264,24 @@ func (w *world) Topic(_ context.Context, name string) (cluster.Topic, error) {
 	return t, nil
 }
 
-func (w *world) Forget(string) {}
+func (w *simCluster) Forget(string) {}
 
 // outcome is a record's result as the application sees it.
 type outcome struct {
 	produce.Result
-	value string
-	told  int
+	value     string
+	callbacks int
 }
 
 // Despite all faults, an acknowledged record is stored once, at the reported offset, and after the records that were
 // sent to its partition before it.
-func TestWorlds(t *testing.T) {
+func TestSimulation(t *testing.T) {
 	stored, failed := 0, 0
 	for seed := range seeds.Each(t, *usual) {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(seed)
-			defer w.end()
-			s, f := w.play(t)
+			w := newSimCluster(seed)
+			defer w.close()
+			s, f := w.run(t)
 			stored, failed = stored+s, failed+f
 			if t.Failed() {
 				t.Logf("with seed %d", seed)
@@ -294,47 +294,47 @@ func TestWorlds(t *testing.T) {
 	}
 }
 
-func (w *world) play(t *testing.T) (stored, failed int) {
-	o := produce.Options{BatchBytes: 200 + w.number(1000), BufferBytes: 500 + w.number(5000), Timeout: 20 * time.Second, Partitioner: produce.ByHand}
-	if w.number(3) == 0 {
-		o.Linger = time.Duration(w.number(20)) * time.Millisecond
+func (w *simCluster) run(t *testing.T) (stored, failed int) {
+	o := produce.Options{BatchBytes: 200 + w.randomInt(1000), BufferBytes: 500 + w.randomInt(5000), Timeout: 20 * time.Second, Partitioner: produce.ByHand}
+	if w.randomInt(3) == 0 {
+		o.Linger = time.Duration(w.randomInt(20)) * time.Millisecond
 	}
 	p := produce.New(w, o)
-	outcomes := make([]outcome, 50+w.number(300))
-	for i := range outcomes {
-		x := &outcomes[i]
+	completed := make([]outcome, 50+w.randomInt(300))
+	for i := range completed {
+		x := &completed[i]
 		x.value = strconv.Itoa(i)
 		ctx := t.Context()
-		switch w.number(60) {
+		switch w.randomInt(60) {
 		case 0:
 			x.value += poison
 		case 1:
 			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, time.Duration(w.number(30))*time.Millisecond)
+			ctx, cancel = context.WithTimeout(ctx, time.Duration(w.randomInt(30))*time.Millisecond)
 			defer cancel()
 		}
-		r := cluster.Record{Topic: "letters", Partition: int32(w.number(len(w.logs))), Value: []byte(x.value)}
+		r := cluster.Record{Topic: "letters", Partition: int32(w.randomInt(len(w.logs))), Value: []byte(x.value)}
 		err := p.Send(ctx, r, func(r produce.Result) {
 			x.Result = r
-			x.told++
+			x.callbacks++
 		})
 		if err != nil {
-			x.Result, x.told = produce.Result{Partition: r.Partition, Err: err}, 1
+			x.Result, x.callbacks = produce.Result{Partition: r.Partition, Err: err}, 1
 		}
-		if w.number(10) == 0 {
-			time.Sleep(time.Duration(w.number(10)) * time.Millisecond)
+		if w.randomInt(10) == 0 {
+			time.Sleep(time.Duration(w.randomInt(10)) * time.Millisecond)
 		}
 	}
 	w.mu.Lock()
-	w.calm = w.rnd.IntN(2) == 0
+	w.faultsDisabled = w.rnd.IntN(2) == 0
 	w.mu.Unlock()
 	if err := p.Close(context.Background()); err != nil {
 		t.Error(err)
 	}
-	return w.compare(t, outcomes)
+	return w.verify(t, completed)
 }
 
-func (w *world) compare(t *testing.T, outcomes []outcome) (stored, failed int) {
+func (w *simCluster) verify(t *testing.T, completed []outcome) (stored, failed int) {
 	places := map[string]int{}
 	for i, p := range w.logs {
 		newest := -1
@@ -350,11 +350,11 @@ func (w *world) compare(t *testing.T, outcomes []outcome) (stored, failed int) {
 			newest = n
 		}
 	}
-	for i := range outcomes {
-		x := &outcomes[i]
+	for i := range completed {
+		x := &completed[i]
 		switch log := w.logs[x.Partition]; {
-		case x.told != 1:
-			t.Errorf("record %s has %d outcomes", x.value, x.told)
+		case x.callbacks != 1:
+			t.Errorf("record %s has %d outcomes", x.value, x.callbacks)
 		case places[x.value] > 1:
 			t.Errorf("record %s is stored %d times", x.value, places[x.value])
 		case x.Err == nil && x.Offset != model.NoOffset && log.values[x.Offset] != x.value:

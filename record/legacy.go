@@ -13,9 +13,9 @@ import (
 // compressed entry wraps others in its value. The offset, length and magic byte are at the same positions as in a
 // batch.
 const (
-	posOldCRC        = 12
-	posOldAttributes = 17
-	posOldTimestamp  = 18 // Format 1 only.
+	posLegacyCRC        = 12
+	posLegacyAttributes = 17
+	posLegacyTimestamp  = 18 // Format 1 only.
 
 	// OldHeaderSize is the number of bytes needed to recognize a legacy entry and read its length.
 	OldHeaderSize = posMagic + 1
@@ -32,22 +32,22 @@ func OldSize(b []byte) int { return int(binary.BigEndian.Uint32(b[posLength:])) 
 // Upgrade converts one whole legacy entry (see [IsOld]) to a newly allocated v2 batch with the same offsets,
 // timestamps and codec. It returns ErrCorrupt or an error from Decompress.
 func Upgrade(entry []byte) (Batch, error) {
-	outer, err := cutOld(entry)
+	outer, err := parseLegacy(entry)
 	if err != nil {
 		return nil, err
 	}
 	o := BuilderOptions{
 		BaseOffset: outer.Offset, LeaderEpoch: model.NoEpoch,
-		Codec: Codec(entry[posOldAttributes] & attrCodec), LogAppendTime: outer.appendTime,
+		Codec: Codec(entry[posLegacyAttributes] & attrCodec), LogAppendTime: outer.appendTime,
 	}
-	records := []oldRecord{outer}
+	records := []legacyRecord{outer}
 	if o.Codec != None {
-		buf, err := decompressOld(o.Codec, entry[posMagic], outer.Value)
+		buf, err := decompressLegacy(o.Codec, entry[posMagic], outer.Value)
 		if err != nil {
 			return nil, err
 		}
 		defer buf.Release()
-		if records, err = outer.unpack(buf.Bytes(), entry[posMagic]); err != nil {
+		if records, err = outer.innerRecords(buf.Bytes(), entry[posMagic]); err != nil {
 			return nil, err
 		}
 		o.BaseOffset = records[0].Offset
@@ -85,8 +85,8 @@ func UpgradeAll(b []byte) ([]byte, error) {
 	return append(out, b[kept:]...), nil
 }
 
-// nextOther is the slow path of Next, for input that does not begin with a whole v2 header.
-func nextOther(b []byte) (batch Batch, rest []byte, err error) {
+// nextSlow is the slow path of Next, for input that does not begin with a whole v2 header.
+func nextSlow(b []byte) (batch Batch, rest []byte, err error) {
 	if !IsOld(b) {
 		if len(b) >= HeaderSize {
 			_, err = Size(b)
@@ -104,36 +104,36 @@ func nextOther(b []byte) (batch Batch, rest []byte, err error) {
 	return batch, b[n:], nil
 }
 
-type oldRecord struct {
+type legacyRecord struct {
 	Record
 	appendTime bool // The timestamp is the broker's.
 }
 
-// cutOld reads one whole entry.
-func cutOld(b []byte) (r oldRecord, err error) {
-	if have, want := crc32.ChecksumIEEE(b[posMagic:]), binary.BigEndian.Uint32(b[posOldCRC:]); have != want {
+// parseLegacy reads one whole entry.
+func parseLegacy(b []byte) (r legacyRecord, err error) {
+	if have, want := crc32.ChecksumIEEE(b[posMagic:]), binary.BigEndian.Uint32(b[posLegacyCRC:]); have != want {
 		return r, fmt.Errorf("%w: checksum %08x, stored %08x", ErrCorrupt, have, want)
 	}
 	r.Offset = model.Offset(binary.BigEndian.Uint64(b))
 	r.Timestamp = NoTimestamp
-	rest := b[posOldTimestamp:]
+	rest := b[posLegacyTimestamp:]
 	if b[posMagic] == 1 {
 		if len(rest) < 8 {
 			return r, fmt.Errorf("%w: an entry of %d bytes", ErrCorrupt, len(b))
 		}
 		r.Timestamp, rest = int64(binary.BigEndian.Uint64(rest)), rest[8:]
-		r.appendTime = b[posOldAttributes]&attrLogAppendTime != 0
+		r.appendTime = b[posLegacyAttributes]&attrLogAppendTime != 0
 	}
 	var ok, whole bool
-	r.Key, rest, ok = cutOldField(rest)
-	r.Value, rest, whole = cutOldField(rest)
+	r.Key, rest, ok = cutLegacyField(rest)
+	r.Value, rest, whole = cutLegacyField(rest)
 	if !ok || !whole || len(rest) > 0 {
 		return r, fmt.Errorf("%w: key and value do not fill an entry of %d bytes", ErrCorrupt, len(b))
 	}
 	return r, nil
 }
 
-func cutOldField(b []byte) (field, rest []byte, ok bool) {
+func cutLegacyField(b []byte) (field, rest []byte, ok bool) {
 	if len(b) < 4 {
 		return nil, nil, false
 	}
@@ -148,16 +148,16 @@ func cutOldField(b []byte) (field, rest []byte, ok bool) {
 	return b[:n:n], b[n:], true
 }
 
-// unpack parses the inner records of a compressed entry. In format v1 their offsets are relative, and the wrapper
+// innerRecords parses the inner records of a compressed entry. In format v1 their offsets are relative, and the wrapper
 // has the absolute offset of the last one.
-func (outer *oldRecord) unpack(b []byte, magic byte) ([]oldRecord, error) {
-	var records []oldRecord
+func (outer *legacyRecord) innerRecords(b []byte, magic byte) ([]legacyRecord, error) {
+	var records []legacyRecord
 	for len(b) > 0 {
-		if !IsOld(b) || OldSize(b) > len(b) || b[posMagic] != magic || b[posOldAttributes]&attrCodec != 0 {
+		if !IsOld(b) || OldSize(b) > len(b) || b[posMagic] != magic || b[posLegacyAttributes]&attrCodec != 0 {
 			return nil, fmt.Errorf("%w: no record in a compressed entry", ErrCorrupt)
 		}
 		n := OldSize(b)
-		r, err := cutOld(b[:n])
+		r, err := parseLegacy(b[:n])
 		if err != nil {
 			return nil, err
 		}
@@ -178,16 +178,16 @@ func (outer *oldRecord) unpack(b []byte, magic byte) ([]oldRecord, error) {
 	return records, nil
 }
 
-func decompressOld(c Codec, magic byte, b []byte) (*Buffer, error) {
+func decompressLegacy(c Codec, magic byte, b []byte) (*Buffer, error) {
 	if c == LZ4 && magic == 0 {
-		b = mendLZ4(b)
+		b = fixLZ4HeaderChecksum(b)
 	}
 	return Decompress(c, b, 0)
 }
 
-// mendLZ4 corrects a frame's header checksum. Writers of format v0 wrongly included the magic number in it
+// fixLZ4HeaderChecksum corrects a frame's header checksum. Writers of format v0 wrongly included the magic number in it
 // (KAFKA-3160).
-func mendLZ4(b []byte) []byte {
+func fixLZ4HeaderChecksum(b []byte) []byte {
 	const descriptor = 4 // The position of the frame descriptor.
 	end := descriptor + 2
 	if len(b) > descriptor && b[descriptor]&lz4ContentSize != 0 {

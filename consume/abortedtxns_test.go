@@ -12,7 +12,7 @@ import (
 // With read_committed, only the records of the listed aborted transactions are dropped, from each first offset to
 // its marker. The same producer's other records and those of other producers are kept. The position ends after the
 // last batch.
-func TestAborts(t *testing.T) {
+func TestAbortedRecordsAreSkipped(t *testing.T) {
 	batch := func(base model.Offset, producer model.ProducerID, transactional bool, count int) record.Batch {
 		o := record.BuilderOptions{BaseOffset: base, Transactional: transactional}
 		if producer >= 0 {
@@ -44,16 +44,16 @@ func TestAborts(t *testing.T) {
 	} {
 		all = append(all, b...)
 	}
-	f := func(from model.Offset, most int, want ...model.Offset) {
+	f := func(from model.Offset, limit int, want ...model.Offset) {
 		t.Helper()
 		p := newPartition(model.Partition{Topic: "t"}, model.TopicID{}, Earliest)
 		p.seek(from, model.NoEpoch)
-		k := &chunk{partition: p, rest: all, aborts: newAborts([]wire.FetchResponseAbortedTransaction{
+		k := &chunk{partition: p, rest: all, aborted: newAbortedTxns([]wire.FetchResponseAbortedTransaction{
 			{ProducerID: 2, FirstOffset: 5}, {ProducerID: 1, FirstOffset: 2}, {ProducerID: 1, FirstOffset: 12}, // The list is unsorted.
 		})}
 		var seen []model.Offset
 		for empty := false; !empty; {
-			records, done, err := k.read(nil, most)
+			records, done, err := k.read(nil, limit)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -12,12 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func show(members []subscriber, shares [][]place) string {
+func formatAssignments(members []subscriber, assignments [][]topicPartition) string {
 	var out []string
-	for i, share := range shares {
-		slices.SortFunc(share, comparePlaces)
+	for i, assignment := range assignments {
+		slices.SortFunc(assignment, compareTopicPartitions)
 		text := members[i].id + ":"
-		for _, p := range share {
+		for _, p := range assignment {
 			text += fmt.Sprint(" ", p.topic, p.index)
 		}
 		out = append(out, text)
@@ -26,14 +26,14 @@ func show(members []subscriber, shares [][]place) string {
 }
 
 // The results of range and round robin are those of Kafka's RangeAssignor and RoundRobinAssignor.
-func TestDivide(t *testing.T) {
+func TestAssignorsMatchKafka(t *testing.T) {
 	a, b, c := subscriber{id: "a", topics: []string{"t", "u"}}, subscriber{id: "b", topics: []string{"t", "u"}}, subscriber{id: "c", topics: []string{"u"}}
 	static := subscriber{id: "z", instance: "i", topics: []string{"t"}}
 	topics := []Topic{{Name: "t", Partitions: 3}, {Name: "u", Partitions: 3}}
 	f := func(s Strategy, want string, members ...subscriber) {
 		t.Helper()
-		shares, withheld := divide(s, members, topics)
-		if got := show(members, shares); got != want || withheld {
+		assignments, withheld := assign(s, members, topics)
+		if got := formatAssignments(members, assignments); got != want || withheld {
 			t.Errorf("%s: %s, want %s", s, got, want)
 		}
 	}
@@ -50,7 +50,7 @@ func TestDivide(t *testing.T) {
 
 // Whatever partitions the members claim, the sticky assignors assign all of them, evenly if the subscriptions are
 // equal, and with the fewest moves. A cooperative member never gets a partition that another still owns.
-func TestStickyWorlds(t *testing.T) {
+func TestStickyAssignorProperties(t *testing.T) {
 	for seed := range seeds.Each(t, 2000) {
 		r := rand.New(rand.NewPCG(seed, 11))
 		var topics []Topic
@@ -67,37 +67,37 @@ func TestStickyWorlds(t *testing.T) {
 				}
 				for p := range t.Partitions + 1 {
 					if r.IntN(len(members)+1) == 0 {
-						members[i].owned = append(members[i].owned, place{t.Name, p})
+						members[i].owned = append(members[i].owned, topicPartition{t.Name, p})
 					}
 				}
 			}
 		}
 		for _, s := range []Strategy{Sticky, CooperativeSticky} {
-			shares, withheld := divide(s, members, topics)
-			if err := checkShares(members, topics, shares, s == CooperativeSticky, same, withheld); err != nil {
-				t.Fatalf("seed %d, %s: %v: %s", seed, s, err, show(members, shares))
+			assignments, withheld := assign(s, members, topics)
+			if err := checkAssignments(members, topics, assignments, s == CooperativeSticky, same, withheld); err != nil {
+				t.Fatalf("seed %d, %s: %v: %s", seed, s, err, formatAssignments(members, assignments))
 			}
 		}
 		// Members that own the previous assignment keep it.
-		shares, _ := divide(Sticky, members, topics)
+		assignments, _ := assign(Sticky, members, topics)
 		for i := range members {
-			members[i].owned, members[i].generation = shares[i], 7
+			members[i].owned, members[i].generation = assignments[i], 7
 		}
 		for _, s := range []Strategy{Sticky, CooperativeSticky} {
-			again, withheld := divide(s, members, topics)
-			if show(members, again) != show(members, shares) || withheld {
-				t.Fatalf("seed %d: %s became %s", seed, show(members, shares), show(members, again))
+			again, withheld := assign(s, members, topics)
+			if formatAssignments(members, again) != formatAssignments(members, assignments) || withheld {
+				t.Fatalf("seed %d: %s became %s", seed, formatAssignments(members, assignments), formatAssignments(members, again))
 			}
 		}
 	}
 }
 
-func checkShares(members []subscriber, topics []Topic, shares [][]place, cooperative, same, withheld bool) error {
-	owners := map[place]int{}
+func checkAssignments(members []subscriber, topics []Topic, assignments [][]topicPartition, cooperative, same, withheld bool) error {
+	owners := map[topicPartition]int{}
 	least, most := 1<<30, 0
-	for i, share := range shares {
-		least, most = min(least, len(share)), max(most, len(share))
-		for _, p := range share {
+	for i, assignment := range assignments {
+		least, most = min(least, len(assignment)), max(most, len(assignment))
+		for _, p := range assignment {
 			if _, twice := owners[p]; twice || !slices.Contains(members[i].topics, p.topic) {
 				return fmt.Errorf("%v is given to %s", p, members[i].id)
 			}
@@ -112,7 +112,7 @@ func checkShares(members []subscriber, topics []Topic, shares [][]place, coopera
 	for _, t := range topics {
 		wanted := slices.ContainsFunc(members, func(m subscriber) bool { return slices.Contains(m.topics, t.Name) })
 		for p := range t.Partitions {
-			if _, given := owners[place{t.Name, p}]; !given && wanted && !withheld {
+			if _, given := owners[topicPartition{t.Name, p}]; !given && wanted && !withheld {
 				return fmt.Errorf("%s%d is given to nobody", t.Name, p)
 			}
 		}
@@ -125,22 +125,22 @@ func checkShares(members []subscriber, topics []Topic, shares [][]place, coopera
 
 // Subscriptions are encoded as in the Java client and survive a round trip. Malformed bytes cause an error or are
 // ignored.
-func TestSubscription(t *testing.T) {
+func TestSubscriptionRoundTrip(t *testing.T) {
 	m := New(Options{Group: "g", InstanceID: "i", Strategies: []Strategy{Sticky}}, time.Time{})
 	m.topics, m.epoch, m.previousGeneration = []string{"t", "u"}, 5, 5
 	m.previous = []Partition{{Topic: "t", Index: 1}, {Topic: "t", Index: 2}, {Topic: "u"}}
 	data := m.subscription(Sticky)
-	roll, err := readRoll([]wire.JoinGroupResponseMember{{MemberID: "a", Metadata: data}})
+	subscribers, err := decodeSubscriptions([]wire.JoinGroupResponseMember{{MemberID: "a", Metadata: data}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(roll[0]); got != "{a  [t u] [{t 1} {t 2} {u 0}] 5}" {
+	if got := fmt.Sprint(subscribers[0]); got != "{a  [t u] [{t 1} {t 2} {u 0}] 5}" {
 		t.Error(got)
 	}
 	for n := range data {
-		_, _ = readRoll([]wire.JoinGroupResponseMember{{Metadata: data[:n]}})
-		_, _, _ = readPrevious(data[n:])
-		_, _ = readShare(data[n:])
+		_, _ = decodeSubscriptions([]wire.JoinGroupResponseMember{{Metadata: data[:n]}})
+		_, _, _ = decodeStickyUserData(data[n:])
+		_, _ = decodeAssignment(data[n:])
 	}
 }
 
@@ -152,13 +152,13 @@ func FuzzMembers(f *testing.F) {
 	for _, s := range all {
 		f.Add(m.subscription(s))
 	}
-	f.Add(appendShares(nil, []subscriber{{}}, [][]place{{{"t", 0}}})[0].Assignment)
+	f.Add(appendAssignments(nil, []subscriber{{}}, [][]topicPartition{{{"t", 0}}})[0].Assignment)
 	f.Fuzz(func(_ *testing.T, said []byte) {
-		_, _ = readShare(said)
-		_, _, _ = readPrevious(said)
+		_, _ = decodeAssignment(said)
+		_, _, _ = decodeStickyUserData(said)
 		for _, s := range all {
-			if roll, err := readRoll([]wire.JoinGroupResponseMember{{MemberID: "a", Metadata: said}, {MemberID: "b", Metadata: m.subscription(s)}}); err == nil {
-				divide(s, roll, []Topic{{Name: "t", Partitions: 3}})
+			if subscribers, err := decodeSubscriptions([]wire.JoinGroupResponseMember{{MemberID: "a", Metadata: said}, {MemberID: "b", Metadata: m.subscription(s)}}); err == nil {
+				assign(s, subscribers, []Topic{{Name: "t", Partitions: 3}})
 			}
 		}
 	})

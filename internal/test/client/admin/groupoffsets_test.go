@@ -13,11 +13,11 @@ import (
 )
 
 // Offsets of several groups are fetched in one request if the broker supports it, and separately otherwise.
-func TestCommitsOf(t *testing.T) {
-	var asked atomic.Int32
+func TestCommittedOffsetsOfSeveralGroups(t *testing.T) {
+	var requests atomic.Int32
 	address := barnabastest.Scripted(t, func(q wire.Request) (wire.Response, error) {
 		if q.Key() == wire.OffsetFetchKey {
-			asked.Add(1)
+			requests.Add(1)
 		}
 		return nil, nil
 	})
@@ -43,10 +43,10 @@ func TestCommitsOf(t *testing.T) {
 	}
 	f := func(what string, a *admin.Client, want int32) {
 		t.Helper()
-		asked.Store(0)
+		requests.Store(0)
 		got, err := a.CommitsOf(ctx, groups)
-		if err != nil || got["a"][p].Next != 1 || got["b"][p].Next != 2 || got["c"][p].Next != 3 || asked.Load() != want {
-			t.Errorf("%s: %v, %v in %d requests, want %d", what, got, err, asked.Load(), want)
+		if err != nil || got["a"][p].Next != 1 || got["b"][p].Next != 2 || got["c"][p].Next != 3 || requests.Load() != want {
+			t.Errorf("%s: %v, %v in %d requests, want %d", what, got, err, requests.Load(), want)
 		}
 	}
 	f("one coordinator", a, 1)

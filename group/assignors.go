@@ -43,17 +43,17 @@ type subscriber struct {
 	id, instance string
 	topics       []string // Sorted.
 	// The member's current or previous partitions, and their generation.
-	owned      []place
+	owned      []topicPartition
 	generation int32
 }
 
-// place is a partition in the classic protocol, which has no topic ids.
-type place struct {
+// topicPartition is a partition in the classic protocol, which has no topic ids.
+type topicPartition struct {
 	topic string
 	index int32
 }
 
-func comparePlaces(a, b place) int {
+func compareTopicPartitions(a, b topicPartition) int {
 	return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.index, b.index))
 }
 
@@ -70,8 +70,8 @@ func (s *subscriber) compare(other *subscriber) int {
 	return cmp.Compare(s.id, other.id)
 }
 
-// divide returns each member's assignment, and whether a partition is withheld until its owner revokes it.
-func divide(s Strategy, members []subscriber, topics []Topic) (shares [][]place, withheld bool) {
+// assign returns each member's assignment, and whether a partition is withheld until its owner revokes it.
+func assign(s Strategy, members []subscriber, topics []Topic) (assignments [][]topicPartition, withheld bool) {
 	order := make([]int, len(members))
 	for i := range order {
 		order[i] = i
@@ -79,40 +79,40 @@ func divide(s Strategy, members []subscriber, topics []Topic) (shares [][]place,
 	slices.SortFunc(order, func(a, b int) int { return members[a].compare(&members[b]) })
 	switch s {
 	case RoundRobin:
-		return divideInTurn(members, order, topics), false
+		return assignRoundRobin(members, order, topics), false
 	case Sticky, CooperativeSticky:
-		d := newDeal(members, order, topics)
-		d.keep()
-		d.fill()
-		d.level()
-		return d.shares(s == CooperativeSticky)
+		d := newStickyAssignor(members, order, topics)
+		d.keepOwned()
+		d.assignUnowned()
+		d.balance()
+		return d.assignments(s == CooperativeSticky)
 	}
-	return divideRanges(members, order, topics), false
+	return assignRanges(members, order, topics), false
 }
 
-// divideRanges gives the remainder of each topic to the first members.
-func divideRanges(members []subscriber, order []int, topics []Topic) [][]place {
-	shares := make([][]place, len(members))
+// assignRanges gives the remainder of each topic to the first members.
+func assignRanges(members []subscriber, order []int, topics []Topic) [][]topicPartition {
+	assignments := make([][]topicPartition, len(members))
 	for _, t := range topics {
-		var takers []int
+		var subscribers []int
 		for _, i := range order {
 			if _, wants := slices.BinarySearch(members[i].topics, t.Name); wants {
-				takers = append(takers, i)
+				subscribers = append(subscribers, i)
 			}
 		}
 		next := int32(0)
-		for n, i := range takers {
-			left := int32(len(takers) - n)
+		for n, i := range subscribers {
+			left := int32(len(subscribers) - n)
 			for end := next + (t.Partitions-next+left-1)/left; next < end; next++ {
-				shares[i] = append(shares[i], place{t.Name, next})
+				assignments[i] = append(assignments[i], topicPartition{t.Name, next})
 			}
 		}
 	}
-	return shares
+	return assignments
 }
 
-func divideInTurn(members []subscriber, order []int, topics []Topic) [][]place {
-	shares := make([][]place, len(members))
+func assignRoundRobin(members []subscriber, order []int, topics []Topic) [][]topicPartition {
+	assignments := make([][]topicPartition, len(members))
 	turn := 0
 	for _, t := range topics {
 		wants := func(i int) bool {
@@ -127,17 +127,17 @@ func divideInTurn(members []subscriber, order []int, topics []Topic) [][]place {
 				turn++
 			}
 			i := order[turn%len(order)]
-			shares[i] = append(shares[i], place{t.Name, p})
+			assignments[i] = append(assignments[i], topicPartition{t.Name, p})
 			turn++
 		}
 	}
-	return shares
+	return assignments
 }
 
 // The encoding of subscriptions and assignments.
 
-func readRoll(members []wire.JoinGroupResponseMember) ([]subscriber, error) {
-	roll := make([]subscriber, len(members))
+func decodeSubscriptions(members []wire.JoinGroupResponseMember) ([]subscriber, error) {
+	subscribers := make([]subscriber, len(members))
 	for i, m := range members {
 		s := wire.NewConsumerProtocolSubscription()
 		version, rest := wire.NewReader(m.Metadata), m.Metadata
@@ -157,19 +157,19 @@ func readRoll(members []wire.JoinGroupResponseMember) ([]subscriber, error) {
 		}
 		for _, t := range s.OwnedPartitions {
 			for _, p := range t.Partitions {
-				r.owned = append(r.owned, place{strings.Clone(t.Topic), p})
+				r.owned = append(r.owned, topicPartition{strings.Clone(t.Topic), p})
 			}
 		}
-		r.remember(s.UserData)
+		r.readUserData(s.UserData)
 		slices.Sort(r.topics)
 		r.topics = slices.Compact(r.topics)
-		roll[i] = r
+		subscribers[i] = r
 	}
-	return roll, nil
+	return subscribers, nil
 }
 
-// remember reads the generation and partitions that older versions and the sticky assignor put in the user data.
-func (s *subscriber) remember(userData []byte) {
+// readUserData reads the generation and partitions that older versions and the sticky assignor put in the user data.
+func (s *subscriber) readUserData(userData []byte) {
 	if s.generation >= 0 || len(userData) < 4 {
 		return
 	}
@@ -177,13 +177,13 @@ func (s *subscriber) remember(userData []byte) {
 		s.generation = wire.NewReader(userData).Int32()
 		return
 	}
-	if previous, generation, err := readPrevious(userData); err == nil {
+	if previous, generation, err := decodeStickyUserData(userData); err == nil {
 		s.owned, s.generation = previous, generation
 	}
 }
 
-// appendPrevious encodes the user data of Java's sticky assignor: the partitions by topic, and the generation.
-func appendPrevious(dst []byte, previous []Partition, generation int32) []byte {
+// appendStickyUserData encodes the user data of Java's sticky assignor: the partitions by topic, and the generation.
+func appendStickyUserData(dst []byte, previous []Partition, generation int32) []byte {
 	if previous == nil {
 		return nil
 	}
@@ -205,40 +205,40 @@ func appendPrevious(dst []byte, previous []Partition, generation int32) []byte {
 	return wire.AppendInt32(dst, generation)
 }
 
-var errPrevious = errors.New("malformed user data of the sticky assignor")
+var errStickyUserData = errors.New("malformed user data of the sticky assignor")
 
-func readPrevious(b []byte) (previous []place, generation int32, err error) {
+func decodeStickyUserData(b []byte) (previous []topicPartition, generation int32, err error) {
 	r := wire.NewReader(b)
 	for topics := r.Int32(); topics > 0 && r.Err() == nil; topics-- {
 		topic := strings.Clone(r.Text(false))
 		for n := r.Int32(); n > 0 && r.Err() == nil; n-- {
-			previous = append(previous, place{topic, r.Int32()})
+			previous = append(previous, topicPartition{topic, r.Int32()})
 		}
 	}
 	if generation = -1; r.Remaining() >= 4 { // Its first version had no generation.
 		generation = r.Int32()
 	}
 	if r.Err() != nil {
-		return nil, 0, errPrevious
+		return nil, 0, errStickyUserData
 	}
 	return previous, generation, nil
 }
 
-// shareVersion is the version of ConsumerProtocolAssignment. Later versions add no fields.
-const shareVersion = 0
+// assignmentVersion is the version of ConsumerProtocolAssignment. Later versions add no fields.
+const assignmentVersion = 0
 
-func appendShares(dst []wire.SyncGroupRequestAssignment, members []subscriber, shares [][]place) []wire.SyncGroupRequestAssignment {
-	for i, share := range shares {
-		slices.SortFunc(share, comparePlaces)
+func appendAssignments(dst []wire.SyncGroupRequestAssignment, members []subscriber, assignments [][]topicPartition) []wire.SyncGroupRequestAssignment {
+	for i, assignment := range assignments {
+		slices.SortFunc(assignment, compareTopicPartitions)
 		a := wire.NewConsumerProtocolAssignment()
-		for _, p := range share {
+		for _, p := range assignment {
 			if n := len(a.AssignedPartitions); n == 0 || a.AssignedPartitions[n-1].Topic != p.topic {
 				a.AssignedPartitions = append(a.AssignedPartitions, wire.ConsumerProtocolAssignmentTopicPartition{Topic: p.topic})
 			}
 			t := &a.AssignedPartitions[len(a.AssignedPartitions)-1]
 			t.Partitions = append(t.Partitions, p.index)
 		}
-		data, err := a.AppendTo(wire.AppendInt16(nil, shareVersion), shareVersion)
+		data, err := a.AppendTo(wire.AppendInt16(nil, assignmentVersion), assignmentVersion)
 		if err != nil { // Only a topic name longer than 32 KiB fails, and none exists.
 			continue
 		}
@@ -247,13 +247,13 @@ func appendShares(dst []wire.SyncGroupRequestAssignment, members []subscriber, s
 	return dst
 }
 
-// readShare decodes an assignment. Some leaders send no bytes for an empty one.
-func readShare(b []byte) ([]Partition, error) {
+// decodeAssignment decodes an assignment. Some leaders send no bytes for an empty one.
+func decodeAssignment(b []byte) ([]Partition, error) {
 	if len(b) < 2 {
 		return nil, nil
 	}
 	a := wire.NewConsumerProtocolAssignment()
-	if err := a.ReadFrom(wire.NewReader(b[2:]), shareVersion); err != nil {
+	if err := a.ReadFrom(wire.NewReader(b[2:]), assignmentVersion); err != nil {
 		return nil, fmt.Errorf("malformed assignment from the group leader: %w", err)
 	}
 	var out []Partition

@@ -75,16 +75,16 @@ func Retry(ctx context.Context, f func() error) error {
 		}
 		select {
 		case <-ctx.Done():
-			return &givenUp{err, context.Cause(ctx)}
+			return &retryTimeoutError{err, context.Cause(ctx)}
 		case <-time.After(backoff.Delay(failures)):
 		}
 	}
 }
 
-// givenUp is the last failure before a context ended. Its message is that failure's, which is more useful than the
+// retryTimeoutError is the last failure before a context ended. Its message is that failure's, which is more useful than the
 // timeout.
-type givenUp struct{ last, cause error }
+type retryTimeoutError struct{ last, cause error }
 
-func (e *givenUp) Error() string        { return e.last.Error() }
-func (e *givenUp) Unwrap() error        { return e.last }
-func (e *givenUp) Is(target error) bool { return errors.Is(e.cause, target) }
+func (e *retryTimeoutError) Error() string        { return e.last.Error() }
+func (e *retryTimeoutError) Unwrap() error        { return e.last }
+func (e *retryTimeoutError) Is(target error) bool { return errors.Is(e.cause, target) }

@@ -20,31 +20,31 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// late is a connection that delays the first response of one API by a second.
-type late struct {
+// delayingConn is a connection that delays the first response of one API by a second.
+type delayingConn struct {
 	*conn.Conn
-	key  wire.Key
-	been *atomic.Bool
+	key     wire.Key
+	delayed *atomic.Bool
 }
 
-func (c *late) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+func (c *delayingConn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 	resp, err := c.Conn.Do(ctx, req)
-	if req.Key() == c.key && !c.been.Swap(true) {
+	if req.Key() == c.key && !c.delayed.Swap(true) {
 		time.Sleep(time.Second)
 	}
 	return resp, err
 }
 
-// withLate starts a broker in virtual time, with a topic of ten records.
-func withLate(t *testing.T, key wire.Key) (m *cluster.Map, at model.Partition, been *atomic.Bool) {
-	s := private(t)
-	been = new(atomic.Bool)
-	been.Store(true)
-	m = cluster.New([]string{s.address}, func(a string) cluster.Conn { return &late{conn.New(a, s.options), key, been} })
+// withDelayedResponse starts a broker in virtual time, with a topic of ten records.
+func withDelayedResponse(t *testing.T, key wire.Key) (m *cluster.Map, at model.Partition, delayed *atomic.Bool) {
+	s := privateBroker(t)
+	delayed = new(atomic.Bool)
+	delayed.Store(true)
+	m = cluster.New([]string{s.address}, func(a string) cluster.Conn { return &delayingConn{conn.New(a, s.options), key, delayed} })
 	t.Cleanup(func() { m.Close() })
-	at.Topic = create(t, m, "a", 1)
-	write(t, m, at.Topic, 0, numbers(0, 10)...)
-	return m, at, been
+	at.Topic = createUniqueTopic(t, m, "a", 1)
+	produceValues(t, m, at.Topic, 0, numbers(0, 10)...)
+	return m, at, delayed
 }
 
 // idle polls for a duration in which no record may arrive.
@@ -59,25 +59,25 @@ func (r *reader) idle(d time.Duration) {
 
 func (r *reader) wantCommitted(at model.Partition, want model.Offset) {
 	r.Helper()
-	if got, err := r.Committed(enough(r.TB), at); err != nil || got[at].Offset != want {
+	if got, err := r.Committed(testContext(r.TB), at); err != nil || got[at].Offset != want {
 		r.Errorf("committed: %v, %v; want %d", got, err, want)
 	}
 }
 
 // The application seeks while the starting offset is being looked up. The stale response is ignored.
-func TestSeekWhilePlaceIsLookedFor(t *testing.T) {
+func TestSeekDuringOffsetLookup(t *testing.T) {
 	t.Parallel()
 	f := func(name string, key wire.Key, group string) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				m, at, been := withLate(t, key)
+				m, at, delayed := withDelayedResponse(t, key)
 				if group != "" {
-					before := read(t, m, consume.Options{Group: group, Topics: []string{at.Topic}})
-					before.want(10)
+					before := newReader(t, m, consume.Options{Group: group, Topics: []string{at.Topic}})
+					before.readN(10)
 					before.close()
 				}
-				been.Store(false)
-				r := read(t, m, consume.Options{Group: group, Start: consume.Latest})
+				delayed.Store(false)
+				r := newReader(t, m, consume.Options{Group: group, Start: consume.Latest})
 				if err := r.Assign(at); err != nil {
 					t.Fatal(err)
 				}
@@ -85,7 +85,7 @@ func TestSeekWhilePlaceIsLookedFor(t *testing.T) {
 				if err := r.SeekTo(consume.Earliest); err != nil {
 					t.Fatal(err)
 				}
-				r.want(10)
+				r.readN(10)
 			})
 		})
 	}
@@ -94,16 +94,16 @@ func TestSeekWhilePlaceIsLookedFor(t *testing.T) {
 }
 
 // A worker commits its record while the commit of a later one is in flight. The committed offset does not move back.
-func TestCommitsOfWorkers(t *testing.T) {
+func TestConcurrentCommitsNeverMoveBack(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, at, been := withLate(t, wire.OffsetCommitKey)
-		r := read(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}, CommitEvery: -1})
-		records, err := r.Poll(enough(t))
+		m, at, delayed := withDelayedResponse(t, wire.OffsetCommitKey)
+		r := newReader(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}, CommitEvery: -1})
+		records, err := r.Poll(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
-		been.Store(false)
+		delayed.Store(false)
 		var workers sync.WaitGroup
 		for _, i := range []int{9, 2} {
 			workers.Go(func() {
@@ -122,9 +122,9 @@ func TestCommitsOfWorkers(t *testing.T) {
 func TestCommitPassesMarkers(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m := private(t).dial(t)
-		at, ctx := model.Partition{Topic: create(t, m, "a", 1)}, enough(t)
-		r := read(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}, Isolation: consume.ReadCommitted})
+		m := privateBroker(t).dial(t)
+		at, ctx := model.Partition{Topic: createUniqueTopic(t, m, "a", 1)}, testContext(t)
+		r := newReader(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}, Isolation: consume.ReadCommitted})
 		p := produce.New(m, produce.Options{TransactionalID: "p"})
 		defer p.Close(ctx)
 		if err := errors.Join(p.Begin(ctx), p.Produce(ctx, cluster.Record{Topic: at.Topic}), p.Abort(ctx)); err != nil {
@@ -139,20 +139,20 @@ func TestCommitPassesMarkers(t *testing.T) {
 func TestFetchedBeforeRetention(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m := private(t).dial(t)
-		topic := create(t, m, "a", 1)
-		write(t, m, topic, 0, numbers(0, 10)...)
+		m := privateBroker(t).dial(t)
+		topic := createUniqueTopic(t, m, "a", 1)
+		produceValues(t, m, topic, 0, numbers(0, 10)...)
 		// The next fetch waits for more bytes than are written, so it completes only when the records are deleted.
-		r := read(t, m, consume.Options{Topics: []string{topic}, MaxRecords: 1, MinBytes: 1 << 20, MaxWait: time.Second})
-		r.want(1)
-		write(t, m, topic, 0, numbers(10, 20)...)
-		trim(t, m, topic, 15)
+		r := newReader(t, m, consume.Options{Topics: []string{topic}, MaxRecords: 1, MinBytes: 1 << 20, MaxWait: time.Second})
+		r.readN(1)
+		produceValues(t, m, topic, 0, numbers(10, 20)...)
+		deleteRecords(t, m, topic, 15)
 		time.Sleep(5 * time.Second)
-		if got := r.want(9); !slices.Equal(got, numbers(1, 10)) {
+		if got := r.readN(9); !slices.Equal(got, numbers(1, 10)) {
 			t.Errorf("%q come", got)
 		}
 		clear(r.next)
-		if got := r.want(5); !slices.Equal(got, numbers(15, 20)) {
+		if got := r.readN(5); !slices.Equal(got, numbers(15, 20)) {
 			t.Errorf("got %q after the gap", got)
 		}
 	})
@@ -163,9 +163,9 @@ func TestFetchedBeforeRetention(t *testing.T) {
 func TestCloseWhenInterrupted(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, at, _ := withLate(t, wire.OffsetCommitKey)
+		m, at, _ := withDelayedResponse(t, wire.OffsetCommitKey)
 		r := &reader{t, consume.New(m, consume.Options{Group: "g", Topics: []string{at.Topic}, CommitEvery: time.Hour}), map[model.Partition]model.Offset{}}
-		r.want(10)
+		r.readN(10)
 		r.idle(time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -173,10 +173,10 @@ func TestCloseWhenInterrupted(t *testing.T) {
 			t.Error(err)
 		}
 		r.wantCommitted(at, 10)
-		write(t, m, at.Topic, 0, "new")
+		produceValues(t, m, at.Topic, 0, "new")
 		soon, cancel := context.WithTimeout(t.Context(), 20*time.Second) // The session timeout is 45 s.
 		defer cancel()
-		if _, err := read(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}}).Poll(soon); err != nil {
+		if _, err := newReader(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}}).Poll(soon); err != nil {
 			t.Errorf("the next member: %v", err)
 		}
 	})
@@ -186,28 +186,28 @@ func TestCloseWhenInterrupted(t *testing.T) {
 func TestCloseFreesRecords(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		m, at, _ := withLate(t, wire.OffsetCommitKey)
-		r := read(t, m, consume.Options{Topics: []string{at.Topic}, MaxRecords: 1})
-		records, err := r.Poll(enough(t))
+		m, at, _ := withDelayedResponse(t, wire.OffsetCommitKey)
+		r := newReader(t, m, consume.Options{Topics: []string{at.Topic}, MaxRecords: 1})
+		records, err := r.Poll(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
-		answer := weak.Make(&records[0].Value[0])
+		response := weak.Make(&records[0].Value[0])
 		r.close()
 		synctest.Wait()
-		if runtime.GC(); answer.Value() != nil {
+		if runtime.GC(); response.Value() != nil {
 			t.Error("the response is still in memory")
 		}
 	})
 }
 
 // The Records loop allocates for each response, not for each record.
-func TestRecordsAllocate(t *testing.T) {
-	m := private(t).dial(t)
-	topic := create(t, m, "a", 1)
+func TestRecordsLoopAllocatesPerResponse(t *testing.T) {
+	m := privateBroker(t).dial(t)
+	topic := createUniqueTopic(t, m, "a", 1)
 	const n = 10_000
-	write(t, m, topic, 0, numbers(0, 2*n+1)...)
-	r := read(t, m, consume.Options{Topics: []string{topic}})
+	produceValues(t, m, topic, 0, numbers(0, 2*n+1)...)
+	r := newReader(t, m, consume.Options{Topics: []string{topic}})
 	allocations := testing.AllocsPerRun(1, func() { // AllocsPerRun calls the function twice, and the first call fetches everything.
 		left := n
 		for _, err := range r.Records(t.Context()) {

@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// walk iterates over the records of a batch without copying them. The first group of fields is its configuration,
+// recordScanner iterates over the records of a batch without copying them. The first group of fields is its configuration,
 // and the second its results.
-type walk struct {
-	base      int64 // base of the timestamp deltas
-	low, high int64 // range of accepted timestamps
-	count     int32
-	keys      bool // records must have keys
-	claimed   bool // claim is the timestamp of every record
-	claim     int64
-	maxRecord int // maximum record size in bytes
-	packed    bool
-	search    *search // If set, find the first record out of range instead of rejecting it.
+type recordScanner struct {
+	base         int64 // base of the timestamp deltas
+	low, high    int64 // range of accepted timestamps
+	count        int32
+	keysRequired bool // records must have keys
+	useBatchTime bool // claim is the timestamp of every record
+	batchTime    int64
+	maxRecord    int // maximum record size in bytes
+	compressed   bool
+	search       *timestampSearch // If set, find the first record out of range instead of rejecting it.
 
 	next     int32 // how many records were walked
 	max      int64 // greatest timestamp, NoTimestamp if there is no record
@@ -32,67 +32,67 @@ type walk struct {
 
 const messageTimestamps = "One or more records have been rejected due to invalid timestamp"
 
-// batch walks the batch, decompressing it if necessary.
-func (w *walk) batch(b Batch, o *CheckOptions) error {
+// scanBatch walks the batch, decompressing it if necessary.
+func (w *recordScanner) scanBatch(b Batch, o *CheckOptions) error {
 	w.maxRecord = math.MaxInt
 	if c := b.Codec(); c != None {
-		w.packed = true
+		w.compressed = true
 		if o.MaxDecompressed > 0 {
 			w.maxRecord = o.MaxDecompressed
 		}
-		if err := w.unpack(c, b.Payload(), o); err != nil {
+		if err := w.scanCompressed(c, b.Payload(), o); err != nil {
 			return err
 		}
-		return w.verdict()
+		return w.result()
 	}
 	w.size = len(b.Payload())
-	if err := w.records(b.Payload(), o); err != nil {
+	if err := w.scanAll(b.Payload(), o); err != nil {
 		return err
 	}
-	return w.verdict()
+	return w.result()
 }
 
-func unpackError(err error) error {
+func decompressError(err error) error {
 	if errors.Is(err, ErrTooBig) {
 		return &Error{Kind: TooLarge, Message: err.Error()}
 	}
 	return &Error{Kind: Unreadable, Message: "Failed to decompress record stream: " + err.Error()}
 }
 
-// entry holds the fields of one record that the walk needs.
-type entry struct {
+// recordSummary holds the fields of one record that the walk needs.
+type recordSummary struct {
 	end       int   // position after the record
 	timestamp int64 // delta
 	offset    int32 // delta
 	key       int32 // length, negative for null
 }
 
-// records walks data, which must hold all of the batch's records.
-func (w *walk) records(data []byte, o *CheckOptions) error {
+// scanAll walks data, which must hold all of the batch's records.
+func (w *recordScanner) scanAll(data []byte, o *CheckOptions) error {
 	w.max = NoTimestamp
-	n, err := w.some(data, true, o)
+	n, err := w.scanComplete(data, true, o)
 	if err == nil && n != len(data) {
-		err = refuse(InvalidRecord, messageRemaining)
+		err = checkError(InvalidRecord, messageRemaining)
 	}
 	return err
 }
 
 const messageRemaining = "Incorrect declared batch size, records still remaining in file"
 
-// some walks the whole records at the start of data and returns their size in bytes. If last is set, no more data
+// scanComplete walks the whole records at the start of data and returns their size in bytes. If last is set, no more data
 // follows, so an incomplete record is an error. This is the hot loop: 5 to 6 ns for a 100-byte record, compared
 // with 4 ns for the checksum.
-func (w *walk) some(data []byte, last bool, o *CheckOptions) (n int, err error) {
+func (w *recordScanner) scanComplete(data []byte, last bool, o *CheckOptions) (n int, err error) {
 	p := 0
 	for i := w.next; i < w.count; i++ {
-		e, ok := glance(data, p)
+		e, ok := parseFast(data, p)
 		if !ok {
-			if !last && !whole(data[p:]) {
+			if !last && !hasWholeRecord(data[p:]) {
 				w.next = i
 				return p, nil
 			}
-			if e, err = examine(data, p); err != nil {
-				return p, w.unreadable(err)
+			if e, err = parseSlow(data, p); err != nil {
+				return p, w.mapVarintError(err)
 			}
 		}
 		if e.end-p > w.maxRecord {
@@ -102,8 +102,8 @@ func (w *walk) some(data []byte, last bool, o *CheckOptions) (n int, err error) 
 		}
 		p = e.end
 		timestamp := w.base + e.timestamp
-		if w.claimed {
-			timestamp = w.claim
+		if w.useBatchTime {
+			timestamp = w.batchTime
 		}
 		if timestamp > w.max {
 			w.max, w.maxDelta = timestamp, e.offset
@@ -111,7 +111,7 @@ func (w *walk) some(data []byte, last bool, o *CheckOptions) (n int, err error) 
 		if e.offset != i {
 			w.gaps = true
 		}
-		if e.key < 0 && w.keys || timestamp < w.low || timestamp > w.high {
+		if e.key < 0 && w.keysRequired || timestamp < w.low || timestamp > w.high {
 			w.reject(i, e.key, timestamp, e.offset, o)
 		}
 	}
@@ -122,22 +122,22 @@ func (w *walk) some(data []byte, last bool, o *CheckOptions) (n int, err error) 
 // errLongVarint reports a record size encoded in more bytes than an int32 needs.
 var errLongVarint = errors.New("varint is too long, the most significant bit in the 5th byte is set")
 
-// unreadable maps errLongVarint to Kafka's error. Kafka's reader for uncompressed records fails on it with an
+// mapVarintError maps errLongVarint to Kafka's error. Kafka's reader for uncompressed records fails on it with an
 // unexpected exception.
-func (w *walk) unreadable(err error) error {
+func (w *recordScanner) mapVarintError(err error) error {
 	switch {
 	case err != errLongVarint:
 		return err
-	case w.packed:
-		return refuse(InvalidRecord, "Found invalid record structure: %v", err)
+	case w.compressed:
+		return checkError(InvalidRecord, "Found invalid record structure: %v", err)
 	}
-	return refuse(Unreadable, "%v", err)
+	return checkError(Unreadable, "%v", err)
 }
 
-// found processes one record that was parsed by huge rather than by some.
-func (w *walk) found(e entry, o *CheckOptions) {
-	if w.claimed {
-		e.timestamp = w.claim
+// observe processes one record that was parsed by huge rather than by some.
+func (w *recordScanner) observe(e recordSummary, o *CheckOptions) {
+	if w.useBatchTime {
+		e.timestamp = w.batchTime
 	}
 	if e.timestamp > w.max {
 		w.max, w.maxDelta = e.timestamp, e.offset
@@ -145,22 +145,22 @@ func (w *walk) found(e entry, o *CheckOptions) {
 	if e.offset != w.next {
 		w.gaps = true
 	}
-	if e.key < 0 && w.keys || e.timestamp < w.low || e.timestamp > w.high {
+	if e.key < 0 && w.keysRequired || e.timestamp < w.low || e.timestamp > w.high {
 		w.reject(w.next, e.key, e.timestamp, e.offset, o)
 	}
 	w.next++
 }
 
-// glance is the fast path for a typical record, whose varints all take one or two bytes. It parses them from two
+// parseFast is the fast path for a typical record, whose varints all take one or two bytes. It parses them from two
 // 8-byte words. It leaves any other record, valid or not, to examine, which gives the same result for the records
 // that glance accepts.
-func glance(data []byte, p int) (e entry, ok bool) {
+func parseFast(data []byte, p int) (e recordSummary, ok bool) {
 	if p > len(data)-16 {
 		return e, false
 	}
 	w := binary.LittleEndian.Uint64(data[p:])
 	long := w & (w >> 8)
-	u, n := short(w)
+	u, n := shortVarint(w)
 	size := int(unzigzag(u))
 	p += n
 	e.end = p + size
@@ -169,15 +169,15 @@ func glance(data []byte, p int) (e entry, ok bool) {
 	}
 	w = binary.LittleEndian.Uint64(data[p:])
 	long |= w & (w >> 8)
-	u, n = short(w)
+	u, n = shortVarint(w)
 	e.timestamp = int64(unzigzag(u))
 	w, p = w>>(uint(n*8)&63), p+n
 	long |= w & (w >> 8)
-	u, n = short(w)
+	u, n = shortVarint(w)
 	e.offset = unzigzag(u)
 	w, p = w>>(uint(n*8)&63), p+n
 	long |= w & (w >> 8)
-	u, n = short(w)
+	u, n = shortVarint(w)
 	e.key = unzigzag(u)
 	p += n + max(0, int(e.key))
 	if p > len(data)-4 {
@@ -185,7 +185,7 @@ func glance(data []byte, p int) (e entry, ok bool) {
 	}
 	v := uint64(binary.LittleEndian.Uint32(data[p:]))
 	long |= v & (v >> 8)
-	u, n = short(v)
+	u, n = shortVarint(v)
 	p += n + max(0, int(unzigzag(u)))
 	// Exactly one byte must remain: a header count of zero.
 	return e, long&0x80 == 0 && p+1 == e.end && p < len(data) && data[p] == 0
@@ -197,24 +197,24 @@ const maxUvarint = 5
 // minRecord is the size of an empty record.
 const minRecord = 6
 
-// short reads a varint of one or two bytes from the low end of w.
-func short(w uint64) (v uint32, n int) {
+// shortVarint reads a varint of one or two bytes from the low end of w.
+func shortVarint(w uint64) (v uint32, n int) {
 	if w&0x80 == 0 {
 		return uint32(w & 0x7f), 1
 	}
 	return uint32(w&0x7f | w>>1&0x3f80), 2
 }
 
-// examine parses any record, or reports what is wrong with it. Reads past the end yield the position invalid, which
+// parseSlow parses any record, or reports what is wrong with it. Reads past the end yield the position invalid, which
 // the final comparison detects.
-func examine(data []byte, p int) (e entry, err error) {
+func parseSlow(data []byte, p int) (e recordSummary, err error) {
 	u, start := uvarint(data, p)
 	size := unzigzag(u)
 	switch {
 	case start == invalid && len(data)-p >= maxUvarint:
 		return e, errLongVarint
 	case start == invalid:
-		return e, refuse(InvalidRecord, "Incorrect declared batch size, premature EOF reached")
+		return e, checkError(InvalidRecord, "Incorrect declared batch size, premature EOF reached")
 	}
 	if size < 0 || int(size) > len(data)-start {
 		return e, badSize(size, len(data)-start)
@@ -231,7 +231,7 @@ func examine(data []byte, p int) (e entry, err error) {
 	if p != len(body) {
 		return e, badBody(size, p, start, len(body))
 	}
-	return entry{end: p, timestamp: unzigzag64(td), offset: unzigzag(od), key: key}, nil
+	return recordSummary{end: p, timestamp: unzigzag64(td), offset: unzigzag(od), key: key}, nil
 }
 
 // skip skips a length-prefixed field. A negative length means null.
@@ -245,10 +245,10 @@ func skip(body []byte, p int) (n int32, next int) {
 }
 
 // checkSize checks a record against the size limit, which excludes the size field itself.
-func (w *walk) checkSize(data []byte, p int) error {
+func (w *recordScanner) checkSize(data []byte, p int) error {
 	u, _ := uvarint(data, p)
 	if size := int(unzigzag(u)); size > w.maxRecord {
-		return refuse(InvalidRecord, "Invalid record size: %d exceeds the configured maximum record size of %d.", size, w.maxRecord)
+		return checkError(InvalidRecord, "Invalid record size: %d exceeds the configured maximum record size of %d.", size, w.maxRecord)
 	}
 	return nil
 }
@@ -271,33 +271,33 @@ func skipHeaders(body []byte, p int, n int32) int {
 }
 
 func badSize(size int32, left int) error {
-	return refuse(InvalidRecord, "Invalid record size: expected %d bytes in record payload, but instead the buffer has only %d remaining bytes.", size, left)
+	return checkError(InvalidRecord, "Invalid record size: expected %d bytes in record payload, but instead the buffer has only %d remaining bytes.", size, left)
 }
 
 func badBody(size int32, p, start, end int) error {
 	if p > end {
-		return refuse(InvalidRecord, "Found invalid record structure")
+		return checkError(InvalidRecord, "Found invalid record structure")
 	}
-	return refuse(InvalidRecord, "Invalid record size: expected to read %d bytes in record payload, but instead read %d", size, p-start)
+	return checkError(InvalidRecord, "Invalid record size: expected to read %d bytes in record payload, but instead read %d", size, p-start)
 }
 
 // reject notes a record that violates the topic's configuration. As in Kafka, the key is checked first, and -1
 // means "no timestamp", which is always in range.
-func (w *walk) reject(index, key int32, timestamp int64, delta int32, o *CheckOptions) {
+func (w *recordScanner) reject(index, key int32, timestamp int64, delta int32, o *CheckOptions) {
 	if w.search != nil {
 		w.search.take(timestamp, delta)
 		return
 	}
 	kind, message := InvalidTimestamp, ""
 	switch {
-	case key < 0 && w.keys:
+	case key < 0 && w.keysRequired:
 		kind = InvalidRecord
 		message = "Compacted topic cannot accept message without key in topic partition " + o.Name
 	case timestamp == NoTimestamp:
 		return
 	default:
 		message = fmt.Sprintf("Timestamp %d of message with offset %d is out of range. The timestamp should be within [%d, %d]",
-			timestamp, delta, o.Now-orAny(o.TimestampBefore), o.Now+orAny(o.TimestampAfter))
+			timestamp, delta, o.Now-limitOrMax(o.TimestampBefore), o.Now+limitOrMax(o.TimestampAfter))
 	}
 	if w.bad == nil {
 		w.bad = &Error{Kind: kind, Shown: true}
@@ -311,16 +311,16 @@ func (w *walk) reject(index, key int32, timestamp int64, delta int32, o *CheckOp
 	}
 }
 
-// orAny converts 0, meaning no limit, to the value that Kafka uses for it.
-func orAny(millis int64) int64 {
+// limitOrMax converts 0, meaning no limit, to the value that Kafka uses for it.
+func limitOrMax(millis int64) int64 {
 	if millis == 0 {
 		return math.MaxInt64
 	}
 	return millis
 }
 
-// verdict returns one error for all rejected records, or nil.
-func (w *walk) verdict() error {
+// result returns one error for all rejected records, or nil.
+func (w *recordScanner) result() error {
 	if w.bad == nil {
 		return nil
 	}

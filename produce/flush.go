@@ -32,27 +32,27 @@ func (f *Failed) Unwrap() []error {
 	return slices.DeleteFunc(slices.Clone(f.Errs), func(err error) bool { return err == nil })
 }
 
-// outcomes collects the results of one Produce call.
-type outcomes struct {
+// syncResults collects the results of one Produce call.
+type syncResults struct {
 	sync.Mutex
 	errs    []error
 	results []Result // Nil if the caller wants only the errors.
-	bad     bool
-	left    int
-	all     chan struct{}
+	failed  bool
+	pending int
+	done    chan struct{}
 }
 
-func (o *outcomes) note(i int, r Result) {
+func (o *syncResults) set(i int, r Result) {
 	o.Lock()
 	defer o.Unlock()
 	if o.results != nil {
 		o.results[i] = r
 	}
 	if r.Err != nil {
-		o.errs[i], o.bad = r.Err, true
+		o.errs[i], o.failed = r.Err, true
 	}
-	if o.left--; o.left == 0 {
-		close(o.all)
+	if o.pending--; o.pending == 0 {
+		close(o.done)
 	}
 }
 
@@ -77,20 +77,20 @@ func (p *Producer) sendAndWait(ctx context.Context, records []cluster.Record, re
 	if len(records) == 0 {
 		return nil
 	}
-	o := &outcomes{errs: make([]error, len(records)), results: results, left: len(records), all: make(chan struct{})}
+	o := &syncResults{errs: make([]error, len(records)), results: results, pending: len(records), done: make(chan struct{})}
 	for i := range records {
-		if err := p.Send(ctx, records[i], func(r Result) { o.note(i, r) }); err != nil {
-			o.note(i, Result{Topic: records[i].Topic, Partition: records[i].Partition, Offset: model.NoOffset, Err: err})
+		if err := p.Send(ctx, records[i], func(r Result) { o.set(i, r) }); err != nil {
+			o.set(i, Result{Topic: records[i].Topic, Partition: records[i].Partition, Offset: model.NoOffset, Err: err})
 		}
 	}
 	select {
-	case <-o.all:
+	case <-o.done:
 	case <-ctx.Done():
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		return fmt.Errorf("produce: %w", p.whyLocked(ctx))
+		return fmt.Errorf("produce: %w", p.contextErrorLocked(ctx))
 	}
-	if o.bad {
+	if o.failed {
 		return &Failed{o.errs}
 	}
 	return nil
@@ -101,8 +101,8 @@ func (p *Producer) Flush(ctx context.Context) error {
 	began := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.hurried++
-	defer func() { p.mu.hurried-- }()
+	p.mu.activeFlushes++
+	defer func() { p.mu.activeFlushes-- }()
 	for _, n := range p.mu.nodes {
 		n.wakeLocked()
 	}
@@ -111,7 +111,7 @@ func (p *Producer) Flush(ctx context.Context) error {
 			return fmt.Errorf("produce: flush: %w", err)
 		}
 	}
-	for last := p.mu.finished; p.mu.told < last; {
+	for last := p.mu.finished; p.mu.notified < last; {
 		if err := p.waitLocked(ctx); err != nil {
 			return fmt.Errorf("produce: flush: %w", err)
 		}
@@ -121,10 +121,10 @@ func (p *Producer) Flush(ctx context.Context) error {
 
 // pendingLocked reports whether a batch that was started by the given time has no result yet. Batches can finish
 // out of order.
-func (p *Producer) pendingLocked(begun time.Time) bool {
+func (p *Producer) pendingLocked(txnCount time.Time) bool {
 	for _, t := range p.mu.topics {
-		for _, l := range t.lanes {
-			if slices.ContainsFunc(l.all(), func(b *batch) bool { return !b.born.After(begun) }) {
+		for _, l := range t.partitions {
+			if slices.ContainsFunc(l.pendingBatches(), func(b *batch) bool { return !b.createdAt.After(txnCount) }) {
 				return true
 			}
 		}
@@ -134,28 +134,28 @@ func (p *Producer) pendingLocked(begun time.Time) bool {
 
 // waitLocked releases the lock until more callbacks have run.
 func (p *Producer) waitLocked(ctx context.Context) error {
-	if p.mu.news == nil {
-		p.mu.news = make(chan struct{})
+	if p.mu.progress == nil {
+		p.mu.progress = make(chan struct{})
 	}
-	news := p.mu.news
+	progress := p.mu.progress
 	p.mu.Unlock()
 	defer p.mu.Lock()
 	select {
-	case <-news:
+	case <-progress:
 		return nil
 	case <-ctx.Done():
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.whyLocked(ctx)
+	return p.contextErrorLocked(ctx)
 }
 
-// whyLocked returns the cause of ctx, together with a pending retriable error if there is one.
-func (p *Producer) whyLocked(ctx context.Context) error {
+// contextErrorLocked returns the cause of ctx, together with a pending retriable error if there is one.
+func (p *Producer) contextErrorLocked(ctx context.Context) error {
 	for _, t := range p.mu.topics {
-		for _, l := range t.lanes {
-			if l.trouble != nil {
-				return fmt.Errorf("%w: %s-%d: %w", context.Cause(ctx), t.name, l.index, l.trouble)
+		for _, l := range t.partitions {
+			if l.lastErr != nil {
+				return fmt.Errorf("%w: %s-%d: %w", context.Cause(ctx), t.name, l.index, l.lastErr)
 			}
 		}
 	}
@@ -181,12 +181,12 @@ func (p *Producer) Close(ctx context.Context) error {
 	p.run.Wait()
 	p.mu.Lock()
 	for _, t := range p.mu.topics {
-		for _, l := range t.lanes {
-			l.giveUpLocked(ErrClosed)
+		for _, l := range t.partitions {
+			l.failAllLocked(ErrClosed)
 		}
 	}
 	p.mu.spare, p.mu.record = nil, cluster.Record{}
 	p.mu.Unlock()
-	p.tell()
+	p.runCallbacks()
 	return errors.Join(err, p.Flush(context.WithoutCancel(ctx))) // Another goroutine may still be running callbacks.
 }

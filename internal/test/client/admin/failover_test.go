@@ -16,13 +16,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// heir is one of two fake brokers. The first live one is the controller, the coordinator and every leader.
-type heir struct {
+// failoverBroker is one of two fake brokers. The first live one is the controller, the coordinator and every leader.
+type failoverBroker struct {
 	id    int32
 	first *int32
 }
 
-func (h heir) Do(_ context.Context, req wire.Request) (wire.Response, error) {
+func (h failoverBroker) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 	if h.id < *h.first {
 		return nil, io.EOF
 	}
@@ -59,17 +59,17 @@ func (h heir) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 	return wire.NewDescribeProducersResponse(), nil
 }
 
-func (heir) Close() error { return nil }
+func (failoverBroker) Close() error { return nil }
 
 // After a broker fails, the client finds the new controller, coordinator or leader. A client without retries does so
 // for its next call.
-func TestBrokerIsGone(t *testing.T) {
+func TestCallsFollowFailover(t *testing.T) {
 	t.Parallel()
-	f := func(office string, call func(context.Context, *admin.Client) error) {
+	f := func(role string, call func(context.Context, *admin.Client) error) {
 		for _, once := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
 				first := int32(1)
-				brokers := map[string]heir{"castle:1": {1, &first}, "castle:2": {2, &first}}
+				brokers := map[string]failoverBroker{"castle:1": {1, &first}, "castle:2": {2, &first}}
 				a := admin.New(cluster.New([]string{"castle:1"}, func(a string) cluster.Conn { return brokers[a] }))
 				if err := call(t.Context(), a); err != nil {
 					t.Fatal(err)
@@ -77,11 +77,11 @@ func TestBrokerIsGone(t *testing.T) {
 				first++
 				if once {
 					if a = a.Once(); call(t.Context(), a) == nil {
-						t.Errorf("%s: the request was retried", office)
+						t.Errorf("%s: the request was retried", role)
 					}
 				}
 				if err := call(t.Context(), a); err != nil {
-					t.Errorf("%s, once %t: %v", office, once, err)
+					t.Errorf("%s, once %t: %v", role, once, err)
 				}
 			})
 		}
@@ -95,12 +95,12 @@ func TestBrokerIsGone(t *testing.T) {
 }
 
 // The client knows that the leader has failed, but not yet which broker has replaced it.
-func TestLeaderIsUnknown(t *testing.T) {
+func TestCallsWaitForNewLeader(t *testing.T) {
 	t.Parallel()
 	f := func(call func(context.Context, *cluster.Map) error) {
 		synctest.Test(t, func(t *testing.T) {
 			first := int32(1)
-			brokers := map[string]heir{"castle:1": {1, &first}, "castle:2": {2, &first}}
+			brokers := map[string]failoverBroker{"castle:1": {1, &first}, "castle:2": {2, &first}}
 			m := cluster.New([]string{"castle:1"}, func(a string) cluster.Conn { return brokers[a] })
 			before := call(t.Context(), m)
 			first++
@@ -122,15 +122,15 @@ func TestLeaderIsUnknown(t *testing.T) {
 	})
 }
 
-// refuser is a broker that metadata names as the leader, but that rejects requests for the partition.
-type refuser struct{ heir }
+// rejectingBroker is a broker that metadata names as the leader, but that rejects requests for the partition.
+type rejectingBroker struct{ failoverBroker }
 
-func (r refuser) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+func (r rejectingBroker) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
 	if req.Key() != wire.DescribeProducersKey {
-		return r.heir.Do(ctx, req)
+		return r.failoverBroker.Do(ctx, req)
 	}
 	resp := wire.NewDescribeProducersResponse()
 	t := wire.Extend(&resp.Topics)
@@ -140,10 +140,10 @@ func (r refuser) Do(ctx context.Context, req wire.Request) (wire.Response, error
 }
 
 // After a timeout, the error still names the node, the partition and the cause.
-func TestRefusedUntilTimeIsUp(t *testing.T) {
+func TestTimeoutNamesRejectedPartition(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		a := admin.New(cluster.New([]string{"castle:1"}, func(string) cluster.Conn { return refuser{heir{1, new(int32(1))}} }))
+		a := admin.New(cluster.New([]string{"castle:1"}, func(string) cluster.Conn { return rejectingBroker{failoverBroker{1, new(int32(1))}} }))
 		ctx, cancel := context.WithTimeout(t.Context(), 5*cluster.RetryPause/2)
 		defer cancel()
 		_, err := a.Producers(ctx, model.Partition{Topic: "letters"})
@@ -155,11 +155,11 @@ func TestRefusedUntilTimeIsUp(t *testing.T) {
 }
 
 // A node fails during a request to all nodes. The others report what it had.
-func TestNodeDiesWhenAsked(t *testing.T) {
+func TestNodeFailsDuringRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		first := int32(1)
-		brokers := map[string]heir{"castle:1": {1, &first}, "castle:2": {2, &first}}
+		brokers := map[string]failoverBroker{"castle:1": {1, &first}, "castle:2": {2, &first}}
 		a := admin.New(cluster.New([]string{"castle:1"}, func(a string) cluster.Conn { return brokers[a] }))
 		if groups, err := a.Groups(t.Context()); err != nil || len(groups) != 1 {
 			t.Errorf("%v, %v", groups, err)
@@ -168,7 +168,7 @@ func TestNodeDiesWhenAsked(t *testing.T) {
 }
 
 // A long-lived client sees partitions that other clients add.
-func TestTopicGrows(t *testing.T) {
+func TestClientSeesAddedPartitions(t *testing.T) {
 	t.Parallel()
 	ctx, b := t.Context(), barnabastest.Start(t)
 	a, other := dial(t, b.Address()), dial(t, b.Address())
@@ -191,9 +191,9 @@ func TestTopicGrows(t *testing.T) {
 // The client waits for offsets that an open transaction may still change.
 func TestStableOffsets(t *testing.T) {
 	t.Parallel()
-	var asked atomic.Bool
+	var requests atomic.Bool
 	a := dial(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
-		if req.Key() != wire.OffsetFetchKey || asked.Swap(true) {
+		if req.Key() != wire.OffsetFetchKey || requests.Swap(true) {
 			return nil, nil
 		}
 		resp := wire.NewOffsetFetchResponse()

@@ -21,18 +21,18 @@ func TestOldBrokers(t *testing.T) {
 	old := cluster.New([]string{address}, func(a string) cluster.Conn { return conn.New(a, conn.Options{Versions: versions}) })
 	t.Cleanup(func() { old.Close() })
 	m := dial(t, address)
-	topic := create(t, m, "a", 2)
+	topic := createUniqueTopic(t, m, "a", 2)
 	for p := range int32(2) {
-		write(t, m, topic, p, numbers(0, 20)...)
+		produceValues(t, m, topic, p, numbers(0, 20)...)
 	}
 	o := consume.Options{Group: topic, Topics: []string{topic}, Protocol: group.Classic}
-	r := read(t, old, o)
-	r.want(40)
+	r := newReader(t, old, o)
+	r.readN(40)
 	r.close()
 	for p := range int32(2) {
-		write(t, m, topic, p, "new")
+		produceValues(t, m, topic, p, "new")
 	}
-	again := read(t, old, o)
+	again := newReader(t, old, o)
 	again.next = r.next
-	again.want(2)
+	again.readN(2)
 }
