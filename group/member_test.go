@@ -144,3 +144,18 @@ func TestLeaveWhileJoining(t *testing.T) {
 		t.Error("the member is not gone after its leave request")
 	}
 }
+
+// A subscription that stays empty, as after Unsubscribe, must not cause a rebalance at each metadata refresh.
+func TestRepeatedEmptySubscriptionIsNoChange(t *testing.T) {
+	now := time.Unix(1_700_000_000, 0)
+	m := New(Options{Group: "g", Protocol: Classic}, now)
+	m.Subscribe(nil)
+	m.Next(now)
+	m.Answer(now, &wire.JoinGroupResponse{MemberID: "a", Leader: "b", GenerationID: 1}, nil)
+	m.Next(now)
+	m.Answer(now, &wire.SyncGroupResponse{}, nil)
+	m.Subscribe(nil)
+	if step := m.Next(now); step.Request != nil {
+		t.Errorf("the member sends %T", step.Request)
+	}
+}
