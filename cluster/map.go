@@ -36,7 +36,7 @@ type Map struct {
 		closed        bool
 		clusterID     string // from the first metadata response
 		conns         map[string]Conn
-		lastResponder string              // address of the broker that answered last
+		lastResponder string              // address of the broker that responded last
 		formerBrokers []string            // addresses of the brokers before a rebootstrap, until metadata arrives
 		srvTargets    map[string][]string // the last addresses of each srv: seed
 		brokers       map[model.NodeID]Node
@@ -134,7 +134,7 @@ const brokerTimeout = 3 * time.Second
 // request.timeout.ms in Kafka's clients.
 const lastBrokerTimeout = 30 * time.Second
 
-// send is tryBrokers, followed by a rebootstrap if no broker answered and the known addresses have proved to be wrong.
+// send is tryBrokers, followed by a rebootstrap if no broker responded and the known addresses have proved to be wrong.
 func (m *Map) send(ctx context.Context, req wire.Request, limit time.Duration) (resp wire.Response, err error) {
 	err = m.withSRVFallback(ctx, func() (err error) {
 		resp, err = m.tryBrokers(ctx, req, limit)

@@ -36,9 +36,9 @@ func (c *Conn) dial(ctx context.Context) (net.Conn, error) {
 	return secure, nil
 }
 
-// hangUp closes a connection without TLS's close_notify, which would wait five seconds for a broker that has
+// closeWithoutNotify closes a connection without TLS's close_notify, which would wait five seconds for a broker that has
 // stopped reading. Requests are length-prefixed, so truncation is detected without it.
-func hangUp(nc net.Conn) {
+func closeWithoutNotify(nc net.Conn) {
 	if secure, ok := nc.(*tls.Conn); ok {
 		nc = secure.NetConn()
 	}
@@ -53,52 +53,52 @@ func (s *session) authenticate(ctx context.Context) error {
 	}
 	hello := wire.NewSaslHandshakeRequest()
 	hello.Mechanism = m.Name()
-	agreed := wire.NewSaslHandshakeResponse()
-	if err := s.exchange(ctx, hello, 1, agreed); err != nil {
+	handshake := wire.NewSaslHandshakeResponse()
+	if err := s.exchange(ctx, hello, 1, handshake); err != nil {
 		return err
 	}
-	switch code := wire.ErrorCode(agreed.ErrorCode); {
+	switch code := wire.ErrorCode(handshake.ErrorCode); {
 	case code == wire.None:
-	case len(agreed.Mechanisms) == 0:
+	case len(handshake.Mechanisms) == 0:
 		return s.authenticationError(fmt.Errorf("the listener does not use SASL: %w", code))
 	default:
-		return s.authenticationError(fmt.Errorf("%w: the broker knows %v, not %s", code, agreed.Mechanisms, m.Name()))
+		return s.authenticationError(fmt.Errorf("%w: the broker knows %v, not %s", code, handshake.Mechanisms, m.Name()))
 	}
-	talk, err := m.Begin(ctx)
+	exchange, err := m.Begin(ctx)
 	if err != nil {
 		return s.authenticationError(err)
 	}
-	_, newest, err := s.spoken(wire.SaslAuthenticateKey)
+	_, newest, err := s.commonVersions(wire.SaslAuthenticateKey)
 	if err != nil {
 		return err
 	}
-	var said []byte
+	var challenge []byte
 	for began := time.Now(); ; {
-		words, done, err := talk.Next(said)
+		message, done, err := exchange.Next(challenge)
 		if err != nil {
 			return s.authenticationError(err)
 		}
-		if done && len(words) == 0 { // The broker's last message proved its identity.
+		if done && len(message) == 0 { // The broker's last message proved its identity.
 			return nil
 		}
 		req, resp := wire.NewSaslAuthenticateRequest(), wire.NewSaslAuthenticateResponse()
-		req.AuthBytes = words
+		req.AuthBytes = message
 		if err := s.exchange(ctx, req, newest, resp); err != nil {
 			return err
 		}
 		if code := wire.ErrorCode(resp.ErrorCode); code != wire.None {
-			return s.authenticationError(refusal(code, resp.ErrorMessage))
+			return s.authenticationError(responseError(code, resp.ErrorMessage))
 		}
 		if resp.SessionLifetimeMs > 0 {
 			s.expires = began.Add(time.Duration(resp.SessionLifetimeMs) * time.Millisecond * 9 / 10)
 		}
-		if said = resp.AuthBytes; done && len(said) == 0 { // A further message rejects a token or proves the broker's identity.
+		if challenge = resp.AuthBytes; done && len(challenge) == 0 { // A further message rejects a token or proves the broker's identity.
 			return nil
 		}
 	}
 }
 
-func refusal(code wire.ErrorCode, message *string) error {
+func responseError(code wire.ErrorCode, message *string) error {
 	if message != nil && *message != "" {
 		return fmt.Errorf("%w: %s", code, *message)
 	}
@@ -108,29 +108,29 @@ func refusal(code wire.ErrorCode, message *string) error {
 // expired reports whether the SASL session is about to expire (KIP-368).
 func (s *session) expired() bool { return !s.expires.IsZero() && time.Now().After(s.expires) }
 
-// retirePatience limits the wait for the last responses of an expiring session.
-const retirePatience = time.Minute
+// retireTimeout limits the wait for the last responses of an expiring session.
+const retireTimeout = time.Minute
 
 // retireLocked closes a session after its last response. No new request is sent until then, which preserves the
 // order.
 func (c *Conn) retireLocked() {
-	old, making := c.mu.session, make(chan struct{})
-	c.mu.session, c.mu.old, c.mu.making = nil, old, making
+	old, connecting := c.mu.session, make(chan struct{})
+	c.mu.session, c.mu.old, c.mu.connecting = nil, old, connecting
 	c.retiring.Go(func() {
 		old.retire()
 		c.mu.Lock()
-		c.mu.old, c.mu.making = nil, nil
+		c.mu.old, c.mu.connecting = nil, nil
 		c.mu.Unlock()
-		close(making)
+		close(connecting)
 	})
 }
 
 func (s *session) retire() {
 	defer s.wait()
-	late := time.After(retirePatience)
+	late := time.After(retireTimeout)
 	for range maxInFlight {
 		select {
-		case s.places <- struct{}{}:
+		case s.inFlightSlots <- struct{}{}:
 		case <-s.dead:
 			return
 		case <-late:

@@ -15,9 +15,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// suspicious is a broker that requires a SASL password and grants sessions of ten seconds.
-func suspicious(nc net.Conn) {
-	if greet(nc, map[wire.Key][2]int16{wire.MetadataKey: {0, 9}, wire.SaslHandshakeKey: {0, 1}, wire.SaslAuthenticateKey: {0, 2}}) != nil {
+// saslBroker is a broker that requires a SASL password and grants sessions of ten seconds.
+func saslBroker(nc net.Conn) {
+	if serveApiVersions(nc, map[wire.Key][2]int16{wire.MetadataKey: {0, 9}, wire.SaslHandshakeKey: {0, 1}, wire.SaslAuthenticateKey: {0, 2}}) != nil {
 		return
 	}
 	began := time.Now()
@@ -53,16 +53,16 @@ func suspicious(nc net.Conn) {
 }
 
 // A new connection takes over before the SASL session expires, and no request fails.
-func TestAuthenticateAgain(t *testing.T) {
+func TestReauthenticationLosesNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{serve: suspicious}
+		f := &fakeBroker{serve: saslBroker}
 		c := conn.New("broker:9092", conn.Options{Dial: f.dial, SASL: sasl.Plain("olga", "castle")})
 		for range 30 {
 			done := make(chan error, 1)
-			if err := c.Send(t.Context(), ask("a"), func(_ wire.Response, err error) { done <- err }); err != nil {
+			if err := c.Send(t.Context(), requestTopic("a"), func(_ wire.Response, err error) { done <- err }); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := c.Do(t.Context(), ask("b")); err != nil {
+			if _, err := c.Do(t.Context(), requestTopic("b")); err != nil {
 				t.Fatal(err)
 			}
 			if err := <-done; err != nil {
@@ -80,9 +80,9 @@ func TestAuthenticateAgain(t *testing.T) {
 func TestAuthenticationFails(t *testing.T) {
 	f := func(m sasl.Mechanism, want string) {
 		t.Helper()
-		b := &fake{serve: suspicious}
+		b := &fakeBroker{serve: saslBroker}
 		c := conn.New("broker:9092", conn.Options{Dial: b.dial, SASL: m})
-		if _, err := c.Do(t.Context(), ask("a")); !errors.Is(err, conn.ErrAuthentication) || !strings.Contains(err.Error(), want) {
+		if _, err := c.Do(t.Context(), requestTopic("a")); !errors.Is(err, conn.ErrAuthentication) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v", err)
 		}
 		c.Close()
@@ -93,24 +93,24 @@ func TestAuthenticationFails(t *testing.T) {
 }
 
 // The error explains a mismatch between TLS and plaintext, in either direction.
-func TestWrongProtocol(t *testing.T) {
-	f := func(o conn.Options, answer, want string) {
+func TestTLSMismatchIsExplained(t *testing.T) {
+	f := func(o conn.Options, response, want string) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			o.Dial = func(context.Context, string) (net.Conn, error) {
-				ours, theirs := net.Pipe()
+				clientAPI, brokerAPI := net.Pipe()
 				go func() {
-					defer theirs.Close()
-					_, _ = theirs.Read(make([]byte, 10_000))
-					if answer != "" {
-						_, _ = theirs.Write([]byte(answer))
+					defer brokerAPI.Close()
+					_, _ = brokerAPI.Read(make([]byte, 10_000))
+					if response != "" {
+						_, _ = brokerAPI.Write([]byte(response))
 					}
 				}()
-				return ours, nil
+				return clientAPI, nil
 			}
 			c := conn.New("broker:9092", o)
 			defer c.Close()
-			if _, err := c.Do(t.Context(), ask("a")); err == nil || !strings.Contains(err.Error(), want) {
+			if _, err := c.Do(t.Context(), requestTopic("a")); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%v, want %q", err, want)
 			}
 		})

@@ -57,7 +57,7 @@ type Options struct {
 
 func (o *Options) observed() bool { return o.Observe != nil || len(o.Observers) > 0 }
 
-func (o Options) filled() Options {
+func (o Options) withDefaults() Options {
 	if o.SoftwareName == "" {
 		o.SoftwareName = "barnabas"
 	}
@@ -108,16 +108,16 @@ type Conn struct {
 	disconnects atomic.Uint64
 	mu          struct {
 		sync.Mutex
-		closed  bool
-		session *session      // Nil while disconnected or connecting.
-		old     *session      // An expiring session that awaits its last responses, or nil.
-		making  chan struct{} // Closed when the current connection attempt ends.
+		closed     bool
+		session    *session      // Nil while disconnected or connecting.
+		old        *session      // An expiring session that awaits its last responses, or nil.
+		connecting chan struct{} // Closed when the current connection attempt ends.
 	}
 }
 
 // New returns a connection that dials when it is first used.
 func New(address string, o Options) *Conn {
-	return &Conn{address: address, opts: o.filled()}
+	return &Conn{address: address, opts: o.withDefaults()}
 }
 
 // Address returns the address that was passed to New.
@@ -151,7 +151,7 @@ func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) 
 		return c.Do(ctx, req)
 	}
 	if err != nil {
-		return nil, c.about(req.Key(), err)
+		return nil, c.wrapError(req.Key(), err)
 	}
 	return call.resp, nil
 }
@@ -168,9 +168,9 @@ func (c *Conn) Do(ctx context.Context, req wire.Request) (wire.Response, error) 
 // the response.
 func (c *Conn) Send(ctx context.Context, req wire.Request, done func(wire.Response, error)) error {
 	var timeout time.Duration
-	until, limited := ctx.Deadline()
+	deadline, limited := ctx.Deadline()
 	if limited {
-		timeout = time.Until(until)
+		timeout = time.Until(deadline)
 	}
 	s, err := c.unthrottledSession(ctx)
 	if err != nil {
@@ -181,25 +181,25 @@ func (c *Conn) Send(ctx context.Context, req wire.Request, done func(wire.Respon
 	if err == nil {
 		call.done = func(err error) {
 			if err != nil {
-				done(nil, c.about(key, err))
+				done(nil, c.wrapError(key, err))
 				return
 			}
 			done(call.resp, nil)
 		}
-		call.memory, _ = ctx.Value(memoryKey{}).(memory)
-		call.until, call.timeout = until, timeout
+		call.allocate, _ = ctx.Value(allocatorKey{}).(allocator)
+		call.deadline, call.timeout = deadline, timeout
 		err = s.send(ctx, call)
 	}
 	if errors.Is(err, errRetired) {
 		return c.Send(ctx, req, done)
 	}
 	if err != nil {
-		return c.about(key, err)
+		return c.wrapError(key, err)
 	}
 	return nil
 }
 
-func (c *Conn) about(key wire.Key, err error) error {
+func (c *Conn) wrapError(key wire.Key, err error) error {
 	return fmt.Errorf("conn: %s: %s: %w", c.address, key, err)
 }
 
@@ -209,8 +209,8 @@ func (c *Conn) Version(ctx context.Context, key wire.Key) (int16, error) {
 	if err != nil {
 		return 0, err
 	}
-	_, most, err := s.spoken(key)
-	return most, err
+	_, newest, err := s.commonVersions(key)
+	return newest, err
 }
 
 // Feature returns the finalized level of a feature, such as transaction.version, at the time of connecting. It is 0
@@ -240,41 +240,41 @@ func (c *Conn) session(ctx context.Context) (*session, error) {
 			s := c.mu.session
 			c.mu.Unlock()
 			return s, nil
-		case c.mu.session != nil && c.mu.session.alive() && c.mu.making == nil:
+		case c.mu.session != nil && c.mu.session.alive() && c.mu.connecting == nil:
 			c.retireLocked()
-		case c.mu.making == nil:
-			making, dead := make(chan struct{}), c.mu.session
-			c.mu.session, c.mu.making = nil, making
+		case c.mu.connecting == nil:
+			connecting, dead := make(chan struct{}), c.mu.session
+			c.mu.session, c.mu.connecting = nil, connecting
 			c.mu.Unlock()
 			if dead != nil {
 				dead.wait() // Its callbacks must run before those of the next session.
 			}
-			return c.make(ctx, making)
+			return c.establishSession(ctx, connecting)
 		}
-		making := c.mu.making
+		connecting := c.mu.connecting
 		c.mu.Unlock()
 		select {
-		case <-making:
+		case <-connecting:
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
 	}
 }
 
-func (c *Conn) make(ctx context.Context, making chan struct{}) (*session, error) {
+func (c *Conn) establishSession(ctx context.Context, connecting chan struct{}) (*session, error) {
 	began := time.Now()
 	s, err := c.connect(ctx)
 	for _, o := range c.opts.Observers {
 		o.Connected(c.address, time.Since(began), err)
 	}
 	c.mu.Lock()
-	c.mu.making = nil
+	c.mu.connecting = nil
 	closed := c.mu.closed
 	if err == nil && !closed {
 		c.mu.session = s
 	}
 	c.mu.Unlock()
-	close(making)
+	close(connecting)
 	if errors.As(err, new(*handshakeError)) { // It names the address already.
 		return nil, withCause(ctx, err)
 	}

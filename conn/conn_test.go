@@ -22,14 +22,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// fake is a broker behind in-memory pipes. serve is called for each connection and owns it.
-type fake struct {
+// fakeBroker is a broker behind in-memory pipes. serve is called for each connection and owns it.
+type fakeBroker struct {
 	serve func(nc net.Conn)
 	dials atomic.Int32
 	all   sync.WaitGroup
 }
 
-func (f *fake) dial(context.Context, string) (net.Conn, error) {
+func (f *fakeBroker) dial(context.Context, string) (net.Conn, error) {
 	f.dials.Add(1)
 	client, server := net.Pipe()
 	f.all.Go(func() {
@@ -39,7 +39,7 @@ func (f *fake) dial(context.Context, string) (net.Conn, error) {
 	return client, nil
 }
 
-func (f *fake) conn(t *testing.T) *conn.Conn {
+func (f *fakeBroker) conn(t *testing.T) *conn.Conn {
 	c := conn.New("broker:9092", conn.Options{ClientID: "test", SoftwareVersion: "1.0", Dial: f.dial})
 	t.Cleanup(func() {
 		c.Close()
@@ -75,8 +75,8 @@ func respond(nc net.Conn, version int16, id int32, resp wire.Response) error {
 	return err
 }
 
-// versions returns an ApiVersions response with the given ranges, and with ApiVersions up to v3.
-func versions(keys map[wire.Key][2]int16) *wire.ApiVersionsResponse {
+// apiVersionsResponse returns an ApiVersions response with the given ranges, and with ApiVersions up to v3.
+func apiVersionsResponse(keys map[wire.Key][2]int16) *wire.ApiVersionsResponse {
 	resp := wire.NewApiVersionsResponse()
 	resp.ApiKeys = append(resp.ApiKeys, wire.ApiVersionsResponseApiVersion{ApiKey: int16(wire.ApiVersionsKey), MaxVersion: 3})
 	for k, v := range keys {
@@ -85,14 +85,14 @@ func versions(keys map[wire.Key][2]int16) *wire.ApiVersionsResponse {
 	return resp
 }
 
-// greet responds to ApiVersions like a Kafka broker that does not support v5.
-func greet(nc net.Conn, keys map[wire.Key][2]int16) error {
+// serveApiVersions responds to ApiVersions like a Kafka broker that does not support v5.
+func serveApiVersions(nc net.Conn, keys map[wire.Key][2]int16) error {
 	for {
 		h, _, err := readRequest(nc)
 		if err != nil {
 			return err
 		}
-		resp := versions(keys)
+		resp := apiVersionsResponse(keys)
 		if h.Version > 3 {
 			resp.ErrorCode = int16(wire.UnsupportedVersion)
 			if err := respond(nc, 0, h.CorrelationID, resp); err != nil {
@@ -108,9 +108,9 @@ func metadata() map[wire.Key][2]int16 {
 	return map[wire.Key][2]int16{wire.MetadataKey: {0, 9}, wire.ProduceKey: {0, 7}}
 }
 
-// echo responds to each Metadata request with the requested topic names.
-func echo(nc net.Conn) {
-	if greet(nc, metadata()) != nil {
+// echoTopics responds to each Metadata request with the requested topic names.
+func echoTopics(nc net.Conn) {
+	if serveApiVersions(nc, metadata()) != nil {
 		return
 	}
 	for {
@@ -131,14 +131,14 @@ func echo(nc net.Conn) {
 	}
 }
 
-func ask(topic string) *wire.MetadataRequest {
+func requestTopic(topic string) *wire.MetadataRequest {
 	req := wire.NewMetadataRequest()
 	req.Topics = []wire.MetadataRequestTopic{{Name: &topic}}
 	return req
 }
 
 func TestVersionIsNegotiated(t *testing.T) {
-	f := &fake{serve: echo}
+	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	ctx := context.Background()
 	for key, want := range map[wire.Key]int16{wire.MetadataKey: 9, wire.ProduceKey: 7, wire.ApiVersionsKey: 3} {
@@ -155,10 +155,10 @@ func TestVersionIsNegotiated(t *testing.T) {
 }
 
 // If a proxy closes the connection on an unknown ApiVersions version, the client retries with an older one.
-func TestVersionCutOff(t *testing.T) {
-	f := &fake{serve: func(nc net.Conn) {
+func TestOlderApiVersionsAfterDisconnect(t *testing.T) {
+	f := &fakeBroker{serve: func(nc net.Conn) {
 		h, _, err := readRequest(nc)
-		if err != nil || h.Version > 0 || respond(nc, 0, h.CorrelationID, versions(metadata())) != nil {
+		if err != nil || h.Version > 0 || respond(nc, 0, h.CorrelationID, apiVersionsResponse(metadata())) != nil {
 			return
 		}
 		_, _, _ = readRequest(nc)
@@ -170,14 +170,14 @@ func TestVersionCutOff(t *testing.T) {
 
 // Concurrent requests share one connection, and each gets its own response.
 func TestPipelining(t *testing.T) {
-	f := &fake{serve: echo}
+	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	var all sync.WaitGroup
 	for i := range 50 {
 		all.Go(func() {
 			for j := range 20 {
 				name := fmt.Sprintf("topic-%d-%d", i, j)
-				resp, err := c.Do(context.Background(), ask(name))
+				resp, err := c.Do(context.Background(), requestTopic(name))
 				if err != nil {
 					t.Error(err)
 					return
@@ -195,12 +195,12 @@ func TestPipelining(t *testing.T) {
 }
 
 // With Reuse, a large response recycles the previous one's memory, and stays valid until the next request.
-func TestReuse(t *testing.T) {
-	f := &fake{serve: echo}
+func TestResponseMemoryIsReused(t *testing.T) {
+	f := &fakeBroker{serve: echoTopics}
 	c := conn.New("broker:9092", conn.Options{Dial: f.dial, Reuse: true})
 	var first *string
 	for _, name := range []string{strings.Repeat("a", 5000), "b", strings.Repeat("c", 5000), strings.Repeat("d", 20000), strings.Repeat("e", 20000)} {
-		resp, err := c.Do(t.Context(), ask(name))
+		resp, err := c.Do(t.Context(), requestTopic(name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -220,9 +220,9 @@ func TestReuse(t *testing.T) {
 }
 
 // Requests are sent before the responses to earlier ones arrive.
-func TestInFlight(t *testing.T) {
-	f := &fake{serve: func(nc net.Conn) {
-		if greet(nc, metadata()) != nil {
+func TestRequestsDoNotWaitForResponses(t *testing.T) {
+	f := &fakeBroker{serve: func(nc net.Conn) {
+		if serveApiVersions(nc, metadata()) != nil {
 			return
 		}
 		var heads []wire.RequestHeader
@@ -243,7 +243,7 @@ func TestInFlight(t *testing.T) {
 	var all sync.WaitGroup
 	for range 5 {
 		all.Go(func() {
-			if _, err := c.Do(context.Background(), ask("a")); err != nil {
+			if _, err := c.Do(context.Background(), requestTopic("a")); err != nil {
 				t.Error(err)
 			}
 		})
@@ -252,8 +252,8 @@ func TestInFlight(t *testing.T) {
 }
 
 func TestReconnects(t *testing.T) {
-	f := &fake{serve: func(nc net.Conn) {
-		if greet(nc, metadata()) != nil {
+	f := &fakeBroker{serve: func(nc net.Conn) {
+		if serveApiVersions(nc, metadata()) != nil {
 			return
 		}
 		h, _, err := readRequest(nc)
@@ -264,7 +264,7 @@ func TestReconnects(t *testing.T) {
 	}}
 	c := f.conn(t)
 	for i := range 4 {
-		_, err := c.Do(context.Background(), ask("a"))
+		_, err := c.Do(context.Background(), requestTopic("a"))
 		if (err != nil) != (i%2 == 1) {
 			t.Errorf("request %d: %v", i, err)
 		}
@@ -275,7 +275,7 @@ func TestReconnects(t *testing.T) {
 }
 
 func TestAcksZero(t *testing.T) {
-	f := &fake{serve: echo}
+	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	req := wire.NewProduceRequest()
 	req.Acks = 0
@@ -284,17 +284,17 @@ func TestAcksZero(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.Do(context.Background(), ask("a")); err != nil {
+	if _, err := c.Do(context.Background(), requestTopic("a")); err != nil {
 		t.Error(err)
 	}
 }
 
 // A deadline closes the connection. A cancellation ends only the wait, and the late response does not reach another
 // request.
-func TestContexts(t *testing.T) {
+func TestDeadlineAndCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{serve: func(nc net.Conn) {
-			if greet(nc, metadata()) != nil {
+		f := &fakeBroker{serve: func(nc net.Conn) {
+			if serveApiVersions(nc, metadata()) != nil {
 				return
 			}
 			for {
@@ -313,15 +313,15 @@ func TestContexts(t *testing.T) {
 		c := conn.New("broker:9092", conn.Options{Dial: f.dial})
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		if _, err := c.Do(ctx, ask("slow")); !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := c.Do(ctx, requestTopic("slow")); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("deadline: %v", err)
 		}
 		ctx, cancel = context.WithCancel(context.Background())
 		time.AfterFunc(time.Second, cancel)
-		if _, err := c.Do(ctx, ask("cancelled")); !errors.Is(err, context.Canceled) {
+		if _, err := c.Do(ctx, requestTopic("cancelled")); !errors.Is(err, context.Canceled) {
 			t.Errorf("cancel: %v", err)
 		}
-		resp, err := c.Do(context.Background(), ask("next"))
+		resp, err := c.Do(context.Background(), requestTopic("next"))
 		if err != nil || *resp.(*wire.MetadataResponse).Topics[0].Name != "next" {
 			t.Errorf("next: %v", err)
 		}
@@ -329,7 +329,7 @@ func TestContexts(t *testing.T) {
 			t.Errorf("%d dials", n)
 		}
 		c.Close()
-		if _, err := c.Do(context.Background(), ask("closed")); !errors.Is(err, conn.ErrClosed) {
+		if _, err := c.Do(context.Background(), requestTopic("closed")); !errors.Is(err, conn.ErrClosed) {
 			t.Errorf("after Close: %v", err)
 		}
 		f.all.Wait()
@@ -339,8 +339,8 @@ func TestContexts(t *testing.T) {
 // Close ends requests in flight.
 func TestCloseInFlight(t *testing.T) {
 	waiting := make(chan struct{})
-	f := &fake{serve: func(nc net.Conn) {
-		if greet(nc, metadata()) != nil {
+	f := &fakeBroker{serve: func(nc net.Conn) {
+		if serveApiVersions(nc, metadata()) != nil {
 			return
 		}
 		_, _, _ = readRequest(nc)
@@ -352,28 +352,28 @@ func TestCloseInFlight(t *testing.T) {
 		<-waiting
 		c.Close()
 	}()
-	if _, err := c.Do(context.Background(), ask("a")); !errors.Is(err, conn.ErrClosed) {
+	if _, err := c.Do(context.Background(), requestTopic("a")); !errors.Is(err, conn.ErrClosed) {
 		t.Errorf("%v", err)
 	}
 }
 
-// hostile returns a broker that sends the given bytes in response to the first request after the handshake.
-func hostile(answer []byte) *fake {
-	return &fake{serve: func(nc net.Conn) {
-		if greet(nc, metadata()) != nil {
+// rawResponseBroker returns a broker that sends the given bytes in response to the first request after the handshake.
+func rawResponseBroker(response []byte) *fakeBroker {
+	return &fakeBroker{serve: func(nc net.Conn) {
+		if serveApiVersions(nc, metadata()) != nil {
 			return
 		}
 		if _, _, err := readRequest(nc); err != nil {
 			return
 		}
-		_, _ = nc.Write(answer)
+		_, _ = nc.Write(response)
 	}}
 }
 
-func TestHostileAnswers(t *testing.T) {
-	f := func(name string, answer []byte) {
+func TestMalformedResponses(t *testing.T) {
+	f := func(name string, response []byte) {
 		t.Helper()
-		if _, err := hostile(answer).conn(t).Do(context.Background(), ask("a")); err == nil {
+		if _, err := rawResponseBroker(response).conn(t).Do(context.Background(), requestTopic("a")); err == nil {
 			t.Errorf("%s: no error", name)
 		}
 	}
@@ -387,7 +387,7 @@ func TestHostileAnswers(t *testing.T) {
 }
 
 // No response makes Do panic, hang or leak.
-func FuzzAnswer(f *testing.F) {
+func FuzzResponse(f *testing.F) {
 	good, err := wire.AppendResponse(nil, 9, 2, wire.NewMetadataResponse())
 	if err != nil {
 		f.Fatal(err)
@@ -395,10 +395,10 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(good)
 	f.Add(good[:7])
 	f.Add([]byte{0, 0, 0, 5, 0, 0, 0, 2, 0})
-	f.Fuzz(func(t *testing.T, answer []byte) {
-		b := hostile(answer)
+	f.Fuzz(func(t *testing.T, response []byte) {
+		b := rawResponseBroker(response)
 		c := conn.New("broker:9092", conn.Options{Dial: b.dial, MaxResponse: 1 << 16})
-		_, _ = c.Do(context.Background(), ask("a"))
+		_, _ = c.Do(context.Background(), requestTopic("a"))
 		c.Close()
 		b.all.Wait()
 	})

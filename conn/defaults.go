@@ -8,15 +8,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// completed fills in Kafka's defaults for a request that was written as a struct literal. Its zero fields would
+// withKafkaDefaults fills in Kafka's defaults for a request that was written as a struct literal. Its zero fields would
 // otherwise make a consumer claim to be replica 0, or to know leader epoch 0. Zeros that may be intended are kept.
 // The caller's request is not modified.
-func completed(req wire.Request) wire.Request {
+func withKafkaDefaults(req wire.Request) wire.Request {
 	switch r := req.(type) {
 	case *wire.FetchRequest:
-		return completedFetch(r)
+		return fetchWithDefaults(r)
 	case *wire.ListOffsetsRequest:
-		return completedListOffsets(r)
+		return listOffsetsWithDefaults(r)
 	case *wire.OffsetCommitRequest:
 		if r.MemberID == "" && r.GenerationIDOrMemberEpoch == 0 { // The commit is not from a group member.
 			c := *r
@@ -27,7 +27,7 @@ func completed(req wire.Request) wire.Request {
 	return req
 }
 
-func completedFetch(r *wire.FetchRequest) *wire.FetchRequest {
+func fetchWithDefaults(r *wire.FetchRequest) *wire.FetchRequest {
 	c := r
 	if r.ReplicaID == 0 && r.ReplicaState == (wire.FetchRequestReplicaState{}) { // A follower sets one of them.
 		c = new(*r)
@@ -55,9 +55,9 @@ func completedFetch(r *wire.FetchRequest) *wire.FetchRequest {
 	return c
 }
 
-// completedListOffsets replaces leader epoch 0 with none, because its only effect would be that later leaders
+// listOffsetsWithDefaults replaces leader epoch 0 with none, because its only effect would be that later leaders
 // reject the request.
-func completedListOffsets(r *wire.ListOffsetsRequest) *wire.ListOffsetsRequest {
+func listOffsetsWithDefaults(r *wire.ListOffsetsRequest) *wire.ListOffsetsRequest {
 	zero := func(p wire.ListOffsetsRequestListOffsetsPartition) bool { return p.CurrentLeaderEpoch == 0 }
 	if !slices.ContainsFunc(r.Topics, func(t wire.ListOffsetsRequestListOffsetsTopic) bool { return slices.ContainsFunc(t.Partitions, zero) }) {
 		return r

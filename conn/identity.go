@@ -9,11 +9,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// checksIdentity is the first version of ApiVersions in which the broker checks the expected cluster and node id (KIP-1242).
-const checksIdentity = 5
+// firstVersionWithIdentity is the first version of ApiVersions in which the broker checks the expected cluster and node id (KIP-1242).
+const firstVersionWithIdentity = 5
 
-// identity is the broker that a connection is expected to reach.
-type identity struct {
+// brokerIdentity is the broker that a connection is expected to reach.
+type brokerIdentity struct {
 	cluster string       // "" accepts any cluster.
 	node    model.NodeID // model.NoNode accepts any node.
 }
@@ -26,8 +26,8 @@ func (c *Conn) ExpectBroker(expected func() (clusterID string, node model.NodeID
 	c.expected.Store(&expected)
 }
 
-func (c *Conn) expectedIdentity() identity {
-	id := identity{node: model.NoNode}
+func (c *Conn) expectedIdentity() brokerIdentity {
+	id := brokerIdentity{node: model.NoNode}
 	if f := c.expected.Load(); f != nil {
 		id.cluster, id.node = (*f)()
 	}
@@ -35,12 +35,12 @@ func (c *Conn) expectedIdentity() identity {
 }
 
 // complete reports whether ApiVersions can carry the identity: it takes both ids or neither.
-func (id identity) complete() bool { return id.cluster != "" && id.node != model.NoNode }
+func (id brokerIdentity) complete() bool { return id.cluster != "" && id.node != model.NoNode }
 
 // checkCluster compares the cluster id in a Metadata response with the expected one. It covers bootstrap addresses, whose node
 // id is not known, and brokers that are too old to check for themselves.
 func (s *session) checkCluster(ctx context.Context, want string) error {
-	_, version, err := s.spoken(wire.MetadataKey)
+	_, version, err := s.commonVersions(wire.MetadataKey)
 	if errors.Is(err, ErrUnsupported) || version < 2 { // The response would have no cluster id.
 		return nil
 	}

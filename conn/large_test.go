@@ -11,7 +11,7 @@ import (
 )
 
 // Large responses that grow slightly each time are allocated once each, and do not share memory.
-func TestLargeAnswers(t *testing.T) {
+func TestLargeResponsesAllocateOnce(t *testing.T) {
 	const count, size = 6, 1<<20 + 1<<16
 	var records, frames [count][]byte
 	for i := range frames {
@@ -23,8 +23,8 @@ func TestLargeAnswers(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f := &fake{serve: func(nc net.Conn) {
-		if greet(nc, map[wire.Key][2]int16{wire.FetchKey: {11, 11}}) != nil {
+	f := &fakeBroker{serve: func(nc net.Conn) {
+		if serveApiVersions(nc, map[wire.Key][2]int16{wire.FetchKey: {11, 11}}) != nil {
 			return
 		}
 		for _, frame := range frames {

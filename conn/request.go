@@ -8,48 +8,48 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// spoken returns the versions of an API that both sides support, or the pinned one.
-func (s *session) spoken(key wire.Key) (least, most int16, err error) {
-	theirs, ok := s.versions[key]
-	ours, known := wire.LookupAPI(key)
+// commonVersions returns the versions of an API that both sides support, or the pinned one.
+func (s *session) commonVersions(key wire.Key) (oldest, newest int16, err error) {
+	brokerAPI, ok := s.versions[key]
+	clientAPI, known := wire.LookupAPI(key)
 	if !ok || !known {
 		return 0, 0, fmt.Errorf("%w: %s", ErrUnsupported, key)
 	}
-	least, most = max(ours.MinVersion, theirs.MinVersion), min(ours.MaxVersion, theirs.MaxVersion)
-	if least > most {
-		return 0, 0, fmt.Errorf("%w: the broker supports %s versions %d to %d, the client %d to %d", ErrUnsupported, key, theirs.MinVersion, theirs.MaxVersion,
-			ours.MinVersion, ours.MaxVersion)
+	oldest, newest = max(clientAPI.MinVersion, brokerAPI.MinVersion), min(clientAPI.MaxVersion, brokerAPI.MaxVersion)
+	if oldest > newest {
+		return 0, 0, fmt.Errorf("%w: the broker supports %s versions %d to %d, the client %d to %d", ErrUnsupported, key, brokerAPI.MinVersion, brokerAPI.MaxVersion,
+			clientAPI.MinVersion, clientAPI.MaxVersion)
 	}
 	if v, wanted := s.opts.Versions[key]; wanted {
-		if v < least || v > most {
-			return 0, 0, fmt.Errorf("%w: %s is pinned to version %d, but both sides support only %d to %d", ErrUnsupported, key, v, least, most)
+		if v < oldest || v > newest {
+			return 0, 0, fmt.Errorf("%w: %s is pinned to version %d, but both sides support only %d to %d", ErrUnsupported, key, v, oldest, newest)
 		}
 		return v, v, nil
 	}
-	return least, most, nil
+	return oldest, newest, nil
 }
 
 // encode chooses a version and encodes the request. If no version has every field that is set, it uses the newest
 // one that drops only ignorable fields. With inPlace, large records are not copied.
 func (s *session) encode(req wire.Request, inPlace bool) (*call, error) {
-	least, most, err := s.spoken(req.Key())
+	oldest, newest, err := s.commonVersions(req.Key())
 	if err != nil {
 		return nil, err
 	}
 	if b, ok := req.(wire.UpTo); ok {
-		if req, most = b.Request, min(most, b.Version); most < least {
+		if req, newest = b.Request, min(newest, b.Version); newest < oldest {
 			return nil, fmt.Errorf("%w: %s in a version up to %d", ErrUnsupported, req.Key(), b.Version)
 		}
 	}
-	meant := completed(req)
+	filled := withKafkaDefaults(req)
 	var first error
 	for _, whole := range []bool{true, false} {
-		for v := most; v >= least; v-- {
-			if whole && wire.Omits(meant, v) {
+		for v := newest; v >= oldest; v-- {
+			if whole && wire.Omits(filled, v) {
 				continue
 			}
 			c := &call{key: req.Key(), version: v, resp: req.NewResponse()}
-			if err := s.frame(c, meant, inPlace); err == nil {
+			if err := s.encodeFrame(c, filled, inPlace); err == nil {
 				return c, nil
 			} else if first == nil {
 				first = err
@@ -62,14 +62,14 @@ func (s *session) encode(req wire.Request, inPlace bool) (*call, error) {
 	return nil, first
 }
 
-// frame encodes the request into the call. Large records may be kept by reference.
-func (s *session) frame(c *call, req wire.Request, inPlace bool) (err error) {
+// encodeFrame encodes the request into the call. Large records may be kept by reference.
+func (s *session) encodeFrame(c *call, req wire.Request, inPlace bool) (err error) {
 	p, ok := req.(*wire.ProduceRequest)
 	if !ok { // Other requests are small.
 		c.frame, err = wire.AppendRequest(nil, s.header(c.version), req)
 		return err
 	}
-	c.silent = p.Acks == 0
+	c.noResponse = p.Acks == 0
 	size := 0
 	for i := range p.TopicData {
 		for j := range p.TopicData[i].PartitionData {
@@ -78,7 +78,7 @@ func (s *session) frame(c *call, req wire.Request, inPlace bool) (err error) {
 	}
 	// In flexible versions the frame continues after the last records, so they are written before the broker can
 	// respond.
-	if !inPlace || size < worthwhile || c.version < 9 {
+	if !inPlace || size < minZeroCopyBytes || c.version < 9 {
 		c.frame, err = wire.AppendRequest(make([]byte, 0, size+1<<10), s.header(c.version), req)
 		return err
 	}
@@ -93,8 +93,8 @@ func (s *session) frame(c *call, req wire.Request, inPlace bool) (err error) {
 	return nil
 }
 
-// worthwhile is the size of records above which avoiding the copy pays off.
-const worthwhile = 16 << 10
+// minZeroCopyBytes is the size of records above which avoiding the copy pays off.
+const minZeroCopyBytes = 16 << 10
 
 // write writes the frame and inserts the records at its cuts.
 func (c *call) write(w *bufio.Writer) error {

@@ -20,10 +20,10 @@ import (
 )
 
 // Requests are written in the order of the Send calls, and their callbacks run in that order, also after errors.
-func TestSend(t *testing.T) {
+func TestSendKeepsOrder(t *testing.T) {
 	var once atomic.Bool
-	f := &fake{serve: func(nc net.Conn) {
-		if !once.CompareAndSwap(false, true) || greet(nc, metadata()) != nil {
+	f := &fakeBroker{serve: func(nc net.Conn) {
+		if !once.CompareAndSwap(false, true) || serveApiVersions(nc, metadata()) != nil {
 			return
 		}
 		for i := 0; ; i++ {
@@ -43,7 +43,7 @@ func TestSend(t *testing.T) {
 	next := 0
 	for i := range 1000 {
 		all.Add(1)
-		err := c.Send(t.Context(), ask(fmt.Sprint(i)), func(resp wire.Response, err error) {
+		err := c.Send(t.Context(), requestTopic(fmt.Sprint(i)), func(resp wire.Response, err error) {
 			defer all.Done()
 			if i != next {
 				t.Errorf("callback %d ran at position %d", i, next)
@@ -76,8 +76,8 @@ func TestSend(t *testing.T) {
 }
 
 // The callback runs even for a Produce request with acks=0, which has no response.
-func TestSendSilent(t *testing.T) {
-	f := &fake{serve: echo}
+func TestSendWithoutResponse(t *testing.T) {
+	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	req := wire.NewProduceRequest()
 	req.Acks = 0
@@ -97,8 +97,8 @@ func TestSendSilent(t *testing.T) {
 // If a request's deadline passes without a response, the connection is closed and later requests fail too.
 func TestSendDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{serve: func(nc net.Conn) {
-			if greet(nc, metadata()) != nil {
+		f := &fakeBroker{serve: func(nc net.Conn) {
+			if serveApiVersions(nc, metadata()) != nil {
 				return
 			}
 			for {
@@ -110,9 +110,9 @@ func TestSendDeadline(t *testing.T) {
 		c := conn.New("broker:9092", conn.Options{Dial: f.dial})
 		began := time.Now()
 		outcomes := make(chan error, 2)
-		for _, patience := range []time.Duration{time.Minute, time.Hour} {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
-			if err := c.Send(ctx, ask("a"), func(_ wire.Response, err error) { outcomes <- err }); err != nil {
+		for _, timeout := range []time.Duration{time.Minute, time.Hour} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			if err := c.Send(ctx, requestTopic("a"), func(_ wire.Response, err error) { outcomes <- err }); err != nil {
 				t.Fatal(err)
 			}
 			cancel() // Canceling after Send has returned has no effect.
@@ -132,10 +132,10 @@ func TestSendDeadline(t *testing.T) {
 
 // Observers see every request, including failed ones.
 func TestObserve(t *testing.T) {
-	f := &fake{serve: echo}
+	f := &fakeBroker{serve: echoTopics}
 	seen := make(chan conn.Exchange, 10)
 	c := conn.New("broker:9092", conn.Options{Dial: f.dial, Observe: func(e conn.Exchange) { seen <- e }})
-	if _, err := c.Do(t.Context(), ask("a")); err != nil {
+	if _, err := c.Do(t.Context(), requestTopic("a")); err != nil {
 		t.Fatal(err)
 	}
 	<-seen // These are two ApiVersions requests: one in an unsupported version, and one in a supported version.
@@ -148,10 +148,10 @@ func TestObserve(t *testing.T) {
 	f.all.Wait()
 }
 
-// recorder returns a broker that reports each request and its version.
-func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
-	return &fake{serve: func(nc net.Conn) {
-		if greet(nc, keys) != nil {
+// recordingBroker returns a broker that reports each request and its version.
+func recordingBroker(keys map[wire.Key][2]int16, requests chan<- any) *fakeBroker {
+	return &fakeBroker{serve: func(nc net.Conn) {
+		if serveApiVersions(nc, keys) != nil {
 			return
 		}
 		for {
@@ -159,8 +159,8 @@ func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
 			if err != nil {
 				return
 			}
-			asked <- h.Version
-			asked <- req
+			requests <- h.Version
+			requests <- req
 			if respond(nc, h.Version, h.CorrelationID, req.NewResponse()) != nil {
 				return
 			}
@@ -169,20 +169,20 @@ func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
 }
 
 // The client uses the newest version that has every field that is set.
-func TestVersionSaysAll(t *testing.T) {
-	asked := make(chan any, 2)
+func TestVersionHasAllSetFields(t *testing.T) {
+	requests := make(chan any, 2)
 	all := map[wire.Key][2]int16{wire.ProduceKey: {3, 13}, wire.FetchKey: {4, 18}, wire.FindCoordinatorKey: {0, 6}, wire.OffsetCommitKey: {2, 10}}
-	c := recorder(all, asked).conn(t)
+	c := recordingBroker(all, requests).conn(t)
 	f := func(name string, req wire.Request, want int16) {
 		t.Helper()
 		if _, err := c.Do(t.Context(), req); err != nil {
 			t.Errorf("%s: %v", name, err)
 			return
 		}
-		if got := <-asked; got != want {
+		if got := <-requests; got != want {
 			t.Errorf("%s: version %d, want %d", name, got, want)
 		}
-		<-asked
+		<-requests
 	}
 	id := wire.UUID{1}
 	produce := func(name string, id wire.UUID) wire.Request {
@@ -200,8 +200,8 @@ func TestVersionSaysAll(t *testing.T) {
 }
 
 func TestVersionsArePinned(t *testing.T) {
-	asked := make(chan any, 2)
-	f := recorder(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.MetadataKey: {0, 13}}, asked)
+	requests := make(chan any, 2)
+	f := recordingBroker(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.MetadataKey: {0, 13}}, requests)
 	c := conn.New("broker:9092", conn.Options{Dial: f.dial, Versions: map[wire.Key]int16{wire.FetchKey: 11, wire.MetadataKey: 14}})
 	t.Cleanup(func() {
 		c.Close()
@@ -213,11 +213,11 @@ func TestVersionsArePinned(t *testing.T) {
 	if _, err := c.Do(t.Context(), wire.NewFetchRequest()); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-asked; got != int16(11) {
+	if got := <-requests; got != int16(11) {
 		t.Errorf("version %d was sent", got)
 	}
-	<-asked
-	if _, err := c.Do(t.Context(), ask("a")); !errors.Is(err, conn.ErrUnsupported) {
+	<-requests
+	if _, err := c.Do(t.Context(), requestTopic("a")); !errors.Is(err, conn.ErrUnsupported) {
 		t.Errorf("a version that the broker lacks: %v", err)
 	}
 	byID := &wire.FetchRequest{ForgottenTopicsData: []wire.FetchRequestForgottenTopic{{TopicID: wire.UUID{1}}}}
@@ -227,17 +227,17 @@ func TestVersionsArePinned(t *testing.T) {
 }
 
 // A request written as a struct literal gets Kafka's defaults, and the caller's value is not modified.
-func TestLiterals(t *testing.T) {
-	asked := make(chan any, 2)
-	c := recorder(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.ListOffsetsKey: {1, 11}, wire.OffsetCommitKey: {2, 10}}, asked).conn(t)
+func TestStructLiteralsGetDefaults(t *testing.T) {
+	requests := make(chan any, 2)
+	c := recordingBroker(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.ListOffsetsKey: {1, 11}, wire.OffsetCommitKey: {2, 10}}, requests).conn(t)
 	f := func(req, want wire.Request) {
 		t.Helper()
 		before := cmp.Diff(nil, req)
 		if _, err := c.Do(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
-		<-asked
-		if d := cmp.Diff(want, <-asked, cmpopts.EquateEmpty()); d != "" {
+		<-requests
+		if d := cmp.Diff(want, <-requests, cmpopts.EquateEmpty()); d != "" {
 			t.Error(d)
 		}
 		if cmp.Diff(nil, req) != before {
@@ -274,7 +274,7 @@ func TestLiterals(t *testing.T) {
 }
 
 // If the context ends during the dial, the error wraps it, whatever the dialer returns.
-func TestEndsWhileDialling(t *testing.T) {
+func TestContextEndsDuringDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := conn.New("castle:1", conn.Options{Dial: func(context.Context, string) (net.Conn, error) {
 			time.Sleep(time.Second)
@@ -290,14 +290,14 @@ func TestEndsWhileDialling(t *testing.T) {
 }
 
 // Nothing is sent for a context that has ended, and the shared connection stays open.
-func TestEndedContext(t *testing.T) {
+func TestEndedContextSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int32
-		f := &fake{serve: func(nc net.Conn) {
-			for err := greet(nc, metadata()); err == nil; {
+		var requests atomic.Int32
+		f := &fakeBroker{serve: func(nc net.Conn) {
+			for err := serveApiVersions(nc, metadata()); err == nil; {
 				var h wire.RequestHeader
 				if h, _, err = readRequest(nc); err == nil {
-					asked.Add(1)
+					requests.Add(1)
 					err = respond(nc, h.Version, h.CorrelationID, wire.NewMetadataResponse())
 				}
 			}
@@ -308,16 +308,16 @@ func TestEndedContext(t *testing.T) {
 		late, cancel := context.WithTimeout(t.Context(), 0)
 		defer cancel()
 		for _, ctx := range []context.Context{t.Context(), cancelled, late, t.Context()} {
-			if _, err := c.Do(ctx, ask("a")); !errors.Is(err, ctx.Err()) {
+			if _, err := c.Do(ctx, requestTopic("a")); !errors.Is(err, ctx.Err()) {
 				t.Errorf("Do: %v, want %v", err, ctx.Err())
 			}
-			if err := c.Send(ctx, ask("b"), func(wire.Response, error) {}); !errors.Is(err, ctx.Err()) {
+			if err := c.Send(ctx, requestTopic("b"), func(wire.Response, error) {}); !errors.Is(err, ctx.Err()) {
 				t.Errorf("Send: %v, want %v", err, ctx.Err())
 			}
 			synctest.Wait()
 		}
-		if asked.Load() != 4 || f.dials.Load() != 1 {
-			t.Errorf("%d requests came over %d connections, want 4 over 1", asked.Load(), f.dials.Load())
+		if requests.Load() != 4 || f.dials.Load() != 1 {
+			t.Errorf("%d requests came over %d connections, want 4 over 1", requests.Load(), f.dials.Load())
 		}
 	})
 }

@@ -24,27 +24,27 @@ const maxInFlight = 256
 // session is one socket of a Conn. One goroutine reads responses, and another runs while there is something to
 // write. Requests are kept in call order in two lists: those to write, and those that await a response.
 type session struct {
-	address  string
-	opts     Options
-	conn     net.Conn
-	versions map[wire.Key]wire.ApiVersionsResponseApiVersion
-	features []wire.ApiVersionsResponseFinalizedFeatureKey
-	places   chan struct{}  // A semaphore for the requests in flight.
-	out      *bufio.Writer  // Owned by the writing goroutine.
-	dead     chan struct{}  // Closed by fail.
-	expires  time.Time      // When to authenticate again; zero means never.
-	ended    *atomic.Uint64 // Incremented by fail.
-	reader   sync.WaitGroup
-	writer   sync.WaitGroup
-	mu       struct {
+	address       string
+	opts          Options
+	conn          net.Conn
+	versions      map[wire.Key]wire.ApiVersionsResponseApiVersion
+	features      []wire.ApiVersionsResponseFinalizedFeatureKey
+	inFlightSlots chan struct{}  // A semaphore for the requests in flight.
+	out           *bufio.Writer  // Owned by the writing goroutine.
+	dead          chan struct{}  // Closed by fail.
+	expires       time.Time      // When to authenticate again; zero means never.
+	disconnects   *atomic.Uint64 // Incremented by fail.
+	reader        sync.WaitGroup
+	writer        sync.WaitGroup
+	mu            struct {
 		sync.Mutex
 		next     int32 // The next correlation id.
 		queue    []*call
 		inFlight []*call
 		writing  bool
-		// until is the read deadline, or zero.
-		until time.Time
-		cause error // Why the session ended.
+		// deadline is the read deadline, or zero.
+		deadline time.Time
+		cause    error // Why the session ended.
 		// throttledUntil is when the broker reads from the connection again. writeTimeout is that of the write in progress.
 		throttledUntil time.Time
 		writeTimeout   time.Duration
@@ -60,24 +60,24 @@ type call struct {
 	cuts    []int
 	written atomic.Bool
 	// asked, began, sent and received are for observers. Tracing needs the context of the request.
-	asked          context.Context
+	ctx            context.Context
 	began          time.Time
 	sent, received int
 	id             int32
 	key            wire.Key
 	version        int16
 	resp           wire.Response
-	silent         bool // The broker sends no response (acks=0).
-	// until is the deadline of the response, after which the session is closed; zero means none.
-	until   time.Time
-	timeout time.Duration // The time from the call of Send to until.
-	memory  memory        // Nil unless the caller used WithMemory.
-	done    func(error)
+	noResponse     bool // The broker sends no response (acks=0).
+	// deadline is the deadline of the response, after which the session is closed; zero means none.
+	deadline time.Time
+	timeout  time.Duration // The time from the call of Send to the deadline.
+	allocate allocator     // Nil unless the caller used WithMemory.
+	done     func(error)
 }
 
-// attempts returns the versions of ApiVersions to try. A broker that does not support the newest responds with its
+// apiVersionsToTry returns the versions of ApiVersions to try. A broker that does not support the newest responds with its
 // own range, but some proxies close the connection instead.
-func attempts() []int16 { return []int16{5, 3, 0} }
+func apiVersionsToTry() []int16 { return []int16{5, 3, 0} }
 
 // connect dials, negotiates versions and authenticates.
 func (c *Conn) connect(ctx context.Context) (*session, error) {
@@ -85,13 +85,13 @@ func (c *Conn) connect(ctx context.Context) (*session, error) {
 	defer cancel()
 	var first error
 	expected := c.expectedIdentity()
-	for _, version := range attempts() {
+	for _, version := range apiVersionsToTry() {
 		nc, err := c.dial(ctx)
 		if err != nil {
 			return nil, errors.Join(first, err)
 		}
-		s := &session{address: c.address, opts: c.opts, conn: nc, places: make(chan struct{}, maxInFlight), out: bufio.NewWriterSize(nc, 64<<10), dead: make(chan struct{}), ended: &c.disconnects}
-		s.reader.Go(s.read)
+		s := &session{address: c.address, opts: c.opts, conn: nc, inFlightSlots: make(chan struct{}, maxInFlight), out: bufio.NewWriterSize(nc, 64<<10), dead: make(chan struct{}), disconnects: &c.disconnects}
+		s.reader.Go(s.readLoop)
 		verified, err := s.negotiate(ctx, version, expected)
 		if err == nil {
 			if err = s.authenticate(ctx); err == nil && !verified && expected.cluster != "" {
@@ -123,7 +123,7 @@ func (c *Conn) connect(ctx context.Context) (*session, error) {
 }
 
 // negotiate asks for the broker's versions (KIP-35, KIP-511), and reports whether the broker has confirmed the expected identity.
-func (s *session) negotiate(ctx context.Context, version int16, expected identity) (verified bool, _ error) {
+func (s *session) negotiate(ctx context.Context, version int16, expected brokerIdentity) (verified bool, _ error) {
 	req := wire.NewApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = s.opts.SoftwareName, s.opts.SoftwareVersion
 	if expected.complete() {
@@ -149,10 +149,10 @@ func (s *session) negotiate(ctx context.Context, version int16, expected identit
 				f.Name = strings.Clone(f.Name) // See Options.Reuse.
 				s.features = append(s.features, f)
 			}
-			return expected.complete() && version >= checksIdentity, nil
+			return expected.complete() && version >= firstVersionWithIdentity, nil
 		}
 		var err error
-		if _, version, err = s.spoken(wire.ApiVersionsKey); err != nil {
+		if _, version, err = s.commonVersions(wire.ApiVersionsKey); err != nil {
 			version = 0
 		}
 	}
@@ -192,10 +192,10 @@ func (s *session) send(ctx context.Context, c *call) error {
 		return context.Cause(ctx)
 	}
 	select {
-	case s.places <- struct{}{}:
+	case s.inFlightSlots <- struct{}{}:
 	default:
 		select {
-		case s.places <- struct{}{}:
+		case s.inFlightSlots <- struct{}{}:
 		case <-s.dead:
 			return s.cause()
 		case <-ctx.Done():
@@ -208,7 +208,7 @@ func (s *session) send(ctx context.Context, c *call) error {
 		return s.mu.cause
 	}
 	if s.opts.observed() {
-		c.asked, c.began, c.sent = ctx, time.Now(), len(c.frame)
+		c.ctx, c.began, c.sent = ctx, time.Now(), len(c.frame)
 		for _, r := range c.records {
 			c.sent += len(r)
 		}
@@ -217,20 +217,20 @@ func (s *session) send(ctx context.Context, c *call) error {
 	s.mu.next++
 	binary.BigEndian.PutUint32(c.frame[wire.FrameSizeBytes+4:], uint32(c.id))
 	s.mu.queue = append(s.mu.queue, c)
-	if !c.silent {
+	if !c.noResponse {
 		s.mu.inFlight = append(s.mu.inFlight, c)
-		s.watchLocked()
+		s.updateReadDeadlineLocked()
 	}
 	if !s.mu.writing {
 		s.mu.writing = true
-		s.writer.Go(s.write)
+		s.writer.Go(s.writeLoop)
 	}
 	return nil
 }
 
-// write sends the queued requests, batched into one system call where possible, and returns when the queue is
+// writeLoop sends the queued requests, batched into one system call where possible, and returns when the queue is
 // empty. It completes the calls that expect no response.
-func (s *session) write() {
+func (s *session) writeLoop() {
 	var silent []*call
 	for {
 		s.mu.Lock()
@@ -242,20 +242,20 @@ func (s *session) write() {
 			return
 		}
 		// A write times out when the first response would. The lock keeps this from overwriting a deadline that throttle extends.
-		var until time.Time
+		var deadline time.Time
 		for _, c := range calls {
-			if until, s.mu.writeTimeout = s.deadlineLocked(c), c.timeout; !until.IsZero() {
+			if deadline, s.mu.writeTimeout = s.deadlineLocked(c), c.timeout; !deadline.IsZero() {
 				break
 			}
 		}
-		err := s.conn.SetWriteDeadline(until)
+		err := s.conn.SetWriteDeadline(deadline)
 		s.mu.Unlock()
 		for _, c := range calls {
 			if err == nil {
 				err = c.write(s.out)
 			}
 			c.frame, c.records = nil, nil
-			if c.silent {
+			if c.noResponse {
 				silent = append(silent, c)
 			}
 		}
@@ -273,22 +273,22 @@ func (s *session) write() {
 	}
 }
 
-// read passes each response to its call. When the session ends, it fails the remaining calls.
-func (s *session) read() {
-	in := frames{r: bufio.NewReaderSize(s.conn, 16<<10), most: s.opts.MaxResponse, reuse: s.opts.Reuse, trusted: firstRead}
+// readLoop passes each response to its call. When the session ends, it fails the remaining calls.
+func (s *session) readLoop() {
+	in := frameReader{r: bufio.NewReaderSize(s.conn, 16<<10), maxSize: s.opts.MaxResponse, reuse: s.opts.Reuse, trustedSize: initialFrameAlloc}
 	for {
-		frame, err := in.next(s.memory)
+		frame, err := in.next(s.callerBuffer)
 		if err != nil {
 			s.fail(err)
 			break
 		}
-		c := s.oldest()
+		c := s.popOldest()
 		if c == nil {
 			s.fail(fmt.Errorf("%w: a response without a request", ErrProtocol))
 			break
 		}
 		c.received = len(frame) + wire.FrameSizeBytes
-		err = c.take(frame)
+		err = c.decodeResponse(frame)
 		switch {
 		case err != nil:
 			s.fail(err)
@@ -305,42 +305,42 @@ func (s *session) read() {
 		}
 	}
 	s.writer.Wait() // The writer may still be reading the caller's records.
-	for c := s.oldest(); c != nil; c = s.oldest() {
+	for c := s.popOldest(); c != nil; c = s.popOldest() {
 		s.finish(c, s.cause())
 	}
 }
 
 // finish completes a call.
 func (s *session) finish(c *call, err error) {
-	<-s.places
+	<-s.inFlightSlots
 	if s.opts.observed() {
 		e := Exchange{s.address, c.key, c.version, c.sent, c.received, time.Since(c.began), err}
 		if s.opts.Observe != nil {
 			s.opts.Observe(e)
 		}
 		for _, o := range s.opts.Observers {
-			o.Exchanged(c.asked, e)
+			o.Exchanged(c.ctx, e)
 		}
 	}
 	c.done(err)
 }
 
-// memory returns the caller's buffer for the next response, or nil.
-func (s *session) memory(size int) []byte {
-	var lend memory
+// callerBuffer returns the caller's buffer for the next response, or nil.
+func (s *session) callerBuffer(size int) []byte {
+	var allocate allocator
 	s.mu.Lock()
 	if len(s.mu.inFlight) > 0 {
-		lend = s.mu.inFlight[0].memory
+		allocate = s.mu.inFlight[0].allocate
 	}
 	s.mu.Unlock()
-	if lend == nil {
+	if allocate == nil {
 		return nil
 	}
-	return lend(size)
+	return allocate(size)
 }
 
-// oldest removes and returns the call that the next response belongs to, or nil.
-func (s *session) oldest() *call {
+// popOldest removes and returns the call that the next response belongs to, or nil.
+func (s *session) popOldest() *call {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.mu.inFlight) == 0 {
@@ -349,27 +349,27 @@ func (s *session) oldest() *call {
 	c := s.mu.inFlight[0]
 	s.mu.inFlight[0] = nil
 	s.mu.inFlight = s.mu.inFlight[1:]
-	s.watchLocked()
+	s.updateReadDeadlineLocked()
 	return c
 }
 
-// watchLocked sets the read deadline to that of the first call that has one.
-func (s *session) watchLocked() {
-	var until time.Time
+// updateReadDeadlineLocked sets the read deadline to that of the first call that has one.
+func (s *session) updateReadDeadlineLocked() {
+	var deadline time.Time
 	for _, c := range s.mu.inFlight {
-		if !c.until.IsZero() {
-			until = s.deadlineLocked(c)
+		if !c.deadline.IsZero() {
+			deadline = s.deadlineLocked(c)
 			break
 		}
 	}
-	if !until.Equal(s.mu.until) {
-		s.mu.until = until
-		_ = s.conn.SetReadDeadline(until) // Fails only on a closed connection.
+	if !deadline.Equal(s.mu.deadline) {
+		s.mu.deadline = deadline
+		_ = s.conn.SetReadDeadline(deadline) // Fails only on a closed connection.
 	}
 }
 
-// take decodes a response. A broker responds to an unsupported version of ApiVersions in version 0.
-func (c *call) take(frame []byte) error {
+// decodeResponse decodes a response. A broker responds to an unsupported version of ApiVersions in version 0.
+func (c *call) decodeResponse(frame []byte) error {
 	r := wire.NewReader(frame)
 	id, err := wire.ReadResponseHeader(r, c.key, c.version)
 	if err != nil {
@@ -406,9 +406,9 @@ func (s *session) fail(cause error) {
 	}
 	s.mu.Unlock()
 	if first {
-		s.ended.Add(1)
+		s.disconnects.Add(1)
 		close(s.dead)
-		hangUp(s.conn)
+		closeWithoutNotify(s.conn)
 	}
 }
 

@@ -36,7 +36,7 @@ func (s *session) throttle(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.throttledUntil = time.Now().Add(d)
-	s.watchLocked()
+	s.updateReadDeadlineLocked()
 	if s.mu.writing && s.mu.writeTimeout > 0 {
 		_ = s.conn.SetWriteDeadline(s.mu.throttledUntil.Add(s.mu.writeTimeout)) // Fails only on a closed connection.
 	}
@@ -44,13 +44,13 @@ func (s *session) throttle(d time.Duration) {
 
 // deadlineLocked returns when a call times out, or the zero time if it never does. Throttled time does not count.
 func (s *session) deadlineLocked(c *call) time.Time {
-	if c.until.IsZero() || s.mu.throttledUntil.IsZero() {
-		return c.until
+	if c.deadline.IsZero() || s.mu.throttledUntil.IsZero() {
+		return c.deadline
 	}
-	if extended := s.mu.throttledUntil.Add(c.timeout); extended.After(c.until) {
+	if extended := s.mu.throttledUntil.Add(c.timeout); extended.After(c.deadline) {
 		return extended
 	}
-	return c.until
+	return c.deadline
 }
 
 // unthrottledSession returns a live session once the broker reads from it.
@@ -61,16 +61,16 @@ func (c *Conn) unthrottledSession(ctx context.Context) (*session, error) {
 			return nil, err
 		}
 		s.mu.Lock()
-		until := s.mu.throttledUntil
+		deadline := s.mu.throttledUntil
 		s.mu.Unlock()
-		if until.IsZero() || !time.Now().Before(until) {
+		if deadline.IsZero() || !time.Now().Before(deadline) {
 			return s, nil
 		}
 		select {
-		case <-time.After(time.Until(until)):
+		case <-time.After(time.Until(deadline)):
 		case <-s.dead:
 		case <-ctx.Done():
-			return nil, fmt.Errorf("conn: %s: throttled by the broker for another %v: %w", c.address, time.Until(until).Round(time.Millisecond), context.Cause(ctx))
+			return nil, fmt.Errorf("conn: %s: throttled by the broker for another %v: %w", c.address, time.Until(deadline).Round(time.Millisecond), context.Cause(ctx))
 		}
 	}
 }

@@ -32,7 +32,7 @@ type Consumer struct {
 	closing       chan struct{} // Closed by Close, to end a waiting Poll.
 	signalClosing func()
 	commitLock    chan struct{} // Held during a commit, so that offsets never move back.
-	// These wake Poll, the scout goroutine and the membership goroutine, respectively.
+	// These wake Poll, the resolver goroutine and the membership goroutine, respectively.
 	wakePoll, wakeResolver, wakeMembership chan struct{}
 	ctx                                    context.Context // Canceled by Close, which stops all background goroutines.
 	stop                                   context.CancelFunc
@@ -157,7 +157,7 @@ func (c *Consumer) Poll(ctx context.Context) ([]cluster.Record, error) {
 	return c.poll(ctx, c.opts.MaxRecords, nil)
 }
 
-// poll appends to room if it is not nil.
+// poll appends to dst if it is not nil.
 func (c *Consumer) poll(ctx context.Context, limit int, dst []cluster.Record) ([]cluster.Record, error) {
 	if err := acquire(ctx, c.pollLock); err != nil {
 		return nil, err
@@ -378,7 +378,7 @@ func (c *Consumer) reportError(err error) {
 	wake(c.wakePoll)
 }
 
-// reportBlocking is report without the limit, for errors that block a partition. Each partition has at most one.
+// reportBlocking is reportError without the limit, for errors that block a partition. Each partition has at most one.
 func (c *Consumer) reportBlocking(err error) {
 	c.mu.queuedErrors = append(c.mu.queuedErrors, err)
 	wake(c.wakePoll)

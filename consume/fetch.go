@@ -110,7 +110,7 @@ func (c *Consumer) buildFetchRequest(s *source) *wire.FetchRequest {
 	return q
 }
 
-// sendFetch sends a request and passes the result to answered or unanswered.
+// sendFetch sends a request and passes the result to handleFetchResponse or handleFetchFailure.
 func (c *Consumer) sendFetch(s *source, q *wire.FetchRequest) {
 	var in *buffer
 	done := func(resp wire.Response, err error) {
@@ -341,7 +341,7 @@ func (c *Consumer) handleOutOfRange(p *partition) {
 	}
 }
 
-// requestTruncationCheck makes the scout check whether the log was truncated.
+// requestTruncationCheck makes the resolver check whether the log was truncated.
 func (c *Consumer) requestTruncationCheck(p *partition) {
 	p.needsValidation = true
 	p.discardBuffered()

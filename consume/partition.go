@@ -146,7 +146,7 @@ type chunk struct {
 	end        model.Offset // The end offset of the open batch, or 0.
 }
 
-// read appends records until out has most, and reports whether the chunk is empty. The position also advances over
+// read appends records until out reaches the limit, and reports whether the chunk is empty. The position also advances over
 // skipped records.
 func (k *chunk) read(out []cluster.Record, limit int) (_ []cluster.Record, empty bool, err error) {
 	p := k.partition
@@ -187,7 +187,7 @@ func (k *chunk) read(out []cluster.Record, limit int) (_ []cluster.Record, empty
 func (k *chunk) openNextBatch() (empty bool, err error) {
 	for {
 		b, rest, err := record.Next(k.rest)
-		if err != nil { // Only the last batch can be incomplete, because receive checked the others.
+		if err != nil { // Only the last batch can be incomplete, because handlePartitionData checked the others.
 			return true, nil
 		}
 		k.rest = rest

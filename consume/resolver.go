@@ -78,7 +78,7 @@ func (c *Consumer) releaseUnused() time.Duration {
 	return again
 }
 
-// duePartitions returns the partitions that match lack and are not backing off.
+// duePartitions returns the partitions that satisfy match and are not backing off.
 func (c *Consumer) duePartitions(match func(*partition) bool) (list []*partition) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -254,7 +254,7 @@ func (c *Consumer) seekToCommitted(ctx context.Context, list []*partition) {
 	}
 }
 
-// bySource calls ask concurrently for each broker, with its partitions.
+// bySource calls send concurrently for each broker, with its partitions.
 func (c *Consumer) bySource(list []*partition, send func(*source, []*partition)) {
 	parts := map[*source][]*partition{}
 	c.mu.Lock()

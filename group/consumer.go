@@ -13,7 +13,7 @@ import (
 type consumerMember struct {
 	// assignedByID is the last assignment, by topic id; nil before the first.
 	assignedByID []wire.ConsumerGroupHeartbeatResponseTopicPartitions
-	// ownedSent and subscribed mean that the coordinator knows the owned partitions and the subscription, respectively.
+	// ownedSent and subscriptionSent mean that the coordinator knows the owned partitions and the subscription, respectively.
 	ownedSent, subscriptionSent bool
 	// ownedInFlight is true while a heartbeat with the owned partitions is in flight. Partitions that it omits may be
 	// assigned to others.

@@ -121,7 +121,7 @@ type Member struct {
 
 	// Partitions.
 	owned     []Partition
-	target    []Partition // The assignment, once settled is true.
+	target    []Partition // The assignment, once hasTarget is true.
 	hasTarget bool
 	lost      bool // The owned partitions may already belong to others.
 
@@ -140,7 +140,7 @@ type Member struct {
 	leaving       bool   // Leave was called.
 	leaveInFlight bool   // The leave request is in flight.
 	legacyLeave   bool   // LeaveGroup uses the format before Kafka 2.4.
-	timedOutID    string // The member id that tire gave up, until the coordinator is told.
+	timedOutID    string // The member id that leaveOnPollTimeout gave up, until the coordinator is told.
 
 	classicMember
 	consumerMember

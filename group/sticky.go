@@ -12,8 +12,8 @@ type stickyAssignor struct {
 	order       []int
 	topics      []Topic
 	subscribers [][]int // The subscribers of each topic, in order.
-	owner       [][]int // The new owner, by topic and partition, or nobody.
-	claimed     [][]int // The member that claims to own it now, nobody or several.
+	owner       [][]int // The new owner, by topic and partition, or noOwner.
+	claimed     [][]int // The member that claims to own it now, noOwner or multipleOwners.
 	size        []int   // The number of partitions of each member.
 }
 

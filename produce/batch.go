@@ -23,7 +23,7 @@ var noIdentity = producerIdentity{id: model.NoProducer, epoch: -1}
 // batch holds records for one partition that succeed or fail together.
 type batch struct {
 	partition *partitionQueue
-	// order orders the batch within its lane. If it is split, the parts get places within span.
+	// order is the position of the batch in its queue. If it is split, the parts get positions within span.
 	order, span int
 	builder     *record.Builder
 	callbacks   []func(Result) // The callback of each record.
@@ -36,7 +36,7 @@ type batch struct {
 	sequence    int32
 	// maybeStored is set if a broker may have stored the batch without acknowledging it.
 	maybeStored bool
-	// topicID and at locate the batch in its request.
+	// topicID and requestIndex locate the batch in its request.
 	topicID      model.TopicID
 	requestIndex struct{ topic, partition int }
 	result       Result // of the first record
@@ -154,7 +154,7 @@ func (b *batch) dropCanceledLocked() bool {
 	return len(causes) > 0
 }
 
-// split splits a batch that exceeded the topic's size limit. The halves keep consecutive sequence numbers.
+// split halves a batch that exceeded the topic's size limit. The halves keep consecutive sequence numbers.
 func (b *batch) split() ([]*batch, error) {
 	first, second := newBatch(b.partition, b.createdAt), newBatch(b.partition, b.createdAt)
 	err := b.redistribute(func(i int, _ context.Context) *batch {
@@ -179,7 +179,7 @@ func (b *batch) clearSequence() *batch {
 	return b
 }
 
-// finishLocked sets the batch's result. The caller must call tell after unlocking.
+// finishLocked sets the batch's result. The caller must call runCallbacks after unlocking.
 func (b *batch) finishLocked(err error) {
 	b.result.Err = err
 	p := b.partition.topic.p

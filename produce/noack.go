@@ -21,7 +21,7 @@ func disconnects(b cluster.Broker) uint64 {
 	return 0
 }
 
-// rerouteLocked sends lanes whose leader may have changed back to the finder, before they send another batch.
+// rerouteLocked sends queues whose leader may have changed back to the resolver, before they send another batch.
 func (n *node) rerouteLocked() {
 	current := disconnects(n.broker)
 	suspect := func(l *partitionQueue) bool { return (l.refreshed || l.disconnects != current) && len(l.inFlight) == 0 }

@@ -35,7 +35,7 @@ type node struct {
 	lingerTimer *time.Timer // Fires when the linger time ends.
 }
 
-// enqueueLocked queues a lane that has something to send.
+// enqueueLocked adds a queue that has something to send to the ready list.
 func (n *node) enqueueLocked(l *partitionQueue) {
 	if !l.waiting {
 		l.waiting = true
@@ -44,7 +44,7 @@ func (n *node) enqueueLocked(l *partitionQueue) {
 	n.wakeLocked()
 }
 
-// dropLocked forgets a lane.
+// dropLocked forgets a queue.
 func (n *node) dropLocked(l *partitionQueue) {
 	n.full -= len(l.sealed)
 	if l.waiting {

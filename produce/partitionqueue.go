@@ -26,7 +26,7 @@ const (
 	producerExpiryMargin = 10 * time.Minute
 )
 
-// partitionQueue queues the batches of one partition. From oldest to newest they are in back, inFlight, queue and open.
+// partitionQueue holds the batches of one partition. From oldest to newest they are in retrying, inFlight, sealed and open.
 //
 // If a batch in flight has to be retried, nothing more is sent until all in-flight batches have a response. They
 // are then resent in order, with the same sequence numbers.
@@ -35,7 +35,7 @@ type partitionQueue struct {
 	index int32
 	// node is the partition's leader, or nil during a lookup.
 	node     *node
-	waiting  bool     // The lane is in its node's list or the finder's.
+	waiting  bool     // The queue is in its node's list or the resolver's.
 	retrying []*batch // Batches that were sent and have to be retried.
 	inFlight []*batch
 	sealed   []*batch
@@ -45,27 +45,27 @@ type partitionQueue struct {
 	sequence     int32
 	lastAck      time.Time // The last acknowledgement; zero after a new identity.
 	lastProgress time.Time // The last acknowledgement under any identity.
-	// sequenceGap is set if a failed batch has left a gap in the sequence numbers, and missing is the place of the first
+	// sequenceGap is set if a failed batch has left a gap in the sequence numbers, and gapOrder is the order of the first
 	// such batch. Earlier batches keep their numbers. Later ones get new numbers under a new identity.
 	sequenceGap bool
 	gapOrder    int
-	nextOrder   int // place of the next batch
-	// topicID is the topic's id when the lane was last assigned to a leader.
+	nextOrder   int // order of the next batch
+	// topicID is the topic's id when the queue was last assigned to a leader.
 	topicID model.TopicID
-	// lastErr is the error of the last attempt. moved requests a leader lookup.
+	// lastErr is the error of the last attempt. needsLeader requests a leader lookup.
 	lastErr     error
 	needsLeader bool
 	retryAt     time.Time // The end of the backoff.
 	// failures counts the attempts that have failed since a batch was last stored.
 	failures int
-	// With acks=0, disconnects is the leader's count when the lane was routed, and refreshed says that newer metadata has arrived.
+	// With acks=0, disconnects is the leader's count when the queue was routed, and refreshed says that newer metadata has arrived.
 	disconnects uint64
 	refreshed   bool
 	// inTransaction says that the partition is part of the open transaction.
 	inTransaction bool
 }
 
-// isRetrying reports whether the lane is waiting for a retry.
+// isRetrying reports whether the queue is waiting for a retry.
 func (l *partitionQueue) isRetrying() bool { return l.lastErr != nil || len(l.retrying) > 0 }
 
 // pendingBatches returns the batches that have no result yet.
@@ -110,7 +110,7 @@ func (l *partitionQueue) sealOpenBatch() {
 	}
 }
 
-// wakeSender wakes the goroutine of the lane's leader, or the finder if there is no leader.
+// wakeSender wakes the goroutine of the queue's leader, or the resolver if there is no leader.
 func (l *partitionQueue) wakeSender() {
 	if l.node == nil {
 		l.topic.p.requestLeaderLocked(l)
@@ -257,7 +257,7 @@ func (l *partitionQueue) handleOutcomeLocked(b *batch, o outcome) {
 	}
 }
 
-// backOff makes the lane back off and then look up its leader.
+// backOff makes the queue back off and then look up its leader.
 func (l *partitionQueue) backOff(cause error) {
 	l.lastErr, l.needsLeader, l.retryAt = cause, true, l.topic.retries.Next(time.Now(), l.failures)
 	l.failures++
@@ -284,12 +284,12 @@ func (l *partitionQueue) resetSequence(id producerIdentity) {
 // bumpEpoch bumps the producer epoch for this partition only. Brokers track each partition separately.
 func (l *partitionQueue) bumpEpoch() { l.resetSequence(producerIdentity{l.id.id, l.id.epoch + 1}) }
 
-// epochsExhausted reports whether the epochs are exhausted, so that the lane needs a new producer id.
+// epochsExhausted reports whether the epochs are exhausted, so that the queue needs a new producer id.
 func (l *partitionQueue) epochsExhausted() bool {
 	return l.sequenceGap && l.id.epoch == math.MaxInt16 && len(l.inFlight) == 0 && len(l.sealed) > 0 && !l.sealed[0].hasSequence
 }
 
-// detachFromLeader detaches the lane from its leader.
+// detachFromLeader detaches the queue from its leader.
 func (l *partitionQueue) detachFromLeader() {
 	if l.node != nil {
 		l.node.dropLocked(l)

@@ -132,7 +132,7 @@ type Producer struct {
 		activeFlushes int            // Flush calls in progress, which disable lingering.
 		resolver      resolver
 		// completed are the batches whose callbacks have yet to run, and telling is set while a goroutine runs them.
-		// finished and told count the batches that were queued and completed.
+		// finished and notified count the batches that were queued and completed.
 		completed          []*batch
 		retryNotices       []retryNotice
 		inCallbacks        bool

@@ -10,15 +10,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// resolver prepares lanes for sending: it gets the producer id, finds the leader and adds the partition to the
-// transaction. Its goroutine runs only while lanes are waiting.
+// resolver prepares queues for sending: it gets the producer id, finds the leader and adds the partition to the
+// transaction. Its goroutine runs only while queues are waiting.
 type resolver struct {
 	queues      []*partitionQueue
 	staleTopics []*topic // Topics whose metadata needs a refresh.
 	working     bool
 }
 
-// requestLeaderLocked queues a lane for a leader lookup.
+// requestLeaderLocked schedules a leader lookup for a queue.
 func (p *Producer) requestLeaderLocked(l *partitionQueue) {
 	if !l.waiting {
 		l.waiting = true
@@ -34,7 +34,7 @@ func (p *Producer) wakeResolverLocked() {
 	}
 }
 
-// resolverLoop runs until every lane has a leader or nothing to send.
+// resolverLoop runs until every queue has a leader or nothing to send.
 func (p *Producer) resolverLoop() {
 	for {
 		p.mu.Lock()
@@ -94,7 +94,7 @@ func (p *Producer) refreshTopic(t *topic) {
 	}
 }
 
-// prepareQueues assigns lanes to their leaders. Retriable failures are retried after a backoff.
+// prepareQueues assigns queues to their leaders. Retriable failures are retried after a backoff.
 func (p *Producer) prepareQueues(queues []*partitionQueue) {
 	ctx, cancel := context.WithTimeout(p.ctx, min(requestTimeout, p.opts.Timeout))
 	defer cancel()
@@ -126,7 +126,7 @@ func (p *Producer) prepareQueues(queues []*partitionQueue) {
 	}
 }
 
-// route assigns the lanes of one topic to their leaders. It looks the topic up first, because otherwise each of
+// route assigns the queues of one topic to their leaders. It looks the topic up first, because otherwise each of
 // thousands of partitions would repeat a failing lookup.
 func (p *Producer) route(ctx context.Context, name string, queues []*partitionQueue) {
 	t, err := p.cluster.Topic(ctx, name)
@@ -146,7 +146,7 @@ func (p *Producer) route(ctx context.Context, name string, queues []*partitionQu
 	}
 }
 
-// attachToLeaderLocked assigns a lane to its leader.
+// attachToLeaderLocked assigns a queue to its leader.
 func (p *Producer) attachToLeaderLocked(l *partitionQueue, b cluster.Broker, id model.TopicID) {
 	if p.opts.TransactionalID != "" && !l.inTransaction { // The transaction ended meanwhile.
 		l.waiting = false
@@ -181,7 +181,7 @@ func (p *Producer) attachToLeaderLocked(l *partitionQueue, b cluster.Broker, id 
 	}
 }
 
-// retryOrFail makes lanes back off, or fails their records if the error is not retriable.
+// retryOrFail makes queues back off, or fails their records if the error is not retriable.
 func (p *Producer) retryOrFail(queues []*partitionQueue, err error) {
 	p.mu.Lock()
 	for _, l := range queues {

@@ -31,7 +31,7 @@ type topic struct {
 	checked    time.Time
 	// sticky is the current partition for AnyPartition, or nil if one has to be picked.
 	sticky *partitionQueue
-	// retries schedules the lanes that have failed.
+	// retries schedules the queues that have failed.
 	retries backoff.Schedule
 }
 
@@ -92,7 +92,7 @@ func (p *Producer) lookUp(ctx context.Context, name string) (cluster.Topic, erro
 	}
 }
 
-// addNewPartitions adds lanes for new partitions.
+// addNewPartitions adds queues for new partitions.
 func (t *topic) addNewPartitions(found cluster.Topic) {
 	t.checked = time.Now()
 	for i := len(t.partitions); i < len(found.Partitions); i++ {
@@ -100,7 +100,7 @@ func (t *topic) addNewPartitions(found cluster.Topic) {
 	}
 }
 
-// partitionFor returns the lane of the partition that the record is for.
+// partitionFor returns the queue of the partition that the record is for.
 func (t *topic) partitionFor(r *cluster.Record) (*partitionQueue, error) {
 	i := t.p.opts.Partitioner(r, len(t.partitions))
 	switch {

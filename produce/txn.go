@@ -31,7 +31,7 @@ type transaction struct {
 	open bool
 	// ending is set by Commit, after which no records are accepted.
 	ending bool
-	// started is set if the coordinator may know of the transaction. spoiled is the reason why it cannot be committed.
+	// started is set if the coordinator may know of the transaction. abortCause is the reason why it cannot be committed.
 	started    bool
 	abortCause error
 	// commitSent is set once a commit request has been sent.

@@ -44,7 +44,7 @@ type Buffer struct {
 	large bool // holds a slot of largeBufferSlots
 }
 
-// largeBufferSlots is a semaphore with maxLargeBuffers slots. A goroutine holds at most one, and takes it before any turn.
+// largeBufferSlots is a semaphore with maxLargeBuffers slots. A goroutine holds at most one, and takes it before any codec slot.
 var largeBufferSlots = make(chan struct{}, maxLargeBuffers)
 
 func newBuffer() *Buffer {

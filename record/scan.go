@@ -15,13 +15,13 @@ type recordScanner struct {
 	low, high    int64 // range of accepted timestamps
 	count        int32
 	keysRequired bool // records must have keys
-	useBatchTime bool // claim is the timestamp of every record
+	useBatchTime bool // batchTime is the timestamp of every record
 	batchTime    int64
 	maxRecord    int // maximum record size in bytes
 	compressed   bool
 	search       *timestampSearch // If set, find the first record out of range instead of rejecting it.
 
-	next     int32 // how many records were walked
+	next     int32 // how many records were scanned
 	max      int64 // greatest timestamp, NoTimestamp if there is no record
 	maxDelta int32 // offset delta of the first record that has it
 	size     int   // decompressed size of the records
@@ -32,7 +32,7 @@ type recordScanner struct {
 
 const messageTimestamps = "One or more records have been rejected due to invalid timestamp"
 
-// scanBatch walks the batch, decompressing it if necessary.
+// scanBatch scans the batch, decompressing it if necessary.
 func (w *recordScanner) scanBatch(b Batch, o *CheckOptions) error {
 	w.maxRecord = math.MaxInt
 	if c := b.Codec(); c != None {
@@ -59,7 +59,7 @@ func decompressError(err error) error {
 	return &Error{Kind: Unreadable, Message: "Failed to decompress record stream: " + err.Error()}
 }
 
-// recordSummary holds the fields of one record that the walk needs.
+// recordSummary holds the fields of one record that the scan needs.
 type recordSummary struct {
 	end       int   // position after the record
 	timestamp int64 // delta
@@ -67,7 +67,7 @@ type recordSummary struct {
 	key       int32 // length, negative for null
 }
 
-// scanAll walks data, which must hold all of the batch's records.
+// scanAll scans data, which must hold all of the batch's records.
 func (w *recordScanner) scanAll(data []byte, o *CheckOptions) error {
 	w.max = NoTimestamp
 	n, err := w.scanComplete(data, true, o)
@@ -79,7 +79,7 @@ func (w *recordScanner) scanAll(data []byte, o *CheckOptions) error {
 
 const messageRemaining = "Incorrect declared batch size, records still remaining in file"
 
-// scanComplete walks the whole records at the start of data and returns their size in bytes. If last is set, no more data
+// scanComplete scans the whole records at the start of data and returns their size in bytes. If last is set, no more data
 // follows, so an incomplete record is an error. This is the hot loop: 5 to 6 ns for a 100-byte record, compared
 // with 4 ns for the checksum.
 func (w *recordScanner) scanComplete(data []byte, last bool, o *CheckOptions) (n int, err error) {
@@ -134,7 +134,7 @@ func (w *recordScanner) mapVarintError(err error) error {
 	return checkError(Unreadable, "%v", err)
 }
 
-// observe processes one record that was parsed by huge rather than by some.
+// observe processes one record that was parsed by scanOversized rather than by scanComplete.
 func (w *recordScanner) observe(e recordSummary, o *CheckOptions) {
 	if w.useBatchTime {
 		e.timestamp = w.batchTime
@@ -152,8 +152,8 @@ func (w *recordScanner) observe(e recordSummary, o *CheckOptions) {
 }
 
 // parseFast is the fast path for a typical record, whose varints all take one or two bytes. It parses them from two
-// 8-byte words. It leaves any other record, valid or not, to examine, which gives the same result for the records
-// that glance accepts.
+// 8-byte words. It leaves any other record, valid or not, to parseSlow, which gives the same result for the records
+// that parseFast accepts.
 func parseFast(data []byte, p int) (e recordSummary, ok bool) {
 	if p > len(data)-16 {
 		return e, false

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// timestampSearch holds the first record of a walk that reaches the target timestamp.
+// timestampSearch holds the first record of a scan that reaches the target timestamp.
 type timestampSearch struct {
 	from      int32 // The lowest offset delta to consider.
 	found     bool

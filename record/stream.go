@@ -22,7 +22,7 @@ type stream interface {
 // streams pools the streaming decompressors; see [pools].
 var streams struct{ gzip, lz4, snappy sync.Pool }
 
-// openStream handles all codecs except zstd, whose decoder belongs to a turn.
+// openStream handles all codecs except zstd, whose decoder belongs to a codec slot.
 func openStream(c Codec, src []byte) (stream, error) {
 	switch c {
 	case Gzip:
@@ -193,7 +193,7 @@ const zstdMaxWindow = 128 << 20
 
 // zstdStreamWindow is the largest window for streaming decompression, for which the library allocates the whole
 // window up front. Levels up to 19 use at most 8 MiB, which RFC 8878 (3.1.1.1.2) recommends that every decoder
-// support. A frame that declares more is read as if it declared this much; see narrow.
+// support. A frame that declares more is read as if it declared this much; see capZstdWindow.
 const zstdStreamWindow = 8 << 20
 
 // zstdMaxBlock is the most that one block holds (RFC 8878, 3.1.1.2.4).
@@ -203,7 +203,7 @@ const zstdMaxBlock = 128 << 10
 const zstdDefaultWindow = 2 << 20
 
 // zstdWindow returns the window size that the first frame declares, which for a single-segment frame is the content
-// size. Later frames must not declare more than the turn chosen for the first one allows.
+// size. Later frames must not declare more than the codec slot chosen for the first one allows.
 func zstdWindow(src []byte) uint64 {
 	var h zstd.Header
 	switch {
@@ -244,7 +244,7 @@ type zstdStream struct {
 	head [6]byte
 	src  source
 	z    *zstd.Decoder
-	keep bool // Whether the turn may reuse it for the next batch; see inSynctestBubble.
+	keep bool // Whether the codec slot may reuse it for the next batch; see inSynctestBubble.
 }
 
 func (t *codecSlot) openZstd(src []byte) (stream, error) {
@@ -311,7 +311,7 @@ func openSnappy(src []byte) (stream, error) {
 	if largest > maxSnappyBlock {
 		return nil, fmt.Errorf("snappy: %w: a block of %d bytes", ErrTooBig, largest)
 	}
-	// Wait for the memory for large blocks here, before taking a turn.
+	// Wait for the memory for large blocks here, before taking a codec slot.
 	if largest > maxPooled {
 		s.block.resize(largest)
 	}

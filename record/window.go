@@ -19,7 +19,7 @@ const (
 
 // codecSlots limit the concurrent decompression of batches that do not fit one window. Decompression is CPU-bound, so
 // running more than there are processors would only slow down other work. The limit also bounds the memory that
-// decompression bombs on many connections can take. A goroutine that holds a turn never blocks; it takes a slot of
+// decompression bombs on many connections can take. A goroutine that holds a codec slot never blocks; it takes a slot of
 // largeBufferSlots first.
 //
 // A zstd decoder allocates the whole window that a frame declares. The few frames that need more than zstdDefaultWindow
@@ -29,7 +29,7 @@ var (
 	largeWindowSlots = newCodecSlots(maxCodecSlots/2, zstdStreamWindow)
 )
 
-// maxCodecSlots bounds the memory of the turns' encoders and decoders, about ten megabytes per turn.
+// maxCodecSlots bounds the memory of the slots' encoders and decoders, about ten megabytes per codec slot.
 const maxCodecSlots = 8
 
 func newCodecSlots(most, zstdWindow int) chan *codecSlot {
@@ -52,7 +52,7 @@ type codecSlot struct {
 // window exposes the decompressed records of a batch one piece at a time.
 type window struct {
 	mem   []byte
-	data  []byte // Decompressed bytes that were not walked yet.
+	data  []byte // Decompressed bytes that were not scanned yet.
 	from  stream
 	whole *Buffer // Backs data instead of mem if the batch was decompressed in one call.
 	ended bool    // Nothing follows data.
@@ -60,7 +60,7 @@ type window struct {
 	err   error   // The decompression error, if any.
 
 	panicked bool       // The stream panicked, so its state is unknown.
-	slot     *codecSlot // One of turns or largeWindowSlots, if it is held.
+	slot     *codecSlot // One of codecSlots or largeWindowSlots, if it is held.
 }
 
 var windows sync.Pool
@@ -94,7 +94,7 @@ func (w *window) open(c Codec, src []byte) {
 	}
 }
 
-// acquireSlot waits for a turn, unless one is held.
+// acquireSlot waits for a codec slot, unless one is held.
 func (w *window) acquireSlot(from chan *codecSlot) *codecSlot {
 	if w.slot == nil {
 		w.slot = <-from
@@ -178,7 +178,7 @@ func (w *window) release() {
 	windows.Put(w)
 }
 
-// scanCompressed walks the records of a compressed batch through a window. Memory use does not depend on the decompressed
+// scanCompressed scans the records of a compressed batch through a window. Memory use does not depend on the decompressed
 // size, and the first malformed record ends the work.
 func (w *recordScanner) scanCompressed(c Codec, src []byte, o *CheckOptions) error {
 	in := openWindow(c, src)
