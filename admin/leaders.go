@@ -15,7 +15,7 @@ import (
 )
 
 // sendToLeaders sends one request to each leader of the given partitions. request builds it from a sorted list of partitions;
-// read handles the response and calls refuse with each partition's error code. Partitions whose leader has moved
+// read handles the response and calls reject with each partition's error code. Partitions whose leader has moved
 // are retried while there is time.
 func sendToLeaders[R wire.Response](ctx context.Context, c *Client, wanted []model.Partition, request func([]model.Partition) wire.Request,
 	read func(resp R, reject func(p model.Partition, code int16, message *string)),

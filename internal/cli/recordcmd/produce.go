@@ -185,10 +185,10 @@ func (f *produceFlags) awaitTopic(ctx context.Context, m *cluster.Map, name stri
 	}
 	// A broker that auto-creates topics reports an unknown topic once or twice first. One that does not would
 	// report it forever.
-	creation, done := context.WithTimeout(ctx, 5*time.Second)
+	creating, done := context.WithTimeout(ctx, 5*time.Second)
 	defer done()
 	var t cluster.Topic
-	err := cluster.Retry(creation, func() (err error) {
+	err := cluster.Retry(creating, func() (err error) {
 		t, err = m.CreateTopic(ctx, name)
 		if err == nil && len(t.Partitions) == 0 {
 			err = fmt.Errorf("topic %s has no partitions: %w", name, wire.LeaderNotAvailable)

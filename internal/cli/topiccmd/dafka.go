@@ -9,7 +9,8 @@ import (
 // dafkaProducersKey is the setting that names the Dafka producer of each partition.
 const dafkaProducersKey = config.DafkaProducers
 
-// dafkaProducers says, of each partition of a topic, which Dafka producer writes it, or as which one it is published: "" for neither.
+// dafkaProducers returns a function that gives the Dafka producer that writes a partition, or the address under which it
+// is published, or "".
 func dafkaProducers(topic model.TopicID, configs map[string]string) func(partition int32) string {
 	producers := config.ProducersOf(configs)
 	return func(partition int32) string {

@@ -249,8 +249,7 @@ func (d *doctor) checkSpeed(dir string, m measurement) {
 	}
 }
 
-// diskInfo is what the system says of the disk behind a directory. The zero
-// value knows nothing.
+// diskInfo describes the disk behind a directory. The zero value means that nothing is known.
 type diskInfo struct {
 	fileSystem string // "ext4"
 	mountPoint string
@@ -266,7 +265,7 @@ const (
 	// minRotatingSync: a platter turns at most 250 times a second, and a block comes
 	// by once a turn.
 	minRotatingSync = 2 * time.Millisecond
-	// minSync: a system call, a command to a device and its answer take longer.
+	// minSync is less than a system call and a round trip to any device take.
 	minSync = 10 * time.Microsecond
 )
 

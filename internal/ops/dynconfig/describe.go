@@ -33,7 +33,7 @@ type Synonym struct {
 // SourceDefault is the source of a setting that has its built-in default.
 const SourceDefault = "default"
 
-// sourceName says where a value is from, in the words of the command line.
+// sourceName returns the command line's name for the source of a value.
 func sourceName(code admin.Source) string {
 	names := []string{"unknown", "topic", "broker", "broker-default", "static", SourceDefault, "broker-logger", "client-metrics", "group"}
 	if code < 0 || int(code) >= len(names) {

@@ -32,7 +32,7 @@ type dumper struct {
 	outErr          error  // the first error from writing to out
 }
 
-// ErrNoLog says that a directory is neither a log nor holds any.
+// ErrNoLog means that a directory is not a log and contains none.
 var ErrNoLog = errors.New("no log: want a log directory such as letters-0, or a data directory")
 
 // DumpOptions select the form of a dump.
