@@ -2,31 +2,31 @@ package admin
 
 // The resource types of an [ACL], with Kafka's codes.
 const (
-	ResourceTopic           int8 = 2
-	ResourceGroup           int8 = 3
-	ResourceCluster         int8 = 4 // Its name is always ClusterName.
-	ResourceTransactionalID int8 = 5
-	ResourceDelegationToken int8 = 6
-	ResourceUser            int8 = 7
+	ACLResourceTopic           int8 = 2
+	ACLResourceGroup           int8 = 3
+	ACLResourceCluster         int8 = 4 // Its name is always ACLClusterName.
+	ACLResourceTransactionalID int8 = 5
+	ACLResourceDelegationToken int8 = 6
+	ACLResourceUser            int8 = 7
 )
 
-// ClusterName is the name of the only resource of type [ResourceCluster].
-const ClusterName = "kafka-cluster"
+// ACLClusterName is the name of the only resource of type [ACLResourceCluster].
+const ACLClusterName = "kafka-cluster"
 
 // The operations of an [ACL], with Kafka's codes.
 const (
-	OperationAll             int8 = 2
-	OperationRead            int8 = 3
-	OperationWrite           int8 = 4
-	OperationCreate          int8 = 5
-	OperationDelete          int8 = 6
-	OperationAlter           int8 = 7
-	OperationDescribe        int8 = 8
-	OperationClusterAction   int8 = 9
-	OperationDescribeConfigs int8 = 10
-	OperationAlterConfigs    int8 = 11
-	OperationIdempotentWrite int8 = 12
-	OperationCreateTokens    int8 = 13
-	OperationDescribeTokens  int8 = 14
-	OperationTwoPhaseCommit  int8 = 15
+	ACLOperationAll             int8 = 2
+	ACLOperationRead            int8 = 3
+	ACLOperationWrite           int8 = 4
+	ACLOperationCreate          int8 = 5
+	ACLOperationDelete          int8 = 6
+	ACLOperationAlter           int8 = 7
+	ACLOperationDescribe        int8 = 8
+	ACLOperationClusterAction   int8 = 9
+	ACLOperationDescribeConfigs int8 = 10
+	ACLOperationAlterConfigs    int8 = 11
+	ACLOperationIdempotentWrite int8 = 12
+	ACLOperationCreateTokens    int8 = 13
+	ACLOperationDescribeTokens  int8 = 14
+	ACLOperationTwoPhaseCommit  int8 = 15
 )

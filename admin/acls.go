@@ -15,7 +15,7 @@ import (
 
 // ACL allows or denies a principal an operation on resources. The numeric values are Kafka's.
 type ACL struct {
-	// Resource is the resource type, such as [ResourceTopic].
+	// Resource is the resource type, such as [ACLResourceTopic].
 	Resource int8
 	// Name is the resource name, or a name prefix if Prefixed is set.
 	Name     string
@@ -23,7 +23,7 @@ type ACL struct {
 	// Principal is "User:name", or "User:*" for all.
 	Principal string
 	Host      string // "" or "*" for any
-	// Operation is the operation, such as [OperationRead].
+	// Operation is the operation, such as [ACLOperationRead].
 	Operation int8
 	Deny      bool
 }
@@ -97,7 +97,7 @@ func (c *Client) AddACLs(ctx context.Context, acls ...ACL) error {
 	}
 	var failed Errors
 	for i := range resp.Results {
-		failed.add(model.NoNode, "rule of "+acls[min(i, len(acls)-1)].Principal, resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage)
+		failed.add(model.NoNode, "ACL of "+acls[min(i, len(acls)-1)].Principal, resp.Results[i].ErrorCode, resp.Results[i].ErrorMessage)
 	}
 	return failed.orNil()
 }
@@ -118,7 +118,7 @@ func (c *Client) DeleteACLs(ctx context.Context, acls ...ACL) error {
 	}
 	var failed Errors
 	for i := range resp.FilterResults {
-		of := "rule of " + acls[min(i, len(acls)-1)].Principal
+		of := "ACL of " + acls[min(i, len(acls)-1)].Principal
 		failed.add(model.NoNode, of, resp.FilterResults[i].ErrorCode, resp.FilterResults[i].ErrorMessage)
 		for _, m := range resp.FilterResults[i].MatchingAcls {
 			failed.add(model.NoNode, of, m.ErrorCode, m.ErrorMessage)

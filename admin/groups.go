@@ -115,7 +115,7 @@ func (c *Client) classicGroup(ctx context.Context, group string) (Group, error) 
 		return Group{}, err
 	}
 	if len(resp.Groups) != 1 {
-		return Group{}, &Error{model.NoNode, "group " + group, errors.New("the answer is about something else")}
+		return Group{}, &Error{model.NoNode, "group " + group, errors.New("the response does not match the request")}
 	}
 	g := &resp.Groups[0]
 	err = cluster.Refusal(g.ErrorCode, g.ErrorMessage)

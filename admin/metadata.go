@@ -122,7 +122,7 @@ func (c *Client) APIVersions(ctx context.Context, id model.NodeID) (map[wire.Key
 }
 
 // ErrWrongBroker means that [VerifyBroker] reached another broker than the expected one.
-var ErrWrongBroker = errors.New("another broker answers")
+var ErrWrongBroker = errors.New("the address leads to another broker")
 
 // VerifyBroker checks that a connection leads to the broker with the given cluster id and node id. It does not retry.
 func VerifyBroker(ctx context.Context, b cluster.Broker, clusterID string, id model.NodeID) error {

@@ -46,7 +46,7 @@ func (c *Client) fillInDefaults(ctx context.Context, topics []wire.CreateTopicsR
 	}
 	partitions, replicas, err := c.defaultCounts(ctx)
 	if err != nil {
-		return &Error{model.NoNode, "create topics", fmt.Errorf("brokers before Kafka 2.4 want the numbers of partitions and replicas: %v", err)}
+		return &Error{model.NoNode, "create topics", fmt.Errorf("brokers before Kafka 2.4 need an explicit partition count and replication factor: %v", err)}
 	}
 	for i, t := range topics {
 		if open(t) && t.NumPartitions == -1 {

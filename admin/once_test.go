@@ -12,11 +12,11 @@ import (
 )
 
 // failingBroker is a broker that reports a leaderless topic, and drops the connection on any other request.
-type failingBroker struct{ asked int }
+type failingBroker struct{ requests int }
 
 func (b *failingBroker) Do(_ context.Context, req wire.Request) (wire.Response, error) {
 	if _, ok := req.(*wire.MetadataRequest); !ok {
-		b.asked++
+		b.requests++
 		return nil, io.EOF
 	}
 	resp := wire.NewMetadataResponse()
@@ -34,8 +34,8 @@ func TestOnceDoesNotRetry(t *testing.T) {
 	b := new(failingBroker)
 	m := cluster.New([]string{"castle:9092"}, func(string) cluster.Conn { return b })
 	a := admin.New(m).Once()
-	if _, err := a.Quotas(t.Context()); !errors.Is(err, io.EOF) || b.asked != 1 {
-		t.Errorf("quotas: %v, asked %d times", err, b.asked)
+	if _, err := a.Quotas(t.Context()); !errors.Is(err, io.EOF) || b.requests != 1 {
+		t.Errorf("quotas: %v, asked %d times", err, b.requests)
 	}
 	if _, err := a.Ends(t.Context(), "letters"); !errors.Is(err, wire.LeaderNotAvailable) {
 		t.Errorf("ends: %v", err)

@@ -22,7 +22,7 @@ func (c *Client) ShareGroup(ctx context.Context, group string) (Group, error) {
 		return Group{}, err
 	}
 	if len(resp.Groups) != 1 {
-		return Group{}, &Error{model.NoNode, of, errors.New("the answer is about something else")}
+		return Group{}, &Error{model.NoNode, of, errors.New("the response does not match the request")}
 	}
 	g := &resp.Groups[0]
 	if err := cluster.Refusal(g.ErrorCode, g.ErrorMessage); err != nil {

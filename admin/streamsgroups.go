@@ -66,7 +66,7 @@ func (c *Client) StreamsGroup(ctx context.Context, group string) (StreamsGroup, 
 		return StreamsGroup{}, err
 	}
 	if len(resp.Groups) != 1 {
-		return StreamsGroup{}, &Error{model.NoNode, of, errors.New("the answer is about something else")}
+		return StreamsGroup{}, &Error{model.NoNode, of, errors.New("the response does not match the request")}
 	}
 	g := &resp.Groups[0]
 	if err := cluster.Refusal(g.ErrorCode, g.ErrorMessage); err != nil {
@@ -88,7 +88,7 @@ func (c *Client) StreamsGroup(ctx context.Context, group string) (StreamsGroup, 
 func streamsMember(m *wire.StreamsGroupDescribeResponseMember) StreamsMember {
 	x := StreamsMember{
 		ID: m.MemberID, Instance: stringOrEmpty(m.InstanceID), Client: m.ClientID, Host: m.ClientHost, Process: m.ProcessID, Rack: stringOrEmpty(m.RackID), Epoch: m.MemberEpoch,
-		TopologyEpoch: m.TopologyEpoch, Tags: pairs(m.ClientTags), Now: tasks(&m.Assignment), Target: tasks(&m.TargetAssignment),
+		TopologyEpoch: m.TopologyEpoch, Tags: keyValueMap(m.ClientTags), Now: tasks(&m.Assignment), Target: tasks(&m.TargetAssignment),
 	}
 	if e := m.UserEndpoint; e != nil {
 		x.Endpoint = address(e.Host, int(e.Port))
@@ -98,12 +98,12 @@ func streamsMember(m *wire.StreamsGroupDescribeResponseMember) StreamsMember {
 
 func internalTopics(list []wire.StreamsGroupDescribeResponseTopicInfo) (out []NewTopic) {
 	for _, t := range list {
-		out = append(out, NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.ReplicationFactor, Config: pairs(t.TopicConfigs)})
+		out = append(out, NewTopic{Name: t.Name, Partitions: t.Partitions, Replicas: t.ReplicationFactor, Config: keyValueMap(t.TopicConfigs)})
 	}
 	return out
 }
 
-func pairs(list []wire.StreamsGroupDescribeResponseKeyValue) map[string]string {
+func keyValueMap(list []wire.StreamsGroupDescribeResponseKeyValue) map[string]string {
 	out := make(map[string]string, len(list))
 	for _, x := range list {
 		out[x.Key] = x.Value

@@ -45,7 +45,7 @@ func (c *Client) CreateToken(ctx context.Context, t NewToken) (Token, error) {
 		r := wire.Extend(&req.Renewers)
 		r.PrincipalType, r.PrincipalName = principal(who)
 	}
-	req.MaxLifetimeMs = orBrokers(t.Lifetime)
+	req.MaxLifetimeMs = millisOrDefault(t.Lifetime)
 	resp, err := sendToController[*wire.CreateDelegationTokenResponse](ctx, c, "token", req)
 	if err != nil {
 		return Token{}, err
@@ -64,7 +64,7 @@ func (c *Client) RenewToken(ctx context.Context, secret []byte, by time.Duration
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewRenewDelegationTokenRequest()
-	req.Hmac, req.RenewPeriodMs = secret, orBrokers(by)
+	req.Hmac, req.RenewPeriodMs = secret, millisOrDefault(by)
 	resp, err := sendToController[*wire.RenewDelegationTokenResponse](ctx, c, "token", req)
 	if err != nil {
 		return time.Time{}, err
@@ -80,7 +80,7 @@ func (c *Client) ExpireToken(ctx context.Context, secret []byte, after time.Dura
 	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
 	req := wire.NewExpireDelegationTokenRequest()
-	req.Hmac, req.ExpiryTimePeriodMs = secret, orBrokers(after)
+	req.Hmac, req.ExpiryTimePeriodMs = secret, millisOrDefault(after)
 	resp, err := sendToController[*wire.ExpireDelegationTokenResponse](ctx, c, "token", req)
 	if err != nil {
 		return time.Time{}, err
@@ -130,8 +130,8 @@ func principal(who string) (kind, name string) {
 	return "User", who
 }
 
-// orBrokers converts a duration to milliseconds, with -1 for the broker's default.
-func orBrokers(d time.Duration) int64 {
+// millisOrDefault converts a duration to milliseconds, with -1 for the broker's default.
+func millisOrDefault(d time.Duration) int64 {
 	if d <= 0 {
 		return -1
 	}

@@ -233,7 +233,7 @@ func (c *Client) OffsetsAt(ctx context.Context, at Place, topics ...string) (map
 	}
 	for _, k := range versions.ApiKeys {
 		if wire.Key(k.ApiKey) == wire.ListOffsetsKey && k.MaxVersion < at.minVersion() {
-			return nil, &Error{model.NoNode, "offsets", fmt.Errorf("the broker does not know that place: %w", wire.UnsupportedVersion)}
+			return nil, &Error{model.NoNode, "offsets", fmt.Errorf("the broker does not support this special timestamp: %w", wire.UnsupportedVersion)}
 		}
 	}
 	return c.offsets(ctx, int64(at), topics)

@@ -82,7 +82,7 @@ func (c *Client) Transaction(ctx context.Context, id string) (Transaction, error
 		return Transaction{}, err
 	}
 	if len(resp.TransactionStates) != 1 {
-		return Transaction{}, &Error{model.NoNode, of, errors.New("the answer is about something else")}
+		return Transaction{}, &Error{model.NoNode, of, errors.New("the response does not match the request")}
 	}
 	s := &resp.TransactionStates[0]
 	var failed Errors
@@ -149,7 +149,7 @@ func (c *Client) Hanging(ctx context.Context, silent time.Duration, partitions .
 			if x.Open == model.NoOffset || time.Since(x.LastWrite) < silent {
 				continue
 			}
-			owned, err := c.owned(ctx, p, x.ID)
+			owned, err := c.isOwnedByCoordinator(ctx, p, x.ID)
 			if err != nil {
 				return nil, err
 			}
@@ -161,8 +161,8 @@ func (c *Client) Hanging(ctx context.Context, silent time.Duration, partitions .
 	return out, nil
 }
 
-// owned reports whether a coordinator has a producer's transaction with this partition.
-func (c *Client) owned(ctx context.Context, p model.Partition, producer model.ProducerID) (bool, error) {
+// isOwnedByCoordinator reports whether a coordinator has a producer's transaction with this partition.
+func (c *Client) isOwnedByCoordinator(ctx context.Context, p model.Partition, producer model.ProducerID) (bool, error) {
 	owners, err := c.FindTransactions(ctx, TransactionFilter{Producers: []model.ProducerID{producer}})
 	for _, o := range owners {
 		t, err := c.Transaction(ctx, o.ID)

@@ -113,7 +113,7 @@ func buildConsumeTests(t *testing.T) (program string) {
 
 // consumeAll runs the consumer's own tests, but for those that bring their brokers along.
 func consumeAll(t *testing.T, s *site, program string) {
-	skip := []string{"^Example", "^TestManyPartitions", "^TestLeadersEnd$", "^TestCommitOvertaken$"}
+	skip := []string{"^Example", "^TestManyPartitions", "^TestConsumerSurvivesBrokerFailure$", "^TestCommitFailsAfterPartitionsAreLost$"}
 	if !s.speaks(wire.ConsumerGroupHeartbeatKey, 1) {
 		skip = append(skip, "./^consumer$")
 	}

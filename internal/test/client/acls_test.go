@@ -16,17 +16,17 @@ func TestACLConstantsMatchTheBrokers(t *testing.T) {
 		}
 	}
 	for name, code := range map[string]int8{
-		"Topic": admin.ResourceTopic, "Group": admin.ResourceGroup, "Cluster": admin.ResourceCluster,
-		"TransactionalID": admin.ResourceTransactionalID, "DelegationToken": admin.ResourceDelegationToken, "User": admin.ResourceUser,
+		"Topic": admin.ACLResourceTopic, "Group": admin.ACLResourceGroup, "Cluster": admin.ACLResourceCluster,
+		"TransactionalID": admin.ACLResourceTransactionalID, "DelegationToken": admin.ACLResourceDelegationToken, "User": admin.ACLResourceUser,
 	} {
 		same(acl.ResourceType(code).String(), name)
 	}
 	for name, code := range map[string]int8{
-		"All": admin.OperationAll, "Read": admin.OperationRead, "Write": admin.OperationWrite, "Create": admin.OperationCreate,
-		"Delete": admin.OperationDelete, "Alter": admin.OperationAlter, "Describe": admin.OperationDescribe,
-		"ClusterAction": admin.OperationClusterAction, "DescribeConfigs": admin.OperationDescribeConfigs,
-		"AlterConfigs": admin.OperationAlterConfigs, "IdempotentWrite": admin.OperationIdempotentWrite,
-		"CreateTokens": admin.OperationCreateTokens, "DescribeTokens": admin.OperationDescribeTokens, "TwoPhaseCommit": admin.OperationTwoPhaseCommit,
+		"All": admin.ACLOperationAll, "Read": admin.ACLOperationRead, "Write": admin.ACLOperationWrite, "Create": admin.ACLOperationCreate,
+		"Delete": admin.ACLOperationDelete, "Alter": admin.ACLOperationAlter, "Describe": admin.ACLOperationDescribe,
+		"ClusterAction": admin.ACLOperationClusterAction, "DescribeConfigs": admin.ACLOperationDescribeConfigs,
+		"AlterConfigs": admin.ACLOperationAlterConfigs, "IdempotentWrite": admin.ACLOperationIdempotentWrite,
+		"CreateTokens": admin.ACLOperationCreateTokens, "DescribeTokens": admin.ACLOperationDescribeTokens, "TwoPhaseCommit": admin.ACLOperationTwoPhaseCommit,
 	} {
 		same(acl.Operation(code).String(), name)
 	}

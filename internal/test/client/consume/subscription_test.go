@@ -143,19 +143,25 @@ func TestPollNamesMissingTopic(t *testing.T) {
 		missing := createUniqueTopic(t, m, "a", 1) + ".missing"
 		o.Topics = []string{missing}
 		r := newReader(t, m, o)
-		poll := func() error {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-			defer cancel()
-			_, err := r.Poll(ctx)
-			return err
+		pollUntil := func(what string, ok func(error) bool) {
+			t.Helper()
+			for ctx := testContext(t); ; {
+				short, cancel := context.WithTimeout(ctx, shortInterval)
+				_, err := r.Poll(short)
+				cancel()
+				if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil {
+					t.Fatalf("%s: %v", what, err)
+				}
+				if ok(err) {
+					return
+				}
+			}
 		}
-		if err := poll(); !errors.Is(err, context.DeadlineExceeded) || !errors.Is(err, wire.UnknownTopicOrPartition) || !strings.Contains(err.Error(), missing) {
-			t.Errorf("before the topic exists: %v", err)
-		}
+		pollUntil("before the topic exists", func(err error) bool {
+			return errors.Is(err, wire.UnknownTopicOrPartition) && strings.Contains(err.Error(), missing)
+		})
 		createTopic(t, m, missing, 1)
-		if err := poll(); err != context.DeadlineExceeded {
-			t.Errorf("after the topic is created: %v", err)
-		}
+		pollUntil("after the topic is created", func(err error) bool { return err == context.DeadlineExceeded })
 	})
 }
 
