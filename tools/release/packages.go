@@ -54,7 +54,7 @@ func (r *release) packages(t target, program file) error {
 		Maintainer: "The Barnabas maintainers <maintainers@barnabas-log.example>", Homepage: "https://github.com/barnabas-log/barnabas", License: "Apache-2.0",
 		Description: "Streaming log that speaks Kafka, in one binary.",
 		Overridables: nfpm.Overridables{Contents: contents, Scripts: nfpm.Scripts{
-			PostInstall: filepath.Join(scripts, "installed"), PreRemove: filepath.Join(scripts, "removing"),
+			PostInstall: filepath.Join(scripts, "postinstall"), PreRemove: filepath.Join(scripts, "preremove"),
 		}},
 	}
 	for _, format := range []string{"deb", "rpm"} {

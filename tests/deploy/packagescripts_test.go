@@ -13,7 +13,7 @@ import (
 // The package's post-install script gives a world-readable server.properties to the broker's group, and removes other
 // users' access. The script runs on a temporary file, with stand-ins for the commands that would change the machine.
 func TestPostInstallRestrictsConfiguration(t *testing.T) {
-	script, err := os.ReadFile("../../tools/release/scripts/installed")
+	script, err := os.ReadFile("../../tools/release/scripts/postinstall")
 	if err != nil {
 		t.Fatal(err)
 	}
