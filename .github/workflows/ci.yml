@@ -38,5 +38,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # The fault tests create network namespaces and mount file systems.
       - run: sudo --preserve-env env "PATH=$PATH" .ci/run

@@ -1,0 +1,137 @@
+{{/* The fields that the pods of brokers and Jobs share. */}}
+{{- define "barnabas.podDefaults" -}}
+automountServiceAccountToken: false
+{{- /* A Service named barnabas would add variables with the prefix of the broker's settings. */}}
+enableServiceLinks: false
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ quote . }}
+  {{- end }}
+{{- end }}
+{{- range $field := list "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $field }}
+{{ $field }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "barnabas.containerDefaults" -}}
+image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+terminationMessagePolicy: FallbackToLogsOnError
+{{- end }}
+
+{{/* With these variables, the barnabas command needs no connection flags. */}}
+{{- define "barnabas.cliEnv" -}}
+- {name: BARNABAS_CLUSTERS, value: /etc/barnabas/config/clusters.yaml}
+{{- with .Values.auth.adminSecretName }}
+- name: BARNABAS_PASSWORD
+  valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}
+{{- end }}
+{{- end }}
+
+{{- define "barnabas.configMounts" -}}
+- {name: config, mountPath: /etc/barnabas/config, readOnly: true}
+{{- if include "barnabas.tlsSecret" . }}
+- {name: tls, mountPath: /etc/barnabas/tls, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{/* The address that a node advertises on the external listener. */}}
+{{- define "barnabas.externalAddress" -}}
+{{- with .Values.external }}
+{{- if .domain }}$(POD_NAME).{{ .domain }}{{ else }}[$(HOST_IP)]{{ end }}:
+{{- /* Kubernetes cannot add the pod's index to a port, so each pod looks its port up in the ConfigMap. */}}
+{{- if eq .type "NodePort" }}${dir:/etc/barnabas/config:node-port-$(POD_INDEX)}{{ else }}9094{{ end }}
+{{- end }}
+{{- end }}
+
+{{- define "barnabas.brokerPod" -}}
+{{- $host := print "$(POD_NAME)." (include "barnabas.podDomain" .) -}}
+metadata:
+  labels: {{- merge (include "barnabas.brokerSelector" . | fromYaml) .Values.podLabels | toYaml | nindent 4 }}
+  annotations:
+    {{- /* Brokers read the ConfigMap only when they start, so a change to it has to change the pod. */}}
+    checksum/settings: {{ print (include "barnabas.settings" .) .Values.external.firstNodePort | sha256sum }}
+    {{- with .Values.podAnnotations }}{{ toYaml . | nindent 4 }}{{ end }}
+spec:
+  {{- include "barnabas.podDefaults" . | nindent 2 }}
+  terminationGracePeriodSeconds: 120
+  {{- with .Values.affinity }}
+  affinity: {{- toYaml . | nindent 4 }}
+  {{- end }}
+  topologySpreadConstraints:
+    {{- range $key, $when := dict "topology.kubernetes.io/zone" .Values.spread.zones "kubernetes.io/hostname" .Values.spread.machines }}
+    - topologyKey: {{ $key }}
+      maxSkew: 1
+      whenUnsatisfiable: {{ $when }}
+      labelSelector:
+        matchLabels: {{- include "barnabas.brokerSelector" $ | nindent 10 }}
+    {{- end }}
+  containers:
+    - name: broker
+      {{- include "barnabas.containerDefaults" . | nindent 6 }}
+      args:
+        - serve
+        - --config=/etc/barnabas/config/server.yaml
+        - --node-id=$(POD_INDEX)
+        - --option=advertised.listeners=CLIENTS://{{ $host }}:9092,NODES://{{ $host }}:9093
+          {{- if .Values.external.type }},EXTERNAL://{{ include "barnabas.externalAddress" . }}{{ end }}
+      env:
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: POD_INDEX
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+        - name: HOST_IP
+          valueFrom: {fieldRef: {fieldPath: status.hostIP}}
+        {{- /* The PodTopologyLabels admission plugin copies this label from the machine. Without it the variable is empty, which means no rack. */}}
+        - name: BARNABAS_BROKER_RACK
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        {{- with .Values.clusterKey.secretName }}
+        - name: BARNABAS_CLUSTER_KEY
+          valueFrom: {secretKeyRef: {name: {{ quote . }}, key: key}}
+        {{- end }}
+        {{- include "barnabas.cliEnv" . | nindent 8 }}
+        {{- with .Values.extraEnv }}{{ toYaml . | nindent 8 }}{{ end }}
+      ports:
+        - {name: clients, containerPort: 9092}
+        - {name: nodes, containerPort: 9093}
+        {{- if .Values.external.type }}
+        - {name: external, containerPort: 9094}
+        {{- end }}
+        - {name: http, containerPort: 9644}
+      {{- /* /live succeeds during log recovery too, so the startup probe only has to cover the time until the port is open. */}}
+      startupProbe:
+        httpGet: {path: /live, port: http}
+        periodSeconds: 2
+        timeoutSeconds: 5
+        failureThreshold: 150
+      livenessProbe:
+        httpGet: {path: /live, port: http}
+        periodSeconds: 10
+        timeoutSeconds: 5
+        failureThreshold: 3
+      {{- /* Rolling updates and the disruption budget go by readiness, so it has to mean that the next node may stop. */}}
+      readinessProbe:
+        httpGet: {path: /ready/in-sync, port: http}
+        periodSeconds: 5
+        timeoutSeconds: 5
+        failureThreshold: 3
+      resources: {{- toYaml .Values.resources | nindent 8 }}
+      volumeMounts:
+        - {name: data, mountPath: /data}
+        {{- include "barnabas.configMounts" . | nindent 8 }}
+  volumes:
+    - name: config
+      configMap: {name: {{ include "barnabas.name" . }}}
+    {{- with include "barnabas.tlsSecret" . }}
+    - name: tls
+      secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440
+    {{- end }}
+{{- end }}

@@ -1,0 +1,21 @@
+{{- with .Values.tls.issuerRef }}
+{{- $name := include "barnabas.name" $ -}}
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: {{ $name }}
+  namespace: {{ $.Release.Namespace }}
+  labels: {{- include "barnabas.labels" $ | nindent 4 }}
+spec:
+  secretName: {{ include "barnabas.tlsSecret" $ }}
+  issuerRef: {{ toJson . }}
+  dnsNames:
+    - {{ $name }}
+    - {{ $name }}.{{ $.Release.Namespace }}
+    - {{ $name }}.{{ $.Release.Namespace }}.svc
+    - {{ include "barnabas.bootstrapHost" $ }}
+    - "*.{{ include "barnabas.podDomain" $ }}"
+    {{- with $.Values.external.domain }}
+    - "*.{{ . }}"
+    {{- end }}
+{{- end }}

@@ -1,0 +1,23 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "barnabas.name" . }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "barnabas.labels" . | nindent 4 }}
+data:
+  server.yaml: | {{- include "barnabas.settings" . | trim | nindent 4 }}
+  clusters.yaml: | {{- include "barnabas.cliSettings" . | nindent 4 }}
+  {{- with .Values.auth.users }}
+  users.yaml: |
+    users:
+      {{- range . }}
+      - name: {{ quote .name }}
+        password-file: /etc/barnabas/passwords/{{ .name }}
+        acls: {{ .acls | default list | toJson }}
+      {{- end }}
+  {{- end }}
+  {{- if eq .Values.external.type "NodePort" }}
+  {{- range until (int .Values.replicas) }}
+  node-port-{{ . }}: {{ add $.Values.external.firstNodePort 1 . | quote }}
+  {{- end }}
+  {{- end }}

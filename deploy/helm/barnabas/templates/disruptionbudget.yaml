@@ -1,0 +1,10 @@
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ include "barnabas.name" . }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "barnabas.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "barnabas.brokerSelector" . | nindent 6 }}

@@ -1,0 +1,19 @@
+{{- if .Values.serviceMonitor.enabled -}}
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ include "barnabas.name" . }}
+  namespace: {{ .Release.Namespace }}
+  labels: {{- merge (include "barnabas.labels" . | fromYaml) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {{- include "barnabas.brokerSelector" . | nindent 6 }}
+  endpoints:
+    - port: http
+      path: /metrics
+      interval: {{ .Values.serviceMonitor.interval }}
+      relabelings:
+        {{- /* alerts.yml expects one job per cluster, with a name that starts with "barnabas". A pod's address changes at every restart. */}}
+        - {action: replace, targetLabel: job, replacement: barnabas/{{ .Release.Namespace }}/{{ .Release.Name }}}
+        - {action: replace, targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
+{{- end }}

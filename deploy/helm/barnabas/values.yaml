@@ -1,0 +1,86 @@
+# docs/operating/kubernetes.md explains these values. values.schema.json rejects unknown ones.
+
+# The number of nodes: 1, or 3 and more. Lower it by one per upgrade, which first drains the last node.
+replicas: 3
+
+image:
+  repository: barnabas
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: [] # Names of Secrets.
+
+# Broker settings under Kafka's names, such as "num.partitions: 6". A change restarts the nodes one at a time.
+config: {}
+
+# More environment variables for the brokers. A setting can refer to one as ${env:NAME}.
+extraEnv: []
+
+# Kubernetes does not let an upgrade change these.
+storage:
+  size: 20Gi
+  className: "" # Empty selects the default StorageClass.
+
+# A broker sizes its buffers by the memory limit. The page cache counts towards that limit too.
+resources:
+  requests: {cpu: 500m, memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# Pods are spread over zones and machines. DoNotSchedule makes that a requirement instead of a preference.
+spread:
+  zones: ScheduleAnyway
+  machines: ScheduleAnyway
+
+# TLS on the client listeners. Set one of the two.
+tls:
+  secretName: "" # A Secret with tls.crt, tls.key and ca.crt.
+  issuerRef: {} # A cert-manager issuer, such as {name: my-ca, kind: ClusterIssuer}.
+
+# Mutual TLS between the nodes.
+clusterKey:
+  secretName: "" # A Secret whose entry "key" is the output of: openssl rand -base64 32
+
+# SASL authentication and ACLs. They require tls and clusterKey.
+auth:
+  adminSecretName: "" # A Secret whose entry "password" belongs to the super user "admin". Setting it turns both on.
+  superUsers: [] # Names of more users that bypass ACLs.
+  users: []
+  # - name: billing
+  #   secretName: billing-password # Its entry "password".
+  #   acls:
+  #     - {operations: [read], type: topic, name: "orders*"}
+  #     - {operations: [read], type: group, name: billing}
+
+# A listener for clients outside Kubernetes, with one Service per node and one for bootstrapping.
+external:
+  type: "" # NodePort or LoadBalancer.
+  # Each node advertises POD.DOMAIN. It is required for LoadBalancer and for TLS. Without it, a node advertises its machine's address.
+  domain: ""
+  firstNodePort: 30092 # The bootstrap port. Node N gets this port + 1 + N.
+  annotations: {}
+  loadBalancerSourceRanges: []
+
+# A ServiceMonitor for the Prometheus operator.
+serviceMonitor:
+  enabled: false
+  labels: {}
+  interval: 30s
+
+# The time limit for draining a node before a scale-down. Give helm a --timeout that is at least as long.
+drainTimeoutSeconds: 3600
+
+clusterDomain: cluster.local
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
+priorityClassName: ""
+
+# These satisfy the "restricted" Pod Security Standard. On OpenShift, set the three ids to null.
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch # Otherwise every start changes the group of every segment.
+  seccompProfile: {type: RuntimeDefault}
