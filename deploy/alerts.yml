@@ -1,5 +1,5 @@
-# Alert rules for Prometheus. Each says what it means for users and what to do; see metrics.md for the metrics.
-# severity: page (somebody has to act now), ticket (somebody should look this week).
+# Alert rules for Prometheus. docs/operating/metrics.md describes the metrics.
+# severity: page (act now) or ticket (investigate this week).
 groups:
   - name: barnabas
     rules:
@@ -8,8 +8,8 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: A node does not answer Prometheus.
-          description: Look whether the process runs, and into its log. If only the port of the metrics is gone, http.listen is taken by somebody else.
+          summary: Prometheus cannot scrape a node.
+          description: Check that the process runs, and read its log. If only the metrics port is missing, another process is using the address in http.listen.
 
       - alert: BarnabasNotReady
         expr: barnabas_ready == 0
@@ -17,7 +17,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $labels.instance }} is not ready."
-          description: It starts for longer than it should, or partitions are offline. GET /ready says which.
+          description: Its startup is taking long, or it has offline partitions. GET /ready gives the reason.
 
       - alert: BarnabasPartitionsOffline
         expr: barnabas_replicas_offline_partitions > 0
@@ -25,7 +25,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions of {{ $labels.instance }} are offline."
-          description: A disk failed, or a data directory is not mounted. The log names it; datadir_online tells which directory. Mend it and restart the node.
+          description: A disk failed, or a data directory is not mounted. The log and barnabas_datadir_online name the directory. Fix it and restart the node.
 
       - alert: BarnabasPartitionsLeaderless
         expr: max by (job) (barnabas_metadata_leaderless_partitions) > 0
@@ -33,22 +33,22 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions have no leader: they can be neither written nor read."
-          description: Start the brokers that have them.
+          description: Start the brokers that have their replicas.
 
       - alert: BarnabasNoController
         expr: sum by (job, cluster) (barnabas_metadata_controller) != 1
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "Cluster {{ $labels.cluster }} has {{ $value }} controllers; it needs one."
-          description: Topics cannot be changed. Look whether most of the nodes run and reach each other.
+          summary: "Cluster {{ $labels.cluster }} has {{ $value }} active controllers instead of one."
+          description: Leaders cannot be elected and topics cannot be changed. Check that a majority of voters are up and can reach each other.
 
       - alert: BarnabasUnderMinISR
         expr: sum by (job) (barnabas_metadata_under_min_isr_partitions) > 0
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "{{ $value }} partitions refuse acks=all."
+          summary: "{{ $value }} partitions reject writes with acks=all."
           description: Fewer replicas are in sync than min.insync.replicas. Bring the missing brokers back.
 
       - alert: BarnabasUnderReplicated
@@ -56,7 +56,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} partitions have replicas that are not in sync."
+          summary: "{{ $value }} partitions are under-replicated."
           description: A broker is down or slow. One more failure may stop writes.
 
       - alert: BarnabasAtMinISR
@@ -64,23 +64,23 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} partitions have just min.insync.replicas in sync."
-          description: One more failure stops acks=all.
+          summary: "{{ $value }} partitions have exactly min.insync.replicas in sync."
+          description: One more failure stops writes with acks=all.
 
       - alert: BarnabasDirectoryFailed
         expr: barnabas_datadir_online == 0
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} cannot be used."
+          summary: "Log directory {{ $labels.dir }} of {{ $labels.instance }} is offline."
           description: Replace the disk, or correct its mount, and restart the node.
 
       - alert: BarnabasDiskFull
         expr: barnabas_datadir_full == 1
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} is full: writes are refused."
-          description: Delete topics or records, shorten retention, or add space. Nothing is lost, and writing goes on by itself.
+          summary: "{{ $labels.dir }} of {{ $labels.instance }} is full, and rejects writes."
+          description: Delete topics or records, shorten retention, or add space. No data is lost, and writes resume automatically.
 
       - alert: BarnabasDiskStalled
         expr: barnabas_datadir_stalled == 1
@@ -99,7 +99,7 @@ groups:
           description: Consumers stop at these offsets. barnabas cluster status names them. Start the other replicas, or use barnabas log repair.
 
       - alert: BarnabasDiskAlmostFull
-        # Where log.retention.disk.percent is above 90, the disk is meant to be that full.
+        # If log.retention.disk.percent is above 90, the disk is meant to be that full.
         expr: barnabas_datadir_used_ratio > 0.9 unless on (job, instance, dir) barnabas_datadir_percent_limit > 90
         for: 10m
         labels: {severity: ticket}
@@ -108,8 +108,8 @@ groups:
           description: Shorten retention.ms or retention.bytes of the largest topics, set log.retention.disk.percent, or add space.
 
       - alert: BarnabasDiskFullSoon
-        # Not while a disk is all but empty, when a first load looks as if it went on for ever, nor where log.retention.disk.percent
-        # makes space.
+        # A disk that is less than half full is exempt, because an initial load would be extrapolated. So is one on which
+        # log.retention.disk.percent frees space.
         expr: >-
           predict_linear(barnabas_datadir_free_bytes[6h], 24 * 3600) < 0
           and on (job, instance, dir) barnabas_datadir_used_ratio > 0.5
@@ -117,7 +117,7 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} will be full within a day, if it goes on like this."
+          summary: "{{ $labels.dir }} of {{ $labels.instance }} will be full within a day at the current rate."
           description: Shorten retention, or add space.
 
       - alert: BarnabasDiskPercentStuck
@@ -125,23 +125,23 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.dir }} of {{ $labels.instance }} is fuller than log.retention.disk.percent, and nothing is left to delete."
-          description: Something else fills the disk, or compacted topics do. Make space before writes are refused.
+          summary: "{{ $labels.dir }} of {{ $labels.instance }} is above log.retention.disk.percent, and no segment is left to delete."
+          description: Other files or compacted topics are filling the disk. Free space before writes are rejected.
 
       - alert: BarnabasCompactionFails
         expr: barnabas_replicas_cleaner_uncleanable_partitions > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} partitions of {{ $labels.instance }} cannot be compacted, and only grow."
-          description: The log says which, and why. Mend it, then change the topic's configuration or restart the node.
+          summary: "{{ $value }} partitions of {{ $labels.instance }} cannot be compacted, and keep growing."
+          description: The log names the partitions and the cause. Fix it, then change the topic's configuration or restart the node.
 
       - alert: BarnabasCompactionLate
         expr: barnabas_replicas_cleaner_delay_seconds > 3600
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: "Something on {{ $labels.instance }} waits for compaction {{ $value | humanizeDuration }} longer than max.compaction.lag.ms."
+          summary: "Log compaction on {{ $labels.instance }} exceeds max.compaction.lag.ms by {{ $value | humanizeDuration }}."
           description: Raise log.cleaner.threads or log.cleaner.io.max.bytes.per.second.
 
       - alert: BarnabasCompactionStands
@@ -149,7 +149,7 @@ groups:
         for: 30m
         labels: {severity: ticket}
         annotations:
-          summary: "Compaction on {{ $labels.instance }} is under way and moves nothing."
+          summary: "Log compaction on {{ $labels.instance }} is running but makes no progress."
           description: log.cleaner.io.max.bytes.per.second is too low, or the disk hangs.
 
       - alert: BarnabasTransactionHangs
@@ -157,73 +157,71 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "A transaction on {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}: read_committed readers of its partition wait."
-          description: barnabas txn find-hanging names it, barnabas txn abort ends it. If transaction.max.timeout.ms is an hour or more, raise the bound of this rule.
+          summary: "A transaction on {{ $labels.instance }} has been open for {{ $value | humanizeDuration }}, and blocks read_committed consumers."
+          description: Find it with barnabas txn find-hanging, and end it with barnabas txn abort. If transaction.max.timeout.ms is an hour or more, raise this rule's threshold.
 
       - alert: BarnabasGroupBehind
         expr: max by (job, group, topic) (barnabas_group_lag_seconds) > 3600
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "Group {{ $labels.group }} is {{ $value | humanizeDuration }} behind in {{ $labels.topic }}."
-          description: >-
-            Look whether its consumers run (barnabas group describe), and add some if they do. If nobody needs the group, delete it. Where old
-            records are loaded, or an hour is what a group may take, raise the bound of this rule.
+          summary: "Group {{ $labels.group }} lags by {{ $value | humanizeDuration }} on {{ $labels.topic }}."
+          description: Check its consumers with barnabas group describe, and add more if they are running. Delete the group if it is unused. Raise this rule's threshold if you load old records or an hour of lag is acceptable.
 
       - alert: BarnabasFlushSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(barnabas_replicas_flush_seconds_bucket[5m]))) > 0.1
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "One flush in a hundred on {{ $labels.instance }} takes longer than {{ $value | humanizeDuration }}."
-          description: Every acks=all waits for it. The disk is slow or busy with something else; barnabas doctor measures it.
+          summary: "The 99th percentile of fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+          description: Writes with acks=all wait for fsync. The disk is slow, or busy with other work; barnabas doctor measures it.
 
       - alert: BarnabasProduceSlow
         expr: histogram_quantile(0.99, sum by (le, instance) (rate(barnabas_api_request_seconds_bucket{api="Produce"}[5m]))) > 1
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "One write in a hundred on {{ $labels.instance }} takes longer than {{ $value | humanizeDuration }}."
-          description: Look at flushes (the disk) and at api_request_work_seconds (the node).
+          summary: "The 99th percentile of Produce latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}."
+          description: Check barnabas_replicas_flush_seconds for the disk, and barnabas_api_request_work_seconds for the broker.
 
       - alert: BarnabasServerErrors
         expr: sum by (job, api) (increase(barnabas_api_errors_total{code="UNKNOWN_SERVER_ERROR"}[15m])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.api }} was answered with UNKNOWN_SERVER_ERROR."
-          description: It is a bug. The log has the error with the request; please report it.
+          summary: "{{ $labels.api }} requests failed with UNKNOWN_SERVER_ERROR."
+          description: This is a bug. Please report it with the error from the log.
 
       - alert: BarnabasStorageErrors
         expr: sum by (job, api) (increase(barnabas_api_errors_total{code="KAFKA_STORAGE_ERROR"}[5m])) > 0
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.api }} is refused because of a disk."
-          description: It is full, or has failed. The log says which.
+          summary: "{{ $labels.api }} requests fail with KAFKA_STORAGE_ERROR."
+          description: A disk is full or has failed. The log names it.
 
       - alert: BarnabasMalformedRequests
         expr: sum by (job) (rate(barnabas_api_malformed_requests_total[15m])) > 1
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: Somebody sends requests that are none.
-          description: The log says who. It may be a client of another protocol on Kafka's port, or a scanner.
+          summary: A client is sending malformed requests.
+          description: The log has its address. It may be a port scanner, or a client of another protocol on Kafka's port.
 
       - alert: BarnabasConnectionsRefused
         expr: sum by (instance) (rate(barnabas_listener_connections_refused_total[5m])) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} turns connections away."
-          description: max.connections.per.ip or a quota of the address is reached. Raise it, or find who does not close connections.
+          summary: "{{ $labels.instance }} is rejecting connections."
+          description: An address has reached max.connections.per.ip or its quota. Raise the limit, or find the client that leaks connections.
 
       - alert: BarnabasNobodyLetIn
         expr: sum by (instance, listener) (rate(barnabas_listener_accept_wait_seconds_total[5m])) > 0.5
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} accepts no connections on {{ $labels.listener }}, or few."
-          description: max.connections or max.connection.creation.rate is reached. Raise it, or find who opens so many.
+          summary: "{{ $labels.instance }} accepts few or no connections on {{ $labels.listener }}."
+          description: max.connections or max.connection.creation.rate is reached. Raise it, or find the clients that open so many connections.
 
       - alert: BarnabasRequestMemoryShort
         expr: rate(barnabas_listener_frame_wait_seconds_count[5m]) > 1
@@ -238,29 +236,29 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "Groups, offsets and transactional ids of {{ $labels.instance }} take {{ $value | humanizePercentage }} of what they may."
-          description: At 80% new ones are refused. Delete groups that nobody needs, find who makes ever new ones, or raise coordinator.memory.max.bytes.
+          summary: "Groups, offsets and transactional ids on {{ $labels.instance }} use {{ $value | humanizePercentage }} of their memory limit."
+          description: New ones are rejected at 80%. Delete unused groups, find the client that keeps creating them, or raise coordinator.memory.max.bytes.
 
       - alert: BarnabasClientsThrottled
         expr: sum by (job, key) (rate(barnabas_quota_throttle_seconds_total[15m])) > 1
         for: 1h
         labels: {severity: ticket}
         annotations:
-          summary: "Clients wait because of {{ $labels.key }}."
-          description: If they matter, raise their quota (barnabas quota list, barnabas quota set).
+          summary: "Clients are throttled by {{ $labels.key }}."
+          description: If that is not intended, raise their quota (barnabas quota list, barnabas quota set).
 
       - alert: BarnabasDafkaRefuses
         expr: rate(barnabas_bridge_refused_messages_total[15m]) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} does not store what Dafka producers send."
-          description: dafka.max.partitions is reached, or a disk is full. The log says whose messages, and why.
+          summary: "{{ $labels.instance }} rejects records from Dafka producers."
+          description: dafka.max.partitions is reached, or a disk is full. The log names the producer and the cause.
 
       - alert: BarnabasFilesShort
         expr: process_open_fds{job=~"barnabas.*"} / process_max_fds{job=~"barnabas.*"} > 0.8
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its open files."
-          description: Raise LimitNOFILE of the service.
+          summary: "{{ $labels.instance }} has used {{ $value | humanizePercentage }} of its open file limit."
+          description: Raise LimitNOFILE in the systemd unit.
