@@ -1,6 +1,6 @@
-# A broker for the programs of this machine and for other containers. In a clone of the repository:
+# One broker, for clients on the host and in other containers. In a clone of the repository:
 #   docker compose -f deploy/compose.yaml up -d --wait      (or podman compose)
-# Programs on this machine find it at localhost:9092, services of this file at barnabas:19092.
+# Clients on the host connect to localhost:9092, and other services in this file to barnabas:19092.
 services:
   barnabas:
     image: barnabas
@@ -13,7 +13,7 @@ services:
       - /data
       - --http
       - 0.0.0.0:9644
-      # Each listener tells its clients the address by which they, and not the others, reach it.
+      # The host and the containers reach the broker at different addresses, so each has its own listener.
       - -o
       - listeners=HOST://0.0.0.0:9092,CONTAINERS://0.0.0.0:19092
       - -o
@@ -23,10 +23,10 @@ services:
       - -o
       - inter.broker.listener.name=CONTAINERS
     ports:
-      - 127.0.0.1:9092:9092 # There is no access control: this machine only.
+      - 127.0.0.1:9092:9092 # Only on loopback, because there is no authentication.
     volumes:
       - data:/data
-    healthcheck: # The image has no shell; the binary asks by itself.
+    healthcheck: # The image has no shell, so the check runs the binary.
       test: [CMD, /barnabas, node, status, --timeout, 5s]
       interval: 10s
       timeout: 10s

@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// service is what the compose file says of the broker.
+// service is the broker's entry in deploy/compose.yaml.
 type service struct {
 	Command     []string
 	Ports       []string
@@ -28,12 +28,12 @@ type service struct {
 func readCompose(t *testing.T) service {
 	t.Helper()
 	var file struct{ Services map[string]service }
-	if err := yaml.Unmarshal([]byte(read(t, "deploy/compose.yaml")), &file); err != nil {
+	if err := yaml.Unmarshal([]byte(readRepoFile(t, "deploy/compose.yaml")), &file); err != nil {
 		t.Fatal(err)
 	}
 	s, ok := file.Services["barnabas"]
 	if !ok || len(s.Command) == 0 || len(s.Healthcheck.Test) < 3 {
-		t.Fatalf("the compose file has no whole broker: %+v", s)
+		t.Fatalf("the compose file lacks the broker, its command or its health check: %+v", s)
 	}
 	return s
 }
@@ -44,10 +44,9 @@ func composeCommand(t *testing.T) []string {
 	return append(imageCommand(t)[:1], readCompose(t).Command...)
 }
 
-// The broker of the compose file tells programs on the host and in other
-// containers the addresses that each of them can reach, and its health check
-// fails without it. Here it has free ports of 127.0.0.1.
-func TestCompose(t *testing.T) {
+// The broker advertises different addresses to the host and to other containers, and the health check fails once it has
+// stopped. The test replaces the file's ports with free ones on 127.0.0.1.
+func TestComposeBrokerAdvertisesReachableAddresses(t *testing.T) {
 	t.Parallel()
 	var ports [3]string
 	for i := range ports {
@@ -58,14 +57,14 @@ func TestCompose(t *testing.T) {
 		ports[i] = strconv.Itoa(port)
 	}
 	host, containers := "127.0.0.1:"+ports[0], "127.0.0.1:"+ports[1]
-	here := strings.NewReplacer("0.0.0.0", "127.0.0.1", ":9092", ":"+ports[0], ":19092", ":"+ports[1], ":9644", ":"+ports[2], "/data", t.TempDir())
+	toLoopback := strings.NewReplacer("0.0.0.0", "127.0.0.1", ":9092", ":"+ports[0], ":19092", ":"+ports[1], ":9644", ":"+ports[2], "/data", t.TempDir())
 	s := readCompose(t)
 	if !slices.Equal(s.Ports, []string{"127.0.0.1:9092:9092"}) {
-		t.Errorf("the host reaches it by %q, and is told localhost:9092", s.Ports)
+		t.Errorf("the published ports are %q, but the broker advertises localhost:9092", s.Ports)
 	}
 	var args []string
 	for _, a := range s.Command {
-		args = append(args, here.Replace(a))
+		args = append(args, toLoopback.Replace(a))
 	}
 	broker := exec.Command(node.Binary(t), args...)
 	out, err := broker.StdoutPipe()
@@ -76,7 +75,7 @@ func TestCompose(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = broker.Process.Kill() }) // After a failure.
-	ready(t, out)
+	awaitReady(t, out)
 
 	if s.Healthcheck.Test[0] != "CMD" || s.Healthcheck.Test[1] != imageCommand(t)[0] {
 		t.Errorf("the health check is %q, and the image has only its binary", s.Healthcheck.Test)
@@ -84,22 +83,22 @@ func TestCompose(t *testing.T) {
 	healthy := func() ([]byte, error) {
 		return exec.Command(node.Binary(t), append(s.Healthcheck.Test[2:], "--brokers", host)...).CombinedOutput()
 	}
-	if said, err := healthy(); err != nil {
-		t.Errorf("not healthy: %v\n%s", err, said)
+	if output, err := healthy(); err != nil {
+		t.Errorf("not healthy: %v\n%s", err, output)
 	}
-	f := func(ask, want string) {
+	f := func(seed, want string) {
 		t.Helper()
-		client, err := kgo.NewClient(kgo.SeedBrokers(ask))
+		client, err := kgo.NewClient(kgo.SeedBrokers(seed))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer client.Close()
-		told, err := kadm.NewClient(client).BrokerMetadata(t.Context())
+		metadata, err := kadm.NewClient(client).BrokerMetadata(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if b := told.Brokers[0]; b.Host+":"+strconv.Itoa(int(b.Port)) != want {
-			t.Errorf("clients of %s are told %s:%d, want %s", ask, b.Host, b.Port, want)
+		if b := metadata.Brokers[0]; b.Host+":"+strconv.Itoa(int(b.Port)) != want {
+			t.Errorf("clients of %s are given %s:%d, want %s", seed, b.Host, b.Port, want)
 		}
 	}
 	f(host, "localhost:"+ports[0])
@@ -109,7 +108,7 @@ func TestCompose(t *testing.T) {
 	if err := broker.Wait(); err != nil {
 		t.Error(err)
 	}
-	if said, err := healthy(); err == nil {
-		t.Errorf("healthy without a broker:\n%s", said)
+	if output, err := healthy(); err == nil {
+		t.Errorf("healthy without a broker:\n%s", output)
 	}
 }

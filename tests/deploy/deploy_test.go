@@ -1,11 +1,8 @@
 //go:build integration
 
-// Package deploy holds unit, image and compose file of docs/operating to what they
-// promise: the static binary runs where there is nothing else, and the flags that
-// they give are flags of serve. It cannot build the image: that takes a
-// container engine and a network. It also holds docs/troubleshooting.md to the
-// messages that the binary prints, and brokers to the memory that a control group
-// leaves them.
+// Package deploy tests the systemd unit, the image's command, the compose files and the package scripts against the real
+// binary. It cannot build the image, which needs a container engine. It also checks that the binary prints the messages in
+// docs/troubleshooting.md, and that a broker stays within the memory limit of its cgroup.
 package deploy
 
 import (
@@ -27,13 +24,12 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// The binary of "make static" is the whole of an image: it serves in a root
-// that holds it and an empty directory.
-func TestScratch(t *testing.T) {
+// The binary of "make static" needs no other file: it serves in a root that has only itself and an empty data directory.
+func TestStaticBinaryServesInEmptyRoot(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	binary := filepath.Join(root, "barnabas")
-	build(t, binary)
+	buildStatic(t, binary)
 	f, err := elf.Open(binary)
 	if err != nil {
 		t.Fatal(err)
@@ -41,18 +37,18 @@ func TestScratch(t *testing.T) {
 	defer f.Close()
 	for _, p := range f.Progs {
 		if p.Type == elf.PT_INTERP {
-			t.Error("it needs a dynamic linker")
+			t.Error("the binary needs a dynamic linker")
 		}
 	}
 	if err := os.Mkdir(filepath.Join(root, "data"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	args := append(imageCommand(t), "--listen", "127.0.0.1:0", "--http", "off") // The last of a flag counts.
-	cmd, out := inRoot(t, root, nil, args...)
-	address := ready(t, out)
+	args := append(imageCommand(t), "--listen", "127.0.0.1:0", "--http", "off") // The last occurrence of a flag takes precedence.
+	cmd, out := startInRoot(t, root, nil, args...)
+	address := awaitReady(t, out)
 	client := exec.Command(binary, "topic", "create", "letters", "--brokers", address)
-	if said, err := client.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, said)
+	if output, err := client.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, output)
 	}
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	if err := cmd.Wait(); err != nil {
@@ -63,12 +59,11 @@ func TestScratch(t *testing.T) {
 	}
 }
 
-// inRoot starts a program in a directory that is its whole file system. Its standard
-// output is returned, its errors go to said.
-func inRoot(t *testing.T, root string, said io.Writer, args ...string) (*exec.Cmd, io.Reader) {
+// startInRoot starts a program with a directory as its root, and returns its standard output.
+func startInRoot(t *testing.T, root string, stderr io.Writer, args ...string) (*exec.Cmd, io.Reader) {
 	t.Helper()
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Path, cmd.Dir, cmd.Env, cmd.Stderr = args[0], "/", []string{}, said
+	cmd.Path, cmd.Dir, cmd.Env, cmd.Stderr = args[0], "/", []string{}, stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Chroot: root, Cloneflags: syscall.CLONE_NEWUSER,
 		UidMappings: []syscall.SysProcIDMap{{ContainerID: 65532, HostID: os.Getuid(), Size: 1}},
@@ -79,21 +74,21 @@ func inRoot(t *testing.T, root string, said io.Writer, args ...string) (*exec.Cm
 		t.Fatal(err)
 	}
 	if err := cmd.Start(); errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.EINVAL) {
-		node.Missing(t, "leave to make user namespaces ("+err.Error()+")")
+		node.Missing(t, "permission to create user namespaces ("+err.Error()+")")
 	} else if err != nil {
 		t.Fatal(err)
 	}
 	return cmd, out
 }
 
-// build does what "make static" does, without writing into the tree.
-func build(t *testing.T, binary string) {
+// buildStatic does what "make static" does, without writing into the tree.
+func buildStatic(t *testing.T, binary string) {
 	t.Helper()
-	line := regexp.MustCompile(`(?m)^static:\n\t@CGO_ENABLED=0 \$\(GO\) (build .*) -o barnabas (\S+)$`).FindStringSubmatch(read(t, "Makefile"))
+	line := regexp.MustCompile(`(?m)^static:\n\t@CGO_ENABLED=0 \$\(GO\) (build .*) -o barnabas (\S+)$`).FindStringSubmatch(readRepoFile(t, "Makefile"))
 	if line == nil {
-		t.Fatal("the Makefile has no target static, or another one")
+		t.Fatal("the Makefile has no target static in the expected form")
 	}
-	args := append(words(line[1]), "-o", binary, line[2])
+	args := append(shellWords(line[1]), "-o", binary, line[2])
 	cmd := exec.Command("go", args...)
 	cmd.Dir, cmd.Env = "../..", append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -101,7 +96,8 @@ func build(t *testing.T, binary string) {
 	}
 }
 
-func ready(t *testing.T, out io.Reader) string {
+// awaitReady returns the address in the line that serve prints when it is ready.
+func awaitReady(t *testing.T, out io.Reader) string {
 	t.Helper()
 	found := make(chan string, 1)
 	go func() {
@@ -115,7 +111,7 @@ func ready(t *testing.T, out io.Reader) string {
 	select {
 	case address, ok := <-found:
 		if !ok {
-			t.Fatal("the broker ended")
+			t.Fatal("the broker exited")
 		}
 		return address
 	case <-time.After(time.Minute):
@@ -129,7 +125,7 @@ func imageCommand(t *testing.T) []string {
 	t.Helper()
 	var all []string
 	for _, instruction := range []string{"ENTRYPOINT", "CMD"} {
-		m := regexp.MustCompile(`(?m)^` + instruction + ` (\[.*\])$`).FindStringSubmatch(read(t, "deploy/Containerfile"))
+		m := regexp.MustCompile(`(?m)^` + instruction + ` (\[.*\])$`).FindStringSubmatch(readRepoFile(t, "deploy/Containerfile"))
 		if m == nil {
 			t.Fatalf("the image has no %s", instruction)
 		}
@@ -142,8 +138,7 @@ func imageCommand(t *testing.T) []string {
 	return all
 }
 
-// Flags of the unit and of the image are flags of serve.
-func TestFlags(t *testing.T) {
+func TestDeployedCommandsUseExistingFlags(t *testing.T) {
 	t.Parallel()
 	help := exec.Command("go", "run", "./cmd/barnabas", "serve", "--help")
 	help.Dir = "../.."
@@ -151,36 +146,35 @@ func TestFlags(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	start := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(read(t, "deploy/barnabas.service"))
+	start := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(readRepoFile(t, "deploy/barnabas.service"))
 	if start == nil {
-		t.Fatal("the unit starts nothing")
+		t.Fatal("the unit has no ExecStart")
 	}
 	for _, command := range [][]string{strings.Fields(start[1]), imageCommand(t), composeCommand(t)} {
 		if filepath.Base(command[0]) != "barnabas" || command[1] != "serve" {
-			t.Errorf("%q does not serve", command)
+			t.Errorf("%q is not barnabas serve", command)
 		}
 		for _, w := range command[2:] {
 			if strings.HasPrefix(w, "-") && !strings.Contains(string(out), w+" ") {
-				t.Errorf("serve has no %s", w)
+				t.Errorf("serve has no flag %s", w)
 			}
 		}
 	}
 }
 
-// After a mistake in its configuration the unit leaves the broker down. After a panic,
-// which Go's runtime ends as it ends a process that gets SIGQUIT, it does not.
-func TestUnitRestarts(t *testing.T) {
+// SIGQUIT stands in for a panic, because Go's runtime exits the same way after both.
+func TestUnitRestartsAfterPanicButNotAfterConfigurationError(t *testing.T) {
 	t.Parallel()
-	unit := read(t, "deploy/barnabas.service")
+	unit := readRepoFile(t, "deploy/barnabas.service")
 	staysDown := regexp.MustCompile(`(?m)^RestartPreventExitStatus=(\d+)$`).FindStringSubmatch(unit)
 	environment := regexp.MustCompile(`(?m)^Environment=(\S+)$`).FindStringSubmatch(unit)
 	if staysDown == nil || environment == nil {
-		t.Fatal("the unit says no status after which it leaves the broker down, or has no environment")
+		t.Fatal("the unit lacks RestartPreventExitStatus or Environment")
 	}
 	binary := node.Binary(t)
 	f := func(want bool, end func(*os.Process), args ...string) {
 		t.Helper()
-		// A core file would come from it, too.
+		// Like the unit, prevent a core file.
 		cmd := exec.Command("sh", append([]string{"-c", `ulimit -c 0; exec "$@"`, "sh", binary, "serve", "--data-dir", t.TempDir(), "--http", "off"}, args...)...)
 		cmd.Env = append(os.Environ(), environment[1])
 		out, err := cmd.StdoutPipe()
@@ -191,19 +185,19 @@ func TestUnitRestarts(t *testing.T) {
 			t.Fatal(err)
 		}
 		if end != nil {
-			ready(t, out)
+			awaitReady(t, out)
 			end(cmd.Process)
 		}
 		_ = cmd.Wait()
 		if got := strconv.Itoa(cmd.ProcessState.ExitCode()) == staysDown[1]; got != want {
-			t.Errorf("%q: %v: it stays down: %v", args, cmd.ProcessState, got)
+			t.Errorf("%q: %v: systemd would leave it stopped: %v", args, cmd.ProcessState, got)
 		}
 	}
 	f(true, nil, "-o", "num.partitions=many")
 	f(false, func(p *os.Process) { _ = p.Signal(syscall.SIGQUIT) }, "--listen", "127.0.0.1:0")
 }
 
-func read(t *testing.T, file string) string {
+func readRepoFile(t *testing.T, file string) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join("../..", file))
 	if err != nil {
@@ -212,10 +206,17 @@ func read(t *testing.T, file string) string {
 	return string(b)
 }
 
-// words cuts a command as a shell does, as far as the Makefile needs it.
-func words(s string) (out []string) {
+// shellWords splits a command like a shell, with as much quoting as the Makefile uses.
+func shellWords(s string) (out []string) {
 	for _, w := range regexp.MustCompile(`'[^']*'|\S+`).FindAllString(s, -1) {
 		out = append(out, strings.Trim(w, "'"))
 	}
 	return out
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
 }

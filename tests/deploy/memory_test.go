@@ -20,46 +20,44 @@ import (
 
 const mib = 1 << 20
 
-// limits are files of /proc and /sys by which systems say how much memory a process
-// may use, each 512 MiB.
-var limits = map[string]map[string]string{
-	"a container of control groups v2, which sees its own group as the root": {
+// cgroupLimitFiles are the files in /proc and /sys with which different systems set a memory limit of 512 MiB.
+var cgroupLimitFiles = map[string]map[string]string{
+	"cgroup v2 container with its own cgroup namespace": {
 		"proc/self/cgroup":         "0::/\n",
 		"proc/self/mountinfo":      "605 604 0:26 / /sys/fs/cgroup ro,nosuid,nodev,noexec,relatime - cgroup2 cgroup rw,nsdelegate\n",
 		"sys/fs/cgroup/memory.max": "536870912\n",
 	},
-	"a service of systemd with MemoryMax": {
+	"systemd service with MemoryMax": {
 		"proc/self/cgroup":    "0::/system.slice/barnabas.service\n",
 		"proc/self/mountinfo": "35 24 0:30 / /sys/fs/cgroup ro,nosuid,nodev,noexec,relatime shared:9 - cgroup2 cgroup2 rw,nsdelegate,memory_recursiveprot\n",
 		"sys/fs/cgroup/system.slice/barnabas.service/memory.max": "536870912\n",
 		"sys/fs/cgroup/system.slice/memory.max":                  "max\n",
 	},
-	"a service in a slice that has less than the service may take": {
+	"systemd service with a limit on its slice": {
 		"proc/self/cgroup":    "0::/logs.slice/barnabas.service\n",
 		"proc/self/mountinfo": "35 24 0:30 / /sys/fs/cgroup rw,nosuid,nodev,noexec,relatime shared:9 - cgroup2 cgroup2 rw,nsdelegate,memory_recursiveprot\n",
 		"sys/fs/cgroup/logs.slice/barnabas.service/memory.max": "max\n",
 		"sys/fs/cgroup/logs.slice/memory.max":                  "536870912\n",
 	},
-	"a container of control groups v1": {
+	"cgroup v1 container": {
 		"proc/self/cgroup": "12:cpu,cpuacct:/docker/5b1c\n9:memory:/docker/5b1c\n1:name=systemd:/docker/5b1c\n0::/system.slice/containerd.service\n",
 		"proc/self/mountinfo": "701 700 0:31 /docker/5b1c /sys/fs/cgroup/systemd ro,nosuid,nodev,noexec,relatime master:11 - cgroup cgroup rw,xattr,name=systemd\n" +
 			"708 700 0:38 /docker/5b1c /sys/fs/cgroup/memory ro,nosuid,nodev,noexec,relatime master:18 - cgroup cgroup rw,memory\n",
 		"sys/fs/cgroup/memory/memory.limit_in_bytes": "536870912\n",
 		"sys/fs/cgroup/memory/memory.stat":           "cache 0\nhierarchical_memory_limit 536870912\n",
 	},
-	"a service of systemd with MemoryLimit, control groups v1": {
+	"cgroup v1 systemd service with MemoryLimit": {
 		"proc/self/cgroup":    "9:memory:/system.slice/barnabas.service\n1:name=systemd:/system.slice/barnabas.service\n0::/system.slice/barnabas.service\n",
 		"proc/self/mountinfo": "42 32 0:36 / /sys/fs/cgroup/memory rw,nosuid,nodev,noexec,relatime shared:18 - cgroup cgroup rw,memory\n",
 		"sys/fs/cgroup/memory/system.slice/barnabas.service/memory.limit_in_bytes": "536870912\n",
 	},
 }
 
-// A broker keeps to the memory that its control group has, however the system says how
-// much that is: clients that send more at once have to wait, and it is not killed.
-func TestMemoryLimits(t *testing.T) {
+// Clients that send more than the limit at once have to wait, so the broker is not killed.
+func TestBrokerStaysWithinCgroupMemoryLimit(t *testing.T) {
 	binary := filepath.Join(t.TempDir(), "barnabas")
-	build(t, binary)
-	for name, files := range limits {
+	buildStatic(t, binary)
+	for name, files := range cgroupLimitFiles {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir()
 			if err := os.Mkdir(filepath.Join(root, "data"), 0o755); err != nil {
@@ -77,27 +75,27 @@ func TestMemoryLimits(t *testing.T) {
 			if err := os.Link(binary, filepath.Join(root, "barnabas")); err != nil {
 				t.Fatal(err)
 			}
-			var said bytes.Buffer
-			cmd, out := inRoot(t, root, &said, "/barnabas", "serve", "--data-dir", "/data", "--listen", "127.0.0.1:0", "--http", "off", "--log-level", "debug")
-			pushed(t, ready(t, out))
+			var stderr bytes.Buffer
+			cmd, out := startInRoot(t, root, &stderr, "/barnabas", "serve", "--data-dir", "/data", "--listen", "127.0.0.1:0", "--http", "off", "--log-level", "debug")
+			sendLargeRequests(t, awaitReady(t, out))
 			peak := peakMemory(t, cmd.Process.Pid)
 			_ = cmd.Process.Signal(syscall.SIGTERM)
 			if err := cmd.Wait(); err != nil {
 				t.Error(err)
 			}
-			if want := fmt.Sprintf("msg=memory usable=%d requests=%d coordinators=%d heap=%d\n", 512*mib, 128*mib, 64*mib, 512*mib/5*4); !strings.Contains(said.String(), want) {
-				t.Errorf("it does not say %q:\n%s", want, said.String())
+			if want := fmt.Sprintf("msg=memory usable=%d requests=%d coordinators=%d heap=%d\n", 512*mib, 128*mib, 64*mib, 512*mib/5*4); !strings.Contains(stderr.String(), want) {
+				t.Errorf("the log lacks %q:\n%s", want, stderr.String())
 			}
 			if peak > 512*mib {
-				t.Errorf("it took %d MiB", peak/mib)
+				t.Errorf("the broker used %d MiB", peak/mib)
 			}
 		})
 	}
 }
 
-// pushed sends requests at once that are more than twice the limit together, to a
-// topic that does not exist, and has all of them answered.
-func pushed(t *testing.T, address string) {
+// sendLargeRequests sends concurrent Produce requests for an unknown topic that add up to more than twice the limit, and waits
+// for all responses.
+func sendLargeRequests(t *testing.T, address string) {
 	t.Helper()
 	q := kmsg.NewPtrProduceRequest()
 	q.SetVersion(9)
@@ -128,7 +126,7 @@ func pushed(t *testing.T, address string) {
 	clients.Wait()
 }
 
-// peakMemory is the most that a process ever had of the machine's memory, in bytes.
+// peakMemory returns the peak resident set size of a process, in bytes.
 func peakMemory(t *testing.T, pid int) (kb int64) {
 	t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"bytes"
 	"encoding/json"
+	"encoding/pem"
 	"errors"
 	"io"
 	"io/fs"
@@ -17,33 +18,55 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/types"
+	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
 
-// nobody runs the broker in a container.
-const nobody = 65532
+// containerUser is the user and group id of the broker in a container.
+const containerUser = 65532
 
-// image makes the image of deploy/Containerfile without a daemon. "podman
-// load -i" and "docker load -i" take it.
-func (r *release) image(t target, program file) error {
+// rootFilesystem returns the image's only layer. It has the same paths as the image of deploy/Containerfile.
+func (r *release) rootFilesystem(program file) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
-	for _, h := range []*tar.Header{
-		{Name: "barnabas", Mode: program.mode, Size: int64(len(program.data)), ModTime: r.time},
-		{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: nobody, Gid: nobody, ModTime: r.time},
-	} {
-		if err := w.WriteHeader(h); err != nil {
-			return err
-		}
-		if h.Size > 0 {
-			if _, err := w.Write(program.data); err != nil {
-				return err
-			}
+	var errs []error
+	addDir := func(name string, mode int64, owner int) {
+		errs = append(errs, w.WriteHeader(&tar.Header{Name: name + "/", Typeflag: tar.TypeDir, Mode: mode, Uid: owner, Gid: owner, ModTime: r.time}))
+	}
+	for _, name := range []string{"etc", "etc/ssl", "etc/ssl/certs", "var", "var/lib"} {
+		addDir(name, 0o755, 0)
+	}
+	addDir("tmp", 0o1777, 0)
+	// A new named volume inherits the owner of its mount point. Kafka's images have their volumes at the other paths.
+	for _, name := range []string{"data", "var/lib/kafka", "var/lib/kafka/data", "bitnami", "bitnami/kafka", "bitnami/kafka/data"} {
+		addDir(name, 0o755, containerUser)
+	}
+	for _, f := range []file{program, {"etc/ssl/certs/ca-certificates.crt", 0o644, rootCertificates()}} {
+		errs = append(errs, w.WriteHeader(&tar.Header{Name: f.name, Mode: f.mode, Size: int64(len(f.data)), ModTime: r.time}))
+		_, err := w.Write(f.data)
+		errs = append(errs, err)
+	}
+	errs = append(errs, w.Close())
+	return b.Bytes(), errors.Join(errs...)
+}
+
+// rootCertificates returns Mozilla's CA certificates in PEM. They come from a Go module and not from the build machine, so
+// that the same commit gives the same image. PEM cannot express constraints, so constrained roots are left out.
+func rootCertificates() (text []byte) {
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
 		}
 	}
-	if err := w.Close(); err != nil {
+	return text
+}
+
+// buildImage builds a container image for "podman load -i" and "docker load -i", without a container engine.
+func (r *release) buildImage(t target, program file) error {
+	files, err := r.rootFilesystem(program)
+	if err != nil {
 		return err
 	}
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil },
+	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(files)), nil },
 		tarball.WithMediaType(types.OCILayer))
 	if err != nil {
 		return err
@@ -69,8 +92,7 @@ func (r *release) image(t target, program file) error {
 	return r.writeImage(r.path(t, ".image.tar"), image)
 }
 
-// writeImage writes an image in the layout of OCI, with the list by which older
-// programs find the parts.
+// writeImage writes an image in the OCI layout, plus the manifest.json that older versions of Docker need.
 func (r *release) writeImage(to string, image v1.Image) error {
 	dir, err := os.MkdirTemp("", "image")
 	if err != nil {
@@ -90,25 +112,25 @@ func (r *release) writeImage(to string, image v1.Image) error {
 	if err != nil {
 		return err
 	}
-	parts := tarball.Descriptor{Config: blob(m.Config), RepoTags: []string{tag}}
+	descriptor := tarball.Descriptor{Config: blobPath(m.Config), RepoTags: []string{tag}}
 	for _, d := range m.Layers {
-		parts.Layers = append(parts.Layers, blob(d))
+		descriptor.Layers = append(descriptor.Layers, blobPath(d))
 	}
-	list, err := json.Marshal(tarball.Manifest{parts})
+	list, err := json.Marshal(tarball.Manifest{descriptor})
 	if err != nil {
 		return err
 	}
 	if err := os.WriteFile(filepath.Join(dir, "manifest.json"), list, 0o644); err != nil {
 		return err
 	}
-	return r.pack(dir, to)
+	return r.tarDirectory(dir, to)
 }
 
-// blob is where a part lies in the layout.
-func blob(d v1.Descriptor) string { return path.Join("blobs", d.Digest.Algorithm, d.Digest.Hex) }
+// blobPath is the path of a layer or a configuration in the OCI layout.
+func blobPath(d v1.Descriptor) string { return path.Join("blobs", d.Digest.Algorithm, d.Digest.Hex) }
 
-// pack writes the files of a directory into an archive.
-func (r *release) pack(dir, to string) error {
+// tarDirectory writes the files of a directory into an archive.
+func (r *release) tarDirectory(dir, to string) error {
 	f, err := os.Create(to)
 	if err != nil {
 		return err
@@ -122,11 +144,11 @@ func (r *release) pack(dir, to string) error {
 		if err != nil {
 			return err
 		}
-		inside, err := filepath.Rel(dir, name)
+		relative, err := filepath.Rel(dir, name)
 		if err != nil {
 			return err
 		}
-		if err := w.WriteHeader(&tar.Header{Name: filepath.ToSlash(inside), Mode: 0o644, Size: int64(len(data)), ModTime: r.time}); err != nil {
+		if err := w.WriteHeader(&tar.Header{Name: filepath.ToSlash(relative), Mode: 0o644, Size: int64(len(data)), ModTime: r.time}); err != nil {
 			return err
 		}
 		_, err = w.Write(data)

@@ -1,6 +1,5 @@
-// Command release builds what people install, in a checkout of a tag, into a
-// directory: static binaries in archives, packages for Debian and Red Hat, images,
-// what is in the binaries (CycloneDX), and checksums.
+// Command release builds the release artifacts of a clean checkout: archives with static binaries, Debian and RPM
+// packages, container images, software bills of materials, and checksums.
 //
 //	make release
 package main
@@ -25,9 +24,9 @@ import (
 )
 
 var (
-	top     = flag.String("top", ".", "the top of the checkout")
-	out     = flag.String("out", "dist", "where to put it all")
-	systems = flag.String("systems", "linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64", "what to build for")
+	top     = flag.String("top", ".", "root directory of the checkout")
+	out     = flag.String("out", "dist", "output directory")
+	systems = flag.String("systems", "linux-amd64 linux-arm64 darwin-amd64 darwin-arm64 windows-amd64", "OS-ARCH pairs to build for")
 )
 
 // target is a system to build for.
@@ -35,15 +34,15 @@ type target struct{ os, arch string }
 
 func (t target) String() string { return t.os + "-" + t.arch }
 
-// release is what all files of a release have in common.
+// release holds what all artifacts of a release have in common.
 type release struct {
 	top, out string
-	version  string    // As the binary says it, without "v".
-	time     time.Time // Of the commit: the same commit gives the same files.
-	files    []file    // Beside the binary, by their place in an archive.
+	version  string    // As the binary prints it, without "v".
+	time     time.Time // The commit time, so that builds are reproducible.
+	files    []file    // The files that ship with the binary, named by their path in an archive.
 }
 
-// file is a file of archives and packages.
+// file is a file in an archive, a package or an image.
 type file struct {
 	name string
 	mode int64
@@ -64,26 +63,25 @@ func run() error {
 	if err := os.MkdirAll(r.out, 0o755); err != nil {
 		return err
 	}
-	own := filepath.Join(r.out, "barnabas")
-	if err := r.build(target{}, own); err != nil { // For this machine: it says what it is.
+	native := filepath.Join(r.out, "barnabas")
+	if err := r.build(target{}, native); err != nil { // It runs here, to print its version and completions.
 		return err
 	}
-	defer os.Remove(own)
-	if err := r.learn(own); err != nil {
+	defer os.Remove(native)
+	if err := r.prepare(native); err != nil {
 		return err
 	}
 	for name := range strings.FieldsSeq(*systems) {
 		var t target
 		t.os, t.arch, _ = strings.Cut(name, "-")
-		if err := r.make(t); err != nil {
+		if err := r.buildArtifacts(t); err != nil {
 			return fmt.Errorf("%s: %w", t, err)
 		}
 	}
-	return r.checksums()
+	return r.writeChecksums()
 }
 
-// build builds the binary for a target. The go command writes version and commit
-// into it, from the tag.
+// build builds the binary for a target. The go command stamps it with the tag and the commit.
 func (r *release) build(t target, to string) error {
 	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=true", "-ldflags", "-s -w", "-o", to, "./cmd/barnabas")
 	cmd.Dir, cmd.Stderr = r.top, os.Stderr
@@ -99,19 +97,19 @@ func output(dir, name string, args ...string) ([]byte, error) {
 
 var versionLine = regexp.MustCompile(`^barnabas v?(\S+) `)
 
-// learn asks the binary for its version, and makes what lies beside it.
-func (r *release) learn(binary string) error {
-	said, err := output("", binary, "version")
+// prepare reads the version from the binary, and collects the files that ship with it.
+func (r *release) prepare(binary string) error {
+	printed, err := output("", binary, "version")
 	if err != nil {
 		return err
 	}
-	m := versionLine.FindSubmatch(said)
+	m := versionLine.FindSubmatch(printed)
 	if m == nil {
-		return fmt.Errorf("the binary says %q", said)
+		return fmt.Errorf("unexpected output of barnabas version: %q", printed)
 	}
 	r.version = string(m[1])
 	if strings.Contains(r.version, "+dirty") {
-		return fmt.Errorf("%s: commit or remove what is changed", r.version)
+		return fmt.Errorf("%s: the checkout has uncommitted changes", r.version)
 	}
 	date, err := output(r.top, "git", "log", "-1", "--format=%cI")
 	if err == nil {
@@ -143,8 +141,8 @@ func (r *release) learn(binary string) error {
 	return nil
 }
 
-// make makes all files of a target.
-func (r *release) make(t target) error {
+// buildArtifacts builds all artifacts for a target.
+func (r *release) buildArtifacts(t target) error {
 	binary := filepath.Join(r.out, "barnabas-"+t.String())
 	if err := r.build(t, binary); err != nil {
 		return err
@@ -154,30 +152,30 @@ func (r *release) make(t target) error {
 	if err != nil {
 		return err
 	}
-	program, archive := file{"barnabas", 0o755, data}, r.archive
+	program, archive := file{"barnabas", 0o755, data}, r.writeTarball
 	if t.os == "windows" {
-		program.name, archive = "barnabas.exe", r.zip
+		program.name, archive = "barnabas.exe", r.writeZip
 	}
 	if err := archive(t, program); err != nil {
 		return err
 	}
-	if err := r.contents(t, binary); err != nil {
+	if err := r.writeSBOM(t, binary); err != nil {
 		return err
 	}
 	if t.os != "linux" {
 		return nil
 	}
-	if err := r.packages(t, program); err != nil {
+	if err := r.buildPackages(t, program); err != nil {
 		return err
 	}
-	return r.image(t, program)
+	return r.buildImage(t, program)
 }
 
 func (r *release) path(t target, suffix string) string {
 	return filepath.Join(r.out, fmt.Sprintf("barnabas-%s-%s%s", r.version, t, suffix))
 }
 
-func (r *release) archive(t target, program file) error {
+func (r *release) writeTarball(t target, program file) error {
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
 	w := tar.NewWriter(z)
@@ -200,9 +198,8 @@ func (r *release) archive(t target, program file) error {
 	return os.WriteFile(r.path(t, ".tar.gz"), b.Bytes(), 0o644)
 }
 
-// zip is the archive that Windows opens by itself. Services and completion are for
-// other systems.
-func (r *release) zip(t target, program file) error {
+// writeZip writes the archive for Windows, which has no use for the unit, the man page and the completions.
+func (r *release) writeZip(t target, program file) error {
 	var b bytes.Buffer
 	w := zip.NewWriter(&b)
 	for _, f := range append([]file{program}, r.files...) {
@@ -223,8 +220,8 @@ func (r *release) zip(t target, program file) error {
 	return os.WriteFile(r.path(t, ".zip"), b.Bytes(), 0o644)
 }
 
-// checksums lists what there is, as sha256sum -c reads it.
-func (r *release) checksums() error {
+// writeChecksums lists the artifacts in the format of sha256sum -c.
+func (r *release) writeChecksums() error {
 	names, err := filepath.Glob(filepath.Join(r.out, "barnabas-"+r.version+"*"))
 	if err != nil {
 		return err

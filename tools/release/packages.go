@@ -14,12 +14,10 @@ import (
 )
 
 //go:embed server.properties
-var settings []byte
+var serverProperties []byte
 
-// packages makes the packages of Debian and Red Hat: the unit in deploy/,
-// which starts with /etc/barnabas/server.properties and keeps data in
-// /var/lib/barnabas.
-func (r *release) packages(t target, program file) error {
+// buildPackages builds the Debian and RPM packages.
+func (r *release) buildPackages(t target, program file) error {
 	dir, err := os.MkdirTemp("", "barnabas-release-")
 	if err != nil {
 		return err
@@ -34,8 +32,8 @@ func (r *release) packages(t target, program file) error {
 		contents = append(contents, &files.Content{Source: from, Destination: to, Type: kind, FileInfo: &files.ContentFileInfo{Mode: os.FileMode(f.mode), MTime: r.time}})
 	}
 	add(program, "/usr/bin/barnabas", "")
-	add(file{"", 0o640, settings}, "/etc/barnabas/server.properties", files.TypeConfigNoReplace)
-	places := map[string]string{
+	add(file{"", 0o640, serverProperties}, "/etc/barnabas/server.properties", files.TypeConfigNoReplace)
+	destinations := map[string]string{
 		"LICENSE": "/usr/share/doc/barnabas/copyright", "NOTICE": "/usr/share/doc/barnabas/NOTICE", "README.md": "/usr/share/doc/barnabas/README.md",
 		"barnabas.service": "/usr/lib/systemd/system/barnabas.service", "barnabas.1": "/usr/share/man/man1/barnabas.1",
 		"completion/barnabas.bash": "/usr/share/bash-completion/completions/barnabas", "completion/_barnabas": "/usr/share/zsh/vendor-completions/_barnabas",
@@ -43,7 +41,7 @@ func (r *release) packages(t target, program file) error {
 	}
 	for _, f := range r.files {
 		f.data = bytes.ReplaceAll(f.data, []byte("/usr/local/bin/barnabas"), []byte("/usr/bin/barnabas"))
-		add(f, places[f.name], "")
+		add(f, destinations[f.name], "")
 	}
 	if err != nil {
 		return err
@@ -52,10 +50,11 @@ func (r *release) packages(t target, program file) error {
 	info := &nfpm.Info{
 		Name: "barnabas", Arch: t.arch, Platform: "linux", Version: r.version, MTime: r.time, Section: "database", Priority: "optional",
 		Maintainer: "The Barnabas maintainers <maintainers@barnabas-log.example>", Homepage: "https://github.com/barnabas-log/barnabas", License: "Apache-2.0",
-		Description: "Streaming log that speaks Kafka, in one binary.",
+		Description: "Kafka-compatible streaming log in one binary.",
 		Overridables: nfpm.Overridables{Contents: contents, Scripts: nfpm.Scripts{
 			PostInstall: filepath.Join(scripts, "postinstall"), PreRemove: filepath.Join(scripts, "preremove"),
-		}},
+			PostRemove: filepath.Join(scripts, "postremove"),
+		}, RPM: nfpm.RPM{Scripts: nfpm.RPMScripts{PostTrans: filepath.Join(scripts, "posttrans")}}},
 	}
 	for _, format := range []string{"deb", "rpm"} {
 		packager, err := nfpm.Get(format)

@@ -8,9 +8,8 @@ import (
 	"github.com/CycloneDX/cyclonedx-go"
 )
 
-// contents lists the modules in a binary (CycloneDX), as the go command wrote them
-// into it.
-func (r *release) contents(t target, binary string) error {
+// writeSBOM writes a CycloneDX software bill of materials from the build information in a binary.
+func (r *release) writeSBOM(t target, binary string) error {
 	info, err := buildinfo.ReadFile(binary)
 	if err != nil {
 		return err
