@@ -180,6 +180,11 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	for _, w := range warnings {
 		log.Warn(w)
 	}
+	if cfg.Image != nil {
+		if err := prepareAsKafkaImage(cfg); err != nil {
+			return err
+		}
+	}
 	limitMemory(log, cfg)
 	log.Debug("configuration", "settings", effectiveSettings(cfg))
 	// The command's context has caught signals since the process started, so one that arrived before this point still counts.
