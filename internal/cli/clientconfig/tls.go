@@ -8,7 +8,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -194,7 +193,7 @@ func (v *verifier) verify(s tls.ConnectionState) error {
 	}
 	chains, err := leaf.Verify(x509.VerifyOptions{Roots: v.roots, Intermediates: intermediates})
 	if err == nil && !v.anyHost {
-		err = verifyHost(leaf, s.ServerName)
+		err = keystore.VerifyHost(chains[0], s.ServerName)
 	}
 	if err == nil && slices.ContainsFunc(chains[0], v.isRevoked) {
 		err = errors.New("the certificate has been revoked")
@@ -203,16 +202,6 @@ func (v *verifier) verify(s tls.ConnectionState) error {
 		return &tls.CertificateVerificationError{UnverifiedCertificates: s.PeerCertificates, Err: err}
 	}
 	return nil
-}
-
-// verifyHost also accepts a host name in the CN if the certificate has no DNS names, as Java and OpenSSL do (RFC 2818).
-func verifyHost(c *x509.Certificate, host string) error {
-	if len(c.DNSNames) == 0 && c.Subject.CommonName != "" && net.ParseIP(host) == nil {
-		withName := *c
-		withName.DNSNames = []string{c.Subject.CommonName}
-		c = &withName
-	}
-	return c.VerifyHostname(host)
 }
 
 func (v *verifier) isRevoked(c *x509.Certificate) bool {
