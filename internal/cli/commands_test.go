@@ -116,7 +116,7 @@ func parseExample(line string) error {
 	var words []string
 	command = strings.ReplaceAll(command, "$(pidof barnabas)", "1")
 	for _, w := range regexp.MustCompile(`"[^"]*"|'[^']*'|\S+`).FindAllString(command, -1) {
-		if slices.Contains([]string{"|", ">", "&", "&&", "#", "<<<", "\\"}, w) {
+		if slices.Contains([]string{"|", ">", "<", "&", "&&", "#", "<<<", "\\"}, w) {
 			break
 		}
 		words = append(words, strings.Trim(w, `"'`))

@@ -36,6 +36,7 @@ func (m isolated) Run() int {
 		}
 	}
 	os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), "barnabas-no-such-directory")) // Hides the caller's clusters file.
+	os.Setenv("GOGC", "400")                                                                // Most of the thousand child processes then exit before their first collection.
 	// These tests mostly wait for timeouts and heartbeats, so the default of one per CPU is too few. -parallel overrides this.
 	if err := flag.Set("test.parallel", "12"); err != nil {
 		panic(err)
