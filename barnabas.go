@@ -53,19 +53,19 @@ type Client struct {
 	}
 }
 
-// closePatience is how long Close waits for buffered records, and how long Consume waits for its last commit.
-const closePatience = 10 * time.Second
+// closeTimeout is how long Close waits for buffered records, and how long Consume waits for its last commit.
+const closeTimeout = 10 * time.Second
 
-// Dial connects to a cluster. address is a comma-separated list of bootstrap servers, each host:port. Dial returns
-// when one of them has responded with the cluster's metadata.
+// Dial connects to a cluster. address is a comma-separated list of bootstrap servers, each host:port, or srv:NAME
+// for the targets of a DNS SRV record. Dial returns when one of them has responded with the cluster's metadata.
 func Dial(ctx context.Context, address string, options ...DialOption) (*Client, error) {
 	var seeds []string
 	for a := range strings.SplitSeq(address, ",") {
 		if a = strings.TrimSpace(a); a == "" {
 			continue
 		}
-		if _, _, err := net.SplitHostPort(a); err != nil {
-			return nil, fmt.Errorf("barnabas: address %q: want host:port", a)
+		if _, _, err := net.SplitHostPort(a); err != nil || a == "srv:" {
+			return nil, fmt.Errorf("barnabas: address %q: want host:port or srv:NAME", a)
 		}
 		seeds = append(seeds, a)
 	}
@@ -73,7 +73,7 @@ func Dial(ctx context.Context, address string, options ...DialOption) (*Client, 
 	for _, set := range options {
 		set(&o)
 	}
-	o.Dial = naming(o.Dial, seeds)
+	o.Dial = withAdvertisedHint(o.Dial, seeds)
 	m := cluster.New(seeds, func(a string) cluster.Conn { return conn.New(a, o) })
 	if _, err := m.Nodes(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("barnabas: %w", err), m.Close())
@@ -108,9 +108,9 @@ func Dialer(dial func(ctx context.Context, address string) (net.Conn, error)) Di
 	return func(o *conn.Options) { o.Dial = dial }
 }
 
-// naming adds a hint to the error for an unreachable advertised address. Without it, users look for the mistake in
+// withAdvertisedHint adds a hint to the error for an unreachable advertised address. Without it, users look for the mistake in
 // the bootstrap address.
-func naming(dial func(context.Context, string) (net.Conn, error), seeds []string) func(context.Context, string) (net.Conn, error) {
+func withAdvertisedHint(dial func(context.Context, string) (net.Conn, error), seeds []string) func(context.Context, string) (net.Conn, error) {
 	if dial == nil {
 		dial = func(ctx context.Context, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
@@ -118,7 +118,9 @@ func naming(dial func(context.Context, string) (net.Conn, error), seeds []string
 	}
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		c, err := dial(ctx, address)
-		if err != nil && !slices.Contains(seeds, address) {
+		host, _, _ := net.SplitHostPort(address)
+		isSRVTarget := strings.HasSuffix(host, ".") && slices.ContainsFunc(seeds, cluster.IsSRV)
+		if err != nil && !slices.Contains(seeds, address) && !isSRVTarget {
 			err = fmt.Errorf("%w: a broker gave this address for clients: change its advertised.listeners to one that they can reach", err)
 		}
 		return c, err
@@ -128,17 +130,33 @@ func naming(dial func(context.Context, string) (net.Conn, error), seeds []string
 // Produce writes records and waits until all are acknowledged. If some fail, the error is a *produce.Failed that
 // identifies them. Brokers create missing topics if auto.create.topics.enable is set.
 func (c *Client) Produce(ctx context.Context, records ...Record) error {
+	p, err := c.defaultProducer()
+	if err != nil {
+		return err
+	}
+	return p.Produce(ctx, records...)
+}
+
+// ProduceSync is like [Client.Produce], but also returns the partition and offset of each record. See
+// [produce.Producer.ProduceSync].
+func (c *Client) ProduceSync(ctx context.Context, records ...Record) ([]produce.Result, error) {
+	p, err := c.defaultProducer()
+	if err != nil {
+		return nil, err
+	}
+	return p.ProduceSync(ctx, records...)
+}
+
+func (c *Client) defaultProducer() (*produce.Producer, error) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.mu.closed {
-		c.mu.Unlock()
-		return produce.ErrClosed
+		return nil, produce.ErrClosed
 	}
 	if c.mu.producer == nil {
 		c.mu.producer = c.newProducerLocked(produce.Options{})
 	}
-	p := c.mu.producer
-	c.mu.Unlock()
-	return p.Produce(ctx, records...)
+	return c.mu.producer, nil
 }
 
 // Producer returns a producer for asynchronous sends, compression or transactions. Close it to choose how long to
@@ -150,7 +168,7 @@ func (c *Client) Producer(o produce.Options) *produce.Producer {
 }
 
 func (c *Client) newProducerLocked(o produce.Options) *produce.Producer {
-	o.Observers = observing(c, o.Observers)
+	o.Observers = observersOf(c, o.Observers)
 	p := produce.New(c.cluster, o)
 	c.mu.producers = slices.DeleteFunc(c.mu.producers, func(w weak.Pointer[produce.Producer]) bool { return w.Value() == nil })
 	c.mu.producers = append(c.mu.producers, weak.Make(p))
@@ -160,12 +178,12 @@ func (c *Client) newProducerLocked(o produce.Options) *produce.Producer {
 // Consumer returns a consumer for manual commits, seeking or several topics. The caller must close it before the
 // client.
 func (c *Client) Consumer(o consume.Options) *consume.Consumer {
-	o.Observers = observing(c, o.Observers)
+	o.Observers = observersOf(c, o.Observers)
 	return consume.New(c.cluster, o)
 }
 
-// observing appends the client's observers that implement O.
-func observing[O any](c *Client, list []O) []O {
+// observersOf appends the client's observers that implement O.
+func observersOf[O any](c *Client, list []O) []O {
 	list = slices.Clip(list)
 	for _, x := range c.observers {
 		if o, ok := x.(O); ok {
@@ -182,8 +200,14 @@ type ConsumeOption func(*consume.Options)
 func Group(name string) ConsumeOption { return func(o *consume.Options) { o.Group = name } }
 
 // From sets where to start in a partition without a committed offset: consume.Earliest (the default),
-// consume.Latest or consume.Since(time).
+// consume.Latest or another [consume.Start]. For an offset use [FromOffset]: From(3) means 3 ms after 1970.
 func From(start consume.Start) ConsumeOption { return func(o *consume.Options) { o.Start = start } }
+
+// FromOffset starts at an offset in each partition without a committed offset. See [consume.AtOffset].
+func FromOffset(offset model.Offset) ConsumeOption { return From(consume.AtOffset(offset)) }
+
+// FromTime starts at the first record with that timestamp or a later one, in each partition without a committed offset.
+func FromTime(t time.Time) ConsumeOption { return From(consume.Since(t)) }
 
 // Committed selects read_committed, which omits records of open and aborted transactions.
 func Committed() ConsumeOption {
@@ -203,7 +227,7 @@ func (c *Client) Consume(ctx context.Context, topic string, options ...ConsumeOp
 		}
 		reader := c.Consumer(o)
 		defer func() {
-			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closePatience)
+			end, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 			defer cancel()
 			_ = reader.Close(end) // Uncommitted records are redelivered.
 		}()
@@ -237,7 +261,7 @@ func (c *Client) Close() error {
 	}
 	c.mu.producer, c.mu.producers, c.mu.closed = nil, nil, true
 	c.mu.Unlock()
-	ctx, cancel := context.WithTimeout(context.Background(), closePatience)
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 	defer cancel()
 	errs := make([]error, len(producers))
 	var closing sync.WaitGroup

@@ -14,7 +14,7 @@ import (
 // maxCoordinators limits the cache, which is cleared when it is full.
 const maxCoordinators = 10_000
 
-type coordinated struct {
+type coordinatorKey struct {
 	kind CoordinatorKind
 	key  string
 }
@@ -22,7 +22,7 @@ type coordinated struct {
 // Coordinator returns the coordinator of a group or transactional id, from the cache if possible.
 func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string) (Broker, error) {
 	m.mu.Lock()
-	id, ok := m.mu.coordinators[coordinated{kind, key}]
+	id, ok := m.mu.coordinators[coordinatorKey{kind, key}]
 	m.mu.Unlock()
 	if !ok {
 		var err error
@@ -33,7 +33,7 @@ func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string)
 		if len(m.mu.coordinators) >= maxCoordinators {
 			clear(m.mu.coordinators)
 		}
-		m.mu.coordinators[coordinated{kind, key}] = id
+		m.mu.coordinators[coordinatorKey{kind, key}] = id
 		m.mu.Unlock()
 	}
 	b, err := m.Node(ctx, id)
@@ -44,40 +44,40 @@ func (m *Map) Coordinator(ctx context.Context, kind CoordinatorKind, key string)
 	return b, nil
 }
 
-// patient tries each broker with a time limit.
-type patient struct{ m *Map }
+// timeLimitedBroker tries each broker with a time limit.
+type timeLimitedBroker struct{ m *Map }
 
-func (p patient) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
-	return p.m.ask(ctx, req, turnPatience)
+func (p timeLimitedBroker) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	return p.m.send(ctx, req, brokerTimeout)
 }
 
 // ForgetCoordinator removes a coordinator from the cache.
 func (m *Map) ForgetCoordinator(kind CoordinatorKind, key string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	delete(m.mu.coordinators, coordinated{kind, key})
+	delete(m.mu.coordinators, coordinatorKey{kind, key})
 }
 
 func (m *Map) findCoordinator(ctx context.Context, kind CoordinatorKind, key string) (model.NodeID, error) {
 	req := wire.NewFindCoordinatorRequest()
 	req.KeyType, req.CoordinatorKeys = int8(kind), []string{key}
-	any := patient{m}
-	resp, err := Ask[*wire.FindCoordinatorResponse](ctx, any, req)
+	any := timeLimitedBroker{m}
+	resp, err := Request[*wire.FindCoordinatorResponse](ctx, any, req)
 	if errors.As(err, new(*wire.EncodeError)) { // Before Kafka 3.0 a request has one key.
 		req.CoordinatorKeys, req.CoordinatorKey = nil, key
-		resp, err = Ask[*wire.FindCoordinatorResponse](ctx, any, req)
+		resp, err = Request[*wire.FindCoordinatorResponse](ctx, any, req)
 		if err == nil {
-			return model.NodeID(resp.NodeID), Refusal(resp.ErrorCode, resp.ErrorMessage)
+			return model.NodeID(resp.NodeID), ResponseError(resp.ErrorCode, resp.ErrorMessage)
 		}
 	}
 	if err != nil {
 		return model.NoNode, err
 	}
 	if len(resp.Coordinators) != 1 {
-		return model.NoNode, errors.New("the answer is about something else")
+		return model.NoNode, errors.New("the response does not have exactly one coordinator")
 	}
 	c := &resp.Coordinators[0]
-	return model.NodeID(c.NodeID), Refusal(c.ErrorCode, c.ErrorMessage)
+	return model.NodeID(c.NodeID), ResponseError(c.ErrorCode, c.ErrorMessage)
 }
 
 // Nodes returns the live brokers, sorted by id.

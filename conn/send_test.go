@@ -19,17 +19,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Requests go out in the order of Send, and their outcomes come in it, whatever they are.
-func TestSend(t *testing.T) {
+// Requests are written in the order of the Send calls, and their callbacks run in that order, also after errors.
+func TestSendKeepsOrder(t *testing.T) {
 	var once atomic.Bool
-	f := &fake{serve: func(nc net.Conn) {
-		if !once.CompareAndSwap(false, true) || greet(nc, metadata()) != nil {
+	f := &fakeBroker{serve: func(nc net.Conn) {
+		if !once.CompareAndSwap(false, true) || serveApiVersions(nc, metadata()) != nil {
 			return
 		}
 		for i := 0; ; i++ {
 			h, req, err := readRequest(nc)
 			if err != nil || i == 700 {
-				return // The rest gets no answer.
+				return // The remaining requests get no response.
 			}
 			resp := wire.NewMetadataResponse()
 			resp.Topics = []wire.MetadataResponseTopic{{Name: req.(*wire.MetadataRequest).Topics[0].Name}}
@@ -43,10 +43,10 @@ func TestSend(t *testing.T) {
 	next := 0
 	for i := range 1000 {
 		all.Add(1)
-		err := c.Send(t.Context(), ask(fmt.Sprint(i)), func(resp wire.Response, err error) {
+		err := c.Send(t.Context(), requestTopic(fmt.Sprint(i)), func(resp wire.Response, err error) {
 			defer all.Done()
 			if i != next {
-				t.Errorf("outcome %d came as number %d", i, next)
+				t.Errorf("callback %d ran at position %d", i, next)
 			}
 			next++
 			if i >= 700 {
@@ -58,10 +58,10 @@ func TestSend(t *testing.T) {
 			if err != nil {
 				t.Errorf("%d: %v", i, err)
 			} else if got := *resp.(*wire.MetadataResponse).Topics[0].Name; got != fmt.Sprint(i) {
-				t.Errorf("%d was answered by %s", i, got)
+				t.Errorf("request %d got the response %s", i, got)
 			}
 		})
-		if err != nil { // The connection ended before.
+		if err != nil { // The connection has already ended.
 			all.Done()
 			if i < 700 {
 				t.Fatal(err)
@@ -75,9 +75,9 @@ func TestSend(t *testing.T) {
 	}
 }
 
-// Produce requests without an answer have an outcome all the same.
-func TestSendSilent(t *testing.T) {
-	f := &fake{serve: echo}
+// The callback runs even for a Produce request with acks=0, which has no response.
+func TestSendWithoutResponse(t *testing.T) {
+	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	req := wire.NewProduceRequest()
 	req.Acks = 0
@@ -94,12 +94,11 @@ func TestSendSilent(t *testing.T) {
 	}
 }
 
-// A broker that does not answer until the deadline of a request loses the connection, and
-// those behind have their outcome.
+// If a request's deadline passes without a response, the connection is closed and later requests fail too.
 func TestSendDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{serve: func(nc net.Conn) {
-			if greet(nc, metadata()) != nil {
+		f := &fakeBroker{serve: func(nc net.Conn) {
+			if serveApiVersions(nc, metadata()) != nil {
 				return
 			}
 			for {
@@ -111,12 +110,12 @@ func TestSendDeadline(t *testing.T) {
 		c := conn.New("broker:9092", conn.Options{Dial: f.dial})
 		began := time.Now()
 		outcomes := make(chan error, 2)
-		for _, patience := range []time.Duration{time.Minute, time.Hour} {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
-			if err := c.Send(ctx, ask("a"), func(_ wire.Response, err error) { outcomes <- err }); err != nil {
+		for _, timeout := range []time.Duration{time.Minute, time.Hour} {
+			ctx, cancel := context.WithTimeout(t.Context(), timeout)
+			if err := c.Send(ctx, requestTopic("a"), func(_ wire.Response, err error) { outcomes <- err }); err != nil {
 				t.Fatal(err)
 			}
-			cancel() // Means nothing any more.
+			cancel() // Canceling after Send has returned has no effect.
 		}
 		for range 2 {
 			if err := <-outcomes; !errors.Is(err, context.DeadlineExceeded) {
@@ -131,15 +130,15 @@ func TestSendDeadline(t *testing.T) {
 	})
 }
 
-// Each exchange is told of, also one that fails.
+// Observers see every request, including failed ones.
 func TestObserve(t *testing.T) {
-	f := &fake{serve: echo}
+	f := &fakeBroker{serve: echoTopics}
 	seen := make(chan conn.Exchange, 10)
 	c := conn.New("broker:9092", conn.Options{Dial: f.dial, Observe: func(e conn.Exchange) { seen <- e }})
-	if _, err := c.Do(t.Context(), ask("a")); err != nil {
+	if _, err := c.Do(t.Context(), requestTopic("a")); err != nil {
 		t.Fatal(err)
 	}
-	<-seen // ApiVersions, in a version that the broker does not know, and in one that it does.
+	<-seen // These are two ApiVersions requests: one in an unsupported version, and one in a supported version.
 	<-seen
 	e := <-seen
 	if e.Address != "broker:9092" || e.Key != wire.MetadataKey || e.Version != 9 || e.Sent == 0 || e.Received == 0 || e.Err != nil {
@@ -149,10 +148,10 @@ func TestObserve(t *testing.T) {
 	f.all.Wait()
 }
 
-// recorder keeps what it was asked, and in which version.
-func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
-	return &fake{serve: func(nc net.Conn) {
-		if greet(nc, keys) != nil {
+// recordingBroker returns a broker that reports each request and its version.
+func recordingBroker(keys map[wire.Key][2]int16, requests chan<- any) *fakeBroker {
+	return &fakeBroker{serve: func(nc net.Conn) {
+		if serveApiVersions(nc, keys) != nil {
 			return
 		}
 		for {
@@ -160,8 +159,8 @@ func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
 			if err != nil {
 				return
 			}
-			asked <- h.Version
-			asked <- req
+			requests <- h.Version
+			requests <- req
 			if respond(nc, h.Version, h.CorrelationID, req.NewResponse()) != nil {
 				return
 			}
@@ -169,21 +168,21 @@ func recorder(keys map[wire.Key][2]int16, asked chan<- any) *fake {
 	}}
 }
 
-// The version is the newest that can say everything.
-func TestVersionSaysAll(t *testing.T) {
-	asked := make(chan any, 2)
+// The client uses the newest version that has every field that is set.
+func TestVersionHasAllSetFields(t *testing.T) {
+	requests := make(chan any, 2)
 	all := map[wire.Key][2]int16{wire.ProduceKey: {3, 13}, wire.FetchKey: {4, 18}, wire.FindCoordinatorKey: {0, 6}, wire.OffsetCommitKey: {2, 10}}
-	c := recorder(all, asked).conn(t)
+	c := recordingBroker(all, requests).conn(t)
 	f := func(name string, req wire.Request, want int16) {
 		t.Helper()
 		if _, err := c.Do(t.Context(), req); err != nil {
 			t.Errorf("%s: %v", name, err)
 			return
 		}
-		if got := <-asked; got != want {
+		if got := <-requests; got != want {
 			t.Errorf("%s: version %d, want %d", name, got, want)
 		}
-		<-asked
+		<-requests
 	}
 	id := wire.UUID{1}
 	produce := func(name string, id wire.UUID) wire.Request {
@@ -201,8 +200,8 @@ func TestVersionSaysAll(t *testing.T) {
 }
 
 func TestVersionsArePinned(t *testing.T) {
-	asked := make(chan any, 2)
-	f := recorder(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.MetadataKey: {0, 13}}, asked)
+	requests := make(chan any, 2)
+	f := recordingBroker(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.MetadataKey: {0, 13}}, requests)
 	c := conn.New("broker:9092", conn.Options{Dial: f.dial, Versions: map[wire.Key]int16{wire.FetchKey: 11, wire.MetadataKey: 14}})
 	t.Cleanup(func() {
 		c.Close()
@@ -214,31 +213,31 @@ func TestVersionsArePinned(t *testing.T) {
 	if _, err := c.Do(t.Context(), wire.NewFetchRequest()); err != nil {
 		t.Fatal(err)
 	}
-	if got := <-asked; got != int16(11) {
+	if got := <-requests; got != int16(11) {
 		t.Errorf("version %d was sent", got)
 	}
-	<-asked
-	if _, err := c.Do(t.Context(), ask("a")); !errors.Is(err, conn.ErrUnsupported) {
+	<-requests
+	if _, err := c.Do(t.Context(), requestTopic("a")); !errors.Is(err, conn.ErrUnsupported) {
 		t.Errorf("a version that the broker lacks: %v", err)
 	}
 	byID := &wire.FetchRequest{ForgottenTopicsData: []wire.FetchRequestForgottenTopic{{TopicID: wire.UUID{1}}}}
-	if _, err := c.Do(context.Background(), byID); err != nil { // Kafka calls the id ignorable.
+	if _, err := c.Do(context.Background(), byID); err != nil { // Kafka's schema marks the id as ignorable.
 		t.Errorf("a field that the version lacks: %v", err)
 	}
 }
 
-// A request written as a literal means what it seems to, and is left as it is.
-func TestLiterals(t *testing.T) {
-	asked := make(chan any, 2)
-	c := recorder(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.ListOffsetsKey: {1, 11}, wire.OffsetCommitKey: {2, 10}}, asked).conn(t)
+// A request written as a struct literal gets Kafka's defaults, and the caller's value is not modified.
+func TestStructLiteralsGetDefaults(t *testing.T) {
+	requests := make(chan any, 2)
+	c := recordingBroker(map[wire.Key][2]int16{wire.FetchKey: {4, 18}, wire.ListOffsetsKey: {1, 11}, wire.OffsetCommitKey: {2, 10}}, requests).conn(t)
 	f := func(req, want wire.Request) {
 		t.Helper()
 		before := cmp.Diff(nil, req)
 		if _, err := c.Do(t.Context(), req); err != nil {
 			t.Fatal(err)
 		}
-		<-asked
-		if d := cmp.Diff(want, <-asked, cmpopts.EquateEmpty()); d != "" {
+		<-requests
+		if d := cmp.Diff(want, <-requests, cmpopts.EquateEmpty()); d != "" {
 			t.Error(d)
 		}
 		if cmp.Diff(nil, req) != before {
@@ -255,7 +254,7 @@ func TestLiterals(t *testing.T) {
 	f(&wire.FetchRequest{Topics: literal.Topics}, fetch(none))
 	f(literal, fetch(none))
 	first := none
-	first.CurrentLeaderEpoch = 0 // Known, as somebody sees who began with the defaults.
+	first.CurrentLeaderEpoch = 0 // The caller started from the defaults, so this zero is intended.
 	f(fetch(first), fetch(first))
 	follower := literal
 	follower.ReplicaState = wire.FetchRequestReplicaState{ReplicaID: 2, ReplicaEpoch: 7}
@@ -274,8 +273,8 @@ func TestLiterals(t *testing.T) {
 	f(&wire.OffsetCommitRequest{GroupID: "castle"}, commit)
 }
 
-// A context that ends while the connection is made is in the error, whatever the dialer says.
-func TestEndsWhileDialling(t *testing.T) {
+// If the context ends during the dial, the error wraps it, whatever the dialer returns.
+func TestContextEndsDuringDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := conn.New("castle:1", conn.Options{Dial: func(context.Context, string) (net.Conn, error) {
 			time.Sleep(time.Second)
@@ -290,15 +289,15 @@ func TestEndsWhileDialling(t *testing.T) {
 	})
 }
 
-// Nothing is sent for a context that has ended, and the connection, which others use, stays.
-func TestEndedContext(t *testing.T) {
+// Nothing is sent for a context that has ended, and the shared connection stays open.
+func TestEndedContextSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int32
-		f := &fake{serve: func(nc net.Conn) {
-			for err := greet(nc, metadata()); err == nil; {
+		var requests atomic.Int32
+		f := &fakeBroker{serve: func(nc net.Conn) {
+			for err := serveApiVersions(nc, metadata()); err == nil; {
 				var h wire.RequestHeader
 				if h, _, err = readRequest(nc); err == nil {
-					asked.Add(1)
+					requests.Add(1)
 					err = respond(nc, h.Version, h.CorrelationID, wire.NewMetadataResponse())
 				}
 			}
@@ -309,16 +308,16 @@ func TestEndedContext(t *testing.T) {
 		late, cancel := context.WithTimeout(t.Context(), 0)
 		defer cancel()
 		for _, ctx := range []context.Context{t.Context(), cancelled, late, t.Context()} {
-			if _, err := c.Do(ctx, ask("a")); !errors.Is(err, ctx.Err()) {
+			if _, err := c.Do(ctx, requestTopic("a")); !errors.Is(err, ctx.Err()) {
 				t.Errorf("Do: %v, want %v", err, ctx.Err())
 			}
-			if err := c.Send(ctx, ask("b"), func(wire.Response, error) {}); !errors.Is(err, ctx.Err()) {
+			if err := c.Send(ctx, requestTopic("b"), func(wire.Response, error) {}); !errors.Is(err, ctx.Err()) {
 				t.Errorf("Send: %v, want %v", err, ctx.Err())
 			}
 			synctest.Wait()
 		}
-		if asked.Load() != 4 || f.dials.Load() != 1 {
-			t.Errorf("%d requests came over %d connections, want 4 over 1", asked.Load(), f.dials.Load())
+		if requests.Load() != 4 || f.dials.Load() != 1 {
+			t.Errorf("%d requests came over %d connections, want 4 over 1", requests.Load(), f.dials.Load())
 		}
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
 
-// EachError finds every error code of an answer, wherever it stands.
+// EachError finds every error code in a response, at any depth.
 func TestEachError(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	found := 0
@@ -21,7 +21,7 @@ func TestEachError(t *testing.T) {
 			wiretest.Fill(rng, r, api.MaxVersion)
 			var got, want []wire.ErrorCode
 			r.EachError(func(e wire.ErrorCode) { got = append(got, e) })
-			codes(reflect.ValueOf(r).Elem(), &want)
+			collectErrorCodes(reflect.ValueOf(r).Elem(), &want)
 			slices.Sort(got)
 			slices.Sort(want)
 			if !slices.Equal(got, want) {
@@ -31,20 +31,20 @@ func TestEachError(t *testing.T) {
 		}
 	}
 	if found < 1000 {
-		t.Errorf("only %d codes were looked for", found)
+		t.Errorf("only %d error codes were checked", found)
 	}
 }
 
-// codes finds them by the names of fields.
-func codes(v reflect.Value, all *[]wire.ErrorCode) {
+// collectErrorCodes collects the error codes by field name.
+func collectErrorCodes(v reflect.Value, all *[]wire.ErrorCode) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			codes(v.Elem(), all)
+			collectErrorCodes(v.Elem(), all)
 		}
 	case reflect.Slice:
 		for i := range v.Len() {
-			codes(v.Index(i), all)
+			collectErrorCodes(v.Index(i), all)
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
@@ -52,7 +52,7 @@ func codes(v reflect.Value, all *[]wire.ErrorCode) {
 			if f.Kind() == reflect.Int16 && strings.HasSuffix(v.Type().Field(i).Name, "ErrorCode") && f.Int() != 0 {
 				*all = append(*all, wire.ErrorCode(f.Int()))
 			}
-			codes(f, all)
+			collectErrorCodes(f, all)
 		}
 	}
 }

@@ -23,12 +23,11 @@ func FuzzRequests(f *testing.F) {
 			highest++
 		}
 		version := api.MinVersion + int16(data[1])%(highest-api.MinVersion+1)
-		stable(t, data[2:], version, func() wire.Message { return api.NewRequest() })
+		checkStableRoundTrip(t, data[2:], version, func() wire.Message { return api.NewRequest() })
 	})
 }
 
-// FuzzResponses is FuzzRequests for answers, which a client reads from a broker
-// that it need not trust.
+// FuzzResponses is FuzzRequests for responses, which a client reads from a broker that it need not trust.
 func FuzzResponses(f *testing.F) {
 	apis := wire.APIs()
 	f.Add([]byte{16, 3, 0, 0, 1, 0, 0, 0, 0, 0})
@@ -38,11 +37,11 @@ func FuzzResponses(f *testing.F) {
 		}
 		api := apis[int(data[0])%len(apis)]
 		version := api.MinVersion + int16(data[1])%(api.MaxVersion-api.MinVersion+1)
-		stable(t, data[2:], version, func() wire.Message { return api.NewRequest().NewResponse() })
+		checkStableRoundTrip(t, data[2:], version, func() wire.Message { return api.NewRequest().NewResponse() })
 	})
 }
 
-func stable(t *testing.T, frame []byte, version int16, newMessage func() wire.Message) {
+func checkStableRoundTrip(t *testing.T, frame []byte, version int16, newMessage func() wire.Message) {
 	t.Helper()
 	m := newMessage()
 	var err error
@@ -119,7 +118,7 @@ func FuzzRecords(f *testing.F) {
 	})
 }
 
-// FuzzReader makes the calls that the input spells, over the rest of it.
+// FuzzReader interprets the start of the input as a list of Reader calls, and runs them on the rest.
 func FuzzReader(f *testing.F) {
 	f.Add([]byte{3, 8, 12, 13, 1, 2, 3, 4, 5, 6, 7, 8, 9})
 	f.Fuzz(func(t *testing.T, data []byte) {

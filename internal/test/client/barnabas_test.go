@@ -26,17 +26,17 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// An address that a broker gives for itself and nobody reaches is named, with what to change.
-func TestAdvertisedAddress(t *testing.T) {
+// The error for an unreachable advertised address names it, and the setting to change.
+func TestUnreachableAdvertisedAddressIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const nobody = "127.0.0.1:1"
+		const unreachable = "127.0.0.1:1"
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
-		b, err := broker.Start(ctx, broker.Options{Private: true, Settings: map[string]string{"advertised.listeners": "PLAINTEXT://" + nobody}})
+		b, err := broker.Start(ctx, broker.Options{Private: true, Settings: map[string]string{"advertised.listeners": "PLAINTEXT://" + unreachable}})
 		must(t, err)
 		defer b.Close()
 		cl, err := barnabas.Dial(ctx, b.Address(), barnabas.Dialer(func(ctx context.Context, address string) (net.Conn, error) {
-			if address == nobody {
+			if address == unreachable {
 				return nil, &net.OpError{Op: "dial", Err: errors.New("connection refused")}
 			}
 			return b.DialContext(ctx, "tcp", address)
@@ -44,15 +44,15 @@ func TestAdvertisedAddress(t *testing.T) {
 		must(t, err)
 		defer cl.Close()
 		err = cl.Produce(ctx, barnabas.Record{Topic: "letters"})
-		if err == nil || !strings.Contains(err.Error(), nobody) || !strings.Contains(err.Error(), "advertised.listeners") {
+		if err == nil || !strings.Contains(err.Error(), unreachable) || !strings.Contains(err.Error(), "advertised.listeners") {
 			t.Errorf("%v", err)
 		}
 	})
 }
 
-// One of three nodes ends within a transaction that it coordinates, and of which it leads a partition. What
-// is committed is there once and in its order, and nothing else.
-func TestCoordinatorEnds(t *testing.T) {
+// One of three nodes stops during a transaction, while it is the coordinator and leads one of the partitions. Only
+// the committed records are visible, once and in order.
+func TestTransactionSurvivesCoordinatorFailure(t *testing.T) {
 	nodes := barnabastest.Cluster(t, 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

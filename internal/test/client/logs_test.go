@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/observe/logs"
 )
 
-// What went well is there for who looks for it; what failed is a warning.
-func TestLevels(t *testing.T) {
+// Successful requests are logged at debug level, and failures as warnings.
+func TestLogObserverLevels(t *testing.T) {
 	b := barnabastest.Start(t)
 	var text bytes.Buffer
 	see := func(level slog.Level) barnabas.DialOption {

@@ -13,28 +13,28 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// While a slow program looks at its records further answers come, and some records are given again. With Reuse
-// those of the last Poll stay as they are, and memory is used again; without it all stay.
+// More responses arrive while a slow program processes records, and some records are redelivered. With Reuse, the
+// records of the last Poll stay intact and memory is recycled. Without it, all records stay intact.
 func TestReuse(t *testing.T) {
 	for _, reuse := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			const partitions, each = 3, 200
-			m := private(t).dial(t)
-			topic := create(t, m, "a", partitions)
+			m := privateBroker(t).dial(t)
+			topic := createUniqueTopic(t, m, "a", partitions)
 			value := func(partition int32, offset int) string {
 				return strings.Repeat(fmt.Sprintf("%d %03d,", partition, offset), 200)
 			}
 			for p := range int32(partitions) {
 				for i := 0; i < each; i += 2 {
-					write(t, m, topic, p, value(p, i), value(p, i+1))
+					produceValues(t, m, topic, p, value(p, i), value(p, i+1))
 				}
 			}
-			r := read(t, m, consume.Options{Topics: []string{topic}, Reuse: reuse, MaxRecords: 5, PartitionBytes: 6000, BufferBytes: 60_000})
+			r := newReader(t, m, consume.Options{Topics: []string{topic}, Reuse: reuse, MaxRecords: 5, PartitionBytes: 6000, BufferBytes: 60_000})
 			defer r.close()
 			var held []cluster.Record
-			places, shared := map[*byte]model.Offset{}, false // Its keys keep the collector from using any again.
+			places, shared := map[*byte]model.Offset{}, false // The map's keys keep the garbage collector from reusing these addresses.
 			for n, polls := 0, 1; n < partitions*each; polls++ {
-				records, err := r.Poll(enough(t))
+				records, err := r.Poll(testContext(t))
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -59,7 +59,7 @@ func TestReuse(t *testing.T) {
 				}
 			}
 			if shared != reuse {
-				t.Errorf("reuse %v: records have shared a place: %v", reuse, shared)
+				t.Errorf("reuse %v: records shared memory: %v", reuse, shared)
 			}
 		})
 	}

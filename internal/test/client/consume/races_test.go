@@ -1,0 +1,225 @@
+package consume_test
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+	"weak"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// delayingConn is a connection that delays the first response of one API by a second.
+type delayingConn struct {
+	*conn.Conn
+	key     wire.Key
+	delayed *atomic.Bool
+}
+
+func (c *delayingConn) Do(ctx context.Context, req wire.Request) (wire.Response, error) {
+	resp, err := c.Conn.Do(ctx, req)
+	if req.Key() == c.key && !c.delayed.Swap(true) {
+		time.Sleep(time.Second)
+	}
+	return resp, err
+}
+
+// withDelayedResponse starts a broker in virtual time, with a topic of ten records.
+func withDelayedResponse(t *testing.T, key wire.Key) (m *cluster.Map, at model.Partition, delayed *atomic.Bool) {
+	s := privateBroker(t)
+	delayed = new(atomic.Bool)
+	delayed.Store(true)
+	m = cluster.New([]string{s.address}, func(a string) cluster.Conn { return &delayingConn{conn.New(a, s.options), key, delayed} })
+	t.Cleanup(func() { m.Close() })
+	at.Topic = createUniqueTopic(t, m, "a", 1)
+	produceValues(t, m, at.Topic, 0, numbers(0, 10)...)
+	return m, at, delayed
+}
+
+// idle polls for a duration in which no record may arrive.
+func (r *reader) idle(d time.Duration) {
+	r.Helper()
+	ctx, cancel := context.WithTimeout(r.Context(), d)
+	defer cancel()
+	if records, err := r.Poll(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		r.Fatalf("%d records come: %v", len(records), err)
+	}
+}
+
+func (r *reader) wantCommitted(at model.Partition, want model.Offset) {
+	r.Helper()
+	if got, err := r.Committed(testContext(r.TB), at); err != nil || got[at].Offset != want {
+		r.Errorf("committed: %v, %v; want %d", got, err, want)
+	}
+}
+
+// The application seeks while the starting offset is being looked up. The stale response is ignored.
+func TestSeekDuringOffsetLookup(t *testing.T) {
+	t.Parallel()
+	f := func(name string, key wire.Key, group string) {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, at, delayed := withDelayedResponse(t, key)
+				if group != "" {
+					before := newReader(t, m, consume.Options{Group: group, Topics: []string{at.Topic}})
+					before.readN(10)
+					before.close()
+				}
+				delayed.Store(false)
+				r := newReader(t, m, consume.Options{Group: group, Start: consume.Latest})
+				if err := r.Assign(at); err != nil {
+					t.Fatal(err)
+				}
+				r.idle(time.Second / 2)
+				if err := r.SeekTo(consume.Earliest); err != nil {
+					t.Fatal(err)
+				}
+				r.readN(10)
+			})
+		})
+	}
+	f("the end", wire.ListOffsetsKey, "")
+	f("what is committed", wire.OffsetFetchKey, "g")
+}
+
+// A worker commits its record while the commit of a later one is in flight. The committed offset does not move back.
+func TestConcurrentCommitsNeverMoveBack(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m, at, delayed := withDelayedResponse(t, wire.OffsetCommitKey)
+		r := newReader(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}, CommitEvery: -1})
+		records, err := r.Poll(testContext(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		delayed.Store(false)
+		var workers sync.WaitGroup
+		for _, i := range []int{9, 2} {
+			workers.Go(func() {
+				if err := r.CommitRecords(t.Context(), records[i]); err != nil {
+					t.Error(err)
+				}
+			})
+			synctest.Wait()
+		}
+		workers.Wait()
+		r.wantCommitted(at, 10)
+	})
+}
+
+// An idle group has no lag, because the markers and aborted records after the last record are committed too.
+func TestCommitPassesMarkers(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := privateBroker(t).dial(t)
+		at, ctx := model.Partition{Topic: createUniqueTopic(t, m, "a", 1)}, testContext(t)
+		r := newReader(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}, Isolation: consume.ReadCommitted})
+		p := produce.New(m, produce.Options{TransactionalID: "p"})
+		defer p.Close(ctx)
+		if err := errors.Join(p.Begin(ctx), p.Produce(ctx, cluster.Record{Topic: at.Topic}), p.Abort(ctx)); err != nil {
+			t.Fatal(err)
+		}
+		r.idle(20 * time.Second)
+		r.wantCommitted(at, 2)
+	})
+}
+
+// Retention overtakes a slow consumer. It gets its buffered records before it continues after the gap.
+func TestFetchedBeforeRetention(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m := privateBroker(t).dial(t)
+		topic := createUniqueTopic(t, m, "a", 1)
+		produceValues(t, m, topic, 0, numbers(0, 10)...)
+		// The next fetch waits for more bytes than are written, so it completes only when the records are deleted.
+		r := newReader(t, m, consume.Options{Topics: []string{topic}, MaxRecords: 1, MinBytes: 1 << 20, MaxWait: time.Second})
+		r.readN(1)
+		produceValues(t, m, topic, 0, numbers(10, 20)...)
+		deleteRecords(t, m, topic, 15)
+		time.Sleep(5 * time.Second)
+		if got := r.readN(9); !slices.Equal(got, numbers(1, 10)) {
+			t.Errorf("%q come", got)
+		}
+		clear(r.next)
+		if got := r.readN(5); !slices.Equal(got, numbers(15, 20)) {
+			t.Errorf("got %q after the gap", got)
+		}
+	})
+}
+
+// An interrupted program closes its consumer with a context that has ended. The processed records are still
+// committed, and the other members need not wait for a session timeout.
+func TestCloseWhenInterrupted(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m, at, _ := withDelayedResponse(t, wire.OffsetCommitKey)
+		r := &reader{t, consume.New(m, consume.Options{Group: "g", Topics: []string{at.Topic}, CommitEvery: time.Hour}), map[model.Partition]model.Offset{}}
+		r.readN(10)
+		r.idle(time.Second)
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel()
+		if err := r.Close(ctx); err != nil {
+			t.Error(err)
+		}
+		r.wantCommitted(at, 10)
+		produceValues(t, m, at.Topic, 0, "new")
+		soon, cancel := context.WithTimeout(t.Context(), 20*time.Second) // The session timeout is 45 s.
+		defer cancel()
+		if _, err := newReader(t, m, consume.Options{Group: "g", Topics: []string{at.Topic}}).Poll(soon); err != nil {
+			t.Errorf("the next member: %v", err)
+		}
+	})
+}
+
+// A closed consumer releases its fetched records, even while the program still references it.
+func TestCloseFreesRecords(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		m, at, _ := withDelayedResponse(t, wire.OffsetCommitKey)
+		r := newReader(t, m, consume.Options{Topics: []string{at.Topic}, MaxRecords: 1})
+		records, err := r.Poll(testContext(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		response := weak.Make(&records[0].Value[0])
+		r.close()
+		synctest.Wait()
+		if runtime.GC(); response.Value() != nil {
+			t.Error("the response is still in memory")
+		}
+	})
+}
+
+// The Records loop allocates for each response, not for each record.
+func TestRecordsLoopAllocatesPerResponse(t *testing.T) {
+	m := privateBroker(t).dial(t)
+	topic := createUniqueTopic(t, m, "a", 1)
+	const n = 10_000
+	produceValues(t, m, topic, 0, numbers(0, 2*n+1)...)
+	r := newReader(t, m, consume.Options{Topics: []string{topic}})
+	allocations := testing.AllocsPerRun(1, func() { // AllocsPerRun calls the function twice, and the first call fetches everything.
+		left := n
+		for _, err := range r.Records(t.Context()) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			if left--; left == 0 {
+				break
+			}
+		}
+	})
+	if allocations > n/2 { // The count includes the broker's allocations.
+		t.Errorf("%.0f allocations for %d records", allocations, n)
+	}
+}
