@@ -52,6 +52,12 @@ func New(address string, patience time.Duration) (*Registry, error) {
 	return &Registry{base: base, http: &http.Client{Timeout: patience}, byID: map[uint32]codec{}}, nil
 }
 
+// NewWithClient returns a client for a registry that client reaches whatever the host of a URL is, such as the
+// built-in registry in process.
+func NewWithClient(client *http.Client) *Registry {
+	return &Registry{base: &url.URL{Scheme: "http", Host: "localhost", Path: "/"}, http: client, byID: map[uint32]codec{}}
+}
+
 // Framed reports whether a value starts with a schema registry header.
 func Framed(value []byte) bool { return len(value) >= frame && value[0] == 0 }
 

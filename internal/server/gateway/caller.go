@@ -54,8 +54,9 @@ func (c *Caller) release() {
 }
 
 func (g *Gateway) authenticate(r *http.Request) (*Caller, error) {
-	if id, forwarded := r.Context().Value(forwardedKey{}).(Identity); forwarded {
-		return &Caller{Identity: id, Forwarded: true, gateway: g}, nil
+	if c, ok := r.Context().Value(authenticatedKey{}).(Caller); ok {
+		c.gateway = g
+		return &c, nil
 	}
 	user, until, err := g.opts.Backend.Authenticate(r.Context(), credentialsOf(r))
 	switch {

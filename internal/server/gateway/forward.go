@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// forwardedKey is the context key for the Identity that another node has authenticated.
-type forwardedKey struct{}
+// authenticatedKey is the context key for a Caller that another node or an outer request has authenticated.
+type authenticatedKey struct{}
 
 // Forward has another node serve the request as the same caller, and copies its response to w. body is what
 // ReadBody returned. The response is buffered, so it must be bounded and cannot be a stream.
@@ -53,7 +53,7 @@ func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byt
 	if r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request))); err != nil {
 		WriteError(w, Errorf(400, "invalid forwarded request: %v", err))
 	} else {
-		g.ServeHTTP(w, r.WithContext(context.WithValue(ctx, forwardedKey{}, id)))
+		g.ServeHTTP(w, r.WithContext(context.WithValue(ctx, authenticatedKey{}, Caller{Identity: id, Forwarded: true})))
 	}
 	return w.serialize()
 }

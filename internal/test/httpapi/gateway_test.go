@@ -2,6 +2,7 @@ package httpapi_test
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -43,6 +44,15 @@ func (c *testCluster) addProbeRoutes() {
 		g.Handle("GET /probe/{node}/heartbeat", func(_ http.ResponseWriter, r *http.Request, caller *gateway.Caller) error {
 			return ask(r, caller, wire.NewBrokerHeartbeatRequest())
 		})
+		g.Handle("GET /probe/{node}/nested", func(w http.ResponseWriter, r *http.Request, caller *gateway.Caller) error {
+			response, err := caller.HTTPClient().Post(fmt.Sprintf("http://localhost/probe/%d/echo", target(r)), "text/plain", strings.NewReader("inner"))
+			if err != nil {
+				return err
+			}
+			defer response.Body.Close()
+			_, err = io.Copy(w, response.Body)
+			return err
+		})
 		g.Handle("POST /probe/{node}/echo", func(w http.ResponseWriter, r *http.Request, caller *gateway.Caller) error {
 			body, err := caller.ReadBody(w, r)
 			if err != nil {
@@ -75,6 +85,7 @@ func TestCallerHasItsOwnRightsOnEveryNode(t *testing.T) {
 			t.Errorf("node %d has not audited the denial", id)
 		}
 		front.do("olga", fmt.Sprintf("POST /probe/%d/echo", id), "hello").expect(t, 200, fmt.Sprintf("node %d, user olga, host 127.0.0.1, body hello", id))
+		front.do("olga", probe+"nested", "").expect(t, 200, fmt.Sprintf("node %d, user olga, host 127.0.0.1, body inner", id))
 	}
 	for _, user := range []string{"", "olga:wrong", "amalia:secret", "nobody", "olga:"} {
 		if r := front.do(user, "GET /probe/1/acls", "").expect(t, 401, `"error_code":40101`); r.header.Get("WWW-Authenticate") == "" {
