@@ -57,34 +57,35 @@ const drainTimeout = 3 * time.Second
 
 // Broker is a running node. Its fields are set during startup, in the order in which they appear.
 type Broker struct {
-	opts          Options
-	config        *config.Broker
-	loggers       *loggers.Registry
-	disk          *vfs.Watched // Counts all disk I/O.
-	watchdog      *watchdog.Watchdog
-	localAddress  discovery.LocalAddress
-	listeners     listeners
-	http          *httpapi.Server // Nil without an HTTP listener.
-	httpGateway   httpGateway
-	discovery     atomic.Pointer[lifecycle.Discovery]
-	auth          *nodeauth.Auth
-	dialer        *interbroker.Dialer
-	dirs          *logdirs.Set
-	diskMonitor   atomic.Pointer[logdirs.Monitor]
-	client        *interbroker.Client
-	quorum        *quorum.Quorum
-	configs       *kafkaapi.Configs
-	logReports    *controller.LogReports
-	diskReports   active.Disks // What brokers have reported to this node as the active controller.
-	controller    *active.Controller
-	member        *lifecycle.Member
-	budget        *listener.Budget
-	limits        atomic.Pointer[connectionLimits]
-	replicas      atomic.Pointer[replicas.Replicas]
-	coordinators  *shardhost.Host
-	api           *kafkaapi.API
-	bridge        *bridge.Bridge // Nil without dafka.enable.
-	metricSources atomic.Pointer[metrics.Sources]
+	opts           Options
+	config         *config.Broker
+	loggers        *loggers.Registry
+	disk           *vfs.Watched // Counts all disk I/O.
+	watchdog       *watchdog.Watchdog
+	localAddress   discovery.LocalAddress
+	listeners      listeners
+	http           *httpapi.Server // Nil without an HTTP listener.
+	httpGateway    httpGateway
+	schemaRegistry schemaRegistry
+	discovery      atomic.Pointer[lifecycle.Discovery]
+	auth           *nodeauth.Auth
+	dialer         *interbroker.Dialer
+	dirs           *logdirs.Set
+	diskMonitor    atomic.Pointer[logdirs.Monitor]
+	client         *interbroker.Client
+	quorum         *quorum.Quorum
+	configs        *kafkaapi.Configs
+	logReports     *controller.LogReports
+	diskReports    active.Disks // What brokers have reported to this node as the active controller.
+	controller     *active.Controller
+	member         *lifecycle.Member
+	budget         *listener.Budget
+	limits         atomic.Pointer[connectionLimits]
+	replicas       atomic.Pointer[replicas.Replicas]
+	coordinators   *shardhost.Host
+	api            *kafkaapi.API
+	bridge         *bridge.Bridge // Nil without dafka.enable.
+	metricSources  atomic.Pointer[metrics.Sources]
 
 	// publishing is held while an image is applied, and guards latestImage, subscribers and chainRoles. Opening the
 	// partitions may take minutes, during which new images arrive.

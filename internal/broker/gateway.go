@@ -53,6 +53,7 @@ func (b *Broker) Gateway() (*gateway.Gateway, error) {
 		NewClaim: func() gateway.Claim { return b.budget.NewBodyClaim() },
 	})
 	h.stops = append(h.stops, backend.Stop, func(context.Context) { h.gateway.Close() })
+	b.schemas().registry.Register(h.gateway)
 	return h.gateway, nil
 }
 

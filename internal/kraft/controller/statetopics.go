@@ -15,6 +15,10 @@ const (
 	TransactionsTopic = "__transaction_state"
 )
 
+// SchemasTopic holds the schema registry. It is created and replicated like __consumer_offsets, but as in Confluent's
+// platform it is not an internal topic, so that it can be mirrored from another cluster.
+const SchemasTopic = "_schemas"
+
 // StateTopic returns the records that create a coordinator's internal topic on first use. Kafka insists on the
 // configured replication factor, which leaves a small cluster without coordinators; Barnabas lowers it.
 func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record, error) {
@@ -44,6 +48,9 @@ func (r Rules) stateTopic(name string) TopicSpec {
 		{Name: "cleanup.policy", Value: new("compact")},
 		{Name: "compression.type", Value: &compression},
 		{Name: "segment.bytes", Value: new(strconv.FormatInt(of.SegmentBytes, 10))},
+	}
+	if name == SchemasTopic { // An unclean election could give one ID to two schemas.
+		of.Partitions, configs = 1, append(configs, config.Override{Name: "unclean.leader.election.enable", Value: new("false")})
 	}
 	if name == TransactionsTopic {
 		configs = append(configs,
@@ -82,7 +89,7 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	}
 	placer := newPlacer(live, 0)
 	var records []metadata.Record
-	for _, name := range []string{OffsetsTopic, TransactionsTopic} {
+	for _, name := range []string{OffsetsTopic, TransactionsTopic, SchemasTopic} {
 		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication && !isKeptSmall(image, name) {
 			records = append(records, r.grow(image, t, placer)...)
 		}

@@ -3,49 +3,20 @@ package serde
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
-	"net/url"
-	"strings"
 
-	"github.com/google/jsonschema-go/jsonschema"
+	"github.com/barnabas-log/barnabas/internal/schema/jsonschema"
 )
 
 // jsonSchema is the codec for JSON Schema. Values are already JSON and are validated before they are written.
-type jsonSchema struct{ *jsonschema.Resolved }
+type jsonSchema struct{ validate func(text []byte) error }
 
 func newJSONSchema(text string, others map[string]string) (codec, error) {
-	s := new(jsonschema.Schema)
-	if err := json.Unmarshal([]byte(text), s); err != nil {
-		return nil, err
-	}
-	const root = "registry:///"
-	base, err := url.Parse(root + strings.TrimPrefix(s.ID, "/"))
-	if strings.Contains(s.ID, "://") {
-		base, err = url.Parse(s.ID)
-	}
+	schema, err := jsonschema.Parse(text, others)
 	if err != nil {
 		return nil, err
 	}
-	at := make(map[string]string, len(others)) // Keyed by resolved reference URL.
-	for name, other := range others {
-		address, err := url.Parse(name)
-		if err != nil {
-			return nil, err
-		}
-		at[base.ResolveReference(address).String()] = other
-	}
-	resolved, err := s.Resolve(&jsonschema.ResolveOptions{BaseURI: root, Loader: func(address *url.URL) (*jsonschema.Schema, error) {
-		other, ok := at[address.String()]
-		if !ok {
-			return nil, errors.New("the schema has no reference to it")
-		}
-		s := new(jsonschema.Schema)
-		return s, json.Unmarshal([]byte(other), s)
-	}})
-	if err != nil {
-		return nil, err
-	}
-	return jsonSchema{resolved}, nil
+	validate, err := schema.Validator()
+	return jsonSchema{validate}, err
 }
 
 func (jsonSchema) toJSON(data []byte) ([]byte, error) {
@@ -54,10 +25,4 @@ func (jsonSchema) toJSON(data []byte) ([]byte, error) {
 	return line.Bytes(), err
 }
 
-func (s jsonSchema) fromJSON(text []byte) ([]byte, error) {
-	var value any
-	if err := json.Unmarshal(text, &value); err != nil {
-		return nil, err
-	}
-	return text, s.Validate(value)
-}
+func (s jsonSchema) fromJSON(text []byte) ([]byte, error) { return text, s.validate(text) }

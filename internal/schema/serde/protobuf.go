@@ -2,21 +2,17 @@ package serde
 
 import (
 	"bytes"
-	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 
-	"github.com/bufbuild/protocompile"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
-	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
 )
 
 // protobuf encodes values as the first message type of a file. When decoding, a value's message indexes select the
@@ -26,75 +22,15 @@ type protobuf struct {
 	types *dynamicpb.Types // From the file and all its imports, for extensions and google.protobuf.Any.
 }
 
-func newProtobuf(ctx context.Context, text string, others map[string]string) (codec, error) {
-	const name = "schema of the registry"
-	files := map[string]string{name: text}
-	for ref, other := range others {
-		files[ref] = other
-	}
-	c := protocompile.Compiler{Resolver: protocompile.WithStandardImports(protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
-		source, ok := files[path]
-		if !ok {
-			if source, ok = knownFile(path); !ok {
-				return protocompile.SearchResult{}, errors.New("the schema has no reference to it")
-			}
-		}
-		// Python's serializer registers a descriptor instead of a text.
-		if raw, err := base64.StdEncoding.DecodeString(source); err == nil {
-			file := new(descriptorpb.FileDescriptorProto)
-			if err := proto.Unmarshal(raw, file); err != nil {
-				return protocompile.SearchResult{}, err
-			}
-			file.Name = &path
-			nameInJSON(file.MessageType)
-			return protocompile.SearchResult{Proto: file}, nil
-		}
-		return protocompile.SearchResult{Source: bytes.NewReader([]byte(source))}, nil
-	}))}
-	compiled, err := c.Compile(ctx, name)
+func newProtobuf(text string, others map[string]string) (codec, error) {
+	schema, err := protoschema.Compile(text, others)
 	if err != nil {
 		return nil, err
 	}
-	if compiled[0].Messages().Len() == 0 {
+	if schema.File.Messages().Len() == 0 {
 		return nil, errors.New("it has no message")
 	}
-	all := new(protoregistry.Files)
-	register(all, compiled[0])
-	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
-		register(all, f)
-		return true
-	})
-	return protobuf{compiled[0], dynamicpb.NewTypes(all)}, nil
-}
-
-// register adds a file and its imports. It skips a file whose names are already registered.
-func register(all *protoregistry.Files, f protoreflect.FileDescriptor) {
-	if _, err := all.FindFileByPath(f.Path()); err == nil {
-		return
-	}
-	_ = all.RegisterFile(f)
-	for i := range f.Imports().Len() {
-		register(all, f.Imports().Get(i).FileDescriptor)
-	}
-}
-
-// nameInJSON adds the JSON field names that protoc generates and Python omits.
-func nameInJSON(messages []*descriptorpb.DescriptorProto) {
-	for _, m := range messages {
-		for _, f := range m.Field {
-			if f.JsonName != nil {
-				continue
-			}
-			first, others, _ := strings.Cut(f.GetName(), "_")
-			for word := range strings.SplitSeq(others, "_") {
-				if word != "" {
-					first += strings.ToUpper(word[:1]) + word[1:]
-				}
-			}
-			f.JsonName = &first
-		}
-		nameInJSON(m.NestedType)
-	}
+	return protobuf{schema.File, schema.Types}, nil
 }
 
 func (p protobuf) toJSON(data []byte) (_ []byte, err error) {

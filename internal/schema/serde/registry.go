@@ -165,7 +165,7 @@ func (r *Registry) compile(ctx context.Context, s *schema) (codec, error) {
 		}
 		return newAvro(s.Text, texts)
 	case "PROTOBUF":
-		return newProtobuf(ctx, s.Text, others)
+		return newProtobuf(s.Text, others)
 	case "JSON":
 		return newJSONSchema(s.Text, others)
 	}

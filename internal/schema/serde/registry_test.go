@@ -207,7 +207,7 @@ func TestManyItems(t *testing.T) {
 
 // Some writers leave out the key of a map's entry if it is 0 or empty. A damaged entry has one more, which is a number.
 func TestKeysOfMaps(t *testing.T) {
-	c, err := newProtobuf(t.Context(), `syntax = "proto3"; message A { map<string, int32> m = 1; }`, nil)
+	c, err := newProtobuf(`syntax = "proto3"; message A { map<string, int32> m = 1; }`, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -86,6 +86,8 @@ type Options struct {
 	LogDirReport func(model.NodeID) []byte
 	// ServeHTTP serves an HTTP request that another node has forwarded. It is nil during startup.
 	ServeHTTP func(ctx context.Context, client acl.Client, request []byte) []byte
+	// ServeSchemaLog serves the request in a SchemaLogEnvelope. It is nil during startup.
+	ServeSchemaLog func(ctx context.Context, request []byte) []byte
 	// IsHost reports whether a name resolves to a host. If it is nil, only IP addresses are accepted.
 	IsHost func(ctx context.Context, name string) bool
 }

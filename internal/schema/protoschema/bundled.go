@@ -1,17 +1,17 @@
-package serde
+package protoschema
 
 import "strings"
 
-// knownFile returns the source of a file that schemas import without a reference, because every client bundles it.
+// bundledFile returns the source of a file that schemas import without a reference, because every client bundles it.
 // These are wire-compatible definitions of the Google API and Confluent serializer types.
-func knownFile(path string) (text string, ok bool) {
+func bundledFile(path string) (text string, ok bool) {
 	const begin = "syntax = \"proto3\";\n"
 	if name, ok := strings.CutPrefix(path, "google/type/"); ok {
 		body, ok := googleTypes()[strings.TrimSuffix(name, ".proto")]
 		return begin + "package google.type;\nimport \"google/protobuf/duration.proto\";\nimport \"google/protobuf/timestamp.proto\";\nimport \"google/protobuf/wrappers.proto\";\n" + body, ok
 	}
 	switch path {
-	case "confluent/type/decimal.proto":
+	case "confluent/type/decimal.proto", "confluent/types/decimal.proto":
 		return begin + "package confluent.type;\nmessage Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }", true
 	case "confluent/meta.proto":
 		text = begin + `package confluent;

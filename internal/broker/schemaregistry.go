@@ -1,0 +1,41 @@
+package broker
+
+import (
+	"context"
+	"sync"
+
+	"github.com/barnabas-log/barnabas/internal/schema/registry"
+	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+)
+
+// schemaRegistry is the node's schema registry and its topic. Both are created on first use, and need not be stopped.
+type schemaRegistry struct {
+	once     sync.Once
+	topic    *schemalog.Log
+	registry *registry.Registry
+}
+
+// schemas returns the schema registry. The node must serve clients.
+func (b *Broker) schemas() *schemaRegistry {
+	s := &b.schemaRegistry
+	s.once.Do(func() {
+		s.topic = schemalog.New(schemalog.Options{
+			Self: b.NodeID(), Image: b.quorum.Image, Replica: b.api.TrustedReplica, Propose: b.quorum.Propose, Rules: b.rules(),
+			Nodes: b.client, Envelope: kafkaapi.SchemaLogEnvelope, Now: b.opts.Now,
+		})
+		s.registry = registry.New(registry.Options{
+			Topic: s.topic, Now: b.opts.Now, Log: b.log("api"),
+			MayDescribe: func(client gateway.Identity, topic string) bool {
+				return b.api.MayDescribeTopic(acl.Client(client), topic)
+			},
+		})
+	})
+	return s
+}
+
+func (b *Broker) serveSchemaLog(ctx context.Context, request []byte) []byte {
+	return b.schemas().topic.Serve(ctx, request)
+}

@@ -1,0 +1,142 @@
+package avroschema
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+// maxProblems bounds the reasons that are reported for one type.
+const maxProblems = 20
+
+// Incompatibilities returns the reasons why reader cannot read everything that writer can write, by the schema
+// resolution rules of the specification.
+func Incompatibilities(reader, writer *Schema) []string {
+	var reasons []string
+	for _, p := range (&resolver{results: map[pair][]problem{}}).resolve(reader, writer) {
+		reasons = append(reasons, fmt.Sprintf("%s at %s: %s", p.kind, cmp.Or(p.path, "/"), p.text))
+	}
+	return reasons
+}
+
+// problem is one reason. Its kind is the name that Apache Avro gives it.
+type problem struct{ kind, path, text string }
+
+type pair struct{ reader, writer *Schema }
+
+type resolver struct {
+	// results has no problems for a pair of records that is still being compared, which ends the recursion.
+	results map[pair][]problem
+	matched []pair // The pairs without problems, in the order in which they were started.
+}
+
+func (r *resolver) resolve(reader, writer *Schema) (problems []problem) {
+	switch {
+	case writer.kind == "union":
+		for _, branch := range writer.branches {
+			problems = append(problems, r.resolve(reader, branch)...)
+		}
+		return problems[:min(len(problems), maxProblems)]
+	case reader.kind == "union":
+		return r.resolveBranch(reader, writer)
+	case reader.kind != writer.kind:
+		if isPromotion(writer.kind, reader.kind) {
+			return nil
+		}
+		return []problem{{"TYPE_MISMATCH", "", fmt.Sprintf("%s cannot be read as %s", writer.typeName(), reader.typeName())}}
+	case reader.element != nil:
+		return below(elementKey(reader.kind), r.resolve(reader.element, writer.element))
+	case !namesMatch(reader, writer):
+		return []problem{{"NAME_MISMATCH", "", fmt.Sprintf("%s cannot be read as %s, which has no such alias", writer.name, reader.name)}}
+	case reader.size != writer.size:
+		return []problem{{"FIXED_SIZE_MISMATCH", "", fmt.Sprintf("%d bytes cannot be read as %d bytes", writer.size, reader.size)}}
+	case reader.kind == "enum":
+		return resolveSymbols(reader, writer)
+	case reader.kind == "record":
+		return r.resolveRecord(reader, writer)
+	}
+	return nil
+}
+
+func isPromotion(from, to string) bool {
+	numbers := []string{"int", "long", "float", "double"}
+	i := slices.Index(numbers, from)
+	return i >= 0 && slices.Index(numbers, to) > i || from == "string" && to == "bytes" || from == "bytes" && to == "string"
+}
+
+func namesMatch(reader, writer *Schema) bool {
+	return reader.name.simple == writer.name.simple || slices.Contains(reader.aliases, writer.name)
+}
+
+func (r *resolver) resolveBranch(union, writer *Schema) []problem {
+	var closest []problem // Those of a branch that was meant to match say more than that none does.
+	for _, branch := range union.branches {
+		problems := r.resolve(branch, writer)
+		if len(problems) == 0 {
+			return nil
+		}
+		if branch.kind == writer.kind && namesMatch(branch, writer) {
+			closest = problems
+		}
+	}
+	if closest != nil {
+		return closest
+	}
+	return []problem{{"MISSING_UNION_BRANCH", "", fmt.Sprintf("the reader's union has no branch for %s", writer.typeName())}}
+}
+
+func resolveSymbols(reader, writer *Schema) []problem {
+	known := make(map[string]bool, len(reader.symbols))
+	for _, symbol := range reader.symbols {
+		known[symbol] = true
+	}
+	missing := slices.DeleteFunc(slices.Clone(writer.symbols), func(symbol string) bool { return known[symbol] })
+	if len(missing) == 0 || reader.fallback != nil {
+		return nil
+	}
+	return []problem{{"MISSING_ENUM_SYMBOLS", "", fmt.Sprintf("the reader's %s has no default and lacks the symbols %v", reader.name, missing)}}
+}
+
+func (r *resolver) resolveRecord(reader, writer *Schema) []problem {
+	key, first := pair{reader, writer}, len(r.matched)
+	if problems, known := r.results[key]; known {
+		return problems
+	}
+	r.results[key], r.matched = nil, append(r.matched, key)
+	problems := r.resolveFields(reader, writer)
+	if len(problems) > 0 { // The matches since then may have relied on this one.
+		for _, assumed := range r.matched[first:] {
+			delete(r.results, assumed)
+		}
+		r.results[key], r.matched = problems, r.matched[:first]
+	}
+	return problems
+}
+
+func (r *resolver) resolveFields(reader, writer *Schema) (problems []problem) {
+	written := make(map[string]*Schema, len(writer.fields))
+	for _, f := range writer.fields {
+		written[f.name] = f.schema
+	}
+	for _, f := range reader.fields {
+		sources := slices.DeleteFunc(append([]string{f.name}, f.aliases...), func(name string) bool { return written[name] == nil })
+		slices.Sort(sources)
+		switch sources = slices.Compact(sources); {
+		case len(sources) == 1:
+			problems = append(problems, below(f.name, r.resolve(f.schema, written[sources[0]]))...)
+		case len(sources) > 1:
+			problems = append(problems, problem{"AMBIGUOUS_ALIAS", "/" + f.name, fmt.Sprintf("the field matches the writer's fields %v", sources)})
+		case !f.hasDefault:
+			problems = append(problems, problem{"READER_FIELD_MISSING_DEFAULT_VALUE", "/" + f.name, "the writer lacks the field, and the reader has no default for it"})
+		}
+	}
+	return problems[:min(len(problems), maxProblems)]
+}
+
+func below(step string, problems []problem) []problem {
+	problems = slices.Clone(problems)
+	for i := range problems {
+		problems[i].path = "/" + step + problems[i].path
+	}
+	return problems
+}

@@ -1,0 +1,211 @@
+package jsonschema
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math/bits"
+	"slices"
+)
+
+const (
+	// maxSteps and maxDepth bound a comparison, which takes exponential time in the worst case. A schema with ten
+	// thousand properties takes about as many steps.
+	maxSteps = 1_000_000
+	maxDepth = 1000
+	// maxProblems bounds the reasons that are reported for one subschema.
+	maxProblems = 20
+)
+
+// Incompatibilities returns the reasons why reader may reject a value that writer accepts. What it cannot prove to be
+// compatible is reported too. If lenient is set, it assumes that values have no properties that writer does not declare.
+func Incompatibilities(reader, writer *Schema, lenient bool) []string {
+	c := &comparison{lenient: lenient, numbers: map[*node]uint64{}, results: map[string][]problem{}}
+	problems := c.child("", reader.root, valuesOf(writer.root))
+	if c.steps > maxSteps {
+		return []string{"TOO_COMPLEX at #: the schemas have too many alternatives or levels to be compared"}
+	}
+	var reasons []string
+	for _, p := range problems {
+		reasons = append(reasons, fmt.Sprintf("%s at #%s: %s", p.kind, p.path, p.text))
+	}
+	return reasons
+}
+
+type problem struct{ kind, path, text string }
+
+func problemf(kind, format string, args ...any) []problem {
+	return []problem{{kind: kind, text: fmt.Sprintf(format, args...)}}
+}
+
+type comparison struct {
+	lenient      bool
+	steps, depth int
+	numbers      map[*node]uint64
+	// results has no problems for a pair that is still being compared, which ends the recursion.
+	results map[string][]problem
+	matched []string // The pairs without problems, in the order in which they were started.
+}
+
+// child compares the schemas of a property or an item.
+func (c *comparison) child(step string, r *node, w valueSet) []problem {
+	key, first := c.key(r, w), len(c.matched)
+	problems, known := c.results[key]
+	if !known {
+		c.results[key], c.matched = nil, append(c.matched, key)
+		if problems = c.covers(r, w); len(problems) > 0 { // The matches since then may have relied on this one.
+			for _, assumed := range c.matched[first:] {
+				delete(c.results, assumed)
+			}
+			problems = problems[:min(len(problems), maxProblems)]
+			c.results[key], c.matched = problems, c.matched[:first]
+		}
+	}
+	problems = slices.Clone(problems)
+	for i := range problems {
+		problems[i].path = step + problems[i].path
+	}
+	return problems
+}
+
+func (c *comparison) key(r *node, w valueSet) string {
+	key := []byte{byte(w.types)}
+	for _, n := range append([]*node{r}, w.nodes...) {
+		if c.numbers[n] == 0 {
+			c.numbers[n] = uint64(len(c.numbers) + 1)
+		}
+		key = binary.AppendUvarint(key, c.numbers[n])
+	}
+	return string(key)
+}
+
+// includes reports whether a accepts everything that b does.
+func (c *comparison) includes(a, b *node) bool { return len(c.child("", a, valuesOf(b))) == 0 }
+
+// covers returns the reasons why r may reject one of the values.
+func (c *comparison) covers(r *node, w valueSet) (problems []problem) {
+	if r == nil || w.types == 0 {
+		return nil
+	}
+	if c.steps++; c.depth > maxDepth {
+		c.steps = maxSteps + 1
+	}
+	if c.steps > maxSteps {
+		return problemf("TOO_COMPLEX", "")
+	}
+	c.depth++
+	defer func() { c.depth-- }()
+	problems = c.inEveryCase(w, func(w valueSet) []problem { return c.ownKeywords(r, w) })
+	for _, part := range append([]*node{r.ref}, r.allOf...) {
+		problems = append(problems, c.covers(part, w)...)
+	}
+	for _, alternatives := range []choice{{r.anyOf, false}, {r.oneOf, true}} {
+		if alternatives.branches != nil {
+			problems = append(problems, c.inEveryCase(w, func(w valueSet) []problem { return c.someBranch(alternatives, w) })...)
+		}
+	}
+	return problems[:min(len(problems), maxProblems)]
+}
+
+// inEveryCase applies a check to the values as a whole. If that fails, it divides them by the branches of a choice, by
+// type or into the values of an enum, and checks each part.
+func (c *comparison) inEveryCase(w valueSet, check func(valueSet) []problem) []problem {
+	if c.steps++; w.types == 0 {
+		return nil
+	}
+	problems := check(w)
+	if len(problems) == 0 || c.steps > maxSteps {
+		return problems
+	}
+	for i, parts := range w.divisions() {
+		var failed []problem
+		for j := 0; j < len(parts) && failed == nil; j++ {
+			failed = c.inEveryCase(parts[j], check)
+		}
+		if len(failed) == 0 {
+			return nil
+		}
+		if i < len(w.choices) { // The branch shows what is wrong. The whole only lacks the branch's keywords.
+			problems = failed
+		}
+	}
+	return problems
+}
+
+// divisions returns ways to divide the set into smaller ones, those by its choices first.
+func (s valueSet) divisions() (all [][]valueSet) {
+	for _, c := range s.choices {
+		parts := make([]valueSet, len(c.branches))
+		for i := range parts {
+			parts[i] = s.branch(c, i)
+		}
+		all = append(all, parts)
+	}
+	var parts []valueSet
+	switch values, listed := s.enum(); {
+	case s.isLiteral || all != nil && !listed:
+		return all
+	case listed:
+		for _, value := range values {
+			part := valuesOf(literal(value))
+			part.isLiteral, part.excluded = true, s.excluded
+			parts = append(parts, part)
+		}
+	case bits.OnesCount8(uint8(s.types)) > 1:
+		for t := nullType; t <= fractionType; t <<= 1 {
+			part := s
+			part.types &= t
+			parts = append(parts, part)
+		}
+	default:
+		return all
+	}
+	return append(all, parts)
+}
+
+func (c *comparison) someBranch(alternatives choice, w valueSet) []problem {
+	problems := problemf("COMBINED_TYPE_NARROWED", "no alternative of the reader accepts all of the writer's values of type %v", w.types.names())
+	for i, branch := range alternatives.branches {
+		if failed := c.covers(branch, w); len(failed) > 0 {
+			if !c.isEmpty(w.and(branch), 0) {
+				problems = failed
+			}
+			continue
+		}
+		for j, other := range alternatives.branches {
+			if alternatives.exclusive && j != i && !c.excludes(other, w) && !requiresUndeclared(other, w) {
+				return problemf("ONE_OF_AMBIGUOUS", "a value may match both alternative %d and %d of oneOf", i, j)
+			}
+		}
+		return nil
+	}
+	return problems
+}
+
+// requiresUndeclared reports whether n requires a property that the writer's objects do not declare. Adding such an
+// alternative is how a topic gets another event type, so it is allowed although an open object could match both.
+func requiresUndeclared(n *node, w valueSet) bool {
+	other := valuesOf(n)
+	return other.types&w.types == objectType && len(w.declared()) > 0 && other.has(func(n *node) bool {
+		return slices.ContainsFunc(n.required, func(name string) bool { return !w.declares(name) && !w.requires(name) })
+	})
+}
+
+// excludes reports whether n certainly accepts none of the values.
+func (c *comparison) excludes(n *node, w valueSet) bool {
+	return c.isEmpty(w.and(n), 0) || slices.ContainsFunc(w.excluded, func(excluded *node) bool { return c.includes(excluded, n) })
+}
+
+// isEmpty reports whether types, enums, bounds or required properties show that the set has no values.
+func (c *comparison) isEmpty(s valueSet, depth int) bool {
+	const maxDiscriminatorDepth = 2
+	c.steps++
+	if values, listed := s.enum(); s.types == 0 || listed && len(values) == 0 {
+		return true
+	}
+	if l := s.limits(); s.types&^numberTypes == 0 && l.lower.value > -l.upper.value || s.types == stringType && l.length.min > l.length.max {
+		return true
+	}
+	return s.types == objectType && depth < maxDiscriminatorDepth && s.has(func(n *node) bool {
+		return slices.ContainsFunc(n.required, func(name string) bool { return c.isEmpty(s.property(name), depth+1) })
+	})
+}

@@ -1,0 +1,161 @@
+// Package jsontree reads and writes JSON without losing the order of members or the digits of numbers, both of which
+// are part of a schema's identity. A value is nil, a bool, a json.Number, a string, a []any or an [Object].
+package jsontree
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// maxDepth bounds the recursion of everything that walks a schema. Generated schemas stay below 100.
+const maxDepth = 500
+
+// Object is a JSON object. Its names are unique.
+type Object []Member
+
+// Member is one name and value of an Object.
+type Member struct {
+	Name  string
+	Value any
+}
+
+// Get returns the value of a member, and whether the object has it.
+func (o Object) Get(name string) (any, bool) {
+	for _, m := range o {
+		if m.Name == name {
+			return m.Value, true
+		}
+	}
+	return nil, false
+}
+
+// With appends a member.
+func (o Object) With(name string, value any) Object { return append(o, Member{name, value}) }
+
+// Parse reads one JSON value. If a name is repeated, its last value applies.
+func Parse(text string) (any, error) {
+	if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
+		return nil, fmt.Errorf("invalid JSON: %w", err)
+	}
+	d := json.NewDecoder(strings.NewReader(text))
+	d.UseNumber()
+	return parseValue(d, 0)
+}
+
+func parseValue(d *json.Decoder, depth int) (any, error) {
+	if depth > maxDepth {
+		return nil, fmt.Errorf("the JSON is nested more than %d levels deep", maxDepth)
+	}
+	token, err := d.Token()
+	switch token {
+	case json.Delim('['):
+		items := []any{}
+		for d.More() {
+			item, err := parseValue(d, depth+1)
+			if err != nil {
+				return nil, err
+			}
+			items = append(items, item)
+		}
+		_, err = d.Token()
+		return items, err
+	case json.Delim('{'):
+		return parseObject(d, depth)
+	}
+	return token, err
+}
+
+func parseObject(d *json.Decoder, depth int) (any, error) {
+	object, positions := Object{}, map[string]int{}
+	for d.More() {
+		token, err := d.Token()
+		if err != nil {
+			return nil, err
+		}
+		name, _ := token.(string)
+		value, err := parseValue(d, depth+1)
+		if err != nil {
+			return nil, err
+		}
+		if i, repeated := positions[name]; repeated {
+			object[i].Value = value
+			continue
+		}
+		positions[name], object = len(object), object.With(name, value)
+	}
+	_, err := d.Token()
+	return object, err
+}
+
+// Sorted returns a copy of a value in which the members of all objects are sorted by name.
+func Sorted(value any) any {
+	switch v := value.(type) {
+	case []any:
+		items := make([]any, len(v))
+		for i := range v {
+			items[i] = Sorted(v[i])
+		}
+		return items
+	case Object:
+		object := make(Object, len(v))
+		for i, m := range v {
+			object[i] = Member{m.Name, Sorted(m.Value)}
+		}
+		slices.SortFunc(object, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+		return object
+	}
+	return value
+}
+
+// Format returns a value without white space. It escapes strings as Jackson does, so that the text, and the GUID that
+// is derived from it, are the same as in a registry written in Java.
+func Format(value any) string { return string(appendValue(nil, value)) }
+
+func appendValue(b []byte, value any) []byte {
+	switch v := value.(type) {
+	case bool:
+		return strconv.AppendBool(b, v)
+	case json.Number:
+		return append(b, v...)
+	case string:
+		return appendString(b, v)
+	case []any:
+		b = append(b, '[')
+		for i, item := range v {
+			if i > 0 {
+				b = append(b, ',')
+			}
+			b = appendValue(b, item)
+		}
+		return append(b, ']')
+	case Object:
+		b = append(b, '{')
+		for i, m := range v {
+			if i > 0 {
+				b = append(b, ',')
+			}
+			b = appendValue(append(appendString(b, m.Name), ':'), m.Value)
+		}
+		return append(b, '}')
+	}
+	return append(b, "null"...)
+}
+
+func appendString(b []byte, s string) []byte {
+	b = append(b, '"')
+	for _, c := range []byte(s) {
+		switch i := strings.IndexByte("\"\\\b\t\n\f\r", c); {
+		case i >= 0:
+			b = append(b, '\\', `"\btnfr`[i])
+		case c < ' ':
+			b = fmt.Appendf(b, `\u%04X`, c)
+		default:
+			b = append(b, c)
+		}
+	}
+	return append(b, '"')
+}

@@ -1,0 +1,178 @@
+// Package protoschema compiles Protobuf schemas from source or from descriptors, prints them in one canonical form,
+// and decides whether one reads the data of another. It never reads files or the network.
+package protoschema
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/parser"
+	"github.com/bufbuild/protocompile/protoutil"
+	"github.com/bufbuild/protocompile/reporter"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protodesc"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/dynamicpb"
+)
+
+// fileName is the name of the schema's own file, as Confluent's clients expect it in a descriptor.
+const fileName = "default"
+
+// Schema is a compiled Protobuf file. It is immutable.
+type Schema struct {
+	File protoreflect.FileDescriptor
+	// Types has the types of the file, its imports and the program, for extensions and google.protobuf.Any.
+	Types *dynamicpb.Types
+}
+
+// Compile compiles a schema. It and its imports, which are keyed by path, are source text or a FileDescriptorProto in
+// base64. The files under google/protobuf, google/type and confluent need not be among the imports.
+func Compile(text string, imports map[string]string) (*Schema, error) {
+	resolver := protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
+		if path == fileName {
+			return load(path, text)
+		}
+		if source, ok := imports[path]; ok {
+			return load(path, source)
+		}
+		if source, ok := bundledFile(path); ok {
+			return load(path, source)
+		}
+		return protocompile.SearchResult{}, fmt.Errorf("the schema has no reference named %q", path)
+	})
+	compiler := protocompile.Compiler{Resolver: protocompile.WithStandardImports(resolver), MaxParallelism: 1}
+	compiled, err := compiler.Compile(context.Background(), fileName)
+	if err != nil {
+		return nil, err
+	}
+	all := new(protoregistry.Files)
+	register(all, compiled[0])
+	if _, isDescriptor := decodeDescriptor(text); isDescriptor { // The compiler validates only what it has parsed.
+		if _, err := protodesc.NewFile(protoutil.ProtoFromFileDescriptor(compiled[0]), importsOf(compiled[0])); err != nil {
+			return nil, err
+		}
+	}
+	protoregistry.GlobalFiles.RangeFiles(func(f protoreflect.FileDescriptor) bool {
+		register(all, f)
+		return true
+	})
+	return &Schema{compiled[0], dynamicpb.NewTypes(all)}, nil
+}
+
+func decodeDescriptor(text string) ([]byte, bool) {
+	raw, err := base64.StdEncoding.DecodeString(text)
+	return raw, err == nil
+}
+
+func load(path, source string) (protocompile.SearchResult, error) {
+	file := new(descriptorpb.FileDescriptorProto)
+	switch raw, isDescriptor := decodeDescriptor(source); {
+	case isDescriptor:
+		if err := proto.Unmarshal(raw, file); err != nil {
+			return protocompile.SearchResult{}, fmt.Errorf("the schema is neither Protobuf source nor a descriptor in base64: %w", err)
+		}
+	case nesting(source) > maxNesting:
+		return protocompile.SearchResult{}, errors.New("the schema is nested too deeply")
+	case strings.Contains(source, "map_entry"):
+		// Java clients spell out the entry type of a map, which the compiler accepts only in a descriptor.
+		handler := reporter.NewHandler(nil)
+		tree, err := parser.Parse(path, strings.NewReader(source), handler)
+		if err != nil {
+			return protocompile.SearchResult{}, err
+		}
+		parsed, err := parser.ResultFromAST(tree, false, handler)
+		if err != nil {
+			return protocompile.SearchResult{}, err
+		}
+		file = parsed.FileDescriptorProto()
+	default:
+		return protocompile.SearchResult{Source: strings.NewReader(source)}, nil
+	}
+	file.Name, file.SourceCodeInfo = &path, nil
+	completeMessages(file.MessageType)
+	return protocompile.SearchResult{Proto: file}, nil
+}
+
+// maxNesting bounds the recursion of the compiler, which limits the depth of messages but not that of option values.
+const maxNesting = 1000
+
+// nesting estimates the depth of brackets in a source text.
+func nesting(source string) (deepest int) {
+	depth := 0
+	for _, c := range []byte(source) {
+		switch c {
+		case '{', '<':
+			depth++
+			deepest = max(deepest, depth)
+		case '}', '>':
+			depth = max(depth-1, 0)
+		}
+	}
+	return deepest
+}
+
+// completeMessages adds what protoc would have set: the JSON names, which Python omits, and the map_entry option.
+func completeMessages(messages []*descriptorpb.DescriptorProto) {
+	for _, m := range messages {
+		for _, f := range m.Field {
+			if f.JsonName == nil {
+				f.JsonName = new(defaultJSONName(f.GetName()))
+			}
+			if f.Label == nil {
+				f.Label = descriptorpb.FieldDescriptorProto_LABEL_OPTIONAL.Enum()
+			}
+		}
+		if o := m.Options; o != nil {
+			o.UninterpretedOption = slices.DeleteFunc(o.UninterpretedOption, func(u *descriptorpb.UninterpretedOption) bool {
+				found := len(u.Name) == 1 && u.Name[0].GetNamePart() == "map_entry"
+				if found && u.GetIdentifierValue() == "true" {
+					o.MapEntry = new(true)
+				}
+				return found
+			})
+		}
+		completeMessages(m.NestedType)
+	}
+}
+
+func defaultJSONName(field string) string {
+	name, others, _ := strings.Cut(field, "_")
+	for word := range strings.SplitSeq(others, "_") {
+		if word != "" {
+			name += strings.ToUpper(word[:1]) + word[1:]
+		}
+	}
+	return name
+}
+
+func importsOf(f protoreflect.FileDescriptor) *protoregistry.Files {
+	all := new(protoregistry.Files)
+	for i := range f.Imports().Len() {
+		register(all, f.Imports().Get(i).FileDescriptor)
+	}
+	return all
+}
+
+// register adds a file and its imports. It skips a file whose names are already registered.
+func register(all *protoregistry.Files, f protoreflect.FileDescriptor) {
+	if _, err := all.FindFileByPath(f.Path()); err == nil {
+		return
+	}
+	_ = all.RegisterFile(f)
+	for i := range f.Imports().Len() {
+		register(all, f.Imports().Get(i).FileDescriptor)
+	}
+}
+
+// Serialized returns the schema as a FileDescriptorProto in base64.
+func (s *Schema) Serialized() (string, error) {
+	raw, err := proto.MarshalOptions{Deterministic: true}.Marshal(protoutil.ProtoFromFileDescriptor(s.File))
+	return base64.StdEncoding.EncodeToString(raw), err
+}

@@ -1,0 +1,277 @@
+package protoschema
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/bufbuild/protocompile/protoutil"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/types/descriptorpb"
+)
+
+type (
+	messageProto = descriptorpb.DescriptorProto
+	fieldProto   = descriptorpb.FieldDescriptorProto
+)
+
+// Canonical returns the schema as source text that depends only on its descriptor, so that a file and the descriptor
+// that protoc makes of it print alike. Comments are dropped, and type names are fully qualified.
+func (s *Schema) Canonical() string { return s.print(false) }
+
+// Normalized is like Canonical, and also sorts imports, fields and enum values. It keeps the order of messages,
+// because records identify their message by its position.
+func (s *Schema) Normalized() string { return s.print(true) }
+
+type printer struct {
+	schema    *Schema
+	normalize bool
+	syntax    string
+	out       strings.Builder
+	depth     int
+}
+
+func (p *printer) line(format string, args ...any) {
+	p.out.WriteString(strings.Repeat("  ", p.depth))
+	fmt.Fprintf(&p.out, format+"\n", args...)
+}
+
+func (p *printer) block(head string, body func()) {
+	if p.depth == 0 {
+		p.line("")
+	}
+	p.line("%s {", head)
+	p.depth++
+	body()
+	p.depth--
+	p.line("}")
+}
+
+func (s *Schema) print(normalize bool) string {
+	f := protoutil.ProtoFromFileDescriptor(s.File)
+	p := &printer{schema: s, normalize: normalize, syntax: cmp.Or(f.GetSyntax(), "proto2")}
+	if p.syntax == "editions" {
+		p.line("edition = %q;", strings.TrimPrefix(f.GetEdition().String(), "EDITION_"))
+	} else {
+		p.line("syntax = %q;", p.syntax)
+	}
+	if f.GetPackage() != "" {
+		p.line("package %s;", f.GetPackage())
+	}
+	p.imports(f)
+	p.optionStatements(f.Options)
+	top := newScope(strings.TrimSuffix("."+f.GetPackage(), "."), f.MessageType, f.Extension)
+	p.extensions(top, f.Extension)
+	p.messagesBefore(top, len(top.messages))
+	p.enums(f.EnumType)
+	for _, service := range f.Service {
+		p.service(service)
+	}
+	return p.out.String()
+}
+
+func (p *printer) imports(f *descriptorpb.FileDescriptorProto) {
+	var lines []string
+	for i, path := range f.Dependency {
+		modifier := ""
+		if slices.Contains(f.PublicDependency, int32(i)) {
+			modifier = "public "
+		}
+		lines = append(lines, "import "+modifier+quote(path)+";")
+	}
+	if p.normalize {
+		slices.Sort(lines)
+	}
+	if len(lines) > 0 {
+		p.line("\n%s", strings.Join(lines, "\n"))
+	}
+}
+
+// scope holds the messages of a file or of a message. Map and group fields declare messages too, so the others must be
+// printed between those fields to keep their positions.
+type scope struct {
+	name     string
+	messages []*messageProto
+	implicit map[string]*messageProto // The messages that fields declare, by full name.
+	next     int                      // The position of the next message to print.
+}
+
+func newScope(name string, messages []*messageProto, fields []*fieldProto) *scope {
+	s := &scope{name: name, messages: messages, implicit: map[string]*messageProto{}}
+	groups := map[string]bool{}
+	for _, f := range fields {
+		if f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP {
+			groups[f.GetTypeName()] = true
+		}
+	}
+	for _, m := range messages {
+		if full := s.fullName(m); groups[full] || m.GetOptions().GetMapEntry() && len(m.Field) == 2 {
+			s.implicit[full] = m
+		}
+	}
+	return s
+}
+
+func (s *scope) fullName(m *messageProto) string { return s.name + "." + m.GetName() }
+
+// messagesBefore prints the explicit messages below a position.
+func (p *printer) messagesBefore(s *scope, end int) {
+	for ; s.next < end; s.next++ {
+		if m := s.messages[s.next]; s.implicit[s.fullName(m)] == nil {
+			p.block("message "+m.GetName(), func() { p.messageBody(s.fullName(m), m) })
+		}
+	}
+}
+
+// reservePositions prints the messages that come before those which the fields declare.
+func (p *printer) reservePositions(s *scope, fields []*fieldProto) {
+	for _, f := range fields {
+		if s.implicit[f.GetTypeName()] != nil {
+			i := slices.IndexFunc(s.messages[s.next:], func(m *messageProto) bool { return s.implicit[s.fullName(m)] != nil })
+			p.messagesBefore(s, s.next+i+1)
+		}
+	}
+}
+
+func (p *printer) messageBody(name string, m *messageProto) {
+	p.optionStatements(m.Options)
+	for _, r := range m.ReservedRange {
+		p.line("reserved %s;", numberRange(r.GetStart(), r.GetEnd()-1, int32(protowire.MaxValidNumber)))
+	}
+	p.reservedNames(m.ReservedName)
+	for _, r := range m.ExtensionRange {
+		p.line("extensions %s%s;", numberRange(r.GetStart(), r.GetEnd()-1, int32(protowire.MaxValidNumber)), bracketed(p.options(r.Options)))
+	}
+	s, fields := newScope(name, m.NestedType, slices.Concat(m.Field, m.Extension)), slices.Clone(m.Field)
+	if p.normalize {
+		slices.SortFunc(fields, func(a, b *fieldProto) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) })
+	}
+	oneofs := map[int32][]*fieldProto{}
+	for _, f := range fields {
+		if inOneof(f) {
+			oneofs[f.GetOneofIndex()] = append(oneofs[f.GetOneofIndex()], f)
+		}
+	}
+	for i, f := range fields {
+		switch members := oneofs[f.GetOneofIndex()]; {
+		case !inOneof(f):
+			p.reservePositions(s, fields[i:i+1])
+			p.field(s, f)
+		case members[0] == f:
+			p.reservePositions(s, members)
+			oneof := m.OneofDecl[f.GetOneofIndex()]
+			p.block("oneof "+oneof.GetName(), func() {
+				p.optionStatements(oneof.Options)
+				for _, member := range members {
+					p.field(s, member)
+				}
+			})
+		}
+	}
+	p.extensions(s, m.Extension)
+	p.messagesBefore(s, len(s.messages))
+	p.enums(m.EnumType)
+}
+
+func inOneof(f *fieldProto) bool { return f.OneofIndex != nil && !f.GetProto3Optional() }
+
+func (p *printer) extensions(s *scope, fields []*fieldProto) {
+	for i, f := range fields {
+		p.reservePositions(s, fields[i:i+1])
+		p.block("extend "+f.GetExtendee(), func() { p.field(s, f) })
+	}
+}
+
+func (p *printer) field(s *scope, f *fieldProto) {
+	var options []string
+	switch {
+	case f.DefaultValue == nil:
+	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_STRING:
+		options = append(options, "default = "+quote(f.GetDefaultValue()))
+	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_BYTES: // A descriptor holds it escaped.
+		options = append(options, `default = "`+f.GetDefaultValue()+`"`)
+	default:
+		options = append(options, "default = "+f.GetDefaultValue())
+	}
+	if f.Extendee == nil && f.JsonName != nil && f.GetJsonName() != defaultJSONName(f.GetName()) {
+		options = append(options, "json_name = "+quote(f.GetJsonName()))
+	}
+	tail := fmt.Sprintf(" = %d%s", f.GetNumber(), bracketed(append(options, p.options(f.Options)...)))
+	switch m := s.implicit[f.GetTypeName()]; {
+	case m != nil && f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP:
+		p.block(p.label(f)+"group "+m.GetName()+tail, func() { p.messageBody(f.GetTypeName(), m) })
+	case m.GetOptions().GetMapEntry() && len(m.Field) == 2:
+		p.line("map<%s, %s> %s%s;", typeName(m.Field[0]), typeName(m.Field[1]), f.GetName(), tail)
+	default:
+		p.line("%s%s %s%s;", p.label(f), typeName(f), f.GetName(), tail)
+	}
+}
+
+func (p *printer) label(f *fieldProto) string {
+	switch {
+	case f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REPEATED:
+		return "repeated "
+	case f.GetLabel() == descriptorpb.FieldDescriptorProto_LABEL_REQUIRED:
+		return "required "
+	case f.GetProto3Optional(), p.syntax == "proto2" && !inOneof(f):
+		return "optional "
+	}
+	return ""
+}
+
+func typeName(f *fieldProto) string {
+	return cmp.Or(f.GetTypeName(), strings.ToLower(strings.TrimPrefix(f.GetType().String(), "TYPE_")))
+}
+
+func (p *printer) enums(enums []*descriptorpb.EnumDescriptorProto) {
+	for _, e := range enums {
+		values := slices.Clone(e.Value)
+		if p.normalize && len(values) > 0 { // The first value is the default.
+			slices.SortStableFunc(values[1:], func(a, b *descriptorpb.EnumValueDescriptorProto) int {
+				return cmp.Compare(a.GetNumber(), b.GetNumber())
+			})
+		}
+		p.block("enum "+e.GetName(), func() {
+			p.optionStatements(e.Options)
+			for _, r := range e.ReservedRange {
+				p.line("reserved %s;", numberRange(r.GetStart(), r.GetEnd(), math.MaxInt32))
+			}
+			p.reservedNames(e.ReservedName)
+			for _, v := range values {
+				p.line("%s = %d%s;", v.GetName(), v.GetNumber(), bracketed(p.options(v.Options)))
+			}
+		})
+	}
+}
+
+func (p *printer) reservedNames(names []string) {
+	for _, name := range names {
+		if p.syntax != "editions" {
+			name = quote(name)
+		}
+		p.line("reserved %s;", name)
+	}
+}
+
+func numberRange(first, last, limit int32) string {
+	switch last {
+	case first:
+		return fmt.Sprint(first)
+	case limit:
+		return fmt.Sprint(first, " to max")
+	}
+	return fmt.Sprint(first, " to ", last)
+}
+
+func (p *printer) service(s *descriptorpb.ServiceDescriptorProto) {
+	stream := map[bool]string{true: "stream "}
+	p.block("service "+s.GetName(), func() {
+		p.optionStatements(s.Options)
+		for _, m := range s.Method {
+			head := fmt.Sprintf("rpc %s(%s%s) returns (%s%s)", m.GetName(), stream[m.GetClientStreaming()], m.GetInputType(), stream[m.GetServerStreaming()], m.GetOutputType())
+			p.block(head, func() { p.optionStatements(m.Options) })
+		}
+	})
+}

@@ -1,0 +1,72 @@
+package registry
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+)
+
+// authorize checks an operation on a subject against the ACLs of its topic, and one on a context or the whole registry
+// against those of the cluster.
+func (q *request) authorize(o acl.Operation, scope string) error {
+	resource, name := acl.Topic, topicOf(scope)
+	if name == "" {
+		resource, name = acl.Cluster, acl.ClusterName
+	}
+	if !q.caller.Authorize(o, resource, name) {
+		return gateway.Errorf(codeForbidden, "access to %s needs the ACL %v on the resource %v %s", describeScope(scope), o, resource, name)
+	}
+	return nil
+}
+
+func (q *request) maySee(v *version) bool {
+	return q.opts.MayDescribe(q.caller.Identity, topicOf(v.Subject))
+}
+
+func (q *request) visible(versions []*version) []*version {
+	return slices.DeleteFunc(versions, func(v *version) bool { return !q.maySee(v) })
+}
+
+// mayFollowReferenceTo reports whether the caller may see a schema that references v, directly or not. A consumer needs
+// those schemas too, and should not need an ACL for each.
+func (q *request) mayFollowReferenceTo(s *state, v *version) bool {
+	seen := map[*version]bool{}
+	for pending := []*version{v}; len(pending) > 0; pending = pending[1:] {
+		for _, referrer := range s.referrers(pending[0]) {
+			if q.maySee(referrer) {
+				return true
+			}
+			if !seen[referrer] {
+				seen[referrer], pending = true, append(pending, referrer)
+			}
+		}
+	}
+	return false
+}
+
+// authorizeVersion checks that the caller may read a version, whether or not it exists.
+func (q *request) authorizeVersion(s *state, subject string, number int32) error {
+	if q.opts.MayDescribe(q.caller.Identity, topicOf(subject)) {
+		return nil
+	}
+	if v, err := s.find(subject, number, true); err == nil && number != latestVersion && q.mayFollowReferenceTo(s, v) {
+		return nil
+	}
+	return q.authorize(acl.Describe, subject)
+}
+
+// authorizeSubmission checks an operation on the request's subject, and returns the subject that it stands for. The
+// caller must be able to read the references, or else it could reference a schema in order to read it.
+func (q *request) authorizeSubmission(s *state, o acl.Operation, references []reference) (subject string, err error) {
+	subject = s.resolveAlias(q.subject)
+	if err := q.authorize(o, subject); err != nil {
+		return "", err
+	}
+	for _, r := range references {
+		if err := q.authorizeVersion(s, qualify(contextOf(subject), r.Subject), r.Version); err != nil {
+			return "", err
+		}
+	}
+	return subject, nil
+}

@@ -1,0 +1,193 @@
+package registry
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
+	"github.com/barnabas-log/barnabas/internal/schema/jsonschema"
+	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
+)
+
+const (
+	// maxSchemaBytes is about what fits into a record of a topic with the default max.message.bytes.
+	maxSchemaBytes = 1_000_000
+	// maxReferences and maxReferencedBytes limit what one schema references, directly or not.
+	maxReferences      = 1000
+	maxReferencedBytes = 16 << 20
+)
+
+// parsed is a schema of one of the three types.
+type parsed interface {
+	Canonical() string
+	Normalized() string
+}
+
+// dependencies are the schemas that a schema references, directly or not.
+type dependencies struct {
+	texts  []string // Each comes after those that it references.
+	byName map[string]string
+	seen   map[*version]bool
+	bytes  int
+}
+
+func (s *state) dependenciesOf(context string, c *content) (*dependencies, error) {
+	d := &dependencies{byName: map[string]string{}, seen: map[*version]bool{}}
+	return d, d.add(s, context, c)
+}
+
+func (d *dependencies) add(s *state, context string, c *content) error {
+	for _, r := range c.References {
+		v, err := s.find(qualify(context, r.Subject), r.Version, true)
+		if err != nil {
+			return fmt.Errorf("the reference %q: %s", r.Name, err.Error()) // Not wrapped, because it is no 404.
+		}
+		if v.Type != c.Type {
+			return fmt.Errorf("the reference %q has the type %s, not %s", r.Name, v.typeName(), c.typeName())
+		}
+		if !d.seen[v] {
+			if d.seen[v], d.bytes = true, d.bytes+len(v.Text); len(d.seen) > maxReferences || d.bytes > maxReferencedBytes {
+				return fmt.Errorf("it references more than %d schemas or %d bytes", maxReferences, maxReferencedBytes)
+			}
+			if err := d.add(s, contextOf(v.Subject), &v.content); err != nil {
+				return err
+			}
+			d.texts = append(d.texts, v.Text)
+		}
+		d.byName[r.Name] = v.Text
+	}
+	return nil
+}
+
+// parse parses a schema with its references. isNew applies checks that a schema from another registry may not pass.
+func (s *state) parse(context string, c *content, isNew bool) (parsed, error) {
+	if strings.TrimSpace(c.Text) == "" {
+		return nil, errors.New(`"schema" is empty`)
+	}
+	d, err := s.dependenciesOf(context, c)
+	if err != nil {
+		return nil, err
+	}
+	switch c.typeName() {
+	case avroType:
+		return avroschema.Parse(c.Text, d.texts, isNew)
+	case jsonType:
+		return jsonschema.Parse(c.Text, d.byName)
+	case protobufType:
+		schema, err := protoschema.Compile(c.Text, d.byName)
+		if err != nil || !isNew {
+			return schema, err
+		}
+		return protoschema.Compile(schema.Canonical(), d.byName) // The text that is stored must compile too.
+	}
+	return nil, fmt.Errorf("the schemaType %q is not AVRO, JSON or PROTOBUF", c.Type)
+}
+
+func (s *state) parseStored(v *version) (parsed, error) {
+	p, err := s.parse(contextOf(v.Subject), &v.content, false)
+	if err != nil {
+		return nil, fmt.Errorf("version %d of %s cannot be parsed: %w", v.Version, v.Subject, err)
+	}
+	return p, nil
+}
+
+// incompatibilities returns the reasons why reader cannot read the data of writer, which has the same type.
+func incompatibilities(reader, writer parsed, lenient bool) []string {
+	switch r := reader.(type) {
+	case *avroschema.Schema:
+		return avroschema.Incompatibilities(r, writer.(*avroschema.Schema))
+	case *protoschema.Schema:
+		return protoschema.Incompatibilities(r, writer.(*protoschema.Schema))
+	}
+	return jsonschema.Incompatibilities(reader.(*jsonschema.Schema), writer.(*jsonschema.Schema), lenient)
+}
+
+// formatted returns a version with its text as the parameter format asks. A format for another type has no effect.
+func (s *state) formatted(v *version, format string) (*version, error) {
+	if !(format == "serialized" && v.Type == protobufType || format == "resolved" && v.typeName() == avroType) {
+		return v, nil
+	}
+	p, err := s.parseStored(v)
+	out := *v
+	switch schema := p.(type) {
+	case *avroschema.Schema:
+		out.Text = schema.Resolved()
+	case *protoschema.Schema:
+		out.Text, err = schema.Serialized()
+	}
+	if err != nil {
+		return nil, errInvalidSchema(err)
+	}
+	return &out, nil
+}
+
+// derived caches what is computed from the content of a version.
+type derived struct {
+	digests atomic.Pointer[digests]
+}
+
+type digests struct{ canonical, normalized [sha256.Size]byte }
+
+// digestsOf returns the identity of a stored text. Another registry may have printed it differently, so it is parsed
+// and printed again.
+func (s *state) digestsOf(v *version) *digests {
+	d := v.derived.digests.Load()
+	if d == nil {
+		d = new(digests)
+		if p, err := s.parseStored(v); err == nil {
+			d = &digests{sha256.Sum256([]byte(p.Canonical())), sha256.Sum256([]byte(p.Normalized()))}
+		}
+		v.derived.digests.Store(d)
+	}
+	return d
+}
+
+// candidate is a schema from a request, with its text as it would be stored.
+type candidate struct {
+	content
+	parsed    parsed
+	normalize bool
+	digest    [sha256.Size]byte
+}
+
+func (s *state) newCandidate(subject string, c content, normalize bool) (*candidate, error) {
+	p, err := s.parse(contextOf(subject), &c, true)
+	if err != nil {
+		return nil, errInvalidSchema(err)
+	}
+	if c.Text = p.Canonical(); normalize {
+		c.Text, c.References = p.Normalized(), sortedReferences(c.References)
+	}
+	return &candidate{c, p, normalize, sha256.Sum256([]byte(c.Text))}, nil
+}
+
+func sortedReferences(references []reference) []reference {
+	return slices.Compact(slices.SortedFunc(slices.Values(references), func(a, b reference) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
+	}))
+}
+
+// match returns the last of the versions that has the candidate's schema and references, or nil. It prefers one with
+// the same text, so that the answer does not change when an equivalent version is added.
+func (s *state) match(c *candidate, versions []*version) *version {
+	for _, exact := range []bool{true, false} {
+		for _, v := range slices.Backward(versions) {
+			switch {
+			case v.Type != c.Type:
+			case exact && v.Text == c.Text && slices.Equal(v.References, c.References):
+				return v
+			case exact:
+			case !c.normalize && slices.Equal(v.References, c.References) && s.digestsOf(v).canonical == c.digest:
+				return v
+			case c.normalize && slices.Equal(sortedReferences(v.References), c.References) && s.digestsOf(v).normalized == c.digest:
+				return v
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,218 @@
+package registry
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// submission is the body of a request that registers, looks up or checks a schema.
+type submission struct {
+	content
+	// ID and Version are chosen by the registry unless they are positive.
+	ID      int32 `json:"id"`
+	Version int32 `json:"version"`
+
+	normalize bool
+}
+
+// pinReferences replaces references to the latest version by its number.
+func (s *state) pinReferences(subject string, c content) (content, error) {
+	c.References = slices.Clone(c.References)
+	for i, r := range c.References {
+		if r.Version == latestVersion {
+			v, err := s.find(qualify(contextOf(subject), r.Subject), latestVersion, false)
+			if err != nil {
+				return c, errInvalidSchema(fmt.Errorf("the reference %q: %w", r.Name, err))
+			}
+			c.References[i].Version = v.Version
+		}
+	}
+	return c, nil
+}
+
+// identify returns the one of the versions that has the submitted schema, or else the parsed submission. A serializer
+// knows nothing of metadata and rules, so a submission without them matches a version that has some.
+func (s *state) identify(subject string, q submission, versions []*version) (found *version, c *candidate, err error) {
+	if q.content, err = s.pinReferences(subject, q.content); err != nil {
+		return nil, nil, err
+	}
+	settings := s.configFor(subject)
+	if q.hasAnnotations() {
+		annotated := s.annotate(subject, q.content)
+		versions = slices.DeleteFunc(slices.Clone(versions), func(v *version) bool { return !v.hasSameAnnotations(&q.content) && !v.hasSameAnnotations(&annotated) })
+	}
+	for _, v := range slices.Backward(versions) {
+		if v.Type == q.Type && v.Text == q.Text && slices.Equal(v.References, q.References) {
+			return v, nil, nil
+		}
+	}
+	if c, err = s.newCandidate(subject, q.content, q.normalize || settings.Normalize != nil && *settings.Normalize); err != nil {
+		return nil, nil, err
+	}
+	return s.match(c, versions), c, nil
+}
+
+// annotate completes the metadata and rules of a new version. Unless it has its own, it inherits those of the latest
+// version, so that a serializer that registers a new schema does not drop a rule to encrypt a field.
+func (s *state) annotate(subject string, c content) content {
+	if latest, err := s.find(subject, latestVersion, false); err == nil {
+		if c.Metadata == nil {
+			c.Metadata = latest.Metadata
+		}
+		if c.RuleSet == nil {
+			c.RuleSet = latest.RuleSet
+		}
+	}
+	settings := s.configFor(subject)
+	c.Metadata = mergeMetadata(settings.DefaultMetadata, c.Metadata, settings.OverrideMetadata)
+	c.RuleSet = mergeRuleSets(settings.DefaultRuleSet, c.RuleSet, settings.OverrideRuleSet)
+	return c
+}
+
+func (s *state) lookUp(subject string, q submission, withDeleted bool) (*version, error) {
+	versions := s.versionsOf(subject, withDeleted)
+	if len(versions) == 0 {
+		return nil, errNoSubject(subject)
+	}
+	found, _, err := s.identify(subject, q, versions)
+	if found == nil && err == nil {
+		err = gateway.Errorf(codeNoSchema, "Schema not found")
+	}
+	return found, err
+}
+
+func (s *state) register(subject string, q submission) (change, error) {
+	live := s.versionsOf(subject, false)
+	if q.Text == "" && q.hasAnnotations() && len(live) > 0 { // Only the metadata or the rules change.
+		latest := live[len(live)-1]
+		q.Type, q.Text, q.References = latest.Type, latest.Text, latest.References
+	}
+	found, c, err := s.identify(subject, q, slices.DeleteFunc(slices.Clone(live), func(v *version) bool {
+		return q.ID > 0 && v.ID != q.ID || q.Version > 0 && v.Version != q.Version
+	}))
+	if found != nil || err != nil {
+		return change{response: found}, err
+	}
+	if err := s.checkWritable(subject); err != nil {
+		return change{}, err
+	}
+	v := &version{Subject: subject}
+	switch isImport := s.modeFor(subject) == importMode; {
+	case isImport && q.ID <= 0:
+		return change{}, gateway.Errorf(codeNotPermitted, `the subject %s is in IMPORT mode, which needs an "id"`, subject)
+	case isImport:
+		v.ID, err = q.ID, s.checkImportedID(subject, q.ID, c)
+		if !c.normalize { // The GUID is derived from the text, and records may carry it.
+			c.Text = q.Text
+		}
+	case q.ID > 0:
+		return change{}, gateway.Errorf(codeNotPermitted, `the subject %s is not in IMPORT mode, so the registry chooses the "id"`, subject)
+	default:
+		c.content = s.annotate(subject, c.content)
+		if reasons := s.checkCompatibility(subject, c, s.comparedVersions(subject, c)); len(reasons) > 0 {
+			return change{}, gateway.Errorf(codeIncompatible, "the schema is incompatible with an earlier version of the subject %s: %s", subject, strings.Join(reasons, "; "))
+		}
+		v.ID, err = s.assignID(contextOf(subject), c)
+	}
+	if err != nil {
+		return change{}, err
+	}
+	if v.Version, err = s.assignVersion(subject, q.Version, v.ID); err != nil {
+		return change{}, err
+	}
+	v.content, v.GUID = c.content, c.guid()
+	if same := inContext(s.versionsWithID(v.ID), contextOf(subject)); len(same) > 0 { // One ID has one text.
+		v.content, v.GUID = same[0].content, same[0].GUID
+	}
+	return change{[]record.Record{put(newKey(schemaKey, subject, v.Version), v)}, v}, nil
+}
+
+func (s *state) withSameContent(c *candidate, versions []*version) *version {
+	return s.match(c, slices.DeleteFunc(versions, func(v *version) bool { return !v.hasSameAnnotations(&c.content) }))
+}
+
+func (s *state) assignID(context string, c *candidate) (int32, error) {
+	if same := s.withSameContent(c, s.versionsIn(context)); same != nil {
+		return same.ID, nil
+	}
+	if s.highestID(context) == math.MaxInt32 {
+		return 0, gateway.Errorf(codeNotPermitted, "the context has used up its schema IDs")
+	}
+	return s.highestID(context) + 1, nil
+}
+
+func (s *state) checkImportedID(subject string, id int32, c *candidate) error {
+	if taken := inContext(s.versionsWithID(id), contextOf(subject)); len(taken) > 0 && s.withSameContent(c, taken) == nil {
+		return gateway.Errorf(codeNotPermitted, "the ID %d belongs to another schema", id)
+	}
+	return nil
+}
+
+func (s *state) assignVersion(subject string, wanted, id int32) (int32, error) {
+	var highest int32
+	if v, err := s.find(subject, latestVersion, true); err == nil {
+		highest = v.Version
+	}
+	taken, _ := s.find(subject, wanted, true)
+	switch {
+	case wanted <= 0 && highest == math.MaxInt32:
+		return 0, gateway.Errorf(codeNotPermitted, "the subject %s has used up its version numbers", subject)
+	case wanted <= 0:
+		return highest + 1, nil
+	case s.modeFor(subject) != importMode && wanted-1 != highest:
+		return 0, gateway.Errorf(codeInvalidSchema, "the next version of the subject %s is %d, not %d", subject, int64(highest)+1, wanted)
+	case taken != nil && taken.ID != id:
+		return 0, gateway.Errorf(codeNotPermitted, "version %d of the subject %s has another schema", wanted, subject)
+	}
+	return wanted, nil
+}
+
+// comparedVersions returns the versions that a new schema has to be compatible with.
+func (s *state) comparedVersions(subject string, c *candidate) []*version {
+	settings, versions := s.configFor(subject), s.versionsOf(subject, false)
+	if group := settings.Group; group != "" {
+		versions = slices.DeleteFunc(versions, func(v *version) bool { return v.Metadata.property(group) != c.Metadata.property(group) })
+	}
+	if strings.HasSuffix(settings.Level, "_TRANSITIVE") {
+		return versions
+	}
+	return versions[max(len(versions)-1, 0):]
+}
+
+// checkCompatibility returns the reasons why the subject's level does not allow c after the newest of the versions
+// that it is incompatible with.
+func (s *state) checkCompatibility(subject string, c *candidate, versions []*version) (reasons []string) {
+	settings := s.configFor(subject)
+	direction, lenient := strings.TrimSuffix(settings.Level, "_TRANSITIVE"), settings.Policy == lenientPolicy
+	if direction == "NONE" {
+		return nil
+	}
+	for _, v := range slices.Backward(versions) {
+		if v.Type != c.Type {
+			return []string{fmt.Sprintf("version %d has the type %s, not %s", v.Version, v.typeName(), c.typeName())}
+		}
+		old, err := s.parseStored(v)
+		if err != nil {
+			return []string{err.Error()}
+		}
+		if direction != "FORWARD" {
+			for _, reason := range incompatibilities(c.parsed, old, lenient) {
+				reasons = append(reasons, fmt.Sprintf("the new schema cannot read version %d (%s): %s", v.Version, settings.Level, reason))
+			}
+		}
+		if direction != "BACKWARD" {
+			for _, reason := range incompatibilities(old, c.parsed, lenient) {
+				reasons = append(reasons, fmt.Sprintf("version %d cannot read the new schema (%s): %s", v.Version, settings.Level, reason))
+			}
+		}
+		if len(reasons) > 0 {
+			break
+		}
+	}
+	return reasons
+}

@@ -1,0 +1,217 @@
+// Package registry is a schema registry with Confluent's HTTP API and record format. Every node replays the topic
+// _schemas into memory on demand, and the leader of its partition is the only writer. A Registry has no goroutines.
+package registry
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+const (
+	// requestTimeout outlasts the election of a new leader, and ends before the HTTP server's write timeout.
+	requestTimeout = 12 * time.Second
+	// staleAfter is how long a read waits for the leader before it settles for what this node has.
+	staleAfter = time.Second
+	// recheckInterval is how long a node may serve an ID that has been deleted permanently through another node.
+	recheckInterval = time.Second
+	retryPause      = 20 * time.Millisecond
+)
+
+// Log is the topic. Its methods are those of [schemalog.Log].
+type Log interface {
+	Leader() (leader model.NodeID, isSelf bool, err error)
+	RefreshMetadata(ctx context.Context) error
+	Create(ctx context.Context) error
+	Read(ctx context.Context, from model.Offset) (schemalog.Chunk, error)
+	Append(ctx context.Context, epoch model.Epoch, batch record.Batch) error
+}
+
+// Options configure a Registry.
+type Options struct {
+	Topic Log
+	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log, so it
+	// serves to filter listings.
+	MayDescribe func(client gateway.Identity, topic string) bool
+	Now         func() time.Time
+	Log         *slog.Logger
+}
+
+// Registry is the schema registry of one node. It is safe for concurrent use.
+type Registry struct {
+	opts Options
+	// current is the latest complete state, or nil. It is never modified.
+	current   atomic.Pointer[state]
+	checkedAt atomic.Pointer[time.Time]
+	// catchUps counts the attempts to catch up that have started.
+	catchUps atomic.Uint64
+
+	reading, writing turn
+	reader           reader // Guarded by reading.
+}
+
+// New returns a Registry. It reads nothing until it is used.
+func New(o Options) *Registry {
+	return &Registry{opts: o, reading: make(turn, 1), writing: make(turn, 1), reader: reader{state: newState()}}
+}
+
+// turn is a lock that may be held during I/O, because waiting for it ends with a context.
+type turn chan struct{}
+
+func (t turn) take(ctx context.Context) error {
+	select {
+	case t <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (t turn) release() { <-t }
+
+// retry calls f until it succeeds, fails for good or ctx ends.
+func retry(ctx context.Context, f func() error) error {
+	for {
+		err := f()
+		if err == nil || errors.Is(err, schemalog.ErrUnsuitable) {
+			return err
+		}
+		if backoff.Sleep(ctx, retryPause); ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func unavailable(err error) error {
+	if errors.Is(err, schemalog.ErrUnsuitable) {
+		return gateway.Errorf(codeStore, "%v", err)
+	}
+	return gateway.Errorf(codeUnavailable, "the schema registry is not available: %v", err)
+}
+
+// query runs f on a state that has every write that was acknowledged before the call. While the leader cannot be
+// reached, f may succeed on an older state, but it never fails on one.
+func query[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
+	if r.current.Load() != nil {
+		brief, cancel := context.WithTimeout(ctx, staleAfter)
+		_ = retry(brief, func() error { return r.catchUp(brief) }) // A failure is reported below, if it matters.
+		cancel()
+		if result, err := f(r.current.Load()); err == nil || gateway.AsError(err).Code == codeForbidden {
+			return result, err
+		}
+	}
+	return queryLatest(ctx, r, f)
+}
+
+// queryLatest also asks the controller who the leader is, because a node that has not heard of an election yet would
+// miss the writes of the new leader.
+func queryLatest[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (result T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	err = retry(ctx, func() error {
+		brief, cancel := context.WithTimeout(ctx, staleAfter)
+		defer cancel()
+		_ = r.opts.Topic.RefreshMetadata(brief) // Without a controller there are no elections to miss.
+		return r.catchUp(ctx)
+	})
+	if err != nil {
+		return result, unavailable(err)
+	}
+	return f(r.current.Load())
+}
+
+// queryImmutable is query for results that only a permanent deletion changes. It asks the leader if f fails, and
+// otherwise once per recheckInterval.
+func queryImmutable[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
+	if r.current.Load() != nil {
+		now := r.opts.Now()
+		if last := r.checkedAt.Load(); (last == nil || now.Sub(*last) > recheckInterval) && r.checkedAt.CompareAndSwap(last, new(now)) {
+			brief, cancel := context.WithTimeout(ctx, staleAfter)
+			_ = r.catchUp(brief) // The state that this node has is good enough.
+			cancel()
+		}
+		if result, err := f(r.current.Load()); err == nil {
+			return result, nil
+		}
+	}
+	return queryLatest(ctx, r, f)
+}
+
+// change is the outcome of a write request: the records to append, and the response once they are committed.
+type change struct {
+	records  []record.Record
+	response any
+}
+
+// findLeader returns the leader of the topic, which it creates if necessary.
+func (r *Registry) findLeader(ctx context.Context) (leader model.NodeID, isSelf bool, err error) {
+	err = retry(ctx, func() (err error) {
+		if _, _, err = r.opts.Topic.Leader(); errors.Is(err, schemalog.ErrNoTopic) {
+			if err := r.opts.Topic.Create(ctx); err != nil {
+				return err
+			}
+		}
+		leader, isSelf, err = r.opts.Topic.Leader()
+		return err
+	})
+	return leader, isSelf, err
+}
+
+// commit decides on a change and appends it. This node must be the leader.
+func (r *Registry) commit(ctx context.Context, decide func(*state) (change, error)) (response any, err error) {
+	if err := r.writing.take(ctx); err != nil {
+		return nil, unavailable(err)
+	}
+	defer r.writing.release()
+	// An earlier leader, or a write that timed out, may have left records that are not committed yet. They have
+	// taken IDs and versions, so the decision has to wait for them.
+	var s *state
+	if err := retry(ctx, func() error {
+		if err := r.catchUp(ctx); err != nil {
+			return err
+		}
+		if s = r.current.Load(); !s.hasWholeLog {
+			return errors.New("earlier writes to _schemas are not replicated yet")
+		}
+		return nil
+	}); err != nil {
+		return nil, unavailable(err)
+	}
+	c, err := decide(s)
+	if err != nil || len(c.records) == 0 {
+		return c.response, err
+	}
+	batch, err := buildBatch(c.records, r.opts.Now())
+	if err != nil {
+		return nil, err
+	}
+	// The epoch is that of the state, so the append fails if another node has been the leader since.
+	err = r.opts.Topic.Append(ctx, s.epoch, batch)
+	if rejected, ok := errors.AsType[*record.Error](err); ok && rejected.Kind == record.TooLarge {
+		return nil, gateway.Errorf(codeTooLarge, "the change has %d bytes, more than max.message.bytes of the topic _schemas", len(batch))
+	} else if err != nil {
+		return nil, unavailable(err)
+	}
+	_ = r.catchUp(ctx) // This only makes the change visible at once to lookups by ID on this node.
+	return c.response, nil
+}
+
+func buildBatch(records []record.Record, now time.Time) (record.Batch, error) {
+	b := record.NewBuilder(record.BuilderOptions{})
+	for _, r := range records {
+		r.Timestamp = now.UnixMilli()
+		if err := b.Add(r); err != nil {
+			return nil, err
+		}
+	}
+	_, batch, err := b.Build(nil)
+	return batch, err
+}

@@ -1,0 +1,69 @@
+package registry
+
+import (
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+)
+
+// Register adds the registry's routes to a gateway.
+func (r *Registry) Register(g *gateway.Gateway) {
+	for _, route := range []struct {
+		pattern string
+		handler handler
+	}{
+		{"GET /subjects", (*request).listSubjects},
+		{"GET /subjects/{$}", (*request).listSubjects},
+		{"POST /subjects/{subject}", (*request).lookUpSchema},
+		{"DELETE /subjects/{subject}", (*request).deleteSubject},
+		{"GET /subjects/{subject}/metadata", (*request).getByMetadata},
+		{"GET /subjects/{subject}/versions", (*request).listVersions},
+		{"GET /subjects/{subject}/versions/{$}", (*request).listVersions},
+		{"POST /subjects/{subject}/versions", (*request).registerSchema},
+		{"POST /subjects/{subject}/versions/{$}", (*request).registerSchema},
+		{"GET /subjects/{subject}/versions/{version}", (*request).getVersion},
+		{"DELETE /subjects/{subject}/versions/{version}", (*request).deleteVersion},
+		{"GET /subjects/{subject}/versions/{version}/schema", textOnly((*request).getVersion)},
+		{"GET /subjects/{subject}/versions/{version}/referencedby", (*request).listReferrers},
+		{"POST /compatibility/subjects/{subject}/versions", (*request).checkCompatibility},
+		{"POST /compatibility/subjects/{subject}/versions/{version}", (*request).checkCompatibility},
+		{"GET /schemas", (*request).listSchemas},
+		{"GET /schemas/types", (*request).listTypes},
+		{"GET /schemas/ids/{id}", (*request).getSchema},
+		{"GET /schemas/ids/{id}/schema", textOnly((*request).getSchema)},
+		{"GET /schemas/ids/{id}/subjects", (*request).listSubjectsOfID},
+		{"GET /schemas/ids/{id}/versions", (*request).listVersionsOfID},
+		{"GET /schemas/guids/{guid}", (*request).getSchema},
+		{"GET /schemas/guids/{guid}/ids", (*request).listIDsOfGUID},
+		{"GET /associations/resources/{namespace}/{name}", (*request).listAssociations},
+	} {
+		r.handle(g, route.pattern, route.handler)
+	}
+	for _, scope := range []string{"", "/{$}", "/{subject}"} {
+		r.handle(g, "GET /config"+scope, (*request).getConfig)
+		r.handle(g, "PUT /config"+scope, (*request).setConfig)
+		r.handle(g, "DELETE /config"+scope, (*request).deleteConfig)
+		r.handle(g, "GET /mode"+scope, (*request).getMode)
+		r.handle(g, "PUT /mode"+scope, (*request).setMode)
+		r.handle(g, "DELETE /mode"+scope, (*request).deleteMode)
+	}
+	g.Handle("GET /contexts", r.serve((*request).listContexts))
+}
+
+// handle adds a route also below /contexts/NAME, which clients use as their base URL to work in one context.
+func (r *Registry) handle(g *gateway.Gateway, pattern string, h handler) {
+	g.Handle(pattern, r.serve(h))
+	g.Handle(strings.Replace(pattern, " ", " /contexts/{context}", 1), r.serve(h))
+}
+
+// textOnly sends only the text of the version that h returns.
+func textOnly(h handler) handler {
+	return func(q *request) (any, error) {
+		found, err := h(q)
+		if err == nil {
+			q.w.Header().Set("Content-Type", mediaType)
+			_, _ = q.w.Write([]byte(found.(*version).Text)) // It fails only if the client has disconnected.
+		}
+		return nil, err
+	}
+}

@@ -1,0 +1,109 @@
+package registry
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+)
+
+func (*request) listTypes() (any, error) { return []string{jsonType, protobufType, avroType}, nil }
+
+// listAssociations lets Confluent's serializers, which ask this first, fall back to the subject TOPIC-value.
+func (*request) listAssociations() (any, error) { return []any{}, nil }
+
+func (q *request) listSchemas() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		versions := q.selectDeleted(q.listed(s))
+		if q.flag("latestOnly") {
+			slices.Reverse(versions)
+			versions = slices.CompactFunc(versions, func(a, b *version) bool { return a.Subject == b.Subject })
+			slices.Reverse(versions)
+		}
+		return page(q, versions)
+	})
+}
+
+// findByID returns the visible versions that have the ID or GUID of the path. There is at least one.
+func (q *request) findByID(s *state) ([]*version, error) {
+	var versions []*version
+	text := q.http.PathValue("id")
+	if text == "" {
+		text = strings.ToLower(q.http.PathValue("guid"))
+		versions = s.versionsWithGUID(text)
+	} else if id, err := strconv.ParseInt(text, 10, 32); err == nil {
+		versions = s.resolveID(int32(id), s.resolveAlias(qualify(q.context, q.params.Get("subject"))))
+	}
+	if len(versions) == 0 {
+		return nil, gateway.Errorf(codeNoSchema, "Schema %.40s not found", text)
+	}
+	first := versions[0]
+	if versions = q.visible(versions); len(versions) == 0 {
+		_ = q.authorize(acl.Describe, first.Subject) // This audits the denial. Its message would reveal the subject.
+		return nil, gateway.Errorf(codeForbidden, "access to schema %s needs the ACL DESCRIBE on the topic of one of its subjects", text)
+	}
+	return versions, nil
+}
+
+func (q *request) getSchema() (any, error) {
+	return queryImmutable(q.http.Context(), q.Registry, func(s *state) (any, error) {
+		versions, err := q.findByID(s)
+		if err != nil {
+			return nil, err
+		}
+		_, wanted := splitSubject(q.params.Get("subject"))
+		i := slices.IndexFunc(versions, func(v *version) bool { return v.Subject == contextOf(v.Subject)+wanted })
+		return s.formatted(versions[max(i, 0)], q.params.Get("format"))
+	})
+}
+
+func (q *request) listSubjectsOfID() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		versions, err := q.findByID(s)
+		if err != nil {
+			return nil, err
+		}
+		return page(q, subjectsOf(q.selectDeleted(versions)))
+	})
+}
+
+func (q *request) listVersionsOfID() (any, error) {
+	type subjectVersion struct {
+		Subject string `json:"subject"`
+		Version int32  `json:"version"`
+	}
+	return q.read(func(s *state) (any, error) {
+		versions, err := q.findByID(s)
+		if err != nil {
+			return nil, err
+		}
+		var list []subjectVersion
+		for _, v := range q.selectDeleted(versions) {
+			list = append(list, subjectVersion{v.Subject, v.Version})
+		}
+		return page(q, list)
+	})
+}
+
+func (q *request) listIDsOfGUID() (any, error) {
+	type contextID struct {
+		Context string `json:"context"`
+		ID      int32  `json:"id"`
+	}
+	return q.read(func(s *state) (any, error) {
+		versions, err := q.findByID(s)
+		if err != nil {
+			return nil, err
+		}
+		var list []contextID
+		for _, v := range versions {
+			if id := (contextID{cmp.Or(strings.Trim(contextOf(v.Subject), ":"), "."), v.ID}); !slices.Contains(list, id) {
+				list = append(list, id)
+			}
+		}
+		return page(q, list)
+	})
+}

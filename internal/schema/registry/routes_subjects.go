@@ -1,0 +1,214 @@
+package registry
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+)
+
+// selectDeleted applies the parameters deleted and deletedOnly.
+func (q *request) selectDeleted(versions []*version) []*version {
+	switch {
+	case q.flag("deletedOnly"):
+		return slices.DeleteFunc(versions, func(v *version) bool { return !v.Deleted })
+	case q.flag("deleted"):
+		return versions
+	}
+	return withoutDeleted(versions)
+}
+
+// listed returns the visible versions that the parameter subjectPrefix selects.
+func (q *request) listed(s *state) []*version {
+	prefix := q.params.Get("subjectPrefix")
+	switch {
+	case q.context != "":
+		prefix = qualify(q.context, strings.TrimPrefix(prefix, anyContext))
+	case prefix == "":
+		prefix = anyContext
+	}
+	return q.visible(s.versionsWithPrefix(qualify("", prefix)))
+}
+
+func subjectsOf(versions []*version) (subjects []string) {
+	for _, v := range versions {
+		subjects = append(subjects, v.Subject)
+	}
+	return slices.Compact(subjects)
+}
+
+func (q *request) listSubjects() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		subjects := subjectsOf(q.selectDeleted(q.listed(s)))
+		if q.flag("deletedOnly") {
+			subjects = slices.DeleteFunc(subjects, func(subject string) bool { return len(s.versionsOf(subject, false)) > 0 })
+		}
+		return page(q, subjects)
+	})
+}
+
+func (q *request) listContexts() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		names := []string{"."}
+		for _, v := range q.visible(s.versionsWithPrefix(anyContext)) {
+			names = append(names, cmp.Or(strings.Trim(contextOf(v.Subject), ":"), "."))
+		}
+		slices.Sort(names)
+		return page(q, slices.Compact(names))
+	})
+}
+
+func (q *request) listVersions() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		subject, err := q.authorizeSubmission(s, acl.Describe, nil)
+		if err != nil {
+			return nil, err
+		}
+		if _, err := s.find(subject, latestVersion, q.flag("deleted") || q.flag("deletedOnly")); err != nil {
+			return nil, err
+		}
+		return page(q, numbersOf(q.selectDeleted(s.versionsOf(subject, true))))
+	})
+}
+
+// findVersion returns the version that the path names, if the caller may read it.
+func (q *request) findVersion(s *state, withDeleted bool) (*version, error) {
+	subject := s.resolveAlias(q.subject)
+	number, err := q.versionNumber()
+	if err := cmp.Or(q.authorizeVersion(s, subject, number), err); err != nil {
+		return nil, err
+	}
+	return s.find(subject, number, withDeleted)
+}
+
+func (q *request) getVersion() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		v, err := q.findVersion(s, q.flag("deleted"))
+		if err != nil {
+			return nil, err
+		}
+		return s.formatted(v, q.params.Get("format"))
+	})
+}
+
+func (q *request) listReferrers() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		v, err := q.findVersion(s, true)
+		if err != nil {
+			return nil, err
+		}
+		var ids []int32
+		for _, referrer := range q.visible(withoutDeleted(s.referrers(v))) {
+			ids = append(ids, referrer.ID)
+		}
+		slices.Sort(ids)
+		return page(q, slices.Compact(ids))
+	})
+}
+
+// getByMetadata returns the latest version that has the given metadata properties.
+func (q *request) getByMetadata() (any, error) {
+	return q.read(func(s *state) (any, error) {
+		subject, err := q.authorizeSubmission(s, acl.Describe, nil)
+		if err != nil {
+			return nil, err
+		}
+		keys, values, versions := q.params["key"], q.params["value"], s.versionsOf(subject, q.flag("deleted"))
+		if len(keys) != len(values) {
+			return nil, gateway.Errorf(codeBadRequest, "each parameter key needs a parameter value")
+		}
+		if len(versions) == 0 {
+			return nil, errNoSubject(subject)
+		}
+		for _, v := range slices.Backward(versions) {
+			if slices.EqualFunc(keys, values, func(key, value string) bool { return v.Metadata.property(key) == value }) {
+				return s.formatted(v, q.params.Get("format"))
+			}
+		}
+		return nil, gateway.Errorf(codeNoSchema, "Schema not found")
+	})
+}
+
+func (q *request) lookUpSchema() (any, error) {
+	body, bodyErr := q.readSubmission()
+	return q.read(func(s *state) (any, error) {
+		subject, err := q.authorizeSubmission(s, acl.Describe, body.References)
+		if err := cmp.Or(err, bodyErr); err != nil {
+			return nil, err
+		}
+		v, err := s.lookUp(subject, body, q.flag("deleted"))
+		if err != nil {
+			return nil, err
+		}
+		return s.formatted(v, q.params.Get("format"))
+	})
+}
+
+func (q *request) registerSchema() (any, error) {
+	body, bodyErr := q.readSubmission()
+	return q.write(func(s *state) (change, error) {
+		subject, err := q.authorizeSubmission(s, acl.Write, body.References)
+		if err := cmp.Or(err, bodyErr, checkSubject(subject)); err != nil {
+			return change{}, err
+		}
+		c, err := s.register(subject, body)
+		if err == nil {
+			c.response, err = s.formatted(c.response.(*version), q.params.Get("format"))
+		}
+		return c, err
+	})
+}
+
+type verdict struct {
+	IsCompatible bool     `json:"is_compatible"`
+	Messages     []string `json:"messages,omitzero"`
+}
+
+func (q *request) checkCompatibility() (any, error) {
+	body, bodyErr := q.readSubmission()
+	return q.read(func(s *state) (any, error) {
+		subject, err := q.authorizeSubmission(s, acl.Describe, body.References)
+		if err := cmp.Or(err, bodyErr); err != nil {
+			return nil, err
+		}
+		pinned, err := s.pinReferences(subject, body.content)
+		if err != nil {
+			return nil, err
+		}
+		c, err := s.newCandidate(subject, s.annotate(subject, pinned), body.normalize)
+		if err != nil {
+			return nil, err
+		}
+		versions := s.comparedVersions(subject, c)
+		if q.http.PathValue("version") != "" {
+			v, err := q.findVersion(s, false)
+			if number, _ := q.versionNumber(); err == nil {
+				versions = []*version{v}
+			} else if number != latestVersion { // Anything is compatible with the latest version of a new subject.
+				return nil, err
+			}
+		}
+		reasons := s.checkCompatibility(subject, c, versions)
+		if q.flag("verbose") {
+			return verdict{len(reasons) == 0, append([]string{}, reasons...)}, nil
+		}
+		return verdict{IsCompatible: len(reasons) == 0}, nil
+	})
+}
+
+func (q *request) deleteSubject() (any, error) {
+	if err := q.authorize(acl.Delete, q.subject); err != nil {
+		return nil, err
+	}
+	return q.write(func(s *state) (change, error) { return s.deleteSubject(q.subject, q.flag("permanent")) })
+}
+
+func (q *request) deleteVersion() (any, error) {
+	number, err := q.versionNumber()
+	if err := cmp.Or(q.authorize(acl.Delete, q.subject), err); err != nil {
+		return nil, err
+	}
+	return q.write(func(s *state) (change, error) { return s.deleteVersion(q.subject, number, q.flag("permanent")) })
+}

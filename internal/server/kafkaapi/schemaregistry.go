@@ -1,0 +1,52 @@
+package kafkaapi
+
+import (
+	"bytes"
+
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// schemaLogPrefix marks an envelope in which the schema registry of another node reads or creates its topic. No request
+// header starts like this, so an older node rejects it.
+const schemaLogPrefix = "\xffbarnabas schemas 1\n"
+
+// SchemaLogEnvelope returns the request that passes data to Options.ServeSchemaLog on another node.
+func SchemaLogEnvelope(data []byte) *wire.EnvelopeRequest {
+	q := wire.NewEnvelopeRequest()
+	q.RequestData, q.ClientHostAddress = append([]byte(schemaLogPrefix), data...), []byte{}
+	return q
+}
+
+// serveSchemaLogEnvelope handles an envelope of SchemaLogEnvelope, and reports whether q is one.
+func (s *session) serveSchemaLogEnvelope(c *call, q *wire.EnvelopeRequest) bool {
+	data, ok := bytes.CutPrefix(q.RequestData, []byte(schemaLogPrefix))
+	switch {
+	case !ok:
+	case s.opts.ServeSchemaLog == nil:
+		s.rejectEnvelope(c, wire.BrokerNotAvailable)
+	default:
+		r := wire.NewEnvelopeResponse()
+		r.ResponseData, c.quotaExempt = s.opts.ServeSchemaLog(s.ctx, data), true
+		s.reply(c, r)
+	}
+	return ok
+}
+
+// TrustedReplica returns this node's replica of a partition, unless the node is isolated and the partition may have a
+// leader that it does not know of.
+func (a *API) TrustedReplica(p model.Partition) (*partition.Partition, error) {
+	t := a.opts.Metadata.Image().Topic(p.Topic)
+	if t != nil && int(p.Index) < len(t.Partitions) && a.isIsolated() && a.mayBeLedElsewhere(t.Partitions[p.Index]) {
+		return nil, partition.ErrNotLeader
+	}
+	return a.opts.Replicas.Partition(p)
+}
+
+// MayDescribeTopic reports whether a topic appears in a client's listings. Nothing is audited.
+func (a *API) MayDescribeTopic(client acl.Client, topic string) bool {
+	authorizer := a.authorizer()
+	return authorizer == nil || authorizer.Authorize(client, acl.Describe, acl.Topic, topic).Allowed
+}
