@@ -94,6 +94,7 @@ func TestTroubleshootingPageQuotesRealMessages(t *testing.T) {
 	all.expectFromServe(t, n.Data+","+other)
 
 	all.expectInCluster(t, n.Data)
+	all.expectFromSecuredListeners(t)
 
 	const log = "__cluster_metadata-0/00000000000000000000.log"
 	old, broken := copyDataDir(t, n.Data), copyDataDir(t, n.Data)
@@ -109,6 +110,20 @@ func TestTroubleshootingPageQuotesRealMessages(t *testing.T) {
 	for text := range all {
 		t.Errorf("the page has a message that no command of this test prints: %s", text)
 	}
+}
+
+// expectFromSecuredListeners connects with wrong or missing TLS and SASL settings.
+func (all messages) expectFromSecuredListeners(t *testing.T) {
+	t.Helper()
+	const keystore = "../../internal/security/keystore/testdata/server.pem" // It is self-signed, for 127.0.0.1.
+	n := node.Start(t, "listeners=SSL://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=SCRAM-SHA-512",
+		"ssl.keystore.location="+keystore, "ssl.truststore.location="+keystore, "ssl.client.auth=required")
+	properties := filepath.Join(t.TempDir(), "client.properties")
+	must(t, os.WriteFile(properties, []byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=olga\nsasl.password=wrong\n"), 0o600))
+	all.expectFrom(t, "topic", "list", "-b", n.Addrs[0], "--tls")
+	all.expectFrom(t, "topic", "list", "-b", n.Addrs[0], "--ca", keystore)
+	all.expectFrom(t, "topic", "list", "-b", n.Addrs[1])
+	all.expectFrom(t, "topic", "list", "-b", n.Addrs[1], "--command-config", properties)
 }
 
 // expectInCluster starts nodes with wrong data directories in a cluster of three voters. The directory foreign belongs to another cluster.
