@@ -58,13 +58,14 @@ func testLifecycle(t *testing.T, r *release) {
 	load.GoesOn("after the installation")
 
 	r.setBeforeReady(r.namespace, func(p *pod) { checkReplicasInSync(t, p) })
+	defer r.setBeforeReady(r.namespace, nil)
 	r.upgrade(t, upgraded)
-	r.setBeforeReady(r.namespace, nil)
 	load.GoesOn("after the rolling upgrade")
 	if settings := r.broker(0).exec(t, "config", "describe", "broker", "0", "--json"); !strings.Contains(settings, "1209600000") {
 		t.Errorf("the new setting is not in effect: %s", settings)
 	}
 	checkDisruptionBudget(t, r)
+	r.setBeforeReady(r.namespace, nil) // The next node is new, and may be ready before it has replicas.
 	load.GoesOn("after the eviction")
 	checkScaling(t, r, upgraded)
 	load.GoesOn("after the scale-down")

@@ -209,11 +209,10 @@ func (p *pod) runProbes() error {
 		return nil
 	}
 	p.kubelet.mu.Lock()
-	beforeReady := p.kubelet.beforeReady[p.Metadata.Namespace]
-	p.kubelet.mu.Unlock()
-	if beforeReady != nil && !p.wasReady {
-		beforeReady(p)
+	if beforeReady := p.kubelet.beforeReady[p.Metadata.Namespace]; beforeReady != nil && !p.wasReady {
+		beforeReady(p) // Under the lock, so that it cannot outlive the test that set it.
 	}
+	p.kubelet.mu.Unlock()
 	p.ready, p.wasReady = ready, true
 	return p.report("Running", ready)
 }
