@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
-	"errors"
 	"io"
 	"log/slog"
 	"maps"
@@ -24,7 +23,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/server/loggers"
-	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -75,7 +73,7 @@ func (w *fixture) start() {
 		w.t.Fatal(err)
 	}
 	w.b, err = Start(Options{
-		Config: cfg, FS: vfs.NewFaulty(emptyReserveFS{w.mem}, w.recordDiskOp), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: loggers.LowestLevel})), Now: time.Now, Listen: w.listen,
+		Config: cfg, FS: vfs.NewFaulty(w.mem, w.recordDiskOp), Log: slog.New(slog.NewTextHandler(&w.log, &slog.HandlerOptions{Level: loggers.LowestLevel})), Now: time.Now, Listen: w.listen,
 		Dial: func(_ context.Context, address string) (net.Conn, error) {
 			return w.dialFrom(clientIP, address).conn, nil
 		},
@@ -84,35 +82,6 @@ func (w *fixture) start() {
 		w.t.Fatal(err)
 	}
 	w.client = nil
-}
-
-// emptyReserveFS leaves the reserve file of a data directory empty. Zeroing its 16 MiB would be most of the cost of
-// starting a node, and it matters only to the tests that call limitDisk.
-type emptyReserveFS struct{ vfs.FS }
-
-func (e emptyReserveFS) Create(name string) (vfs.File, error) {
-	f, err := e.FS.Create(name)
-	if err == nil && filepath.Base(name) == datadir.ReserveFile {
-		return unallocatedFile{f}, nil
-	}
-	return f, err
-}
-
-type unallocatedFile struct{ vfs.File }
-
-func (unallocatedFile) Allocate(int64) error { return nil }
-
-// limitDisk sets the capacity of the disk, and allocates the reserve file of /a as a real node would have.
-func (w *fixture) limitDisk(capacity int64) {
-	w.t.Helper()
-	f, err := w.mem.Create("/a/" + datadir.ReserveFile)
-	if err == nil {
-		err = errors.Join(f.Allocate(16<<20), f.Close())
-	}
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	w.mem.SetCapacity(capacity)
 }
 
 // mainClient returns a shared connection, for tests that need only one.

@@ -30,7 +30,7 @@ func TestFullDiskIsReported(t *testing.T) {
 			}
 		}
 		f(false)
-		w.limitDisk(40 << 20)
+		w.mem.SetCapacity(40 << 20)
 		for n := 0; w.produce("t", w.batch(record.BuilderOptions{}, strings.Repeat("x", 900_000))).ErrorCode == 0; n++ {
 			if n > 100 {
 				t.Fatal("the disk does not fill")

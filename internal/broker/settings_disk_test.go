@@ -77,7 +77,7 @@ func TestMoveSettings(t *testing.T) {
 
 func TestDiskPercent(t *testing.T) {
 	checkBrokerSetting(t, "log.retention.disk.percent=50", 5, 4, func(w *fixture) int {
-		w.limitDisk(40 << 20)
+		w.mem.SetCapacity(40 << 20)
 		w.createTopic("t", "segment.bytes=1048576")
 		for range 5 {
 			w.produceValues("t", strings.Repeat("x", 900<<10))
