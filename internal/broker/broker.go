@@ -44,8 +44,8 @@ type Options struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Resolver resolves the addresses of other nodes; nil means the system resolver.
 	Resolver discovery.Resolver
-	// Closing GiveUp aborts a startup that is waiting for other nodes. It may be nil.
-	GiveUp <-chan struct{}
+	// Closing Abort ends a startup that is waiting for other nodes. It may be nil.
+	Abort <-chan struct{}
 	// RenameStrays is [replicas.Options.RenameStrays].
 	RenameStrays bool
 	// Alive is called about once a second, including during startup, unless the broker is stalled. It may be nil.
@@ -99,8 +99,8 @@ type Broker struct {
 	running sync.WaitGroup
 }
 
-// ErrGivenUp means that [Options.GiveUp] aborted the startup.
-var ErrGivenUp = lifecycle.ErrAborted
+// ErrAborted means that [Options.Abort] aborted the startup.
+var ErrAborted = lifecycle.ErrAborted
 
 // ClusterID is the id of the cluster that the node belongs to.
 func (b *Broker) ClusterID() string { return b.dirs.ClusterID() }

@@ -152,7 +152,7 @@ func (b *Broker) createDialer(ctx context.Context, metadataDir string) (err erro
 
 func (b *Broker) lifecycleOptions() lifecycle.Options {
 	return lifecycle.Options{
-		Config: b.config, FS: b.opts.FS, Log: b.log("broker"), Now: b.opts.Now, Listen: b.opts.Listen, Abort: b.opts.GiveUp,
+		Config: b.config, FS: b.opts.FS, Log: b.log("broker"), Now: b.opts.Now, Listen: b.opts.Listen, Abort: b.opts.Abort,
 		LocalAddress: &b.localAddress, Discovery: b.discovery.Load(), ListedAddress: b.listeners.listedAddress, Dialer: b.dialer, Auth: b.auth,
 	}
 }

@@ -198,9 +198,9 @@ func serve(cmd *cobra.Command, f *Flags) error {
 		os.Exit(1) // A second signal skips the clean shutdown.
 	})()
 	b, err := broker.Start(broker.Options{
-		Config: cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.putAwayStrays, Alive: sdnotify.Watchdog(), GiveUp: stopping,
+		Config: cfg, FS: vfs.OS{}, Log: slog.New(handler), Now: time.Now, RenameStrays: f.putAwayStrays, Alive: sdnotify.Watchdog(), Abort: stopping,
 	})
-	if errors.Is(err, broker.ErrGivenUp) {
+	if errors.Is(err, broker.ErrAborted) {
 		return nil
 	}
 	if errors.As(err, new(*config.InvalidError)) {

@@ -70,12 +70,12 @@ type Machine struct {
 	duplicate string // Address of another node that advertises this node's address, if any.
 }
 
-// New returns the state machine for a node. me includes the promise on its disk, if any.
-func New(me Status) *Machine {
-	m := &Machine{self: me, peers: map[string]*peer{}}
-	if me.Promise != nil {
-		for i, x := range me.Promise.Members {
-			if i != me.Promise.Self && x.Address != me.Address {
+// New returns the state machine for a node. self includes the promise on its disk, if any.
+func New(self Status) *Machine {
+	m := &Machine{self: self, peers: map[string]*peer{}}
+	if self.Promise != nil {
+		for i, x := range self.Promise.Members {
+			if i != self.Promise.Self && x.Address != self.Address {
 				m.peerAt(x.Address)
 			}
 		}

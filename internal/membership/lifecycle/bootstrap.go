@@ -181,7 +181,7 @@ func exchangeStatus(ctx context.Context, p *peers.Peers, address string, self bo
 	}
 	resp, err := interbroker.EnvelopePayload(p.Send(ctx, address, interbroker.Envelope(request)))
 	if err != nil {
-		return s, explainNotAccepted(err, address)
+		return s, explainNotAccepted(peers.Cause(err), address)
 	}
 	return bootstrap.DecodeResponse(resp)
 }

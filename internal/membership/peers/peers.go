@@ -29,6 +29,26 @@ var (
 	ErrClosed = errors.New("peers: closed")
 )
 
+// backoffError is ErrBackoff with the failure that caused it.
+type backoffError struct {
+	address string
+	cause   error
+}
+
+func (e *backoffError) Error() string {
+	return fmt.Sprintf("%v: %s: %v", ErrBackoff, e.address, e.cause)
+}
+
+func (e *backoffError) Unwrap() []error { return []error{ErrBackoff, e.cause} }
+
+// Cause returns the failure behind an ErrBackoff, and any other error unchanged. It is for messages to operators.
+func Cause(err error) error {
+	if e, ok := errors.AsType[*backoffError](err); ok {
+		return e.cause
+	}
+	return err
+}
+
 // Options configure Peers. The zero value is usable.
 type Options struct {
 	// ClientID and SoftwareVersion identify this node to its peers.
@@ -261,7 +281,7 @@ func (p *Peers) begin(address string, l lane, abort *context.CancelCauseFunc) (*
 	}
 	if x.failures > 0 {
 		if x.probing[l] || time.Now().Before(x.backoffUntil) {
-			return nil, fmt.Errorf("%w: %s: %w", ErrBackoff, address, x.lastErr)
+			return nil, &backoffError{address, x.lastErr}
 		}
 		x.probing[l] = true
 	}

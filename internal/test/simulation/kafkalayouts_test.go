@@ -159,7 +159,7 @@ func TestWaitingNodeSaysWhatToChange(t *testing.T) {
 			}
 		})
 	}
-	f("1 of 3 nodes are present: kafka-1:9093; waiting for 10.0.0.2:9093", serversByName)
+	f("1 of 3 nodes are present: kafka-1:9093; waiting for 10.0.0.2:9093: conn: connect", serversByName)
 	f("kafka-1:9093 is this node, but controller.quorum.voters lists it with another id than node.id=7", votersByName, "node.id=7")
 	f("add CONTROLLER://kafka-1:9093 to advertised.listeners", "controller.quorum.bootstrap.servers=kafka-1:9093")
 	f("if one of them is meant to be this node", "controller.quorum.bootstrap.servers=kafka-1:19093,kafka-2:19093")

@@ -98,7 +98,7 @@ func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 	ahead := n.clockSkew
 	now := func() time.Time { return time.Now().Add(ahead) }
 	return broker.Start(broker.Options{
-		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.resolver, GiveUp: l.cancelStart,
+		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.resolver, Abort: l.cancelStart,
 	})
 }
 
@@ -174,7 +174,7 @@ func (n *node) stop() error {
 	switch {
 	case err == nil:
 		err = l.broker.Stop()
-	case errors.Is(err, broker.ErrGivenUp):
+	case errors.Is(err, broker.ErrAborted):
 		err = nil
 	}
 	l.host.shutDown(false)
