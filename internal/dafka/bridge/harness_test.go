@@ -116,7 +116,7 @@ func (c *testCluster) find(id model.TopicID, p model.Partition) (*partition.Part
 // syncingDisk syncs a partition as soon as it is dirty.
 type syncingDisk struct{ partition.NoDisk }
 
-func (syncingDisk) Dirty(x *partition.Partition) {
+func (syncingDisk) NeedsSync(x *partition.Partition) {
 	go func() {
 		if s, err := x.BeginSync(); err == nil {
 			x.FinishSync(s, s.Flush())
