@@ -15,17 +15,17 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// asker is a node that asks for records and takes them when it is let.
+// fetcher is a mesh node that sends FETCH requests, and reads the responses only when the test allows it.
 type asker struct {
 	*testing.T
 	node    *nodes.Node
-	hears   chan struct{} // Closed when a store hears it.
-	heard   chan struct{} // Closed when it hears a store.
-	let     chan struct{} // Closed when it may take what comes.
+	hears   chan struct{} // Closed when a store has subscribed to its FETCH messages.
+	heard   chan struct{} // Closed when it has received a store's hello.
+	let     chan struct{} // Closed when it may read responses.
 	answers chan answer
 }
 
-// answer is a DIRECT-RECORD or a DIRECT-HEAD.
+// response is a DIRECT-RECORD or a DIRECT-HEAD.
 type answer struct {
 	kind            rfc46.Kind
 	sequence, first uint64
@@ -91,7 +91,7 @@ func (a *asker) ask(topic, producer string, first uint64, count uint32) {
 		select {
 		case <-ready:
 		case <-patiently(a.T).Done():
-			a.Fatal("there is no store")
+			a.Fatal("no store found")
 		}
 	}
 	a.node.Publish([]rfc46.Send{{Message: rfc46.Message{
@@ -105,12 +105,12 @@ func (a *asker) next() answer {
 	case x := <-a.answers:
 		return x
 	case <-patiently(a.T).Done():
-		a.Fatal("no answer")
+		a.Fatal("no response")
 		return answer{}
 	}
 }
 
-// expect takes as many records, and a head behind them if there is more.
+// expect reads n records, followed by a head if the store has more.
 func (a *asker) expect(first, n, size int, head uint64) {
 	a.Helper()
 	for i := first; i < first+n; i++ {
@@ -125,8 +125,7 @@ func (a *asker) expect(first, n, size int, head uint64) {
 	}
 }
 
-// TestCounts: a store answers with as many records as were asked for, and tells
-// if there are more.
+// A store returns as many records as requested, and sends a head if it has more.
 func TestCounts(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
@@ -152,13 +151,12 @@ func TestCounts(t *testing.T) {
 	}
 }
 
-// TestSlowAsker: one that does not read what it asked for holds up nobody, and
-// gets all of it when it does.
+// A node that does not read its responses blocks no other node, and gets all of them once it reads.
 func TestSlowAsker(t *testing.T) {
 	m := newMesh(t)
 	s := m.store(vfs.NewMem())
 	p := m.producer("letters")
-	const n, size = 600, 64 << 10 // More than the socket's queue and the kernel take.
+	const n, size = 600, 64 << 10 // More than the socket's queue and the kernel's buffers hold.
 	ctx := patiently(t)
 	for range n {
 		if _, err := p.Publish(ctx, make([]byte, size)); err != nil {
@@ -168,7 +166,7 @@ func TestSlowAsker(t *testing.T) {
 	m.finish(p)
 	a := m.asker()
 	a.fetch(p, 0, 100_000)
-	m.await("it is served as much as there is space for", func() bool { return s.Stats().Served > 100 })
+	m.await("the store has filled the socket buffers", func() bool { return s.Stats().Served > 100 })
 	c := m.consumer("letters")
 	for i := range n {
 		if r, err := c.Next(ctx); err != nil || r.Sequence != uint64(i) || len(r.Content) != size {
@@ -182,10 +180,10 @@ func TestSlowAsker(t *testing.T) {
 	a.expect(0, n, size, 0)
 }
 
-// TestGap: who asks for what a log has left out for good is told where it goes
-// on, and consumers go on there.
+// A fetch from a permanent gap in the log returns the sequence at which the log continues, and consumers resume
+// there.
 func TestGap(t *testing.T) {
-	t.Parallel() // It waits for patience to end.
+	t.Parallel() // The test waits for a timeout.
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	logs, err := storelog.Open("/store", storelog.Options{FS: disk})
@@ -212,7 +210,7 @@ func TestGap(t *testing.T) {
 			}
 		}
 		if r := a.next(); r.kind != rfc46.DirectHead || r.sequence != 209 || r.first != x.gone {
-			t.Errorf("asked from %d: %+v", x.first, r)
+			t.Errorf("fetch from %d: %+v", x.first, r)
 		}
 	}
 	skipped := make(chan dafka.Skipped, 10)

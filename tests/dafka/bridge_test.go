@@ -31,7 +31,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// bridged is a mesh with a broker in it.
+// bridgedMesh is a mesh with a broker in it.
 type bridged struct {
 	*mesh
 	node  *node.Node
@@ -45,7 +45,7 @@ func newBridged(t *testing.T, options ...string) *bridged {
 	return b
 }
 
-// file is the configuration of this mesh as a broker reads it.
+// configFile writes the mesh's configuration to a file for a broker, and returns the path.
 func (m *mesh) file() string {
 	name := filepath.Join(m.TempDir(), "mesh.zpl")
 	b := &m.config.Beacon
@@ -67,8 +67,7 @@ func (b *bridged) client(options ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// producers are the addresses of a topic's Dafka producers, as its description
-// says.
+// producers returns the addresses of a topic's Dafka producers, from its configs.
 func (b *bridged) producers(topic string) []string {
 	b.Helper()
 	configs, err := b.admin.DescribeTopicConfigs(patiently(b.T), topic)
@@ -83,7 +82,7 @@ func (b *bridged) producers(topic string) []string {
 	return nil
 }
 
-// described are the addresses that topic describe shows, by partition.
+// describedProducers returns the producer address that topic describe shows for each partition.
 func (b *bridged) described(topic string) (all []string) {
 	b.Helper()
 	out, err := exec.Command(node.Binary(b.T), "topic", "describe", topic, "-b", b.node.Addr, "--json").Output()
@@ -102,8 +101,7 @@ func (b *bridged) described(topic string) (all []string) {
 	return all
 }
 
-// expectInKafka reads the records of a producer's as Kafka's consumers do, and no
-// others.
+// expectInKafka checks with a Kafka consumer that a partition holds exactly the first n records of a producer.
 func (b *bridged) expectInKafka(p *dafka.Producer, partition int32, n int) {
 	b.Helper()
 	start := map[string]map[int32]kgo.Offset{p.Topic(): {partition: kgo.NewOffset().AtStart()}}
@@ -139,8 +137,8 @@ func (b *bridged) flush(p *dafka.Producer) {
 	}
 }
 
-// TestBridge: what Dafka producers publish is in Kafka's topics, each producer in
-// a partition of its own, which it keeps whatever becomes of the broker.
+// Records of Dafka producers appear in Kafka topics. Each producer gets its own partition, and keeps it across
+// broker restarts and crashes.
 func TestBridge(t *testing.T) {
 	b := newBridged(t)
 	first := b.producer("letters")
@@ -182,7 +180,7 @@ func TestBridge(t *testing.T) {
 	b.expectInKafka(second, 1, 5110)
 	b.expectInKafka(third, 2, 7)
 
-	// Its consumers find all of it, though the producers keep nothing any more.
+	// Dafka consumers get all records, although the producers no longer hold any.
 	for _, p := range []*dafka.Producer{first, second, third, other} {
 		if err := p.Close(patiently(t)); err != nil {
 			t.Error(err)
@@ -203,8 +201,8 @@ func TestBridge(t *testing.T) {
 	}
 }
 
-// TestBridgedTopicIsClosed: Kafka producers cannot write to the topic of Dafka
-// producers, nor change whose partition is whose; what is deleted begins anew.
+// Kafka producers cannot write to a topic of Dafka producers, and clients cannot change its partition assignment. A
+// deleted topic starts over.
 func TestBridgedTopicIsClosed(t *testing.T) {
 	b := newBridged(t)
 	p := b.producer("letters")
@@ -233,8 +231,7 @@ func TestBridgedTopicIsClosed(t *testing.T) {
 	b.flush(p)
 	b.expectInKafka(p, 0, 15)
 
-	// The records of a topic that is deleted are gone, and it is not made again for
-	// those who publish nothing more.
+	// Deleting the topic deletes its records, and it is not recreated for producers that have stopped publishing.
 	if err := p.Close(patiently(t)); err != nil {
 		t.Fatal(err)
 	}
@@ -244,12 +241,12 @@ func TestBridgedTopicIsClosed(t *testing.T) {
 	again := b.producer("letters")
 	b.publish(again, 0, 3)
 	b.flush(again)
-	// The last HEAD of p may come late, and give it a partition again.
+	// A late HEAD from p may assign it a partition again.
 	at := slices.Index(b.producers("letters"), again.Address())
 	b.expectInKafka(again, int32(at), 3)
 }
 
-// TestBridgedTopicsThatExist: Dafka producers get no topic of Kafka's.
+// Dafka producers cannot write to existing Kafka topics.
 func TestBridgedTopicsThatExist(t *testing.T) {
 	b := newBridged(t, "dafka.max.partitions=2")
 	if _, err := b.admin.CreateTopic(patiently(t), 1, 1, nil, "orders"); err != nil {
@@ -264,7 +261,7 @@ func TestBridgedTopicsThatExist(t *testing.T) {
 		}
 		refused = append(refused, p)
 	}
-	b.await("all are refused", func() bool { return len(b.producers("letters")) == 2 })
+	b.await("the other producers are rejected", func() bool { return len(b.producers("letters")) == 2 })
 	topics, err := b.admin.ListTopics(patiently(t))
 	if err != nil {
 		t.Fatal(err)
@@ -286,8 +283,7 @@ func TestBridgedTopicsThatExist(t *testing.T) {
 	}
 }
 
-// TestMostPartitions: a producer beyond dafka.max.partitions is refused, those
-// that came before are not.
+// A producer beyond dafka.max.partitions is rejected, and the earlier ones are not.
 func TestMostPartitions(t *testing.T) {
 	port, err := kafka.FreePort()
 	if err != nil {
@@ -302,7 +298,7 @@ func TestMostPartitions(t *testing.T) {
 	}
 	third := b.producer("letters")
 	b.publish(third, 0, 1)
-	b.await("the third one is refused", func() bool {
+	b.await("the third producer is rejected", func() bool {
 		r, err := http.Get("http://" + at + "/metrics")
 		if err != nil {
 			t.Fatal(err)
@@ -312,12 +308,11 @@ func TestMostPartitions(t *testing.T) {
 		return err == nil && !strings.Contains(string(page), "\nbarnabas_bridge_refused_messages_total 0\n")
 	})
 	if n, _ := third.Unacked(); n != 1 || len(b.producers("letters")) != 2 {
-		t.Errorf("%d records of the third one wait, %v", n, b.producers("letters"))
+		t.Errorf("%d records of the third producer are unacknowledged, %v", n, b.producers("letters"))
 	}
 }
 
-// TestPublishedTopic: Dafka consumers get the committed records of Kafka's topics,
-// with an empty one where there is nothing for them.
+// Dafka consumers get the committed records of Kafka topics, and an empty record for each marker or aborted record.
 func TestPublishedTopic(t *testing.T) {
 	b := newBridged(t)
 	plain, c := b.client(), b.client(kgo.TransactionalID("t"))
@@ -354,7 +349,7 @@ func TestPublishedTopic(t *testing.T) {
 		t.Errorf("orders is described with %v, want %s", got, address)
 	}
 
-	// Nothing is published of what is not meant to be.
+	// Nothing is published after dafka.publish is turned off.
 	if _, err := b.admin.AlterTopicConfigs(patiently(t), []kadm.AlterConfig{{Name: "dafka.publish", Value: kadm.StringPtr("false")}}, "orders"); err != nil {
 		t.Fatal(err)
 	}
@@ -364,7 +359,7 @@ func TestPublishedTopic(t *testing.T) {
 	b.flush(p)
 	for _, s := range []*dafka.Consumer{early, late} {
 		if lag := s.Lag(); len(lag) > 0 {
-			t.Errorf("something is published still: %v", lag)
+			t.Errorf("records are still being published: %v", lag)
 		}
 	}
 }
@@ -389,8 +384,7 @@ func transaction(t *testing.T, c *kgo.Client, end kgo.TransactionEndTry, values 
 	}
 }
 
-// expectContents consumes records of one producer's with these contents, and
-// returns its address.
+// expectContents consumes records with the given contents from a single producer, and returns its address.
 func (b *bridged) expectContents(c *dafka.Consumer, first int, want ...string) (address string) {
 	b.Helper()
 	ctx, cancel := context.WithTimeout(b.Context(), patience)
@@ -408,8 +402,8 @@ func (b *bridged) expectContents(c *dafka.Consumer, first int, want ...string) (
 	return address
 }
 
-// TestBridgeKilled: whatever becomes of the broker while producers publish, each
-// record is in Kafka once, at the offset that is its sequence.
+// If the broker is killed while producers publish, each record still ends up in Kafka once, at the offset that
+// equals its sequence.
 func TestBridgeKilled(t *testing.T) {
 	b := newBridged(t)
 	const each = 20_000
@@ -425,7 +419,7 @@ func TestBridgeKilled(t *testing.T) {
 					t.Error(err)
 					return
 				}
-				if n, _ := p.Unacked(); n > 2000 { // So that kills meet records on their way.
+				if n, _ := p.Unacked(); n > 2000 { // Pace the producer, so that the kills hit records in flight.
 					if err := p.Flush(ctx); err != nil {
 						t.Error(err)
 						return
@@ -447,7 +441,7 @@ func TestBridgeKilled(t *testing.T) {
 	}
 }
 
-// end is how many records of a producer's the broker has.
+// endOffset returns how many of a producer's records the broker has.
 func (b *bridged) end(p *dafka.Producer) uint64 {
 	ends, err := b.admin.ListEndOffsets(patiently(b.T), p.Topic())
 	if err != nil {
@@ -458,8 +452,7 @@ func (b *bridged) end(p *dafka.Producer) uint64 {
 	return uint64(max(0, end.Offset))
 }
 
-// TestBridgedRecordsDeleted: what is deleted in Kafka is gone for Dafka consumers,
-// who are told.
+// Dafka consumers skip records that were deleted in Kafka, and are notified of the gap.
 func TestBridgedRecordsDeleted(t *testing.T) {
 	b := newBridged(t)
 	p := b.producer("letters")
@@ -491,11 +484,11 @@ func TestBridgedRecordsDeleted(t *testing.T) {
 	mu.Lock()
 	defer mu.Unlock()
 	if len(skipped) != 1 || skipped[0].From != 0 || skipped[0].To != 60 {
-		t.Errorf("told of %v", skipped)
+		t.Errorf("skipped ranges are %v", skipped)
 	}
 }
 
-// TestBridgedSizes: empty and large records are what they were.
+// Empty and large records pass the bridge unchanged.
 func TestBridgedSizes(t *testing.T) {
 	b := newBridged(t)
 	p := b.producer("sizes")
@@ -531,11 +524,11 @@ func TestBridgedSizes(t *testing.T) {
 	}
 }
 
-// TestBridgedFirstRecords: nothing is dropped of what a new producer publishes
-// while it is given a partition: C's producers cannot be asked for it.
+// The records that a new producer publishes while its partition is being assigned are not dropped, because producers
+// of the C implementation cannot resend them.
 func TestBridgedFirstRecords(t *testing.T) {
 	b := newBridged(t)
-	x := b.stranger() // It answers nobody.
+	x := b.stranger() // It never responds to a FETCH.
 	x.heard("M")
 	var all []zmtp.Message
 	for i := range uint64(3000) {
@@ -565,8 +558,7 @@ func TestBridgedFirstRecords(t *testing.T) {
 	}
 }
 
-// TestBridgeStrangers: who floods the broker with names gets no more than there
-// is, and disturbs nobody.
+// A peer that floods the broker with topic names cannot exceed the partition limit or disturb other producers.
 func TestBridgeStrangers(t *testing.T) {
 	b := newBridged(t, "dafka.max.partitions=20")
 	p := b.producer("letters")
@@ -585,7 +577,7 @@ func TestBridgeStrangers(t *testing.T) {
 			x.publisher.Send([]byte("M\x00\x07"))
 		}
 	}
-	b.await("all partitions are given", func() bool {
+	b.await("all partitions are assigned", func() bool {
 		topics, err := b.admin.ListTopics(patiently(t))
 		if err != nil {
 			t.Fatal(err)
@@ -607,8 +599,7 @@ func TestBridgeStrangers(t *testing.T) {
 	b.expectInKafka(p, 0, 1010)
 }
 
-// TestPublishedKilled: a Dafka consumer that stays gets every record of a topic
-// once, in order, whatever becomes of the broker meanwhile.
+// A Dafka consumer gets every record of a published topic once and in order, even if the broker is killed.
 func TestPublishedKilled(t *testing.T) {
 	b := newBridged(t)
 	c := b.client(kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(time.Millisecond))

@@ -40,7 +40,7 @@ func barnabas(t *testing.T, stdin string, args ...string) (stdout, stderr string
 	return out.String(), err.String(), cmd.ProcessState.ExitCode()
 }
 
-// TestCommands: the commands as scripts use them.
+// The commands produce the output that scripts rely on.
 func TestCommands(t *testing.T) {
 	m := newMeshOfProcesses(t, 1)
 	with := func(args ...string) []string { return append(args, m.flags...) }
@@ -107,7 +107,7 @@ func TestBenches(t *testing.T) {
 	}
 }
 
-// TestInterrupted: who types lines can leave, and is told of what no store has.
+// An interactive producer can be interrupted, and reports records that no store has acknowledged.
 func TestInterrupted(t *testing.T) {
 	m := newMeshOfProcesses(t, 1)
 	for _, x := range []struct {
@@ -144,8 +144,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// awaitStored waits until a store has the first record of a topic, and has told
-// its producer.
+// awaitStored waits until a store has the first record of a topic, and has acknowledged it to the producer.
 func (m *meshOfProcesses) awaitStored(topic string) {
 	m.Helper()
 	for ctx := patiently(m.T); ctx.Err() == nil; {
@@ -162,7 +161,7 @@ func (m *meshOfProcesses) awaitStored(topic string) {
 	m.Fatal("no store has ", topic)
 }
 
-// TestUsage: what makes no sense is refused with a sentence and exit code 2.
+// Invalid arguments produce a one-sentence error and exit code 2.
 func TestUsage(t *testing.T) {
 	torn := filepath.Join(t.TempDir(), "torn.conf")
 	if err := os.WriteFile(torn, []byte("beacon\n   interval = 5\n"), 0o644); err != nil {
@@ -204,7 +203,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// TestPages: towers and stores have metrics, and say that they live.
+// Towers and stores serve metrics and health endpoints.
 func TestPages(t *testing.T) {
 	m := newMesh(t)
 	for _, x := range []struct {
@@ -224,7 +223,7 @@ func TestPages(t *testing.T) {
 			awaitStatus(t, "http://"+at+"/"+page, http.StatusOK)
 		}
 		if x.args[0] == "store" {
-			if err := m.tower.Close(ended()); err != nil && !errors.Is(err, zmtp.ErrUnsent) { // Beacons may be on their way.
+			if err := m.tower.Close(ended()); err != nil && !errors.Is(err, zmtp.ErrUnsent) { // Beacons may still be in flight.
 				t.Fatal(err)
 			}
 			awaitStatus(t, "http://"+at+"/ready", http.StatusServiceUnavailable)
@@ -242,7 +241,7 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// awaitStatus waits until a page has a status.
+// awaitStatus waits until a URL returns an HTTP status.
 func awaitStatus(t *testing.T, page string, want int) {
 	t.Helper()
 	for ctx := patiently(t); ; time.Sleep(10 * time.Millisecond) {
@@ -259,8 +258,8 @@ func awaitStatus(t *testing.T, page string, want int) {
 	}
 }
 
-// TestSaysWhatIsMissing: a producer without a mesh says what it waits for. Where it
-// looks for a tower somebody listens who never says a word.
+// A producer without a mesh reports what it is waiting for. The tower's address accepts connections but never
+// responds.
 func TestSaysWhatIsMissing(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

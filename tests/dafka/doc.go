@@ -1,4 +1,3 @@
-// Package dafka tests meshes without brokers: nodes in one process, and processes
-// that are killed, with towers, stores, producers and consumers; and brokers that
-// are nodes of such a mesh.
+// Package dafka tests meshes of towers, stores, producers and consumers: within one process, as separate processes
+// that are killed, and with a broker as a mesh node.
 package dafka

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/dafka"
 )
 
-// TestPositionInGroup: a consumer's position is a Kafka group's offsets, at a
-// broker that stores the mesh; Kafka's tools see it, and move it.
+// A consumer can keep its position as the offsets of a Kafka group, on a broker that stores the mesh. Kafka's admin
+// clients can read and reset them.
 func TestPositionInGroup(t *testing.T) {
 	b := newBridged(t, "offsets.topic.num.partitions=1")
 	p := b.producer("letters")
@@ -49,7 +49,7 @@ func TestPositionInGroup(t *testing.T) {
 	b.expect(b.consumer("letters", grouped), p, 30, 70)
 	_, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: b.changed([]func(*dafka.Config){grouped, func(c *dafka.Config) { c.Consumer.Positions = "x" }})})
 	if !errors.Is(err, dafka.ErrConfig) {
-		t.Errorf("two keepers: %v", err)
+		t.Errorf("both a group and a positions file: %v", err)
 	}
 }
 

@@ -18,12 +18,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// process is a barnabas that is killed, and started again.
+// process is a barnabas process that can be killed and restarted.
 type process struct {
 	t      *testing.T
 	args   []string
@@ -31,7 +32,7 @@ type process struct {
 	stderr *bytes.Buffer
 }
 
-// spawn runs a command whose output begins with a line that says it is ready.
+// spawn starts a command and waits for its first output line, which must say that it is ready.
 func spawn(t *testing.T, args ...string) *process {
 	p := &process{t: t, args: append([]string{"dafka"}, args...)}
 	p.start()
@@ -61,7 +62,7 @@ func (p *process) kill() {
 	}
 }
 
-// rounds of a test, more with BARNABAS_ROUNDS.
+// rounds returns BARNABAS_ROUNDS if it is set, and otherwise the default.
 func rounds(otherwise int) int {
 	if n, err := strconv.Atoi(os.Getenv("BARNABAS_ROUNDS")); err == nil && n > 0 {
 		return n
@@ -69,7 +70,7 @@ func rounds(otherwise int) int {
 	return otherwise
 }
 
-// meshOfProcesses has a tower and stores that are processes, on ports that stay.
+// processMesh has a tower and stores that are separate processes, on fixed ports.
 type meshOfProcesses struct {
 	*mesh
 	tower  *process
@@ -79,7 +80,7 @@ type meshOfProcesses struct {
 
 func newMeshOfProcesses(t *testing.T, stores int) *meshOfProcesses {
 	m := &meshOfProcesses{mesh: newMesh(t)}
-	_ = m.mesh.tower.Close(ended()) // Its ports are free, and known.
+	_ = m.mesh.tower.Close(ended()) // This frees two known ports.
 	sub, pub := m.mesh.tower.Sub(), m.mesh.tower.Pub()
 	m.tower = spawn(t, "tower", "--sub", sub, "--pub", pub)
 	m.flags = []string{
@@ -92,16 +93,16 @@ func newMeshOfProcesses(t *testing.T, stores int) *meshOfProcesses {
 	return m
 }
 
-// life is one life of a producer process: how many lines it was given, and
-// whether it ended well, which is when stores have them all.
+// producerRun is one run of a producer process: how many lines it was given, and whether it exited successfully,
+// which means that stores have all of them.
 type life struct {
 	dir   string
 	lines int
 	ended bool
 }
 
-// produce runs a durable producer that is killed after a while, unless it has
-// ended. Its lines name the life.
+// produce runs a durable producer and kills it if it has not exited within limit. Each line contains the number of
+// the run.
 func (m *meshOfProcesses) produce(number, lines int, dir string, limit time.Duration) life {
 	var in bytes.Buffer
 	for i := range lines {
@@ -113,28 +114,28 @@ func (m *meshOfProcesses) produce(number, lines int, dir string, limit time.Dura
 	cmd.Stdin = &in
 	out, err := cmd.CombinedOutput()
 	if err != nil && ctx.Err() == nil {
-		m.Errorf("life %d: %v\n%s", number, err, out)
+		m.Errorf("run %d: %v\n%s", number, err, out)
 	}
 	return life{dir, lines, err == nil}
 }
 
-// TestKills: towers, stores and producers are killed again and again. What a
-// producer ended well with is there, in order, once; of one that was killed what
-// comes before the first record that is missing.
+// Towers, stores and producers are killed repeatedly. The records of a producer that exited successfully are stored
+// once and in order; of a killed producer, a prefix is stored.
 func TestKills(t *testing.T) {
 	m := newMeshOfProcesses(t, 2)
 	var mu sync.Mutex
-	lives := map[int]life{}
+	lives, seed := map[int]life{}, seeds.One(t)
 	var producing sync.WaitGroup
 	for w := range 3 {
 		dir := filepath.Join(t.TempDir(), strconv.Itoa(w))
+		random := rand.New(rand.NewPCG(seed, uint64(w)+1))
 		producing.Go(func() {
 			for i := range rounds(6) {
-				number, limit := w*1000+i, time.Duration(50+rand.IntN(1500))*time.Millisecond
+				number, limit := w*1000+i, time.Duration(50+random.IntN(1500))*time.Millisecond
 				if i == rounds(6)-1 {
-					limit = 2 * patience // The last one ends it all.
+					limit = 2 * patience // The last run is allowed to finish.
 				}
-				l := m.produce(number, 1+rand.IntN(3000), dir, limit)
+				l := m.produce(number, 1+random.IntN(3000), dir, limit)
 				mu.Lock()
 				lives[number] = l
 				mu.Unlock()
@@ -143,32 +144,33 @@ func TestKills(t *testing.T) {
 	}
 	done := make(chan struct{})
 	go func() { producing.Wait(); close(done) }()
+	random := rand.New(rand.NewPCG(seed, 0))
 	victims := append([]*process{m.tower}, m.stores...)
 	for going := true; going; {
 		select {
 		case <-done:
 			going = false
-		case <-time.After(time.Duration(rand.IntN(600)) * time.Millisecond):
-			v := victims[rand.IntN(len(victims))]
+		case <-time.After(time.Duration(random.IntN(600)) * time.Millisecond):
+			v := victims[random.IntN(len(victims))]
 			v.kill()
-			time.Sleep(time.Duration(rand.IntN(100)) * time.Millisecond)
+			time.Sleep(time.Duration(random.IntN(100)) * time.Millisecond)
 			v.start()
 		}
 	}
 	m.check(lives)
 }
 
-// check consumes everything, and compares it with what the lives have promised.
+// check consumes all records and compares them with what the producer runs guarantee.
 func (m *meshOfProcesses) check(lives map[int]life) {
 	m.Helper()
 	c := m.consumer("letters")
-	got, wants := map[int]int{}, 0 // Lines by life.
+	got, wants := map[int]int{}, 0 // Lines per run.
 	for _, l := range lives {
 		if l.ended {
 			wants += l.lines
 		}
 	}
-	next := map[string]uint64{} // Sequence by producer.
+	next := map[string]uint64{} // Next sequence per producer.
 	for ctx := patiently(m.T); wants > 0; {
 		r, err := c.Next(ctx)
 		if err != nil {
@@ -179,14 +181,14 @@ func (m *meshOfProcesses) check(lives map[int]life) {
 			m.Fatalf("%q: %v", r.Content, err)
 		}
 		if r.Sequence != next[r.Producer] || line != got[number] {
-			m.Fatalf("life %d: line %d, sequence %d; line %d and %d come next", number, line, r.Sequence, got[number], next[r.Producer])
+			m.Fatalf("run %d: line %d, sequence %d; line %d and %d come next", number, line, r.Sequence, got[number], next[r.Producer])
 		}
 		next[r.Producer]++
 		got[number]++
 		if l := lives[number]; l.ended {
 			wants--
 		} else if got[number] > l.lines {
-			m.Fatalf("life %d had %d lines", number, l.lines)
+			m.Fatalf("run %d had %d lines", number, l.lines)
 		}
 	}
 	if len(next) != 3 {
@@ -197,7 +199,7 @@ func (m *meshOfProcesses) check(lives map[int]life) {
 	}
 }
 
-// soon is a context for what should not come.
+// shortContext returns a context for waiting on something that should not happen.
 func soon(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	t.Cleanup(cancel)

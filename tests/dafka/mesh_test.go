@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/dafka/tower"
 )
 
-// patience is how long anything may take on a loaded machine.
+// waitTimeout bounds any wait on a loaded machine.
 const patience = time.Minute
 
 func patiently(t *testing.T) context.Context {
@@ -25,7 +25,7 @@ func patiently(t *testing.T) context.Context {
 	return ctx
 }
 
-// mesh has a tower, and a configuration for nodes that know it.
+// mesh has a tower, and the configuration with which nodes find it.
 type mesh struct {
 	*testing.T
 	tower  *tower.Tower
@@ -84,7 +84,7 @@ func (m *mesh) changed(change []func(*dafka.Config)) *dafka.Config {
 	return &c
 }
 
-// ended is a context for nodes that are to leave at once.
+// canceledContext makes Close return without waiting.
 func ended() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
@@ -105,7 +105,7 @@ func content(p *dafka.Producer, i int) []byte {
 	return fmt.Appendf(nil, "%s %s %d", p.Topic(), p.Address(), i)
 }
 
-// expect consumes n records of a producer's, in order from first, and no others.
+// expect consumes exactly n records of a producer, in order, starting at first.
 func (m *mesh) expect(c *dafka.Consumer, p *dafka.Producer, first, n int) {
 	m.Helper()
 	ctx := patiently(m.T)
@@ -120,8 +120,7 @@ func (m *mesh) expect(c *dafka.Consumer, p *dafka.Producer, first, n int) {
 	}
 }
 
-// TestWithoutStore: a consumer gets what is published while it is there, and
-// from the producer what was before.
+// Without a store, a consumer gets live records, and fetches earlier ones from the producer.
 func TestWithoutStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
@@ -138,8 +137,8 @@ func TestWithoutStore(t *testing.T) {
 	}
 }
 
-// TestDurableProducer: who is closed, or dies, before a store has everything goes
-// on as the same, and publishes it again.
+// A durable producer that is closed or killed before a store has all its records restarts with the same address and
+// publishes them again.
 func TestDurableProducer(t *testing.T) {
 	m := newMesh(t)
 	dir := t.TempDir()
@@ -169,8 +168,7 @@ func TestDurableProducer(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 310)
 }
 
-// TestPositions: a consumer goes on where the one before it has stopped, if it
-// has a file for that.
+// With a positions file, a consumer resumes where the previous one stopped.
 func TestPositions(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
@@ -195,12 +193,11 @@ func TestPositions(t *testing.T) {
 	}
 	nowhere := func(c *dafka.Config) { c.Consumer.Positions = filepath.Join(file, "no", "directory") }
 	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.changed([]func(*dafka.Config){nowhere})}); !errors.Is(err, dafka.ErrConfig) {
-		t.Errorf("a directory that is not there: %v", err)
+		t.Errorf("a missing directory: %v", err)
 	}
 }
 
-// TestTowerComesLate: nodes start without a tower, meet when there is one, and
-// meet again when it was away.
+// Nodes start without a tower, discover each other when it starts, and do so again after it was down.
 func TestTowerComesLate(t *testing.T) {
 	m := newMesh(t)
 	sub, pub := m.tower.Sub(), m.tower.Pub()
@@ -216,7 +213,7 @@ func TestTowerComesLate(t *testing.T) {
 	if err := m.tower.Close(patiently(t)); err != nil {
 		t.Fatal(err)
 	}
-	for c.Stats().Peers > 0 { // beacon/timeout
+	for c.Stats().Peers > 0 { // This takes beacon/timeout.
 		time.Sleep(10 * time.Millisecond)
 	}
 	m.publish(p, 10, 10)
@@ -224,8 +221,8 @@ func TestTowerComesLate(t *testing.T) {
 	m.expect(c, p, 10, 10)
 }
 
-// TestTopics: topics that begin like another are others, unless C's way is asked
-// for; the empty one is all.
+// A subscription matches the topic name exactly, unless the C implementation's prefix matching is enabled. The empty
+// name matches all topics.
 func TestTopics(t *testing.T) {
 	m := newMesh(t)
 	exact := m.consumer("id")
@@ -253,8 +250,7 @@ func TestTopics(t *testing.T) {
 	}
 }
 
-// TestSecurity: in a mesh with keys those without them, or with others, hear
-// nothing and are not heard.
+// In a mesh with CURVE keys, nodes with no keys or other keys can neither receive nor send.
 func TestSecurity(t *testing.T) {
 	m := newMesh(t)
 	open := m.config
@@ -274,16 +270,16 @@ func TestSecurity(t *testing.T) {
 	m.expect(c, p, 0, 100)
 	for i, s := range strangers {
 		if n := s.Stats(); n.Peers != 0 || n.Received != 0 {
-			t.Errorf("stranger %d: %+v", i, n)
+			t.Errorf("unauthorized consumer %d: %+v", i, n)
 		}
 	}
 	m.config.Secret = strange.Secret
 	if _, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: &m.config}); err == nil {
-		t.Error("keys that do not belong together are taken")
+		t.Error("a mismatched key pair was accepted")
 	}
 }
 
-// TestObserver: what is there, and what it does, shows.
+// An observer reports the nodes, their roles and their partitions.
 func TestObserver(t *testing.T) {
 	m := newMesh(t)
 	p, c := m.producer("letters"), m.consumer("letters")
@@ -309,7 +305,7 @@ func TestObserver(t *testing.T) {
 	}
 }
 
-// TestTwoTowers: nodes that know two towers do not notice that one is gone.
+// Nodes that know two towers keep working when one of them stops.
 func TestTwoTowers(t *testing.T) {
 	m := newMesh(t)
 	first, sub, pub := m.tower, m.tower.Sub(), m.tower.Pub()

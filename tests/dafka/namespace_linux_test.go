@@ -18,10 +18,10 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-const inside = "BARNABAS_TEST_NETWORK" // Set in the process that has a network of its own.
+const inside = "BARNABAS_TEST_NETWORK" // Set in the process that has its own network namespace.
 
-// enter runs a test once more, in a network of its own that has a loopback
-// interface and nothing else, and reports whether this is that one.
+// inOwnNetwork reruns a test in a network namespace with only a loopback interface, and returns true only in that
+// process.
 func enter(t *testing.T) bool {
 	if os.Getenv(inside) != "" {
 		if err := loopbackUp(); err != nil {
@@ -34,7 +34,7 @@ func enter(t *testing.T) bool {
 	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET}
 	out, err := again.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
-		node.Missing(t, "the right to make a network namespace (root)")
+		node.Missing(t, "permission to create a network namespace (root)")
 	}
 	t.Logf("%s", out)
 	if err != nil {
@@ -57,8 +57,8 @@ func loopbackUp() error {
 	return unix.IoctlIfreq(s, unix.SIOCSIFFLAGS, lo)
 }
 
-// TestWithoutSettings: the four commands of the documentation, without a single
-// option, on a machine that has no network; each of the processes is killed once.
+// The four commands in the documentation work without any option, on a machine without a network. Each process is
+// killed once.
 func TestWithoutSettings(t *testing.T) {
 	if !enter(t) {
 		return
@@ -93,8 +93,7 @@ func TestWithoutSettings(t *testing.T) {
 	if got := consume("2"); !strings.Contains(got, " one\n") || !strings.Contains(got, " two\n") {
 		t.Errorf("%q", got)
 	}
-	// A producer that is killed before a store comes has promised nothing; one that
-	// is not waits for it.
+	// A producer that is killed before a store appears guarantees nothing. One that keeps running waits for the store.
 	store.kill()
 	for _, killed := range []bool{true, false} {
 		cmd := exec.Command(node.Binary(t), "dafka", "produce", "letters")
@@ -119,8 +118,8 @@ func TestWithoutSettings(t *testing.T) {
 	}
 }
 
-// TestIPv6: a mesh on IPv6 alone. A kernel without it has nothing to show; the
-// endpoints themselves are tested in package zmtp.
+// A mesh works on IPv6 alone. On a kernel without IPv6 there is nothing to test; package zmtp tests the endpoints
+// themselves.
 func TestIPv6(t *testing.T) {
 	if !enter(t) {
 		return

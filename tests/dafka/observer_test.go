@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// TestObserverHearsLate: a store is heard before it can answer. When it can, it says hello,
-// and is asked again.
+// An observer may discover a store before the store can respond to it. Once it can, the store sends a hello, and the
+// observer repeats its request.
 func TestObserverHearsLate(t *testing.T) {
 	m := newMesh(t)
 	asked := make(chan string, 10)
@@ -40,14 +40,14 @@ func TestObserverHearsLate(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer o.Close(ended())
-	who, ctx := <-asked, patiently(t) // The answer to this one is lost.
+	who, ctx := <-asked, patiently(t) // The response to this request is lost.
 	for again := ""; again == ""; {
 		store.Publish([]rfc46.Send{{Message: rfc46.Message{Kind: rfc46.StoreHello, Topic: []byte(who), Address: []byte(store.Address())}}})
 		select {
 		case again = <-asked:
-		case <-time.After(10 * time.Millisecond): // Its connection is not there yet.
+		case <-time.After(10 * time.Millisecond): // The store's connection is not up yet.
 		case <-ctx.Done():
-			t.Fatal("it is not asked again")
+			t.Fatal("the observer did not repeat its request")
 		}
 	}
 }

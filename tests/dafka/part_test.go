@@ -13,12 +13,12 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// TestPart: a producer that owes nothing stays until a peer that it knows, and
-// that is slow to connect, has heard of it.
+// A closing producer with no unacknowledged records still waits until a known peer that is slow to connect has
+// received its head.
 func TestPart(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks, c.Producer.HeadInterval = -1, patience })
-	slow, err := nodes.Join(nodes.Options{ // It has no inlets, and so connects to nobody.
+	slow, err := nodes.Join(nodes.Options{ // It has no inlets, so it connects to no peer.
 		Address: nodes.NewAddress(), Publisher: zmtp.Pub, Bind: m.config.Beacon.Bind, Host: "127.0.0.1",
 		ToTowers: m.config.Beacon.Sub, FromTowers: m.config.Beacon.Pub, Interval: m.config.Beacon.Interval, Timeout: m.config.Beacon.Timeout,
 		Log: slog.New(slog.DiscardHandler),
@@ -32,12 +32,12 @@ func TestPart(t *testing.T) {
 	for p.Stats().Peers == 0 || len(slow.Peers()) == 0 {
 		time.Sleep(time.Millisecond)
 		if ctx.Err() != nil {
-			t.Fatal("they do not meet")
+			t.Fatal("the nodes did not discover each other")
 		}
 	}
 	closed := make(chan error, 1)
 	go func() { closed <- p.Close(ctx) }()
-	for ; err == nil; _, err = p.Publish(ended(), nil) { // Until it is closing.
+	for ; err == nil; _, err = p.Publish(ended(), nil) { // Wait until Close has begun.
 	}
 	s := zmtp.New(zmtp.Options{Kind: zmtp.Sub})
 	defer s.Close(ended())
@@ -51,7 +51,7 @@ func TestPart(t *testing.T) {
 	}
 	b, err := s.Receive(ctx)
 	if err != nil {
-		t.Fatal("it went without a word: ", err)
+		t.Fatal("the producer closed without sending its head: ", err)
 	}
 	var head rfc46.Message
 	if _, err := head.ParseFrames(b.Messages[0]); err != nil || head.Kind != rfc46.Head || string(head.Address) != p.Address() {

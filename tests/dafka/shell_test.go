@@ -18,11 +18,12 @@ import (
 	nodes "github.com/barnabas-log/barnabas/internal/dafka/mesh"
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// stalled is a node that subscribes to records and reads none. It returns when a
-// producer is connected.
+// addStalledPeer adds a node that subscribes to records and never reads them. It returns once the producer is
+// connected to it.
 func (m *mesh) stalled(p *dafka.Producer) {
 	m.Helper()
 	o := nodes.Options{
@@ -55,8 +56,8 @@ func (m *mesh) stalled(p *dafka.Producer) {
 	}
 }
 
-// TestStalledPeer: with back-pressure one who does not read holds up Publish, but
-// nobody who gives up, and not Close.
+// With back-pressure, a peer that does not read blocks Publish, but only until the context ends, and does not block
+// Close.
 func TestStalledPeer(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) {
@@ -81,18 +82,17 @@ func TestStalledPeer(t *testing.T) {
 	select {
 	case <-closed:
 	case <-patiently(t).Done():
-		t.Fatal("Close waits for who does not read")
+		t.Fatal("Close is blocked by a peer that does not read")
 	}
 }
 
-// TestStoredIsDone: one who does not read is no failure where a store has
-// everything.
+// A peer that does not read does not make Close fail if a store has all records.
 func TestStoredIsDone(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	p := m.producer("letters")
 	m.stalled(p)
-	for range 500 { // More than sockets take.
+	for range 500 { // More than the socket buffers hold.
 		if _, err := p.Publish(patiently(t), make([]byte, 64<<10)); err != nil {
 			t.Fatal(err)
 		}
@@ -102,13 +102,13 @@ func TestStoredIsDone(t *testing.T) {
 	}
 }
 
-// TestSpaceForUnacked: what may be unacknowledged fits into the queue of a peer.
+// A peer's queue is large enough for the maximum of unacknowledged records.
 func TestSpaceForUnacked(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.stalled(p)
 	record := make([]byte, 8<<10)
-	for range 20_000 { // 160 MB, of 256 MiB.
+	for range 20_000 { // 160 MB of the 256 MiB limit.
 		if _, err := p.Publish(patiently(t), record); err != nil {
 			t.Fatal(err)
 		}
@@ -121,8 +121,7 @@ func TestSpaceForUnacked(t *testing.T) {
 	}
 }
 
-// TestCloseWhilePublishing: nobody goes on waiting in Publish when the producer
-// is being closed, though that waits for stores.
+// Close unblocks a waiting Publish, even though Close itself waits for stores.
 func TestCloseWhilePublishing(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MaxRecords = 1 })
@@ -153,7 +152,7 @@ func TestCloseWhilePublishing(t *testing.T) {
 	}
 }
 
-// TestFlushForNobody: a producer that needs no store does not wait for one.
+// A producer that requires no acknowledgements does not wait for a store.
 func TestFlushForNobody(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks = -1 })
@@ -163,8 +162,7 @@ func TestFlushForNobody(t *testing.T) {
 	}
 }
 
-// TestPositionOfACrash: the position that is kept is not behind a record that its
-// user may still be busy with.
+// The saved position is never past a record that the application may still be processing.
 func TestPositionOfACrash(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
@@ -184,8 +182,7 @@ func TestPositionOfACrash(t *testing.T) {
 	}
 }
 
-// awaitPosition waits until a file says that a sequence comes next, and never
-// that a later one does.
+// awaitPosition waits until a positions file holds the sequence want, and fails if it ever holds a later one.
 func awaitPosition(t *testing.T, file string, want uint64) {
 	t.Helper()
 	for ctx := patiently(t); ; {
@@ -205,18 +202,19 @@ func awaitPosition(t *testing.T, file string, want uint64) {
 	}
 }
 
-// TestLivesSeenLive: whoever hears a durable producer whose lives end at any
-// moment hears what stores get in the end: no number has two contents.
+// A live consumer of a durable producer that is killed at random times sees the same records as the stores get in
+// the end: a sequence is never reused for different content.
 func TestLivesSeenLive(t *testing.T) {
 	m := newMeshOfProcesses(t, 0)
 	live := m.consumer("letters")
 	dir := t.TempDir()
+	random := rand.New(rand.NewPCG(seeds.One(t), 0))
 	for i := range rounds(8) {
-		m.produce(i, 3000, dir, time.Duration(30+rand.IntN(300))*time.Millisecond)
+		m.produce(i, 3000, dir, time.Duration(30+random.IntN(300))*time.Millisecond)
 	}
 	m.stores = append(m.stores, spawn(t, append([]string{"store", "--data-dir", t.TempDir()}, m.flags...)...))
 	if l := m.produce(-1, 10, dir, 2*patience); !l.ended {
-		t.Fatal("the last life does not end")
+		t.Fatal("the last producer run did not finish")
 	}
 	stored, ctx := m.consumer("letters"), patiently(t)
 	for n := 0; ; n++ {
@@ -234,8 +232,7 @@ func TestLivesSeenLive(t *testing.T) {
 	}
 }
 
-// TestSlowConsumer: who reads so slowly that most is dropped gets everything in
-// the end, in order, each once.
+// A consumer so slow that most messages are dropped still gets every record once and in order.
 func TestSlowConsumer(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.HighWatermark = 50 })
@@ -243,7 +240,7 @@ func TestSlowConsumer(t *testing.T) {
 	m.publish(p, 0, 1)
 	m.expect(c, p, 0, 1)
 	large := make([]byte, 64<<10)
-	for i := range 3000 { // Sockets take some of it.
+	for i := range 3000 { // The socket buffers absorb some of these.
 		large := append([]byte(nil), large...)
 		large[0], large[1] = byte(i), byte(i>>8)
 		if _, err := p.Publish(patiently(t), large); err != nil {

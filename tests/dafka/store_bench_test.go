@@ -76,7 +76,7 @@ func benchmarkFlush(b *testing.B, p *dafka.Producer) {
 	}
 }
 
-// cpu is what the whole process, producer, store and consumer, has used.
+// cpu returns the CPU time of the whole process: producer, store and consumer.
 func cpu() time.Duration {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
@@ -89,7 +89,7 @@ func report(b *testing.B, since time.Duration) {
 	b.ReportMetric(float64(cpu()-since)/float64(b.N), "cpu-ns/op")
 }
 
-// BenchmarkCatchUp reads what a producer that is gone has left with a store.
+// BenchmarkCatchUp consumes the records of a closed producer from a store.
 func BenchmarkCatchUp(b *testing.B) {
 	for _, size := range []int{100, 1024} {
 		b.Run(fmt.Sprintf("size=%d", size), func(b *testing.B) {
@@ -120,7 +120,7 @@ func BenchmarkCatchUp(b *testing.B) {
 	}
 }
 
-// BenchmarkLive reads what a producer publishes meanwhile, and a store keeps.
+// BenchmarkLive consumes records while a producer publishes them and a store persists them.
 func BenchmarkLive(b *testing.B) {
 	for _, size := range []int{100, 1024} {
 		b.Run(fmt.Sprintf("size=%d", size), func(b *testing.B) {

@@ -22,7 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// store starts a store on a disk of its own.
+// store starts a store on the given file system.
 func (m *mesh) store(fs vfs.FS, change ...func(*dafka.Config)) *store.Store {
 	m.Helper()
 	c := m.changed(change)
@@ -52,9 +52,8 @@ func (m *mesh) finish(p *dafka.Producer) {
 	}
 }
 
-// TestStore is C's own test: two records before there is a store, a third one
-// later; the producer leaves when all are acknowledged, and a consumer that comes
-// then gets them from the store.
+// This is the C implementation's own test: two records are published before the store starts and a third afterwards.
+// The producer exits when all are acknowledged, and a later consumer gets them from the store.
 func TestStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("hello")
@@ -69,8 +68,7 @@ func TestStore(t *testing.T) {
 	}
 }
 
-// TestDeadProducer: C's consumers stop after 100,001 records of a producer that
-// is gone.
+// Consumers of the C implementation stop after 100,001 records of a producer that has exited. Ours must not.
 func TestDeadProducer(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
@@ -80,8 +78,7 @@ func TestDeadProducer(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 200_010)
 }
 
-// TestLateStore: a producer has more unacknowledged records than C's answers with
-// right contents.
+// A producer resends more unacknowledged records than the C implementation can without corrupting their contents.
 func TestLateStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
@@ -91,7 +88,7 @@ func TestLateStore(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 3000)
 }
 
-// TestSizes: a record may be empty, or large, or larger than a segment.
+// A record may be empty, large, or larger than a segment.
 func TestSizes(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
@@ -116,8 +113,8 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestManyTopics: topics that begin alike are told apart, any bytes are a topic,
-// and the empty one stands for all.
+// Topics with a common prefix are kept apart, a topic name may contain any bytes, and the empty name matches all
+// topics.
 func TestManyTopics(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
@@ -150,8 +147,7 @@ func TestManyTopics(t *testing.T) {
 	}
 }
 
-// TestStoreAgain: a store that comes back has what it had, is who it was, and
-// goes on.
+// A restarted store keeps its records and its address, and continues.
 func TestStoreAgain(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -164,7 +160,7 @@ func TestStoreAgain(t *testing.T) {
 	m.publish(p, 1000, 1000)
 	again := m.store(disk)
 	if again.Address() != address {
-		t.Errorf("it was %s and is %s", address, again.Address())
+		t.Errorf("the address changed from %s to %s", address, again.Address())
 	}
 	m.publish(p, 2000, 1000)
 	m.finish(p)
@@ -178,8 +174,8 @@ func (m *mesh) flush(p *dafka.Producer) {
 	}
 }
 
-// TestRepair: a store that comes when the producer is gone gets everything from
-// another one, and they from it when that one has lost it.
+// A store that starts after the producer has exited copies all records from another store, and can pass them on once
+// that store is gone.
 func TestRepair(t *testing.T) {
 	m := newMesh(t)
 	first := m.store(vfs.NewMem())
@@ -198,7 +194,7 @@ func TestRepair(t *testing.T) {
 	m.expect(m.consumer("numbers"), q, 0, 7)
 }
 
-// records is how many a store has.
+// recordCount returns the number of records in a store.
 func records(s *store.Store) (n uint64) {
 	for _, p := range s.Partitions() {
 		n += p.End - p.Start
@@ -206,7 +202,7 @@ func records(s *store.Store) (n uint64) {
 	return n
 }
 
-// await looks again and again.
+// await polls until ok returns true.
 func (m *mesh) await(what string, ok func() bool) {
 	m.Helper()
 	ctx := patiently(m.T)
@@ -214,13 +210,12 @@ func (m *mesh) await(what string, ok func() bool) {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			m.Fatalf("never: %s", what)
+			m.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// TestTwoAcks: who wants two stores to have everything waits for the second, and
-// is not content with the first one twice.
+// A producer that requires two acknowledgements waits for a second store, and does not count the first one twice.
 func TestTwoAcks(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -233,7 +228,7 @@ func TestTwoAcks(t *testing.T) {
 	m.publish(p, 100, 100)
 	m.await("the first store has everything again", func() bool { return records(first) == 200 })
 	heard := p.Stats().Received
-	m.await("it has acknowledged, again and again", func() bool { return p.Stats().Received > heard+3 })
+	m.await("the store has acknowledged several times", func() bool { return p.Stats().Received > heard+3 })
 	if n, _ := p.Unacked(); n != 200 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
@@ -244,8 +239,7 @@ func TestTwoAcks(t *testing.T) {
 	}
 }
 
-// TestKilledBeforeAck: a store ends when records are written and not
-// acknowledged. The next one has them once.
+// A store is killed after writing records but before acknowledging them. After the restart it has each record once.
 func TestKilledBeforeAck(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -253,7 +247,7 @@ func TestKilledBeforeAck(t *testing.T) {
 	first := m.store(vfs.NewFaulty(disk, func(op vfs.Op) error {
 		if op.Kind == vfs.OpSync && strings.Contains(op.Path, "letters-0") {
 			killed.CompareAndSwap(nil, disk.KillClone())
-			return errors.New("it is dead")
+			return errors.New("process killed")
 		}
 		return nil
 	}))
@@ -263,17 +257,16 @@ func TestKilledBeforeAck(t *testing.T) {
 	if n, _ := p.Unacked(); n != 100 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
-	_ = first.Close(context.Background()) // It cannot make anything durable.
+	_ = first.Close(context.Background()) // It cannot sync any more.
 	m.store(killed.Load())
 	m.publish(p, 100, 100)
 	m.finish(p)
 	m.expect(m.consumer("letters"), p, 0, 200)
 }
 
-// TestRetention: a consumer that begins with the earliest goes on behind what
-// retention has deleted, and is told.
+// A consumer that starts at the earliest record skips what retention has deleted, and is notified of the gap.
 func TestRetention(t *testing.T) {
-	t.Parallel() // It waits for patience to end.
+	t.Parallel() // The test waits for a timeout.
 	m := newMesh(t)
 	s := m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.RetentionSize, c.Store.SegmentBytes = 1<<20, 1<<20 })
 	p := m.producer("letters")
@@ -297,8 +290,7 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestSegments: records come from many small segments, to several consumers at
-// once.
+// Several consumers concurrently read records from many small segments.
 func TestSegments(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
@@ -313,7 +305,7 @@ func TestSegments(t *testing.T) {
 	running.Wait()
 }
 
-// stranger publishes what it likes, to whom beacons bring to it.
+// rawPeer announces itself with beacons and publishes arbitrary messages to the nodes that connect.
 type stranger struct {
 	*mesh
 	publisher *zmtp.Socket
@@ -352,7 +344,7 @@ func (m *mesh) stranger() *stranger {
 	return s
 }
 
-// heard waits until somebody subscribes to all of these.
+// awaitSubscribed waits until there is a subscription to each of the prefixes.
 func (s *stranger) heard(prefixes ...string) {
 	s.Helper()
 	missing := map[string]bool{}
@@ -371,8 +363,7 @@ func (s *stranger) heard(prefixes ...string) {
 	}
 }
 
-// TestStrangers: messages that are none, and those that want too much, disturb
-// nobody and are counted.
+// Malformed messages and oversized requests are counted and do not disturb other nodes.
 func TestStrangers(t *testing.T) {
 	m := newMesh(t)
 	s := m.store(vfs.NewMem())
@@ -388,7 +379,7 @@ func TestStrangers(t *testing.T) {
 		malformed++
 	}
 	other := bytes.Clone(good)
-	other[len("Mt\x00")] = 2 // The version.
+	other[len("Mt\x00")] = 2 // Change the version byte.
 	for _, frames := range [][][]byte{{other, nil}, {good}, {good, nil, nil}, {record(math.MaxUint64), nil}, {record(math.MaxInt64), nil}} {
 		x.publisher.Send(frames...)
 		malformed++
@@ -414,8 +405,8 @@ func TestStrangers(t *testing.T) {
 	}
 }
 
-// TestFullDisk: on a full disk nothing is acknowledged, and what was stored is
-// served; with space again everything is.
+// A store with a full disk acknowledges nothing but still serves stored records. Once space is free, it stores the
+// rest.
 func TestFullDisk(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -427,8 +418,8 @@ func TestFullDisk(t *testing.T) {
 	m.publish(p, 1000, 1000)
 	q := m.producer("numbers")
 	m.publish(q, 0, 10)
-	m.await("records are refused", func() bool { return s.Stats().Refused > 0 })
-	m.expect(m.consumer("letters"), p, 0, 2000) // The others come from the producer.
+	m.await("records are rejected", func() bool { return s.Stats().Refused > 0 })
+	m.expect(m.consumer("letters"), p, 0, 2000) // The remaining records come from the producer.
 	if n, _ := p.Unacked(); n != 1000 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
@@ -439,7 +430,7 @@ func TestFullDisk(t *testing.T) {
 	m.expect(m.consumer("numbers"), q, 0, 10)
 }
 
-// TestDamage: what a disk has changed is not served; another store has it.
+// A store does not serve corrupted records. The consumer gets them from another store.
 func TestDamage(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -465,8 +456,7 @@ func TestDamage(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 20_000)
 }
 
-// mortal is a disk whose process can be killed: nothing that it does afterwards
-// is done.
+// killableDisk simulates killing the process that uses a disk: all later operations fail.
 type mortal struct {
 	*vfs.Faulty
 	disk *vfs.Mem
@@ -477,20 +467,19 @@ func newMortal(disk *vfs.Mem) mortal {
 	dead := new(atomic.Bool)
 	return mortal{vfs.NewFaulty(disk, func(vfs.Op) error {
 		if dead.Load() {
-			return errors.New("it is dead")
+			return errors.New("process killed")
 		}
 		return nil
 	}), disk, dead}
 }
 
-// kill returns what is left for the next process.
+// kill returns the disk as the next process finds it.
 func (m mortal) kill() mortal {
 	m.dead.Store(true)
 	return newMortal(m.disk.KillClone())
 }
 
-// TestRestarts: a store that leaves and comes back again and again, also by the
-// end of its process, while a producer publishes and a consumer follows.
+// A store is repeatedly restarted or killed while a producer publishes and a consumer follows.
 func TestRestarts(t *testing.T) {
 	m := newMesh(t)
 	disk := newMortal(vfs.NewMem())
@@ -505,7 +494,7 @@ func TestRestarts(t *testing.T) {
 			m.flush(p)
 		case 1:
 			disk = disk.kill()
-			_ = s.Close(context.Background()) // It can write nothing any more.
+			_ = s.Close(context.Background()) // It can no longer write.
 			s = m.store(disk)
 		case 2:
 			m.leave(s)

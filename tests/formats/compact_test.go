@@ -19,12 +19,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// Settings by which Kafka and we compact as soon as there is something.
+// Settings with which Kafka and Barnabas compact as early as possible.
 var eager = []string{"log.cleaner.backoff.ms=100", "log.cleaner.min.cleanable.ratio=0.01"}
 
 func kafkaWith(t *testing.T, dir string, further ...string) *kafka.Broker {
@@ -139,8 +140,8 @@ func (w *writer) transaction(ctx context.Context, c *kgo.Client, b []*kgo.Record
 	}
 }
 
-// expect reads all that is committed and finds the last value of each key, at
-// ascending offsets. It returns how many records there are.
+// expect reads all committed records and checks the last value of each key and the order of offsets. It returns the
+// record count.
 func (w *writer) expect(addr string) (n int) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
@@ -191,7 +192,7 @@ func (w *writer) expect(addr string) (n int) {
 	return n
 }
 
-// cleanedTo is what the cleaner's checkpoint says of the topic, -1 if nothing.
+// cleanedTo returns the topic's offset in the cleaner checkpoint, or -1.
 func cleanedTo(t *testing.T, data string) int64 {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(data, "cleaner-offset-checkpoint"))
@@ -251,15 +252,13 @@ func put(t *testing.T, from, to string) {
 	}
 }
 
-// TestCompactsLikeKafka gives the same directory, written by Kafka with
-// transactions and tombstones, to Kafka and to us to compact. What is left is
-// the same: the same segments, of the same batches, byte by byte but for the
-// time of a delete horizon.
+// Kafka and Barnabas compact the same directory, which Kafka wrote with transactions and tombstones. The resulting
+// segments are byte-identical, except for delete horizons.
 func TestCompactsLikeKafka(t *testing.T) {
 	dir := t.TempDir()
 	b := kafkaWith(t, dir, "log.cleaner.enable=false")
 	createCompacted(t, b.Addr)
-	w := &writer{t: t, rng: rand.New(rand.NewPCG(7, 7)), last: map[string]string{}}
+	w := &writer{t: t, rng: rand.New(rand.NewPCG(seeds.One(t)+6, 7)), last: map[string]string{}}
 	w.write(b.Addr, kgo.NoCompression(), true, true)
 	if err := b.Stop(); err != nil {
 		t.Fatal(err)
@@ -356,7 +355,7 @@ func readBatches(t *testing.T, file string) (list []record.Batch) {
 	return list
 }
 
-// describe says everything of a batch but when its delete horizon is.
+// describe formats everything in a batch except its delete horizon.
 func describe(t *testing.T, b record.Batch) string {
 	t.Helper()
 	s := fmt.Sprintf("[%d,%d] epoch %d attributes %b max %d producer %d/%d/%d count %d", b.BaseOffset(), b.LastOffset(), b.LeaderEpoch(),
@@ -370,12 +369,12 @@ func describe(t *testing.T, b record.Batch) string {
 	return s
 }
 
-// TestKafkaReadsCompacted: what we compacted Kafka's tools check, and a Kafka
-// broker serves and compacts again; then it is ours once more.
+// Kafka's tools verify a log that Barnabas compacted, a Kafka broker serves and compacts it again, and Barnabas
+// takes it back.
 func TestKafkaReadsCompacted(t *testing.T) {
 	n := node.Start(t, eager...)
 	createCompacted(t, n.Addr)
-	w := &writer{t: t, rng: rand.New(rand.NewPCG(8, 8)), last: map[string]string{}}
+	w := &writer{t: t, rng: rand.New(rand.NewPCG(seeds.One(t)+7, 8)), last: map[string]string{}}
 	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.ZstdCompression(), kgo.Lz4Compression(), kgo.SnappyCompression(), kgo.GzipCompression()} {
 		w.write(n.Addr, codec, true, false)
 	}

@@ -22,21 +22,19 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// oneReplica lets a single node of ours have the coordinators' topics of a
-// single node of Kafka's.
+// oneReplica lets a single Barnabas node use the internal topics of a single Kafka node.
 var oneReplica = []string{
 	"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", "group.initial.rebalance.delay.ms=0",
 }
 
-// open is a transaction that has neither end.
+// openTxn is a transaction that is neither committed nor aborted.
 type open struct {
 	id    int64
 	epoch int16
 }
 
-// fillCoordinators leaves groups of both protocols and transactions of every
-// kind behind: committed, aborted, open with a record and offsets, and one that
-// is decided but not told to anybody.
+// fillCoordinators creates groups of both protocols, and transactions that are committed, aborted, open with a
+// record and offsets, and prepared without markers.
 func fillCoordinators(t *testing.T, addr string) open {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -74,7 +72,7 @@ func member(t *testing.T, addr, group string, opts ...kgo.Opt) {
 	join(t, addr, group, opts...).Close()
 }
 
-// stay joins a group and is gone with the broker.
+// joinAndStay joins a group and is still a member when the broker stops.
 func stay(t *testing.T, addr, group string) {
 	t.Helper()
 	join(t, addr, group, kgo.InstanceID("instance"), kgo.SessionTimeout(5*time.Minute))
@@ -123,9 +121,8 @@ func (x transaction) end(how kgo.TransactionEndTry) {
 	}
 }
 
-// decide writes that the transaction is to be committed, as a coordinator
-// does that dies before it has told the partitions. Only Kafka lets its
-// own admin client write there.
+// prepareCommit writes a PrepareCommit record, as left by a coordinator that dies before writing markers. Only Kafka
+// lets its admin client write to that topic.
 func (x transaction) decide(addr string) {
 	x.t.Helper()
 	if !strings.HasPrefix(x.t.Name(), "TestTakeOver") {
@@ -142,7 +139,7 @@ func (x transaction) decide(addr string) {
 			x.t.Fatal(err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			const state, ongoing = 16, 1 // Where in the value, and what.
+			const state, ongoing = 16, 1 // The position of the state in the value, and the code of Ongoing.
 			if strings.HasSuffix(string(r.Key), x.name) && r.Value[state] == ongoing {
 				last = r
 				r.Value[state]++
@@ -247,8 +244,8 @@ func wantGroups(t *testing.T, addr string) {
 	}
 }
 
-// wantStates waits for the states of transactions: what was decided is told
-// when the coordinator is up.
+// wantStates waits for the transaction states. Markers of prepared transactions are written once the coordinator has
+// loaded.
 func wantStates(t *testing.T, addr string, want map[string]string) {
 	t.Helper()
 	admin := kadm.NewClient(client(t, addr))
@@ -290,7 +287,7 @@ func wantStableEnd(t *testing.T, addr, topic string, want int64) {
 	}
 }
 
-// commit ends the transaction that was open, by the producer that has it.
+// commit commits the open transaction with its producer's ID and epoch.
 func (o open) commit(t *testing.T, addr string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)

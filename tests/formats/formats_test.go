@@ -1,9 +1,7 @@
 //go:build integration
 
-// Package formats holds our files against a real Apache Kafka: its tools read
-// them, its broker serves them, and we take over what it wrote.
-//
-// It must never know how the files are made.
+// Package formats checks file compatibility with a real Apache Kafka: its tools read our files, its broker serves
+// them, and Barnabas takes over what Kafka wrote. It must not depend on how the files are written.
 package formats
 
 import (
@@ -165,7 +163,7 @@ func dump(t *testing.T, dir string) {
 	}
 }
 
-// serve puts our files in the place of a topic's of Kafka, under its topic id.
+// serve replaces the files of a Kafka topic with ours, keeping Kafka's topic ID, and consumes them.
 func serve(t *testing.T, ours string) {
 	dir := t.TempDir()
 	b := startKafka(t, dir)
@@ -227,9 +225,8 @@ func takeOver(t *testing.T, end func(*kafka.Broker) error) {
 	consume(t, n.Addr)
 }
 
-// TestKafkaTakesOver starts a real Kafka on a whole data directory of ours,
-// metadata log included: whoever tries Barnabas can go back. Then Barnabas
-// takes the directory over again.
+// Kafka starts on a complete Barnabas data directory, including the metadata log, so users can migrate back.
+// Barnabas then takes the directory over again.
 func TestKafkaTakesOver(t *testing.T) {
 	n := node.Start(t)
 	create(t, n.Addr)
