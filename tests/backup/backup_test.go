@@ -27,14 +27,13 @@ func TestMain(m *testing.M) { node.Main(m) }
 
 const (
 	partitions = 4
-	keys       = 200                   // Of the compacted topic.
-	pace       = 20 * time.Millisecond // Between two batches of a writer: there is to be more than one segment, not gigabytes.
+	keys       = 200                   // Distinct keys in the compacted topic.
+	pace       = 20 * time.Millisecond // Pause between a writer's batches. The test needs a few segments, not gigabytes.
 	patience   = 90 * time.Second
 )
 
-// A copy of a live directory has every record that was acknowledged before the
-// copy began: of topics that are deleted from, whose order and offsets stay,
-// and of topics that are compacted at the same time, whose keys stay.
+// A copy of a live data directory holds every record that was acknowledged before the copy began. Topics with the
+// delete policy keep their order and offsets; topics that are compacted during the copy keep their keys.
 func TestCopyWhileWritten(t *testing.T) {
 	t.Parallel()
 	f := func(name, durability string, copy func(t *testing.T, from, to string)) {
@@ -55,7 +54,7 @@ func rounds() int {
 	if err != nil {
 		return 1
 	}
-	return max(1, n/50) // Hundreds are asked for where a round takes milliseconds.
+	return max(1, n/50) // BARNABAS_ROUNDS is sized for tests whose rounds take milliseconds.
 }
 
 func copyOnce(t *testing.T, durability string, copy func(t *testing.T, from, to string)) {
@@ -69,7 +68,7 @@ func copyOnce(t *testing.T, durability string, copy func(t *testing.T, from, to 
 	after := w.acknowledged()
 	w.stop()
 	if after.plain[0] == before.plain[0] && after.keyed[0] == before.keyed[0] {
-		t.Log("nothing was written while it was copied")
+		t.Log("nothing was written during the copy")
 	}
 	n.Kill()
 	restore(t, n, copied)
@@ -77,8 +76,7 @@ func copyOnce(t *testing.T, durability string, copy func(t *testing.T, from, to 
 	n.Stop()
 }
 
-// again copies until no file went away meanwhile, as docs/operating/backup.md
-// tells to.
+// retryCopy repeats the copy until no file disappears during it, as docs/operating/backup.md instructs.
 func again(t *testing.T, to string, copy func() error) {
 	t.Helper()
 	for attempt := 1; ; attempt++ {
@@ -107,7 +105,7 @@ func copyFast(t *testing.T, from, to string) {
 	})
 }
 
-// restore puts a copy in the place of a broker's directory and starts it there.
+// restore replaces a broker's data directory with a copy and starts the broker.
 func restore(t *testing.T, n *node.Node, copied string) {
 	t.Helper()
 	if err := os.RemoveAll(n.Data); err != nil {
@@ -119,16 +117,16 @@ func restore(t *testing.T, n *node.Node, copied string) {
 	n.Again()
 }
 
-// world is a broker under writers.
+// workload produces to a broker and tracks what was acknowledged.
 type world struct {
 	client *kgo.Client
 	cancel context.CancelFunc
 	ended  sync.WaitGroup
-	plain  [partitions]atomic.Int64 // Offsets up to which all is acknowledged.
-	keyed  [keys]atomic.Int64       // Values acknowledged.
+	plain  [partitions]atomic.Int64 // Per partition, the offset below which all records are acknowledged.
+	keyed  [keys]atomic.Int64       // Per key, the last acknowledged value.
 }
 
-// state is what was acknowledged at one time.
+// ackedState is a snapshot of what was acknowledged.
 type state struct {
 	plain [partitions]int64
 	keyed [keys]int64
@@ -158,8 +156,7 @@ func newWorld(t *testing.T, n *node.Node) *world {
 	return &world{client: client}
 }
 
-// run begins to write, and returns when there is something to copy, and files
-// are being replaced.
+// run starts the producers, and returns once there is data to copy and compaction is replacing files.
 func (w *world) run(t *testing.T, n *node.Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -178,8 +175,7 @@ func (w *world) run(t *testing.T, n *node.Node) {
 	}
 }
 
-// compacted reports that the first segment of the compacted topic is no longer
-// what was written.
+// compacted reports whether the cleaner has rewritten the first segment of the compacted topic.
 func compacted(n *node.Node) bool {
 	info, err := os.Stat(filepath.Join(n.Data, "keyed-0", "00000000000000000000.log"))
 	return err == nil && info.Size() < 500_000
@@ -200,7 +196,7 @@ func (w *world) writePlain(ctx context.Context, partition int) {
 	}
 }
 
-// writeKeyed writes each key again and again, with a value that rises.
+// writeKeyed repeatedly overwrites every key with an increasing value.
 func (w *world) writeKeyed(ctx context.Context) {
 	pad := strings.Repeat(".", 500)
 	for value := int64(1); ctx.Err() == nil; time.Sleep(pace) {
@@ -234,8 +230,7 @@ func (w *world) stop() {
 	w.client.Close()
 }
 
-// check reads all that the copy has, and compares it with what was acknowledged
-// before the copy began.
+// check reads all records of the restored copy and compares them with what was acknowledged before the copy began.
 func (w *world) check(t *testing.T, n *node.Node, before state) {
 	t.Helper()
 	var plain [partitions]int64

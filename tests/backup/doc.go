@@ -1,4 +1,3 @@
-// Package backup copies the data directory of a broker that is being written
-// to, with cp and nothing else, and opens the copy: what docs/operating/backup.md
-// promises.
+// Package backup tests the procedure in docs/operating/backup.md: it copies the data directory of a broker under
+// load with plain cp, and starts a broker on the copy.
 package backup

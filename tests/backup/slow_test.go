@@ -14,9 +14,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
-// copySlowly does what cp does, directory by directory and file by file, in an
-// order as directories have it, and slowly, as if the logs were large: while it
-// is at one file, the next ones go on.
+// copySlowly imitates cp on large logs. It copies the entries of each directory in arbitrary order and pauses before
+// each file, so that the files not yet copied keep growing.
 func copySlowly(t *testing.T, from, to string) {
 	t.Helper()
 	seed := seeds.One(t)

@@ -15,15 +15,15 @@ import (
 )
 
 const (
-	// caughtUpBytes is how much a new copy has to catch up.
+	// catchUpBytes is the amount of data that a new replica must fetch.
 	caughtUpBytes = 6e9
-	// besideRate is that of the producer beside it, in records a second.
+	// producerRate is the rate of the concurrent producer, in records per second.
 	besideRate = 2000
 )
 
-// catchUp is what a new copy of a large topic makes of the latency of a producer whose
-// records are copied, too: as fast as it goes, and held to a rate. Nothing is synced: the nodes
-// have one disk here, whose syncs would be all that is measured.
+// catchUp measures how adding a replica to a large topic affects the latency of a producer to another replicated
+// topic, with and without a replication throttle. It uses durability=os, because the nodes share one disk whose
+// fsyncs would dominate the result.
 func (c cluster) catchUp(ctx context.Context) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(c[0].addr))
 	if err != nil {
@@ -34,7 +34,7 @@ func (c cluster) catchUp(ctx context.Context) error {
 	if err := barnabas("topic", "create", "beside", "-b", c[0].addr, "--replicas", strconv.Itoa(copies), "-p", "1", "-c", "min.insync.replicas=2", "-c", "durability=os"); err != nil {
 		return err
 	}
-	if _, err := c.latency(); err != nil { // Warm.
+	if _, err := c.latency(); err != nil { // Warm-up.
 		return err
 	}
 	for _, throttle := range []int{0, 50e6} {
@@ -44,7 +44,7 @@ func (c cluster) catchUp(ctx context.Context) error {
 		}
 		held := "without a throttle"
 		if throttle > 0 {
-			held = fmt.Sprintf("held to %d MB/s", throttle/1e6)
+			held = fmt.Sprintf("throttled to %d MB/s", throttle/1e6)
 		}
 		fmt.Printf("  %-9s %s: p99 %.2f ms, idle %.2f (%.1f ×)", c[0].name, held, beside, idle, beside/idle)
 		if took > 0 {
@@ -55,8 +55,8 @@ func (c cluster) catchUp(ctx context.Context) error {
 	return barnabas("topic", "delete", "beside", "-b", c[0].addr, "--yes")
 }
 
-// besideCatchUp returns the medians of p99 before and while a copy is made, in milliseconds,
-// and how long that took: 0 with a throttle, which nobody waits for.
+// measureCatchUp returns the median p99 latency in milliseconds before and during the reassignment, and the duration
+// of the reassignment. With a throttle it does not wait for completion, and the duration is 0.
 func (c cluster) besideCatchUp(ctx context.Context, admin *kadm.Client, throttle int) (idle, beside float64, took time.Duration, err error) {
 	err = barnabas("topic", "create", "old", "-b", c[0].addr, "--replicas", "1", "-p", "4", "-c", "durability=os")
 	if err == nil {
@@ -65,7 +65,7 @@ func (c cluster) besideCatchUp(ctx context.Context, admin *kadm.Client, throttle
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	syscall.Sync() // Else the disk would be busy with it while nothing else is.
+	syscall.Sync() // Otherwise writeback would distort the idle measurement.
 	time.Sleep(settle)
 	if idle, err = c.latencies(nil); err != nil {
 		return 0, 0, 0, err
@@ -103,7 +103,7 @@ func (c cluster) besideCatchUp(ctx context.Context, admin *kadm.Client, throttle
 	return idle, beside, took, barnabas("topic", "delete", "old", "-b", c[0].addr, "--yes")
 }
 
-// furtherCopies are one more of each partition, on another node.
+// addReplicaPlan returns a reassignment that adds one replica to each partition.
 func furtherCopies(ctx context.Context, admin *kadm.Client) (moves kadm.AlterPartitionAssignmentsReq, moved kadm.TopicsSet, err error) {
 	topics, err := admin.ListTopics(ctx, "old")
 	if err != nil {
@@ -116,7 +116,7 @@ func furtherCopies(ctx context.Context, admin *kadm.Client) (moves kadm.AlterPar
 	return moves, moved, nil
 }
 
-// hold limits what each node copies and sends to who catches up.
+// setThrottle sets the leader and follower replication throttle on every node.
 func hold(ctx context.Context, admin *kadm.Client, rate int) error {
 	text, all := strconv.Itoa(rate), "*"
 	_, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{
@@ -131,7 +131,8 @@ func hold(ctx context.Context, admin *kadm.Client, rate int) error {
 	return err
 }
 
-// latencies is the median p99 of some windows, in each of which still holds to the end.
+// latencies returns the median p99 of several windows. It stops at the first window after which still returns false,
+// and discards that window.
 func (c cluster) latencies(still func() (bool, error)) (float64, error) {
 	var all []float64
 	for range windows {
@@ -149,7 +150,7 @@ func (c cluster) latencies(still func() (bool, error)) (float64, error) {
 		all = append(all, p99)
 	}
 	if len(all) == 0 {
-		return 0, errors.New("the copy was made too soon to measure anything beside it: use a larger -scale")
+		return 0, errors.New("the replica caught up too soon to measure anything: use a larger -scale")
 	}
 	slices.Sort(all)
 	return all[len(all)/2], nil

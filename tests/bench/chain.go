@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
 
-// compareChains shows what more copies cost the leader when all get the records from it,
-// and when each gets them from the one before. One partition: all of it is the leader's.
+// compareChains measures the leader's cost of additional replicas when all followers fetch from the leader, and when
+// each fetches from its predecessor in a chain. It uses one partition, so that one leader does all the work.
 func compareChains() error {
 	port, err := kafka.FreePort()
 	if err != nil {
@@ -42,16 +42,16 @@ func compareChains() error {
 	return nil
 }
 
-// copying is how a partition is copied, and how often.
+// replicationSetup is a replication mode and a replication factor.
 type copying struct {
 	mode   string
 	copies int
 }
 
-// String is its name, for -only.
+// String returns the name that -only matches.
 func (l copying) String() string { return fmt.Sprintf("%d copies, %s", l.copies, l.mode) }
 
-// measure prints what it costs the leader, and returns the median latency in milliseconds.
+// measure prints the leader's cost and returns the median latency in milliseconds.
 func (l copying) measure(leader *broker, pages string) (float64, error) {
 	if err := ledByFirst(leader.addr, "chained", l.copies, append(recycle(1), "durability=os", "replication.mode="+l.mode)); err != nil {
 		return 0, err
@@ -64,7 +64,7 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 		}
 		return rows[0], nil
 	}
-	if _, err := load("produce", "--bytes", fmt.Sprint(5e8**scale)); err != nil { // Warm.
+	if _, err := load("produce", "--bytes", fmt.Sprint(5e8**scale)); err != nil { // Warm-up.
 		return 0, err
 	}
 	cpuBefore, sentBefore, err := spent(leader, pages)
@@ -89,7 +89,7 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 	return late.QuantileMs["p50"], barnabas("topic", "delete", "chained", "-b", leader.addr, "--yes")
 }
 
-// spent is the processor time that a node has used, and the bytes that its one listener has sent.
+// cpuAndBytesSent returns the CPU time that a node has used, and the bytes that its only listener has sent.
 func spent(b *broker, pages string) (cpu time.Duration, sent float64, err error) {
 	if sent, err = metric(pages, `barnabas_listener_sent_bytes_total{listener="PLAINTEXT"}`); err != nil {
 		return 0, 0, err
@@ -98,7 +98,7 @@ func spent(b *broker, pages string) (cpu time.Duration, sent float64, err error)
 	return cpu, sent, err
 }
 
-// ledByFirst makes a topic of one partition that node 1 leads.
+// createTopicOnFirstNode creates a topic with one partition, led by node 1.
 func ledByFirst(addr, topic string, copies int, settings []string) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {

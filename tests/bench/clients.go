@@ -19,15 +19,15 @@ import (
 	"github.com/barnabas-log/barnabas/produce"
 )
 
-// producer is a client library's, as its users get it.
+// producer wraps a client library's producer with its default configuration.
 type producer struct {
-	// sender returns what sends records, of whose outcomes stored is told. Programs make one for
-	// all records, which costs nothing for each.
+	// sender returns a function that sends records and reports each result to stored. Real programs share one callback
+	// among all records, which avoids an allocation per record.
 	sender func(stored func(error)) (send func(value []byte))
 	close  func() error
 }
 
-// library is a client for Go.
+// library is a Kafka client library for Go.
 type library struct {
 	name    string
 	produce func(addr, topic string) (producer, error)
@@ -37,8 +37,8 @@ func libraries() []library {
 	return []library{{"barnabas", ourProducer}, {"franz-go", franzProducer}, {"sarama", saramaProducer}}
 }
 
-// compareClients has client libraries write to one broker: what a record costs the program,
-// and how long it takes.
+// compareClients produces to one broker with each client library, and measures the client's cost and latency per
+// record.
 func compareClients() error {
 	b, err := startOurs()
 	if err != nil {
@@ -83,7 +83,7 @@ func measureProduce(addr, name string, l library, size, n int) error {
 	var failed atomic.Pointer[error]
 	stored := func(err error) {
 		if err != nil {
-			failed.Store(new(err)) // The address of err itself would have it allocated for each record.
+			failed.Store(new(err)) // Taking the address of err itself would allocate it for every record.
 		}
 	}
 	value := make([]byte, size)
@@ -100,13 +100,13 @@ func measureProduce(addr, name string, l library, size, n int) error {
 	return err
 }
 
-// print says what each of n records has cost.
+// print prints the cost per record for n records.
 func (u usage) print(name string, n int) {
 	fmt.Printf("%-47s %9.0f records/s  %9.0f records/CPU-s  %5.2f allocations/record\n", name,
 		float64(n)/u.wall.Seconds(), float64(n)/u.cpu.Seconds(), float64(u.mallocs)/float64(n))
 }
 
-// measureLatency sends a record every 100 µs and looks at how long each takes.
+// measureLatency sends a record every 100 µs and prints the latency quantiles.
 func measureLatency(addr, name string, l library) error {
 	topic := "clients-latency"
 	if err := barnabas("topic", "create", topic, "-b", addr, "-p", "4", "--if-not-exists", "-c", "durability=os"); err != nil {
@@ -116,7 +116,7 @@ func measureLatency(addr, name string, l library) error {
 	if err != nil {
 		return err
 	}
-	syscall.Sync() // Else the first library would wait for the gigabytes of the loads before.
+	syscall.Sync() // Otherwise the first library would wait for the writeback of the previous loads.
 	time.Sleep(settle)
 	n := int(80000 * *scale)
 	took := make([]time.Duration, n)
@@ -130,14 +130,14 @@ func measureLatency(addr, name string, l library) error {
 	}
 	err = p.close()
 	used = use().since(used)
-	took = took[n/10:] // Warm.
+	took = took[n/10:] // Drop the warm-up.
 	slices.Sort(took)
 	quantile := func(q float64) float64 { return float64(took[int(q*float64(len(took)-1))].Microseconds()) / 1000 }
 	fmt.Printf("%-28s p50 %.2f  p99 %.2f  p999 %.2f ms  %.2f CPU-s\n", name, quantile(0.5), quantile(0.99), quantile(0.999), used.cpu.Seconds())
 	return err
 }
 
-// usage is what this program has used.
+// usage is the resource usage of this process.
 type usage struct {
 	wall, cpu time.Duration
 	mallocs   uint64

@@ -19,10 +19,10 @@ import (
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
 
-// copies is how many nodes a cluster has that is measured, and copies a topic.
+// clusterSize is the number of nodes in a measured cluster, and the replication factor of its topics.
 const copies = 3
 
-// replicated is a load on three nodes that copy everything. Its cost is theirs together.
+// replicatedLoad is a load on three nodes with replication factor 3. Its cost is the sum over the nodes.
 type replicated struct {
 	name         string
 	ours, kafkas string // See load.
@@ -46,7 +46,7 @@ func compareClusters() error {
 	}
 	for _, l := range []replicated{
 		{name: "replicated produce, page cache", ours: "durability=os"},
-		{name: "replicated produce, durable", ours: "durability=fsync"}, // Kafka's is in the page cache all the same.
+		{name: "replicated produce, durable", ours: "durability=fsync"}, // Kafka still writes only to the page cache.
 	} {
 		if !strings.Contains(l.name, *only) {
 			continue
@@ -54,14 +54,14 @@ func compareClusters() error {
 		fmt.Println(l.name)
 		var first row
 		for i, c := range clusters {
-			if _, err := c.produce(l, 1e9); err != nil { // Warm.
+			if _, err := c.produce(l, 1e9); err != nil { // Warm-up.
 				return err
 			}
 			r, err := c.produce(l, 4e9**scale)
 			if err != nil {
 				return err
 			}
-			fmt.Printf("  %-9s %7.0f MB/s  %6.3f CPU-s/GB of all nodes", c[0].name, r.MBps, r.BrokerCPU)
+			fmt.Printf("  %-9s %7.0f MB/s  %6.3f CPU-s/GB on all nodes", c[0].name, r.MBps, r.BrokerCPU)
 			if i == 0 {
 				first = r
 			} else {
@@ -85,10 +85,11 @@ func compareClusters() error {
 	return nil
 }
 
-// cluster is its nodes, the first of which is asked.
+// cluster is a list of nodes. Clients bootstrap from the first.
 type cluster []*broker
 
-// stop ends all nodes at once. The last ones of a Kafka wait for a controller that is gone.
+// stop stops all nodes at once. The last nodes of a Kafka cluster wait for a controller that is gone, so they are
+// killed after a timeout.
 func (c cluster) stop() {
 	for _, b := range c {
 		_ = b.process.Process.Signal(syscall.SIGTERM)
@@ -141,9 +142,9 @@ func barnabas(args ...string) error {
 	return nil
 }
 
-// cpu is the processor time that all nodes have used.
+// cpu returns the total CPU time of all nodes.
 func (c cluster) cpu() (sum time.Duration, err error) {
-	const tick = time.Second / 100 // Linux shows hundredths of a second.
+	const tick = time.Second / 100 // Linux reports hundredths of a second.
 	for _, b := range c {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", b.process.Process.Pid))
 		if err != nil {
@@ -161,7 +162,7 @@ func (c cluster) cpu() (sum time.Duration, err error) {
 	return sum, nil
 }
 
-// startOurCluster starts nodes, the first of which has its metrics at an address, or "off".
+// startOurCluster starts a Barnabas cluster. The first node serves metrics at httpAddr, which may be "off".
 func startOurCluster(nodes int, pages string) (c cluster, err error) {
 	for i := range nodes {
 		port, err := kafka.FreePort()
@@ -205,7 +206,7 @@ func startKafkaCluster() (c cluster, err error) {
 			return nil, err
 		}
 		if i > 0 {
-			if err := nodes[i].Start(); err != nil { // They answer when most are there.
+			if err := nodes[i].Start(); err != nil { // They respond only once a majority is up.
 				return c, err
 			}
 			c = append(c, &broker{"kafka", fmt.Sprintf("127.0.0.1:%d", ports[i]), nodes[i], false})
@@ -218,7 +219,7 @@ func startKafkaCluster() (c cluster, err error) {
 	return c, err
 }
 
-// newTopic has a node see to a new topic.
+// newTopic sends a CreateTopics request to one node.
 func newTopic(ctx context.Context, n *kgo.Broker, topic string) error {
 	q := kmsg.NewPtrCreateTopicsRequest()
 	t := kmsg.NewCreateTopicsRequestTopic()
@@ -231,8 +232,8 @@ func newTopic(ctx context.Context, n *kgo.Broker, topic string) error {
 	return kerr.ErrorForCode(r.(*kmsg.CreateTopicsResponse).Topics[0].ErrorCode)
 }
 
-// news is how long it takes from the request for a topic until each node knows it: the
-// median and the longest of many.
+// metadataPropagation measures the time from a CreateTopics request until every node knows the topic, and prints the
+// median and the maximum.
 func (c cluster) news(ctx context.Context) error {
 	const topics = 50
 	var nodes []*kgo.Broker

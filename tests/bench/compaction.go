@@ -16,19 +16,18 @@ import (
 )
 
 const (
-	compactedBytes = 7e9 // Of records of 1 KiB.
+	compactedBytes = 7e9 // Written as records of 1 KiB.
 	compactedKeys  = 400_000
-	// windows is how often latency is measured before the pass and within it; the
-	// median counts. Each takes windowSeconds.
+	// windows is the number of latency measurements before and during the cleaner pass; the median is reported. Each
+	// takes windowSeconds.
 	windows       = 3
 	windowSeconds = 3
 )
 
-// rates are those of the producers beside the pass, in records a second.
+// rates are the rates of the concurrent producers, in records per second.
 var rates = []int{10_000, 2_000}
 
-// compaction is what a pass of the cleaner makes of the latency of others, all
-// settings at their defaults.
+// compaction measures how a cleaner pass affects produce latency, with default settings.
 func compaction(ctx context.Context, b *broker) (cost, error) {
 	const topic = "compacted"
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(20_000))
@@ -40,7 +39,7 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 	if err := x.fill(ctx); err != nil {
 		return cost{}, err
 	}
-	syscall.Sync() // Else the disk would be busy with what was filled in while nothing else is.
+	syscall.Sync() // Otherwise writeback would distort the idle measurement.
 	full, err := x.size(ctx)
 	if err != nil {
 		return cost{}, err
@@ -71,7 +70,7 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 	return cost{said: fmt.Sprintf("%spass %.0f s", said, time.Since(began).Seconds())}, nil
 }
 
-// latencies are the medians of p99 at each rate, in milliseconds, durable.
+// latencies returns the median p99 latency of durable writes at each rate, in milliseconds.
 func latencies(b *broker) ([]float64, error) {
 	var out []float64
 	for _, rate := range rates {
@@ -92,7 +91,7 @@ func latencies(b *broker) ([]float64, error) {
 	return out, nil
 }
 
-// pass is a log that is compacted when it is told so.
+// cleanerPass is a log whose compaction starts on demand.
 type pass struct {
 	topic  string
 	client *kgo.Client
@@ -100,7 +99,7 @@ type pass struct {
 }
 
 func (x *pass) fill(ctx context.Context) error {
-	never, policy, segment, usual := "1", "compact", strconv.Itoa(64<<20), "60000" // Not what atOnce says.
+	never, policy, segment, usual := "1", "compact", strconv.Itoa(64<<20), "60000" // Override the delete delay of benchSettings.
 	configs := map[string]*string{"cleanup.policy": &policy, "segment.bytes": &segment, "min.cleanable.dirty.ratio": &never, "file.delete.delay.ms": &usual}
 	if _, err := x.admin.CreateTopic(ctx, 1, 1, configs, x.topic); err != nil {
 		return err
@@ -124,7 +123,7 @@ func (x *pass) fill(ctx context.Context) error {
 	return nil
 }
 
-// begin makes the log due.
+// begin makes the log eligible for compaction.
 func (x *pass) begin(ctx context.Context) error {
 	soon, ratio := "100", "0.01"
 	if _, err := x.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "log.cleaner.backoff.ms", Value: &soon}}); err != nil {
@@ -144,7 +143,7 @@ func (x *pass) size(ctx context.Context) (int64, error) {
 	return size, nil
 }
 
-// await waits until the log is no larger than that.
+// await waits until the log has shrunk to the given size.
 func (x *pass) await(ctx context.Context, bytes int64) error {
 	for range 600 {
 		if n, err := x.size(ctx); err != nil || n <= bytes {

@@ -19,18 +19,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// task is a measurement of the coordinators, or the cleaner: it puts its own load on a broker,
-// and says what that cost.
+// task is a benchmark of a coordinator or the log cleaner. It generates its own load and returns the cost.
 type task struct {
 	name string
 	run  func(context.Context, *broker) (cost, error)
 }
 
-// cost is what came of a task. Figures that mean nothing are 0.
+// cost is the result of a task. Fields that do not apply are 0.
 type cost struct {
 	perSecond float64
 	unit      string
-	micros    float64 // Of the broker's processor, for one unit.
+	micros    float64 // Broker CPU time per unit.
 	said      string
 }
 
@@ -43,7 +42,7 @@ func (c cost) String() string {
 }
 
 const (
-	committers = 128 // Connections that commit, each for a group of its own.
+	committers = 128 // Connections that commit offsets, each for its own group.
 	commitTime = 5 * time.Second
 	txnTime    = 6 * time.Second
 	txnLength  = 100 * time.Millisecond
@@ -60,7 +59,7 @@ func tasks() []task {
 	}
 }
 
-// compareTasks runs them on each broker in turn.
+// compareTasks runs every task on each broker in turn.
 func compareTasks(brokers []*broker) error {
 	ctx := context.Background()
 	for _, t := range tasks() {
@@ -87,7 +86,7 @@ func compareTasks(brokers []*broker) error {
 	return nil
 }
 
-// durable makes a Kafka sync a topic as Barnabas does.
+// makeDurable makes Kafka fsync every write to the topics, as Barnabas does.
 func durable(ctx context.Context, b *broker, topics ...string) error {
 	if b.ours {
 		return nil
@@ -110,8 +109,8 @@ func durable(ctx context.Context, b *broker, topics ...string) error {
 	return nil
 }
 
-// commits is how many offset commits a second a coordinator takes: each of many
-// connections sends the next when the last is answered.
+// offsetCommitRate measures how many offset commits per second one coordinator handles. Each of many connections
+// keeps one request in flight.
 func commits(ctx context.Context, b *broker) (cost, error) {
 	if err := prepare(ctx, b, "committed", 1); err != nil {
 		return cost{}, err
@@ -134,7 +133,7 @@ func commits(ctx context.Context, b *broker) (cost, error) {
 	return b.rate(n.Load(), "commits", began, cpu), failed
 }
 
-// prepare makes a topic, and the coordinator's.
+// prepare creates a topic and waits for the group coordinator.
 func prepare(ctx context.Context, b *broker, topic string, partitions int32) error {
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr))
 	if err != nil {
@@ -146,7 +145,7 @@ func prepare(ctx context.Context, b *broker, topic string, partitions int32) err
 		return err
 	}
 	first := commitOf("group-0", topic, 1)
-	for range 200 { // It may be made first, and loaded.
+	for range 200 { // The offsets topic may have to be created and loaded first.
 		admin.FindGroupCoordinators(ctx, "group-0")
 		if err = exchange(b.addr, func(c net.Conn) error { return commitOnce(c, first) }); err == nil {
 			return nil
@@ -156,8 +155,8 @@ func prepare(ctx context.Context, b *broker, topic string, partitions int32) err
 	return err
 }
 
-// commitOf is a request, with its size before it, that commits an offset for
-// each of the first partitions of a topic, for a group without members.
+// offsetCommitFrame returns a size-prefixed OffsetCommit request for the first partitions of a topic, for a group
+// without members.
 func commitOf(group, topic string, partitions int32) []byte {
 	q := kmsg.NewPtrOffsetCommitRequest()
 	q.Version, q.Group, q.Generation = 8, group, -1
@@ -172,7 +171,7 @@ func commitOf(group, topic string, partitions int32) []byte {
 	return kmsg.NewRequestFormatter().AppendRequest(nil, q, 1)
 }
 
-// commitUntil sends a request again and again.
+// commitUntil repeats a request until the deadline.
 func commitUntil(addr string, frame []byte, until time.Time, n *atomic.Int64) error {
 	return exchange(addr, func(c net.Conn) error {
 		for time.Now().Before(until) {
@@ -208,7 +207,7 @@ func commitOnce(c net.Conn, frame []byte) error {
 	}
 	r := kmsg.NewPtrOffsetCommitResponse()
 	r.Version = 8
-	if err := r.ReadFrom(body[5:]); err != nil { // Behind the correlation id and no tags.
+	if err := r.ReadFrom(body[5:]); err != nil { // Skip the correlation ID and the empty tagged fields.
 		return err
 	}
 	for _, t := range r.Topics {
@@ -221,7 +220,7 @@ func commitOnce(c net.Conn, frame []byte) error {
 	return nil
 }
 
-// produceFor produces for some time, in transactions if there is an id.
+// produceFor produces for a fixed time, in transactions if id is not empty.
 func produceFor(ctx context.Context, b *broker, id string) (cost, error) {
 	const topic = "produced"
 	if err := prepare(ctx, b, topic, 4); err != nil {
@@ -275,8 +274,7 @@ func produceFor(ctx context.Context, b *broker, id string) (cost, error) {
 	return b.rate(n.Load(), "records", began, cpu), err
 }
 
-// ends is how long EndTransaction takes when each of ten partitions got a
-// record.
+// endTxnLatency measures EndTransaction after a record was written to each of ten partitions.
 func ends(ctx context.Context, b *broker) (cost, error) {
 	const topic, partitions, rounds = "ended", 10, 1000
 	if err := prepare(ctx, b, topic, partitions); err != nil {
@@ -315,12 +313,11 @@ func ends(ctx context.Context, b *broker) (cost, error) {
 	return cost{said: fmt.Sprintf("p50 %.2f  p99 %.2f  p99.9 %.2f ms", at(.5), at(.99), at(.999))}, nil
 }
 
-// reload commits a million offsets, starts the broker anew, and measures how
-// long it takes from being ready to knowing them.
+// offsetLoadTime commits a million offsets, restarts the broker, and measures the time until it serves them.
 func reload(ctx context.Context, b *broker) (cost, error) {
 	const topic, partitions, groups = "loaded", 1000, 1000
 	if !b.ours {
-		return cost{said: "not measured"}, nil // Its start is not that of its coordinator.
+		return cost{said: "not measured"}, nil // Kafka's startup time would not show its coordinator's load time.
 	}
 	if err := prepare(ctx, b, topic, partitions); err != nil {
 		return cost{}, err
@@ -358,7 +355,7 @@ func reload(ctx context.Context, b *broker) (cost, error) {
 	return cost{said: fmt.Sprintf("%.2f s from exec", time.Since(began).Seconds())}, nil
 }
 
-// again stops a broker and starts it anew; it returns when that was.
+// restart restarts a broker and returns the time at which the new process was started.
 func (b *broker) again() (time.Time, error) {
 	b.stop()
 	began := time.Now()
@@ -366,7 +363,7 @@ func (b *broker) again() (time.Time, error) {
 	return began, b.process.Start()
 }
 
-// cpu is the processor time that a broker has had.
+// cpu returns the CPU time that a broker has used.
 func (b *broker) cpu() time.Duration {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(b.process.Process.Pid) + "/stat")
 	if err != nil {
@@ -374,14 +371,14 @@ func (b *broker) cpu() time.Duration {
 	}
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 	var ticks int64
-	for _, f := range fields[11:13] { // utime and stime, 100 a second.
+	for _, f := range fields[11:13] { // utime and stime, in hundredths of a second.
 		n, _ := strconv.ParseInt(f, 10, 64)
 		ticks += n
 	}
 	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
-// rate is the cost of n units since a moment.
+// rate returns the cost of n units since the given time.
 func (b *broker) rate(n int64, unit string, began time.Time, cpu time.Duration) cost {
 	return cost{
 		perSecond: float64(n) / time.Since(began).Seconds(), unit: unit,

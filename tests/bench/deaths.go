@@ -18,15 +18,16 @@ import (
 )
 
 const (
-	// deathPartitions gives each of three nodes a thousand to lead.
+	// failoverPartitions makes each of three nodes the leader of a thousand partitions.
 	deathPartitions = 3000
-	// deathRound is how often each gets a record: 10,000 a second in all.
+	// failoverRound is the interval at which each partition gets a record: 10,000 records per second in total.
 	deathRound = 300 * time.Millisecond
-	// deathRuns have their deaths at different moments between two rounds of the keeper.
+	// failoverRuns kill the node at different points between two rounds of log directory maintenance.
 	deathRuns = 5
 )
 
-// compareDeaths kills a node, again and again in a new cluster, and says how long it takes until all can be written to.
+// compareFailovers repeatedly kills a node of a new cluster, and prints how long it takes until all partitions are
+// writable.
 func compareDeaths() error {
 	for _, durability := range []string{"os", "fsync"} {
 		for _, victim := range []int{2, 0} { // The first node is the controller.
@@ -50,12 +51,12 @@ func compareDeaths() error {
 	return nil
 }
 
-// death is what a producer has seen of one.
+// failover is what a producer observed while a node was killed.
 type death struct {
 	mu       sync.Mutex
 	at       time.Time
-	before   []time.Duration // What records waited for their answers until then.
-	writable []time.Duration // By partition: until the answer to one that was sent after it.
+	before   []time.Duration // Produce latencies before the kill.
+	writable []time.Duration // Per partition, the time from the kill until a record sent after it was acknowledged.
 	stored   []int64
 	err      error
 }
@@ -88,7 +89,7 @@ func oneDeath(durability string, victim int, after time.Duration) (*death, error
 	defer cancel()
 	d := &death{writable: make([]time.Duration, deathPartitions), stored: make([]int64, deathPartitions)}
 	for began := time.Now(); time.Since(began) < after+3*time.Second; time.Sleep(deathRound - time.Since(began)%deathRound) {
-		if d.at.IsZero() && time.Since(began) >= after { // Right before a round: no record is sent later than it could be.
+		if d.at.IsZero() && time.Since(began) >= after { // Kill right before a round, so that the measurement does not include waiting for the next one.
 			d.mu.Lock()
 			d.at, d.err = time.Now(), errors.Join(d.err, c[victim].process.Process.Kill())
 			d.mu.Unlock()
@@ -120,7 +121,7 @@ func (d *death) round(ctx context.Context, client *kgo.Client) {
 	}
 }
 
-// check sees that no record was lost, and none stored twice.
+// check verifies that no record was lost or duplicated.
 func (d *death) check(ctx context.Context, client *kgo.Client) error {
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, "wide")
 	for p := 0; p < deathPartitions && err == nil; p++ {

@@ -1,7 +1,6 @@
-// Command bench starts a broker, puts load on it, and prints what it costs
-// beside what the machine can do at best in the same minute. With -kafka it
-// puts the same load on an Apache Kafka 4.4.0 in turn. docs/performance.md says
-// how to read it.
+// Command bench starts a broker, puts load on it, and prints its cost next to a baseline: the best that the machine
+// can do in the same minute. With -kafka it also runs the same load on Apache Kafka 4.4.0. docs/performance.md
+// explains the output.
 package main
 
 import (
@@ -25,30 +24,29 @@ var (
 	peer      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
 	only      = flag.String("only", "", "run the loads whose name contains this")
 	inCluster = flag.Bool("cluster", false, "measure clusters of three nodes instead")
-	inChain   = flag.Bool("chain", false, "measure what copies cost the leader, in a chain and without")
-	ofDeaths  = flag.Bool("deaths", false, "measure how long the death of one of three nodes stops producers")
-	isSecure  = flag.Bool("secure", false, "measure encryption and logins instead")
+	inChain   = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
+	ofDeaths  = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
+	isSecure  = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
 	ofClients = flag.Bool("clients", false, "measure client libraries for Go instead")
-	topics    = flag.Int("topics", 0, "measure a broker with so many topics instead")
-	scale     = flag.Float64("scale", 1, "multiply the bytes that are moved")
+	topics    = flag.Int("topics", 0, "measure a broker with this many topics instead")
+	scale     = flag.Float64("scale", 1, "multiply the amount of data by this factor")
 )
 
-// load is one measurement of a broker, and the floor it is held against.
+// load is one benchmark of a broker, with the baseline that it is compared to.
 type load struct {
 	name  string
 	args  []string
 	bytes float64
 	topic []string // Topic configs.
-	// Topic configs: Kafka's words for the same durability.
+	// Topic configs that give Barnabas and Kafka the same durability.
 	ours, kafkas string
 	floor        []string // Arguments of "bench raw".
-	row          string   // The row of it that is the floor.
+	row          string   // The output row that is the baseline.
 }
 
-// recycle lets retention take away what was written a moment ago, so that new
-// pages come from memory that was used before: first touch of memory costs up to
-// ten times as much on a virtual machine, for any broker, and would be all that
-// is measured.
+// recyclePages returns topic configs with which retention deletes data right after it is written, so that the page
+// cache reuses memory. On a virtual machine, the first touch of a page costs up to ten times as much for any broker,
+// and would dominate the result.
 func recycle(partitions int) []string {
 	segment := max(64<<20/partitions, 8<<20)
 	return []string{fmt.Sprintf("segment.bytes=%d", segment), fmt.Sprintf("retention.bytes=%d", segment), "file.delete.delay.ms=0"}
@@ -172,7 +170,7 @@ func run() error {
 	return compareTasks(brokers)
 }
 
-// compare runs one load: the floor, then each broker.
+// compare runs one load: the baseline, then each broker.
 func compare(l load, brokers []*broker) error {
 	fmt.Println(l.name)
 	var floor row
@@ -190,7 +188,7 @@ func compare(l load, brokers []*broker) error {
 				floor = r
 			}
 		}
-		fmt.Printf("  %-9s %s\n", "floor", floor.asFloor())
+		fmt.Printf("  %-9s %s\n", "baseline", floor.asFloor())
 	}
 	var first row
 	for i, b := range brokers {
@@ -201,7 +199,7 @@ func compare(l load, brokers []*broker) error {
 		}
 		fmt.Printf("  %-9s %s", b.name, r.figures())
 		if floor.MBps > 0 {
-			fmt.Printf("   %.2f of the floor's speed, %.2f × its CPU", r.MBps/floor.MBps, r.BrokerCPU/floor.CPU)
+			fmt.Printf("   %.2f of the baseline's speed, %.2f × its CPU", r.MBps/floor.MBps, r.BrokerCPU/floor.CPU)
 		}
 		if i == 0 {
 			first = r
@@ -242,7 +240,7 @@ func (r row) perRecord() float64 {
 	return r.BrokerCPU * gb / float64(r.Records) * 1e6
 }
 
-// against is this row as a share of another.
+// relativeTo formats this row as a ratio of another.
 func (r row) against(o row) string {
 	if r.QuantileMs != nil {
 		return fmt.Sprintf("p50 %.2f, p99 %.2f, CPU %.2f of Kafka's", r.QuantileMs["p50"]/o.QuantileMs["p50"],
@@ -277,7 +275,7 @@ type broker struct {
 	ours       bool
 }
 
-// command is the one that a broker was started by.
+// command returns a copy of the command that started the broker.
 func (b *broker) command() *exec.Cmd { return exec.Command(b.process.Path, b.process.Args[1:]...) }
 
 func (b *broker) measure(l load) (row, error) {
@@ -307,11 +305,10 @@ func (b *broker) stop() {
 	_ = b.process.Wait()
 }
 
-// atOnce are the settings that free space when it is no longer needed, for the
-// reason that recycle names, and give groups one coordinator.
+// benchSettings free disk space at once (see recyclePages), and put all groups on one coordinator.
 var atOnce = []string{"log.segment.delete.delay.ms=0", "log.retention.check.interval.ms=100", "offsets.topic.num.partitions=1"}
 
-// settle is how long a broker has to remove what the last load has left.
+// settleTime is how long a broker gets to delete the data of the previous load.
 const settle = 3 * time.Second
 
 func startOurs() (*broker, error) {
@@ -364,7 +361,7 @@ func kafkaNode(dir string, port, controller int, settings []string) (*exec.Cmd, 
 	return java("kafka.Kafka", file), nil
 }
 
-// start starts a broker and waits until it answers.
+// start starts a broker and waits until it responds.
 func start(name, addr string, cmd *exec.Cmd, ours bool) (*broker, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -377,5 +374,5 @@ func start(name, addr string, cmd *exec.Cmd, ours bool) (*broker, error) {
 		time.Sleep(100 * time.Millisecond)
 	}
 	b.stop()
-	return nil, fmt.Errorf("%s does not answer on %s", name, addr)
+	return nil, fmt.Errorf("%s does not respond on %s", name, addr)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/consume"
 )
 
-// reader reads n records of a topic from its beginning, as users of a library do.
+// reader consumes n records from the start of a topic, the way a library's users would.
 type reader struct {
 	name string
 	read func(addr, topic string, n int) error
@@ -27,11 +27,10 @@ func readers() []reader {
 	return []reader{{"barnabas", ourReader(false)}, {"barnabas, Reuse", ourReader(true)}, {"franz-go", franzReader}, {"sarama", saramaReader}}
 }
 
-// readRounds are taken in turn, and the median counts: one differs from the next by a fifth.
+// readRounds is the number of interleaved rounds. The median is reported, because rounds vary by 20%.
 const readRounds = 11
 
-// compareReaders has client libraries read the same records of one broker: what a record costs
-// the program.
+// compareReaders consumes the same records with each client library, and measures the client's cost per record.
 func compareReaders(addr string) error {
 	for _, load := range []struct{ size, partitions int }{{100, 4}, {1024, 4}, {1024, 64}} {
 		size, topic := load.size, fmt.Sprintf("read-%d-%d", load.size, load.partitions)
@@ -55,7 +54,7 @@ func compareReaders(addr string) error {
 				if !strings.Contains(name(r), *only) {
 					continue
 				}
-				debug.FreeOSMemory() // Nobody pays for giving back what the last one has left.
+				debug.FreeOSMemory() // Do not charge this reader for releasing the previous one's memory.
 				used := use()
 				if err := r.read(addr, topic, n); err != nil {
 					return fmt.Errorf("%s: %w", name(r), err)
@@ -139,7 +138,7 @@ func saramaReader(addr, topic string, n int) error {
 		if err != nil {
 			return err
 		}
-		defer part.AsyncClose() // Close would wait for a fetch, for each partition in turn.
+		defer part.AsyncClose() // Close would wait for the pending fetch of each partition in turn.
 		go func() {
 			for m := range part.Messages() {
 				all <- m

@@ -36,10 +36,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// guarded is a broker with a listener of each kind, all of one process.
+// secureBroker is one broker process with a plaintext, a TLS and a SASL listener.
 type guarded struct{ plain, encrypted, login *broker }
 
-// compareSecure shows what encryption and logins cost a broker, beside the same load without.
+// compareSecure measures the broker's cost of TLS and SASL authentication against the same load without them.
 func compareSecure() error {
 	file := filepath.Join(*dir, "broker.pem")
 	if err := writeCertificate(file); err != nil {
@@ -66,7 +66,7 @@ func compareSecure() error {
 			return err
 		}
 		defer theirs.plain.stop()
-		for _, verb := range []string{"produce", "consume"} { // Warm.
+		for _, verb := range []string{"produce", "consume"} { // Warm-up.
 			if _, err := theirs.encrypted.measure(load{args: []string{verb, "--tls", "--ca", file}, bytes: 2e9}); err != nil {
 				return err
 			}
@@ -111,8 +111,8 @@ func compareSecure() error {
 	return nil
 }
 
-// median is the middle one of three measurements. A load that recycles its pages goes on at once: those that rest are
-// given back to the host of a virtual machine, and cost more than the cipher to get again.
+// median returns the median of three measurements. A load that recycles its pages is repeated without a pause: a
+// virtual machine returns idle pages to its host, and getting them back costs more than the cipher.
 func (b *broker) median(l load) (_ row, err error) {
 	var rows [3]row
 	for i := range rows {
@@ -127,7 +127,7 @@ func (b *broker) median(l load) (_ row, err error) {
 	return rows[1], nil
 }
 
-// startGuarded starts a broker whose certificate is in a file. Its users come by SCRAM.
+// startSecureBroker starts a broker with the certificate in file. Clients authenticate with SCRAM.
 func startGuarded(file string, ours bool) (g guarded, err error) {
 	var ports [4]int
 	for i := range ports {
@@ -163,13 +163,14 @@ func startGuarded(file string, ours bool) (g guarded, err error) {
 	return g, nil
 }
 
-// The user who logs in, and how often a second.
+// The credentials of the test user, and the authentications per second.
 const (
 	loginUser, loginPassword = "olga", "pawn to king four"
 	loginRate                = 1000
 )
 
-// logins shows what a login costs, and what producers wait without and beside loginRate of them.
+// measureAuthentication prints the cost of one authentication, and the produce latency with and without loginRate
+// concurrent authentications per second.
 func (g guarded) logins() error {
 	add := exec.Command(*program, "user", "add", loginUser, "--password-stdin", "-b", g.plain.addr)
 	add.Stdin, add.Stderr = strings.NewReader(loginPassword), os.Stderr
@@ -185,7 +186,7 @@ func (g guarded) logins() error {
 		waits = append(waits, r)
 		return err
 	}
-	if _, _, err := g.logInDuring(produce); err != nil { // Warm.
+	if _, _, err := g.logInDuring(produce); err != nil { // Warm-up.
 		return err
 	}
 	_, cost, err := g.logInDuring(rest)
@@ -199,12 +200,13 @@ func (g guarded) logins() error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("  %-9s %v of the broker's CPU each: %.0f a second and core\n", g.plain.name, cost.Round(time.Microsecond), 1/cost.Seconds())
-	fmt.Printf("  %-9s records alone: %s; beside %.0f logins a second: %s\n", "", waits[1].quantiles(), rate, waits[2].quantiles())
+	fmt.Printf("  %-9s %v of the broker's CPU each: %.0f per second and core\n", g.plain.name, cost.Round(time.Microsecond), 1/cost.Seconds())
+	fmt.Printf("  %-9s records alone: %s; with %.0f authentications per second: %s\n", "", waits[1].quantiles(), rate, waits[2].quantiles())
 	return nil
 }
 
-// logInDuring connects and logs in at loginRate while f runs. It returns the rate reached, and the broker's CPU for each.
+// authenticateDuring connects and authenticates at loginRate while f runs. It returns the achieved rate and the
+// broker's CPU time per authentication.
 func (g guarded) logInDuring(f func() error) (rate float64, cost time.Duration, err error) {
 	const clients = 8
 	before, err := cluster{g.login}.cpu()
@@ -233,8 +235,8 @@ func (g guarded) logInDuring(f func() error) (rate float64, cost time.Duration, 
 	return float64(n) / time.Since(began).Seconds(), (after - before) / time.Duration(n), errors.Join(append(errs, failed, err)...)
 }
 
-// keptScram logs in by SCRAM-SHA-256, one connection at a time, and keeps its salted password: to make that for each
-// login would take all the cores that the broker is measured on.
+// cachedScram is a SCRAM-SHA-256 client for one connection at a time. It caches the salted password, because
+// deriving it for every connection would use up the cores that the broker is measured on.
 type keptScram struct{ salted []byte }
 
 // Name implements [sasl.Mechanism].
@@ -257,7 +259,7 @@ func (s *keptScram) Next(said []byte) (_ []byte, done bool, err error) {
 		return nil, false, err
 	}
 	if s.salted == nil {
-		salt, _ := base64.StdEncoding.DecodeString(salt64) // With a wrong one the login fails.
+		salt, _ := base64.StdEncoding.DecodeString(salt64) // A malformed salt makes the authentication fail.
 		s.salted, err = pbkdf2.Key(sha256.New, loginPassword, salt, rounds, sha256.Size)
 	}
 	mac := func(key []byte, text string) []byte {
@@ -271,18 +273,18 @@ func (s *keptScram) Next(said []byte) (_ []byte, done bool, err error) {
 	return []byte(last + ",p=" + base64.StdEncoding.EncodeToString(key)), false, err
 }
 
-// opensslSpeed is what openssl takes to encrypt records of TLS, in CPU-seconds a gigabyte.
+// opensslSpeed returns OpenSSL's cost of encrypting TLS records, in CPU-seconds per gigabyte.
 func opensslSpeed() (float64, error) {
 	out, err := exec.Command("openssl", "speed", "-mr", "-seconds", "2", "-bytes", "16384", "-evp", "aes-128-gcm").Output()
 	if err != nil {
 		return 0, fmt.Errorf("openssl speed: %w", err)
 	}
-	text := strings.TrimSpace(string(out)) // Ends with +F:25:AES-128-GCM:BYTES A SECOND.
+	text := strings.TrimSpace(string(out)) // The output ends with +F:25:AES-128-GCM:BYTES_PER_SECOND.
 	rate, err := strconv.ParseFloat(text[strings.LastIndex(text, ":")+1:], 64)
 	return 1e9 / rate, err
 }
 
-// encryption is what the cipher of a TLS connection costs here, in CPU-seconds a gigabyte.
+// goCipherCost returns the cost of Go's AES-GCM on this machine, in CPU-seconds per gigabyte.
 func encryption() (float64, error) {
 	block, err := aes.NewCipher(make([]byte, 16))
 	if err != nil {
@@ -300,7 +302,7 @@ func encryption() (float64, error) {
 	return use().since(used).cpu.Seconds() / float64(n) * 1e9, nil
 }
 
-// writeCertificate makes a key and a certificate for this machine.
+// writeCertificate writes a key and a self-signed certificate for 127.0.0.1.
 func writeCertificate(file string) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {

@@ -21,20 +21,19 @@ import (
 	"github.com/barnabas-log/barnabas/tests/many"
 )
 
-// rest is longer than the two minutes after which Go looks for garbage in a process that
-// makes none.
+// idleTime exceeds the two minutes after which Go forces a garbage collection in an idle process.
 const rest = 150 * time.Second
 
 // manyTopics is a broker with very many topics of one partition each.
 type manyTopics struct {
 	*broker
-	dir, pages string // Its data directory, and where it answers HTTP.
+	dir, pages string // The data directory and the HTTP address.
 	n          int
 	client     *kgo.Client
 	topics     *many.Topics
 }
 
-// measureTopics shows what very many topics cost that are made, written once, and left alone.
+// measureTopics measures the cost of very many topics that are created, written once, and left idle.
 func measureTopics(n int) error {
 	for _, perRequest := range []int{1, many.MostMade} {
 		name := fmt.Sprintf("%d topics, made by %d", n, perRequest)
@@ -46,7 +45,7 @@ func measureTopics(n int) error {
 		if err != nil {
 			return err
 		}
-		err = m.step("made", func(ctx context.Context) error { return m.topics.Make(ctx, perRequest) })
+		err = m.step("created", func(ctx context.Context) error { return m.topics.Make(ctx, perRequest) })
 		if err == nil && perRequest == many.MostMade {
 			err = m.live()
 		}
@@ -79,7 +78,7 @@ func startForTopics(n, perRequest int) (*manyTopics, error) {
 	return m, m.start()
 }
 
-// start starts the broker, also once more, and prints after how long it was ready.
+// start starts or restarts the broker, and prints how long it took to become ready.
 func (m *manyTopics) start() error {
 	m.process = m.command()
 	m.process.Stderr = os.Stderr
@@ -100,14 +99,14 @@ func (m *manyTopics) start() error {
 	return nil
 }
 
-// step does something, and prints how long it took and what the broker has then.
+// step runs one step, and prints its duration and the broker's resource usage afterwards.
 func (m *manyTopics) step(name string, do func(context.Context) error) error {
 	process, before, began := m.process, m.cpu(), time.Now()
 	if err := do(context.Background()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	took, cpu := time.Since(began), m.cpu()
-	if m.process == process { // Else it was started anew.
+	if m.process == process { // Otherwise the broker was restarted.
 		cpu -= before
 	}
 	heap, err := metric(m.pages, "go_memstats_heap_alloc_bytes")
@@ -124,7 +123,7 @@ func (m *manyTopics) step(name string, do func(context.Context) error) error {
 	return err
 }
 
-// metric asks a broker for one of its metrics, named with its labels.
+// metric scrapes one metric from a broker. The name includes the labels.
 func metric(pages, name string) (value float64, err error) {
 	r, err := http.Get("http://" + pages + "/metrics")
 	if err != nil {
@@ -143,7 +142,7 @@ func metric(pages, name string) (value float64, err error) {
 	return value, err
 }
 
-// live is what becomes of the topics.
+// runSteps takes the topics through writes, idle periods, restarts and reads.
 func (m *manyTopics) live() error {
 	nothing := func(context.Context) error { time.Sleep(rest); return nil }
 	last := func(ctx context.Context) error { return m.topics.Read(ctx, m.n-1) }
@@ -157,16 +156,16 @@ func (m *manyTopics) live() error {
 		do   func(context.Context) error
 	}{
 		{"a record written to each", m.topics.Write},
-		{"nothing", nothing},
+		{"idle", nothing},
 		{"Metadata of all", m.metadata},
 		{"barnabas topic list", func(context.Context) error { return barnabas("topic", "list", "-b", m.addr) }},
 		{"killed, and started", killed},
-		{"the record of one read", last},
-		{"the records of all read", func(ctx context.Context) error { return m.topics.Read(ctx, 0) }},
-		{"nothing", nothing},
+		{"one topic read", last},
+		{"all topics read", func(ctx context.Context) error { return m.topics.Read(ctx, 0) }},
+		{"idle", nothing},
 		{"stopped, and started", func(context.Context) error { m.stop(); return m.start() }},
-		{"the record of one read", last},
-		{"nothing", nothing},
+		{"one topic read", last},
+		{"idle", nothing},
 	} {
 		if err := m.step(s.name, s.do); err != nil {
 			return err
@@ -185,7 +184,7 @@ func (m *manyTopics) metadata(ctx context.Context) error {
 	return err
 }
 
-// disk prints what the topics take of the file system.
+// printDiskUsage prints the disk space and inodes per topic.
 func (m *manyTopics) disk() error {
 	var files, bytes int64
 	err := filepath.WalkDir(m.dir, func(path string, d os.DirEntry, err error) error {
@@ -201,6 +200,6 @@ func (m *manyTopics) disk() error {
 		}
 		return err
 	})
-	fmt.Printf("  on disk: %.1f kB and %.2f inodes for each\n", float64(bytes)/1e3/float64(m.n), float64(files)/float64(m.n))
+	fmt.Printf("  on disk: %.1f kB and %.2f inodes per topic\n", float64(bytes)/1e3/float64(m.n), float64(files)/float64(m.n))
 	return err
 }

@@ -19,12 +19,11 @@ import (
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// patience is how long one request may take: on a busy machine some seconds, at a
-// broker that stands still for ever.
+// requestTimeout bounds one request. It takes seconds on a busy machine, and forever on a deadlocked broker.
 const patience = time.Minute
 
-// Four producers write to 3,000 partitions, of which the broker takes marks every five
-// seconds, while topics come and go.
+// Four producers write to 3,000 partitions, whose recovery points the broker checkpoints every five seconds, while
+// topics are created and deleted.
 func TestManyPartitions(t *testing.T) {
 	t.Parallel()
 	const partitions, producers = 3000, 4
@@ -41,11 +40,10 @@ func TestManyPartitions(t *testing.T) {
 	})
 	made := l.each(4, makeAndDelete)
 	l.running.Wait()
-	t.Logf("all partitions written %d times, %d topics made and deleted", written.Load()/producers, made.Load())
+	t.Logf("all partitions written %d times, %d topics created and deleted", written.Load()/producers, made.Load())
 }
 
-// Each client writes to its own partition and deletes what it wrote, while topics
-// come and go.
+// Each client writes to its own partition and deletes those records, while topics are created and deleted.
 func TestTrimming(t *testing.T) {
 	t.Parallel()
 	const clients = 64
@@ -67,10 +65,10 @@ func TestTrimming(t *testing.T) {
 	})
 	made := l.each(1, makeAndDelete)
 	l.running.Wait()
-	t.Logf("trimmed %d times, %d topics made and deleted", trimmed.Load(), made.Load())
+	t.Logf("trimmed %d times, %d topics created and deleted", trimmed.Load(), made.Load())
 }
 
-// load is what clients do again and again until its time is over.
+// load is a set of client loops that run until a deadline.
 type load struct {
 	t       *testing.T
 	n       *node.Node
@@ -87,8 +85,8 @@ func newLoad(t *testing.T, n *node.Node, lasts time.Duration) *load {
 	return &load{t: t, n: n, over: over}
 }
 
-// each starts clients that do something, and counts how often it was done. When it
-// fails once, all end.
+// startClients starts clients that repeat an operation, and returns a counter of completed operations. The first
+// failure stops all clients.
 func (l *load) each(clients int, do func(ctx context.Context, c *kgo.Client, client, round int) error) *atomic.Int64 {
 	done := new(atomic.Int64)
 	for client := range clients {
@@ -117,7 +115,7 @@ func (l *load) each(clients int, do func(ctx context.Context, c *kgo.Client, cli
 func connect(n *node.Node) (*kgo.Client, error) {
 	return kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RequestTimeoutOverhead(patience),
-		kgo.DisableIdempotentWrite()) // Others do not give up, whatever the context says.
+		kgo.DisableIdempotentWrite()) // Idempotent producers keep retrying even after the context ends.
 }
 
 func makeTopic(t *testing.T, n *node.Node, name string, partitions int32) {
@@ -136,8 +134,7 @@ func makeTopic(t *testing.T, n *node.Node, name string, partitions int32) {
 	}
 }
 
-// makeAndDelete asks whether a large topic could be made, and makes and deletes a small
-// one.
+// createAndDelete validates the creation of a large topic, and creates and deletes a small one.
 func makeAndDelete(ctx context.Context, c *kgo.Client, client, round int) error {
 	admin, name := kadm.NewClient(c), fmt.Sprintf("passing-%d-%d", client, round)
 	admin.SetTimeoutMillis(int32(patience.Milliseconds()))

@@ -1,4 +1,3 @@
-// Package busy has clients do many things to one broker at the same time, and
-// holds it to doing them all: locks that wait for each other show as a broker that
-// answers nobody. BARNABAS_SLOW takes minutes instead of seconds.
+// Package busy runs many different operations against one broker concurrently and requires all of them to complete,
+// so that a deadlock shows up as a timeout. With BARNABAS_SLOW it runs for minutes instead of seconds.
 package busy

@@ -23,7 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestAccess has Kafka's own tool and our command make rules, and clients meet them.
+// TestACLs creates ACLs with Kafka's AclCommand and with barnabas acl, and checks that they apply to clients.
 func TestAccess(t *testing.T) {
 	n := node.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="castle" user_olga="castle" user_pepi="castle";`,
@@ -72,7 +72,7 @@ func TestAccess(t *testing.T) {
 	}
 	write("pepi", "letters", nil)
 	write("pepi", "secret", kerr.TopicAuthorizationFailed)
-	write("olga", "letters", kerr.ClusterAuthorizationFailed) // No id for a producer that may write nowhere.
+	write("olga", "letters", kerr.ClusterAuthorizationFailed) // A user who may not write to any topic gets no producer ID.
 
 	reader := as("olga", kgo.ConsumeTopics("letters"), kgo.ConsumerGroup("castle"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	got := reader.PollFetches(ctx)
@@ -96,12 +96,12 @@ func TestAccess(t *testing.T) {
 	if got := k("admin", "-C", "-t", "letters", "-e"); got != "pepi\npepi\n" {
 		t.Errorf("librdkafka reads %q", got)
 	}
-	if got := k("olga", "-L"); strings.Contains(got, "secret") || !strings.Contains(got, "letters") { // To deny reading is not to hide.
-		t.Errorf("librdkafka sees what it may not: %s", got)
+	if got := k("olga", "-L"); strings.Contains(got, "secret") || !strings.Contains(got, "letters") { // Denying Read does not hide the topic.
+		t.Errorf("librdkafka must list only the authorized topics: %s", got)
 	}
 }
 
-// TestDelegationToken has a user give away a token, with which Java and franz-go are that user.
+// TestDelegationToken creates a token with which Java and franz-go clients authenticate as its owner.
 func TestDelegationToken(t *testing.T) {
 	n := node.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "delegation.token.secret.key=castle",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="castle";`,
@@ -128,12 +128,12 @@ func TestDelegationToken(t *testing.T) {
 			t.Errorf("%s: %v", m.Name(), err)
 		}
 		if _, err := cl.CreateDelegationToken(ctx, kadm.CreateDelegationToken{}); !errors.Is(err, kerr.DelegationTokenRequestNotAllowed) {
-			t.Errorf("a token makes tokens: %v", err)
+			t.Errorf("a token was allowed to create tokens: %v", err)
 		}
 	}
 	wrong := scram.Auth{User: token.TokenID, Pass: "castle", IsToken: true}
 	if _, err := as(wrong.AsSha256Mechanism()).ListTopics(ctx); err == nil {
-		t.Error("who has no secret is let in")
+		t.Error("a token with the wrong HMAC was accepted")
 	}
 	file := filepath.Join(t.TempDir(), "token.properties")
 	if err := os.WriteFile(file, fmt.Appendf(nil, "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n"+

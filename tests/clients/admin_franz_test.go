@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestFranzAdmin asks all that kadm can ask one broker, but for groups,
-// transactions and security.
+// TestFranzAdmin makes every kadm call that applies to a single broker, except those for groups, transactions and
+// security.
 func TestFranzAdmin(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)
@@ -69,7 +69,7 @@ func (a *franzAdmin) cluster(t *testing.T) {
 		err = updated.Error()
 	}
 	if !errors.Is(err, kerr.InvalidUpdateVersion) {
-		t.Errorf("a feature that there is not: %+v, %v", updated, err)
+		t.Errorf("unknown feature: %+v, %v", updated, err)
 	}
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	quorumTopic := kmsg.NewDescribeQuorumRequestTopic()
@@ -82,7 +82,7 @@ func (a *franzAdmin) cluster(t *testing.T) {
 	}
 }
 
-// configs: of topics and brokers, changed bit by bit and as a whole.
+// configs alters topic and broker configs, incrementally and as a whole.
 func (a *franzAdmin) configs(t *testing.T) {
 	set := func(key, value string) kadm.AlterConfig { return kadm.AlterConfig{Name: key, Value: &value} }
 	one := func(rs kadm.AlterConfigsResponses, err error) error {
@@ -90,7 +90,7 @@ func (a *franzAdmin) configs(t *testing.T) {
 			return err
 		}
 		if len(rs) != 1 {
-			return fmt.Errorf("%d answers", len(rs))
+			return fmt.Errorf("%d responses", len(rs))
 		}
 		return rs[0].Err
 	}
@@ -190,7 +190,7 @@ func (a *franzAdmin) offsets(t *testing.T) {
 		t.Errorf("epoch 0: %+v, %v", o, err)
 	}
 	described, err := a.DescribeProducers(a.ctx, kadm.TopicsSet{a.topic: {0: {}}})
-	if err != nil || len(described.SortedProducers()) != len(codecs) { // Each codec had a client of its own.
+	if err != nil || len(described.SortedProducers()) != len(codecs) { // Each codec was written by its own producer.
 		t.Errorf("producers: %+v, %v", described, err)
 	}
 }
@@ -203,7 +203,7 @@ func (a *franzAdmin) partitions(t *testing.T) {
 		}
 	}
 	rs, err := a.ValidateCreatePartitions(a.ctx, 2, a.topic)
-	f("two more, checked only", nil, rs, err)
+	f("two more, validate only", nil, rs, err)
 	rs, err = a.CreatePartitions(a.ctx, 1, a.topic)
 	f("one more", nil, rs, err)
 	soon(t, "three partitions", func() bool {
@@ -211,7 +211,7 @@ func (a *franzAdmin) partitions(t *testing.T) {
 		return err == nil && len(topics[a.topic].Partitions) == 3
 	})
 	rs, err = a.ValidateUpdatePartitions(a.ctx, 3, a.topic)
-	f("three, checked only", kerr.InvalidPartitions, rs, err)
+	f("three, validate only", kerr.InvalidPartitions, rs, err)
 	rs, err = a.UpdatePartitions(a.ctx, 4, a.topic)
 	f("four", nil, rs, err)
 

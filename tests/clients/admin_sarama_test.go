@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestSaramaAdmin asks all that Sarama's ClusterAdmin can ask one broker, but
-// for groups and security, and what Terraform's Kafka provider asks with Sarama.
+// TestSaramaAdmin makes every call of Sarama's ClusterAdmin that applies to a single broker, except those for groups
+// and security, and the calls that Terraform's Kafka provider makes through Sarama.
 func TestSaramaAdmin(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)
@@ -44,17 +44,17 @@ type saramaAdmin struct {
 	topic string
 }
 
-// soon waits for what a broker does after it has answered.
+// eventually waits for an effect that becomes visible only after the broker has responded.
 func soon(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	for end := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
 
-// value is a setting as it is described, with its source.
+// value returns a config's described value and its source.
 func (a *saramaAdmin) value(t *testing.T, kind sarama.ConfigResourceType, name, key string) string {
 	t.Helper()
 	results, err := a.DescribeConfigs([]*sarama.ConfigResource{{Type: kind, Name: name, ConfigNames: []string{key}}},
@@ -86,20 +86,20 @@ func (a *saramaAdmin) configs(t *testing.T) {
 		t.Error(err)
 	}
 	a.wantValue(t, sarama.TopicResource, a.topic, "segment.bytes", "2000000 from Topic")
-	// The old call replaces all: what is not named goes.
+	// AlterConfigs replaces all configs: those not named are reset.
 	if err := a.AlterConfig(sarama.TopicResource, a.topic, map[string]*string{"retention.ms": text("7200000")}, false); err != nil {
 		t.Error(err)
 	}
 	a.wantValue(t, sarama.TopicResource, a.topic, "retention.ms", "7200000 from Topic")
 	a.wantValue(t, sarama.TopicResource, a.topic, "segment.bytes", "1073741824 from Default")
-	// The new one changes what is named, element by element if need be.
+	// IncrementalAlterConfigs changes only the named configs, and can edit lists.
 	change := map[string]sarama.IncrementalAlterConfigsEntry{
 		"retention.ms":   {Operation: sarama.IncrementalAlterConfigsOperationDelete},
 		"cleanup.policy": {Operation: sarama.IncrementalAlterConfigsOperationAppend, Value: text("compact")},
 		"segment.bytes":  {Operation: sarama.IncrementalAlterConfigsOperationSet, Value: text("3000000")},
 	}
 	if err := a.IncrementalAlterConfig(sarama.TopicResource, a.topic, change, true); err != nil {
-		t.Errorf("checked only: %v", err)
+		t.Errorf("validate only: %v", err)
 	}
 	a.wantValue(t, sarama.TopicResource, a.topic, "retention.ms", "7200000 from Topic")
 	if err := a.IncrementalAlterConfig(sarama.TopicResource, a.topic, change, false); err != nil {
@@ -148,7 +148,7 @@ func (a *saramaAdmin) brokers(t *testing.T) {
 
 func (a *saramaAdmin) partitions(t *testing.T) {
 	if err := a.CreatePartitions(a.topic, 3, nil, true); err != nil {
-		t.Errorf("checked only: %v", err)
+		t.Errorf("validate only: %v", err)
 	}
 	if err := a.CreatePartitions(a.topic, 4, [][]int32{{1}, {1}}, false); err != nil {
 		t.Error(err)
@@ -161,7 +161,7 @@ func (a *saramaAdmin) partitions(t *testing.T) {
 		t.Errorf("no more partitions: %v", err)
 	}
 	if err := a.CreatePartitions(a.topic, 5, [][]int32{{7}}, false); !errors.Is(err, sarama.ErrInvalidReplicaAssignment) {
-		t.Errorf("to nobody: %v", err)
+		t.Errorf("assignment to an unknown broker: %v", err)
 	}
 	if err := a.AlterPartitionReassignments(a.topic, [][]int32{{1}, {1}, {1}, {1}}); err != nil {
 		t.Error(err)
@@ -178,7 +178,7 @@ func (a *saramaAdmin) partitions(t *testing.T) {
 func (a *saramaAdmin) records(t *testing.T, n *node.Node) {
 	const topic = "sarama-admin-records"
 	c := saramaConfig()
-	c.Producer.RequiredAcks = sarama.WaitForAll // Else the end may not be committed yet.
+	c.Producer.RequiredAcks = sarama.WaitForAll // Otherwise the last records may not be committed yet.
 	saramaWrite(t, n, c, topic)
 	dirs, err := a.DescribeLogDirs([]int32{1})
 	if err != nil || len(dirs[1]) != 1 || dirs[1][0].ErrorCode != sarama.ErrNoError {
@@ -207,12 +207,12 @@ func (a *saramaAdmin) records(t *testing.T, n *node.Node) {
 		t.Errorf("begins at %+v and %+v, %v", got[topic][0], got[topic][1], err)
 	}
 	if err := a.DeleteRecords(topic, map[int32]int64{0: 1000}); err == nil {
-		t.Error("records deleted that are not there")
+		t.Error("DeleteRecords past the log end offset succeeded")
 	}
 	wantRows(t, "what is left", rowsOf(readLeft(t, n, topic, samples/2-7)), sampleRows()[7:samples/2])
 }
 
-// readLeft reads as many records of a topic that has lost its first ones.
+// readRemaining reads count records from a topic whose first records were deleted.
 func readLeft(t *testing.T, n *node.Node, topic string, count int) []*kgo.Record {
 	t.Helper()
 	c := oracle(t, n, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
@@ -236,7 +236,7 @@ func (a *saramaAdmin) quotas(t *testing.T) {
 	}
 	set := sarama.ClientQuotasOp{Key: "producer_byte_rate", Value: 1e6}
 	if err := a.AlterClientQuotas(entity, set, true); err != nil {
-		t.Errorf("checked only: %v", err)
+		t.Errorf("validate only: %v", err)
 	}
 	list := func() []sarama.DescribeClientQuotasEntry {
 		t.Helper()
@@ -261,7 +261,7 @@ func (a *saramaAdmin) quotas(t *testing.T) {
 	}
 	soon(t, "no quota", func() bool { return len(list()) == 0 })
 	if err := a.AlterClientQuotas(entity, sarama.ClientQuotasOp{Key: "no_such", Value: 1}, false); err == nil {
-		t.Error("an unknown quota was taken")
+		t.Error("an unknown quota was accepted")
 	}
 }
 
@@ -276,8 +276,8 @@ func (a *saramaAdmin) features(t *testing.T) {
 	}
 }
 
-// terraform makes the calls of Terraform's Kafka provider for a topic's life
-// and a quota's, with the version of the protocol that it speaks.
+// terraform replays the calls with which Terraform's Kafka provider manages a topic and a quota, in the protocol
+// version that it uses.
 func terraform(t *testing.T, n *node.Node) {
 	c := sarama.NewConfig()
 	c.Version = sarama.V2_7_0_0
@@ -315,7 +315,7 @@ func terraform(t *testing.T, n *node.Node) {
 	if err != nil || deleted.TopicErrorCodes[topic] != sarama.ErrNoError {
 		t.Errorf("delete: %+v, %v", deleted, err)
 	}
-	soon(t, "the topic's end", func() bool {
+	soon(t, "the topic's deletion", func() bool {
 		return errors.Is(client.RefreshMetadata(topic), sarama.ErrUnknownTopicOrPartition)
 	})
 }
@@ -337,8 +337,7 @@ func (p *provider) create(t *testing.T, topic string, config map[string]*string)
 	}
 }
 
-// update replaces a topic's settings, with the call that Java clients no longer
-// have.
+// update replaces a topic's configs with AlterConfigs, which Java clients no longer offer.
 func (p *provider) update(t *testing.T, topic string, config map[string]*string) {
 	t.Helper()
 	got, err := p.broker.AlterConfigs(&sarama.AlterConfigsRequest{Resources: []*sarama.AlterConfigsResource{
@@ -349,7 +348,7 @@ func (p *provider) update(t *testing.T, topic string, config map[string]*string)
 	}
 }
 
-// wantConfig compares the settings that do not come from elsewhere.
+// wantConfig checks the configs that are set on the topic itself.
 func (p *provider) wantConfig(t *testing.T, topic string, want map[string]string) {
 	t.Helper()
 	var got map[string]string
@@ -378,7 +377,7 @@ func (p *provider) grow(t *testing.T, topic string, count int32) {
 	}
 }
 
-// replicas asks for the replicas that there are, and how far that is.
+// replicas reassigns the partitions to their current replicas, and lists the reassignments in progress.
 func (p *provider) replicas(t *testing.T, topic string, partitions int32) {
 	t.Helper()
 	req := &sarama.AlterPartitionReassignmentsRequest{TimeoutMs: 30_000}

@@ -22,13 +22,13 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// Clients copy numbers from a topic to another in transactions, as members of a
-// group that has the topic's name, and the broker is killed amid their work.
+// In these tests, clients copy numbers from one topic to another in transactions while the broker is killed. The
+// consumer group is named after the input topic.
 
 const numbers = 120
 
-// writeNumbers makes a topic with the numbers, each in the partition that it is
-// modulo their count, and one for the copies.
+// writeNumbers creates the input and output topics, and writes each number to the partition that is the number
+// modulo the partition count.
 func writeNumbers(t *testing.T, n *node.Node, name string) {
 	t.Helper()
 	create(t, n, name)
@@ -37,12 +37,12 @@ func writeNumbers(t *testing.T, n *node.Node, name string) {
 	for i := range numbers {
 		records = append(records, &kgo.Record{Topic: name, Partition: int32(i % partitions), Value: fmt.Append(nil, i)})
 	}
-	plain := kgo.ProducerBatchCompression(kgo.NoCompression()) // Not all readers have Snappy.
+	plain := kgo.ProducerBatchCompression(kgo.NoCompression()) // Not all consumers support Snappy.
 	produceAll(t, oracle(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1000), plain), records)
 }
 
-// wantCopied checks that the copies that are committed are the numbers, once
-// and in order, that nothing is open, and where the group is.
+// wantCopied checks that the committed output holds each number once and in order, that no transaction is open, and
+// the group's offsets.
 func wantCopied(t *testing.T, n *node.Node, name string) {
 	t.Helper()
 	wantAtEnd(t, n, name)
@@ -74,8 +74,8 @@ func wantCopied(t *testing.T, n *node.Node, name string) {
 	}
 }
 
-// wantAtEnd waits until a group has committed that it has read all numbers:
-// the marker comes after the answer.
+// wantAtEnd waits until a group's committed offsets reach the end of the input. The transaction marker is written
+// after the EndTxn response.
 func wantAtEnd(t *testing.T, n *node.Node, name string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -110,7 +110,7 @@ func awaitStable(ctx context.Context, t *testing.T, c *kgo.Client, topic string)
 			return
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("%s: ends %v, stable ends %v, %v", topic, ends, stable, err)
+			t.Fatalf("%s: end offsets %v, last stable offsets %v, %v", topic, ends, stable, err)
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -148,8 +148,7 @@ func TestPythonGroups(t *testing.T) {
 	wantCopied(t, n, "python")
 }
 
-// TestKcatGroup lets one member of librdkafka's go on where another was when
-// the broker was killed.
+// TestKcatGroup checks that a librdkafka consumer resumes from another member's offsets after the broker was killed.
 func TestKcatGroup(t *testing.T) {
 	t.Parallel()
 	kcat := node.Tool(t, "kcat")
@@ -172,8 +171,7 @@ func TestKcatGroup(t *testing.T) {
 	wantAtEnd(t, n, "kcat")
 }
 
-// TestSaramaGroup drives two members of Sarama's with a transactional producer
-// each.
+// TestSaramaGroup runs two Sarama group members, each with a transactional producer.
 func TestSaramaGroup(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
@@ -196,7 +194,7 @@ func TestSaramaGroup(t *testing.T) {
 			defer producer.Close()
 			defer group.Close()
 			for ctx.Err() == nil && !copier.isDone() {
-				_ = group.Consume(ctx, []string{"sarama"}, m) // It ends with each rebalance.
+				_ = group.Consume(ctx, []string{"sarama"}, m) // Consume returns at every rebalance.
 			}
 		})
 	}
@@ -233,7 +231,7 @@ func saramaGroupConfig(transactionalID string) *sarama.Config {
 	return c
 }
 
-// saramaCopier is what the members have in common.
+// saramaCopier is the state that the members share.
 type saramaCopier struct {
 	done, half, restarted chan struct{}
 	mu                    sync.Mutex
@@ -249,7 +247,7 @@ func (c *saramaCopier) isDone() bool {
 	}
 }
 
-// count takes note of copies that are committed.
+// count records that n more records were committed.
 func (c *saramaCopier) count(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -263,7 +261,7 @@ func (c *saramaCopier) count(n int) {
 	}
 }
 
-// abort tells whether this transaction is to be aborted.
+// abort reports whether this transaction should be aborted.
 func (c *saramaCopier) abort() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -280,8 +278,8 @@ type saramaMember struct {
 func (*saramaMember) Setup(sarama.ConsumerGroupSession) error   { return nil }
 func (*saramaMember) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
-// ConsumeClaim copies message by message. What is aborted ends the session, so
-// that the next begins at what is committed.
+// ConsumeClaim copies one message at a time. A failed transaction ends the session, so that the next session starts
+// at the committed offset.
 func (m *saramaMember) ConsumeClaim(s sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for {
 		select {

@@ -17,8 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestDafka: what Dafka producers publish, Kafka's clients read, with the same
-// offsets; and what they write, Dafka consumers.
+// TestDafka checks that Kafka clients consume the records of Dafka producers at the same offsets, and that Dafka
+// consumers receive the records of Kafka producers.
 func TestDafka(t *testing.T) {
 	t.Parallel()
 	config, n := startBridge(t)
@@ -76,8 +76,8 @@ func startBridge(t *testing.T) (*dafka.Config, *node.Node) {
 	return c, node.Start(t, append(quickGroups, "dafka.enable=true", "dafka.config="+file)...)
 }
 
-// publish publishes records of many sizes until the broker has them, and returns
-// what a consumer that reads the partition prints.
+// publish publishes records of many sizes, waits until the broker has them, and returns the expected output of a
+// consumer of the partition.
 func publish(t *testing.T, p *dafka.Producer, partition int) (rows []string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -99,7 +99,7 @@ func wantSet(t *testing.T, got, want []string) {
 	t.Helper()
 	got, want = slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))
 	if !slices.Equal(got, want) {
-		t.Errorf("%d records are read that are not the %d that were published", len(got), len(want))
+		t.Errorf("%d consumed records differ from the %d published ones", len(got), len(want))
 	}
 }
 

@@ -1,11 +1,8 @@
-// Package clients drives the broker with the clients that its users have:
-// franz-go, Sarama, librdkafka by kcat and by confluent-kafka-go, KafkaJS,
-// kafka-python, Apache Kafka's Java client, Streams, Connect and its command
-// line tools. They make topics, produce with every codec and every acks, read
-// by offset and by time, join groups of both protocols and leave them, and copy
-// in transactions, with restarts of the broker in between.
+// Package clients tests the broker with the clients that its users run: franz-go, Sarama, librdkafka (through kcat
+// and confluent-kafka-go), KafkaJS, kafka-python, and Apache Kafka's Java client, Streams, Connect and command line
+// tools. They create topics, produce with every codec and acks setting, consume by offset and by timestamp, join and
+// leave groups of both protocols, and copy records in transactions, across broker restarts.
 //
-// What one client wrote is read by another: all write the same records (see
-// sample), and print what they read in the same form (see row); copies are of
-// numbers (see wantCopied).
+// What one client writes, another reads. All clients write the same records (see sample) and print them in the same
+// format (see row). The transactional tests copy numbers (see wantCopied).
 package clients

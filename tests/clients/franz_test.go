@@ -73,9 +73,9 @@ func franzTopics(t *testing.T, n *node.Node) {
 		t.Errorf("deleted twice: %v", err)
 	}
 	if topics, err = kadm.NewClient(oracle(t, n)).ListTopics(ctx); err != nil || topics.Has("franz-topic") {
-		t.Errorf("deleted, and listed: %v, %v", topics.Names(), err)
+		t.Errorf("still listed after deletion: %v, %v", topics.Names(), err)
 	}
-	// A name is free again, and what comes back is empty.
+	// The name can be reused, and the new topic is empty.
 	create(t, n, "franz-topic")
 	readAll(t, n, "franz-topic", 0)
 }
@@ -124,7 +124,7 @@ func franzOffsets(t *testing.T, n *node.Node) {
 	listed, err = admin.ListMaxTimestampOffsets(ctx, topic)
 	f("greatest time", listed, err, samples/2-1, samples/2-1)
 
-	// From an offset in the middle of a batch, and from a time.
+	// Consume from an offset in the middle of a batch, and from a timestamp.
 	want := sampleRows()
 	g := func(what string, at kgo.Offset, want []string) {
 		t.Helper()
@@ -171,13 +171,12 @@ func franzTooLarge(t *testing.T, n *node.Node) {
 	c := oracle(t, n, kgo.ProducerBatchMaxBytes(4<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	err := c.ProduceSync(ctx, &kgo.Record{Topic: "franz-large", Value: make([]byte, 2<<20)}).FirstErr()
 	if !errors.Is(err, kerr.MessageTooLarge) {
-		t.Errorf("2 MiB were answered with %v", err)
+		t.Errorf("producing 2 MiB returned %v", err)
 	}
 	readAll(t, n, "franz-large", 0)
 }
 
-// franzRestart ends the broker while an idempotent producer and a consumer are
-// at work; both go on with what comes back.
+// franzRestart restarts the broker under an idempotent producer and a consumer, which must both continue.
 func franzRestart(t *testing.T, n *node.Node, end func()) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

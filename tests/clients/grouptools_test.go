@@ -21,7 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// toolbox is a Java machine that runs Kafka's tools.
+// toolbox is a JVM that runs Kafka's tools.
 type toolbox struct {
 	in  io.Writer
 	out *bufio.Scanner
@@ -47,8 +47,7 @@ func newToolbox(t *testing.T) *toolbox {
 	return &toolbox{in, bufio.NewScanner(out)}
 }
 
-// run runs one tool to its end and returns the words of each line that it
-// printed.
+// run runs one tool to completion and returns the words of each output line.
 func (b *toolbox) run(t *testing.T, class string, args ...string) (rows [][]string) {
 	t.Helper()
 	if _, err := fmt.Fprintln(b.in, strings.Join(append([]string{"org.apache.kafka.tools." + class}, args...), "\t")); err != nil {
@@ -71,7 +70,7 @@ func (b *toolbox) run(t *testing.T, class string, args ...string) (rows [][]stri
 	return nil
 }
 
-// wantRow checks that a row begins with some words.
+// wantRow checks that some row begins with the given words.
 func wantRow(t *testing.T, what string, rows [][]string, words ...string) {
 	t.Helper()
 	for _, row := range rows {
@@ -117,12 +116,12 @@ func TestGroupTools(t *testing.T) {
 	}
 	groups("--delete", "--group", "console-classic", "--group", "console-consumer")
 	if rows := groups("--list"); countRows(rows, "console-classic")+countRows(rows, "console-consumer") != 0 {
-		t.Errorf("deleted, and listed: %q", rows)
+		t.Errorf("still listed after deletion: %q", rows)
 	}
 	n.Kill()
 	n.Again()
 	if rows := groups("--list"); countRows(rows, "console-classic")+countRows(rows, "console-consumer") != 0 {
-		t.Errorf("deleted, and listed after a restart: %q", rows)
+		t.Errorf("still listed after deletion after a restart: %q", rows)
 	}
 }
 
@@ -135,8 +134,7 @@ func countRows(rows [][]string, begin string) (n int) {
 	return n
 }
 
-// toolsDescribe looks at a group whose member has left, and at one with a
-// member.
+// toolsDescribe describes a group while it is empty, and again with one member.
 func toolsDescribe(t *testing.T, n *node.Node, groups func(...string) [][]string, name string) {
 	t.Helper()
 	half := strconv.Itoa(samples / 2)
@@ -165,7 +163,7 @@ func toolsDescribe(t *testing.T, n *node.Node, groups func(...string) [][]string
 	}
 	for _, f := range []struct {
 		args []string
-		want []string // Words that are printed.
+		want []string // Words expected in the output.
 	}{
 		{[]string{"--describe", "--group", name, "--members", "--verbose"}, []string{name, "tool-member", "/127.0.0.1", "2"}},
 		{[]string{"--describe", "--group", name, "--offsets"}, []string{"tools", "tool-member", half}},
@@ -213,7 +211,7 @@ func TestTransactionTools(t *testing.T) {
 	}
 	wantRow(t, "producers", transactions("describe-producers", "--topic", "open", "--partition", "1"), fmt.Sprint(id))
 	if rows := transactions("find-hanging", "--broker-id", "1", "--max-transaction-timeout", "0"); countRows(rows, "open") != 0 {
-		t.Errorf("what its coordinator knows hangs: %q", rows)
+		t.Errorf("a transaction known to its coordinator is reported as hanging: %q", rows)
 	}
 	transactions("abort", "--topic", "open", "--partition", "1", "--start-offset", "0")
 	listed, err := kadm.NewClient(oracle(t, n)).ListCommittedOffsets(ctx, "open")
@@ -221,11 +219,11 @@ func TestTransactionTools(t *testing.T) {
 		t.Fatal(err)
 	}
 	if o, _ := listed.Lookup("open", 1); o.Offset != 2 {
-		t.Errorf("aborted, the stable end is %+v", o)
+		t.Errorf("last stable offset after the abort is %+v", o)
 	}
 	rows = transactions("describe-producers", "--topic", "open", "--partition", "1")
 	wantRow(t, "producers after the abort", rows, fmt.Sprint(id))
 	if last := rows[len(rows)-1]; last[len(last)-1] != "None" {
-		t.Errorf("aborted, and it has an open transaction: %q", rows)
+		t.Errorf("the transaction is still open after the abort: %q", rows)
 	}
 }

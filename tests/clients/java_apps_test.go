@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestJavaApps runs a word count of Kafka Streams, exactly once, and Kafka
-// Connect between two files. The broker is stopped and killed amid their work.
+// TestJavaApps runs an exactly-once word count in Kafka Streams, and Kafka Connect between two files. The broker is
+// stopped and killed while they run.
 func TestJavaApps(t *testing.T) {
 	t.Parallel()
 	java := node.Tool(t, "java")
@@ -25,6 +25,6 @@ func TestJavaApps(t *testing.T) {
 	ends := []func(){n.Stop, n.Kill}
 	printed := sections(overRestart(t, cmd, n, func() { ends[0](); ends = ends[1:] }))
 	if _, ok := printed["done"]; !ok && len(ends) != 0 {
-		t.Errorf("it came to its end with %d restarts left", len(ends))
+		t.Errorf("the program ended with %d restarts left", len(ends))
 	}
 }

@@ -16,17 +16,16 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// quickGroups are settings of the broker that let tests of groups be quick:
-// members of the consumer protocol are told by the broker how often to ask.
+// quickGroups are broker settings that speed up group tests. With the consumer protocol, the broker sets the
+// heartbeat interval.
 var quickGroups = []string{
 	"group.initial.rebalance.delay.ms=0", "group.consumer.heartbeat.interval.ms=300", "group.consumer.min.heartbeat.interval.ms=300",
 	"group.consumer.min.session.timeout.ms=1000", "group.consumer.max.session.timeout.ms=60000", "transaction.state.log.num.partitions=5", "offsets.topic.num.partitions=5",
 	"transaction.state.log.min.isr=1", "transaction.state.log.replication.factor=1", "offsets.topic.replication.factor=1",
 }
 
-// javaGenerations are the generations, or epochs, of each group of Groups.java
-// after each of its steps, and how often members were told of partitions: what
-// Apache Kafka 4.4.0 comes to. More would be rebalances that nobody needs.
+// javaGenerations holds, for each group of Groups.java, the generation or epoch after each step and the number of
+// rebalance callbacks, as observed with Apache Kafka 4.4.0. Higher numbers would mean unnecessary rebalances.
 var javaGenerations = map[string][]string{
 	"membership-eager":       {"one 1", "two 2", "three 3", "two left 4", "one left 5", "callbacks 5 3 1"},
 	"membership-cooperative": {"one 1", "two 3", "three 5", "two left 6", "one left 7", "callbacks 7 5 2"},
@@ -48,8 +47,8 @@ var javaGenerations = map[string][]string{
 	"restart-range":          {"a 2", "a and b 3", "after the restarts 3", "0 callbacks after restarts"},
 }
 
-// TestJavaGroups drives groups of both protocols and transactions of Apache
-// Kafka's Java client; in the end the broker is stopped and killed under them.
+// TestJavaGroups tests groups of both protocols and transactions with Apache Kafka's Java client. At the end, the
+// broker is stopped and killed while they run.
 func TestJavaGroups(t *testing.T) {
 	t.Parallel()
 	java := node.Tool(t, "java")
@@ -61,13 +60,13 @@ func TestJavaGroups(t *testing.T) {
 	ends := []func(){n.Stop, n.Kill}
 	printed := sections(overRestart(t, cmd, n, func() { ends[0](); ends = ends[1:] }))
 	if len(ends) != 0 {
-		t.Errorf("%d restarts did not come to be", len(ends))
+		t.Errorf("%d restarts did not happen", len(ends))
 	}
 	for _, name := range slices.Sorted(maps.Keys(printed)) {
 		got, want := printed[name], javaGenerations[name]
 		if name == "membership-cooperative" && slices.Contains(got, "three 6") {
-			// Two members have to give way to the third. If one joins again before the other has asked for its
-			// assignment, that takes a round more; and who has missed a round had no callback in it.
+			// Two members must revoke partitions for the third. If one rejoins before the other has sent SyncGroup, that takes
+			// one more rebalance, and the member that missed a rebalance gets no callback for it.
 			got, want = got[:len(got)-1], []string{"one 1", "two 3", "three 6", "two left 7", "one left 8"}
 		}
 		wantRows(t, name, got, want)

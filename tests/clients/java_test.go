@@ -57,8 +57,7 @@ func TestJava(t *testing.T) {
 	t.Run("kill", func(t *testing.T) { javaRestart(t, j, n, "java-kill", n.Kill) })
 }
 
-// javaRestart ends the broker between two halves of what a program writes and
-// reads.
+// javaRestart restarts the broker halfway through a program that produces and consumes.
 func javaRestart(t *testing.T, j javaClient, n *node.Node, topic string, end func()) {
 	create(t, n, topic)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -68,8 +67,8 @@ func javaRestart(t *testing.T, j javaClient, n *node.Node, topic string, end fun
 	wantSamples(t, n, topic)
 }
 
-// overRestart runs a program; when it says "half", the broker is ended and
-// started again, and the program is told.
+// runAcrossRestart runs a program. Whenever it prints "half", the broker is restarted and the program is told to
+// continue.
 func overRestart(t *testing.T, cmd *exec.Cmd, n *node.Node, end func()) string {
 	t.Helper()
 	in, err := cmd.StdinPipe()
@@ -104,7 +103,7 @@ func overRestart(t *testing.T, cmd *exec.Cmd, n *node.Node, end func()) string {
 	return printed.String()
 }
 
-// sections cuts what a program printed at its titles.
+// sections splits a program's output at its "# title" lines.
 func sections(out string) map[string][]string {
 	cut := map[string][]string{}
 	title := ""
@@ -119,7 +118,7 @@ func sections(out string) map[string][]string {
 	return cut
 }
 
-// javaClient is the compiled programs of java/ and their class path.
+// javaClient holds the class path of the compiled programs in java/.
 type javaClient struct{ classPath string }
 
 func compileJava(t *testing.T) javaClient {
@@ -131,7 +130,7 @@ func compileJava(t *testing.T) javaClient {
 	return javaClient{dir + string(os.PathListSeparator) + filepath.Join(jars, "*")}
 }
 
-// jars is the directory of a class path of Kafka's.
+// jars returns the directory with the jars of one of Kafka's class paths.
 func jars(t *testing.T, c kafka.ClassPath) string {
 	t.Helper()
 	dir, err := kafka.Jars(c)
@@ -159,7 +158,7 @@ func (j javaClient) runClass(t *testing.T, class string, args ...string) string 
 	return run(t, "", node.Tool(t, "java"), slices.Concat(jvm, []string{"-cp", j.classPath, class}, args)...)
 }
 
-// jvm makes a Java machine start fast and stay small.
+// jvm holds flags that make a JVM start fast and stay small.
 var jvm = []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}
 
 // TestTools drives the command line tools of Apache Kafka 4.3.1.
@@ -177,7 +176,7 @@ func TestTools(t *testing.T) {
 	server := []string{"--bootstrap-server", n.Addr}
 	with := func(args ...string) []string { return append(slices.Clone(server), args...) }
 
-	// One after the other: each uses what the one before made.
+	// The steps run in order, because each uses the result of the previous one.
 	tool(t, "", "TopicCommand", with("--create", "--topic", "tools", "--partitions", "2", "--replication-factor", "1", "--config", "segment.bytes=2000000")...)
 	if got := tool(t, "", "TopicCommand", with("--describe", "--topic", "tools")...); !strings.Contains(got, "PartitionCount: 2") || !strings.Contains(got, "segment.bytes=2000000") || !strings.Contains(got, "Isr: 1") {
 		t.Errorf("described as %s", got)
@@ -188,7 +187,7 @@ func TestTools(t *testing.T) {
 		want = append(want, "k=line "+strings.Repeat("x", i))
 	}
 	tool(t, strings.Join(in, "\n")+"\n", "ConsoleProducer", with("--topic", "tools", "--compression-codec", "zstd", "--reader-property", "parse.key=true", "--reader-property", "key.separator=:")...)
-	partition := "0" // One key: one partition.
+	partition := "0" // All records have the same key, so they are in one partition.
 	offsets := tool(t, "", "GetOffsetShell", with("--topic", "tools")...)
 	if strings.Contains(offsets, "tools:1:100") {
 		partition = "1"
@@ -210,7 +209,7 @@ func TestTools(t *testing.T) {
 	}
 	readAll(t, n, "tools", 5100)
 
-	// What the broker wrote is what Kafka's own reader takes for sound.
+	// Kafka's own DumpLogSegments must accept the files that the broker wrote.
 	n.Stop()
 	segments, err := filepath.Glob(filepath.Join(n.Data, "tools-*", "*.log"))
 	if err != nil || len(segments) < 2 {
@@ -230,6 +229,6 @@ func TestTools(t *testing.T) {
 	n.Again()
 	tool(t, "", "TopicCommand", with("--delete", "--topic", "tools")...)
 	if got := tool(t, "", "TopicCommand", with("--list")...); strings.Contains(got, "tools") {
-		t.Errorf("deleted, and listed: %s", got)
+		t.Errorf("still listed after deletion: %s", got)
 	}
 }

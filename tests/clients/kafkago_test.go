@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestKafkaGo drives kafka-go: its writer, and two readers of a group that commit
-// each record; the broker is killed when they have half of them.
+// TestKafkaGo tests kafka-go's writer, and two group readers that commit every record. The broker is killed when
+// they have read half of the records.
 func TestKafkaGo(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
@@ -47,7 +47,7 @@ func TestKafkaGo(t *testing.T) {
 	stop()
 	readers.Wait()
 	for v, times := range seen.count {
-		if times > 3 { // A commit that the kill has cost, at each of the readers.
+		if times > 3 { // Each of the two readers may lose one commit to the kill.
 			t.Errorf("%s was read %d times", v, times)
 		}
 	}
@@ -74,11 +74,11 @@ func await(ctx context.Context, t *testing.T, what <-chan struct{}) {
 	select {
 	case <-what:
 	case <-ctx.Done():
-		t.Fatal("it takes too long")
+		t.Fatal("timed out")
 	}
 }
 
-// seenNumbers are how often each was read.
+// seenNumbers counts how often each number was read.
 type seenNumbers struct {
 	sync.Mutex
 	count     map[string]int
@@ -89,7 +89,7 @@ func (s *seenNumbers) read(ctx context.Context, r *kafka.Reader) {
 	for ctx.Err() == nil {
 		m, err := r.FetchMessage(ctx)
 		if err != nil {
-			continue // The broker is away.
+			continue // The broker is down.
 		}
 		s.note(string(m.Value))
 		for err = errors.New("not yet"); err != nil && ctx.Err() == nil; {

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestKafkaJS drives KafkaJS, which cannot read without a group and has gzip only.
+// TestKafkaJS tests KafkaJS, which cannot consume without a group and supports only gzip.
 func TestKafkaJS(t *testing.T) {
 	t.Parallel()
 	js, npm := node.Tool(t, "node"), node.Tool(t, "npm")

@@ -91,7 +91,7 @@ func kcatRead(t *testing.T, n *node.Node, k func(*testing.T, string, ...string) 
 	}
 }
 
-// length is how kcat prints it: -1 for null.
+// length returns the length as kcat prints it: -1 for null.
 func length(b []byte) int {
 	if b == nil {
 		return -1

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestLibrdkafka drives librdkafka, as confluent-kafka-go has it: a member of a
-// group of either protocol copies in transactions, and the broker is killed.
+// TestLibrdkafka tests librdkafka through confluent-kafka-go. A group member of each protocol copies records in
+// transactions while the broker is killed.
 func TestLibrdkafka(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
@@ -46,7 +46,7 @@ type rdkafkaCopier struct {
 	name     string
 	consumer *kafka.Consumer
 	producer *kafka.Producer
-	next     []kafka.TopicPartition // Offsets of the transaction.
+	next     []kafka.TopicPartition // The offsets to commit with the transaction.
 	pending  int
 	copied   int
 	turns    int
@@ -79,7 +79,7 @@ func (c *rdkafkaCopier) must(err error) {
 	}
 }
 
-// copyUntil copies some at a time; each third transaction is aborted.
+// copyUntil copies records until count are committed. It aborts every third transaction.
 func (c *rdkafkaCopier) copyUntil(count int) {
 	c.t.Helper()
 	for c.copied < count {

@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestLogin has clients of three families log in, with passwords that our command and Kafka's set.
+// TestSASL authenticates three client families with passwords set by barnabas user and by Kafka's ConfigCommand.
 func TestLogin(t *testing.T) {
 	at, ca := certificates(t)
 	n := node.Start(t, "listeners=SASL_SSL://127.0.0.1:0", "ssl.keystore.location="+at("server.p12"), "ssl.keystore.password=castle1",

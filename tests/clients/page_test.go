@@ -15,15 +15,14 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestPage runs the programs of docs/clients.md, each against a broker of its
-// own in place of the one that a reader has at 127.0.0.1:9092.
+// TestDocExamples runs the programs in docs/clients.md, each against its own broker instead of 127.0.0.1:9092.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/clients.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	// programs says how to run one of a language, given a directory to put it into.
+	// programs maps a language to a function that prepares a directory and returns the file name and the command.
 	programs := map[string]func(t *testing.T, dir string) (file string, command []string){
 		"go":     func(*testing.T, string) (string, []string) { return "main.go", []string{"go", "run"} },
 		"java":   javaProgram,
@@ -54,13 +53,13 @@ func TestPage(t *testing.T) {
 	}
 }
 
-// runLetters runs a program that is to print the record that it wrote.
+// runExample runs a program that must print the record that it produced.
 func runLetters(t *testing.T, file, text string, command []string) {
 	t.Helper()
 	const here = "127.0.0.1:9092"
 	value := regexp.MustCompile(`["'](from \w+)["']`).FindStringSubmatch(text)
 	if value == nil || !strings.Contains(text, here) {
-		t.Fatalf("it does not write \"from …\", or not to %s", here)
+		t.Fatalf("the program must write \"from …\" to %s", here)
 	}
 	n := node.Start(t)
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, here, n.Addr)), 0o600); err != nil {

@@ -22,16 +22,16 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	samples    = 60            // Records that every client writes.
-	largeIndex = 50            // This one has a value of largeBytes.
+	samples    = 60            // The number of records that every client writes.
+	largeIndex = 50            // The index of the record whose value has largeBytes.
 	largeBytes = 900_000       // Below max.message.bytes.
-	firstTime  = 1700000000000 // Of record 0, in milliseconds; each next is a second later.
+	firstTime  = 1700000000000 // The timestamp of record 0. Each further record is one second later.
 	partitions = 2
-	patience   = 90 * time.Second // For one step on a busy machine.
+	patience   = 90 * time.Second // Bounds one step on a busy machine.
 )
 
-// sample is the i-th record: null, empty and usual keys and values, headers,
-// one large value. Programs in other languages make the same ones.
+// sample returns the i-th test record. The records cover null, empty and ordinary keys and values, headers, and one
+// large value. The programs in other languages generate the same records.
 func sample(i int) *kgo.Record {
 	r := &kgo.Record{Partition: int32(i % partitions), Timestamp: time.UnixMilli(firstTime + int64(i)*1000)}
 	switch i % 3 {
@@ -59,8 +59,7 @@ func sample(i int) *kgo.Record {
 	return r
 }
 
-// row is the form in which all clients print a record: partition, offset,
-// time, digest of key and value, headers.
+// row formats a record as all clients print it: partition, offset, timestamp, digests of key and value, and headers.
 func row(r *kgo.Record) string {
 	var headers []string
 	for _, h := range r.Headers {
@@ -69,7 +68,7 @@ func row(r *kgo.Record) string {
 	return fmt.Sprintf("%d %d %d %s %s [%s]", r.Partition, r.Offset, r.Timestamp.UnixMilli(), digest(r.Key), digest(r.Value), strings.Join(headers, ","))
 }
 
-// digest is "-" for null, else length and the first four bytes of the SHA-256.
+// digest returns "-" for null, and otherwise the length and the first four bytes of the SHA-256.
 func digest(b []byte) string {
 	if b == nil {
 		return "-"
@@ -78,8 +77,7 @@ func digest(b []byte) string {
 	return fmt.Sprintf("%d:%x", len(b), sum[:4])
 }
 
-// sampleRows are the rows of a topic that holds the samples once, by partition
-// and offset.
+// sampleRows returns the rows of a topic that holds each sample once, ordered by partition and offset.
 func sampleRows() []string {
 	var rows []string
 	var next [partitions]int64
@@ -95,10 +93,10 @@ func sampleRows() []string {
 	return rows
 }
 
-// codecs by the name that all clients know.
+// codecs are the compression codec names, which are the same in all clients.
 var codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
-// oracle is a franz-go client: it judges what the others wrote.
+// newFranzClient returns the franz-go client that verifies what the other clients wrote.
 func oracle(t *testing.T, n *node.Node, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(n.Addr), kgo.AlwaysRetryEOF()}, opts...)...)
@@ -109,8 +107,8 @@ func oracle(t *testing.T, n *node.Node, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// create makes a topic and waits until its partitions answer: Kafka says that
-// a topic is created before they do, and drops what comes with acks=0.
+// create creates a topic and waits until its partitions respond. Kafka reports success earlier than that, and drops
+// records sent with acks=0 in between.
 func create(t *testing.T, n *node.Node, topic string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -131,8 +129,7 @@ func create(t *testing.T, n *node.Node, topic string) {
 	}
 }
 
-// readAll reads a topic from its beginning to its end and returns the records
-// by partition and offset. There have to be want of them.
+// readAll reads a whole topic, which must hold want records, and returns them ordered by partition and offset.
 func readAll(t *testing.T, n *node.Node, topic string, want int) []*kgo.Record {
 	t.Helper()
 	got := readAtLeast(t, n, topic, want)
@@ -160,7 +157,7 @@ func readAtLeast(t *testing.T, n *node.Node, topic string, want int) []*kgo.Reco
 		}
 	}
 	if total := ends(ctx, t, c, topic); len(got) != total {
-		t.Errorf("%s: read %d records, its ends say %d", topic, len(got), total)
+		t.Errorf("%s: read %d records, the end offsets sum to %d", topic, len(got), total)
 	}
 	slices.SortFunc(got, func(a, b *kgo.Record) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
@@ -168,7 +165,7 @@ func readAtLeast(t *testing.T, n *node.Node, topic string, want int) []*kgo.Reco
 	return got
 }
 
-// ends is the sum of all partitions' ends.
+// sumEndOffsets returns the sum of the end offsets of a topic's partitions.
 func ends(ctx context.Context, t *testing.T, c *kgo.Client, topic string) int {
 	t.Helper()
 	listed, err := kadm.NewClient(c).ListEndOffsets(ctx, topic)
@@ -215,8 +212,7 @@ func wantRows(t *testing.T, what string, got, want []string) {
 	}
 }
 
-// writeSamples makes a topic with the samples, several batches of every codec,
-// for other clients to read.
+// writeSamples creates a topic and writes the samples in several batches of every codec, for other clients to read.
 func writeSamples(t *testing.T, n *node.Node, topic string) {
 	t.Helper()
 	create(t, n, topic)
@@ -229,7 +225,7 @@ func writeSamples(t *testing.T, n *node.Node, topic string) {
 	}
 }
 
-// produceFranz writes samples from to to and waits for them.
+// produceFranz synchronously produces the samples in the range [from, to).
 func produceFranz(t *testing.T, c *kgo.Client, topic string, from, to int) {
 	t.Helper()
 	var records []*kgo.Record
@@ -241,8 +237,8 @@ func produceFranz(t *testing.T, c *kgo.Client, topic string, from, to int) {
 	produceAll(t, c, records)
 }
 
-// produceAll waits for its records, but not for ever: an idempotent producer
-// would, for a broker that answers nothing.
+// produceAll produces records with a timeout. An idempotent producer would wait forever for a broker that does not
+// respond.
 func produceAll(t *testing.T, c *kgo.Client, records []*kgo.Record) {
 	t.Helper()
 	done := make(chan error, 1)

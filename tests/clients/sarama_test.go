@@ -51,7 +51,7 @@ func saramaTopics(t *testing.T, n *node.Node) {
 	if err := admin.CreateTopic("sarama-topic", detail, false); !errors.Is(err, sarama.ErrTopicAlreadyExists) {
 		t.Errorf("created twice: %v", err)
 	}
-	topics, err := admin.ListTopics() // With configurations that are not defaults.
+	topics, err := admin.ListTopics() // The list includes non-default configs.
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func saramaSend(t *testing.T, p sarama.SyncProducer, topic string, from, to int)
 	}
 }
 
-// saramaRead reads what franz-go wrote: all, from an offset, from a time.
+// saramaRead reads what franz-go wrote: from the start, from an offset, and from a timestamp.
 func saramaRead(t *testing.T, n *node.Node) {
 	const topic = "sarama-read"
 	writeSamples(t, n, topic)
@@ -185,7 +185,7 @@ func saramaRow(m *sarama.ConsumerMessage) string {
 	return row(r)
 }
 
-// saramaRestart ends the broker in the life of a producer.
+// saramaRestart restarts the broker between two sends of one producer.
 func saramaRestart(t *testing.T, n *node.Node, end func()) {
 	topic := fmt.Sprintf("sarama-restart-%d", time.Now().UnixNano())
 	create(t, n, topic)
@@ -198,7 +198,8 @@ func saramaRestart(t *testing.T, n *node.Node, end func()) {
 	end()
 	n.Again()
 	saramaSend(t, p, topic, samples/2, samples)
-	// Not idempotent: a record may come twice, none may lack, and firsts are in order.
+	// The producer is not idempotent, so duplicates are allowed. No record may be missing, and first occurrences must be
+	// in order.
 	var got []string
 	seen := map[string]bool{}
 	for _, r := range readAtLeast(t, n, topic, samples) {

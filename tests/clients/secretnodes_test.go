@@ -18,7 +18,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestNodesEncrypt has three nodes meet by certificates, with clients that are users by theirs.
+// TestInterBrokerMTLS runs three nodes that authenticate each other with certificates, and clients whose principals
+// come from their certificates.
 func TestNodesEncrypt(t *testing.T) {
 	at, ca := certificates(t)
 	var ports [6]int
@@ -28,7 +29,7 @@ func TestNodesEncrypt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	both := t.TempDir() + "/both.pem" // Whom the listener of clients trusts.
+	both := t.TempDir() + "/both.pem" // The truststore of the client listener.
 	text, err := os.ReadFile(at("client.crt"))
 	if err == nil {
 		err = os.WriteFile(both, text, 0o600)
@@ -68,7 +69,7 @@ func TestNodesEncrypt(t *testing.T) {
 		t.Errorf("read %q from %s", got, status)
 	}
 
-	// Who has no certificate that nodes trust is not let in where they meet, and olga is no node.
+	// The inter-broker listener rejects clients without a certificate that the nodes trust.
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	cl, err := kgo.NewClient(kgo.SeedBrokers(fmt.Sprintf("127.0.0.1:%d", ports[4])), kgo.DialTLSConfig(trusting(t, ca)), kgo.RequestRetries(0))
@@ -77,11 +78,12 @@ func TestNodesEncrypt(t *testing.T) {
 	}
 	defer cl.Close()
 	if err := cl.Ping(ctx); err == nil || errors.Is(err, kerr.ClusterAuthorizationFailed) {
-		t.Errorf("a stranger among nodes: %v", err)
+		t.Errorf("an unauthenticated client on the inter-broker listener: %v", err)
 	}
 }
 
-// TestNodesGoOver has a cluster begin to encrypt what its nodes tell each other, one after the other, while it is written to.
+// TestRollingSwitchToInterBrokerTLS enables TLS between nodes with rolling restarts, while the cluster is written
+// to.
 func TestNodesGoOver(t *testing.T) {
 	at, ca := certificates(t)
 	var ports [9]int

@@ -10,25 +10,25 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// Clients that check every record notice nothing of a cluster that is secured, and opened again.
+// Clients that verify every record are not affected when the cluster is secured, or when that is undone.
 func TestSecuredWhileUsed(t *testing.T) {
 	first := node.Start(t)
 	seeds := []string{first.Addr, node.Start(t, "cluster.join="+first.Addr).Addr, node.Start(t, "cluster.join="+first.Addr).Addr}
 	l := ledger.Open(t, 3, seeds...)
 	l.AwaitVoters(3)
-	l.AwaitInSync("there are three")
+	l.AwaitInSync("with three nodes")
 	run(t, "", node.Binary(t), "cluster", "secure", "-b", seeds[1])
-	l.GoesOn("it is secured")
+	l.GoesOn("after securing the cluster")
 	first.Kill()
-	l.GoesOn("the controller was killed")
+	l.GoesOn("after killing the controller")
 	first.Again()
-	l.AwaitInSync("it is back")
+	l.AwaitInSync("after its restart")
 	run(t, "", node.Binary(t), "cluster", "secure", "--off", "-b", seeds[0])
-	l.GoesOn("it is open again")
+	l.GoesOn("after cluster secure --off")
 	l.Close()
 }
 
-// Nodes with one listener, of SASL_SSL, are a cluster as the manual says.
+// Nodes with a single SASL_SSL listener form a cluster, as the manual describes.
 func TestNodesLogIn(t *testing.T) {
 	at, ca := certificates(t)
 	const login = `org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="castle";`

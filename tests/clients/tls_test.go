@@ -17,7 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// certificates are the files that a broker and its clients have: at finds one, ca is what clients trust.
+// certificates returns a function that locates the test keystores, and the file with the CA certificate that clients
+// trust.
 func certificates(t *testing.T) (at func(name string) string, ca string) {
 	t.Helper()
 	dir, err := filepath.Abs("../../internal/security/keystore/testdata")
@@ -38,7 +39,7 @@ func certificates(t *testing.T) (at func(name string) string, ca string) {
 	return at, ca
 }
 
-// trusting is how a client in Go trusts the broker.
+// tlsConfigTrusting returns a client TLS config that trusts the given CA file.
 func trusting(t *testing.T, ca string) *tls.Config {
 	t.Helper()
 	text, err := os.ReadFile(ca)
@@ -50,7 +51,7 @@ func trusting(t *testing.T, ca string) *tls.Config {
 	return c
 }
 
-// TestTLS has clients of three families prove themselves to a broker that has the keystores of Kafka.
+// TestTLS authenticates three client families by certificate to a broker that uses Java keystores.
 func TestTLS(t *testing.T) {
 	t.Parallel()
 	at, ca := certificates(t)
@@ -74,7 +75,7 @@ func TestTLS(t *testing.T) {
 		}
 		defer cl.Close()
 		const records = 50_000
-		value := strings.Repeat("v", 1000) // What is sent by sendfile without TLS.
+		value := strings.Repeat("v", 1000) // Large enough that fetches would use sendfile without TLS.
 		for i := range records {
 			cl.Produce(ctx, &kgo.Record{Topic: "secret", Value: fmt.Appendf(nil, "%d %s", i, value)}, func(_ *kgo.Record, err error) {
 				if err != nil {
@@ -129,7 +130,7 @@ func TestTLS(t *testing.T) {
 	})
 }
 
-// TestClientStores has our command take the keystores that Kafka's tools and kcat are given.
+// TestClientKeystores checks that the barnabas command accepts the keystore settings of Kafka's tools and of kcat.
 func TestClientStores(t *testing.T) {
 	t.Parallel()
 	at, ca := certificates(t)

@@ -16,11 +16,10 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// toolScript is what Apache Kafka's command line tools are to do, one after the
-// other in one Java machine.
+// toolScript is a sequence of calls to Apache Kafka's command line tools, which run in one JVM.
 type toolScript struct {
 	addr  string
-	flags []string // Of the Java machine.
+	flags []string // JVM flags.
 	calls []toolCall
 }
 
@@ -30,9 +29,8 @@ type toolCall struct {
 	want  *regexp.Regexp
 }
 
-// do adds a call: a class, and its arguments between spaces. BROKER stands for
-// the broker's address; a line without it gets --bootstrap-server. The tool has
-// to end with the code and print what the pattern matches.
+// do adds a call, given as a class name and space-separated arguments. BROKER stands for the broker's address; a
+// line without it gets --bootstrap-server. The tool must exit with code and print output that matches want.
 func (s *toolScript) do(code int, want, line string) {
 	words := strings.Fields(line)
 	if !strings.Contains(line, "BROKER") {
@@ -61,7 +59,7 @@ func (s *toolScript) run(t *testing.T) {
 	s.judge(t, printed)
 }
 
-// judge compares what each call printed and ended with.
+// verify checks the output and exit code of each call.
 func (s *toolScript) judge(t *testing.T, printed string) {
 	t.Helper()
 	var outs []string
@@ -83,7 +81,7 @@ func (s *toolScript) judge(t *testing.T, printed string) {
 	}
 }
 
-// file writes JSON for a tool to read.
+// jsonFile writes a JSON input file for a tool and returns its path.
 func jsonFile(t *testing.T, v any) string {
 	t.Helper()
 	b, err := json.Marshal(v)
@@ -97,9 +95,8 @@ func jsonFile(t *testing.T, v any) string {
 	return name
 }
 
-// TestAdminTools administers a broker with Apache Kafka's tools 4.3.1: topics,
-// settings of everything that has them, quotas, directories, records,
-// assignments, features, the quorum.
+// TestAdminTools administers a broker with Apache Kafka's tools 4.3.1: topics, configs of every resource type,
+// quotas, log directories, records, reassignments, features and the quorum.
 func TestAdminTools(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)

@@ -20,8 +20,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// toolShell runs Kafka's tools in one Java machine as toolScript does, but each when it is asked to: the
-// cluster changes in between.
+// toolShell runs Kafka's tools in one JVM like toolScript, but one call at a time, so that the test can change the
+// cluster in between.
 type toolShell struct {
 	t    *testing.T
 	addr string
@@ -45,16 +45,16 @@ func newToolShell(t *testing.T, addr string) *toolShell {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = cmd.Wait() }) // It is killed.
+	t.Cleanup(func() { _ = cmd.Wait() }) // The test's context kills it.
 	return &toolShell{t, addr, in, bufio.NewScanner(out)}
 }
 
-// try runs a line of [toolScript.do], and says what is wrong with the outcome.
+// try runs one call in the format of [toolScript.do], and returns an error if the result is not as expected.
 func (s *toolShell) try(code int, want, line string) error {
 	script := toolScript{addr: s.addr}
 	script.do(code, want, line)
 	c := script.calls[0]
-	fmt.Fprintf(s.in, "%s\nno.such.Tool\n", strings.Join(c.words, "\t")) // The second shows where the output of the first ends.
+	fmt.Fprintf(s.in, "%s\nno.such.Tool\n", strings.Join(c.words, "\t")) // The second call marks the end of the first one's output.
 	title, text := "", ""
 	for s.out.Scan() {
 		printed, isText := strings.CutPrefix(s.out.Text(), "| ")
@@ -80,7 +80,7 @@ func (s *toolShell) do(code int, want, line string) {
 	}
 }
 
-// await runs a tool until it succeeds, and says so.
+// await repeats a call until it succeeds with the expected output.
 func (s *toolShell) await(want, line string) {
 	s.t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
@@ -94,8 +94,8 @@ func (s *toolShell) await(want, line string) {
 	}
 }
 
-// TestAdminToolsAtThreeNodes has Kafka's tools move copies, elect leaders, change a feature and describe the
-// quorum where there is something to do.
+// TestAdminToolsOnThreeNodes uses Kafka's tools to reassign replicas, elect leaders, change a feature and describe
+// the quorum of a real cluster.
 func TestAdminToolsAtThreeNodes(t *testing.T) {
 	t.Parallel()
 	if node.Peer() {
@@ -116,7 +116,7 @@ func TestAdminToolsAtThreeNodes(t *testing.T) {
 	}
 	s.do(0, `Created topic moving`, "TopicCommand --create --topic moving --replica-assignment 1:2")
 	var records []*kgo.Record
-	for range 16 { // Many fetches, so that a throttle holds the most of them back.
+	for range 16 { // Enough for many fetches, so that the throttle delays most of them.
 		records = append(records, &kgo.Record{Topic: "moving", Value: make([]byte, 512<<10)})
 	}
 	produceAll(t, oracle(t, first, kgo.ProducerBatchCompression(kgo.NoCompression())), records)

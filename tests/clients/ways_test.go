@@ -34,14 +34,14 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// way is one way in which olga gets to a broker.
+// securityCase is one combination of listener and credentials with which the user olga connects.
 type way struct {
 	Name, Addr, Protocol string
-	Mechanism, Secret    string // Her password or token; neither where she shows a certificate.
-	CA, Own              string // Files in PEM: none without TLS, and none of her own with a mechanism.
+	Mechanism, Secret    string // Secret is the password or token. Both are empty with a client certificate.
+	CA, Own              string // PEM files. Both are empty without TLS, and Own is empty with a SASL mechanism.
 }
 
-// Secrets of startWays, besides those of the keystores.
+// The secrets that startSecureBroker uses, besides the keystore passwords.
 const (
 	olgasPassword = "amalia-said-no"
 	wrongPassword = "sortini-wrote"
@@ -49,8 +49,9 @@ const (
 	httpPassword  = "look-at-klamm"
 )
 
-// TestEveryWay has each family of clients come by each mechanism and by a certificate, at listeners with each kind of
-// keystore. Only olga may do anything, so who gets a record through was taken for her.
+// TestSecurityMatrix connects each client family with each SASL mechanism and with a client certificate, to
+// listeners with each keystore type. Only olga is authorized, so a successful produce proves that the client
+// authenticated as olga.
 func TestEveryWay(t *testing.T) {
 	t.Parallel()
 	token, keys := issue(t)
@@ -79,7 +80,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// issue is an OAuth server: it returns a token of olga, and the URL of its keys.
+// startOAuthServer returns a token for olga and the URL of the JWKS that verifies it.
 func issue(t *testing.T) (token, keys string) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(t, err)
@@ -95,7 +96,8 @@ func issue(t *testing.T) (token, keys string) {
 	return token + "." + encode(signature), server.URL
 }
 
-// startWays starts a broker with two listeners for each kind of keystore, and one without. The first way is by certificate.
+// startSecureBroker starts a broker with two listeners for each keystore type, and one without TLS. The first case
+// that it returns uses a client certificate.
 func startWays(t *testing.T, token, keys string) (*node.Node, []way) {
 	at, ca := certificates(t)
 	text := func(file string) string {
@@ -153,7 +155,7 @@ func startWays(t *testing.T, token, keys string) (*node.Node, []way) {
 	return n, ways
 }
 
-// flags has a command of ours take a way by certificate.
+// flags appends the barnabas flags that connect with this case's client certificate.
 func (w way) flags(words ...string) []string {
 	return append(words, "-b", w.Addr, "--ca", w.CA, "--cert", w.Own, "--key", w.Own)
 }
@@ -198,7 +200,7 @@ func franzWay(t *testing.T, w way) {
 	must(t, cl.PollFetches(ctx).Err())
 }
 
-// saramaLogin is what Sarama leaves to its users: where a token comes from, and SCRAM.
+// saramaLogin implements what Sarama leaves to its users: the token provider and the SCRAM client.
 type saramaLogin struct {
 	way
 	talk  sasl.Session
@@ -259,8 +261,8 @@ func rdkafkaWay(t *testing.T, w way) {
 	must(t, (<-outcome).(*rdkafka.Message).TopicPartition.Error)
 }
 
-// javaWays runs AclCommand, ConfigCommand and the Java producer over each mechanism and each kind of keystore. All pairs
-// of them would take too long.
+// checkJava runs AclCommand, ConfigCommand and the Java producer with each mechanism and each keystore type. All
+// combinations would take too long.
 func javaWays(t *testing.T, ways []way, token string) {
 	ways = slices.DeleteFunc(slices.Clone(ways), func(w way) bool {
 		return !slices.Contains([]string{"jks", "jks_sasl-PLAIN", "pkcs12_sasl-SCRAM-SHA-256", "pem_sasl-SCRAM-SHA-512", "inline_sasl-OAUTHBEARER"}, w.Name)
@@ -281,7 +283,7 @@ func javaWays(t *testing.T, ways []way, token string) {
 	}
 	s.run(t)
 	if rules := run(t, "", node.Binary(t), ways[0].flags("acl", "list", "pepi")...); strings.Count(rules, "\n") != len(ways) {
-		t.Errorf("want %d rules:\n%s", len(ways), rules)
+		t.Errorf("want %d ACLs:\n%s", len(ways), rules)
 	}
 }
 
@@ -304,7 +306,7 @@ func (w way) properties(tokenURL string) string {
 	return login + "scram.ScramLoginModule" + password
 }
 
-// opensslWays has s_client check the chain, the versions and the ciphers of each kind of keystore.
+// checkOpenSSL verifies the certificate chain, protocol versions and ciphers of each keystore type with s_client.
 func opensslWays(t *testing.T, ways []way) {
 	for _, w := range ways {
 		f := func(works bool, want string, flags ...string) {
@@ -326,12 +328,13 @@ func opensslWays(t *testing.T, ways []way) {
 			f(true, "TLSv1.3", "-cert", w.Own)
 			f(true, "TLSv1.2", "-cert", w.Own, "-tls1_2")
 			f(false, "alert protocol version", "-cert", w.Own, "-tls1_1", "-cipher", "DEFAULT:@SECLEVEL=0")
-			f(false, "", "-tls1_2") // No certificate. The end of the connection may overtake the alert.
+			f(false, "", "-tls1_2") // No client certificate. The connection may close before the alert arrives.
 		}
 	}
 }
 
-// TestNoSecretIsTold has logins and changes of secrets fail and work, and looks at all that the broker has said.
+// TestSecretsAreNotLeaked makes authentications and changes of secrets succeed and fail, and searches the broker's
+// responses and log for the secrets.
 func TestNoSecretIsTold(t *testing.T) {
 	t.Parallel()
 	token, keys := issue(t)
@@ -343,7 +346,7 @@ func TestNoSecretIsTold(t *testing.T) {
 		ctx, cl := w.franz(t, kgo.RequestRetries(0))
 		err := cl.Ping(ctx)
 		if err == nil {
-			t.Fatalf("%s takes a wrong secret", w.Name)
+			t.Fatalf("%s accepts a wrong secret", w.Name)
 		}
 		said += err.Error()
 	}
@@ -368,7 +371,7 @@ func TestNoSecretIsTold(t *testing.T) {
 	n.Stop()
 	said += n.Log()
 	if !strings.Contains(said, "msg=configuration") {
-		t.Error("the log's beginning was not seen")
+		t.Error("the start of the log was not captured")
 	}
 	at, _ := certificates(t)
 	file, err := os.ReadFile(at("server.pem"))
@@ -376,7 +379,7 @@ func TestNoSecretIsTold(t *testing.T) {
 	_, key, _ := strings.Cut(string(file), "PRIVATE KEY-----\n")
 	for _, secret := range []string{olgasPassword, wrongPassword, tokenKey, httpPassword, "castle1", "village2", token[len(token)-40:], key[:60]} {
 		if i := strings.Index(said, secret); i >= 0 {
-			t.Errorf("a secret is told: %s", said[max(0, i-300):i+len(secret)])
+			t.Errorf("a secret was leaked: %s", said[max(0, i-300):i+len(secret)])
 		}
 	}
 }

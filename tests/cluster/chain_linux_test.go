@@ -12,13 +12,14 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// Three nodes become a chain by the variables of Vonnegut's images, and lose its middle, its head and its tail: all clients go on.
+// Three nodes form a chain from the environment variables of Vonnegut's images. Clients keep working when the
+// middle, the head and the tail are killed in turn.
 func TestChain(t *testing.T) {
 	if !isInside(t) {
 		return
 	}
 	for name, value := range map[string]string{"CHAIN_NAME": "letters", "REPLICAS": "3", "DISCOVERY_DOMAIN": strings.TrimSuffix(service, ".")} {
-		if err := os.Setenv(name, value); err != nil { // For the nodes: this process has one test.
+		if err := os.Setenv(name, value); err != nil { // The nodes inherit it. This process runs only one test.
 			t.Fatal(err)
 		}
 	}
@@ -33,7 +34,7 @@ func TestChain(t *testing.T) {
 	c.ledger.AwaitHired()
 	head := c.leader()
 	for _, id := range []int{2, head, 3} {
-		c.suffer(fault{name: "it is killed", whom: func(*cluster) int { return id }, harm: (*cluster).kill})
+		c.suffer(fault{name: "killed", whom: func(*cluster) int { return id }, harm: (*cluster).kill})
 	}
 	if head != 1 {
 		t.Errorf("node %d was the head", head)

@@ -30,21 +30,21 @@ func TestMain(m *testing.M) {
 	node.Main(m)
 }
 
-// librdkafka is the argument with which this program is a client, and no test.
+// librdkafka is the argument that makes this binary run as a client instead of a test.
 const librdkafka = "librdkafka"
 
 func TestThreeNodes(t *testing.T) { weather(t, 3, func(f fault) int { return f.three }) }
 func TestFiveNodes(t *testing.T)  { weather(t, 5, func(f fault) int { return f.five }) }
 
-// weather harms a cluster as often in each way as is said, or in all at random for as long as $BARNABAS_SOAK says. Half of its nodes at
-// most are harmed at once, since the others have all that was acknowledged.
+// runFaults injects each fault as many times as count says, or random faults for the duration in $BARNABAS_SOAK. At
+// most half of the nodes are affected at once, so that the others hold every acknowledged record.
 func weather(t *testing.T, nodes int, often func(fault) int) {
 	if !isInside(t) {
 		return
 	}
 	c := start(t, nodes, "cluster.discover=srv:"+strings.TrimSuffix(service, "."), fmt.Sprintf("cluster.bootstrap.expect=%d", nodes))
 	defer c.end()
-	c.ledger.Chain(nodes / 2 % 2) // The other half than with the other number of nodes.
+	c.ledger.Chain(nodes / 2 % 2) // The three-node and five-node tests chain different halves of the topics.
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	together := nodes / 2
@@ -68,11 +68,12 @@ func weather(t *testing.T, nodes int, often func(fault) int) {
 	t.Logf("%d faults", c.faults)
 }
 
-// isInside has a test run again in a network of its own, beside others, and reports whether it is there.
+// inOwnNetwork reruns a test in its own network namespace, in parallel with others, and returns true only in that
+// process.
 func isInside(t *testing.T) bool {
 	t.Helper()
-	t.Parallel() // Most of the time they wait for something to time out.
-	// Jars cannot be fetched from inside.
+	t.Parallel() // The tests spend most of their time waiting for timeouts.
+	// Jars cannot be downloaded from inside the namespace.
 	if _, err := kafka.Jars(kafka.Clients); errors.Is(err, kafka.ErrMissing) {
 		node.Missing(t, err.Error())
 	} else if err != nil {
@@ -81,7 +82,8 @@ func isInside(t *testing.T) bool {
 	return node.OwnNetwork(t)
 }
 
-// days are all faults in some order, with as many at once as may be. Slow ones come together, since they are waited for together.
+// scheduleFaults returns all faults in random order, in groups of up to together. Slow faults are grouped with each
+// other, so that their timeouts overlap.
 func days(r *rand.Rand, together int, often func(fault) int) (all [][]fault) {
 	var slow, quick []fault
 	for _, f := range faults() {
@@ -101,7 +103,7 @@ func days(r *rand.Rand, together int, often func(fault) int) (all [][]fault) {
 	return all
 }
 
-// suffer has faults at the same time, each of another node.
+// injectFaults injects faults at the same time, each on a different node, and then repairs them.
 func (c *cluster) suffer(all ...fault) {
 	c.t.Helper()
 	victims, what, stops := map[int]fault{}, "", false
@@ -127,10 +129,10 @@ func (c *cluster) suffer(all ...fault) {
 	for id, f := range victims {
 		f.harm(c, id)
 	}
-	step("harmed")
+	step("injected")
 	if !stops {
 		c.ledger.GoesOn("while" + what)
-		step("went on")
+		step("progress during")
 	}
 	for id, f := range victims {
 		if f.mend != nil {
@@ -138,29 +140,29 @@ func (c *cluster) suffer(all ...fault) {
 		}
 	}
 	c.start(c.down...)
-	step("mended")
+	step("repaired")
 	c.ledger.GoesOn("after" + what)
-	step("goes on")
+	step("progress after")
 	c.t.Logf("%s%s%s", time.Now().Format(time.TimeOnly), what, took[1:])
 }
 
-// cluster are nodes by their ids, which begin with 1; each runs on the machine of that number.
+// cluster holds nodes by ID, starting at 1. Each runs on the machine with that number.
 type cluster struct {
 	t      *testing.T
 	net    *network
 	names  *names
 	nodes  map[int]*node.Node
 	ledger *ledger.Ledger
-	down   []int // The nodes that are to be started.
-	faults int   // How many there were.
+	down   []int // The nodes that need to be started.
+	faults int   // The number of faults injected so far.
 }
 
 const clientsPort, nodesPort = 9092, 9093
 
-// host is the name of a node, as DNS knows it.
+// host returns the DNS name of a node.
 func host(id int) string { return fmt.Sprintf("node-%d.%s", id, domain) }
 
-// start starts nodes that find each other as some settings say, and those who write and read.
+// start starts a cluster whose nodes discover each other through settings, and the clients that produce and consume.
 func start(t *testing.T, nodes int, settings ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork(t), nodes: map[int]*node.Node{}}
@@ -198,13 +200,13 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 	return c
 }
 
-// patience is for what has to happen, however busy the machine is.
+// waitTimeout bounds waits for events that must happen, however busy the machine is.
 const patience = 2 * time.Minute
 
 // diskSize is more than a test writes.
 const diskSize = "256m"
 
-// disk gives a node one of its own.
+// mountDisk gives a node its own file system.
 func (c *cluster) disk(id int) {
 	c.t.Helper()
 	at := filepath.Dir(c.nodes[id].Data)
@@ -215,14 +217,15 @@ func (c *cluster) disk(id int) {
 	c.t.Cleanup(unmount)
 }
 
-// start starts nodes that are down, together.
+// start starts the given nodes concurrently.
 func (c *cluster) start(ids ...int) {
 	c.t.Helper()
 	c.net.on(ids, func(id int) { c.nodes[id].Again() })
 	c.down = slices.DeleteFunc(slices.Clone(c.down), func(id int) bool { return slices.Contains(ids, id) })
 }
 
-// end kills all: the last ones would wait for the others. Of a test that failed they say what they do.
+// killRemaining kills all nodes, because in a clean shutdown the last ones would wait for the others. After a
+// failure it leaves them running, so that the cleanup can dump their state.
 func (c *cluster) end() {
 	for _, n := range c.nodes {
 		if !c.t.Failed() {

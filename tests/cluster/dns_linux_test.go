@@ -16,17 +16,18 @@ import (
 
 const (
 	domain = "cluster.test."
-	// service lists the nodes that are there, with their ports.
+	// service is the SRV record that lists the current nodes and their ports.
 	service = "_barnabas._tcp." + domain
 )
 
-// names is a DNS server that changes its answers: each node has a name, and an address for as long as it is somewhere.
+// dnsServer serves records that the test can change. Each node has a name, which resolves while the node has an
+// address.
 type names struct {
 	mu sync.Mutex
-	at map[string]net.IP // By the names of hosts.
+	at map[string]net.IP // By host name.
 }
 
-// serveNames has all processes of this test ask it, and nobody else.
+// startDNS starts a DNS server and makes it the only resolver of this test's processes.
 func serveNames(t *testing.T) *names {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "resolv.conf")
@@ -47,7 +48,7 @@ func serveNames(t *testing.T) *names {
 	return s
 }
 
-// set says where a host is; nil is nowhere.
+// set sets the address of a host. Nil removes it.
 func (s *names) set(host string, at net.IP) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -60,7 +61,7 @@ func (s *names) serve(at *net.UDPConn) {
 	for question := make([]byte, 1500); ; {
 		n, from, err := at.ReadFromUDP(question)
 		if err != nil {
-			return // It is closed.
+			return // The socket is closed.
 		}
 		if answer, err := s.answer(question[:n]); err == nil {
 			_, _ = at.WriteToUDP(answer, from)

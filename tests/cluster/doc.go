@@ -1,10 +1,13 @@
-// Package cluster harms clusters of real processes, each in a network namespace of its own with an address and a disk of its own, as
-// machines are: processes are killed, stand still or are restarted, the network loses what one node sends to others, disks are full or hang, records are deleted, and
-// nodes come back with addresses that only DNS knows. Half of the nodes at most are harmed at once.
+// Package cluster injects faults into clusters of real processes. Each node has its own network namespace, address
+// and disk, like a separate machine. Processes are killed, paused or restarted, the network drops a node's packets,
+// disks fill up or hang, records are deleted, and nodes return with new addresses that only DNS knows. At most half
+// of the nodes are affected at once.
 //
-// Clients go on meanwhile, and miss nothing: franz-go, Apache Kafka's Java client and librdkafka, the last two as processes, each with an
-// idempotent producer, a consumer, and a member of a group that copies in transactions. Package ledger has them, and compares every record.
-// Half of the topics are copied in chains, and read from their tails: with three nodes the other half than with five.
+// Clients keep running and must not lose a record: franz-go, and Apache Kafka's Java client and librdkafka as
+// separate processes. Each has an idempotent producer, a consumer, and a group member that copies records in
+// transactions. Package ledger runs them and verifies every record. Half of the topics use chain replication and are
+// read from their tails; the three-node and five-node tests use different halves.
 //
-// It takes root, as CI has it. $BARNABAS_SOAK says for how long it harms them (make soak), instead of a hundred times in all.
+// The tests need root, which CI has. They inject about a hundred faults in total, or run for the duration in
+// $BARNABAS_SOAK (make soak).
 package cluster

@@ -16,17 +16,17 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// fault is a way to harm one node, and to have it back.
+// fault describes how to break one node and how to repair it.
 type fault struct {
 	name string
-	// three and five are how often it comes in a cluster of so many nodes, every day.
+	// three and five are how often the fault occurs in a regular run with that many nodes.
 	three, five int
 	whom        func(c *cluster) int
 	harm        func(c *cluster, id int)
-	mend        func(c *cluster, id int) // Nil is to start it again.
-	// isSlow: it is known by what does not come any more, which takes a session.
+	mend        func(c *cluster, id int) // If nil, the node is just restarted.
+	// isSlow marks a fault that is detected only by a session timeout.
 	isSlow bool
-	// stops is a fault with which nobody can write until it is mended.
+	// blocksWrites marks a fault during which no client can produce.
 	stops bool
 }
 
@@ -38,27 +38,28 @@ func faults() []fault {
 		{name: "a leader is killed", three: 4, five: 6, whom: leader, harm: kill},
 		{name: "the controller is killed", three: 4, five: 6, whom: controller, harm: kill},
 		{name: "a follower is killed", three: 2, five: 4, whom: follower, harm: kill},
-		{name: "a leader is killed again and again", three: 3, five: 4, whom: leader, harm: again},
-		{name: "the controller is killed again and again", three: 2, five: 3, whom: controller, harm: again},
-		{name: "a follower is killed again and again", three: 2, five: 3, whom: follower, harm: again},
+		{name: "a leader is killed repeatedly", three: 3, five: 4, whom: leader, harm: again},
+		{name: "the controller is killed repeatedly", three: 2, five: 3, whom: controller, harm: again},
+		{name: "a follower is killed repeatedly", three: 2, five: 3, whom: follower, harm: again},
 		{name: "a leader is restarted", three: 2, five: 2, whom: leader, harm: stop},
 		{name: "the controller is restarted", three: 2, five: 2, whom: controller, harm: stop},
-		{name: "a leader comes back elsewhere", three: 1, five: 1, whom: leader, harm: kill, mend: (*cluster).move},
+		{name: "a leader returns with a new address", three: 1, five: 1, whom: leader, harm: kill, mend: (*cluster).move},
 		{name: "the controller and its address are gone", three: 1, five: 1, whom: controller, harm: (*cluster).leave},
-		{name: "all are killed and come back elsewhere", three: 1, whom: leader, harm: (*cluster).allLeave, stops: true},
+		{name: "all are killed and return with new addresses", three: 1, whom: leader, harm: (*cluster).allLeave, stops: true},
 		{name: "the disk of a leader is full", three: 1, whom: leader, harm: (*cluster).fillDiskOfLeader, mend: (*cluster).emptyDisk},
-		// Harm has seen clients make progress; a failure between harm and mend would leave the disk frozen.
+		// freezeDisk itself checks that clients make progress. A failure between inject and repair would leave the disk
+		// frozen.
 		{name: "the disk of the controller hangs", three: 1, whom: controller, harm: (*cluster).freezeDisk, mend: (*cluster).thawDisk, stops: true},
 		{name: "a leader is killed after DeleteRecords", three: 1, whom: (*cluster).trimmedLeader, harm: (*cluster).killAfterTrim, mend: (*cluster).startAndCatchUp},
 
-		{name: "a leader stands still", three: 1, five: 2, whom: leader, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},
-		{name: "the controller stands still", three: 1, five: 2, whom: controller, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},
-		{name: "a leader is not heard", five: 1, whom: leader, harm: says.lose, mend: says.pass, isSlow: true},
-		{name: "the controller is not heard", three: 1, five: 1, whom: controller, harm: says.lose, mend: says.pass, isSlow: true},
-		{name: "a leader hears nobody", three: 1, five: 1, whom: leader, harm: hears.lose, mend: hears.pass, isSlow: true},
-		{name: "the controller hears nobody", five: 1, whom: controller, harm: hears.lose, mend: hears.pass, isSlow: true},
-		{name: "a leader is cut off", five: 1, whom: leader, harm: talks.lose, mend: talks.pass, isSlow: true},
-		{name: "the controller is cut off", three: 1, five: 1, whom: controller, harm: talks.lose, mend: talks.pass, isSlow: true},
+		{name: "a leader is paused", three: 1, five: 2, whom: leader, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},
+		{name: "the controller is paused", three: 1, five: 2, whom: controller, harm: (*cluster).pause, mend: (*cluster).goOn, isSlow: true},
+		{name: "a leader cannot send", five: 1, whom: leader, harm: says.lose, mend: says.pass, isSlow: true},
+		{name: "the controller cannot send", three: 1, five: 1, whom: controller, harm: says.lose, mend: says.pass, isSlow: true},
+		{name: "a leader cannot receive", three: 1, five: 1, whom: leader, harm: hears.lose, mend: hears.pass, isSlow: true},
+		{name: "the controller cannot receive", five: 1, whom: controller, harm: hears.lose, mend: hears.pass, isSlow: true},
+		{name: "a leader is isolated", five: 1, whom: leader, harm: talks.lose, mend: talks.pass, isSlow: true},
+		{name: "the controller is isolated", three: 1, five: 1, whom: controller, harm: talks.lose, mend: talks.pass, isSlow: true},
 	}...)
 }
 
@@ -66,7 +67,7 @@ func (c *cluster) leader() int { return int(c.ledger.Leader(0)) }
 
 func (c *cluster) controller() int { return int(c.ledger.Quorum().LeaderID) }
 
-// follower is a node that is neither of them, where there is one.
+// follower returns a node that is neither the leader nor the controller, if there is one.
 func (c *cluster) follower() int {
 	leader, controller := c.leader(), c.controller()
 	for id := range c.nodes {
@@ -89,7 +90,7 @@ func (c *cluster) stop(id int) {
 	c.faults++
 }
 
-// killAgain kills a node each time when it has just started, and is behind.
+// killRepeatedly kills a node several times, each time right after it has started and is still catching up.
 func (c *cluster) killAgain(id int) {
 	for range 2 {
 		c.kill(id)
@@ -98,13 +99,13 @@ func (c *cluster) killAgain(id int) {
 	c.kill(id)
 }
 
-// move gives a node that is down another address. Only DNS knows it.
+// changeAddress gives a stopped node a new address, which only DNS knows.
 func (c *cluster) move(id int) {
 	c.net.move(id)
 	c.names.set(host(id), c.net.address(id))
 }
 
-// leave is move at once: nobody is left at the old address who could refuse.
+// killAndMove kills a node and removes its address at once, so that connections time out instead of being refused.
 func (c *cluster) leave(id int) {
 	c.kill(id)
 	c.move(id)
@@ -121,10 +122,11 @@ func (c *cluster) pause(id int) {
 	c.faults++
 }
 
-// goOn has a node go on as if nothing had been.
+// resume continues a paused node.
 func (c *cluster) goOn(id int) { c.net.ok(syscall.Kill(c.nodes[id].PID(), syscall.SIGCONT)) }
 
-// silence is what the network loses: what a node says to others, clients among them, or what other nodes say to it.
+// packetLoss selects which packets the network drops: those from a node to other nodes and clients, or those from
+// other nodes to it.
 type silence struct{ says, hears bool }
 
 func (s silence) ways(c *cluster, id int) (all []way) {
@@ -155,12 +157,12 @@ func (s silence) pass(c *cluster, id int) {
 	}
 }
 
-// filler is a file that takes all that is left of a node's disk.
+// fillerPath returns the path of the file that takes up the free space of a node's disk.
 func (c *cluster) filler(id int) string {
 	return filepath.Join(filepath.Dir(c.nodes[id].Data), "filler")
 }
 
-// fillDisk returns when the node says that its disk is full.
+// fillDisk returns when the node reports that its disk is full.
 func (c *cluster) fillDisk(id int) {
 	c.faults++
 	f, err := os.Create(c.filler(id))
@@ -179,7 +181,7 @@ func (c *cluster) fillDisk(id int) {
 			return
 		}
 		if time.Now().After(end) {
-			c.t.Fatalf("node %d does not say that its disk is full: %v\n%s", id, err, out)
+			c.t.Fatalf("node %d does not report that its disk is full: %v\n%s", id, err, out)
 		}
 	}
 }

@@ -20,8 +20,8 @@ import (
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 )
 
-// numbers is a client with librdkafka: an idempotent producer, a member of a group, and one that copies in transactions. Package ledger says
-// what they are to do.
+// runLibrdkafkaClient runs an idempotent producer, a group consumer and a transactional copier with librdkafka.
+// Package ledger defines their protocol.
 func numbers(args []string) {
 	bootstrap, topic := args[0], args[1]
 	partitions, err := strconv.Atoi(args[2])
@@ -46,7 +46,7 @@ func numbers(args []string) {
 	reading.Wait()
 }
 
-// attempt is one life of a supervised consumer.
+// attempt is one run of a supervised consumer.
 type attempt struct {
 	records   atomic.Int64
 	abandoned atomic.Bool
@@ -111,12 +111,12 @@ func with(common, further kafka.ConfigMap) *kafka.ConfigMap {
 	return &all
 }
 
-// writeNumbers writes until its input ends, and returns how many each partition has then.
+// writeNumbers produces until standard input ends, and returns the number of records per partition.
 func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64) {
 	out, err := kafka.NewProducer(with(common, kafka.ConfigMap{
 		"enable.idempotence": true, "linger.ms": 0, "message.timeout.ms": 0, "request.timeout.ms": 500,
-		// Where a request is refused and the next one is not, librdkafka takes another epoch for all partitions, and writes again with it
-		// what others may have taken.
+		// If one request is rejected and the next succeeds, librdkafka bumps the epoch for all partitions, and resends
+		// batches that other brokers may have accepted.
 		"max.in.flight.requests.per.connection": 1,
 	}))
 	must(err)
@@ -158,7 +158,7 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic.Int64, written *atomic.Int64) error {
 	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
 		"group.id": topic, "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
-		"max.poll.interval.ms": 45_000, "client.rack": "reader", // Who names one may be sent to the tail of a chain.
+		"max.poll.interval.ms": 45_000, "client.rack": "reader", // A consumer with a rack may be redirected to the tail of a chain.
 	}))
 	must(err)
 	must(in.Subscribe(topic, nil))
@@ -192,8 +192,8 @@ func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic
 	return in.Close()
 }
 
-// copyNumbers copies until its group has committed as much as was written, or a transaction is refused: then whoever comes next begins
-// where the last one ended that was committed.
+// copyNumbers copies until its group has committed everything that was written, or until a transaction fails. The
+// next attempt then resumes after the last committed transaction.
 func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) (failed error) {
 	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
 		"group.id": topic + "-copiers", "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
@@ -206,12 +206,12 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 	}))
 	must(err)
 	defer func() {
-		if !errors.Is(failed, errStuck) { // Else it would not end.
+		if !errors.Is(failed, errStuck) { // Close would hang.
 			out.Close()
 		}
 	}()
 	go func() {
-		for range out.Events() { // What becomes of a transaction is said at its end.
+		for range out.Events() { // The commit reports a transaction's errors.
 		}
 	}()
 	must(in.Subscribe(topic, nil))
@@ -260,12 +260,13 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 		if err != nil {
 			return err
 		}
-		time.Sleep(200 * time.Millisecond) // There are many all the same.
+		time.Sleep(200 * time.Millisecond) // This still leaves many transactions.
 	}
 	return nil
 }
 
-// sayWhere tells where a copier stands that should have ended: whether it has partitions, fetches them, and has read more than is committed.
+// logCopierState logs the state of a copier that should have finished: its assignment, fetch state, position and
+// committed offsets.
 func sayWhere(stats *kafka.Stats) {
 	var s struct {
 		Group  map[string]any `json:"cgrp"`
@@ -285,8 +286,9 @@ func sayWhere(stats *kafka.Stats) {
 
 var errStuck = errors.New("the producer waits for a coordinator that is gone")
 
-// sendOffsets makes offsets a part of the transaction. If the group's coordinator dies before, librdkafka may wait for it for ever, whatever
-// time it is given (its issues 5511 and 5456): such a producer is left alone, and the next one fences it.
+// sendOffsets adds offsets to the transaction. If the group coordinator dies first, librdkafka may wait forever
+// regardless of the timeout (librdkafka issues 5511 and 5456). Such a producer is abandoned, and the next one fences
+// it.
 func sendOffsets(out *kafka.Producer, offsets []kafka.TopicPartition, who *kafka.ConsumerGroupMetadata) error {
 	done := make(chan error, 1)
 	go func() { done <- out.SendOffsetsToTransaction(context.Background(), offsets, who) }()
@@ -298,7 +300,7 @@ func sendOffsets(out *kafka.Producer, offsets []kafka.TopicPartition, who *kafka
 	}
 }
 
-// isCopied reports whether the group of a consumer has committed so much of each partition.
+// isCopied reports whether the consumer's group has committed the offset written in every partition.
 func isCopied(in *kafka.Consumer, topic string, partitions int, written int64) (bool, error) {
 	if written < 0 {
 		return false, nil

@@ -13,30 +13,30 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// network is a switch with machines at it, and this process.
+// network is a bridge that connects the machines and this process.
 type network struct {
 	t       *testing.T
 	outside netns.NsHandle
 	hub     *netlink.Bridge
 	away    map[int]*machine
-	lost    map[way]int // How many faults have the network lose what goes there.
+	lost    map[way]int // The number of active faults that drop packets on each link.
 }
 
 // machine is a network namespace with one interface.
 type machine struct {
 	ns    netns.NsHandle
 	links *netlink.Handle
-	port  netlink.Link // eth0, within.
-	moves int          // How often it got another address.
+	port  netlink.Link // eth0 inside the namespace.
+	moves int          // The number of address changes.
 }
 
-// way is from one machine to another.
+// link is the direction from one machine to another.
 type way struct{ from, to int }
 
-// here is the number of this process in the network.
+// testHost is the machine number of this process.
 const here = 254
 
-// address is what a machine has after so many moves, which no other had before.
+// address returns a machine's address after the given number of changes. Addresses are never reused.
 func address(machine, moves int) net.IP {
 	return net.IPv4(10, byte(moves>>8), byte(moves), byte(machine)).To4()
 }
@@ -67,7 +67,7 @@ func mask(ip net.IP) *netlink.Addr {
 	return &netlink.Addr{IPNet: &net.IPNet{IP: ip, Mask: net.CIDRMask(8, 32)}}
 }
 
-// address is where a machine is now.
+// address returns a machine's current address.
 func (n *network) address(id int) net.IP {
 	if id == here {
 		return address(here, 0)
@@ -75,12 +75,12 @@ func (n *network) address(id int) net.IP {
 	return address(id, n.away[id].moves)
 }
 
-// add connects a further machine.
+// add connects a new machine.
 func (n *network) add(id int) {
 	n.t.Helper()
 	m := &machine{}
 	n.away[id] = m
-	n.onThread(func() { // New makes the thread's namespace another one.
+	n.onThread(func() { // netns.New switches the thread's namespace.
 		var err error
 		m.ns, err = netns.New()
 		n.ok(err)
@@ -103,7 +103,7 @@ func (n *network) add(id int) {
 	n.ok(m.links.LinkSetUp(m.port))
 }
 
-// move gives a machine another address. What others lose on the way to it they go on losing.
+// move gives a machine a new address. Links that drop packets to it keep dropping them.
 func (n *network) move(id int) {
 	n.t.Helper()
 	m := n.away[id]
@@ -117,7 +117,8 @@ func (n *network) move(id int) {
 	}
 }
 
-// onThread calls f on a thread that is back where it was after it, or ends.
+// onThread calls f on a locked thread and then restores the thread's namespace. If f fails the test, the thread
+// exits.
 func (n *network) onThread(f func()) {
 	n.t.Helper()
 	runtime.LockOSThread()
@@ -126,7 +127,7 @@ func (n *network) onThread(f func()) {
 	runtime.UnlockOSThread()
 }
 
-// on starts processes on some machines, at the same time.
+// startOn starts processes on the given machines concurrently.
 func (n *network) on(ids []int, start func(id int)) {
 	n.t.Helper()
 	var starting sync.WaitGroup
@@ -139,15 +140,15 @@ func (n *network) on(ids []int, start func(id int)) {
 		})
 	}
 	starting.Wait()
-	if n.t.Failed() { // That ended a goroutine, and not the test.
+	if n.t.Failed() { // A failure in start ended only its goroutine, not the test.
 		n.t.FailNow()
 	}
 }
 
-// nobody is a hardware address that no machine has.
+// unusedMAC is a hardware address that no machine has.
 var nobody = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 
-// lose has the network lose all that one machine sends to another. What comes back arrives.
+// drop makes the network drop all packets from one machine to another. The reverse direction still works.
 func (n *network) lose(w way) {
 	n.t.Helper()
 	if n.lost[w]++; n.lost[w] == 1 {
@@ -155,7 +156,7 @@ func (n *network) lose(w way) {
 	}
 }
 
-// pass ends that.
+// restore undoes drop.
 func (n *network) pass(w way) {
 	n.t.Helper()
 	if n.lost[w]--; n.lost[w] == 0 {

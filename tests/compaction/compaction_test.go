@@ -24,15 +24,14 @@ func TestMain(m *testing.M) { node.Main(m) }
 
 const (
 	topic = "keys"
-	// recordBytes is what a record takes in the log: each key is written twice.
+	// recordBytes is the size of a record in the log. Each key is written twice.
 	recordBytes = 86
-	// mapBytes is log.cleaner.dedupe.buffer.size, and slack what a broker may need
-	// besides.
+	// mapBytes is log.cleaner.dedupe.buffer.size, and slack is the additional memory that the broker may use.
 	mapBytes = 128 << 20
 	slack    = 160 << 20
 )
 
-// size is how many bytes the topic gets: 8 GiB hold 50 million keys.
+// topicBytes returns the size of the topic. 8 GiB hold 50 million keys.
 func size(t *testing.T) int64 {
 	t.Helper()
 	if s := os.Getenv("BARNABAS_SLOW_BYTES"); s != "" {
@@ -58,13 +57,13 @@ func client(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// TestManyKeys writes each key twice, half of them in another order, compacts
-// with a map that holds a fraction of them, and finds each key once, with what
-// was written last. The memory does not depend on how many keys there are.
+// TestCompactsMoreKeysThanFitInMemory writes each key twice, in two different orders, and compacts with an offset
+// map that holds a fraction of the keys. Each key must remain once, with its last value, and memory use must not
+// depend on the number of keys.
 func TestManyKeys(t *testing.T) {
 	bytes := size(t)
 	keys := uint64(bytes / 2 / recordBytes)
-	// As many passes as with 8 GiB and Kafka's default.
+	// This needs as many passes as 8 GiB with Kafka's default buffer size.
 	buffer := max(2<<20, min(mapBytes, bytes/64))
 	n := node.Start(t, fmt.Sprintf("log.cleaner.dedupe.buffer.size=%d", buffer), "log.cleaner.backoff.ms=100",
 		"log.cleaner.min.cleanable.ratio=0", fmt.Sprintf("log.segment.bytes=%d", max(1<<20, min(1<<30, bytes/16))), "log.segment.delete.delay.ms=0")
@@ -94,10 +93,10 @@ func TestManyKeys(t *testing.T) {
 	read(t, n.Addr, keys)
 }
 
-// place spreads the second round of keys.
+// permute gives the order of the keys in the second round.
 func place(i, keys uint64) uint64 { return i * 2654435761 % keys }
 
-// coprime makes place a permutation.
+// coprime adjusts the number of keys so that permute is a permutation.
 func coprime(keys uint64) uint64 {
 	for keys%2654435761 == 0 {
 		keys--
@@ -147,7 +146,7 @@ func write(t *testing.T, addr string, keys uint64) {
 	}
 }
 
-// seal closes the last segment.
+// rollSegment rolls the active segment.
 func seal(t *testing.T, addr string, admin *kadm.Client) {
 	t.Helper()
 	old := kadm.AlterConfig{Op: kadm.SetConfig, Name: "segment.ms", Value: kadm.StringPtr("1")}
@@ -160,7 +159,7 @@ func seal(t *testing.T, addr string, admin *kadm.Client) {
 	}
 }
 
-// read finds each key once.
+// verifyKeys checks that each key occurs once.
 func read(t *testing.T, addr string, keys uint64) {
 	t.Helper()
 	keys = coprime(keys)
@@ -188,7 +187,7 @@ func read(t *testing.T, addr string, keys uint64) {
 			}
 			k := binary.BigEndian.Uint64(r.Key)
 			if k >= keys || string(r.Value) != string(value(k, r.Value[63])) {
-				t.Fatalf("record %d is not one", r.Offset)
+				t.Fatalf("record %d is corrupt", r.Offset)
 			}
 			seen[k] |= r.Value[63]
 		})
@@ -206,7 +205,7 @@ func read(t *testing.T, addr string, keys uint64) {
 	}
 }
 
-// await waits until everything that is sealed is compacted.
+// awaitCompacted waits until all segments but the active one are compacted.
 func await(t *testing.T, data, dir string) {
 	t.Helper()
 	for end := time.Now().Add(2 * time.Hour); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
@@ -227,7 +226,7 @@ func await(t *testing.T, data, dir string) {
 	t.Fatal("not compacted after two hours")
 }
 
-// du is how many bytes the segments in a directory have.
+// segmentBytes returns the total size of the segments in a directory.
 func du(t *testing.T, dir string) (n int64) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.log"))
@@ -242,7 +241,7 @@ func du(t *testing.T, dir string) (n int64) {
 	return n
 }
 
-// resetPeak forgets how much memory a process had at most.
+// resetPeak resets the peak resident memory of a process.
 func resetPeak(t *testing.T, pid int) {
 	t.Helper()
 	if node.Peer() {
@@ -253,7 +252,7 @@ func resetPeak(t *testing.T, pid int) {
 	}
 }
 
-// peakBytes is how much memory a process had at most since resetPeak.
+// peakBytes returns the peak resident memory of a process since resetPeak.
 func peakBytes(t *testing.T, pid int) int64 {
 	t.Helper()
 	if node.Peer() {

@@ -1,5 +1,4 @@
-// Package compaction compacts more keys than fit into the memory for them, in a
-// broker as its users run it.
+// Package compaction makes a real broker process compact more keys than fit into its offset map.
 //
-// It must never know how compaction works.
+// It must not depend on how compaction is implemented.
 package compaction

@@ -26,11 +26,11 @@ func TestMain(m *testing.M) { node.Main(m) }
 
 const (
 	topic      = "crash"
-	partitions = 8 // Half of them written by idempotent producers.
+	partitions = 8 // Idempotent producers write to half of them.
 	patience   = 2 * time.Minute
 )
 
-// rounds is how often the broker is killed.
+// rounds returns how many times the broker is killed.
 func rounds(t *testing.T) int {
 	t.Helper()
 	if s := os.Getenv("BARNABAS_ROUNDS"); s != "" {
@@ -46,8 +46,8 @@ func rounds(t *testing.T) int {
 	return 5
 }
 
-// The broker is killed at random moments while one producer per partition
-// writes numbers. Small segments make it roll, too.
+// The broker is killed at random times while one producer per partition writes numbers. Small segments make the logs
+// roll too.
 func TestKill(t *testing.T) {
 	n := node.Start(t, "log.segment.bytes=1048576", "log.index.interval.bytes=512")
 	seed := seeds.One(t)
@@ -85,9 +85,9 @@ func TestKill(t *testing.T) {
 	select {
 	case <-done:
 	case <-time.After(patience):
-		t.Fatal("writers do not come to their end")
+		t.Fatal("timed out waiting for the writers")
 	}
-	n.Kill() // Once more, with nothing on the way: all was acknowledged.
+	n.Kill() // Kill it once more, with every record acknowledged and none in flight.
 	n.Again()
 	t.Logf("%d records acknowledged", acknowledged(&writers))
 	var all [partitions]int64
@@ -126,8 +126,8 @@ type writer struct {
 	c            *kgo.Client
 	r            *rand.Rand
 	partition    int32
-	last         atomic.Bool  // Write no more.
-	acknowledged atomic.Int64 // All numbers below were.
+	last         atomic.Bool  // Set to stop producing.
+	acknowledged atomic.Int64 // All lower numbers were acknowledged.
 }
 
 func newWriter(t *testing.T, n *node.Node, partition int32, r *rand.Rand) *writer {
@@ -137,7 +137,7 @@ func newWriter(t *testing.T, n *node.Node, partition int32, r *rand.Rand) *write
 		kgo.RequiredAcks(kgo.AllISRAcks()), kgo.ProducerBatchCompression(kgo.Lz4Compression(), kgo.NoCompression()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.MetadataMinAge(20 * time.Millisecond),
 		kgo.DialTimeout(time.Second),
-		kgo.AlwaysRetryEOF(), // A broker may die right after it took a connection.
+		kgo.AlwaysRetryEOF(), // The broker may die right after accepting a connection.
 	}
 	if !idempotent(int(partition)) {
 		opts = append(opts, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(1))
@@ -177,7 +177,7 @@ func (w *writer) run(ctx context.Context) {
 	pending.Wait()
 }
 
-// value begins with the number; the rest can be told from it.
+// value returns a value that begins with the number. The remaining bytes are derived from it.
 func value(number int64, size int) []byte {
 	b := binary.BigEndian.AppendUint64(nil, uint64(number))
 	for i := range size {
@@ -186,9 +186,9 @@ func value(number int64, size int) []byte {
 	return b
 }
 
-// check reads everything, and wants what was acknowledged. Idempotent producers'
-// partitions hold each number once, in order. The others may hold a run of numbers
-// again where a producer did not hear the answer, but never a gap.
+// check reads all partitions and verifies that they hold every acknowledged record. Those of idempotent producers
+// hold each number once, in order. The others may repeat a run of numbers after a lost response, but never have a
+// gap.
 func check(t *testing.T, n *node.Node, acknowledged [partitions]int64) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
@@ -241,7 +241,7 @@ func check(t *testing.T, n *node.Node, acknowledged [partitions]int64) {
 	}
 	for p, want := range acknowledged {
 		if next[p] < want {
-			t.Errorf("partition %d (idempotent %v): %d records acknowledged, %d there", p, idempotent(p), want, next[p])
+			t.Errorf("partition %d (idempotent %v): %d records acknowledged, %d found", p, idempotent(p), want, next[p])
 		}
 	}
 	t.Log(summary(next, repeated))
@@ -252,5 +252,5 @@ func summary(next [partitions]int64, repeated int) string {
 	for _, n := range next {
 		sum += n
 	}
-	return fmt.Sprintf("%d numbers are there, %d of them again from producers that are not idempotent", sum, repeated)
+	return fmt.Sprintf("%d numbers found, and %d duplicates from non-idempotent producers", sum, repeated)
 }

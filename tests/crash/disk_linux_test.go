@@ -21,42 +21,42 @@ import (
 
 const (
 	blockSize = 4096
-	diskSize  = 1 << 30 // Only what is written takes memory.
+	diskSize  = 1 << 30 // Only written blocks use memory.
 )
 
-// block is a place on one of the disks.
+// block identifies a block on one of the disks.
 type block struct {
 	disk   int
 	number int64
 }
 
-// event is the write of a block, or a flush of a disk: then data is nil.
+// event is a block write or, if data is nil, a disk flush.
 type event struct {
 	block
 	data []byte
 }
 
-// disks are block devices that remember what was written to them, in order. Each
-// is a file of FUSE below a loop device, with a real file system on it.
+// disks are block devices that record their writes in order. Each is a FUSE file behind a loop device, with a real
+// file system on it.
 type disks struct {
 	count int
 	mu    sync.Mutex
-	now   map[block][]byte // Nobody changes the bytes.
-	// events are those since the disks were made.
+	now   map[block][]byte // The current contents. The byte slices are immutable.
+	// events holds all writes and flushes since the disks were created.
 	events []event
 }
 
 func newDisks(count int) *disks { return &disks{count: count, now: map[block][]byte{}} }
 
-// moment is how many events there were.
+// moment returns the number of events so far, which serves as a logical clock.
 func (d *disks) moment() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.events)
 }
 
-// cut returns disks as a power cut at a moment may leave them: what was written
-// before the last flush is there, and of the rest all, nothing, or any part.
+// cut returns the disks as a power loss at the given moment could leave them. All writes before the last flush
+// survive; of the later ones, all, none or a random subset do.
 func (d *disks) cut(moment int, r *rand.Rand) *disks {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -72,7 +72,7 @@ func (d *disks) cut(moment int, r *rand.Rand) *disks {
 			c.now[e.block] = e.data
 		}
 	}
-	// Its own events begin with how it was found: it may be cut, too.
+	// The new disks' events begin with their initial contents, so that they can be cut too.
 	for at, data := range c.now {
 		c.events = append(c.events, event{at, data})
 	}
@@ -82,13 +82,12 @@ func (d *disks) cut(moment int, r *rand.Rand) *disks {
 	return c
 }
 
-// mount puts the disks on directories, and returns what takes them off again. All
-// that waits for the disks is done by other processes: this one answers for them,
-// and if it were killed while it waits for itself, the kernel would wait for ever.
+// mount mounts the disks on dirs and returns a function that unmounts them. Only other processes may do I/O on the
+// disks: this process serves them, and if it were killed while waiting for itself, the kernel would wait forever.
 func (d *disks) mount(t *testing.T, dirs []string, format bool) (unmount func()) {
 	t.Helper()
 	files := t.TempDir()
-	// Not fs.Mount, which opens a file there itself.
+	// fs.Mount would open a file on the new mount from this process.
 	server, err := fuse.NewServer(fs.NewNodeFS(&root{disks: d}, nil), files, &fuse.MountOptions{DirectMount: true, FsName: "disks", MaxWrite: 1 << 20})
 	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.ENOENT) {
 		node.Missing(t, "/dev/fuse")
@@ -128,7 +127,7 @@ func (d *disks) mount(t *testing.T, dirs []string, format bool) (unmount func())
 	return unmount
 }
 
-// root has a file for each disk.
+// fuseRoot is a directory with one file per disk.
 type root struct {
 	fs.Inode
 	disks *disks

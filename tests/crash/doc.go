@@ -1,5 +1,4 @@
-// Package crash kills a loaded broker again and again (kill -9) and cuts the power
-// of its disks, and looks what is left: every acknowledged record has to be there,
-// in order, and once where the producer is idempotent. BARNABAS_ROUNDS says how
-// often; CI takes 50 kills, and a few cuts.
+// Package crash repeatedly kills a broker under load (kill -9) and simulates power loss on its disks. Every
+// acknowledged record must survive, in order, and without duplicates if the producer is idempotent. BARNABAS_ROUNDS
+// sets the number of rounds; CI runs 50 kills and a few power cuts.
 package crash

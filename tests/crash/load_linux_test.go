@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// history is what a count was at which moments of the disks.
+// history records a counter's values against the disks' logical clock.
 type history struct {
 	moments []int
 	counts  []int64
@@ -28,7 +28,7 @@ func (h *history) note(moment int, count int64) {
 	h.moments, h.counts = append(h.moments, moment), append(h.counts, count)
 }
 
-// at is the last count that was noted no later than a moment.
+// at returns the last value recorded at or before a moment.
 func (h *history) at(moment int) (count int64) {
 	for i, m := range h.moments {
 		if m <= moment {
@@ -38,29 +38,28 @@ func (h *history) at(moment int) (count int64) {
 	return count
 }
 
-// load is what clients do to a broker, and when they heard that it was done.
+// load runs clients against a broker and records when each operation was acknowledged.
 type load struct {
 	t       *testing.T
 	n       *node.Node
 	d       *disks
 	r       *rand.Rand
-	numbers [partitions]history // Of the writers.
-	// Of the topic "trimmed", whose records are their offsets.
+	numbers [partitions]history // The records acknowledged to each writer.
+	// The requested start, acknowledged start and end offsets of the topic "trimmed", whose values are their offsets.
 	asked, starts, ends history
 	transactions        history
 	lives               []life
 }
 
-// life is a topic that is made, written, and perhaps deleted. The next of its name
-// may follow.
+// topicLifetime describes a topic that is created, written and perhaps deleted. Its name may then be reused.
 type life struct {
 	name string
-	// Moments: it is there from made to deleting, and gone from deleted to the next
-	// life. 0 if it did not come to that.
+	// The topic must exist from created to deleting, and be absent from deleted until its name is reused. A moment that
+	// was never reached is 0.
 	begun, made, deleting, deleted int
 }
 
-const lifePartitions = 12 // Enough for a cut to come between them.
+const lifePartitions = 12 // Enough partitions that a cut can fall between two of them.
 
 func newLoad(t *testing.T, n *node.Node, d *disks, r *rand.Rand) *load {
 	return &load{t: t, n: n, d: d, r: r}
@@ -77,7 +76,7 @@ func (l *load) client(opts ...kgo.Opt) (*kgo.Client, *kadm.Client) {
 	return c, kadm.NewClient(c)
 }
 
-// run loads the broker for a while, and ends what it began.
+// run puts load on the broker for a while, and completes the operations in progress.
 func (l *load) run(duration time.Duration) {
 	l.t.Helper()
 	create(l.t, l.n)
@@ -101,7 +100,7 @@ func (l *load) run(duration time.Duration) {
 	}
 	for busy() {
 		for p, w := range writers {
-			acknowledged := w.acknowledged.Load() // Before the moment is taken.
+			acknowledged := w.acknowledged.Load() // Read it before the moment is taken.
 			l.numbers[p].note(l.d.moment(), acknowledged)
 		}
 		time.Sleep(5 * time.Millisecond)
@@ -173,12 +172,12 @@ func (l *load) transact(ctx context.Context, busy func() bool) error {
 	return nil
 }
 
-// live makes topics, writes to each partition, and deletes all but every fifth.
+// churnTopics creates topics, writes to each partition, and deletes four out of five topics.
 func (l *load) live(ctx context.Context, busy func() bool) error {
 	c, admin := l.client()
 	defer c.Close()
 	write := func(ctx context.Context, topic string) error {
-		c, _ := l.client(kgo.DisableIdempotentWrite()) // One that knows nothing of the last of that name.
+		c, _ := l.client(kgo.DisableIdempotentWrite()) // Use a new client, without metadata of the previous topic of that name.
 		defer c.Close()
 		var records []*kgo.Record
 		for p := range int32(lifePartitions) {
@@ -210,7 +209,7 @@ func (l *load) live(ctx context.Context, busy func() bool) error {
 	return nil
 }
 
-// check looks whether the broker has everything that was promised before a moment.
+// check verifies that the broker has everything that it acknowledged before a moment.
 func (l *load) check(moment int) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
@@ -261,7 +260,7 @@ func (l *load) checkLives(moment int, ends kadm.ListedOffsets) {
 		}
 		there := ends[x.name]
 		if x.deleted > 0 && x.deleted <= moment && moment < next && len(there) > 0 {
-			l.t.Errorf("%s was deleted and is there", x.name)
+			l.t.Errorf("%s was deleted but still exists", x.name)
 		}
 		for p := range int32(lifePartitions) {
 			if x.made <= moment && (x.deleted == 0 || moment < x.deleting) && there[p].Offset != 1 {
@@ -271,8 +270,8 @@ func (l *load) checkLives(moment int, ends kadm.ListedOffsets) {
 	}
 }
 
-// checkTrimmed wants all records that were acknowledged, but those that were to be
-// deleted, and none that was said to be.
+// checkTrimmed verifies that acknowledged records exist unless their deletion was requested, and that records whose
+// deletion was acknowledged do not.
 func (l *load) checkTrimmed(ctx context.Context, moment int, admin *kadm.Client) {
 	l.t.Helper()
 	starts, err := admin.ListStartOffsets(ctx, "trimmed")
@@ -299,8 +298,8 @@ func (l *load) checkTrimmed(ctx context.Context, moment int, admin *kadm.Client)
 	}
 }
 
-// checkTransactions wants what was committed in both partitions, and nothing that
-// was aborted. Markers may still be on their way.
+// checkTransactions verifies that both partitions hold the committed records and no aborted ones. Markers may still
+// be in flight.
 func (l *load) checkTransactions(ctx context.Context, ended int64) {
 	l.t.Helper()
 	beginning := kgo.NewOffset().AtStart()

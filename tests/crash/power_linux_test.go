@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// cuts is how often the power fails.
+// cuts returns the number of power cuts to simulate.
 func cuts(t *testing.T) int {
 	t.Helper()
 	s := os.Getenv("BARNABAS_ROUNDS")
@@ -29,17 +29,16 @@ func cuts(t *testing.T) int {
 	return n
 }
 
-// A broker with two disks is loaded, while each write and flush of the disks is
-// recorded. Then it starts from what they would hold if the power had failed at any
-// moment, and again from a cut during that start: whatever was acknowledged before
-// the first cut is there.
+// A broker with two disks runs under load while every write and flush is recorded. It is then started on the disk
+// contents that a power loss at a random moment would leave, and again after a second power loss during that
+// startup. Everything acknowledged before the first cut must survive.
 func TestPowerCut(t *testing.T) {
 	if !node.OwnMounts(t) {
 		return
 	}
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
-	const loads = 20 // Cuts of one load.
+	const loads = 20 // Cuts per recorded load.
 	for left := cuts(t); left > 0 && !t.Failed(); left -= loads {
 		t.Run("load", func(t *testing.T) { powerCuts(t, r, min(left, loads)) })
 	}
@@ -49,7 +48,7 @@ func powerCuts(t *testing.T, r *rand.Rand, cuts int) {
 	dirs := []string{t.TempDir(), t.TempDir()}
 	d := newDisks(len(dirs))
 	unmount := d.mount(t, dirs, true)
-	t.Cleanup(func() { unmount() }) // After the broker's end, whichever disks it has then.
+	t.Cleanup(func() { unmount() }) // This runs after the broker has stopped, and unmounts whichever disks it has then.
 	n := node.Start(t, "log.dirs="+strings.Join([]string{filepath.Join(dirs[0], "data"), filepath.Join(dirs[1], "data")}, ","),
 		"log.segment.bytes=1048576", "log.index.interval.bytes=512", "log.segment.delete.delay.ms=100",
 		"metadata.log.max.record.bytes.between.snapshots=3000", "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2")

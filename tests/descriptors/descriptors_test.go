@@ -18,17 +18,17 @@ import (
 const (
 	descriptors = 400
 	patience    = 5 * time.Minute
-	// partitions are new; segments belong to the few of another topic.
+	// partitions is the size of a new topic. segments is spread over the few partitions of another topic.
 	partitions, segments = 1000, 800
 	segmentBytes         = 16_000
 )
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// All partitions take records as soon as they are reported as made, and what lies in many
-// small segments is written, and read from its beginning. No record has to be sent twice.
+// All partitions accept records as soon as their creation is acknowledged, and a log of many small segments can be
+// written and read from the start. No record needs a retry.
 func TestFewDescriptors(t *testing.T) {
-	// The broker inherits it. This process needs no more either.
+	// The broker inherits the limit. This process does not need more either.
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: descriptors, Max: descriptors}); err != nil {
 		t.Fatal(err)
 	}
@@ -56,7 +56,7 @@ func TestFewDescriptors(t *testing.T) {
 	if err := c.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		t.Fatalf("a new partition: %v", err)
 	}
-	for i := range int32(segments) { // Each fills a segment.
+	for i := range int32(segments) { // Each record fills a segment.
 		r := &kgo.Record{Topic: "small", Partition: i % 4, Value: make([]byte, segmentBytes*2/3)}
 		if err := c.ProduceSync(ctx, r).FirstErr(); err != nil {
 			t.Fatalf("segment %d: %v", i, err)

@@ -1,3 +1,3 @@
-// Package descriptors runs a broker that may have 400 files and connections open,
-// with more partitions and segments than that.
+// Package descriptors runs a broker with a limit of 400 file descriptors, and more partitions and segments than
+// that.
 package descriptors

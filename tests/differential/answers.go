@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// recorded is a line of an answers file: what a step came to in versions that came to the same.
+// recorded is one line of an answers file: a step's outcome, and the versions that share it.
 type recorded struct {
 	Step     string  `json:"step"`
 	Versions []int16 `json:"versions"`
@@ -59,7 +59,7 @@ func readAnswers(file string) ([]outcome, error) {
 	return outcomes, lines.Err()
 }
 
-// excuse passes an answer through what we do otherwise on purpose.
+// maskDifferences removes the intended differences from Kafka from a response.
 func excuse(api, step string, answer any) any {
 	m, ok := clone(answer).(map[string]any)
 	if !ok {
@@ -76,7 +76,7 @@ func excuse(api, step string, answer any) any {
 	return m
 }
 
-// sortAll sorts all lists of things. Kafka puts what somebody may not do behind the rest, and both in the order of hash maps.
+// sortAll sorts all nested lists. Kafka lists unauthorized resources last, and both parts in hash map order.
 func sortAll(x any) {
 	switch x := x.(type) {
 	case map[string]any:
@@ -98,7 +98,7 @@ func sortAll(x any) {
 	}
 }
 
-// clone copies a tree, with the types that JSON gives, so that an answer just made and a recorded one are alike.
+// clone copies a tree through JSON, so that live and recorded responses have the same types.
 func clone(answer any) any {
 	b, err := json.Marshal(answer)
 	if err != nil {
@@ -111,7 +111,7 @@ func clone(answer any) any {
 	return c
 }
 
-// apiOf finds the API of a step by its label, which the script knows.
+// apiOf returns the API of the step with the given label.
 func apiOf(s *script, label string) string {
 	if i := strings.LastIndex(label, byUser); i >= 0 {
 		label = label[:i]

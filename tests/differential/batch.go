@@ -12,14 +12,13 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// firstTimestamp is when the first record of a batch was made unless it says otherwise: long ago and always the same, so that
-// it is seen again in the answers.
+// firstTimestamp is the default timestamp of a batch's first record. It is fixed, so that responses can be compared.
 const firstTimestamp int64 = 1_700_000_000_000
 
-// batch is a record batch as scripts write it. It is built here, byte by byte, because package record would refuse to build most
-// of what a script is curious about.
+// batch is a record batch as scripts describe it. It is encoded here by hand, because package record cannot build
+// the invalid batches that scripts need.
 type batch struct {
-	Records []recordText // the n-th is a millisecond younger than the one before
+	Records []recordText // each is one millisecond later than the previous one
 	Codec   string       // none gzip snappy lz4 zstd
 	Repeat  int32        // the records that many times, with running offsets
 
@@ -29,7 +28,7 @@ type batch struct {
 	LogAppendTime bool
 	Attributes    int32 // further bits
 
-	// Lies: what is written instead of the truth.
+	// The remaining fields override or corrupt parts of the encoding.
 	BaseOffset      int64
 	LeaderEpoch     int32
 	Magic           int32

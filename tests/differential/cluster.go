@@ -11,11 +11,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// cluster is a broker of several nodes. What a script does not say of one of them is of the first.
+// cluster is a broker with several nodes. Steps that name no node go to the first.
 type cluster interface {
 	broker
 	node(id int) broker
-	up() []int // Those that run.
+	up() []int // The running nodes.
 	stop(id int) error
 	start(id int) error
 }
@@ -48,7 +48,7 @@ func (r *runner) switchNode(s *step) error {
 	return r.broker.(cluster).start(id)
 }
 
-// everywhere tries until all nodes that run say what they should.
+// awaitAllNodes polls each running node until the check passes.
 func (r *runner) everywhere(says func(n *runner, id string) error) error {
 	c, ok := r.broker.(cluster)
 	if !ok {
@@ -71,7 +71,7 @@ func (r *runner) everywhere(says func(n *runner, id string) error) error {
 	return nil
 }
 
-// brokers waits until all nodes say which nodes are there.
+// brokers waits until every node reports these brokers.
 func (r *runner) brokers(want []string) error {
 	return r.everywhere(func(n *runner, _ string) error {
 		meta, err := ask[*wire.MetadataResponse](n, wire.NewMetadataRequest())
@@ -86,7 +86,7 @@ func (r *runner) brokers(want []string) error {
 	})
 }
 
-// voters waits until all nodes say who keeps the metadata log.
+// voters waits until every node reports these voters.
 func (r *runner) voters(want []string) error {
 	return r.everywhere(func(n *runner, _ string) error {
 		q := wire.NewDescribeQuorumRequest()
@@ -103,7 +103,7 @@ func (r *runner) voters(want []string) error {
 	})
 }
 
-// same compares node ids, whatever their order.
+// sameIDs compares node IDs in any order.
 func same(what string, ids []int32, want []string) error {
 	slices.Sort(ids)
 	if got, want := strings.Trim(fmt.Sprint(ids), "[]"), strings.Join(want, " "); got != want {
@@ -112,7 +112,7 @@ func same(what string, ids []int32, want []string) error {
 	return nil
 }
 
-// partition is what a node says of a partition.
+// partition returns a node's metadata for a partition.
 func (r *runner) partition(topic, index string) (p wire.MetadataResponsePartition, err error) {
 	t, err := r.describe(topic)
 	if err != nil {
@@ -128,7 +128,7 @@ func (r *runner) partition(topic, index string) (p wire.MetadataResponsePartitio
 	return p, fmt.Errorf("%s-%s is not there", topic, index)
 }
 
-// led waits until all nodes say who leads a partition and who is in sync, and those act on it.
+// awaitLeader waits until every node reports the given leader and ISR, and the replicas have applied that state.
 func (r *runner) led(args []string) error {
 	if len(args) < 4 {
 		return errors.New("led wants TOPIC PARTITION LEADER NODE …")
@@ -148,7 +148,8 @@ func (r *runner) led(args []string) error {
 	})
 }
 
-// follows reads a partition from a node: it answers in the epoch that its metadata has once it leads or follows in it.
+// checkEpoch fetches from a replica with the leader epoch in its metadata. The fetch succeeds once it leads or
+// follows in that epoch.
 func (r *runner) follows(topic string, p wire.MetadataResponsePartition) error {
 	q := wire.NewFetchRequest()
 	q.Topics = []wire.FetchRequestFetchTopic{{Topic: topic, Partitions: make([]wire.FetchRequestFetchPartition, 1)}}
@@ -162,7 +163,7 @@ func (r *runner) follows(topic string, p wire.MetadataResponsePartition) error {
 	return wireError(resp.Responses[0].Partitions[0].ErrorCode)
 }
 
-// placed waits until all nodes say where the copies of a partition are, or are to be.
+// awaitReplicas waits until every node reports the given replicas for a partition.
 func (r *runner) placed(args []string) error {
 	if len(args) < 3 {
 		return errors.New("placed wants TOPIC PARTITION NODE …")
@@ -172,11 +173,11 @@ func (r *runner) placed(args []string) error {
 		if err != nil {
 			return err
 		}
-		return same("copies", p.ReplicaNodes, args[2:])
+		return same("replicas", p.ReplicaNodes, args[2:])
 	})
 }
 
-// place makes a topic whose partitions are where the script says, as in 1+2+3,2+3+1, and waits for all of them.
+// createAssigned creates a topic with an explicit assignment such as 1+2+3,2+3+1, and waits for all partitions.
 func (r *runner) place(topic, where string) error {
 	t := wire.CreateTopicsRequestCreatableTopic{Name: topic, NumPartitions: -1, ReplicationFactor: -1}
 	for i, nodes := range strings.Split(where, ",") {

@@ -38,7 +38,7 @@ func newServers(t *testing.T, s *script, kafkas bool) *servers {
 	return c
 }
 
-// begin starts all of them at once: none of Kafka's is ready without the others.
+// begin starts all nodes concurrently, because no Kafka node becomes ready without the others.
 func (c *servers) begin() {
 	c.t.Helper()
 	errs := make([]error, len(c.nodes))
@@ -50,7 +50,7 @@ func (c *servers) begin() {
 	c.t.Cleanup(func() {
 		for _, n := range c.nodes {
 			if n.running != nil {
-				_ = n.running.Kill() // The last of them would wait for the others.
+				_ = n.running.Kill() // In a clean shutdown, the last node would wait for the others.
 			}
 		}
 	})
@@ -79,7 +79,7 @@ func (c *servers) stop(id int) error {
 
 func (c *servers) start(id int) error { return c.nodes[id-1].start() }
 
-// names are those of all nodes: each has its own ports.
+// names returns a normalizer that knows the ports of all nodes.
 func (c *servers) names() *names {
 	n := newNames(c.dir, c.port, c.controllerPort)
 	n.cluster = true

@@ -8,11 +8,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// difference is something that Barnabas answers otherwise than Kafka on purpose. Both answers go through its edit before they
-// are compared. There are to be at most 20.
+// difference is an intended deviation from Kafka's responses. Its edit is applied to both responses before they are
+// compared. At most 20 are allowed.
 type difference struct {
-	api   string   // whose answers it touches
-	steps []string // and of which steps, if not of all
+	api   string   // the affected API
+	steps []string // the affected steps; nil means all
 	what  string
 	helps string // how users benefit
 	edit  func(answer map[string]any)
@@ -180,14 +180,14 @@ func each(m map[string]any, list string, visit func(map[string]any)) {
 	}
 }
 
-// keep drops the elements of a list for which it reports false.
+// keep removes the elements of a list for which the predicate is false.
 func keep(m map[string]any, list string, those func(map[string]any) bool) {
 	if elements, ok := m[list].([]any); ok {
 		m[list] = slices.DeleteFunc(elements, func(e any) bool { return !those(e.(map[string]any)) })
 	}
 }
 
-// forgetLaterAborts drops the aborted transactions that begin behind the last record of a partition.
+// dropLaterAborts removes the aborted transactions that begin after the last returned record of a partition.
 func forgetLaterAborts(p map[string]any) {
 	last := float64(-1)
 	each(p, "Records", func(b map[string]any) { last, _ = b["LastOffset"].(float64) })
@@ -197,7 +197,7 @@ func forgetLaterAborts(p map[string]any) {
 	})
 }
 
-// forgetRefusedRetry makes a refusal for the sequence, and the offset of a batch that was there, the same.
+// maskRejectedRetry makes OUT_OF_ORDER_SEQUENCE_NUMBER and the offset of a duplicate batch compare equal.
 func forgetRefusedRetry(p map[string]any) {
 	if p["ErrorCode"] == float64(wire.OutOfOrderSequenceNumber) || p["ErrorCode"] == nil && p["BaseOffset"] == 4.0 {
 		delete(p, "ErrorCode")
@@ -206,7 +206,7 @@ func forgetRefusedRetry(p map[string]any) {
 	}
 }
 
-// forgetMade leaves the name of a topic that the request itself creates.
+// maskAutoCreated keeps only the name of a topic that the request itself creates.
 func forgetMade(t map[string]any) {
 	if name, _ := t["Name"].(string); strings.HasPrefix(name, "made") {
 		clear(t)
@@ -221,14 +221,14 @@ func isKafkas(c map[string]any) bool {
 	return !broker.Ours && !topic.Ours
 }
 
-// eachConfig keeps those configs of an answer that it says.
+// eachConfig filters the configs of a response.
 func eachConfig(answer map[string]any, those func(map[string]any) bool) {
 	for _, list := range []string{"Results", "Topics"} {
 		each(answer, list, func(m map[string]any) { keep(m, "Configs", those) })
 	}
 }
 
-// foundation reports whether an API is one of those that are built.
+// isImplemented reports whether Barnabas implements an API.
 func foundation(key map[string]any) bool {
 	n, _ := key["ApiKey"].(float64) // absent is zero: Produce
 	return slices.Contains([]wire.Key{

@@ -13,12 +13,13 @@ import (
 )
 
 var (
-	recordAnew = flag.Bool("record", false, "ask Kafka and write its answers down")
+	recordAnew = flag.Bool("record", false, "run the scripts against Kafka and record its responses")
 	askKafka   = flag.Bool("kafka", false, "compare Kafka with what was recorded of it, instead of Barnabas")
 	some       = flag.String("scripts", "*", "play those scripts only, by their names, as in 'admin-*'")
 )
 
-// TestAnswersAsKafka plays every script on a fresh broker and compares what it answers with what Kafka answered.
+// TestResponsesMatchKafka runs every script on a fresh broker and compares the responses with those recorded from
+// Kafka.
 func TestAnswersAsKafka(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("testdata", "scripts", *some+".txt"))
 	if err != nil || len(files) == 0 || *some == "*" && len(files) < 7 {
@@ -53,7 +54,7 @@ func playAndCompare(t *testing.T, file, name string) {
 	compare(t, s, want, got)
 }
 
-// playOn plays a script on a fresh broker, on the data that the script asks for.
+// playOn runs a script on a fresh broker, with the data directory that the script names.
 func playOn(t *testing.T, s *script) []outcome {
 	t.Helper()
 	if s.nodes > 0 {
@@ -93,7 +94,7 @@ func compare(t *testing.T, s *script, want, got []outcome) {
 	for i := range min(len(got), len(want)) {
 		w, g := want[i], got[i]
 		if w.step != g.step || w.version != g.version {
-			t.Fatalf("the recording has step %q version %d where the script has %q version %d: record it anew", w.step, w.version, g.step, g.version)
+			t.Fatalf("the recording has step %q version %d where the script has %q version %d: record it again", w.step, w.version, g.step, g.version)
 		}
 		api := apiOf(s, w.step)
 		if d := cmp.Diff(excuse(api, w.step, w.answer), excuse(api, g.step, g.answer)); d != "" {
@@ -111,8 +112,7 @@ func freePort(t *testing.T) int {
 	return port
 }
 
-// TestDifferencesAreFew: the list of what we do otherwise may not become a habit, tells whom each entry helps, and names steps
-// that there are.
+// The list of differences stays short, says who benefits from each entry, and names only steps that exist.
 func TestDifferencesAreFew(t *testing.T) {
 	if n := len(differences()); n > 20 {
 		t.Errorf("%d differences, at most 20", n)

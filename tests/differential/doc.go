@@ -1,4 +1,4 @@
-// Package differential asks Barnabas what Apache Kafka was asked, and compares the answers.
+// Package differential sends Barnabas the same requests as Apache Kafka, and compares the responses.
 //
 // A script (testdata/scripts/*.txt) is a list of requests, good and bad, for one fresh broker. Kafka's answers are recorded in
 // testdata/answers and compared field by field with ours; `go test -tags integration ./differential -record` starts Kafka 4.4.0 and records
@@ -13,14 +13,14 @@
 //	topic NAME [partitions=N] [KEY=VALUE …]
 //	                                   makes a topic and waits until it can be used; $NAME is its id
 //	await NAME                         waits until a topic can be used; $NAME is its id
-//	gone NAME                          waits until a topic is no more
+//	gone NAME                          waits until a topic is deleted
 //	producer NAME                      gets a producer id, as $NAME
 //	call API VERSIONS [OPTION …]       sends a request; the lines up to the next blank one are its fields as JSON
 //	data NAME [unclean]                begins with a copy of testdata/data/NAME, which Kafka wrote (NAME.txt says what); unclean is
 //	                                   as if Kafka had been killed
 //	plugin NAME                        Kafka's broker gets java/NAME.java as a metrics reporter
 //	wait MILLISECONDS                  waits, where time is what is tested
-//	settled                            waits until Kafka acts on what it has answered; we answer later
+//	settled                            waits until Kafka has applied what it acknowledged; Barnabas responds only then
 //	restart, kill                      ends the broker, cleanly or not, and starts it again
 //	break DIR, mend DIR                ends the broker cleanly, puts a file in the place of a data directory, or the directory back, and starts it again
 //	ruin DIR                           puts a file in the place of a data directory while the broker runs
@@ -32,14 +32,14 @@
 //	group GROUP STATE                  waits until a group of the classic protocol is in that state
 //	answered NAME                      reads the answer to a call with later=NAME
 //	stable TOPIC PARTITION OFFSET      waits for the last stable offset
-//	users NAME …                       the broker has an authorizer, and a listener where these log in; before anything else
+//	users NAME …                       the broker has an authorizer, and a listener where these users authenticate; before anything else
 //	allow|deny USER OPERATION TYPE NAME
-//	                                   makes a rule of access; NAME* is a prefix, OPERATION as in alter-configs, TYPE topic, group, cluster or transactional-id
+//	                                   creates an ACL; NAME* is a prefix, OPERATION as in alter-configs, TYPE topic, group, cluster or transactional-id
 //	nodes N                            the script is for a cluster of N nodes, whose ids begin with 1; before anything else
-//	brokers NODE …, voters NODE …      waits until all nodes say who is there, who keeps the metadata log
+//	brokers NODE …, voters NODE …      waits until all nodes report these brokers, or these voters
 //	topic NAME on=1+2+3,2+3+1          makes a topic whose partitions are on those nodes, the first one leads
-//	led TOPIC PARTITION LEADER NODE …  waits until all nodes say who leads, and who is in sync
-//	placed TOPIC PARTITION NODE …      waits until all nodes say where its copies are, or are to be
+//	led TOPIC PARTITION LEADER NODE …  waits until all nodes report this leader and ISR
+//	placed TOPIC PARTITION NODE …      waits until all nodes report these replicas
 //	stop NODE, start NODE              ends a node cleanly, starts it again
 //	save NAME = PATH                   keeps a field of the last answer, as in ProducerID or Topics.0.TopicID
 //	raw WHAT                           sends bytes on a connection of their own, says no more, and waits for the outcome

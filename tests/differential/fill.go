@@ -11,10 +11,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// scope holds what a script saved, and the version of the request that is being made.
+// scope holds the values that a script saved, and the version of the current request.
 type scope map[string]any
 
-// fill writes JSON onto a request. Unknown fields are errors, so that no script asks less than it seems to.
+// fill sets the fields of a request from JSON. Unknown fields are errors, so that a typo cannot weaken a script.
 func (s scope) fill(dst reflect.Value, src any) error {
 	if text, ok := src.(string); ok {
 		var err error
@@ -156,7 +156,7 @@ func (s scope) expand(text string) (any, error) {
 	}
 }
 
-// within is what ${NAME} or ${TEXT*TIMES} stands for.
+// interpolate returns the value of ${NAME} or ${TEXT*TIMES}.
 func (s scope) within(name string) (string, error) {
 	if v, known := s[name]; known {
 		return fmt.Sprint(v), nil
@@ -169,12 +169,12 @@ func (s scope) within(name string) (string, error) {
 	return strings.Repeat(text, n), nil
 }
 
-// bytes makes Records: of hex, of a batch, or of several.
+// bytes builds a Records field from hex, a batch, or a list of batches.
 func (s scope) bytes(src any) ([]byte, error) {
 	switch v := src.(type) {
 	case string:
 		return hex.DecodeString(v)
-	case []byte: // Of an earlier answer.
+	case []byte: // Saved from an earlier response.
 		return v, nil
 	case map[string]any:
 		return s.batch(v)

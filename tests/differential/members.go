@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Several members of a group need several connections: the broker lets some wait for what others do.
+// Each group member needs its own connection, because the broker delays some responses until other members act.
 
-// owed is a request whose answer is still to be read.
+// pendingRequest is a request whose response has not been read yet.
 type owed struct {
 	step                   string
 	req                    wire.Request
@@ -18,7 +18,7 @@ type owed struct {
 	correlation            int32
 }
 
-// on is a connection by its name. It numbers its requests itself.
+// on returns the connection with the given name. It has its own correlation IDs.
 func (r *runner) on(name string) *runner {
 	if r.others == nil {
 		r.others = map[string]*runner{}
@@ -29,10 +29,10 @@ func (r *runner) on(name string) *runner {
 	return r.others[name]
 }
 
-// owe sends a request whose answer is read when the script says so.
+// sendPending sends a request whose response is read by a later step.
 func (r *runner) owe(o *owed, frame []byte) error {
 	if r.owed != nil {
-		return fmt.Errorf("the answer to %q was not asked for", r.owed.step)
+		return fmt.Errorf("the response to %q was not read", r.owed.step)
 	}
 	if err := r.dial(); err != nil {
 		return err
@@ -42,11 +42,11 @@ func (r *runner) owe(o *owed, frame []byte) error {
 	return err
 }
 
-// answered reads the answer that a connection owes.
+// readPending reads the pending response of a connection.
 func (r *runner) answered(name string) error {
 	on := r.on(name)
 	if on.owed == nil {
-		return fmt.Errorf("%s owes no answer", name)
+		return fmt.Errorf("%s has no pending response", name)
 	}
 	payload, err := on.exchange(nil)
 	if err != nil {
@@ -57,7 +57,7 @@ func (r *runner) answered(name string) error {
 	return r.note(on, o, payload)
 }
 
-// group waits until a group is in a state: so it is known that requests of other connections have arrived.
+// group waits until a group is in a state, which shows that the requests of other connections have arrived.
 func (r *runner) group(s *step) error {
 	if len(s.args) != 2 {
 		return errors.New("group wants GROUP and STATE")

@@ -16,15 +16,15 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// names replaces what varies from run to run: ids, ports and times. An id becomes its kind and the order of its first
-// appearance in the script, so that two answers that must show the same id still must.
+// normalizer replaces what varies between runs: IDs, ports and times. An ID becomes its kind and the order of its
+// first appearance, so that responses that must show the same ID still have to.
 type names struct {
 	dir   string         // the broker's directory, in paths
 	ports map[int]string // of the broker
 	ids   map[string]string
 	next  map[string]int
-	since int64 // A time from here on was read from a clock; see isNow.
-	// Of a cluster: any node may be its controller, and is named as it.
+	since int64 // Later timestamps were read from a clock; see isNow.
+	// In a cluster, any node may be the controller, so its ID is masked.
 	cluster bool
 }
 
@@ -47,23 +47,23 @@ func (n *names) id(kind, text string) string {
 
 func (n *names) topic(id model.UUID) string { return n.id("topic", id.String()) }
 
-// aDay is how near to now a time lies to be one of this run.
+// aDay is how close to now a timestamp must be to belong to this run.
 const aDay = 24 * 60 * 60 * 1000
 
-// writtenTimes end here: all times that scripts write lie before it. Those of clocks, in data that was recorded on some day,
-// lie behind it, whatever day it is today.
+// writtenTimes separates the timestamps that scripts write (earlier) from the clock readings in recorded data
+// (later), whatever the current date.
 const writtenTimes = 1_700_000_000_000 + aDay
 
 // anyUUID is a UUID as Java writes it.
 var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
-// needs is what Kafka tells who may not do something, with all that it knows of the request.
+// needsPermission matches Kafka's authorization error message, which includes a dump of the request.
 var needs = regexp.MustCompile(`^Request (Request\(.*\)|\w+) (needs \w+ permission\.)$`)
 
-// isNow reports a time that the broker, or the one that wrote its data, read from a clock.
+// isNow reports whether a timestamp was read from a clock by this broker or the one that wrote its data.
 func (n *names) isNow(ms int64) bool { return ms > n.since && ms < time.Now().UnixMilli()+aDay }
 
-// tree turns an answer into maps, lists and plain values without zero values, normalised.
+// tree converts a response to normalized maps, lists and scalars, without zero values.
 func (n *names) tree(answer any) any { return n.value("", reflect.ValueOf(answer)) }
 
 func (n *names) value(name string, v reflect.Value) any {
@@ -99,8 +99,8 @@ func (n *names) value(name string, v reflect.Value) any {
 	return n.number(name, v.Int())
 }
 
-// fields leaves out what is zero or null, to keep recordings short: an absent field says just that. An empty list is kept, for it
-// is another answer than a null one.
+// fields omits zero and null fields, to keep recordings short. An empty list is kept, because it differs from a null
+// one.
 func (n *names) fields(v reflect.Value) any {
 	m := map[string]any{}
 	for i := range v.NumField() {
@@ -131,8 +131,7 @@ func (n *names) fields(v reflect.Value) any {
 	return m
 }
 
-// growing reports numbers of the quorum: each broker's metadata log has its own
-// length, epoch and times.
+// isQuorumProgress reports whether a field depends on the length, epoch or timing of the metadata log.
 func growing(message, field string) bool {
 	if !strings.HasPrefix(message, "DescribeQuorumResponse") {
 		return false
@@ -144,7 +143,7 @@ func growing(message, field string) bool {
 	return false
 }
 
-// controls reports the fields that name a cluster's controller, or any node in its place.
+// isControllerID reports whether a field names the controller, or any node in its place.
 func controls(message, field string) bool {
 	return field == "ControllerID" || field == "LeaderID" && strings.HasPrefix(message, "DescribeQuorumResponse")
 }
@@ -184,8 +183,8 @@ func sortByName(list []any) {
 	})
 }
 
-// sortKey is what an element of an unordered list is called: a directory by its path, a config or topic by name or id, a
-// partition by its number.
+// sortKey identifies an element of an unordered list: a directory by path, a config or topic by name or ID, a
+// partition by index.
 func sortKey(element any) string {
 	m, ok := element.(map[string]any)
 	if !ok {
@@ -237,7 +236,7 @@ func (n *names) number(name string, v int64) any {
 		}
 	case "IssueTimestampMs", "ExpiryTimestampMs", "MaxTimestampMs", "IssueTimestamp", "ExpiryTimestamp": // of tokens
 		if n.isNow(v) {
-			const about = 1_000_000 // Milliseconds: so long a test takes at most.
+			const about = 1_000_000 // The maximum duration of a test, in milliseconds.
 			return fmt.Sprintf("<now+%d>", (v-time.Now().UnixMilli()+about/2)/about*about)
 		}
 	case "LogAppendTimeMs", "TransactionStartTimeMs", "Timestamp", "BaseTimestamp", "MaxTimestamp", "LastTimestamp":
@@ -246,7 +245,7 @@ func (n *names) number(name string, v int64) any {
 		}
 	}
 	if v > 1<<53 || v < -1<<53 {
-		return strconv.FormatInt(v, 10) // JSON numbers end here
+		return strconv.FormatInt(v, 10) // too large for a JSON number
 	}
 	return float64(v)
 }
@@ -258,7 +257,7 @@ func (n *names) text(name, s string) any {
 	switch name {
 	case "ClusterID":
 		return n.id("cluster", s)
-	case "MemberID", "Leader": // given out by the broker, behind the client's id or instance id
+	case "MemberID", "Leader": // generated by the broker, as a suffix to the client ID or instance ID
 		if len(s) == 22 {
 			return n.id("member", s)
 		}
@@ -267,7 +266,7 @@ func (n *names) text(name, s string) any {
 		return n.id("token", s)
 	case "LogDir":
 		return strings.ReplaceAll(s, n.dir, "<dir>")
-	case "Documentation": // what a key is for is told in everyone's own words; whether it is told at all is compared
+	case "Documentation": // the wording differs, so only its presence is compared
 		if s != "" {
 			return "<text>"
 		}
@@ -314,8 +313,8 @@ func (n *names) bytes(name string, b []byte) any {
 	return hex.EncodeToString(b)
 }
 
-// batches shows the whole batches of an answer to a fetch. Kafka cuts the last one at the byte limit and clients drop the
-// part, so what is compared is what clients see.
+// batches returns the complete batches of a fetch response. Kafka truncates the last one at the byte limit, and
+// clients discard that part.
 func (n *names) batches(b []byte) any {
 	list := []any{}
 	for len(b) > 0 {

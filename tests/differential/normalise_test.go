@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestNormalise: ids, ports and times get names by their field; the same number elsewhere stays.
+// IDs, ports and times are replaced according to their field; the same number in another field is kept.
 func TestNormalise(t *testing.T) {
 	id := model.UUID{1}
 	n := newNames("/data", 1234, 1235)
@@ -41,7 +41,7 @@ func TestNormalise(t *testing.T) {
 	}
 }
 
-// TestComparisonSees: a recording with one field changed is another recording. If this fails, all other comparisons say nothing.
+// Changing one field of a recording must fail the comparison. Otherwise the other tests prove nothing.
 func TestComparisonSees(t *testing.T) {
 	files, err := filepath.Glob("testdata/answers/*.json")
 	if err != nil || len(files) == 0 {
@@ -70,7 +70,7 @@ func TestComparisonSees(t *testing.T) {
 	}
 }
 
-// TestScriptsAreRecorded: every script has its answers, and no answers are left of a script that is gone.
+// Every script has recorded responses, and every recording has a script.
 func TestScriptsAreRecorded(t *testing.T) {
 	scripts, _ := filepath.Glob("testdata/scripts/*.txt")
 	answers, _ := filepath.Glob("testdata/answers/*.json")

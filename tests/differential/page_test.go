@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestDifferencesAreDocumented: users can read what the comparison overlooks.
+// The intended differences are listed in the user documentation.
 func TestDifferencesAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../../docs/compatibility.md")
 	if err != nil {

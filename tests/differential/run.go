@@ -16,28 +16,28 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What a step may come to beside an answer.
+// The outcomes of a step other than a response.
 const (
 	closed = "closed"
 	silent = "silent"
 )
 
-// outcome is what became of one request.
+// outcome is the result of one request.
 type outcome struct {
 	step    string
 	version int16
 	answer  any // a tree of maps, lists and plain values, normalised; or closed or silent
 }
 
-// broker is what a script is played on.
+// broker is the server that a script runs against.
 type broker interface {
 	address() string
 	again(kill bool) error
-	// spoil puts a file in the place of a data directory, mend puts the directory back; both end the broker cleanly before and
-	// start it again, unless it is to go on while its directory is spoiled.
+	// breakDir replaces a data directory with a file, and restoreDir undoes that. Both restart the broker cleanly,
+	// unless running is set.
 	spoil(dir string, running bool) error
 	mend(dir string) error
-	// settle waits until the broker acts on what it has answered.
+	// settle waits until acknowledged changes have taken effect on the broker.
 	settle()
 }
 
@@ -51,10 +51,10 @@ type runner struct {
 	names    *names
 	outcomes []outcome
 	others   map[string]*runner // further connections, by name
-	owed     *owed              // what this connection has still to answer
+	owed     *owed              // the request whose response has not been read
 }
 
-// patience bounds every wait for a broker that does not answer; no comparison depends on it.
+// waitTimeout bounds every wait for the broker. No comparison depends on it.
 const patience = time.Minute
 
 // play runs a script and returns its outcomes.
@@ -141,7 +141,7 @@ func (r *runner) step(s *step) error {
 	return nil
 }
 
-// call makes the request of a step in one version, by a user or by nobody.
+// call sends a step's request in one version, as the given user or unauthenticated.
 func (r *runner) call(s *step, version int16, user string) error {
 	r.scope["v"] = int64(version)
 	req := s.api.NewRequest()
@@ -199,10 +199,10 @@ func (r *runner) call(s *step, version int16, user string) error {
 	return r.note(on, o, payload)
 }
 
-// byUser stands between the label of a step and who took it.
+// byUser separates a step's label from its user.
 const byUser = ", by "
 
-// note keeps what became of a request that was made on some connection.
+// note records the outcome of a request that was sent on some connection.
 func (r *runner) note(on *runner, o *owed, payload []byte) error {
 	answer, err := on.read(payload, o.req, o.headerVersion, o.correlation)
 	if err != nil {
@@ -236,7 +236,7 @@ func (s *step) spoil(body []byte) ([]byte, error) {
 	return append(body, extra...), err
 }
 
-// probe is a request that every broker answers; if its answer comes first, the one before it got none.
+// probe returns a request that every broker responds to. If its response comes first, the previous request got none.
 func (r *runner) probe() []byte {
 	h := wire.RequestHeader{CorrelationID: -r.sequence}
 	frame, err := wire.AppendRequest(nil, h, wire.NewApiVersionsRequest())
@@ -251,7 +251,7 @@ func (r *runner) exchange(frame []byte) ([]byte, error) {
 	if err := r.dial(); err != nil {
 		return nil, err
 	}
-	// A broker may close before it has read everything: what it did shows when reading.
+	// The broker may close before it has read everything, which the read below detects.
 	_, writeErr := r.conn.Write(frame)
 	payload, err := readFrame(r.conn)
 	if err != nil && (isClosed(err) || writeErr != nil && !errors.Is(err, errTimeout)) {
@@ -261,7 +261,7 @@ func (r *runner) exchange(frame []byte) ([]byte, error) {
 	return payload, err
 }
 
-// dial connects, unless there is a connection, and gives it time for what is next.
+// dial connects if necessary, and extends the connection's deadline.
 func (r *runner) dial() error {
 	if r.conn == nil {
 		c, err := net.DialTimeout("tcp", r.broker.address(), patience)
@@ -273,7 +273,7 @@ func (r *runner) dial() error {
 	return r.conn.SetDeadline(time.Now().Add(patience))
 }
 
-var errTimeout = errors.New("no answer in time")
+var errTimeout = errors.New("timed out waiting for a response")
 
 func readFrame(c net.Conn) ([]byte, error) {
 	size := make([]byte, wire.FrameSizeBytes)
@@ -306,7 +306,7 @@ func (r *runner) hangUp() {
 	}
 }
 
-// read decodes an answer. ApiVersions in a version that the broker lacks is answered in version 0.
+// read decodes a response. An ApiVersions request in an unsupported version gets a version 0 response.
 func (r *runner) read(payload []byte, req wire.Request, version int16, correlation int32) (any, error) {
 	if payload == nil {
 		return closed, nil
@@ -316,10 +316,10 @@ func (r *runner) read(payload []byte, req wire.Request, version int16, correlati
 		return silent, nil
 	}
 	if got != correlation {
-		return nil, fmt.Errorf("answer to request %d, want %d", got, correlation)
+		return nil, fmt.Errorf("response to request %d, want %d", got, correlation)
 	}
 	if p, ok := req.(*wire.ProduceRequest); ok && p.Acks == 0 {
-		if _, err := readFrame(r.conn); err != nil { // the probe's
+		if _, err := readFrame(r.conn); err != nil { // the response to the probe
 			return nil, err
 		}
 	}
@@ -336,7 +336,7 @@ func (r *runner) read(payload []byte, req wire.Request, version int16, correlati
 		return nil, err
 	}
 	r.last = resp
-	if throttled(resp) { // Kafka does not read from it any more, for long.
+	if throttled(resp) { // Kafka mutes the connection for a long time.
 		r.hangUp()
 	}
 	return r.names.tree(resp), nil
@@ -347,7 +347,7 @@ func throttled(resp wire.Response) bool {
 	return f.IsValid() && f.Int() > 0
 }
 
-// ask is a request of the runner's own, in the newest version.
+// request sends a setup request in the newest version.
 func ask[R wire.Response](r *runner, req wire.Request) (resp R, err error) {
 	api, _ := wire.LookupAPI(req.Key())
 	return askIn[R](r, req, api.MaxVersion)
@@ -404,7 +404,8 @@ func (r *runner) createTopic(s *step) error {
 	return r.await(s.args[0])
 }
 
-// await waits until a topic is known and all its partitions serve. Kafka creates topics behind the answer's back.
+// await waits until a topic is known and all its partitions are available. Kafka creates partitions after it has
+// responded.
 func (r *runner) await(topic string) error {
 	var last error
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
@@ -433,10 +434,10 @@ func (r *runner) describe(topic string) (*wire.MetadataResponseTopic, error) {
 	return &resp.Topics[0], nil
 }
 
-// serves says why a topic does not serve yet.
+// checkAvailable returns an error if a topic is not available yet.
 func (r *runner) serves(t *wire.MetadataResponseTopic) error {
 	if t.ErrorCode != 0 || len(t.Partitions) == 0 {
-		return fmt.Errorf("answer of Metadata: %w, %d partitions", wire.ErrorCode(t.ErrorCode), len(t.Partitions))
+		return fmt.Errorf("Metadata response: %w, %d partitions", wire.ErrorCode(t.ErrorCode), len(t.Partitions))
 	}
 	req := wire.NewListOffsetsRequest()
 	req.ReplicaID = -1
@@ -477,7 +478,7 @@ func wireError(code int16) error {
 	return wire.ErrorCode(code)
 }
 
-// save keeps a field of the last answer under a name.
+// save stores a field of the last response under a name.
 func (r *runner) save(args []string) error {
 	if len(args) != 3 || args[1] != "=" || r.last == nil {
 		return errors.New("save wants NAME = PATH, after an answer")
@@ -486,13 +487,13 @@ func (r *runner) save(args []string) error {
 	for _, part := range strings.Split(args[2], ".") {
 		if n, err := strconv.Atoi(part); err == nil {
 			if v.Kind() != reflect.Slice || n >= v.Len() {
-				return fmt.Errorf("the last answer has no %s", args[2])
+				return fmt.Errorf("the last response has no %s", args[2])
 			}
 			v = v.Index(n)
 			continue
 		}
 		if v = v.FieldByName(part); !v.IsValid() {
-			return fmt.Errorf("the last answer has no %s", args[2])
+			return fmt.Errorf("the last response has no %s", args[2])
 		}
 	}
 	r.scope[args[0]] = v.Interface()
@@ -502,7 +503,7 @@ func (r *runner) save(args []string) error {
 	return nil
 }
 
-// raw sends bytes on a connection of their own, ends its side and sees what comes.
+// raw sends bytes on a new connection, half-closes it, and records the outcome.
 func (r *runner) raw(s *step) error {
 	b, as, version, err := r.rawBytes(s.args)
 	if err != nil {

@@ -17,10 +17,10 @@ type script struct {
 	users      []string
 	name       string
 	properties []string
-	plugin     string // a class of Kafka's broker, under java
-	data       string // the directory that the broker begins with, under testdata/data
-	unclean    bool   // as if the one who wrote it had been killed
-	nodes      int    // of a cluster; 0 is a broker that is alone
+	plugin     string // a plugin class for Kafka's broker, in java/
+	data       string // the initial data directory, in testdata/data
+	unclean    bool   // as if the broker that wrote it had been killed
+	nodes      int    // the cluster size; 0 for a single broker
 	steps      []step
 }
 

@@ -31,7 +31,7 @@ var builtBinary = sync.OnceValues(func() (string, error) {
 	return file, nil
 })
 
-// made are the data directories that this run has recorded.
+// recordedDirs holds the data directories that this run has recorded.
 var made sync.Map
 
 // process is a running broker, Kafka's or ours.
@@ -63,7 +63,7 @@ func newServer(t *testing.T, s *script, kafkas bool) *server {
 	return b
 }
 
-// deafPort is a port of this test's own that takes connections and never answers.
+// unresponsivePort returns a local port that accepts connections and never responds.
 func deafPort(t *testing.T) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -106,15 +106,15 @@ func (b *server) address() string { return fmt.Sprintf("127.0.0.1:%d", b.port) }
 
 func (b *server) usersAddress() string { return fmt.Sprintf("127.0.0.1:%d", b.usersPort) }
 
-// settle gives Kafka's broker time to follow its controller, which answers
-// before it does. Nothing tells when that is done.
+// settle gives Kafka's broker time to apply metadata that the controller has already acknowledged. There is no event
+// to wait for.
 func (b *server) settle() {
 	if b.kafka {
 		time.Sleep(500 * time.Millisecond)
 	}
 }
 
-// again ends the broker, cleanly or as kill -9 does, and starts it anew.
+// restart stops or kills the broker and starts it again.
 func (b *server) again(kill bool) error {
 	end := b.running.Stop
 	if kill {
@@ -126,7 +126,7 @@ func (b *server) again(kill bool) error {
 	return b.start()
 }
 
-// spoil puts a file in the place of a data directory.
+// breakDir replaces a data directory with a file.
 func (b *server) spoil(dir string, running bool) error {
 	at := filepath.Join(b.dir, dir)
 	replace := func() error { return errors.Join(os.Rename(at, at+".kept"), os.WriteFile(at, nil, 0o644)) }
@@ -139,7 +139,7 @@ func (b *server) spoil(dir string, running bool) error {
 	return b.start()
 }
 
-// mend puts the directory back.
+// restoreDir undoes breakDir.
 func (b *server) mend(dir string) error {
 	at := filepath.Join(b.dir, dir)
 	if err := errors.Join(b.running.Stop(), os.Remove(at), os.Rename(at+".kept", at)); err != nil {
@@ -183,7 +183,7 @@ func startOurs(t *testing.T, dir string, port int, properties string) (*ours, er
 			return o, c.Close()
 		}
 	}
-	return o, errors.Join(errors.New("barnabas takes no connections"), o.Kill())
+	return o, errors.Join(errors.New("barnabas does not accept connections"), o.Kill())
 }
 
 // Stop ends it cleanly. If it hangs, its stacks are in the log.
@@ -192,7 +192,7 @@ func (o *ours) Stop() error {
 	hang := time.AfterFunc(patience, func() { o.cmd.Process.Signal(syscall.SIGQUIT) })
 	defer hang.Stop()
 	if err := <-o.done; err != nil {
-		return fmt.Errorf("barnabas ended badly: %w", err)
+		return fmt.Errorf("barnabas exited with an error: %w", err)
 	}
 	return nil
 }
@@ -204,7 +204,8 @@ func (o *ours) Kill() error {
 	return err
 }
 
-// makeData has Kafka write the data directory that scripts take over, once for all of them: testdata/data/NAME.txt says how.
+// makeData lets Kafka write a data directory for scripts to start from, once per run, as testdata/data/NAME.txt
+// describes.
 func makeData(t *testing.T, name string) {
 	t.Helper()
 	if _, done := made.LoadOrStore(name, true); done {
@@ -235,11 +236,11 @@ func makeData(t *testing.T, name string) {
 	}
 }
 
-// cleanFile is how Kafka says that it had time to stop.
+// cleanFile is Kafka's clean shutdown marker.
 const cleanFile = ".kafka_cleanshutdown"
 
-// copyData copies a data directory, without the lock and what is rebuilt. unclean leaves out what says that the broker
-// stopped in peace, too.
+// copyData copies a data directory without the lock file and the indexes. If unclean is set, it also omits the clean
+// shutdown marker.
 func copyData(from, to string, unclean bool) error {
 	return filepath.WalkDir(from, func(path string, d os.DirEntry, err error) error {
 		if err != nil {

@@ -11,7 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// producer gets an id for an idempotent producer. Kafka has none at first, and says so until its controller gave it some.
+// producer gets an idempotent producer ID. Kafka returns errors until the controller has allocated it a block of
+// IDs.
 func (r *runner) producer(name string) error {
 	id, _, err := r.initProducer(nil)
 	if err != nil {
@@ -22,13 +23,13 @@ func (r *runner) producer(name string) error {
 	return nil
 }
 
-// initProducer asks until the coordinator is there, if it has to be one.
+// initProducer retries InitProducerId until the coordinator, if one is needed, is available.
 func (r *runner) initProducer(transactional *string) (id int64, epoch int16, err error) {
 	var code wire.ErrorCode
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		req := wire.NewInitProducerIDRequest()
 		req.TransactionalID = transactional
-		req.TransactionTimeoutMs = 900_000 // the most there is: what is left open stays open
+		req.TransactionTimeoutMs = 900_000 // the maximum, so that open transactions stay open
 		resp, err := ask[*wire.InitProducerIDResponse](r, req)
 		if err != nil {
 			return 0, 0, err
@@ -50,7 +51,7 @@ func (r *runner) initProducer(transactional *string) (id int64, epoch int16, err
 	return 0, 0, fmt.Errorf("no producer ids: %w", code)
 }
 
-// transaction begins a transaction of a producer of its own in some partitions of a topic, and keeps its id and epoch.
+// transaction begins a transaction on some partitions with a new producer, and saves its ID and epoch.
 func (r *runner) transaction(s *step) error {
 	if len(s.args) < 3 {
 		return errors.New("transaction wants NAME TOPIC PARTITION …")
@@ -84,7 +85,7 @@ func (r *runner) transaction(s *step) error {
 	return nil
 }
 
-// coordinator waits until the coordinator of a group, or of a transaction, is there and has loaded.
+// coordinator waits until a group or transaction coordinator has loaded.
 func (r *runner) coordinator(s *step) error {
 	if len(s.args) != 2 || s.args[0] != "group" && s.args[0] != "transaction" {
 		return errors.New("coordinator wants group or transaction, and a KEY")
@@ -131,7 +132,7 @@ func (r *runner) ended(id string) error {
 	return fmt.Errorf("the transaction of %s is %q", id, state)
 }
 
-// stable waits until the last stable offset of a partition is as said: markers are written behind the answer's back.
+// stable waits until a partition has the given last stable offset. Markers are written after the EndTxn response.
 func (r *runner) stable(s *step) error {
 	if len(s.args) != 3 {
 		return errors.New("stable wants TOPIC PARTITION OFFSET")
@@ -158,8 +159,8 @@ func (r *runner) stable(s *step) error {
 	return fmt.Errorf("%s-%s is stable up to %d, not %s", s.args[0], s.args[1], offset, s.args[2])
 }
 
-// moved waits until a partition lies in a data directory, and no copy of it is under way. A
-// directory is named as within the broker's.
+// moved waits until a partition is in the given data directory and has no future replica. The directory is relative
+// to the broker's.
 func (r *runner) moved(s *step) error {
 	if len(s.args) != 3 {
 		return errors.New("moved wants TOPIC PARTITION DIR")

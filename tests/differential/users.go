@@ -9,11 +9,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// password is that of all users of scripts.
+// password is shared by all users in scripts.
 const password = "castle"
 
-// authorized is the configuration of a broker with users: they have a listener of their own, and may do what rules allow them.
-// Who comes by the other one may do everything.
+// authorizerProperties configures a SASL listener for the users, to whom ACLs apply. Clients of the other listener
+// are super users.
 func authorized(users []string) []string {
 	var known strings.Builder
 	for _, u := range users {
@@ -30,7 +30,7 @@ func authorized(users []string) []string {
 	}
 }
 
-// door is a broker by the listener for users.
+// saslListener is a broker reached through its SASL listener.
 type door struct {
 	broker
 	at string
@@ -38,7 +38,7 @@ type door struct {
 
 func (d door) address() string { return d.at }
 
-// by is a connection on which a user has logged in.
+// connectAs returns a connection that is authenticated as a user.
 func (r *runner) by(user string) (*runner, error) {
 	of, ok := r.broker.(interface{ usersAddress() string })
 	if !ok {
@@ -63,7 +63,7 @@ func (r *runner) by(user string) (*runner, error) {
 	return on, wireError(got.ErrorCode)
 }
 
-// rule allows or denies a user something: allow USER OPERATION TYPE NAME. A name that ends in * is a prefix.
+// createACL runs "allow|deny USER OPERATION TYPE NAME". A name that ends in * is a prefix.
 func (r *runner) rule(s *step) error {
 	if len(s.args) != 4 {
 		return fmt.Errorf("%s wants USER OPERATION TYPE NAME", s.verb)
@@ -91,7 +91,7 @@ func (r *runner) rule(s *step) error {
 	return wireError(got.Results[0].ErrorCode)
 }
 
-// place is a word's number where Kafka counts from 2.
+// enumCode returns a word's code in a Kafka enum whose real values start at 2.
 func place(word string, words ...string) (int8, bool) {
 	i := slices.Index(words, word)
 	return int8(i + 2), i >= 0

@@ -75,7 +75,7 @@ func scenario(t *testing.T) {
 
 	w.create("more")
 	w.fill("more")
-	n.Kill() // Full as it is.
+	n.Kill() // While the disk is still full.
 	n.Again()
 	w.check("more")
 	w.check("other")
@@ -150,8 +150,8 @@ func (w *writer) mustProduce(topic string, times, bytesEach int) {
 	}
 }
 
-// fill produces until the disk is full, and no other error comes; small records
-// come last, so that next to nothing is left.
+// fill produces until the disk is full, and fails on any other error. Small records come last, to use up the
+// remaining space.
 func (w *writer) fill(topic string) {
 	w.t.Helper()
 	for _, each := range []int{900_000, 8000, 200} {
@@ -171,7 +171,7 @@ func (w *writer) fill(topic string) {
 	}
 }
 
-// status looks whether node status says that the disk is full; the broker has no /metrics.
+// status checks whether node status reports a full disk. This broker has no /metrics.
 func (w *writer) status(full bool) {
 	w.t.Helper()
 	if node.Peer() {

@@ -1,5 +1,4 @@
-// Package diskfull fills a small real file system under a broker: produce is
-// refused, everything else goes on, and freed space is used again without a
-// restart. The file system is a tmpfs in a mount namespace of the test's own,
-// which takes root; CI runs it always.
+// Package diskfull fills a small real file system under a broker: produce requests are rejected, everything else
+// keeps working, and freed space is used without a restart. The file system is a tmpfs in the test's own mount
+// namespace, which needs root. CI always runs it.
 package diskfull

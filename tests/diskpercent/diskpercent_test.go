@@ -31,12 +31,11 @@ const (
 
 	percent = 60
 	segment = 4 << 20
-	small   = 192 << 20 // Of a file system.
+	small   = 192 << 20 // The size of each file system.
 	flood   = 12 * time.Second
 )
 
-// enter runs a test once more, in a mount namespace of its own, and reports
-// whether this is that one.
+// inOwnMounts reruns a test in its own mount namespace, and returns true only in that process.
 func enter(t *testing.T) bool {
 	if runtime.GOOS != "linux" {
 		node.Missing(t, "a mount namespace (Linux)")
@@ -52,7 +51,7 @@ func enter(t *testing.T) bool {
 	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	out, err := again.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
-		node.Missing(t, "the right to make a mount namespace (root)")
+		node.Missing(t, "permission to create a mount namespace (root)")
 	}
 	t.Logf("%s", out)
 	if err != nil {
@@ -108,7 +107,7 @@ func create(t *testing.T, admin *kadm.Client, topic string, partitions int32) {
 	}
 }
 
-// watch notes the most that a file system ever held, as often as it can.
+// usageWatcher samples the peak usage of a file system.
 type watch struct {
 	dir  string
 	most atomic.Int64
@@ -137,7 +136,7 @@ func (w *watch) usage() (used, total int64) {
 	return int64(st.Blocks-st.Bfree) * st.Bsize, int64(st.Blocks) * st.Bsize
 }
 
-// check: the limit was never passed by more than two segments, and was reached.
+// check verifies that usage reached the limit, and never exceeded it by more than two segments.
 func (w *watch) check(t *testing.T) {
 	t.Helper()
 	_, total := w.usage()
@@ -152,8 +151,8 @@ func (w *watch) check(t *testing.T) {
 	}
 }
 
-// produce writes to partitions of a topic without end, all at once, and fails
-// with the first record that is refused. It returns how many bytes were taken.
+// produce writes to the partitions until the deadline, and fails if a record is rejected. It returns the bytes
+// acknowledged.
 func produce(t *testing.T, n *node.Node, topic string, partitions []int32, until time.Time) (bytes int64) {
 	t.Helper()
 	c := client(t, n, kgo.RecordRetries(0), kgo.MaxBufferedRecords(2000))
@@ -175,7 +174,7 @@ func produce(t *testing.T, n *node.Node, topic string, partitions []int32, until
 		t.Error(err)
 	}
 	if err := failed.Load(); err != nil {
-		t.Errorf("produce was refused: %v", *err)
+		t.Errorf("produce was rejected: %v", *err)
 	}
 	t.Logf("%s: %d MiB produced", topic, taken.Load()>>20)
 	return taken.Load()
@@ -196,7 +195,7 @@ func read(t *testing.T, n *node.Node, topic string) {
 	for ctx.Err() == nil {
 		f := c.PollFetches(ctx)
 		f.EachError(func(_ string, _ int32, err error) {
-			// What is read may have gone; then it starts anew.
+			// Retention may have deleted the fetch offset; the consumer then resets.
 			if !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, kerr.OffsetOutOfRange) {
 				t.Errorf("read: %v", err)
 			}
@@ -206,8 +205,7 @@ func read(t *testing.T, n *node.Node, topic string) {
 	t.Logf("%d records read meanwhile", records)
 }
 
-// TestProducerThatNeverStops: produce never fails, and the file system never
-// holds more than two segments above the limit.
+// Under continuous load, produce never fails, and usage never exceeds the limit by more than two segments.
 func TestProducerThatNeverStops(t *testing.T) {
 	if !enter(t) {
 		return
@@ -224,14 +222,14 @@ func TestProducerThatNeverStops(t *testing.T) {
 		t.Errorf("only %d bytes were produced: too few to fill anything", taken)
 	}
 	w.check(t)
-	// And after a restart, on a disk that stands at the limit.
+	// The same holds after a restart with the disk at the limit.
 	n.Kill()
 	n.Again()
 	produce(t, n, "bulk", []int32{0, 1, 2, 3}, time.Now().Add(flood/3))
 	w.check(t)
 }
 
-// produceSome writes a few records that nobody overtakes.
+// produceSome writes a few records to a topic that then stays idle.
 func produceSome(t *testing.T, n *node.Node, topic string) {
 	t.Helper()
 	c := client(t, n)
@@ -263,8 +261,7 @@ func starts(t *testing.T, admin *kadm.Client, topic string) map[int32]int64 {
 	return got
 }
 
-// TestTwoFileSystems: each of two data directories is kept below the limit for
-// itself.
+// Each of two data directories is kept below the limit separately.
 func TestTwoFileSystems(t *testing.T) {
 	if !enter(t) {
 		return
@@ -295,8 +292,7 @@ func TestTwoFileSystems(t *testing.T) {
 	}
 }
 
-// TestDirectoryFails: a file system that breaks takes its own partitions
-// offline, and no others.
+// A failed file system takes only its own partitions offline.
 func TestDirectoryFails(t *testing.T) {
 	if !enter(t) {
 		return
@@ -335,7 +331,7 @@ func TestDirectoryFails(t *testing.T) {
 	}
 	dir := tmpfs(t, small)
 	f("read-only", dir, func() {
-		// Over what was there: a read-only disk that has lost everything.
+		// Mount an empty read-only file system over the directory.
 		if err := syscall.Mount("tmpfs", filepath.Join(dir, "data"), "tmpfs", syscall.MS_RDONLY, ""); err != nil {
 			t.Fatal(err)
 		}
@@ -345,7 +341,7 @@ func TestDirectoryFails(t *testing.T) {
 	}
 }
 
-// leaderless waits until clients are told that only one partition has no leader.
+// awaitLeaderless waits until metadata shows that exactly the given partition has no leader.
 func leaderless(t *testing.T, admin *kadm.Client, what string, bad int32) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -366,9 +362,8 @@ func leaderless(t *testing.T, admin *kadm.Client, what string, bad int32) {
 	}
 }
 
-// ext4 makes a file system in a file, and returns what breaks it: from then on
-// everything fails with an error of input or output. Where that is not possible
-// it says so, and returns nothing.
+// ext4 mounts a loopback file system, and returns a function after which all its operations fail with EIO. If that
+// is not possible, it logs why and returns zero values.
 func ext4(t *testing.T) (dir string, shutdown func()) {
 	t.Helper()
 	image, dir := filepath.Join(t.TempDir(), "image"), t.TempDir()

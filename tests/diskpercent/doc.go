@@ -1,5 +1,4 @@
-// Package diskpercent fills real file systems without end, on a broker that keeps them below log.retention.disk.percent, and
-// takes a file system away from a broker that has two.
-//
-// It needs Linux and the right to make a mount namespace: elsewhere it is skipped, but never in CI.
+// Package diskpercent continuously fills real file systems that a broker keeps below log.retention.disk.percent, and
+// fails one of a broker's two file systems. It needs Linux and permission to create a mount namespace; otherwise it
+// is skipped, except in CI.
 package diskpercent

@@ -8,8 +8,7 @@ import (
 	"unsafe"
 )
 
-// shutdownFS makes a file system fail as a disk does that is torn out
-// (FS_IOC_SHUTDOWN, without writing its log).
+// shutdownFS makes a file system fail as if its disk were unplugged (FS_IOC_SHUTDOWN, without flushing the journal).
 func shutdownFS(f *os.File) error {
 	const request, withoutLog = 0x8004587d, uint32(2)
 	flags := withoutLog

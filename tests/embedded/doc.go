@@ -1,3 +1,2 @@
-// Package embedded uses a broker as somebody else's program would: inside, with a client
-// that knows nothing of it.
+// Package embedded runs a broker in-process as a third-party program would, with an unmodified Kafka client.
 package embedded

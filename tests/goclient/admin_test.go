@@ -60,7 +60,7 @@ func adminTopics(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	is(t, "more partitions", a.AddPartitions(ctx, "a", 5), wire.None)
 	is(t, "fewer partitions", a.AddPartitions(ctx, "a", 3), wire.InvalidPartitions)
 	topics, err := a.Topics(ctx, "a", "b", "placed")
-	for (len(topics) < 2 || len(topics[0].Partitions) < 5) && ctx.Err() == nil { // Kafka's brokers hear of it a little later.
+	for (len(topics) < 2 || len(topics[0].Partitions) < 5) && ctx.Err() == nil { // Kafka propagates metadata asynchronously.
 		topics, err = a.Topics(ctx, "a", "b", "placed")
 	}
 	is(t, "a topic that was only checked", err, wire.UnknownTopicOrPartition)
@@ -124,7 +124,7 @@ func adminSettings(ctx context.Context, t *testing.T, s *site, a *admin.Client) 
 	}
 	is(t, "set", err, wire.None)
 	err = a.CheckSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Value: "soon"}}})
-	if s.speaks(wire.DescribeQuorumKey, 0) || !errors.Is(err, wire.InvalidRequest) { // So says Kafka with ZooKeeper.
+	if s.speaks(wire.DescribeQuorumKey, 0) || !errors.Is(err, wire.InvalidRequest) { // Kafka with ZooKeeper returns INVALID_REQUEST.
 		is(t, "nonsense", err, wire.InvalidConfig)
 	}
 	var found map[admin.Resource][]admin.Setting
@@ -140,7 +140,7 @@ func adminSettings(ctx context.Context, t *testing.T, s *site, a *admin.Client) 
 		if err != nil {
 			t.Fatalf("settings: %+v, %v", found, err)
 		}
-		found = now // Kafka's brokers hear of it a little later.
+		found = now // Kafka propagates metadata asynchronously.
 	}
 	is(t, "unset", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Op: admin.Unset}}}), wire.None)
 	list, err := a.Resources(ctx, admin.TopicResource)
@@ -239,7 +239,7 @@ func adminNodes(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	}
 	soon(t, func() error {
 		wants, err := a.Telemetry(ctx)
-		if !s.has(t, wire.GetTelemetrySubscriptionsKey, 0, err) { // Kafka wants a plugin that takes the metrics.
+		if !s.has(t, wire.GetTelemetrySubscriptionsKey, 0, err) { // Kafka needs a metrics plugin for this.
 			return nil
 		}
 		return unless(wants.Every == 100*time.Second && slices.Equal(wants.Metrics, []string{"org.apache.kafka.consumer."}) && wants.Client != model.UUID{}, "telemetry: %+v, %v", wants, err)
@@ -282,13 +282,13 @@ func describeTransaction(ctx context.Context, t *testing.T, s *site, a *admin.Cl
 		t.Errorf("producers: %+v, %v", active, err)
 	}
 	if hanging, err := a.Hanging(ctx, 0, x.Partitions...); err != nil || len(hanging) != 0 {
-		t.Errorf("one that its coordinator knows hangs: %+v, %v", hanging, err)
+		t.Errorf("a known transaction is reported as hanging: %+v, %v", hanging, err)
 	}
 	if all, err = a.FindTransactions(ctx, admin.TransactionFilter{States: []string{"Ongoing"}, OpenFor: time.Hour}); s.has(t, wire.ListTransactionsKey, 1, err) && (err != nil || len(all) != 0) {
 		t.Errorf("open for an hour: %+v, %v", all, err)
 	}
 	if _, err := a.Transactions(ctx, "Odd"); !errors.Is(err, admin.UnknownState("Odd")) {
-		t.Errorf("a state that there is not: %v", err)
+		t.Errorf("unknown state: %v", err)
 	}
 }
 
@@ -304,7 +304,7 @@ func adminQuotas(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	is(t, "check", a.CheckQuotas(ctx, e, map[string]float64{"producer_byte_rate": 1}, "consumer_byte_rate"), wire.None)
 	is(t, "check nonsense", a.CheckQuotas(ctx, e, map[string]float64{"no_such_rate": 1}), wire.InvalidRequest)
 	list, err := a.Quotas(ctx)
-	for err == nil && (len(list) == 0 || len(list[0].Limits) != 1) && ctx.Err() == nil { // Kafka's brokers hear of it a little later.
+	for err == nil && (len(list) == 0 || len(list[0].Limits) != 1) && ctx.Err() == nil { // Kafka propagates metadata asynchronously.
 		list, err = a.Quotas(ctx)
 	}
 	if err != nil || len(list) != 1 || list[0].Entity.String() != "client-id slow" || list[0].Limits["consumer_byte_rate"] != 1e6 || len(list[0].Limits) != 1 {

@@ -31,8 +31,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// authentication has a Kafka that wants TLS and a proof of who we are, anew every two
-// seconds.
+// authentication tests against a Kafka that requires TLS and SASL, with reauthentication every two seconds.
 func authentication(t *testing.T, address, open, key string, roots *x509.CertPool) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	t.Cleanup(cancel)
@@ -63,7 +62,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 				t.Fatal(err)
 			}
 			defer cl.Close()
-			for range 25 { // Past two proofs.
+			for range 25 { // Long enough for two reauthentications.
 				if err := cl.Produce(ctx, barnabas.Record{Topic: "secret"}); err != nil {
 					t.Fatal(err)
 				}
@@ -87,7 +86,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 	}
 }
 
-// logIn tries until the broker has heard of a new password or token.
+// dialWithRetry retries until the broker knows a new password or token.
 func logIn(ctx context.Context, t *testing.T, address string, roots *x509.CertPool, m sasl.Mechanism) *barnabas.Client {
 	t.Helper()
 	for {
@@ -102,8 +101,8 @@ func logIn(ctx context.Context, t *testing.T, address string, roots *x509.CertPo
 	}
 }
 
-// commandLine has the commands log in as people wrote it down: for Kafka's tools, for kcat and by
-// a cluster's name.
+// commandLine checks that commands authenticate with a config file of Kafka's tools, one of kcat, and a named
+// cluster.
 func commandLine(t *testing.T, address, key string) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -133,7 +132,7 @@ func commandLine(t *testing.T, address, key string) {
 	f("-b", address, "--ca", filepath.Join(dir, "ca.pem"), "--user", "barnabas")
 }
 
-// unsigned is a token that Kafka takes when nobody has told it whom to ask.
+// unsignedToken returns a token that Kafka accepts when no validator is configured.
 func unsigned(context.Context) (string, error) {
 	part := func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 	now := time.Now()
@@ -165,8 +164,7 @@ func certificate(t *testing.T) (string, *x509.CertPool) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})) + string(block), roots
 }
 
-// secureKafka starts a Kafka that has one listener for those who prove themselves, and an open
-// one.
+// secureKafka starts a Kafka with a SASL_SSL listener and a plaintext one.
 func secureKafka(t *testing.T, key string) (_ *site, secure string) {
 	t.Helper()
 	ports := []int{freePort(t), freePort(t), freePort(t)}

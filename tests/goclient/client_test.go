@@ -22,11 +22,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "64") // They mostly wait. The command line is read later, and wins.
+	_ = flag.Set("test.parallel", "64") // The tests mostly wait. The command line is parsed later and takes precedence.
 	node.Main(m)
 }
 
-// patience is how long anything may take on a busy machine.
+// testTimeout bounds any step on a busy machine.
 const patience = 2 * time.Minute
 
 func enough(t *testing.T) context.Context {
@@ -45,7 +45,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// soon waits until there is no error: brokers hear of changes a little later.
+// eventually retries until there is no error, because brokers apply changes asynchronously.
 func soon(t *testing.T, try func() error) {
 	t.Helper()
 	end := time.Now().Add(patience)
@@ -66,8 +66,8 @@ func unless(ok bool, format string, args ...any) error {
 
 var portsTried atomic.Int32
 
-// freePort is below those that the system deals out: one of the many connections here would take
-// such a one while its broker is dead.
+// freePort returns a port below the ephemeral range. An outgoing connection could otherwise take it while its broker
+// is down.
 func freePort(t *testing.T) (port int) {
 	t.Helper()
 	soon(t, func() error {
@@ -105,7 +105,7 @@ func readAll(t *testing.T, address, topic string, n int) []*kgo.Record {
 	for len(all) < n {
 		f := cl.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("%d of %d records are there", len(all), n)
+			t.Fatalf("%d of %d records were read", len(all), n)
 		}
 		f.EachError(func(_ string, _ int32, err error) { t.Log(err) })
 		all = append(all, f.Records()...)

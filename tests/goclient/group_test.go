@@ -23,7 +23,7 @@ import (
 
 const partitions = 9
 
-// protocols are the ways to be in a group that a site has.
+// protocols returns consumer options for each group protocol that the cluster supports.
 func (s *site) protocols() map[string]consume.Options {
 	const beat = 300 * time.Millisecond
 	all := map[string]consume.Options{
@@ -36,8 +36,8 @@ func (s *site) protocols() map[string]consume.Options {
 	return all
 }
 
-// groupOfAll has members of three clients in one group: this one, franz-go and Java's. Each
-// gets its share, all records are read once, and when this one leaves the others take over.
+// mixedGroup puts this client, franz-go and the Java client in one group. Each gets partitions, all records are read
+// once, and the others take over when this client leaves.
 func groupOfAll(t *testing.T, s *site, j *java) {
 	const assignor = "heartbeat.interval.ms=300 partition.assignment.strategy=org.apache.kafka.clients.consumer."
 	f := func(name string, franz kgo.Opt, settings string) {
@@ -53,7 +53,7 @@ func groupOfAll(t *testing.T, s *site, j *java) {
 	f("consumer", kgo.ServerSideBalancer(), "group.protocol=consumer")
 }
 
-// ledger has who owns what, and what was read.
+// groupTracker records each member's assignment and how many records it has read.
 type ledger struct {
 	mu    sync.Mutex
 	owned map[string]map[int32]bool
@@ -84,7 +84,7 @@ func (l *ledger) assign(member string, list []int32, gets bool) {
 	})
 }
 
-// await waits until these members own everything, each something, and n records are read.
+// await waits until the members own all partitions, each at least one, and n records are read.
 func (l *ledger) await(t *testing.T, n int, members ...string) {
 	t.Helper()
 	limit := time.After(patience)
@@ -113,7 +113,7 @@ func (l *ledger) await(t *testing.T, n int, members ...string) {
 		select {
 		case <-l.more:
 		case <-limit:
-			t.Fatalf("they do not come to rest with %d records: %s", n, state)
+			t.Fatalf("the group did not stabilize with %d records: %s", n, state)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func consumeOurs(ctx context.Context, t *testing.T, l *ledger, m cluster.Cluster
 func consumeFranz(ctx context.Context, t *testing.T, l *ledger, address, topic string, opt kgo.Opt) {
 	told := func(gets bool) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(ctx context.Context, c *kgo.Client, list map[string][]int32) {
-			if !gets { // Who gives franz-go a function for that has to commit in it.
+			if !gets { // With a revoke callback, franz-go leaves the commit to it.
 				if err := c.CommitUncommittedOffsets(ctx); err != nil {
 					t.Error(err)
 				}

@@ -21,7 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// stranger is somebody else's client.
+// otherClient is a third-party client.
 type stranger interface {
 	// write stores records in the partitions that the client chooses by itself.
 	write(t *testing.T, addr string, codec record.Codec, records []cluster.Record)
@@ -29,8 +29,8 @@ type stranger interface {
 	read(t *testing.T, addr, topic string, n int) []string
 }
 
-// interop has this client and another write the same records in every codec, and each read the
-// other's. All is as it was written, and keys are in the same partitions.
+// interop lets this client and another write the same records in every codec and read each other's. Records must be
+// unchanged, and keys must map to the same partitions.
 func interop(t *testing.T, s *site, j *java) {
 	f := func(name string, other stranger, partitioner produce.Partitioner, keyless ...string) {
 		t.Run(name, func(t *testing.T) {
@@ -41,7 +41,7 @@ func interop(t *testing.T, s *site, j *java) {
 			to, from := "to-"+name, "from-"+name
 			for _, topic := range []string{to, from} {
 				s.create(t, admin.NewTopic{Name: topic, Partitions: 7, Config: map[string]string{"retention.ms": "-1"}})
-				_, err := admin.New(dial(t, s.addr)).Ends(enough(t), topic) // Its leaders lead.
+				_, err := admin.New(dial(t, s.addr)).Ends(enough(t), topic) // Wait for the leaders.
 				must(t, err)
 			}
 			var want []string
@@ -60,10 +60,10 @@ func interop(t *testing.T, s *site, j *java) {
 	}
 	f("franz-go", franz{}, nil, "null")
 	f("java", j, nil, "null")
-	f("librdkafka", withLibrdkafka(), produce.LibrdkafkaPartitioner, "null", "x") // To it an empty key is none.
+	f("librdkafka", withLibrdkafka(), produce.LibrdkafkaPartitioner, "null", "x") // It treats an empty key as null.
 }
 
-// samples have all that can be null, empty or there twice, and times that go back and forth.
+// samples covers null, empty and duplicate fields, and timestamps out of order.
 func samples(topic string, codec record.Codec) []cluster.Record {
 	k, v := []byte("k"), []byte("v")
 	list := []cluster.Record{
@@ -130,7 +130,7 @@ func same(t *testing.T, what string, got, want []string) {
 	}
 }
 
-// wantCodecs looks at the stored batches: clients leave a codec out without a word.
+// wantCodecs inspects the stored batches, because clients may silently skip compression.
 func wantCodecs(t *testing.T, s *site, topic string) {
 	t.Helper()
 	m, seen := dial(t, s.addr), map[record.Codec]bool{}

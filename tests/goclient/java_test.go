@@ -43,7 +43,7 @@ func startJava(t *testing.T) *java {
 	return &java{fmt.Sprint("127.0.0.1:", port)}
 }
 
-// do gives an order, and tells of each line of the answer. When ctx ends a member is told to leave.
+// do sends a command and passes each response line to each. When ctx ends, a group member is told to leave.
 func (j *java) do(ctx context.Context, order string, each func(line string)) error {
 	c, err := net.Dial("tcp", j.addr)
 	if err != nil {

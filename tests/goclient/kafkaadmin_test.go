@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What only Kafka has, so far: tokens, share groups and streams groups.
+// These tests cover delegation tokens, share groups and streams groups against Kafka.
 
 func adminTokens(ctx context.Context, t *testing.T, address string, roots *x509.CertPool, plain *admin.Client) {
 	t.Parallel()
@@ -39,7 +39,7 @@ func adminTokens(ctx context.Context, t *testing.T, address string, roots *x509.
 		is(t, "tokens", err, wire.None)
 		return list
 	}
-	for len(all()) == 0 && ctx.Err() == nil { // Brokers hear of it a little later.
+	for len(all()) == 0 && ctx.Err() == nil { // Kafka propagates metadata asynchronously.
 	}
 	if list := all("User:barnabas"); len(list) != 1 || list[0].ID != made.ID || !bytes.Equal(list[0].Secret, made.Secret) || !slices.Equal(list[0].Renewers, []string{"User:olga"}) {
 		t.Errorf("tokens: %+v", list)
@@ -144,7 +144,7 @@ func adminStreamsGroups(ctx context.Context, t *testing.T, m *cluster.Map) {
 	is(t, "delete", a.DeleteGroups(ctx, "fishers"), wire.None)
 }
 
-// ask asks the coordinator of a group, and takes a refusal for an error.
+// requestCoordinator sends a request to a group's coordinator, and returns an error code as an error.
 func ask[R wire.Response](ctx context.Context, m *cluster.Map, group string, req wire.Request) (R, error) {
 	var resp R
 	err := cluster.Retry(ctx, func() error {
@@ -160,7 +160,7 @@ func ask[R wire.Response](ctx context.Context, m *cluster.Map, group string, req
 	return resp, err
 }
 
-// join sends a member's heartbeats until it has something to do.
+// join sends heartbeats until the member has an assignment.
 func join[R wire.Response](ctx context.Context, t *testing.T, m *cluster.Map, group string, beat wire.Request, has func(R) int) {
 	t.Helper()
 	for {

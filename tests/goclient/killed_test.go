@@ -27,8 +27,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// memberKilled has a member go without a word: brokers see what they would of kill -9. When its session
-// is over another one gets all that it has not committed, and nothing else.
+// memberKilled drops a member's connections, as kill -9 would. After its session timeout, another member gets
+// exactly the uncommitted records.
 func memberKilled(t *testing.T, s *site) {
 	for name, o := range s.protocols() {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +74,7 @@ func memberKilled(t *testing.T, s *site) {
 	}
 }
 
-// mortal is a client that has no connections once its life is over.
+// killableClient returns a client whose connections close when the context ends.
 func mortal(life context.Context, t *testing.T, s *site) *barnabas.Client {
 	t.Helper()
 	cl, err := barnabas.Dial(life, s.addr, barnabas.Dialer(func(_ context.Context, addr string) (net.Conn, error) {
@@ -89,14 +89,14 @@ func mortal(life context.Context, t *testing.T, s *site) *barnabas.Client {
 	return cl
 }
 
-// A mill's topics have a partition for each codec. A record's value is its number in its partition.
+// The pipeline's topics have one partition per codec. A record's value is its index in the partition.
 const (
 	grain, flour = "grain", "flour"
 	lanes        = int(record.Zstd) + 1
-	miller       = "miller" // The group and the transactional id that copy one to the other.
+	miller       = "miller" // The group and transactional ID of the copier.
 )
 
-// mill is all kinds of work at once.
+// pipeline runs producers, a transactional copier and consumer groups concurrently.
 type mill struct {
 	t    *testing.T
 	site *site
@@ -109,9 +109,8 @@ type mill struct {
 
 type counts [lanes]atomic.Int64
 
-// brokersKilled has producers of every codec write, a group copy that in transactions, and groups of
-// each protocol read the copies. Meanwhile leaders, coordinators and the controller are killed and
-// moved. Each record is stored once and copied once, in order, and none that is committed is given again.
+// brokersKilled runs a pipeline while leaders, coordinators and the controller are killed and moved. Each record
+// must be stored once and copied once, in order, and no committed record may be redelivered.
 func brokersKilled(t *testing.T, s *site) {
 	w := &mill{t: t, site: s, m: dial(t, s.addr), read: map[string]*counts{}}
 	s.create(t, admin.NewTopic{Name: grain, Partitions: int32(lanes)})
@@ -163,7 +162,7 @@ func (w *mill) harm() {
 	for id, n := range nodes {
 		w.lead(id)
 		a := admin.New(dial(t, w.site.addr))
-		w.administer(a, fmt.Sprint("before-", id)) // So all that it knows is wrong afterwards.
+		w.administer(a, fmt.Sprint("before-", id)) // This makes all of its cached metadata stale after the kill.
 		n.Kill()
 		w.administer(a, fmt.Sprint("without-", id))
 		w.catchUp(1)
@@ -171,8 +170,8 @@ func (w *mill) harm() {
 	}
 }
 
-// killOnly kills the only node: ours at any moment, Kafka's when no transaction is being ended. Kafka 4.4.0
-// would start without leaders, take their partitions for deleted, and leave their markers out.
+// killOnly kills the only node: Barnabas at any time, Kafka only while no transaction is ending. Kafka 4.4.0 would
+// start without leaders, treat the partitions as deleted, and omit their markers.
 func (w *mill) killOnly(n process) {
 	if _, isKafka := n.(*peer); isKafka && w.site.speaks(wire.DescribeTransactionsKey, 0) {
 		w.ending.Lock()
@@ -185,7 +184,7 @@ func (w *mill) killOnly(n process) {
 	n.Kill()
 }
 
-// lead makes a node the leader of the mill's partitions, and the coordinator of everything.
+// lead makes a node the leader of the pipeline's partitions, and every coordinator.
 func (w *mill) lead(id model.NodeID) {
 	t, ctx, a := w.t, enough(w.t), admin.New(w.m)
 	soon(t, func() error {
@@ -213,7 +212,7 @@ func (w *mill) lead(id model.NodeID) {
 	w.catchUp(1)
 }
 
-// administer asks leaders, coordinators, the controller and all nodes, at the same time.
+// administer sends concurrent admin requests to leaders, coordinators, the controller and all nodes.
 func (w *mill) administer(a *admin.Client, topic string) {
 	ctx := enough(w.t)
 	var all sync.WaitGroup
@@ -231,7 +230,7 @@ func (w *mill) administer(a *admin.Client, topic string) {
 	all.Wait()
 }
 
-// catchUp waits until all groups have committed what was sent so far, and so many records more.
+// catchUp waits until all groups have committed the records sent so far, plus more.
 func (w *mill) catchUp(more int64) {
 	w.t.Helper()
 	var goal [lanes]int64
@@ -313,7 +312,8 @@ func (w *mill) end(ctx context.Context, how func(context.Context) error) error {
 	return how(ctx)
 }
 
-// consume counts what it has committed. Only after losing partitions may it go back, to there at most.
+// consume counts the records that it has committed. It may rewind only after losing partitions, and only to the
+// committed offset.
 func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts) {
 	var next, least [lanes]int64
 	o.Topics, o.Isolation, o.MaxRecords = []string{flour}, consume.ReadCommitted, 10_000
@@ -330,7 +330,7 @@ func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts
 		for _, r := range records {
 			n, _ := strconv.ParseInt(string(r.Value), 10, 64)
 			if n < least[r.Partition] || n > next[r.Partition] {
-				w.t.Errorf("%s: record %d of partition %d comes where %d should, in\n%s", o.Group, n, r.Partition, next[r.Partition], w.around(ctx, r))
+				w.t.Errorf("%s: record %d of partition %d arrived instead of %d, in\n%s", o.Group, n, r.Partition, next[r.Partition], w.around(ctx, r))
 				return
 			}
 			next[r.Partition], least[r.Partition] = n+1, n+1
@@ -345,8 +345,8 @@ func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts
 	}
 }
 
-// around tells what the log has before a record, aborted or not: so one sees whether the copier has
-// left something out, its commit came to nothing, or the reader is wrong.
+// dumpLogBefore formats the batches before a record, including aborted ones. That shows whether the copier skipped
+// records, its commit was lost, or the consumer is wrong.
 func (w *mill) around(ctx context.Context, r cluster.Record) string {
 	q := wire.NewFetchRequest()
 	q.IsolationLevel = int8(consume.ReadCommitted)
@@ -378,7 +378,7 @@ func (w *mill) around(ctx context.Context, r cluster.Record) string {
 	return text
 }
 
-// passes lets an error go by that tells of a broker which is away for long.
+// failUnlessRetriable ignores the errors that a long broker outage causes.
 func (w *mill) passes(ctx context.Context, err error) {
 	w.t.Helper()
 	if err != nil && ctx.Err() == nil && !cluster.Retriable(err) && !errors.Is(err, cluster.ErrNoBroker) {

@@ -20,8 +20,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// rough is a bad network in front of a broker: bytes come late and in pieces, connections end wherever
-// it likes, also within a frame, and one overtakes the other.
+// flakyProxy delays and splits data, closes connections at random points, even within a frame, and lets connections
+// overtake each other.
 type rough struct {
 	to   string
 	cuts atomic.Int32
@@ -51,7 +51,7 @@ func (r *rough) serve(l net.Listener, seed uint64) {
 	}
 }
 
-// pass gives on up to so many bytes, and then half of what is there.
+// forward copies a random number of bytes, then half of the next read, and closes the connection.
 func (r *rough) pass(to, from net.Conn, random *rand.Rand) {
 	defer to.Close()
 	defer from.Close()
@@ -77,7 +77,7 @@ func (r *rough) pass(to, from net.Conn, random *rand.Rand) {
 	}
 }
 
-// Through a bad network each record is stored once, and given once, in order.
+// Over an unreliable network, each record is stored once and delivered once, in order.
 func TestBadNetwork(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -95,7 +95,7 @@ func TestBadNetwork(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
 	cl, err := barnabas.Dial(ctx, l.Addr().String())
-	for err != nil && ctx.Err() == nil { // Also this may be cut.
+	for err != nil && ctx.Err() == nil { // This connection may be cut too.
 		cl, err = barnabas.Dial(ctx, l.Addr().String())
 	}
 	if err != nil {
@@ -128,14 +128,14 @@ func TestBadNetwork(t *testing.T) {
 			}
 			for _, r := range list {
 				if i, _ := strconv.Atoi(string(r.Value)); i != next[r.Partition] {
-					t.Fatalf("group %q: record %d of partition %d comes where %d should", group, i, r.Partition, next[r.Partition])
+					t.Fatalf("group %q: record %d of partition %d arrived instead of %d", group, i, r.Partition, next[r.Partition])
 				}
 				next[r.Partition] += partitions
 			}
 			seen += len(list)
 		}
 		if err := c.Close(ctx); err != nil {
-			t.Logf("close: %v", err) // Its last words may have been cut.
+			t.Logf("close: %v", err) // Its last requests may have been cut.
 		}
 	}
 	if network.cuts.Load() < 5 {

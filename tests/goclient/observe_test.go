@@ -22,7 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// gathered are the values by name and labels; of a histogram, how many it has seen.
+// gathered returns metric values by name and labels. For a histogram, it is the sample count.
 func gathered(t *testing.T, r *prometheus.Registry) map[string]float64 {
 	t.Helper()
 	families, err := r.Gather()
@@ -42,7 +42,7 @@ func gathered(t *testing.T, r *prometheus.Registry) map[string]float64 {
 	return all
 }
 
-// Whoever observes a client learns of its connections, its requests and its records.
+// The metrics observer reports a client's connections, requests and records.
 func TestMetrics(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "auto.create.topics.enable=true", "num.partitions=1")
@@ -62,7 +62,7 @@ func TestMetrics(t *testing.T) {
 	p := cl.Producer(produce.Options{Partitioner: produce.ByHand})
 	defer p.Close(t.Context())
 	if err := p.Produce(t.Context(), barnabas.Record{Topic: "letters", Partition: 99}); err == nil {
-		t.Error("there is no such partition")
+		t.Error("producing to a missing partition succeeded")
 	}
 	c := cl.Consumer(consume.Options{Topics: []string{"letters"}, MaxRecords: 2})
 	defer c.Close(t.Context())
@@ -95,7 +95,7 @@ func TestMetrics(t *testing.T) {
 	}
 }
 
-// A trace goes with the record: from the span that sends it to the span of who works on it.
+// A record carries its trace from the sending span to the processing span.
 func TestTrace(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "auto.create.topics.enable=true")
@@ -130,7 +130,7 @@ func TestTrace(t *testing.T) {
 	p := cl.Producer(produce.Options{Partitioner: produce.ByHand})
 	defer p.Close(t.Context())
 	if err := p.Produce(t.Context(), barnabas.Record{Topic: "orders", Partition: 99}); err == nil {
-		t.Error("there is no such partition")
+		t.Error("producing to a missing partition succeeded")
 	}
 
 	all := spans.GetSpans()
@@ -156,6 +156,6 @@ func TestTrace(t *testing.T) {
 		t.Errorf("a record that was not stored: %+v", last)
 	}
 	if slices.ContainsFunc(all, func(s tracetest.SpanStub) bool { return s.Name == "Fetch" || s.Name == "ApiVersions" }) {
-		t.Error("a request that nobody waits for has a span")
+		t.Error("a background request has a span")
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestPage runs the programs of docs/go.md, which say what they print.
+// TestDocExamples runs the programs in docs/go.md and checks their stated output.
 func TestPage(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/go.md")

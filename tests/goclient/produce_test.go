@@ -129,7 +129,7 @@ func produceTransactions(t *testing.T, s *site) {
 	}
 }
 
-// produceAborts gives transactions up at any moment. What is committed after that is there.
+// produceAborts aborts transactions at varying times. Later commits must be intact.
 func produceAborts(t *testing.T, s *site) {
 	s.create(t, admin.NewTopic{Name: "hasty"})
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -152,9 +152,9 @@ func produceAborts(t *testing.T, s *site) {
 			t.Fatal(err)
 		}
 	}
-	// A round that has found nothing to do.
+	// An empty transaction.
 	must(t, errors.Join(p.Begin(ctx), p.SendOffsets(ctx, produce.GroupOffsets{Group: "idle"}), p.Commit(ctx)))
-	// A record that is withdrawn is missing in its transaction.
+	// A canceled record must fail its transaction.
 	gone, end := context.WithCancel(ctx)
 	end()
 	err := errors.Join(p.Begin(ctx), p.Send(gone, cluster.Record{Topic: "hasty", Value: []byte("withdrawn")}, nil))
@@ -174,7 +174,7 @@ func produceAborts(t *testing.T, s *site) {
 	}
 	for i, r := range readOurs(t, s, "hasty", len(want)) {
 		if string(r.Value) != want[i] {
-			t.Fatalf("record %s is given, not %s", r.Value, want[i])
+			t.Fatalf("record %s was delivered, want %s", r.Value, want[i])
 		}
 	}
 }

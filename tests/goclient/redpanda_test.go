@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// redpanda are the requests that Redpanda 24.3 takes, with their oldest and newest versions.
+// redpanda holds the API version ranges of Redpanda 24.3.
 var redpanda = map[wire.Key][2]int16{
 	wire.ApiVersionsKey: {0, 3}, wire.MetadataKey: {0, 8}, wire.SaslHandshakeKey: {0, 1}, wire.SaslAuthenticateKey: {0, 2},
 	wire.ProduceKey: {0, 7}, wire.FetchKey: {4, 11}, wire.ListOffsetsKey: {0, 4}, wire.OffsetForLeaderEpochKey: {0, 4},
@@ -34,9 +34,9 @@ var redpanda = map[wire.Key][2]int16{
 	wire.DescribeLogDirsKey: {0, 2}, wire.ListPartitionReassignmentsKey: {0, 0}, wire.AlterPartitionReassignmentsKey: {0, 0},
 }
 
-// likeRedpanda is no Redpanda, but Barnabas behind a proxy. That takes only Redpanda's versions and has
-// three of its habits: it knows no features, lists all requests when it refuses a version of
-// ApiVersions, and tells of aborted transactions out of order.
+// likeRedpanda runs Barnabas behind a proxy that accepts only Redpanda's versions and imitates three of its
+// behaviors: it reports no features, lists all APIs when it rejects an ApiVersions version, and returns aborted
+// transactions out of order.
 func likeRedpanda(t *testing.T) *site {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

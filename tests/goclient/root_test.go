@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas"
 )
 
-// What a loop has not finished is given again, to the same group.
+// A record that the loop has not finished is redelivered to the same group.
 func consumeLoop(t *testing.T, s *site) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
@@ -32,9 +32,9 @@ func consumeLoop(t *testing.T, s *site) {
 				t.Fatal(err)
 			}
 			if string(rec.Value) != fmt.Sprint(next) {
-				t.Fatalf("record %s is given, not %d", rec.Value, next)
+				t.Fatalf("record %s was delivered, want %d", rec.Value, next)
 			}
-			if next == until { // It could not be worked on.
+			if next == until { // Processing failed.
 				break
 			}
 			next++

@@ -22,11 +22,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// site is a cluster that the client is tried at.
+// testCluster is a cluster that the client is tested against.
 type site struct {
 	addr   string
 	nodes  map[model.NodeID]process
-	newest map[wire.Key]int16 // Versions of the requests that it takes.
+	newest map[wire.Key]int16 // The highest supported version of each API.
 }
 
 // process is a broker that can be killed, as kill -9 does, and started again.
@@ -35,7 +35,7 @@ type process interface {
 	Again()
 }
 
-// quick are settings with which little is waited for, and further ones.
+// quick returns settings that shorten waits, followed by further ones.
 func quick(further ...string) []string {
 	return append([]string{
 		"auto.create.topics.enable=true", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
@@ -44,11 +44,11 @@ func quick(further ...string) []string {
 	}, further...)
 }
 
-// unverified has nobody notice a partition that the coordinator of its transaction does not know of,
-// as before Kafka 3.6: with the first version of transactions all then depends on the client.
+// unverified disables partition verification, as before Kafka 3.6. With transaction version 1, correctness then
+// depends on the client.
 const unverified = "transaction.partition.verification.enable=false"
 
-// tools are what all sites share.
+// tools are shared by all test clusters.
 type tools struct {
 	java         *java
 	consumeTests string
@@ -83,7 +83,7 @@ func TestBehaviour(t *testing.T) {
 	}
 }
 
-// behave is what the client has to do anywhere.
+// runSuite runs the tests that must pass against every cluster.
 func behave(t *testing.T, s *site, with tools) {
 	var all sync.WaitGroup
 	f := func(name string, test func(*testing.T, *site)) {
@@ -111,7 +111,7 @@ func buildConsumeTests(t *testing.T) (program string) {
 	return program
 }
 
-// consumeAll runs the consumer's own tests, but for those that bring their brokers along.
+// consumeAll runs the consumer's own tests, except those that start their own brokers.
 func consumeAll(t *testing.T, s *site, program string) {
 	skip := []string{"^Example", "^TestManyPartitions", "^TestConsumerSurvivesBrokerFailure$", "^TestCommitFailsAfterPartitionsAreLost$"}
 	if !s.speaks(wire.ConsumerGroupHeartbeatKey, 1) {
@@ -152,7 +152,7 @@ func (s *site) speaks(key wire.Key, version int16) bool {
 	return ok && version <= newest
 }
 
-// has is speaks after a call that needs the version. Without it the call's error has to say so.
+// has is like supports, for a call that needs the version. If it is not supported, the call's error must say so.
 func (s *site) has(t *testing.T, key wire.Key, version int16, err error) bool {
 	t.Helper()
 	if s.speaks(key, version) {

@@ -1,7 +1,7 @@
 //go:build integration
 
-// Package growth holds a broker to sizes that are ten times the usual: all is there
-// after a kill, and ten times as much costs about ten times as much.
+// Package growth tests a broker at ten times the usual sizes: all data survives a kill, and cost grows about
+// linearly.
 package growth
 
 import (
@@ -26,8 +26,7 @@ func TestMain(m *testing.M) {
 
 var measure = flag.Bool("measure", false, "print what ten times the work costs, in place of a test")
 
-// TestSizes does each work once: as CI has time for, or with BARNABAS_SLOW as large
-// as a broker has to bear.
+// Each workload runs once, at a size that suits CI, or with BARNABAS_SLOW at the size that a broker must support.
 func TestSizes(t *testing.T) {
 	if *measure {
 		growth(t)
@@ -59,9 +58,8 @@ func growth(t *testing.T) {
 
 func ratio[N ~int64](a, b N) float64 { return float64(a) / float64(max(b, 1)) }
 
-// cost is what a work took: to do it, to start after a kill, and the memory of
-// the broker, which for connections is that while they are open. With large sizes
-// also how much of a core the broker takes while nobody asks for anything.
+// cost holds a workload's duration, the startup time after a kill, and the broker's memory (for connections, while
+// they are open). For large sizes it includes the idle CPU share.
 type cost struct {
 	n           int
 	work, start time.Duration
@@ -94,15 +92,15 @@ func run(t *testing.T, w work, n int) cost {
 	return c
 }
 
-// mostIdle is what a broker may take of a core while nobody asks, whatever it holds.
+// maxIdleCPU is the share of a core that an idle broker may use, whatever it stores.
 const mostIdle = 0.05
 
-// idle waits until the broker rests, and returns what it takes then. In each ten
-// seconds it writes its checkpoints and marks twice. After a start with very many logs it
-// has to mark them first, which takes minutes on a busy machine.
+// idle waits until the broker is idle and returns its CPU share. It writes checkpoints and recovery points twice in
+// ten seconds. After a start with very many logs it must first checkpoint them all, which takes minutes on a busy
+// machine.
 func (s *site) idle() (share float64) {
 	if runtime.GOOS != "linux" {
-		return 0 // Nobody says what a process uses.
+		return 0 // Process CPU time is not available.
 	}
 	for range 30 {
 		before, began := s.node.CPU(), time.Now()
@@ -111,11 +109,11 @@ func (s *site) idle() (share float64) {
 			return share
 		}
 	}
-	s.Errorf("it takes %.0f%% of a core while nobody asks", 100*share)
+	s.Errorf("the idle broker uses %.0f%% of a core", 100*share)
 	return share
 }
 
-// memory is what the broker has of the machine's, in bytes.
+// memory returns the broker's resident memory in bytes.
 func (s *site) memory() int64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.node.PID()))
 	if err != nil {

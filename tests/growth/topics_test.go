@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	mostAtOnce = 10_000 // Partitions that one request may make.
+	mostAtOnce = 10_000 // The number of partitions that one request may create.
 	perTopic   = 1000
 )
 
@@ -64,7 +64,7 @@ func checkLeaders(s *site, n int) {
 
 func checkPartitions(s *site, n int) { checkLeaders(s, n/perTopic*perTopic) }
 
-// member is one of a consumer group whose coordinator assigns (KIP-848).
+// member is a member of a KIP-848 consumer group.
 type member struct {
 	id    string
 	epoch int32
@@ -94,11 +94,11 @@ func (m *member) beat(s *site) error {
 	return nil
 }
 
-// mostAssigned is how many topics fit what a member has: docs/compatibility.md.
+// maxAssignedTopics is the number of topics that fit into one member's assignment; see docs/compatibility.md.
 const mostAssigned = 35_000
 
-// subscribe has the topics shared out by an expression that matches all of them.
-// What is too much for one member is not for two.
+// subscribe subscribes with a regular expression that matches all topics. A second member joins if the assignment is
+// too large for one.
 func subscribe(s *site, n int) {
 	create(s, n, 1)
 	a, b := &member{id: "a"}, &member{id: "b"}

@@ -20,11 +20,11 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// work is something that there may be much of.
+// workload is one dimension in which a broker is scaled.
 type work struct {
 	name  string
-	usual int // How much there is in CI.
-	large int // And what a broker has to bear.
+	usual int // The size in CI.
+	large int // The size that a broker must support.
 	do    func(s *site, n int)
 	check func(s *site, n int) // After a kill and a start.
 }
@@ -42,7 +42,7 @@ func works() []work {
 	}
 }
 
-// site is a broker and who uses it.
+// fixture is a broker and its clients.
 type site struct {
 	*testing.T
 	node *node.Node
@@ -77,7 +77,7 @@ func (s *site) each(n int, do func(i int) error) {
 			for i := range todo {
 				if err := do(i); err != nil {
 					errs <- err
-					for range todo { // The others are not done.
+					for range todo { // Drain the channel.
 					}
 					return
 				}
@@ -211,8 +211,7 @@ func checkSegments(s *site, n int) {
 	}
 }
 
-// connect opens connections, each of which has asked something, and leaves them
-// open until the test ends.
+// connect opens connections, sends one request on each, and leaves them open until the test ends.
 func connect(s *site, n int) {
 	ask := kmsg.NewPtrApiVersionsRequest()
 	frame := kmsg.NewRequestFormatter().AppendRequest(nil, ask, 1)

@@ -20,11 +20,10 @@ import (
 const (
 	pairs  = 5
 	topic  = "good"
-	atMost = 10 * time.Second // What a good client may wait for anything, also on a machine that is busy: who starves waits longer.
+	atMost = 10 * time.Second // The longest that a good client may wait, even on a busy machine. A starved client waits longer.
 )
 
-// clients are the good ones. They notice every error, also those that a client
-// would hide by trying again.
+// clients are the well-behaved clients. They report every error, including those that retries would hide.
 type clients struct {
 	t        *testing.T
 	patience time.Duration
@@ -42,7 +41,7 @@ var _ interface {
 	kgo.HookBrokerE2E
 } = (*clients)(nil)
 
-// OnBrokerDisconnect counts what the broker may not do.
+// OnBrokerDisconnect counts disconnects, which must not happen.
 func (c *clients) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) {
 	if !c.stop.Load() {
 		c.disconnects.Add(1)
@@ -110,7 +109,7 @@ func (c *clients) produce(ctx context.Context, addr string, partition int32) {
 	}
 }
 
-// consume reads one partition, and misses nothing.
+// consume reads one partition and checks that no record is missing.
 func (c *clients) consume(ctx context.Context, addr string, partition int32) {
 	client := c.dial(addr, kgo.FetchMaxWait(500*time.Millisecond), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 		topic: {partition: kgo.NewOffset().AtStart()},
@@ -138,7 +137,7 @@ func (c *clients) consume(ctx context.Context, addr string, partition int32) {
 	}
 }
 
-// finish ends the clients and says how they fared.
+// finish stops the clients and reports their results.
 func (c *clients) finish() {
 	c.stop.Store(true)
 	c.ended()

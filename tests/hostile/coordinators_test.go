@@ -22,25 +22,23 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// Limits of TestStrangersOfCoordinators, in bytes: what coordinators may keep, and
-// what the process may grow by, which Go's collector and the requests in flight
-// make more.
+// Memory limits in bytes: for the coordinators, and for process growth, which adds garbage and requests in flight.
 const (
 	coordinatorMemory = 32 << 20
 	strangersMayGrow  = 3*coordinatorMemory + mayGrow
 )
 
-// strangers are clients that speak correctly, and want ever more.
+// greedyClients send valid requests that consume more and more coordinator memory.
 type strangers struct {
 	t    *testing.T
 	addr string
 	mu   struct {
 		sync.Mutex
-		codes map[string]map[string]int // What was answered, by kind.
+		codes map[string]map[string]int // Error code counts by request kind.
 	}
 }
 
-// ask makes one request after the other of a kind, until it was refused often.
+// repeatUntilRejected sends requests of one kind until many were rejected.
 func (s *strangers) ask(kind string, refusal error, request func(i int) kmsg.Request, code func(kmsg.Response) int16) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.RequestRetries(0), kgo.MaxVersions(kversion.V4_0_0()))
 	if err != nil {
@@ -70,7 +68,7 @@ func (s *strangers) ask(kind string, refusal error, request func(i int) kmsg.Req
 	if refused < times {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.t.Errorf("%s: refused %d times only: %v", kind, refused, s.mu.codes[kind])
+		s.t.Errorf("%s: rejected only %d times: %v", kind, refused, s.mu.codes[kind])
 	}
 }
 
@@ -125,9 +123,8 @@ func (s *strangers) init(i int) kmsg.Request {
 	return q
 }
 
-// Strangers whose requests are all valid want ever new groups, members, offsets
-// and transactions. The process does not grow beyond its limit, and those who
-// were there before go on: a group that commits, and a producer with transactions.
+// Clients create unlimited groups, members, offsets and transactions with valid requests. The process stays within
+// its memory limit, and an existing group and transactional producer keep working.
 func TestStrangersOfCoordinators(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("reads /proc")
@@ -181,7 +178,7 @@ func TestStrangersOfCoordinators(t *testing.T) {
 		}
 	}
 
-	// What was let in is there after a restart.
+	// The accepted state survives a restart.
 	known.finish()
 	n.Stop()
 	n.Again()
@@ -211,7 +208,7 @@ func createMany(t *testing.T, addr string) {
 	}
 }
 
-// known are a group and a transactional producer that were there before.
+// existingClients are a group and a transactional producer that started before the flood.
 type known struct {
 	t                  *testing.T
 	running            sync.WaitGroup
@@ -228,7 +225,7 @@ func startKnown(t *testing.T, addr string) *known {
 	return k
 }
 
-// atWork waits until both have done something so many times more.
+// awaitProgress waits until both have committed this many more times.
 func (k *known) atWork(times int64) {
 	k.t.Helper()
 	commits, committed := k.commits.Load()+times, k.committed.Load()+times

@@ -1,6 +1,4 @@
-// Package hostile throws bad input at a broker while good clients work: broken
-// frames, wrong batches, compression bombs, illegal names, connections that
-// stall. It holds the broker to what the good clients see: no error, no wait
-// above ten seconds; and to what the storm costs: memory, processor time, and what
-// is left behind.
+// Package hostile sends bad input to a broker while well-behaved clients use it: broken frames, invalid batches,
+// compression bombs, illegal names and stalled connections. The good clients must see no error and no wait above ten
+// seconds, and memory, CPU time and leaked resources must stay bounded.
 package hostile

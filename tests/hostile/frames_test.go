@@ -51,13 +51,13 @@ func wrongSize(r *rand.Rand) []byte {
 	return append(b, tail...)
 }
 
-// truncated is the beginning of a sound request.
+// truncated returns a prefix of a well-formed request.
 func (s *sound) truncated(r *rand.Rand) []byte {
 	b := s.filled(r)
 	return b[:r.IntN(len(b))]
 }
 
-// randomBody is the header of any API there is, or is not, and noise.
+// randomBody returns the header of a known or unknown API, followed by random bytes.
 func randomBody(r *rand.Rand) []byte {
 	apis := wire.APIs()
 	api := apis[r.IntN(len(apis))]
@@ -69,7 +69,7 @@ func randomBody(r *rand.Rand) []byte {
 	switch r.IntN(3) {
 	case 0:
 		fillRandom(r, body)
-	case 1: // Counts and lengths near nothing and near everything.
+	case 1: // Very small and very large counts and lengths.
 		for i := range body {
 			body[i] = []byte{0, 0, 0, 1, 2, 0x7f, 0x80, 0xff}[r.IntN(8)]
 		}
@@ -77,11 +77,10 @@ func randomBody(r *rand.Rand) []byte {
 	return frame(append(wire.AppendRequestHeader(nil, h), body...))
 }
 
-// mutated is a sound request with a few bytes changed, gone or added, and its
-// size mended so that the bytes are read at all.
+// mutated returns a well-formed request with a few bytes changed, removed or added, and a matching size prefix.
 func (s *sound) mutated(r *rand.Rand) []byte {
 	b := s.filled(r)[4:]
-	const header = 8 // Leave key, version and correlation alone: other makers do that.
+	const header = 8 // Other generators vary the key, version and correlation ID.
 	for range 1 + r.IntN(4) {
 		if len(b) <= header {
 			break
@@ -140,7 +139,7 @@ func batch(r *rand.Rand) []byte {
 		out = out[:r.IntN(len(out))]
 	case 9:
 		out = append(out, out...)
-	case 10: // As many records as can be claimed, of no bytes.
+	case 10: // The maximum record count, without the records.
 		be.PutUint32(out[lastDelta:], math.MaxInt32-1)
 		be.PutUint32(out[count:], math.MaxInt32)
 	default:
@@ -171,7 +170,7 @@ func badBatch(r *rand.Rand) []byte {
 	return produce(r, []string{badTopic, stampTopic, keyTopic, packTopic}[r.IntN(4)], batch(r))
 }
 
-// bomb is a batch of a megabyte at most whose records unpack to a hundred.
+// bomb is a batch of at most 1 MB that decompresses to about 100 MB.
 type bomb struct {
 	name  string
 	batch []byte
@@ -208,8 +207,7 @@ func bombs(t *testing.T) (all []bomb) {
 	return all
 }
 
-// fit cuts what is larger than the default max.message.bytes, which would be
-// refused without a look.
+// fit truncates a batch to the default max.message.bytes, above which it would be rejected unread.
 func fit(b []byte) []byte {
 	if len(b) <= 1<<20 {
 		return b
@@ -232,7 +230,7 @@ func packed(t *testing.T, c record.Codec, n, size int) []byte {
 	return out
 }
 
-// rewrap gives a batch other records, compressed already.
+// rewrap replaces a batch's records with a compressed payload.
 func rewrap(b record.Batch, c record.Codec, payload []byte) record.Batch {
 	out := append(append([]byte(nil), b[:record.HeaderSize]...), payload...)
 	binary.BigEndian.PutUint32(out[8:], uint32(len(out)-12))

@@ -26,8 +26,7 @@ func TestMain(m *testing.M) {
 	node.Main(m)
 }
 
-// mayGrow is what the broker's memory may grow by: one bomb that is unpacked whole
-// needs more.
+// mayGrow bounds the broker's memory growth. Fully decompressing one bomb would exceed it.
 const mayGrow = 96 << 20
 
 // kind is a kind of bad input, and how much of it there is.
@@ -38,8 +37,7 @@ type kind struct {
 	make func(*rand.Rand) []byte
 }
 
-// A hundred thousand bad frames and more, while ten good clients work. A
-// failing run is thrown again with BARNABAS_SEED.
+// Over a hundred thousand bad frames are sent while ten good clients work. BARNABAS_SEED repeats a failed run.
 func TestStorm(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("reads /proc")
@@ -49,7 +47,7 @@ func TestStorm(t *testing.T) {
 	}
 	seed := seeds.One(t)
 	metrics := freeAddr(t)
-	t.Setenv("GOGC", "50") // What counts is what the broker holds, not what it has not collected yet.
+	t.Setenv("GOGC", "50") // Measure live memory, not uncollected garbage.
 	n := node.Start(t, "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "http.listen="+metrics)
 	p := &process{t: t, node: n, http: metrics}
 	create(t, n.Addr)
@@ -73,8 +71,8 @@ func TestStorm(t *testing.T) {
 
 	good := startClients(t, n.Addr, atMost)
 	a := &attack{addr: n.Addr}
-	a.run(t, seed, 200, false, badBatch) // Opens what stays open.
-	for _, b := range bombs(t) {         // And the decoders that any client of that codec leaves warm.
+	a.run(t, seed, 200, false, badBatch) // Warm up the files that stay open.
+	for _, b := range bombs(t) {         // Warm up the decoders too.
 		if strings.HasSuffix(b.name, "one record") {
 			a.run(t, seed, 8, false, func(r *rand.Rand) []byte { return produce(r, badTopic, b.batch) })
 		}
@@ -122,7 +120,7 @@ func checkGrowth(t *testing.T, grown int64) {
 // await waits for a number to come down again.
 func await(t *testing.T, what string, most int, now func() int) {
 	t.Helper()
-	end := time.Now().Add(2 * time.Minute) // Logs that rest close their files after a while.
+	end := time.Now().Add(2 * time.Minute) // Idle logs close their files after a while.
 	for now() > most && time.Now().Before(end) {
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -141,7 +139,7 @@ func freeAddr(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// removeMade deletes the topics that the storm has made by good right.
+// deleteCreatedTopics deletes the topics that valid requests of the storm created.
 func removeMade(t *testing.T, addr string) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(addr))
@@ -190,7 +188,7 @@ func create(t *testing.T, addr string) {
 	f(stampTopic, 3, "message.timestamp.type", "LogAppendTime")
 	f(keyTopic, 3, "cleanup.policy", "compact")
 	f(packTopic, 3, "compression.type", "zstd")
-	// The topics of coordinators are made once, for whoever asks first.
+	// Create the coordinators' topics before measuring.
 	for kind := range int8(2) {
 		q := kmsg.NewPtrFindCoordinatorRequest()
 		q.CoordinatorType, q.CoordinatorKey, q.CoordinatorKeys = kind, "any", []string{"any"}

@@ -22,7 +22,7 @@ type process struct {
 	node *node.Node
 	http string // host:port
 
-	peak atomic.Int64 // Of resident, since watch began.
+	peak atomic.Int64 // Peak resident memory since watch began.
 }
 
 // resident is the memory of the process in bytes.

@@ -19,10 +19,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
 
-// sound makes well-formed requests of every API that the broker says it serves.
+// requestGenerator generates well-formed requests for every API that the broker advertises.
 type sound struct {
 	apis []wire.API
-	made []atomic.Int64 // Of each.
+	made []atomic.Int64 // Requests generated per API.
 }
 
 func newSound(t *testing.T, addr string) *sound {
@@ -42,7 +42,7 @@ func newSound(t *testing.T, addr string) *sound {
 	for _, k := range resp.ApiKeys {
 		api, ok := wire.LookupAPI(wire.Key(k.ApiKey))
 		if !ok {
-			t.Fatalf("the broker serves API %d, which nobody knows", k.ApiKey)
+			t.Fatalf("the broker serves API %d, which package wire does not know", k.ApiKey)
 		}
 		s.apis = append(s.apis, api)
 	}
@@ -50,23 +50,22 @@ func newSound(t *testing.T, addr string) *sound {
 	return s
 }
 
-// all fails unless every API was asked for.
+// checkCoverage fails unless every API was exercised.
 func (s *sound) all(t *testing.T) {
 	t.Helper()
 	for i := range s.apis {
 		if n := s.made[i].Load(); n < 100 {
-			t.Errorf("%s was asked for %d times only", s.apis[i].Name, n)
+			t.Errorf("%s was requested only %d times", s.apis[i].Name, n)
 		}
 	}
 }
 
-// filled is a request with values that nobody would send.
+// filled returns a request with implausible values.
 func (s *sound) filled(r *rand.Rand) []byte {
 	return s.request(r, func(wire.Request) {})
 }
 
-// aimed is a request with values that nobody would send, about things that
-// there are: it comes further before it is refused.
+// targeted returns an implausible request that names existing resources, so that it passes more validation.
 func (s *sound) aimed(r *rand.Rand) []byte {
 	return s.request(r, func(q wire.Request) { aim(r, reflect.ValueOf(q).Elem(), "") })
 }
@@ -89,15 +88,15 @@ func (s *sound) request(r *rand.Rand, also func(wire.Request)) []byte {
 	}
 }
 
-// tame keeps a sound request from asking for what would be its good right:
-// waiting for ever, thousands of partitions, or the end of what is good.
+// tame keeps a request from doing legitimate harm: waiting forever, creating thousands of partitions, or deleting
+// what the good clients use.
 func tame(r *rand.Rand, q wire.Request) {
 	switch q := q.(type) {
 	case *wire.FetchRequest:
 		q.MaxWaitMs = int32(r.IntN(5))
 	case *wire.ProduceRequest:
 		q.TimeoutMs = int32(r.IntN(5))
-		if q.Acks == 0 { // Nobody would answer.
+		if q.Acks == 0 { // There would be no response.
 			q.Acks = 1
 		}
 		for i := range q.TopicData {
@@ -131,9 +130,9 @@ func tame(r *rand.Rand, q wire.Request) {
 			}
 		}
 	case *wire.UnregisterBrokerRequest:
-		q.BrokerID |= 1 << 20 // Not the only one.
+		q.BrokerID |= 1 << 20 // Do not unregister the only broker.
 	case *wire.UpdateFeaturesRequest:
-		q.ValidateOnly = true // A downgrade is anybody's right, and takes groups from the others.
+		q.ValidateOnly = true // A valid downgrade would disable groups for the other clients.
 	case *wire.AlterClientQuotasRequest:
 		for i := range q.Entries {
 			for j := range q.Entries[i].Entity {
@@ -143,12 +142,11 @@ func tame(r *rand.Rand, q wire.Request) {
 			}
 		}
 	case *wire.JoinGroupRequest:
-		q.RebalanceTimeoutMs = int32(r.IntN(50)) // Others wait so long for a member that is gone.
+		q.RebalanceTimeoutMs = int32(r.IntN(50)) // Other members wait this long for one that is gone.
 	}
 }
 
-// aim gives the fields of a request, by their names, values that mean
-// something to the broker, or would if they were not what they are.
+// aim sets a request's fields, by name, to values that are meaningful to the broker or just out of range.
 func aim(r *rand.Rand, v reflect.Value, name string) {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -166,7 +164,7 @@ func aim(r *rand.Rand, v reflect.Value, name string) {
 	case reflect.String:
 		if list := aims(name); len(list) > 0 {
 			pick := list[r.IntN(len(list))]
-			if pick == huge && r.IntN(4) > 0 { // Or frames would be large, and the answers all about them.
+			if pick == huge && r.IntN(4) > 0 { // Otherwise most frames would be large, and most errors about their size.
 				pick = list[0]
 			}
 			v.SetString(pick)
@@ -181,8 +179,7 @@ func aim(r *rand.Rand, v reflect.Value, name string) {
 // huge is as long as a string can be.
 var huge = strings.Repeat("x", math.MaxInt16)
 
-// expressions are what engines with backtracking never come to an end with, or
-// what is small and becomes large.
+// expressions cause catastrophic backtracking, or compile to huge programs.
 var expressions = []string{
 	"", ".*", "[", "(a*)*b", "(a|aa)+$", "((((a{100}){100}){100}){100})", "(x+x+)+y", "bad.*", strings.Repeat("(", 10_000), strings.Repeat("a?", 2_000) + strings.Repeat("a", 2_000),
 	`(?:\pL{1000}){1000}`, huge,

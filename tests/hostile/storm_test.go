@@ -19,9 +19,8 @@ import (
 // attackers is how many hostile connections have a frame under way at a time.
 const attackers = 8
 
-// patience is how long an attacker waits for an answer, or for the end of its
-// connection, before it goes on with another. Both may be missing: acks=0 asks
-// for neither.
+// responseTimeout is how long a sender waits for a response or a close before it reconnects. With acks=0, neither
+// comes.
 const patience = time.Second
 
 // attack sends frames from many connections, and lets go of each connection
@@ -48,7 +47,7 @@ func (a *attack) run(t *testing.T, seed uint64, n int, cut bool, frame func(*ran
 				if c == nil {
 					var err error
 					if c, err = dial(a.addr, r); err != nil {
-						t.Errorf("the broker takes no connection: %v", err)
+						t.Errorf("the broker does not accept connections: %v", err)
 						return
 					}
 				}
@@ -107,8 +106,8 @@ func (a *attack) String() string {
 	return fmt.Sprintf("%d sent, %d answered, %d closed, %d silent", a.sent.Load(), a.answered.Load(), a.closed.Load(), a.silent.Load())
 }
 
-// stall opens n connections that say nothing, half a size, half a header, or
-// some of a large body, and keep still.
+// stall opens n connections that send nothing, half a size, half a header, or part of a large body, and then stay
+// idle.
 func stall(t *testing.T, addr string, seed uint64, n int) (release func()) {
 	r := rand.New(rand.NewPCG(seed, 99))
 	var all []net.Conn
@@ -124,7 +123,7 @@ func stall(t *testing.T, addr string, seed uint64, n int) (release func()) {
 			b = []byte{0, 0}
 		case 2:
 			b = []byte{0, 0, 1, 0, 0, 0}
-		case 3: // 100 MiB are on their way.
+		case 3: // Announce 100 MiB.
 			b = append(binary.BigEndian.AppendUint32(nil, 100<<20), 0, 0, 0, 9)
 		case 4:
 			b = append(binary.BigEndian.AppendUint32(nil, 90<<20), make([]byte, 20<<10)...)
@@ -149,7 +148,7 @@ func flood(t *testing.T, addr string, seed uint64, n int) {
 			for range n / attackers {
 				c, err := dial(addr, r)
 				if err != nil {
-					t.Errorf("the broker takes no connection: %v", err)
+					t.Errorf("the broker does not accept connections: %v", err)
 					return
 				}
 				c.Close()

@@ -29,7 +29,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestNobodyLogsIn has those who never log in come in every way, while good clients work.
+// Clients fail to authenticate in every possible way while good clients work.
 func TestNobodyLogsIn(t *testing.T) {
 	if node.Peer() {
 		t.Skip("measures Barnabas")
@@ -43,7 +43,7 @@ func TestNobodyLogsIn(t *testing.T) {
 		"socket.listen.backlog.size=4096", "queued.max.request.bytes=104857600", "durability=os", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1")
 	p, clear, encrypted := &process{t: t, node: n}, n.Addrs[1], n.Addrs[2]
 	create(t, n.Addr)
-	defer startClients(t, n.Addr, time.Hour).finish() // That they do not wait is shown in virtual time, in package listener.
+	defer startClients(t, n.Addr, time.Hour).finish() // Package listener tests in virtual time that they are not delayed.
 	files := p.files() + 150                          // What good clients and their logs may yet open.
 	t.Run("cut", func(t *testing.T) {
 		cutEverywhere(t, encrypted, tls.VersionTLS12, olga("castle"))
@@ -68,7 +68,7 @@ func olga(password string) sasl.Mechanism {
 	return plain.Auth{User: "olga", Pass: password}.AsMechanism()
 }
 
-// stranger is a connection that sends so many bytes, and no more.
+// limitedConn is a connection that sends only a fixed number of bytes.
 type stranger struct {
 	*net.TCPConn
 	left int
@@ -99,7 +99,7 @@ func dialStranger(t *testing.T, addr string, bytes int) *stranger {
 
 func framed(q kmsg.Request) []byte { return kmsg.NewRequestFormatter().AppendRequest(nil, q, 1) }
 
-// exchange asks in version 1.
+// exchange sends a request in version 1 and reads the response.
 func exchange[R kmsg.Response](c net.Conn, q kmsg.Request) (R, error) {
 	q.SetVersion(1)
 	r := q.ResponseKind().(R)
@@ -127,7 +127,7 @@ func say(c net.Conn, words []byte) ([]byte, error) {
 	return r.SASLAuthBytes, errors.Join(err, kerr.ErrorForCode(r.ErrorCode))
 }
 
-// logIn does so by a version of TLS, or without.
+// authenticate authenticates over the given TLS version, or without TLS if it is 0.
 func logIn(c net.Conn, version uint16, m sasl.Mechanism) error {
 	if version != 0 {
 		c = tls.Client(c, &tls.Config{InsecureSkipVerify: true, MaxVersion: version, CurvePreferences: []tls.CurveID{tls.CurveP256}})
@@ -144,7 +144,8 @@ func logIn(c net.Conn, version uint16, m sasl.Mechanism) error {
 	return err
 }
 
-// cutEverywhere ends a login after each of its bytes: the broker hangs up. Whole, only that of PLAIN is good.
+// cutEverywhere cuts an authentication off after each byte; the broker must close the connection. Uncut, only PLAIN
+// succeeds.
 func cutEverywhere(t *testing.T, addr string, version uint16, m sasl.Mechanism) {
 	for n := 0; ; n++ {
 		c := dialStranger(t, addr, n)
@@ -163,14 +164,14 @@ func cutEverywhere(t *testing.T, addr string, version uint16, m sasl.Mechanism) 
 }
 
 func wrongLogins(t *testing.T, addr string) {
-	// f has a client shake hands and say something. Any error will do for nil.
+	// f performs the handshakes and sends SASL bytes. A nil want accepts any error.
 	f := func(want error, words string, mechanisms ...string) {
 		t.Helper()
 		c, err := dialStranger(t, addr, math.MaxInt), error(nil)
 		for _, m := range mechanisms {
 			err = errors.Join(err, shake(c, m))
 		}
-		for _, w := range []string{words, "\x01"} { // The second agrees to the refusal of a token.
+		for _, w := range []string{words, "\x01"} { // The second message acknowledges the rejection of a token.
 			if err == nil {
 				_, err = say(c, []byte(w))
 			}
@@ -179,7 +180,7 @@ func wrongLogins(t *testing.T, addr string) {
 			t.Errorf("%.20q, %.20q: %v, want %v", mechanisms, words, err, want)
 		}
 		if _, err := exchange[*kmsg.MetadataResponse](c, new(kmsg.MetadataRequest)); err == nil {
-			t.Errorf("%.20q, %.20q is let in", mechanisms, words)
+			t.Errorf("%.20q, %.20q was accepted", mechanisms, words)
 		}
 	}
 	const right = "\x00olga\x00castle"
@@ -197,7 +198,7 @@ func wrongLogins(t *testing.T, addr string) {
 	}
 }
 
-// halfOpen leaves ten thousand handshakes open, of TLS and of SASL, and logs in meanwhile.
+// halfOpen leaves ten thousand TLS and SASL handshakes unfinished, and authenticates meanwhile.
 func halfOpen(t *testing.T, p *process, clear, encrypted string) {
 	const eachAtMost = 64 << 10
 	var files syscall.Rlimit
@@ -224,12 +225,12 @@ func halfOpen(t *testing.T, p *process, clear, encrypted string) {
 		} else if _, err := dialStranger(t, clear, math.MaxInt).Write(said[i%3]); err != nil {
 			t.Fatal(err)
 		}
-		if i%100 != 99 { // Who is answered knows that all before were accepted.
+		if i%100 != 99 { // A response shows that all earlier connections were accepted.
 			continue
 		}
 		for addr, version := range map[string]uint16{clear: 0, encrypted: tls.VersionTLS13} {
 			if err := logIn(dialStranger(t, addr, math.MaxInt), version, olga("castle")); err != nil {
-				t.Fatalf("beside %d strangers: %v", i, err)
+				t.Fatalf("with %d unfinished handshakes: %v", i, err)
 			}
 		}
 	}

@@ -1,7 +1,6 @@
-// Package kafka starts a real Apache Kafka, the judge of what is right, and finds its tools and client classes. It needs
-// Java 17 and, the first time, Maven: jars are fetched from Maven Central and kept in the user's cache directory.
-//
-// It must never know what is tested with them.
+// Package kafka starts a real Apache Kafka as the reference implementation, and locates its tools and client
+// classes. It needs Java 17 and, on first use, Maven: jars are fetched from Maven Central into the user's cache
+// directory. It must not depend on what is tested with it.
 package kafka
 
 import (
@@ -30,7 +29,7 @@ const (
 	Apps    ClassPath = "apps"
 )
 
-// ErrMissing says that this machine lacks Java or Maven: who asked is to say so and skip, or fail in CI.
+// ErrMissing means that Java or Maven is not installed. The caller should skip the test, or fail in CI.
 var ErrMissing = errors.New("kafka: not on this machine")
 
 //go:embed pom.xml
@@ -79,7 +78,7 @@ func fetch(c ClassPath, dir string) error {
 	return nil
 }
 
-// Java returns the command that runs a class of a class path. It is small: one test machine runs several of them.
+// Java returns a command that runs a class. The JVM is kept small, because a test machine runs several.
 func Java(c ClassPath, class string, args ...string) (*exec.Cmd, error) {
 	return java(c, nil, class, args...)
 }
@@ -108,8 +107,8 @@ func Compile(c ClassPath, file, to string) error {
 	return nil
 }
 
-// Properties is the configuration of a single-node broker on a port of 127.0.0.1, its controller on another, and data under dir;
-// further lines come after it and win.
+// Properties returns the configuration of a single-node broker with two ports on 127.0.0.1 and its data under dir.
+// Further lines take precedence.
 func Properties(dir string, port, controllerPort int, further ...string) string {
 	lines := []string{
 		"process.roles=broker,controller",
@@ -129,7 +128,7 @@ func Properties(dir string, port, controllerPort int, further ...string) string 
 	return strings.Join(append(lines, further...), "\n") + "\n"
 }
 
-// patience is how long a Kafka may take to start or stop: a busy machine passes a minute.
+// startStopTimeout bounds Kafka's startup and shutdown, which can exceed a minute on a busy machine.
 const patience = 5 * time.Minute
 
 // Broker is a running Kafka.
@@ -197,7 +196,7 @@ func (b *Broker) Stop() error {
 	select {
 	case err := <-b.done:
 		b.done <- err
-		return nil // Java tells of SIGTERM by its exit status
+		return nil // Java exits with a nonzero status after SIGTERM.
 	case <-time.After(patience):
 		return errors.Join(errors.New("kafka: did not stop"), b.cmd.Process.Kill())
 	}
@@ -212,10 +211,11 @@ func (b *Broker) Kill() error {
 	return nil
 }
 
-// given are the ports that FreePort has found.
+// usedPorts holds the ports that FreePort has returned.
 var given sync.Map
 
-// FreePort finds a port of 127.0.0.1 that nobody listens on, each time another one. Somebody may take it before it is used.
+// FreePort returns an unused port on 127.0.0.1, a different one each time. Another process may take it before it is
+// used.
 func FreePort() (int, error) {
 	for {
 		l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// Brokers that keep their metadata in ZooKeeper: the oldest that clients of Kafka 4 speak with, and
-// the last of versions 2 and 3.
+// ZooKeeper-based brokers: the oldest that Kafka 4 clients support, and the last releases of versions 2 and 3.
 const (
 	Server21 ClassPath = "server-2.1"
 	Server28 ClassPath = "server-2.8"
@@ -27,7 +26,7 @@ func StartZooKeeper(dir string, port int) (*Broker, error) {
 func StartOld(c ClassPath, dir string, port int, zooKeeper string, further ...string) (*Broker, error) {
 	const session = 10 * time.Second
 	data := filepath.Join(dir, "data")
-	if _, err := os.Stat(data); err == nil { // The id of one that was killed is taken until its session ends.
+	if _, err := os.Stat(data); err == nil { // The ID of a killed broker stays registered until its session expires.
 		time.Sleep(session + time.Second)
 	}
 	return configured(c, "kafka.Kafka", filepath.Join(dir, "server.properties"), port, append([]string{

@@ -68,7 +68,7 @@ func (l *Ledger) poll(ctx context.Context, c *kgo.Client, next *[Partitions]int6
 			return
 		}
 		if want := next[r.Partition]; string(r.Value) != strconv.FormatInt(want, 10) {
-			l.t.Errorf("%s, partition %d, offset %d: %s is there, %d comes next", r.Topic, r.Partition, r.Offset, r.Value, want)
+			l.t.Errorf("%s, partition %d, offset %d: found %s, want %d", r.Topic, r.Partition, r.Offset, r.Value, want)
 		}
 		next[r.Partition]++
 	})

@@ -50,7 +50,7 @@ func (l *Ledger) AwaitCopies(least int, when string) {
 		case behind == "":
 			return
 		case time.Now().After(end):
-			l.t.Fatalf("%s: copies stay behind: %s", when, behind)
+			l.t.Fatalf("%s: partitions stay under-replicated: %s", when, behind)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (l *Ledger) Copy() {
 	running.Go(func() {
 		for ctx.Err() == nil {
 			if err := l.copy(ctx); err != nil && ctx.Err() == nil {
-				l.t.Logf("the copier begins anew: %v", err)
+				l.t.Logf("restarting the copier: %v", err)
 			}
 		}
 	})

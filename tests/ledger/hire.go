@@ -121,7 +121,7 @@ func (h *hired) hear(out io.Reader) {
 		switch {
 		case what == "acked" && n == 3:
 			if a != h.acked[p] {
-				wrong("partition %d: %d is acknowledged in the place of %d", p, a, h.acked[p])
+				wrong("partition %d: %d was acknowledged instead of %d", p, a, h.acked[p])
 			}
 			h.acked[p]++
 		case what == "read" && n == 4: // After a coordinator change, records may be redelivered, but not committed ones.
@@ -140,7 +140,7 @@ func (h *hired) hear(out io.Reader) {
 		case what == "written" && n == 2:
 			h.written = p
 		default:
-			wrong("it says %q", lines.Text())
+			wrong("unexpected output %q", lines.Text())
 		}
 	}
 }

@@ -83,11 +83,11 @@ func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 			return // The test has already ended.
 		}
 		if err != nil {
-			l.t.Errorf("partition %d: %s was refused for good: %v", r.Partition, r.Value, err)
+			l.t.Errorf("partition %d: %s failed permanently: %v", r.Partition, r.Value, err)
 			return
 		}
 		if n := l.acked[r.Partition].Add(1) - 1; string(r.Value) != strconv.FormatInt(n, 10) {
-			l.t.Errorf("partition %d: %s is acknowledged in the place of %d", r.Partition, r.Value, n)
+			l.t.Errorf("partition %d: %s was acknowledged instead of %d", r.Partition, r.Value, n)
 		}
 	}
 	for n := 0; ctx.Err() == nil; n++ {
@@ -121,7 +121,7 @@ func (l *Ledger) GoesOn(when string) {
 		case l.t.Failed():
 			l.t.FailNow()
 		case time.Now().After(end):
-			l.t.Fatalf("%s: partitions stand still:%s", when, waits)
+			l.t.Fatalf("%s: partitions are stalled:%s", when, waits)
 		}
 	}
 }

@@ -1,6 +1,5 @@
-// Package many makes very many topics of one partition, and writes and reads a record
-// of each, many with each request: a client that looks after every topic by itself would be
-// all that is measured.
+// Package many creates very many single-partition topics, and writes and reads one record in each. It batches topics
+// into few requests, because a client's per-topic overhead would dominate the measurement.
 package many
 
 import (
@@ -19,9 +18,9 @@ import (
 )
 
 const (
-	// MostMade is how many partitions one request may make.
+	// MaxPerCreate is the number of partitions that one request may create.
 	MostMade = 10_000
-	// mostAsked is for how many one request writes or reads a record.
+	// maxPerRequest is the number of topics in one Produce or Fetch request.
 	mostAsked = 1000
 )
 
@@ -32,14 +31,14 @@ type Topics struct {
 	n      int
 }
 
-// New returns n topics; Make makes them.
+// New describes n topics. Call Create to create them.
 func New(client *kgo.Client, n int) *Topics {
 	t := &Topics{client, kadm.NewClient(client), n}
 	t.admin.SetTimeoutMillis(600_000)
 	return t
 }
 
-// names are those of some topics, the first of which is from.
+// names returns up to atMost topic names, starting at index from.
 func (t *Topics) names(from, atMost int) (names []string) {
 	for i := from; i < min(t.n, from+atMost); i++ {
 		names = append(names, fmt.Sprintf("topic-%05d", i))
@@ -47,7 +46,7 @@ func (t *Topics) names(from, atMost int) (names []string) {
 	return names
 }
 
-// Make makes the topics, so many with each request, of which some are under way at a time.
+// Create creates the topics, perRequest in each request, with several requests in flight.
 func (t *Topics) Make(ctx context.Context, perRequest int) error {
 	const atOnce = 16
 	errs, free, requests := make(chan error, t.n), make(chan struct{}, atOnce), 0
@@ -67,7 +66,7 @@ func (t *Topics) Make(ctx context.Context, perRequest int) error {
 	return failed
 }
 
-// ask sends the requests that each make for some of the topics.
+// forEachChunk sends one request for each chunk of topics.
 func (t *Topics) ask(ctx context.Context, from int, request func(names []string, ids [][16]byte) kmsg.Request, answered func(kmsg.Response) error) error {
 	for i := from; i < t.n; i += mostAsked {
 		names := t.names(i, mostAsked)
@@ -123,7 +122,7 @@ func (t *Topics) Write(ctx context.Context) error {
 	})
 }
 
-// Read reads the record of each topic from one on.
+// Read reads the record of each topic, starting at index from.
 func (t *Topics) Read(ctx context.Context, from int) error {
 	return t.ask(ctx, from, func(names []string, ids [][16]byte) kmsg.Request {
 		q := kmsg.NewPtrFetchRequest()

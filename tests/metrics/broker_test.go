@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// broker is a node whose metrics can be had.
+// broker is a node with a metrics endpoint.
 type broker struct {
 	*node.Node
 	t    *testing.T
@@ -69,7 +69,7 @@ func (b *broker) client(options ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// work has clients do a bit of everything, what fails included, so that every metric has something to show.
+// work generates varied traffic, including failures, so that every metric has a value.
 func (b *broker) work() {
 	t := b.t
 	t.Helper()
@@ -98,7 +98,7 @@ func (b *broker) work() {
 	}
 }
 
-// subscribe asks clients for all their metrics, often.
+// subscribe requests all client metrics at a short interval.
 func (b *broker) subscribe() {
 	t := b.t
 	t.Helper()

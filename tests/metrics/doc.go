@@ -1,3 +1,3 @@
-// Package metrics holds the dashboard and the alert rules in deploy/ against what a running broker shows on /metrics, so
-// that no query names a metric or a label that there is not, and drives client metrics (KIP-714) from a client to that page.
+// Package metrics checks the dashboard and alert rules in deploy/ against a running broker's /metrics, so that no
+// query names a missing metric or label. It also tests client metrics (KIP-714) end to end.
 package metrics

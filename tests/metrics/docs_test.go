@@ -16,7 +16,7 @@ import (
 
 const operating = "../../docs/operating/"
 
-// named is an expression and where it stands.
+// namedQuery is an expression and its location.
 type named struct{ where, expr string }
 
 // dashboard is what matters of Grafana's format.
@@ -46,7 +46,7 @@ type panel struct {
 	}
 }
 
-// unit is in which a line of the panel is drawn.
+// unit returns the unit of one series in the panel.
 func (p *panel) unit(legend string) string {
 	for _, o := range p.FieldConfig.Overrides {
 		if o.Matcher.ID == "byName" && o.Matcher.Options == legend {
@@ -77,7 +77,7 @@ func dashboardQueries(t *testing.T) (all []named) {
 	d := readDashboard(t)
 	for _, p := range d.Panels {
 		if p.Type != "row" && (p.Title == "" || p.Description == "" || len(p.Targets) == 0) {
-			t.Errorf("panel %q says nothing, or nothing of what it is", p.Title)
+			t.Errorf("panel %q lacks a title, description or query", p.Title)
 		}
 		for _, x := range p.Targets {
 			all = append(all, named{"panel " + p.Title, x.Expr})
@@ -129,7 +129,7 @@ func alertQueries(t *testing.T) (all []named) {
 	return all
 }
 
-// No panel and no alert asks for a metric, or a label of it, that a broker does not have.
+// Panels and alerts use only metrics and labels that a broker has.
 func TestQueries(t *testing.T) {
 	queries := append(dashboardQueries(t), alertQueries(t)...)
 	if len(queries) < 80 {
@@ -150,7 +150,7 @@ func TestQueries(t *testing.T) {
 	for _, q := range queries {
 		parsed := parse(q.expr)
 		if len(parsed.metrics) == 0 {
-			t.Errorf("%s asks for nothing: %s", q.where, q.expr)
+			t.Errorf("%s names no metric: %s", q.where, q.expr)
 		}
 		for _, wrong := range checkForm(q.expr, types) {
 			t.Errorf("%s: %s: %s", q.where, wrong, q.expr)
@@ -174,8 +174,7 @@ func TestQueries(t *testing.T) {
 	t.Logf("%d queries, %d metrics in them, %d series known", len(queries), asked, len(known))
 }
 
-// A panel is drawn in the unit of what it asks for, also where two lines have different ones, and one whose background tells good from
-// bad says from which value on.
+// Each series is drawn in the unit of its query, and a panel with a colored background has thresholds.
 func TestPanels(t *testing.T) {
 	d := readDashboard(t)
 	checked := 0
@@ -233,8 +232,8 @@ var (
 	quantile = regexp.MustCompile(`histogram_quantile\([0-9.]+, sum by \(le[,)]`)
 )
 
-// checkForm finds what is wrong with an expression, given what its metrics are: a counter is of use as a rate only, a gauge has none,
-// and quantiles come from rates of buckets.
+// checkForm returns the mistakes in an expression: counters need a rate, gauges must not have one, and quantiles
+// come from bucket rates.
 func checkForm(expr string, types map[string]dto.MetricType) (wrong []string) {
 	inRate := rated.FindAllStringSubmatch(expr, -1)
 	inDeriv := gauged.FindAllStringSubmatch(expr, -1)
@@ -249,7 +248,7 @@ func checkForm(expr string, types map[string]dto.MetricType) (wrong []string) {
 		case dto.MetricType_UNTYPED: // Prometheus' own.
 		default:
 			if rates < times || count(inDeriv, name) > 0 {
-				wrong = append(wrong, name+" only grows: its rate says something")
+				wrong = append(wrong, name+" is a counter and needs a rate")
 			}
 		}
 		if strings.HasSuffix(name, "_bucket") && !quantile.MatchString(expr) {
@@ -290,7 +289,7 @@ func TestCheckForm(t *testing.T) {
 	f("rate(h_count[5m])", true)
 }
 
-// Every metric of ours has its place in the dashboard: what is not shown nobody looks at. Those of single partitions are off by default.
+// Every Barnabas metric appears in the dashboard, except per-partition metrics, which are off by default.
 func TestDashboardShowsAll(t *testing.T) {
 	page, err := os.ReadFile(operating + "metrics.md")
 	if err != nil {
@@ -309,7 +308,7 @@ func TestDashboardShowsAll(t *testing.T) {
 	}
 }
 
-// Every metric of ours is in the page for operators, with the help that the broker gives, and the page names no other.
+// metrics.md lists exactly the broker's metrics, with their help texts.
 func TestPage(t *testing.T) {
 	page, err := os.ReadFile(operating + "metrics.md")
 	if err != nil {

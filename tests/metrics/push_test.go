@@ -69,7 +69,7 @@ func (b *broker) push() {
 	}
 }
 
-// total sums up what a client metric has come to; it reports false if there is none of that name.
+// total sums the values of a client metric, and reports whether it exists.
 func total(families map[string]*dto.MetricFamily, family, metric string) (sum float64, found bool) {
 	f := families[family]
 	if f == nil {
@@ -86,7 +86,7 @@ func total(families map[string]*dto.MetricFamily, family, metric string) (sum fl
 	return sum, found
 }
 
-// What clients push is added up, by metric and software; nothing tells which client it was.
+// Pushed metrics are aggregated by metric and client software, without identifying the client.
 func TestPush(t *testing.T) {
 	b := start(t)
 	b.subscribe()
@@ -114,7 +114,7 @@ func TestPush(t *testing.T) {
 	}
 }
 
-// Kafka's own Java client pushes its metrics without being told to, and they are seen.
+// Kafka's Java client pushes its metrics by default, and they appear on /metrics.
 func TestJavaClientPushes(t *testing.T) {
 	file, err := filepath.Abs("java/Pusher.java")
 	if err != nil {
@@ -181,8 +181,8 @@ func TestJavaClientPushes(t *testing.T) {
 	}
 }
 
-// While a broker works, what it counts never falls from one scrape to the next, and buckets hold what the count says: rates and
-// quantiles are nonsense otherwise.
+// Under load, counters never decrease between scrapes, and histogram buckets agree with their counts. Rates and
+// quantiles depend on that.
 func TestScrapesAgree(t *testing.T) {
 	b := start(t, "metrics.partitions=true")
 	b.subscribe()
@@ -213,7 +213,7 @@ func TestScrapesAgree(t *testing.T) {
 	}
 }
 
-// counts are all values of ours that only grow.
+// counts returns the values of all monotonic Barnabas metrics.
 func counts(t *testing.T, families map[string]*dto.MetricFamily) map[string]float64 {
 	t.Helper()
 	out := map[string]float64{}

@@ -1,4 +1,3 @@
-// Package mixed has nodes of Barnabas and of Apache Kafka in one cluster: the one joins
-// the other's, leads and copies partitions there, dies and comes back, while a ledger is
-// written and read.
+// Package mixed runs Barnabas and Apache Kafka nodes in one cluster. Each kind joins the other's cluster, leads and
+// replicates partitions, and is killed and restarted, while a ledger is written and read.
 package mixed

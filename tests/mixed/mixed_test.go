@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { node.Main(m) }
 // guest is the id of the node that joins.
 const guest = 9
 
-// freePorts are as many as wanted.
+// freePorts returns n free ports.
 func freePorts(t *testing.T, n int) []int {
 	t.Helper()
 	ports := make([]int, n)
@@ -55,7 +55,7 @@ func startKafka(t *testing.T, dir string, port int, properties string) *kafka.Br
 	return k
 }
 
-// logins have nodes of either kind log in at the listener of controllers.
+// controllerSASL returns the settings with which both kinds of node authenticate on the controller listener.
 func logins() []string {
 	return []string{
 		"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
@@ -64,7 +64,7 @@ func logins() []string {
 	}
 }
 
-// A node of ours is a broker in a cluster whose metadata Kafka keeps.
+// A Barnabas broker joins a cluster with Kafka controllers.
 func TestJoinsKafka(t *testing.T) {
 	ports := freePorts(t, 2)
 	dir := t.TempDir()
@@ -75,7 +75,7 @@ func TestJoinsKafka(t *testing.T) {
 	l := ledger.Open(t, 2, k.Addr, n.Addr)
 	l.AwaitInSync("a node of ours has joined")
 	leadsSome(t, l)
-	// What only we know is refused by name, and changes nothing.
+	// A setting that only Barnabas knows is rejected by name and changes nothing.
 	out, err := exec.Command(node.Binary(t), "config", "set", "topic", "ledger", "replication.mode=chain", "-b", n.Addr).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "replication.mode") {
 		t.Errorf("a chain in Kafka's cluster: %v, %s", err, out)
@@ -91,7 +91,7 @@ func TestJoinsKafka(t *testing.T) {
 	l.Close()
 }
 
-// A node of Kafka's is a broker in a cluster whose metadata ours keep.
+// A Kafka broker joins a cluster with Barnabas controllers.
 func TestKafkaJoins(t *testing.T) {
 	ports := freePorts(t, 7)
 	var seeds []string
@@ -113,7 +113,7 @@ func TestKafkaJoins(t *testing.T) {
 	l := ledger.Open(t, 3, append(seeds, k.Addr)...)
 	l.AwaitInSync("a node of Kafka's has joined")
 	leadsSome(t, l)
-	l.Chain(0) // Kafka's node copies from leaders, and ours from it only where it leads.
+	l.Chain(0) // The Kafka node fetches from leaders, and ours fetch from it only where it leads.
 	l.GoesOn("others copy in chains")
 	if err := k.Kill(); err != nil {
 		t.Fatal(err)
@@ -128,8 +128,8 @@ func TestKafkaJoins(t *testing.T) {
 	l.Close()
 }
 
-// A cluster moves from Kafka to Barnabas while it is used: nodes of ours join, get copies and votes, and the one that was there before
-// goes.
+// A cluster migrates from Kafka to Barnabas under load: Barnabas nodes join, get replicas and become voters, and the
+// Kafka node leaves.
 func TestMovesFromKafka(t *testing.T) {
 	ports := freePorts(t, 6)
 	dir := t.TempDir()
@@ -157,7 +157,7 @@ func TestMovesFromKafka(t *testing.T) {
 	l.Close()
 }
 
-// formatAlone makes a Kafka whose controllers may change.
+// formatStandalone formats a Kafka node with a dynamic quorum.
 func formatAlone(t *testing.T, dir, properties string) {
 	t.Helper()
 	file := filepath.Join(dir, "alone.properties")
@@ -176,7 +176,7 @@ func formatAlone(t *testing.T, dir, properties string) {
 	}
 }
 
-// leadsSome holds the guest to its share.
+// leadsSome checks that the joining node leads a partition.
 func leadsSome(t *testing.T, l *ledger.Ledger) {
 	t.Helper()
 	for p := range int32(ledger.Partitions) {
@@ -187,7 +187,7 @@ func leadsSome(t *testing.T, l *ledger.Ledger) {
 	t.Error("the guest leads nothing")
 }
 
-// format makes a data directory of Kafka's for a cluster that it did not found.
+// format formats a Kafka data directory for an existing cluster.
 func format(t *testing.T, dir, cluster string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
@@ -199,7 +199,7 @@ func format(t *testing.T, dir, cluster string) {
 	}
 }
 
-// awaitNodes waits until a cluster has so many nodes that live, and returns its id.
+// awaitNodes waits until a cluster has want live nodes, and returns its ID.
 func awaitNodes(t *testing.T, seeds []string, want int) (cluster string) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(seeds...))

@@ -50,7 +50,7 @@ func own(t *testing.T, further uintptr) bool {
 	again.Stdout, again.Stderr = t.Output(), t.Output()
 	err := again.Run()
 	if errors.Is(err, syscall.EPERM) {
-		Missing(t, "the right to make namespaces for mounts and networks (root)")
+		Missing(t, "permission to create namespaces for mounts and networks (root)")
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// A container starts on data that came with its image: overlayfs does not rename
-// directories of a lower layer. Topics can be deleted and made again all the same.
+// Topics can be deleted and recreated on data from a container image, although overlayfs cannot rename directories
+// of a lower layer.
 func TestOverlay(t *testing.T) {
 	if !node.OwnMounts(t) {
 		return

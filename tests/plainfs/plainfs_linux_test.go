@@ -1,8 +1,7 @@
 //go:build integration
 
-// Package plainfs runs a broker on a file system as networks and containers have
-// them: space cannot be set aside, and a sync of all files together answers that
-// all is well and does nothing. What is acknowledged has been synced all the same.
+// Package plainfs runs a broker on a file system like those of networks and containers: it has no fallocate, and
+// syncfs succeeds without doing anything. Acknowledged records must still be synced.
 package plainfs
 
 import (
@@ -27,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-const partitions = 24 // Enough for one sync of all to be the cheaper way.
+const partitions = 24 // Enough that one syncfs would be cheaper than an fsync per file.
 
 func TestPlainFileSystem(t *testing.T) {
 	dir := t.TempDir()
@@ -57,7 +56,7 @@ func TestPlainFileSystem(t *testing.T) {
 			t.Fatalf("round %d: acknowledged and not synced: %v", round, dirty)
 		}
 	}
-	for round := range rounds { // What a segment has not on disk, the journal has.
+	for round := range rounds { // Whatever a segment has not synced must be in the journal.
 		before := disk.journalSyncs.Load()
 		write(1)
 		if dirty := disk.unsynced(); len(dirty) > 0 && disk.journalSyncs.Load() == before {
@@ -83,8 +82,7 @@ func TestPlainFileSystem(t *testing.T) {
 	}
 }
 
-// disk is a directory seen through FUSE. It knows which segments were written and
-// not synced since.
+// disk is a FUSE view of a directory. It tracks which segments have unsynced writes.
 type disk struct {
 	mu    sync.Mutex
 	dirty map[string]bool

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// client is one connection that does what it likes: it looks at no throttle time, so that only the broker can slow it down.
+// client is one connection that ignores throttle times, so that only the broker can slow it down.
 type client struct {
 	t    *testing.T
 	conn net.Conn
@@ -22,7 +22,7 @@ type client struct {
 	next int32
 }
 
-// patience is longer than any wait that a test asks for.
+// testTimeout exceeds every throttle time in the tests.
 const patience = 2 * time.Minute
 
 func dial(t *testing.T, n *node.Node, id string) *client {
@@ -35,7 +35,7 @@ func dial(t *testing.T, n *node.Node, id string) *client {
 	return &client{t: t, conn: conn, id: id}
 }
 
-// ask sends a request and returns its answer.
+// request sends a request and returns its response.
 func ask[R wire.Response](c *client, q wire.Request, version int16) R {
 	c.t.Helper()
 	c.write(q, version)
@@ -112,12 +112,12 @@ func alter(t *testing.T, n *node.Node, q *wire.AlterClientQuotasRequest) {
 	if e := wire.ErrorCode(r.Entries[0].ErrorCode); e != wire.None {
 		t.Fatalf("%v: %s", e, *r.Entries[0].ErrorMessage)
 	}
-	if node.Peer() { // It acts on it a little later than it answers.
+	if node.Peer() { // Kafka applies it asynchronously.
 		time.Sleep(time.Second)
 	}
 }
 
-// produce is a request of about so many bytes.
+// produce returns a request of about the given size.
 func produce(t *testing.T, topic string, bytes int) *wire.ProduceRequest {
 	t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{})
@@ -136,7 +136,7 @@ func produce(t *testing.T, topic string, bytes int) *wire.ProduceRequest {
 	return q
 }
 
-// fetch reads from an offset, and waits for nothing.
+// fetch returns a request that reads from an offset without waiting.
 func fetch(topic string, from int64) *wire.FetchRequest {
 	q := wire.NewFetchRequest()
 	q.MaxBytes, q.MinBytes, q.SessionEpoch = 1<<20, 1, -1

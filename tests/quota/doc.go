@@ -1,3 +1,3 @@
-// Package quota measures quotas from outside: a client with a quota gets what it is allowed, and others do not notice. It also
-// asks Kafka's own classes how long they would make a client wait.
+// Package quota tests quotas from outside: a client gets the rate that its quota allows, and other clients are
+// unaffected. It also compares throttle times with those of Kafka's own classes.
 package quota

@@ -24,7 +24,7 @@ var recordAnew = flag.Bool("record", false, "write down what Kafka's classes say
 
 const recording = "../../internal/server/quota/testdata/kafka.txt"
 
-// use is one line for the oracle.
+// usage is one input line for Kafka's classes.
 type use struct {
 	kind    string
 	samples int
@@ -45,7 +45,7 @@ func (u *use) String() string {
 
 func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
-// anyUse is a client that now floods, now pauses.
+// randomUsage returns a client that alternates between bursts and pauses.
 func anyUse(rng *rand.Rand) *use {
 	u := &use{
 		kind:    []string{"rate", "permissive", "strict"}[rng.IntN(3)],
@@ -66,7 +66,7 @@ func anyUse(rng *rand.Rand) *use {
 	return u
 }
 
-// waits is what our machine says.
+// throttleTimes returns the throttle times that Barnabas computes.
 func (u *use) waits() string {
 	w := quota.Window{Samples: u.samples, Length: seconds(u.seconds)}
 	var (
@@ -93,7 +93,7 @@ func (u *use) waits() string {
 	return strings.Join(out, " ")
 }
 
-// Kafka's Rate and TokenBucket make clients wait as long as ours do, to the millisecond, whatever they do.
+// Kafka's Rate and TokenBucket give the same throttle times as ours, to the millisecond, for any usage.
 func TestWaitsAsKafka(t *testing.T) {
 	seed := seeds.One(t)
 	if *recordAnew {

@@ -14,13 +14,13 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "4") // Clients with quotas wait nearly all the time: they need no core each.
+	_ = flag.Set("test.parallel", "4") // Throttled clients mostly wait, so they do not need a core each.
 	node.Main(m)
 }
 
 func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
 
-// measured is how long something is measured: 30 seconds in CI and in long runs, a few otherwise.
+// measured returns the duration of a measurement: 30 seconds in CI and long runs, and a few otherwise.
 func measured(short int) time.Duration {
 	if os.Getenv("CI") == "true" || os.Getenv("BARNABAS_ROUNDS") != "" {
 		return seconds(30)
@@ -33,7 +33,7 @@ const (
 	piece = 100 << 10 // Bytes of a request.
 )
 
-// within fails unless a rate is what is allowed, within a share. The machine may be busy with something else, so it is measured again.
+// within fails unless a rate matches the quota within a tolerance. It retries, because the machine may be busy.
 func within(t *testing.T, what string, allowed, share float64, measure func() float64) {
 	t.Helper()
 	const tries = 3
@@ -47,12 +47,12 @@ func within(t *testing.T, what string, allowed, share float64, measure func() fl
 	t.Errorf("%s: not what is allowed, %d times", what, tries)
 }
 
-// smooth are windows that let a client have one second's worth at once. With Kafka's default of ten it may write for a second what
-// it is allowed in ten, and then waits: its mean over half a minute says more of when one looks than of the quota.
+// smooth limits bursts to one second's quota. With Kafka's default, a client may send ten seconds' quota at once and
+// then waits, so its mean over half a minute depends mostly on when it is measured.
 const smooth = "quota.window.num=2"
 
-// A producer with a quota gets what it is allowed, though it never waits by itself and has several requests in flight. Another
-// one does not notice.
+// A producer is held to its quota, even if it ignores throttle times and pipelines requests. Another producer is
+// unaffected.
 func TestProduce(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, smooth, "durability=os")
@@ -70,7 +70,7 @@ func TestProduce(t *testing.T) {
 	}
 }
 
-// noticed is what a client without a quota meets while another one has one.
+// bystanderStats is what a client without a quota observes while another is throttled.
 type noticed struct {
 	answers, throttled int
 	slowest            time.Duration
@@ -128,7 +128,7 @@ func produceFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 	return float64(bytes) / time.Since(began).Seconds()
 }
 
-// A consumer with a quota gets what it is allowed, and empty answers when it is too early.
+// A consumer is held to its quota, and gets empty responses when it fetches too early.
 func TestConsume(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "quota.window.num=4")
@@ -171,7 +171,7 @@ func fetchFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 	return float64(bytes) / time.Since(began).Seconds()
 }
 
-// The share of the broker's time that a client may have is what it gets, by the broker's own count.
+// A client gets the share of request time that its quota allows, as measured by the broker.
 func TestRequestPercentage(t *testing.T) {
 	t.Parallel()
 	if node.Peer() {
@@ -182,7 +182,7 @@ func TestRequestPercentage(t *testing.T) {
 	topic(t, n, "t")
 	const percent = 2
 	limit(t, n, "limited", "request_percentage", percent)
-	q := wire.NewListOffsetsRequest() // Nobody else sends it.
+	q := wire.NewListOffsetsRequest() // No other client sends this request.
 	q.ReplicaID = -1
 	x := wire.Extend(&q.Topics)
 	x.Name = "t"
@@ -207,7 +207,7 @@ func TestRequestPercentage(t *testing.T) {
 	})
 }
 
-// An address that connects faster than its quota is turned away, after a while; what is let in works.
+// Connections from an address above its rate quota are delayed and then closed. Accepted connections work.
 func TestConnectionRate(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "quota.window.num=3")

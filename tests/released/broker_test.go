@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// settings let nothing go with time: these directories grow old.
+// settings disable time-based expiry, because the archived directories age.
 func settings(dir string, more ...string) []string {
 	return append([]string{
 		"log.dirs=" + filepath.Join(dir, "a") + "," + filepath.Join(dir, "b"), "node.id=7",
@@ -29,7 +29,7 @@ func settings(dir string, more ...string) []string {
 	}, more...)
 }
 
-// load fills a broker as its users do, a little of everything.
+// load fills a broker with every kind of user data.
 type load struct {
 	t    *testing.T
 	node *node.Node
@@ -43,7 +43,7 @@ func fillBroker(t *testing.T, dir string) {
 	l.node.Stop()
 }
 
-// fillKilled leaves a transaction open, and logs above their marks.
+// fillKilled leaves an open transaction, and logs that extend past their recovery points.
 func fillKilled(t *testing.T, dir string) {
 	l := begin(t, dir)
 	l.all()
@@ -112,7 +112,7 @@ func (l *load) all() {
 	l.barnabas("topic", "delete", "forgotten")
 }
 
-// records are of all codecs, with and without keys, values and headers.
+// records writes records of all codecs, with and without keys, values and headers.
 func (l *load) records() {
 	l.topic("letters", 3)
 	for i, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
@@ -134,7 +134,7 @@ func (l *load) records() {
 	}
 }
 
-// compacted has segments that the cleaner wrote, and such that it has not seen.
+// compacted creates a log with both cleaned and dirty segments.
 func (l *load) compacted() {
 	l.topic("keyed", 1, "cleanup.policy=compact", "internal.segment.bytes=2000", "min.cleanable.dirty.ratio=0.01")
 	write := func(from, to int) {
@@ -150,7 +150,7 @@ func (l *load) compacted() {
 	write(200, 210)
 }
 
-// trimmed begins in the middle of a segment.
+// trimmed creates a log that starts in the middle of a segment.
 func (l *load) trimmed() {
 	l.topic("trimmed", 1, "internal.segment.bytes=4000")
 	for n := range 100 {
@@ -176,7 +176,7 @@ func (l *load) transactions() {
 	}
 }
 
-// groups of both protocols, and one that only keeps offsets.
+// groups creates groups of both protocols, and one that only stores offsets.
 func (l *load) groups() {
 	var at kadm.Offsets
 	at.Add(kadm.Offset{Topic: "letters", Partition: 1, At: 17, LeaderEpoch: -1, Metadata: "up to here"})
@@ -213,7 +213,7 @@ func (l *load) moved() {
 	}
 }
 
-// read reads a topic to its end, as it is for who waits for transactions.
+// read reads a topic to its end with read_committed.
 func (l *load) read(topic string) (out []*kgo.Record) {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), time.Minute)
@@ -231,7 +231,7 @@ func (l *load) read(topic string) (out []*kgo.Record) {
 	if len(from) == 0 {
 		return nil
 	}
-	// Markers and what was aborted are seen to know the end.
+	// Markers and aborted records are read too, to find the end.
 	c := l.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	defer c.Close()
 	for len(left) > 0 {
@@ -252,7 +252,7 @@ func (l *load) read(topic string) (out []*kgo.Record) {
 	return out
 }
 
-// lookBroker is all that clients see of a broker on these directories.
+// describeBroker returns everything that clients see of a broker on these directories.
 func lookBroker(t *testing.T, dir string) string {
 	l := &load{t: t, node: node.Start(t, settings(dir, "log.cleaner.enable=false")...)}
 	l.kgo = l.client()
@@ -294,7 +294,7 @@ func (l *load) showTopic(out *strings.Builder, topic kadm.TopicDetail) {
 		fmt.Fprintf(out, "  partition %d begins at %d\n", p, start.Offset)
 	}
 	if strings.HasPrefix(topic.Topic, "__") {
-		return // A start adds to these; what is in them is shown as groups and transactions.
+		return // A start appends to these topics. Their contents are shown as groups and transactions.
 	}
 	for _, r := range l.read(topic.Topic) {
 		fmt.Fprintf(out, "  %d/%d %d %s=%s", r.Partition, r.Offset, r.Timestamp.UnixMilli(), text(r.Key), text(r.Value))

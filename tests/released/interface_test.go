@@ -22,8 +22,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestInterface: commands, flags, settings, routes, metrics and fields of JSON that
-// a released binary had are there. interface.txt has one in each line.
+// The commands, flags, settings, routes, metrics and JSON fields of released binaries still exist. interface.txt
+// lists one per line.
 func TestInterface(t *testing.T) {
 	lines := lookInterface(t)
 	if *write != "" {
@@ -74,7 +74,7 @@ func lookInterface(t *testing.T) []string {
 	} {
 		i.json(n.Addr, strings.Fields(c))
 	}
-	for _, c := range []string{ // Each finds what those before it left.
+	for _, c := range []string{ // Each command depends on the previous ones.
 		"doctor", "group lag reader", "group members reader", "dafka keys", "log reindex " + filepath.Join(stopped, "a", "letters-2"),
 		"log compact " + filepath.Join(stopped, "b", "keyed-0"), "group members present",
 		"bench produce --bytes 1000000", "bench consume --bytes 1000000", "bench latency --seconds 0.3",
@@ -95,7 +95,7 @@ func lookInterface(t *testing.T) []string {
 	return lines
 }
 
-// seen collects what there is.
+// inventory collects the public interface of a binary.
 type seen struct {
 	t     *testing.T
 	lines map[string]struct{}
@@ -203,7 +203,7 @@ func (s *seen) mesh() {
 	s.json("", slices.Concat([]string{"dafka", "produce", "letters"}, m.flags))
 	s.json("", slices.Concat([]string{"dafka", "consume", "letters", "--from-beginning", "-n", "2"}, m.flags))
 	s.json("", []string{"dafka", "bench", "store", "--alone", "--count", "100", "--dir", s.t.TempDir()})
-	for m.ctx.Err() == nil { // The store and the consumer tell of themselves from time to time.
+	for m.ctx.Err() == nil { // The store and the consumer announce themselves periodically.
 		s.json("", slices.Concat([]string{"dafka", "status"}, m.flags))
 		_, stored := s.lines["json dafka status .partitions[].stored.ADDRESS float64"]
 		_, topics := s.lines["json dafka status .nodes[].topics[] string"]
@@ -218,7 +218,7 @@ func (s *seen) json(address string, args []string) {
 	cmd := exec.Command(node.Binary(s.t), append(args, "--json")...)
 	cmd.Env = append(os.Environ(), "BARNABAS_BROKERS="+address)
 	out, err := cmd.Output()
-	if err != nil && len(out) == 0 { // A doctor that finds something fails as well.
+	if err != nil && len(out) == 0 { // doctor also fails when it finds a problem.
 		s.t.Errorf("%v --json: %v", args, err)
 		return
 	}
@@ -233,7 +233,7 @@ func (s *seen) json(address string, args []string) {
 	}
 }
 
-// meshAddress is a node of a mesh, of which each has another.
+// meshAddress matches the random address of a mesh node.
 var meshAddress = regexp.MustCompile(`^[0-9A-F]{32}$`)
 
 func (s *seen) fields(at string, v any) {
@@ -247,7 +247,7 @@ func (s *seen) fields(at string, v any) {
 		for _, x := range v {
 			s.fields(at+"[]", x)
 		}
-	case nil: // Another record tells its type.
+	case nil: // Another record shows its type.
 	default:
 		s.add("%s %T", at, v)
 	}

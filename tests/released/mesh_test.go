@@ -18,8 +18,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// mesh is a tower and a store, and what a durable producer and a consumer keep
-// beside: DIR/store, DIR/producer, DIR/positions.
+// mesh is a tower and a store, with the files of a durable producer and a consumer: DIR/store, DIR/producer and
+// DIR/positions.
 type mesh struct {
 	t     *testing.T
 	dir   string
@@ -74,8 +74,7 @@ func (m *mesh) startStore() (stop func()) {
 	return m.start("store", "--data-dir", filepath.Join(m.dir, "store"))
 }
 
-// produce publishes as the producer that was there before, which takes with it
-// what it had left.
+// produce publishes as the existing durable producer, which also resends its unacknowledged records.
 func (m *mesh) produce(topic, lines string, more ...string) error {
 	cmd := m.command(append([]string{"produce", topic, "-o", "producer/dir=" + filepath.Join(m.dir, "producer")}, more...)...)
 	cmd.Stdin = strings.NewReader(lines)

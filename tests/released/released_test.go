@@ -32,7 +32,7 @@ var (
 	describe = flag.Bool("describe", false, "write what the binary under test finds in the archives, to be reviewed")
 )
 
-// kind is a kind of directory: how users come to have one, and what they see in it.
+// kind is a kind of data directory, with functions that fill it and describe its contents.
 type kind struct {
 	name string
 	fill func(t *testing.T, dir string)
@@ -87,7 +87,7 @@ func archive(t *testing.T, k kind, at string) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(at, k.name+".tar.gz")
-	// The reserve is 16 MiB of nothing.
+	// The reserve file is 16 MiB of zeros.
 	tar := exec.Command("tar", "-C", dir, "--exclude", "barnabas-reserve", "--owner=0", "--group=0", "--sort=name", "-czf", file, ".")
 	if out, err := tar.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -58,8 +58,8 @@ func upgradeAndDowngrade(t *testing.T, old string) {
 	}
 }
 
-// build makes the binary of a commit, from the history that is cloned with the tests. It is kept: it never changes. A clone without
-// history has today's release in its place: then nodes are restarted one by one, and no more.
+// build builds and caches the binary of a commit from the Git history. A clone without history uses the current
+// build instead, so the test is only a rolling restart.
 func build(t *testing.T, commit string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -67,7 +67,7 @@ func build(t *testing.T, commit string) string {
 		t.Fatal(err)
 	}
 	file := filepath.Join(cache, "barnabas", "released", commit)
-	if strings.Contains(os.Getenv("GOFLAGS"), "-overlay") { // Of tools/later: it has another clock, and is for this run alone.
+	if strings.Contains(os.Getenv("GOFLAGS"), "-overlay") { // A build by tools/later has a shifted clock, and must not be cached.
 		file = filepath.Join(t.TempDir(), commit)
 	}
 	if _, err := os.Stat(file); err == nil {
@@ -91,7 +91,7 @@ func build(t *testing.T, commit string) string {
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	// Half a binary must never have the name.
+	// A partial binary must never have the final name.
 	half := fmt.Sprintf("%s.%d", file, os.Getpid())
 	run(dir, "go", "build", "-buildvcs=false", "-o", half, "./cmd/barnabas")
 	if err := os.Rename(half, file); err != nil {

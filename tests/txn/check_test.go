@@ -48,8 +48,8 @@ func (w *world) read(topic string) (all [partitions][]*kgo.Record) {
 	}
 }
 
-// check reads the source: each transaction is there in all partitions or in
-// none, once, in order, as its writer was told. It returns the values.
+// check verifies that each transaction in the source topic is in all partitions or none, once, in order, and as
+// reported to its writer. It returns the values.
 func (w *world) check(topic string) (values [partitions][]string) {
 	w.t.Helper()
 	w.awaitStable(topic)
@@ -90,7 +90,7 @@ func parse(w *world, r *kgo.Record) (id txnID, i int) {
 	return id, i
 }
 
-// copiesAll waits until the group has committed that it has read all there is.
+// awaitAllCopied waits until the group has committed the end of the source.
 func (w *world) copiesAll() {
 	w.t.Helper()
 	last := w.read(source)
@@ -124,7 +124,7 @@ func (w *world) checkCopy(want [partitions][]string) {
 	w.t.Helper()
 	w.awaitStable(copied)
 	parts := map[string]int{}
-	epochs := map[string]map[int16]bool{} // By a copier's life.
+	epochs := map[string]map[int16]bool{} // By copier incarnation.
 	for p, records := range w.read(copied) {
 		var got []string
 		for _, r := range records {
@@ -167,8 +167,7 @@ func at(list []string, i int) string {
 	return "nothing"
 }
 
-// checkVersions makes sure that both versions of transactions were at work:
-// the second changes the epoch with each.
+// checkVersions verifies that both transaction versions were used. Version 2 bumps the epoch with each transaction.
 func (w *world) checkVersions(epochs map[string]map[int16]bool) {
 	w.t.Helper()
 	one, two := 0, 0
@@ -184,8 +183,7 @@ func (w *world) checkVersions(epochs map[string]map[int16]bool) {
 	}
 }
 
-// checkQuiet makes sure that nothing is open any more: the stable end is the
-// end, in the coordinators' own log, too.
+// checkNothingOpen verifies that the last stable offset equals the end offset, also in the coordinators' own log.
 func (w *world) checkQuiet() {
 	w.t.Helper()
 	w.awaitStable(source)
@@ -199,8 +197,7 @@ func (w *world) checkQuiet() {
 	})
 }
 
-// awaitStable waits until a topic's stable ends are its ends: what nobody ends
-// times out.
+// awaitStable waits until a topic's last stable offsets reach its end offsets. Abandoned transactions time out.
 func (w *world) awaitStable(topic string) {
 	w.t.Helper()
 	w.admin(func(ctx context.Context, a *kadm.Client) error {

@@ -16,8 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// line is what a client reaches the broker by: cut, it is dead to it, as a
-// process that was killed is.
+// cuttableDialer holds a client's connections. Cutting them makes the client look killed to the broker.
 type line struct {
 	mu    sync.Mutex
 	isCut bool
@@ -48,8 +47,7 @@ func (l *line) cut() {
 	}
 }
 
-// write is a writer's life. Each transaction is one to three records for every
-// partition; a third of them is aborted.
+// write runs a writer. Each transaction has one to three records for every partition, and a third are aborted.
 func (w *world) write(ctx context.Context, writer int) {
 	r := w.random(uint64(100 + writer))
 	next := 0
@@ -105,14 +103,14 @@ func (w *world) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id tx
 	return committed, nil
 }
 
-// copies is a copier's life, and its lives after its deaths.
+// runCopiers runs a copier, and replaces it each time it dies.
 func (w *world) copies(ctx context.Context, copier int) {
 	r := w.random(uint64(200 + copier))
 	var zombies sync.WaitGroup
 	defer zombies.Wait()
 	for life := 0; w.copying.Load() && ctx.Err() == nil; life++ {
 		id := fmt.Sprintf("copier-%d", copier)
-		if r.IntN(4) == 0 { // Only time ends what the one before has open.
+		if r.IntN(4) == 0 { // The predecessor's open transaction ends only by timeout.
 			id = fmt.Sprintf("copier-%d-%d", copier, life)
 		}
 		c, err := w.newCopier(id, fmt.Sprintf("%d.%d", copier, life), r, copier%2 == 1)
@@ -128,7 +126,7 @@ func (w *world) copies(ctx context.Context, copier int) {
 	}
 }
 
-// copier is one life of a member of the group.
+// copier is one incarnation of a group member.
 type copier struct {
 	w       *world
 	r       *rand.Rand
@@ -138,7 +136,7 @@ type copier struct {
 	session *kgo.GroupTransactSession
 	turns   int
 	commits int
-	isCalm  bool // It is new, and began when the world was calm.
+	isCalm  bool // It is new, and started while no faults were injected.
 }
 
 func (w *world) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, error) {
@@ -159,8 +157,8 @@ func (w *world) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, e
 	return &copier{w: w, r: r, id: id, name: name, line: l, session: s, isCalm: !isOld && w.calm.Load()}, err
 }
 
-// live copies until the copier dies. A zombie is what it does after its death,
-// while the next one is at work already.
+// run copies until the copier dies. The returned zombie function is what it still does after its successor has
+// started.
 func (c *copier) live(ctx context.Context) (zombie func()) {
 	for c.w.copying.Load() && ctx.Err() == nil {
 		polled, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
@@ -192,7 +190,7 @@ func (c *copier) live(ctx context.Context) (zombie func()) {
 		case fate < 14: // Too late for its transaction and its group.
 			c.w.counts.late.Add(1)
 			time.Sleep(txnTimeout + time.Second)
-		case fate < 21: // Offsets, too, are of no effect then.
+		case fate < 21: // The offsets must have no effect either.
 			c.commitOffsets(ctx, records)
 			if fate < 18 {
 				c.line.cut()
@@ -241,8 +239,8 @@ func (c *copier) zombieEnd(ctx context.Context) func() {
 	}
 }
 
-// commitOffsets adds the offsets to a transaction, for which a session has no
-// call, and tells whether they were taken.
+// commitOffsets adds the offsets to a transaction, for which a session has no call, and reports whether they were
+// accepted.
 func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool {
 	client := c.session.Client()
 	id, epoch, err := client.ProducerID(ctx)
@@ -259,7 +257,7 @@ func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool 
 	q.MemberID, q.Generation = client.GroupMetadata()
 	topic := kmsg.NewTxnOffsetCommitRequestTopic()
 	topic.Topic = source
-	for _, r := range records { // The last of each partition counts.
+	for _, r := range records { // The last record of each partition determines its offset.
 		p := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		p.Partition, p.Offset = r.Partition, r.Offset+1
 		topic.Partitions = append(topic.Partitions, p)
@@ -273,7 +271,7 @@ func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool 
 	return true
 }
 
-// produce writes copies and tells whether all were taken.
+// produce writes the copies and reports whether all were accepted.
 func (c *copier) produce(ctx context.Context, tag string, records []*kgo.Record) bool {
 	c.w.setSize(tag, len(records))
 	var pending sync.WaitGroup
@@ -293,7 +291,7 @@ func (c *copier) produce(ctx context.Context, tag string, records []*kgo.Record)
 	return ok
 }
 
-// end ends the transaction and tells whether the copier can go on.
+// end ends the transaction and reports whether the copier can continue.
 func (c *copier) end(ctx context.Context, commit bool, n int) bool {
 	isCommitted, err := c.session.End(ctx, kgo.TransactionEndTry(commit))
 	switch {
@@ -312,7 +310,7 @@ func (c *copier) end(ctx context.Context, commit bool, n int) bool {
 	return true
 }
 
-// bury lets go of what the copier had. A dead one cannot say farewell.
+// release frees the copier's resources. A dead copier cannot leave its group.
 func (c *copier) bury() {
 	if c.r.IntN(2) == 0 {
 		c.line.cut()

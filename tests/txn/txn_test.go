@@ -34,19 +34,18 @@ const (
 	copiers    = 4
 	patience   = 90 * time.Second
 
-	txnTimeout     = 1500 * time.Millisecond // After which the broker aborts.
-	sessionTimeout = 1500 * time.Millisecond // After which a dead copier is out of the group.
+	txnTimeout     = 1500 * time.Millisecond // After this, the broker aborts a transaction.
+	sessionTimeout = 1500 * time.Millisecond // After this, a dead copier is removed from the group.
 )
 
-// settings make a broker find out quickly that somebody is gone, and its logs
-// roll.
+// settings make a broker detect dead clients quickly, and roll its logs.
 var settings = []string{
 	"log.segment.bytes=1048576", "group.initial.rebalance.delay.ms=0", "group.min.session.timeout.ms=1000",
 	"transaction.abort.timed.out.transaction.cleanup.interval.ms=300",
 	"transaction.state.log.num.partitions=5", "offsets.topic.num.partitions=5",
 }
 
-// alone are settings of a broker that has no others.
+// singleNode holds the settings for a single broker.
 var alone = []string{"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1"}
 
 // rounds is how often the broker is killed.
@@ -65,18 +64,18 @@ func rounds(t *testing.T) int {
 	return 4
 }
 
-// world is what all clients share.
+// fixture is the state that all clients share.
 type world struct {
 	t       *testing.T
 	addr    []string // Of all brokers.
-	factor  int16    // Copies of each partition.
+	factor  int16    // The replication factor.
 	seed    uint64
-	version int16       // Of transactions, finalised.
-	writing atomic.Bool // Writers go on.
-	copying atomic.Bool // Copiers go on.
+	version int16       // The finalized transaction.version.
+	writing atomic.Bool // Writers keep running.
+	copying atomic.Bool // Copiers keep running.
 	copied  atomic.Int64
-	calm    atomic.Bool  // The broker lives on, with version 2.
-	long    atomic.Int64 // Lives of three transactions that began then.
+	calm    atomic.Bool  // No faults are injected, and transaction.version is 2.
+	long    atomic.Int64 // Copiers that started while calm and committed three transactions.
 	counts  struct{ commits, aborts, deaths, zombies, late, offsets, refused atomic.Int64 }
 
 	mu     sync.Mutex
@@ -91,7 +90,7 @@ type txnID struct{ writer, number int }
 type status uint8
 
 const (
-	unknown status = iota // It was not told.
+	unknown status = iota // The client got no response.
 	committed
 	aborted
 )
@@ -104,8 +103,7 @@ func TestExactlyOnce(t *testing.T) {
 	exactlyOnce(t, 1, node.Start(t, slices.Concat(settings, alone)...))
 }
 
-// TestExactlyOnceInCluster is the same over three brokers, one of which at a time is
-// harmed.
+// TestExactlyOnceInCluster does the same with three brokers, one of which fails at a time.
 func TestExactlyOnceInCluster(t *testing.T) {
 	t.Parallel()
 	few := append([]string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}, settings...)
@@ -156,8 +154,8 @@ func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
 		c.commits.Load(), c.aborts.Load(), c.deaths.Load(), c.zombies.Load(), c.late.Load(), c.offsets.Load(), c.refused.Load())
 }
 
-// harm kills a broker. One of several may also be stopped as an administrator does it, or
-// stand still until the others take it for dead, and go on as if nothing had been.
+// injectFault kills a broker. In a cluster, it may instead stop it cleanly, or pause it until it is fenced and then
+// resume it.
 func (w *world) harm(r *rand.Rand, nodes []*node.Node) {
 	n := nodes[r.IntN(len(nodes))]
 	switch how := r.IntN(4); {
@@ -188,9 +186,8 @@ func (w *world) progress(round int) {
 	}
 }
 
-// longLife waits, without kills, until a copier has committed three transactions
-// of version 2: checkVersions looks for their epochs, and kills, which are a
-// matter of chance, may have let none live as long.
+// awaitLongLivedCopier waits, without kills, until a copier has committed three transactions of version 2.
+// checkVersions needs their epochs, and random kills may have prevented that so far.
 func (w *world) longLife() {
 	w.t.Helper()
 	if w.version != 2 {
@@ -213,8 +210,7 @@ func (w *world) await(what string, f func()) {
 	}
 }
 
-// options are what all clients have in common: they try again soon, for a
-// broker that dies often.
+// options are shared by all clients. They retry quickly, because the broker is killed often.
 func (w *world) options(further ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(w.addr...), kgo.AlwaysRetryEOF(), kgo.DialTimeout(time.Second),
@@ -223,7 +219,7 @@ func (w *world) options(further ...kgo.Opt) []kgo.Opt {
 	}, further...)
 }
 
-// old are the versions of clients from before KIP-890.
+// beforeKIP890 limits a client to the request versions before KIP-890.
 func old() kgo.Opt { return kgo.MaxVersions(kversion.V3_6_0()) }
 
 func (w *world) client(further ...kgo.Opt) *kgo.Client {
@@ -257,8 +253,7 @@ func (w *world) create() {
 	})
 }
 
-// setVersion changes the finalised version of transactions under those that
-// are open.
+// setVersion changes the finalized transaction.version while transactions are open.
 func (w *world) setVersion(to int16) {
 	w.t.Helper()
 	kind := int8(1)

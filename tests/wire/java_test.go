@@ -187,7 +187,7 @@ func compareObject(path string, v reflect.Value, tree any) error {
 		x, present := byName[strings.ToLower(name)]
 		delete(byName, strings.ToLower(name))
 		if ourFields()[name] {
-			continue // Ours: Kafka passes it over.
+			continue // Only Barnabas has this field, and Kafka skips it.
 		}
 		if !present {
 			if have := v.Field(i); !isDefault(have, defaults.Field(i)) {
@@ -212,8 +212,7 @@ func isDefault(v, d reflect.Value) bool {
 	return reflect.DeepEqual(v.Interface(), d.Interface())
 }
 
-// Kafka takes the same bytes for a request header as we do, in every version,
-// and agrees on the header of the answer.
+// Kafka encodes request headers as we do in every version, and agrees on the response header.
 func TestKafkaHeaders(t *testing.T) {
 	t.Parallel()
 	client := "a client, é"
@@ -234,7 +233,7 @@ func TestKafkaHeaders(t *testing.T) {
 		t.Fatalf("%d answers to %d headers", len(answers), len(headers))
 	}
 	for i, h := range headers {
-		id := "" // Kafka makes that of null, to have a name for its metrics
+		id := "" // Kafka replaces null with this, to have a name for its metrics.
 		if h.ClientID != nil {
 			id = *h.ClientID
 		}

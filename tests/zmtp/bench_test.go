@@ -39,7 +39,7 @@ func throughput(b *testing.B, frames [2]int, fromUs, toUs bool) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "msg/s")
 }
 
-// publisher makes what sends: called with 0, it waits for a subscription.
+// publisher returns a send function. Called with 0, it waits for a subscription.
 func publisher(b *testing.B, frames [2]int, us bool) (endpoint string, publish func(count int)) {
 	if !us {
 		p := start(b, "XPUB", zmqXPubNoDrop, 1)
@@ -77,7 +77,7 @@ func publisher(b *testing.B, frames [2]int, us bool) (endpoint string, publish f
 	}
 }
 
-// subscriber makes what receives b.N messages.
+// subscriber returns a function that receives b.N messages.
 func subscriber(b *testing.B, endpoint string, us bool) (receiveAll func()) {
 	if !us {
 		p := start(b, "SUB")

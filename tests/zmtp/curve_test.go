@@ -92,7 +92,7 @@ func TestCurve(t *testing.T) {
 	listen("client", client, theirServer)
 }
 
-// A server refuses whom its owner does not know.
+// A server rejects clients whose keys are not allowed.
 func TestCurveRefuses(t *testing.T) {
 	serverPublic, serverSecret := theirKeys(t)
 	clientPublic, clientSecret := theirKeys(t)
@@ -114,7 +114,7 @@ func TestCurveRefuses(t *testing.T) {
 	if k := <-asked; k.String() != clientPublic {
 		t.Errorf("the owner was asked about %v, not %s", k, clientPublic)
 	}
-	// libzmq hangs up when it has been told, and does not come again.
+	// libzmq disconnects after the rejection, and does not reconnect.
 	eventually(t, "the refusal is counted", func() bool { return pub.Stats().Malformed == 1 })
 	if n := len(pub.Peers()); n != 0 {
 		t.Errorf("%d peers", n)

@@ -1,4 +1,3 @@
-// Package zmtp holds our ZMTP to libzmq, the implementation that all others are
-// measured by: a small program on top of it, built here with gcc, publishes and
-// subscribes at the other end.
+// Package zmtp tests our ZMTP against libzmq, the reference implementation. A small C program, built here with gcc,
+// publishes and subscribes at the other end.
 package zmtp

@@ -126,8 +126,8 @@ func events(t testing.TB, s *zmtp.Socket, want ...string) (from *zmtp.Peer) {
 	return from
 }
 
-// Every pair of socket types, whoever binds: subscriptions arrive, messages that
-// match do, others do not, and cancelling works.
+// For every pair of socket types and either side binding: subscriptions arrive, only matching messages are
+// delivered, and canceling works.
 func TestPairs(t *testing.T) {
 	big := strings.Repeat("big", 40_000)
 	for _, kind := range []string{"SUB", "XSUB"} {
@@ -190,8 +190,8 @@ func TestPairs(t *testing.T) {
 	}
 }
 
-// warm waits until a PUB of libzmq, which tells nobody, knows the last of our
-// subscriptions: it sends until something arrives, and receives all of it.
+// warm waits until a libzmq PUB socket, which does not report subscriptions, has our last one. It sends until
+// something arrives, and drains the messages.
 func warm(t testing.TB, sub *zmtp.Socket, pub *peer, topic string) {
 	t.Helper()
 	arrived := make(chan struct{})
@@ -225,7 +225,7 @@ func warm(t testing.TB, sub *zmtp.Socket, pub *peer, topic string) {
 	})
 }
 
-// An XPUB of libzmq that is verbose and ours tell the same.
+// Our XPUB reports the same subscriptions as a verbose libzmq XPUB.
 func TestEverySubscription(t *testing.T) {
 	pub := ours(t, zmtp.Options{Kind: zmtp.XPub})
 	endpoint := bind(t, pub)
@@ -260,8 +260,7 @@ func TestWelcome(t *testing.T) {
 	expect(t, ourSub, "W")
 }
 
-// Who connected finds a peer that comes late, and one that was killed and comes
-// back, and subscribes anew.
+// A connecting socket finds a peer that starts late or is restarted, and subscribes again.
 func TestReconnect(t *testing.T) {
 	pub := start(t, "XPUB")
 	endpoint := pub.bind()
@@ -324,7 +323,7 @@ func (c countingConn) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// eventually waits for what nobody announces.
+// eventually polls for a condition that has no notification.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for ctx := patient(t); !ok(); time.Sleep(time.Millisecond) {
@@ -362,7 +361,7 @@ func TestHeartbeats(t *testing.T) {
 		zmqHeartbeat, 10, zmqHeartbeatTimeout, int(patience.Milliseconds()))
 }
 
-// A peer that stops answering is cut off, and comes back when it can.
+// A peer that stops responding is disconnected, and reconnects when it resumes.
 func TestSilentPeer(t *testing.T) {
 	pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Heartbeat: zmtp.Heartbeat{Interval: 50 * time.Millisecond, Timeout: 200 * time.Millisecond}})
 	sub := start(t, "SUB")
@@ -375,7 +374,7 @@ func TestSilentPeer(t *testing.T) {
 	receive(t, pub, func(b *zmtp.Batch) bool { return b.Subscriptions[0].Subscribe })
 }
 
-// A subscriber that stands still costs its own queue, and others nothing.
+// A stalled subscriber fills only its own queue, and does not affect others.
 func TestStalledSubscriber(t *testing.T) {
 	const count, highWater = 150_000, 10_000
 	pub := ours(t, zmtp.Options{Kind: zmtp.XPub, SendHighWater: highWater})

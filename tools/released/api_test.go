@@ -1,10 +1,9 @@
-// Package released holds the Go packages to their promise: a program written
-// against a released commit goes on working.
+// Package released checks API compatibility: a program written against a released commit keeps working.
 //
-// testdata has what each package exported at the commits that it is held to, as
-// the Go compiler writes it. In a checkout of a commit, with this package in it:
+// testdata holds the compiler's export data of each package at those commits. To add a commit, check it out, copy
+// this package into it, and run:
 //
-//	go test ./released -write COMMIT
+// go test ./released -write COMMIT
 package released
 
 import (

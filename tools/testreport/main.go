@@ -1,9 +1,7 @@
-// Testreport reads what `go test -json` prints and says what people want to
-// know: a line per package, the output of what failed, and last the tests that
-// were skipped, with their reasons, and those that failed, each with the command
-// that runs it alone: its arguments are the flags and variables (NAME=VALUE) that such
-// a command needs. It exits with 1 if anything failed, if no package was tested, and, when CI is true,
-// if anything was skipped.
+// Testreport summarizes the output of `go test -json`: a line per package, the output of failures, the skipped tests
+// with their reasons, and the failed tests, each with a command that reruns it. Its arguments are the flags and
+// variables (NAME=VALUE) for those commands. It exits with 1 if anything failed, if no package was tested, or, when
+// CI is true, if anything was skipped.
 package main
 
 import (
@@ -31,7 +29,7 @@ type report struct {
 	output          map[[2]string]*strings.Builder // By package and test, until it has ended.
 	paused          map[[2]string]bool             // Parallel tests that wait for their turn.
 	passed, skipped []string
-	failures        [][2]string // Package and test, which is empty if the package died of none.
+	failures        [][2]string // Package and test. The test is empty if the package failed outside any test.
 	failed          int
 }
 
@@ -142,7 +140,7 @@ func (r *report) summary(ci bool) bool {
 		if slices.ContainsFunc(r.failures, func(f [2]string) bool { return partOf(f, at) }) {
 			continue // It failed with that.
 		}
-		fmt.Fprintf(r.out, "FAILED %s\n       %s\n", name(at), r.alone(at))
+		fmt.Fprintf(r.out, "FAILED %s\n       %s\n", name(at), r.rerunCommand(at))
 	}
 	if ci && len(r.skipped) > 0 {
 		fmt.Fprintln(r.out, "CI runs every test: what was not run is a failure")
@@ -158,8 +156,8 @@ func partOf(f, at [2]string) bool {
 
 const module = "github.com/barnabas-log/barnabas"
 
-// alone is the command that runs one test, or one package, and nothing else.
-func (r *report) alone(at [2]string) string {
+// rerunCommand returns the command that runs only one test or package.
+func (r *report) rerunCommand(at [2]string) string {
 	pkg := "." + strings.TrimPrefix(at[0], module)
 	command := []string{"go test -tags ranked -count 1"}
 	for _, f := range r.flags {

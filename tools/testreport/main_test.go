@@ -47,7 +47,7 @@ func TestReport(t *testing.T) {
 	f("go: no module\nFAIL: go test\n"+ok, false, false, "go: no module")
 }
 
-// Goroutines that stand at the same place are shown once.
+// Goroutines with the same stack are shown once.
 func TestDistinct(t *testing.T) {
 	const (
 		one = "goroutine 7 [select]:\np.wait(0xc000, 0x1)\n\t/p/wait.go:12 +0x25\ncreated by p.start in goroutine 1\n\n"

@@ -12,8 +12,7 @@ var (
 	varying = regexp.MustCompile(`\(.*\)$|goroutine \d+|\+?0x[0-9a-f]+`)
 )
 
-// distinct shortens what a Go program prints when it dies or is asked for its
-// goroutines: of those that stand at the same place only the first stays.
+// distinct shortens a goroutine dump by keeping only the first of each set of identical stacks.
 func distinct(output string) string {
 	var out, stack, place strings.Builder
 	seen, left := map[string]bool{}, 0

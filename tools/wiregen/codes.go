@@ -2,8 +2,7 @@ package main
 
 import "strings"
 
-// eachError writes the method that finds the errors in an answer, whole or of
-// its parts.
+// eachError writes the method that visits the top-level and nested error codes of a response.
 func (w writer) eachError(s *structure) {
 	if s == s.msg.top {
 		w.p("\n// EachError implements [Response].\nfunc (m *%s) EachError(each func(ErrorCode)) {", s.goName)
