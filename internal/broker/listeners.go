@@ -41,10 +41,10 @@ type listeners struct {
 type openListener struct {
 	config.Listener
 	socket         net.Listener
-	certificates   *keystore.Keeper // Nil without TLS.
-	tls            *config.TLS      // The keeper's current settings.
-	server         *listener.Server // Nil until connections are accepted.
-	cancelRequests func()           // Cancels waiting requests.
+	certificates   *keystore.Reloader // Nil without TLS.
+	tls            *config.TLS        // The keeper's current settings.
+	server         *listener.Server   // Nil until connections are accepted.
+	cancelRequests func()             // Cancels waiting requests.
 }
 
 // BoundListener is a listener and the address it got.
@@ -73,21 +73,21 @@ func (l *listeners) openAll(wanted *config.Broker) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.mu.wanted = wanted
-	for _, w := range wanted.Doors() {
-		own := slices.IndexFunc(l.b.config.Doors(), func(s config.Listener) bool { return s.Name == w.Name })
+	for _, w := range wanted.AllListeners() {
+		own := slices.IndexFunc(l.b.config.AllListeners(), func(s config.Listener) bool { return s.Name == w.Name })
 		d, err := l.bind(wanted, w)
-		if err != nil && slices.Contains(l.b.config.NodeDoors, w) && !l.b.config.Cluster.NeedsNodeDoors() {
+		if err != nil && slices.Contains(l.b.config.ControllerListeners, w) && !l.b.config.Cluster.NeedsControllerListeners() {
 			l.b.log("broker").Warn("cannot open listener, other nodes cannot join through it", "listener", w.String(), "err", err)
 			continue
 		}
 		tlsSettings := wanted.TLS(w.Name)
 		changed := !reflect.DeepEqual(tlsSettings, l.b.config.TLS(w.Name))
-		if err != nil && (own < 0 || l.b.config.Doors()[own] != w || changed) {
+		if err != nil && (own < 0 || l.b.config.AllListeners()[own] != w || changed) {
 			l.b.log("broker").Error("cannot open listener", "listener", w.String(), "err", err)
-			if own < 0 || w.Encrypted() && changed && tlsSettings.ClientAuth == "required" || isLessSecure(l.b.config.Doors()[own], w) {
+			if own < 0 || w.Encrypted() && changed && tlsSettings.ClientAuth == "required" || isLessSecure(l.b.config.AllListeners()[own], w) {
 				continue
 			}
-			d, err = l.bind(l.b.config, l.b.config.Doors()[own])
+			d, err = l.bind(l.b.config, l.b.config.AllListeners()[own])
 		}
 		if err != nil {
 			return err
@@ -110,7 +110,7 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*openListener, er
 	if w.Encrypted() {
 		var err error
 		d.tls = c.TLS(w.Name)
-		if _, err = keystore.ParseNames(d.tls.Names); err != nil {
+		if _, err = keystore.ParsePrincipalRules(d.tls.PrincipalRules); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", w.Name, err)
 		}
 		if d.certificates, err = keystore.Open(d.tls, func(err error) { l.logReload(w.Name, err) }); err != nil {
@@ -164,7 +164,7 @@ func (l *listeners) advertised() map[string]kafkaapi.Address {
 // advertisedAddress returns a listener's advertised address. An empty host means the address that the client connected to.
 func (l *listeners) advertisedAddress(d *openListener) kafkaapi.Address {
 	host, port := l.b.config.AdvertisedAddress(d.Listener)
-	if l.listedAddress != "" && d.Name == l.b.config.NodeDoor().Name {
+	if l.listedAddress != "" && d.Name == l.b.config.InterBrokerListener().Name {
 		var portText string
 		host, portText, _ = net.SplitHostPort(l.listedAddress) // The configuration has validated it.
 		port, _ = strconv.Atoi(portText)
@@ -247,7 +247,7 @@ func (l *listeners) reconfigure(wanted *config.Broker) {
 func (l *listeners) reconcile(ctx context.Context, limits *connectionLimits) {
 	l.mu.Lock()
 	c := l.mu.wanted
-	wanted := c.Doors()
+	wanted := c.AllListeners()
 	missing := missingFrom(wanted, l.mu.open)
 	var surplus []*openListener
 	l.mu.open = slices.DeleteFunc(l.mu.open, func(d *openListener) bool {
@@ -370,7 +370,7 @@ func (l *listeners) boundHost(name string) string {
 
 // configIndex returns a listener's index in the configuration.
 func (l *listeners) configIndex(name string) int {
-	return slices.IndexFunc(l.b.config.Doors(), func(c config.Listener) bool { return c.Name == name })
+	return slices.IndexFunc(l.b.config.AllListeners(), func(c config.Listener) bool { return c.Name == name })
 }
 
 // IsBoundTo reports whether a listener is bound to the given local address.
@@ -396,7 +396,7 @@ func isLocalIP(ip net.IP) bool {
 
 // interBrokerEndpoint returns where other nodes reach this one.
 func (l *listeners) interBrokerEndpoint() (name, host string, port uint16) {
-	e, _ := interbroker.FirstEndpoint(l.Endpoints(), l.b.config.Cluster.Ways())
+	e, _ := interbroker.FirstEndpoint(l.Endpoints(), l.b.config.Cluster.NodeListenerNames())
 	return e.Listener, e.Host, e.Port
 }
 

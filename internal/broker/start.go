@@ -193,7 +193,7 @@ func (b *Broker) openQuorum() error {
 // isConfiguredQuorumSize reports whether Kafka's settings list this many voters, including this node.
 func (b *Broker) isConfiguredQuorumSize(voters int) bool {
 	c := &b.config.Cluster
-	return voters == len(c.QuorumAddresses) && (voters == c.Founders || b.listeners.listedAddress != "")
+	return voters == len(c.QuorumAddresses) && (voters == c.BootstrapExpect || b.listeners.listedAddress != "")
 }
 
 // createMember creates the controller and the node's membership, and starts monitoring the disks.

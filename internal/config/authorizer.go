@@ -37,9 +37,9 @@ func SuperUsers(text string) (users []string) {
 // them.
 func (b *Broker) openToAll(secured bool) string {
 	var open []string
-	for _, l := range b.Doors() {
+	for _, l := range b.AllListeners() {
 		certain := l.Authenticated() || l.Encrypted() && strings.EqualFold(b.TLS(l.Name).ClientAuth, "required")
-		keyed := secured && l == b.NodeDoor() && b.Cluster.IsForNodes(l.Name)
+		keyed := secured && l == b.InterBrokerListener() && b.Cluster.IsForNodes(l.Name)
 		if !certain && !keyed && !isLoopback(l.Host) {
 			open = append(open, l.String())
 		}

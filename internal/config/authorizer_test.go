@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestOpenToAll(t *testing.T) {
+func TestWarningForUnrestrictedAccess(t *testing.T) {
 	f := func(open bool, options ...string) {
 		t.Helper()
 		_, warnings, err := Load(Sources{Options: append(options, "ssl.keystore.location=x", "sasl.enabled.mechanisms=SCRAM-SHA-256"), MemoryBytes: 1 << 30})

@@ -18,21 +18,21 @@ type Broker struct {
 	NodeID      int32
 	NodeIDGiven bool // set explicitly; otherwise the data directory's id takes precedence
 
-	Listeners  []Listener // those that clients may use
-	NodeDoors  []Listener // those of controller.listener.names, which only nodes use
-	Advertised []Listener // by name; a listener without one advertises the address that the client connected to
-	// AdvertisedNodes are the advertised addresses of NodeDoors.
+	Listeners           []Listener // those that clients may use
+	ControllerListeners []Listener // those of controller.listener.names, which only nodes use
+	Advertised          []Listener // by name; a listener without one advertises the address that the client connected to
+	// AdvertisedNodes are the advertised addresses of ControllerListeners.
 	AdvertisedNodes []Listener
 	LogDirs         []string
 	Rack            *string // broker.rack, nil for none
 
-	AutoCreateTopics   bool
-	DeleteTopics       bool
-	NumPartitions      int32
-	ReplicationFactor  int16 // default.replication.factor
-	ReplicationGiven   bool  // set explicitly; otherwise the default depends on the cluster size
-	MinISRGiven        bool  // min.insync.replicas is in the static configuration
-	MaxPartitionsShown int   // max.request.partition.size.limit, of DescribeTopicPartitions
+	AutoCreateTopics      bool
+	DeleteTopics          bool
+	NumPartitions         int32
+	ReplicationFactor     int16 // default.replication.factor
+	ReplicationGiven      bool  // set explicitly; otherwise the default depends on the cluster size
+	MinISRGiven           bool  // min.insync.replicas is in the static configuration
+	MaxDescribePartitions int   // max.request.partition.size.limit, of DescribeTopicPartitions
 
 	RequestMaxBytes     int64 // socket.request.max.bytes
 	InFlightBytes       int64 // queued.max.request.bytes, or a quarter of the memory
@@ -77,7 +77,7 @@ type Broker struct {
 	Cluster              Cluster
 	TokenKey             string        // delegation.token.secret.key
 	TokenRenewal         time.Duration // delegation.token.expiry.time.ms
-	TokenLife            time.Duration // delegation.token.max.lifetime.ms
+	TokenMaxLifetime     time.Duration // delegation.token.max.lifetime.ms
 	Authorizer           *Authorizer   // Nil if authorization is off.
 	Dafka                Dafka
 
@@ -219,7 +219,7 @@ func (b *Broker) fill() {
 	b.fillCluster()
 	b.fillAuthorizer()
 	key, _ := b.value("delegation.token.secret.key")
-	b.TokenKey, b.TokenRenewal, b.TokenLife = key.text, b.millis("delegation.token.expiry.time.ms"), b.millis("delegation.token.max.lifetime.ms")
+	b.TokenKey, b.TokenRenewal, b.TokenMaxLifetime = key.text, b.millis("delegation.token.expiry.time.ms"), b.millis("delegation.token.max.lifetime.ms")
 	b.fillDafka()
 }
 
@@ -258,7 +258,7 @@ func (b *Broker) fillNumbers() {
 	b.ReplicationFactor = int16(b.int("default.replication.factor"))
 	b.ReplicationGiven = b.intIfGiven("default.replication.factor") >= 0
 	_, b.MinISRGiven = b.static["min.insync.replicas"]
-	b.MaxPartitionsShown = int(b.int("max.request.partition.size.limit"))
+	b.MaxDescribePartitions = int(b.int("max.request.partition.size.limit"))
 	b.RequestMaxBytes = b.int("socket.request.max.bytes")
 	if b.InFlightBytes = b.int("queued.max.request.bytes"); b.InFlightBytes <= 0 {
 		// A quarter: the rest is for the page cache, without which a log is slow. Never less than one request needs.
@@ -316,7 +316,7 @@ func (b *Broker) requirements() []requirement {
 	queued, delay := b.int("queued.max.request.bytes"), b.int("connection.failed.authentication.delay.ms")
 	overrides, _ := b.value("max.connections.per.ip.overrides")
 	codec := b.int("offsets.topic.compression.codec")
-	nowhere := b.cordonedNowhere()
+	nowhere := b.unknownCordonedDirs()
 	return []requirement{
 		{millis("segment.ms") >= 1, "log.roll.ms must be greater than or equal to 1"},
 		{millis("segment.jitter.ms") >= 0, "log.roll.jitter.ms must be greater than or equal to 0"},
@@ -415,7 +415,7 @@ func (b *Broker) fillListeners() error {
 		}
 		return clients, nodes
 	}
-	b.Listeners, b.NodeDoors = read("listeners")
+	b.Listeners, b.ControllerListeners = read("listeners")
 	b.Advertised, b.AdvertisedNodes = read("advertised.listeners")
 	if err != nil {
 		return err
@@ -427,14 +427,14 @@ func (b *Broker) fillListeners() error {
 	if err := b.fillNodeListener(); err != nil {
 		return err
 	}
-	if err := errors.Join(b.fillNodeDoors(protocols), b.checkListeners(protocols), b.checkAdvertised()); err != nil {
+	if err := errors.Join(b.fillControllerListeners(protocols), b.checkListeners(protocols), b.checkAdvertised()); err != nil {
 		return err
 	}
 	return b.fillClusterKey()
 }
 
 func (b *Broker) checkListeners(protocols map[string]string) error {
-	if len(b.Listeners) == 0 && (!b.Cluster.ControllerOnly || len(b.NodeDoors) == 0) {
+	if len(b.Listeners) == 0 && (!b.Cluster.ControllerOnly || len(b.ControllerListeners) == 0) {
 		return &InvalidError{"listeners names no address that clients may use."}
 	}
 	var errs []error
@@ -453,7 +453,7 @@ func (b *Broker) checkListeners(protocols map[string]string) error {
 			errs = append(errs, &InvalidError{fmt.Sprintf("listener %s wants %s: set ssl.keystore.location", l, l.Protocol)})
 		}
 		if l.Authenticated() {
-			errs = append(errs, b.checkLogins(l))
+			errs = append(errs, b.checkSASL(l))
 		}
 		names[l.Name], ports[l.Address()] = true, true
 	}

@@ -13,7 +13,7 @@ func clientMetricsRows() []row {
 	return []row{
 		{
 			"metrics", List, "", distinct(), 0, works,
-			"Prefixes of the names of the metrics that clients push; * is all, and nothing none.",
+			"Name prefixes of the metrics that clients push; * means all, and empty means none.",
 		},
 		{
 			"interval.ms", Int, "300000", nil, 0, works,
@@ -21,15 +21,15 @@ func clientMetricsRows() []row {
 		},
 		{
 			"match", List, "", distinct(), 0, works,
-			"Whom the subscription is for, as key=regular expression of client_id, client_instance_id, client_software_name and the like; nothing is everybody.",
+			"Clients that the subscription matches, as key=regular expression, with keys such as client_id, client_instance_id and client_software_name; empty matches all.",
 		},
 	}
 }
 
 // Limits of interval.ms.
 const (
-	leastPushInterval = 100
-	mostPushInterval  = 3_600_000
+	minPushInterval = 100
+	maxPushInterval = 3_600_000
 )
 
 // CheckClientMetrics validates a subscription's settings as Kafka's controller does. Its error is an
@@ -52,9 +52,9 @@ func CheckClientMetrics(configs map[string]string) error {
 		}
 		v[key.Name] = parsed
 	}
-	if interval, set := v["interval.ms"]; set && (interval.int < leastPushInterval || interval.int > mostPushInterval) {
+	if interval, set := v["interval.ms"]; set && (interval.int < minPushInterval || interval.int > maxPushInterval) {
 		return &RequestError{fmt.Sprintf("Invalid value %d for interval.ms, interval must be between %d and %d (1 hour)",
-			interval.int, leastPushInterval, mostPushInterval)}
+			interval.int, minPushInterval, maxPushInterval)}
 	}
 	for _, pattern := range v.list("match") {
 		if _, _, ok := ParseMatch(pattern); !ok {

@@ -12,9 +12,9 @@ type Cluster struct {
 	// Join lists the seeds of this node's cluster, as host:port or srv:name (cluster.join, cluster.discover,
 	// controller.quorum.bootstrap.servers, controller.quorum.voters). It is empty for a standalone node.
 	Join []string
-	// Founders is the number of nodes, including this one, that bootstrap the cluster together
+	// BootstrapExpect is the number of nodes, including this one, that bootstrap the cluster together
 	// (cluster.bootstrap.expect, or Kafka's settings). It is 0 for a joining or standalone node.
-	Founders int
+	BootstrapExpect int
 	// ExpectGiven means that Founders comes from cluster.bootstrap.expect.
 	ExpectGiven bool
 	// QuorumAddresses are the controllers' addresses as Kafka's settings list them, including this node's.
@@ -82,7 +82,7 @@ type Gossip struct {
 
 // Joins reports whether a node with a new directory waits for other nodes instead of bootstrapping a cluster alone.
 func (c *Cluster) Joins() bool {
-	return c.Founders > 1 || c.Founders == 0 && (len(c.Join) > 0 || c.Gossip.Listen != "")
+	return c.BootstrapExpect > 1 || c.BootstrapExpect == 0 && (len(c.Join) > 0 || c.Gossip.Listen != "")
 }
 
 // ReplicaFetch configures the replica fetchers.
@@ -100,9 +100,11 @@ func (c *Cluster) IsForNodes(listener string) bool {
 	return slices.Contains(c.Controllers, listener) || c.OwnListener && listener == c.Listener
 }
 
-// Ways returns the names of the listeners that nodes use to reach each other, in order of preference. A node need
+// NodeListenerNames returns the names of the listeners that nodes use to reach each other, in order of preference. A node need
 // not have all of them.
-func (c *Cluster) Ways() []string { return append(slices.Clone(c.Controllers), c.Listener) }
+func (c *Cluster) NodeListenerNames() []string {
+	return append(slices.Clone(c.Controllers), c.Listener)
+}
 
 func (b *Broker) fillCluster() {
 	b.Cluster = Cluster{
@@ -145,7 +147,7 @@ func (b *Broker) fillCluster() {
 // fillNodeListener selects the inter-broker listener and rejects settings that are invalid in a multi-node cluster.
 // A single node needs no such listener.
 func (b *Broker) fillNodeListener() error {
-	if err := b.fillOthers(); err != nil {
+	if err := b.fillPeers(); err != nil {
 		return err
 	}
 	if b.Dafka.Enable && b.Cluster.Joins() {
@@ -154,7 +156,7 @@ func (b *Broker) fillNodeListener() error {
 	if b.Dafka.Enable && b.Cluster.ControllerOnly {
 		return invalid("dafka.enable", "true", "a node with process.roles=controller stores no records")
 	}
-	if b.Cluster.ControllerOnly && len(b.NodeDoors) > 0 {
+	if b.Cluster.ControllerOnly && len(b.ControllerListeners) > 0 {
 		return b.fillControllerListener()
 	}
 	name, given := b.value("inter.broker.listener.name")
@@ -168,8 +170,8 @@ func (b *Broker) fillNodeListener() error {
 		b.Cluster.Listener = b.nodeListener()
 	}
 	for _, l := range b.Listeners {
-		if l.Name == b.Cluster.Listener && b.Cluster.NeedsNodeDoors() && len(b.NodeDoors) == 0 {
-			return b.checkNodeDoor(l)
+		if l.Name == b.Cluster.Listener && b.Cluster.NeedsControllerListeners() && len(b.ControllerListeners) == 0 {
+			return b.checkInterBrokerListener(l)
 		}
 	}
 	return nil

@@ -13,8 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// kafkaAnswers is a recording of Apache Kafka 4.4.0: the properties it was started with, and what DescribeConfigs then said.
-type kafkaAnswers struct {
+// kafkaResponses is a recording of Apache Kafka 4.4.0: the properties it was started with, and what DescribeConfigs then said.
+type kafkaResponses struct {
 	Properties map[string]string
 	Topics     []struct {
 		Overrides map[string]string
@@ -48,7 +48,7 @@ func testDescribeAsKafka(t *testing.T, file string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var want kafkaAnswers
+	var want kafkaResponses
 	if err := json.Unmarshal(data, &want); err != nil {
 		t.Fatal(err)
 	}

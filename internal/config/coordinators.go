@@ -41,14 +41,14 @@ type Groups struct {
 
 // Txn are the settings of the transaction coordinator.
 type Txn struct {
-	MaxTimeout  time.Duration // transaction.max.timeout.ms
-	Expiration  time.Duration // transactional.id.expiration.ms
-	AbortCheck  time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
-	ExpireCheck time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
-	Verify      bool          // transaction.partition.verification.enable
-	TwoPhase    bool          // transaction.two.phase.commit.enable
-	AddPause    time.Duration // add.partitions.to.txn.retry.backoff.ms
-	AddPatience time.Duration // add.partitions.to.txn.retry.backoff.max.ms
+	MaxTimeout      time.Duration // transaction.max.timeout.ms
+	Expiration      time.Duration // transactional.id.expiration.ms
+	AbortCheck      time.Duration // transaction.abort.timed.out.transaction.cleanup.interval.ms
+	ExpireCheck     time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
+	Verify          bool          // transaction.partition.verification.enable
+	TwoPhase        bool          // transaction.two.phase.commit.enable
+	AddRetryBackoff time.Duration // add.partitions.to.txn.retry.backoff.ms
+	AddRetryTimeout time.Duration // add.partitions.to.txn.retry.backoff.max.ms
 }
 
 func (b *Broker) fillCoordinators() {
@@ -82,7 +82,7 @@ func (b *Broker) fillCoordinators() {
 			AbortCheck:  b.millis("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
 			ExpireCheck: b.millis("transaction.remove.expired.transaction.cleanup.interval.ms"),
 			Verify:      b.bool("transaction.partition.verification.enable"), TwoPhase: b.bool("transaction.two.phase.commit.enable"),
-			AddPause: b.millis("add.partitions.to.txn.retry.backoff.ms"), AddPatience: b.millis("add.partitions.to.txn.retry.backoff.max.ms"),
+			AddRetryBackoff: b.millis("add.partitions.to.txn.retry.backoff.ms"), AddRetryTimeout: b.millis("add.partitions.to.txn.retry.backoff.max.ms"),
 		},
 		MemoryBytes: b.int("coordinator.memory.max.bytes"),
 	}

@@ -44,8 +44,8 @@ func (b *Broker) cordoned() []string {
 	return v.list
 }
 
-// cordonedNowhere returns the cordoned entries that are not data directories.
-func (b *Broker) cordonedNowhere() []string {
+// unknownCordonedDirs returns the cordoned entries that are not data directories.
+func (b *Broker) unknownCordonedDirs() []string {
 	dirs := b.logDirs()
 	return slices.DeleteFunc(slices.Clone(b.cordoned()), func(dir string) bool { return slices.Contains(dirs, dir) })
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write docs/configuration.md anew")
+var rewrite = flag.Bool("rewrite", false, "regenerate the configuration pages in docs/")
 
 // TestConfigurationPages: the pages that users read are made of the tables that the broker runs by.
 func TestConfigurationPages(t *testing.T) {
@@ -42,7 +42,7 @@ const pageHead = `# Configuration
 
 *Generated from the tables of internal/config by its test (` + "`go test ./internal/config -rewrite`" + `): change them, not this page.*
 
-Barnabas takes Kafka's keys under Kafka's names, with the defaults of Apache Kafka 4.4.0. These are the ones that people change:
+Barnabas uses Kafka's setting names, with the defaults of Apache Kafka 4.4.0. These settings are changed most often:
 
 `
 
@@ -71,23 +71,23 @@ Barnabas are named in one warning, so that a file made for Kafka starts. ` + "`-
 listeners; listeners and advertised.listeners, wherever they are set, take precedence. Where Kafka has several keys for one value (log.dirs
 and log.dir, the units of log.retention and log.roll), the highest-precedence source that sets one of them overrides all of them in lower sources.
 
-Times and sizes may have units, as in 7d and 64MiB, everywhere but in a server.properties file, which Kafka could not read then.
+Times and sizes may have units, as in 7d and 64MiB, except in a server.properties file, which must stay readable by Kafka.
 
-Values may come from files, directories and the environment, as ` + "`${file:/run/secrets/broker:key}`" + `, by Kafka's config.providers.
+Values may come from files, directories and the environment, as ` + "`${file:/run/secrets/broker:key}`" + `, through Kafka's config.providers.
 
 In the tables below, keys marked † are specific to Barnabas, and those marked * are partly supported: some values or effects are missing.
-Keys of Kafka that have no effect here, and the test behind each that has one, are on [a page of their own](configuration-rest.md).
+Kafka settings without effect, and the test that covers each supported setting, are on [a separate page](configuration-rest.md).
 `
 
-const brokerIntro = `*Changeable* is Kafka's update mode. Of *cluster-wide* keys, ` + "`IncrementalAlterConfigs`" + ` may change the value of all brokers (the broker
-resource with an empty name) and of a single one, of *per-broker* keys only that of a single one; *read-only* keys are those of the file. What is
-set takes effect at once, unless the key says otherwise, and survives a restart.
+const brokerIntro = `*Changeable* is Kafka's update mode. For *cluster-wide* settings, ` + "`IncrementalAlterConfigs`" + ` can change the value for all brokers (the broker
+resource with an empty name) or for one broker. *Per-broker* settings can be changed only for one broker, and *read-only* ones only in the static configuration. A dynamic
+change takes effect at once, unless the description says otherwise, and survives a restart.
 
 `
 
 func configurationPage() string {
 	var b strings.Builder
-	b.WriteString(pageHead + "| Key | Of | Default | What it does |\n|---|---|---|---|\n")
+	b.WriteString(pageHead + "| Key | Scope | Default | What it does |\n|---|---|---|---|\n")
 	for _, name := range common() {
 		k, topic := LookupTopicKey(name)
 		of := "topics"
@@ -97,7 +97,7 @@ func configurationPage() string {
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", mark(k), of, defaultText(k), k.Doc)
 	}
-	b.WriteString(sources + "\n## Topics\n\nA topic that does not set a key takes it from the broker keys in the last column, the first that has a value.\n\n")
+	b.WriteString(sources + "\n## Topics\n\nA topic inherits an unset setting from the first broker setting in the last column that has a value.\n\n")
 	resourceTable(&b, TopicKeys())
 	b.WriteString("\n## Broker\n\n" + brokerIntro + "| Key | Type | Default | Changeable | What it does |\n|---|---|---|---|---|\n")
 	for _, k := range byName(BrokerKeys()) {
@@ -105,9 +105,9 @@ func configurationPage() string {
 			fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", mark(k), strings.ToLower(k.Type.String()), defaultText(k), k.Update, k.Doc)
 		}
 	}
-	b.WriteString("\n## Groups\n\nA group that does not set a key takes it from the broker key in the last column.\n\n")
+	b.WriteString("\n## Groups\n\nA group inherits an unset setting from the broker setting in the last column.\n\n")
 	resourceTable(&b, GroupKeys())
-	b.WriteString("\n## Client metrics\n\nWhat clients are asked to send of their own metrics (KIP-714), by subscription.\n\n")
+	b.WriteString("\n## Client metrics\n\nThese settings define a subscription to client metrics (KIP-714).\n\n")
 	resourceTable(&b, ClientMetricsKeys())
 	return b.String()
 }
@@ -134,7 +134,7 @@ func synonyms(k Key) string {
 
 const restHead = `# The rest of the configuration
 
-*Made as [the configuration's page](configuration.md) is.*
+*Generated in the same way as the [configuration page](configuration.md).*
 
 ## Kafka's keys without effect so far
 
@@ -163,11 +163,11 @@ func restPage() string {
 		}
 	}
 	doc := func(k Key) string { return k.Doc }
-	table("| Key | Of | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == Later }, doc)
+	table("| Key | Scope | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == Later }, doc)
 	table("\n## Kafka's keys that do not apply\n\nThey configure the JVM, Java plugins, or Kafka internals that Barnabas implements differently.\n\n"+
-		"| Key | Of | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == NotApplicable }, doc)
+		"| Key | Scope | What it is for |\n|---|---|---|\n", func(k Key) bool { return k.Status == NotApplicable }, doc)
 	table("\n## Tests\n\nThe test that fails if a setting is ignored. Paths are relative to internal/ or to the repository root.\n\n"+
-		"| Key | Of | Test |\n|---|---|---|\n", hasEffect, func(k Key) string { return testOf()[k.Name] })
+		"| Key | Scope | Test |\n|---|---|---|\n", hasEffect, func(k Key) string { return testOf()[k.Name] })
 	return b.String()
 }
 

@@ -161,7 +161,7 @@ func (k *Key) validateDynamic(text string) error {
 	switch {
 	case k.Type == List && repeats(list) && (err != nil || len(v.list) < len(list)): // Lists that allow it keep what is repeated.
 		return &InvalidError{"Configuration '" + k.Name + "' values must not be duplicated."}
-	case err == nil && k.Type == Class && !kafkasOwn(v.text):
+	case err == nil && k.Type == Class && !isBuiltInClass(v.text):
 		return invalid(k.Name, v.text, "Class "+v.text+" could not be found.")
 	}
 	return err
@@ -171,8 +171,8 @@ func repeats(list []string) bool {
 	return len(slices.Compact(slices.Sorted(slices.Values(list)))) < len(list)
 }
 
-// kafkasOwn reports whether a class ships with Kafka. In Barnabas such a name selects built-in behavior.
-func kafkasOwn(class string) bool {
+// isBuiltInClass reports whether a class ships with Kafka. In Barnabas such a name selects built-in behavior.
+func isBuiltInClass(class string) bool {
 	return class == "" || strings.HasPrefix(class, "org.apache.kafka.")
 }
 
@@ -207,7 +207,7 @@ func (b *Broker) checkReporters(n *Broker) error {
 	had, _ := b.value("metric.reporters")
 	want, _ := n.value("metric.reporters")
 	for _, class := range want.list {
-		if !kafkasOwn(class) && !slices.Contains(had.list, class) {
+		if !isBuiltInClass(class) && !slices.Contains(had.list, class) {
 			return &InvalidError{"Validation of dynamic config update of Set(metric.reporters) failed with class class kafka.server.DynamicMetricsReporters"}
 		}
 	}

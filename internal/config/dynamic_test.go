@@ -6,7 +6,7 @@ import (
 )
 
 // A running broker is stricter with values than a file, and tells keys of one listener from others.
-func TestDynamicRefusals(t *testing.T) {
+func TestInvalidDynamicChangesAreRejected(t *testing.T) {
 	b, _, err := Load(Sources{Options: []string{"metric.reporters=of.the.File"}})
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +59,7 @@ func TestDynamicRefusals(t *testing.T) {
 }
 
 // What lies outside of its bounds is said at a start, and holds up no other change.
-func TestBoundsOfGroups(t *testing.T) {
+func TestGroupSettingBounds(t *testing.T) {
 	f := func(option string, want ...string) {
 		t.Helper()
 		b, warnings, err := Load(Sources{Options: []string{option}})

@@ -14,7 +14,7 @@ type Grant struct {
 	Trust                 TLS               // truststore for the issuer's certificate
 	UserClaim             string            // the claim that holds the principal
 	Extensions            map[string]string // SASL extensions (KIP-342)
-	Share                 float64           // fraction of a token's lifetime after which it is refreshed
+	RefreshFactor         float64           // fraction of a token's lifetime after which it is refreshed
 	Backoff, MaxBackoff   time.Duration     // after an attempt that failed
 }
 
@@ -26,8 +26,8 @@ func grantKeys() []string {
 	}
 }
 
-// isIdleGrantKey reports whether name is a token setting that has no effect because nodes do not use OAUTHBEARER.
-func isIdleGrantKey(values map[string]string, name string) bool {
+// isUnusedGrantKey reports whether name is a token setting that has no effect because nodes do not use OAUTHBEARER.
+func isUnusedGrantKey(values map[string]string, name string) bool {
 	return !strings.Contains(values["sasl.mechanism.inter.broker.protocol"]+values["sasl.mechanism.controller.protocol"], bearerMechanism) &&
 		slices.ContainsFunc(grantKeys(), func(k string) bool { return strings.HasSuffix(name, k) })
 }
@@ -46,9 +46,9 @@ func (b *Broker) grant(listener string) (g *Grant, missing string) {
 		UserClaim:  of("oauthbearer.sub.claim.name").text,
 		Extensions: prefixed(options, "extension_"),
 		// Connections are reopened at 90% of the session lifetime, so the next token must be ready by then.
-		Share:      min(max(of("login.refresh.window.factor").num, 0.5), 0.85),
-		Backoff:    time.Duration(of("login.retry.backoff.ms").int) * time.Millisecond,
-		MaxBackoff: time.Duration(of("login.retry.backoff.max.ms").int) * time.Millisecond,
+		RefreshFactor: min(max(of("login.refresh.window.factor").num, 0.5), 0.85),
+		Backoff:       time.Duration(of("login.retry.backoff.ms").int) * time.Millisecond,
+		MaxBackoff:    time.Duration(of("login.retry.backoff.max.ms").int) * time.Millisecond,
 	}
 	switch scheme, _, _ := strings.Cut(g.URL, ":"); {
 	case scheme == "file":

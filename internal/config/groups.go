@@ -32,11 +32,11 @@ func groupRows() []row {
 		},
 		{
 			"share.record.lock.duration.ms", Int, "30000", atLeast(1000), 0, later,
-			"Time a member may hold a record of a share group.",
+			"Duration of a record's acquisition lock in a share group.",
 		},
 		{
 			"share.delivery.count.limit", Int, "5", atLeast(2), 0, later,
-			"Times a record is handed out before it is given up.",
+			"Maximum delivery attempts of a record in a share group.",
 		},
 		{
 			"share.partition.max.record.locks", Int, "2000", atLeast(100), 0, later,
@@ -44,15 +44,15 @@ func groupRows() []row {
 		},
 		{
 			"share.auto.offset.reset", String, "latest", offsetReset, 0, later,
-			"Where a share group begins a partition: earliest, latest, or by_duration: and an ISO 8601 duration back from now.",
+			"Where a share group starts consuming a partition: earliest, latest, or by_duration: and an ISO 8601 duration back from now.",
 		},
 		{
 			"share.isolation.level", String, "read_uncommitted", oneOf("read_committed", "read_uncommitted"), 0, later,
-			"Whether a share group is given records of transactions that are open or were aborted.",
+			"Whether a share group receives records of transactions that are open or were aborted.",
 		},
 		{
 			"share.renew.acknowledge.enable", Boolean, "true", nil, 0, later,
-			"Lets members of a share group hold a record for longer.",
+			"Allows members of a share group to renew acquisition locks.",
 		},
 		{
 			"share.assignment.interval.ms", Int, "1000", atLeast(0), 0, later,
@@ -88,11 +88,11 @@ func groupRows() []row {
 		},
 		{
 			"errors.deadletterqueue.topic.name", String, "", nil, 0, later,
-			"Topic for the records that a share group gave up on; empty for none.",
+			"Dead-letter topic of a share group; empty for none.",
 		},
 		{
 			"errors.deadletterqueue.copy.record.enable", Boolean, "false", nil, 0, later,
-			"Copies the record itself to that topic, not only where it came from.",
+			"Copies the record itself to the dead-letter topic, not only its origin.",
 		},
 		{
 			"consumer.assignor.offload.enable", Boolean, "true", nil, internal, notApplicable,
@@ -182,7 +182,7 @@ func CheckGroup(b *Broker, configs map[string]string) error {
 const tagsKey = "streams.rack.aware.assignment.tags"
 
 // A groupRange bounds a group key by two keys of the broker; an empty name is no bound.
-type groupRange struct{ key, least, most string }
+type groupRange struct{ key, minKey, maxKey string }
 
 func groupRanges() []groupRange {
 	between := func(kind, what string) groupRange {
@@ -210,9 +210,9 @@ func (b *Broker) contradictions() (found []string) {
 	}
 	for _, r := range groupRanges() {
 		all := "group." + r.key
-		holds(r.least, r.most, r.most+" must be greater than or equal to "+r.least)
-		holds(r.least, all, all+" must be greater than or equal to "+r.least)
-		holds(all, r.most, all+" must be less than or equal to "+r.most)
+		holds(r.minKey, r.maxKey, r.maxKey+" must be greater than or equal to "+r.minKey)
+		holds(r.minKey, all, all+" must be greater than or equal to "+r.minKey)
+		holds(all, r.maxKey, all+" must be less than or equal to "+r.maxKey)
 	}
 	return found
 }
@@ -247,13 +247,13 @@ func (r groupRange) check(b *Broker, v values) error {
 	if !ok {
 		return nil
 	}
-	least, most := b.int(r.least), b.int(r.most)
+	least, most := b.int(r.minKey), b.int(r.maxKey)
 	switch {
-	case r.least == "" && set.int > most:
+	case r.minKey == "" && set.int > most:
 		return &InvalidError{fmt.Sprintf("%s must be less than or equal to %d", r.key, most)}
-	case r.most == "" && set.int < least:
+	case r.maxKey == "" && set.int < least:
 		return &InvalidError{fmt.Sprintf("%s must be greater than or equal to %d", r.key, least)}
-	case r.least != "" && r.most != "" && (set.int < least || set.int > most):
+	case r.minKey != "" && r.maxKey != "" && (set.int < least || set.int > most):
 		return &InvalidError{fmt.Sprintf("%s must be in the range %d to %d inclusive.", r.key, least, most)}
 	}
 	return nil

@@ -39,11 +39,11 @@ func TestJAASFileSuppliesListenersWithoutInlineUsers(t *testing.T) {
 		"OUT":    {"amalia": "letter"},
 		"INLINE": {"frieda": "x${a:b}y"}, // Without a provider named a, this is the password, as in Kafka.
 	} {
-		if diff := cmp.Diff(want, b.Logins(listener).Plain); diff != "" {
+		if diff := cmp.Diff(want, b.SASL(listener).Plain); diff != "" {
 			t.Errorf("%s: %s", listener, diff)
 		}
 	}
-	if login := b.NodeLogin(b.Listeners[0]); login.User != "scram" || login.Password != "secret" {
+	if login := b.NodeCredentials(b.Listeners[0]); login.User != "scram" || login.Password != "secret" {
 		t.Errorf("%+v", login)
 	}
 }

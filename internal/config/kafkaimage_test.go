@@ -76,8 +76,8 @@ func TestKafkaVariablesConfigureACluster(t *testing.T) {
 		if !slices.Equal(b.Cluster.Join, []string{"kafka-2:9093", "kafka-3:9093"}) || b.Cluster.Listener != "IN" {
 			t.Errorf("cluster: %+v", b.Cluster)
 		}
-		if b.Listeners[1].Protocol != "SASL_PLAINTEXT" || b.Logins("OUT").Plain["olga"] != "castle" {
-			t.Errorf("listeners %v, users %v", b.Listeners, b.Logins("OUT").Plain)
+		if b.Listeners[1].Protocol != "SASL_PLAINTEXT" || b.SASL("OUT").Plain["olga"] != "castle" {
+			t.Errorf("listeners %v, users %v", b.Listeners, b.SASL("OUT").Plain)
 		}
 	}
 }
@@ -155,7 +155,7 @@ KAFKA_NUM_PARTITONS=5`, map[string]string{
 	})
 	b, warnings := loadImage(t, s)
 	tls := b.TLS("SSL")
-	if b.Listeners[0].String() != "SSL://0.0.0.0:9093" || tls.Keystore != s.Root+"/etc/kafka/secrets/k.jks" || tls.KeystorePassword != "changeit" || !tls.AnyHost {
+	if b.Listeners[0].String() != "SSL://0.0.0.0:9093" || tls.Keystore != s.Root+"/etc/kafka/secrets/k.jks" || tls.KeystorePassword != "changeit" || !tls.SkipHostnameCheck {
 		t.Errorf("%v %+v", b.Listeners, tls)
 	}
 	if b.NumPartitions != 4 || b.DeleteTopics || b.Rack != nil || b.LogLevels != "warn" {
@@ -185,13 +185,13 @@ KAFKA_INTER_BROKER_PASSWORD_FILE=ROOT/secret`
 	wantLoadError(t, inContainer(t, environment, files), "set KAFKA_CONTROLLER_PASSWORD")
 
 	b, _ := load(t, inContainer(t, environment+"\nKAFKA_CONTROLLER_PASSWORD=sordini", files))
-	if diff := cmp.Diff(map[string]string{"olga": "castle", "amalia": `a"b`, "broker": "klamm"}, b.Logins("SASL_PLAINTEXT").Plain); diff != "" {
+	if diff := cmp.Diff(map[string]string{"olga": "castle", "amalia": `a"b`, "broker": "klamm"}, b.SASL("SASL_PLAINTEXT").Plain); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff(map[string]string{"controller_user": "sordini"}, b.Logins("CONTROLLER").Plain); diff != "" {
+	if diff := cmp.Diff(map[string]string{"controller_user": "sordini"}, b.SASL("CONTROLLER").Plain); diff != "" {
 		t.Error(diff)
 	}
-	if login := b.NodeLogin(b.Listeners[0]); login.User != "broker" || login.Password != "klamm" {
+	if login := b.NodeCredentials(b.Listeners[0]); login.User != "broker" || login.Password != "klamm" {
 		t.Errorf("%+v", login)
 	}
 	want := []ScramUser{{"SCRAM-SHA-512", "olga", "castle"}, {"SCRAM-SHA-512", "amalia", `a"b`}, {"SCRAM-SHA-512", "broker", "klamm"}}

@@ -57,7 +57,7 @@ func validateListenerKeys(texts map[string]string) error {
 // names.
 func (b *Broker) fillListenerLimits() {
 	b.ListenerLimits = map[string]ListenerLimits{}
-	for _, l := range b.Doors() {
+	for _, l := range b.AllListeners() {
 		most, _ := LookupBrokerKey("max.connections")
 		rate, _ := LookupBrokerKey("max.connection.creation.rate")
 		b.ListenerLimits[l.Name] = ListenerLimits{b.listenerInt(l.Name, &most), b.listenerInt(l.Name, &rate)}

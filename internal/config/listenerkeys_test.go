@@ -29,7 +29,7 @@ func TestListenerKeys(t *testing.T) {
 	}
 }
 
-func TestListenerKeyRefusals(t *testing.T) {
+func TestInvalidListenerKeysAreRejected(t *testing.T) {
 	f := func(option, want string) {
 		t.Helper()
 		_, _, err := Load(Sources{Options: []string{option}})
@@ -63,7 +63,7 @@ func TestLogKeys(t *testing.T) {
 }
 
 // What was set while a broker runs holds after a restart, too: nobody could undo it.
-func TestNobodyLockedOut(t *testing.T) {
+func TestConnectionLimitsCannotLockOutAllClients(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{"listeners=A://:1,B://:2", "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT"}})
 	f := func(ok, named bool, configs map[string]string) {
 		t.Helper()

@@ -96,13 +96,13 @@ func Load(s Sources) (*Broker, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	warnings = slices.Concat(warnings, idle, idleFlags(static, s))
+	warnings = slices.Concat(warnings, idle, overriddenFlagWarnings(static, s))
 	if err := imply(static, s); err != nil {
 		return nil, nil, err
 	}
 	memory := s.MemoryBytes
 	if memory == 0 {
-		memory = leastMemory
+		memory = minMemory
 		if m, known := SystemMemory(); known {
 			memory = m
 		}
@@ -122,7 +122,7 @@ func Load(s Sources) (*Broker, []string, error) {
 		return nil, nil, invalid("process.roles", "controller", "a controller-only node is not assigned an id automatically: set a unique node.id")
 	}
 	b.NodeIDGiven = nodeIDGiven
-	if b.ReplicationFactor > 1 && !b.Cluster.NeedsNodeDoors() {
+	if b.ReplicationFactor > 1 && !b.Cluster.NeedsControllerListeners() {
 		warnings = append(warnings, fmt.Sprintf("default.replication.factor=%d: while the cluster has fewer nodes, creating a topic fails unless it asks for fewer replicas; omit the setting to get as many replicas as the nodes allow",
 			b.ReplicationFactor))
 	}
@@ -133,16 +133,16 @@ func Load(s Sources) (*Broker, []string, error) {
 		warnings = append(warnings, c+": Kafka would not start with these settings")
 	}
 	secured := b.Cluster.Key != nil || s.Secured != nil && s.Secured(b.Disks.Metadata)
-	for _, w := range []string{b.hardToReach(secured), b.openToAll(secured), b.cannotCall(), EvenQuorumWarning(b.Cluster.Founders), b.misplacedControllerSettings()} {
+	for _, w := range []string{b.reachabilityWarning(secured), b.openToAll(secured), b.outgoingProblem(), EvenQuorumWarning(b.Cluster.BootstrapExpect), b.misplacedControllerSettings()} {
 		if w != "" {
 			warnings = append(warnings, w)
 		}
 	}
-	return b, append(warnings, idleKeys(static)...), nil
+	return b, append(warnings, ineffectiveKeyWarnings(static)...), nil
 }
 
-// oneMeaning returns the groups of equivalent settings.
-func oneMeaning() [][]string {
+// equivalentKeys returns the groups of equivalent settings.
+func equivalentKeys() [][]string {
 	return [][]string{
 		{"log.dirs", "log.dir"},
 		{"node.id", "broker.id"},
@@ -156,7 +156,7 @@ func oneMeaning() [][]string {
 func merge(strongFirst []layer) map[string]string {
 	static := make(map[string]string)
 	for _, l := range slices.Backward(strongFirst) {
-		for _, group := range oneMeaning() {
+		for _, group := range equivalentKeys() {
 			if slices.ContainsFunc(group, func(k string) bool { _, ok := l.values[k]; return ok }) {
 				for _, k := range group {
 					delete(static, k)
@@ -168,8 +168,8 @@ func merge(strongFirst []layer) map[string]string {
 	return static
 }
 
-// idleFlags warns if --listen or --advertise is overridden by a setting.
-func idleFlags(static map[string]string, s Sources) (warnings []string) {
+// overriddenFlagWarnings warns if --listen or --advertise is overridden by a setting.
+func overriddenFlagWarnings(static map[string]string, s Sources) (warnings []string) {
 	idle := func(flag, text, key string) {
 		if _, set := static[key]; set && text != "" {
 			warnings = append(warnings, fmt.Sprintf("%s %s has no effect, because %s=%s takes precedence", flag, text, key, static[key]))
@@ -320,8 +320,8 @@ func readFile(s Sources, warnings *[]string) (layer, error) {
 	return l, nil
 }
 
-// idleKeys warns once about all keys that are set and have no effect.
-func idleKeys(static map[string]string) []string {
+// ineffectiveKeyWarnings warns once about all keys that are set and have no effect.
+func ineffectiveKeyWarnings(static map[string]string) []string {
 	var later, never []string
 	for _, name := range sortedKeys(static) {
 		switch key, ok := LookupBrokerKey(name); {

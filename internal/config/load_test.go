@@ -26,7 +26,7 @@ func TestDefaults(t *testing.T) {
 	b, warnings := load(t, Sources{})
 	want := Broker{
 		NodeID: 1, Listeners: []Listener{{"PLAINTEXT", "127.0.0.1", 9092, "PLAINTEXT"}}, LogDirs: []string{"barnabas-data"},
-		AutoCreateTopics: true, DeleteTopics: true, NumPartitions: 1, ReplicationFactor: 1, MaxPartitionsShown: 2000,
+		AutoCreateTopics: true, DeleteTopics: true, NumPartitions: 1, ReplicationFactor: 1, MaxDescribePartitions: 2000,
 		RequestMaxBytes: 100 << 20, InFlightBytes: 2 << 30, FetchMaxBytes: 55 << 20, FetchSessions: 1000,
 		SendBufferBytes: -1, ReceiveBufferBytes: -1, ListenBacklog: -1, ConnectionsMaxIdle: 10 * time.Minute,
 		MaxConnections: 1<<31 - 1, MaxConnectionsPerIP: 1<<31 - 1, PerIPOverrides: map[string]int{}, MaxConnectionRate: 1<<31 - 1,
@@ -65,7 +65,7 @@ func TestDefaults(t *testing.T) {
 			},
 			Txn: Txn{
 				MaxTimeout: 15 * time.Minute, Expiration: 7 * 24 * time.Hour, AbortCheck: 10 * time.Second, ExpireCheck: time.Hour, Verify: true,
-				AddPause: 20 * time.Millisecond, AddPatience: 100 * time.Millisecond,
+				AddRetryBackoff: 20 * time.Millisecond, AddRetryTimeout: 100 * time.Millisecond,
 			},
 			MemoryBytes: 1 << 30,
 		},
@@ -76,7 +76,7 @@ func TestDefaults(t *testing.T) {
 			TimestampAfter: time.Hour, MinISR: 1, MinCleanableRatio: 0.5, DeleteRetention: 24 * time.Hour,
 			MaxCompactionLag: 1<<63 - 1, FlushMessages: 1<<63 - 1, FlushInterval: 1<<63 - 1, FsyncAcks: true,
 		},
-		TokenRenewal: 24 * time.Hour, TokenLife: 7 * 24 * time.Hour,
+		TokenRenewal: 24 * time.Hour, TokenMaxLifetime: 7 * 24 * time.Hour,
 	}
 	ignore := cmp.FilterPath(func(p cmp.Path) bool {
 		n := p.Last().String()
@@ -111,8 +111,8 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// TestOneMeaning: a strong source that names a weak key of a group hides the strong key of a weak source.
-func TestOneMeaning(t *testing.T) {
+// TestEquivalentKeysOverrideTogether: a strong source that names a weak key of a group hides the strong key of a weak source.
+func TestEquivalentKeysOverrideTogether(t *testing.T) {
 	file := []byte("log.dirs=/a,/b\nlog.retention.ms=1000\nnode.id=7\nlog.roll.ms=5\n")
 	b, _ := load(t, Sources{FileData: file, Options: []string{"log.dir=/c", "log.retention.hours=2", "broker.id=8", "log.roll.hours=3"}})
 	if len(b.LogDirs) != 1 || b.LogDirs[0] != "/c" || b.Topic.Retention != 2*time.Hour || b.NodeID != 8 || b.Topic.SegmentAge != 3*time.Hour {
@@ -138,8 +138,8 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-// TestListenersWin: a listeners key anywhere is stronger than --listen.
-func TestListenersWin(t *testing.T) {
+// TestListenersOverrideFlags: a listeners key anywhere is stronger than --listen.
+func TestListenersOverrideFlags(t *testing.T) {
 	file := []byte("listeners=plaintext://[::1]:19092\nadvertised.listeners=PLAINTEXT://b:2\n")
 	b, warnings := load(t, Sources{FileData: file, Listen: "0.0.0.0:1", Advertise: "a:1"})
 	if got := b.Listeners[0].String(); got != "PLAINTEXT://[::1]:19092" {
@@ -263,8 +263,8 @@ func TestYAML(t *testing.T) {
 	}
 }
 
-// TestRefused lists what must not start, and the word that tells why.
-func TestRefused(t *testing.T) {
+// TestInvalidConfigurationIsRejected lists what must not start, and the word that tells why.
+func TestInvalidConfigurationIsRejected(t *testing.T) {
 	yaml := func(text string) Sources { return Sources{File: "x.yaml", FileData: []byte(text)} }
 	o := func(options ...string) Sources { return Sources{Options: options} }
 	f := func(s Sources, source bool, want string) {

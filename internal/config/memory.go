@@ -15,5 +15,5 @@ func SystemMemory() (bytes int64, known bool) {
 	return int64(machine), true
 }
 
-// leastMemory is the amount assumed if the memory is unknown.
-const leastMemory = 1 << 30
+// minMemory is the amount assumed if the memory is unknown.
+const minMemory = 1 << 30

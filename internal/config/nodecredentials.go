@@ -13,5 +13,5 @@ func (b *Broker) AuthenticatesClients(l Listener) bool {
 // RestrictsAccess reports whether an authorizer, or authentication on any listener, is configured. On such a node
 // an address or a software name does not make a client a node.
 func (b *Broker) RestrictsAccess() bool {
-	return b.Authorizer != nil || slices.ContainsFunc(b.Listeners, b.AuthenticatesClients) || slices.ContainsFunc(b.NodeDoors, b.AuthenticatesClients)
+	return b.Authorizer != nil || slices.ContainsFunc(b.Listeners, b.AuthenticatesClients) || slices.ContainsFunc(b.ControllerListeners, b.AuthenticatesClients)
 }

@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// NodeDoor is the listener by which other nodes reach this one.
-func (b *Broker) NodeDoor() Listener {
-	doors := b.Doors()
-	for _, w := range b.Cluster.Ways() {
+// InterBrokerListener is the listener by which other nodes reach this one.
+func (b *Broker) InterBrokerListener() Listener {
+	doors := b.AllListeners()
+	for _, w := range b.Cluster.NodeListenerNames() {
 		if i := slices.IndexFunc(doors, func(l Listener) bool { return l.Name == w }); i >= 0 {
 			return doors[i]
 		}
@@ -18,23 +18,23 @@ func (b *Broker) NodeDoor() Listener {
 	return doors[0]
 }
 
-// NodeLogin holds a node's SASL credentials for inter-broker connections.
-type NodeLogin struct {
+// NodeCredentials holds a node's SASL credentials for inter-broker connections.
+type NodeCredentials struct {
 	Mechanism, User, Password string
 	Grant                     *Grant // Of OAUTHBEARER, in place of user and password.
 }
 
-// NodeLogin returns the credentials for a listener, or nil if nodes do not use SASL on it.
-func (b *Broker) NodeLogin(l Listener) *NodeLogin {
+// NodeCredentials returns the credentials for a listener, or nil if nodes do not use SASL on it.
+func (b *Broker) NodeCredentials(l Listener) *NodeCredentials {
 	isRemote := b.Cluster.Remote != nil && b.Cluster.Remote.Name == l.Name
-	if !l.Authenticated() || !isRemote && !slices.Contains(b.Cluster.Ways(), l.Name) {
+	if !l.Authenticated() || !isRemote && !slices.Contains(b.Cluster.NodeListenerNames(), l.Name) {
 		return nil
 	}
-	login, _ := b.nodeLogin(l) // It was checked where it is needed.
+	login, _ := b.nodeCredentials(l) // It was checked where it is needed.
 	return login
 }
 
-func (b *Broker) nodeLogin(l Listener) (*NodeLogin, error) {
+func (b *Broker) nodeCredentials(l Listener) (*NodeCredentials, error) {
 	key := "sasl.mechanism.inter.broker.protocol"
 	if controllers, _ := b.value("controller.listener.names"); slices.Contains(controllers.list, l.Name) {
 		key = "sasl.mechanism.controller.protocol"
@@ -49,30 +49,30 @@ func (b *Broker) nodeLogin(l Listener) (*NodeLogin, error) {
 	case mechanism.text == bearerMechanism:
 		grant, keys := b.grant(l.Name)
 		if grant != nil {
-			return &NodeLogin{Mechanism: bearerMechanism, Grant: grant}, nil
+			return &NodeCredentials{Mechanism: bearerMechanism, Grant: grant}, nil
 		}
 		missing = "set " + keys
 	case options["username"] == "" || options["password"] == "":
 		missing = "set " + listenerPrefix + prefix + `.sasl.jaas.config=… required username="NAME" password="PASSWORD";`
 	default:
-		return &NodeLogin{Mechanism: mechanism.text, User: options["username"], Password: options["password"]}, nil
+		return &NodeCredentials{Mechanism: mechanism.text, User: options["username"], Password: options["password"]}, nil
 	}
-	return nil, &InvalidError{fmt.Sprintf("nodes have to log in at listener %s: %s", l.Name, missing)}
+	return nil, &InvalidError{fmt.Sprintf("nodes must authenticate on listener %s: %s", l.Name, missing)}
 }
 
-// checkNodeDoor rejects a listener that cannot serve inter-broker connections.
-func (b *Broker) checkNodeDoor(l Listener) error {
-	if err := b.checkCall(l); err != nil || !l.Authenticated() {
+// checkInterBrokerListener rejects a listener that cannot serve inter-broker connections.
+func (b *Broker) checkInterBrokerListener(l Listener) error {
+	if err := b.checkOutgoing(l); err != nil || !l.Authenticated() {
 		return err
 	}
-	if login, _ := b.nodeLogin(l); !slices.Contains(b.Logins(l.Name).Mechanisms, login.Mechanism) {
-		return &InvalidError{fmt.Sprintf("nodes have to log in at listener %s: sasl.enabled.mechanisms lacks %s", l.Name, login.Mechanism)}
+	if login, _ := b.nodeCredentials(l); !slices.Contains(b.SASL(l.Name).Mechanisms, login.Mechanism) {
+		return &InvalidError{fmt.Sprintf("nodes must authenticate on listener %s: sasl.enabled.mechanisms lacks %s", l.Name, login.Mechanism)}
 	}
-	return b.checkLogins(l)
+	return b.checkSASL(l)
 }
 
-// checkCall rejects a listener whose settings do not let this node connect to other nodes.
-func (b *Broker) checkCall(l Listener) error {
+// checkOutgoing rejects a listener whose settings do not let this node connect to other nodes.
+func (b *Broker) checkOutgoing(l Listener) error {
 	s := b.TLS(l.Name)
 	switch {
 	case !slices.Contains([]string{plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, l.Protocol):
@@ -82,7 +82,7 @@ func (b *Broker) checkCall(l Listener) error {
 	case !l.Authenticated():
 		return nil
 	}
-	_, err := b.nodeLogin(l)
+	_, err := b.nodeCredentials(l)
 	return err
 }
 
@@ -99,7 +99,7 @@ func (b *Broker) fillClusterKey() error {
 	if key.text == "" {
 		return nil
 	}
-	if door := b.NodeDoor(); !door.Plain() {
+	if door := b.InterBrokerListener(); !door.Plain() {
 		return invalid("cluster.key", "[hidden]", "the inter-broker listener is "+door.Name+", which uses "+door.Protocol+": the key requires a PLAINTEXT listener")
 	}
 	b.Cluster.Key, _ = base64.StdEncoding.DecodeString(key.text) // See clusterKey.

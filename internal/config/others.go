@@ -11,9 +11,9 @@ import (
 	"strings"
 )
 
-// fillOthers determines the seeds and roles. Barnabas's settings list other nodes. Kafka's list the controllers,
+// fillPeers determines the seeds and roles. Barnabas's settings list other nodes. Kafka's list the controllers,
 // including this node if it is one; several nodes that list themselves bootstrap a cluster together.
-func (b *Broker) fillOthers() error {
+func (b *Broker) fillPeers() error {
 	if err := b.fillGossip(); err != nil {
 		return err
 	}
@@ -41,11 +41,11 @@ func (b *Broker) fillOthers() error {
 	case given && expect.int == 1 && len(b.Cluster.Join) > 0:
 		return invalid("cluster.bootstrap.expect", "1", "a node that bootstraps a cluster alone cannot also join one: remove this setting, or the addresses of other nodes")
 	case given:
-		b.Cluster.Founders, b.Cluster.ExpectGiven = int(expect.int), true
+		b.Cluster.BootstrapExpect, b.Cluster.ExpectGiven = int(expect.int), true
 	case members > 1 && len(ours) == 0:
-		b.Cluster.Founders = members
+		b.Cluster.BootstrapExpect = members
 	case controls && members == 0 && len(ours) == 0 && len(named) > 0:
-		b.Cluster.MayBeListed = len(b.NodeDoors) > 0
+		b.Cluster.MayBeListed = len(b.ControllerListeners) > 0
 	}
 	return nil
 }
@@ -94,8 +94,8 @@ func gossipKey(name string, v value) (value, error) {
 	return v, nil
 }
 
-// founders accepts the valid sizes of an initial quorum.
-func founders(name string, v value) (value, error) {
+// bootstrapExpect accepts the valid sizes of an initial quorum.
+func bootstrapExpect(name string, v value) (value, error) {
 	if v.int < 1 || v.int > MaxVoters {
 		return v, invalid(name, v.String(), "it must be 1 to 5, preferably 3 or 5: more than five voters are slow to agree. Additional nodes can join later")
 	}
@@ -118,7 +118,7 @@ func (b *Broker) controllers() (others []string, founders int, err error) {
 	}
 	if len(voters.list) == 0 {
 		for _, s := range servers.list {
-			if b.isHere(s) {
+			if b.isOwnAddress(s) {
 				here = true
 				continue
 			}
@@ -141,13 +141,13 @@ func (b *Broker) controllers() (others []string, founders int, err error) {
 // MaxVoters is the maximum number of voters.
 const MaxVoters = 5
 
-// isHere reports whether an address is one by which this node is reached, as far as its configuration says.
-func (b *Broker) isHere(address string) bool {
+// isOwnAddress reports whether an address is one by which this node is reached, as far as its configuration says.
+func (b *Broker) isOwnAddress(address string) bool {
 	if slices.ContainsFunc(b.AdvertisedNodes, func(a Listener) bool { return strings.EqualFold(a.Address(), address) }) {
 		return true
 	}
 	host, port, _ := net.SplitHostPort(address)
-	for _, l := range b.Doors() {
+	for _, l := range b.AllListeners() {
 		if strconv.Itoa(l.Port) != port {
 			continue
 		}
@@ -164,25 +164,25 @@ func (b *Broker) isHere(address string) bool {
 	return false
 }
 
-// fillNodeDoors validates the controller listeners. A single node needs none, so it drops invalid ones.
-func (b *Broker) fillNodeDoors(protocols map[string]string) error {
+// fillControllerListeners validates the controller listeners. A single node needs none, so it drops invalid ones.
+func (b *Broker) fillControllerListeners(protocols map[string]string) error {
 	_, mapped := b.static["listener.security.protocol.map"]
 	var errs []error
-	b.NodeDoors = slices.DeleteFunc(b.NodeDoors, func(l Listener) bool {
+	b.ControllerListeners = slices.DeleteFunc(b.ControllerListeners, func(l Listener) bool {
 		if l.Protocol = protocols[l.Name]; l.Protocol == "" && !mapped {
 			l.Protocol = plaintext
 		}
-		err := b.checkNodeDoor(l)
-		if err != nil && b.Cluster.NeedsNodeDoors() {
+		err := b.checkInterBrokerListener(l)
+		if err != nil && b.Cluster.NeedsControllerListeners() {
 			errs = append(errs, err)
 		}
 		return err != nil
 	})
-	for i, l := range b.NodeDoors {
-		b.NodeDoors[i].Protocol = cmp.Or(protocols[l.Name], plaintext)
+	for i, l := range b.ControllerListeners {
+		b.ControllerListeners[i].Protocol = cmp.Or(protocols[l.Name], plaintext)
 		b.Cluster.Controllers = append(b.Cluster.Controllers, l.Name)
 	}
-	if l := b.remote(); l != nil && b.checkCall(*l) == nil {
+	if l := b.remote(); l != nil && b.checkOutgoing(*l) == nil {
 		b.Cluster.Remote = l
 	}
 	return errors.Join(errs...)
@@ -192,30 +192,30 @@ func (b *Broker) fillNodeDoors(protocols map[string]string) error {
 func (b *Broker) remote() *Listener {
 	names, _ := b.value("controller.listener.names")
 	others, _, _ := b.controllers()
-	if len(b.NodeDoors) > 0 || len(names.list) == 0 || len(others) == 0 {
+	if len(b.ControllerListeners) > 0 || len(names.list) == 0 || len(others) == 0 {
 		return nil
 	}
 	protocols, _ := b.protocols()
 	return &Listener{Name: names.list[0], Protocol: cmp.Or(protocols[names.list[0]], plaintext)}
 }
 
-// cannotCall warns if the settings for the controller listener are incomplete. That is not an error, because the
+// outgoingProblem warns if the settings for the controller listener are incomplete. That is not an error, because the
 // controller addresses may belong to another listener.
-func (b *Broker) cannotCall() string {
+func (b *Broker) outgoingProblem() string {
 	if l := b.remote(); l != nil && b.Cluster.Remote == nil {
-		return fmt.Sprintf("connections to controllers use the security settings of listener %s: %v", b.NodeDoor().Name, b.checkCall(*l))
+		return fmt.Sprintf("connections to controllers use the security settings of listener %s: %v", b.InterBrokerListener().Name, b.checkOutgoing(*l))
 	}
 	return ""
 }
 
-// Doors are all listeners: those of clients, then those that only nodes use.
-func (b *Broker) Doors() []Listener { return slices.Concat(b.Listeners, b.NodeDoors) }
+// AllListeners are all listeners: those of clients, then those that only nodes use.
+func (b *Broker) AllListeners() []Listener { return slices.Concat(b.Listeners, b.ControllerListeners) }
 
-// hardToReach warns if only nodes on the same machine can replicate from this one. Without authentication, nodes
+// reachabilityWarning warns if only nodes on the same machine can replicate from this one. Without authentication, nodes
 // are recognized by the listener they use.
-func (b *Broker) hardToReach(secured bool) string {
-	l := b.Doors()[0]
-	if !b.Cluster.Joins() || b.Cluster.Observer || b.Cluster.OwnListener || len(b.NodeDoors) > 0 || secured || b.NodeDoor().Authenticated() || isLoopback(l.Host) {
+func (b *Broker) reachabilityWarning(secured bool) string {
+	l := b.AllListeners()[0]
+	if !b.Cluster.Joins() || b.Cluster.Observer || b.Cluster.OwnListener || len(b.ControllerListeners) > 0 || secured || b.InterBrokerListener().Authenticated() || isLoopback(l.Host) {
 		return ""
 	}
 	return fmt.Sprintf("clients also use the listener %s, so only nodes on this machine can use it for inter-broker requests: configure a dedicated listener (inter.broker.listener.name or controller.listener.names)", l.Name)

@@ -6,14 +6,14 @@ import (
 	"testing"
 )
 
-// TestOthers: where other nodes are, whom this one founds a cluster with, and what it does there.
-func TestOthers(t *testing.T) {
+// TestPeerSettings: where other nodes are, whom this one founds a cluster with, and what it does there.
+func TestPeerSettings(t *testing.T) {
 	f := func(want string, options ...string) {
 		t.Helper()
 		b, _, err := Load(Sources{Options: options, MemoryBytes: 1 << 30})
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprintf("%s %d %t", strings.Join(b.Cluster.Join, ","), b.Cluster.Founders, b.Cluster.Observer)
+			got = fmt.Sprintf("%s %d %t", strings.Join(b.Cluster.Join, ","), b.Cluster.BootstrapExpect, b.Cluster.Observer)
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", options, got, want)
@@ -71,7 +71,7 @@ func TestControllerOnly(t *testing.T) {
 		b, _, err := Load(Sources{Options: append(options, "process.roles=controller"), MemoryBytes: 1 << 30})
 		got := fmt.Sprint(err)
 		if err == nil {
-			got = fmt.Sprintf("%t %s %s %d", b.Cluster.ControllerOnly, b.NodeDoor().Name, b.Cluster.Ways(), b.Cluster.Founders)
+			got = fmt.Sprintf("%t %s %s %d", b.Cluster.ControllerOnly, b.InterBrokerListener().Name, b.Cluster.NodeListenerNames(), b.Cluster.BootstrapExpect)
 		}
 		if !strings.Contains(got, want) {
 			t.Errorf("%q: %s, want %s", options, got, want)
@@ -91,8 +91,8 @@ func TestControllerOnly(t *testing.T) {
 	f("set a unique node.id")
 }
 
-// TestHardToReach: who has a listener for nodes only is warned of nothing.
-func TestHardToReach(t *testing.T) {
+// TestReachabilityWarning: who has a listener for nodes only is warned of nothing.
+func TestReachabilityWarning(t *testing.T) {
 	f := func(warned bool, options ...string) {
 		t.Helper()
 		_, warnings := load(t, Sources{Options: append(options, "cluster.join=a:1")})

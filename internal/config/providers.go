@@ -35,7 +35,7 @@ func resolve(values map[string]string, environ []string) error {
 			continue // It has no effect, and may be a secret.
 		}
 		value, err := resolveValue(values[key], providers, IsSecret(key))
-		if err != nil && isIdleGrantKey(values, key) {
+		if err != nil && isUnusedGrantKey(values, key) {
 			continue
 		}
 		if err != nil {

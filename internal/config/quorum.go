@@ -26,7 +26,7 @@ func (b *Broker) quorumAddresses() (all []string, static bool) {
 func (b *Broker) ownQuorumAddress() string {
 	voters, _ := b.value("controller.quorum.voters")
 	for i, address := range b.Cluster.QuorumAddresses {
-		if b.Cluster.StaticVoters && strings.HasPrefix(voters.list[i], fmt.Sprint(b.NodeID, "@")) || !b.Cluster.StaticVoters && b.isHere(address) {
+		if b.Cluster.StaticVoters && strings.HasPrefix(voters.list[i], fmt.Sprint(b.NodeID, "@")) || !b.Cluster.StaticVoters && b.isOwnAddress(address) {
 			return address
 		}
 	}
@@ -41,12 +41,12 @@ func (b *Broker) AdvertisedAddress(l Listener) (host string, port int) {
 			return a.Host, a.Port
 		}
 	}
-	if slices.Contains(b.NodeDoors, l) {
+	if slices.Contains(b.ControllerListeners, l) {
 		if host, port = b.controllerAddress(l); host != "" {
 			return host, port
 		}
 	}
-	if isName(l.Host) && l.Encrypted() && b.Cluster.Joins() && slices.Contains(b.Cluster.Ways(), l.Name) {
+	if isName(l.Host) && l.Encrypted() && b.Cluster.Joins() && slices.Contains(b.Cluster.NodeListenerNames(), l.Name) {
 		return l.Host, 0 // Other nodes verify the certificate against what they connect to.
 	}
 	return "", 0
@@ -56,7 +56,7 @@ func (b *Broker) AdvertisedAddress(l Listener) (host string, port int) {
 // listener that they use, a name applies only if the addresses of the quorum show that other nodes resolve it.
 func (b *Broker) controllerAddress(l Listener) (host string, port int) {
 	isListed := slices.Contains(b.Cluster.QuorumAddresses, l.Address()) || slices.Contains(b.Cluster.Join, l.Address())
-	if isName(l.Host) && (l != b.NodeDoor() || isLoopback(l.Host) || isListed) {
+	if isName(l.Host) && (l != b.InterBrokerListener() || isLoopback(l.Host) || isListed) {
 		return l.Host, 0
 	}
 	host, portText, _ := net.SplitHostPort(b.ownQuorumAddress())
@@ -66,7 +66,7 @@ func (b *Broker) controllerAddress(l Listener) (host string, port int) {
 		return "", 0
 	case port == l.Port && (isName(host) || isWildcard(l.Host)):
 		return host, 0
-	case l == b.NodeDoor() && isWildcard(l.Host) && l.Port != 0 && !isLoopback(host) && !slices.ContainsFunc(b.Doors(), func(d Listener) bool { return d.Port == port }):
+	case l == b.InterBrokerListener() && isWildcard(l.Host) && l.Port != 0 && !isLoopback(host) && !slices.ContainsFunc(b.AllListeners(), func(d Listener) bool { return d.Port == port }):
 		return host, port // A port that is forwarded to the listener.
 	}
 	return "", 0

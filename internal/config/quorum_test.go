@@ -28,7 +28,7 @@ func TestControllerAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, port := b.AdvertisedAddress(b.Doors()[slices.IndexFunc(b.Doors(), func(l Listener) bool { return l.Name == c.listener })])
+		got, port := b.AdvertisedAddress(b.AllListeners()[slices.IndexFunc(b.AllListeners(), func(l Listener) bool { return l.Name == c.listener })])
 		if port != 0 {
 			got = fmt.Sprint(got, ":", port)
 		}

@@ -18,12 +18,12 @@ func (b *Broker) fillControllerListener() error {
 	protocols, _ := b.protocols() // They were checked.
 	l := Listener{Name: cmp.Or(name.text, protocol.text)}
 	l.Protocol = protocols[l.Name]
-	b.Cluster.Listener = b.NodeDoors[0].Name
-	if b.checkCall(l) == nil && !slices.ContainsFunc(b.NodeDoors, func(d Listener) bool { return d.Name == l.Name }) {
+	b.Cluster.Listener = b.ControllerListeners[0].Name
+	if b.checkOutgoing(l) == nil && !slices.ContainsFunc(b.ControllerListeners, func(d Listener) bool { return d.Name == l.Name }) {
 		b.Cluster.Listener, b.Cluster.Remote = l.Name, &l
 	}
 	return nil
 }
 
-// NeedsNodeDoors reports whether the node requires the listeners in controller.listener.names.
-func (c *Cluster) NeedsNodeDoors() bool { return c.Joins() || c.ControllerOnly }
+// NeedsControllerListeners reports whether the node requires the listeners in controller.listener.names.
+func (c *Cluster) NeedsControllerListeners() bool { return c.Joins() || c.ControllerOnly }

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// Logins holds a listener's SASL settings.
-type Logins struct {
+// SASL holds a listener's SASL settings.
+type SASL struct {
 	Mechanisms []string          // sasl.enabled.mechanisms
 	Plain      map[string]string // passwords of PLAIN, by user
-	// Life is the session lifetime by mechanism (connections.max.reauth.ms); 0 is unlimited.
-	Life map[string]time.Duration
+	// SessionLifetime is the session lifetime by mechanism (connections.max.reauth.ms); 0 is unlimited.
+	SessionLifetime map[string]time.Duration
 	// MaxBytes bounds the requests of an unauthenticated client.
 	MaxBytes int
 	// Tokens configures OAUTHBEARER validation; nil if that mechanism is off.
 	Tokens *Tokens
-	// Pause delays the response to a failed authentication (connection.failed.authentication.delay.ms).
-	Pause time.Duration
+	// FailureDelay delays the response to a failed authentication (connection.failed.authentication.delay.ms).
+	FailureDelay time.Duration
 }
 
 // Tokens holds the sasl.oauthbearer.* settings for validating tokens.
@@ -60,14 +60,14 @@ func saslKeys() []string {
 // Authenticated reports whether the listener requires SASL.
 func (l Listener) Authenticated() bool { return strings.HasPrefix(l.Protocol, "SASL_") }
 
-// Logins returns the settings of a listener.
-func (b *Broker) Logins(listener string) *Logins {
-	l := &Logins{
-		Mechanisms: b.listenerValue(listener, "sasl.enabled.mechanisms").list,
-		Plain:      plainUsers(b.listenerValue(listener+".plain", "sasl.jaas.config").text),
-		Life:       map[string]time.Duration{},
-		MaxBytes:   int(b.listenerValue(listener, "sasl.server.max.receive.size").int),
-		Pause:      b.millis("connection.failed.authentication.delay.ms"),
+// SASL returns the settings of a listener.
+func (b *Broker) SASL(listener string) *SASL {
+	l := &SASL{
+		Mechanisms:      b.listenerValue(listener, "sasl.enabled.mechanisms").list,
+		Plain:           plainUsers(b.listenerValue(listener+".plain", "sasl.jaas.config").text),
+		SessionLifetime: map[string]time.Duration{},
+		MaxBytes:        int(b.listenerValue(listener, "sasl.server.max.receive.size").int),
+		FailureDelay:    b.millis("connection.failed.authentication.delay.ms"),
 	}
 	if slices.Contains(l.Mechanisms, bearerMechanism) {
 		of := func(key string) value { return b.mechanismValue(listener, bearerMechanism, "sasl.oauthbearer."+key) }
@@ -78,7 +78,7 @@ func (b *Broker) Logins(listener string) *Logins {
 		}
 	}
 	for _, m := range l.Mechanisms {
-		l.Life[m] = time.Duration(b.mechanismValue(listener, m, "connections.max.reauth.ms").int) * time.Millisecond
+		l.SessionLifetime[m] = time.Duration(b.mechanismValue(listener, m, "connections.max.reauth.ms").int) * time.Millisecond
 	}
 	return l
 }
@@ -139,9 +139,9 @@ func prefixed(options map[string]string, prefix string) map[string]string {
 	return found
 }
 
-// checkLogins rejects a listener on which no client could authenticate.
-func (b *Broker) checkLogins(l Listener) error {
-	s := b.Logins(l.Name)
+// checkSASL rejects a listener on which no client could authenticate.
+func (b *Broker) checkSASL(l Listener) error {
+	s := b.SASL(l.Name)
 	for _, m := range s.Mechanisms {
 		if !slices.Contains(saslMechanisms(), m) {
 			return &InvalidError{fmt.Sprintf("listener %s: sasl.enabled.mechanisms has %s: only %s work so far", l, m, strings.Join(saslMechanisms(), ", "))}

@@ -7,12 +7,12 @@ import (
 )
 
 // A mechanism's own life of logins goes before that of the listener, and that before the one of all.
-func TestLoginLife(t *testing.T) {
+func TestSessionLifetime(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{
 		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512", "connections.max.reauth.ms=1000",
 		"listener.name.sasl_plaintext.scram-sha-512.connections.max.reauth.ms=2000",
 	}})
-	if l := b.Logins("SASL_PLAINTEXT").Life; l["SCRAM-SHA-256"] != time.Second || l["SCRAM-SHA-512"] != 2*time.Second {
+	if l := b.SASL("SASL_PLAINTEXT").SessionLifetime; l["SCRAM-SHA-256"] != time.Second || l["SCRAM-SHA-512"] != 2*time.Second {
 		t.Error(l)
 	}
 }
@@ -41,7 +41,7 @@ func TestTokenKeysOfMechanism(t *testing.T) {
 		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.expected.issuer=village",
 		own + "jwks.endpoint.url=file:/keys", own + "expected.issuer=castle", own + "allow.unverified.audience=true",
 	}})
-	if s := b.Logins("SASL_PLAINTEXT").Tokens; s.KeysURL != "file:/keys" || s.Issuer != "castle" {
+	if s := b.SASL("SASL_PLAINTEXT").Tokens; s.KeysURL != "file:/keys" || s.Issuer != "castle" {
 		t.Errorf("%+v", s)
 	}
 }

@@ -18,13 +18,13 @@ type TLS struct {
 	Truststore, Trusted string
 	TruststorePassword  string
 	ClientAuth          string   // none, requested or required
-	Names               string   // ssl.principal.mapping.rules
-	AnyHost             bool     // Hostname verification is off for inter-broker connections.
+	PrincipalRules      string   // ssl.principal.mapping.rules
+	SkipHostnameCheck   bool     // Hostname verification is off for inter-broker connections.
 	Protocols           []string // TLSv1.2, TLSv1.3
 	Ciphers             []string // empty means all secure suites
-	// AnySubject and FewerHosts allow a new keystore to change the subject or drop host names
+	// AllowDNChanges and AllowSANChanges allow a new keystore to change the subject or drop host names
 	// (ssl.allow.dn.changes, ssl.allow.san.changes).
-	AnySubject, FewerHosts bool
+	AllowDNChanges, AllowSANChanges bool
 	// ClientTLS12 limits connections to other nodes to TLS 1.2 (ssl.protocol).
 	ClientTLS12 bool
 }
@@ -42,7 +42,7 @@ func tlsKeys() []string {
 func (b *Broker) TLS(listener string) *TLS {
 	text := func(key string) string { return b.listenerValue(listener, key).text }
 	clientAuth := text("ssl.client.auth")
-	if key, _ := LookupBrokerKey("ssl.client.auth"); slices.ContainsFunc(b.Doors(), func(l Listener) bool { return l.Name == listener && l.Authenticated() }) {
+	if key, _ := LookupBrokerKey("ssl.client.auth"); slices.ContainsFunc(b.AllListeners(), func(l Listener) bool { return l.Name == listener && l.Authenticated() }) {
 		own, _ := b.ofListener(listener, &key) // A SASL listener uses only its own ssl.client.auth (KIP-684).
 		clientAuth = cmp.Or(own.text, "none")
 	}
@@ -50,9 +50,9 @@ func (b *Broker) TLS(listener string) *TLS {
 		Keystore: text("ssl.keystore.location"), Key: text("ssl.keystore.key"), Chain: text("ssl.keystore.certificate.chain"),
 		KeystorePassword: text("ssl.keystore.password"), KeyPassword: text("ssl.key.password"),
 		Truststore: text("ssl.truststore.location"), Trusted: text("ssl.truststore.certificates"), TruststorePassword: text("ssl.truststore.password"),
-		ClientAuth: clientAuth, Names: text("ssl.principal.mapping.rules"), AnyHost: text("ssl.endpoint.identification.algorithm") == "",
+		ClientAuth: clientAuth, PrincipalRules: text("ssl.principal.mapping.rules"), SkipHostnameCheck: text("ssl.endpoint.identification.algorithm") == "",
 		Protocols: b.listenerValue(listener, "ssl.enabled.protocols").list, Ciphers: b.listenerValue(listener, "ssl.cipher.suites").list,
-		AnySubject: b.listenerValue(listener, "ssl.allow.dn.changes").bool, FewerHosts: b.listenerValue(listener, "ssl.allow.san.changes").bool,
+		AllowDNChanges: b.listenerValue(listener, "ssl.allow.dn.changes").bool, AllowSANChanges: b.listenerValue(listener, "ssl.allow.san.changes").bool,
 		ClientTLS12: strings.EqualFold(text("ssl.protocol"), "TLSv1.2"),
 	}
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // What cannot work is refused at the start, by its name.
-func TestListenerRefusals(t *testing.T) {
+func TestInvalidListenerSecurityIsRejected(t *testing.T) {
 	f := func(want string, options ...string) {
 		t.Helper()
 		_, _, err := Load(Sources{Options: options})
@@ -58,7 +58,7 @@ func TestListenerNameInKeys(t *testing.T) {
 	}
 }
 
-func TestProtocolOfNodes(t *testing.T) {
+func TestInterBrokerProtocol(t *testing.T) {
 	f := func(want string, options ...string) {
 		t.Helper()
 		b, _, err := Load(Sources{Options: append(options, "listeners=PLAINTEXT://:1,SSL://:2", "ssl.keystore.location=x"), MemoryBytes: 1 << 30})
@@ -75,7 +75,7 @@ func TestProtocolOfNodes(t *testing.T) {
 }
 
 // As in Kafka, ssl.client.auth of all listeners is not about those at which clients log in.
-func TestCertificatesBesideLogins(t *testing.T) {
+func TestClientAuthDoesNotApplyToSASLListeners(t *testing.T) {
 	f := func(option, ssl, saslSSL string) {
 		t.Helper()
 		b, _, err := Load(Sources{Options: []string{option, "listeners=SSL://:1,SASL_SSL://:2", "ssl.keystore.location=x", "sasl.enabled.mechanisms=SCRAM-SHA-512"}})

@@ -7,7 +7,7 @@ import (
 )
 
 // Vonnegut's variables make a chain, if there is a name for it and nothing else is set.
-func TestVonnegutsVariables(t *testing.T) {
+func TestVonnegutVariables(t *testing.T) {
 	f := func(environ, chains, discover string, founders int) {
 		t.Helper()
 		b, warnings := load(t, Sources{Environ: strings.Fields(environ), Options: []string{"http.listen=off"}})
@@ -15,8 +15,8 @@ func TestVonnegutsVariables(t *testing.T) {
 		for _, c := range b.Cluster.Chains {
 			got = append(got, c.String())
 		}
-		if strings.Join(got, ",") != chains || strings.Join(b.Cluster.Join, ",") != discover || b.Cluster.Founders != founders {
-			t.Errorf("%s: chains %v, others at %v, %d founders", environ, got, b.Cluster.Join, b.Cluster.Founders)
+		if strings.Join(got, ",") != chains || strings.Join(b.Cluster.Join, ",") != discover || b.Cluster.BootstrapExpect != founders {
+			t.Errorf("%s: chains %v, others at %v, %d founders", environ, got, b.Cluster.Join, b.Cluster.BootstrapExpect)
 		}
 		if idle := slices.ContainsFunc(warnings, func(w string) bool { return strings.Contains(w, "DISCOVERY_DOMAIN") }); idle != strings.Contains(environ, "idle") {
 			t.Errorf("%s: %q", environ, warnings)

@@ -29,7 +29,7 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 	if b.AllCordoned() {
 		out = append(out, metadata.Feature{Name: CordonedVersion, Max: 1})
 	}
-	if b.NodeDoor().Plain() {
+	if b.InterBrokerListener().Plain() {
 		out = append(out, metadata.Feature{Name: clustertls.Feature, Max: int16(clustertls.RejectPlain)})
 	}
 	return append(out, keptSmallFeatures(b)...)

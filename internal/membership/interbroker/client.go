@@ -167,13 +167,13 @@ func (c *Client) send(ctx context.Context, pool *peers.Peers, id model.NodeID, r
 }
 
 func (c *Client) address(id model.NodeID) (string, error) {
-	return NodeAddress(c.quorum.Image(), id, c.config.Cluster.Ways())
+	return NodeAddress(c.quorum.Image(), id, c.config.Cluster.NodeListenerNames())
 }
 
 // ForgetRestarted cancels requests to nodes that have re-registered, possibly at another address. The old incarnation may
 // have died silently, and a replica fetcher would wait for it while the new one leads.
 func (c *Client) ForgetRestarted(before, after *metadata.Image) {
-	listeners := c.config.Cluster.Ways()
+	listeners := c.config.Cluster.NodeListenerNames()
 	for _, old := range before.Brokers() {
 		address, err := NodeAddress(before, old.ID, listeners)
 		if next := after.Broker(old.ID); err != nil || next != nil && next.Epoch == old.Epoch {

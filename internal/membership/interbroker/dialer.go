@@ -45,7 +45,7 @@ func NewDialer(o DialerOptions) *Dialer { return &Dialer{opts: o} }
 // PeerOptions returns the options for a pool of inter-broker connections with the given client id.
 func (d *Dialer) PeerOptions(clientID string) peers.Options {
 	p := &poolDialer{Dialer: d}
-	p.mu.keystores = map[string]*keystore.Keeper{}
+	p.mu.keystores = map[string]*keystore.Reloader{}
 	return peers.Options{ClientID: clientID, Dial: p.dial, SASL: d.mechanismFor}
 }
 
@@ -54,7 +54,7 @@ type poolDialer struct {
 	*Dialer
 	mu struct {
 		sync.Mutex
-		keystores map[string]*keystore.Keeper // By listener.
+		keystores map[string]*keystore.Reloader // By listener.
 	}
 }
 
@@ -72,18 +72,18 @@ func (d *poolDialer) dial(ctx context.Context, address string) (net.Conn, error)
 		nc.Close()
 		return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 	}
-	return k.Call(ctx, nc, address, d.opts.NamesOf(address)...)
+	return k.ClientHandshake(ctx, nc, address, d.opts.NamesOf(address)...)
 }
 
 // keystoreFor returns a listener's certificates under its current settings.
-func (d *poolDialer) keystoreFor(name string) (*keystore.Keeper, error) {
+func (d *poolDialer) keystoreFor(name string) (*keystore.Reloader, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	k, settings := d.mu.keystores[name], cmp.Or(d.opts.TLS(name), d.opts.Config.TLS(name))
 	if k != nil {
-		return k, k.Follow(settings)
+		return k, k.SetIfChanged(settings)
 	}
-	k, err := keystore.OpenToCall(settings, func(error) {}) // The listener reports errors for the same files.
+	k, err := keystore.OpenInterBroker(settings, func(error) {}) // The listener reports errors for the same files.
 	if err == nil {
 		d.mu.keystores[name] = k
 	}
@@ -98,14 +98,14 @@ func (d *Dialer) mechanismFor(address string) sasl.Mechanism {
 // listenerAt returns the local listener with the same name as the one at an address. An unknown address is assumed to
 // be the controller listener or else the inter-broker listener.
 func (d *Dialer) listenerAt(address string) config.Listener {
-	listeners, name := d.opts.Config.Doors(), d.listenerNameAt(address)
+	listeners, name := d.opts.Config.AllListeners(), d.listenerNameAt(address)
 	if i := slices.IndexFunc(listeners, func(l config.Listener) bool { return l.Name == name }); i >= 0 {
 		return listeners[i]
 	}
 	if remote := d.opts.Config.Cluster.Remote; remote != nil && (remote.Name == name || !d.opts.Config.Cluster.ControllerOnly) {
 		return *remote
 	}
-	return d.opts.Config.NodeDoor()
+	return d.opts.Config.InterBrokerListener()
 }
 
 // listenerNameAt returns the name of the listener at an address, or "". Voters are known before the metadata is.

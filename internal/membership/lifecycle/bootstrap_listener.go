@@ -33,7 +33,7 @@ func (c *candidate) serve(socket net.Listener, l config.Listener) (stop func(), 
 		tlsConfig = certificates.Config()
 	}
 	polling, cancelAuth := context.WithCancel(context.Background())
-	template := candidateSession{candidate: c, logOnce: new(sync.Once), sasl: c.Config.NodeLogin(l), ownUser: c.Auth.Users[l.Name]}
+	template := candidateSession{candidate: c, logOnce: new(sync.Once), sasl: c.Config.NodeCredentials(l), ownUser: c.Auth.Users[l.Name]}
 	if template.sasl != nil {
 		template.users = c.usersFor(polling, l.Name)
 		template.ownUser.AddTo(template.users)
@@ -61,7 +61,7 @@ func (c *candidate) serve(socket net.Listener, l config.Listener) (stop func(), 
 
 // usersFor returns the users that can authenticate on a listener before there is any metadata.
 func (c *candidate) usersFor(ctx context.Context, listener string) *authn.Users {
-	s := c.Config.Logins(listener)
+	s := c.Config.SASL(listener)
 	u := &authn.Users{Plain: s.Plain, Secret: []byte(rand.Text())}
 	if s.Tokens != nil {
 		judge := oauth.New(s.Tokens, c.Now, c.Log)
@@ -78,7 +78,7 @@ type candidateSession struct {
 	logOnce *sync.Once // Logs one token rejection across all connections.
 
 	// Nil if nodes do not use SASL.
-	sasl     *config.NodeLogin
+	sasl     *config.NodeCredentials
 	ownUser  *authn.InterBrokerUser
 	users    *authn.Users
 	exchange *authn.Exchange // From the handshake on.
@@ -125,7 +125,7 @@ func (s *candidateSession) authenticate(req wire.Request) wire.Response {
 			s.logOnce.Do(func() { s.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", reason) })
 		}
 		if r.AuthBytes = append([]byte{}, token...); err != nil {
-			time.Sleep(s.Config.Logins(s.listenerName).Pause)
+			time.Sleep(s.Config.SASL(s.listenerName).FailureDelay)
 			s.rejected, r.ErrorCode = true, int16(wire.SaslAuthenticationFailed)
 		}
 		return r

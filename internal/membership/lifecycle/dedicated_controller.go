@@ -72,7 +72,7 @@ func (m *Member) checkController(ctx context.Context, image *metadata.Image) err
 		return hasReplicasError(m.self)
 	}
 	if registered := image.Controller(m.self); registered != nil {
-		address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
+		address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.NodeListenerNames())
 		if err != nil || registered.Incarnation == m.Dirs.Metadata.Meta().Directory {
 			return nil
 		}

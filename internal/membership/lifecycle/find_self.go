@@ -42,7 +42,7 @@ func (n *node) findSelf(ctx context.Context, dir string) (voters int, err error)
 		case own != "":
 			return n.checkOwnEntry(own)
 		}
-		return fmt.Errorf("%w; if one of them is meant to be this node, which listens on %s, correct it in controller.quorum.*", reason, n.Config.NodeDoor())
+		return fmt.Errorf("%w; if one of them is meant to be this node, which listens on %s, correct it in controller.quorum.*", reason, n.Config.InterBrokerListener())
 	})
 	if err != nil {
 		return 0, err
@@ -93,7 +93,7 @@ func (n *node) checkOwnEntry(entry string) error {
 	case len(cluster.QuorumAddresses) == 1 && !namesOneMachine(entry):
 		// If this were a name for all nodes, each of them could start a cluster of its own.
 		return fmt.Errorf("%s leads to this node, but may be a name for several: if this is the only controller, add %s://%[1]s to advertised.listeners; "+
-			"otherwise set cluster.bootstrap.expect", entry, n.Config.NodeDoor().Name)
+			"otherwise set cluster.bootstrap.expect", entry, n.Config.InterBrokerListener().Name)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func namesOneMachine(address string) bool {
 // ListedAddress returns the entry of the quorum's addresses under which earlier incarnations of this node were known,
 // or "". The node keeps it, because its certificate may not name any other.
 func ListedAddress(c *config.Broker, q *quorum.Quorum) string {
-	self, name := model.NodeID(c.NodeID), c.NodeDoor().Name
+	self, name := model.NodeID(c.NodeID), c.InterBrokerListener().Name
 	var known []string
 	if address, err := interbroker.NodeAddress(q.HintImage(), self, []string{name}); err == nil {
 		known = append(known, address)
@@ -128,7 +128,7 @@ func ListedAddress(c *config.Broker, q *quorum.Quorum) string {
 // listedAmong returns the first of the addresses that is an entry of the quorum's. It returns "" if the settings
 // determine this node's address.
 func listedAmong(c *config.Broker, addresses ...string) string {
-	if host, _ := c.AdvertisedAddress(c.NodeDoor()); host != "" || !c.Cluster.MayBeListed || c.Cluster.StaticVoters {
+	if host, _ := c.AdvertisedAddress(c.InterBrokerListener()); host != "" || !c.Cluster.MayBeListed || c.Cluster.StaticVoters {
 		return ""
 	}
 	for _, address := range addresses {

@@ -72,9 +72,9 @@ func (n *node) bootstrapIfVoter(ctx context.Context, dir string, self bootstrap.
 	case self.Promise != nil:
 		self.Size = len(self.Promise.Members)
 		n.ListedAddress = listedAmong(n.Config, self.Promise.Members[self.Promise.Self].Address)
-	case cluster.Founders > 1:
-		self.Size = cluster.Founders
-	case cluster.MayBeListed && n.Config.NodeDoor().Port != 0:
+	case cluster.BootstrapExpect > 1:
+		self.Size = cluster.BootstrapExpect
+	case cluster.MayBeListed && n.Config.InterBrokerListener().Port != 0:
 		if self.Size, err = n.findSelf(ctx, dir); err != nil || self.Size == 0 {
 			return nil, err
 		}

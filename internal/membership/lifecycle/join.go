@@ -71,7 +71,7 @@ func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identit
 			}
 			req.BrokerID = int32(free)
 		}
-		for _, l := range n.Config.Doors() { // Placeholders until the listeners are open. Port 0 would crash a Kafka controller.
+		for _, l := range n.Config.AllListeners() { // Placeholders until the listeners are open. Port 0 would crash a Kafka controller.
 			x := wire.Extend(&req.Listeners)
 			x.Name, x.Host, x.Port = l.Name, cmp.Or(l.Host, "localhost"), uint16(max(l.Port, 1))
 		}

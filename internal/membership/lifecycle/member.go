@@ -136,7 +136,7 @@ func (m *Member) isAlone() bool {
 
 // interBrokerEndpoint returns where other nodes reach this one.
 func (m *Member) interBrokerEndpoint() (listener, host string, port uint16) {
-	e, _ := interbroker.FirstEndpoint(m.Listeners.Endpoints(), m.Config.Cluster.Ways())
+	e, _ := interbroker.FirstEndpoint(m.Listeners.Endpoints(), m.Config.Cluster.NodeListenerNames())
 	return e.Listener, e.Host, e.Port
 }
 

@@ -129,7 +129,7 @@ func (n *node) ownAddress() string {
 	if n.ListedAddress != "" {
 		return n.ListedAddress
 	}
-	return advertisedAddress(n.Config, n.LocalAddress, n.Config.NodeDoor())
+	return advertisedAddress(n.Config, n.LocalAddress, n.Config.InterBrokerListener())
 }
 
 // queryAs sends a status to the node at an address and returns that node's. It uses its own connection, because a

@@ -82,8 +82,8 @@ func (m *Member) majorityObjection(ctx context.Context, addresses []string, judg
 // node's registered address. The two would keep replacing each other's registration and would share one vote. A
 // single node may be copied, which is how backups are tested.
 func (m *Member) checkDuplicateProcess(ctx context.Context, image *metadata.Image) error {
-	address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.Ways())
-	if err != nil || !interbroker.HasOtherNodes(image) || address == m.Config.NodeDoor().Address() { // Two processes cannot listen on the same address.
+	address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.NodeListenerNames())
+	if err != nil || !interbroker.HasOtherNodes(image) || address == m.Config.InterBrokerListener().Address() { // Two processes cannot listen on the same address.
 		return nil
 	}
 	self := m.status()
@@ -143,7 +143,7 @@ func (m *Member) checkClock(ctx context.Context) error {
 // otherBrokerAddresses returns the addresses that an image has for the other nodes.
 func (m *Member) otherBrokerAddresses(image *metadata.Image) (all []string) {
 	for _, n := range image.Brokers() {
-		if address, err := interbroker.NodeAddress(image, n.ID, m.Config.Cluster.Ways()); err == nil && n.ID != m.self {
+		if address, err := interbroker.NodeAddress(image, n.ID, m.Config.Cluster.NodeListenerNames()); err == nil && n.ID != m.self {
 			all = append(all, address)
 		}
 	}

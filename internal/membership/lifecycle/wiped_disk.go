@@ -31,7 +31,7 @@ func (m *Member) detectWipedDisk(req wire.Request) {
 	case *wire.BeginQuorumEpochRequest:
 		cluster = q.ClusterID
 	}
-	if cluster == nil || *cluster == m.clusterID || m.Config.NodeDoor().Port == 0 || !m.isAlone() || !m.mayBeWiped.Swap(false) {
+	if cluster == nil || *cluster == m.clusterID || m.Config.InterBrokerListener().Port == 0 || !m.isAlone() || !m.mayBeWiped.Swap(false) {
 		return
 	}
 	m.stopPermanently(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, so it bootstrapped a separate cluster", *cluster))

@@ -11,31 +11,31 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// OpenToCall is Open for the inter-broker listener, whose settings are also used for outgoing connections.
-func OpenToCall(s *config.TLS, renewed func(error)) (*Keeper, error) {
-	k := &Keeper{renewed: renewed, calls: true}
+// OpenInterBroker is Open for the inter-broker listener, whose settings are also used for outgoing connections.
+func OpenInterBroker(s *config.TLS, renewed func(error)) (*Reloader, error) {
+	k := &Reloader{renewed: renewed, outgoing: true}
 	return k, k.Set(s)
 }
 
-// OwnUser returns the principal that a listener with these settings assigns to its own certificate.
-func OwnUser(s *config.TLS) (string, error) {
-	k, err := OpenToCall(s, func(error) {})
+// OwnPrincipal returns the principal that a listener with these settings assigns to its own certificate.
+func OwnPrincipal(s *config.TLS) (string, error) {
+	k, err := OpenInterBroker(s, func(error) {})
 	if err != nil {
 		return "", err
 	}
-	names, err := ParseNames(s.Names)
+	names, err := ParsePrincipalRules(s.PrincipalRules)
 	if err != nil {
 		return "", err
 	}
-	leaf, err := x509.ParseCertificate(k.now().Certificates[0].Certificate[0])
+	leaf, err := x509.ParseCertificate(k.currentConfig().Certificates[0].Certificate[0])
 	if err != nil {
 		return "", err
 	}
-	return names.User(leaf)
+	return names.Principal(leaf)
 }
 
-// Follow is like Set but does nothing if the settings are unchanged.
-func (k *Keeper) Follow(s *config.TLS) error {
+// SetIfChanged is like Set but does nothing if the settings are unchanged.
+func (k *Reloader) SetIfChanged(s *config.TLS) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if reflect.DeepEqual(s, k.settings) {
@@ -44,13 +44,13 @@ func (k *Keeper) Follow(s *config.TLS) error {
 	return k.loadLocked(s)
 }
 
-// Call performs the client TLS handshake with address. The server's certificate must be trusted and, unless
+// ClientHandshake performs the client TLS handshake with address. The server's certificate must be trusted and, unless
 // ssl.endpoint.identification.algorithm disables the check, must match the host or one of the names
 // from which address was resolved.
-func (k *Keeper) Call(ctx context.Context, c net.Conn, address string, names ...string) (net.Conn, error) {
-	own := k.now()
+func (k *Reloader) ClientHandshake(ctx context.Context, c net.Conn, address string, names ...string) (net.Conn, error) {
+	own := k.currentConfig()
 	k.mu.Lock()
-	roots, anyHost := k.roots, k.settings.AnyHost
+	roots, anyHost := k.roots, k.settings.SkipHostnameCheck
 	maxVersion := own.MaxVersion
 	if k.settings.ClientTLS12 {
 		maxVersion = max(own.MinVersion, tls.VersionTLS12)

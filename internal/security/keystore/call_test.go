@@ -22,7 +22,7 @@ func TestCallSettings(t *testing.T) {
 	f := func(address string, good bool, options ...string) {
 		t.Helper()
 		s := settings(t, append(options, "listeners=NODES://:9093", "listener.security.protocol.map=NODES:SSL", "ssl.keystore.location=testdata/server.pem", "ssl.client.auth=required")...).TLS("NODES")
-		keeper, err := OpenToCall(s, func(error) {})
+		keeper, err := OpenInterBroker(s, func(error) {})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -44,7 +44,7 @@ func TestCallSettings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := keeper.Call(t.Context(), here, address)
+		c, err := keeper.ClientHandshake(t.Context(), here, address)
 		if (err == nil) != good {
 			t.Errorf("%s %v: %v", address, options, err)
 		}

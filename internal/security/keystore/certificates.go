@@ -17,72 +17,72 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// lookEvery is the minimum interval between checks for changed files, which happen at handshakes.
-const lookEvery = 5 * time.Second
+// checkInterval is the minimum interval between checks for changed files, which happen at handshakes.
+const checkInterval = 5 * time.Second
 
-// Keeper keeps a listener's settings up to date.
-type Keeper struct {
+// Reloader keeps a listener's settings up to date.
+type Reloader struct {
 	// renewed is called after a reload, with nil or the reason it failed.
 	renewed func(error)
 
-	mu       sync.Mutex
-	settings *config.TLS
-	current  *tls.Config
-	looked   time.Time
-	files    [2]state // State of the keystore and truststore when they were last read.
-	failed   bool     // The last reload failed.
-	// calls means that the node also dials peers, which are verified against roots. Nil roots are the system's.
-	calls bool
-	roots *x509.CertPool
+	mu        sync.Mutex
+	settings  *config.TLS
+	current   *tls.Config
+	lastCheck time.Time
+	files     [2]fileState // State of the keystore and truststore when they were last read.
+	failed    bool         // The last reload failed.
+	// outgoing means that the node also dials peers, which are verified against roots. Nil roots are the system's.
+	outgoing bool
+	roots    *x509.CertPool
 }
 
-// state is the file metadata used to detect a change.
-type state struct {
+// fileState is the file metadata used to detect a change.
+type fileState struct {
 	size     int64
 	modified time.Time
 }
 
 // Open loads the keystore and truststore.
-func Open(s *config.TLS, renewed func(error)) (*Keeper, error) {
-	k := &Keeper{renewed: renewed}
+func Open(s *config.TLS, renewed func(error)) (*Reloader, error) {
+	k := &Reloader{renewed: renewed}
 	return k, k.Set(s)
 }
 
 // Set applies new settings. On error the old ones stay in effect.
-func (k *Keeper) Set(s *config.TLS) error {
+func (k *Reloader) Set(s *config.TLS) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.loadLocked(s)
 }
 
-func (k *Keeper) loadLocked(s *config.TLS) error {
-	files := [2]state{stateOf(s.Keystore), stateOf(s.Truststore)} // Stat before reading, so that a concurrent write is noticed later.
+func (k *Reloader) loadLocked(s *config.TLS) error {
+	files := [2]fileState{statFiles(s.Keystore), statFiles(s.Truststore)} // Stat before reading, so that a concurrent write is noticed later.
 	c, err := load(s)
 	if err != nil {
 		return err
 	}
-	if k.calls {
+	if k.outgoing {
 		if k.roots, err = Roots(s); err != nil {
 			return err
 		}
 	}
-	k.settings, k.current, k.files, k.failed, k.looked = s, c, files, false, time.Now()
+	k.settings, k.current, k.files, k.failed, k.lastCheck = s, c, files, false, time.Now()
 	return nil
 }
 
 // Config returns a TLS config that picks up renewed certificates at each handshake.
-func (k *Keeper) Config() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return k.now(), nil }}
+func (k *Reloader) Config() *tls.Config {
+	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return k.currentConfig(), nil }}
 }
 
-func (k *Keeper) now() *tls.Config {
+func (k *Reloader) currentConfig() *tls.Config {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if time.Since(k.looked) < lookEvery {
+	if time.Since(k.lastCheck) < checkInterval {
 		return k.current
 	}
-	k.looked = time.Now()
-	files := [2]state{stateOf(k.settings.Keystore), stateOf(k.settings.Truststore)}
+	k.lastCheck = time.Now()
+	files := [2]fileState{statFiles(k.settings.Keystore), statFiles(k.settings.Truststore)}
 	changed := files != k.files
 	if !changed && !k.failed { // Retry after a failure: fixing a file's owner or permissions does not change its state.
 		return k.current
@@ -97,15 +97,15 @@ func (k *Keeper) now() *tls.Config {
 	return k.current
 }
 
-func stateOf(file string) state {
+func statFiles(file string) fileState {
 	if file == "" {
-		return state{}
+		return fileState{}
 	}
 	i, err := os.Stat(watchedFile(file))
 	if err != nil {
-		return state{}
+		return fileState{}
 	}
-	return state{i.Size(), i.ModTime()}
+	return fileState{i.Size(), i.ModTime()}
 }
 
 func load(s *config.TLS) (*tls.Config, error) {

@@ -87,7 +87,7 @@ func TestDamagedStores(t *testing.T) {
 }
 
 // A renewed file is taken when the next one connects, and a bad one is not.
-func TestRenewed(t *testing.T) {
+func TestRenewedCertificateIsLoaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "server.pem")
 		write := func(text string) {
@@ -104,7 +104,7 @@ func TestRenewed(t *testing.T) {
 		}
 		f := func(name string, times int) {
 			t.Helper()
-			time.Sleep(lookEvery)
+			time.Sleep(checkInterval)
 			for range 3 {
 				c, err := k.Config().GetConfigForClient(new(tls.ClientHelloInfo))
 				if err != nil || c.Certificates[0].Leaf.Subject.CommonName != name || len(told) != times {
@@ -132,7 +132,7 @@ func TestRenewed(t *testing.T) {
 }
 
 // A file that could not be read is tried again although it looks the same, as after its owner or its rights were mended.
-func TestRenewalIsTriedAgain(t *testing.T) {
+func TestFailedReloadIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file, written := filepath.Join(t.TempDir(), "server.pem"), time.Now()
 		write := func(text string) {
@@ -150,8 +150,8 @@ func TestRenewalIsTriedAgain(t *testing.T) {
 		f := func(name string, times int) {
 			t.Helper()
 			for range 3 {
-				time.Sleep(lookEvery)
-				if got := k.now().Certificates[0].Leaf.Subject.CommonName; got != name || len(told) != times {
+				time.Sleep(checkInterval)
+				if got := k.currentConfig().Certificates[0].Leaf.Subject.CommonName; got != name || len(told) != times {
 					t.Fatalf("%s, told %v; want %s", got, told, name)
 				}
 			}
@@ -166,7 +166,7 @@ func TestRenewalIsTriedAgain(t *testing.T) {
 }
 
 // Lists that were written for Java name suites that Go does not have.
-func TestSuitesOfJava(t *testing.T) {
+func TestJavaCipherSuiteNames(t *testing.T) {
 	const good, javas = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384"
 	f := func(names, refused string, want ...uint16) {
 		t.Helper()

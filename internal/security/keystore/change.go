@@ -17,7 +17,7 @@ func CheckChange(was, will *config.TLS) error {
 		_, err = Roots(will)
 	}
 	if err == nil {
-		_, err = ParseNames(will.Names)
+		_, err = ParsePrincipalRules(will.PrincipalRules)
 	}
 	if err != nil || was == nil {
 		return err
@@ -28,11 +28,11 @@ func CheckChange(was, will *config.TLS) error {
 	}
 	subjects, hosts := namesIn(last)
 	newSubjects, newHosts := namesIn(next)
-	if !will.AnySubject && !slices.Equal(subjects, newSubjects) {
+	if !will.AllowDNChanges && !slices.Equal(subjects, newSubjects) {
 		return fmt.Errorf("the keystore is of %q, not of %q: see ssl.allow.dn.changes", newSubjects, subjects)
 	}
 	for _, h := range hosts {
-		if !will.FewerHosts && !slices.Contains(newHosts, h) {
+		if !will.AllowSANChanges && !slices.Contains(newHosts, h) {
 			return fmt.Errorf("the keystore does not name %s any more: see ssl.allow.san.changes", h)
 		}
 	}

@@ -21,11 +21,11 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
 
-// form is a keystore format, detected from the file's first bytes.
-type form int
+// format is a keystore format, detected from the file's first bytes.
+type format int
 
 const (
-	asPEM form = iota
+	asPEM format = iota
 	asPKCS12
 	asJKS
 	asJCEKS
@@ -35,7 +35,7 @@ const magicJKS, magicJCEKS = 0xfeedfeed, 0xcececece
 
 var errJCEKS = errors.New("the format JCEKS is not supported: convert it with keytool -importkeystore -deststoretype PKCS12")
 
-func formOf(text []byte) form {
+func detectFormat(text []byte) format {
 	switch {
 	case len(text) >= 4 && binary.BigEndian.Uint32(text) == magicJKS:
 		return asJKS
@@ -90,7 +90,7 @@ func (r *reader) parseCertificates(entry string, der []byte) []*x509.Certificate
 // keys reads the private keys that match their certificates.
 func (r *reader) keys(text []byte, password, keyPassword string) (usable []tls.Certificate, err error) {
 	var all []tls.Certificate
-	switch formOf(text) {
+	switch detectFormat(text) {
 	case asJCEKS:
 		return nil, errJCEKS
 	case asPKCS12:
@@ -109,7 +109,7 @@ func (r *reader) keys(text []byte, password, keyPassword string) (usable []tls.C
 		return nil, err
 	}
 	for i, c := range all {
-		if err := fits(&c); err != nil {
+		if err := moveLeafFirst(&c); err != nil {
 			r.skip(fmt.Sprint("private key ", i+1), err)
 			continue
 		}
@@ -235,7 +235,7 @@ func ReadPrivateKey(text []byte, password string) (crypto.PrivateKey, error) {
 // trusted reads the trusted certificates. For a private key entry, Java trusts the key's own certificate but not
 // its issuer.
 func (r *reader) trusted(text []byte, password string) (all []*x509.Certificate, err error) {
-	switch formOf(text) {
+	switch detectFormat(text) {
 	case asJCEKS:
 		return nil, errJCEKS
 	case asPKCS12:
@@ -273,8 +273,8 @@ func (r *reader) trusted(text []byte, password string) (all []*x509.Certificate,
 	return all, nil
 }
 
-// fits moves the certificate of the private key to the front of the chain. PEM files are concatenated in any order.
-func fits(c *tls.Certificate) error {
+// moveLeafFirst moves the certificate of the private key to the front of the chain. PEM files are concatenated in any order.
+func moveLeafFirst(c *tls.Certificate) error {
 	if len(c.Certificate) == 0 {
 		return errors.New("the private key has no certificate")
 	}
@@ -285,7 +285,7 @@ func fits(c *tls.Certificate) error {
 		}
 	}
 	_, err := x509.ParseCertificate(c.Certificate[0])
-	return cmp.Or(err, errors.New("the certificate is not that of the private key"))
+	return cmp.Or(err, errors.New("the certificate does not match the private key"))
 }
 
 func matchesKey(c *x509.Certificate, key any) bool {

@@ -78,7 +78,7 @@ func FuzzStores(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text []byte) {
 		if all, err := new(reader).keys(text, "", "village2"); err == nil {
 			for i := range all {
-				if fits(&all[i]) == nil && all[i].Leaf == nil {
+				if moveLeafFirst(&all[i]) == nil && all[i].Leaf == nil {
 					t.Error("a key without a certificate")
 				}
 			}

@@ -10,22 +10,22 @@ import (
 	"strings"
 )
 
-// Names maps a certificate to a user with ssl.principal.mapping.rules. The first matching rule applies.
-type Names []rule
+// PrincipalMapper maps a certificate to a user with ssl.principal.mapping.rules. The first matching rule applies.
+type PrincipalMapper []rule
 
 // rule rewrites a distinguished name that it matches in full. Without a pattern it is DEFAULT, which keeps the
 // name.
 type rule struct {
-	pattern *regexp.Regexp
-	by      string
-	spell   func(string) string
+	pattern     *regexp.Regexp
+	replacement string
+	changeCase  func(string) string
 }
 
-// ParseNames reads Kafka's rules: RULE:^CN=(.*?),OU=Castle.*$/$1/L,DEFAULT.
-func ParseNames(text string) (names Names, err error) {
+// ParsePrincipalRules reads Kafka's rules: RULE:^CN=(.*?),OU=Castle.*$/$1/L,DEFAULT.
+func ParsePrincipalRules(text string) (names PrincipalMapper, err error) {
 	rest := strings.TrimSpace(text)
 	if rest == "" {
-		return Names{{}}, nil
+		return PrincipalMapper{{}}, nil
 	}
 	for rest != "" {
 		var r rule
@@ -60,12 +60,12 @@ func parseRule(text string) (r rule, rest string, err error) {
 	if r.pattern, err = regexp.Compile("^(?:" + pattern + ")$"); err != nil {
 		return r, "", err
 	}
-	r.by = replacement(by, r.pattern.NumSubexp())
+	r.replacement = replacement(by, r.pattern.NumSubexp())
 	switch {
 	case strings.HasPrefix(rest, "L"):
-		r.spell, rest = strings.ToLower, rest[1:]
+		r.changeCase, rest = strings.ToLower, rest[1:]
 	case strings.HasPrefix(rest, "U"):
-		r.spell, rest = strings.ToUpper, rest[1:]
+		r.changeCase, rest = strings.ToUpper, rest[1:]
 	}
 	return r, rest, nil
 }
@@ -102,10 +102,10 @@ func cutSlash(text string) (before, after string, found bool) {
 	return "", "", false
 }
 
-var errNoName = errors.New("certificates: no rule of ssl.principal.mapping.rules fits")
+var errNoRuleMatches = errors.New("keystore: no rule in ssl.principal.mapping.rules matches")
 
-// User returns the user name for a certificate.
-func (n Names) User(c *x509.Certificate) (string, error) {
+// Principal returns the user name for a certificate.
+func (n PrincipalMapper) Principal(c *x509.Certificate) (string, error) {
 	name := subject(c)
 	for _, r := range n {
 		if r.pattern == nil {
@@ -114,12 +114,12 @@ func (n Names) User(c *x509.Certificate) (string, error) {
 		if !r.pattern.MatchString(name) {
 			continue
 		}
-		if name = r.pattern.ReplaceAllString(name, r.by); r.spell != nil {
-			name = r.spell(name)
+		if name = r.pattern.ReplaceAllString(name, r.replacement); r.changeCase != nil {
+			name = r.changeCase(name)
 		}
 		return name, nil
 	}
-	return "", fmt.Errorf("%w %q", errNoName, name)
+	return "", fmt.Errorf("%w %q", errNoRuleMatches, name)
 }
 
 // attributeSET is an encoded relative distinguished name. Package asn1 treats a type whose name ends in SET as a

@@ -38,7 +38,7 @@ func certificateOf(t *testing.T, subject ...pkix.AttributeTypeAndValue) *x509.Ce
 	return x
 }
 
-func TestNames(t *testing.T) {
+func TestPrincipalMapping(t *testing.T) {
 	mail := asn1.RawValue{Tag: asn1.TagIA5String, Bytes: []byte("o@x.org")}
 	olga := certificateOf(t,
 		pkix.AttributeTypeAndValue{Type: asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25}, Value: "org"},
@@ -50,10 +50,10 @@ func TestNames(t *testing.T) {
 	const whole = `1.2.840.113549.1.9.1=#16076f40782e6f7267,CN=Olga B.\=\#1,O=Castle\, Inc.,C=CZ,DC=org` // As Java writes it.
 	f := func(rules, want, refused string) {
 		t.Helper()
-		names, err := ParseNames(rules)
+		names, err := ParsePrincipalRules(rules)
 		user := ""
 		if err == nil {
-			user, err = names.User(olga)
+			user, err = names.Principal(olga)
 		}
 		if user != want || (err != nil) != (refused != "") || err != nil && !strings.Contains(err.Error(), refused) {
 			t.Errorf("%q: %q, %v; want %q %q", rules, user, err, want, refused)
@@ -69,7 +69,7 @@ func TestNames(t *testing.T) {
 	f(`RULE:^.*,C=(.*),DC=(?<top>.*)$/${top}$10$3/`, "orgCZ0$3", "") // Groups that there are not.
 	f(`RULE:^.*(,)(C)(=)(C)(Z)(,)(D)(C)(=)(.*)$/$10/`, "org", "")
 	f("RULE:^CN=(.*?)$/$1/,\n DEFAULT", whole, "")
-	f(`RULE:^CN=(.*?)$/$1/`, "", "no rule of ssl.principal.mapping.rules fits")
+	f(`RULE:^CN=(.*?)$/$1/`, "", "no rule in ssl.principal.mapping.rules matches")
 	f(`RULE:^CN=(.*?$/$1/`, "", "missing closing )")
 	f(`RULE:^CN=(.*?)$/$1`, "", "want RULE:PATTERN/REPLACEMENT/")
 	f(`DEFAULT DEFAULT`, "", "want a comma")
@@ -81,11 +81,11 @@ func TestNameSettings(t *testing.T) {
 		"ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/U", "listener.name.other.ssl.principal.mapping.rules=DEFAULT")
 	olga := certificateOf(t, pkix.AttributeTypeAndValue{Type: asn1.ObjectIdentifier{2, 5, 4, 3}, Value: "olga"})
 	for listener, want := range map[string]string{"SSL": "OLGA", "OTHER": "CN=olga"} {
-		names, err := ParseNames(b.TLS(listener).Names)
+		names, err := ParsePrincipalRules(b.TLS(listener).PrincipalRules)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if user, err := names.User(olga); user != want || err != nil {
+		if user, err := names.Principal(olga); user != want || err != nil {
 			t.Errorf("%s: %q, %v", listener, user, err)
 		}
 	}
@@ -96,13 +96,13 @@ func FuzzParseNames(f *testing.F) {
 		f.Add(rules)
 	}
 	f.Fuzz(func(t *testing.T, rules string) {
-		names, err := ParseNames(rules)
+		names, err := ParsePrincipalRules(rules)
 		if err == nil && len(names) == 0 {
 			t.Fatalf("%q is no rule, and no error", rules)
 		}
 		for _, r := range names {
 			if r.pattern != nil {
-				r.pattern.ReplaceAllString("CN=olga,O=castle", r.by)
+				r.pattern.ReplaceAllString("CN=olga,O=castle", r.replacement)
 			}
 		}
 	})

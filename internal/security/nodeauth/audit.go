@@ -30,7 +30,7 @@ func (a *Auth) lacksNodeCredentials(c *config.Broker) bool {
 // CheckBootstrap fails the bootstrap of a cluster whose nodes would reject each other.
 func (a *Auth) CheckBootstrap() error {
 	c := a.opts.Config
-	if c.Cluster.Founders <= 1 || len(c.NodeDoors) > 0 || !a.lacksNodeCredentials(c) || a.CertificatePrincipal(c.Cluster.Listener) != anonymous {
+	if c.Cluster.BootstrapExpect <= 1 || len(c.ControllerListeners) > 0 || !a.lacksNodeCredentials(c) || a.CertificatePrincipal(c.Cluster.Listener) != anonymous {
 		return nil
 	}
 	return &config.InvalidError{Message: "authentication or an authorizer is configured, but nodes have no credentials on listener " +

@@ -54,15 +54,15 @@ func Open(ctx context.Context, o Options) (*Auth, error) {
 	if a.Trust, err = clustertls.Open(clustertls.Options{FS: o.FS, Dir: o.MetadataDir, Key: o.Config.Cluster.Key, Now: o.Now, StepChanged: a.stepChanged}); err != nil {
 		return nil, err
 	}
-	if l := o.Config.NodeDoor(); a.Trust.Step() > clustertls.Plain && !l.Plain() {
+	if l := o.Config.InterBrokerListener(); a.Trust.Step() > clustertls.Plain && !l.Plain() {
 		return nil, fmt.Errorf("the cluster is secured with its own key, but the inter-broker listener %s uses %s: set it back to PLAINTEXT, and run barnabas cluster secure --off before you change it", l.Name, l.Protocol)
 	}
-	listeners := slices.Clone(o.Config.Doors())
+	listeners := slices.Clone(o.Config.AllListeners())
 	if remote := o.Config.Cluster.Remote; remote != nil {
 		listeners = append(listeners, *remote)
 	}
 	for _, l := range listeners {
-		if credentials := o.Config.NodeLogin(l); credentials != nil {
+		if credentials := o.Config.NodeCredentials(l); credentials != nil {
 			a.Users[l.Name], a.mechanisms[l.Name] = a.startSASL(ctx, l.Name, credentials)
 		}
 	}
@@ -72,7 +72,7 @@ func Open(ctx context.Context, o Options) (*Auth, error) {
 // Mechanism returns the SASL mechanism for connections to a listener, or nil if nodes do not use SASL there.
 func (a *Auth) Mechanism(listener string) sasl.Mechanism { return a.mechanisms[listener] }
 
-func (a *Auth) startSASL(ctx context.Context, listener string, l *config.NodeLogin) (*authn.InterBrokerUser, sasl.Mechanism) {
+func (a *Auth) startSASL(ctx context.Context, listener string, l *config.NodeCredentials) (*authn.InterBrokerUser, sasl.Mechanism) {
 	mechanism := sasl.Plain
 	switch l.Mechanism {
 	case authn.ScramSHA256:
@@ -80,7 +80,7 @@ func (a *Auth) startSASL(ctx context.Context, listener string, l *config.NodeLog
 	case authn.ScramSHA512:
 		mechanism = sasl.ScramSHA512
 	case authn.Bearer:
-		h := oauth.NewHolder(l.Grant, a.opts.Now)
+		h := oauth.NewTokenSource(l.Grant, a.opts.Now)
 		a.opts.Go(func() {
 			h.Run(ctx, func(err error) {
 				a.opts.Log.Warn("cannot refresh the OAUTHBEARER token for inter-broker authentication", "listener", listener, "err", err)
@@ -100,7 +100,7 @@ func (a *Auth) stepChanged(from, to clustertls.Step) {
 
 // OptionalTLS is [listener.Options.OptionalTLS] of a listener.
 func (a *Auth) OptionalTLS(l config.Listener) func() *tls.Config {
-	if !l.Plain() || !slices.Contains(a.opts.Config.Cluster.Ways(), l.Name) {
+	if !l.Plain() || !slices.Contains(a.opts.Config.Cluster.NodeListenerNames(), l.Name) {
 		return nil
 	}
 	return a.Trust.ServerConfig
@@ -118,11 +118,11 @@ func (a *Auth) CertificatePrincipal(listener string) string {
 // Errors in the keystore or the mapping rules are reported when the listener is opened.
 func certificateUsers(c *config.Broker) map[string]string {
 	users := map[string]string{}
-	for _, l := range c.Doors() {
-		if l.Authenticated() || !c.AuthenticatesClients(l) || !slices.Contains(c.Cluster.Ways(), l.Name) {
+	for _, l := range c.AllListeners() {
+		if l.Authenticated() || !c.AuthenticatesClients(l) || !slices.Contains(c.Cluster.NodeListenerNames(), l.Name) {
 			continue
 		}
-		if user, err := keystore.OwnUser(c.TLS(l.Name)); err == nil {
+		if user, err := keystore.OwnPrincipal(c.TLS(l.Name)); err == nil {
 			users[l.Name] = user
 		}
 	}

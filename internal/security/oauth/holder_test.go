@@ -39,8 +39,8 @@ func put(t *testing.T, file, text string) {
 	}
 }
 
-// hold runs the Holder of a node with these settings, and counts its failures.
-func hold(t *testing.T, keys string, options ...string) (*Holder, *Judge, *atomic.Int32) {
+// runTokenSource runs the Holder of a node with these settings, and counts its failures.
+func runTokenSource(t *testing.T, keys string, options ...string) (*TokenSource, *Validator, *atomic.Int32) {
 	t.Helper()
 	b, _, err := config.Load(config.Sources{Options: append(options,
 		"listeners=SASL_PLAINTEXT://127.0.0.1:9092", "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.mechanism.inter.broker.protocol=OAUTHBEARER",
@@ -48,11 +48,11 @@ func hold(t *testing.T, keys string, options ...string) (*Holder, *Judge, *atomi
 	if err != nil {
 		t.Fatal(err)
 	}
-	h, failures := NewHolder(b.NodeLogin(b.NodeDoor()).Grant, time.Now), new(atomic.Int32)
+	h, failures := NewTokenSource(b.NodeCredentials(b.InterBrokerListener()).Grant, time.Now), new(atomic.Int32)
 	var running sync.WaitGroup
 	running.Go(func() { h.Run(t.Context(), func(error) { failures.Add(1) }) })
 	t.Cleanup(running.Wait)
-	return h, New(b.Logins("SASL_PLAINTEXT").Tokens, time.Now, slog.New(slog.DiscardHandler)), failures
+	return h, New(b.SASL("SASL_PLAINTEXT").Tokens, time.Now, slog.New(slog.DiscardHandler)), failures
 }
 
 // A node asks an issuer whom only its login module trusts, by Kafka's keys or that module's options.
@@ -76,7 +76,7 @@ func TestGrantSettings(t *testing.T) {
 	put(t, ca, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	f := func(refused, module string, options ...string) {
 		t.Helper()
-		h, j, _ := hold(t, server.URL+"/keys", append(options, "sasl.oauthbearer.token.endpoint.url="+server.URL, ofListener+"sasl.jaas.config=M required "+module+";")...)
+		h, j, _ := runTokenSource(t, server.URL+"/keys", append(options, "sasl.oauthbearer.token.endpoint.url="+server.URL, ofListener+"sasl.jaas.config=M required "+module+";")...)
 		text, err := h.Token(t.Context())
 		if refused != "" {
 			if err == nil || !strings.Contains(err.Error(), refused) || strings.Contains(err.Error(), "klamm") || h.User() != "" {
@@ -106,7 +106,7 @@ func TestRenewalSettings(t *testing.T) {
 		i, file := newIssuer(t), filepath.Join(t.TempDir(), "token")
 		first, second, third := i.tokenOf("node", 10*time.Second), i.tokenOf("node", time.Minute), i.tokenOf("node", time.Hour)
 		put(t, file, first+"\n")
-		h, _, failures := hold(t, "file:"+i.file, "sasl.oauthbearer.token.endpoint.url=file://"+file,
+		h, _, failures := runTokenSource(t, "file:"+i.file, "sasl.oauthbearer.token.endpoint.url=file://"+file,
 			"sasl.login.refresh.window.factor=0.6", "sasl.login.retry.backoff.ms=2000", "sasl.login.retry.backoff.max.ms=5000")
 		began := time.Now()
 		f := func(second time.Duration, want string, failed int32) {

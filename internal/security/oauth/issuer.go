@@ -29,17 +29,17 @@ func get(ctx context.Context, url string, trust *config.TLS) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ask(q, trust)
+	return doRequest(q, trust)
 }
 
-// ask sends a request to the issuer and returns the response body. Requests are rare, so the connection is not
+// doRequest sends a request to the issuer and returns the response body. Requests are rare, so the connection is not
 // kept.
-func ask(q *http.Request, trust *config.TLS) ([]byte, error) {
+func doRequest(q *http.Request, trust *config.TLS) ([]byte, error) {
 	roots, err := keystore.Roots(trust)
 	if err != nil {
 		return nil, err
 	}
-	client := http.Client{Timeout: patience}
+	client := http.Client{Timeout: requestTimeout}
 	if q.Close = true; roots != nil {
 		client.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: &tls.Config{RootCAs: roots}}
 	}
@@ -48,7 +48,7 @@ func ask(q *http.Request, trust *config.TLS) ([]byte, error) {
 		return nil, err
 	}
 	defer r.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(r.Body, maxAnswer))
+	text, err := io.ReadAll(io.LimitReader(r.Body, maxResponseBytes))
 	if r.StatusCode == http.StatusOK {
 		return text, err
 	}

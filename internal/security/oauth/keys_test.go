@@ -15,14 +15,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-func newValidator(t *testing.T, log *strings.Builder, options ...string) *Judge {
+func newValidator(t *testing.T, log *strings.Builder, options ...string) *Validator {
 	t.Helper()
 	b, _, err := config.Load(config.Sources{Options: append(options, "listeners=SASL_PLAINTEXT://127.0.0.1:9092", "sasl.enabled.mechanisms=OAUTHBEARER",
 		"sasl.oauthbearer.allow.unverified.issuer=true", "sasl.oauthbearer.allow.unverified.audience=true")})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return New(b.Logins("SASL_PLAINTEXT").Tokens, time.Now, slog.New(slog.NewTextHandler(log, nil)))
+	return New(b.SASL("SASL_PLAINTEXT").Tokens, time.Now, slog.New(slog.NewTextHandler(log, nil)))
 }
 
 func TestSloppyKeysAreAcceptedAndUnusableOnesLogged(t *testing.T) {

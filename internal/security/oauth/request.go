@@ -31,7 +31,7 @@ func RequestToken(ctx context.Context, s *config.Grant, form url.Values) (token 
 	if s.Secret != "" {
 		req.SetBasicAuth(s.Client, s.Secret) // Not URL-encoded as the RFC requires, because Kafka sends them unencoded by default.
 	}
-	text, err := ask(req, &s.Trust)
+	text, err := doRequest(req, &s.Trust)
 	if err != nil {
 		return "", 0, err
 	}
@@ -40,7 +40,7 @@ func RequestToken(ctx context.Context, s *config.Grant, form url.Values) (token 
 		ExpiresIn any    `json:"expires_in"` // Some issuers send a string.
 	}
 	if json.Unmarshal(text, &resp) != nil || resp.Token == "" {
-		return "", 0, fmt.Errorf("%s: the answer has no access_token", req.URL.Redacted())
+		return "", 0, fmt.Errorf("%s: the response has no access_token", req.URL.Redacted())
 	}
 	seconds, _ := strconv.ParseFloat(fmt.Sprint(resp.ExpiresIn), 64)
 	return resp.Token, time.Duration(min(seconds, 24*60*60) * float64(time.Second)), nil

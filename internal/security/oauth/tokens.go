@@ -19,32 +19,32 @@ import (
 )
 
 const (
-	// maxAnswer limits the size of an issuer's response.
-	maxAnswer = 1 << 20
-	// patience is the timeout for issuer requests, which authenticating clients wait for.
-	patience = 10 * time.Second
-	// askAgain is the minimum interval between key requests, such as after a failure or an unknown key ID.
-	askAgain = 10 * time.Second
+	// maxResponseBytes limits the size of an issuer's response.
+	maxResponseBytes = 1 << 20
+	// requestTimeout is the timeout for issuer requests, which authenticating clients wait for.
+	requestTimeout = 10 * time.Second
+	// minReloadInterval is the minimum interval between key requests, such as after a failure or an unknown key ID.
+	minReloadInterval = 10 * time.Second
 )
 
-// Judge validates tokens with one issuer's keys.
-type Judge struct {
+// Validator validates tokens with one issuer's keys.
+type Validator struct {
 	settings *config.Tokens
 	now      func() time.Time
 	log      *slog.Logger
 	dropped  []string // The keys that the last load ignored. Only one load runs at a time.
 
-	mu     sync.Mutex
-	keys   jose.JSONWebKeySet
-	loaded time.Time     // When keys were last loaded.
-	asked  time.Time     // When keys were last requested.
-	asking chan struct{} // Closed when the request completes; nil if none is in flight.
-	failed error
+	mu          sync.Mutex
+	keys        jose.JSONWebKeySet
+	loaded      time.Time     // When keys were last loaded.
+	lastRequest time.Time     // When keys were last requested.
+	loading     chan struct{} // Closed when the request completes; nil if none is in flight.
+	failed      error
 }
 
 // New returns a Judge that loads the keys on first use.
-func New(s *config.Tokens, now func() time.Time, log *slog.Logger) *Judge {
-	return &Judge{settings: s, now: now, log: log}
+func New(s *config.Tokens, now func() time.Time, log *slog.Logger) *Validator {
+	return &Validator{settings: s, now: now, log: log}
 }
 
 // algorithms returns the accepted signature algorithms. All are asymmetric, so the issuer's public keys cannot be
@@ -55,10 +55,10 @@ func algorithms() []jose.SignatureAlgorithm {
 
 // User validates a token and returns its user and expiry. The error is for the log and must not be sent to the
 // client.
-func (j *Judge) User(ctx context.Context, text string) (user string, until time.Time, err error) {
+func (j *Validator) User(ctx context.Context, text string) (user string, until time.Time, err error) {
 	token, err := jwt.ParseSigned(text, algorithms())
 	if err != nil || len(token.Headers) == 0 {
-		return "", until, fmt.Errorf("tokens: no token: %w", err)
+		return "", until, fmt.Errorf("oauth: no token: %w", err)
 	}
 	keys, err := j.keysFor(ctx, token.Headers[0].KeyID)
 	if err != nil {
@@ -73,21 +73,21 @@ func (j *Judge) User(ctx context.Context, text string) (user string, until time.
 		}
 	}
 	if err != nil {
-		return "", until, fmt.Errorf("tokens: not signed by the issuer, or no claims: %w", err)
+		return "", until, fmt.Errorf("oauth: not signed by the issuer, or no claims: %w", err)
 	}
 	s := j.settings
 	switch {
 	case common.Expiry == nil, common.IssuedAt == nil:
-		return "", until, errors.New("tokens: it has no exp or no iat")
+		return "", until, errors.New("oauth: it has no exp or no iat")
 	case s.Issuer != "" && common.Issuer != s.Issuer:
-		return "", until, fmt.Errorf("tokens: issuer %q, want %q", common.Issuer, s.Issuer)
+		return "", until, fmt.Errorf("oauth: issuer %q, want %q", common.Issuer, s.Issuer)
 	}
 	common.IssuedAt = nil // Kafka requires iat, but accepts one in the future.
 	if err := common.ValidateWithLeeway(jwt.Expected{AnyAudience: s.Audiences, Time: j.now()}, s.Skew); err != nil {
-		return "", until, fmt.Errorf("tokens: %w", err)
+		return "", until, fmt.Errorf("oauth: %w", err)
 	}
 	if user, _ = all[s.UserClaim].(string); strings.TrimSpace(user) == "" {
-		return "", until, fmt.Errorf("tokens: it has no %s", s.UserClaim)
+		return "", until, fmt.Errorf("oauth: it has no %s", s.UserClaim)
 	}
 	return user, common.Expiry.Time(), nil
 }
@@ -95,7 +95,7 @@ func (j *Judge) User(ctx context.Context, text string) (user string, until time.
 // keysFor returns the keys that may have signed a token. Issuers rotate keys, so it reloads them when they are
 // stale or the ID is unknown. The first caller to notice does the reload; other callers wait only if they have no
 // matching key.
-func (j *Judge) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
+func (j *Validator) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
 	found, mine, others := j.look(id)
 	switch {
 	case mine:
@@ -116,13 +116,13 @@ func (j *Judge) keysFor(ctx context.Context, id string) ([]jose.JSONWebKey, erro
 	case len(found) > 0:
 		return found, nil // Stale keys are used if the reload failed.
 	case j.failed != nil:
-		return nil, fmt.Errorf("tokens: keys: %w", j.failed)
+		return nil, fmt.Errorf("oauth: keys: %w", j.failed)
 	}
-	return nil, fmt.Errorf("tokens: the issuer has no key %q", id)
+	return nil, fmt.Errorf("oauth: the issuer has no key %q", id)
 }
 
 // pick returns the keys with an ID, or all keys if id is empty. The caller holds mu.
-func (j *Judge) pick(id string) []jose.JSONWebKey {
+func (j *Validator) pick(id string) []jose.JSONWebKey {
 	if id == "" {
 		return j.keys.Keys
 	}
@@ -131,35 +131,35 @@ func (j *Judge) pick(id string) []jose.JSONWebKey {
 
 // look returns the cached keys, whether the caller must reload them, and the channel of another caller's reload, if
 // any.
-func (j *Judge) look(id string) (found []jose.JSONWebKey, mine bool, others chan struct{}) {
+func (j *Validator) look(id string) (found []jose.JSONWebKey, mine bool, others chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	found = j.pick(id)
 	now := j.now()
-	if wanted := len(found) == 0 || now.Sub(j.loaded) >= j.settings.Refresh; wanted && j.asking == nil && now.Sub(j.asked) >= askAgain {
-		j.asking = make(chan struct{})
+	if wanted := len(found) == 0 || now.Sub(j.loaded) >= j.settings.Refresh; wanted && j.loading == nil && now.Sub(j.lastRequest) >= minReloadInterval {
+		j.loading = make(chan struct{})
 		return found, true, nil
 	}
-	return found, false, j.asking
+	return found, false, j.loading
 }
 
 // take records the result of a reload. One that its caller abandoned says nothing about the issuer, so it does not
 // delay the next.
-func (j *Judge) take(keys *jose.JSONWebKeySet, err error, abandoned bool) {
+func (j *Validator) take(keys *jose.JSONWebKeySet, err error, abandoned bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.failed = err; err == nil {
 		j.keys, j.loaded = *keys, j.now()
 	}
 	if !abandoned || err == nil {
-		j.asked = j.now()
+		j.lastRequest = j.now()
 	}
-	close(j.asking)
-	j.asking = nil
+	close(j.loading)
+	j.loading = nil
 }
 
 // Prefetch loads the keys, so that the first client does not wait for them and a wrong URL is logged at startup.
-func (j *Judge) Prefetch(ctx context.Context) {
+func (j *Validator) Prefetch(ctx context.Context) {
 	if _, err := j.keysFor(ctx, ""); err != nil && ctx.Err() == nil {
 		j.log.Warn("cannot load the token issuer's keys, OAUTHBEARER authentication fails until they load", "err", err)
 	}
@@ -167,7 +167,7 @@ func (j *Judge) Prefetch(ctx context.Context) {
 
 // load reads the JWKS from a file or from the issuer. If retry is set, it repeats a failed request with exponential
 // backoff until the waits add up to the maximum backoff, as Kafka does.
-func (j *Judge) load(ctx context.Context, retry bool) (*jose.JSONWebKeySet, error) {
+func (j *Validator) load(ctx context.Context, retry bool) (*jose.JSONWebKeySet, error) {
 	s := j.settings
 	_, isFile := fileOf(s.KeysURL)
 	text, err := get(ctx, s.KeysURL, &s.Trust)

@@ -62,7 +62,7 @@ func (i *issuer) sign(id string, claims map[string]any) string {
 	return text
 }
 
-func TestUser(t *testing.T) {
+func TestTokenValidation(t *testing.T) {
 	i := newIssuer(t)
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 	j := New(&config.Tokens{
@@ -105,7 +105,7 @@ func TestUser(t *testing.T) {
 	// A new key is found when the issuer was not asked just now, an old one counts until others are there.
 	i.add("two")
 	f(i.sign("two", good(nil)), `no key "two"`)
-	now = now.Add(askAgain)
+	now = now.Add(minReloadInterval)
 	f(i.sign("two", good(nil)), "")
 	if err := os.Remove(i.file); err != nil {
 		t.Fatal(err)
@@ -114,7 +114,7 @@ func TestUser(t *testing.T) {
 	f(i.sign("one", good(nil)), "")
 	delete(i.keys, "one")
 	i.write()
-	now = now.Add(askAgain)
+	now = now.Add(minReloadInterval)
 	f(i.sign("two", good(nil)), "")
 	f(whole, `no key "one"`)
 }

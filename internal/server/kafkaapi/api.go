@@ -117,7 +117,7 @@ type API struct {
 // New returns the API of a node.
 func New(o Options) *API {
 	a := &API{opts: o, operations: newTable(), logLimit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
-	a.interBrokerListener = o.Config.NodeDoor()
+	a.interBrokerListener = o.Config.InterBrokerListener()
 	a.opts.Rules.Effective = a.configs.In
 	a.opts.Replicas = stallGuard{o.Replicas, a}
 	a.opts.Groups = leaseGuard{o.Groups, a, controller.OffsetsTopic}
@@ -212,16 +212,16 @@ type session struct {
 	*API
 	conn            *listener.Conn
 	listener        string
-	sasl            *saslState             // Nil on listeners without SASL.
-	interBrokerUser *authn.InterBrokerUser // The SASL identity of nodes; nil if nodes do not authenticate here.
-	tlsUndecided    bool                   // The client may be using cluster TLS and has sent no request yet.
-	clusterCert     *x509.Certificate      // The client's certificate, if it uses cluster TLS.
-	names           keystore.Names         // Maps a certificate to a principal; nil once that is done.
-	user            string                 // The client's principal. Written before any response is parked.
-	byToken         bool                   // See call.
-	host            netip.Addr             // The client's address.
-	advertised      Address                // This node's address as advertised to the client.
-	ctx             context.Context        // Ends with the connection.
+	sasl            *saslState               // Nil on listeners without SASL.
+	interBrokerUser *authn.InterBrokerUser   // The SASL identity of nodes; nil if nodes do not authenticate here.
+	tlsUndecided    bool                     // The client may be using cluster TLS and has sent no request yet.
+	clusterCert     *x509.Certificate        // The client's certificate, if it uses cluster TLS.
+	names           keystore.PrincipalMapper // Maps a certificate to a principal; nil once that is done.
+	user            string                   // The client's principal. Written before any response is parked.
+	byToken         bool                     // See call.
+	host            netip.Addr               // The client's address.
+	advertised      Address                  // This node's address as advertised to the client.
+	ctx             context.Context          // Ends with the connection.
 	cancel          context.CancelCauseFunc
 	serving         sync.WaitGroup // Tracks background work such as serveNode's.
 

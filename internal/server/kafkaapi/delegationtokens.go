@@ -33,7 +33,7 @@ func (s *session) checkTokenRequest(c *call) wire.ErrorCode {
 }
 
 func (s *session) tokenLifetime() controller.TokenLifetime {
-	return controller.TokenLifetime{Renewal: s.opts.Config.TokenRenewal, Max: s.opts.Config.TokenLife}
+	return controller.TokenLifetime{Renewal: s.opts.Config.TokenRenewal, Max: s.opts.Config.TokenMaxLifetime}
 }
 
 // period converts a request's milliseconds without overflow. Clients send the maximum value to mean "forever".

@@ -20,7 +20,7 @@ func (s *session) describeTopicPartitions(c *call, q *wire.DescribeTopicPartitio
 		return r
 	}
 	image := s.opts.Metadata.Image()
-	left := max(1, min(int(q.ResponsePartitionLimit), s.opts.Config.MaxPartitionsShown))
+	left := max(1, min(int(q.ResponsePartitionLimit), s.opts.Config.MaxDescribePartitions))
 	for _, name := range s.namesToDescribe(c, image, q, left) {
 		if !s.authorizeTopic(c, acl.Describe, name) {
 			x := wire.Extend(&r.Topics)

@@ -18,16 +18,16 @@ func (s *session) checkKeystores(c *controller.ConfigChange) error {
 		return nil
 	}
 	was, open := s.configs.In(image), map[string]*config.TLS{}
-	for _, l := range was.Doors() {
+	for _, l := range was.AllListeners() {
 		open[l.Name] = was.TLS(l.Name)
 	}
-	for _, l := range will.Doors() {
+	for _, l := range will.AllListeners() {
 		next := will.TLS(l.Name)
 		if !l.Encrypted() || reflect.DeepEqual(open[l.Name], next) {
 			continue
 		}
 		started := s.opts.Config.TLS(l.Name) // A change cannot relax its own validation.
-		next.AnySubject, next.FewerHosts = started.AnySubject, started.FewerHosts
+		next.AllowDNChanges, next.AllowSANChanges = started.AllowDNChanges, started.AllowSANChanges
 		if err := keystore.CheckChange(open[l.Name], next); err != nil {
 			return config.NotDynamic(fmt.Errorf("listener %s: %w", l.Name, err))
 		}

@@ -62,7 +62,7 @@ func (s *session) isOnDedicatedListener() bool {
 	if !c.Cluster.IsForNodes(s.listener) {
 		return false
 	}
-	return len(c.NodeDoors) == 0 || slices.Contains(c.Cluster.Controllers, s.listener) || !s.restrictsAccess() ||
+	return len(c.ControllerListeners) == 0 || slices.Contains(c.Cluster.Controllers, s.listener) || !s.restrictsAccess() ||
 		needsInterBrokerListener(c, s.opts.Cluster.LocalImage(), s.opts.Self)
 }
 
@@ -113,7 +113,7 @@ func SharesListenerWithNodes(c *config.Broker, image *metadata.Image, self model
 // combined Kafka node registers twice, and its broker replicates over the inter-broker listener.
 func needsInterBrokerListener(c *config.Broker, image *metadata.Image, self model.NodeID) bool {
 	dedicated := func(e metadata.Endpoint) bool {
-		return slices.ContainsFunc(c.NodeDoors, func(l config.Listener) bool { return l.Name == e.Listener })
+		return slices.ContainsFunc(c.ControllerListeners, func(l config.Listener) bool { return l.Name == e.Listener })
 	}
 	return slices.ContainsFunc(slices.Concat(image.Brokers(), image.Nodes()), func(n *metadata.Broker) bool {
 		return n.ID != self && !slices.ContainsFunc(n.Endpoints, dedicated)

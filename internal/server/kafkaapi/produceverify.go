@@ -116,9 +116,9 @@ func (s *session) addWithRetries(input txn.Request, id string, by txnClientSuppo
 		return codes
 	}
 	settings := &s.opts.Config.Coordinators.Txn
-	until := s.opts.Now().Add(settings.AddPatience)
+	until := s.opts.Now().Add(settings.AddRetryTimeout)
 	for pause := time.Millisecond; slices.Contains(codes, wire.ConcurrentTransactions); pause *= 2 {
-		pause = min(pause, settings.AddPause)
+		pause = min(pause, settings.AddRetryBackoff)
 		if s.opts.Now().Add(pause).After(until) || !s.pause(pause) {
 			break
 		}

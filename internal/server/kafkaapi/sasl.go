@@ -27,7 +27,7 @@ var errUnknownClient = errors.New("api: the client has not logged in")
 
 // saslState is a connection's SASL authentication state. Only Handle uses it.
 type saslState struct {
-	settings      *config.Logins
+	settings      *config.SASL
 	users         authn.Users
 	began         time.Time
 	mechanism     string          // Of the last handshake.
@@ -43,7 +43,7 @@ type saslState struct {
 // newSASLState restricts a connection to SASL authentication.
 func (a *API) newSASLState(c *listener.Conn, name string) *saslState {
 	image := a.opts.Metadata.Image()
-	l := &saslState{settings: a.configs.In(image).Logins(name), began: a.opts.Now()}
+	l := &saslState{settings: a.configs.In(image).SASL(name), began: a.opts.Now()}
 	l.users = authn.Users{
 		Plain: l.settings.Plain, Secret: a.secret, Cluster: a.opts.ClusterID,
 		Scram: a.scramKeysOf, DelegationToken: a.delegated, ForEachScramUser: a.eachScramUser,
@@ -98,15 +98,15 @@ func (a *API) tokenValidator(ctx context.Context, listener string, s *config.Tok
 // PrefetchIssuerKeys loads the token issuer's keys for each listener that accepts OAUTHBEARER.
 func (a *API) PrefetchIssuerKeys(ctx context.Context) {
 	c := a.configs.In(a.opts.Metadata.Image())
-	for _, l := range c.Doors() {
-		if s := c.Logins(l.Name).Tokens; s != nil && l.Authenticated() {
+	for _, l := range c.AllListeners() {
+		if s := c.SASL(l.Name).Tokens; s != nil && l.Authenticated() {
 			a.validatorFor(l.Name, s).Prefetch(ctx)
 		}
 	}
 }
 
 // validatorFor returns a listener's token validator, which keeps its cached keys.
-func (a *API) validatorFor(listener string, s *config.Tokens) *oauth.Judge {
+func (a *API) validatorFor(listener string, s *config.Tokens) *oauth.Validator {
 	fresh := &issuer{s, oauth.New(s, a.opts.Now, a.opts.Log)}
 	known, _ := a.tokens.LoadOrStore(listener, fresh)
 	if !reflect.DeepEqual(known.(*issuer).settings, s) { // The settings changed, so the previous issuer's keys no longer apply.
@@ -119,7 +119,7 @@ func (a *API) validatorFor(listener string, s *config.Tokens) *oauth.Judge {
 // issuer is a listener's token validator and its settings.
 type issuer struct {
 	settings  *config.Tokens
-	validator *oauth.Judge
+	validator *oauth.Validator
 }
 
 func newSecret() []byte { return []byte(rand.Text()) }
@@ -147,7 +147,7 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 		l.failed, r.ErrorCode = true, int16(wire.IllegalSaslState)
 		return r
 	}
-	l.settings = s.configs.In(s.opts.Metadata.Image()).Logins(s.listener) // A password may have changed since the last authentication.
+	l.settings = s.configs.In(s.opts.Metadata.Image()).SASL(s.listener) // A password may have changed since the last authentication.
 	l.users.Plain, l.users.Token = l.settings.Plain, s.tokenValidator(s.ctx, s.listener, l.settings.Tokens)
 	r.Mechanisms = l.settings.Mechanisms
 	if !slices.Contains(l.settings.Mechanisms, q.Mechanism) {
@@ -217,7 +217,7 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 	}
 	s.byToken, l.exchange = l.exchange.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
 	l.until = time.Time{}
-	lifetime := l.settings.Life[l.mechanism]
+	lifetime := l.settings.SessionLifetime[l.mechanism]
 	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (lifetime <= 0 || left < lifetime) {
 		lifetime = max(left, time.Millisecond)
 	}
@@ -232,23 +232,23 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 
 // principalMappingOf returns a function that gives a listener's current principal mapping rules. The rules are nil on
 // listeners where certificates do not determine the principal.
-func (a *API) principalMappingOf(by config.Listener) func() keystore.Names {
+func (a *API) principalMappingOf(by config.Listener) func() keystore.PrincipalMapper {
 	if !by.Encrypted() || by.Authenticated() {
-		return func() keystore.Names { return nil }
+		return func() keystore.PrincipalMapper { return nil }
 	}
 	type parsed struct {
 		of    *config.Broker
-		names keystore.Names
+		names keystore.PrincipalMapper
 	}
 	var last atomic.Pointer[parsed]
-	return func() keystore.Names {
+	return func() keystore.PrincipalMapper {
 		now := a.configs.In(a.opts.Metadata.Image())
 		if p := last.Load(); p != nil && p.of == now {
 			return p.names
 		}
-		names, err := keystore.ParseNames(now.TLS(by.Name).Names)
+		names, err := keystore.ParsePrincipalRules(now.TLS(by.Name).PrincipalRules)
 		if err != nil { // In that case the listener uses the static configuration.
-			names, _ = keystore.ParseNames(a.opts.Config.TLS(by.Name).Names)
+			names, _ = keystore.ParsePrincipalRules(a.opts.Config.TLS(by.Name).PrincipalRules)
 		}
 		last.Store(&parsed{now, names})
 		return names
@@ -264,7 +264,7 @@ func (s *session) identify() bool {
 	if shown == nil {
 		return true
 	}
-	user, err := names.User(shown)
+	user, err := names.Principal(shown)
 	if err == nil {
 		err = checkUser(user)
 	}
@@ -282,7 +282,7 @@ func (s *session) identify() bool {
 func (s *session) failAuthentication(err error, r *wire.SaslAuthenticateResponse) {
 	s.sasl.failed, s.sasl.exchange = true, nil
 	select {
-	case <-time.After(s.sasl.settings.Pause):
+	case <-time.After(s.sasl.settings.FailureDelay):
 	case <-s.ctx.Done():
 	}
 	if s.logLimit.allow() {
