@@ -26,15 +26,15 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	partitions = 4
-	keys       = 200                   // Distinct keys in the compacted topic.
-	pace       = 20 * time.Millisecond // Pause between a writer's batches. The test needs a few segments, not gigabytes.
-	patience   = 90 * time.Second
+	partitions  = 4
+	keys        = 200                   // Distinct keys in the compacted topic.
+	pace        = 20 * time.Millisecond // Pause between a writer's batches. The test needs a few segments, not gigabytes.
+	testTimeout = 90 * time.Second
 )
 
 // A copy of a live data directory holds every record that was acknowledged before the copy began. Topics with the
 // delete policy keep their order and offsets; topics that are compacted during the copy keep their keys.
-func TestCopyWhileWritten(t *testing.T) {
+func TestCopyOfLiveDirectoryKeepsAckedRecords(t *testing.T) {
 	t.Parallel()
 	f := func(name, durability string, copy func(t *testing.T, from, to string)) {
 		t.Run(name, func(t *testing.T) {
@@ -60,7 +60,7 @@ func rounds() int {
 func copyOnce(t *testing.T, durability string, copy func(t *testing.T, from, to string)) {
 	t.Helper()
 	n := node.Start(t, "durability="+durability, "log.cleaner.backoff.ms=100")
-	w := newWorld(t, n)
+	w := newWorkload(t, n)
 	w.run(t, n)
 	before := w.acknowledged()
 	copied := filepath.Join(t.TempDir(), "copy")
@@ -77,7 +77,7 @@ func copyOnce(t *testing.T, durability string, copy func(t *testing.T, from, to 
 }
 
 // retryCopy repeats the copy until no file disappears during it, as docs/operating/backup.md instructs.
-func again(t *testing.T, to string, copy func() error) {
+func retryCopy(t *testing.T, to string, copy func() error) {
 	t.Helper()
 	for attempt := 1; ; attempt++ {
 		err := copy()
@@ -96,7 +96,7 @@ func again(t *testing.T, to string, copy func() error) {
 
 func copyFast(t *testing.T, from, to string) {
 	t.Helper()
-	again(t, to, func() error {
+	retryCopy(t, to, func() error {
 		out, err := exec.CommandContext(t.Context(), "cp", "-a", from, to).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
@@ -118,21 +118,21 @@ func restore(t *testing.T, n *node.Node, copied string) {
 }
 
 // workload produces to a broker and tracks what was acknowledged.
-type world struct {
-	client *kgo.Client
-	cancel context.CancelFunc
-	ended  sync.WaitGroup
-	plain  [partitions]atomic.Int64 // Per partition, the offset below which all records are acknowledged.
-	keyed  [keys]atomic.Int64       // Per key, the last acknowledged value.
+type workload struct {
+	client  *kgo.Client
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	plain   [partitions]atomic.Int64 // Per partition, the offset below which all records are acknowledged.
+	keyed   [keys]atomic.Int64       // Per key, the last acknowledged value.
 }
 
 // ackedState is a snapshot of what was acknowledged.
-type state struct {
+type ackedState struct {
 	plain [partitions]int64
 	keyed [keys]int64
 }
 
-func newWorld(t *testing.T, n *node.Node) *world {
+func newWorkload(t *testing.T, n *node.Node) *workload {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
 	if err != nil {
@@ -153,19 +153,19 @@ func newWorld(t *testing.T, n *node.Node) *world {
 	}
 	create("plain", partitions)
 	create("keyed", 1, "cleanup.policy=compact", "min.cleanable.dirty.ratio=0.01", "min.compaction.lag.ms=0", "file.delete.delay.ms=0")
-	return &world{client: client}
+	return &workload{client: client}
 }
 
 // run starts the producers, and returns once there is data to copy and compaction is replacing files.
-func (w *world) run(t *testing.T, n *node.Node) {
+func (w *workload) run(t *testing.T, n *node.Node) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	w.cancel = cancel
 	for p := range partitions {
-		w.ended.Go(func() { w.writePlain(ctx, p) })
+		w.running.Go(func() { w.writePlain(ctx, p) })
 	}
-	w.ended.Go(func() { w.writeKeyed(ctx) })
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	w.running.Go(func() { w.writeKeyed(ctx) })
+	for end := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
 		if s := w.acknowledged(); s.plain[0] > 3000 && compacted(n) {
 			return
 		}
@@ -182,7 +182,7 @@ func compacted(n *node.Node) bool {
 }
 
 // writePlain writes records whose value is their offset.
-func (w *world) writePlain(ctx context.Context, partition int) {
+func (w *workload) writePlain(ctx context.Context, partition int) {
 	pad := strings.Repeat(".", 500)
 	for next := int64(0); ctx.Err() == nil; time.Sleep(pace) {
 		var batch []*kgo.Record
@@ -197,7 +197,7 @@ func (w *world) writePlain(ctx context.Context, partition int) {
 }
 
 // writeKeyed repeatedly overwrites every key with an increasing value.
-func (w *world) writeKeyed(ctx context.Context) {
+func (w *workload) writeKeyed(ctx context.Context) {
 	pad := strings.Repeat(".", 500)
 	for value := int64(1); ctx.Err() == nil; time.Sleep(pace) {
 		var batch []*kgo.Record
@@ -214,7 +214,7 @@ func (w *world) writeKeyed(ctx context.Context) {
 	}
 }
 
-func (w *world) acknowledged() (s state) {
+func (w *workload) acknowledged() (s ackedState) {
 	for p := range s.plain {
 		s.plain[p] = w.plain[p].Load()
 	}
@@ -224,18 +224,18 @@ func (w *world) acknowledged() (s state) {
 	return s
 }
 
-func (w *world) stop() {
+func (w *workload) stop() {
 	w.cancel()
-	w.ended.Wait()
+	w.running.Wait()
 	w.client.Close()
 }
 
 // check reads all records of the restored copy and compares them with what was acknowledged before the copy began.
-func (w *world) check(t *testing.T, n *node.Node, before state) {
+func (w *workload) check(t *testing.T, n *node.Node, before ackedState) {
 	t.Helper()
 	var plain [partitions]int64
 	readAll(t, n, "plain", func(r *kgo.Record) {
-		if r.Offset != plain[r.Partition] || number(r.Value) != r.Offset {
+		if r.Offset != plain[r.Partition] || parseNumber(r.Value) != r.Offset {
 			t.Fatalf("plain-%d: offset %d has %.20s, want offset %d", r.Partition, r.Offset, r.Value, plain[r.Partition])
 		}
 		plain[r.Partition]++
@@ -247,7 +247,7 @@ func (w *world) check(t *testing.T, n *node.Node, before state) {
 	}
 	var keyed [keys]int64
 	readAll(t, n, "keyed", func(r *kgo.Record) {
-		keyed[number(r.Key)] = number(r.Value)
+		keyed[parseNumber(r.Key)] = parseNumber(r.Value)
 	})
 	for k, value := range keyed {
 		if value < before.keyed[k] {
@@ -264,7 +264,7 @@ func readAll(t *testing.T, n *node.Node, topic string, each func(*kgo.Record)) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	ends, err := kadm.NewClient(c).ListEndOffsets(ctx, topic)
 	if err != nil || ends.Error() != nil {
@@ -291,7 +291,7 @@ func readAll(t *testing.T, n *node.Node, topic string, each func(*kgo.Record)) {
 	}
 }
 
-func number(b []byte) int64 {
+func parseNumber(b []byte) int64 {
 	n, err := strconv.ParseInt(strings.TrimRight(string(b), "."), 10, 64)
 	if err != nil {
 		return -1

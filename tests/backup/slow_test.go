@@ -20,7 +20,7 @@ func copySlowly(t *testing.T, from, to string) {
 	t.Helper()
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
-	again(t, to, func() error { return copyDir(from, to, r) })
+	retryCopy(t, to, func() error { return copyDir(from, to, r) })
 }
 
 func copyDir(from, to string, r *rand.Rand) error {

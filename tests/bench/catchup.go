@@ -16,9 +16,9 @@ import (
 
 const (
 	// catchUpBytes is the amount of data that a new replica must fetch.
-	caughtUpBytes = 6e9
+	catchUpBytes = 6e9
 	// producerRate is the rate of the concurrent producer, in records per second.
-	besideRate = 2000
+	producerRate = 2000
 )
 
 // catchUp measures how adding a replica to a large topic affects the latency of a producer to another replicated
@@ -31,24 +31,24 @@ func (c cluster) catchUp(ctx context.Context) error {
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	if err := barnabas("topic", "create", "beside", "-b", c[0].addr, "--replicas", strconv.Itoa(copies), "-p", "1", "-c", "min.insync.replicas=2", "-c", "durability=os"); err != nil {
+	if err := barnabas("topic", "create", "beside", "-b", c[0].addr, "--replicas", strconv.Itoa(clusterSize), "-p", "1", "-c", "min.insync.replicas=2", "-c", "durability=os"); err != nil {
 		return err
 	}
 	if _, err := c.latency(); err != nil { // Warm-up.
 		return err
 	}
 	for _, throttle := range []int{0, 50e6} {
-		idle, beside, took, err := c.besideCatchUp(ctx, admin, throttle)
+		idle, during, took, err := c.measureCatchUp(ctx, admin, throttle)
 		if err != nil {
 			return err
 		}
-		held := "without a throttle"
+		label := "without a throttle"
 		if throttle > 0 {
-			held = fmt.Sprintf("throttled to %d MB/s", throttle/1e6)
+			label = fmt.Sprintf("throttled to %d MB/s", throttle/1e6)
 		}
-		fmt.Printf("  %-9s %s: p99 %.2f ms, idle %.2f (%.1f ×)", c[0].name, held, beside, idle, beside/idle)
+		fmt.Printf("  %-9s %s: p99 %.2f ms, idle %.2f (%.1f ×)", c[0].name, label, during, idle, during/idle)
 		if took > 0 {
-			fmt.Printf("  caught up at %.0f MB/s", caughtUpBytes**scale/1e6/took.Seconds())
+			fmt.Printf("  caught up at %.0f MB/s", catchUpBytes**scale/1e6/took.Seconds())
 		}
 		fmt.Println()
 	}
@@ -57,31 +57,31 @@ func (c cluster) catchUp(ctx context.Context) error {
 
 // measureCatchUp returns the median p99 latency in milliseconds before and during the reassignment, and the duration
 // of the reassignment. With a throttle it does not wait for completion, and the duration is 0.
-func (c cluster) besideCatchUp(ctx context.Context, admin *kadm.Client, throttle int) (idle, beside float64, took time.Duration, err error) {
+func (c cluster) measureCatchUp(ctx context.Context, admin *kadm.Client, throttle int) (idle, during float64, took time.Duration, err error) {
 	err = barnabas("topic", "create", "old", "-b", c[0].addr, "--replicas", "1", "-p", "4", "-c", "durability=os")
 	if err == nil {
-		_, err = bench("produce", "-b", c[0].addr, "--topic", "old", "--connections", "2", "--bytes", fmt.Sprint(caughtUpBytes**scale))
+		_, err = bench("produce", "-b", c[0].addr, "--topic", "old", "--connections", "2", "--bytes", fmt.Sprint(catchUpBytes**scale))
 	}
 	if err != nil {
 		return 0, 0, 0, err
 	}
 	syscall.Sync() // Otherwise writeback would distort the idle measurement.
-	time.Sleep(settle)
+	time.Sleep(settleTime)
 	if idle, err = c.latencies(nil); err != nil {
 		return 0, 0, 0, err
 	}
 	if throttle > 0 {
-		if err := hold(ctx, admin, throttle); err != nil {
+		if err := setThrottle(ctx, admin, throttle); err != nil {
 			return 0, 0, 0, err
 		}
 	}
-	moves, moved, err := furtherCopies(ctx, admin)
+	moves, moved, err := addReplicaPlan(ctx, admin)
 	if err != nil {
 		return 0, 0, 0, err
 	}
 	began := time.Now()
-	asked, err := admin.AlterPartitionAssignments(ctx, moves)
-	if err = cmp.Or(err, asked.Error()); err != nil {
+	resp, err := admin.AlterPartitionAssignments(ctx, moves)
+	if err = cmp.Or(err, resp.Error()); err != nil {
 		return 0, 0, 0, err
 	}
 	copying := func() (bool, error) {
@@ -91,7 +91,7 @@ func (c cluster) besideCatchUp(ctx context.Context, admin *kadm.Client, throttle
 		}
 		return len(under) > 0, err
 	}
-	if beside, err = c.latencies(copying); err != nil {
+	if during, err = c.latencies(copying); err != nil {
 		return 0, 0, 0, err
 	}
 	for throttle == 0 && took == 0 {
@@ -100,24 +100,24 @@ func (c cluster) besideCatchUp(ctx context.Context, admin *kadm.Client, throttle
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
-	return idle, beside, took, barnabas("topic", "delete", "old", "-b", c[0].addr, "--yes")
+	return idle, during, took, barnabas("topic", "delete", "old", "-b", c[0].addr, "--yes")
 }
 
 // addReplicaPlan returns a reassignment that adds one replica to each partition.
-func furtherCopies(ctx context.Context, admin *kadm.Client) (moves kadm.AlterPartitionAssignmentsReq, moved kadm.TopicsSet, err error) {
+func addReplicaPlan(ctx context.Context, admin *kadm.Client) (moves kadm.AlterPartitionAssignmentsReq, moved kadm.TopicsSet, err error) {
 	topics, err := admin.ListTopics(ctx, "old")
 	if err != nil {
 		return nil, nil, err
 	}
 	for _, p := range topics["old"].Partitions {
-		moves.Assign("old", p.Partition, []int32{p.Leader, p.Leader%copies + 1})
+		moves.Assign("old", p.Partition, []int32{p.Leader, p.Leader%clusterSize + 1})
 		moved.Add("old", p.Partition)
 	}
 	return moves, moved, nil
 }
 
 // setThrottle sets the leader and follower replication throttle on every node.
-func hold(ctx context.Context, admin *kadm.Client, rate int) error {
+func setThrottle(ctx context.Context, admin *kadm.Client, rate int) error {
 	text, all := strconv.Itoa(rate), "*"
 	_, err := admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{
 		{Name: "leader.replication.throttled.rate", Value: &text}, {Name: "follower.replication.throttled.rate", Value: &text},
@@ -157,7 +157,7 @@ func (c cluster) latencies(still func() (bool, error)) (float64, error) {
 }
 
 func (c cluster) latency() (float64, error) {
-	rows, err := bench("latency", "-b", c[0].addr, "--topic", "beside", "--rate", strconv.Itoa(besideRate), "--seconds", strconv.Itoa(windowSeconds))
+	rows, err := bench("latency", "-b", c[0].addr, "--topic", "beside", "--rate", strconv.Itoa(producerRate), "--seconds", strconv.Itoa(windowSeconds))
 	if err != nil || len(rows) != 1 {
 		return 0, fmt.Errorf("%d rows: %w", len(rows), err)
 	}

@@ -20,43 +20,43 @@ func compareChains() error {
 	if err != nil {
 		return err
 	}
-	pages := fmt.Sprintf("127.0.0.1:%d", port)
-	c, err := startOurCluster(5, pages)
+	httpAddr := fmt.Sprintf("127.0.0.1:%d", port)
+	c, err := startOurCluster(5, httpAddr)
 	defer c.stop()
 	if err != nil {
 		return err
 	}
 	fmt.Println("the leader of one partition, page cache; latency at 1,000 records a second")
-	median := map[copying]float64{}
-	for _, l := range []copying{{"isr", 2}, {"isr", 3}, {"chain", 3}, {"isr", 5}, {"chain", 5}} {
+	median := map[replicationSetup]float64{}
+	for _, l := range []replicationSetup{{"isr", 2}, {"isr", 3}, {"chain", 3}, {"isr", 5}, {"chain", 5}} {
 		if !strings.Contains(l.String(), *only) {
 			continue
 		}
-		if median[l], err = l.measure(c[0], pages); err != nil {
+		if median[l], err = l.measure(c[0], httpAddr); err != nil {
 			return err
 		}
-		if without, ok := median[copying{"isr", l.copies}]; ok && l.mode == "chain" {
-			fmt.Printf("  %-15s  each hop after the first: %+.2f ms at p50\n", "", (median[l]-without)/float64(l.copies-2))
+		if without, ok := median[replicationSetup{"isr", l.replicas}]; ok && l.mode == "chain" {
+			fmt.Printf("  %-15s  each hop after the first: %+.2f ms at p50\n", "", (median[l]-without)/float64(l.replicas-2))
 		}
 	}
 	return nil
 }
 
 // replicationSetup is a replication mode and a replication factor.
-type copying struct {
-	mode   string
-	copies int
+type replicationSetup struct {
+	mode     string
+	replicas int
 }
 
 // String returns the name that -only matches.
-func (l copying) String() string { return fmt.Sprintf("%d copies, %s", l.copies, l.mode) }
+func (l replicationSetup) String() string { return fmt.Sprintf("%d copies, %s", l.replicas, l.mode) }
 
 // measure prints the leader's cost and returns the median latency in milliseconds.
-func (l copying) measure(leader *broker, pages string) (float64, error) {
-	if err := ledByFirst(leader.addr, "chained", l.copies, append(recycle(1), "durability=os", "replication.mode="+l.mode)); err != nil {
+func (l replicationSetup) measure(leader *broker, httpAddr string) (float64, error) {
+	if err := createTopicOnFirstNode(leader.addr, "chained", l.replicas, append(recyclePages(1), "durability=os", "replication.mode="+l.mode)); err != nil {
 		return 0, err
 	}
-	time.Sleep(settle)
+	time.Sleep(settleTime)
 	load := func(args ...string) (row, error) {
 		rows, err := bench(append(args, "-b", leader.addr, "--topic", "chained")...)
 		if err != nil || len(rows) != 1 {
@@ -67,7 +67,7 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 	if _, err := load("produce", "--bytes", fmt.Sprint(5e8**scale)); err != nil { // Warm-up.
 		return 0, err
 	}
-	cpuBefore, sentBefore, err := spent(leader, pages)
+	cpuBefore, sentBefore, err := cpuAndBytesSent(leader, httpAddr)
 	if err != nil {
 		return 0, err
 	}
@@ -75,7 +75,7 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	cpu, sent, err := spent(leader, pages)
+	cpu, sent, err := cpuAndBytesSent(leader, httpAddr)
 	if err != nil {
 		return 0, err
 	}
@@ -90,8 +90,8 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 }
 
 // cpuAndBytesSent returns the CPU time that a node has used, and the bytes that its only listener has sent.
-func spent(b *broker, pages string) (cpu time.Duration, sent float64, err error) {
-	if sent, err = metric(pages, `barnabas_listener_sent_bytes_total{listener="PLAINTEXT"}`); err != nil {
+func cpuAndBytesSent(b *broker, httpAddr string) (cpu time.Duration, sent float64, err error) {
+	if sent, err = metric(httpAddr, `barnabas_listener_sent_bytes_total{listener="PLAINTEXT"}`); err != nil {
 		return 0, 0, err
 	}
 	cpu, err = cluster{b}.cpu()
@@ -99,7 +99,7 @@ func spent(b *broker, pages string) (cpu time.Duration, sent float64, err error)
 }
 
 // createTopicOnFirstNode creates a topic with one partition, led by node 1.
-func ledByFirst(addr, topic string, copies int, settings []string) error {
+func createTopicOnFirstNode(addr, topic string, replicas int, settings []string) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func ledByFirst(addr, topic string, copies int, settings []string) error {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, -1, -1
 	a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-	for id := range int32(copies) {
+	for id := range int32(replicas) {
 		a.Replicas = append(a.Replicas, id+1)
 	}
 	t.ReplicaAssignment = append(t.ReplicaAssignment, a)

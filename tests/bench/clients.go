@@ -40,7 +40,7 @@ func libraries() []library {
 // compareClients produces to one broker with each client library, and measures the client's cost and latency per
 // record.
 func compareClients() error {
-	b, err := startOurs()
+	b, err := startBarnabas()
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func measureProduce(addr, name string, l library, size, n int) error {
 	}
 	value := make([]byte, size)
 	send := p.sender(stored)
-	used := use()
+	used := currentUsage()
 	for range n {
 		send(value)
 	}
@@ -96,7 +96,7 @@ func measureProduce(addr, name string, l library, size, n int) error {
 	if f := failed.Load(); f != nil {
 		err = errors.Join(err, *f)
 	}
-	use().since(used).print(name, n)
+	currentUsage().since(used).print(name, n)
 	return err
 }
 
@@ -117,11 +117,11 @@ func measureLatency(addr, name string, l library) error {
 		return err
 	}
 	syscall.Sync() // Otherwise the first library would wait for the writeback of the previous loads.
-	time.Sleep(settle)
+	time.Sleep(settleTime)
 	n := int(80000 * *scale)
 	took := make([]time.Duration, n)
 	value := make([]byte, 1024)
-	used := use()
+	used := currentUsage()
 	began := time.Now()
 	for i := range n {
 		due := began.Add(time.Duration(i) * 100 * time.Microsecond)
@@ -129,7 +129,7 @@ func measureLatency(addr, name string, l library) error {
 		p.sender(func(error) { took[i] = time.Since(due) })(value)
 	}
 	err = p.close()
-	used = use().since(used)
+	used = currentUsage().since(used)
 	took = took[n/10:] // Drop the warm-up.
 	slices.Sort(took)
 	quantile := func(q float64) float64 { return float64(took[int(q*float64(len(took)-1))].Microseconds()) / 1000 }
@@ -143,7 +143,7 @@ type usage struct {
 	mallocs   uint64
 }
 
-func use() usage {
+func currentUsage() usage {
 	var r syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &r) // Cannot fail.
 	var m runtime.MemStats

@@ -20,23 +20,23 @@ import (
 )
 
 // clusterSize is the number of nodes in a measured cluster, and the replication factor of its topics.
-const copies = 3
+const clusterSize = 3
 
 // replicatedLoad is a load on three nodes with replication factor 3. Its cost is the sum over the nodes.
-type replicated struct {
-	name         string
-	ours, kafkas string // See load.
+type replicatedLoad struct {
+	name                   string
+	ourConfig, kafkaConfig string // See load.
 }
 
 func compareClusters() error {
 	var clusters []cluster
-	ours, err := startOurCluster(copies, "off")
+	ours, err := startOurCluster(clusterSize, "off")
 	defer ours.stop()
 	if err != nil {
 		return err
 	}
 	clusters = append(clusters, ours)
-	if *peer {
+	if *withKafka {
 		theirs, err := startKafkaCluster()
 		defer theirs.stop()
 		if err != nil {
@@ -44,9 +44,9 @@ func compareClusters() error {
 		}
 		clusters = append(clusters, theirs)
 	}
-	for _, l := range []replicated{
-		{name: "replicated produce, page cache", ours: "durability=os"},
-		{name: "replicated produce, durable", ours: "durability=fsync"}, // Kafka still writes only to the page cache.
+	for _, l := range []replicatedLoad{
+		{name: "replicated produce, page cache", ourConfig: "durability=os"},
+		{name: "replicated produce, durable", ourConfig: "durability=fsync"}, // Kafka still writes only to the page cache.
 	} {
 		if !strings.Contains(l.name, *only) {
 			continue
@@ -65,7 +65,7 @@ func compareClusters() error {
 			if i == 0 {
 				first = r
 			} else {
-				fmt.Printf("   ours: %s", first.against(r))
+				fmt.Printf("   ours: %s", first.relativeTo(r))
 			}
 			fmt.Println()
 		}
@@ -73,7 +73,7 @@ func compareClusters() error {
 	if name := "a change of the metadata"; strings.Contains(name, *only) {
 		fmt.Println(name)
 		for _, c := range clusters {
-			if err := c.news(context.Background()); err != nil {
+			if err := c.metadataPropagation(context.Background()); err != nil {
 				return err
 			}
 		}
@@ -102,13 +102,13 @@ func (c cluster) stop() {
 }
 
 // produce sends batches of 256 KiB to a new topic with acks=all.
-func (c cluster) produce(l replicated, bytes float64) (row, error) {
-	config := l.kafkas
-	if c[0].ours {
-		config = l.ours
+func (c cluster) produce(l replicatedLoad, bytes float64) (row, error) {
+	config := l.kafkaConfig
+	if c[0].isBarnabas {
+		config = l.ourConfig
 	}
-	create := []string{"topic", "create", "copied", "-b", c[0].addr, "--replicas", strconv.Itoa(copies), "-p", "6", "-c", "min.insync.replicas=2"}
-	for _, s := range append(recycle(6), config) {
+	create := []string{"topic", "create", "copied", "-b", c[0].addr, "--replicas", strconv.Itoa(clusterSize), "-p", "6", "-c", "min.insync.replicas=2"}
+	for _, s := range append(recyclePages(6), config) {
 		if s != "" {
 			create = append(create, "-c", s)
 		}
@@ -116,7 +116,7 @@ func (c cluster) produce(l replicated, bytes float64) (row, error) {
 	if err := barnabas(create...); err != nil {
 		return row{}, err
 	}
-	time.Sleep(settle)
+	time.Sleep(settleTime)
 	before, err := c.cpu()
 	if err != nil {
 		return row{}, err
@@ -163,46 +163,46 @@ func (c cluster) cpu() (sum time.Duration, err error) {
 }
 
 // startOurCluster starts a Barnabas cluster. The first node serves metrics at httpAddr, which may be "off".
-func startOurCluster(nodes int, pages string) (c cluster, err error) {
+func startOurCluster(nodes int, httpAddr string) (c cluster, err error) {
 	for i := range nodes {
 		port, err := kafka.FreePort()
 		if err != nil {
 			return c, err
 		}
 		addr := fmt.Sprintf("127.0.0.1:%d", port)
-		args := []string{"serve", "--data-dir", filepath.Join(*dir, fmt.Sprint("barnabas-", i)), "--listen", addr, "--http", pages, "--log-level", "warn"}
+		args := []string{"serve", "--data-dir", filepath.Join(*dir, fmt.Sprint("barnabas-", i)), "--listen", addr, "--http", httpAddr, "--log-level", "warn"}
 		if i > 0 {
 			args = append(args, "--join", c[0].addr)
 		}
-		for _, setting := range atOnce {
+		for _, setting := range benchSettings {
 			args = append(args, "-o", setting)
 		}
 		b, err := start("barnabas", addr, exec.Command(*program, args...), true)
 		if err != nil {
 			return c, err
 		}
-		c, pages = append(c, b), "off"
+		c, httpAddr = append(c, b), "off"
 	}
 	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr)
 }
 
 func startKafkaCluster() (c cluster, err error) {
-	var ports [2 * copies]int
+	var ports [2 * clusterSize]int
 	var voters []string
 	for i := range ports {
 		if ports[i], err = kafka.FreePort(); err != nil {
 			return nil, err
 		}
-		if i >= copies {
-			voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i-copies+1, ports[i]))
+		if i >= clusterSize {
+			voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i-clusterSize+1, ports[i]))
 		}
 	}
-	nodes := make([]*exec.Cmd, copies)
+	nodes := make([]*exec.Cmd, clusterSize)
 	for i := range nodes {
 		settings := append([]string{
 			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.initial.task.delay.ms=100",
-		}, atOnce...)
-		if nodes[i], err = kafkaNode(filepath.Join(*dir, fmt.Sprint("kafka-", i)), ports[i], ports[copies+i], settings); err != nil {
+		}, benchSettings...)
+		if nodes[i], err = kafkaNode(filepath.Join(*dir, fmt.Sprint("kafka-", i)), ports[i], ports[clusterSize+i], settings); err != nil {
 			return nil, err
 		}
 		if i > 0 {
@@ -223,7 +223,7 @@ func startKafkaCluster() (c cluster, err error) {
 func newTopic(ctx context.Context, n *kgo.Broker, topic string) error {
 	q := kmsg.NewPtrCreateTopicsRequest()
 	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, copies
+	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, 1, clusterSize
 	q.Topics = append(q.Topics, t)
 	r, err := n.Request(ctx, q)
 	if err != nil {
@@ -234,7 +234,7 @@ func newTopic(ctx context.Context, n *kgo.Broker, topic string) error {
 
 // metadataPropagation measures the time from a CreateTopics request until every node knows the topic, and prints the
 // median and the maximum.
-func (c cluster) news(ctx context.Context) error {
+func (c cluster) metadataPropagation(ctx context.Context) error {
 	const topics = 50
 	var nodes []*kgo.Broker
 	for _, b := range c {

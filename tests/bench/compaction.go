@@ -35,7 +35,7 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 		return cost{}, err
 	}
 	defer c.Close()
-	x := &pass{topic: topic, client: c, admin: kadm.NewClient(c)}
+	x := &cleanerPass{topic: topic, client: c, admin: kadm.NewClient(c)}
 	if err := x.fill(ctx); err != nil {
 		return cost{}, err
 	}
@@ -52,7 +52,7 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 	if err := x.begin(ctx); err != nil {
 		return cost{}, err
 	}
-	beside, err := latencies(b)
+	during, err := latencies(b)
 	if err != nil {
 		return cost{}, err
 	}
@@ -63,11 +63,11 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 	if time.Since(began) < measured+time.Second {
 		return cost{}, fmt.Errorf("the pass ended within the %.0f s of the measurement: use a larger -scale", measured.Seconds())
 	}
-	said := ""
+	text := ""
 	for i, rate := range rates {
-		said += fmt.Sprintf("%d/s: p99 %.2f ms, idle %.2f (%.1f ×)  ", rate, beside[i], idle[i], beside[i]/idle[i])
+		text += fmt.Sprintf("%d/s: p99 %.2f ms, idle %.2f (%.1f ×)  ", rate, during[i], idle[i], during[i]/idle[i])
 	}
-	return cost{said: fmt.Sprintf("%spass %.0f s", said, time.Since(began).Seconds())}, nil
+	return cost{summary: fmt.Sprintf("%spass %.0f s", text, time.Since(began).Seconds())}, nil
 }
 
 // latencies returns the median p99 latency of durable writes at each rate, in milliseconds.
@@ -77,8 +77,8 @@ func latencies(b *broker) ([]float64, error) {
 		var all []float64
 		for range windows {
 			r, err := b.measure(load{
-				args: []string{"latency", "--rate", strconv.Itoa(rate), "--seconds", strconv.Itoa(windowSeconds)},
-				ours: "durability=fsync", kafkas: "flush.messages=1",
+				args:      []string{"latency", "--rate", strconv.Itoa(rate), "--seconds", strconv.Itoa(windowSeconds)},
+				ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
 			})
 			if err != nil {
 				return nil, err
@@ -92,13 +92,13 @@ func latencies(b *broker) ([]float64, error) {
 }
 
 // cleanerPass is a log whose compaction starts on demand.
-type pass struct {
+type cleanerPass struct {
 	topic  string
 	client *kgo.Client
 	admin  *kadm.Client
 }
 
-func (x *pass) fill(ctx context.Context) error {
+func (x *cleanerPass) fill(ctx context.Context) error {
 	never, policy, segment, usual := "1", "compact", strconv.Itoa(64<<20), "60000" // Override the delete delay of benchSettings.
 	configs := map[string]*string{"cleanup.policy": &policy, "segment.bytes": &segment, "min.cleanable.dirty.ratio": &never, "file.delete.delay.ms": &usual}
 	if _, err := x.admin.CreateTopic(ctx, 1, 1, configs, x.topic); err != nil {
@@ -124,7 +124,7 @@ func (x *pass) fill(ctx context.Context) error {
 }
 
 // begin makes the log eligible for compaction.
-func (x *pass) begin(ctx context.Context) error {
+func (x *cleanerPass) begin(ctx context.Context) error {
 	soon, ratio := "100", "0.01"
 	if _, err := x.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "log.cleaner.backoff.ms", Value: &soon}}); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (x *pass) begin(ctx context.Context) error {
 	return err
 }
 
-func (x *pass) size(ctx context.Context) (int64, error) {
+func (x *cleanerPass) size(ctx context.Context) (int64, error) {
 	dirs, err := x.admin.DescribeAllLogDirs(ctx, nil)
 	if err != nil {
 		return 0, err
@@ -144,7 +144,7 @@ func (x *pass) size(ctx context.Context) (int64, error) {
 }
 
 // await waits until the log has shrunk to the given size.
-func (x *pass) await(ctx context.Context, bytes int64) error {
+func (x *cleanerPass) await(ctx context.Context, bytes int64) error {
 	for range 600 {
 		if n, err := x.size(ctx); err != nil || n <= bytes {
 			return err

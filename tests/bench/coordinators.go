@@ -30,13 +30,13 @@ type cost struct {
 	perSecond float64
 	unit      string
 	micros    float64 // Broker CPU time per unit.
-	said      string
+	summary   string
 }
 
 func (c cost) String() string {
-	s := c.said
+	s := c.summary
 	if c.perSecond > 0 {
-		s = fmt.Sprintf("%9.0f %s/s  %6.1f µs CPU each  %s", c.perSecond, c.unit, c.micros, c.said)
+		s = fmt.Sprintf("%9.0f %s/s  %6.1f µs CPU each  %s", c.perSecond, c.unit, c.micros, c.summary)
 	}
 	return s
 }
@@ -50,11 +50,11 @@ const (
 
 func tasks() []task {
 	return []task{
-		{"offset commits, one coordinator, durable, 128 groups", commits},
+		{"offset commits, one coordinator, durable, 128 groups", offsetCommitRate},
 		{"idempotent produce of 1 KiB, durable", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "") }},
 		{"the same in transactions of 100 ms", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "bench") }},
-		{"end of a transaction over 10 partitions, durable", ends},
-		{"load of a million offsets", reload},
+		{"end of a transaction over 10 partitions, durable", endTxnLatency},
+		{"load of a million offsets", offsetLoadTime},
 		{"latency of 1 KiB records, durable, beside compaction", compaction},
 	}
 }
@@ -69,7 +69,7 @@ func compareTasks(brokers []*broker) error {
 		fmt.Println(t.name)
 		var first cost
 		for i, b := range brokers {
-			time.Sleep(settle)
+			time.Sleep(settleTime)
 			c, err := t.run(ctx, b)
 			if err != nil {
 				return fmt.Errorf("%s: %s: %w", t.name, b.name, err)
@@ -87,8 +87,8 @@ func compareTasks(brokers []*broker) error {
 }
 
 // makeDurable makes Kafka fsync every write to the topics, as Barnabas does.
-func durable(ctx context.Context, b *broker, topics ...string) error {
-	if b.ours {
+func makeDurable(ctx context.Context, b *broker, topics ...string) error {
+	if b.isBarnabas {
 		return nil
 	}
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr))
@@ -97,11 +97,11 @@ func durable(ctx context.Context, b *broker, topics ...string) error {
 	}
 	defer c.Close()
 	one := "1"
-	answers, err := kadm.NewClient(c).AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "flush.messages", Value: &one}}, topics...)
+	responses, err := kadm.NewClient(c).AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "flush.messages", Value: &one}}, topics...)
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			return fmt.Errorf("%s: %w", a.Name, a.Err)
 		}
@@ -111,18 +111,20 @@ func durable(ctx context.Context, b *broker, topics ...string) error {
 
 // offsetCommitRate measures how many offset commits per second one coordinator handles. Each of many connections
 // keeps one request in flight.
-func commits(ctx context.Context, b *broker) (cost, error) {
+func offsetCommitRate(ctx context.Context, b *broker) (cost, error) {
 	if err := prepare(ctx, b, "committed", 1); err != nil {
 		return cost{}, err
 	}
-	if err := durable(ctx, b, "__consumer_offsets"); err != nil {
+	if err := makeDurable(ctx, b, "__consumer_offsets"); err != nil {
 		return cost{}, err
 	}
 	var n atomic.Int64
 	errs := make(chan error, committers)
 	began, cpu, until := time.Now(), b.cpu(), time.Now().Add(commitTime)
 	for i := range committers {
-		go func() { errs <- commitUntil(b.addr, commitOf(fmt.Sprintf("group-%d", i), "committed", 1), until, &n) }()
+		go func() {
+			errs <- commitUntil(b.addr, offsetCommitFrame(fmt.Sprintf("group-%d", i), "committed", 1), until, &n)
+		}()
 	}
 	var failed error
 	for range committers {
@@ -144,10 +146,10 @@ func prepare(ctx context.Context, b *broker, topic string, partitions int32) err
 	if r, err := admin.CreateTopic(ctx, partitions, 1, nil, topic); err != nil && r.ErrMessage == "" && !strings.Contains(err.Error(), "EXISTS") {
 		return err
 	}
-	first := commitOf("group-0", topic, 1)
+	first := offsetCommitFrame("group-0", topic, 1)
 	for range 200 { // The offsets topic may have to be created and loaded first.
 		admin.FindGroupCoordinators(ctx, "group-0")
-		if err = exchange(b.addr, func(c net.Conn) error { return commitOnce(c, first) }); err == nil {
+		if err = withConn(b.addr, func(c net.Conn) error { return commitOnce(c, first) }); err == nil {
 			return nil
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -157,7 +159,7 @@ func prepare(ctx context.Context, b *broker, topic string, partitions int32) err
 
 // offsetCommitFrame returns a size-prefixed OffsetCommit request for the first partitions of a topic, for a group
 // without members.
-func commitOf(group, topic string, partitions int32) []byte {
+func offsetCommitFrame(group, topic string, partitions int32) []byte {
 	q := kmsg.NewPtrOffsetCommitRequest()
 	q.Version, q.Group, q.Generation = 8, group, -1
 	t := kmsg.NewOffsetCommitRequestTopic()
@@ -173,7 +175,7 @@ func commitOf(group, topic string, partitions int32) []byte {
 
 // commitUntil repeats a request until the deadline.
 func commitUntil(addr string, frame []byte, until time.Time, n *atomic.Int64) error {
-	return exchange(addr, func(c net.Conn) error {
+	return withConn(addr, func(c net.Conn) error {
 		for time.Now().Before(until) {
 			if err := commitOnce(c, frame); err != nil {
 				return err
@@ -184,7 +186,7 @@ func commitUntil(addr string, frame []byte, until time.Time, n *atomic.Int64) er
 	})
 }
 
-func exchange(addr string, do func(net.Conn) error) error {
+func withConn(addr string, do func(net.Conn) error) error {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		return err
@@ -226,7 +228,7 @@ func produceFor(ctx context.Context, b *broker, id string) (cost, error) {
 	if err := prepare(ctx, b, topic, 4); err != nil {
 		return cost{}, err
 	}
-	if err := durable(ctx, b, topic); err != nil {
+	if err := makeDurable(ctx, b, topic); err != nil {
 		return cost{}, err
 	}
 	options := []kgo.Opt{kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(2000)}
@@ -275,7 +277,7 @@ func produceFor(ctx context.Context, b *broker, id string) (cost, error) {
 }
 
 // endTxnLatency measures EndTransaction after a record was written to each of ten partitions.
-func ends(ctx context.Context, b *broker) (cost, error) {
+func endTxnLatency(ctx context.Context, b *broker) (cost, error) {
 	const topic, partitions, rounds = "ended", 10, 1000
 	if err := prepare(ctx, b, topic, partitions); err != nil {
 		return cost{}, err
@@ -298,7 +300,7 @@ func ends(ctx context.Context, b *broker) (cost, error) {
 			return cost{}, err
 		}
 		if i == 0 {
-			if err := durable(ctx, b, topic, "__transaction_state"); err != nil {
+			if err := makeDurable(ctx, b, topic, "__transaction_state"); err != nil {
 				return cost{}, err
 			}
 		}
@@ -310,21 +312,21 @@ func ends(ctx context.Context, b *broker) (cost, error) {
 	}
 	slices.Sort(took)
 	at := func(share float64) float64 { return took[int(share*float64(rounds-1))].Seconds() * 1e3 }
-	return cost{said: fmt.Sprintf("p50 %.2f  p99 %.2f  p99.9 %.2f ms", at(.5), at(.99), at(.999))}, nil
+	return cost{summary: fmt.Sprintf("p50 %.2f  p99 %.2f  p99.9 %.2f ms", at(.5), at(.99), at(.999))}, nil
 }
 
 // offsetLoadTime commits a million offsets, restarts the broker, and measures the time until it serves them.
-func reload(ctx context.Context, b *broker) (cost, error) {
+func offsetLoadTime(ctx context.Context, b *broker) (cost, error) {
 	const topic, partitions, groups = "loaded", 1000, 1000
-	if !b.ours {
-		return cost{said: "not measured"}, nil // Kafka's startup time would not show its coordinator's load time.
+	if !b.isBarnabas {
+		return cost{summary: "not measured"}, nil // Kafka's startup time would not show its coordinator's load time.
 	}
 	if err := prepare(ctx, b, topic, partitions); err != nil {
 		return cost{}, err
 	}
-	if err := exchange(b.addr, func(c net.Conn) error {
+	if err := withConn(b.addr, func(c net.Conn) error {
 		for i := range groups {
-			if err := commitOnce(c, commitOf(fmt.Sprintf("many-%d", i), topic, partitions)); err != nil {
+			if err := commitOnce(c, offsetCommitFrame(fmt.Sprintf("many-%d", i), topic, partitions)); err != nil {
 				return err
 			}
 		}
@@ -332,7 +334,7 @@ func reload(ctx context.Context, b *broker) (cost, error) {
 	}); err != nil {
 		return cost{}, err
 	}
-	began, err := b.again()
+	began, err := b.restart()
 	if err != nil {
 		return cost{}, err
 	}
@@ -352,11 +354,11 @@ func reload(ctx context.Context, b *broker) (cost, error) {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	return cost{said: fmt.Sprintf("%.2f s from exec", time.Since(began).Seconds())}, nil
+	return cost{summary: fmt.Sprintf("%.2f s from exec", time.Since(began).Seconds())}, nil
 }
 
 // restart restarts a broker and returns the time at which the new process was started.
-func (b *broker) again() (time.Time, error) {
+func (b *broker) restart() (time.Time, error) {
 	b.stop()
 	began := time.Now()
 	b.process = b.command()

@@ -19,16 +19,16 @@ import (
 
 const (
 	// failoverPartitions makes each of three nodes the leader of a thousand partitions.
-	deathPartitions = 3000
+	failoverPartitions = 3000
 	// failoverRound is the interval at which each partition gets a record: 10,000 records per second in total.
-	deathRound = 300 * time.Millisecond
+	failoverRound = 300 * time.Millisecond
 	// failoverRuns kill the node at different points between two rounds of log directory maintenance.
-	deathRuns = 5
+	failoverRuns = 5
 )
 
 // compareFailovers repeatedly kills a node of a new cluster, and prints how long it takes until all partitions are
 // writable.
-func compareDeaths() error {
+func compareFailovers() error {
 	for _, durability := range []string{"os", "fsync"} {
 		for _, victim := range []int{2, 0} { // The first node is the controller.
 			name := fmt.Sprintf("durability=%s, controller=%t", durability, victim == 0)
@@ -36,8 +36,8 @@ func compareDeaths() error {
 				continue
 			}
 			var writable, p50, p99 []time.Duration
-			for run := range deathRuns {
-				d, err := oneDeath(durability, victim, 3*time.Second+time.Duration(run)*time.Second)
+			for run := range failoverRuns {
+				d, err := runFailover(durability, victim, 3*time.Second+time.Duration(run)*time.Second)
 				if err != nil {
 					return err
 				}
@@ -52,17 +52,17 @@ func compareDeaths() error {
 }
 
 // failover is what a producer observed while a node was killed.
-type death struct {
+type failover struct {
 	mu       sync.Mutex
-	at       time.Time
+	killedAt time.Time
 	before   []time.Duration // Produce latencies before the kill.
 	writable []time.Duration // Per partition, the time from the kill until a record sent after it was acknowledged.
 	stored   []int64
 	err      error
 }
 
-func oneDeath(durability string, victim int, after time.Duration) (*death, error) {
-	c, err := startOurCluster(copies, "off")
+func runFailover(durability string, victim int, after time.Duration) (*failover, error) {
+	c, err := startOurCluster(clusterSize, "off")
 	defer func() {
 		for i, b := range c {
 			_ = b.process.Process.Kill()
@@ -73,11 +73,11 @@ func oneDeath(durability string, victim int, after time.Duration) (*death, error
 	if err != nil {
 		return nil, err
 	}
-	if err := barnabas("topic", "create", "wide", "-b", c[0].addr, "-p", strconv.Itoa(deathPartitions), "-c", "durability="+durability); err != nil {
+	if err := barnabas("topic", "create", "wide", "-b", c[0].addr, "-p", strconv.Itoa(failoverPartitions), "-c", "durability="+durability); err != nil {
 		return nil, err
 	}
 	syscall.Sync()
-	time.Sleep(settle)
+	time.Sleep(settleTime)
 	const again = 20 * time.Millisecond
 	client, err := kgo.NewClient(kgo.SeedBrokers(c[0].addr, c[1].addr, c[2].addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(again), kgo.RetryBackoffFn(func(int) time.Duration { return again }), kgo.MaxBufferedRecords(1<<20))
@@ -87,11 +87,11 @@ func oneDeath(durability string, victim int, after time.Duration) (*death, error
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	d := &death{writable: make([]time.Duration, deathPartitions), stored: make([]int64, deathPartitions)}
-	for began := time.Now(); time.Since(began) < after+3*time.Second; time.Sleep(deathRound - time.Since(began)%deathRound) {
-		if d.at.IsZero() && time.Since(began) >= after { // Kill right before a round, so that the measurement does not include waiting for the next one.
+	d := &failover{writable: make([]time.Duration, failoverPartitions), stored: make([]int64, failoverPartitions)}
+	for began := time.Now(); time.Since(began) < after+3*time.Second; time.Sleep(failoverRound - time.Since(began)%failoverRound) {
+		if d.killedAt.IsZero() && time.Since(began) >= after { // Kill right before a round, so that the measurement does not include waiting for the next one.
 			d.mu.Lock()
-			d.at, d.err = time.Now(), errors.Join(d.err, c[victim].process.Process.Kill())
+			d.killedAt, d.err = time.Now(), errors.Join(d.err, c[victim].process.Process.Kill())
 			d.mu.Unlock()
 		}
 		d.round(ctx, client)
@@ -103,28 +103,28 @@ func oneDeath(durability string, victim int, after time.Duration) (*death, error
 }
 
 // round sends a record to each partition.
-func (d *death) round(ctx context.Context, client *kgo.Client) {
+func (d *failover) round(ctx context.Context, client *kgo.Client) {
 	sent := time.Now()
-	for p := range int32(deathPartitions) {
+	for p := range int32(failoverPartitions) {
 		client.Produce(ctx, &kgo.Record{Topic: "wide", Partition: p, Value: []byte("letter")}, func(_ *kgo.Record, err error) {
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			switch d.stored[p]++; {
 			case err != nil:
 				d.err = err
-			case d.at.IsZero():
+			case d.killedAt.IsZero():
 				d.before = append(d.before, time.Since(sent))
-			case !sent.Before(d.at) && d.writable[p] == 0:
-				d.writable[p] = time.Since(d.at)
+			case !sent.Before(d.killedAt) && d.writable[p] == 0:
+				d.writable[p] = time.Since(d.killedAt)
 			}
 		})
 	}
 }
 
 // check verifies that no record was lost or duplicated.
-func (d *death) check(ctx context.Context, client *kgo.Client) error {
+func (d *failover) check(ctx context.Context, client *kgo.Client) error {
 	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, "wide")
-	for p := 0; p < deathPartitions && err == nil; p++ {
+	for p := 0; p < failoverPartitions && err == nil; p++ {
 		if end, _ := ends.Lookup("wide", int32(p)); end.Offset != d.stored[p] {
 			err = fmt.Errorf("partition %d has %d records, and %d were acknowledged: %v", p, end.Offset, d.stored[p], end.Err)
 		}

@@ -19,35 +19,35 @@ import (
 )
 
 var (
-	program   = flag.String("barnabas", "../barnabas", "the binary to measure")
-	dir       = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
-	peer      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
-	only      = flag.String("only", "", "run the loads whose name contains this")
-	inCluster = flag.Bool("cluster", false, "measure clusters of three nodes instead")
-	inChain   = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
-	ofDeaths  = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
-	isSecure  = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
-	ofClients = flag.Bool("clients", false, "measure client libraries for Go instead")
-	topics    = flag.Int("topics", 0, "measure a broker with this many topics instead")
-	scale     = flag.Float64("scale", 1, "multiply the amount of data by this factor")
+	program      = flag.String("barnabas", "../barnabas", "the binary to measure")
+	dir          = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
+	withKafka    = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
+	only         = flag.String("only", "", "run the loads whose name contains this")
+	clusterMode  = flag.Bool("cluster", false, "measure clusters of three nodes instead")
+	chainMode    = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
+	failoverMode = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
+	secureMode   = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
+	clientsMode  = flag.Bool("clients", false, "measure client libraries for Go instead")
+	topics       = flag.Int("topics", 0, "measure a broker with this many topics instead")
+	scale        = flag.Float64("scale", 1, "multiply the amount of data by this factor")
 )
 
 // load is one benchmark of a broker, with the baseline that it is compared to.
 type load struct {
-	name  string
-	args  []string
-	bytes float64
-	topic []string // Topic configs.
+	name         string
+	args         []string
+	bytes        float64
+	topicConfigs []string // Topic configs.
 	// Topic configs that give Barnabas and Kafka the same durability.
-	ours, kafkas string
-	floor        []string // Arguments of "bench raw".
-	row          string   // The output row that is the baseline.
+	ourConfig, kafkaConfig string
+	baselineArgs           []string // Arguments of "bench raw".
+	baselineRow            string   // The output row that is the baseline.
 }
 
 // recyclePages returns topic configs with which retention deletes data right after it is written, so that the page
 // cache reuses memory. On a virtual machine, the first touch of a page costs up to ten times as much for any broker,
 // and would dominate the result.
-func recycle(partitions int) []string {
+func recyclePages(partitions int) []string {
 	segment := max(64<<20/partitions, 8<<20)
 	return []string{fmt.Sprintf("segment.bytes=%d", segment), fmt.Sprintf("retention.bytes=%d", segment), "file.delete.delay.ms=0"}
 }
@@ -55,15 +55,15 @@ func recycle(partitions int) []string {
 func loads() []load {
 	produce := func(name string, size, partitions int) load {
 		return load{
-			name: name, bytes: 4e9, ours: "durability=os", topic: recycle(partitions),
-			args:  []string{"produce", "--connections", "2", "--size", fmt.Sprint(size), "--partitions", fmt.Sprint(partitions)},
-			floor: []string{"--partitions", fmt.Sprint(partitions)}, row: "produce floor",
+			name: name, bytes: 4e9, ourConfig: "durability=os", topicConfigs: recyclePages(partitions),
+			args:         []string{"produce", "--connections", "2", "--size", fmt.Sprint(size), "--partitions", fmt.Sprint(partitions)},
+			baselineArgs: []string{"--partitions", fmt.Sprint(partitions)}, baselineRow: "produce floor",
 		}
 	}
 	fetch := func(partitions int) load {
 		return load{
-			name: fmt.Sprintf("fetch, 1 KiB, %d partitions", partitions), bytes: 2e9, ours: "durability=os",
-			args: []string{"consume", "--partitions", fmt.Sprint(partitions)}, row: "fetch floor: sendfile", floor: []string{"--batch", "1048576"},
+			name: fmt.Sprintf("fetch, 1 KiB, %d partitions", partitions), bytes: 2e9, ourConfig: "durability=os",
+			args: []string{"consume", "--partitions", fmt.Sprint(partitions)}, baselineRow: "fetch floor: sendfile", baselineArgs: []string{"--batch", "1048576"},
 		}
 	}
 	return []load{
@@ -72,24 +72,24 @@ func loads() []load {
 		produce("produce, 10 KiB, 1 partition", 10240, 1),
 		produce("produce, 100 B, 1 partition", 100, 1),
 		{
-			name: "one 1 KiB record a request", bytes: 2e8, ours: "durability=os",
+			name: "one 1 KiB record a request", bytes: 2e8, ourConfig: "durability=os",
 			args: []string{"produce", "--connections", "4", "--batch", "1024"},
 		},
 		{
-			name: "durable 16 KiB batches, 16 partitions", bytes: 4e8, ours: "durability=fsync", kafkas: "flush.messages=1",
-			args:  []string{"produce", "--connections", "16", "--depth", "1", "--batch", "16384", "--partitions", "16"},
-			floor: []string{"--fsync", "--batch", "16384", "--partitions", "16"}, row: "write, one syncfs",
+			name: "durable 16 KiB batches, 16 partitions", bytes: 4e8, ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
+			args:         []string{"produce", "--connections", "16", "--depth", "1", "--batch", "16384", "--partitions", "16"},
+			baselineArgs: []string{"--fsync", "--batch", "16384", "--partitions", "16"}, baselineRow: "write, one syncfs",
 		},
 		fetch(1), fetch(64),
 		{
-			name: "latency, 10,000/s, durable", ours: "durability=fsync", kafkas: "flush.messages=1",
-			args:  []string{"latency", "--rate", "10000", "--seconds", "8"},
-			floor: []string{"--rate", "10000", "--batch", "1024", "--fsync"}, row: "latency floor",
+			name: "latency, 10,000/s, durable", ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
+			args:         []string{"latency", "--rate", "10000", "--seconds", "8"},
+			baselineArgs: []string{"--rate", "10000", "--batch", "1024", "--fsync"}, baselineRow: "latency floor",
 		},
 		{
-			name: "latency, 10,000/s, page cache", ours: "durability=os",
-			args:  []string{"latency", "--rate", "10000", "--seconds", "8"},
-			floor: []string{"--rate", "10000", "--batch", "1024"}, row: "latency floor",
+			name: "latency, 10,000/s, page cache", ourConfig: "durability=os",
+			args:         []string{"latency", "--rate", "10000", "--seconds", "8"},
+			baselineArgs: []string{"--rate", "10000", "--batch", "1024"}, baselineRow: "latency floor",
 		},
 	}
 }
@@ -123,31 +123,31 @@ func run() error {
 		defer os.RemoveAll(tmp)
 		*dir = tmp
 	}
-	if *inCluster {
+	if *clusterMode {
 		return compareClusters()
 	}
-	if *inChain {
+	if *chainMode {
 		return compareChains()
 	}
-	if *ofDeaths {
-		return compareDeaths()
+	if *failoverMode {
+		return compareFailovers()
 	}
-	if *isSecure {
+	if *secureMode {
 		return compareSecure()
 	}
-	if *ofClients {
+	if *clientsMode {
 		return compareClients()
 	}
 	if *topics > 0 {
 		return measureTopics(*topics)
 	}
-	ours, err := startOurs()
+	ours, err := startBarnabas()
 	if err != nil {
 		return err
 	}
 	defer ours.stop()
 	brokers := []*broker{ours}
-	if *peer {
+	if *withKafka {
 		k, err := startKafka()
 		if err != nil {
 			return err
@@ -173,9 +173,9 @@ func run() error {
 // compare runs one load: the baseline, then each broker.
 func compare(l load, brokers []*broker) error {
 	fmt.Println(l.name)
-	var floor row
-	if l.row != "" {
-		args := append([]string{"raw", "--dir", *dir}, l.floor...)
+	var baseline row
+	if l.baselineRow != "" {
+		args := append([]string{"raw", "--dir", *dir}, l.baselineArgs...)
 		if l.bytes > 0 {
 			args = append(args, "--bytes", fmt.Sprint(l.bytes**scale))
 		}
@@ -184,34 +184,34 @@ func compare(l load, brokers []*broker) error {
 			return err
 		}
 		for _, r := range rows {
-			if strings.HasPrefix(r.What, l.row) {
-				floor = r
+			if strings.HasPrefix(r.What, l.baselineRow) {
+				baseline = r
 			}
 		}
-		fmt.Printf("  %-9s %s\n", "baseline", floor.asFloor())
+		fmt.Printf("  %-9s %s\n", "baseline", baseline.asBaseline())
 	}
 	var first row
 	for i, b := range brokers {
-		time.Sleep(settle)
+		time.Sleep(settleTime)
 		r, err := b.measure(l)
 		if err != nil {
 			return err
 		}
 		fmt.Printf("  %-9s %s", b.name, r.figures())
-		if floor.MBps > 0 {
-			fmt.Printf("   %.2f of the baseline's speed, %.2f × its CPU", r.MBps/floor.MBps, r.BrokerCPU/floor.CPU)
+		if baseline.MBps > 0 {
+			fmt.Printf("   %.2f of the baseline's speed, %.2f × its CPU", r.MBps/baseline.MBps, r.BrokerCPU/baseline.CPU)
 		}
 		if i == 0 {
 			first = r
 		} else {
-			fmt.Printf("   ours: %s", first.against(r))
+			fmt.Printf("   ours: %s", first.relativeTo(r))
 		}
 		fmt.Println()
 	}
 	return nil
 }
 
-func (r row) asFloor() string {
+func (r row) asBaseline() string {
 	if r.QuantileMs != nil {
 		return r.quantiles()
 	}
@@ -241,7 +241,7 @@ func (r row) perRecord() float64 {
 }
 
 // relativeTo formats this row as a ratio of another.
-func (r row) against(o row) string {
+func (r row) relativeTo(o row) string {
 	if r.QuantileMs != nil {
 		return fmt.Sprintf("p50 %.2f, p99 %.2f, CPU %.2f of Kafka's", r.QuantileMs["p50"]/o.QuantileMs["p50"],
 			r.QuantileMs["p99"]/o.QuantileMs["p99"], r.BrokerCPU/o.BrokerCPU)
@@ -272,7 +272,7 @@ func bench(args ...string) ([]row, error) {
 type broker struct {
 	name, addr string
 	process    *exec.Cmd
-	ours       bool
+	isBarnabas bool
 }
 
 // command returns a copy of the command that started the broker.
@@ -284,11 +284,11 @@ func (b *broker) measure(l load) (row, error) {
 	if l.bytes > 0 {
 		args = append(args, "--bytes", fmt.Sprint(l.bytes**scale))
 	}
-	config := l.kafkas
-	if b.ours {
-		config = l.ours
+	config := l.kafkaConfig
+	if b.isBarnabas {
+		config = l.ourConfig
 	}
-	for _, c := range append([]string{config}, l.topic...) {
+	for _, c := range append([]string{config}, l.topicConfigs...) {
 		if c != "" {
 			args = append(args, "-c", c)
 		}
@@ -306,19 +306,19 @@ func (b *broker) stop() {
 }
 
 // benchSettings free disk space at once (see recyclePages), and put all groups on one coordinator.
-var atOnce = []string{"log.segment.delete.delay.ms=0", "log.retention.check.interval.ms=100", "offsets.topic.num.partitions=1"}
+var benchSettings = []string{"log.segment.delete.delay.ms=0", "log.retention.check.interval.ms=100", "offsets.topic.num.partitions=1"}
 
 // settleTime is how long a broker gets to delete the data of the previous load.
-const settle = 3 * time.Second
+const settleTime = 3 * time.Second
 
-func startOurs() (*broker, error) {
+func startBarnabas() (*broker, error) {
 	port, err := kafka.FreePort()
 	if err != nil {
 		return nil, err
 	}
 	addr := fmt.Sprintf("127.0.0.1:%d", port)
 	args := []string{"serve", "--data-dir", filepath.Join(*dir, "barnabas"), "--listen", addr, "--http", "off", "--log-level", "warn"}
-	for _, setting := range atOnce {
+	for _, setting := range benchSettings {
 		args = append(args, "-o", setting)
 	}
 	cmd := exec.Command(*program, args...)
@@ -331,7 +331,7 @@ func startKafka() (*broker, error) {
 	if err != nil {
 		return nil, err
 	}
-	node, err := kafkaNode(filepath.Join(*dir, "kafka"), port, port+1, append(atOnce, "log.initial.task.delay.ms=100"))
+	node, err := kafkaNode(filepath.Join(*dir, "kafka"), port, port+1, append(benchSettings, "log.initial.task.delay.ms=100"))
 	if err != nil {
 		return nil, err
 	}

@@ -55,11 +55,11 @@ func compareReaders(addr string) error {
 					continue
 				}
 				debug.FreeOSMemory() // Do not charge this reader for releasing the previous one's memory.
-				used := use()
+				used := currentUsage()
 				if err := r.read(addr, topic, n); err != nil {
 					return fmt.Errorf("%s: %w", name(r), err)
 				}
-				rounds[r.name] = append(rounds[r.name], use().since(used))
+				rounds[r.name] = append(rounds[r.name], currentUsage().since(used))
 			}
 		}
 		for _, r := range readers() {

@@ -37,7 +37,7 @@ import (
 )
 
 // secureBroker is one broker process with a plaintext, a TLS and a SASL listener.
-type guarded struct{ plain, encrypted, login *broker }
+type secureBroker struct{ plain, encrypted, sasl *broker }
 
 // compareSecure measures the broker's cost of TLS and SASL authentication against the same load without them.
 func compareSecure() error {
@@ -45,7 +45,7 @@ func compareSecure() error {
 	if err := writeCertificate(file); err != nil {
 		return err
 	}
-	cipher, err := encryption()
+	cipher, err := goCipherCost()
 	if err != nil {
 		return err
 	}
@@ -54,14 +54,14 @@ func compareSecure() error {
 		return err
 	}
 	fmt.Printf("AES-128-GCM alone: %.3f CPU-s/GB by openssl speed, %.3f in Go\n", openssl, cipher)
-	ours, err := startGuarded(file, true)
+	ours, err := startSecureBroker(file, true)
 	if err != nil {
 		return err
 	}
 	defer ours.plain.stop()
-	brokers := []guarded{ours}
-	if *peer {
-		theirs, err := startGuarded(file, false)
+	brokers := []secureBroker{ours}
+	if *withKafka {
+		theirs, err := startSecureBroker(file, false)
 		if err != nil {
 			return err
 		}
@@ -92,10 +92,10 @@ func compareSecure() error {
 			}
 			fmt.Printf("  %-9s plain %.3f, TLS %.3f CPU-s/GB at %.0f MB/s: %.2f × plain and openssl together (%.2f × with Go's AES)", b.plain.name,
 				without.BrokerCPU, with.BrokerCPU, with.MBps, with.BrokerCPU/(without.BrokerCPU+openssl), with.BrokerCPU/(without.BrokerCPU+cipher))
-			if b.plain.ours {
+			if b.plain.isBarnabas {
 				first = with
 			} else {
-				fmt.Printf("   ours: %s", first.against(with))
+				fmt.Printf("   ours: %s", first.relativeTo(with))
 			}
 			fmt.Println()
 		}
@@ -103,7 +103,7 @@ func compareSecure() error {
 	if name := "logins"; strings.Contains(name, *only) {
 		fmt.Println(name)
 		for _, b := range brokers {
-			if err := b.logins(); err != nil {
+			if err := b.measureAuthentication(); err != nil {
 				return err
 			}
 		}
@@ -116,8 +116,8 @@ func compareSecure() error {
 func (b *broker) median(l load) (_ row, err error) {
 	var rows [3]row
 	for i := range rows {
-		if i == 0 || len(l.topic) == 0 {
-			time.Sleep(settle)
+		if i == 0 || len(l.topicConfigs) == 0 {
+			time.Sleep(settleTime)
 		}
 		if rows[i], err = b.measure(l); err != nil {
 			return row{}, err
@@ -128,7 +128,7 @@ func (b *broker) median(l load) (_ row, err error) {
 }
 
 // startSecureBroker starts a broker with the certificate in file. Clients authenticate with SCRAM.
-func startGuarded(file string, ours bool) (g guarded, err error) {
+func startSecureBroker(file string, ours bool) (g secureBroker, err error) {
 	var ports [4]int
 	for i := range ports {
 		if ports[i], err = kafka.FreePort(); err != nil {
@@ -137,7 +137,7 @@ func startGuarded(file string, ours bool) (g guarded, err error) {
 	}
 	address := func(i int) string { return fmt.Sprintf("127.0.0.1:%d", ports[i]) }
 	listeners := fmt.Sprintf("PLAINTEXT://%s,SSL://%s,SASL_PLAINTEXT://%s", address(0), address(1), address(2))
-	settings := append([]string{"ssl.keystore.type=PEM", "ssl.keystore.location=" + file, "sasl.enabled.mechanisms=SCRAM-SHA-256"}, atOnce...)
+	settings := append([]string{"ssl.keystore.type=PEM", "ssl.keystore.location=" + file, "sasl.enabled.mechanisms=SCRAM-SHA-256"}, benchSettings...)
 	var cmd *exec.Cmd
 	if ours {
 		args := []string{"serve", "--data-dir", filepath.Join(*dir, "guarded"), "--http", "off", "--log-level", "warn", "-o", "listeners=" + listeners}
@@ -159,7 +159,7 @@ func startGuarded(file string, ours bool) (g guarded, err error) {
 	}
 	encrypted, login := *g.plain, *g.plain
 	encrypted.addr, login.addr = address(1), address(2)
-	g.encrypted, g.login = &encrypted, &login
+	g.encrypted, g.sasl = &encrypted, &login
 	return g, nil
 }
 
@@ -171,32 +171,32 @@ const (
 
 // measureAuthentication prints the cost of one authentication, and the produce latency with and without loginRate
 // concurrent authentications per second.
-func (g guarded) logins() error {
+func (g secureBroker) measureAuthentication() error {
 	add := exec.Command(*program, "user", "add", loginUser, "--password-stdin", "-b", g.plain.addr)
 	add.Stdin, add.Stderr = strings.NewReader(loginPassword), os.Stderr
 	if err := add.Run(); err != nil {
 		return err
 	}
-	time.Sleep(settle)
+	time.Sleep(settleTime)
 	seconds := max(1, 8**scale)
 	rest := func() error { time.Sleep(time.Duration(seconds / 2 * float64(time.Second))); return nil }
 	var waits []row
 	produce := func() error {
-		r, err := g.plain.measure(load{ours: "durability=os", args: []string{"latency", "--rate", "10000", "--seconds", fmt.Sprint(seconds)}})
+		r, err := g.plain.measure(load{ourConfig: "durability=os", args: []string{"latency", "--rate", "10000", "--seconds", fmt.Sprint(seconds)}})
 		waits = append(waits, r)
 		return err
 	}
-	if _, _, err := g.logInDuring(produce); err != nil { // Warm-up.
+	if _, _, err := g.authenticateDuring(produce); err != nil { // Warm-up.
 		return err
 	}
-	_, cost, err := g.logInDuring(rest)
+	_, cost, err := g.authenticateDuring(rest)
 	if err != nil {
 		return err
 	}
 	if err := produce(); err != nil {
 		return err
 	}
-	rate, _, err := g.logInDuring(produce)
+	rate, _, err := g.authenticateDuring(produce)
 	if err != nil {
 		return err
 	}
@@ -207,9 +207,9 @@ func (g guarded) logins() error {
 
 // authenticateDuring connects and authenticates at loginRate while f runs. It returns the achieved rate and the
 // broker's CPU time per authentication.
-func (g guarded) logInDuring(f func() error) (rate float64, cost time.Duration, err error) {
+func (g secureBroker) authenticateDuring(f func() error) (rate float64, cost time.Duration, err error) {
 	const clients = 8
-	before, err := cluster{g.login}.cpu()
+	before, err := cluster{g.sasl}.cpu()
 	if err != nil {
 		return 0, 0, err
 	}
@@ -219,9 +219,9 @@ func (g guarded) logInDuring(f func() error) (rate float64, cost time.Duration, 
 	errs, began := make([]error, clients), time.Now()
 	for i := range clients {
 		all.Go(func() {
-			for m := new(keptScram); !over.Load() && errs[i] == nil; {
+			for m := new(cachedScram); !over.Load() && errs[i] == nil; {
 				time.Sleep(time.Until(began.Add(time.Duration(count.Add(1)) * time.Second / loginRate)))
-				c := conn.New(g.login.addr, conn.Options{SASL: m})
+				c := conn.New(g.sasl.addr, conn.Options{SASL: m})
 				_, errs[i] = c.Version(context.Background(), wire.MetadataKey)
 				c.Close()
 			}
@@ -230,32 +230,32 @@ func (g guarded) logInDuring(f func() error) (rate float64, cost time.Duration, 
 	failed := f()
 	over.Store(true)
 	all.Wait()
-	after, err := cluster{g.login}.cpu()
+	after, err := cluster{g.sasl}.cpu()
 	n := max(1, count.Load())
 	return float64(n) / time.Since(began).Seconds(), (after - before) / time.Duration(n), errors.Join(append(errs, failed, err)...)
 }
 
 // cachedScram is a SCRAM-SHA-256 client for one connection at a time. It caches the salted password, because
 // deriving it for every connection would use up the cores that the broker is measured on.
-type keptScram struct{ salted []byte }
+type cachedScram struct{ salted []byte }
 
 // Name implements [sasl.Mechanism].
-func (*keptScram) Name() string { return "SCRAM-SHA-256" }
+func (*cachedScram) Name() string { return "SCRAM-SHA-256" }
 
 // Begin implements [sasl.Mechanism].
-func (s *keptScram) Begin(context.Context) (sasl.Exchange, error) { return s, nil }
+func (s *cachedScram) Begin(context.Context) (sasl.Exchange, error) { return s, nil }
 
 // Next implements [sasl.Exchange].
-func (s *keptScram) Next(said []byte) (_ []byte, done bool, err error) {
+func (s *cachedScram) Next(text []byte) (_ []byte, done bool, err error) {
 	const first = "n=" + loginUser + ",r=bench"
-	if len(said) == 0 {
+	if len(text) == 0 {
 		return []byte("n,," + first), false, nil
 	}
-	if said[0] == 'v' {
+	if text[0] == 'v' {
 		return nil, true, nil
 	}
 	nonce, salt64, rounds := "", "", 0
-	if _, err := fmt.Sscanf(strings.ReplaceAll(string(said), ",", " "), "r=%s s=%s i=%d", &nonce, &salt64, &rounds); err != nil {
+	if _, err := fmt.Sscanf(strings.ReplaceAll(string(text), ",", " "), "r=%s s=%s i=%d", &nonce, &salt64, &rounds); err != nil {
 		return nil, false, err
 	}
 	if s.salted == nil {
@@ -269,7 +269,7 @@ func (s *keptScram) Next(said []byte) (_ []byte, done bool, err error) {
 	}
 	key, last := mac(s.salted, "Client Key"), "c=biws,r="+nonce
 	stored := sha256.Sum256(key)
-	subtle.XORBytes(key, key, mac(stored[:], first+","+string(said)+","+last))
+	subtle.XORBytes(key, key, mac(stored[:], first+","+string(text)+","+last))
 	return []byte(last + ",p=" + base64.StdEncoding.EncodeToString(key)), false, err
 }
 
@@ -285,7 +285,7 @@ func opensslSpeed() (float64, error) {
 }
 
 // goCipherCost returns the cost of Go's AES-GCM on this machine, in CPU-seconds per gigabyte.
-func encryption() (float64, error) {
+func goCipherCost() (float64, error) {
 	block, err := aes.NewCipher(make([]byte, 16))
 	if err != nil {
 		return 0, err
@@ -295,11 +295,11 @@ func encryption() (float64, error) {
 		return 0, err
 	}
 	buf, nonce := make([]byte, 16<<10, 17<<10), make([]byte, c.NonceSize())
-	used, n := use(), 0
+	used, n := currentUsage(), 0
 	for ; n < 4e9; n += len(buf) {
 		c.Seal(buf[:0], nonce, buf, nil)
 	}
-	return use().since(used).cpu.Seconds() / float64(n) * 1e9, nil
+	return currentUsage().since(used).cpu.Seconds() / float64(n) * 1e9, nil
 }
 
 // writeCertificate writes a key and a self-signed certificate for 127.0.0.1.

@@ -22,20 +22,20 @@ import (
 )
 
 // idleTime exceeds the two minutes after which Go forces a garbage collection in an idle process.
-const rest = 150 * time.Second
+const idleTime = 150 * time.Second
 
 // manyTopics is a broker with very many topics of one partition each.
 type manyTopics struct {
 	*broker
-	dir, pages string // The data directory and the HTTP address.
-	n          int
-	client     *kgo.Client
-	topics     *many.Topics
+	dir, httpAddr string // The data directory and the HTTP address.
+	n             int
+	client        *kgo.Client
+	topics        *many.Topics
 }
 
 // measureTopics measures the cost of very many topics that are created, written once, and left idle.
 func measureTopics(n int) error {
-	for _, perRequest := range []int{1, many.MostMade} {
+	for _, perRequest := range []int{1, many.MaxPerCreate} {
 		name := fmt.Sprintf("%d topics, made by %d", n, perRequest)
 		if !strings.Contains(name, *only) {
 			continue
@@ -45,9 +45,9 @@ func measureTopics(n int) error {
 		if err != nil {
 			return err
 		}
-		err = m.step("created", func(ctx context.Context) error { return m.topics.Make(ctx, perRequest) })
-		if err == nil && perRequest == many.MostMade {
-			err = m.live()
+		err = m.step("created", func(ctx context.Context) error { return m.topics.Create(ctx, perRequest) })
+		if err == nil && perRequest == many.MaxPerCreate {
+			err = m.runSteps()
 		}
 		m.client.Close()
 		m.stop()
@@ -67,8 +67,8 @@ func startForTopics(n, perRequest int) (*manyTopics, error) {
 		}
 		addrs[i] = fmt.Sprint("127.0.0.1:", port)
 	}
-	m := &manyTopics{n: n, dir: filepath.Join(*dir, fmt.Sprint("topics-", perRequest)), pages: addrs[1]}
-	m.broker = &broker{"barnabas", addrs[0], exec.Command(*program, "serve", "--data-dir", m.dir, "--listen", addrs[0], "--http", m.pages,
+	m := &manyTopics{n: n, dir: filepath.Join(*dir, fmt.Sprint("topics-", perRequest)), httpAddr: addrs[1]}
+	m.broker = &broker{"barnabas", addrs[0], exec.Command(*program, "serve", "--data-dir", m.dir, "--listen", addrs[0], "--http", m.httpAddr,
 		"--log-level", "warn"), true}
 	var err error
 	if m.client, err = kgo.NewClient(kgo.SeedBrokers(m.addr)); err != nil {
@@ -90,10 +90,10 @@ func (m *manyTopics) start() error {
 	if err != nil {
 		return err
 	}
-	said, err := bufio.NewReader(out).ReadString('\n')
-	if !strings.Contains(said, "is ready") {
+	text, err := bufio.NewReader(out).ReadString('\n')
+	if !strings.Contains(text, "is ready") {
 		m.stop()
-		return fmt.Errorf("the broker is not ready: %q: %w", said, err)
+		return fmt.Errorf("the broker is not ready: %q: %w", text, err)
 	}
 	fmt.Printf("  ready after %.2f s\n", time.Since(began).Seconds())
 	return nil
@@ -109,23 +109,23 @@ func (m *manyTopics) step(name string, do func(context.Context) error) error {
 	if m.process == process { // Otherwise the broker was restarted.
 		cpu -= before
 	}
-	heap, err := metric(m.pages, "go_memstats_heap_alloc_bytes")
+	heap, err := metric(m.httpAddr, "go_memstats_heap_alloc_bytes")
 	if err != nil {
 		return err
 	}
-	rss, err := metric(m.pages, "process_resident_memory_bytes")
+	rss, err := metric(m.httpAddr, "process_resident_memory_bytes")
 	if err != nil {
 		return err
 	}
-	files, err := metric(m.pages, "process_open_fds")
+	files, err := metric(m.httpAddr, "process_open_fds")
 	fmt.Printf("  %-36s %8.2f s  CPU %6.2f s (%5.2f%%)  memory %4.0f MB, heap %4.0f MB  %6.0f open files\n",
 		name, took.Seconds(), cpu.Seconds(), 100*cpu.Seconds()/took.Seconds(), rss/1e6, heap/1e6, files)
 	return err
 }
 
 // metric scrapes one metric from a broker. The name includes the labels.
-func metric(pages, name string) (value float64, err error) {
-	r, err := http.Get("http://" + pages + "/metrics")
+func metric(httpAddr, name string) (value float64, err error) {
+	r, err := http.Get("http://" + httpAddr + "/metrics")
 	if err != nil {
 		return 0, err
 	}
@@ -143,8 +143,8 @@ func metric(pages, name string) (value float64, err error) {
 }
 
 // runSteps takes the topics through writes, idle periods, restarts and reads.
-func (m *manyTopics) live() error {
-	nothing := func(context.Context) error { time.Sleep(rest); return nil }
+func (m *manyTopics) runSteps() error {
+	idle := func(context.Context) error { time.Sleep(idleTime); return nil }
 	last := func(ctx context.Context) error { return m.topics.Read(ctx, m.n-1) }
 	killed := func(context.Context) error {
 		_ = m.process.Process.Kill()
@@ -156,22 +156,22 @@ func (m *manyTopics) live() error {
 		do   func(context.Context) error
 	}{
 		{"a record written to each", m.topics.Write},
-		{"idle", nothing},
+		{"idle", idle},
 		{"Metadata of all", m.metadata},
 		{"barnabas topic list", func(context.Context) error { return barnabas("topic", "list", "-b", m.addr) }},
 		{"killed, and started", killed},
 		{"one topic read", last},
 		{"all topics read", func(ctx context.Context) error { return m.topics.Read(ctx, 0) }},
-		{"idle", nothing},
+		{"idle", idle},
 		{"stopped, and started", func(context.Context) error { m.stop(); return m.start() }},
 		{"one topic read", last},
-		{"idle", nothing},
+		{"idle", idle},
 	} {
 		if err := m.step(s.name, s.do); err != nil {
 			return err
 		}
 	}
-	return m.disk()
+	return m.printDiskUsage()
 }
 
 func (m *manyTopics) metadata(ctx context.Context) error {
@@ -185,7 +185,7 @@ func (m *manyTopics) metadata(ctx context.Context) error {
 }
 
 // printDiskUsage prints the disk space and inodes per topic.
-func (m *manyTopics) disk() error {
+func (m *manyTopics) printDiskUsage() error {
 	var files, bytes int64
 	err := filepath.WalkDir(m.dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil {

@@ -20,37 +20,37 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 // requestTimeout bounds one request. It takes seconds on a busy machine, and forever on a deadlocked broker.
-const patience = time.Minute
+const requestTimeout = time.Minute
 
 // Four producers write to 3,000 partitions, whose recovery points the broker checkpoints every five seconds, while
 // topics are created and deleted.
-func TestManyPartitions(t *testing.T) {
+func TestProduceToManyPartitionsDuringTopicChurn(t *testing.T) {
 	t.Parallel()
 	const partitions, producers = 3000, 4
 	n := node.Start(t)
-	makeTopic(t, n, "many", partitions)
+	createTopic(t, n, "many", partitions)
 	value := make([]byte, 1<<10)
 	l := newLoad(t, n, 7*time.Second)
-	written := l.each(producers, func(ctx context.Context, c *kgo.Client, client, _ int) error {
+	written := l.startClients(producers, func(ctx context.Context, c *kgo.Client, client, _ int) error {
 		var records []*kgo.Record
 		for p := client; p < partitions; p += producers {
 			records = append(records, &kgo.Record{Topic: "many", Partition: int32(p), Value: value})
 		}
 		return c.ProduceSync(ctx, records...).FirstErr()
 	})
-	made := l.each(4, makeAndDelete)
+	created := l.startClients(4, createAndDelete)
 	l.running.Wait()
-	t.Logf("all partitions written %d times, %d topics created and deleted", written.Load()/producers, made.Load())
+	t.Logf("all partitions written %d times, %d topics created and deleted", written.Load()/producers, created.Load())
 }
 
 // Each client writes to its own partition and deletes those records, while topics are created and deleted.
-func TestTrimming(t *testing.T) {
+func TestDeleteRecordsDuringTopicChurn(t *testing.T) {
 	t.Parallel()
 	const clients = 64
 	n := node.Start(t)
-	makeTopic(t, n, "trimmed", clients)
+	createTopic(t, n, "trimmed", clients)
 	l := newLoad(t, n, 7*time.Second)
-	trimmed := l.each(clients, func(ctx context.Context, c *kgo.Client, client, _ int) error {
+	trimmed := l.startClients(clients, func(ctx context.Context, c *kgo.Client, client, _ int) error {
 		r, err := c.ProduceSync(ctx, &kgo.Record{Topic: "trimmed", Partition: int32(client), Value: []byte("short-lived")}).First()
 		if err != nil {
 			return err
@@ -63,31 +63,31 @@ func TestTrimming(t *testing.T) {
 		}
 		return deleted.Error()
 	})
-	made := l.each(1, makeAndDelete)
+	created := l.startClients(1, createAndDelete)
 	l.running.Wait()
-	t.Logf("trimmed %d times, %d topics created and deleted", trimmed.Load(), made.Load())
+	t.Logf("trimmed %d times, %d topics created and deleted", trimmed.Load(), created.Load())
 }
 
 // load is a set of client loops that run until a deadline.
 type load struct {
-	t       *testing.T
-	n       *node.Node
-	over    context.Context
-	running sync.WaitGroup
+	t        *testing.T
+	n        *node.Node
+	deadline context.Context
+	running  sync.WaitGroup
 }
 
-func newLoad(t *testing.T, n *node.Node, lasts time.Duration) *load {
+func newLoad(t *testing.T, n *node.Node, duration time.Duration) *load {
 	if os.Getenv("BARNABAS_SLOW") != "" {
-		lasts *= 20
+		duration *= 20
 	}
-	over, cancel := context.WithTimeout(t.Context(), lasts)
+	over, cancel := context.WithTimeout(t.Context(), duration)
 	t.Cleanup(cancel)
-	return &load{t: t, n: n, over: over}
+	return &load{t: t, n: n, deadline: over}
 }
 
 // startClients starts clients that repeat an operation, and returns a counter of completed operations. The first
 // failure stops all clients.
-func (l *load) each(clients int, do func(ctx context.Context, c *kgo.Client, client, round int) error) *atomic.Int64 {
+func (l *load) startClients(clients int, do func(ctx context.Context, c *kgo.Client, client, round int) error) *atomic.Int64 {
 	done := new(atomic.Int64)
 	for client := range clients {
 		l.running.Go(func() {
@@ -97,8 +97,8 @@ func (l *load) each(clients int, do func(ctx context.Context, c *kgo.Client, cli
 				return
 			}
 			defer c.Close()
-			for round := 0; l.over.Err() == nil && !l.t.Failed(); round++ {
-				ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+			for round := 0; l.deadline.Err() == nil && !l.t.Failed(); round++ {
+				ctx, cancel := context.WithTimeout(l.t.Context(), requestTimeout)
 				err := do(ctx, c, client, round)
 				cancel()
 				if err != nil {
@@ -114,30 +114,30 @@ func (l *load) each(clients int, do func(ctx context.Context, c *kgo.Client, cli
 
 func connect(n *node.Node) (*kgo.Client, error) {
 	return kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RequestTimeoutOverhead(patience),
+		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RequestTimeoutOverhead(requestTimeout),
 		kgo.DisableIdempotentWrite()) // Idempotent producers keep retrying even after the context ends.
 }
 
-func makeTopic(t *testing.T, n *node.Node, name string, partitions int32) {
+func createTopic(t *testing.T, n *node.Node, name string, partitions int32) {
 	t.Helper()
 	c, err := connect(n)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 	defer cancel()
 	admin := kadm.NewClient(c)
-	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	admin.SetTimeoutMillis(int32(requestTimeout.Milliseconds()))
 	if _, err := admin.CreateTopic(ctx, partitions, 1, nil, name); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // createAndDelete validates the creation of a large topic, and creates and deletes a small one.
-func makeAndDelete(ctx context.Context, c *kgo.Client, client, round int) error {
+func createAndDelete(ctx context.Context, c *kgo.Client, client, round int) error {
 	admin, name := kadm.NewClient(c), fmt.Sprintf("passing-%d-%d", client, round)
-	admin.SetTimeoutMillis(int32(patience.Milliseconds()))
+	admin.SetTimeoutMillis(int32(requestTimeout.Milliseconds()))
 	if _, err := admin.ValidateCreateTopics(ctx, 2000, 1, nil, name); err != nil {
 		return err
 	}

@@ -24,7 +24,7 @@ import (
 )
 
 // TestACLs creates ACLs with Kafka's AclCommand and with barnabas acl, and checks that they apply to clients.
-func TestAccess(t *testing.T) {
+func TestACLs(t *testing.T) {
 	n := node.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="castle" user_olga="castle" user_pepi="castle";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
@@ -62,7 +62,7 @@ func TestAccess(t *testing.T) {
 		t.Cleanup(cl.Close)
 		return cl
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	write := func(user, topic string, want error) {
 		t.Helper()
@@ -106,7 +106,7 @@ func TestDelegationToken(t *testing.T) {
 	n := node.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "delegation.token.secret.key=castle",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="castle";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:olga")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	as := func(m sasl.Mechanism) *kadm.Client {
 		cl, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.SASL(m))

@@ -23,9 +23,9 @@ func TestFranzAdmin(t *testing.T) {
 	n := node.Start(t)
 	const topic = "franz-admin"
 	writeSamples(t, n, topic)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	client := oracle(t, n)
+	client := newFranzClient(t, n)
 	a := &franzAdmin{Client: kadm.NewClient(client), client: client, ctx: ctx, topic: topic}
 	t.Run("cluster", a.cluster)
 	t.Run("configs", a.configs)
@@ -96,7 +96,7 @@ func (a *franzAdmin) configs(t *testing.T) {
 	}
 	want := func(key, value string, source kmsg.ConfigSource) {
 		t.Helper()
-		soon(t, key+"="+value, func() bool {
+		eventually(t, key+"="+value, func() bool {
 			rs, err := a.DescribeTopicConfigs(a.ctx, a.topic)
 			if err != nil {
 				t.Fatal(err)
@@ -136,7 +136,7 @@ func (a *franzAdmin) configs(t *testing.T) {
 	if err := one(a.AlterBrokerConfigs(a.ctx, []kadm.AlterConfig{set("log.cleaner.backoff.ms", "14000")}, 1)); err != nil {
 		t.Error(err)
 	}
-	soon(t, "log.cleaner.backoff.ms", func() bool {
+	eventually(t, "log.cleaner.backoff.ms", func() bool {
 		rs, err := a.DescribeBrokerConfigs(a.ctx, 1)
 		if err != nil || len(rs) != 1 {
 			t.Fatal(rs, err)
@@ -206,7 +206,7 @@ func (a *franzAdmin) partitions(t *testing.T) {
 	f("two more, validate only", nil, rs, err)
 	rs, err = a.CreatePartitions(a.ctx, 1, a.topic)
 	f("one more", nil, rs, err)
-	soon(t, "three partitions", func() bool {
+	eventually(t, "three partitions", func() bool {
 		topics, err := a.ListTopics(a.ctx, a.topic)
 		return err == nil && len(topics[a.topic].Partitions) == 3
 	})
@@ -230,8 +230,8 @@ func (a *franzAdmin) partitions(t *testing.T) {
 	if err != nil || assigned[a.topic][0].Err != nil || !errors.Is(assigned[a.topic][1].Err, kerr.InvalidReplicaAssignment) || !errors.Is(assigned[a.topic][2].Err, kerr.NoReassignmentInProgress) {
 		t.Errorf("assigned: %+v, %v", assigned, err)
 	}
-	if going, err := a.ListPartitionReassignments(a.ctx, nil); err != nil || len(going) != 0 {
-		t.Errorf("reassignments: %+v, %v", going, err)
+	if ongoing, err := a.ListPartitionReassignments(a.ctx, nil); err != nil || len(ongoing) != 0 {
+		t.Errorf("reassignments: %+v, %v", ongoing, err)
 	}
 }
 
@@ -266,7 +266,7 @@ func (a *franzAdmin) directories(t *testing.T) {
 }
 
 func (a *franzAdmin) quotas(t *testing.T) {
-	who := kadm.ClientQuotaEntity{{Type: "client-id", Name: new("loader")}}
+	entity := kadm.ClientQuotaEntity{{Type: "client-id", Name: new("loader")}}
 	f := func(want error, altered kadm.AlteredClientQuotas, err error) {
 		t.Helper()
 		if err != nil || len(altered) != 1 || !errors.Is(altered[0].Err, want) {
@@ -281,17 +281,17 @@ func (a *franzAdmin) quotas(t *testing.T) {
 		}
 		return got
 	}
-	set := []kadm.AlterClientQuotaEntry{{Entity: who, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}, {Key: "request_percentage", Value: 50}}}}
+	set := []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e6}, {Key: "request_percentage", Value: 50}}}}
 	altered, err := a.ValidateAlterClientQuotas(a.ctx, set)
 	f(nil, altered, err)
 	altered, err = a.AlterClientQuotas(a.ctx, set)
 	f(nil, altered, err)
-	soon(t, "two quotas", func() bool { got := all(); return len(got) == 1 && len(got[0].Values) == 2 })
-	altered, err = a.AlterClientQuotas(a.ctx, []kadm.AlterClientQuotaEntry{{Entity: who, Ops: []kadm.AlterClientQuotaOp{{Key: "no_such", Value: 1}}}})
+	eventually(t, "two quotas", func() bool { got := all(); return len(got) == 1 && len(got[0].Values) == 2 })
+	altered, err = a.AlterClientQuotas(a.ctx, []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: []kadm.AlterClientQuotaOp{{Key: "no_such", Value: 1}}}})
 	f(kerr.InvalidRequest, altered, err)
-	altered, err = a.AlterClientQuotas(a.ctx, []kadm.AlterClientQuotaEntry{{Entity: who, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Remove: true}, {Key: "request_percentage", Remove: true}}}})
+	altered, err = a.AlterClientQuotas(a.ctx, []kadm.AlterClientQuotaEntry{{Entity: entity, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Remove: true}, {Key: "request_percentage", Remove: true}}}})
 	f(nil, altered, err)
-	soon(t, "no quotas", func() bool { return len(all()) == 0 })
+	eventually(t, "no quotas", func() bool { return len(all()) == 0 })
 }
 
 func (a *franzAdmin) records(t *testing.T) {

@@ -45,9 +45,9 @@ type saramaAdmin struct {
 }
 
 // eventually waits for an effect that becomes visible only after the broker has responded.
-func soon(t *testing.T, what string, done func() bool) {
+func eventually(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !done(); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("timed out waiting for %s", what)
 		}
@@ -77,7 +77,7 @@ func (a *saramaAdmin) wantValue(t *testing.T, kind sarama.ConfigResourceType, na
 			t.Errorf("%s of %s is %s, want %s", key, name, got, want)
 		}
 	}()
-	soon(t, key, func() bool { got = a.value(t, kind, name, key); return got == want })
+	eventually(t, key, func() bool { got = a.value(t, kind, name, key); return got == want })
 }
 
 func (a *saramaAdmin) configs(t *testing.T) {
@@ -153,7 +153,7 @@ func (a *saramaAdmin) partitions(t *testing.T) {
 	if err := a.CreatePartitions(a.topic, 4, [][]int32{{1}, {1}}, false); err != nil {
 		t.Error(err)
 	}
-	soon(t, "four partitions", func() bool {
+	eventually(t, "four partitions", func() bool {
 		d, err := a.DescribeTopics([]string{a.topic})
 		return err == nil && len(d) == 1 && len(d[0].Partitions) == 4
 	})
@@ -195,28 +195,28 @@ func (a *saramaAdmin) records(t *testing.T, n *node.Node) {
 	if size < largeBytes || dirs[1][0].TotalBytes < dirs[1][0].UsableBytes || dirs[1][0].UsableBytes <= 0 {
 		t.Errorf("%d bytes in %+v", size, dirs[1][0])
 	}
-	ask := map[string]map[int32]int64{topic: {0: sarama.OffsetNewest, 1: sarama.OffsetOldest}}
-	if got, err := a.ListOffsets(ask, nil); err != nil || got[topic][0].Offset != samples/2 || got[topic][1].Offset != 0 {
+	query := map[string]map[int32]int64{topic: {0: sarama.OffsetNewest, 1: sarama.OffsetOldest}}
+	if got, err := a.ListOffsets(query, nil); err != nil || got[topic][0].Offset != samples/2 || got[topic][1].Offset != 0 {
 		t.Errorf("offsets: %+v and %+v, %v", got[topic][0], got[topic][1], err)
 	}
 	if err := a.DeleteRecords(topic, map[int32]int64{0: 7, 1: -1}); err != nil {
 		t.Error(err)
 	}
-	ask = map[string]map[int32]int64{topic: {0: sarama.OffsetOldest, 1: sarama.OffsetOldest}}
-	if got, err := a.ListOffsets(ask, nil); err != nil || got[topic][0].Offset != 7 || got[topic][1].Offset != samples/2 {
+	query = map[string]map[int32]int64{topic: {0: sarama.OffsetOldest, 1: sarama.OffsetOldest}}
+	if got, err := a.ListOffsets(query, nil); err != nil || got[topic][0].Offset != 7 || got[topic][1].Offset != samples/2 {
 		t.Errorf("begins at %+v and %+v, %v", got[topic][0], got[topic][1], err)
 	}
 	if err := a.DeleteRecords(topic, map[int32]int64{0: 1000}); err == nil {
 		t.Error("DeleteRecords past the log end offset succeeded")
 	}
-	wantRows(t, "what is left", rowsOf(readLeft(t, n, topic, samples/2-7)), sampleRows()[7:samples/2])
+	wantRows(t, "what is left", rowsOf(readRemaining(t, n, topic, samples/2-7)), sampleRows()[7:samples/2])
 }
 
 // readRemaining reads count records from a topic whose first records were deleted.
-func readLeft(t *testing.T, n *node.Node, topic string, count int) []*kgo.Record {
+func readRemaining(t *testing.T, n *node.Node, topic string, count int) []*kgo.Record {
 	t.Helper()
-	c := oracle(t, n, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	c := newFranzClient(t, n, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	var got []*kgo.Record
 	for len(got) < count {
@@ -252,14 +252,14 @@ func (a *saramaAdmin) quotas(t *testing.T) {
 	if err := a.AlterClientQuotas(entity, set, false); err != nil {
 		t.Error(err)
 	}
-	soon(t, "a quota", func() bool {
+	eventually(t, "a quota", func() bool {
 		got := list()
 		return len(got) == 1 && got[0].Values["producer_byte_rate"] == 1e6 && len(got[0].Entity) == 2
 	})
 	if err := a.AlterClientQuotas(entity, sarama.ClientQuotasOp{Key: "producer_byte_rate", Remove: true}, false); err != nil {
 		t.Error(err)
 	}
-	soon(t, "no quota", func() bool { return len(list()) == 0 })
+	eventually(t, "no quota", func() bool { return len(list()) == 0 })
 	if err := a.AlterClientQuotas(entity, sarama.ClientQuotasOp{Key: "no_such", Value: 1}, false); err == nil {
 		t.Error("an unknown quota was accepted")
 	}
@@ -267,11 +267,11 @@ func (a *saramaAdmin) quotas(t *testing.T) {
 
 func (a *saramaAdmin) features(t *testing.T) {
 	got, err := a.UpdateFeatures([]sarama.FeatureUpdate{{Feature: "no.such", MaxVersionLevel: 1}})
-	refused := errors.Is(err, sarama.ErrInvalidUpdateVersion)
+	rejected := errors.Is(err, sarama.ErrInvalidUpdateVersion)
 	for _, r := range got {
-		refused = refused || errors.Is(r.ErrorCode, sarama.ErrInvalidUpdateVersion)
+		rejected = rejected || errors.Is(r.ErrorCode, sarama.ErrInvalidUpdateVersion)
 	}
-	if !refused {
+	if !rejected {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -291,7 +291,7 @@ func terraform(t *testing.T, n *node.Node) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &provider{client: client, broker: b, timeout: 30 * time.Second}
+	p := &terraformProvider{client: client, broker: b, timeout: 30 * time.Second}
 	const topic = "terraform"
 	text := func(s string) *string { return &s }
 	p.create(t, topic, map[string]*string{"segment.ms": text("20000"), "cleanup.policy": text("compact")})
@@ -299,7 +299,7 @@ func terraform(t *testing.T, n *node.Node) {
 	p.update(t, topic, map[string]*string{"segment.ms": text("30000")})
 	p.wantConfig(t, topic, map[string]string{"segment.ms": "30000"})
 	p.grow(t, topic, 5)
-	soon(t, "five partitions", func() bool {
+	eventually(t, "five partitions", func() bool {
 		if err := client.RefreshMetadata(topic); err != nil {
 			return false
 		}
@@ -315,18 +315,18 @@ func terraform(t *testing.T, n *node.Node) {
 	if err != nil || deleted.TopicErrorCodes[topic] != sarama.ErrNoError {
 		t.Errorf("delete: %+v, %v", deleted, err)
 	}
-	soon(t, "the topic's deletion", func() bool {
+	eventually(t, "the topic's deletion", func() bool {
 		return errors.Is(client.RefreshMetadata(topic), sarama.ErrUnknownTopicOrPartition)
 	})
 }
 
-type provider struct {
+type terraformProvider struct {
 	client  sarama.Client
 	broker  *sarama.Broker
 	timeout time.Duration
 }
 
-func (p *provider) create(t *testing.T, topic string, config map[string]*string) {
+func (p *terraformProvider) create(t *testing.T, topic string, config map[string]*string) {
 	t.Helper()
 	created, err := p.broker.CreateTopics(&sarama.CreateTopicsRequest{
 		TopicDetails: map[string]*sarama.TopicDetail{topic: {NumPartitions: 3, ReplicationFactor: 1, ConfigEntries: config}},
@@ -338,7 +338,7 @@ func (p *provider) create(t *testing.T, topic string, config map[string]*string)
 }
 
 // update replaces a topic's configs with AlterConfigs, which Java clients no longer offer.
-func (p *provider) update(t *testing.T, topic string, config map[string]*string) {
+func (p *terraformProvider) update(t *testing.T, topic string, config map[string]*string) {
 	t.Helper()
 	got, err := p.broker.AlterConfigs(&sarama.AlterConfigsRequest{Resources: []*sarama.AlterConfigsResource{
 		{Type: sarama.TopicResource, Name: topic, ConfigEntries: config},
@@ -349,10 +349,10 @@ func (p *provider) update(t *testing.T, topic string, config map[string]*string)
 }
 
 // wantConfig checks the configs that are set on the topic itself.
-func (p *provider) wantConfig(t *testing.T, topic string, want map[string]string) {
+func (p *terraformProvider) wantConfig(t *testing.T, topic string, want map[string]string) {
 	t.Helper()
 	var got map[string]string
-	soon(t, fmt.Sprintf("settings %v", want), func() bool {
+	eventually(t, fmt.Sprintf("settings %v", want), func() bool {
 		resp, err := p.broker.DescribeConfigs(&sarama.DescribeConfigsRequest{Version: 1, Resources: []*sarama.ConfigResource{{Type: sarama.TopicResource, Name: topic}}})
 		if err != nil || len(resp.Resources) != 1 {
 			t.Fatalf("%+v, %v", resp, err)
@@ -367,7 +367,7 @@ func (p *provider) wantConfig(t *testing.T, topic string, want map[string]string
 	})
 }
 
-func (p *provider) grow(t *testing.T, topic string, count int32) {
+func (p *terraformProvider) grow(t *testing.T, topic string, count int32) {
 	t.Helper()
 	got, err := p.broker.CreatePartitions(&sarama.CreatePartitionsRequest{
 		TopicPartitions: map[string]*sarama.TopicPartition{topic: {Count: count}}, Timeout: p.timeout,
@@ -378,10 +378,10 @@ func (p *provider) grow(t *testing.T, topic string, count int32) {
 }
 
 // replicas reassigns the partitions to their current replicas, and lists the reassignments in progress.
-func (p *provider) replicas(t *testing.T, topic string, partitions int32) {
+func (p *terraformProvider) replicas(t *testing.T, topic string, partitions int32) {
 	t.Helper()
 	req := &sarama.AlterPartitionReassignmentsRequest{TimeoutMs: 30_000}
-	ask := &sarama.ListPartitionReassignmentsRequest{TimeoutMs: 30_000}
+	query := &sarama.ListPartitionReassignmentsRequest{TimeoutMs: 30_000}
 	var all []int32
 	for i := range partitions {
 		req.AddBlock(topic, i, []int32{1})
@@ -391,14 +391,14 @@ func (p *provider) replicas(t *testing.T, topic string, partitions int32) {
 	if err != nil || got.ErrorCode != sarama.ErrNoError {
 		t.Errorf("reassign: %+v, %v", got, err)
 	}
-	ask.AddBlock(topic, all)
-	going, err := p.broker.ListPartitionReassignments(ask)
-	if err != nil || going.ErrorCode != sarama.ErrNoError || len(going.TopicStatus) != 0 {
-		t.Errorf("reassignments: %+v, %v", going, err)
+	query.AddBlock(topic, all)
+	ongoing, err := p.broker.ListPartitionReassignments(query)
+	if err != nil || ongoing.ErrorCode != sarama.ErrNoError || len(ongoing.TopicStatus) != 0 {
+		t.Errorf("reassignments: %+v, %v", ongoing, err)
 	}
 }
 
-func (p *provider) quota(t *testing.T) {
+func (p *terraformProvider) quota(t *testing.T) {
 	t.Helper()
 	alter := func(op sarama.ClientQuotasOp) {
 		t.Helper()
@@ -412,7 +412,7 @@ func (p *provider) quota(t *testing.T) {
 	}
 	want := func(values int) {
 		t.Helper()
-		soon(t, fmt.Sprintf("%d quotas", values), func() bool {
+		eventually(t, fmt.Sprintf("%d quotas", values), func() bool {
 			got, err := p.broker.DescribeClientQuotas(&sarama.DescribeClientQuotasRequest{Strict: true, Components: []sarama.QuotaFilterComponent{
 				{EntityType: sarama.QuotaEntityClientID, MatchType: sarama.QuotaMatchExact, Match: "app"},
 			}})

@@ -80,7 +80,7 @@ func startBridge(t *testing.T) (*dafka.Config, *node.Node) {
 // consumer of the partition.
 func publish(t *testing.T, p *dafka.Producer, partition int) (rows []string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for i := range 500 {
 		content := fmt.Sprintf("%d of %s%s", i, p.Address(), strings.Repeat("-", i*i*i/1000))
@@ -116,7 +116,7 @@ func wantConsumed(t *testing.T, config *dafka.Config, topic string, want ...stri
 	if err := c.Subscribe(topic); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for i, w := range want {
 		r, err := c.Next(ctx)

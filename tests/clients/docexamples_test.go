@@ -16,7 +16,7 @@ import (
 )
 
 // TestDocExamples runs the programs in docs/clients.md, each against its own broker instead of 127.0.0.1:9092.
-func TestPage(t *testing.T) {
+func TestDocExamples(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/clients.md")
 	if err != nil {
@@ -45,7 +45,7 @@ func TestPage(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()
 			file, command := prepare(t, dir)
-			runLetters(t, filepath.Join(dir, file), text, command)
+			runExample(t, filepath.Join(dir, file), text, command)
 		})
 	}
 	for language := range programs {
@@ -54,7 +54,7 @@ func TestPage(t *testing.T) {
 }
 
 // runExample runs a program that must print the record that it produced.
-func runLetters(t *testing.T, file, text string, command []string) {
+func runExample(t *testing.T, file, text string, command []string) {
 	t.Helper()
 	const here = "127.0.0.1:9092"
 	value := regexp.MustCompile(`["'](from \w+)["']`).FindStringSubmatch(text)

@@ -33,9 +33,9 @@ func TestFranz(t *testing.T) {
 }
 
 func franzTopics(t *testing.T, n *node.Node) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	admin := kadm.NewClient(oracle(t, n))
+	admin := kadm.NewClient(newFranzClient(t, n))
 	value := "12345678"
 	if _, err := admin.CreateTopic(ctx, 3, 1, map[string]*string{"retention.ms": &value}, "franz-topic"); err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func franzTopics(t *testing.T, n *node.Node) {
 	if _, err := admin.DeleteTopic(ctx, "franz-topic"); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 		t.Errorf("deleted twice: %v", err)
 	}
-	if topics, err = kadm.NewClient(oracle(t, n)).ListTopics(ctx); err != nil || topics.Has("franz-topic") {
+	if topics, err = kadm.NewClient(newFranzClient(t, n)).ListTopics(ctx); err != nil || topics.Has("franz-topic") {
 		t.Errorf("still listed after deletion: %v, %v", topics.Names(), err)
 	}
 	// The name can be reused, and the new topic is empty.
@@ -85,7 +85,7 @@ func franzProduce(t *testing.T, n *node.Node, codec string) {
 		t.Helper()
 		topic := fmt.Sprintf("franz-%s-%s", codec, name)
 		create(t, n, topic)
-		c := oracle(t, n, append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(franzCodec(codec)))...)
+		c := newFranzClient(t, n, append(opts, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(franzCodec(codec)))...)
 		for from := 0; from < samples; from += 20 {
 			produceFranz(t, c, topic, from, from+20)
 		}
@@ -98,11 +98,11 @@ func franzProduce(t *testing.T, n *node.Node, codec string) {
 }
 
 func franzOffsets(t *testing.T, n *node.Node) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	const topic = "franz-offsets"
 	writeSamples(t, n, topic)
-	admin := kadm.NewClient(oracle(t, n))
+	admin := kadm.NewClient(newFranzClient(t, n))
 	f := func(what string, listed kadm.ListedOffsets, err error, want0, want1 int64) {
 		t.Helper()
 		if err != nil {
@@ -128,7 +128,7 @@ func franzOffsets(t *testing.T, n *node.Node) {
 	want := sampleRows()
 	g := func(what string, at kgo.Offset, want []string) {
 		t.Helper()
-		c := oracle(t, n, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {1: at}}))
+		c := newFranzClient(t, n, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {1: at}}))
 		var got []string
 		for len(got) < len(want) {
 			fetches := c.PollFetches(ctx)
@@ -145,10 +145,10 @@ func franzOffsets(t *testing.T, n *node.Node) {
 }
 
 func franzManyPartitions(t *testing.T, n *node.Node) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	const topic, many, each = "franz-many", 200, 5
-	c := oracle(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	c := newFranzClient(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if _, err := kadm.NewClient(c).CreateTopic(ctx, many, 1, nil, topic); err != nil {
 		t.Fatal(err)
 	}
@@ -165,10 +165,10 @@ func franzManyPartitions(t *testing.T, n *node.Node) {
 }
 
 func franzTooLarge(t *testing.T, n *node.Node) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	create(t, n, "franz-large")
-	c := oracle(t, n, kgo.ProducerBatchMaxBytes(4<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	c := newFranzClient(t, n, kgo.ProducerBatchMaxBytes(4<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	err := c.ProduceSync(ctx, &kgo.Record{Topic: "franz-large", Value: make([]byte, 2<<20)}).FirstErr()
 	if !errors.Is(err, kerr.MessageTooLarge) {
 		t.Errorf("producing 2 MiB returned %v", err)
@@ -178,11 +178,11 @@ func franzTooLarge(t *testing.T, n *node.Node) {
 
 // franzRestart restarts the broker under an idempotent producer and a consumer, which must both continue.
 func franzRestart(t *testing.T, n *node.Node, end func()) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	topic := fmt.Sprintf("franz-restart-%d", time.Now().UnixNano())
 	create(t, n, topic)
-	c := oracle(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	c := newFranzClient(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	produceFranz(t, c, topic, 0, samples/2)
 	read := 0
 	for read < samples/2 {

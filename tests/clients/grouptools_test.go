@@ -30,7 +30,7 @@ type toolbox struct {
 func newToolbox(t *testing.T) *toolbox {
 	t.Helper()
 	classPath := compileClass(t, "java/GroupTools.java", kafka.Tools)
-	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*testTimeout)
 	cmd := exec.CommandContext(ctx, node.Tool(t, "java"), slices.Concat(jvm, []string{"-Dlog4j2.level=ERROR", "-cp", classPath, "GroupTools"})...)
 	in, err := cmd.StdinPipe()
 	if err != nil {
@@ -155,11 +155,11 @@ func toolsDescribe(t *testing.T, n *node.Node, groups func(...string) [][]string
 	if name == "console-consumer" {
 		opts = append(opts, kgo.ServerSideBalancer())
 	}
-	c := oracle(t, n, opts...)
+	c := newFranzClient(t, n, opts...)
 	select {
 	case <-assigned:
-	case <-time.After(patience):
-		t.Fatalf("%s: no member after %v", name, patience)
+	case <-time.After(testTimeout):
+		t.Fatalf("%s: no member after %v", name, testTimeout)
 	}
 	for _, f := range []struct {
 		args []string
@@ -186,9 +186,9 @@ func TestTransactionTools(t *testing.T) {
 	b := newToolbox(t)
 	n := node.Start(t, quickGroups...)
 	create(t, n, "open")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	c := oracle(t, n, kgo.TransactionalID("tooled"), kgo.TransactionTimeout(10*time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	c := newFranzClient(t, n, kgo.TransactionalID("tooled"), kgo.TransactionTimeout(10*time.Minute), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err := c.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
@@ -214,7 +214,7 @@ func TestTransactionTools(t *testing.T) {
 		t.Errorf("a transaction known to its coordinator is reported as hanging: %q", rows)
 	}
 	transactions("abort", "--topic", "open", "--partition", "1", "--start-offset", "0")
-	listed, err := kadm.NewClient(oracle(t, n)).ListCommittedOffsets(ctx, "open")
+	listed, err := kadm.NewClient(newFranzClient(t, n)).ListCommittedOffsets(ctx, "open")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,7 +20,7 @@ import (
 
 // TestInterBrokerMTLS runs three nodes that authenticate each other with certificates, and clients whose principals
 // come from their certificates.
-func TestNodesEncrypt(t *testing.T) {
+func TestInterBrokerMTLS(t *testing.T) {
 	at, ca := certificates(t)
 	var ports [6]int
 	for i := range ports {
@@ -59,7 +59,7 @@ func TestNodesEncrypt(t *testing.T) {
 		return run(t, "", node.Binary(t), append(append(words, "-b", n.Addr), as...)...)
 	}
 	status := ""
-	for end := time.Now().Add(patience); time.Now().Before(end) && strings.Count(status, `"votes":true`) < 3; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end) && strings.Count(status, `"votes":true`) < 3; time.Sleep(100 * time.Millisecond) {
 		status = olga(nodes[0], "cluster", "status", "--json")
 	}
 	olga(nodes[1], "topic", "create", "letters", "--replicas", "3")
@@ -72,7 +72,7 @@ func TestNodesEncrypt(t *testing.T) {
 	// The inter-broker listener rejects clients without a certificate that the nodes trust.
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	cl, err := kgo.NewClient(kgo.SeedBrokers(fmt.Sprintf("127.0.0.1:%d", ports[4])), kgo.DialTLSConfig(trusting(t, ca)), kgo.RequestRetries(0))
+	cl, err := kgo.NewClient(kgo.SeedBrokers(fmt.Sprintf("127.0.0.1:%d", ports[4])), kgo.DialTLSConfig(tlsConfigTrusting(t, ca)), kgo.RequestRetries(0))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,7 +84,7 @@ func TestNodesEncrypt(t *testing.T) {
 
 // TestRollingSwitchToInterBrokerTLS enables TLS between nodes with rolling restarts, while the cluster is written
 // to.
-func TestNodesGoOver(t *testing.T) {
+func TestRollingSwitchToInterBrokerTLS(t *testing.T) {
 	at, ca := certificates(t)
 	var ports [9]int
 	for i := range ports {
@@ -104,7 +104,7 @@ func TestNodesGoOver(t *testing.T) {
 	tool := func(in string, words ...string) string { return run(t, in, node.Binary(t), words...) }
 	brokers := fmt.Sprintf("%s,%s,%s", nodes[0].Addr, nodes[1].Addr, nodes[2].Addr)
 	status := ""
-	for end := time.Now().Add(patience); time.Now().Before(end) && strings.Count(status, `"votes":true`) < 3; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end) && strings.Count(status, `"votes":true`) < 3; time.Sleep(100 * time.Millisecond) {
 		status = tool("", "cluster", "status", "--json", "-b", brokers)
 	}
 	tool("", "topic", "create", "letters", "--replicas", "3", "-c", "min.insync.replicas=2", "-b", brokers)
@@ -123,7 +123,7 @@ func TestNodesGoOver(t *testing.T) {
 			n.Stop()
 			n.Set(append(append([]string{fmt.Sprintf(o[0], ports[i], ports[i+3], ports[i+6])}, o[1:]...), secret...)...)
 			n.Again()
-			for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+			for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 				if s := tool("", "cluster", "status", "--json", "-b", brokers); strings.Contains(s, `"withTooFewInSync":0`) && strings.Count(s, `"behind":0`) == 3 && !strings.Contains(s, `"fenced":true`) {
 					break
 				}

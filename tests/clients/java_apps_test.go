@@ -19,11 +19,11 @@ func TestJavaApps(t *testing.T) {
 	java := node.Tool(t, "java")
 	classPath := compileClass(t, "java/Apps.java", kafka.Apps)
 	n := node.Start(t, quickGroups...)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, java, slices.Concat(jvm, []string{"-cp", classPath, "Apps", n.Addr, t.TempDir()})...)
 	ends := []func(){n.Stop, n.Kill}
-	printed := sections(overRestart(t, cmd, n, func() { ends[0](); ends = ends[1:] }))
+	printed := sections(runAcrossRestart(t, cmd, n, func() { ends[0](); ends = ends[1:] }))
 	if _, ok := printed["done"]; !ok && len(ends) != 0 {
 		t.Errorf("the program ended with %d restarts left", len(ends))
 	}

@@ -54,11 +54,11 @@ func TestJavaGroups(t *testing.T) {
 	java := node.Tool(t, "java")
 	classPath := compileClass(t, "java/Groups.java", kafka.Clients)
 	n := node.Start(t, quickGroups...)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, java, slices.Concat(jvm, []string{"-cp", classPath, "Groups", n.Addr})...)
 	ends := []func(){n.Stop, n.Kill}
-	printed := sections(overRestart(t, cmd, n, func() { ends[0](); ends = ends[1:] }))
+	printed := sections(runAcrossRestart(t, cmd, n, func() { ends[0](); ends = ends[1:] }))
 	if len(ends) != 0 {
 		t.Errorf("%d restarts did not happen", len(ends))
 	}

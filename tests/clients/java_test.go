@@ -60,16 +60,16 @@ func TestJava(t *testing.T) {
 // javaRestart restarts the broker halfway through a program that produces and consumes.
 func javaRestart(t *testing.T, j javaClient, n *node.Node, topic string, end func()) {
 	create(t, n, topic)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	printed := overRestart(t, j.command(t, ctx, "restart", n.Addr, topic), n, end)
+	printed := runAcrossRestart(t, j.command(t, ctx, "restart", n.Addr, topic), n, end)
 	wantRows(t, "read over the restart", sections(printed)["all"], sampleRows())
 	wantSamples(t, n, topic)
 }
 
 // runAcrossRestart runs a program. Whenever it prints "half", the broker is restarted and the program is told to
 // continue.
-func overRestart(t *testing.T, cmd *exec.Cmd, n *node.Node, end func()) string {
+func runAcrossRestart(t *testing.T, cmd *exec.Cmd, n *node.Node, end func()) string {
 	t.Helper()
 	in, err := cmd.StdinPipe()
 	if err != nil {

@@ -22,7 +22,7 @@ func TestKafkaGo(t *testing.T) {
 	n := node.Start(t, quickGroups...)
 	const topic = "kafka-go"
 	create(t, n, topic)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	writeWithKafkaGo(ctx, t, n, topic)
 	seen := &seenNumbers{count: map[string]int{}, half: make(chan struct{}), all: make(chan struct{})}

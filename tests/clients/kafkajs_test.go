@@ -43,9 +43,9 @@ func TestKafkaJS(t *testing.T) {
 	})
 	t.Run("kill", func(t *testing.T) {
 		create(t, n, "js-restart")
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 		defer cancel()
-		overRestart(t, exec.CommandContext(ctx, js, program, "restart", n.Addr), n, n.Kill)
+		runAcrossRestart(t, exec.CommandContext(ctx, js, program, "restart", n.Addr), n, n.Kill)
 		wantSamples(t, n, "js-restart")
 	})
 }

@@ -122,7 +122,7 @@ func wantLines(t *testing.T, n *node.Node, topic string, want int) {
 // run runs a program to its end and returns what it printed.
 func run(t *testing.T, in, name string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	var out, errs bytes.Buffer

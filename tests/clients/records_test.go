@@ -22,12 +22,12 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	samples    = 60            // The number of records that every client writes.
-	largeIndex = 50            // The index of the record whose value has largeBytes.
-	largeBytes = 900_000       // Below max.message.bytes.
-	firstTime  = 1700000000000 // The timestamp of record 0. Each further record is one second later.
-	partitions = 2
-	patience   = 90 * time.Second // Bounds one step on a busy machine.
+	samples     = 60            // The number of records that every client writes.
+	largeIndex  = 50            // The index of the record whose value has largeBytes.
+	largeBytes  = 900_000       // Below max.message.bytes.
+	firstTime   = 1700000000000 // The timestamp of record 0. Each further record is one second later.
+	partitions  = 2
+	testTimeout = 90 * time.Second // Bounds one step on a busy machine.
 )
 
 // sample returns the i-th test record. The records cover null, empty and ordinary keys and values, headers, and one
@@ -97,7 +97,7 @@ func sampleRows() []string {
 var codecs = []string{"none", "gzip", "snappy", "lz4", "zstd"}
 
 // newFranzClient returns the franz-go client that verifies what the other clients wrote.
-func oracle(t *testing.T, n *node.Node, opts ...kgo.Opt) *kgo.Client {
+func newFranzClient(t *testing.T, n *node.Node, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(n.Addr), kgo.AlwaysRetryEOF()}, opts...)...)
 	if err != nil {
@@ -111,9 +111,9 @@ func oracle(t *testing.T, n *node.Node, opts ...kgo.Opt) *kgo.Client {
 // records sent with acks=0 in between.
 func create(t *testing.T, n *node.Node, topic string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	admin := kadm.NewClient(oracle(t, n))
+	admin := kadm.NewClient(newFranzClient(t, n))
 	forever := "-1" // The samples are years old.
 	if _, err := admin.CreateTopic(ctx, partitions, 1, map[string]*string{"retention.ms": &forever}, topic); err != nil {
 		t.Fatal(err)
@@ -142,8 +142,8 @@ func readAll(t *testing.T, n *node.Node, topic string, want int) []*kgo.Record {
 // readAtLeast waits until a topic has want records, and reads it to the end.
 func readAtLeast(t *testing.T, n *node.Node, topic string, want int) []*kgo.Record {
 	t.Helper()
-	c := oracle(t, n, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	c := newFranzClient(t, n, kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	var got []*kgo.Record
 	for total := want; len(got) < total; {
@@ -153,10 +153,10 @@ func readAtLeast(t *testing.T, n *node.Node, topic string, want int) []*kgo.Reco
 		}
 		got = append(got, fetches.Records()...)
 		if len(got) >= want {
-			total = ends(ctx, t, c, topic)
+			total = sumEndOffsets(ctx, t, c, topic)
 		}
 	}
-	if total := ends(ctx, t, c, topic); len(got) != total {
+	if total := sumEndOffsets(ctx, t, c, topic); len(got) != total {
 		t.Errorf("%s: read %d records, the end offsets sum to %d", topic, len(got), total)
 	}
 	slices.SortFunc(got, func(a, b *kgo.Record) int {
@@ -166,7 +166,7 @@ func readAtLeast(t *testing.T, n *node.Node, topic string, want int) []*kgo.Reco
 }
 
 // sumEndOffsets returns the sum of the end offsets of a topic's partitions.
-func ends(ctx context.Context, t *testing.T, c *kgo.Client, topic string) int {
+func sumEndOffsets(ctx context.Context, t *testing.T, c *kgo.Client, topic string) int {
 	t.Helper()
 	listed, err := kadm.NewClient(c).ListEndOffsets(ctx, topic)
 	if err != nil {
@@ -218,7 +218,7 @@ func writeSamples(t *testing.T, n *node.Node, topic string) {
 	create(t, n, topic)
 	for k, codec := range codecs {
 		from, to := k*samples/len(codecs), (k+1)*samples/len(codecs)
-		c := oracle(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(franzCodec(codec)))
+		c := newFranzClient(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(franzCodec(codec)))
 		for _, half := range [][2]int{{from, (from + to) / 2}, {(from + to) / 2, to}} {
 			produceFranz(t, c, topic, half[0], half[1])
 		}
@@ -248,8 +248,8 @@ func produceAll(t *testing.T, c *kgo.Client, records []*kgo.Record) {
 		if err != nil {
 			t.Fatal(err)
 		}
-	case <-time.After(patience):
-		t.Fatalf("%d records are not acknowledged after %v", len(records), patience)
+	case <-time.After(testTimeout):
+		t.Fatalf("%d records are not acknowledged after %v", len(records), testTimeout)
 	}
 }
 

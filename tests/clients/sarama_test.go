@@ -153,7 +153,7 @@ func saramaRead(t *testing.T, n *node.Node) {
 		}
 		defer pc.Close()
 		var got []string
-		for late := time.After(patience); len(got) < len(want); {
+		for late := time.After(testTimeout); len(got) < len(want); {
 			select {
 			case m := <-pc.Messages():
 				got = append(got, saramaRow(m))

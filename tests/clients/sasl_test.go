@@ -19,7 +19,7 @@ import (
 )
 
 // TestSASL authenticates three client families with passwords set by barnabas user and by Kafka's ConfigCommand.
-func TestLogin(t *testing.T) {
+func TestSASL(t *testing.T) {
 	at, ca := certificates(t)
 	n := node.Start(t, "listeners=SASL_SSL://127.0.0.1:0", "ssl.keystore.location="+at("server.p12"), "ssl.keystore.password=castle1",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
@@ -60,9 +60,9 @@ func TestLogin(t *testing.T) {
 	t.Run("franz-go", func(t *testing.T) {
 		f := func(m sasl.Mechanism, want string) {
 			t.Helper()
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
-			cl, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.DialTLSConfig(trusting(t, ca)), kgo.SASL(m))
+			cl, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.DialTLSConfig(tlsConfigTrusting(t, ca)), kgo.SASL(m))
 			if err != nil {
 				t.Fatal(err)
 			}

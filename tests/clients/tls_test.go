@@ -40,7 +40,7 @@ func certificates(t *testing.T) (at func(name string) string, ca string) {
 }
 
 // tlsConfigTrusting returns a client TLS config that trusts the given CA file.
-func trusting(t *testing.T, ca string) *tls.Config {
+func tlsConfigTrusting(t *testing.T, ca string) *tls.Config {
 	t.Helper()
 	text, err := os.ReadFile(ca)
 	if err != nil {
@@ -64,9 +64,9 @@ func TestTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		secure := trusting(t, ca)
+		secure := tlsConfigTrusting(t, ca)
 		secure.Certificates = []tls.Certificate{own}
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		cl, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.DialTLSConfig(secure),
 			kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("secret"))
@@ -131,7 +131,7 @@ func TestTLS(t *testing.T) {
 }
 
 // TestClientKeystores checks that the barnabas command accepts the keystore settings of Kafka's tools and of kcat.
-func TestClientStores(t *testing.T) {
+func TestClientKeystores(t *testing.T) {
 	t.Parallel()
 	at, ca := certificates(t)
 	n := node.Start(t, "listeners=SSL://127.0.0.1:0", "ssl.client.auth=required", "ssl.keystore.location="+at("server.pem"), "ssl.truststore.location="+ca)

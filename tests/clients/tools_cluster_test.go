@@ -83,7 +83,7 @@ func (s *toolShell) do(code int, want, line string) {
 // await repeats a call until it succeeds with the expected output.
 func (s *toolShell) await(want, line string) {
 	s.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); ; time.Sleep(100 * time.Millisecond) {
 		err := s.try(0, want, line)
 		if err == nil {
 			return
@@ -96,7 +96,7 @@ func (s *toolShell) await(want, line string) {
 
 // TestAdminToolsOnThreeNodes uses Kafka's tools to reassign replicas, elect leaders, change a feature and describe
 // the quorum of a real cluster.
-func TestAdminToolsAtThreeNodes(t *testing.T) {
+func TestAdminToolsOnThreeNodes(t *testing.T) {
 	t.Parallel()
 	if node.Peer() {
 		t.Skip("needs nodes that join")
@@ -119,7 +119,7 @@ func TestAdminToolsAtThreeNodes(t *testing.T) {
 	for range 16 { // Enough for many fetches, so that the throttle delays most of them.
 		records = append(records, &kgo.Record{Topic: "moving", Value: make([]byte, 512<<10)})
 	}
-	produceAll(t, oracle(t, first, kgo.ProducerBatchCompression(kgo.NoCompression())), records)
+	produceAll(t, newFranzClient(t, first, kgo.ProducerBatchCompression(kgo.NoCompression())), records)
 
 	s.do(0, `throttle limit was set to 1024 B/s(.|\n)*Successfully started`, reassign+"--execute --throttle 1024"+to(3, 2))
 	s.do(0, `^moving-0: replicas: 3,2,1\. adding: 3\. removing: 1\.`, reassign+"--list")
@@ -145,7 +145,7 @@ func TestAdminToolsAtThreeNodes(t *testing.T) {
 	// Node 3 returns without a committed record, so only an unclean election makes it the leader.
 	third.Stop()
 	s.await(`Isr: 2\s`, describe)
-	produceAll(t, oracle(t, first), []*kgo.Record{{Topic: "moving"}})
+	produceAll(t, newFranzClient(t, first), []*kgo.Record{{Topic: "moving"}})
 	second.Stop()
 	third.Again()
 	s.await(`Leader: none\s`, describe)

@@ -56,11 +56,11 @@ func (s *toolScript) run(t *testing.T) {
 		in.WriteString(strings.Join(c.words, "\t") + "\n")
 	}
 	printed := run(t, in.String(), java, slices.Concat(jvm, s.flags, []string{"-Dlog4j2.level=ERROR", "-cp", dir + string(os.PathListSeparator) + jars, "Tools"})...)
-	s.judge(t, printed)
+	s.verify(t, printed)
 }
 
 // verify checks the output and exit code of each call.
-func (s *toolScript) judge(t *testing.T, printed string) {
+func (s *toolScript) verify(t *testing.T, printed string) {
 	t.Helper()
 	var outs []string
 	for line := range strings.Lines(printed) {

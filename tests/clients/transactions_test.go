@@ -38,7 +38,7 @@ func writeNumbers(t *testing.T, n *node.Node, name string) {
 		records = append(records, &kgo.Record{Topic: name, Partition: int32(i % partitions), Value: fmt.Append(nil, i)})
 	}
 	plain := kgo.ProducerBatchCompression(kgo.NoCompression()) // Not all consumers support Snappy.
-	produceAll(t, oracle(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1000), plain), records)
+	produceAll(t, newFranzClient(t, n, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(1000), plain), records)
 }
 
 // wantCopied checks that the committed output holds each number once and in order, that no transaction is open, and
@@ -46,8 +46,8 @@ func writeNumbers(t *testing.T, n *node.Node, name string) {
 func wantCopied(t *testing.T, n *node.Node, name string) {
 	t.Helper()
 	wantAtEnd(t, n, name)
-	c := oracle(t, n, kgo.ConsumeTopics(name+".out"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	c := newFranzClient(t, n, kgo.ConsumeTopics(name+".out"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	awaitStable(ctx, t, c, name+".out")
 	var next [partitions]int
@@ -78,9 +78,9 @@ func wantCopied(t *testing.T, n *node.Node, name string) {
 // after the EndTxn response.
 func wantAtEnd(t *testing.T, n *node.Node, name string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	admin := kadm.NewClient(oracle(t, n))
+	admin := kadm.NewClient(newFranzClient(t, n))
 	for {
 		offsets, err := admin.FetchOffsets(ctx, name)
 		o0, _ := offsets.Lookup(name, 0)
@@ -127,9 +127,9 @@ func TestKafkaJSGroups(t *testing.T) {
 	run(t, "", npm, "ci", "--prefix", dir, "--no-audit", "--no-fund", "--loglevel", "error")
 	n := node.Start(t, quickGroups...)
 	writeNumbers(t, n, "js")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	overRestart(t, exec.CommandContext(ctx, js, filepath.Join(dir, "groups.js"), n.Addr), n, n.Kill)
+	runAcrossRestart(t, exec.CommandContext(ctx, js, filepath.Join(dir, "groups.js"), n.Addr), n, n.Kill)
 	wantCopied(t, n, "js")
 }
 
@@ -142,9 +142,9 @@ func TestPythonGroups(t *testing.T) {
 	}
 	n := node.Start(t, quickGroups...)
 	writeNumbers(t, n, "python")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
-	overRestart(t, exec.CommandContext(ctx, python, "python/groups.py", n.Addr), n, n.Kill)
+	runAcrossRestart(t, exec.CommandContext(ctx, python, "python/groups.py", n.Addr), n, n.Kill)
 	wantCopied(t, n, "python")
 }
 
@@ -176,7 +176,7 @@ func TestSaramaGroup(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
 	writeNumbers(t, n, "sarama")
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	copier := &saramaCopier{done: make(chan struct{}), half: make(chan struct{}), restarted: make(chan struct{})}
 	var members sync.WaitGroup
@@ -235,7 +235,7 @@ func saramaGroupConfig(transactionalID string) *sarama.Config {
 type saramaCopier struct {
 	done, half, restarted chan struct{}
 	mu                    sync.Mutex
-	copied, turns         int
+	copied, transactions  int
 }
 
 func (c *saramaCopier) isDone() bool {
@@ -265,8 +265,8 @@ func (c *saramaCopier) count(n int) {
 func (c *saramaCopier) abort() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.turns++
-	return c.turns%3 == 0
+	c.transactions++
+	return c.transactions%3 == 0
 }
 
 type saramaMember struct {

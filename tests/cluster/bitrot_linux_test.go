@@ -17,12 +17,12 @@ func (c *cluster) stopAndFlipBits(id int) {
 	const inRecords = 65
 	c.stop(id)
 	segments, err := filepath.Glob(filepath.Join(c.nodes[id].Data, "*-[0-9]", "00000000000000000000.log"))
-	c.net.ok(err)
+	c.net.must(err)
 	for _, path := range segments {
 		b, err := os.ReadFile(path)
-		if c.net.ok(err); len(b) > inRecords && !strings.Contains(path, "__cluster_metadata") {
+		if c.net.must(err); len(b) > inRecords && !strings.Contains(path, "__cluster_metadata") {
 			b[inRecords] ^= 1
-			c.net.ok(os.WriteFile(path, b, 0o644))
+			c.net.must(os.WriteFile(path, b, 0o644))
 		}
 	}
 }

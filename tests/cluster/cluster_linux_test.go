@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == librdkafka {
-		numbers(os.Args[2:])
+		runLibrdkafkaClient(os.Args[2:])
 		return
 	}
 	node.Main(m)
@@ -33,35 +33,35 @@ func TestMain(m *testing.M) {
 // librdkafka is the argument that makes this binary run as a client instead of a test.
 const librdkafka = "librdkafka"
 
-func TestThreeNodes(t *testing.T) { weather(t, 3, func(f fault) int { return f.three }) }
-func TestFiveNodes(t *testing.T)  { weather(t, 5, func(f fault) int { return f.five }) }
+func TestFaultsOnThreeNodes(t *testing.T) { runFaults(t, 3, func(f fault) int { return f.three }) }
+func TestFaultsOnFiveNodes(t *testing.T)  { runFaults(t, 5, func(f fault) int { return f.five }) }
 
 // runFaults injects each fault as many times as count says, or random faults for the duration in $BARNABAS_SOAK. At
 // most half of the nodes are affected at once, so that the others hold every acknowledged record.
-func weather(t *testing.T, nodes int, often func(fault) int) {
-	if !isInside(t) {
+func runFaults(t *testing.T, nodes int, count func(fault) int) {
+	if !inOwnNetwork(t) {
 		return
 	}
 	c := start(t, nodes, "cluster.discover=srv:"+strings.TrimSuffix(service, "."), fmt.Sprintf("cluster.bootstrap.expect=%d", nodes))
-	defer c.end()
+	defer c.killRemaining()
 	c.ledger.Chain(nodes / 2 % 2) // The three-node and five-node tests chain different halves of the topics.
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
 	together := nodes / 2
 	if s := os.Getenv("BARNABAS_SOAK"); s != "" {
 		long, err := time.ParseDuration(s)
-		c.net.ok(err)
-		all := slices.DeleteFunc(faults(), func(f fault) bool { return often(f) == 0 })
+		c.net.must(err)
+		all := slices.DeleteFunc(faults(), func(f fault) bool { return count(f) == 0 })
 		for began := time.Now(); time.Since(began) < long; {
 			var some []fault
 			for range together {
 				some = append(some, all[r.IntN(len(all))])
 			}
-			c.suffer(some...)
+			c.injectFaults(some...)
 		}
 	} else {
-		for _, some := range days(r, together, often) {
-			c.suffer(some...)
+		for _, some := range scheduleFaults(r, together, count) {
+			c.injectFaults(some...)
 		}
 	}
 	c.ledger.Close()
@@ -70,7 +70,7 @@ func weather(t *testing.T, nodes int, often func(fault) int) {
 
 // inOwnNetwork reruns a test in its own network namespace, in parallel with others, and returns true only in that
 // process.
-func isInside(t *testing.T) bool {
+func inOwnNetwork(t *testing.T) bool {
 	t.Helper()
 	t.Parallel() // The tests spend most of their time waiting for timeouts.
 	// Jars cannot be downloaded from inside the namespace.
@@ -84,10 +84,10 @@ func isInside(t *testing.T) bool {
 
 // scheduleFaults returns all faults in random order, in groups of up to together. Slow faults are grouped with each
 // other, so that their timeouts overlap.
-func days(r *rand.Rand, together int, often func(fault) int) (all [][]fault) {
+func scheduleFaults(r *rand.Rand, together int, count func(fault) int) (all [][]fault) {
 	var slow, quick []fault
 	for _, f := range faults() {
-		for range often(f) {
+		for range count(f) {
 			if f.isSlow {
 				slow = append(slow, f)
 			} else {
@@ -104,9 +104,9 @@ func days(r *rand.Rand, together int, often func(fault) int) (all [][]fault) {
 }
 
 // injectFaults injects faults at the same time, each on a different node, and then repairs them.
-func (c *cluster) suffer(all ...fault) {
+func (c *cluster) injectFaults(all ...fault) {
 	c.t.Helper()
-	victims, what, stops := map[int]fault{}, "", false
+	victims, what, blocksWrites := map[int]fault{}, "", false
 	took, began := "", time.Now()
 	step := func(name string) {
 		took += fmt.Sprintf(", %s %d ms", name, time.Since(began).Milliseconds())
@@ -116,7 +116,7 @@ func (c *cluster) suffer(all ...fault) {
 	c.ledger.AwaitVoters(len(c.nodes))
 	step("in sync")
 	for _, f := range all {
-		id := f.whom(c)
+		id := f.target(c)
 		for other := range c.nodes {
 			if _, has := victims[id]; has {
 				id = other
@@ -124,19 +124,19 @@ func (c *cluster) suffer(all ...fault) {
 		}
 		victims[id] = f
 		what += fmt.Sprintf(" node %d: %s;", id, f.name)
-		stops = stops || f.stops
+		blocksWrites = blocksWrites || f.blocksWrites
 	}
 	for id, f := range victims {
-		f.harm(c, id)
+		f.inject(c, id)
 	}
 	step("injected")
-	if !stops {
+	if !blocksWrites {
 		c.ledger.GoesOn("while" + what)
 		step("progress during")
 	}
 	for id, f := range victims {
-		if f.mend != nil {
-			f.mend(c, id)
+		if f.repair != nil {
+			f.repair(c, id)
 		}
 	}
 	c.start(c.down...)
@@ -150,7 +150,7 @@ func (c *cluster) suffer(all ...fault) {
 type cluster struct {
 	t      *testing.T
 	net    *network
-	names  *names
+	dns    *dnsServer
 	nodes  map[int]*node.Node
 	ledger *ledger.Ledger
 	down   []int // The nodes that need to be started.
@@ -166,7 +166,7 @@ func host(id int) string { return fmt.Sprintf("node-%d.%s", id, domain) }
 func start(t *testing.T, nodes int, settings ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t, net: newNetwork(t), nodes: map[int]*node.Node{}}
-	c.names = serveNames(t)
+	c.dns = startDNS(t)
 	var seeds []string
 	for id := 1; id <= nodes; id++ {
 		c.nodes[id] = node.New(t, append([]string{
@@ -179,8 +179,8 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 			fmt.Sprintf("transaction.state.log.min.isr=%d", nodes/2+1),
 		}, settings...)...)
 		c.net.add(id)
-		c.disk(id)
-		c.names.set(host(id), c.net.address(id))
+		c.mountDisk(id)
+		c.dns.set(host(id), c.net.address(id))
 		seeds = append(seeds, fmt.Sprintf("%s:%d", strings.TrimSuffix(host(id), "."), clientsPort))
 	}
 	c.down = slices.Collect(maps.Keys(c.nodes))
@@ -192,7 +192,7 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 	})
 	c.ledger.Hire("java", func(args ...string) *exec.Cmd {
 		cmd, err := kafka.Java(kafka.Clients, "java/Numbers.java", args...)
-		c.net.ok(err)
+		c.net.must(err)
 		return cmd
 	})
 	c.ledger.AwaitVoters(nodes)
@@ -201,16 +201,16 @@ func start(t *testing.T, nodes int, settings ...string) *cluster {
 }
 
 // waitTimeout bounds waits for events that must happen, however busy the machine is.
-const patience = 2 * time.Minute
+const waitTimeout = 2 * time.Minute
 
 // diskSize is more than a test writes.
 const diskSize = "256m"
 
 // mountDisk gives a node its own file system.
-func (c *cluster) disk(id int) {
+func (c *cluster) mountDisk(id int) {
 	c.t.Helper()
 	at := filepath.Dir(c.nodes[id].Data)
-	c.net.ok(syscall.Mount("tmpfs", at, "tmpfs", 0, "size=1g"))
+	c.net.must(syscall.Mount("tmpfs", at, "tmpfs", 0, "size=1g"))
 	unmount := func() { _ = syscall.Unmount(at, syscall.MNT_DETACH) }
 	c.t.Cleanup(unmount)
 	c.mountExt4(at)
@@ -220,13 +220,13 @@ func (c *cluster) disk(id int) {
 // start starts the given nodes concurrently.
 func (c *cluster) start(ids ...int) {
 	c.t.Helper()
-	c.net.on(ids, func(id int) { c.nodes[id].Again() })
+	c.net.startOn(ids, func(id int) { c.nodes[id].Again() })
 	c.down = slices.DeleteFunc(slices.Clone(c.down), func(id int) bool { return slices.Contains(ids, id) })
 }
 
 // killRemaining kills all nodes, because in a clean shutdown the last ones would wait for the others. After a
 // failure it leaves them running, so that the cleanup can dump their state.
-func (c *cluster) end() {
+func (c *cluster) killRemaining() {
 	for _, n := range c.nodes {
 		if !c.t.Failed() {
 			n.Kill()

@@ -18,11 +18,11 @@ import (
 func dataLossFaults() []fault {
 	leader := (*cluster).leader
 	return []fault{
-		{name: "a leader's segments are shortened", three: 1, whom: leader, harm: (*cluster).killAndShorten},
-		{name: "all are killed and a leader's segments are shortened", three: 1, whom: leader, harm: (*cluster).killAllAndShorten, stops: true},
-		{name: "bits flip in a leader's logs", three: 1, whom: leader, harm: (*cluster).stopAndFlipBits, mend: (*cluster).startAndAwaitRepair},
-		{name: "a leader's disk is wiped", three: 1, five: 1, whom: leader, harm: (*cluster).wipe},
-		{name: "all are killed and a leader is restored from a backup", three: 1, whom: leader, harm: (*cluster).killAllAndRestore, stops: true},
+		{name: "a leader's segments are shortened", three: 1, target: leader, inject: (*cluster).killAndShorten},
+		{name: "all are killed and a leader's segments are shortened", three: 1, target: leader, inject: (*cluster).killAllAndShorten, blocksWrites: true},
+		{name: "bits flip in a leader's logs", three: 1, target: leader, inject: (*cluster).stopAndFlipBits, repair: (*cluster).startAndAwaitRepair},
+		{name: "a leader's disk is wiped", three: 1, five: 1, target: leader, inject: (*cluster).wipe},
+		{name: "all are killed and a leader is restored from a backup", three: 1, target: leader, inject: (*cluster).killAllAndRestore, blocksWrites: true},
 	}
 }
 
@@ -45,35 +45,35 @@ func (c *cluster) killAllAndShorten(id int) {
 // shortenSegments cuts the last segment of each partition in half.
 func (c *cluster) shortenSegments(id int) {
 	dirs, err := filepath.Glob(filepath.Join(c.nodes[id].Data, "*-[0-9]"))
-	c.net.ok(err)
+	c.net.must(err)
 	for _, dir := range dirs {
 		segments, err := filepath.Glob(filepath.Join(dir, "*.log"))
-		c.net.ok(err)
+		c.net.must(err)
 		if len(segments) == 0 || strings.Contains(dir, "__cluster_metadata") {
 			continue
 		}
 		last := segments[len(segments)-1]
 		info, err := os.Stat(last)
-		c.net.ok(err)
-		c.net.ok(os.Truncate(last, info.Size()/2))
+		c.net.must(err)
+		c.net.must(os.Truncate(last, info.Size()/2))
 	}
 }
 
 func (c *cluster) wipe(id int) {
 	c.kill(id)
-	c.net.ok(os.RemoveAll(c.nodes[id].Data))
+	c.net.must(os.RemoveAll(c.nodes[id].Data))
 }
 
 func (c *cluster) killAllAndRestore(id int) {
 	data := c.nodes[id].Data
 	c.stop(id)
-	c.net.ok(os.CopyFS(data+".backup", os.DirFS(data)))
+	c.net.must(os.CopyFS(data+".backup", os.DirFS(data)))
 	c.start(id)
 	c.ledger.AwaitInSync("after the backup")
 	c.ledger.GoesOn("after the backup")
 	c.killAll()
-	c.net.ok(os.RemoveAll(data))
-	c.net.ok(os.Rename(data+".backup", data))
+	c.net.must(os.RemoveAll(data))
+	c.net.must(os.Rename(data+".backup", data))
 }
 
 // TestUncleanElectionByCommand follows an operator whose only complete replica is down.
@@ -98,7 +98,7 @@ func TestUncleanElectionByCommand(t *testing.T) {
 	}
 	eventually := func(what string, get func() string, want ...string) {
 		t.Helper()
-		for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+		for end := time.Now().Add(waitTimeout); ; time.Sleep(50 * time.Millisecond) {
 			got, missing := get(), ""
 			for _, w := range want {
 				if !strings.Contains(got, w) {

@@ -22,56 +22,56 @@ const (
 
 // dnsServer serves records that the test can change. Each node has a name, which resolves while the node has an
 // address.
-type names struct {
-	mu sync.Mutex
-	at map[string]net.IP // By host name.
+type dnsServer struct {
+	mu    sync.Mutex
+	addrs map[string]net.IP // By host name.
 }
 
 // startDNS starts a DNS server and makes it the only resolver of this test's processes.
-func serveNames(t *testing.T) *names {
+func startDNS(t *testing.T) *dnsServer {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "resolv.conf")
-	if err := os.WriteFile(file, []byte("nameserver "+address(here, 0).String()+"\noptions timeout:1\n"), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte("nameserver "+address(testHost, 0).String()+"\noptions timeout:1\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Mount(file, "/etc/resolv.conf", "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount("/etc/resolv.conf", syscall.MNT_DETACH) })
-	at, err := net.ListenUDP("udp", &net.UDPAddr{IP: address(here, 0), Port: 53})
+	at, err := net.ListenUDP("udp", &net.UDPAddr{IP: address(testHost, 0), Port: 53})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { at.Close() })
-	s := &names{at: map[string]net.IP{}}
+	s := &dnsServer{addrs: map[string]net.IP{}}
 	go s.serve(at)
 	return s
 }
 
 // set sets the address of a host. Nil removes it.
-func (s *names) set(host string, at net.IP) {
+func (s *dnsServer) set(host string, at net.IP) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.at[host] = at; at == nil {
-		delete(s.at, host)
+	if s.addrs[host] = at; at == nil {
+		delete(s.addrs, host)
 	}
 }
 
-func (s *names) serve(at *net.UDPConn) {
-	for question := make([]byte, 1500); ; {
-		n, from, err := at.ReadFromUDP(question)
+func (s *dnsServer) serve(at *net.UDPConn) {
+	for query := make([]byte, 1500); ; {
+		n, from, err := at.ReadFromUDP(query)
 		if err != nil {
 			return // The socket is closed.
 		}
-		if answer, err := s.answer(question[:n]); err == nil {
+		if answer, err := s.respond(query[:n]); err == nil {
 			_, _ = at.WriteToUDP(answer, from)
 		}
 	}
 }
 
-func (s *names) answer(question []byte) ([]byte, error) {
+func (s *dnsServer) respond(query []byte) ([]byte, error) {
 	var p dnsmessage.Parser
-	h, err := p.Start(question)
+	h, err := p.Start(query)
 	if err != nil {
 		return nil, err
 	}
@@ -87,9 +87,9 @@ func (s *names) answer(question []byte) ([]byte, error) {
 	defer s.mu.Unlock()
 	name := strings.ToLower(q.Name.String())
 	head := dnsmessage.ResourceHeader{Name: q.Name, Type: q.Type, Class: q.Class}
-	switch ip := s.at[name]; {
-	case name == service && len(s.at) > 0:
-		for host := range s.at {
+	switch ip := s.addrs[name]; {
+	case name == service && len(s.addrs) > 0:
+		for host := range s.addrs {
 			if q.Type == dnsmessage.TypeSRV {
 				m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.SRVResource{Port: nodesPort, Target: dnsmessage.MustNewName(host)}})
 			}

@@ -15,11 +15,11 @@ import (
 
 // network is a bridge that connects the machines and this process.
 type network struct {
-	t       *testing.T
-	outside netns.NsHandle
-	hub     *netlink.Bridge
-	away    map[int]*machine
-	lost    map[way]int // The number of active faults that drop packets on each link.
+	t        *testing.T
+	outside  netns.NsHandle
+	bridge   *netlink.Bridge
+	machines map[int]*machine
+	dropped  map[link]int // The number of active faults that drop packets on each link.
 }
 
 // machine is a network namespace with one interface.
@@ -31,10 +31,10 @@ type machine struct {
 }
 
 // link is the direction from one machine to another.
-type way struct{ from, to int }
+type link struct{ from, to int }
 
 // testHost is the machine number of this process.
-const here = 254
+const testHost = 254
 
 // address returns a machine's address after the given number of changes. Addresses are never reused.
 func address(machine, moves int) net.IP {
@@ -43,20 +43,20 @@ func address(machine, moves int) net.IP {
 
 func newNetwork(t *testing.T) *network {
 	t.Helper()
-	n := &network{t: t, hub: &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "hub"}}, away: map[int]*machine{}, lost: map[way]int{}}
+	n := &network{t: t, bridge: &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "hub"}}, machines: map[int]*machine{}, dropped: map[link]int{}}
 	var err error
 	n.outside, err = netns.Get()
-	n.ok(err)
+	n.must(err)
 	lo, err := netlink.LinkByName("lo")
-	n.ok(err)
-	n.ok(netlink.LinkSetUp(lo))
-	n.ok(netlink.LinkAdd(n.hub))
-	n.ok(netlink.AddrAdd(n.hub, mask(address(here, 0))))
-	n.ok(netlink.LinkSetUp(n.hub))
+	n.must(err)
+	n.must(netlink.LinkSetUp(lo))
+	n.must(netlink.LinkAdd(n.bridge))
+	n.must(netlink.AddrAdd(n.bridge, mask(address(testHost, 0))))
+	n.must(netlink.LinkSetUp(n.bridge))
 	return n
 }
 
-func (n *network) ok(err error) {
+func (n *network) must(err error) {
 	n.t.Helper()
 	if err != nil {
 		n.t.Fatal(err)
@@ -69,50 +69,50 @@ func mask(ip net.IP) *netlink.Addr {
 
 // address returns a machine's current address.
 func (n *network) address(id int) net.IP {
-	if id == here {
-		return address(here, 0)
+	if id == testHost {
+		return address(testHost, 0)
 	}
-	return address(id, n.away[id].moves)
+	return address(id, n.machines[id].moves)
 }
 
 // add connects a new machine.
 func (n *network) add(id int) {
 	n.t.Helper()
 	m := &machine{}
-	n.away[id] = m
+	n.machines[id] = m
 	n.onThread(func() { // netns.New switches the thread's namespace.
 		var err error
 		m.ns, err = netns.New()
-		n.ok(err)
+		n.must(err)
 	})
 	name := fmt.Sprintf("port%d", id)
-	n.ok(netlink.LinkAdd(&netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: n.hub.Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(m.ns),
+	n.must(netlink.LinkAdd(&netlink.Veth{
+		LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: n.bridge.Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(m.ns),
 	}))
 	outer, err := netlink.LinkByName(name)
-	n.ok(err)
-	n.ok(netlink.LinkSetUp(outer))
+	n.must(err)
+	n.must(netlink.LinkSetUp(outer))
 	m.links, err = netlink.NewHandleAt(m.ns)
-	n.ok(err)
+	n.must(err)
 	lo, err := m.links.LinkByName("lo")
-	n.ok(err)
-	n.ok(m.links.LinkSetUp(lo))
+	n.must(err)
+	n.must(m.links.LinkSetUp(lo))
 	m.port, err = m.links.LinkByName("eth0")
-	n.ok(err)
-	n.ok(m.links.AddrAdd(m.port, mask(n.address(id))))
-	n.ok(m.links.LinkSetUp(m.port))
+	n.must(err)
+	n.must(m.links.AddrAdd(m.port, mask(n.address(id))))
+	n.must(m.links.LinkSetUp(m.port))
 }
 
 // move gives a machine a new address. Links that drop packets to it keep dropping them.
 func (n *network) move(id int) {
 	n.t.Helper()
-	m := n.away[id]
-	n.ok(m.links.AddrDel(m.port, mask(n.address(id))))
+	m := n.machines[id]
+	n.must(m.links.AddrDel(m.port, mask(n.address(id))))
 	m.moves++
-	n.ok(m.links.AddrAdd(m.port, mask(n.address(id))))
-	for w := range n.lost {
+	n.must(m.links.AddrAdd(m.port, mask(n.address(id))))
+	for w := range n.dropped {
 		if w.to == id {
-			n.ok(n.away[w.from].links.NeighSet(n.route(w)))
+			n.must(n.machines[w.from].links.NeighSet(n.route(w)))
 		}
 	}
 }
@@ -123,18 +123,18 @@ func (n *network) onThread(f func()) {
 	n.t.Helper()
 	runtime.LockOSThread()
 	f()
-	n.ok(netns.Set(n.outside))
+	n.must(netns.Set(n.outside))
 	runtime.UnlockOSThread()
 }
 
 // startOn starts processes on the given machines concurrently.
-func (n *network) on(ids []int, start func(id int)) {
+func (n *network) startOn(ids []int, start func(id int)) {
 	n.t.Helper()
 	var starting sync.WaitGroup
 	for _, id := range ids {
 		starting.Go(func() {
 			n.onThread(func() {
-				n.ok(netns.Set(n.away[id].ns))
+				n.must(netns.Set(n.machines[id].ns))
 				start(id)
 			})
 		})
@@ -146,25 +146,25 @@ func (n *network) on(ids []int, start func(id int)) {
 }
 
 // unusedMAC is a hardware address that no machine has.
-var nobody = net.HardwareAddr{2, 0, 0, 0, 0, 1}
+var unusedMAC = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 
 // drop makes the network drop all packets from one machine to another. The reverse direction still works.
-func (n *network) lose(w way) {
+func (n *network) drop(w link) {
 	n.t.Helper()
-	if n.lost[w]++; n.lost[w] == 1 {
-		n.ok(n.away[w.from].links.NeighSet(n.route(w)))
+	if n.dropped[w]++; n.dropped[w] == 1 {
+		n.must(n.machines[w.from].links.NeighSet(n.route(w)))
 	}
 }
 
 // restore undoes drop.
-func (n *network) pass(w way) {
+func (n *network) restore(w link) {
 	n.t.Helper()
-	if n.lost[w]--; n.lost[w] == 0 {
-		delete(n.lost, w)
-		n.ok(n.away[w.from].links.NeighDel(n.route(w)))
+	if n.dropped[w]--; n.dropped[w] == 0 {
+		delete(n.dropped, w)
+		n.must(n.machines[w.from].links.NeighDel(n.route(w)))
 	}
 }
 
-func (n *network) route(w way) *netlink.Neigh {
-	return &netlink.Neigh{LinkIndex: n.away[w.from].port.Attrs().Index, IP: n.address(w.to), HardwareAddr: nobody, State: netlink.NUD_PERMANENT}
+func (n *network) route(w link) *netlink.Neigh {
+	return &netlink.Neigh{LinkIndex: n.machines[w.from].port.Attrs().Index, IP: n.address(w.to), HardwareAddr: unusedMAC, State: netlink.NUD_PERMANENT}
 }

@@ -4,4 +4,4 @@ package cluster
 
 import "log"
 
-func numbers([]string) { log.Fatal("librdkafka needs cgo") }
+func runLibrdkafkaClient([]string) { log.Fatal("librdkafka needs cgo") }

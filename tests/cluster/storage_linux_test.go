@@ -92,7 +92,7 @@ func (c *cluster) awaitPage(id int, path string, status int, text string) {
 
 func (c *cluster) awaitOutput(want string, output func() string) {
 	c.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
 		got := output()
 		if strings.Contains(got, want) {
 			return

@@ -32,7 +32,7 @@ const (
 )
 
 // topicBytes returns the size of the topic. 8 GiB hold 50 million keys.
-func size(t *testing.T) int64 {
+func topicBytes(t *testing.T) int64 {
 	t.Helper()
 	if s := os.Getenv("BARNABAS_SLOW_BYTES"); s != "" {
 		n, err := strconv.ParseInt(s, 10, 64)
@@ -60,8 +60,8 @@ func client(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 // TestCompactsMoreKeysThanFitInMemory writes each key twice, in two different orders, and compacts with an offset
 // map that holds a fraction of the keys. Each key must remain once, with its last value, and memory use must not
 // depend on the number of keys.
-func TestManyKeys(t *testing.T) {
-	bytes := size(t)
+func TestCompactsMoreKeysThanFitInMemory(t *testing.T) {
+	bytes := topicBytes(t)
 	keys := uint64(bytes / 2 / recordBytes)
 	// This needs as many passes as 8 GiB with Kafka's default buffer size.
 	buffer := max(2<<20, min(mapBytes, bytes/64))
@@ -72,10 +72,10 @@ func TestManyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	write(t, n.Addr, keys)
-	seal(t, n.Addr, admin)
+	writeKeysTwice(t, n.Addr, keys)
+	rollSegment(t, n.Addr, admin)
 	dir := filepath.Join(n.Data, topic+"-0")
-	t.Logf("%d keys, %d MiB written in %v", keys, du(t, dir)>>20, time.Since(began).Round(time.Second))
+	t.Logf("%d keys, %d MiB written in %v", keys, segmentBytes(t, dir)>>20, time.Since(began).Round(time.Second))
 
 	resetPeak(t, n.PID())
 	compact := kadm.AlterConfig{Op: kadm.SetConfig, Name: "cleanup.policy", Value: kadm.StringPtr("compact")}
@@ -83,18 +83,18 @@ func TestManyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	began = time.Now()
-	await(t, n.Data, dir)
+	awaitCompacted(t, n.Data, dir)
 	took := time.Since(began)
 	peak := peakBytes(t, n.PID())
-	t.Logf("compacted to %d MiB in %v, at most %d MiB of memory, %d MiB of them for keys", du(t, dir)>>20, took.Round(time.Second), peak>>20, buffer>>20)
+	t.Logf("compacted to %d MiB in %v, at most %d MiB of memory, %d MiB of them for keys", segmentBytes(t, dir)>>20, took.Round(time.Second), peak>>20, buffer>>20)
 	if peak > buffer+slack {
 		t.Errorf("%d MiB of memory", peak>>20)
 	}
-	read(t, n.Addr, keys)
+	verifyKeys(t, n.Addr, keys)
 }
 
 // permute gives the order of the keys in the second round.
-func place(i, keys uint64) uint64 { return i * 2654435761 % keys }
+func permute(i, keys uint64) uint64 { return i * 2654435761 % keys }
 
 // coprime adjusts the number of keys so that permute is a permutation.
 func coprime(keys uint64) uint64 {
@@ -111,9 +111,9 @@ func value(key uint64, round byte) []byte {
 	return v
 }
 
-// write produces every key with round 1, and then, in another order, with
+// writeKeysTwice produces every key with round 1, and then, in another order, with
 // round 2.
-func write(t *testing.T, addr string, keys uint64) {
+func writeKeysTwice(t *testing.T, addr string, keys uint64) {
 	t.Helper()
 	keys = coprime(keys)
 	cl := client(t, addr, kgo.DefaultProduceTopic(topic), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
@@ -131,7 +131,7 @@ func write(t *testing.T, addr string, keys uint64) {
 		for i := range keys {
 			k := i
 			if round == 1 {
-				k = place(i, keys)
+				k = permute(i, keys)
 			}
 			cl.Produce(t.Context(), &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, k), Value: value(k, round+1)}, done)
 		}
@@ -147,7 +147,7 @@ func write(t *testing.T, addr string, keys uint64) {
 }
 
 // rollSegment rolls the active segment.
-func seal(t *testing.T, addr string, admin *kadm.Client) {
+func rollSegment(t *testing.T, addr string, admin *kadm.Client) {
 	t.Helper()
 	old := kadm.AlterConfig{Op: kadm.SetConfig, Name: "segment.ms", Value: kadm.StringPtr("1")}
 	if _, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{old}, topic); err != nil {
@@ -160,7 +160,7 @@ func seal(t *testing.T, addr string, admin *kadm.Client) {
 }
 
 // verifyKeys checks that each key occurs once.
-func read(t *testing.T, addr string, keys uint64) {
+func verifyKeys(t *testing.T, addr string, keys uint64) {
 	t.Helper()
 	keys = coprime(keys)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -206,7 +206,7 @@ func read(t *testing.T, addr string, keys uint64) {
 }
 
 // awaitCompacted waits until all segments but the active one are compacted.
-func await(t *testing.T, data, dir string) {
+func awaitCompacted(t *testing.T, data, dir string) {
 	t.Helper()
 	for end := time.Now().Add(2 * time.Hour); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		b, err := os.ReadFile(filepath.Join(data, "cleaner-offset-checkpoint"))
@@ -227,7 +227,7 @@ func await(t *testing.T, data, dir string) {
 }
 
 // segmentBytes returns the total size of the segments in a directory.
-func du(t *testing.T, dir string) (n int64) {
+func segmentBytes(t *testing.T, dir string) (n int64) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.log"))
 	if err != nil {

@@ -25,9 +25,9 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	topic      = "crash"
-	partitions = 8 // Idempotent producers write to half of them.
-	patience   = 2 * time.Minute
+	topic       = "crash"
+	partitions  = 8 // Idempotent producers write to half of them.
+	testTimeout = 2 * time.Minute
 )
 
 // rounds returns how many times the broker is killed.
@@ -48,7 +48,7 @@ func rounds(t *testing.T) int {
 
 // The broker is killed at random times while one producer per partition writes numbers. Small segments make the logs
 // roll too.
-func TestKill(t *testing.T) {
+func TestAckedRecordsSurviveKill(t *testing.T) {
 	n := node.Start(t, "log.segment.bytes=1048576", "log.index.interval.bytes=512")
 	seed := seeds.One(t)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -68,7 +68,7 @@ func TestKill(t *testing.T) {
 		n.Kill()
 		n.Again()
 		before := acknowledged(&writers)
-		for end := time.Now().Add(patience); acknowledged(&writers) < before+partitions; time.Sleep(10 * time.Millisecond) {
+		for end := time.Now().Add(testTimeout); acknowledged(&writers) < before+partitions; time.Sleep(10 * time.Millisecond) {
 			if t.Failed() || time.Now().After(end) {
 				t.Fatalf("round %d: nothing is acknowledged any more", round)
 			}
@@ -78,13 +78,13 @@ func TestKill(t *testing.T) {
 		}
 	}
 	for _, w := range writers {
-		w.last.Store(true)
+		w.stop.Store(true)
 	}
 	done := make(chan struct{})
 	go func() { running.Wait(); close(done) }()
 	select {
 	case <-done:
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Fatal("timed out waiting for the writers")
 	}
 	n.Kill() // Kill it once more, with every record acknowledged and none in flight.
@@ -113,7 +113,7 @@ func create(t *testing.T, n *node.Node) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if _, err := kadm.NewClient(c).CreateTopic(ctx, partitions, 1, nil, topic); err != nil {
 		t.Fatal(err)
@@ -126,7 +126,7 @@ type writer struct {
 	c            *kgo.Client
 	r            *rand.Rand
 	partition    int32
-	last         atomic.Bool  // Set to stop producing.
+	stop         atomic.Bool  // Set to stop producing.
 	acknowledged atomic.Int64 // All lower numbers were acknowledged.
 }
 
@@ -155,7 +155,7 @@ func (w *writer) run(ctx context.Context) {
 	const inFlight = 100
 	free := make(chan struct{}, inFlight)
 	var pending sync.WaitGroup
-	for number := int64(0); !w.last.Load() && ctx.Err() == nil; number++ {
+	for number := int64(0); !w.stop.Load() && ctx.Err() == nil; number++ {
 		select {
 		case free <- struct{}{}:
 		case <-ctx.Done():
@@ -196,7 +196,7 @@ func check(t *testing.T, n *node.Node, acknowledged [partitions]int64) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	listed, err := kadm.NewClient(c).ListEndOffsets(ctx, topic)
 	if err != nil || listed.Error() != nil {

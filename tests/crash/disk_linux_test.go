@@ -39,14 +39,14 @@ type event struct {
 // disks are block devices that record their writes in order. Each is a FUSE file behind a loop device, with a real
 // file system on it.
 type disks struct {
-	count int
-	mu    sync.Mutex
-	now   map[block][]byte // The current contents. The byte slices are immutable.
+	count  int
+	mu     sync.Mutex
+	blocks map[block][]byte // The current contents. The byte slices are immutable.
 	// events holds all writes and flushes since the disks were created.
 	events []event
 }
 
-func newDisks(count int) *disks { return &disks{count: count, now: map[block][]byte{}} }
+func newDisks(count int) *disks { return &disks{count: count, blocks: map[block][]byte{}} }
 
 // moment returns the number of events so far, which serves as a logical clock.
 func (d *disks) moment() int {
@@ -66,14 +66,14 @@ func (d *disks) cut(moment int, r *rand.Rand) *disks {
 			flushed[e.disk] = i
 		}
 	}
-	c, luck := newDisks(d.count), r.IntN(3)
+	c, survival := newDisks(d.count), r.IntN(3)
 	for i, e := range d.events[:moment] {
-		if e.data != nil && (i < flushed[e.disk] || r.IntN(2) < luck) {
-			c.now[e.block] = e.data
+		if e.data != nil && (i < flushed[e.disk] || r.IntN(2) < survival) {
+			c.blocks[e.block] = e.data
 		}
 	}
 	// The new disks' events begin with their initial contents, so that they can be cut too.
-	for at, data := range c.now {
+	for at, data := range c.blocks {
 		c.events = append(c.events, event{at, data})
 	}
 	for i := range d.count {
@@ -88,7 +88,7 @@ func (d *disks) mount(t *testing.T, dirs []string, format bool) (unmount func())
 	t.Helper()
 	files := t.TempDir()
 	// fs.Mount would open a file on the new mount from this process.
-	server, err := fuse.NewServer(fs.NewNodeFS(&root{disks: d}, nil), files, &fuse.MountOptions{DirectMount: true, FsName: "disks", MaxWrite: 1 << 20})
+	server, err := fuse.NewServer(fs.NewNodeFS(&fuseRoot{disks: d}, nil), files, &fuse.MountOptions{DirectMount: true, FsName: "disks", MaxWrite: 1 << 20})
 	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.ENOENT) {
 		node.Missing(t, "/dev/fuse")
 	}
@@ -128,12 +128,12 @@ func (d *disks) mount(t *testing.T, dirs []string, format bool) (unmount func())
 }
 
 // fuseRoot is a directory with one file per disk.
-type root struct {
+type fuseRoot struct {
 	fs.Inode
 	disks *disks
 }
 
-func (r *root) OnAdd(ctx context.Context) {
+func (r *fuseRoot) OnAdd(ctx context.Context) {
 	for i := range r.disks.count {
 		r.AddChild(strconv.Itoa(i), r.NewPersistentInode(ctx, &device{disks: r.disks, disk: i}, fs.StableAttr{Mode: syscall.S_IFREG}), false)
 	}
@@ -161,7 +161,7 @@ func (f *device) Read(_ context.Context, _ fs.FileHandle, to []byte, off int64) 
 	for n := 0; n < len(to); {
 		at := off + int64(n)
 		part := to[n:min(len(to), n+blockSize-int(at%blockSize))]
-		if data := f.disks.now[block{f.disk, at / blockSize}]; data != nil {
+		if data := f.disks.blocks[block{f.disk, at / blockSize}]; data != nil {
 			copy(part, data[at%blockSize:])
 		} else {
 			clear(part)
@@ -177,9 +177,9 @@ func (f *device) Write(_ context.Context, _ fs.FileHandle, from []byte, off int6
 	for n := 0; n < len(from); {
 		at := off + int64(n)
 		e := event{block{f.disk, at / blockSize}, make([]byte, blockSize)}
-		copy(e.data, f.disks.now[e.block])
+		copy(e.data, f.disks.blocks[e.block])
 		n += copy(e.data[at%blockSize:], from[n:])
-		f.disks.now[e.block] = e.data
+		f.disks.blocks[e.block] = e.data
 		f.disks.events = append(f.disks.events, e)
 	}
 	return uint32(len(from)), 0

@@ -24,7 +24,7 @@ type history struct {
 	counts  []int64
 }
 
-func (h *history) note(moment int, count int64) {
+func (h *history) record(moment int, count int64) {
 	h.moments, h.counts = append(h.moments, moment), append(h.counts, count)
 }
 
@@ -46,20 +46,20 @@ type load struct {
 	r       *rand.Rand
 	numbers [partitions]history // The records acknowledged to each writer.
 	// The requested start, acknowledged start and end offsets of the topic "trimmed", whose values are their offsets.
-	asked, starts, ends history
-	transactions        history
-	lives               []life
+	requestedStarts, starts, ends history
+	transactions                  history
+	topics                        []topicLifetime
 }
 
 // topicLifetime describes a topic that is created, written and perhaps deleted. Its name may then be reused.
-type life struct {
+type topicLifetime struct {
 	name string
 	// The topic must exist from created to deleting, and be absent from deleted until its name is reused. A moment that
 	// was never reached is 0.
-	begun, made, deleting, deleted int
+	begun, created, deleting, deleted int
 }
 
-const lifePartitions = 12 // Enough partitions that a cut can fall between two of them.
+const churnPartitions = 12 // Enough partitions that a cut can fall between two of them.
 
 func newLoad(t *testing.T, n *node.Node, d *disks, r *rand.Rand) *load {
 	return &load{t: t, n: n, d: d, r: r}
@@ -80,7 +80,7 @@ func (l *load) client(opts ...kgo.Opt) (*kgo.Client, *kadm.Client) {
 func (l *load) run(duration time.Duration) {
 	l.t.Helper()
 	create(l.t, l.n)
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), testTimeout)
 	defer cancel()
 	end := time.Now().Add(duration)
 	busy := func() bool { return time.Now().Before(end) && ctx.Err() == nil }
@@ -91,7 +91,7 @@ func (l *load) run(duration time.Duration) {
 		writers[p] = w
 		running.Go(func() { w.run(ctx) })
 	}
-	for _, do := range []func(context.Context, func() bool) error{l.trim, l.transact, l.live} {
+	for _, do := range []func(context.Context, func() bool) error{l.trim, l.transact, l.churnTopics} {
 		running.Go(func() {
 			if err := do(ctx, busy); err != nil {
 				l.t.Error(err)
@@ -101,12 +101,12 @@ func (l *load) run(duration time.Duration) {
 	for busy() {
 		for p, w := range writers {
 			acknowledged := w.acknowledged.Load() // Read it before the moment is taken.
-			l.numbers[p].note(l.d.moment(), acknowledged)
+			l.numbers[p].record(l.d.moment(), acknowledged)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
 	for _, w := range writers {
-		w.last.Store(true)
+		w.stop.Store(true)
 	}
 	running.Wait()
 	if l.t.Failed() {
@@ -128,10 +128,10 @@ func (l *load) trim(ctx context.Context, busy func() bool) error {
 				return err
 			}
 			end++
-			l.ends.note(l.d.moment(), end)
+			l.ends.record(l.d.moment(), end)
 		}
 		start = max(start, end-1-start%7)
-		l.asked.note(l.d.moment(), start)
+		l.requestedStarts.record(l.d.moment(), start)
 		var to kadm.Offsets
 		to.Add(kadm.Offset{Topic: "trimmed", At: start})
 		done, err := admin.DeleteRecords(ctx, to)
@@ -141,7 +141,7 @@ func (l *load) trim(ctx context.Context, busy func() bool) error {
 		if err != nil {
 			return err
 		}
-		l.starts.note(l.d.moment(), start)
+		l.starts.record(l.d.moment(), start)
 	}
 	return nil
 }
@@ -167,36 +167,36 @@ func (l *load) transact(ctx context.Context, busy func() bool) error {
 		if err := c.EndTransaction(ctx, kgo.TransactionEndTry(committed(i))); err != nil {
 			return err
 		}
-		l.transactions.note(l.d.moment(), i+1)
+		l.transactions.record(l.d.moment(), i+1)
 	}
 	return nil
 }
 
 // churnTopics creates topics, writes to each partition, and deletes four out of five topics.
-func (l *load) live(ctx context.Context, busy func() bool) error {
+func (l *load) churnTopics(ctx context.Context, busy func() bool) error {
 	c, admin := l.client()
 	defer c.Close()
 	write := func(ctx context.Context, topic string) error {
 		c, _ := l.client(kgo.DisableIdempotentWrite()) // Use a new client, without metadata of the previous topic of that name.
 		defer c.Close()
 		var records []*kgo.Record
-		for p := range int32(lifePartitions) {
+		for p := range int32(churnPartitions) {
 			records = append(records, &kgo.Record{Topic: topic, Partition: p, Value: value(1, 10)})
 		}
 		return c.ProduceSync(ctx, records...).FirstErr()
 	}
 	for i := int64(0); busy(); i++ {
-		x := life{name: fmt.Sprintf("life-%d", i%5), begun: l.d.moment()}
+		x := topicLifetime{name: fmt.Sprintf("life-%d", i%5), begun: l.d.moment()}
 		if i%5 == 4 {
 			x.name += "-" + strconv.FormatInt(i, 10)
 		}
-		if _, err := admin.CreateTopic(ctx, lifePartitions, 1, nil, x.name); err != nil {
+		if _, err := admin.CreateTopic(ctx, churnPartitions, 1, nil, x.name); err != nil {
 			return fmt.Errorf("create %s: %w", x.name, err)
 		}
 		if err := write(ctx, x.name); err != nil {
 			return fmt.Errorf("write %s: %w", x.name, err)
 		}
-		x.made = l.d.moment()
+		x.created = l.d.moment()
 		if i%5 != 4 {
 			x.deleting = l.d.moment()
 			if _, err := admin.DeleteTopic(ctx, x.name); err != nil {
@@ -204,7 +204,7 @@ func (l *load) live(ctx context.Context, busy func() bool) error {
 			}
 			x.deleted = l.d.moment()
 		}
-		l.lives = append(l.lives, x)
+		l.topics = append(l.topics, x)
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func (l *load) live(ctx context.Context, busy func() bool) error {
 // check verifies that the broker has everything that it acknowledged before a moment.
 func (l *load) check(moment int) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), testTimeout)
 	defer cancel()
 	c, admin := l.client()
 	defer c.Close()
@@ -227,7 +227,7 @@ func (l *load) check(moment int) {
 	if err != nil {
 		l.t.Fatalf("not every partition is online: %v", err)
 	}
-	l.checkLives(moment, ends)
+	l.checkTopics(moment, ends)
 	if topics.Has("trimmed") {
 		l.checkTrimmed(ctx, moment, admin)
 	}
@@ -241,18 +241,18 @@ func (l *load) check(moment int) {
 		}
 		check(l.t, l.n, all)
 	}
-	for name, promised := range map[string]int64{"trimmed": l.ends.at(moment), "transactions": l.transactions.at(moment), topic: l.numbers[0].at(moment)} {
-		if promised > 0 && !topics.Has(name) {
+	for name, acked := range map[string]int64{"trimmed": l.ends.at(moment), "transactions": l.transactions.at(moment), topic: l.numbers[0].at(moment)} {
+		if acked > 0 && !topics.Has(name) {
 			l.t.Errorf("topic %s is gone", name)
 		}
 	}
 }
 
-func (l *load) checkLives(moment int, ends kadm.ListedOffsets) {
+func (l *load) checkTopics(moment int, ends kadm.ListedOffsets) {
 	l.t.Helper()
-	for i, x := range l.lives {
+	for i, x := range l.topics {
 		next := l.d.moment() + 1
-		for _, y := range l.lives[i+1:] {
+		for _, y := range l.topics[i+1:] {
 			if y.name == x.name {
 				next = y.begun
 				break
@@ -262,8 +262,8 @@ func (l *load) checkLives(moment int, ends kadm.ListedOffsets) {
 		if x.deleted > 0 && x.deleted <= moment && moment < next && len(there) > 0 {
 			l.t.Errorf("%s was deleted but still exists", x.name)
 		}
-		for p := range int32(lifePartitions) {
-			if x.made <= moment && (x.deleted == 0 || moment < x.deleting) && there[p].Offset != 1 {
+		for p := range int32(churnPartitions) {
+			if x.created <= moment && (x.deleted == 0 || moment < x.deleting) && there[p].Offset != 1 {
 				l.t.Errorf("%s-%d was written, and ends at %d", x.name, p, there[p].Offset)
 			}
 		}
@@ -279,8 +279,8 @@ func (l *load) checkTrimmed(ctx context.Context, moment int, admin *kadm.Client)
 		l.t.Fatal(err)
 	}
 	start, _ := starts.Lookup("trimmed", 0)
-	if start.Offset < l.starts.at(moment) || start.Offset > l.asked.at(moment) {
-		l.t.Errorf("trimmed starts at %d, want %d to %d", start.Offset, l.starts.at(moment), l.asked.at(moment))
+	if start.Offset < l.starts.at(moment) || start.Offset > l.requestedStarts.at(moment) {
+		l.t.Errorf("trimmed starts at %d, want %d to %d", start.Offset, l.starts.at(moment), l.requestedStarts.at(moment))
 	}
 	c, _ := l.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"trimmed": {0: kgo.NewOffset().AtStart()}}))
 	defer c.Close()

@@ -32,7 +32,7 @@ func cuts(t *testing.T) int {
 // A broker with two disks runs under load while every write and flush is recorded. It is then started on the disk
 // contents that a power loss at a random moment would leave, and again after a second power loss during that
 // startup. Everything acknowledged before the first cut must survive.
-func TestPowerCut(t *testing.T) {
+func TestAckedRecordsSurvivePowerLoss(t *testing.T) {
 	if !node.OwnMounts(t) {
 		return
 	}

@@ -32,21 +32,21 @@ import (
 )
 
 // bridgedMesh is a mesh with a broker in it.
-type bridged struct {
+type bridgedMesh struct {
 	*mesh
 	node  *node.Node
 	admin *kadm.Client
 }
 
-func newBridged(t *testing.T, options ...string) *bridged {
+func newBridgedMesh(t *testing.T, options ...string) *bridgedMesh {
 	m := newMesh(t)
-	b := &bridged{mesh: m, node: node.Start(t, append([]string{"dafka.enable=true", "dafka.config=" + m.file()}, options...)...)}
+	b := &bridgedMesh{mesh: m, node: node.Start(t, append([]string{"dafka.enable=true", "dafka.config=" + m.configFile()}, options...)...)}
 	b.admin = kadm.NewClient(b.client())
 	return b
 }
 
 // configFile writes the mesh's configuration to a file for a broker, and returns the path.
-func (m *mesh) file() string {
+func (m *mesh) configFile() string {
 	name := filepath.Join(m.TempDir(), "mesh.zpl")
 	b := &m.config.Beacon
 	text := fmt.Sprintf("beacon\n    sub_address = %q\n    pub_address = %q\n    bind = \"tcp://127.0.0.1:*\"\n    address = \"127.0.0.1\"\n    interval = 50\n"+
@@ -57,7 +57,7 @@ func (m *mesh) file() string {
 	return name
 }
 
-func (b *bridged) client(options ...kgo.Opt) *kgo.Client {
+func (b *bridgedMesh) client(options ...kgo.Opt) *kgo.Client {
 	b.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(b.node.Addr), kgo.MetadataMinAge(1e7)}, options...)...)
 	if err != nil {
@@ -68,9 +68,9 @@ func (b *bridged) client(options ...kgo.Opt) *kgo.Client {
 }
 
 // producers returns the addresses of a topic's Dafka producers, from its configs.
-func (b *bridged) producers(topic string) []string {
+func (b *bridgedMesh) producers(topic string) []string {
 	b.Helper()
-	configs, err := b.admin.DescribeTopicConfigs(patiently(b.T), topic)
+	configs, err := b.admin.DescribeTopicConfigs(testContext(b.T), topic)
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func (b *bridged) producers(topic string) []string {
 }
 
 // describedProducers returns the producer address that topic describe shows for each partition.
-func (b *bridged) described(topic string) (all []string) {
+func (b *bridgedMesh) describedProducers(topic string) (all []string) {
 	b.Helper()
 	out, err := exec.Command(node.Binary(b.T), "topic", "describe", topic, "-b", b.node.Addr, "--json").Output()
 	if err != nil {
@@ -102,12 +102,12 @@ func (b *bridged) described(topic string) (all []string) {
 }
 
 // expectInKafka checks with a Kafka consumer that a partition holds exactly the first n records of a producer.
-func (b *bridged) expectInKafka(p *dafka.Producer, partition int32, n int) {
+func (b *bridgedMesh) expectInKafka(p *dafka.Producer, partition int32, n int) {
 	b.Helper()
 	start := map[string]map[int32]kgo.Offset{p.Topic(): {partition: kgo.NewOffset().AtStart()}}
 	c := b.client(kgo.ConsumePartitions(start))
 	defer c.Close()
-	ctx := patiently(b.T)
+	ctx := testContext(b.T)
 	for next := 0; next < n; {
 		fetches := c.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
@@ -130,17 +130,17 @@ func (b *bridged) expectInKafka(p *dafka.Producer, partition int32, n int) {
 }
 
 // flush waits until the broker has acknowledged everything.
-func (b *bridged) flush(p *dafka.Producer) {
+func (b *bridgedMesh) flush(p *dafka.Producer) {
 	b.Helper()
-	if err := p.Flush(patiently(b.T)); err != nil {
+	if err := p.Flush(testContext(b.T)); err != nil {
 		b.Fatal(err)
 	}
 }
 
 // Records of Dafka producers appear in Kafka topics. Each producer gets its own partition, and keeps it across
 // broker restarts and crashes.
-func TestBridge(t *testing.T) {
-	b := newBridged(t)
+func TestBridgeGivesEachProducerAPartition(t *testing.T) {
+	b := newBridgedMesh(t)
 	first := b.producer("letters")
 	b.publish(first, 0, 1000)
 	b.flush(first)
@@ -155,7 +155,7 @@ func TestBridge(t *testing.T) {
 	if got, want := b.producers("letters"), []string{first.Address(), second.Address()}; !slices.Equal(got, want) {
 		t.Errorf("letters has the producers %v, want %v", got, want)
 	}
-	if got, want := b.described("letters"), []string{first.Address(), second.Address()}; !slices.Equal(got, want) {
+	if got, want := b.describedProducers("letters"), []string{first.Address(), second.Address()}; !slices.Equal(got, want) {
 		t.Errorf("letters is described with %v, want %v", got, want)
 	}
 	b.expectInKafka(second, 1, 10)
@@ -182,7 +182,7 @@ func TestBridge(t *testing.T) {
 
 	// Dafka consumers get all records, although the producers no longer hold any.
 	for _, p := range []*dafka.Producer{first, second, third, other} {
-		if err := p.Close(patiently(t)); err != nil {
+		if err := p.Close(testContext(t)); err != nil {
 			t.Error(err)
 		}
 	}
@@ -190,7 +190,7 @@ func TestBridge(t *testing.T) {
 	c := b.consumer("letters")
 	got := map[string]uint64{}
 	for range 1500 + 5110 + 7 {
-		r, err := c.Next(patiently(t))
+		r, err := c.Next(testContext(t))
 		if err != nil {
 			t.Fatal(err, got)
 		}
@@ -203,27 +203,27 @@ func TestBridge(t *testing.T) {
 
 // Kafka producers cannot write to a topic of Dafka producers, and clients cannot change its partition assignment. A
 // deleted topic starts over.
-func TestBridgedTopicIsClosed(t *testing.T) {
-	b := newBridged(t)
+func TestBridgedTopicRejectsKafkaProducers(t *testing.T) {
+	b := newBridgedMesh(t)
 	p := b.producer("letters")
 	b.publish(p, 0, 10)
 	b.flush(p)
 
 	c := b.client(kgo.TransactionalID("t"))
 	plain := b.client()
-	if err := plain.ProduceSync(patiently(t), &kgo.Record{Topic: "letters", Value: []byte("x")}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
+	if err := plain.ProduceSync(testContext(t), &kgo.Record{Topic: "letters", Value: []byte("x")}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("a Kafka producer: %v", err)
 	}
 	if err := c.BeginTransaction(); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.ProduceSync(patiently(t), &kgo.Record{Topic: "letters", Value: []byte("x")}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
+	if err := c.ProduceSync(testContext(t), &kgo.Record{Topic: "letters", Value: []byte("x")}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("a transaction: %v", err)
 	}
-	if err := c.EndTransaction(patiently(t), kgo.TryAbort); err != nil {
+	if err := c.EndTransaction(testContext(t), kgo.TryAbort); err != nil {
 		t.Errorf("the transaction cannot end: %v", err)
 	}
-	altered, err := b.admin.AlterTopicConfigs(patiently(t), []kadm.AlterConfig{{Name: "dafka.producers", Value: kadm.StringPtr("A")}}, "letters")
+	altered, err := b.admin.AlterTopicConfigs(testContext(t), []kadm.AlterConfig{{Name: "dafka.producers", Value: kadm.StringPtr("A")}}, "letters")
 	if err != nil || !errors.Is(altered[0].Err, kerr.InvalidConfig) {
 		t.Errorf("the producers were altered: %v, %v", altered, err)
 	}
@@ -232,10 +232,10 @@ func TestBridgedTopicIsClosed(t *testing.T) {
 	b.expectInKafka(p, 0, 15)
 
 	// Deleting the topic deletes its records, and it is not recreated for producers that have stopped publishing.
-	if err := p.Close(patiently(t)); err != nil {
+	if err := p.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.admin.DeleteTopic(patiently(t), "letters"); err != nil {
+	if _, err := b.admin.DeleteTopic(testContext(t), "letters"); err != nil {
 		t.Fatal(err)
 	}
 	again := b.producer("letters")
@@ -247,29 +247,29 @@ func TestBridgedTopicIsClosed(t *testing.T) {
 }
 
 // Dafka producers cannot write to existing Kafka topics.
-func TestBridgedTopicsThatExist(t *testing.T) {
-	b := newBridged(t, "dafka.max.partitions=2")
-	if _, err := b.admin.CreateTopic(patiently(t), 1, 1, nil, "orders"); err != nil {
+func TestBridgeRejectsExistingKafkaTopics(t *testing.T) {
+	b := newBridgedMesh(t, "dafka.max.partitions=2")
+	if _, err := b.admin.CreateTopic(testContext(t), 1, 1, nil, "orders"); err != nil {
 		t.Fatal(err)
 	}
-	var refused []*dafka.Producer
+	var rejected []*dafka.Producer
 	for _, topic := range []string{"orders", "__consumer_offsets", "no topic", "letters", "letters", "letters"} {
 		p := b.producer(topic)
 		b.publish(p, 0, 1)
-		if topic == "letters" && len(refused) < 5 {
+		if topic == "letters" && len(rejected) < 5 {
 			b.flush(p)
 		}
-		refused = append(refused, p)
+		rejected = append(rejected, p)
 	}
 	b.await("the other producers are rejected", func() bool { return len(b.producers("letters")) == 2 })
-	topics, err := b.admin.ListTopics(patiently(t))
+	topics, err := b.admin.ListTopics(testContext(t))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if got, want := topics.Names(), []string{"letters", "orders"}; !slices.Equal(got, want) {
 		t.Errorf("topics are %v, want %v", got, want)
 	}
-	ends, err := b.admin.ListEndOffsets(patiently(t), "orders")
+	ends, err := b.admin.ListEndOffsets(testContext(t), "orders")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -277,20 +277,20 @@ func TestBridgedTopicsThatExist(t *testing.T) {
 		t.Errorf("orders ends at %d", end.Offset)
 	}
 	for _, i := range []int{0, 1, 2, 5} {
-		if n, _ := refused[i].Unacked(); n != 1 {
-			t.Errorf("a record on %s was acknowledged", refused[i].Topic())
+		if n, _ := rejected[i].Unacked(); n != 1 {
+			t.Errorf("a record on %s was acknowledged", rejected[i].Topic())
 		}
 	}
 }
 
 // A producer beyond dafka.max.partitions is rejected, and the earlier ones are not.
-func TestMostPartitions(t *testing.T) {
+func TestBridgeEnforcesMaxPartitions(t *testing.T) {
 	port, err := kafka.FreePort()
 	if err != nil {
 		t.Fatal(err)
 	}
 	at := fmt.Sprintf("127.0.0.1:%d", port)
-	b := newBridged(t, "dafka.max.partitions=2", "http.listen="+at)
+	b := newBridgedMesh(t, "dafka.max.partitions=2", "http.listen="+at)
 	for range 2 {
 		p := b.producer("letters")
 		b.publish(p, 0, 1)
@@ -313,10 +313,10 @@ func TestMostPartitions(t *testing.T) {
 }
 
 // Dafka consumers get the committed records of Kafka topics, and an empty record for each marker or aborted record.
-func TestPublishedTopic(t *testing.T) {
-	b := newBridged(t)
+func TestBridgePublishesCommittedRecords(t *testing.T) {
+	b := newBridgedMesh(t)
 	plain, c := b.client(), b.client(kgo.TransactionalID("t"))
-	if _, err := b.admin.CreateTopic(patiently(t), 1, 1, map[string]*string{"dafka.publish": kadm.StringPtr("true")}, "orders"); err != nil {
+	if _, err := b.admin.CreateTopic(testContext(t), 1, 1, map[string]*string{"dafka.publish": kadm.StringPtr("true")}, "orders"); err != nil {
 		t.Fatal(err)
 	}
 	early := b.consumer("orders")
@@ -324,7 +324,7 @@ func TestPublishedTopic(t *testing.T) {
 	transaction(t, c, kgo.TryCommit, "c", "d")
 	transaction(t, c, kgo.TryAbort, "e")
 	b.await("the marker is written", func() bool {
-		ends, err := b.admin.ListCommittedOffsets(patiently(t), "orders")
+		ends, err := b.admin.ListCommittedOffsets(testContext(t), "orders")
 		end, _ := ends.Lookup("orders", 0)
 		return err == nil && end.Offset == 7
 	})
@@ -345,12 +345,12 @@ func TestPublishedTopic(t *testing.T) {
 		t.Errorf("the producer was %s and is %s", address, again)
 	}
 
-	if got := b.described("orders"); !slices.Equal(got, []string{address}) {
+	if got := b.describedProducers("orders"); !slices.Equal(got, []string{address}) {
 		t.Errorf("orders is described with %v, want %s", got, address)
 	}
 
 	// Nothing is published after dafka.publish is turned off.
-	if _, err := b.admin.AlterTopicConfigs(patiently(t), []kadm.AlterConfig{{Name: "dafka.publish", Value: kadm.StringPtr("false")}}, "orders"); err != nil {
+	if _, err := b.admin.AlterTopicConfigs(testContext(t), []kadm.AlterConfig{{Name: "dafka.publish", Value: kadm.StringPtr("false")}}, "orders"); err != nil {
 		t.Fatal(err)
 	}
 	produce(t, plain, "i")
@@ -367,7 +367,7 @@ func TestPublishedTopic(t *testing.T) {
 func produce(t *testing.T, c *kgo.Client, values ...string) {
 	t.Helper()
 	for _, v := range values {
-		if err := c.ProduceSync(patiently(t), &kgo.Record{Topic: "orders", Key: []byte("key"), Value: []byte(v)}).FirstErr(); err != nil {
+		if err := c.ProduceSync(testContext(t), &kgo.Record{Topic: "orders", Key: []byte("key"), Value: []byte(v)}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -379,15 +379,15 @@ func transaction(t *testing.T, c *kgo.Client, end kgo.TransactionEndTry, values 
 		t.Fatal(err)
 	}
 	produce(t, c, values...)
-	if err := c.EndTransaction(patiently(t), end); err != nil {
+	if err := c.EndTransaction(testContext(t), end); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // expectContents consumes records with the given contents from a single producer, and returns its address.
-func (b *bridged) expectContents(c *dafka.Consumer, first int, want ...string) (address string) {
+func (b *bridgedMesh) expectContents(c *dafka.Consumer, first int, want ...string) (address string) {
 	b.Helper()
-	ctx, cancel := context.WithTimeout(b.Context(), patience)
+	ctx, cancel := context.WithTimeout(b.Context(), waitTimeout)
 	defer cancel()
 	for i, w := range want {
 		r, err := c.Next(ctx)
@@ -404,12 +404,12 @@ func (b *bridged) expectContents(c *dafka.Consumer, first int, want ...string) (
 
 // If the broker is killed while producers publish, each record still ends up in Kafka once, at the offset that
 // equals its sequence.
-func TestBridgeKilled(t *testing.T) {
-	b := newBridged(t)
+func TestBridgeStoresRecordsOnceAcrossKills(t *testing.T) {
+	b := newBridgedMesh(t)
 	const each = 20_000
 	var producers []*dafka.Producer
 	var publishing sync.WaitGroup
-	ctx := patiently(t)
+	ctx := testContext(t)
 	for i := range 3 {
 		p := b.producer(fmt.Sprintf("topic-%d", i/2))
 		producers = append(producers, p)
@@ -430,7 +430,7 @@ func TestBridgeKilled(t *testing.T) {
 	}
 	for round := range rounds(3) {
 		stored := uint64(min(each, 2000*(round+1)))
-		b.await("records are stored", func() bool { return b.end(producers[0]) >= stored })
+		b.await("records are stored", func() bool { return b.endOffset(producers[0]) >= stored })
 		b.node.Kill()
 		b.node.Again()
 	}
@@ -442,8 +442,8 @@ func TestBridgeKilled(t *testing.T) {
 }
 
 // endOffset returns how many of a producer's records the broker has.
-func (b *bridged) end(p *dafka.Producer) uint64 {
-	ends, err := b.admin.ListEndOffsets(patiently(b.T), p.Topic())
+func (b *bridgedMesh) endOffset(p *dafka.Producer) uint64 {
+	ends, err := b.admin.ListEndOffsets(testContext(b.T), p.Topic())
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -454,13 +454,13 @@ func (b *bridged) end(p *dafka.Producer) uint64 {
 
 // Dafka consumers skip records that were deleted in Kafka, and are notified of the gap.
 func TestBridgedRecordsDeleted(t *testing.T) {
-	b := newBridged(t)
+	b := newBridgedMesh(t)
 	p := b.producer("letters")
 	b.publish(p, 0, 100)
 	b.flush(p)
 	var upTo kadm.Offsets
 	upTo.AddOffset("letters", 0, 60, -1)
-	deleted, err := b.admin.DeleteRecords(patiently(t), upTo)
+	deleted, err := b.admin.DeleteRecords(testContext(t), upTo)
 	if err != nil || deleted.Error() != nil {
 		t.Fatal(err, deleted.Error())
 	}
@@ -476,7 +476,7 @@ func TestBridgedRecordsDeleted(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Close(ended()) })
+	t.Cleanup(func() { _ = c.Close(canceledContext()) })
 	if err := c.Subscribe("letters"); err != nil {
 		t.Fatal(err)
 	}
@@ -489,12 +489,12 @@ func TestBridgedRecordsDeleted(t *testing.T) {
 }
 
 // Empty and large records pass the bridge unchanged.
-func TestBridgedSizes(t *testing.T) {
-	b := newBridged(t)
+func TestBridgedRecordSizes(t *testing.T) {
+	b := newBridgedMesh(t)
 	p := b.producer("sizes")
 	sizes := []int{0, 1, 4 << 10, 4<<10 + 1, 1 << 20, 0, 8 << 20, 3}
 	for i, n := range sizes {
-		if _, err := p.Publish(patiently(t), bytes.Repeat([]byte{byte(i)}, n)); err != nil {
+		if _, err := p.Publish(testContext(t), bytes.Repeat([]byte{byte(i)}, n)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -502,18 +502,18 @@ func TestBridgedSizes(t *testing.T) {
 	k := b.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"sizes": {0: kgo.NewOffset().AtStart()}}), kgo.FetchMaxPartitionBytes(16<<20))
 	var records []*kgo.Record
 	for len(records) < len(sizes) {
-		fetches := k.PollFetches(patiently(t))
+		fetches := k.PollFetches(testContext(t))
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)
 		}
 		records = append(records, fetches.Records()...)
 	}
 	c := b.consumer("sizes")
-	if err := p.Close(patiently(t)); err != nil {
+	if err := p.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	for i, n := range sizes {
-		r, err := c.Next(patiently(t))
+		r, err := c.Next(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -526,10 +526,10 @@ func TestBridgedSizes(t *testing.T) {
 
 // The records that a new producer publishes while its partition is being assigned are not dropped, because producers
 // of the C implementation cannot resend them.
-func TestBridgedFirstRecords(t *testing.T) {
-	b := newBridged(t)
-	x := b.stranger() // It never responds to a FETCH.
-	x.heard("M")
+func TestBridgeKeepsRecordsDuringAssignment(t *testing.T) {
+	b := newBridgedMesh(t)
+	x := b.rawPeer() // It never responds to a FETCH.
+	x.awaitSubscribed("M")
 	var all []zmtp.Message
 	for i := range uint64(3000) {
 		for _, topic := range []string{"letters", "parcels"} {
@@ -537,14 +537,14 @@ func TestBridgedFirstRecords(t *testing.T) {
 			all = append(all, zmtp.Message{rfc46.Append(nil, &m), fmt.Appendf(nil, "%d", i)})
 		}
 	}
-	if _, err := x.publisher.SendWait(patiently(t), all); err != nil {
+	if _, err := x.publisher.SendWait(testContext(t), all); err != nil {
 		t.Fatal(err)
 	}
 	for _, topic := range []string{"letters", "parcels"} {
 		b.await("all is stored", func() bool { return len(b.producers(topic)) == 1 })
 		c := b.client(kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 		for next := int64(0); next < 3000; {
-			fetches := c.PollFetches(patiently(t))
+			fetches := c.PollFetches(testContext(t))
 			if err := fetches.Err(); err != nil {
 				t.Fatalf("%s: %d records: %v", topic, next, err)
 			}
@@ -559,13 +559,13 @@ func TestBridgedFirstRecords(t *testing.T) {
 }
 
 // A peer that floods the broker with topic names cannot exceed the partition limit or disturb other producers.
-func TestBridgeStrangers(t *testing.T) {
-	b := newBridged(t, "dafka.max.partitions=20")
+func TestBridgeSurvivesTopicFlood(t *testing.T) {
+	b := newBridgedMesh(t, "dafka.max.partitions=20")
 	p := b.producer("letters")
 	b.publish(p, 0, 10)
 	b.flush(p)
-	x := b.stranger()
-	x.heard("M", "H")
+	x := b.rawPeer()
+	x.awaitSubscribed("M", "H")
 	names := []string{"bad name %d", "__internal%d", "good-%d", "letters", strings.Repeat("long", 60) + "%d"}
 	for i := range 3000 {
 		for _, name := range names {
@@ -578,7 +578,7 @@ func TestBridgeStrangers(t *testing.T) {
 		}
 	}
 	b.await("all partitions are assigned", func() bool {
-		topics, err := b.admin.ListTopics(patiently(t))
+		topics, err := b.admin.ListTopics(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -600,16 +600,16 @@ func TestBridgeStrangers(t *testing.T) {
 }
 
 // A Dafka consumer gets every record of a published topic once and in order, even if the broker is killed.
-func TestPublishedKilled(t *testing.T) {
-	b := newBridged(t)
+func TestPublishedTopicSurvivesBrokerKills(t *testing.T) {
+	b := newBridgedMesh(t)
 	c := b.client(kgo.DefaultProduceTopic("orders"), kgo.ProducerLinger(time.Millisecond))
-	if _, err := b.admin.CreateTopic(patiently(t), 1, 1, map[string]*string{"dafka.publish": kadm.StringPtr("true")}, "orders"); err != nil {
+	if _, err := b.admin.CreateTopic(testContext(t), 1, 1, map[string]*string{"dafka.publish": kadm.StringPtr("true")}, "orders"); err != nil {
 		t.Fatal(err)
 	}
 	const all = 30_000
 	var producing sync.WaitGroup
 	producing.Go(func() {
-		ctx := patiently(t)
+		ctx := testContext(t)
 		for i := range all {
 			c.Produce(ctx, kgo.StringRecord(strconv.Itoa(i)), func(_ *kgo.Record, err error) {
 				if err != nil {
@@ -627,7 +627,7 @@ func TestPublishedKilled(t *testing.T) {
 	consumer := b.consumer("orders")
 	kills := rounds(3)
 	for i := range all {
-		r, err := consumer.Next(patiently(t))
+		r, err := consumer.Next(testContext(t))
 		if err != nil {
 			t.Fatalf("record %d: %v, lag %v", i, err, consumer.Lag())
 		}

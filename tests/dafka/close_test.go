@@ -15,9 +15,9 @@ import (
 
 // A closing producer with no unacknowledged records still waits until a known peer that is slow to connect has
 // received its head.
-func TestPart(t *testing.T) {
+func TestCloseSendsHeadToSlowPeer(t *testing.T) {
 	m := newMesh(t)
-	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks, c.Producer.HeadInterval = -1, patience })
+	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks, c.Producer.HeadInterval = -1, waitTimeout })
 	slow, err := nodes.Join(nodes.Options{ // It has no inlets, so it connects to no peer.
 		Address: nodes.NewAddress(), Publisher: zmtp.Pub, Bind: m.config.Beacon.Bind, Host: "127.0.0.1",
 		ToTowers: m.config.Beacon.Sub, FromTowers: m.config.Beacon.Pub, Interval: m.config.Beacon.Interval, Timeout: m.config.Beacon.Timeout,
@@ -26,9 +26,9 @@ func TestPart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer slow.Close(ended())
+	defer slow.Close(canceledContext())
 	m.publish(p, 0, 3)
-	ctx := patiently(t)
+	ctx := testContext(t)
 	for p.Stats().Peers == 0 || len(slow.Peers()) == 0 {
 		time.Sleep(time.Millisecond)
 		if ctx.Err() != nil {
@@ -37,10 +37,10 @@ func TestPart(t *testing.T) {
 	}
 	closed := make(chan error, 1)
 	go func() { closed <- p.Close(ctx) }()
-	for ; err == nil; _, err = p.Publish(ended(), nil) { // Wait until Close has begun.
+	for ; err == nil; _, err = p.Publish(canceledContext(), nil) { // Wait until Close has begun.
 	}
 	s := zmtp.New(zmtp.Options{Kind: zmtp.Sub})
-	defer s.Close(ended())
+	defer s.Close(canceledContext())
 	for _, prefix := range append(rfc46.TopicPrefixes("letters"), rfc46.DirectRecord.Prefix(slow.Address())) {
 		if err := s.Subscribe(prefix); err != nil {
 			t.Fatal(err)

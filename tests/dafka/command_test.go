@@ -31,7 +31,7 @@ import (
 // barnabas runs a command to its end.
 func barnabas(t *testing.T, stdin string, args ...string) (stdout, stderr string, code int) {
 	t.Helper()
-	cmd := exec.CommandContext(patiently(t), node.Binary(t), append([]string{"dafka"}, args...)...)
+	cmd := exec.CommandContext(testContext(t), node.Binary(t), append([]string{"dafka"}, args...)...)
 	var out, err bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &out, &err
 	if e := cmd.Run(); e != nil && !errors.As(e, new(*exec.ExitError)) {
@@ -42,7 +42,7 @@ func barnabas(t *testing.T, stdin string, args ...string) (stdout, stderr string
 
 // The commands produce the output that scripts rely on.
 func TestCommands(t *testing.T) {
-	m := newMeshOfProcesses(t, 1)
+	m := newProcessMesh(t, 1)
 	with := func(args ...string) []string { return append(args, m.flags...) }
 	out, errs, code := barnabas(t, "one\r\n\nthree", with("produce", "letters", "--json")...)
 	var produced struct {
@@ -92,7 +92,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-func TestBenches(t *testing.T) {
+func TestBenchCommands(t *testing.T) {
 	for _, kind := range []string{"store", "catch-up", "live"} {
 		out, errs, code := barnabas(t, "", "bench", kind, "--alone", "--count", "2000", "--size", "10", "--json", "--dir", t.TempDir())
 		var b struct {
@@ -108,17 +108,17 @@ func TestBenches(t *testing.T) {
 }
 
 // An interactive producer can be interrupted, and reports records that no store has acknowledged.
-func TestInterrupted(t *testing.T) {
-	m := newMeshOfProcesses(t, 1)
+func TestProduceCommandInterrupted(t *testing.T) {
+	m := newProcessMesh(t, 1)
 	for _, x := range []struct {
-		topic, said string
-		more        []string
-		code        int
+		topic, message string
+		more           []string
+		code           int
 	}{
 		{"letters", "", nil, 130},
 		{"parcels", "not acknowledged: 1", []string{"-o", "producer/min_acks=2"}, 1},
 	} {
-		cmd := exec.CommandContext(patiently(t), node.Binary(t), slices.Concat([]string{"dafka", "produce", x.topic}, m.flags, x.more)...)
+		cmd := exec.CommandContext(testContext(t), node.Binary(t), slices.Concat([]string{"dafka", "produce", x.topic}, m.flags, x.more)...)
 		var errs bytes.Buffer
 		cmd.Stderr = &errs
 		in, err := cmd.StdinPipe()
@@ -131,23 +131,23 @@ func TestInterrupted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if r, err := m.consumer(x.topic).Next(patiently(t)); err != nil || string(r.Content) != "one" {
+		if r, err := m.consumer(x.topic).Next(testContext(t)); err != nil || string(r.Content) != "one" {
 			t.Fatalf("%+v %v", r, err)
 		}
 		if x.code == 130 {
 			m.awaitStored(x.topic)
 		}
 		_ = cmd.Process.Signal(os.Interrupt)
-		if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != x.code || !strings.Contains(errs.String(), x.said) {
+		if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != x.code || !strings.Contains(errs.String(), x.message) {
 			t.Errorf("%s: %v, %s", x.topic, cmd.ProcessState, &errs)
 		}
 	}
 }
 
 // awaitStored waits until a store has the first record of a topic, and has acknowledged it to the producer.
-func (m *meshOfProcesses) awaitStored(topic string) {
+func (m *processMesh) awaitStored(topic string) {
 	m.Helper()
-	for ctx := patiently(m.T); ctx.Err() == nil; {
+	for ctx := testContext(m.T); ctx.Err() == nil; {
 		out, _, _ := barnabas(m.T, "", append([]string{"status", "--json", "--wait", "500ms"}, m.flags...)...)
 		var status struct{ Partitions []dafka.PartitionInfo }
 		if json.Unmarshal([]byte(out), &status) == nil {
@@ -162,7 +162,7 @@ func (m *meshOfProcesses) awaitStored(topic string) {
 }
 
 // Invalid arguments produce a one-sentence error and exit code 2.
-func TestUsage(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	torn := filepath.Join(t.TempDir(), "torn.conf")
 	if err := os.WriteFile(torn, []byte("beacon\n   interval = 5\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -204,7 +204,7 @@ func TestUsage(t *testing.T) {
 }
 
 // Towers and stores serve metrics and health endpoints.
-func TestPages(t *testing.T) {
+func TestMetricsAndHealthEndpoints(t *testing.T) {
 	m := newMesh(t)
 	for _, x := range []struct {
 		metric string
@@ -223,7 +223,7 @@ func TestPages(t *testing.T) {
 			awaitStatus(t, "http://"+at+"/"+page, http.StatusOK)
 		}
 		if x.args[0] == "store" {
-			if err := m.tower.Close(ended()); err != nil && !errors.Is(err, zmtp.ErrUnsent) { // Beacons may still be in flight.
+			if err := m.tower.Close(canceledContext()); err != nil && !errors.Is(err, zmtp.ErrUnsent) { // Beacons may still be in flight.
 				t.Fatal(err)
 			}
 			awaitStatus(t, "http://"+at+"/ready", http.StatusServiceUnavailable)
@@ -244,7 +244,7 @@ func TestPages(t *testing.T) {
 // awaitStatus waits until a URL returns an HTTP status.
 func awaitStatus(t *testing.T, page string, want int) {
 	t.Helper()
-	for ctx := patiently(t); ; time.Sleep(10 * time.Millisecond) {
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		r, err := http.Get(page)
 		if err == nil {
 			r.Body.Close()
@@ -260,14 +260,14 @@ func awaitStatus(t *testing.T, page string, want int) {
 
 // A producer without a mesh reports what it is waiting for. The tower's address accepts connections but never
 // responds.
-func TestSaysWhatIsMissing(t *testing.T) {
+func TestProducerReportsMissingTower(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer silent.Close()
 	at := "tcp://" + silent.Addr().String()
-	cmd := exec.CommandContext(patiently(t), node.Binary(t), "dafka", "produce", "letters", "--pub", at, "--sub", at, "-o", "beacon/bind=tcp://127.0.0.1:*")
+	cmd := exec.CommandContext(testContext(t), node.Binary(t), "dafka", "produce", "letters", "--pub", at, "--sub", at, "-o", "beacon/bind=tcp://127.0.0.1:*")
 	cmd.Stdin = strings.NewReader("one\n")
 	errs, err := cmd.StderrPipe()
 	if err != nil {
@@ -276,9 +276,9 @@ func TestSaysWhatIsMissing(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	said, _ := bufio.NewReader(errs).ReadString('\n')
-	if !strings.Contains(said, "waiting for one (barnabas dafka tower)") {
-		t.Errorf("said %q", said)
+	message, _ := bufio.NewReader(errs).ReadString('\n')
+	if !strings.Contains(message, "waiting for one (barnabas dafka tower)") {
+		t.Errorf("said %q", message)
 	}
 	_ = cmd.Process.Signal(os.Interrupt)
 	_, _ = io.Copy(io.Discard, errs)

@@ -16,25 +16,25 @@ import (
 )
 
 // fetcher is a mesh node that sends FETCH requests, and reads the responses only when the test allows it.
-type asker struct {
+type fetcher struct {
 	*testing.T
-	node    *nodes.Node
-	hears   chan struct{} // Closed when a store has subscribed to its FETCH messages.
-	heard   chan struct{} // Closed when it has received a store's hello.
-	let     chan struct{} // Closed when it may read responses.
-	answers chan answer
+	node       *nodes.Node
+	subscribed chan struct{} // Closed when a store has subscribed to its FETCH messages.
+	gotHello   chan struct{} // Closed when it has received a store's hello.
+	mayRead    chan struct{} // Closed when it may read responses.
+	responses  chan response
 }
 
 // response is a DIRECT-RECORD or a DIRECT-HEAD.
-type answer struct {
+type response struct {
 	kind            rfc46.Kind
 	sequence, first uint64
 	size            int
 }
 
-func (m *mesh) asker() *asker {
+func (m *mesh) fetcher() *fetcher {
 	m.Helper()
-	a := &asker{T: m.T, hears: make(chan struct{}), heard: make(chan struct{}), let: make(chan struct{}), answers: make(chan answer, 1<<17)}
+	a := &fetcher{T: m.T, subscribed: make(chan struct{}), gotHello: make(chan struct{}), mayRead: make(chan struct{}), responses: make(chan response, 1<<17)}
 	heard := false
 	o := nodes.Options{
 		Address: nodes.NewAddress(), Publisher: zmtp.XPub, Bind: "tcp://127.0.0.1:*", Host: "127.0.0.1",
@@ -43,7 +43,7 @@ func (m *mesh) asker() *asker {
 		Subscribed: func(prefix []byte) {
 			if !heard && string(prefix) == string(rfc46.Fetch) {
 				heard = true
-				close(a.hears)
+				close(a.subscribed)
 			}
 		},
 	}
@@ -54,16 +54,16 @@ func (m *mesh) asker() *asker {
 	}
 	m.Cleanup(func() {
 		select {
-		case <-a.let:
+		case <-a.mayRead:
 		default:
-			close(a.let)
+			close(a.mayRead)
 		}
-		_ = a.node.Close(ended())
+		_ = a.node.Close(canceledContext())
 	})
 	return a
 }
 
-func (a *asker) receive(b *zmtp.Batch, _ string) {
+func (a *fetcher) receive(b *zmtp.Batch, _ string) {
 	var m rfc46.Message
 	for _, frames := range b.Messages {
 		content, err := m.ParseFrames(frames)
@@ -71,26 +71,26 @@ func (a *asker) receive(b *zmtp.Batch, _ string) {
 		case err != nil:
 			a.Error(err)
 		case m.Kind == rfc46.StoreHello:
-			close(a.heard)
+			close(a.gotHello)
 		default:
-			<-a.let
-			a.answers <- answer{m.Kind, m.Sequence, m.First, len(content)}
+			<-a.mayRead
+			a.responses <- response{m.Kind, m.Sequence, m.First, len(content)}
 		}
 	}
 	b.Release()
 }
 
-func (a *asker) fetch(p *dafka.Producer, first uint64, count uint32) {
+func (a *fetcher) fetch(p *dafka.Producer, first uint64, count uint32) {
 	a.Helper()
-	a.ask(p.Topic(), p.Address(), first, count)
+	a.fetchFrom(p.Topic(), p.Address(), first, count)
 }
 
-func (a *asker) ask(topic, producer string, first uint64, count uint32) {
+func (a *fetcher) fetchFrom(topic, producer string, first uint64, count uint32) {
 	a.Helper()
-	for _, ready := range []chan struct{}{a.hears, a.heard} {
+	for _, ready := range []chan struct{}{a.subscribed, a.gotHello} {
 		select {
 		case <-ready:
-		case <-patiently(a.T).Done():
+		case <-testContext(a.T).Done():
 			a.Fatal("no store found")
 		}
 	}
@@ -99,19 +99,19 @@ func (a *asker) ask(topic, producer string, first uint64, count uint32) {
 	}}})
 }
 
-func (a *asker) next() answer {
+func (a *fetcher) next() response {
 	a.Helper()
 	select {
-	case x := <-a.answers:
+	case x := <-a.responses:
 		return x
-	case <-patiently(a.T).Done():
+	case <-testContext(a.T).Done():
 		a.Fatal("no response")
-		return answer{}
+		return response{}
 	}
 }
 
 // expect reads n records, followed by a head if the store has more.
-func (a *asker) expect(first, n, size int, head uint64) {
+func (a *fetcher) expect(first, n, size int, head uint64) {
 	a.Helper()
 	for i := first; i < first+n; i++ {
 		if x := a.next(); x.kind != rfc46.DirectRecord || x.sequence != uint64(i) || x.size != size {
@@ -126,19 +126,19 @@ func (a *asker) expect(first, n, size int, head uint64) {
 }
 
 // A store returns as many records as requested, and sends a head if it has more.
-func TestCounts(t *testing.T) {
+func TestStoreHonorsFetchCount(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	p := m.producer("letters")
-	ctx := patiently(t)
+	ctx := testContext(t)
 	for range 40_000 {
 		if _, err := p.Publish(ctx, make([]byte, 100)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	m.finish(p)
-	a := m.asker()
-	close(a.let)
+	a := m.fetcher()
+	close(a.mayRead)
 	for _, x := range []struct{ first, count, want int }{
 		{0, 1, 1}, {5, 5, 5}, {39_999, 1, 1}, {39_990, 100_000, 10}, {0, 40_000, 40_000}, {123, 30_000, 30_000}, {0, 100_000, 40_000},
 	} {
@@ -152,19 +152,19 @@ func TestCounts(t *testing.T) {
 }
 
 // A node that does not read its responses blocks no other node, and gets all of them once it reads.
-func TestSlowAsker(t *testing.T) {
+func TestSlowFetcherDoesNotBlockStore(t *testing.T) {
 	m := newMesh(t)
 	s := m.store(vfs.NewMem())
 	p := m.producer("letters")
 	const n, size = 600, 64 << 10 // More than the socket's queue and the kernel's buffers hold.
-	ctx := patiently(t)
+	ctx := testContext(t)
 	for range n {
 		if _, err := p.Publish(ctx, make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	m.finish(p)
-	a := m.asker()
+	a := m.fetcher()
 	a.fetch(p, 0, 100_000)
 	m.await("the store has filled the socket buffers", func() bool { return s.Stats().Served > 100 })
 	c := m.consumer("letters")
@@ -176,13 +176,13 @@ func TestSlowAsker(t *testing.T) {
 	q := m.producer("others")
 	m.publish(q, 0, 1000)
 	m.finish(q)
-	close(a.let)
+	close(a.mayRead)
 	a.expect(0, n, size, 0)
 }
 
 // A fetch from a permanent gap in the log returns the sequence at which the log continues, and consumers resume
 // there.
-func TestGap(t *testing.T) {
+func TestConsumerSkipsGapInLog(t *testing.T) {
 	t.Parallel() // The test waits for a timeout.
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -200,10 +200,10 @@ func TestGap(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.store(disk)
-	a := m.asker()
-	close(a.let)
+	a := m.fetcher()
+	close(a.mayRead)
 	for _, x := range []struct{ first, want, gone uint64 }{{105, 5, 200}, {110, 0, 200}, {150, 0, 200}, {50, 0, 100}} {
-		a.ask("letters", "GONE", x.first, 1000)
+		a.fetchFrom("letters", "GONE", x.first, 1000)
 		for i := range x.want {
 			if r := a.next(); r.kind != rfc46.DirectRecord || r.sequence != x.first+i {
 				t.Errorf("%+v", r)
@@ -218,12 +218,12 @@ func TestGap(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close(ended())
+	defer c.Close(canceledContext())
 	if err := c.Subscribe("letters"); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []uint64{100, 101, 102, 103, 104, 105, 106, 107, 108, 109, 200, 201, 202, 203, 204, 205, 206, 207, 208, 209} {
-		if r, err := c.Next(patiently(t)); err != nil || r.Sequence != want {
+		if r, err := c.Next(testContext(t)); err != nil || r.Sequence != want {
 			t.Fatalf("%+v, %v, want %d", r, err, want)
 		}
 	}

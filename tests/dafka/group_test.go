@@ -14,7 +14,7 @@ import (
 // A consumer can keep its position as the offsets of a Kafka group, on a broker that stores the mesh. Kafka's admin
 // clients can read and reset them.
 func TestPositionInGroup(t *testing.T) {
-	b := newBridged(t, "offsets.topic.num.partitions=1")
+	b := newBridgedMesh(t, "offsets.topic.num.partitions=1")
 	p := b.producer("letters")
 	b.publish(p, 0, 100)
 	flush(t, p)
@@ -22,7 +22,7 @@ func TestPositionInGroup(t *testing.T) {
 	admin := kadm.NewClient(b.client())
 	committed := func() int64 {
 		t.Helper()
-		offsets, err := admin.FetchOffsets(patiently(t), "readers")
+		offsets, err := admin.FetchOffsets(testContext(t), "readers")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -31,23 +31,23 @@ func TestPositionInGroup(t *testing.T) {
 	}
 	c := b.consumer("letters", grouped)
 	b.expect(c, p, 0, 60)
-	if err := c.Close(patiently(t)); err != nil || committed() != 60 {
+	if err := c.Close(testContext(t)); err != nil || committed() != 60 {
 		t.Fatalf("closed: %v; the group is at %d", err, committed())
 	}
 	b.node.Kill()
 	b.node.Again()
 	c = b.consumer("letters", grouped)
 	b.expect(c, p, 60, 40)
-	if err := c.Close(patiently(t)); err != nil || committed() != 100 {
+	if err := c.Close(testContext(t)); err != nil || committed() != 100 {
 		t.Fatalf("closed: %v; the group is at %d", err, committed())
 	}
 	back := kadm.Offsets{}
 	back.AddOffset("letters", 0, 30, -1)
-	if err := admin.CommitAllOffsets(patiently(t), "readers", back); err != nil {
+	if err := admin.CommitAllOffsets(testContext(t), "readers", back); err != nil {
 		t.Fatal(err)
 	}
 	b.expect(b.consumer("letters", grouped), p, 30, 70)
-	_, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: b.changed([]func(*dafka.Config){grouped, func(c *dafka.Config) { c.Consumer.Positions = "x" }})})
+	_, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: b.configWith([]func(*dafka.Config){grouped, func(c *dafka.Config) { c.Consumer.Positions = "x" }})})
 	if !errors.Is(err, dafka.ErrConfig) {
 		t.Errorf("both a group and a positions file: %v", err)
 	}
@@ -55,7 +55,7 @@ func TestPositionInGroup(t *testing.T) {
 
 func flush(t *testing.T, p *dafka.Producer) {
 	t.Helper()
-	if err := p.Flush(patiently(t)); err != nil {
+	if err := p.Flush(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 }

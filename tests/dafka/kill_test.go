@@ -71,16 +71,16 @@ func rounds(otherwise int) int {
 }
 
 // processMesh has a tower and stores that are separate processes, on fixed ports.
-type meshOfProcesses struct {
+type processMesh struct {
 	*mesh
 	tower  *process
 	stores []*process
 	flags  []string
 }
 
-func newMeshOfProcesses(t *testing.T, stores int) *meshOfProcesses {
-	m := &meshOfProcesses{mesh: newMesh(t)}
-	_ = m.mesh.tower.Close(ended()) // This frees two known ports.
+func newProcessMesh(t *testing.T, stores int) *processMesh {
+	m := &processMesh{mesh: newMesh(t)}
+	_ = m.mesh.tower.Close(canceledContext()) // This frees two known ports.
 	sub, pub := m.mesh.tower.Sub(), m.mesh.tower.Pub()
 	m.tower = spawn(t, "tower", "--sub", sub, "--pub", pub)
 	m.flags = []string{
@@ -95,15 +95,15 @@ func newMeshOfProcesses(t *testing.T, stores int) *meshOfProcesses {
 
 // producerRun is one run of a producer process: how many lines it was given, and whether it exited successfully,
 // which means that stores have all of them.
-type life struct {
-	dir   string
-	lines int
-	ended bool
+type producerRun struct {
+	dir       string
+	lines     int
+	succeeded bool
 }
 
 // produce runs a durable producer and kills it if it has not exited within limit. Each line contains the number of
 // the run.
-func (m *meshOfProcesses) produce(number, lines int, dir string, limit time.Duration) life {
+func (m *processMesh) produce(number, lines int, dir string, limit time.Duration) producerRun {
 	var in bytes.Buffer
 	for i := range lines {
 		fmt.Fprintf(&in, "%d/%d %s\n", number, i, strings.Repeat("x", i%100))
@@ -116,15 +116,15 @@ func (m *meshOfProcesses) produce(number, lines int, dir string, limit time.Dura
 	if err != nil && ctx.Err() == nil {
 		m.Errorf("run %d: %v\n%s", number, err, out)
 	}
-	return life{dir, lines, err == nil}
+	return producerRun{dir, lines, err == nil}
 }
 
 // Towers, stores and producers are killed repeatedly. The records of a producer that exited successfully are stored
 // once and in order; of a killed producer, a prefix is stored.
-func TestKills(t *testing.T) {
-	m := newMeshOfProcesses(t, 2)
+func TestRecordsSurviveRandomKills(t *testing.T) {
+	m := newProcessMesh(t, 2)
 	var mu sync.Mutex
-	lives, seed := map[int]life{}, seeds.One(t)
+	runs, seed := map[int]producerRun{}, seeds.One(t)
 	var producing sync.WaitGroup
 	for w := range 3 {
 		dir := filepath.Join(t.TempDir(), strconv.Itoa(w))
@@ -133,11 +133,11 @@ func TestKills(t *testing.T) {
 			for i := range rounds(6) {
 				number, limit := w*1000+i, time.Duration(50+random.IntN(1500))*time.Millisecond
 				if i == rounds(6)-1 {
-					limit = 2 * patience // The last run is allowed to finish.
+					limit = 2 * waitTimeout // The last run is allowed to finish.
 				}
 				l := m.produce(number, 1+random.IntN(3000), dir, limit)
 				mu.Lock()
-				lives[number] = l
+				runs[number] = l
 				mu.Unlock()
 			}
 		})
@@ -157,21 +157,21 @@ func TestKills(t *testing.T) {
 			v.start()
 		}
 	}
-	m.check(lives)
+	m.check(runs)
 }
 
 // check consumes all records and compares them with what the producer runs guarantee.
-func (m *meshOfProcesses) check(lives map[int]life) {
+func (m *processMesh) check(runs map[int]producerRun) {
 	m.Helper()
 	c := m.consumer("letters")
 	got, wants := map[int]int{}, 0 // Lines per run.
-	for _, l := range lives {
-		if l.ended {
+	for _, l := range runs {
+		if l.succeeded {
 			wants += l.lines
 		}
 	}
 	next := map[string]uint64{} // Next sequence per producer.
-	for ctx := patiently(m.T); wants > 0; {
+	for ctx := testContext(m.T); wants > 0; {
 		r, err := c.Next(ctx)
 		if err != nil {
 			m.Fatalf("%d lines are missing: %v; lag %v", wants, err, c.Lag())
@@ -185,7 +185,7 @@ func (m *meshOfProcesses) check(lives map[int]life) {
 		}
 		next[r.Producer]++
 		got[number]++
-		if l := lives[number]; l.ended {
+		if l := runs[number]; l.succeeded {
 			wants--
 		} else if got[number] > l.lines {
 			m.Fatalf("run %d had %d lines", number, l.lines)
@@ -194,13 +194,13 @@ func (m *meshOfProcesses) check(lives map[int]life) {
 	if len(next) != 3 {
 		m.Errorf("3 producers, and %d addresses", len(next))
 	}
-	if _, err := c.Next(soon(m.T)); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := c.Next(shortContext(m.T)); !errors.Is(err, context.DeadlineExceeded) {
 		m.Errorf("one more record: %v", err)
 	}
 }
 
 // shortContext returns a context for waiting on something that should not happen.
-func soon(t *testing.T) context.Context {
+func shortContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	t.Cleanup(cancel)
 	return ctx

@@ -17,10 +17,10 @@ import (
 )
 
 // waitTimeout bounds any wait on a loaded machine.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
-func patiently(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -55,28 +55,28 @@ func (m *mesh) startTower() {
 
 func (m *mesh) producer(topic string, change ...func(*dafka.Config)) *dafka.Producer {
 	m.Helper()
-	p, err := dafka.NewProducer(topic, dafka.ProducerOptions{Config: m.changed(change)})
+	p, err := dafka.NewProducer(topic, dafka.ProducerOptions{Config: m.configWith(change)})
 	if err != nil {
 		m.Fatal(err)
 	}
-	m.Cleanup(func() { _ = p.Close(ended()) })
+	m.Cleanup(func() { _ = p.Close(canceledContext()) })
 	return p
 }
 
 func (m *mesh) consumer(topic string, change ...func(*dafka.Config)) *dafka.Consumer {
 	m.Helper()
-	c, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.changed(change)})
+	c, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.configWith(change)})
 	if err != nil {
 		m.Fatal(err)
 	}
-	m.Cleanup(func() { _ = c.Close(ended()) })
+	m.Cleanup(func() { _ = c.Close(canceledContext()) })
 	if err := c.Subscribe(topic); err != nil {
 		m.Fatal(err)
 	}
 	return c
 }
 
-func (m *mesh) changed(change []func(*dafka.Config)) *dafka.Config {
+func (m *mesh) configWith(change []func(*dafka.Config)) *dafka.Config {
 	c := m.config
 	for _, f := range change {
 		f(&c)
@@ -85,7 +85,7 @@ func (m *mesh) changed(change []func(*dafka.Config)) *dafka.Config {
 }
 
 // canceledContext makes Close return without waiting.
-func ended() context.Context {
+func canceledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
@@ -93,7 +93,7 @@ func ended() context.Context {
 
 func (m *mesh) publish(p *dafka.Producer, first, n int) {
 	m.Helper()
-	ctx := patiently(m.T)
+	ctx := testContext(m.T)
 	for i := first; i < first+n; i++ {
 		if seq, err := p.Publish(ctx, content(p, i)); err != nil || seq != uint64(i) {
 			m.Fatalf("sequence %d: %v", seq, err)
@@ -108,7 +108,7 @@ func content(p *dafka.Producer, i int) []byte {
 // expect consumes exactly n records of a producer, in order, starting at first.
 func (m *mesh) expect(c *dafka.Consumer, p *dafka.Producer, first, n int) {
 	m.Helper()
-	ctx := patiently(m.T)
+	ctx := testContext(m.T)
 	for i := first; i < first+n; i++ {
 		r, err := c.Next(ctx)
 		if err != nil {
@@ -121,7 +121,7 @@ func (m *mesh) expect(c *dafka.Consumer, p *dafka.Producer, first, n int) {
 }
 
 // Without a store, a consumer gets live records, and fetches earlier ones from the producer.
-func TestWithoutStore(t *testing.T) {
+func TestConsumeWithoutStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 600)
@@ -145,19 +145,19 @@ func TestDurableProducer(t *testing.T) {
 	durable := func(c *dafka.Config) { c.Producer.Dir = dir }
 	p := m.producer("letters", durable)
 	m.publish(p, 0, 300)
-	if _, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: m.changed([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
+	if _, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: m.configWith([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
 		t.Errorf("two producers have one directory: %v", err)
 	}
-	if err := p.Persist(patiently(t)); err != nil {
+	if err := p.Persist(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Close(ended()); !errors.Is(err, dafka.ErrUnacked) {
+	if err := p.Close(canceledContext()); !errors.Is(err, dafka.ErrUnacked) {
 		t.Errorf("closed: %v", err)
 	}
 	if _, err := p.Publish(t.Context(), nil); !errors.Is(err, dafka.ErrClosed) {
 		t.Errorf("published when closed: %v", err)
 	}
-	if _, err := dafka.NewProducer("parcels", dafka.ProducerOptions{Config: m.changed([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
+	if _, err := dafka.NewProducer("parcels", dafka.ProducerOptions{Config: m.configWith([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
 		t.Errorf("another topic: %v", err)
 	}
 	again := m.producer("letters", durable)
@@ -169,7 +169,7 @@ func TestDurableProducer(t *testing.T) {
 }
 
 // With a positions file, a consumer resumes where the previous one stopped.
-func TestPositions(t *testing.T) {
+func TestConsumerResumesFromPositionsFile(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 100)
@@ -177,7 +177,7 @@ func TestPositions(t *testing.T) {
 	kept := func(c *dafka.Config) { c.Consumer.Positions = file }
 	c := m.consumer("letters", kept)
 	m.expect(c, p, 0, 60)
-	if err := c.Close(patiently(t)); err != nil {
+	if err := c.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	c = m.consumer("letters", kept)
@@ -188,20 +188,20 @@ func TestPositions(t *testing.T) {
 	if err := os.WriteFile(file, []byte(`[{"topic":"a"`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.changed([]func(*dafka.Config){kept})}); !errors.Is(err, dafka.ErrConfig) {
+	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.configWith([]func(*dafka.Config){kept})}); !errors.Is(err, dafka.ErrConfig) {
 		t.Errorf("a torn file: %v", err)
 	}
 	nowhere := func(c *dafka.Config) { c.Consumer.Positions = filepath.Join(file, "no", "directory") }
-	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.changed([]func(*dafka.Config){nowhere})}); !errors.Is(err, dafka.ErrConfig) {
+	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.configWith([]func(*dafka.Config){nowhere})}); !errors.Is(err, dafka.ErrConfig) {
 		t.Errorf("a missing directory: %v", err)
 	}
 }
 
 // Nodes start without a tower, discover each other when it starts, and do so again after it was down.
-func TestTowerComesLate(t *testing.T) {
+func TestNodesWaitForTower(t *testing.T) {
 	m := newMesh(t)
 	sub, pub := m.tower.Sub(), m.tower.Pub()
-	if err := m.tower.Close(patiently(t)); err != nil {
+	if err := m.tower.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	p := m.producer("letters")
@@ -210,7 +210,7 @@ func TestTowerComesLate(t *testing.T) {
 	m.config.Tower.Sub, m.config.Tower.Pub = sub, pub
 	m.startTower()
 	m.expect(c, p, 0, 10)
-	if err := m.tower.Close(patiently(t)); err != nil {
+	if err := m.tower.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	for c.Stats().Peers > 0 { // This takes beacon/timeout.
@@ -223,7 +223,7 @@ func TestTowerComesLate(t *testing.T) {
 
 // A subscription matches the topic name exactly, unless the C implementation's prefix matching is enabled. The empty
 // name matches all topics.
-func TestTopics(t *testing.T) {
+func TestTopicMatching(t *testing.T) {
 	m := newMesh(t)
 	exact := m.consumer("id")
 	prefix := m.consumer("id", func(c *dafka.Config) { c.Consumer.Siblings = true })
@@ -235,7 +235,7 @@ func TestTopics(t *testing.T) {
 	for _, c := range []*dafka.Consumer{prefix, all} {
 		got := map[string]int{}
 		for range 10 {
-			r, err := c.Next(patiently(t))
+			r, err := c.Next(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -251,7 +251,7 @@ func TestTopics(t *testing.T) {
 }
 
 // In a mesh with CURVE keys, nodes with no keys or other keys can neither receive nor send.
-func TestSecurity(t *testing.T) {
+func TestCurveKeysExcludeOtherNodes(t *testing.T) {
 	m := newMesh(t)
 	open := m.config
 	m.config.Public, m.config.Secret = dafka.GenerateKeys()
@@ -259,21 +259,21 @@ func TestSecurity(t *testing.T) {
 	m.startTower()
 	p := m.producer("letters")
 	c := m.consumer("letters")
-	strange := m.config
-	strange.Public, strange.Secret = dafka.GenerateKeys()
+	otherKeys := m.config
+	otherKeys.Public, otherKeys.Secret = dafka.GenerateKeys()
 	open.Beacon.Sub, open.Beacon.Pub = m.config.Beacon.Sub, m.config.Beacon.Pub
-	var strangers []*dafka.Consumer
-	for _, config := range []dafka.Config{strange, open} {
-		strangers = append(strangers, m.consumer("letters", func(c *dafka.Config) { *c = config }))
+	var outsiders []*dafka.Consumer
+	for _, config := range []dafka.Config{otherKeys, open} {
+		outsiders = append(outsiders, m.consumer("letters", func(c *dafka.Config) { *c = config }))
 	}
 	m.publish(p, 0, 100)
 	m.expect(c, p, 0, 100)
-	for i, s := range strangers {
+	for i, s := range outsiders {
 		if n := s.Stats(); n.Peers != 0 || n.Received != 0 {
 			t.Errorf("unauthorized consumer %d: %+v", i, n)
 		}
 	}
-	m.config.Secret = strange.Secret
+	m.config.Secret = otherKeys.Secret
 	if _, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: &m.config}); err == nil {
 		t.Error("a mismatched key pair was accepted")
 	}
@@ -288,8 +288,8 @@ func TestObserver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer o.Close(ended())
-	for ctx := patiently(t); ; time.Sleep(10 * time.Millisecond) {
+	defer o.Close(canceledContext())
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		roles := map[string]dafka.NodeInfo{}
 		for _, n := range o.Nodes() {
 			roles[n.Address] = n
@@ -315,7 +315,7 @@ func TestTwoTowers(t *testing.T) {
 	p, c := m.producer("letters"), m.consumer("letters")
 	m.publish(p, 0, 10)
 	m.expect(c, p, 0, 10)
-	if err := first.Close(patiently(t)); err != nil {
+	if err := first.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	late := m.consumer("letters")

@@ -18,19 +18,19 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-const inside = "BARNABAS_TEST_NETWORK" // Set in the process that has its own network namespace.
+const namespaceEnv = "BARNABAS_TEST_NETWORK" // Set in the process that has its own network namespace.
 
 // inOwnNetwork reruns a test in a network namespace with only a loopback interface, and returns true only in that
 // process.
-func enter(t *testing.T) bool {
-	if os.Getenv(inside) != "" {
+func inOwnNetwork(t *testing.T) bool {
+	if os.Getenv(namespaceEnv) != "" {
 		if err := loopbackUp(); err != nil {
 			t.Fatal(err)
 		}
 		return true
 	}
 	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	again.Env = append(os.Environ(), inside+"=1", "BARNABAS_TEST_BINARY="+node.Binary(t))
+	again.Env = append(os.Environ(), namespaceEnv+"=1", "BARNABAS_TEST_BINARY="+node.Binary(t))
 	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET}
 	out, err := again.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
@@ -59,15 +59,15 @@ func loopbackUp() error {
 
 // The four commands in the documentation work without any option, on a machine without a network. Each process is
 // killed once.
-func TestWithoutSettings(t *testing.T) {
-	if !enter(t) {
+func TestCommandsWorkWithDefaults(t *testing.T) {
+	if !inOwnNetwork(t) {
 		return
 	}
 	tower := spawn(t, "tower")
 	store := spawn(t, "store", "--data-dir", t.TempDir())
 	produce := func(line string) {
 		t.Helper()
-		cmd := exec.CommandContext(patiently(t), node.Binary(t), "dafka", "produce", "letters")
+		cmd := exec.CommandContext(testContext(t), node.Binary(t), "dafka", "produce", "letters")
 		cmd.Stdin = strings.NewReader(line + "\n")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)
@@ -75,7 +75,7 @@ func TestWithoutSettings(t *testing.T) {
 	}
 	consume := func(n string) string {
 		t.Helper()
-		out, err := exec.CommandContext(patiently(t), node.Binary(t), "dafka", "consume", "letters", "--from-beginning", "-n", n).Output()
+		out, err := exec.CommandContext(testContext(t), node.Binary(t), "dafka", "consume", "letters", "--from-beginning", "-n", n).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestWithoutSettings(t *testing.T) {
 // A mesh works on IPv6 alone. On a kernel without IPv6 there is nothing to test; package zmtp tests the endpoints
 // themselves.
 func TestIPv6(t *testing.T) {
-	if !enter(t) {
+	if !inOwnNetwork(t) {
 		return
 	}
 	l, err := net.Listen("tcp", "[::1]:0")

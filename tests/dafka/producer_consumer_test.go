@@ -24,7 +24,7 @@ import (
 
 // addStalledPeer adds a node that subscribes to records and never reads them. It returns once the producer is
 // connected to it.
-func (m *mesh) stalled(p *dafka.Producer) {
+func (m *mesh) addStalledPeer(p *dafka.Producer) {
 	m.Helper()
 	o := nodes.Options{
 		Address: nodes.NewAddress(), Publisher: zmtp.XPub, Bind: "tcp://127.0.0.1:*", Host: "127.0.0.1",
@@ -43,8 +43,8 @@ func (m *mesh) stalled(p *dafka.Producer) {
 	if err != nil {
 		m.Fatal(err)
 	}
-	m.Cleanup(func() { close(over); _ = n.Close(ended()) })
-	for ctx := patiently(m.T); ; {
+	m.Cleanup(func() { close(over); _ = n.Close(canceledContext()) })
+	for ctx := testContext(m.T); ; {
 		if _, err := p.Publish(ctx, nil); err != nil {
 			m.Fatal(err)
 		}
@@ -58,12 +58,12 @@ func (m *mesh) stalled(p *dafka.Producer) {
 
 // With back-pressure, a peer that does not read blocks Publish, but only until the context ends, and does not block
 // Close.
-func TestStalledPeer(t *testing.T) {
+func TestStalledPeerDoesNotBlockClose(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) {
 		c.Producer.BackPressure, c.Producer.HighWatermark, c.Producer.MinAcks = true, 10, -1
 	})
-	m.stalled(p)
+	m.addStalledPeer(p)
 	large := make([]byte, 64<<10)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -78,42 +78,42 @@ func TestStalledPeer(t *testing.T) {
 		t.Errorf("%d messages were dropped", n)
 	}
 	closed := make(chan error, 1)
-	go func() { closed <- p.Close(ended()) }()
+	go func() { closed <- p.Close(canceledContext()) }()
 	select {
 	case <-closed:
-	case <-patiently(t).Done():
+	case <-testContext(t).Done():
 		t.Fatal("Close is blocked by a peer that does not read")
 	}
 }
 
 // A peer that does not read does not make Close fail if a store has all records.
-func TestStoredIsDone(t *testing.T) {
+func TestCloseSucceedsOnceStored(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	p := m.producer("letters")
-	m.stalled(p)
+	m.addStalledPeer(p)
 	for range 500 { // More than the socket buffers hold.
-		if _, err := p.Publish(patiently(t), make([]byte, 64<<10)); err != nil {
+		if _, err := p.Publish(testContext(t), make([]byte, 64<<10)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := p.Close(patiently(t)); err != nil {
+	if err := p.Close(testContext(t)); err != nil {
 		t.Error(err)
 	}
 }
 
 // A peer's queue is large enough for the maximum of unacknowledged records.
-func TestSpaceForUnacked(t *testing.T) {
+func TestPeerQueueHoldsAllUnackedRecords(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
-	m.stalled(p)
+	m.addStalledPeer(p)
 	record := make([]byte, 8<<10)
 	for range 20_000 { // 160 MB of the 256 MiB limit.
-		if _, err := p.Publish(patiently(t), record); err != nil {
+		if _, err := p.Publish(testContext(t), record); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for ctx := patiently(t); p.Stats().Sent < 20_000; {
+	for ctx := testContext(t); p.Stats().Sent < 20_000; {
 		if s := p.Stats(); s.Dropped > 0 || ctx.Err() != nil {
 			t.Fatalf("%+v", s)
 		}
@@ -128,7 +128,7 @@ func TestCloseWhilePublishing(t *testing.T) {
 	m.publish(p, 0, 1)
 	published := make(chan error, 1)
 	go func() {
-		_, err := p.Publish(patiently(t), nil)
+		_, err := p.Publish(testContext(t), nil)
 		published <- err
 	}()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -153,17 +153,17 @@ func TestCloseWhilePublishing(t *testing.T) {
 }
 
 // A producer that requires no acknowledgements does not wait for a store.
-func TestFlushForNobody(t *testing.T) {
+func TestFlushWithoutRequiredAcks(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks = -1 })
 	m.publish(p, 0, 10)
-	if err := errors.Join(p.Flush(patiently(t)), p.Close(patiently(t))); err != nil {
+	if err := errors.Join(p.Flush(testContext(t)), p.Close(testContext(t))); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // The saved position is never past a record that the application may still be processing.
-func TestPositionOfACrash(t *testing.T) {
+func TestSavedPositionExcludesCurrentRecord(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 10)
@@ -173,7 +173,7 @@ func TestPositionOfACrash(t *testing.T) {
 	awaitPosition(t, file, 0)
 	m.expect(c, p, 1, 3)
 	awaitPosition(t, file, 3)
-	if err := c.Close(patiently(t)); err != nil {
+	if err := c.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	awaitPosition(t, file, 4)
@@ -185,7 +185,7 @@ func TestPositionOfACrash(t *testing.T) {
 // awaitPosition waits until a positions file holds the sequence want, and fails if it ever holds a later one.
 func awaitPosition(t *testing.T, file string, want uint64) {
 	t.Helper()
-	for ctx := patiently(t); ; {
+	for ctx := testContext(t); ; {
 		var list []struct{ Next uint64 }
 		if text, err := os.ReadFile(file); err == nil {
 			if err := json.Unmarshal(text, &list); err != nil || len(list) != 1 || list[0].Next > want {
@@ -204,8 +204,8 @@ func awaitPosition(t *testing.T, file string, want uint64) {
 
 // A live consumer of a durable producer that is killed at random times sees the same records as the stores get in
 // the end: a sequence is never reused for different content.
-func TestLivesSeenLive(t *testing.T) {
-	m := newMeshOfProcesses(t, 0)
+func TestSequencesAreNotReusedAfterKill(t *testing.T) {
+	m := newProcessMesh(t, 0)
 	live := m.consumer("letters")
 	dir := t.TempDir()
 	random := rand.New(rand.NewPCG(seeds.One(t), 0))
@@ -213,10 +213,10 @@ func TestLivesSeenLive(t *testing.T) {
 		m.produce(i, 3000, dir, time.Duration(30+random.IntN(300))*time.Millisecond)
 	}
 	m.stores = append(m.stores, spawn(t, append([]string{"store", "--data-dir", t.TempDir()}, m.flags...)...))
-	if l := m.produce(-1, 10, dir, 2*patience); !l.ended {
+	if l := m.produce(-1, 10, dir, 2*waitTimeout); !l.succeeded {
 		t.Fatal("the last producer run did not finish")
 	}
-	stored, ctx := m.consumer("letters"), patiently(t)
+	stored, ctx := m.consumer("letters"), testContext(t)
 	for n := 0; ; n++ {
 		a, err := live.Next(ctx)
 		b, err2 := stored.Next(ctx)
@@ -243,16 +243,16 @@ func TestSlowConsumer(t *testing.T) {
 	for i := range 3000 { // The socket buffers absorb some of these.
 		large := append([]byte(nil), large...)
 		large[0], large[1] = byte(i), byte(i>>8)
-		if _, err := p.Publish(patiently(t), large); err != nil {
+		if _, err := p.Publish(testContext(t), large); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for ctx := patiently(t); p.Stats().Dropped == 0; time.Sleep(time.Millisecond) {
+	for ctx := testContext(t); p.Stats().Dropped == 0; time.Sleep(time.Millisecond) {
 		if ctx.Err() != nil {
 			t.Fatalf("nothing was dropped: %+v", p.Stats())
 		}
 	}
-	ctx := patiently(t)
+	ctx := testContext(t)
 	for i := range 3000 {
 		r, err := c.Next(ctx)
 		if err != nil {

@@ -64,7 +64,7 @@ func BenchmarkStore(b *testing.B) {
 				benchmarkFlush(b, p)
 				report(b, began)
 				b.ReportMetric(float64(s.Stats().Syncs), "syncs")
-				_ = p.Close(ended())
+				_ = p.Close(canceledContext())
 			})
 		}
 	}
@@ -115,7 +115,7 @@ func BenchmarkCatchUp(b *testing.B) {
 			}
 			<-done
 			report(b, began)
-			_ = consumer.Close(ended())
+			_ = consumer.Close(canceledContext())
 		})
 	}
 }
@@ -151,7 +151,7 @@ func BenchmarkLive(b *testing.B) {
 			}
 			<-done
 			report(b, began)
-			_, _ = consumer.Close(ended()), p.Close(ended())
+			_, _ = consumer.Close(canceledContext()), p.Close(canceledContext())
 		})
 	}
 }

@@ -25,7 +25,7 @@ import (
 // store starts a store on the given file system.
 func (m *mesh) store(fs vfs.FS, change ...func(*dafka.Config)) *store.Store {
 	m.Helper()
-	c := m.changed(change)
+	c := m.configWith(change)
 	if c.Store.DB == "storedb" {
 		c.Store.DB = "/store"
 	}
@@ -37,7 +37,7 @@ func (m *mesh) store(fs vfs.FS, change ...func(*dafka.Config)) *store.Store {
 	return s
 }
 
-func (m *mesh) leave(s *store.Store) {
+func (m *mesh) closeStore(s *store.Store) {
 	m.Helper()
 	if err := s.Close(context.Background()); err != nil {
 		m.Errorf("store: %v", err)
@@ -47,7 +47,7 @@ func (m *mesh) leave(s *store.Store) {
 // finish closes a producer, which waits until a store has everything.
 func (m *mesh) finish(p *dafka.Producer) {
 	m.Helper()
-	if err := p.Close(patiently(m.T)); err != nil {
+	if err := p.Close(testContext(m.T)); err != nil {
 		m.Fatal(err)
 	}
 }
@@ -69,7 +69,7 @@ func TestStore(t *testing.T) {
 }
 
 // Consumers of the C implementation stop after 100,001 records of a producer that has exited. Ours must not.
-func TestDeadProducer(t *testing.T) {
+func TestConsumeManyRecordsOfClosedProducer(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	p := m.producer("letters")
@@ -89,12 +89,12 @@ func TestLateStore(t *testing.T) {
 }
 
 // A record may be empty, large, or larger than a segment.
-func TestSizes(t *testing.T) {
+func TestStoreRecordSizes(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
 	p := m.producer("sizes")
 	sizes := []int{0, 1, 1 << 20, 0, 4096, 4097, 5 << 20, 100}
-	ctx := patiently(t)
+	ctx := testContext(t)
 	for i, n := range sizes {
 		if _, err := p.Publish(ctx, bytes.Repeat([]byte{byte(i)}, n)); err != nil {
 			t.Fatal(err)
@@ -115,7 +115,7 @@ func TestSizes(t *testing.T) {
 
 // Topics with a common prefix are kept apart, a topic name may contain any bytes, and the empty name matches all
 // topics.
-func TestManyTopics(t *testing.T) {
+func TestStoreUnusualTopicNames(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	topics := []string{"id", "idle", "i/d", "ι", "..", "__dafka_partitions", string(bytes.Repeat([]byte("x"), 255))}
@@ -132,7 +132,7 @@ func TestManyTopics(t *testing.T) {
 	all := m.consumer("")
 	next := map[string]int{}
 	for range 10 * len(topics) {
-		r, err := all.Next(patiently(t))
+		r, err := all.Next(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -148,7 +148,7 @@ func TestManyTopics(t *testing.T) {
 }
 
 // A restarted store keeps its records and its address, and continues.
-func TestStoreAgain(t *testing.T) {
+func TestStoreResumesAfterRestart(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	s := m.store(disk)
@@ -156,7 +156,7 @@ func TestStoreAgain(t *testing.T) {
 	m.publish(p, 0, 1000)
 	m.flush(p)
 	address := s.Address()
-	m.leave(s)
+	m.closeStore(s)
 	m.publish(p, 1000, 1000)
 	again := m.store(disk)
 	if again.Address() != address {
@@ -169,14 +169,14 @@ func TestStoreAgain(t *testing.T) {
 
 func (m *mesh) flush(p *dafka.Producer) {
 	m.Helper()
-	if err := p.Flush(patiently(m.T)); err != nil {
+	if err := p.Flush(testContext(m.T)); err != nil {
 		m.Fatal(err)
 	}
 }
 
 // A store that starts after the producer has exited copies all records from another store, and can pass them on once
 // that store is gone.
-func TestRepair(t *testing.T) {
+func TestStoreCopiesFromOtherStore(t *testing.T) {
 	m := newMesh(t)
 	first := m.store(vfs.NewMem())
 	p, q := m.producer("letters"), m.producer("numbers")
@@ -185,17 +185,17 @@ func TestRepair(t *testing.T) {
 	m.finish(p)
 	m.finish(q)
 	second := m.store(vfs.NewMem())
-	m.await("the second store has everything", func() bool { return records(second) == 150_007 })
-	m.leave(first)
+	m.await("the second store has everything", func() bool { return recordCount(second) == 150_007 })
+	m.closeStore(first)
 	third := m.store(vfs.NewMem())
-	m.await("the third store has everything", func() bool { return records(third) == 150_007 })
-	m.leave(second)
+	m.await("the third store has everything", func() bool { return recordCount(third) == 150_007 })
+	m.closeStore(second)
 	m.expect(m.consumer("letters"), p, 0, 150_000)
 	m.expect(m.consumer("numbers"), q, 0, 7)
 }
 
 // recordCount returns the number of records in a store.
-func records(s *store.Store) (n uint64) {
+func recordCount(s *store.Store) (n uint64) {
 	for _, p := range s.Partitions() {
 		n += p.End - p.Start
 	}
@@ -205,7 +205,7 @@ func records(s *store.Store) (n uint64) {
 // await polls until ok returns true.
 func (m *mesh) await(what string, ok func() bool) {
 	m.Helper()
-	ctx := patiently(m.T)
+	ctx := testContext(m.T)
 	for tick := time.NewTicker(time.Millisecond); !ok(); {
 		select {
 		case <-tick.C:
@@ -216,17 +216,17 @@ func (m *mesh) await(what string, ok func() bool) {
 }
 
 // A producer that requires two acknowledgements waits for a second store, and does not count the first one twice.
-func TestTwoAcks(t *testing.T) {
+func TestMinAcksCountsDistinctStores(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	first := m.store(disk)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks = 2 })
 	m.publish(p, 0, 100)
-	m.await("the first store has everything", func() bool { return records(first) == 100 })
-	m.leave(first)
+	m.await("the first store has everything", func() bool { return recordCount(first) == 100 })
+	m.closeStore(first)
 	first = m.store(disk)
 	m.publish(p, 100, 100)
-	m.await("the first store has everything again", func() bool { return records(first) == 200 })
+	m.await("the first store has everything again", func() bool { return recordCount(first) == 200 })
 	heard := p.Stats().Received
 	m.await("the store has acknowledged several times", func() bool { return p.Stats().Received > heard+3 })
 	if n, _ := p.Unacked(); n != 200 {
@@ -234,8 +234,8 @@ func TestTwoAcks(t *testing.T) {
 	}
 	second := m.store(vfs.NewMem())
 	m.finish(p)
-	if records(first) != 200 || records(second) != 200 {
-		t.Errorf("they have %d and %d", records(first), records(second))
+	if recordCount(first) != 200 || recordCount(second) != 200 {
+		t.Errorf("they have %d and %d", recordCount(first), recordCount(second))
 	}
 }
 
@@ -279,7 +279,7 @@ func TestRetention(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close(ended())
+	defer c.Close(canceledContext())
 	if err := c.Subscribe("letters"); err != nil {
 		t.Fatal(err)
 	}
@@ -291,7 +291,7 @@ func TestRetention(t *testing.T) {
 }
 
 // Several consumers concurrently read records from many small segments.
-func TestSegments(t *testing.T) {
+func TestConcurrentReadsAcrossSegments(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
 	p := m.producer("letters")
@@ -306,15 +306,15 @@ func TestSegments(t *testing.T) {
 }
 
 // rawPeer announces itself with beacons and publishes arbitrary messages to the nodes that connect.
-type stranger struct {
+type rawPeer struct {
 	*mesh
 	publisher *zmtp.Socket
 }
 
-func (m *mesh) stranger() *stranger {
+func (m *mesh) rawPeer() *rawPeer {
 	m.Helper()
-	s := &stranger{m, zmtp.New(zmtp.Options{Kind: zmtp.XPub})}
-	m.Cleanup(func() { _ = s.publisher.Close(ended()) })
+	s := &rawPeer{m, zmtp.New(zmtp.Options{Kind: zmtp.XPub})}
+	m.Cleanup(func() { _ = s.publisher.Close(canceledContext()) })
 	endpoint, err := s.publisher.Bind("tcp://127.0.0.1:*")
 	if err != nil {
 		m.Fatal(err)
@@ -324,7 +324,7 @@ func (m *mesh) stranger() *stranger {
 		m.Fatal(err)
 	}
 	beacons := zmtp.New(zmtp.Options{Kind: zmtp.Pub})
-	m.Cleanup(func() { _ = beacons.Close(ended()) })
+	m.Cleanup(func() { _ = beacons.Close(canceledContext()) })
 	if err := beacons.Connect(m.tower.Sub()); err != nil {
 		m.Fatal(err)
 	}
@@ -345,13 +345,13 @@ func (m *mesh) stranger() *stranger {
 }
 
 // awaitSubscribed waits until there is a subscription to each of the prefixes.
-func (s *stranger) heard(prefixes ...string) {
+func (s *rawPeer) awaitSubscribed(prefixes ...string) {
 	s.Helper()
 	missing := map[string]bool{}
 	for _, p := range prefixes {
 		missing[p] = true
 	}
-	for ctx := patiently(s.T); len(missing) > 0; {
+	for ctx := testContext(s.T); len(missing) > 0; {
 		b, err := s.publisher.Receive(ctx)
 		if err != nil {
 			s.Fatalf("%v: %v", missing, err)
@@ -364,11 +364,11 @@ func (s *stranger) heard(prefixes ...string) {
 }
 
 // Malformed messages and oversized requests are counted and do not disturb other nodes.
-func TestStrangers(t *testing.T) {
+func TestStoreCountsMalformedMessages(t *testing.T) {
 	m := newMesh(t)
 	s := m.store(vfs.NewMem())
-	x := m.stranger()
-	x.heard("M", "H", "F", "G")
+	x := m.rawPeer()
+	x.awaitSubscribed("M", "H", "F", "G")
 	record := func(sequence uint64) []byte {
 		return rfc46.Append(nil, &rfc46.Message{Kind: rfc46.Record, Topic: []byte("t"), Address: []byte("X"), Subject: []byte("t"), Sequence: sequence})
 	}
@@ -399,7 +399,7 @@ func TestStrangers(t *testing.T) {
 	m.publish(p, 0, 10)
 	m.finish(p)
 	m.expect(m.consumer("letters"), p, 0, 10)
-	r, err := m.consumer("t").Next(patiently(t))
+	r, err := m.consumer("t").Next(testContext(t))
 	if err != nil || r.Producer != "X" || string(r.Content) != "content" {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -431,7 +431,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 // A store does not serve corrupted records. The consumer gets them from another store.
-func TestDamage(t *testing.T) {
+func TestCorruptRecordsComeFromOtherStore(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	first := m.store(disk)
@@ -439,8 +439,8 @@ func TestDamage(t *testing.T) {
 	p := m.producer("letters")
 	m.publish(p, 0, 20_000)
 	m.finish(p)
-	m.await("both have everything", func() bool { return records(first) == 20_000 && records(second) == 20_000 })
-	m.leave(first)
+	m.await("both have everything", func() bool { return recordCount(first) == 20_000 && recordCount(second) == 20_000 })
+	m.closeStore(first)
 	f, err := disk.OpenWrite("/store/letters-0/00000000000000000000.log")
 	if err != nil {
 		t.Fatal(err)
@@ -457,15 +457,15 @@ func TestDamage(t *testing.T) {
 }
 
 // killableDisk simulates killing the process that uses a disk: all later operations fail.
-type mortal struct {
+type killableDisk struct {
 	*vfs.Faulty
 	disk *vfs.Mem
 	dead *atomic.Bool
 }
 
-func newMortal(disk *vfs.Mem) mortal {
+func newKillableDisk(disk *vfs.Mem) killableDisk {
 	dead := new(atomic.Bool)
-	return mortal{vfs.NewFaulty(disk, func(vfs.Op) error {
+	return killableDisk{vfs.NewFaulty(disk, func(vfs.Op) error {
 		if dead.Load() {
 			return errors.New("process killed")
 		}
@@ -474,15 +474,15 @@ func newMortal(disk *vfs.Mem) mortal {
 }
 
 // kill returns the disk as the next process finds it.
-func (m mortal) kill() mortal {
+func (m killableDisk) kill() killableDisk {
 	m.dead.Store(true)
-	return newMortal(m.disk.KillClone())
+	return newKillableDisk(m.disk.KillClone())
 }
 
 // A store is repeatedly restarted or killed while a producer publishes and a consumer follows.
-func TestRestarts(t *testing.T) {
+func TestStoreRestartsUnderLoad(t *testing.T) {
 	m := newMesh(t)
-	disk := newMortal(vfs.NewMem())
+	disk := newKillableDisk(vfs.NewMem())
 	s := m.store(disk)
 	p := m.producer("letters")
 	c := m.consumer("letters")
@@ -497,7 +497,7 @@ func TestRestarts(t *testing.T) {
 			_ = s.Close(context.Background()) // It can no longer write.
 			s = m.store(disk)
 		case 2:
-			m.leave(s)
+			m.closeStore(s)
 			s = m.store(disk)
 		}
 		m.expect(c, p, i*n, n)

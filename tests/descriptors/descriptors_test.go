@@ -17,7 +17,7 @@ import (
 
 const (
 	descriptors = 400
-	patience    = 5 * time.Minute
+	testTimeout = 5 * time.Minute
 	// partitions is the size of a new topic. segments is spread over the few partitions of another topic.
 	partitions, segments = 1000, 800
 	segmentBytes         = 16_000
@@ -27,13 +27,13 @@ func TestMain(m *testing.M) { node.Main(m) }
 
 // All partitions accept records as soon as their creation is acknowledged, and a log of many small segments can be
 // written and read from the start. No record needs a retry.
-func TestFewDescriptors(t *testing.T) {
+func TestMorePartitionsThanFileDescriptors(t *testing.T) {
 	// The broker inherits the limit. This process does not need more either.
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: descriptors, Max: descriptors}); err != nil {
 		t.Fatal(err)
 	}
 	n := node.Start(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	c, err := kgo.NewClient(kgo.SeedBrokers(n.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.RecordRetries(0),
 		kgo.ConsumeTopics("small"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.ProducerLinger(0))

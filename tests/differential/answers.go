@@ -22,11 +22,11 @@ type recorded struct {
 func writeAnswers(file string, outcomes []outcome) error {
 	var lines []recorded
 	for _, o := range outcomes {
-		if n := len(lines) - 1; n >= 0 && lines[n].Step == o.step && reflect.DeepEqual(lines[n].Answer, o.answer) {
+		if n := len(lines) - 1; n >= 0 && lines[n].Step == o.step && reflect.DeepEqual(lines[n].Answer, o.response) {
 			lines[n].Versions = append(lines[n].Versions, o.version)
 			continue
 		}
-		lines = append(lines, recorded{o.step, []int16{o.version}, o.answer})
+		lines = append(lines, recorded{o.step, []int16{o.version}, o.response})
 	}
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -60,10 +60,10 @@ func readAnswers(file string) ([]outcome, error) {
 }
 
 // maskDifferences removes the intended differences from Kafka from a response.
-func excuse(api, step string, answer any) any {
-	m, ok := clone(answer).(map[string]any)
+func maskDifferences(api, step string, response any) any {
+	m, ok := clone(response).(map[string]any)
 	if !ok {
-		return answer
+		return response
 	}
 	if strings.Contains(step, byUser) || api == "DescribeAcls" {
 		sortAll(m)
@@ -99,8 +99,8 @@ func sortAll(x any) {
 }
 
 // clone copies a tree through JSON, so that live and recorded responses have the same types.
-func clone(answer any) any {
-	b, err := json.Marshal(answer)
+func clone(response any) any {
+	b, err := json.Marshal(response)
 	if err != nil {
 		panic(err)
 	}

@@ -41,7 +41,7 @@ func (r *runner) switchNode(s *step) error {
 	if err != nil {
 		return err
 	}
-	n.hangUp()
+	n.disconnect()
 	if s.verb == "stop" {
 		return r.broker.(cluster).stop(id)
 	}
@@ -49,7 +49,7 @@ func (r *runner) switchNode(s *step) error {
 }
 
 // awaitAllNodes polls each running node until the check passes.
-func (r *runner) everywhere(says func(n *runner, id string) error) error {
+func (r *runner) awaitAllNodes(check func(n *runner, id string) error) error {
 	c, ok := r.broker.(cluster)
 	if !ok {
 		return errors.New("there is one node")
@@ -60,8 +60,8 @@ func (r *runner) everywhere(says func(n *runner, id string) error) error {
 			return err
 		}
 		name := strconv.Itoa(id)
-		err = says(n, name)
-		for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = says(n, name) {
+		err = check(n, name)
+		for end := time.Now().Add(waitTimeout); err != nil && time.Now().Before(end); err = check(n, name) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		if err != nil {
@@ -73,8 +73,8 @@ func (r *runner) everywhere(says func(n *runner, id string) error) error {
 
 // brokers waits until every node reports these brokers.
 func (r *runner) brokers(want []string) error {
-	return r.everywhere(func(n *runner, _ string) error {
-		meta, err := ask[*wire.MetadataResponse](n, wire.NewMetadataRequest())
+	return r.awaitAllNodes(func(n *runner, _ string) error {
+		meta, err := request[*wire.MetadataResponse](n, wire.NewMetadataRequest())
 		if err != nil {
 			return err
 		}
@@ -82,16 +82,16 @@ func (r *runner) brokers(want []string) error {
 		for _, b := range meta.Brokers {
 			is = append(is, b.NodeID)
 		}
-		return same("brokers", is, want)
+		return sameIDs("brokers", is, want)
 	})
 }
 
 // voters waits until every node reports these voters.
 func (r *runner) voters(want []string) error {
-	return r.everywhere(func(n *runner, _ string) error {
+	return r.awaitAllNodes(func(n *runner, _ string) error {
 		q := wire.NewDescribeQuorumRequest()
 		q.Topics = []wire.DescribeQuorumRequestTopicData{{TopicName: "__cluster_metadata", Partitions: make([]wire.DescribeQuorumRequestPartitionData, 1)}}
-		quorum, err := ask[*wire.DescribeQuorumResponse](n, q)
+		quorum, err := request[*wire.DescribeQuorumResponse](n, q)
 		if err != nil {
 			return err
 		}
@@ -99,12 +99,12 @@ func (r *runner) voters(want []string) error {
 		for _, v := range quorum.Topics[0].Partitions[0].CurrentVoters {
 			are = append(are, v.ReplicaID)
 		}
-		return same("voters", are, want)
+		return sameIDs("voters", are, want)
 	})
 }
 
 // sameIDs compares node IDs in any order.
-func same(what string, ids []int32, want []string) error {
+func sameIDs(what string, ids []int32, want []string) error {
 	slices.Sort(ids)
 	if got, want := strings.Trim(fmt.Sprint(ids), "[]"), strings.Join(want, " "); got != want {
 		return fmt.Errorf("%s %s, not %s", what, got, want)
@@ -129,34 +129,34 @@ func (r *runner) partition(topic, index string) (p wire.MetadataResponsePartitio
 }
 
 // awaitLeader waits until every node reports the given leader and ISR, and the replicas have applied that state.
-func (r *runner) led(args []string) error {
+func (r *runner) awaitLeader(args []string) error {
 	if len(args) < 4 {
 		return errors.New("led wants TOPIC PARTITION LEADER NODE …")
 	}
-	return r.everywhere(func(n *runner, id string) error {
+	return r.awaitAllNodes(func(n *runner, id string) error {
 		p, err := n.partition(args[0], args[1])
 		if err != nil {
 			return err
 		}
-		if err := errors.Join(same("leader", []int32{p.LeaderID}, args[2:3]), same("in sync", p.IsrNodes, args[3:])); err != nil {
+		if err := errors.Join(sameIDs("leader", []int32{p.LeaderID}, args[2:3]), sameIDs("in sync", p.IsrNodes, args[3:])); err != nil {
 			return err
 		}
 		if !slices.Contains(args[3:], id) {
 			return nil
 		}
-		return n.follows(args[0], p)
+		return n.checkEpoch(args[0], p)
 	})
 }
 
 // checkEpoch fetches from a replica with the leader epoch in its metadata. The fetch succeeds once it leads or
 // follows in that epoch.
-func (r *runner) follows(topic string, p wire.MetadataResponsePartition) error {
+func (r *runner) checkEpoch(topic string, p wire.MetadataResponsePartition) error {
 	q := wire.NewFetchRequest()
 	q.Topics = []wire.FetchRequestFetchTopic{{Topic: topic, Partitions: make([]wire.FetchRequestFetchPartition, 1)}}
 	x := &q.Topics[0].Partitions[0]
 	x.Reset()
 	x.Partition, x.CurrentLeaderEpoch, x.PartitionMaxBytes = p.PartitionIndex, p.LeaderEpoch, 1
-	resp, err := askIn[*wire.FetchResponse](r, q, 12)
+	resp, err := requestVersion[*wire.FetchResponse](r, q, 12)
 	if err != nil {
 		return err
 	}
@@ -164,21 +164,21 @@ func (r *runner) follows(topic string, p wire.MetadataResponsePartition) error {
 }
 
 // awaitReplicas waits until every node reports the given replicas for a partition.
-func (r *runner) placed(args []string) error {
+func (r *runner) awaitReplicas(args []string) error {
 	if len(args) < 3 {
 		return errors.New("placed wants TOPIC PARTITION NODE …")
 	}
-	return r.everywhere(func(n *runner, _ string) error {
+	return r.awaitAllNodes(func(n *runner, _ string) error {
 		p, err := n.partition(args[0], args[1])
 		if err != nil {
 			return err
 		}
-		return same("replicas", p.ReplicaNodes, args[2:])
+		return sameIDs("replicas", p.ReplicaNodes, args[2:])
 	})
 }
 
 // createAssigned creates a topic with an explicit assignment such as 1+2+3,2+3+1, and waits for all partitions.
-func (r *runner) place(topic, where string) error {
+func (r *runner) createAssigned(topic, where string) error {
 	t := wire.CreateTopicsRequestCreatableTopic{Name: topic, NumPartitions: -1, ReplicationFactor: -1}
 	for i, nodes := range strings.Split(where, ",") {
 		a := wire.CreateTopicsRequestCreatableReplicaAssignment{PartitionIndex: int32(i)}
@@ -193,7 +193,7 @@ func (r *runner) place(topic, where string) error {
 	}
 	req := wire.NewCreateTopicsRequest()
 	req.Topics = append(req.Topics, t)
-	resp, err := ask[*wire.CreateTopicsResponse](r, req)
+	resp, err := request[*wire.CreateTopicsResponse](r, req)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (r *runner) place(topic, where string) error {
 		isr := strings.Split(nodes, "+")
 		leader := isr[0]
 		slices.Sort(isr)
-		if err := r.led(append([]string{topic, strconv.Itoa(i), leader}, isr...)); err != nil {
+		if err := r.awaitLeader(append([]string{topic, strconv.Itoa(i), leader}, isr...)); err != nil {
 			return err
 		}
 	}

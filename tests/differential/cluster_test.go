@@ -17,11 +17,11 @@ type servers struct {
 	nodes   []*server
 }
 
-func newServers(t *testing.T, s *script, kafkas bool) *servers {
+func newServers(t *testing.T, s *script, useKafka bool) *servers {
 	c := &servers{}
 	var voters []string
 	for i := range s.nodes {
-		n := newServer(t, s, kafkas)
+		n := newServer(t, s, useKafka)
 		c.nodes = append(c.nodes, n)
 		voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", i+1, n.controllerPort))
 	}
@@ -29,7 +29,7 @@ func newServers(t *testing.T, s *script, kafkas bool) *servers {
 	for i, n := range c.nodes {
 		n.properties += fmt.Sprintf("node.id=%d\n", i+1)
 		switch {
-		case kafkas:
+		case useKafka:
 			n.properties += "controller.quorum.voters=" + strings.Join(voters, ",") + "\n"
 		case i > 0:
 			n.properties += "controller.quorum.voters=\ncluster.join=" + c.address() + "\n"
@@ -80,8 +80,8 @@ func (c *servers) stop(id int) error {
 func (c *servers) start(id int) error { return c.nodes[id-1].start() }
 
 // names returns a normalizer that knows the ports of all nodes.
-func (c *servers) names() *names {
-	n := newNames(c.dir, c.port, c.controllerPort)
+func (c *servers) names() *normalizer {
+	n := newNormalizer(c.dir, c.port, c.controllerPort)
 	n.cluster = true
 	for i, s := range c.nodes {
 		n.ports[s.port] = fmt.Sprintf("<port %d>", i+1)

@@ -15,18 +15,18 @@ type difference struct {
 	steps []string // the affected steps; nil means all
 	what  string
 	helps string // how users benefit
-	edit  func(answer map[string]any)
+	edit  func(response map[string]any)
 }
 
 func differences() []difference {
 	return []difference{
 		{
 			api: "DescribeConfigs", what: "Barnabas's own settings are listed too", helps: "administrators can look up durability",
-			edit: func(a map[string]any) { eachConfig(a, isKafkas) },
+			edit: func(a map[string]any) { eachConfig(a, isKafkaConfig) },
 		},
 		{
 			api: "CreateTopics", what: "Barnabas's own settings are listed too", helps: "administrators see the durability of a new topic",
-			edit: func(a map[string]any) { eachConfig(a, isKafkas) },
+			edit: func(a map[string]any) { eachConfig(a, isKafkaConfig) },
 		},
 		{
 			api: "CreateTopics", what: "a topic with replication factor 3 gets min.insync.replicas=2 as a topic setting",
@@ -39,7 +39,7 @@ func differences() []difference {
 		{
 			api: "ApiVersions", what: "unimplemented APIs are not advertised",
 			helps: "clients fall back instead of being disconnected",
-			edit:  func(a map[string]any) { keep(a, "ApiKeys", foundation) },
+			edit:  func(a map[string]any) { keep(a, "ApiKeys", isImplemented) },
 		},
 		{
 			api: "ApiVersions", what: "client metrics are always accepted; Kafka needs a plugin",
@@ -67,7 +67,7 @@ func differences() []difference {
 			api: "Metadata", what: "an automatically created topic is returned in the first response",
 			steps: []string{"create in version 0", "create in version 4", "create in version 13", "names that collide when created"},
 			helps: "producers need no retry and log no warning",
-			edit:  func(a map[string]any) { each(a, "Topics", forgetMade) },
+			edit:  func(a map[string]any) { each(a, "Topics", maskAutoCreated) },
 		},
 		{
 			api: "FindCoordinator", what: "the coordinator is returned even if its topic had to be created first",
@@ -80,7 +80,7 @@ func differences() []difference {
 			steps: []string{"the last but one again, after a restart"},
 			helps: "retries across a restart get no sequence error",
 			edit: func(a map[string]any) {
-				each(a, "Responses", func(t map[string]any) { each(t, "PartitionResponses", forgetRefusedRetry) })
+				each(a, "Responses", func(t map[string]any) { each(t, "PartitionResponses", maskRejectedRetry) })
 			},
 		},
 		{
@@ -152,7 +152,7 @@ func differences() []difference {
 			api: "Fetch", what: "aborted transactions after the last returned record are not listed; Kafka lists them up to the next index entry",
 			helps: "consumers track less state",
 			edit: func(a map[string]any) {
-				each(a, "Responses", func(t map[string]any) { each(t, "Partitions", forgetLaterAborts) })
+				each(a, "Responses", func(t map[string]any) { each(t, "Partitions", dropLaterAborts) })
 			},
 		},
 		{
@@ -181,14 +181,14 @@ func each(m map[string]any, list string, visit func(map[string]any)) {
 }
 
 // keep removes the elements of a list for which the predicate is false.
-func keep(m map[string]any, list string, those func(map[string]any) bool) {
+func keep(m map[string]any, list string, predicate func(map[string]any) bool) {
 	if elements, ok := m[list].([]any); ok {
-		m[list] = slices.DeleteFunc(elements, func(e any) bool { return !those(e.(map[string]any)) })
+		m[list] = slices.DeleteFunc(elements, func(e any) bool { return !predicate(e.(map[string]any)) })
 	}
 }
 
 // dropLaterAborts removes the aborted transactions that begin after the last returned record of a partition.
-func forgetLaterAborts(p map[string]any) {
+func dropLaterAborts(p map[string]any) {
 	last := float64(-1)
 	each(p, "Records", func(b map[string]any) { last, _ = b["LastOffset"].(float64) })
 	keep(p, "AbortedTransactions", func(t map[string]any) bool {
@@ -198,7 +198,7 @@ func forgetLaterAborts(p map[string]any) {
 }
 
 // maskRejectedRetry makes OUT_OF_ORDER_SEQUENCE_NUMBER and the offset of a duplicate batch compare equal.
-func forgetRefusedRetry(p map[string]any) {
+func maskRejectedRetry(p map[string]any) {
 	if p["ErrorCode"] == float64(wire.OutOfOrderSequenceNumber) || p["ErrorCode"] == nil && p["BaseOffset"] == 4.0 {
 		delete(p, "ErrorCode")
 		delete(p, "BaseOffset")
@@ -207,14 +207,14 @@ func forgetRefusedRetry(p map[string]any) {
 }
 
 // maskAutoCreated keeps only the name of a topic that the request itself creates.
-func forgetMade(t map[string]any) {
+func maskAutoCreated(t map[string]any) {
 	if name, _ := t["Name"].(string); strings.HasPrefix(name, "made") {
 		clear(t)
 		t["Name"] = name
 	}
 }
 
-func isKafkas(c map[string]any) bool {
+func isKafkaConfig(c map[string]any) bool {
 	name, _ := c["Name"].(string)
 	broker, _ := config.LookupBrokerKey(name)
 	topic, _ := config.LookupTopicKey(name)
@@ -222,14 +222,14 @@ func isKafkas(c map[string]any) bool {
 }
 
 // eachConfig filters the configs of a response.
-func eachConfig(answer map[string]any, those func(map[string]any) bool) {
+func eachConfig(response map[string]any, predicate func(map[string]any) bool) {
 	for _, list := range []string{"Results", "Topics"} {
-		each(answer, list, func(m map[string]any) { keep(m, "Configs", those) })
+		each(response, list, func(m map[string]any) { keep(m, "Configs", predicate) })
 	}
 }
 
 // isImplemented reports whether Barnabas implements an API.
-func foundation(key map[string]any) bool {
+func isImplemented(key map[string]any) bool {
 	n, _ := key["ApiKey"].(float64) // absent is zero: Produce
 	return slices.Contains([]wire.Key{
 		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.MetadataKey, wire.FindCoordinatorKey, wire.ApiVersionsKey,

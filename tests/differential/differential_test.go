@@ -13,16 +13,16 @@ import (
 )
 
 var (
-	recordAnew = flag.Bool("record", false, "run the scripts against Kafka and record its responses")
-	askKafka   = flag.Bool("kafka", false, "compare Kafka with what was recorded of it, instead of Barnabas")
-	some       = flag.String("scripts", "*", "play those scripts only, by their names, as in 'admin-*'")
+	recordFlag  = flag.Bool("record", false, "run the scripts against Kafka and record its responses")
+	kafkaFlag   = flag.Bool("kafka", false, "compare Kafka with what was recorded of it, instead of Barnabas")
+	scriptsFlag = flag.String("scripts", "*", "play those scripts only, by their names, as in 'admin-*'")
 )
 
 // TestResponsesMatchKafka runs every script on a fresh broker and compares the responses with those recorded from
 // Kafka.
-func TestAnswersAsKafka(t *testing.T) {
-	files, err := filepath.Glob(filepath.Join("testdata", "scripts", *some+".txt"))
-	if err != nil || len(files) == 0 || *some == "*" && len(files) < 7 {
+func TestResponsesMatchKafka(t *testing.T) {
+	files, err := filepath.Glob(filepath.Join("testdata", "scripts", *scriptsFlag+".txt"))
+	if err != nil || len(files) == 0 || *scriptsFlag == "*" && len(files) < 7 {
 		t.Fatalf("%d scripts, %v", len(files), err)
 	}
 	for _, file := range files {
@@ -37,11 +37,11 @@ func playAndCompare(t *testing.T, file, name string) {
 		t.Fatal(err)
 	}
 	answers := filepath.Join("testdata", "answers", name+".json")
-	if !*recordAnew && !*askKafka {
+	if !*recordFlag && !*kafkaFlag {
 		t.Parallel()
 	}
 	got := playOn(t, s)
-	if *recordAnew {
+	if *recordFlag {
 		if err := writeAnswers(answers, got); err != nil {
 			t.Fatal(err)
 		}
@@ -58,7 +58,7 @@ func playAndCompare(t *testing.T, file, name string) {
 func playOn(t *testing.T, s *script) []outcome {
 	t.Helper()
 	if s.nodes > 0 {
-		c := newServers(t, s, *recordAnew || *askKafka)
+		c := newServers(t, s, *recordFlag || *kafkaFlag)
 		c.begin()
 		got, err := play(s, c, c.names())
 		if err != nil {
@@ -66,12 +66,12 @@ func playOn(t *testing.T, s *script) []outcome {
 		}
 		return got
 	}
-	b := newServer(t, s, *recordAnew || *askKafka)
-	n := newNames(b.dir, b.port, b.controllerPort)
+	b := newServer(t, s, *recordFlag || *kafkaFlag)
+	n := newNormalizer(b.dir, b.port, b.controllerPort)
 	n.ports[b.usersPort] = "<users' port>"
 	if s.data != "" {
 		n.since = writtenTimes
-		if *recordAnew {
+		if *recordFlag {
 			makeData(t, s.data)
 		}
 		if err := copyData(filepath.Join("testdata", "data", s.data), filepath.Join(b.dir, "data"), s.unclean); err != nil {
@@ -97,7 +97,7 @@ func compare(t *testing.T, s *script, want, got []outcome) {
 			t.Fatalf("the recording has step %q version %d where the script has %q version %d: record it again", w.step, w.version, g.step, g.version)
 		}
 		api := apiOf(s, w.step)
-		if d := cmp.Diff(excuse(api, w.step, w.answer), excuse(api, g.step, g.answer)); d != "" {
+		if d := cmp.Diff(maskDifferences(api, w.step, w.response), maskDifferences(api, g.step, g.response)); d != "" {
 			t.Errorf("%s, version %d (-kafka +ours):\n%s", w.step, w.version, d)
 		}
 	}

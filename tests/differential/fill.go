@@ -147,7 +147,7 @@ func (s scope) expand(text string) (any, error) {
 			return b.String(), nil
 		}
 		name, after, _ := strings.Cut(rest, "}")
-		v, err := s.within(name)
+		v, err := s.interpolate(name)
 		if err != nil {
 			return nil, err
 		}
@@ -157,7 +157,7 @@ func (s scope) expand(text string) (any, error) {
 }
 
 // interpolate returns the value of ${NAME} or ${TEXT*TIMES}.
-func (s scope) within(name string) (string, error) {
+func (s scope) interpolate(name string) (string, error) {
 	if v, known := s[name]; known {
 		return fmt.Sprint(v), nil
 	}

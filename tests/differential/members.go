@@ -11,7 +11,7 @@ import (
 // Each group member needs its own connection, because the broker delays some responses until other members act.
 
 // pendingRequest is a request whose response has not been read yet.
-type owed struct {
+type pendingRequest struct {
 	step                   string
 	req                    wire.Request
 	version, headerVersion int16
@@ -30,30 +30,30 @@ func (r *runner) on(name string) *runner {
 }
 
 // sendPending sends a request whose response is read by a later step.
-func (r *runner) owe(o *owed, frame []byte) error {
-	if r.owed != nil {
-		return fmt.Errorf("the response to %q was not read", r.owed.step)
+func (r *runner) sendPending(o *pendingRequest, frame []byte) error {
+	if r.pending != nil {
+		return fmt.Errorf("the response to %q was not read", r.pending.step)
 	}
 	if err := r.dial(); err != nil {
 		return err
 	}
-	r.owed = o
+	r.pending = o
 	_, err := r.conn.Write(frame)
 	return err
 }
 
 // readPending reads the pending response of a connection.
-func (r *runner) answered(name string) error {
+func (r *runner) readPending(name string) error {
 	on := r.on(name)
-	if on.owed == nil {
+	if on.pending == nil {
 		return fmt.Errorf("%s has no pending response", name)
 	}
 	payload, err := on.exchange(nil)
 	if err != nil {
 		return err
 	}
-	o := on.owed
-	on.owed = nil
+	o := on.pending
+	on.pending = nil
 	return r.note(on, o, payload)
 }
 
@@ -63,10 +63,10 @@ func (r *runner) group(s *step) error {
 		return errors.New("group wants GROUP and STATE")
 	}
 	state := ""
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		req := wire.NewDescribeGroupsRequest()
 		req.Groups = s.args[:1]
-		resp, err := ask[*wire.DescribeGroupsResponse](r, req)
+		resp, err := request[*wire.DescribeGroupsResponse](r, req)
 		if err != nil {
 			return err
 		}

@@ -18,7 +18,7 @@ import (
 
 // normalizer replaces what varies between runs: IDs, ports and times. An ID becomes its kind and the order of its
 // first appearance, so that responses that must show the same ID still have to.
-type names struct {
+type normalizer struct {
 	dir   string         // the broker's directory, in paths
 	ports map[int]string // of the broker
 	ids   map[string]string
@@ -28,15 +28,15 @@ type names struct {
 	cluster bool
 }
 
-func newNames(dir string, port, controllerPort int) *names {
-	return &names{
+func newNormalizer(dir string, port, controllerPort int) *normalizer {
+	return &normalizer{
 		dir: dir, ports: map[int]string{port: "<port>", controllerPort: "<controller port>"},
 		ids: map[string]string{}, next: map[string]int{}, since: time.Now().UnixMilli() - aDay,
 	}
 }
 
 // id names a value of one kind.
-func (n *names) id(kind, text string) string {
+func (n *normalizer) id(kind, text string) string {
 	key := kind + " " + text
 	if n.ids[key] == "" {
 		n.next[kind]++
@@ -45,7 +45,7 @@ func (n *names) id(kind, text string) string {
 	return n.ids[key]
 }
 
-func (n *names) topic(id model.UUID) string { return n.id("topic", id.String()) }
+func (n *normalizer) topic(id model.UUID) string { return n.id("topic", id.String()) }
 
 // aDay is how close to now a timestamp must be to belong to this run.
 const aDay = 24 * 60 * 60 * 1000
@@ -58,15 +58,15 @@ const writtenTimes = 1_700_000_000_000 + aDay
 var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
 // needsPermission matches Kafka's authorization error message, which includes a dump of the request.
-var needs = regexp.MustCompile(`^Request (Request\(.*\)|\w+) (needs \w+ permission\.)$`)
+var needsPermission = regexp.MustCompile(`^Request (Request\(.*\)|\w+) (needs \w+ permission\.)$`)
 
 // isNow reports whether a timestamp was read from a clock by this broker or the one that wrote its data.
-func (n *names) isNow(ms int64) bool { return ms > n.since && ms < time.Now().UnixMilli()+aDay }
+func (n *normalizer) isNow(ms int64) bool { return ms > n.since && ms < time.Now().UnixMilli()+aDay }
 
 // tree converts a response to normalized maps, lists and scalars, without zero values.
-func (n *names) tree(answer any) any { return n.value("", reflect.ValueOf(answer)) }
+func (n *normalizer) tree(response any) any { return n.value("", reflect.ValueOf(response)) }
 
-func (n *names) value(name string, v reflect.Value) any {
+func (n *normalizer) value(name string, v reflect.Value) any {
 	switch {
 	case v.Type() == reflect.TypeFor[model.UUID]():
 		return n.uuid(name, v.Interface().(model.UUID))
@@ -101,7 +101,7 @@ func (n *names) value(name string, v reflect.Value) any {
 
 // fields omits zero and null fields, to keep recordings short. An empty list is kept, because it differs from a null
 // one.
-func (n *names) fields(v reflect.Value) any {
+func (n *normalizer) fields(v reflect.Value) any {
 	m := map[string]any{}
 	for i := range v.NumField() {
 		f, field := v.Field(i), v.Type().Field(i).Name
@@ -110,10 +110,10 @@ func (n *names) fields(v reflect.Value) any {
 			continue
 		}
 		m[field] = n.value(field, f)
-		if growing(v.Type().Name(), field) {
+		if isQuorumProgress(v.Type().Name(), field) {
 			m[field] = "<grows>"
 		}
-		if n.cluster && controls(v.Type().Name(), field) {
+		if n.cluster && isControllerID(v.Type().Name(), field) {
 			m[field] = "<a node>"
 		}
 		if unordered(v.Type().Name(), field) {
@@ -132,7 +132,7 @@ func (n *names) fields(v reflect.Value) any {
 }
 
 // isQuorumProgress reports whether a field depends on the length, epoch or timing of the metadata log.
-func growing(message, field string) bool {
+func isQuorumProgress(message, field string) bool {
 	if !strings.HasPrefix(message, "DescribeQuorumResponse") {
 		return false
 	}
@@ -144,7 +144,7 @@ func growing(message, field string) bool {
 }
 
 // isControllerID reports whether a field names the controller, or any node in its place.
-func controls(message, field string) bool {
+func isControllerID(message, field string) bool {
 	return field == "ControllerID" || field == "LeaderID" && strings.HasPrefix(message, "DescribeQuorumResponse")
 }
 
@@ -196,7 +196,7 @@ func sortKey(element any) string {
 		m["Topic"], m["ResourceType"], m["ResourceName"], m["Entity"], m["Key"], m["ProducerID"], index, partition)
 }
 
-func (n *names) uuid(name string, id model.UUID) any {
+func (n *normalizer) uuid(name string, id model.UUID) any {
 	if id.IsZero() {
 		return ""
 	}
@@ -206,7 +206,7 @@ func (n *names) uuid(name string, id model.UUID) any {
 	return n.id(name, id.String())
 }
 
-func (n *names) number(name string, v int64) any {
+func (n *normalizer) number(name string, v int64) any {
 	switch name {
 	case "ProducerID":
 		if v >= 0 {
@@ -253,7 +253,7 @@ func (n *names) number(name string, v int64) any {
 var longNumber = regexp.MustCompile(`-?\b[0-9]{13,19}\b`)
 
 // text normalises ids and times within sentences.
-func (n *names) text(name, s string) any {
+func (n *normalizer) text(name, s string) any {
 	switch name {
 	case "ClusterID":
 		return n.id("cluster", s)
@@ -271,7 +271,7 @@ func (n *names) text(name, s string) any {
 			return "<text>"
 		}
 	case "ErrorMessage", "BatchIndexErrorMessage":
-		s = needs.ReplaceAllString(s, "Request <request> $2")
+		s = needsPermission.ReplaceAllString(s, "Request <request> $2")
 		for key, symbol := range n.ids {
 			if kind, id, _ := strings.Cut(key, " "); kind == "topic" || kind == "cluster" {
 				s = strings.ReplaceAll(s, id, symbol)
@@ -291,7 +291,7 @@ func (n *names) text(name, s string) any {
 	return s
 }
 
-func (n *names) config(name, value string) string {
+func (n *normalizer) config(name, value string) string {
 	switch name {
 	case "log.dirs", "log.dir":
 		return strings.ReplaceAll(value, n.dir, "<dir>")
@@ -303,7 +303,7 @@ func (n *names) config(name, value string) string {
 	return value
 }
 
-func (n *names) bytes(name string, b []byte) any {
+func (n *normalizer) bytes(name string, b []byte) any {
 	if name == "Hmac" && len(b) > 0 {
 		return n.id("secret", hex.EncodeToString(b))
 	}
@@ -315,7 +315,7 @@ func (n *names) bytes(name string, b []byte) any {
 
 // batches returns the complete batches of a fetch response. Kafka truncates the last one at the byte limit, and
 // clients discard that part.
-func (n *names) batches(b []byte) any {
+func (n *normalizer) batches(b []byte) any {
 	list := []any{}
 	for len(b) > 0 {
 		batch, rest, err := record.Next(b)
@@ -328,7 +328,7 @@ func (n *names) batches(b []byte) any {
 	return list
 }
 
-func (n *names) batch(b record.Batch) any {
+func (n *normalizer) batch(b record.Batch) any {
 	m := map[string]any{
 		"BaseOffset": float64(b.BaseOffset()), "LastOffset": float64(b.LastOffset()), "LeaderEpoch": float64(b.LeaderEpoch()),
 		"Attributes": float64(b.Attributes()), "BaseTimestamp": n.number("BaseTimestamp", b.BaseTimestamp()),
@@ -357,15 +357,15 @@ func shorten(records []any) any {
 	return []any{records[0], fmt.Sprintf("<%d more, checksum %08x>", len(records)-2, sum), records[len(records)-1]}
 }
 
-func (n *names) record(r record.Record) any {
+func (n *normalizer) record(r record.Record) any {
 	m := map[string]any{"Offset": float64(r.Offset), "Timestamp": n.number("Timestamp", r.Timestamp), "Key": payload(r.Key), "Value": payload(r.Value)}
 	for _, h := range r.Headers {
-		m["Headers"] = fmt.Sprint(or2(m["Headers"]), h.Key, "=", payload(h.Value), " ")
+		m["Headers"] = fmt.Sprint(orEmpty(m["Headers"]), h.Key, "=", payload(h.Value), " ")
 	}
 	return m
 }
 
-func or2(v any) any {
+func orEmpty(v any) any {
 	if v == nil {
 		return ""
 	}

@@ -15,7 +15,7 @@ import (
 // IDs, ports and times are replaced according to their field; the same number in another field is kept.
 func TestNormalise(t *testing.T) {
 	id := model.UUID{1}
-	n := newNames("/data", 1234, 1235)
+	n := newNormalizer("/data", 1234, 1235)
 	now := time.Now().UnixMilli()
 	produced := wire.NewProduceResponse()
 	produced.Responses = []wire.ProduceResponseTopicProduceResponse{{
@@ -42,7 +42,7 @@ func TestNormalise(t *testing.T) {
 }
 
 // Changing one field of a recording must fail the comparison. Otherwise the other tests prove nothing.
-func TestComparisonSees(t *testing.T) {
+func TestComparisonDetectsChanges(t *testing.T) {
 	files, err := filepath.Glob("testdata/answers/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatal(err, files)
@@ -54,12 +54,12 @@ func TestComparisonSees(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, o := range outcomes {
-			changed, ok := clone(o.answer).(map[string]any)
+			changed, ok := clone(o.response).(map[string]any)
 			if !ok {
 				continue
 			}
 			changed["ErrorCode"] = float64(12345)
-			if cmp.Equal(excuse("Produce", o.step, o.answer), excuse("Produce", o.step, changed)) {
+			if cmp.Equal(maskDifferences("Produce", o.step, o.response), maskDifferences("Produce", o.step, changed)) {
 				t.Errorf("%s: %s: a changed error code is not seen", file, o.step)
 			}
 			seen++

@@ -24,19 +24,19 @@ const (
 
 // outcome is the result of one request.
 type outcome struct {
-	step    string
-	version int16
-	answer  any // a tree of maps, lists and plain values, normalised; or closed or silent
+	step     string
+	version  int16
+	response any // a tree of maps, lists and plain values, normalised; or closed or silent
 }
 
 // broker is the server that a script runs against.
 type broker interface {
 	address() string
-	again(kill bool) error
+	restart(kill bool) error
 	// breakDir replaces a data directory with a file, and restoreDir undoes that. Both restart the broker cleanly,
 	// unless running is set.
-	spoil(dir string, running bool) error
-	mend(dir string) error
+	breakDir(dir string, running bool) error
+	restoreDir(dir string) error
 	// settle waits until acknowledged changes have taken effect on the broker.
 	settle()
 }
@@ -48,19 +48,19 @@ type runner struct {
 	sequence int32
 	scope    scope
 	last     wire.Response
-	names    *names
+	names    *normalizer
 	outcomes []outcome
 	others   map[string]*runner // further connections, by name
-	owed     *owed              // the request whose response has not been read
+	pending  *pendingRequest    // the request whose response has not been read
 }
 
 // waitTimeout bounds every wait for the broker. No comparison depends on it.
-const patience = time.Minute
+const waitTimeout = time.Minute
 
 // play runs a script and returns its outcomes.
-func play(s *script, b broker, n *names) ([]outcome, error) {
+func play(s *script, b broker, n *normalizer) ([]outcome, error) {
 	r := &runner{broker: b, scope: scope{"dir": n.dir}, names: n}
-	defer r.hangUp()
+	defer r.disconnect()
 	for i := range s.steps {
 		st := &s.steps[i]
 		if err := r.step(st); err != nil {
@@ -73,7 +73,7 @@ func play(s *script, b broker, n *names) ([]outcome, error) {
 func (r *runner) step(s *step) error {
 	switch s.verb {
 	case "answered":
-		return r.answered(s.args[0])
+		return r.readPending(s.args[0])
 	case "group":
 		return r.group(s)
 	case "topic":
@@ -81,7 +81,7 @@ func (r *runner) step(s *step) error {
 	case "await":
 		return r.await(s.args[0])
 	case "gone":
-		return r.gone(s.args[0])
+		return r.awaitDeleted(s.args[0])
 	case "producer":
 		return r.producer(s.args[0])
 	case "save":
@@ -104,20 +104,20 @@ func (r *runner) step(s *step) error {
 		r.broker.settle()
 		return nil
 	case "restart", "kill":
-		r.hangUp()
-		return r.broker.again(s.verb == "kill")
+		r.disconnect()
+		return r.broker.restart(s.verb == "kill")
 	case "break":
-		r.hangUp()
-		return r.broker.spoil(s.args[0], false)
+		r.disconnect()
+		return r.broker.breakDir(s.args[0], false)
 	case "ruin":
-		return r.broker.spoil(s.args[0], true)
+		return r.broker.breakDir(s.args[0], true)
 	case "mend":
-		r.hangUp()
-		return r.broker.mend(s.args[0])
+		r.disconnect()
+		return r.broker.restoreDir(s.args[0])
 	case "moved":
 		return r.moved(s)
 	case "allow", "deny":
-		return r.rule(s)
+		return r.createACL(s)
 	case "offline":
 		return r.offline(s)
 	case "brokers":
@@ -125,9 +125,9 @@ func (r *runner) step(s *step) error {
 	case "voters":
 		return r.voters(s.args)
 	case "placed":
-		return r.placed(s.args)
+		return r.awaitReplicas(s.args)
 	case "led":
-		return r.led(s.args)
+		return r.awaitLeader(s.args)
 	case "stop", "start":
 		return r.switchNode(s)
 	}
@@ -155,7 +155,7 @@ func (r *runner) call(s *step, version int16, user string) error {
 	if err != nil {
 		return err
 	}
-	if body, err = s.spoil(body); err != nil {
+	if body, err = s.corrupt(body); err != nil {
 		return err
 	}
 	headerVersion := version
@@ -172,9 +172,9 @@ func (r *runner) call(s *step, version int16, user string) error {
 	if p, ok := req.(*wire.ProduceRequest); ok && p.Acks == 0 {
 		frame = append(frame, r.probe()...)
 	}
-	o := &owed{s.label(), req, version, headerVersion, h.CorrelationID}
+	o := &pendingRequest{s.label(), req, version, headerVersion, h.CorrelationID}
 	if on := s.options["later"]; on != "" {
-		return r.on(on).owe(o, frame)
+		return r.on(on).sendPending(o, frame)
 	}
 	on := r
 	if id := s.options["node"]; id != "" {
@@ -187,7 +187,7 @@ func (r *runner) call(s *step, version int16, user string) error {
 		}
 	}
 	if user != "" {
-		if on, err = r.by(user); err != nil {
+		if on, err = r.connectAs(user); err != nil {
 			return err
 		}
 		o.step += byUser + user
@@ -203,13 +203,13 @@ func (r *runner) call(s *step, version int16, user string) error {
 const byUser = ", by "
 
 // note records the outcome of a request that was sent on some connection.
-func (r *runner) note(on *runner, o *owed, payload []byte) error {
-	answer, err := on.read(payload, o.req, o.headerVersion, o.correlation)
+func (r *runner) note(on *runner, o *pendingRequest, payload []byte) error {
+	response, err := on.read(payload, o.req, o.headerVersion, o.correlation)
 	if err != nil {
 		return err
 	}
 	r.last = on.last
-	r.outcomes = append(r.outcomes, outcome{o.step, o.version, answer})
+	r.outcomes = append(r.outcomes, outcome{o.step, o.version, response})
 	return nil
 }
 
@@ -224,7 +224,7 @@ func (s *step) clientID() *string {
 	return &id
 }
 
-func (s *step) spoil(body []byte) ([]byte, error) {
+func (s *step) corrupt(body []byte) ([]byte, error) {
 	if cut := s.options["cut"]; cut != "" {
 		n, err := strconv.Atoi(cut)
 		if err != nil || n > len(body) {
@@ -255,7 +255,7 @@ func (r *runner) exchange(frame []byte) ([]byte, error) {
 	_, writeErr := r.conn.Write(frame)
 	payload, err := readFrame(r.conn)
 	if err != nil && (isClosed(err) || writeErr != nil && !errors.Is(err, errTimeout)) {
-		r.hangUp()
+		r.disconnect()
 		return nil, nil
 	}
 	return payload, err
@@ -264,13 +264,13 @@ func (r *runner) exchange(frame []byte) ([]byte, error) {
 // dial connects if necessary, and extends the connection's deadline.
 func (r *runner) dial() error {
 	if r.conn == nil {
-		c, err := net.DialTimeout("tcp", r.broker.address(), patience)
+		c, err := net.DialTimeout("tcp", r.broker.address(), waitTimeout)
 		if err != nil {
 			return err
 		}
 		r.conn = c
 	}
-	return r.conn.SetDeadline(time.Now().Add(patience))
+	return r.conn.SetDeadline(time.Now().Add(waitTimeout))
 }
 
 var errTimeout = errors.New("timed out waiting for a response")
@@ -296,9 +296,9 @@ func isClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(err.Error(), "connection reset") || strings.Contains(err.Error(), "broken pipe")
 }
 
-func (r *runner) hangUp() {
+func (r *runner) disconnect() {
 	for _, other := range r.others {
-		other.hangUp()
+		other.disconnect()
 	}
 	if r.conn != nil {
 		r.conn.Close()
@@ -337,7 +337,7 @@ func (r *runner) read(payload []byte, req wire.Request, version int16, correlati
 	}
 	r.last = resp
 	if throttled(resp) { // Kafka mutes the connection for a long time.
-		r.hangUp()
+		r.disconnect()
 	}
 	return r.names.tree(resp), nil
 }
@@ -348,12 +348,12 @@ func throttled(resp wire.Response) bool {
 }
 
 // request sends a setup request in the newest version.
-func ask[R wire.Response](r *runner, req wire.Request) (resp R, err error) {
+func request[R wire.Response](r *runner, req wire.Request) (resp R, err error) {
 	api, _ := wire.LookupAPI(req.Key())
-	return askIn[R](r, req, api.MaxVersion)
+	return requestVersion[R](r, req, api.MaxVersion)
 }
 
-func askIn[R wire.Response](r *runner, req wire.Request, version int16) (resp R, err error) {
+func requestVersion[R wire.Response](r *runner, req wire.Request, version int16) (resp R, err error) {
 	r.sequence++
 	id := "setup"
 	h := wire.RequestHeader{Version: version, CorrelationID: r.sequence, ClientID: &id}
@@ -378,7 +378,7 @@ func askIn[R wire.Response](r *runner, req wire.Request, version int16) (resp R,
 
 func (r *runner) createTopic(s *step) error {
 	if where := s.options["on"]; where != "" {
-		return r.place(s.args[0], where)
+		return r.createAssigned(s.args[0], where)
 	}
 	req := wire.NewCreateTopicsRequest()
 	t := wire.CreateTopicsRequestCreatableTopic{Name: s.args[0], NumPartitions: 1, ReplicationFactor: 1}
@@ -394,7 +394,7 @@ func (r *runner) createTopic(s *step) error {
 		t.Configs = append(t.Configs, wire.CreateTopicsRequestCreatableTopicConfig{Name: name, Value: &value})
 	}
 	req.Topics = append(req.Topics, t)
-	resp, err := ask[*wire.CreateTopicsResponse](r, req)
+	resp, err := request[*wire.CreateTopicsResponse](r, req)
 	if err != nil {
 		return err
 	}
@@ -408,12 +408,12 @@ func (r *runner) createTopic(s *step) error {
 // responded.
 func (r *runner) await(topic string) error {
 	var last error
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		t, err := r.describe(topic)
 		if err != nil {
 			return err
 		}
-		if err = r.serves(t); err == nil {
+		if err = r.checkAvailable(t); err == nil {
 			r.scope[topic] = t.TopicID
 			r.names.topic(t.TopicID)
 			return nil
@@ -427,7 +427,7 @@ func (r *runner) describe(topic string) (*wire.MetadataResponseTopic, error) {
 	req := wire.NewMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	req.Topics = []wire.MetadataRequestTopic{{Name: &topic}}
-	resp, err := ask[*wire.MetadataResponse](r, req)
+	resp, err := request[*wire.MetadataResponse](r, req)
 	if err != nil {
 		return nil, err
 	}
@@ -435,7 +435,7 @@ func (r *runner) describe(topic string) (*wire.MetadataResponseTopic, error) {
 }
 
 // checkAvailable returns an error if a topic is not available yet.
-func (r *runner) serves(t *wire.MetadataResponseTopic) error {
+func (r *runner) checkAvailable(t *wire.MetadataResponseTopic) error {
 	if t.ErrorCode != 0 || len(t.Partitions) == 0 {
 		return fmt.Errorf("Metadata response: %w, %d partitions", wire.ErrorCode(t.ErrorCode), len(t.Partitions))
 	}
@@ -446,7 +446,7 @@ func (r *runner) serves(t *wire.MetadataResponseTopic) error {
 		topic.Partitions = append(topic.Partitions, wire.ListOffsetsRequestListOffsetsPartition{PartitionIndex: p.PartitionIndex, CurrentLeaderEpoch: -1, Timestamp: -1})
 	}
 	req.Topics = append(req.Topics, topic)
-	resp, err := ask[*wire.ListOffsetsResponse](r, req)
+	resp, err := request[*wire.ListOffsetsResponse](r, req)
 	if err != nil {
 		return err
 	}
@@ -458,8 +458,8 @@ func (r *runner) serves(t *wire.MetadataResponseTopic) error {
 	return nil
 }
 
-func (r *runner) gone(topic string) error {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+func (r *runner) awaitDeleted(topic string) error {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		t, err := r.describe(topic)
 		if err != nil {
 			return err
@@ -510,8 +510,8 @@ func (r *runner) raw(s *step) error {
 		return err
 	}
 	other := &runner{broker: r.broker, names: r.names, scope: r.scope}
-	defer other.hangUp()
-	c, err := net.DialTimeout("tcp", r.broker.address(), patience)
+	defer other.disconnect()
+	c, err := net.DialTimeout("tcp", r.broker.address(), waitTimeout)
 	if err != nil {
 		return err
 	}
@@ -523,14 +523,14 @@ func (r *runner) raw(s *step) error {
 	if err != nil {
 		return err
 	}
-	var answer any = closed
+	var response any = closed
 	switch {
 	case payload != nil && as != nil:
-		answer, err = other.read(payload, as, version, int32(binary.BigEndian.Uint32(payload)))
+		response, err = other.read(payload, as, version, int32(binary.BigEndian.Uint32(payload)))
 	case payload != nil:
-		answer = hex.EncodeToString(payload)
+		response = hex.EncodeToString(payload)
 	}
-	r.outcomes = append(r.outcomes, outcome{s.label(), 0, answer})
+	r.outcomes = append(r.outcomes, outcome{s.label(), 0, response})
 	return err
 }
 

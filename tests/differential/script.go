@@ -72,7 +72,7 @@ func parseScript(file, name string) (*script, error) {
 			continue
 		}
 		if st.verb == "users" {
-			s.users, s.properties = st.args, append(s.properties, authorized(st.args)...)
+			s.users, s.properties = st.args, append(s.properties, authorizerProperties(st.args)...)
 			continue
 		}
 		if st.options["by"] == "*" {

@@ -32,7 +32,7 @@ var builtBinary = sync.OnceValues(func() (string, error) {
 })
 
 // recordedDirs holds the data directories that this run has recorded.
-var made sync.Map
+var recordedDirs sync.Map
 
 // process is a running broker, Kafka's or ours.
 type process interface {
@@ -52,11 +52,11 @@ type server struct {
 	running              process
 }
 
-func newServer(t *testing.T, s *script, kafkas bool) *server {
-	b := &server{t: t, kafka: kafkas, dir: t.TempDir(), port: freePort(t), controllerPort: freePort(t), usersPort: freePort(t), plugin: s.plugin}
+func newServer(t *testing.T, s *script, useKafka bool) *server {
+	b := &server{t: t, kafka: useKafka, dir: t.TempDir(), port: freePort(t), controllerPort: freePort(t), usersPort: freePort(t), plugin: s.plugin}
 	properties := strings.Join(s.properties, "\n")
 	if strings.Contains(properties, "${deaf}") {
-		properties = strings.ReplaceAll(properties, "${deaf}", strconv.Itoa(deafPort(t)))
+		properties = strings.ReplaceAll(properties, "${deaf}", strconv.Itoa(unresponsivePort(t)))
 	}
 	properties = strings.NewReplacer("${dir}", b.dir, "${port}", strconv.Itoa(b.port), "${controller}", strconv.Itoa(b.controllerPort), "${users}", strconv.Itoa(b.usersPort)).Replace(properties)
 	b.properties = kafka.Properties(b.dir, b.port, b.controllerPort, properties)
@@ -64,7 +64,7 @@ func newServer(t *testing.T, s *script, kafkas bool) *server {
 }
 
 // unresponsivePort returns a local port that accepts connections and never responds.
-func deafPort(t *testing.T) int {
+func unresponsivePort(t *testing.T) int {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -98,7 +98,7 @@ func (b *server) start() (err error) {
 		b.running, err = kafka.Start(b.dir, b.port, b.properties, classes)
 		return err
 	}
-	b.running, err = startOurs(b.t, b.dir, b.port, b.properties)
+	b.running, err = startBarnabas(b.t, b.dir, b.port, b.properties)
 	return err
 }
 
@@ -115,7 +115,7 @@ func (b *server) settle() {
 }
 
 // restart stops or kills the broker and starts it again.
-func (b *server) again(kill bool) error {
+func (b *server) restart(kill bool) error {
 	end := b.running.Stop
 	if kill {
 		end = b.running.Kill
@@ -127,7 +127,7 @@ func (b *server) again(kill bool) error {
 }
 
 // breakDir replaces a data directory with a file.
-func (b *server) spoil(dir string, running bool) error {
+func (b *server) breakDir(dir string, running bool) error {
 	at := filepath.Join(b.dir, dir)
 	replace := func() error { return errors.Join(os.Rename(at, at+".kept"), os.WriteFile(at, nil, 0o644)) }
 	if running {
@@ -140,7 +140,7 @@ func (b *server) spoil(dir string, running bool) error {
 }
 
 // restoreDir undoes breakDir.
-func (b *server) mend(dir string) error {
+func (b *server) restoreDir(dir string) error {
 	at := filepath.Join(b.dir, dir)
 	if err := errors.Join(b.running.Stop(), os.Remove(at), os.Rename(at+".kept", at)); err != nil {
 		return err
@@ -148,13 +148,13 @@ func (b *server) mend(dir string) error {
 	return b.start()
 }
 
-// ours is a running Barnabas.
-type ours struct {
+// barnabasProcess is a running Barnabas.
+type barnabasProcess struct {
 	cmd  *exec.Cmd
 	done chan error
 }
 
-func startOurs(t *testing.T, dir string, port int, properties string) (*ours, error) {
+func startBarnabas(t *testing.T, dir string, port int, properties string) (*barnabasProcess, error) {
 	exe, err := builtBinary()
 	if err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ func startOurs(t *testing.T, dir string, port int, properties string) (*ours, er
 	if err != nil {
 		return nil, err
 	}
-	o := &ours{exec.Command(exe, "serve", "--config", file, "--http", ""), make(chan error, 1)}
+	o := &barnabasProcess{exec.Command(exe, "serve", "--config", file, "--http", ""), make(chan error, 1)}
 	o.cmd.Stdout, o.cmd.Stderr = log, log
 	if err := o.cmd.Start(); err != nil {
 		return nil, err
@@ -178,7 +178,7 @@ func startOurs(t *testing.T, dir string, port int, properties string) (*ours, er
 			t.Logf("its log:\n%s", out)
 		}
 	})
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 		if c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
 			return o, c.Close()
 		}
@@ -187,9 +187,9 @@ func startOurs(t *testing.T, dir string, port int, properties string) (*ours, er
 }
 
 // Stop ends it cleanly. If it hangs, its stacks are in the log.
-func (o *ours) Stop() error {
+func (o *barnabasProcess) Stop() error {
 	o.cmd.Process.Signal(syscall.SIGTERM)
-	hang := time.AfterFunc(patience, func() { o.cmd.Process.Signal(syscall.SIGQUIT) })
+	hang := time.AfterFunc(waitTimeout, func() { o.cmd.Process.Signal(syscall.SIGQUIT) })
 	defer hang.Stop()
 	if err := <-o.done; err != nil {
 		return fmt.Errorf("barnabas exited with an error: %w", err)
@@ -198,7 +198,7 @@ func (o *ours) Stop() error {
 }
 
 // Kill ends it as kill -9 does.
-func (o *ours) Kill() error {
+func (o *barnabasProcess) Kill() error {
 	err := o.cmd.Process.Kill()
 	<-o.done
 	return err
@@ -208,7 +208,7 @@ func (o *ours) Kill() error {
 // describes.
 func makeData(t *testing.T, name string) {
 	t.Helper()
-	if _, done := made.LoadOrStore(name, true); done {
+	if _, done := recordedDirs.LoadOrStore(name, true); done {
 		return
 	}
 	s, err := parseScript(filepath.Join("testdata", "data", name+".txt"), name)
@@ -217,12 +217,12 @@ func makeData(t *testing.T, name string) {
 	}
 	b := newServer(t, s, true)
 	b.begin()
-	outcomes, err := play(s, b, newNames(b.dir, b.port, b.controllerPort))
+	outcomes, err := play(s, b, newNormalizer(b.dir, b.port, b.controllerPort))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, o := range outcomes {
-		t.Logf("%s: %v", o.step, o.answer)
+		t.Logf("%s: %v", o.step, o.response)
 	}
 	if err := b.running.Stop(); err != nil {
 		t.Fatal(err)

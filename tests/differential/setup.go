@@ -26,11 +26,11 @@ func (r *runner) producer(name string) error {
 // initProducer retries InitProducerId until the coordinator, if one is needed, is available.
 func (r *runner) initProducer(transactional *string) (id int64, epoch int16, err error) {
 	var code wire.ErrorCode
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		req := wire.NewInitProducerIDRequest()
 		req.TransactionalID = transactional
 		req.TransactionTimeoutMs = 900_000 // the maximum, so that open transactions stay open
-		resp, err := ask[*wire.InitProducerIDResponse](r, req)
+		resp, err := request[*wire.InitProducerIDResponse](r, req)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -41,7 +41,7 @@ func (r *runner) initProducer(transactional *string) (id int64, epoch int16, err
 		case wire.CoordinatorNotAvailable, wire.NotCoordinator:
 			find := wire.NewFindCoordinatorRequest()
 			find.KeyType, find.CoordinatorKeys = 1, []string{*transactional}
-			if _, err := ask[*wire.FindCoordinatorResponse](r, find); err != nil {
+			if _, err := request[*wire.FindCoordinatorResponse](r, find); err != nil {
 				return 0, 0, err
 			}
 		default:
@@ -73,7 +73,7 @@ func (r *runner) transaction(s *step) error {
 		t.Partitions = append(t.Partitions, int32(n))
 	}
 	req.V3AndBelowTopics = append(req.V3AndBelowTopics, t)
-	resp, err := askIn[*wire.AddPartitionsToTxnResponse](r, req, 3)
+	resp, err := requestVersion[*wire.AddPartitionsToTxnResponse](r, req, 3)
 	if err != nil {
 		return err
 	}
@@ -95,15 +95,15 @@ func (r *runner) coordinator(s *step) error {
 		return err
 	}
 	code := wire.CoordinatorNotAvailable
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		find := wire.NewFindCoordinatorRequest()
 		find.CoordinatorKeys = s.args[1:]
-		if _, err := ask[*wire.FindCoordinatorResponse](r, find); err != nil {
+		if _, err := request[*wire.FindCoordinatorResponse](r, find); err != nil {
 			return err
 		}
 		describe := wire.NewDescribeGroupsRequest()
 		describe.Groups = s.args[1:]
-		resp, err := ask[*wire.DescribeGroupsResponse](r, describe)
+		resp, err := request[*wire.DescribeGroupsResponse](r, describe)
 		if err != nil {
 			return err
 		}
@@ -118,10 +118,10 @@ func (r *runner) coordinator(s *step) error {
 // ended waits until all partitions of a transaction have its marker.
 func (r *runner) ended(id string) error {
 	state := ""
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		req := wire.NewDescribeTransactionsRequest()
 		req.TransactionalIDs = []string{id}
-		resp, err := ask[*wire.DescribeTransactionsResponse](r, req)
+		resp, err := request[*wire.DescribeTransactionsResponse](r, req)
 		if err != nil {
 			return err
 		}
@@ -142,13 +142,13 @@ func (r *runner) stable(s *step) error {
 		return err
 	}
 	offset := int64(-2)
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		req := wire.NewListOffsetsRequest()
 		req.ReplicaID, req.IsolationLevel = -1, 1
 		req.Topics = []wire.ListOffsetsRequestListOffsetsTopic{{Name: s.args[0], Partitions: []wire.ListOffsetsRequestListOffsetsPartition{
 			{PartitionIndex: int32(partition), CurrentLeaderEpoch: -1, Timestamp: -1},
 		}}}
-		resp, err := ask[*wire.ListOffsetsResponse](r, req)
+		resp, err := request[*wire.ListOffsetsResponse](r, req)
 		if err != nil {
 			return err
 		}
@@ -166,10 +166,10 @@ func (r *runner) moved(s *step) error {
 		return errors.New("moved wants TOPIC PARTITION DIR")
 	}
 	var where []string
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		all := wire.NewDescribeLogDirsRequest()
 		all.Topics = nil
-		resp, err := ask[*wire.DescribeLogDirsResponse](r, all)
+		resp, err := request[*wire.DescribeLogDirsResponse](r, all)
 		if err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (r *runner) offline(s *step) error {
 	if len(s.args) != 2 {
 		return errors.New("offline wants TOPIC PARTITION")
 	}
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		t, err := r.describe(s.args[0])
 		if err != nil {
 			return err

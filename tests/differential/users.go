@@ -14,7 +14,7 @@ const password = "castle"
 
 // authorizerProperties configures a SASL listener for the users, to whom ACLs apply. Clients of the other listener
 // are super users.
-func authorized(users []string) []string {
+func authorizerProperties(users []string) []string {
 	var known strings.Builder
 	for _, u := range users {
 		fmt.Fprintf(&known, " user_%s=%q", u, password)
@@ -31,15 +31,15 @@ func authorized(users []string) []string {
 }
 
 // saslListener is a broker reached through its SASL listener.
-type door struct {
+type saslListener struct {
 	broker
 	at string
 }
 
-func (d door) address() string { return d.at }
+func (d saslListener) address() string { return d.at }
 
 // connectAs returns a connection that is authenticated as a user.
-func (r *runner) by(user string) (*runner, error) {
+func (r *runner) connectAs(user string) (*runner, error) {
 	of, ok := r.broker.(interface{ usersAddress() string })
 	if !ok {
 		return nil, errors.New("the broker has no users")
@@ -48,15 +48,15 @@ func (r *runner) by(user string) (*runner, error) {
 	if on.conn != nil {
 		return on, nil
 	}
-	on.broker = door{r.broker, of.usersAddress()}
+	on.broker = saslListener{r.broker, of.usersAddress()}
 	hello := wire.NewSaslHandshakeRequest()
 	hello.Mechanism = "PLAIN"
-	if _, err := ask[*wire.SaslHandshakeResponse](on, hello); err != nil {
+	if _, err := request[*wire.SaslHandshakeResponse](on, hello); err != nil {
 		return nil, err
 	}
 	proof := wire.NewSaslAuthenticateRequest()
 	proof.AuthBytes = []byte("\x00" + user + "\x00" + password)
-	got, err := ask[*wire.SaslAuthenticateResponse](on, proof)
+	got, err := request[*wire.SaslAuthenticateResponse](on, proof)
 	if err != nil {
 		return nil, err
 	}
@@ -64,12 +64,12 @@ func (r *runner) by(user string) (*runner, error) {
 }
 
 // createACL runs "allow|deny USER OPERATION TYPE NAME". A name that ends in * is a prefix.
-func (r *runner) rule(s *step) error {
+func (r *runner) createACL(s *step) error {
 	if len(s.args) != 4 {
 		return fmt.Errorf("%s wants USER OPERATION TYPE NAME", s.verb)
 	}
-	operation, ok1 := place(s.args[1], "all", "read", "write", "create", "delete", "alter", "describe", "cluster-action", "describe-configs", "alter-configs", "idempotent-write")
-	kind, ok2 := place(s.args[2], "topic", "group", "cluster", "transactional-id")
+	operation, ok1 := enumCode(s.args[1], "all", "read", "write", "create", "delete", "alter", "describe", "cluster-action", "describe-configs", "alter-configs", "idempotent-write")
+	kind, ok2 := enumCode(s.args[2], "topic", "group", "cluster", "transactional-id")
 	if !ok1 || !ok2 {
 		return fmt.Errorf("no such operation or type: %s", s.args)
 	}
@@ -84,7 +84,7 @@ func (r *runner) rule(s *step) error {
 	if s.verb == "deny" {
 		c.PermissionType = 2
 	}
-	got, err := ask[*wire.CreateAclsResponse](r, req)
+	got, err := request[*wire.CreateAclsResponse](r, req)
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (r *runner) rule(s *step) error {
 }
 
 // enumCode returns a word's code in a Kafka enum whose real values start at 2.
-func place(word string, words ...string) (int8, bool) {
+func enumCode(word string, words ...string) (int8, bool) {
 	i := slices.Index(words, word)
 	return int8(i + 2), i >= 0
 }

@@ -24,8 +24,8 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	patience = time.Minute
-	size     = "64m"
+	testTimeout = time.Minute
+	size        = "64m"
 )
 
 func TestDiskFull(t *testing.T) {
@@ -107,7 +107,7 @@ func newWriter(t *testing.T, n *node.Node) *writer {
 }
 
 func (w *writer) context() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(w.t.Context(), patience)
+	return context.WithTimeout(w.t.Context(), testTimeout)
 }
 
 func (w *writer) create(topic string) {
@@ -155,11 +155,11 @@ func (w *writer) mustProduce(topic string, times, bytesEach int) {
 func (w *writer) fill(topic string) {
 	w.t.Helper()
 	for _, each := range []int{900_000, 8000, 200} {
-		for refused := 0; refused < 3; {
+		for rejected := 0; rejected < 3; {
 			err := w.produce(topic, each)
 			switch {
 			case errors.Is(err, kerr.KafkaStorageError):
-				refused++
+				rejected++
 			case err != nil:
 				w.t.Fatalf("%d bytes: %v", each, err)
 			}
@@ -187,7 +187,7 @@ func (w *writer) status(full bool) {
 // file.delete.delay.ms, which is a minute.
 func (w *writer) produceAgain(topic string) {
 	w.t.Helper()
-	end := time.Now().Add(patience / 2)
+	end := time.Now().Add(testTimeout / 2)
 	for done := 0; done < 20; {
 		err := w.produce(topic, 900_000)
 		switch {

@@ -26,28 +26,28 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	patience = time.Minute
-	inside   = "BARNABAS_TEST_NAMESPACE" // Set in the process that has a mount namespace.
+	testTimeout  = time.Minute
+	namespaceEnv = "BARNABAS_TEST_NAMESPACE" // Set in the process that has a mount namespace.
 
-	percent = 60
-	segment = 4 << 20
-	small   = 192 << 20 // The size of each file system.
-	flood   = 12 * time.Second
+	percent      = 60
+	segment      = 4 << 20
+	fsSize       = 192 << 20 // The size of each file system.
+	loadDuration = 12 * time.Second
 )
 
 // inOwnMounts reruns a test in its own mount namespace, and returns true only in that process.
-func enter(t *testing.T) bool {
+func inOwnMounts(t *testing.T) bool {
 	if runtime.GOOS != "linux" {
 		node.Missing(t, "a mount namespace (Linux)")
 	}
-	if os.Getenv(inside) != "" {
+	if os.Getenv(namespaceEnv) != "" {
 		if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 			t.Fatal(err)
 		}
 		return true
 	}
 	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	again.Env = append(os.Environ(), inside+"=1")
+	again.Env = append(os.Environ(), namespaceEnv+"=1")
 	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	out, err := again.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
@@ -100,7 +100,7 @@ func client(t *testing.T, n *node.Node, options ...kgo.Opt) *kgo.Client {
 
 func create(t *testing.T, admin *kadm.Client, topic string, partitions int32) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if _, err := admin.CreateTopic(ctx, partitions, 1, nil, topic); err != nil {
 		t.Fatal(err)
@@ -108,19 +108,19 @@ func create(t *testing.T, admin *kadm.Client, topic string, partitions int32) {
 }
 
 // usageWatcher samples the peak usage of a file system.
-type watch struct {
+type usageWatcher struct {
 	dir  string
-	most atomic.Int64
+	peak atomic.Int64
 	end  chan struct{}
 }
 
-func watchFS(t *testing.T, dir string) *watch {
-	w := &watch{dir: dir, end: make(chan struct{})}
+func watchFS(t *testing.T, dir string) *usageWatcher {
+	w := &usageWatcher{dir: dir, end: make(chan struct{})}
 	go func() {
 		defer close(w.end)
 		for t.Context().Err() == nil {
-			if used, _ := w.usage(); used > w.most.Load() {
-				w.most.Store(used)
+			if used, _ := w.usage(); used > w.peak.Load() {
+				w.peak.Store(used)
 			}
 			time.Sleep(200 * time.Microsecond)
 		}
@@ -128,7 +128,7 @@ func watchFS(t *testing.T, dir string) *watch {
 	return w
 }
 
-func (w *watch) usage() (used, total int64) {
+func (w *usageWatcher) usage() (used, total int64) {
 	var st syscall.Statfs_t
 	if syscall.Statfs(w.dir, &st) != nil {
 		return 0, 0
@@ -137,11 +137,11 @@ func (w *watch) usage() (used, total int64) {
 }
 
 // check verifies that usage reached the limit, and never exceeded it by more than two segments.
-func (w *watch) check(t *testing.T) {
+func (w *usageWatcher) check(t *testing.T) {
 	t.Helper()
 	_, total := w.usage()
 	limit := total * percent / 100
-	over := float64(w.most.Load()-limit) / segment
+	over := float64(w.peak.Load()-limit) / segment
 	t.Logf("%s: at most %.2f segments above the limit of %d MiB", w.dir, over, limit>>20)
 	if over > 2 {
 		t.Errorf("%.2f segments above the limit, two are allowed", over)
@@ -168,7 +168,7 @@ func produce(t *testing.T, n *node.Node, topic string, partitions []int32, until
 			taken.Add(int64(len(value)))
 		})
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := c.Flush(ctx); err != nil {
 		t.Error(err)
@@ -189,7 +189,7 @@ func read(t *testing.T, n *node.Node, topic string) {
 		return
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), flood/2)
+	ctx, cancel := context.WithTimeout(t.Context(), loadDuration/2)
 	defer cancel()
 	records := 0
 	for ctx.Err() == nil {
@@ -206,26 +206,26 @@ func read(t *testing.T, n *node.Node, topic string) {
 }
 
 // Under continuous load, produce never fails, and usage never exceeds the limit by more than two segments.
-func TestProducerThatNeverStops(t *testing.T) {
-	if !enter(t) {
+func TestUsageStaysNearLimitUnderLoad(t *testing.T) {
+	if !inOwnMounts(t) {
 		return
 	}
-	dir := tmpfs(t, small)
+	dir := tmpfs(t, fsSize)
 	n, admin := start(t, []string{dir}, fmt.Sprint("log.retention.disk.percent=", percent))
 	create(t, admin, "bulk", 4)
 	create(t, admin, "quiet", 1)
 	produceSome(t, n, "quiet")
 	w := watchFS(t, dir)
 	go read(t, n, "bulk")
-	until := time.Now().Add(flood)
-	if taken := produce(t, n, "bulk", []int32{0, 1, 2, 3}, until); taken < 2*small {
+	until := time.Now().Add(loadDuration)
+	if taken := produce(t, n, "bulk", []int32{0, 1, 2, 3}, until); taken < 2*fsSize {
 		t.Errorf("only %d bytes were produced: too few to fill anything", taken)
 	}
 	w.check(t)
 	// The same holds after a restart with the disk at the limit.
 	n.Kill()
 	n.Again()
-	produce(t, n, "bulk", []int32{0, 1, 2, 3}, time.Now().Add(flood/3))
+	produce(t, n, "bulk", []int32{0, 1, 2, 3}, time.Now().Add(loadDuration/3))
 	w.check(t)
 }
 
@@ -233,7 +233,7 @@ func TestProducerThatNeverStops(t *testing.T) {
 func produceSome(t *testing.T, n *node.Node, topic string) {
 	t.Helper()
 	c := client(t, n)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for range 10 {
 		if err := c.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte("some")}).FirstErr(); err != nil {
@@ -245,7 +245,7 @@ func produceSome(t *testing.T, n *node.Node, topic string) {
 // starts are the first offsets of a topic's partitions.
 func starts(t *testing.T, admin *kadm.Client, topic string) map[int32]int64 {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	listed, err := admin.ListStartOffsets(ctx, topic)
 	if err != nil {
@@ -262,11 +262,11 @@ func starts(t *testing.T, admin *kadm.Client, topic string) map[int32]int64 {
 }
 
 // Each of two data directories is kept below the limit separately.
-func TestTwoFileSystems(t *testing.T) {
-	if !enter(t) {
+func TestLimitAppliesPerFileSystem(t *testing.T) {
+	if !inOwnMounts(t) {
 		return
 	}
-	dirs := []string{tmpfs(t, small), tmpfs(t, small)}
+	dirs := []string{tmpfs(t, fsSize), tmpfs(t, fsSize)}
 	n, admin := start(t, dirs, fmt.Sprint("log.retention.disk.percent=", percent))
 	create(t, admin, "x", 2) // One in each.
 	where := map[int32]int{}
@@ -280,26 +280,26 @@ func TestTwoFileSystems(t *testing.T) {
 	if len(where) != 2 || where[0] == where[1] {
 		t.Fatalf("partitions lie in %v", where)
 	}
-	watches := []*watch{watchFS(t, dirs[0]), watchFS(t, dirs[1])}
-	produce(t, n, "x", []int32{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}, time.Now().Add(flood/2))
+	watches := []*usageWatcher{watchFS(t, dirs[0]), watchFS(t, dirs[1])}
+	produce(t, n, "x", []int32{0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1}, time.Now().Add(loadDuration/2))
 	watches[where[0]].check(t)
-	if got := starts(t, admin, "x"); got[0] == 0 || got[1] != 0 && watches[where[1]].most.Load() < small*percent/100-segment {
+	if got := starts(t, admin, "x"); got[0] == 0 || got[1] != 0 && watches[where[1]].peak.Load() < fsSize*percent/100-segment {
 		t.Errorf("the logs start at %v", got)
 	}
-	produce(t, n, "x", []int32{1}, time.Now().Add(flood/2))
+	produce(t, n, "x", []int32{1}, time.Now().Add(loadDuration/2))
 	for _, w := range watches {
 		w.check(t)
 	}
 }
 
 // A failed file system takes only its own partitions offline.
-func TestDirectoryFails(t *testing.T) {
-	if !enter(t) {
+func TestFailedDirectoryTakesOnlyItsPartitionsOffline(t *testing.T) {
+	if !inOwnMounts(t) {
 		return
 	}
-	f := func(what string, dir string, spoil func()) {
+	f := func(what string, dir string, breakDisk func()) {
 		t.Helper()
-		n, admin := start(t, []string{tmpfs(t, small), dir})
+		n, admin := start(t, []string{tmpfs(t, fsSize), dir})
 		create(t, admin, "x", 2)
 		good, bad := int32(0), int32(1)
 		if _, err := os.Stat(filepath.Join(dir, "data", "x-0")); err == nil {
@@ -307,7 +307,7 @@ func TestDirectoryFails(t *testing.T) {
 		}
 		c := client(t, n, kgo.RecordRetries(0), kgo.DisableIdempotentWrite())
 		put := func(p int32) error {
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			return c.ProduceSync(ctx, &kgo.Record{Topic: "x", Partition: p, Value: make([]byte, 10_000)}).FirstErr()
 		}
@@ -316,12 +316,12 @@ func TestDirectoryFails(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		spoil()
-		until := time.Now().Add(patience)
+		breakDisk()
+		until := time.Now().Add(testTimeout)
 		for put(bad) == nil && time.Now().Before(until) { // It may take until the next checkpoint.
 			time.Sleep(100 * time.Millisecond)
 		}
-		leaderless(t, admin, what, bad)
+		awaitLeaderless(t, admin, what, bad)
 		for range 20 {
 			if err := put(good); err != nil {
 				t.Errorf("%s: the good directory: %v", what, err)
@@ -329,7 +329,7 @@ func TestDirectoryFails(t *testing.T) {
 		}
 		n.Stop()
 	}
-	dir := tmpfs(t, small)
+	dir := tmpfs(t, fsSize)
 	f("read-only", dir, func() {
 		// Mount an empty read-only file system over the directory.
 		if err := syscall.Mount("tmpfs", filepath.Join(dir, "data"), "tmpfs", syscall.MS_RDONLY, ""); err != nil {
@@ -342,9 +342,9 @@ func TestDirectoryFails(t *testing.T) {
 }
 
 // awaitLeaderless waits until metadata shows that exactly the given partition has no leader.
-func leaderless(t *testing.T, admin *kadm.Client, what string, bad int32) {
+func awaitLeaderless(t *testing.T, admin *kadm.Client, what string, bad int32) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for {
 		m, err := admin.Metadata(ctx, "x")

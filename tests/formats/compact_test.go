@@ -50,7 +50,7 @@ func kafkaWith(t *testing.T, dir string, further ...string) *kafka.Broker {
 func createCompacted(t *testing.T, addr string) {
 	t.Helper()
 	compact, size := "compact", "1048576"
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if _, err := kadm.NewClient(client(t, addr)).CreateTopic(ctx, 1, 1, map[string]*string{"cleanup.policy": &compact, "segment.bytes": &size}, topic); err != nil {
 		t.Fatal(err)
@@ -93,7 +93,7 @@ func (w *writer) keep(batch []*kgo.Record) {
 // and, where the broker can, in transactions, a third of which are aborted.
 func (w *writer) write(addr string, codec kgo.CompressionCodec, tombstones, transactions bool) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.DefaultProduceTopic(topic)}
 	plain := client(w.t, addr, append(opts, kgo.DisableIdempotentWrite())...)
@@ -144,7 +144,7 @@ func (w *writer) transaction(ctx context.Context, c *kgo.Client, b []*kgo.Record
 // record count.
 func (w *writer) expect(addr string) (n int) {
 	w.t.Helper()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	cl := client(w.t, addr, kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
@@ -214,7 +214,7 @@ func cleanedTo(t *testing.T, data string) int64 {
 // awaitCleaned waits until all sealed segments are compacted.
 func awaitCleaned(t *testing.T, data string) {
 	t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		bases := segments(t, filepath.Join(data, topic+"-0"))
 		if at := cleanedTo(t, data); at > 0 && at == bases[len(bases)-1] {
 			return
@@ -241,8 +241,8 @@ func segments(t *testing.T, dir string) (bases []int64) {
 	return bases
 }
 
-// put copies a data directory to where a broker will look for it.
-func put(t *testing.T, from, to string) {
+// copyDataDir copies a data directory to where a broker will look for it.
+func copyDataDir(t *testing.T, from, to string) {
 	t.Helper()
 	if err := os.RemoveAll(to); err != nil {
 		t.Fatal(err)
@@ -269,7 +269,7 @@ func TestCompactsLikeKafka(t *testing.T) {
 	}
 
 	theirs := t.TempDir()
-	put(t, before, filepath.Join(theirs, "data"))
+	copyDataDir(t, before, filepath.Join(theirs, "data"))
 	b = kafkaWith(t, theirs, eager...)
 	awaitCleaned(t, filepath.Join(theirs, "data"))
 	if err := b.Stop(); err != nil {
@@ -278,7 +278,7 @@ func TestCompactsLikeKafka(t *testing.T) {
 
 	n := node.Start(t, eager...)
 	n.Stop()
-	put(t, before, n.Data)
+	copyDataDir(t, before, n.Data)
 	n.Again()
 	awaitCleaned(t, n.Data)
 	n.Stop()

@@ -28,36 +28,36 @@ var oneReplica = []string{
 }
 
 // openTxn is a transaction that is neither committed nor aborted.
-type open struct {
+type openTxn struct {
 	id    int64
 	epoch int16
 }
 
 // fillCoordinators creates groups of both protocols, and transactions that are committed, aborted, open with a
 // record and offsets, and prepared without markers.
-func fillCoordinators(t *testing.T, addr string) open {
+func fillCoordinators(t *testing.T, addr string) openTxn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	admin := kadm.NewClient(client(t, addr))
 	if _, err := admin.CreateTopics(ctx, 2, 1, nil, "in", "committed", "aborted", "open", "prepared"); err != nil {
 		t.Fatal(err)
 	}
 	commit(t, addr, "simple", 3, "of nobody")
-	member(t, addr, "classic")
+	joinAndLeave(t, addr, "classic")
 	commit(t, addr, "classic", 4, "by hand")
-	member(t, addr, "consumer", kgo.ServerSideBalancer())
+	joinAndLeave(t, addr, "consumer", kgo.ServerSideBalancer())
 	commit(t, addr, "consumer", 5, "")
-	stay(t, addr, "stays")
+	joinAndStay(t, addr, "stays")
 	transact(t, addr, "committed").end(kgo.TryCommit)
 	transact(t, addr, "aborted").end(kgo.TryAbort)
-	transact(t, addr, "prepared").decide(addr)
+	transact(t, addr, "prepared").prepareCommit(addr)
 	return transact(t, addr, "open").addOffsets(t, "of-open", 6)
 }
 
 func commit(t *testing.T, addr, group string, at int64, metadata string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	offsets := kadm.Offsets{}
 	offsets.Add(kadm.Offset{Topic: "in", Partition: 1, At: at, LeaderEpoch: -1, Metadata: metadata})
@@ -66,14 +66,14 @@ func commit(t *testing.T, addr, group string, at int64, metadata string) {
 	}
 }
 
-// member joins a group and leaves it.
-func member(t *testing.T, addr, group string, opts ...kgo.Opt) {
+// joinAndLeave joins a group and leaves it.
+func joinAndLeave(t *testing.T, addr, group string, opts ...kgo.Opt) {
 	t.Helper()
 	join(t, addr, group, opts...).Close()
 }
 
 // joinAndStay joins a group and is still a member when the broker stops.
-func stay(t *testing.T, addr, group string) {
+func joinAndStay(t *testing.T, addr, group string) {
 	t.Helper()
 	join(t, addr, group, kgo.InstanceID("instance"), kgo.SessionTimeout(5*time.Minute))
 }
@@ -85,8 +85,8 @@ func join(t *testing.T, addr, group string, opts ...kgo.Opt) *kgo.Client {
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { assigned <- struct{}{} }))...)
 	select {
 	case <-assigned:
-	case <-time.After(patience):
-		t.Fatalf("%s: no member after %v", group, patience)
+	case <-time.After(testTimeout):
+		t.Fatalf("%s: no member after %v", group, testTimeout)
 	}
 	return c
 }
@@ -106,7 +106,7 @@ func transact(t *testing.T, addr, name string) transaction {
 		t.Fatal(err)
 	}
 	x := transaction{t, c, name}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := c.ProduceSync(ctx, &kgo.Record{Topic: name, Value: []byte(name)}).FirstErr(); err != nil {
 		t.Fatal(name, err)
@@ -123,13 +123,13 @@ func (x transaction) end(how kgo.TransactionEndTry) {
 
 // prepareCommit writes a PrepareCommit record, as left by a coordinator that dies before writing markers. Only Kafka
 // lets its admin client write to that topic.
-func (x transaction) decide(addr string) {
+func (x transaction) prepareCommit(addr string) {
 	x.t.Helper()
 	if !strings.HasPrefix(x.t.Name(), "TestTakeOver") {
 		x.end(kgo.TryCommit)
 		return
 	}
-	ctx, cancel := context.WithTimeout(x.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(x.t.Context(), testTimeout)
 	defer cancel()
 	reader := client(x.t, addr, kgo.ConsumeTopics("__transaction_state"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	var last *kgo.Record
@@ -153,9 +153,9 @@ func (x transaction) decide(addr string) {
 }
 
 // addOffsets commits an offset in the transaction, and leaves it open.
-func (x transaction) addOffsets(t *testing.T, group string, at int64) open {
+func (x transaction) addOffsets(t *testing.T, group string, at int64) openTxn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	id, epoch, err := x.c.ProducerID(ctx)
 	if err != nil {
@@ -176,7 +176,7 @@ func (x transaction) addOffsets(t *testing.T, group string, at int64) open {
 	if err = errors.Join(err, kerr.ErrorForCode(done.Topics[0].Partitions[0].ErrorCode)); err != nil {
 		t.Fatal(err)
 	}
-	return open{id, epoch}
+	return openTxn{id, epoch}
 }
 
 // wantCoordinators checks what fillCoordinators has left.
@@ -207,7 +207,7 @@ func wantCoordinators(t *testing.T, addr string, isOpen bool) {
 
 func fetchOffset(t *testing.T, addr, group string) kadm.OffsetResponse {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	offsets, err := kadm.NewClient(client(t, addr)).FetchOffsets(ctx, group)
 	if err != nil {
@@ -222,7 +222,7 @@ func fetchOffset(t *testing.T, addr, group string) kadm.OffsetResponse {
 
 func wantGroups(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	admin := kadm.NewClient(client(t, addr))
 	listed, err := admin.ListGroups(ctx)
@@ -249,7 +249,7 @@ func wantGroups(t *testing.T, addr string) {
 func wantStates(t *testing.T, addr string, want map[string]string) {
 	t.Helper()
 	admin := kadm.NewClient(client(t, addr))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for {
 		listed, err := admin.ListTransactions(ctx, nil, nil)
@@ -271,7 +271,7 @@ func wantStates(t *testing.T, addr string, want map[string]string) {
 
 func wantStableEnd(t *testing.T, addr, topic string, want int64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	admin := kadm.NewClient(client(t, addr))
 	for {
@@ -288,9 +288,9 @@ func wantStableEnd(t *testing.T, addr, topic string, want int64) {
 }
 
 // commit commits the open transaction with its producer's ID and epoch.
-func (o open) commit(t *testing.T, addr string) {
+func (o openTxn) commit(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	q := kmsg.NewEndTxnRequest()
 	q.TransactionalID, q.ProducerID, q.ProducerEpoch, q.Commit = "open", o.id, o.epoch, true

@@ -24,9 +24,9 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	topic    = "letters"
-	records  = 600
-	patience = 2 * time.Minute
+	topic       = "letters"
+	records     = 600
+	testTimeout = 2 * time.Minute
 )
 
 // settings make a topic of several segments and dense indexes.
@@ -48,7 +48,7 @@ func create(t *testing.T, addr string) {
 	for k, v := range settings {
 		configs[k] = &v
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if _, err := kadm.NewClient(client(t, addr)).CreateTopic(ctx, 1, 1, configs, topic); err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func value(i int) string { return fmt.Sprintf("letter %d %s", i, strings.Repeat(
 // produce writes the letters with every codec in turn.
 func produce(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(), kgo.NoCompression()}
 	share := records / len(codecs)
@@ -81,7 +81,7 @@ func produce(t *testing.T, addr string) {
 // consume reads the letters back, each in its place.
 func consume(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cl := client(t, addr, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	for n := 0; n < records; {
@@ -118,9 +118,9 @@ func startKafka(t *testing.T, dir string) *kafka.Broker {
 	return b
 }
 
-// TestKafkaReadsOurs lets Kafka's DumpLogSegments check a partition of ours,
+// TestKafkaReadsBarnabasLogs lets Kafka's DumpLogSegments check a partition of ours,
 // and a Kafka broker serve it after a crash, which makes it read every batch.
-func TestKafkaReadsOurs(t *testing.T) {
+func TestKafkaReadsBarnabasLogs(t *testing.T) {
 	n := node.Start(t)
 	create(t, n.Addr)
 	produce(t, n.Addr)
@@ -235,7 +235,7 @@ func TestKafkaTakesOver(t *testing.T) {
 	k := startKafka(t, filepath.Dir(n.Data))
 	consume(t, k.Addr)
 	cl := client(t, k.Addr, kgo.DefaultProduceTopic(topic))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := cl.ProduceSync(ctx, &kgo.Record{Value: []byte(value(records))}).FirstErr(); err != nil {
 		t.Fatal(err)

@@ -19,10 +19,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func administer(t *testing.T, s *site) {
+func administer(t *testing.T, s *testCluster) {
 	a := admin.New(dial(t, s.addr))
-	f := func(name string, test func(context.Context, *testing.T, *site, *admin.Client)) {
-		t.Run(name, func(t *testing.T) { test(enough(t), t, s, a) })
+	f := func(name string, test func(context.Context, *testing.T, *testCluster, *admin.Client)) {
+		t.Run(name, func(t *testing.T) { test(testContext(t), t, s, a) })
 	}
 	f("topics", adminTopics)
 	f("records", adminRecords)
@@ -33,45 +33,45 @@ func administer(t *testing.T, s *site) {
 	f("quotas", adminQuotas)
 }
 
-// is checks an error that is expected to wrap a code; wire.None stands for no error.
-func is(t *testing.T, what string, err error, code wire.ErrorCode) {
+// wantCode checks an error that is expected to wrap a code; wire.None stands for no error.
+func wantCode(t *testing.T, what string, err error, code wire.ErrorCode) {
 	t.Helper()
 	if code == wire.None && err != nil || code != wire.None && !errors.Is(err, code) {
 		t.Errorf("%s: %v, want %s", what, err, code)
 	}
 }
 
-func adminTopics(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func adminTopics(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	err := a.CreateTopics(ctx, admin.NewTopic{Name: "a", Partitions: 2}, admin.NewTopic{Name: "no/name"}, admin.NewTopic{Name: "placed", Placed: [][]model.NodeID{{1}, {1}, {1}}})
 	var failed admin.Errors
 	if !errors.As(err, &failed) || len(failed) != 1 || failed[0].Of != "topic no/name" {
 		t.Errorf("create: %v", err)
 	}
-	is(t, "an illegal name", err, wire.InvalidTopicException)
-	is(t, "once more", a.CreateTopics(ctx, admin.NewTopic{Name: "a"}), wire.TopicAlreadyExists)
-	is(t, "check", a.CheckTopics(ctx, admin.NewTopic{Name: "b"}), wire.None)
-	made, err := a.Create(ctx, admin.NewTopic{Name: "a"}, admin.NewTopic{Name: "made", Partitions: 3})
-	if len(made) != 1 || made[0].Name != "made" || (made[0].ID != model.TopicID{}) != s.speaks(wire.CreateTopicsKey, 7) || made[0].Partitions != 3 || int(made[0].Replicas) != len(s.nodes) {
-		t.Errorf("made: %+v", made)
+	wantCode(t, "an illegal name", err, wire.InvalidTopicException)
+	wantCode(t, "once more", a.CreateTopics(ctx, admin.NewTopic{Name: "a"}), wire.TopicAlreadyExists)
+	wantCode(t, "check", a.CheckTopics(ctx, admin.NewTopic{Name: "b"}), wire.None)
+	created, err := a.Create(ctx, admin.NewTopic{Name: "a"}, admin.NewTopic{Name: "made", Partitions: 3})
+	if len(created) != 1 || created[0].Name != "made" || (created[0].ID != model.TopicID{}) != s.supports(wire.CreateTopicsKey, 7) || created[0].Partitions != 3 || int(created[0].Replicas) != len(s.nodes) {
+		t.Errorf("made: %+v", created)
 	}
-	is(t, "one is there", err, wire.TopicAlreadyExists)
-	is(t, "check more partitions", a.CheckPartitions(ctx, "a", 6), wire.None)
-	is(t, "check fewer partitions", a.CheckPartitions(ctx, "a", 1), wire.InvalidPartitions)
-	is(t, "more partitions", a.AddPartitions(ctx, "a", 5), wire.None)
-	is(t, "fewer partitions", a.AddPartitions(ctx, "a", 3), wire.InvalidPartitions)
+	wantCode(t, "one is there", err, wire.TopicAlreadyExists)
+	wantCode(t, "check more partitions", a.CheckPartitions(ctx, "a", 6), wire.None)
+	wantCode(t, "check fewer partitions", a.CheckPartitions(ctx, "a", 1), wire.InvalidPartitions)
+	wantCode(t, "more partitions", a.AddPartitions(ctx, "a", 5), wire.None)
+	wantCode(t, "fewer partitions", a.AddPartitions(ctx, "a", 3), wire.InvalidPartitions)
 	topics, err := a.Topics(ctx, "a", "b", "placed")
 	for (len(topics) < 2 || len(topics[0].Partitions) < 5) && ctx.Err() == nil { // Kafka propagates metadata asynchronously.
 		topics, err = a.Topics(ctx, "a", "b", "placed")
 	}
-	is(t, "a topic that was only checked", err, wire.UnknownTopicOrPartition)
+	wantCode(t, "a topic that was only checked", err, wire.UnknownTopicOrPartition)
 	if len(topics) != 2 || len(topics[0].Partitions) != 5 || len(topics[1].Partitions) != 3 || s.nodes[topics[0].Partitions[4].Leader] == nil || topics[1].Partitions[2].Leader != 1 {
 		t.Errorf("topics: %+v", topics)
 	}
-	is(t, "delete", a.DeleteTopics(ctx, "placed"), wire.None)
-	is(t, "delete again", a.DeleteTopics(ctx, "placed"), wire.UnknownTopicOrPartition)
+	wantCode(t, "delete", a.DeleteTopics(ctx, "placed"), wire.None)
+	wantCode(t, "delete again", a.DeleteTopics(ctx, "placed"), wire.UnknownTopicOrPartition)
 }
 
-func adminRecords(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func adminRecords(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	last := model.NodeID(len(s.nodes))
 	s.create(t, admin.NewTopic{Name: "records", Placed: [][]model.NodeID{{1}, {last}}})
 	p := producer(t, s, produce.Options{Partitioner: produce.ByHand})
@@ -105,14 +105,14 @@ func adminRecords(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 		offsets("local starts", got, err, 0, 4)
 	}
 	_, err = a.DeleteRecords(ctx, map[model.Partition]model.Offset{second: 99, {Topic: "records", Index: 7}: 1})
-	is(t, "delete past the end", err, wire.OffsetOutOfRange)
+	wantCode(t, "delete past the end", err, wire.OffsetOutOfRange)
 	var failed admin.Errors
 	if !errors.As(err, &failed) || len(failed) != 2 || failed[0].Of != "records-1" || failed[0].Node != last || failed[1].Of != "records-7" {
 		t.Errorf("%v", err)
 	}
 }
 
-func adminSettings(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func adminSettings(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	topic := admin.Resource{Kind: admin.TopicResource, Name: "a"}
 	broker := admin.Resource{Kind: admin.BrokerResource, Name: fmt.Sprint(len(s.nodes))}
 	err := a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{
@@ -122,10 +122,10 @@ func adminSettings(ctx context.Context, t *testing.T, s *site, a *admin.Client) 
 	if !s.has(t, wire.IncrementalAlterConfigsKey, 0, err) {
 		return
 	}
-	is(t, "set", err, wire.None)
+	wantCode(t, "set", err, wire.None)
 	err = a.CheckSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Value: "soon"}}})
-	if s.speaks(wire.DescribeQuorumKey, 0) || !errors.Is(err, wire.InvalidRequest) { // Kafka with ZooKeeper returns INVALID_REQUEST.
-		is(t, "nonsense", err, wire.InvalidConfig)
+	if s.supports(wire.DescribeQuorumKey, 0) || !errors.Is(err, wire.InvalidRequest) { // Kafka with ZooKeeper returns INVALID_REQUEST.
+		wantCode(t, "nonsense", err, wire.InvalidConfig)
 	}
 	var found map[admin.Resource][]admin.Setting
 	value := func(r admin.Resource, name string) string {
@@ -142,16 +142,16 @@ func adminSettings(ctx context.Context, t *testing.T, s *site, a *admin.Client) 
 		}
 		found = now // Kafka propagates metadata asynchronously.
 	}
-	is(t, "unset", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Op: admin.Unset}}}), wire.None)
+	wantCode(t, "unset", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{topic: {{Name: "retention.ms", Op: admin.Unset}}}), wire.None)
 	list, err := a.Resources(ctx, admin.TopicResource)
 	if s.has(t, wire.ListConfigResourcesKey, 1, err) && (err != nil || !slices.Contains(list, topic)) {
 		t.Errorf("resources: %v, %v", list, err)
 	}
 }
 
-func adminGroups(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func adminGroups(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	names := []string{"classic"}
-	if s.speaks(wire.ConsumerGroupHeartbeatKey, 1) {
+	if s.supports(wire.ConsumerGroupHeartbeatKey, 1) {
 		names = append(names, "new")
 	}
 	for _, group := range names {
@@ -170,25 +170,25 @@ func adminGroups(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 			}
 			read += f.NumRecords()
 		}
-		is(t, "commit", cl.CommitUncommittedOffsets(ctx), wire.None)
+		wantCode(t, "commit", cl.CommitUncommittedOffsets(ctx), wire.None)
 		g, err := a.Group(ctx, group)
 		if err != nil || len(g.Members) != 1 || g.State != "Stable" || g.Members[0].Client != "reader" || len(g.Members[0].Assigned) != 2 {
 			t.Errorf("group %s: %+v, %v", group, g, err)
 		}
-		is(t, "delete while it is used", a.DeleteGroups(ctx, group), wire.NonEmptyGroup)
+		wantCode(t, "delete while it is used", a.DeleteGroups(ctx, group), wire.NonEmptyGroup)
 		cl.Close()
 		at := model.Partition{Topic: "records", Index: 1}
 		next, err := a.Committed(ctx, group, false)
 		if err != nil || next[at] != 10 {
 			t.Errorf("committed: %v, %v", next, err)
 		}
-		is(t, "commit", a.Commit(ctx, group, map[model.Partition]model.Offset{at: 7, {Topic: "records"}: 0}), wire.None)
+		wantCode(t, "commit", a.Commit(ctx, group, map[model.Partition]model.Offset{at: 7, {Topic: "records"}: 0}), wire.None)
 		lag, err := a.Lag(ctx, group)
 		if err != nil || lag[at] != 3 {
 			t.Errorf("lag: %v, %v", lag, err)
 		}
 		if err := a.DeleteOffsets(ctx, group, at); s.has(t, wire.OffsetDeleteKey, 0, err) {
-			is(t, "delete an offset", err, wire.None)
+			wantCode(t, "delete an offset", err, wire.None)
 		}
 	}
 	groups, err := a.Groups(ctx)
@@ -196,12 +196,12 @@ func adminGroups(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	if err != nil || len(groups) != len(names) || groups[0].Group != "classic" || groups[0].Coordinator != coordinator(t, dial(t, s.addr), cluster.OfGroup, "classic") {
 		t.Errorf("groups: %+v, %v", groups, err)
 	}
-	is(t, "delete", a.DeleteGroups(ctx, names...), wire.None)
+	wantCode(t, "delete", a.DeleteGroups(ctx, names...), wire.None)
 	_, err = a.Group(ctx, "classic")
-	is(t, "a group that is gone", err, wire.GroupIDNotFound)
+	wantCode(t, "a group that is gone", err, wire.GroupIDNotFound)
 }
 
-func adminNodes(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func adminNodes(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	o, err := a.Overview(ctx)
 	if err != nil || o.ClusterID == "" || len(o.Nodes) != len(s.nodes) || s.nodes[o.Nodes[0].ID] == nil {
 		t.Errorf("overview: %+v, %v", o, err)
@@ -216,36 +216,36 @@ func adminNodes(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 		t.Errorf("quorum: %+v, %v", q, err)
 	}
 	f, err := a.Features(ctx)
-	if err != nil || (f["metadata.version"].Level > 0) != s.speaks(wire.DescribeQuorumKey, 0) {
+	if err != nil || (f["metadata.version"].Level > 0) != s.supports(wire.DescribeQuorumKey, 0) {
 		t.Errorf("features: %+v, %v", f, err)
 	}
 	if f["metadata.version"].Level > 0 {
-		is(t, "an upgrade to nowhere", a.Upgrade(ctx, map[string]int16{"metadata.version": 999}), wire.InvalidUpdateVersion)
+		wantCode(t, "an upgrade to nowhere", a.Upgrade(ctx, map[string]int16{"metadata.version": 999}), wire.InvalidUpdateVersion)
 	}
 	if err := a.ElectLeaders(ctx); s.has(t, wire.ElectLeadersKey, 0, err) {
-		is(t, "elect leaders", err, wire.None)
+		wantCode(t, "elect leaders", err, wire.None)
 	}
 	eligible, err := a.EligibleLeaders(ctx, "records")
 	if x, ok := eligible[model.Partition{Topic: "records", Index: 1}]; s.has(t, wire.DescribeTopicPartitionsKey, 0, err) && (err != nil || !ok || len(x.Leaders) > 0) {
 		t.Errorf("eligible leaders: %v, %v", eligible, err)
 	}
 	if err := a.UnregisterController(ctx, 77); s.has(t, wire.UnregisterControllerKey, 0, err) {
-		is(t, "unregister a controller that is not there", err, wire.ControllerIDNotRegistered)
+		wantCode(t, "unregister a controller that is not there", err, wire.ControllerIDNotRegistered)
 	}
-	if s.speaks(wire.ListConfigResourcesKey, 0) {
-		is(t, "want metrics", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{
+	if s.supports(wire.ListConfigResourcesKey, 0) {
+		wantCode(t, "want metrics", a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{
 			{Kind: admin.ClientMetricsResource, Name: "all"}: {{Name: "interval.ms", Value: "100000"}, {Name: "metrics", Value: "org.apache.kafka.consumer."}},
 		}), wire.None)
 	}
-	soon(t, func() error {
+	eventually(t, func() error {
 		wants, err := a.Telemetry(ctx)
 		if !s.has(t, wire.GetTelemetrySubscriptionsKey, 0, err) { // Kafka needs a metrics plugin for this.
 			return nil
 		}
-		return unless(wants.Every == 100*time.Second && slices.Equal(wants.Metrics, []string{"org.apache.kafka.consumer."}) && wants.Client != model.UUID{}, "telemetry: %+v, %v", wants, err)
+		return errorUnless(wants.Every == 100*time.Second && slices.Equal(wants.Metrics, []string{"org.apache.kafka.consumer."}) && wants.Client != model.UUID{}, "telemetry: %+v, %v", wants, err)
 	})
 	if err := a.Reassign(ctx, map[model.Partition][]model.NodeID{{Topic: "a"}: {77}}); s.has(t, wire.AlterPartitionReassignmentsKey, 0, err) {
-		is(t, "move to a node that is not there", err, wire.InvalidReplicaAssignment)
+		wantCode(t, "move to a node that is not there", err, wire.InvalidReplicaAssignment)
 	}
 	moving, err := a.Reassignments(ctx)
 	if s.has(t, wire.ListPartitionReassignmentsKey, 0, err) && (err != nil || len(moving) != 0) {
@@ -253,19 +253,19 @@ func adminNodes(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	}
 }
 
-func adminTransactions(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func adminTransactions(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	p := producer(t, s, produce.Options{TransactionalID: "clerk"})
 	if err := errors.Join(p.Begin(ctx), p.Produce(ctx, cluster.Record{Topic: "a", Key: []byte("k")})); err != nil {
 		t.Fatal(err)
 	}
 	describeTransaction(ctx, t, s, a)
-	is(t, "fence", a.Fence(ctx, "clerk"), wire.None)
+	wantCode(t, "fence", a.Fence(ctx, "clerk"), wire.None)
 	if err := p.Commit(ctx); !errors.Is(err, wire.ProducerFenced) && !errors.Is(err, wire.InvalidProducerEpoch) {
 		t.Errorf("commit of a fenced producer: %v", err)
 	}
 }
 
-func describeTransaction(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func describeTransaction(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	all, err := a.Transactions(ctx, "Ongoing")
 	if !s.has(t, wire.ListTransactionsKey, 0, err) {
 		return
@@ -292,17 +292,17 @@ func describeTransaction(ctx context.Context, t *testing.T, s *site, a *admin.Cl
 	}
 }
 
-func adminQuotas(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
+func adminQuotas(ctx context.Context, t *testing.T, s *testCluster, a *admin.Client) {
 	name := "slow"
 	e := admin.Entity{"client-id": &name}
 	err := a.SetQuotas(ctx, e, map[string]float64{"consumer_byte_rate": 1e6, "producer_byte_rate": 2e6})
 	if !s.has(t, wire.AlterClientQuotasKey, 0, err) {
 		return
 	}
-	is(t, "set", err, wire.None)
-	is(t, "unset", a.UnsetQuotas(ctx, e, "producer_byte_rate"), wire.None)
-	is(t, "check", a.CheckQuotas(ctx, e, map[string]float64{"producer_byte_rate": 1}, "consumer_byte_rate"), wire.None)
-	is(t, "check nonsense", a.CheckQuotas(ctx, e, map[string]float64{"no_such_rate": 1}), wire.InvalidRequest)
+	wantCode(t, "set", err, wire.None)
+	wantCode(t, "unset", a.UnsetQuotas(ctx, e, "producer_byte_rate"), wire.None)
+	wantCode(t, "check", a.CheckQuotas(ctx, e, map[string]float64{"producer_byte_rate": 1}, "consumer_byte_rate"), wire.None)
+	wantCode(t, "check nonsense", a.CheckQuotas(ctx, e, map[string]float64{"no_such_rate": 1}), wire.InvalidRequest)
 	list, err := a.Quotas(ctx)
 	for err == nil && (len(list) == 0 || len(list[0].Limits) != 1) && ctx.Err() == nil { // Kafka propagates metadata asynchronously.
 		list, err = a.Quotas(ctx)
@@ -310,7 +310,7 @@ func adminQuotas(ctx context.Context, t *testing.T, s *site, a *admin.Client) {
 	if err != nil || len(list) != 1 || list[0].Entity.String() != "client-id slow" || list[0].Limits["consumer_byte_rate"] != 1e6 || len(list[0].Limits) != 1 {
 		t.Errorf("quotas: %+v, %v", list, err)
 	}
-	is(t, "that client of each user", a.SetQuotas(ctx, admin.Entity{"client-id": &name, "user": nil}, map[string]float64{"consumer_byte_rate": 3}), wire.None)
+	wantCode(t, "that client of each user", a.SetQuotas(ctx, admin.Entity{"client-id": &name, "user": nil}, map[string]float64{"consumer_byte_rate": 3}), wire.None)
 	for list, err = a.QuotasWith(ctx, e); err == nil && len(list) < 2 && ctx.Err() == nil; {
 		list, err = a.QuotasWith(ctx, e)
 	}

@@ -33,7 +33,7 @@ import (
 
 // authentication tests against a Kafka that requires TLS and SASL, with reauthentication every two seconds.
 func authentication(t *testing.T, address, open, key string, roots *x509.CertPool) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	t.Cleanup(cancel)
 	plain, err := barnabas.Dial(ctx, open)
 	if err != nil {
@@ -46,7 +46,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 		}
 	}
 	for _, m := range []sasl.Mechanism{sasl.ScramSHA256("olga", "käse"), sasl.ScramSHA512("barnabas", "käse")} {
-		logIn(ctx, t, address, roots, m).Close()
+		dialWithRetry(ctx, t, address, roots, m).Close()
 	}
 	f := func(name string, m sasl.Mechanism, ok bool) {
 		t.Run(name, func(t *testing.T) {
@@ -73,7 +73,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 	f("PLAIN", sasl.Plain("nicholas", "käse"), true)
 	f("SCRAM-SHA-256", sasl.ScramSHA256("olga", "käse"), true)
 	f("SCRAM-SHA-512", sasl.ScramSHA512("barnabas", "käse"), true)
-	f("OAUTHBEARER", sasl.OAuthBearer(unsigned, nil), true)
+	f("OAUTHBEARER", sasl.OAuthBearer(unsignedToken, nil), true)
 	f("wrong password", sasl.ScramSHA512("olga", "no käse"), false)
 	f("wrong mechanism", sasl.ScramSHA256("barnabas", "käse"), false)
 	f("no token", sasl.OAuthBearer(func(context.Context) (string, error) { return "", errors.New("nobody is there") }, nil), false)
@@ -87,7 +87,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 }
 
 // dialWithRetry retries until the broker knows a new password or token.
-func logIn(ctx context.Context, t *testing.T, address string, roots *x509.CertPool, m sasl.Mechanism) *barnabas.Client {
+func dialWithRetry(ctx context.Context, t *testing.T, address string, roots *x509.CertPool, m sasl.Mechanism) *barnabas.Client {
 	t.Helper()
 	for {
 		cl, err := barnabas.Dial(ctx, address, barnabas.TLS(&tls.Config{RootCAs: roots}), barnabas.SASL(m))
@@ -133,7 +133,7 @@ func commandLine(t *testing.T, address, key string) {
 }
 
 // unsignedToken returns a token that Kafka accepts when no validator is configured.
-func unsigned(context.Context) (string, error) {
+func unsignedToken(context.Context) (string, error) {
 	part := func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 	now := time.Now()
 	return part(`{"alg":"none"}`) + "." + part(fmt.Sprintf(`{"sub":"olga","iat":%d,"exp":%d}`, now.Unix()-1, now.Add(time.Hour).Unix())) + ".", nil
@@ -165,7 +165,7 @@ func certificate(t *testing.T) (string, *x509.CertPool) {
 }
 
 // secureKafka starts a Kafka with a SASL_SSL listener and a plaintext one.
-func secureKafka(t *testing.T, key string) (_ *site, secure string) {
+func secureKafka(t *testing.T, key string) (_ *testCluster, secure string) {
 	t.Helper()
 	ports := []int{freePort(t), freePort(t), freePort(t)}
 	private, certificate, _ := strings.Cut(key, "-----BEGIN CERTIFICATE")
@@ -189,6 +189,6 @@ func secureKafka(t *testing.T, key string) (_ *site, secure string) {
 		"listener.name.secure.ssl.keystore.key="+line(private),
 		"listener.name.secure.ssl.keystore.certificate.chain="+line("-----BEGIN CERTIFICATE"+certificate),
 	)...)
-	p := startPeer(t, func() (*kafka.Broker, error) { return kafka.Start(dir, ports[0], properties) })
-	return newSite(t, p.broker.Addr, p), fmt.Sprintf("127.0.0.1:%d", ports[2])
+	p := startKafkaProcess(t, func() (*kafka.Broker, error) { return kafka.Start(dir, ports[0], properties) })
+	return newTestCluster(t, p.broker.Addr, p), fmt.Sprintf("127.0.0.1:%d", ports[2])
 }

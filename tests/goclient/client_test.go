@@ -27,10 +27,10 @@ func TestMain(m *testing.M) {
 }
 
 // testTimeout bounds any step on a busy machine.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
-func enough(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -46,9 +46,9 @@ func must(t *testing.T, err error) {
 }
 
 // eventually retries until there is no error, because brokers apply changes asynchronously.
-func soon(t *testing.T, try func() error) {
+func eventually(t *testing.T, try func() error) {
 	t.Helper()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(testTimeout)
 	for err := try(); err != nil; err = try() {
 		if time.Now().After(end) {
 			t.Fatal(err)
@@ -57,7 +57,7 @@ func soon(t *testing.T, try func() error) {
 	}
 }
 
-func unless(ok bool, format string, args ...any) error {
+func errorUnless(ok bool, format string, args ...any) error {
 	if ok {
 		return nil
 	}
@@ -70,7 +70,7 @@ var portsTried atomic.Int32
 // is down.
 func freePort(t *testing.T) (port int) {
 	t.Helper()
-	soon(t, func() error {
+	eventually(t, func() error {
 		port = 20_000 + (os.Getpid()*50+int(portsTried.Add(1)))%10_000
 		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
 		if err != nil {
@@ -99,7 +99,7 @@ func readAll(t *testing.T, address, topic string, n int) []*kgo.Record {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	var all []*kgo.Record
 	for len(all) < n {

@@ -12,8 +12,8 @@ import (
 )
 
 // A record that the loop has not finished is redelivered to the same group.
-func consumeLoop(t *testing.T, s *site) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+func consumeLoop(t *testing.T, s *testCluster) {
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	cl, err := barnabas.Dial(ctx, s.addr, barnabas.ClientID("reader"))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 )
 
 // TestDocExamples runs the programs in docs/go.md and checks their stated output.
-func TestPage(t *testing.T) {
+func TestDocExamples(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/go.md")
 	if err != nil {

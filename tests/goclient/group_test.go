@@ -24,13 +24,13 @@ import (
 const partitions = 9
 
 // protocols returns consumer options for each group protocol that the cluster supports.
-func (s *site) protocols() map[string]consume.Options {
+func (s *testCluster) protocols() map[string]consume.Options {
 	const beat = 300 * time.Millisecond
 	all := map[string]consume.Options{
 		"eager":       {Protocol: group.Classic, Heartbeat: beat},
 		"cooperative": {Protocol: group.Classic, Heartbeat: beat, Strategies: []group.Strategy{group.CooperativeSticky}},
 	}
-	if s.speaks(wire.ConsumerGroupHeartbeatKey, 1) {
+	if s.supports(wire.ConsumerGroupHeartbeatKey, 1) {
 		all["consumer"] = consume.Options{}
 	}
 	return all
@@ -38,13 +38,13 @@ func (s *site) protocols() map[string]consume.Options {
 
 // mixedGroup puts this client, franz-go and the Java client in one group. Each gets partitions, all records are read
 // once, and the others take over when this client leaves.
-func groupOfAll(t *testing.T, s *site, j *java) {
+func mixedGroup(t *testing.T, s *testCluster, j *java) {
 	const assignor = "heartbeat.interval.ms=300 partition.assignment.strategy=org.apache.kafka.clients.consumer."
 	f := func(name string, franz kgo.Opt, settings string) {
 		if ours, ok := s.protocols()[name]; ok {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel() // They mostly wait for each other's heartbeats.
-				playGroup(t, s, "all-"+name, ours, franz, j, settings)
+				runMixedGroup(t, s, "all-"+name, ours, franz, j, settings)
 			})
 		}
 	}
@@ -54,14 +54,14 @@ func groupOfAll(t *testing.T, s *site, j *java) {
 }
 
 // groupTracker records each member's assignment and how many records it has read.
-type ledger struct {
+type groupTracker struct {
 	mu    sync.Mutex
 	owned map[string]map[int32]bool
 	read  map[string]int // By member.
 	more  chan struct{}
 }
 
-func (l *ledger) change(do func()) {
+func (l *groupTracker) change(do func()) {
 	l.mu.Lock()
 	do()
 	l.mu.Unlock()
@@ -71,7 +71,7 @@ func (l *ledger) change(do func()) {
 	}
 }
 
-func (l *ledger) assign(member string, list []int32, gets bool) {
+func (l *groupTracker) assign(member string, list []int32, gets bool) {
 	l.change(func() {
 		if l.owned[member] == nil {
 			l.owned[member] = map[int32]bool{}
@@ -85,9 +85,9 @@ func (l *ledger) assign(member string, list []int32, gets bool) {
 }
 
 // await waits until the members own all partitions, each at least one, and n records are read.
-func (l *ledger) await(t *testing.T, n int, members ...string) {
+func (l *groupTracker) await(t *testing.T, n int, members ...string) {
 	t.Helper()
-	limit := time.After(patience)
+	limit := time.After(testTimeout)
 	for {
 		l.mu.Lock()
 		count, idle, all := 0, 0, map[int32]bool{}
@@ -118,8 +118,8 @@ func (l *ledger) await(t *testing.T, n int, members ...string) {
 	}
 }
 
-func playGroup(t *testing.T, s *site, name string, ours consume.Options, franz kgo.Opt, j *java, settings string) {
-	l := &ledger{owned: map[string]map[int32]bool{}, read: map[string]int{}, more: make(chan struct{}, 1)}
+func runMixedGroup(t *testing.T, s *testCluster, name string, ours consume.Options, franz kgo.Opt, j *java, settings string) {
+	l := &groupTracker{owned: map[string]map[int32]bool{}, read: map[string]int{}, more: make(chan struct{}, 1)}
 	m := dial(t, s.addr)
 	s.create(t, admin.NewTopic{Name: name, Partitions: partitions})
 	ctx, stop := context.WithCancel(t.Context())
@@ -150,12 +150,12 @@ func write(t *testing.T, m cluster.Cluster, topic string) (n int) {
 	for i := range 10 * partitions {
 		records = append(records, cluster.Record{Topic: topic, Partition: int32(i % partitions), Value: []byte("v")})
 	}
-	must(t, p.Produce(enough(t), records...))
+	must(t, p.Produce(testContext(t), records...))
 	return 10 * partitions
 }
 
-func consumeOurs(ctx context.Context, t *testing.T, l *ledger, m cluster.Cluster, topic string, o consume.Options) {
-	told := func(gets bool) func(context.Context, []model.Partition) {
+func consumeOurs(ctx context.Context, t *testing.T, l *groupTracker, m cluster.Cluster, topic string, o consume.Options) {
+	onChange := func(gets bool) func(context.Context, []model.Partition) {
 		return func(_ context.Context, list []model.Partition) {
 			var numbers []int32
 			for _, p := range list {
@@ -164,7 +164,7 @@ func consumeOurs(ctx context.Context, t *testing.T, l *ledger, m cluster.Cluster
 			l.assign("ours", numbers, gets)
 		}
 	}
-	o.Group, o.Topics, o.OnAssigned, o.OnRevoked, o.OnLost = topic, []string{topic}, told(true), told(false), told(false)
+	o.Group, o.Topics, o.OnAssigned, o.OnRevoked, o.OnLost = topic, []string{topic}, onChange(true), onChange(false), onChange(false)
 	c := consume.New(m, o)
 	for ctx.Err() == nil {
 		records, err := c.Poll(ctx)
@@ -178,8 +178,8 @@ func consumeOurs(ctx context.Context, t *testing.T, l *ledger, m cluster.Cluster
 	}
 }
 
-func consumeFranz(ctx context.Context, t *testing.T, l *ledger, address, topic string, opt kgo.Opt) {
-	told := func(gets bool) func(context.Context, *kgo.Client, map[string][]int32) {
+func consumeFranz(ctx context.Context, t *testing.T, l *groupTracker, address, topic string, opt kgo.Opt) {
+	onChange := func(gets bool) func(context.Context, *kgo.Client, map[string][]int32) {
 		return func(ctx context.Context, c *kgo.Client, list map[string][]int32) {
 			if !gets { // With a revoke callback, franz-go leaves the commit to it.
 				if err := c.CommitUncommittedOffsets(ctx); err != nil {
@@ -191,7 +191,7 @@ func consumeFranz(ctx context.Context, t *testing.T, l *ledger, address, topic s
 	}
 	c, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ConsumerGroup(topic), kgo.ConsumeTopics(topic), opt, kgo.HeartbeatInterval(300*time.Millisecond),
 		kgo.MetadataMinAge(100*time.Millisecond), kgo.FetchMaxWait(500*time.Millisecond),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.OnPartitionsAssigned(told(true)), kgo.OnPartitionsRevoked(told(false)), kgo.OnPartitionsLost(told(false)))
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.OnPartitionsAssigned(onChange(true)), kgo.OnPartitionsRevoked(onChange(false)), kgo.OnPartitionsLost(onChange(false)))
 	if err != nil {
 		t.Error(err)
 		return

@@ -22,7 +22,7 @@ import (
 )
 
 // otherClient is a third-party client.
-type stranger interface {
+type otherClient interface {
 	// write stores records in the partitions that the client chooses by itself.
 	write(t *testing.T, addr string, codec record.Codec, records []cluster.Record)
 	// read returns the first n records of a topic as asLines does.
@@ -31,8 +31,8 @@ type stranger interface {
 
 // interop lets this client and another write the same records in every codec and read each other's. Records must be
 // unchanged, and keys must map to the same partitions.
-func interop(t *testing.T, s *site, j *java) {
-	f := func(name string, other stranger, partitioner produce.Partitioner, keyless ...string) {
+func interop(t *testing.T, s *testCluster, j *java) {
+	f := func(name string, other otherClient, partitioner produce.Partitioner, keyless ...string) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if other == nil {
@@ -41,18 +41,18 @@ func interop(t *testing.T, s *site, j *java) {
 			to, from := "to-"+name, "from-"+name
 			for _, topic := range []string{to, from} {
 				s.create(t, admin.NewTopic{Name: topic, Partitions: 7, Config: map[string]string{"retention.ms": "-1"}})
-				_, err := admin.New(dial(t, s.addr)).Ends(enough(t), topic) // Wait for the leaders.
+				_, err := admin.New(dial(t, s.addr)).Ends(testContext(t), topic) // Wait for the leaders.
 				must(t, err)
 			}
 			var want []string
 			for codec := record.None; codec <= record.Zstd; codec++ {
-				must(t, producer(t, s, produce.Options{Codec: codec, Partitioner: partitioner}).Produce(enough(t), samples(to, codec)...))
+				must(t, producer(t, s, produce.Options{Codec: codec, Partitioner: partitioner}).Produce(testContext(t), samples(to, codec)...))
 				other.write(t, s.addr, codec, samples(from, codec))
 				want = append(want, asLines(samples("", codec)...)...)
 			}
 			theyRead, weRead := other.read(t, s.addr, to, len(want)), asLines(readOurs(t, s, from, len(want))...)
-			same(t, name+" reads", unplaced(theyRead), unplaced(want))
-			same(t, "we read", unplaced(weRead), unplaced(want))
+			same(t, name+" reads", withoutPartition(theyRead), withoutPartition(want))
+			same(t, "we read", withoutPartition(weRead), withoutPartition(want))
 			same(t, "keys are placed", without(keyless, theyRead), without(keyless, weRead))
 			wantCodecs(t, s, to)
 			wantCodecs(t, s, from)
@@ -103,7 +103,7 @@ func asLines(records ...cluster.Record) (lines []string) {
 	return lines
 }
 
-func unplaced(lines []string) (out []string) {
+func withoutPartition(lines []string) (out []string) {
 	for _, line := range lines {
 		_, rest, _ := strings.Cut(line, " ")
 		out = append(out, rest)
@@ -131,7 +131,7 @@ func same(t *testing.T, what string, got, want []string) {
 }
 
 // wantCodecs inspects the stored batches, because clients may silently skip compression.
-func wantCodecs(t *testing.T, s *site, topic string) {
+func wantCodecs(t *testing.T, s *testCluster, topic string) {
 	t.Helper()
 	m, seen := dial(t, s.addr), map[record.Codec]bool{}
 	for i := range int32(7) {
@@ -139,9 +139,9 @@ func wantCodecs(t *testing.T, s *site, topic string) {
 		x := wire.Extend(&q.Topics)
 		p := wire.Extend(&x.Partitions)
 		x.Topic, p.Partition, p.PartitionMaxBytes = topic, i, 1<<20
-		b, err := m.Leader(enough(t), topic, i)
+		b, err := m.Leader(testContext(t), topic, i)
 		must(t, err)
-		r, err := cluster.Ask[*wire.FetchResponse](enough(t), b, q)
+		r, err := cluster.Ask[*wire.FetchResponse](testContext(t), b, q)
 		must(t, err)
 		for batch, rest, err := record.Next(r.Responses[0].Partitions[0].Records); err == nil; batch, rest, err = record.Next(rest) {
 			seen[batch.Codec()] = true
@@ -153,9 +153,9 @@ func wantCodecs(t *testing.T, s *site, topic string) {
 }
 
 // readOurs is readAll with this client.
-func readOurs(t *testing.T, s *site, topic string, n int) (all []cluster.Record) {
+func readOurs(t *testing.T, s *testCluster, topic string, n int) (all []cluster.Record) {
 	t.Helper()
-	ctx := enough(t)
+	ctx := testContext(t)
 	c := consume.New(dial(t, s.addr), consume.Options{Topics: []string{topic}, Isolation: consume.ReadCommitted})
 	defer c.Close(ctx)
 	for len(all) < n {
@@ -181,7 +181,7 @@ func (franz) write(t *testing.T, addr string, codec record.Codec, records []clus
 		}
 		list = append(list, x)
 	}
-	must(t, cl.ProduceSync(enough(t), list...).FirstErr())
+	must(t, cl.ProduceSync(testContext(t), list...).FirstErr())
 }
 
 func (franz) read(t *testing.T, addr, topic string, n int) (lines []string) {

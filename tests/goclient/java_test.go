@@ -54,7 +54,7 @@ func (j *java) do(ctx context.Context, order string, each func(line string)) err
 		return err
 	}
 	defer context.AfterFunc(ctx, func() {
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(testTimeout))
 		fmt.Fprintln(c)
 	})()
 	var said strings.Builder
@@ -71,16 +71,16 @@ func (j *java) do(ctx context.Context, order string, each func(line string)) err
 
 func (j *java) write(t *testing.T, addr string, codec record.Codec, records []cluster.Record) {
 	order := fmt.Sprintf("write %s %d bootstrap.servers=%s compression.type=%s\n", records[0].Topic, len(records), addr, codec)
-	must(t, j.do(enough(t), order+strings.Join(asLines(records...), "\n"), func(string) {}))
+	must(t, j.do(testContext(t), order+strings.Join(asLines(records...), "\n"), func(string) {}))
 }
 
 func (j *java) read(t *testing.T, addr, topic string, n int) (lines []string) {
-	must(t, j.do(enough(t), fmt.Sprintf("read %s %d bootstrap.servers=%s", topic, n, addr), func(line string) { lines = append(lines, line) }))
+	must(t, j.do(testContext(t), fmt.Sprintf("read %s %d bootstrap.servers=%s", topic, n, addr), func(line string) { lines = append(lines, line) }))
 	return lines
 }
 
 // member reads a topic in the group of that name until ctx ends.
-func (j *java) member(ctx context.Context, t *testing.T, l *ledger, addr, topic, settings string) {
+func (j *java) member(ctx context.Context, t *testing.T, l *groupTracker, addr, topic, settings string) {
 	order := fmt.Sprintf("member %s 0 group.id=%[1]s enable.auto.commit=false bootstrap.servers=%s %s", topic, addr, settings)
 	err := j.do(ctx, order, func(line string) {
 		var verb string

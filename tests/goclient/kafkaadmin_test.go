@@ -29,50 +29,50 @@ func adminTokens(ctx context.Context, t *testing.T, address string, roots *x509.
 	}
 	defer cl.Close()
 	a := cl.Admin()
-	made, err := a.CreateToken(ctx, admin.NewToken{Renewers: []string{"User:olga"}, Lifetime: time.Hour})
-	if err != nil || made.Owner != "User:barnabas" || len(made.Secret) == 0 || made.Latest.Sub(made.Issued) != time.Hour {
-		t.Fatalf("create: %+v, %v", made, err)
+	created, err := a.CreateToken(ctx, admin.NewToken{Renewers: []string{"User:olga"}, Lifetime: time.Hour})
+	if err != nil || created.Owner != "User:barnabas" || len(created.Secret) == 0 || created.Latest.Sub(created.Issued) != time.Hour {
+		t.Fatalf("create: %+v, %v", created, err)
 	}
 	all := func(owners ...string) []admin.Token {
 		t.Helper()
 		list, err := a.Tokens(ctx, owners...)
-		is(t, "tokens", err, wire.None)
+		wantCode(t, "tokens", err, wire.None)
 		return list
 	}
 	for len(all()) == 0 && ctx.Err() == nil { // Kafka propagates metadata asynchronously.
 	}
-	if list := all("User:barnabas"); len(list) != 1 || list[0].ID != made.ID || !bytes.Equal(list[0].Secret, made.Secret) || !slices.Equal(list[0].Renewers, []string{"User:olga"}) {
+	if list := all("User:barnabas"); len(list) != 1 || list[0].ID != created.ID || !bytes.Equal(list[0].Secret, created.Secret) || !slices.Equal(list[0].Renewers, []string{"User:olga"}) {
 		t.Errorf("tokens: %+v", list)
 	}
 	if list := all("User:nobody"); len(list) != 0 {
 		t.Errorf("tokens of nobody: %+v", list)
 	}
-	for _, m := range []sasl.Mechanism{sasl.TokenSHA256(made.ID, made.Secret), sasl.TokenSHA512(made.ID, made.Secret)} {
-		by := logIn(ctx, t, address, roots, m)
+	for _, m := range []sasl.Mechanism{sasl.TokenSHA256(created.ID, created.Secret), sasl.TokenSHA512(created.ID, created.Secret)} {
+		by := dialWithRetry(ctx, t, address, roots, m)
 		_, err = by.Admin().CreateToken(ctx, admin.NewToken{})
-		is(t, "a token for a token", err, wire.DelegationTokenRequestNotAllowed)
+		wantCode(t, "a token for a token", err, wire.DelegationTokenRequestNotAllowed)
 		if err := by.Close(); err != nil {
 			t.Error(err)
 		}
 	}
-	until, err := a.RenewToken(ctx, made.Secret, time.Minute)
-	if err != nil || until.Sub(made.Issued) > 10*time.Minute {
-		t.Errorf("renewed until %s, issued at %s: %v", until, made.Issued, err)
+	until, err := a.RenewToken(ctx, created.Secret, time.Minute)
+	if err != nil || until.Sub(created.Issued) > 10*time.Minute {
+		t.Errorf("renewed until %s, issued at %s: %v", until, created.Issued, err)
 	}
 	_, err = a.RenewToken(ctx, []byte("guessed"), 0)
-	is(t, "renew another", err, wire.DelegationTokenNotFound)
-	_, err = a.ExpireToken(ctx, made.Secret, 0)
-	is(t, "expire", err, wire.None)
+	wantCode(t, "renew another", err, wire.DelegationTokenNotFound)
+	_, err = a.ExpireToken(ctx, created.Secret, 0)
+	wantCode(t, "expire", err, wire.None)
 	for len(all()) > 0 && ctx.Err() == nil {
 	}
 	_, err = plain.CreateToken(ctx, admin.NewToken{})
-	is(t, "a token for nobody", err, wire.DelegationTokenRequestNotAllowed)
+	wantCode(t, "a token for nobody", err, wire.DelegationTokenRequestNotAllowed)
 }
 
 func adminShareGroups(ctx context.Context, t *testing.T, m *cluster.Map) {
 	t.Parallel()
 	a := admin.New(m)
-	is(t, "create", a.CreateTopics(ctx, admin.NewTopic{Name: "shared", Partitions: 2}), wire.None)
+	wantCode(t, "create", a.CreateTopics(ctx, admin.NewTopic{Name: "shared", Partitions: 2}), wire.None)
 	beat := wire.NewShareGroupHeartbeatRequest()
 	beat.GroupID, beat.MemberID, beat.SubscribedTopicNames = "sharers", "AAAAAAAAAAAAAAAAAAAAAQ", []string{"shared"}
 	join(ctx, t, m, beat.GroupID, beat, func(r *wire.ShareGroupHeartbeatResponse) int {
@@ -87,28 +87,28 @@ func adminShareGroups(ctx context.Context, t *testing.T, m *cluster.Map) {
 		t.Errorf("share group: %+v, %v", g, err)
 	}
 	first := model.Partition{Topic: "shared"}
-	is(t, "go elsewhere while it is used", a.SetShareOffsets(ctx, "sharers", map[model.Partition]model.Offset{first: 0}), wire.NonEmptyGroup)
+	wantCode(t, "go elsewhere while it is used", a.SetShareOffsets(ctx, "sharers", map[model.Partition]model.Offset{first: 0}), wire.NonEmptyGroup)
 	beat.MemberEpoch = -1
-	_, err = ask[*wire.ShareGroupHeartbeatResponse](ctx, m, beat.GroupID, beat)
-	is(t, "leave", err, wire.None)
-	is(t, "go elsewhere", a.SetShareOffsets(ctx, "sharers", map[model.Partition]model.Offset{first: 0}), wire.None)
+	_, err = requestCoordinator[*wire.ShareGroupHeartbeatResponse](ctx, m, beat.GroupID, beat)
+	wantCode(t, "leave", err, wire.None)
+	wantCode(t, "go elsewhere", a.SetShareOffsets(ctx, "sharers", map[model.Partition]model.Offset{first: 0}), wire.None)
 	offsets, err := a.ShareOffsets(ctx, "sharers")
 	if at, ok := offsets[first]; err != nil || !ok || at.Start != 0 {
 		t.Errorf("offsets: %v, %v", offsets, err)
 	}
-	is(t, "delete offsets", a.DeleteShareOffsets(ctx, "sharers", "shared"), wire.None)
+	wantCode(t, "delete offsets", a.DeleteShareOffsets(ctx, "sharers", "shared"), wire.None)
 	if offsets, err = a.ShareOffsets(ctx, "sharers"); err != nil || len(offsets) != 0 {
 		t.Errorf("offsets that were deleted: %v, %v", offsets, err)
 	}
-	is(t, "delete", a.DeleteGroups(ctx, "sharers"), wire.None)
+	wantCode(t, "delete", a.DeleteGroups(ctx, "sharers"), wire.None)
 	_, err = a.ShareGroup(ctx, "sharers")
-	is(t, "a group that is gone", err, wire.GroupIDNotFound)
+	wantCode(t, "a group that is gone", err, wire.GroupIDNotFound)
 }
 
 func adminStreamsGroups(ctx context.Context, t *testing.T, m *cluster.Map) {
 	t.Parallel()
 	a := admin.New(m)
-	is(t, "create", a.CreateTopics(ctx, admin.NewTopic{Name: "river", Partitions: 2}), wire.None)
+	wantCode(t, "create", a.CreateTopics(ctx, admin.NewTopic{Name: "river", Partitions: 2}), wire.None)
 	beat := wire.NewStreamsGroupHeartbeatRequest()
 	beat.GroupID, beat.MemberID, beat.ProcessID, beat.RebalanceTimeoutMs = "fishers", "AAAAAAAAAAAAAAAAAAAAAg", new("boat"), 60_000
 	beat.ClientTags = []wire.StreamsGroupHeartbeatRequestKeyValue{{Key: "zone", Value: "east"}}
@@ -133,19 +133,19 @@ func adminStreamsGroups(ctx context.Context, t *testing.T, m *cluster.Map) {
 		t.Errorf("member: %+v", m)
 	}
 	beat.MemberEpoch = -1
-	_, err = ask[*wire.StreamsGroupHeartbeatResponse](ctx, m, beat.GroupID, beat)
-	is(t, "leave", err, wire.None)
+	_, err = requestCoordinator[*wire.StreamsGroupHeartbeatResponse](ctx, m, beat.GroupID, beat)
+	wantCode(t, "leave", err, wire.None)
 	at := model.Partition{Topic: "river", Index: 1}
-	is(t, "commit", a.Commit(ctx, "fishers", map[model.Partition]model.Offset{at: 5}), wire.None)
+	wantCode(t, "commit", a.Commit(ctx, "fishers", map[model.Partition]model.Offset{at: 5}), wire.None)
 	if next, err := a.Committed(ctx, "fishers", false); err != nil || next[at] != 5 {
 		t.Errorf("committed: %v, %v", next, err)
 	}
-	is(t, "delete an offset", a.DeleteOffsets(ctx, "fishers", at), wire.None)
-	is(t, "delete", a.DeleteGroups(ctx, "fishers"), wire.None)
+	wantCode(t, "delete an offset", a.DeleteOffsets(ctx, "fishers", at), wire.None)
+	wantCode(t, "delete", a.DeleteGroups(ctx, "fishers"), wire.None)
 }
 
 // requestCoordinator sends a request to a group's coordinator, and returns an error code as an error.
-func ask[R wire.Response](ctx context.Context, m *cluster.Map, group string, req wire.Request) (R, error) {
+func requestCoordinator[R wire.Response](ctx context.Context, m *cluster.Map, group string, req wire.Request) (R, error) {
 	var resp R
 	err := cluster.Retry(ctx, func() error {
 		b, err := m.Coordinator(ctx, cluster.OfGroup, group)
@@ -164,7 +164,7 @@ func ask[R wire.Response](ctx context.Context, m *cluster.Map, group string, req
 func join[R wire.Response](ctx context.Context, t *testing.T, m *cluster.Map, group string, beat wire.Request, has func(R) int) {
 	t.Helper()
 	for {
-		r, err := ask[R](ctx, m, group, beat)
+		r, err := requestCoordinator[R](ctx, m, group, beat)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,20 +29,20 @@ import (
 
 // memberKilled drops a member's connections, as kill -9 would. After its session timeout, another member gets
 // exactly the uncommitted records.
-func memberKilled(t *testing.T, s *site) {
+func memberKilled(t *testing.T, s *testCluster) {
 	for name, o := range s.protocols() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			ctx, m, topic := enough(t), dial(t, s.addr), "orphans-"+name
+			ctx, m, topic := testContext(t), dial(t, s.addr), "orphans-"+name
 			s.create(t, admin.NewTopic{Name: topic, Partitions: partitions})
 			o.Group, o.Topics, o.CommitEvery, o.SessionTimeout = topic, []string{topic}, -1, 10*time.Second
 			if name == "consumer" {
 				const session = "consumer.session.timeout.ms"
 				a, of := admin.New(m), admin.Resource{Kind: admin.GroupResource, Name: topic}
 				must(t, a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{of: {{Name: session, Value: "10000"}}}))
-				soon(t, func() error {
+				eventually(t, func() error {
 					now, err := a.Settings(ctx, []admin.Resource{of}, session)
-					return unless(err == nil && *now[of][0].Value == "10000", "%v, %v", now, err)
+					return errorUnless(err == nil && *now[of][0].Value == "10000", "%v, %v", now, err)
 				})
 			}
 			read := func(c *consume.Consumer, from model.Offset) {
@@ -52,15 +52,15 @@ func memberKilled(t *testing.T, s *site) {
 					records, err := c.Poll(ctx)
 					must(t, err)
 					for _, r := range records {
-						must(t, unless(r.Offset >= from, "record %d of partition %d was committed", r.Offset, r.Partition))
+						must(t, errorUnless(r.Offset >= from, "record %d of partition %d was committed", r.Offset, r.Partition))
 						seen[fmt.Sprint(r.Partition, r.Offset)] = true
 					}
 				}
 			}
-			life, kill := context.WithCancel(ctx)
+			alive, kill := context.WithCancel(ctx)
 			defer kill()
-			first := mortal(life, t, s).Consumer(o)
-			defer first.Close(life)
+			first := killableClient(alive, t, s).Consumer(o)
+			defer first.Close(alive)
 			write(t, m, topic)
 			read(first, 0)
 			must(t, first.Commit(ctx))
@@ -75,12 +75,12 @@ func memberKilled(t *testing.T, s *site) {
 }
 
 // killableClient returns a client whose connections close when the context ends.
-func mortal(life context.Context, t *testing.T, s *site) *barnabas.Client {
+func killableClient(alive context.Context, t *testing.T, s *testCluster) *barnabas.Client {
 	t.Helper()
-	cl, err := barnabas.Dial(life, s.addr, barnabas.Dialer(func(_ context.Context, addr string) (net.Conn, error) {
-		c, err := new(net.Dialer).DialContext(life, "tcp", addr)
+	cl, err := barnabas.Dial(alive, s.addr, barnabas.Dialer(func(_ context.Context, addr string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(alive, "tcp", addr)
 		if err == nil {
-			context.AfterFunc(life, func() { c.Close() })
+			context.AfterFunc(alive, func() { c.Close() })
 		}
 		return c, err
 	}))
@@ -91,15 +91,15 @@ func mortal(life context.Context, t *testing.T, s *site) *barnabas.Client {
 
 // The pipeline's topics have one partition per codec. A record's value is its index in the partition.
 const (
-	grain, flour = "grain", "flour"
-	lanes        = int(record.Zstd) + 1
-	miller       = "miller" // The group and transactional ID of the copier.
+	inputTopic, outputTopic = "grain", "flour"
+	codecCount              = int(record.Zstd) + 1
+	copierID                = "miller" // The group and transactional ID of the copier.
 )
 
 // pipeline runs producers, a transactional copier and consumer groups concurrently.
-type mill struct {
+type pipeline struct {
 	t    *testing.T
-	site *site
+	site *testCluster
 	m    *cluster.Map
 	sent counts
 	read map[string]*counts // By group.
@@ -107,14 +107,14 @@ type mill struct {
 	ending sync.Mutex
 }
 
-type counts [lanes]atomic.Int64
+type counts [codecCount]atomic.Int64
 
 // brokersKilled runs a pipeline while leaders, coordinators and the controller are killed and moved. Each record
 // must be stored once and copied once, in order, and no committed record may be redelivered.
-func brokersKilled(t *testing.T, s *site) {
-	w := &mill{t: t, site: s, m: dial(t, s.addr), read: map[string]*counts{}}
-	s.create(t, admin.NewTopic{Name: grain, Partitions: int32(lanes)})
-	s.create(t, admin.NewTopic{Name: flour, Partitions: int32(lanes)})
+func brokersKilled(t *testing.T, s *testCluster) {
+	w := &pipeline{t: t, site: s, m: dial(t, s.addr), read: map[string]*counts{}}
+	s.create(t, admin.NewTopic{Name: inputTopic, Partitions: int32(codecCount)})
+	s.create(t, admin.NewTopic{Name: outputTopic, Partitions: int32(codecCount)})
 	ctx, stop := context.WithCancel(t.Context())
 	writing, stopWriting := context.WithCancel(ctx)
 	var writers, others sync.WaitGroup
@@ -122,8 +122,8 @@ func brokersKilled(t *testing.T, s *site) {
 	defer writers.Wait()
 	defer stop()
 	defer stopWriting()
-	for lane := range lanes {
-		writers.Go(func() { w.write(writing, lane) })
+	for partition := range codecCount {
+		writers.Go(func() { w.write(writing, partition) })
 	}
 	others.Go(func() { w.copy(ctx) })
 	for name, o := range s.protocols() {
@@ -133,24 +133,24 @@ func brokersKilled(t *testing.T, s *site) {
 		others.Go(func() { w.consume(ctx, o, read) })
 	}
 	w.catchUp(1)
-	w.harm()
+	w.injectFaults()
 	stopWriting()
 	writers.Wait()
 	w.catchUp(0)
 	total := 0
-	for lane := range lanes {
-		total += int(w.sent[lane].Load())
+	for partition := range codecCount {
+		total += int(w.sent[partition].Load())
 	}
-	for _, topic := range []string{grain, flour} {
-		var next [lanes]int
+	for _, topic := range []string{inputTopic, outputTopic} {
+		var next [codecCount]int
 		for _, r := range readAll(t, s.addr, topic, total) {
-			must(t, unless(string(r.Value) == fmt.Sprint(next[r.Partition]), "%s-%d: record %s is number %d", topic, r.Partition, r.Value, next[r.Partition]))
+			must(t, errorUnless(string(r.Value) == fmt.Sprint(next[r.Partition]), "%s-%d: record %s is number %d", topic, r.Partition, r.Value, next[r.Partition]))
 			next[r.Partition]++
 		}
 	}
 }
 
-func (w *mill) harm() {
+func (w *pipeline) injectFaults() {
 	t, nodes := w.t, w.site.nodes
 	if len(nodes) == 1 {
 		w.killOnly(nodes[1])
@@ -172,23 +172,23 @@ func (w *mill) harm() {
 
 // killOnly kills the only node: Barnabas at any time, Kafka only while no transaction is ending. Kafka 4.4.0 would
 // start without leaders, treat the partitions as deleted, and omit their markers.
-func (w *mill) killOnly(n process) {
-	if _, isKafka := n.(*peer); isKafka && w.site.speaks(wire.DescribeTransactionsKey, 0) {
+func (w *pipeline) killOnly(n process) {
+	if _, isKafka := n.(*kafkaProcess); isKafka && w.site.supports(wire.DescribeTransactionsKey, 0) {
 		w.ending.Lock()
 		defer w.ending.Unlock()
-		soon(w.t, func() error {
-			x, err := admin.New(w.m).Transaction(enough(w.t), miller)
-			return unless(err == nil && !strings.HasPrefix(x.State, "Prepare"), "%+v, %v", x, err)
+		eventually(w.t, func() error {
+			x, err := admin.New(w.m).Transaction(testContext(w.t), copierID)
+			return errorUnless(err == nil && !strings.HasPrefix(x.State, "Prepare"), "%+v, %v", x, err)
 		})
 	}
 	n.Kill()
 }
 
 // lead makes a node the leader of the pipeline's partitions, and every coordinator.
-func (w *mill) lead(id model.NodeID) {
-	t, ctx, a := w.t, enough(w.t), admin.New(w.m)
-	soon(t, func() error {
-		topics, err := a.Topics(ctx, grain, flour, "__consumer_offsets", "__transaction_state")
+func (w *pipeline) lead(id model.NodeID) {
+	t, ctx, a := w.t, testContext(w.t), admin.New(w.m)
+	eventually(t, func() error {
+		topics, err := a.Topics(ctx, inputTopic, outputTopic, "__consumer_offsets", "__transaction_state")
 		if err != nil {
 			return err
 		}
@@ -205,55 +205,55 @@ func (w *mill) lead(id model.NodeID) {
 		}
 		return fmt.Errorf("%v are not there yet: %v, %v", moves, a.Reassign(ctx, moves), a.ElectLeaders(ctx, slices.Collect(maps.Keys(moves))...))
 	})
-	soon(t, func() error {
-		group, txn := coordinator(t, w.m, cluster.OfGroup, miller), coordinator(t, w.m, cluster.OfTransaction, miller)
-		return unless(group == id && txn == id, "nodes %d and %d coordinate, not %d", group, txn, id)
+	eventually(t, func() error {
+		group, txn := coordinator(t, w.m, cluster.OfGroup, copierID), coordinator(t, w.m, cluster.OfTransaction, copierID)
+		return errorUnless(group == id && txn == id, "nodes %d and %d coordinate, not %d", group, txn, id)
 	})
 	w.catchUp(1)
 }
 
 // administer sends concurrent admin requests to leaders, coordinators, the controller and all nodes.
-func (w *mill) administer(a *admin.Client, topic string) {
-	ctx := enough(w.t)
+func (w *pipeline) administer(a *admin.Client, topic string) {
+	ctx := testContext(w.t)
 	var all sync.WaitGroup
 	check := func(_ any, err error) {
 		if err != nil {
 			w.t.Errorf("%s: %v", topic, err)
 		}
 	}
-	all.Go(func() { check(a.Ends(ctx, grain)) })
-	all.Go(func() { check(a.Lag(ctx, miller)) })
-	all.Go(func() { check(a.Group(ctx, miller)) })
-	all.Go(func() { check(a.Transaction(ctx, miller)) })
+	all.Go(func() { check(a.Ends(ctx, inputTopic)) })
+	all.Go(func() { check(a.Lag(ctx, copierID)) })
+	all.Go(func() { check(a.Group(ctx, copierID)) })
+	all.Go(func() { check(a.Transaction(ctx, copierID)) })
 	all.Go(func() { check(a.Groups(ctx)) })
 	all.Go(func() { check(a.Create(ctx, admin.NewTopic{Name: topic, Replicas: 2})) })
 	all.Wait()
 }
 
 // catchUp waits until all groups have committed the records sent so far, plus more.
-func (w *mill) catchUp(more int64) {
+func (w *pipeline) catchUp(more int64) {
 	w.t.Helper()
-	var goal [lanes]int64
-	for lane := range lanes {
-		goal[lane] = w.sent[lane].Load() + more
+	var goal [codecCount]int64
+	for partition := range codecCount {
+		goal[partition] = w.sent[partition].Load() + more
 	}
 	for group, read := range w.read {
-		for lane := range lanes {
-			soon(w.t, func() error {
+		for partition := range codecCount {
+			eventually(w.t, func() error {
 				if w.t.Failed() {
 					w.t.FailNow()
 				}
-				n := read[lane].Load()
-				return unless(n >= goal[lane], "%s have %d records of %d of partition %d", group, n, goal[lane], lane)
+				n := read[partition].Load()
+				return errorUnless(n >= goal[partition], "%s have %d records of %d of partition %d", group, n, goal[partition], partition)
 			})
 		}
 	}
 }
 
-func (w *mill) write(writing context.Context, lane int) {
-	p := producer(w.t, w.site, produce.Options{Codec: record.Codec(lane), Partitioner: produce.ByHand, Timeout: 3 * patience})
+func (w *pipeline) write(writing context.Context, partition int) {
+	p := producer(w.t, w.site, produce.Options{Codec: record.Codec(partition), Partitioner: produce.ByHand, Timeout: 3 * testTimeout})
 	for i := 0; writing.Err() == nil; i++ {
-		err := p.Send(w.t.Context(), cluster.Record{Topic: grain, Partition: int32(lane), Value: fmt.Append(nil, i)}, func(r produce.Result) {
+		err := p.Send(w.t.Context(), cluster.Record{Topic: inputTopic, Partition: int32(partition), Value: fmt.Append(nil, i)}, func(r produce.Result) {
 			if (r.Err != nil || r.Offset != model.Offset(i)) && !w.t.Failed() {
 				w.t.Errorf("record %d: %+v", i, r)
 			}
@@ -262,29 +262,29 @@ func (w *mill) write(writing context.Context, lane int) {
 			w.t.Error(err)
 			return
 		}
-		w.sent[lane].Add(1)
+		w.sent[partition].Add(1)
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
 // copy is a consume-transform-produce loop that aborts every fifth transaction.
-func (w *mill) copy(ctx context.Context) {
+func (w *pipeline) copy(ctx context.Context) {
 	m := dial(w.t, w.site.addr)
-	in := consume.New(m, consume.Options{Group: miller, Topics: []string{grain}, Isolation: consume.ReadCommitted, CommitEvery: -1, MaxRecords: 10_000})
+	in := consume.New(m, consume.Options{Group: copierID, Topics: []string{inputTopic}, Isolation: consume.ReadCommitted, CommitEvery: -1, MaxRecords: 10_000})
 	defer in.Close(ctx)
-	out := produce.New(m, produce.Options{TransactionalID: miller, Partitioner: produce.ByHand, TransactionTimeout: 3 * patience})
+	out := produce.New(m, produce.Options{TransactionalID: copierID, Partitioner: produce.ByHand, TransactionTimeout: 3 * testTimeout})
 	defer out.Close(ctx)
 	for round := 1; ctx.Err() == nil; round++ {
 		records, err := in.Poll(ctx)
 		if err != nil {
-			w.passes(ctx, err)
+			w.failUnlessRetriable(ctx, err)
 			continue
 		}
 		for i := range records {
-			records[i].Topic = flour
+			records[i].Topic = outputTopic
 		}
-		offsets := produce.GroupOffsets{Group: miller, Next: in.Positions()}
-		if w.site.speaks(wire.TxnOffsetCommitKey, 3) {
+		offsets := produce.GroupOffsets{Group: copierID, Next: in.Positions()}
+		if w.site.supports(wire.TxnOffsetCommitKey, 3) {
 			offsets.Member, offsets.Generation, _ = in.Membership()
 		}
 		err = errors.Join(out.Begin(ctx), out.Produce(ctx, records...), out.SendOffsets(ctx, offsets))
@@ -306,7 +306,7 @@ func (w *mill) copy(ctx context.Context) {
 	}
 }
 
-func (w *mill) end(ctx context.Context, how func(context.Context) error) error {
+func (w *pipeline) end(ctx context.Context, how func(context.Context) error) error {
 	w.ending.Lock()
 	defer w.ending.Unlock()
 	return how(ctx)
@@ -314,9 +314,9 @@ func (w *mill) end(ctx context.Context, how func(context.Context) error) error {
 
 // consume counts the records that it has committed. It may rewind only after losing partitions, and only to the
 // committed offset.
-func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts) {
-	var next, least [lanes]int64
-	o.Topics, o.Isolation, o.MaxRecords = []string{flour}, consume.ReadCommitted, 10_000
+func (w *pipeline) consume(ctx context.Context, o consume.Options, committed *counts) {
+	var next, least [codecCount]int64
+	o.Topics, o.Isolation, o.MaxRecords = []string{outputTopic}, consume.ReadCommitted, 10_000
 	o.OnLost = func(_ context.Context, list []model.Partition) {
 		for _, p := range list {
 			least[p.Index] = committed[p.Index].Load()
@@ -326,11 +326,11 @@ func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts
 	defer c.Close(ctx)
 	for ctx.Err() == nil {
 		records, err := c.Poll(ctx)
-		w.passes(ctx, err)
+		w.failUnlessRetriable(ctx, err)
 		for _, r := range records {
 			n, _ := strconv.ParseInt(string(r.Value), 10, 64)
 			if n < least[r.Partition] || n > next[r.Partition] {
-				w.t.Errorf("%s: record %d of partition %d arrived instead of %d, in\n%s", o.Group, n, r.Partition, next[r.Partition], w.around(ctx, r))
+				w.t.Errorf("%s: record %d of partition %d arrived instead of %d, in\n%s", o.Group, n, r.Partition, next[r.Partition], w.dumpLogBefore(ctx, r))
 				return
 			}
 			next[r.Partition], least[r.Partition] = n+1, n+1
@@ -340,14 +340,14 @@ func (w *mill) consume(ctx context.Context, o consume.Options, committed *counts
 				committed[r.Partition].Store(next[r.Partition])
 			}
 		} else if !errors.Is(err, consume.ErrNotAssigned) {
-			w.passes(ctx, err)
+			w.failUnlessRetriable(ctx, err)
 		}
 	}
 }
 
 // dumpLogBefore formats the batches before a record, including aborted ones. That shows whether the copier skipped
 // records, its commit was lost, or the consumer is wrong.
-func (w *mill) around(ctx context.Context, r cluster.Record) string {
+func (w *pipeline) dumpLogBefore(ctx context.Context, r cluster.Record) string {
 	q := wire.NewFetchRequest()
 	q.IsolationLevel = int8(consume.ReadCommitted)
 	topic := wire.Extend(&q.Topics)
@@ -379,7 +379,7 @@ func (w *mill) around(ctx context.Context, r cluster.Record) string {
 }
 
 // failUnlessRetriable ignores the errors that a long broker outage causes.
-func (w *mill) passes(ctx context.Context, err error) {
+func (w *pipeline) failUnlessRetriable(ctx context.Context, err error) {
 	w.t.Helper()
 	if err != nil && ctx.Err() == nil && !cluster.Retriable(err) && !errors.Is(err, cluster.ErrNoBroker) {
 		w.t.Error(err)
@@ -388,13 +388,13 @@ func (w *mill) passes(ctx context.Context, err error) {
 
 func coordinator(t *testing.T, m *cluster.Map, kind cluster.CoordinatorKind, key string) (id model.NodeID) {
 	t.Helper()
-	soon(t, func() error {
+	eventually(t, func() error {
 		m.ForgetCoordinator(kind, key)
-		b, err := m.Coordinator(enough(t), kind, key)
+		b, err := m.Coordinator(testContext(t), kind, key)
 		if err != nil {
 			return err
 		}
-		nodes, err := m.Nodes(enough(t))
+		nodes, err := m.Nodes(testContext(t))
 		for _, n := range nodes {
 			if n.Address == b.(*conn.Conn).Address() {
 				id = n.ID

@@ -22,13 +22,13 @@ import (
 
 // flakyProxy delays and splits data, closes connections at random points, even within a frame, and lets connections
 // overtake each other.
-type rough struct {
+type flakyProxy struct {
 	to   string
 	cuts atomic.Int32
 }
 
 // serve passes connections on until the listener is closed.
-func (r *rough) serve(l net.Listener, seed uint64) {
+func (r *flakyProxy) serve(l net.Listener, seed uint64) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	for n := uint64(0); ; n++ {
@@ -44,15 +44,15 @@ func (r *rough) serve(l net.Listener, seed uint64) {
 			}
 			defer broker.Close()
 			var both sync.WaitGroup
-			both.Go(func() { r.pass(broker, client, rand.New(rand.NewPCG(seed, 2*n))) })
-			both.Go(func() { r.pass(client, broker, rand.New(rand.NewPCG(seed, 2*n+1))) })
+			both.Go(func() { r.forward(broker, client, rand.New(rand.NewPCG(seed, 2*n))) })
+			both.Go(func() { r.forward(client, broker, rand.New(rand.NewPCG(seed, 2*n+1))) })
 			both.Wait()
 		})
 	}
 }
 
 // forward copies a random number of bytes, then half of the next read, and closes the connection.
-func (r *rough) pass(to, from net.Conn, random *rand.Rand) {
+func (r *flakyProxy) forward(to, from net.Conn, random *rand.Rand) {
 	defer to.Close()
 	defer from.Close()
 	buffer := make([]byte, 8<<10)
@@ -85,14 +85,14 @@ func TestBadNetwork(t *testing.T) {
 		t.Fatal(err)
 	}
 	n := node.Start(t, "auto.create.topics.enable=true", "num.partitions=4", "advertised.listeners=PLAINTEXT://"+l.Addr().String())
-	network, seed := &rough{to: n.Addr}, seeds.One(t)
+	network, seed := &flakyProxy{to: n.Addr}, seeds.One(t)
 	var running sync.WaitGroup
 	running.Go(func() { network.serve(l, seed) })
 	t.Cleanup(func() {
 		l.Close()
 		running.Wait()
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	cl, err := barnabas.Dial(ctx, l.Addr().String())
 	for err != nil && ctx.Err() == nil { // This connection may be cut too.

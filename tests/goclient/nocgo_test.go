@@ -2,4 +2,4 @@
 
 package goclient
 
-func withLibrdkafka() stranger { return nil }
+func withLibrdkafka() otherClient { return nil }

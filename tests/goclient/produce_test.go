@@ -17,25 +17,25 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-func produceAll(t *testing.T, s *site) {
-	f := func(name string, test func(*testing.T, *site)) {
+func produceAll(t *testing.T, s *testCluster) {
+	f := func(name string, test func(*testing.T, *testCluster)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			test(t, s)
 		})
 	}
 	f("too large", produceTooLarge)
-	f("missing topic", produceNowhere)
+	f("missing topic", produceToMissingTopic)
 	f("transactions", produceTransactions)
 	f("aborts", produceAborts)
 	f("fenced", produceFenced)
 }
 
-func producer(t *testing.T, s *site, o produce.Options) *produce.Producer {
+func producer(t *testing.T, s *testCluster, o produce.Options) *produce.Producer {
 	t.Helper()
 	p := produce.New(dial(t, s.addr), o)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := p.Close(ctx); err != nil {
 			t.Error(err)
@@ -46,8 +46,8 @@ func producer(t *testing.T, s *site, o produce.Options) *produce.Producer {
 
 // Batches that are too large for a topic are sent in smaller ones, and only a record that is
 // too large by itself fails.
-func produceTooLarge(t *testing.T, s *site) {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+func produceTooLarge(t *testing.T, s *testCluster) {
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	s.create(t, admin.NewTopic{Name: "small", Partitions: 1, Config: map[string]string{"max.message.bytes": "3000"}})
 	p := producer(t, s, produce.Options{Linger: 50 * time.Millisecond})
@@ -75,16 +75,16 @@ func produceTooLarge(t *testing.T, s *site) {
 	}
 }
 
-func produceNowhere(t *testing.T, s *site) {
+func produceToMissingTopic(t *testing.T, s *testCluster) {
 	p := producer(t, s, produce.Options{MustExist: true, Timeout: 20 * time.Second})
 	if err := p.Produce(t.Context(), cluster.Record{Topic: "nowhere"}); !errors.Is(err, wire.UnknownTopicOrPartition) {
 		t.Errorf("%v", err)
 	}
 }
 
-func produceTransactions(t *testing.T, s *site) {
+func produceTransactions(t *testing.T, s *testCluster) {
 	s.create(t, admin.NewTopic{Name: "whole"})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	p := producer(t, s, produce.Options{TransactionalID: "castle"})
 	if err := p.Produce(ctx, cluster.Record{Topic: "whole"}); !errors.Is(err, produce.ErrNoTransaction) {
@@ -123,16 +123,16 @@ func produceTransactions(t *testing.T, s *site) {
 	if !slices.Equal(got, want) {
 		t.Errorf("committed are %v, want %v", got, want)
 	}
-	next, err := admin.New(dial(t, s.addr)).Committed(ctx, "castle", s.speaks(wire.OffsetFetchKey, 7))
+	next, err := admin.New(dial(t, s.addr)).Committed(ctx, "castle", s.supports(wire.OffsetFetchKey, 7))
 	if err != nil || next[model.Partition{Topic: "whole"}] != 18 {
 		t.Errorf("the group is at %v, %v; the last transaction, which had 19, was aborted", next, err)
 	}
 }
 
 // produceAborts aborts transactions at varying times. Later commits must be intact.
-func produceAborts(t *testing.T, s *site) {
+func produceAborts(t *testing.T, s *testCluster) {
 	s.create(t, admin.NewTopic{Name: "hasty"})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	p := producer(t, s, produce.Options{TransactionalID: "hasty"})
 	var want []string
@@ -179,9 +179,9 @@ func produceAborts(t *testing.T, s *site) {
 	}
 }
 
-func produceFenced(t *testing.T, s *site) {
+func produceFenced(t *testing.T, s *testCluster) {
 	s.create(t, admin.NewTopic{Name: "fenced"})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	older, newer := producer(t, s, produce.Options{TransactionalID: "one"}), producer(t, s, produce.Options{TransactionalID: "one"})
 	if err := older.Begin(ctx); err != nil {

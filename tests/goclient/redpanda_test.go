@@ -37,7 +37,7 @@ var redpanda = map[wire.Key][2]int16{
 // likeRedpanda runs Barnabas behind a proxy that accepts only Redpanda's versions and imitates three of its
 // behaviors: it reports no features, lists all APIs when it rejects an ApiVersions version, and returns aborted
 // transactions out of order.
-func likeRedpanda(t *testing.T) *site {
+func likeRedpanda(t *testing.T) *testCluster {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -50,13 +50,13 @@ func likeRedpanda(t *testing.T) *site {
 	n := node.Start(t, quick("listeners=PLAINTEXT://"+behind, "advertised.listeners=PLAINTEXT://"+l.Addr().String())...)
 	all.Go(func() {
 		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			all.Go(func() { passAsRedpanda(t, client, behind) })
+			all.Go(func() { proxyAsRedpanda(t, client, behind) })
 		}
 	})
-	return newSite(t, l.Addr().String(), n)
+	return newTestCluster(t, l.Addr().String(), n)
 }
 
-func passAsRedpanda(t *testing.T, client net.Conn, to string) {
+func proxyAsRedpanda(t *testing.T, client net.Conn, to string) {
 	defer client.Close()
 	defer context.AfterFunc(t.Context(), func() { client.Close() })()
 	broker, err := net.Dial("tcp", to)
@@ -67,7 +67,7 @@ func passAsRedpanda(t *testing.T, client net.Conn, to string) {
 	for {
 		frame, err := readFrame(client)
 		if err == nil {
-			frame, err = answerAsRedpanda(t, frame, broker)
+			frame, err = respondAsRedpanda(t, frame, broker)
 		}
 		if err == nil {
 			_, err = client.Write(frame)
@@ -78,7 +78,7 @@ func passAsRedpanda(t *testing.T, client net.Conn, to string) {
 	}
 }
 
-func answerAsRedpanda(t *testing.T, frame []byte, broker net.Conn) ([]byte, error) {
+func respondAsRedpanda(t *testing.T, frame []byte, broker net.Conn) ([]byte, error) {
 	h, err := wire.ReadRequestHeader(wire.NewReader(frame[wire.FrameSizeBytes:]))
 	if err != nil {
 		return nil, err

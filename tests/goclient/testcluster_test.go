@@ -23,7 +23,7 @@ import (
 )
 
 // testCluster is a cluster that the client is tested against.
-type site struct {
+type testCluster struct {
 	addr   string
 	nodes  map[model.NodeID]process
 	newest map[wire.Key]int16 // The highest supported version of each API.
@@ -65,37 +65,37 @@ func TestBehaviour(t *testing.T) {
 	}
 	f("one node", func(t *testing.T) {
 		n := node.Start(t, quick(unverified, "listeners=PLAINTEXT://"+freeAddress(t))...)
-		must(t, admin.New(dial(t, n.Addr)).Downgrade(enough(t), map[string]int16{"transaction.version": 1}))
-		behave(t, newSite(t, n.Addr, n), with)
+		must(t, admin.New(dial(t, n.Addr)).Downgrade(testContext(t), map[string]int16{"transaction.version": 1}))
+		runSuite(t, newTestCluster(t, n.Addr, n), with)
 	})
-	f("three nodes", func(t *testing.T) { behave(t, threeNodes(t), with) })
-	f("versions of Redpanda", func(t *testing.T) { behave(t, likeRedpanda(t), with) })
+	f("three nodes", func(t *testing.T) { runSuite(t, threeNodes(t), with) })
+	f("versions of Redpanda", func(t *testing.T) { runSuite(t, likeRedpanda(t), with) })
 	f("Kafka", func(t *testing.T) {
 		key, roots := certificate(t)
 		s, secure := secureKafka(t, key)
 		t.Run("authentication", func(t *testing.T) { authentication(t, secure, s.addr, key, roots) })
-		behave(t, s, with)
+		runSuite(t, s, with)
 	})
 	if os.Getenv("BARNABAS_SLOW") != "" {
 		for _, old := range []kafka.ClassPath{kafka.Server21, kafka.Server28, kafka.Server39} {
-			t.Run(string(old), func(t *testing.T) { behave(t, oldKafka(t, old), with) })
+			t.Run(string(old), func(t *testing.T) { runSuite(t, oldKafka(t, old), with) })
 		}
 	}
 }
 
 // runSuite runs the tests that must pass against every cluster.
-func behave(t *testing.T, s *site, with tools) {
+func runSuite(t *testing.T, s *testCluster, with tools) {
 	var all sync.WaitGroup
-	f := func(name string, test func(*testing.T, *site)) {
+	f := func(name string, test func(*testing.T, *testCluster)) {
 		all.Go(func() { t.Run(name, func(t *testing.T) { test(t, s) }) })
 	}
 	f("admin", administer)
 	f("produce", produceAll)
 	f("loop", consumeLoop)
-	f("package consume", func(t *testing.T, s *site) { consumeAll(t, s, with.consumeTests) })
+	f("package consume", func(t *testing.T, s *testCluster) { consumeAll(t, s, with.consumeTests) })
 	f("member killed", memberKilled)
-	f("group of all", func(t *testing.T, s *site) { groupOfAll(t, s, with.java) })
-	f("interop", func(t *testing.T, s *site) { interop(t, s, with.java) })
+	f("group of all", func(t *testing.T, s *testCluster) { mixedGroup(t, s, with.java) })
+	f("interop", func(t *testing.T, s *testCluster) { interop(t, s, with.java) })
 	all.Wait()
 	t.Run("brokers killed", func(t *testing.T) { brokersKilled(t, s) })
 }
@@ -112,12 +112,12 @@ func buildConsumeTests(t *testing.T) (program string) {
 }
 
 // consumeAll runs the consumer's own tests, except those that start their own brokers.
-func consumeAll(t *testing.T, s *site, program string) {
+func consumeAll(t *testing.T, s *testCluster, program string) {
 	skip := []string{"^Example", "^TestManyPartitions", "^TestConsumerSurvivesBrokerFailure$", "^TestCommitFailsAfterPartitionsAreLost$"}
-	if !s.speaks(wire.ConsumerGroupHeartbeatKey, 1) {
+	if !s.supports(wire.ConsumerGroupHeartbeatKey, 1) {
 		skip = append(skip, "./^consumer$")
 	}
-	if !s.speaks(wire.JoinGroupKey, 5) {
+	if !s.supports(wire.JoinGroupKey, 5) {
 		skip = append(skip, "^TestStaticMember$")
 	}
 	cmd := exec.CommandContext(t.Context(), program, "-test.parallel", "4", "-test.timeout", "10m", "-test.skip", strings.Join(skip, "|"))
@@ -127,19 +127,19 @@ func consumeAll(t *testing.T, s *site, program string) {
 	}
 }
 
-// newSite has nodes with the ids 1, 2 and so on.
-func newSite(t *testing.T, addr string, nodes ...process) *site {
+// newTestCluster has nodes with the ids 1, 2 and so on.
+func newTestCluster(t *testing.T, addr string, nodes ...process) *testCluster {
 	t.Helper()
-	s := &site{addr, map[model.NodeID]process{}, map[wire.Key]int16{}}
+	s := &testCluster{addr, map[model.NodeID]process{}, map[wire.Key]int16{}}
 	for i, n := range nodes {
 		s.nodes[model.NodeID(i+1)] = n
 	}
 	m := dial(t, addr)
-	soon(t, func() error {
-		known, err := m.Nodes(enough(t))
-		return unless(len(known) == len(nodes), "nodes: %v, %v", known, err)
+	eventually(t, func() error {
+		known, err := m.Nodes(testContext(t))
+		return errorUnless(len(known) == len(nodes), "nodes: %v, %v", known, err)
 	})
-	r, err := cluster.Ask[*wire.ApiVersionsResponse](enough(t), m, wire.UpTo{Request: wire.NewApiVersionsRequest()})
+	r, err := cluster.Ask[*wire.ApiVersionsResponse](testContext(t), m, wire.UpTo{Request: wire.NewApiVersionsRequest()})
 	must(t, err)
 	for _, api := range r.ApiKeys {
 		s.newest[wire.Key(api.ApiKey)] = api.MaxVersion
@@ -147,15 +147,15 @@ func newSite(t *testing.T, addr string, nodes ...process) *site {
 	return s
 }
 
-func (s *site) speaks(key wire.Key, version int16) bool {
+func (s *testCluster) supports(key wire.Key, version int16) bool {
 	newest, ok := s.newest[key]
 	return ok && version <= newest
 }
 
 // has is like supports, for a call that needs the version. If it is not supported, the call's error must say so.
-func (s *site) has(t *testing.T, key wire.Key, version int16, err error) bool {
+func (s *testCluster) has(t *testing.T, key wire.Key, version int16, err error) bool {
 	t.Helper()
-	if s.speaks(key, version) {
+	if s.supports(key, version) {
 		return true
 	}
 	if !errors.Is(err, conn.ErrUnsupported) && !errors.Is(err, wire.UnsupportedVersion) && !errors.As(err, new(*wire.EncodeError)) {
@@ -165,20 +165,20 @@ func (s *site) has(t *testing.T, key wire.Key, version int16, err error) bool {
 }
 
 // create makes a topic, and waits until all nodes know of it.
-func (s *site) create(t *testing.T, topic admin.NewTopic) {
+func (s *testCluster) create(t *testing.T, topic admin.NewTopic) {
 	t.Helper()
 	m := dial(t, s.addr)
 	defer m.Close()
-	must(t, admin.New(m).CreateTopics(enough(t), topic))
+	must(t, admin.New(m).CreateTopics(testContext(t), topic))
 	q := wire.NewMetadataRequest()
 	q.AllowAutoTopicCreation, q.Topics = false, []wire.MetadataRequestTopic{{Name: &topic.Name}}
 	for id := range s.nodes {
-		soon(t, func() error {
-			b, err := m.Node(enough(t), id)
+		eventually(t, func() error {
+			b, err := m.Node(testContext(t), id)
 			if err != nil {
 				return err
 			}
-			r, err := cluster.Ask[*wire.MetadataResponse](enough(t), b, q)
+			r, err := cluster.Ask[*wire.MetadataResponse](testContext(t), b, q)
 			if err != nil {
 				return err
 			}
@@ -187,7 +187,7 @@ func (s *site) create(t *testing.T, topic admin.NewTopic) {
 	}
 }
 
-func threeNodes(t *testing.T) *site {
+func threeNodes(t *testing.T) *testCluster {
 	t.Helper()
 	var nodes []process
 	var join []string
@@ -196,49 +196,49 @@ func threeNodes(t *testing.T) *site {
 		nodes = append(nodes, node.Start(t, slices.Concat(quick(fmt.Sprint("node.id=", i+1), "listeners=PLAINTEXT://"+addr), join)...))
 		join = []string{"cluster.join=" + first}
 	}
-	s := newSite(t, first, nodes...)
+	s := newTestCluster(t, first, nodes...)
 	a := admin.New(dial(t, s.addr))
-	soon(t, func() error {
-		q, err := a.Quorum(enough(t))
-		return unless(len(q.Voters) == 3, "quorum: %+v, %v", q, err)
+	eventually(t, func() error {
+		q, err := a.Quorum(testContext(t))
+		return errorUnless(len(q.Voters) == 3, "quorum: %+v, %v", q, err)
 	})
 	return s
 }
 
-// peer is a process of Apache Kafka.
-type peer struct {
+// kafkaProcess is a process of Apache Kafka.
+type kafkaProcess struct {
 	t      *testing.T
 	start  func() (*kafka.Broker, error)
 	broker *kafka.Broker // Nil while it does not run.
 }
 
-func startPeer(t *testing.T, start func() (*kafka.Broker, error)) *peer {
+func startKafkaProcess(t *testing.T, start func() (*kafka.Broker, error)) *kafkaProcess {
 	t.Helper()
-	p := &peer{t: t, start: start}
+	p := &kafkaProcess{t: t, start: start}
 	t.Cleanup(p.Kill)
 	p.Again()
 	return p
 }
 
-func (p *peer) Again() {
+func (p *kafkaProcess) Again() {
 	b, err := p.start()
 	must(p.t, err)
 	p.broker = b
 }
 
-func (p *peer) Kill() {
+func (p *kafkaProcess) Kill() {
 	if b := p.broker; b != nil {
 		p.broker = nil
 		must(p.t, b.Kill())
 	}
 }
 
-func oldKafka(t *testing.T, release kafka.ClassPath) *site {
+func oldKafka(t *testing.T, release kafka.ClassPath) *testCluster {
 	t.Helper()
 	dir, port := t.TempDir(), freePort(t)
-	keeper := startPeer(t, func() (*kafka.Broker, error) { return kafka.StartZooKeeper(t.TempDir(), freePort(t)) })
-	p := startPeer(t, func() (*kafka.Broker, error) {
-		return kafka.StartOld(release, dir, port, keeper.broker.Addr, quick()...)
+	zooKeeper := startKafkaProcess(t, func() (*kafka.Broker, error) { return kafka.StartZooKeeper(t.TempDir(), freePort(t)) })
+	p := startKafkaProcess(t, func() (*kafka.Broker, error) {
+		return kafka.StartOld(release, dir, port, zooKeeper.broker.Addr, quick()...)
 	})
-	return newSite(t, p.broker.Addr, p)
+	return newTestCluster(t, p.broker.Addr, p)
 }

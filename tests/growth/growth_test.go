@@ -27,12 +27,12 @@ func TestMain(m *testing.M) {
 var measure = flag.Bool("measure", false, "print what ten times the work costs, in place of a test")
 
 // Each workload runs once, at a size that suits CI, or with BARNABAS_SLOW at the size that a broker must support.
-func TestSizes(t *testing.T) {
+func TestLargeWorkloadsSurviveKill(t *testing.T) {
 	if *measure {
 		growth(t)
 		return
 	}
-	for _, w := range works() {
+	for _, w := range workloads() {
 		t.Run(w.name, func(t *testing.T) {
 			n := w.usual
 			if os.Getenv("BARNABAS_SLOW") != "" {
@@ -46,7 +46,7 @@ func TestSizes(t *testing.T) {
 // growth prints how costs grow. It asserts nothing: machines differ.
 func growth(t *testing.T) {
 	fmt.Printf("%-26s %8s %10s %10s %10s %14s\n", "", "", "work", "start", "memory", "idle")
-	for _, w := range works() {
+	for _, w := range workloads() {
 		less, more := run(t, w, w.large/10), run(t, w, w.large)
 		for _, c := range []cost{less, more} {
 			fmt.Printf("%-26s %8d %10s %10s %7d MB %4.1f%% of a core\n",
@@ -67,10 +67,10 @@ type cost struct {
 	idle        float64
 }
 
-func run(t *testing.T, w work, n int) cost {
+func run(t *testing.T, w workload, n int) cost {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 	defer cancel()
-	s := &site{T: t, ctx: ctx, node: node.Start(t, "durability=os", "log.initial.task.delay.ms=3600000",
+	s := &fixture{T: t, ctx: ctx, node: node.Start(t, "durability=os", "log.initial.task.delay.ms=3600000",
 		"group.consumer.max.session.timeout.ms=3600000", "group.consumer.session.timeout.ms=3600000")}
 	s.kgo = s.client()
 	defer s.kgo.Close()
@@ -93,19 +93,19 @@ func run(t *testing.T, w work, n int) cost {
 }
 
 // maxIdleCPU is the share of a core that an idle broker may use, whatever it stores.
-const mostIdle = 0.05
+const maxIdleCPU = 0.05
 
 // idle waits until the broker is idle and returns its CPU share. It writes checkpoints and recovery points twice in
 // ten seconds. After a start with very many logs it must first checkpoint them all, which takes minutes on a busy
 // machine.
-func (s *site) idle() (share float64) {
+func (s *fixture) idle() (share float64) {
 	if runtime.GOOS != "linux" {
 		return 0 // Process CPU time is not available.
 	}
 	for range 30 {
 		before, began := s.node.CPU(), time.Now()
 		time.Sleep(10 * time.Second)
-		if share = float64(s.node.CPU()-before) / float64(time.Since(began)); share <= mostIdle {
+		if share = float64(s.node.CPU()-before) / float64(time.Since(began)); share <= maxIdleCPU {
 			return share
 		}
 	}
@@ -114,7 +114,7 @@ func (s *site) idle() (share float64) {
 }
 
 // memory returns the broker's resident memory in bytes.
-func (s *site) memory() int64 {
+func (s *fixture) memory() int64 {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", s.node.PID()))
 	if err != nil {
 		return 0 // Not Linux.

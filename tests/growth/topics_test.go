@@ -15,42 +15,42 @@ import (
 )
 
 const (
-	mostAtOnce = 10_000 // The number of partitions that one request may create.
-	perTopic   = 1000
+	maxPerCreate = 10_000 // The number of partitions that one request may create.
+	perTopic     = 1000
 )
 
 func topicName(i int) string { return fmt.Sprintf("topic-%d", i) }
 
 // create makes n topics, as many in each request as it may.
-func create(s *site, n, partitions int) {
+func create(s *fixture, n, partitions int) {
 	for i := 0; i < n; {
 		var names []string
-		for ; i < n && (len(names)+1)*partitions <= mostAtOnce; i++ {
+		for ; i < n && (len(names)+1)*partitions <= maxPerCreate; i++ {
 			names = append(names, topicName(i))
 		}
 		made, err := s.adm.CreateTopics(s.ctx, int32(partitions), 1, nil, names...)
-		s.ok(err)
-		s.ok(made.Error())
+		s.must(err)
+		s.must(made.Error())
 	}
 }
 
-func makePartitions(s *site, n int) { create(s, n/perTopic, perTopic) }
+func makePartitions(s *fixture, n int) { create(s, n/perTopic, perTopic) }
 
 // writeTopics leaves a record in each topic.
-func writeTopics(s *site, n int) {
+func writeTopics(s *fixture, n int) {
 	topics := many.New(s.kgo, n)
-	s.ok(topics.Make(s.ctx, many.MostMade))
-	s.ok(topics.Write(s.ctx))
+	s.must(topics.Create(s.ctx, many.MaxPerCreate))
+	s.must(topics.Write(s.ctx))
 }
 
-func readTopics(s *site, n int) {
+func readTopics(s *fixture, n int) {
 	checkLeaders(s, n)
-	s.ok(many.New(s.kgo, n).Read(s.ctx, 0))
+	s.must(many.New(s.kgo, n).Read(s.ctx, 0))
 }
 
-func checkLeaders(s *site, n int) {
+func checkLeaders(s *fixture, n int) {
 	topics, err := s.adm.ListTopics(s.ctx)
-	s.ok(err)
+	s.must(err)
 	led := 0
 	topics.EachPartition(func(p kadm.PartitionDetail) {
 		if p.Leader >= 0 && p.Err == nil {
@@ -62,64 +62,64 @@ func checkLeaders(s *site, n int) {
 	}
 }
 
-func checkPartitions(s *site, n int) { checkLeaders(s, n/perTopic*perTopic) }
+func checkPartitions(s *fixture, n int) { checkLeaders(s, n/perTopic*perTopic) }
 
 // member is a member of a KIP-848 consumer group.
 type member struct {
-	id    string
-	epoch int32
-	has   []kmsg.ConsumerGroupHeartbeatRequestTopic
+	id       string
+	epoch    int32
+	assigned []kmsg.ConsumerGroupHeartbeatRequestTopic
 }
 
-// beat sends a heartbeat, and takes what is assigned.
-func (m *member) beat(s *site) error {
+// heartbeat sends a heartbeat, and takes what is assigned.
+func (m *member) heartbeat(s *fixture) error {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
-	q.Group, q.MemberID, q.MemberEpoch, q.Topics = "g", m.id, m.epoch, m.has
+	q.Group, q.MemberID, q.MemberEpoch, q.Topics = "g", m.id, m.epoch, m.assigned
 	if m.epoch == 0 {
 		expression := "topic-.*"
 		q.RebalanceTimeoutMillis, q.SubscribedTopicRegex, q.Topics = 300_000, &expression, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	}
 	r, err := q.RequestWith(s.ctx, s.kgo)
-	s.ok(err)
+	s.must(err)
 	if r.ErrorCode != 0 {
 		return kerr.ErrorForCode(r.ErrorCode)
 	}
 	m.epoch = r.MemberEpoch
 	if r.Assignment != nil {
-		m.has = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
+		m.assigned = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		for _, t := range r.Assignment.Topics {
-			m.has = append(m.has, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: t.TopicID, Partitions: t.Partitions})
+			m.assigned = append(m.assigned, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: t.TopicID, Partitions: t.Partitions})
 		}
 	}
 	return nil
 }
 
 // maxAssignedTopics is the number of topics that fit into one member's assignment; see docs/compatibility.md.
-const mostAssigned = 35_000
+const maxAssignedTopics = 35_000
 
 // subscribe subscribes with a regular expression that matches all topics. A second member joins if the assignment is
 // too large for one.
-func subscribe(s *site, n int) {
+func subscribe(s *fixture, n int) {
 	create(s, n, 1)
 	a, b := &member{id: "a"}, &member{id: "b"}
-	for len(a.has)+len(b.has) < n {
-		switch err := a.beat(s); {
-		case errors.Is(err, kerr.UnknownServerError) && n > mostAssigned && b.epoch == 0:
-			s.ok(b.beat(s))
+	for len(a.assigned)+len(b.assigned) < n {
+		switch err := a.heartbeat(s); {
+		case errors.Is(err, kerr.UnknownServerError) && n > maxAssignedTopics && b.epoch == 0:
+			s.must(b.heartbeat(s))
 		case err != nil:
 			s.Fatal(err)
 		case b.epoch > 0:
-			s.ok(b.beat(s))
+			s.must(b.heartbeat(s))
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
 }
 
-func checkSubscribed(s *site, n int) {
+func checkSubscribed(s *fixture, n int) {
 	q := kmsg.NewPtrConsumerGroupDescribeRequest()
 	q.Groups = []string{"g"}
 	r, err := q.RequestWith(s.ctx, s.kgo)
-	s.ok(err)
+	s.must(err)
 	has := 0
 	for _, m := range r.Groups[0].Members {
 		has += len(m.Assignment.TopicPartitions)

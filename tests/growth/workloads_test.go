@@ -21,29 +21,29 @@ import (
 )
 
 // workload is one dimension in which a broker is scaled.
-type work struct {
+type workload struct {
 	name  string
 	usual int // The size in CI.
 	large int // The size that a broker must support.
-	do    func(s *site, n int)
-	check func(s *site, n int) // After a kill and a start.
+	do    func(s *fixture, n int)
+	check func(s *fixture, n int) // After a kill and a start.
 }
 
-func works() []work {
-	return []work{
+func workloads() []workload {
+	return []workload{
 		{"partitions", 2_000, 100_000, makePartitions, checkPartitions},
 		{"topics with a record", 300, 50_000, writeTopics, readTopics},
 		{"topics of an expression", 300, 40_000, subscribe, checkSubscribed},
 		{"aborted transactions", 300, 50_000, abort, checkAborted},
 		{"groups", 500, 20_000, commitOffsets, checkOffsets},
-		{"producers of a partition", 500, mostProducers + 1000, produceAsMany, checkProducers},
+		{"producers of a partition", 500, maxProducers + 1000, produceAsMany, checkProducers},
 		{"segments of a partition", 300, 10_000, fillSegments, checkSegments},
-		{"connections", 500, 10_000, connect, func(*site, int) {}},
+		{"connections", 500, 10_000, connect, func(*fixture, int) {}},
 	}
 }
 
 // fixture is a broker and its clients.
-type site struct {
+type fixture struct {
 	*testing.T
 	node *node.Node
 	kgo  *kgo.Client
@@ -51,24 +51,24 @@ type site struct {
 	ctx  context.Context
 }
 
-func (s *site) ok(err error) {
+func (s *fixture) must(err error) {
 	s.Helper()
 	if err != nil {
 		s.Fatal(err)
 	}
 }
 
-func (s *site) client(options ...kgo.Opt) *kgo.Client {
+func (s *fixture) client(options ...kgo.Opt) *kgo.Client {
 	s.Helper()
 	c, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(s.node.Addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 	}, options...)...)
-	s.ok(err)
+	s.must(err)
 	return c
 }
 
 // each does something n times, a few at a time.
-func (s *site) each(n int, do func(i int) error) {
+func (s *fixture) each(n int, do func(i int) error) {
 	s.Helper()
 	todo, errs := make(chan int), make(chan error, 8)
 	var workers sync.WaitGroup
@@ -90,32 +90,32 @@ func (s *site) each(n int, do func(i int) error) {
 	close(todo)
 	workers.Wait()
 	close(errs)
-	s.ok(<-errs)
+	s.must(<-errs)
 }
 
-func (s *site) topic(name string, partitions int, configs map[string]*string) {
+func (s *fixture) topic(name string, partitions int, configs map[string]*string) {
 	s.Helper()
 	_, err := s.adm.CreateTopic(s.ctx, int32(partitions), 1, configs, name)
-	s.ok(err)
+	s.must(err)
 }
 
-func abort(s *site, n int) {
+func abort(s *fixture, n int) {
 	s.topic("t", 1, nil)
 	c := s.client(kgo.TransactionalID("writer"))
 	defer c.Close()
 	for i := range n + 1 {
-		s.ok(c.BeginTransaction())
-		s.ok(c.ProduceSync(s.ctx, &kgo.Record{Topic: "t", Value: fmt.Append(nil, i)}).FirstErr())
-		s.ok(c.EndTransaction(s.ctx, kgo.TransactionEndTry(i == n)))
+		s.must(c.BeginTransaction())
+		s.must(c.ProduceSync(s.ctx, &kgo.Record{Topic: "t", Value: fmt.Append(nil, i)}).FirstErr())
+		s.must(c.EndTransaction(s.ctx, kgo.TransactionEndTry(i == n)))
 	}
 }
 
-func checkAborted(s *site, n int) {
+func checkAborted(s *fixture, n int) {
 	c := s.client(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer c.Close()
 	for {
 		fetches := c.PollFetches(s.ctx)
-		s.ok(fetches.Err())
+		s.must(fetches.Err())
 		for _, r := range fetches.Records() {
 			if string(r.Value) != fmt.Sprint(n) {
 				s.Fatalf("read %s, which was aborted", r.Value)
@@ -127,7 +127,7 @@ func checkAborted(s *site, n int) {
 
 func groupName(i int) string { return fmt.Sprintf("group-%d", i) }
 
-func commitOffsets(s *site, n int) {
+func commitOffsets(s *fixture, n int) {
 	s.topic("t", 1, nil)
 	s.each(n, func(i int) error {
 		var at kadm.Offsets
@@ -136,7 +136,7 @@ func commitOffsets(s *site, n int) {
 	})
 }
 
-func checkOffsets(s *site, n int) {
+func checkOffsets(s *fixture, n int) {
 	s.each(n, func(i int) error {
 		at, err := s.adm.FetchOffsets(s.ctx, groupName(i))
 		if o, _ := at.Lookup("t", 0); err == nil && o.At != int64(i) {
@@ -146,14 +146,14 @@ func checkOffsets(s *site, n int) {
 	})
 }
 
-// mostProducers is how many producer ids a partition remembers: docs/compatibility.md.
-const mostProducers = 100_000
+// maxProducers is how many producer ids a partition remembers: docs/compatibility.md.
+const maxProducers = 100_000
 
 // produceAsMany writes one record for each of n idempotent producers.
-func produceAsMany(s *site, n int) {
+func produceAsMany(s *fixture, n int) {
 	s.topic("t", 1, nil)
 	topics, err := s.adm.ListTopics(s.ctx, "t")
-	s.ok(err)
+	s.must(err)
 	s.each(n, func(i int) error {
 		id, err := kmsg.NewPtrInitProducerIDRequest().RequestWith(s.ctx, s.kgo)
 		if err == nil {
@@ -183,36 +183,36 @@ func produceAsMany(s *site, n int) {
 	})
 }
 
-func checkProducers(s *site, n int) {
+func checkProducers(s *fixture, n int) {
 	q := kmsg.NewPtrDescribeProducersRequest()
 	q.Topics = []kmsg.DescribeProducersRequestTopic{{Topic: "t", Partitions: []int32{0}}}
 	r, err := q.RequestWith(s.ctx, s.kgo)
-	s.ok(err)
-	if got := len(r.Topics[0].Partitions[0].ActiveProducers); got != min(n, mostProducers) {
+	s.must(err)
+	if got := len(r.Topics[0].Partitions[0].ActiveProducers); got != min(n, maxProducers) {
 		s.Errorf("%d producers", got)
 	}
 }
 
-func fillSegments(s *site, n int) {
+func fillSegments(s *fixture, n int) {
 	small := "1000"
 	s.topic("t", 1, map[string]*string{"internal.segment.bytes": &small})
 	for range n {
-		s.ok(s.kgo.ProduceSync(s.ctx, &kgo.Record{Topic: "t", Value: make([]byte, 900)}).FirstErr())
+		s.must(s.kgo.ProduceSync(s.ctx, &kgo.Record{Topic: "t", Value: make([]byte, 900)}).FirstErr())
 	}
 }
 
-func checkSegments(s *site, n int) {
+func checkSegments(s *fixture, n int) {
 	c := s.client(kgo.ConsumeTopics("t"))
 	defer c.Close()
 	for seen := 0; seen < n; {
 		fetches := c.PollFetches(s.ctx)
-		s.ok(fetches.Err())
+		s.must(fetches.Err())
 		seen += fetches.NumRecords()
 	}
 }
 
 // connect opens connections, sends one request on each, and leaves them open until the test ends.
-func connect(s *site, n int) {
+func connect(s *fixture, n int) {
 	ask := kmsg.NewPtrApiVersionsRequest()
 	frame := kmsg.NewRequestFormatter().AppendRequest(nil, ask, 1)
 	s.each(n, func(int) error {

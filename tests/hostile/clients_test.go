@@ -18,18 +18,18 @@ import (
 // The good clients: producers, each with a partition of its own, and as many
 // consumers.
 const (
-	pairs  = 5
-	topic  = "good"
-	atMost = 10 * time.Second // The longest that a good client may wait, even on a busy machine. A starved client waits longer.
+	pairs             = 5
+	topic             = "good"
+	maxGoodClientWait = 10 * time.Second // The longest that a good client may wait, even on a busy machine. A starved client waits longer.
 )
 
 // clients are the well-behaved clients. They report every error, including those that retries would hide.
 type clients struct {
-	t        *testing.T
-	patience time.Duration
-	running  sync.WaitGroup
-	stop     atomic.Bool
-	ended    context.CancelFunc
+	t       *testing.T
+	maxWait time.Duration
+	running sync.WaitGroup
+	stop    atomic.Bool
+	ended   context.CancelFunc
 
 	produced, consumed atomic.Int64
 	slowest            [2]atomic.Int64 // Nanoseconds: of a produce request; from produce to consume.
@@ -55,9 +55,9 @@ func (c *clients) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) 
 	}
 }
 
-func startClients(t *testing.T, addr string, patience time.Duration) *clients {
+func startClients(t *testing.T, addr string, maxWait time.Duration) *clients {
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &clients{t: t, ended: cancel, patience: patience}
+	c := &clients{t: t, ended: cancel, maxWait: maxWait}
 	for i := range int32(pairs) {
 		c.running.Go(func() { c.produce(ctx, addr, i) })
 		c.running.Go(func() { c.consume(ctx, addr, i) })
@@ -81,7 +81,7 @@ func (c *clients) slow(which int, d time.Duration, what string) {
 			break
 		}
 	}
-	if d > c.patience {
+	if d > c.maxWait {
 		c.t.Errorf("a good client waited %v %s", d, what)
 	}
 }

@@ -25,11 +25,11 @@ import (
 // Memory limits in bytes: for the coordinators, and for process growth, which adds garbage and requests in flight.
 const (
 	coordinatorMemory = 32 << 20
-	strangersMayGrow  = 3*coordinatorMemory + mayGrow
+	floodMayGrow      = 3*coordinatorMemory + mayGrow
 )
 
 // greedyClients send valid requests that consume more and more coordinator memory.
-type strangers struct {
+type greedyClients struct {
 	t    *testing.T
 	addr string
 	mu   struct {
@@ -39,7 +39,7 @@ type strangers struct {
 }
 
 // repeatUntilRejected sends requests of one kind until many were rejected.
-func (s *strangers) ask(kind string, refusal error, request func(i int) kmsg.Request, code func(kmsg.Response) int16) {
+func (s *greedyClients) repeatUntilRejected(kind string, rejection error, request func(i int) kmsg.Request, code func(kmsg.Response) int16) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.RequestRetries(0), kgo.MaxVersions(kversion.V4_0_0()))
 	if err != nil {
 		s.t.Error(err)
@@ -47,16 +47,16 @@ func (s *strangers) ask(kind string, refusal error, request func(i int) kmsg.Req
 	}
 	defer c.Close()
 	const times, atMost = 300, 2_000
-	refused := 0
-	for i := 0; refused < times && i < atMost; i++ {
+	rejected := 0
+	for i := 0; rejected < times && i < atMost; i++ {
 		r, err := c.SeedBrokers()[0].Request(s.t.Context(), request(i))
 		if err != nil {
 			s.t.Errorf("%s: %v", kind, err)
 			return
 		}
 		answer := kerr.ErrorForCode(code(r))
-		if answer == refusal {
-			refused++
+		if answer == rejection {
+			rejected++
 		}
 		s.mu.Lock()
 		if s.mu.codes[kind] == nil {
@@ -65,14 +65,14 @@ func (s *strangers) ask(kind string, refusal error, request func(i int) kmsg.Req
 		s.mu.codes[kind][fmt.Sprint(answer)]++
 		s.mu.Unlock()
 	}
-	if refused < times {
+	if rejected < times {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.t.Errorf("%s: rejected only %d times: %v", kind, refused, s.mu.codes[kind])
+		s.t.Errorf("%s: rejected only %d times: %v", kind, rejected, s.mu.codes[kind])
 	}
 }
 
-func (s *strangers) commit(i int) kmsg.Request {
+func (s *greedyClients) commit(i int) kmsg.Request {
 	q, metadata := kmsg.NewPtrOffsetCommitRequest(), strings.Repeat("m", 4000)
 	q.Group = fmt.Sprint("stranger-", i)
 	topic := kmsg.NewOffsetCommitRequestTopic()
@@ -86,7 +86,7 @@ func (s *strangers) commit(i int) kmsg.Request {
 	return q
 }
 
-func (s *strangers) join(i int) kmsg.Request {
+func (s *greedyClients) join(i int) kmsg.Request {
 	q, instance := kmsg.NewPtrJoinGroupRequest(), "static members need no id"
 	q.InstanceID = &instance
 	q.Group, q.ProtocolType, q.SessionTimeoutMillis, q.RebalanceTimeoutMillis = fmt.Sprint("joins-", i), "consumer", 60_000, 60_000
@@ -94,13 +94,13 @@ func (s *strangers) join(i int) kmsg.Request {
 	return q
 }
 
-func (s *strangers) pend(i int) kmsg.Request {
+func (s *greedyClients) pend(i int) kmsg.Request {
 	q := s.join(i).(*kmsg.JoinGroupRequest)
 	q.Group, q.InstanceID, q.Protocols[0].Metadata = fmt.Sprint(strings.Repeat("x", 30_000), i), nil, []byte{0, 0}
 	return q
 }
 
-func (s *strangers) beat(i int) kmsg.Request {
+func (s *greedyClients) beat(i int) kmsg.Request {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	q.Group, q.MemberID, q.RebalanceTimeoutMillis, q.Topics = fmt.Sprint("beats-", i), "m", 60_000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	for n := range 5000 {
@@ -109,7 +109,7 @@ func (s *strangers) beat(i int) kmsg.Request {
 	return q
 }
 
-func (s *strangers) regex(i int) kmsg.Request {
+func (s *greedyClients) regex(i int) kmsg.Request {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	q.Group, q.MemberID, q.RebalanceTimeoutMillis, q.Topics = fmt.Sprint("regex-", i%10), fmt.Sprint(strings.Repeat("m", 2000), i), 60_000, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	regex := fmt.Sprint(".*|", i/10%200)
@@ -117,7 +117,7 @@ func (s *strangers) regex(i int) kmsg.Request {
 	return q
 }
 
-func (s *strangers) init(i int) kmsg.Request {
+func (s *greedyClients) init(i int) kmsg.Request {
 	q, id := kmsg.NewPtrInitProducerIDRequest(), fmt.Sprint(strings.Repeat("x", 30_000), i)
 	q.TransactionalID, q.TransactionTimeoutMillis = &id, 60_000
 	return q
@@ -125,7 +125,7 @@ func (s *strangers) init(i int) kmsg.Request {
 
 // Clients create unlimited groups, members, offsets and transactions with valid requests. The process stays within
 // its memory limit, and an existing group and transactional producer keep working.
-func TestStrangersOfCoordinators(t *testing.T) {
+func TestCoordinatorMemoryIsBounded(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("reads /proc")
 	}
@@ -138,16 +138,16 @@ func TestStrangersOfCoordinators(t *testing.T) {
 	p := &process{t: t, node: n, http: metrics}
 	create(t, n.Addr)
 	createMany(t, n.Addr)
-	known := startKnown(t, n.Addr)
+	known := startExistingClients(t, n.Addr)
 	before := p.resident()
 	stop := sync.OnceValue(p.watch())
 	defer stop()
 
-	s := &strangers{t: t, addr: n.Addr}
+	s := &greedyClients{t: t, addr: n.Addr}
 	s.mu.codes = map[string]map[string]int{}
 	var running sync.WaitGroup
-	f := func(kind string, refusal *kerr.Error, request func(int) kmsg.Request, code func(kmsg.Response) int16) {
-		running.Go(func() { s.ask(kind, refusal, request, code) })
+	f := func(kind string, rejection *kerr.Error, request func(int) kmsg.Request, code func(kmsg.Response) int16) {
+		running.Go(func() { s.repeatUntilRejected(kind, rejection, request, code) })
 	}
 	f("commits", kerr.InvalidCommitOffsetSize, s.commit, func(r kmsg.Response) int16 { return r.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode })
 	f("joins", kerr.GroupMaxSizeReached, s.join, func(r kmsg.Response) int16 { return r.(*kmsg.JoinGroupResponse).ErrorCode })
@@ -156,14 +156,14 @@ func TestStrangersOfCoordinators(t *testing.T) {
 	f("regex", kerr.GroupMaxSizeReached, s.regex, func(r kmsg.Response) int16 { return r.(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode })
 	f("inits", kerr.PolicyViolation, s.init, func(r kmsg.Response) int16 { return r.(*kmsg.InitProducerIDResponse).ErrorCode })
 	running.Wait()
-	known.atWork(20)
+	known.awaitProgress(20)
 	held, grown := p.metric("barnabas_coordinator_memory_bytes"), stop()-before
 	t.Logf("%d MiB are kept, the process has grown by %d MiB; answers: %v", held>>20, grown>>20, s.mu.codes)
 	if held > coordinatorMemory+coordinatorMemory/50 || held < coordinatorMemory/2 {
 		t.Errorf("%d bytes are kept, of %d", held, coordinatorMemory)
 	}
-	if grown > strangersMayGrow {
-		t.Errorf("memory has grown by %d MiB, at most %d are allowed", grown>>20, strangersMayGrow>>20)
+	if grown > floodMayGrow {
+		t.Errorf("memory has grown by %d MiB, at most %d are allowed", grown>>20, floodMayGrow>>20)
 	}
 	for kind, codes := range s.mu.codes {
 		allowed := maps.Clone(codes)
@@ -182,8 +182,8 @@ func TestStrangersOfCoordinators(t *testing.T) {
 	known.finish()
 	n.Stop()
 	n.Again()
-	again := startKnown(t, n.Addr)
-	again.atWork(5)
+	again := startExistingClients(t, n.Addr)
+	again.awaitProgress(5)
 	again.finish()
 	if held := p.metric("barnabas_coordinator_memory_bytes"); held < 1<<20 || held > coordinatorMemory {
 		t.Errorf("%d bytes are kept after a restart, of %d", held, coordinatorMemory)
@@ -209,24 +209,24 @@ func createMany(t *testing.T, addr string) {
 }
 
 // existingClients are a group and a transactional producer that started before the flood.
-type known struct {
+type existingClients struct {
 	t                  *testing.T
 	running            sync.WaitGroup
 	ended              context.CancelFunc
 	commits, committed atomic.Int64 // Commits of offsets, and transactions.
 }
 
-func startKnown(t *testing.T, addr string) *known {
+func startExistingClients(t *testing.T, addr string) *existingClients {
 	ctx, cancel := context.WithCancel(context.Background())
-	k := &known{t: t, ended: cancel}
+	k := &existingClients{t: t, ended: cancel}
 	k.running.Go(func() { k.produce(ctx, addr) })
 	k.running.Go(func() { k.consume(ctx, addr) })
-	k.atWork(3)
+	k.awaitProgress(3)
 	return k
 }
 
 // awaitProgress waits until both have committed this many more times.
-func (k *known) atWork(times int64) {
+func (k *existingClients) awaitProgress(times int64) {
 	k.t.Helper()
 	commits, committed := k.commits.Load()+times, k.committed.Load()+times
 	end := time.Now().Add(time.Minute)
@@ -238,14 +238,14 @@ func (k *known) atWork(times int64) {
 	}
 }
 
-func (k *known) finish() {
+func (k *existingClients) finish() {
 	k.ended()
 	k.running.Wait()
 	k.t.Logf("%d commits of a known group, %d transactions of a known producer", k.commits.Load(), k.committed.Load())
 }
 
 // produce writes one record in each transaction.
-func (k *known) produce(ctx context.Context, addr string) {
+func (k *existingClients) produce(ctx context.Context, addr string) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.TransactionalID("known"), kgo.DefaultProduceTopic(topic))
 	if err != nil {
 		k.t.Error(err)
@@ -268,7 +268,7 @@ func (k *known) produce(ctx context.Context, addr string) {
 }
 
 // consume commits what it reads, in a group.
-func (k *known) consume(ctx context.Context, addr string) {
+func (k *existingClients) consume(ctx context.Context, addr string) {
 	c, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.ConsumerGroup("known"), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {

@@ -52,7 +52,7 @@ func wrongSize(r *rand.Rand) []byte {
 }
 
 // truncated returns a prefix of a well-formed request.
-func (s *sound) truncated(r *rand.Rand) []byte {
+func (s *requestGenerator) truncated(r *rand.Rand) []byte {
 	b := s.filled(r)
 	return b[:r.IntN(len(b))]
 }
@@ -78,7 +78,7 @@ func randomBody(r *rand.Rand) []byte {
 }
 
 // mutated returns a well-formed request with a few bytes changed, removed or added, and a matching size prefix.
-func (s *sound) mutated(r *rand.Rand) []byte {
+func (s *requestGenerator) mutated(r *rand.Rand) []byte {
 	b := s.filled(r)[4:]
 	const header = 8 // Other generators vary the key, version and correlation ID.
 	for range 1 + r.IntN(4) {
@@ -118,11 +118,11 @@ func batch(r *rand.Rand) []byte {
 	}
 	const length, magic, crc, attributes, lastDelta, count, records = 8, 16, 17, 21, 23, 57, 61
 	be := binary.BigEndian
-	mend := true
+	fixCRC := true
 	switch r.IntN(12) {
 	case 0:
 		out[crc] ^= 0xff
-		mend = false
+		fixCRC = false
 	case 1:
 		be.PutUint32(out[count:], r.Uint32())
 	case 2:
@@ -145,7 +145,7 @@ func batch(r *rand.Rand) []byte {
 	default:
 		fillRandom(r, out[attributes+2:min(len(out), records)])
 	}
-	if mend && len(out) > records {
+	if fixCRC && len(out) > records {
 		be.PutUint32(out[crc:], crc32.Checksum(out[attributes:], crc32.MakeTable(crc32.Castagnoli)))
 	}
 	return out

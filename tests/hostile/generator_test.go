@@ -20,12 +20,12 @@ import (
 )
 
 // requestGenerator generates well-formed requests for every API that the broker advertises.
-type sound struct {
+type requestGenerator struct {
 	apis []wire.API
 	made []atomic.Int64 // Requests generated per API.
 }
 
-func newSound(t *testing.T, addr string) *sound {
+func newRequestGenerator(t *testing.T, addr string) *requestGenerator {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {
@@ -38,7 +38,7 @@ func newSound(t *testing.T, addr string) *sound {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := new(sound)
+	s := new(requestGenerator)
 	for _, k := range resp.ApiKeys {
 		api, ok := wire.LookupAPI(wire.Key(k.ApiKey))
 		if !ok {
@@ -51,7 +51,7 @@ func newSound(t *testing.T, addr string) *sound {
 }
 
 // checkCoverage fails unless every API was exercised.
-func (s *sound) all(t *testing.T) {
+func (s *requestGenerator) checkCoverage(t *testing.T) {
 	t.Helper()
 	for i := range s.apis {
 		if n := s.made[i].Load(); n < 100 {
@@ -61,16 +61,16 @@ func (s *sound) all(t *testing.T) {
 }
 
 // filled returns a request with implausible values.
-func (s *sound) filled(r *rand.Rand) []byte {
+func (s *requestGenerator) filled(r *rand.Rand) []byte {
 	return s.request(r, func(wire.Request) {})
 }
 
 // targeted returns an implausible request that names existing resources, so that it passes more validation.
-func (s *sound) aimed(r *rand.Rand) []byte {
+func (s *requestGenerator) targeted(r *rand.Rand) []byte {
 	return s.request(r, func(q wire.Request) { aim(r, reflect.ValueOf(q).Elem(), "") })
 }
 
-func (s *sound) request(r *rand.Rand, also func(wire.Request)) []byte {
+func (s *requestGenerator) request(r *rand.Rand, also func(wire.Request)) []byte {
 	for {
 		i := r.IntN(len(s.apis))
 		api := s.apis[i]

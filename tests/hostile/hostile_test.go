@@ -38,7 +38,7 @@ type kind struct {
 }
 
 // Over a hundred thousand bad frames are sent while ten good clients work. BARNABAS_SEED repeats a failed run.
-func TestStorm(t *testing.T) {
+func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("reads /proc")
 	}
@@ -51,7 +51,7 @@ func TestStorm(t *testing.T) {
 	n := node.Start(t, "auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "http.listen="+metrics)
 	p := &process{t: t, node: n, http: metrics}
 	create(t, n.Addr)
-	s := newSound(t, n.Addr)
+	s := newRequestGenerator(t, n.Addr)
 	kinds := []kind{
 		{"random bytes", 12_000, false, randomBytes},
 		{"wrong sizes", 8_000, true, wrongSize},
@@ -61,7 +61,7 @@ func TestStorm(t *testing.T) {
 		{"mutated requests", 15_000, false, s.mutated},
 		{"bad batches", 15_000, false, badBatch},
 		{"names and settings", 1_000, false, badAdmin},
-		{"requests about what there is", 15_000, false, s.aimed},
+		{"requests about what there is", 15_000, false, s.targeted},
 	}
 	for _, b := range bombs(t) {
 		for _, topic := range []string{badTopic, packTopic} {
@@ -69,7 +69,7 @@ func TestStorm(t *testing.T) {
 		}
 	}
 
-	good := startClients(t, n.Addr, atMost)
+	good := startClients(t, n.Addr, maxGoodClientWait)
 	a := &attack{addr: n.Addr}
 	a.run(t, seed, 200, false, badBatch) // Warm up the files that stay open.
 	for _, b := range bombs(t) {         // Warm up the decoders too.
@@ -103,10 +103,10 @@ func TestStorm(t *testing.T) {
 	if total < 100_000 {
 		t.Errorf("%d frames only", total)
 	}
-	removeMade(t, n.Addr)
+	deleteCreatedTopics(t, n.Addr)
 	await(t, "files", files+4, p.files)
 	await(t, "goroutines", goroutines+4, func() int { return p.metric("go_goroutines") })
-	s.all(t)
+	s.checkCoverage(t)
 	good.finish()
 }
 
@@ -140,7 +140,7 @@ func freeAddr(t *testing.T) string {
 }
 
 // deleteCreatedTopics deletes the topics that valid requests of the storm created.
-func removeMade(t *testing.T, addr string) {
+func deleteCreatedTopics(t *testing.T, addr string) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {

@@ -21,7 +21,7 @@ const attackers = 8
 
 // responseTimeout is how long a sender waits for a response or a close before it reconnects. With acks=0, neither
 // comes.
-const patience = time.Second
+const responseTimeout = time.Second
 
 // attack sends frames from many connections, and lets go of each connection
 // that the broker closes.
@@ -84,7 +84,7 @@ func (a *attack) send(c net.Conn, frame []byte, cut bool) bool {
 	if cut {
 		_ = c.(*net.TCPConn).CloseWrite()
 	}
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_ = c.SetReadDeadline(time.Now().Add(responseTimeout))
 	var size [4]byte
 	_, err = io.ReadFull(c, size[:])
 	if err == nil {

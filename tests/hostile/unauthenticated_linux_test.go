@@ -30,7 +30,7 @@ import (
 )
 
 // Clients fail to authenticate in every possible way while good clients work.
-func TestNobodyLogsIn(t *testing.T) {
+func TestFailedAuthenticationsAreContained(t *testing.T) {
 	if node.Peer() {
 		t.Skip("measures Barnabas")
 	}
@@ -52,7 +52,7 @@ func TestNobodyLogsIn(t *testing.T) {
 		cutEverywhere(t, clear, 0, scram.Auth{User: "klamm", Pass: "castle"}.AsSha256Mechanism())
 		cutEverywhere(t, clear, 0, oauth.Auth{Token: "a.b.c"}.AsMechanism())
 	})
-	t.Run("wrong", func(t *testing.T) { wrongLogins(t, clear) })
+	t.Run("wrong", func(t *testing.T) { invalidAuthentications(t, clear) })
 	t.Run("half open", func(t *testing.T) { halfOpen(t, p, clear, encrypted) })
 	await(t, "files", files, p.files)
 	t.Run("no core file", func(t *testing.T) {
@@ -69,14 +69,14 @@ func olga(password string) sasl.Mechanism {
 }
 
 // limitedConn is a connection that sends only a fixed number of bytes.
-type stranger struct {
+type limitedConn struct {
 	*net.TCPConn
 	left int
 }
 
 var errCut = errors.New("cut")
 
-func (s *stranger) Write(b []byte) (int, error) {
+func (s *limitedConn) Write(b []byte) (int, error) {
 	n, err := s.TCPConn.Write(b[:min(len(b), s.left)])
 	if s.left -= n; err == nil && n < len(b) {
 		err = errCut
@@ -84,13 +84,13 @@ func (s *stranger) Write(b []byte) (int, error) {
 	return n, err
 }
 
-func dialStranger(t *testing.T, addr string, bytes int) *stranger {
+func dialLimited(t *testing.T, addr string, bytes int) *limitedConn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &stranger{c.(*net.TCPConn), bytes}
+	s := &limitedConn{c.(*net.TCPConn), bytes}
 	s.SetDeadline(time.Now().Add(2 * time.Minute))
 	_ = s.SetLinger(0) // Its port is free at once.
 	t.Cleanup(func() { s.Close() })
@@ -117,27 +117,27 @@ func exchange[R kmsg.Response](c net.Conn, q kmsg.Request) (R, error) {
 	return r, r.ReadFrom(body)
 }
 
-func shake(c net.Conn, mechanism string) error {
+func saslHandshake(c net.Conn, mechanism string) error {
 	r, err := exchange[*kmsg.SASLHandshakeResponse](c, &kmsg.SASLHandshakeRequest{Mechanism: mechanism})
 	return errors.Join(err, kerr.ErrorForCode(r.ErrorCode))
 }
 
-func say(c net.Conn, words []byte) ([]byte, error) {
+func saslAuthenticate(c net.Conn, words []byte) ([]byte, error) {
 	r, err := exchange[*kmsg.SASLAuthenticateResponse](c, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: words})
 	return r.SASLAuthBytes, errors.Join(err, kerr.ErrorForCode(r.ErrorCode))
 }
 
 // authenticate authenticates over the given TLS version, or without TLS if it is 0.
-func logIn(c net.Conn, version uint16, m sasl.Mechanism) error {
+func authenticate(c net.Conn, version uint16, m sasl.Mechanism) error {
 	if version != 0 {
 		c = tls.Client(c, &tls.Config{InsecureSkipVerify: true, MaxVersion: version, CurvePreferences: []tls.CurveID{tls.CurveP256}})
 	}
-	if err := shake(c, m.Name()); err != nil {
+	if err := saslHandshake(c, m.Name()); err != nil {
 		return err
 	}
 	talk, words, err := m.Authenticate(context.Background(), "")
 	for done := false; !done && err == nil; {
-		if words, err = say(c, words); err == nil {
+		if words, err = saslAuthenticate(c, words); err == nil {
 			done, words, err = talk.Challenge(words)
 		}
 	}
@@ -148,8 +148,8 @@ func logIn(c net.Conn, version uint16, m sasl.Mechanism) error {
 // succeeds.
 func cutEverywhere(t *testing.T, addr string, version uint16, m sasl.Mechanism) {
 	for n := 0; ; n++ {
-		c := dialStranger(t, addr, n)
-		if err := logIn(c, version, m); !errors.Is(err, errCut) {
+		c := dialLimited(t, addr, n)
+		if err := authenticate(c, version, m); !errors.Is(err, errCut) {
 			if c.left != 0 || (err == nil) != (m.Name() == "PLAIN") {
 				t.Errorf("%s, TLS %x, %d bytes: %v", m.Name(), version, n, err)
 			}
@@ -163,17 +163,17 @@ func cutEverywhere(t *testing.T, addr string, version uint16, m sasl.Mechanism) 
 	}
 }
 
-func wrongLogins(t *testing.T, addr string) {
+func invalidAuthentications(t *testing.T, addr string) {
 	// f performs the handshakes and sends SASL bytes. A nil want accepts any error.
 	f := func(want error, words string, mechanisms ...string) {
 		t.Helper()
-		c, err := dialStranger(t, addr, math.MaxInt), error(nil)
+		c, err := dialLimited(t, addr, math.MaxInt), error(nil)
 		for _, m := range mechanisms {
-			err = errors.Join(err, shake(c, m))
+			err = errors.Join(err, saslHandshake(c, m))
 		}
 		for _, w := range []string{words, "\x01"} { // The second message acknowledges the rejection of a token.
 			if err == nil {
-				_, err = say(c, []byte(w))
+				_, err = saslAuthenticate(c, []byte(w))
 			}
 		}
 		if err == nil || want != nil && !errors.Is(err, want) {
@@ -219,17 +219,17 @@ func halfOpen(t *testing.T, p *process, clear, encrypted string) {
 	}()
 	for i := range strangers {
 		if i%2 == 0 { // Before, amid and after the first message of TLS.
-			if err := logIn(dialStranger(t, encrypted, i%300), tls.VersionTLS13, olga("castle")); !errors.Is(err, errCut) {
+			if err := authenticate(dialLimited(t, encrypted, i%300), tls.VersionTLS13, olga("castle")); !errors.Is(err, errCut) {
 				t.Fatal(err)
 			}
-		} else if _, err := dialStranger(t, clear, math.MaxInt).Write(said[i%3]); err != nil {
+		} else if _, err := dialLimited(t, clear, math.MaxInt).Write(said[i%3]); err != nil {
 			t.Fatal(err)
 		}
 		if i%100 != 99 { // A response shows that all earlier connections were accepted.
 			continue
 		}
 		for addr, version := range map[string]uint16{clear: 0, encrypted: tls.VersionTLS13} {
-			if err := logIn(dialStranger(t, addr, math.MaxInt), version, olga("castle")); err != nil {
+			if err := authenticate(dialLimited(t, addr, math.MaxInt), version, olga("castle")); err != nil {
 				t.Fatalf("with %d unfinished handshakes: %v", i, err)
 			}
 		}

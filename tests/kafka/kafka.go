@@ -129,7 +129,7 @@ func Properties(dir string, port, controllerPort int, further ...string) string 
 }
 
 // startStopTimeout bounds Kafka's startup and shutdown, which can exceed a minute on a busy machine.
-const patience = 5 * time.Minute
+const startStopTimeout = 5 * time.Minute
 
 // Broker is a running Kafka.
 type Broker struct {
@@ -170,7 +170,7 @@ func run(cmd *exec.Cmd, port int) (*Broker, error) {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}
 	go func() { b.done <- cmd.Wait() }()
-	return b, b.await(patience)
+	return b, b.await(startStopTimeout)
 }
 
 func (b *Broker) await(limit time.Duration) error {
@@ -197,7 +197,7 @@ func (b *Broker) Stop() error {
 	case err := <-b.done:
 		b.done <- err
 		return nil // Java exits with a nonzero status after SIGTERM.
-	case <-time.After(patience):
+	case <-time.After(startStopTimeout):
 		return errors.Join(errors.New("kafka: did not stop"), b.cmd.Process.Kill())
 	}
 }
@@ -212,7 +212,7 @@ func (b *Broker) Kill() error {
 }
 
 // usedPorts holds the ports that FreePort has returned.
-var given sync.Map
+var usedPorts sync.Map
 
 // FreePort returns an unused port on 127.0.0.1, a different one each time. Another process may take it before it is
 // used.
@@ -226,7 +226,7 @@ func FreePort() (int, error) {
 		if err := l.Close(); err != nil {
 			return 0, fmt.Errorf("kafka: %w", err)
 		}
-		if _, again := given.LoadOrStore(port, true); !again {
+		if _, again := usedPorts.LoadOrStore(port, true); !again {
 			return port, nil
 		}
 	}

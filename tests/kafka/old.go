@@ -17,7 +17,7 @@ const (
 
 // StartZooKeeper runs one for [StartOld] on a port of 127.0.0.1.
 func StartZooKeeper(dir string, port int) (*Broker, error) {
-	return configured(Server39, "org.apache.zookeeper.server.ZooKeeperServerMain", filepath.Join(dir, "zoo.cfg"), port, []string{
+	return runWithConfigFile(Server39, "org.apache.zookeeper.server.ZooKeeperServerMain", filepath.Join(dir, "zoo.cfg"), port, []string{
 		"dataDir=" + dir, "clientPortAddress=127.0.0.1", fmt.Sprint("clientPort=", port), "tickTime=1000", "admin.enableServer=false",
 	})
 }
@@ -29,15 +29,15 @@ func StartOld(c ClassPath, dir string, port int, zooKeeper string, further ...st
 	if _, err := os.Stat(data); err == nil { // The ID of a killed broker stays registered until its session expires.
 		time.Sleep(session + time.Second)
 	}
-	return configured(c, "kafka.Kafka", filepath.Join(dir, "server.properties"), port, append([]string{
+	return runWithConfigFile(c, "kafka.Kafka", filepath.Join(dir, "server.properties"), port, append([]string{
 		"broker.id=1", "log.dirs=" + data, fmt.Sprint("listeners=PLAINTEXT://127.0.0.1:", port),
 		"zookeeper.connect=" + zooKeeper, fmt.Sprint("zookeeper.session.timeout.ms=", session.Milliseconds()),
 		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
 	}, further...))
 }
 
-// configured runs a server whose only argument is a file with these lines.
-func configured(c ClassPath, class, file string, port int, lines []string) (*Broker, error) {
+// runWithConfigFile runs a server whose only argument is a file with these lines.
+func runWithConfigFile(c ClassPath, class, file string, port int, lines []string) (*Broker, error) {
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 		return nil, fmt.Errorf("kafka: %w", err)
 	}

@@ -16,7 +16,7 @@ import (
 // change. An isolated broker cannot report the change itself.
 func (l *Ledger) options(further ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
-		kgo.SeedBrokers(l.seeds...), kgo.AlwaysRetryEOF(), kgo.Dialer((&wary{until: map[string]time.Time{}}).dial), kgo.RetryTimeout(patience), kgo.RequestRetries(10_000),
+		kgo.SeedBrokers(l.seeds...), kgo.AlwaysRetryEOF(), kgo.Dialer((&failFastDialer{until: map[string]time.Time{}}).dial), kgo.RetryTimeout(stepTimeout), kgo.RequestRetries(10_000),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 50 * time.Millisecond }), kgo.MetadataMinAge(50 * time.Millisecond), kgo.MetadataMaxAge(300 * time.Millisecond),
 		kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(500 * time.Millisecond),
 	}, further...)
@@ -35,20 +35,20 @@ func (l *Ledger) client(further ...kgo.Opt) *kgo.Client {
 // create creates a topic.
 func (l *Ledger) create(name string) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), stepTimeout)
 	defer cancel()
 	var configs map[string]*string
-	if l.copies > 2 { // Require a majority, so that acknowledged records survive the loss of any minority.
-		configs = map[string]*string{"min.insync.replicas": new(strconv.Itoa(int(l.copies)/2 + 1))}
+	if l.replicationFactor > 2 { // Require a majority, so that acknowledged records survive the loss of any minority.
+		configs = map[string]*string{"min.insync.replicas": new(strconv.Itoa(int(l.replicationFactor)/2 + 1))}
 	}
-	if _, err := l.admin.CreateTopic(ctx, Partitions, l.copies, configs, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // An earlier response may have been lost.
+	if _, err := l.admin.CreateTopic(ctx, Partitions, l.replicationFactor, configs, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) { // An earlier response may have been lost.
 		l.t.Fatal(err)
 	}
 	l.topics = append(l.topics, name)
 }
 
-// waits is the maximum wait time of a fetch.
-const waits = 500 * time.Millisecond
+// fetchMaxWait is the maximum wait time of a fetch.
+const fetchMaxWait = 500 * time.Millisecond
 
 // rack matches no broker. A consumer that sets a rack may be directed to the tail of a chain.
 const rack = "reader"
@@ -56,7 +56,7 @@ const rack = "reader"
 // reader returns a read_committed consumer that also sees transaction markers.
 func (l *Ledger) reader(of string) *kgo.Client {
 	l.t.Helper()
-	return l.client(kgo.ConsumeTopics(of), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(waits), kgo.Rack(rack),
+	return l.client(kgo.ConsumeTopics(of), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(fetchMaxWait), kgo.Rack(rack),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 }
 
@@ -78,7 +78,7 @@ func (l *Ledger) poll(ctx context.Context, c *kgo.Client, next *[Partitions]int6
 // audit reads a whole topic and checks that each partition has exactly the given number of records.
 func (l *Ledger) audit(of string, total [Partitions]int64) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), stepTimeout)
 	defer cancel()
 	ends, err := l.admin.ListEndOffsets(ctx, of)
 	if err != nil || ends.Error() != nil {

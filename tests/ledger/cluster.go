@@ -22,7 +22,7 @@ func (l *Ledger) Leader(partition int32) int32 {
 
 func (l *Ledger) describe() kadm.TopicDetail {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), stepTimeout)
 	defer cancel()
 	d, err := l.admin.Metadata(ctx, topic)
 	if err != nil {
@@ -41,10 +41,10 @@ func (l *Ledger) AwaitInSync(when string) {
 // topic is under-replicated. All nodes must be up and agree, because one that was down may have stale metadata.
 func (l *Ledger) AwaitCopies(least int, when string) {
 	l.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(stepTimeout); ; time.Sleep(20 * time.Millisecond) {
 		behind := ""
-		for _, b := range l.asks.SeedBrokers() {
-			behind += l.behind(b, least)
+		for _, b := range l.adminClient.SeedBrokers() {
+			behind += l.underReplicated(b, least)
 		}
 		switch {
 		case behind == "":
@@ -59,7 +59,7 @@ func (l *Ledger) AwaitCopies(least int, when string) {
 // with the ledger or the topic after it.
 func (l *Ledger) Chain(from int) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), stepTimeout)
 	defer cancel()
 	all := append(slices.Clone(l.topics), "__consumer_offsets", "__transaction_state")
 	for ; from < len(all); from += 2 {
@@ -73,10 +73,10 @@ func (l *Ledger) Chain(from int) {
 	}
 }
 
-// behind describes the partitions that a node reports with too few replicas or as under-replicated.
-func (l *Ledger) behind(b *kgo.Broker, least int) (all string) {
+// underReplicated describes the partitions that a node reports with too few replicas or as under-replicated.
+func (l *Ledger) underReplicated(b *kgo.Broker, least int) (all string) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), stepTimeout)
 	defer cancel()
 	r, err := b.Request(ctx, kmsg.NewPtrMetadataRequest())
 	if err != nil {
@@ -107,9 +107,9 @@ func (l *Ledger) Quorum() kmsg.DescribeQuorumResponseTopicPartition {
 	log := kmsg.NewDescribeQuorumRequestTopic()
 	log.Topic, log.Partitions = "__cluster_metadata", make([]kmsg.DescribeQuorumRequestTopicPartition, 1)
 	q.Topics = append(q.Topics, log)
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), stepTimeout)
 	defer cancel()
-	r, err := q.RequestWith(ctx, l.asks)
+	r, err := q.RequestWith(ctx, l.adminClient)
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -122,7 +122,7 @@ func (l *Ledger) AwaitVoters(want int) {
 	l.t.Helper()
 	committed := l.Quorum().HighWatermark
 	lags := func(v kmsg.DescribeQuorumResponseTopicPartitionReplicaState) bool { return v.LogEndOffset < committed }
-	for end := time.Now().Add(patience); ; time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(stepTimeout); ; time.Sleep(20 * time.Millisecond) {
 		q := l.Quorum()
 		if len(q.CurrentVoters) == want && !slices.ContainsFunc(q.CurrentVoters, lags) {
 			return

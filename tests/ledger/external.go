@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// hired is an external client: a process with its own topic.
+// externalClient is an external client: a process with its own topic.
 //
 // Its arguments are the brokers, the topic, which is also its group id, and the partition count. It writes numbers
 // from 0 to each partition as an idempotent producer, reads them as a group member, and prints one line per event:
@@ -26,7 +26,7 @@ import (
 //
 // At the end of its input it stops writing, prints "written COUNT", and exits once it has read and copied all
 // records.
-type hired struct {
+type externalClient struct {
 	l     *Ledger
 	topic string
 	// These hold, per partition, the next record to be acknowledged, the next to be read, and the committed offset.
@@ -41,8 +41,8 @@ const copySuffix = "-copy"
 // Hire starts an external client.
 func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 	l.t.Helper()
-	h := &hired{l: l, topic: name, written: -1, begun: make(chan struct{})}
-	l.hired = append(l.hired, h)
+	h := &externalClient{l: l, topic: name, written: -1, begun: make(chan struct{})}
+	l.external = append(l.external, h)
 	l.create(name)
 	l.create(name + copySuffix)
 	cmd := command(strings.Join(l.seeds, ","), name, strconv.Itoa(Partitions))
@@ -62,7 +62,7 @@ func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		h.hear(out)
+		h.checkOutput(out)
 		if err := cmd.Wait(); err != nil && l.t.Context().Err() == nil {
 			said, stacks, _ := strings.Cut(errs.String(), "SIGQUIT")
 			l.t.Errorf("%s: %v\n%s%s", name, err, said[max(0, len(said)-15_000):], stacks[:min(len(stacks), 15_000)])
@@ -76,7 +76,7 @@ func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 		in.Close()
 		select {
 		case <-ended:
-		case <-time.After(patience):
+		case <-time.After(stepTimeout):
 			_ = cmd.Process.Signal(syscall.SIGQUIT) // Make it dump its stacks.
 			select {
 			case <-ended:
@@ -98,17 +98,17 @@ func (l *Ledger) Hire(name string, command func(args ...string) *exec.Cmd) {
 // AwaitHired waits until all external clients are producing and consuming.
 func (l *Ledger) AwaitHired() {
 	l.t.Helper()
-	for _, h := range l.hired {
+	for _, h := range l.external {
 		select {
 		case <-h.begun:
-		case <-time.After(patience):
+		case <-time.After(stepTimeout):
 			l.t.Fatalf("%s does not begin", h.topic)
 		}
 	}
 }
 
-// hear parses the client's output and checks it against the expected sequence.
-func (h *hired) hear(out io.Reader) {
+// checkOutput parses the client's output and checks it against the expected sequence.
+func (h *externalClient) checkOutput(out io.Reader) {
 	wrong := func(format string, args ...any) { h.l.t.Errorf(h.topic+": "+format, args...) }
 	begun := false
 	for lines := bufio.NewScanner(out); lines.Scan(); {

@@ -22,8 +22,8 @@ const (
 	// Partitions is the partition count of a ledger.
 	Partitions = 6
 	topic      = "ledger"
-	// patience is the timeout for any step on a busy machine. It is not a performance target.
-	patience = 2 * time.Minute
+	// stepTimeout is the timeout for any step on a busy machine. It is not a performance target.
+	stepTimeout = 2 * time.Minute
 	// pace gives a few hundred records per second. The tests check ordering, not throughput.
 	pace = 10 * time.Millisecond
 	// backlog bounds the records buffered for slow or failed brokers, so that later records do not queue behind
@@ -33,27 +33,27 @@ const (
 
 // Ledger is a topic with a consumer and a producer that retries forever.
 type Ledger struct {
-	t       *testing.T
-	seeds   []string
-	sent    atomic.Int64             // Records sent to each partition. Their values count from 0.
-	acked   [Partitions]atomic.Int64 // How many of them are acknowledged.
-	read    [Partitions]atomic.Int64
-	stop    context.CancelFunc
-	running sync.WaitGroup
-	copies  int16
-	topics  []string
-	hired   []*hired
-	finish  []func(total [Partitions]int64) // Final steps of other clients, given each partition's record count.
-	asks    *kgo.Client
-	admin   *kadm.Client
+	t                 *testing.T
+	seeds             []string
+	sent              atomic.Int64             // Records sent to each partition. Their values count from 0.
+	acked             [Partitions]atomic.Int64 // How many of them are acknowledged.
+	read              [Partitions]atomic.Int64
+	stop              context.CancelFunc
+	running           sync.WaitGroup
+	replicationFactor int16
+	topics            []string
+	external          []*externalClient
+	finish            []func(total [Partitions]int64) // Final steps of other clients, given each partition's record count.
+	adminClient       *kgo.Client
+	admin             *kadm.Client
 }
 
 // Open creates the topic with the given replication factor and starts producing and consuming.
-func Open(t *testing.T, copies int16, seeds ...string) *Ledger {
+func Open(t *testing.T, replicationFactor int16, seeds ...string) *Ledger {
 	t.Helper()
-	l := &Ledger{t: t, seeds: seeds, copies: copies}
-	l.asks = l.client()
-	l.admin = kadm.NewClient(l.asks)
+	l := &Ledger{t: t, seeds: seeds, replicationFactor: replicationFactor}
+	l.adminClient = l.client()
+	l.admin = kadm.NewClient(l.adminClient)
 	l.create(topic)
 	ctx, stop := context.WithCancel(t.Context())
 	t.Cleanup(stop)
@@ -97,7 +97,7 @@ func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 		l.sent.Store(int64(n + 1))
 		time.Sleep(pace)
 	}
-	last, cancel := context.WithTimeout(context.Background(), patience)
+	last, cancel := context.WithTimeout(context.Background(), stepTimeout)
 	defer cancel()
 	if err := c.Flush(last); err != nil {
 		l.t.Errorf("some records are never acknowledged: %v", err)
@@ -108,7 +108,7 @@ func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 func (l *Ledger) GoesOn(when string) {
 	l.t.Helper()
 	want := l.sent.Load() + 2 // One may be in flight.
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(stepTimeout); ; time.Sleep(10 * time.Millisecond) {
 		waits := ""
 		for p := range l.acked {
 			if a, r := l.acked[p].Load(), l.read[p].Load(); a < want || r < want {

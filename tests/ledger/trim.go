@@ -10,21 +10,21 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// trimmed is the topic whose records are deleted. Only its partition 0 is used.
-const trimmed = "trimmed"
+// trimmedTopic is the topic whose records are deleted. Only its partition 0 is used.
+const trimmedTopic = "trimmed"
 
 // TrimmedLeader creates the topic for Trim if necessary, and returns the leader of its partition.
 func (l *Ledger) TrimmedLeader() (leader int32) {
 	l.t.Helper()
-	if !slices.Contains(l.topics, trimmed) {
-		l.create(trimmed)
-		l.AwaitInSync("after creating " + trimmed)
+	if !slices.Contains(l.topics, trimmedTopic) {
+		l.create(trimmedTopic)
+		l.AwaitInSync("after creating " + trimmedTopic)
 	}
-	l.retry("find the leader of "+trimmed, func(ctx context.Context) error {
-		m, err := l.admin.Metadata(ctx, trimmed)
-		p, ok := m.Topics[trimmed].Partitions[0]
+	l.retry("find the leader of "+trimmedTopic, func(ctx context.Context) error {
+		m, err := l.admin.Metadata(ctx, trimmedTopic)
+		p, ok := m.Topics[trimmedTopic].Partitions[0]
 		if leader = p.Leader; err == nil && (!ok || leader < 0) {
-			err = fmt.Errorf("no leader in %+v", m.Topics[trimmed])
+			err = fmt.Errorf("no leader in %+v", m.Topics[trimmedTopic])
 		}
 		return err
 	})
@@ -36,11 +36,11 @@ func (l *Ledger) TrimmedLeader() (leader int32) {
 func (l *Ledger) Trim() (start int64) {
 	l.t.Helper()
 	producer := l.client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ManualFlushing())
-	l.retry("produce to "+trimmed, func(ctx context.Context) error {
+	l.retry("produce to "+trimmedTopic, func(ctx context.Context) error {
 		var promise kgo.FirstErrPromise
 		records := make([]kgo.Record, 10)
 		for i := range records {
-			records[i].Topic = trimmed
+			records[i].Topic = trimmedTopic
 			producer.Produce(ctx, &records[i], promise.Promise())
 		}
 		if err := producer.Flush(ctx); err != nil {
@@ -52,7 +52,7 @@ func (l *Ledger) Trim() (start int64) {
 	})
 	l.retry("delete records", func(ctx context.Context) error {
 		var offsets kadm.Offsets
-		offsets.AddOffset(trimmed, 0, start, -1)
+		offsets.AddOffset(trimmedTopic, 0, start, -1)
 		deleted, err := l.admin.DeleteRecords(ctx, offsets)
 		if err != nil {
 			return err
@@ -65,14 +65,14 @@ func (l *Ledger) Trim() (start int64) {
 // CheckTrimmed fails the test unless the current leader's log starts where Trim said.
 func (l *Ledger) CheckTrimmed(start int64) {
 	l.t.Helper()
-	l.retry("list the start of "+trimmed, func(ctx context.Context) error {
-		listed, err := l.admin.ListStartOffsets(ctx, trimmed)
-		got, ok := listed.Lookup(trimmed, 0)
+	l.retry("list the start of "+trimmedTopic, func(ctx context.Context) error {
+		listed, err := l.admin.ListStartOffsets(ctx, trimmedTopic)
+		got, ok := listed.Lookup(trimmedTopic, 0)
 		if !ok || got.Err != nil {
 			return fmt.Errorf("%+v, %v", got, err)
 		}
 		if got.Offset != start {
-			l.t.Errorf("%s starts at %d, although the records before %d were deleted", trimmed, got.Offset, start)
+			l.t.Errorf("%s starts at %d, although the records before %d were deleted", trimmedTopic, got.Offset, start)
 		}
 		return nil
 	})
@@ -95,7 +95,7 @@ func (l *Ledger) AwaitOutOfISR(broker int32) {
 // retry repeats an operation until it succeeds, and fails the test if it never does.
 func (l *Ledger) retry(what string, try func(context.Context) error) {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(l.t.Context(), stepTimeout)
 	defer cancel()
 	for err := try(ctx); err != nil; err = try(ctx) {
 		if ctx.Err() != nil {

@@ -19,9 +19,9 @@ import (
 
 const (
 	// MaxPerCreate is the number of partitions that one request may create.
-	MostMade = 10_000
+	MaxPerCreate = 10_000
 	// maxPerRequest is the number of topics in one Produce or Fetch request.
-	mostAsked = 1000
+	maxPerRequest = 1000
 )
 
 // Topics are n topics on node 1, all of whose partitions it leads.
@@ -47,7 +47,7 @@ func (t *Topics) names(from, atMost int) (names []string) {
 }
 
 // Create creates the topics, perRequest in each request, with several requests in flight.
-func (t *Topics) Make(ctx context.Context, perRequest int) error {
+func (t *Topics) Create(ctx context.Context, perRequest int) error {
 	const atOnce = 16
 	errs, free, requests := make(chan error, t.n), make(chan struct{}, atOnce), 0
 	for i := 0; i < t.n; i += perRequest {
@@ -67,9 +67,9 @@ func (t *Topics) Make(ctx context.Context, perRequest int) error {
 }
 
 // forEachChunk sends one request for each chunk of topics.
-func (t *Topics) ask(ctx context.Context, from int, request func(names []string, ids [][16]byte) kmsg.Request, answered func(kmsg.Response) error) error {
-	for i := from; i < t.n; i += mostAsked {
-		names := t.names(i, mostAsked)
+func (t *Topics) forEachChunk(ctx context.Context, from int, request func(names []string, ids [][16]byte) kmsg.Request, answered func(kmsg.Response) error) error {
+	for i := from; i < t.n; i += maxPerRequest {
+		names := t.names(i, maxPerRequest)
 		topics, err := t.admin.ListTopics(ctx, names...)
 		if err != nil {
 			return err
@@ -103,7 +103,7 @@ func (t *Topics) Write(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.ask(ctx, 0, func(names []string, ids [][16]byte) kmsg.Request {
+	return t.forEachChunk(ctx, 0, func(names []string, ids [][16]byte) kmsg.Request {
 		q := kmsg.NewPtrProduceRequest()
 		q.Acks, q.TimeoutMillis = -1, 60_000
 		for i, name := range names {
@@ -124,7 +124,7 @@ func (t *Topics) Write(ctx context.Context) error {
 
 // Read reads the record of each topic, starting at index from.
 func (t *Topics) Read(ctx context.Context, from int) error {
-	return t.ask(ctx, from, func(names []string, ids [][16]byte) kmsg.Request {
+	return t.forEachChunk(ctx, from, func(names []string, ids [][16]byte) kmsg.Request {
 		q := kmsg.NewPtrFetchRequest()
 		q.ReplicaID, q.MaxBytes = -1, 100<<20
 		for i, name := range names {

@@ -146,4 +146,4 @@ func labelsOf(f *dto.MetricFamily) map[string]bool {
 	return out
 }
 
-func ours(name string) bool { return strings.HasPrefix(name, "barnabas_") }
+func isBarnabasMetric(name string) bool { return strings.HasPrefix(name, "barnabas_") }

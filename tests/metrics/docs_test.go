@@ -17,7 +17,7 @@ import (
 const operating = "../../docs/operating/"
 
 // namedQuery is an expression and its location.
-type named struct{ where, expr string }
+type namedQuery struct{ where, expr string }
 
 // dashboard is what matters of Grafana's format.
 type dashboard struct {
@@ -72,7 +72,7 @@ func readDashboard(t *testing.T) (d dashboard) {
 	return d
 }
 
-func dashboardQueries(t *testing.T) (all []named) {
+func dashboardQueries(t *testing.T) (all []namedQuery) {
 	t.Helper()
 	d := readDashboard(t)
 	for _, p := range d.Panels {
@@ -80,13 +80,13 @@ func dashboardQueries(t *testing.T) (all []named) {
 			t.Errorf("panel %q lacks a title, description or query", p.Title)
 		}
 		for _, x := range p.Targets {
-			all = append(all, named{"panel " + p.Title, x.Expr})
+			all = append(all, namedQuery{"panel " + p.Title, x.Expr})
 		}
 	}
 	for _, v := range d.Templating.List {
 		if metric, ok := strings.CutPrefix(v.Query, "label_values("); ok {
 			metric = metric[:strings.LastIndex(metric, ",")]
-			all = append(all, named{"variable " + v.Name, metric})
+			all = append(all, namedQuery{"variable " + v.Name, metric})
 		}
 	}
 	return all
@@ -103,7 +103,7 @@ type rules struct {
 	}
 }
 
-func alertQueries(t *testing.T) (all []named) {
+func alertQueries(t *testing.T) (all []namedQuery) {
 	t.Helper()
 	b, err := os.ReadFile("../../deploy/alerts.yml")
 	if err != nil {
@@ -123,14 +123,14 @@ func alertQueries(t *testing.T) (all []named) {
 				t.Errorf("%s: severity %q", x.Alert, x.Labels["severity"])
 			}
 			seen[x.Alert] = true
-			all = append(all, named{"alert " + x.Alert, x.Expr})
+			all = append(all, namedQuery{"alert " + x.Alert, x.Expr})
 		}
 	}
 	return all
 }
 
 // Panels and alerts use only metrics and labels that a broker has.
-func TestQueries(t *testing.T) {
+func TestQueriesUseExistingMetrics(t *testing.T) {
 	queries := append(dashboardQueries(t), alertQueries(t)...)
 	if len(queries) < 80 {
 		t.Errorf("only %d queries", len(queries))
@@ -175,7 +175,7 @@ func TestQueries(t *testing.T) {
 }
 
 // Each series is drawn in the unit of its query, and a panel with a colored background has thresholds.
-func TestPanels(t *testing.T) {
+func TestPanelUnitsAndThresholds(t *testing.T) {
 	d := readDashboard(t)
 	checked := 0
 	for i := range d.Panels {
@@ -301,7 +301,7 @@ func TestDashboardShowsAll(t *testing.T) {
 	}
 	for _, line := range strings.Split(string(page), "\n") {
 		name, _, _ := strings.Cut(strings.TrimPrefix(line, "| "), " ")
-		if ours(name) && !strings.HasPrefix(name, "barnabas_partition_") &&
+		if isBarnabasMetric(name) && !strings.HasPrefix(name, "barnabas_partition_") &&
 			!slices.ContainsFunc(shown, func(s string) bool { return s == name || strings.HasPrefix(s, name+"_") }) {
 			t.Errorf("no panel shows %s", name)
 		}
@@ -309,7 +309,7 @@ func TestDashboardShowsAll(t *testing.T) {
 }
 
 // metrics.md lists exactly the broker's metrics, with their help texts.
-func TestPage(t *testing.T) {
+func TestMetricsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile(operating + "metrics.md")
 	if err != nil {
 		t.Fatal(err)
@@ -320,16 +320,16 @@ func TestPage(t *testing.T) {
 	b.push()
 	families := b.scrape()
 	for name, f := range families {
-		if ours(name) && !strings.Contains(string(page), "| "+name+" | "+strings.ToLower(f.GetType().String())+" | ") {
+		if isBarnabasMetric(name) && !strings.Contains(string(page), "| "+name+" | "+strings.ToLower(f.GetType().String())+" | ") {
 			t.Errorf("%s is not in metrics.md as a %s", name, f.GetType())
 		}
-		if ours(name) && !strings.Contains(string(page), f.GetHelp()) {
+		if isBarnabasMetric(name) && !strings.Contains(string(page), f.GetHelp()) {
 			t.Errorf("%s: its help is not in metrics.md", name)
 		}
 	}
 	for _, line := range strings.Split(string(page), "\n") {
 		name, _, _ := strings.Cut(strings.TrimPrefix(line, "| "), " ")
-		if ours(name) && families[name] == nil {
+		if isBarnabasMetric(name) && families[name] == nil {
 			t.Errorf("metrics.md names %s, which a broker with work to do does not show", name)
 		}
 	}

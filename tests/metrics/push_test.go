@@ -87,7 +87,7 @@ func total(families map[string]*dto.MetricFamily, family, metric string) (sum fl
 }
 
 // Pushed metrics are aggregated by metric and client software, without identifying the client.
-func TestPush(t *testing.T) {
+func TestPushedMetricsAreAggregated(t *testing.T) {
 	b := start(t)
 	b.subscribe()
 	b.push()
@@ -183,7 +183,7 @@ func TestJavaClientPushes(t *testing.T) {
 
 // Under load, counters never decrease between scrapes, and histogram buckets agree with their counts. Rates and
 // quantiles depend on that.
-func TestScrapesAgree(t *testing.T) {
+func TestCountersAreMonotonic(t *testing.T) {
 	b := start(t, "metrics.partitions=true")
 	b.subscribe()
 	done := make(chan struct{})
@@ -221,7 +221,7 @@ func counts(t *testing.T, families map[string]*dto.MetricFamily) map[string]floa
 		for _, m := range f.GetMetric() {
 			key := fmt.Sprint(name, m.GetLabel())
 			switch {
-			case !ours(name):
+			case !isBarnabasMetric(name):
 			case m.GetCounter() != nil:
 				out[key] = m.GetCounter().GetValue()
 			case m.GetHistogram() != nil:

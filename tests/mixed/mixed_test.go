@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// guest is the id of the node that joins.
-const guest = 9
+// joiningNode is the id of the node that joins.
+const joiningNode = 9
 
 // freePorts returns n free ports.
 func freePorts(t *testing.T, n int) []int {
@@ -56,7 +56,7 @@ func startKafka(t *testing.T, dir string, port int, properties string) *kafka.Br
 }
 
 // controllerSASL returns the settings with which both kinds of node authenticate on the controller listener.
-func logins() []string {
+func controllerSASL() []string {
 	return []string{
 		"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
 		"sasl.mechanism.controller.protocol=PLAIN", "listener.name.controller.sasl.enabled.mechanisms=PLAIN",
@@ -68,9 +68,9 @@ func logins() []string {
 func TestJoinsKafka(t *testing.T) {
 	ports := freePorts(t, 2)
 	dir := t.TempDir()
-	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1], logins()...))
+	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1], controllerSASL()...))
 	defer k.Stop()
-	n := node.Start(t, append(logins(), fmt.Sprint("node.id=", guest), "process.roles=broker",
+	n := node.Start(t, append(controllerSASL(), fmt.Sprint("node.id=", joiningNode), "process.roles=broker",
 		fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]))...)
 	l := ledger.Open(t, 2, k.Addr, n.Addr)
 	l.AwaitInSync("a node of ours has joined")
@@ -96,7 +96,7 @@ func TestKafkaJoins(t *testing.T) {
 	ports := freePorts(t, 7)
 	var seeds []string
 	for i := range 3 {
-		options := append(logins(), fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[3+i]))
+		options := append(controllerSASL(), fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[3+i]))
 		if i > 0 {
 			options = append(options, fmt.Sprint("cluster.join=127.0.0.1:", ports[3]))
 		}
@@ -104,8 +104,8 @@ func TestKafkaJoins(t *testing.T) {
 	}
 	dir := t.TempDir()
 	format(t, filepath.Join(dir, "data"), awaitNodes(t, seeds, 3))
-	properties := strings.Join(append(logins(),
-		"process.roles=broker", fmt.Sprint("node.id=", guest), fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[3]),
+	properties := strings.Join(append(controllerSASL(),
+		"process.roles=broker", fmt.Sprint("node.id=", joiningNode), fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[3]),
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d", ports[6]), "log.dirs="+filepath.Join(dir, "data"),
 	), "\n")
 	k := startKafka(t, dir, ports[6], properties)
@@ -130,13 +130,13 @@ func TestKafkaJoins(t *testing.T) {
 
 // A cluster migrates from Kafka to Barnabas under load: Barnabas nodes join, get replicas and become voters, and the
 // Kafka node leaves.
-func TestMovesFromKafka(t *testing.T) {
+func TestMigratesFromKafka(t *testing.T) {
 	ports := freePorts(t, 6)
 	dir := t.TempDir()
 	properties := kafka.Properties(dir, ports[0], ports[1], fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]),
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[0], ports[1]))
 	properties = regexp.MustCompile("(?m)^controller.quorum.voters=.*\n").ReplaceAllString(properties, "")
-	formatAlone(t, dir, properties)
+	formatStandalone(t, dir, properties)
 	k := startKafka(t, dir, ports[0], properties)
 	seeds := []string{k.Addr, fmt.Sprintf("127.0.0.1:%d", ports[2]), fmt.Sprintf("127.0.0.1:%d", ports[4])} // The others are not there yet.
 	l := ledger.Open(t, 1, seeds...)
@@ -158,7 +158,7 @@ func TestMovesFromKafka(t *testing.T) {
 }
 
 // formatStandalone formats a Kafka node with a dynamic quorum.
-func formatAlone(t *testing.T, dir, properties string) {
+func formatStandalone(t *testing.T, dir, properties string) {
 	t.Helper()
 	file := filepath.Join(dir, "alone.properties")
 	if err := os.WriteFile(file, []byte(properties), 0o644); err != nil {
@@ -180,7 +180,7 @@ func formatAlone(t *testing.T, dir, properties string) {
 func leadsSome(t *testing.T, l *ledger.Ledger) {
 	t.Helper()
 	for p := range int32(ledger.Partitions) {
-		if l.Leader(p) == guest {
+		if l.Leader(p) == joiningNode {
 			return
 		}
 	}
@@ -193,7 +193,7 @@ func format(t *testing.T, dir, cluster string) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	meta := fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=bWl4ZWQgZGlyZWN0b3J5IQ\n", cluster, guest)
+	meta := fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=bWl4ZWQgZGlyZWN0b3J5IQ\n", cluster, joiningNode)
 	if err := os.WriteFile(filepath.Join(dir, "meta.properties"), []byte(meta), 0o644); err != nil {
 		t.Fatal(err)
 	}

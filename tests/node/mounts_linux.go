@@ -9,25 +9,25 @@ import (
 	"testing"
 )
 
-// inside is set in the process that has a mount namespace.
-const inside = "BARNABAS_TEST_NAMESPACE"
+// namespaceEnv is set in the process that has a mount namespace.
+const namespaceEnv = "BARNABAS_TEST_NAMESPACE"
 
 // OwnMounts reruns a test in a process with its own mount and PID namespaces, and returns true only in that
 // process. Its mounts and children end with it, and it ends with this process, however either exits.
 func OwnMounts(t *testing.T) bool {
 	t.Helper()
-	return own(t, 0)
+	return rerunInNamespaces(t, 0)
 }
 
 // OwnNetwork is OwnMounts with a new network namespace, which has no interfaces yet.
 func OwnNetwork(t *testing.T) bool {
 	t.Helper()
-	return own(t, syscall.CLONE_NEWNET)
+	return rerunInNamespaces(t, syscall.CLONE_NEWNET)
 }
 
-func own(t *testing.T, further uintptr) bool {
+func rerunInNamespaces(t *testing.T, further uintptr) bool {
 	t.Helper()
-	if os.Getenv(inside) != "" {
+	if os.Getenv(namespaceEnv) != "" {
 		err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "")
 		if err == nil {
 			err = syscall.Mount("proc", "/proc", "proc", 0, "")
@@ -45,7 +45,7 @@ func own(t *testing.T, further uintptr) bool {
 	runtime.LockOSThread() // Pdeathsig is tied to the parent thread.
 	defer runtime.UnlockOSThread()
 	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	again.Env = append(os.Environ(), inside+"=1", "BARNABAS_TEST_BINARY="+Binary(t))
+	again.Env = append(os.Environ(), namespaceEnv+"=1", "BARNABAS_TEST_BINARY="+Binary(t))
 	again.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWPID | further, Pdeathsig: syscall.SIGKILL}
 	again.Stdout, again.Stderr = t.Output(), t.Output()
 	err := again.Run()

@@ -25,8 +25,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
 
-// patience is the timeout for a broker to start or stop on a busy machine.
-const patience = time.Minute
+// startStopTimeout is the timeout for a broker to start or stop on a busy machine.
+const startStopTimeout = time.Minute
 
 // Node is a broker that can be restarted.
 type Node struct {
@@ -160,9 +160,9 @@ func (n *Node) awaitReady(out io.Reader) {
 		}
 		n.Addrs = strings.Split(a, ",")
 		n.Addr = n.Addrs[0]
-	case <-time.After(patience):
+	case <-time.After(startStopTimeout):
 		n.Kill()
-		n.t.Fatalf("the broker is not ready after %v\n%s", patience, n.log.tail())
+		n.t.Fatalf("the broker is not ready after %v\n%s", startStopTimeout, n.log.tail())
 	}
 }
 
@@ -223,8 +223,8 @@ func (n *Node) Stop() {
 		n.peer = nil
 	case n.process != nil:
 		_ = n.process.Process.Signal(syscall.SIGTERM)
-		late := time.AfterFunc(patience, func() {
-			n.t.Errorf("the broker did not stop within %v of SIGTERM", patience)
+		late := time.AfterFunc(startStopTimeout, func() {
+			n.t.Errorf("the broker did not stop within %v of SIGTERM", startStopTimeout)
 			_ = n.process.Process.Signal(syscall.SIGQUIT) // Dump its goroutines.
 		})
 		if err := n.process.Wait(); err != nil {

@@ -23,11 +23,11 @@ type client struct {
 }
 
 // testTimeout exceeds every throttle time in the tests.
-const patience = 2 * time.Minute
+const testTimeout = 2 * time.Minute
 
 func dial(t *testing.T, n *node.Node, id string) *client {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", n.Addr, patience)
+	conn, err := net.DialTimeout("tcp", n.Addr, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +36,7 @@ func dial(t *testing.T, n *node.Node, id string) *client {
 }
 
 // request sends a request and returns its response.
-func ask[R wire.Response](c *client, q wire.Request, version int16) R {
+func request[R wire.Response](c *client, q wire.Request, version int16) R {
 	c.t.Helper()
 	c.write(q, version)
 	return read[R](c, q, version)
@@ -49,7 +49,7 @@ func (c *client) write(q wire.Request, version int16) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.conn.SetDeadline(time.Now().Add(patience))
+	c.conn.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := c.conn.Write(frame); err != nil {
 		c.t.Fatal(err)
 	}
@@ -83,11 +83,11 @@ func topic(t *testing.T, n *node.Node, name string) {
 	q := wire.NewCreateTopicsRequest()
 	x := wire.Extend(&q.Topics)
 	x.Name, x.NumPartitions, x.ReplicationFactor, q.TimeoutMs = name, 1, 1, 10_000
-	if r := ask[*wire.CreateTopicsResponse](c, q, 5); r.Topics[0].ErrorCode != 0 {
+	if r := request[*wire.CreateTopicsResponse](c, q, 5); r.Topics[0].ErrorCode != 0 {
 		t.Fatalf("%s: %v", name, wire.ErrorCode(r.Topics[0].ErrorCode))
 	}
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		r := ask[*wire.ProduceResponse](c, produce(t, name, 1), 9)
+	for end := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
+		r := request[*wire.ProduceResponse](c, produce(t, name, 1), 9)
 		if e := wire.ErrorCode(r.Responses[0].PartitionResponses[0].ErrorCode); e == wire.None {
 			return
 		} else if time.Now().After(end) {
@@ -108,7 +108,7 @@ func limit(t *testing.T, n *node.Node, id, key string, v float64) {
 
 func alter(t *testing.T, n *node.Node, q *wire.AlterClientQuotasRequest) {
 	t.Helper()
-	r := ask[*wire.AlterClientQuotasResponse](dial(t, n, "setup"), q, 1)
+	r := request[*wire.AlterClientQuotasResponse](dial(t, n, "setup"), q, 1)
 	if e := wire.ErrorCode(r.Entries[0].ErrorCode); e != wire.None {
 		t.Fatalf("%v: %s", e, *r.Entries[0].ErrorMessage)
 	}

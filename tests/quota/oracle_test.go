@@ -20,12 +20,12 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-var recordAnew = flag.Bool("record", false, "write down what Kafka's classes say, for internal/server/quota")
+var recordFlag = flag.Bool("record", false, "write down what Kafka's classes say, for internal/server/quota")
 
 const recording = "../../internal/server/quota/testdata/kafka.txt"
 
 // usage is one input line for Kafka's classes.
-type use struct {
+type usage struct {
 	kind    string
 	samples int
 	seconds int
@@ -34,7 +34,7 @@ type use struct {
 	values  []float64
 }
 
-func (u *use) String() string {
+func (u *usage) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %d %d %s", u.kind, u.samples, u.seconds, number(u.bound))
 	for i := range u.times {
@@ -46,8 +46,8 @@ func (u *use) String() string {
 func number(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }
 
 // randomUsage returns a client that alternates between bursts and pauses.
-func anyUse(rng *rand.Rand) *use {
-	u := &use{
+func randomUsage(rng *rand.Rand) *usage {
+	u := &usage{
 		kind:    []string{"rate", "permissive", "strict"}[rng.IntN(3)],
 		samples: 1 + rng.IntN(12), seconds: 1 + rng.IntN(3), bound: float64(1 + rng.IntN(1000)),
 	}
@@ -67,7 +67,7 @@ func anyUse(rng *rand.Rand) *use {
 }
 
 // throttleTimes returns the throttle times that Barnabas computes.
-func (u *use) waits() string {
+func (u *usage) throttleTimes() string {
 	w := quota.Window{Samples: u.samples, Length: seconds(u.seconds)}
 	var (
 		rate   quota.Rate
@@ -94,16 +94,16 @@ func (u *use) waits() string {
 }
 
 // Kafka's Rate and TokenBucket give the same throttle times as ours, to the millisecond, for any usage.
-func TestWaitsAsKafka(t *testing.T) {
+func TestThrottleTimesMatchKafka(t *testing.T) {
 	seed := seeds.One(t)
-	if *recordAnew {
+	if *recordFlag {
 		seed = 1
 	}
 	rng := rand.New(rand.NewPCG(seed, 0))
-	var uses []*use
+	var uses []*usage
 	var in bytes.Buffer
 	for range 300 {
-		u := anyUse(rng)
+		u := randomUsage(rng)
 		uses = append(uses, u)
 		fmt.Fprintln(&in, u)
 	}
@@ -112,11 +112,11 @@ func TestWaitsAsKafka(t *testing.T) {
 		t.Fatalf("%d answers to %d questions", len(answers), len(uses))
 	}
 	for i, u := range uses {
-		if got := u.waits(); got != answers[i] {
+		if got := u.throttleTimes(); got != answers[i] {
 			t.Fatalf("%s\nkafka %s\nours  %s", u, answers[i], got)
 		}
 	}
-	if *recordAnew {
+	if *recordFlag {
 		write(t, uses[:40], answers)
 	}
 }
@@ -143,7 +143,7 @@ func oracle(t *testing.T, in *bytes.Buffer) []string {
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
-func write(t *testing.T, uses []*use, answers []string) {
+func write(t *testing.T, uses []*usage, answers []string) {
 	t.Helper()
 	var b strings.Builder
 	b.WriteString("# Uses, and for each the milliseconds that Kafka 4.4.0's Rate and TokenBucket make the client wait.\n" +

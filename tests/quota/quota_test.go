@@ -29,8 +29,8 @@ func measured(short int) time.Duration {
 }
 
 const (
-	rate  = 1 << 20   // Bytes per second that a quota allows.
-	piece = 100 << 10 // Bytes of a request.
+	rate         = 1 << 20   // Bytes per second that a quota allows.
+	requestBytes = 100 << 10 // Bytes of a request.
 )
 
 // within fails unless a rate matches the quota within a tolerance. It retries, because the machine may be busy.
@@ -53,7 +53,7 @@ const smooth = "quota.window.num=2"
 
 // A producer is held to its quota, even if it ignores throttle times and pipelines requests. Another producer is
 // unaffected.
-func TestProduce(t *testing.T) {
+func TestProduceQuota(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, smooth, "durability=os")
 	topic(t, n, "t")
@@ -64,25 +64,25 @@ func TestProduce(t *testing.T) {
 	within(t, "bytes written", rate, 0.1, func() float64 { return produceFor(t, n, measured(6)) })
 	close(stop)
 	o, took := <-other, time.Since(began)
-	t.Logf("another client: %d answers, the slowest after %v", o.answers, o.slowest)
-	if o.answers < int(took.Seconds()*20) || o.slowest > 5*time.Second || o.throttled > 0 {
+	t.Logf("another client: %d answers, the slowest after %v", o.responses, o.slowest)
+	if o.responses < int(took.Seconds()*20) || o.slowest > 5*time.Second || o.throttled > 0 {
 		t.Errorf("another client noticed: %+v in %v", o, took)
 	}
 }
 
 // bystanderStats is what a client without a quota observes while another is throttled.
-type noticed struct {
-	answers, throttled int
-	slowest            time.Duration
+type bystanderStats struct {
+	responses, throttled int
+	slowest              time.Duration
 }
 
 // watch writes a little, all the time.
-func watch(t *testing.T, n *node.Node, stop <-chan struct{}) <-chan noticed {
+func watch(t *testing.T, n *node.Node, stop <-chan struct{}) <-chan bystanderStats {
 	t.Helper()
 	c, q := dial(t, n, "other"), produce(t, "t", 1000)
-	out := make(chan noticed, 1)
+	out := make(chan bystanderStats, 1)
 	go func() {
-		var o noticed
+		var o bystanderStats
 		defer func() { out <- o }()
 		for {
 			select {
@@ -91,11 +91,11 @@ func watch(t *testing.T, n *node.Node, stop <-chan struct{}) <-chan noticed {
 			case <-time.After(5 * time.Millisecond):
 			}
 			began := time.Now()
-			if r := ask[*wire.ProduceResponse](c, q, 9); r.ThrottleTimeMs != 0 {
+			if r := request[*wire.ProduceResponse](c, q, 9); r.ThrottleTimeMs != 0 {
 				o.throttled++
 			}
 			o.slowest = max(o.slowest, time.Since(began))
-			o.answers++
+			o.responses++
 		}
 	}()
 	return out
@@ -105,7 +105,7 @@ func watch(t *testing.T, n *node.Node, stop <-chan struct{}) <-chan noticed {
 func produceFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 	t.Helper()
 	c := dial(t, n, "limited")
-	q := produce(t, "t", piece)
+	q := produce(t, "t", requestBytes)
 	const inFlight = 4
 	bytes, throttled := 0, 0
 	began := time.Now()
@@ -117,7 +117,7 @@ func produceFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 		if e := wire.ErrorCode(r.Responses[0].PartitionResponses[0].ErrorCode); e != wire.None {
 			t.Fatal(e)
 		}
-		if bytes += piece; r.ThrottleTimeMs > 0 {
+		if bytes += requestBytes; r.ThrottleTimeMs > 0 {
 			throttled++
 		}
 		c.write(q, 9)
@@ -129,13 +129,13 @@ func produceFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 }
 
 // A consumer is held to its quota, and gets empty responses when it fetches too early.
-func TestConsume(t *testing.T) {
+func TestFetchQuota(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "quota.window.num=4")
 	topic(t, n, "t")
 	c := dial(t, n, "setup")
 	for range 30 {
-		if r := ask[*wire.ProduceResponse](c, produce(t, "t", 9*piece), 9); r.Responses[0].PartitionResponses[0].ErrorCode != 0 {
+		if r := request[*wire.ProduceResponse](c, produce(t, "t", 9*requestBytes), 9); r.Responses[0].PartitionResponses[0].ErrorCode != 0 {
 			t.Fatal(wire.ErrorCode(r.Responses[0].PartitionResponses[0].ErrorCode))
 		}
 	}
@@ -143,7 +143,7 @@ func TestConsume(t *testing.T) {
 	limit(t, n, "limited", "consumer_byte_rate", allowed)
 	within(t, "bytes read", allowed, 0.2, func() float64 { return fetchFor(t, n, measured(8)) })
 	other := dial(t, n, "other")
-	if r := ask[*wire.FetchResponse](other, fetch("t", 1), 11); r.ThrottleTimeMs != 0 || len(r.Responses) == 0 {
+	if r := request[*wire.FetchResponse](other, fetch("t", 1), 11); r.ThrottleTimeMs != 0 || len(r.Responses) == 0 {
 		t.Errorf("another client is told to wait %d ms", r.ThrottleTimeMs)
 	}
 }
@@ -155,7 +155,7 @@ func fetchFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 	bytes, empty := 0, 0
 	began := time.Now()
 	for time.Since(began) < d {
-		r := ask[*wire.FetchResponse](c, fetch("t", 1), 11)
+		r := request[*wire.FetchResponse](c, fetch("t", 1), 11)
 		if r.ErrorCode != 0 || (r.ThrottleTimeMs > 0) != (len(r.Responses) == 0) {
 			t.Fatalf("%v, throttled %d ms, %d topics", wire.ErrorCode(r.ErrorCode), r.ThrottleTimeMs, len(r.Responses))
 		}
@@ -196,7 +196,7 @@ func TestRequestPercentage(t *testing.T) {
 		throttled := 0
 		began, before := time.Now(), work()
 		for end := began.Add(measured(8)); time.Now().Before(end); {
-			if ask[*wire.ListOffsetsResponse](c, q, 7).ThrottleTimeMs > 0 {
+			if request[*wire.ListOffsetsResponse](c, q, 7).ThrottleTimeMs > 0 {
 				throttled++
 			}
 		}
@@ -221,7 +221,7 @@ func TestConnectionRate(t *testing.T) {
 	var longest time.Duration
 	for time.Since(began) < seconds(6) {
 		tried := time.Now()
-		if served++; !works(t, n) {
+		if served++; !canConnect(t, n) {
 			served--
 			refused++
 			longest = max(longest, time.Since(tried))
@@ -234,10 +234,10 @@ func TestConnectionRate(t *testing.T) {
 	}
 }
 
-// works reports whether a new connection is answered.
-func works(t *testing.T, n *node.Node) bool {
+// canConnect reports whether a new connection is answered.
+func canConnect(t *testing.T, n *node.Node) bool {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", n.Addr, patience)
+	conn, err := net.DialTimeout("tcp", n.Addr, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,7 +246,7 @@ func works(t *testing.T, n *node.Node) bool {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn.SetDeadline(time.Now().Add(patience))
+	conn.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := conn.Write(frame); err != nil {
 		return false
 	}

@@ -253,7 +253,7 @@ func (l *load) read(topic string) (out []*kgo.Record) {
 }
 
 // describeBroker returns everything that clients see of a broker on these directories.
-func lookBroker(t *testing.T, dir string) string {
+func describeBroker(t *testing.T, dir string) string {
 	l := &load{t: t, node: node.Start(t, settings(dir, "log.cleaner.enable=false")...)}
 	l.kgo = l.client()
 	l.adm = kadm.NewClient(l.kgo)

@@ -106,7 +106,7 @@ func (c *cluster) dropLastBatches(dir string) {
 	}
 }
 
-func lookCluster(t *testing.T, dir string) string {
+func describeCluster(t *testing.T, dir string) string {
 	c := openCluster(t, dir, "log.cleaner.enable=false")
 	var out strings.Builder
 	// ce34421 stored min.insync.replicas=1 whatever the configuration said. The expected text has the repaired value.

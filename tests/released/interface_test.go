@@ -25,7 +25,7 @@ import (
 // The commands, flags, settings, routes, metrics and JSON fields of released binaries still exist. interface.txt
 // lists one per line.
 func TestInterface(t *testing.T) {
-	lines := lookInterface(t)
+	lines := describeInterface(t)
 	if *write != "" {
 		if err := os.WriteFile(filepath.Join("testdata", *write, "interface.txt"), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
@@ -49,8 +49,8 @@ func TestInterface(t *testing.T) {
 	}
 }
 
-func lookInterface(t *testing.T) []string {
-	i := &seen{t: t, lines: map[string]struct{}{}}
+func describeInterface(t *testing.T) []string {
+	i := &inventory{t: t, lines: map[string]struct{}{}}
 	i.command("barnabas")
 	archives, err := filepath.Glob("testdata/*/broker.tar.gz")
 	if err != nil || len(archives) == 0 {
@@ -96,12 +96,14 @@ func lookInterface(t *testing.T) []string {
 }
 
 // inventory collects the public interface of a binary.
-type seen struct {
+type inventory struct {
 	t     *testing.T
 	lines map[string]struct{}
 }
 
-func (s *seen) add(format string, args ...any) { s.lines[fmt.Sprintf(format, args...)] = struct{}{} }
+func (s *inventory) add(format string, args ...any) {
+	s.lines[fmt.Sprintf(format, args...)] = struct{}{}
+}
 
 var (
 	subcommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +[A-Z]`)
@@ -109,7 +111,7 @@ var (
 )
 
 // command notes a command, its flags, and those below it, as help shows them.
-func (s *seen) command(name string) {
+func (s *inventory) command(name string) {
 	words := strings.Fields(name)
 	out, err := exec.Command(node.Binary(s.t), append(words[1:], "--help")...).Output()
 	if err != nil {
@@ -136,7 +138,7 @@ func (s *seen) command(name string) {
 }
 
 // settings notes the keys of brokers and topics.
-func (s *seen) settings(address string) {
+func (s *inventory) settings(address string) {
 	l := &load{t: s.t, node: &node.Node{Addr: address}}
 	adm := kadm.NewClient(l.client())
 	broker, err := adm.DescribeBrokerConfigs(s.t.Context(), 7)
@@ -155,7 +157,7 @@ func (s *seen) settings(address string) {
 var metric = regexp.MustCompile(`(?m)^(\w+)(?:\{([^}]*)\})? `)
 
 // pages notes what is served over HTTP.
-func (s *seen) pages(at string) {
+func (s *inventory) pages(at string) {
 	for _, path := range []string{"/live", "/ready", "/metrics"} {
 		r, err := http.Get(at + path)
 		if err != nil {
@@ -181,7 +183,7 @@ func (s *seen) pages(at string) {
 }
 
 // cluster notes what the commands print for three nodes.
-func (s *seen) cluster() {
+func (s *inventory) cluster() {
 	archives, err := filepath.Glob("testdata/*/cluster.tar.gz")
 	if err != nil || len(archives) == 0 {
 		s.t.Fatalf("no cluster archive: %v", err)
@@ -193,7 +195,7 @@ func (s *seen) cluster() {
 }
 
 // mesh notes what the commands of a mesh print.
-func (s *seen) mesh() {
+func (s *inventory) mesh() {
 	m := newMesh(s.t, s.t.TempDir())
 	m.startStore()
 	if err := m.produce("letters", "one\n\xff\n"); err != nil {
@@ -214,7 +216,7 @@ func (s *seen) mesh() {
 }
 
 // json notes the fields that a command prints, and their types.
-func (s *seen) json(address string, args []string) {
+func (s *inventory) json(address string, args []string) {
 	cmd := exec.Command(node.Binary(s.t), append(args, "--json")...)
 	cmd.Env = append(os.Environ(), "BARNABAS_BROKERS="+address)
 	out, err := cmd.Output()
@@ -236,7 +238,7 @@ func (s *seen) json(address string, args []string) {
 // meshAddress matches the random address of a mesh node.
 var meshAddress = regexp.MustCompile(`^[0-9A-F]{32}$`)
 
-func (s *seen) fields(at string, v any) {
+func (s *inventory) fields(at string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		for key, x := range v {

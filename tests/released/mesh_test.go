@@ -109,7 +109,7 @@ func fillMesh(t *testing.T, dir string) {
 	}
 }
 
-func lookMesh(t *testing.T, dir string) string {
+func describeMesh(t *testing.T, dir string) string {
 	m := newMesh(t, dir)
 	m.startStore()
 	if err := m.produce("letters", "nine\n"); err != nil {

@@ -34,17 +34,17 @@ var (
 
 // kind is a kind of data directory, with functions that fill it and describe its contents.
 type kind struct {
-	name string
-	fill func(t *testing.T, dir string)
-	look func(t *testing.T, dir string) string
+	name     string
+	fill     func(t *testing.T, dir string)
+	describe func(t *testing.T, dir string) string
 }
 
 func kinds() []kind {
 	return []kind{
-		{"broker", fillBroker, lookBroker},
-		{"killed-broker", fillKilled, lookBroker},
-		{"cluster", fillCluster, lookCluster},
-		{"mesh", fillMesh, lookMesh},
+		{"broker", fillBroker, describeBroker},
+		{"killed-broker", fillKilled, describeBroker},
+		{"cluster", fillCluster, describeCluster},
+		{"mesh", fillMesh, describeMesh},
 	}
 }
 
@@ -61,7 +61,7 @@ func TestDirectoriesOpen(t *testing.T) {
 		for _, a := range archives {
 			t.Run(k.name+" of "+filepath.Base(filepath.Dir(a)), func(t *testing.T) {
 				t.Parallel()
-				got, text := k.look(t, unpack(t, a)), strings.TrimSuffix(a, ".tar.gz")+".txt"
+				got, text := k.describe(t, unpack(t, a)), strings.TrimSuffix(a, ".tar.gz")+".txt"
 				if *describe {
 					if err := os.WriteFile(text, []byte(got), 0o644); err != nil {
 						t.Fatal(err)

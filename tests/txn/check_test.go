@@ -14,12 +14,12 @@ import (
 )
 
 // read returns what read_committed sees of a topic in which nothing is open.
-func (w *world) read(topic string) (all [partitions][]*kgo.Record) {
+func (w *fixture) read(topic string) (all [partitions][]*kgo.Record) {
 	w.t.Helper()
 	c := w.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	ends, err := kadm.NewClient(c).ListCommittedOffsets(ctx, topic)
 	if err != nil || ends.Error() != nil {
@@ -50,7 +50,7 @@ func (w *world) read(topic string) (all [partitions][]*kgo.Record) {
 
 // check verifies that each transaction in the source topic is in all partitions or none, once, in order, and as
 // reported to its writer. It returns the values.
-func (w *world) check(topic string) (values [partitions][]string) {
+func (w *fixture) check(topic string) (values [partitions][]string) {
 	w.t.Helper()
 	w.awaitStable(topic)
 	seen := [partitions]map[txnID]int{}
@@ -83,7 +83,7 @@ func (w *world) check(topic string) (values [partitions][]string) {
 	return values
 }
 
-func parse(w *world, r *kgo.Record) (id txnID, i int) {
+func parse(w *fixture, r *kgo.Record) (id txnID, i int) {
 	if _, err := fmt.Sscanf(string(r.Value), "%d %d %d", &id.writer, &id.number, &i); err != nil {
 		w.t.Fatalf("%s %d: offset %d is %q: %v", r.Topic, r.Partition, r.Offset, r.Value, err)
 	}
@@ -91,7 +91,7 @@ func parse(w *world, r *kgo.Record) (id txnID, i int) {
 }
 
 // awaitAllCopied waits until the group has committed the end of the source.
-func (w *world) copiesAll() {
+func (w *fixture) awaitAllCopied() {
 	w.t.Helper()
 	last := w.read(source)
 	w.admin(func(ctx context.Context, a *kadm.Client) error {
@@ -120,7 +120,7 @@ func (w *world) copiesAll() {
 
 // checkCopy compares source and copy, and looks for torn transactions of
 // copiers.
-func (w *world) checkCopy(want [partitions][]string) {
+func (w *fixture) checkCopy(want [partitions][]string) {
 	w.t.Helper()
 	w.awaitStable(copied)
 	parts := map[string]int{}
@@ -146,7 +146,7 @@ func (w *world) checkCopy(want [partitions][]string) {
 	w.checkVersions(epochs)
 }
 
-func (w *world) compare(p int, got, want []string) {
+func (w *fixture) compare(p int, got, want []string) {
 	w.t.Helper()
 	if slices.Equal(got, want) {
 		return
@@ -168,7 +168,7 @@ func at(list []string, i int) string {
 }
 
 // checkVersions verifies that both transaction versions were used. Version 2 bumps the epoch with each transaction.
-func (w *world) checkVersions(epochs map[string]map[int16]bool) {
+func (w *fixture) checkVersions(epochs map[string]map[int16]bool) {
 	w.t.Helper()
 	one, two := 0, 0
 	for _, of := range epochs {
@@ -184,7 +184,7 @@ func (w *world) checkVersions(epochs map[string]map[int16]bool) {
 }
 
 // checkNothingOpen verifies that the last stable offset equals the end offset, also in the coordinators' own log.
-func (w *world) checkQuiet() {
+func (w *fixture) checkNothingOpen() {
 	w.t.Helper()
 	w.awaitStable(source)
 	w.awaitStable("__consumer_offsets")
@@ -198,7 +198,7 @@ func (w *world) checkQuiet() {
 }
 
 // awaitStable waits until a topic's last stable offsets reach its end offsets. Abandoned transactions time out.
-func (w *world) awaitStable(topic string) {
+func (w *fixture) awaitStable(topic string) {
 	w.t.Helper()
 	w.admin(func(ctx context.Context, a *kadm.Client) error {
 		for {

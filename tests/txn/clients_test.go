@@ -17,7 +17,7 @@ import (
 )
 
 // cuttableDialer holds a client's connections. Cutting them makes the client look killed to the broker.
-type line struct {
+type cuttableDialer struct {
 	mu    sync.Mutex
 	isCut bool
 	conns []net.Conn
@@ -25,7 +25,7 @@ type line struct {
 
 var errCut = errors.New("killed")
 
-func (l *line) dial(ctx context.Context, network, host string) (net.Conn, error) {
+func (l *cuttableDialer) dial(ctx context.Context, network, host string) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isCut {
@@ -38,7 +38,7 @@ func (l *line) dial(ctx context.Context, network, host string) (net.Conn, error)
 	return c, err
 }
 
-func (l *line) cut() {
+func (l *cuttableDialer) cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isCut = true
@@ -48,13 +48,13 @@ func (l *line) cut() {
 }
 
 // write runs a writer. Each transaction has one to three records for every partition, and a third are aborted.
-func (w *world) write(ctx context.Context, writer int) {
+func (w *fixture) write(ctx context.Context, writer int) {
 	r := w.random(uint64(100 + writer))
 	next := 0
 	for w.writing.Load() && ctx.Err() == nil {
 		further := []kgo.Opt{kgo.TransactionalID(fmt.Sprintf("writer-%d", writer)), kgo.TransactionTimeout(10 * txnTimeout)}
 		if r.IntN(2) == 0 {
-			further = append(further, old())
+			further = append(further, beforeKIP890())
 		}
 		c := w.client(further...)
 		for w.writing.Load() && ctx.Err() == nil {
@@ -71,20 +71,20 @@ func (w *world) write(ctx context.Context, writer int) {
 	}
 }
 
-func (w *world) setStatus(id txnID, s status) {
+func (w *fixture) setStatus(id txnID, s status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.status[id] = s
 }
 
 // setSize says how many records a copier's transaction has, if it is committed.
-func (w *world) setSize(tag string, records int) {
+func (w *fixture) setSize(tag string, records int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sizes[tag] = records
 }
 
-func (w *world) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id txnID) (status, error) {
+func (w *fixture) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id txnID) (status, error) {
 	if err := c.BeginTransaction(); err != nil {
 		return aborted, err
 	}
@@ -104,7 +104,7 @@ func (w *world) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id tx
 }
 
 // runCopiers runs a copier, and replaces it each time it dies.
-func (w *world) copies(ctx context.Context, copier int) {
+func (w *fixture) runCopiers(ctx context.Context, copier int) {
 	r := w.random(uint64(200 + copier))
 	var zombies sync.WaitGroup
 	defer zombies.Wait()
@@ -118,29 +118,29 @@ func (w *world) copies(ctx context.Context, copier int) {
 			w.t.Error(err)
 			return
 		}
-		if zombie := c.live(ctx); zombie != nil {
-			zombies.Go(func() { zombie(); c.bury() })
+		if zombie := c.run(ctx); zombie != nil {
+			zombies.Go(func() { zombie(); c.release() })
 		} else {
-			c.bury()
+			c.release()
 		}
 	}
 }
 
 // copier is one incarnation of a group member.
 type copier struct {
-	w       *world
+	w       *fixture
 	r       *rand.Rand
 	id      string // Its transactional id.
 	name    string
-	line    *line
+	dialer  *cuttableDialer
 	session *kgo.GroupTransactSession
 	turns   int
 	commits int
 	isCalm  bool // It is new, and started while no faults were injected.
 }
 
-func (w *world) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, error) {
-	l := &line{}
+func (w *fixture) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, error) {
+	l := &cuttableDialer{}
 	further := []kgo.Opt{
 		kgo.Dialer(l.dial), kgo.TransactionalID(id), kgo.TransactionTimeout(txnTimeout),
 		kgo.ConsumerGroup(group), kgo.ConsumeTopics(source), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -151,15 +151,15 @@ func (w *world) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, e
 		further = append(further, kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()))
 	}
 	if isOld {
-		further = append(further, old())
+		further = append(further, beforeKIP890())
 	}
 	s, err := kgo.NewGroupTransactSession(w.options(further...)...)
-	return &copier{w: w, r: r, id: id, name: name, line: l, session: s, isCalm: !isOld && w.calm.Load()}, err
+	return &copier{w: w, r: r, id: id, name: name, dialer: l, session: s, isCalm: !isOld && w.calm.Load()}, err
 }
 
 // run copies until the copier dies. The returned zombie function is what it still does after its successor has
 // started.
-func (c *copier) live(ctx context.Context) (zombie func()) {
+func (c *copier) run(ctx context.Context) (zombie func()) {
 	for c.w.copying.Load() && ctx.Err() == nil {
 		polled, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		fetches := c.session.PollRecords(polled, 1+c.r.IntN(300))
@@ -176,7 +176,7 @@ func (c *copier) live(ctx context.Context) (zombie func()) {
 		tag := fmt.Sprintf("%s.%d", c.name, c.turns)
 		if fate < 4 { // Dies with half of its work done.
 			_ = c.produce(ctx, tag, records[:(len(records)+1)/2])
-			c.line.cut()
+			c.dialer.cut()
 			c.w.counts.deaths.Add(1)
 			return nil
 		}
@@ -193,7 +193,7 @@ func (c *copier) live(ctx context.Context) (zombie func()) {
 		case fate < 21: // The offsets must have no effect either.
 			c.commitOffsets(ctx, records)
 			if fate < 18 {
-				c.line.cut()
+				c.dialer.cut()
 				c.w.counts.deaths.Add(1)
 				return nil
 			}
@@ -311,9 +311,9 @@ func (c *copier) end(ctx context.Context, commit bool, n int) bool {
 }
 
 // release frees the copier's resources. A dead copier cannot leave its group.
-func (c *copier) bury() {
+func (c *copier) release() {
 	if c.r.IntN(2) == 0 {
-		c.line.cut()
+		c.dialer.cut()
 	}
 	c.session.CloseAllowingRebalance()
 }

@@ -26,13 +26,13 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	source     = "source"
-	copied     = "copied"
-	group      = "copiers"
-	partitions = 4
-	writers    = 2
-	copiers    = 4
-	patience   = 90 * time.Second
+	source      = "source"
+	copied      = "copied"
+	group       = "copiers"
+	partitions  = 4
+	writers     = 2
+	copiers     = 4
+	testTimeout = 90 * time.Second
 
 	txnTimeout     = 1500 * time.Millisecond // After this, the broker aborts a transaction.
 	sessionTimeout = 1500 * time.Millisecond // After this, a dead copier is removed from the group.
@@ -46,7 +46,7 @@ var settings = []string{
 }
 
 // singleNode holds the settings for a single broker.
-var alone = []string{"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1"}
+var singleNode = []string{"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1"}
 
 // rounds is how often the broker is killed.
 func rounds(t *testing.T) int {
@@ -65,7 +65,7 @@ func rounds(t *testing.T) int {
 }
 
 // fixture is the state that all clients share.
-type world struct {
+type fixture struct {
 	t       *testing.T
 	addr    []string // Of all brokers.
 	factor  int16    // The replication factor.
@@ -95,12 +95,12 @@ const (
 	aborted
 )
 
-func (w *world) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(w.seed, stream)) }
+func (w *fixture) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(w.seed, stream)) }
 
 // TestExactlyOnce runs writers and copiers over a broker that is killed.
 func TestExactlyOnce(t *testing.T) {
 	t.Parallel()
-	exactlyOnce(t, 1, node.Start(t, slices.Concat(settings, alone)...))
+	exactlyOnce(t, 1, node.Start(t, slices.Concat(settings, singleNode)...))
 }
 
 // TestExactlyOnceInCluster does the same with three brokers, one of which fails at a time.
@@ -113,7 +113,7 @@ func TestExactlyOnceInCluster(t *testing.T) {
 }
 
 func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
-	w := &world{t: t, factor: copies, version: 2, seed: seeds.One(t), status: map[txnID]status{}, sizes: map[string]int{}}
+	w := &fixture{t: t, factor: copies, version: 2, seed: seeds.One(t), status: map[txnID]status{}, sizes: map[string]int{}}
 	for _, n := range nodes {
 		w.addr = append(w.addr, n.Addr)
 	}
@@ -128,7 +128,7 @@ func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
 		writing.Go(func() { w.write(ctx, i) })
 	}
 	for i := range copiers {
-		copying.Go(func() { w.copies(ctx, i) })
+		copying.Go(func() { w.runCopiers(ctx, i) })
 	}
 	r := w.random(0)
 	for round := range rounds(t) {
@@ -137,18 +137,18 @@ func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
 		if r.IntN(4) == 0 {
 			w.setVersion(3 - w.version)
 		}
-		w.harm(r, nodes)
+		w.injectFault(r, nodes)
 	}
-	w.longLife()
+	w.awaitLongLivedCopier()
 	w.writing.Store(false)
 	w.await("writers end", writing.Wait)
 	want := w.check(source)
 	t.Logf("%d records are committed in each partition", len(want[0]))
-	w.copiesAll()
+	w.awaitAllCopied()
 	w.copying.Store(false)
 	w.await("copiers end", copying.Wait)
 	w.checkCopy(want)
-	w.checkQuiet()
+	w.checkNothingOpen()
 	c := &w.counts
 	t.Logf("copiers: %d commits, %d aborts, %d deaths, %d zombies, %d too late, %d with offsets by hand, %d refused",
 		c.commits.Load(), c.aborts.Load(), c.deaths.Load(), c.zombies.Load(), c.late.Load(), c.offsets.Load(), c.refused.Load())
@@ -156,7 +156,7 @@ func exactlyOnce(t *testing.T, copies int16, nodes ...*node.Node) {
 
 // injectFault kills a broker. In a cluster, it may instead stop it cleanly, or pause it until it is fenced and then
 // resume it.
-func (w *world) harm(r *rand.Rand, nodes []*node.Node) {
+func (w *fixture) injectFault(r *rand.Rand, nodes []*node.Node) {
 	n := nodes[r.IntN(len(nodes))]
 	switch how := r.IntN(4); {
 	case how == 0 && len(nodes) > 1:
@@ -176,10 +176,10 @@ func (w *world) harm(r *rand.Rand, nodes []*node.Node) {
 }
 
 // progress waits until something more was copied.
-func (w *world) progress(round int) {
+func (w *fixture) progress(round int) {
 	w.t.Helper()
 	before := w.copied.Load()
-	for end := time.Now().Add(patience); w.copied.Load() == before; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(testTimeout); w.copied.Load() == before; time.Sleep(5 * time.Millisecond) {
 		if w.t.Failed() || time.Now().After(end) {
 			w.t.Fatalf("round %d: nothing is copied any more", round)
 		}
@@ -188,7 +188,7 @@ func (w *world) progress(round int) {
 
 // awaitLongLivedCopier waits, without kills, until a copier has committed three transactions of version 2.
 // checkVersions needs their epochs, and random kills may have prevented that so far.
-func (w *world) longLife() {
+func (w *fixture) awaitLongLivedCopier() {
 	w.t.Helper()
 	if w.version != 2 {
 		w.setVersion(2)
@@ -199,30 +199,30 @@ func (w *world) longLife() {
 	}
 }
 
-func (w *world) await(what string, f func()) {
+func (w *fixture) await(what string, f func()) {
 	w.t.Helper()
 	done := make(chan struct{})
 	go func() { f(); close(done) }()
 	select {
 	case <-done:
-	case <-time.After(patience):
-		w.t.Fatalf("%s: not after %v", what, patience)
+	case <-time.After(testTimeout):
+		w.t.Fatalf("%s: not after %v", what, testTimeout)
 	}
 }
 
 // options are shared by all clients. They retry quickly, because the broker is killed often.
-func (w *world) options(further ...kgo.Opt) []kgo.Opt {
+func (w *fixture) options(further ...kgo.Opt) []kgo.Opt {
 	return append([]kgo.Opt{
 		kgo.SeedBrokers(w.addr...), kgo.AlwaysRetryEOF(), kgo.DialTimeout(time.Second),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.RequestRetries(1000), kgo.RetryTimeout(patience),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.RequestRetries(1000), kgo.RetryTimeout(testTimeout),
 		kgo.MetadataMinAge(20 * time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 	}, further...)
 }
 
 // beforeKIP890 limits a client to the request versions before KIP-890.
-func old() kgo.Opt { return kgo.MaxVersions(kversion.V3_6_0()) }
+func beforeKIP890() kgo.Opt { return kgo.MaxVersions(kversion.V3_6_0()) }
 
-func (w *world) client(further ...kgo.Opt) *kgo.Client {
+func (w *fixture) client(further ...kgo.Opt) *kgo.Client {
 	w.t.Helper()
 	c, err := kgo.NewClient(w.options(further...)...)
 	if err != nil {
@@ -231,18 +231,18 @@ func (w *world) client(further ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-func (w *world) admin(f func(ctx context.Context, a *kadm.Client) error) {
+func (w *fixture) admin(f func(ctx context.Context, a *kadm.Client) error) {
 	w.t.Helper()
 	c := w.client()
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	if err := f(ctx, kadm.NewClient(c)); err != nil {
 		w.t.Fatal(err)
 	}
 }
 
-func (w *world) create() {
+func (w *fixture) create() {
 	w.t.Helper()
 	w.admin(func(ctx context.Context, a *kadm.Client) error {
 		created, err := a.CreateTopics(ctx, partitions, w.factor, nil, source, copied)
@@ -254,7 +254,7 @@ func (w *world) create() {
 }
 
 // setVersion changes the finalized transaction.version while transactions are open.
-func (w *world) setVersion(to int16) {
+func (w *fixture) setVersion(to int16) {
 	w.t.Helper()
 	kind := int8(1)
 	if to < w.version {

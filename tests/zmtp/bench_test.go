@@ -51,7 +51,7 @@ func publisher(b *testing.B, frames [2]int, us bool) (endpoint string, publish f
 			p.do(fmt.Sprintf("flood %d %d %d %s", count, frames[0], frames[1], inHex("a")))
 		}
 	}
-	s := ours(b, zmtp.Options{Kind: zmtp.XPub})
+	s := newSocket(b, zmtp.Options{Kind: zmtp.XPub})
 	return bind(b, s), func(count int) {
 		if count == 0 {
 			events(b, s, "+a 1")
@@ -85,7 +85,7 @@ func subscriber(b *testing.B, endpoint string, us bool) (receiveAll func()) {
 		p.do("connect " + endpoint)
 		return func() { p.do(fmt.Sprintf("count %d 1", b.N-1)) }
 	}
-	s := ours(b, zmtp.Options{Kind: zmtp.Sub})
+	s := newSocket(b, zmtp.Options{Kind: zmtp.Sub})
 	subscribe(b, s, "a")
 	connect(b, s, endpoint)
 	return func() {

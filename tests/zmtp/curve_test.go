@@ -47,7 +47,7 @@ func TestCurve(t *testing.T) {
 
 	publish := func(name string, curve *zmtp.Curve, theirs []any, key string) {
 		t.Run("publish as "+name, func(t *testing.T) {
-			pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Curve: curve, Welcome: []byte("aW")})
+			pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Curve: curve, Welcome: []byte("aW")})
 			sub := start(t, "SUB", theirs...)
 			sub.subscribe("a")
 			sub.do("connect " + bind(t, pub))
@@ -67,7 +67,7 @@ func TestCurve(t *testing.T) {
 
 	listen := func(name string, curve *zmtp.Curve, theirs []any) {
 		t.Run("subscribe as "+name, func(t *testing.T) {
-			sub := ours(t, zmtp.Options{Kind: zmtp.Sub, Curve: curve, Heartbeat: zmtp.Heartbeat{Interval: 5 * time.Millisecond, Timeout: patience}})
+			sub := newSocket(t, zmtp.Options{Kind: zmtp.Sub, Curve: curve, Heartbeat: zmtp.Heartbeat{Interval: 5 * time.Millisecond, Timeout: testTimeout}})
 			pub := start(t, "XPUB", append(theirs, zmqHeartbeat, 5, zmqHeartbeatTimeout, 60_000)...)
 			subscribe(t, sub, "a")
 			connect(t, sub, pub.bind())
@@ -81,7 +81,7 @@ func TestCurve(t *testing.T) {
 				n += len(b.Messages)
 				return n == 500
 			})
-			pub.answer()
+			pub.response()
 			if err := sub.Unsubscribe([]byte("a")); err != nil {
 				t.Fatal(err)
 			}
@@ -93,11 +93,11 @@ func TestCurve(t *testing.T) {
 }
 
 // A server rejects clients whose keys are not allowed.
-func TestCurveRefuses(t *testing.T) {
+func TestCurveRejectsUnknownClient(t *testing.T) {
 	serverPublic, serverSecret := theirKeys(t)
 	clientPublic, clientSecret := theirKeys(t)
 	asked := make(chan zmtp.Key, 100)
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Curve: &zmtp.Curve{
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Curve: &zmtp.Curve{
 		Server: true, Secret: parseKey(t, serverSecret),
 		Authenticate: func(k zmtp.Key, _ net.Addr) error {
 			select {

@@ -17,19 +17,19 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-func patient(t testing.TB) context.Context {
+func testContext(t testing.TB) context.Context {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// ours makes a socket of ours that is closed when the test ends.
-func ours(t testing.TB, o zmtp.Options) *zmtp.Socket {
+// newSocket makes a socket of ours that is closed when the test ends.
+func newSocket(t testing.TB, o zmtp.Options) *zmtp.Socket {
 	t.Helper()
 	s := zmtp.New(o)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		_ = s.Close(ctx)
 	})
@@ -72,7 +72,7 @@ func send(s *zmtp.Socket, frames ...string) {
 // receive calls f with each batch until it returns true.
 func receive(t testing.TB, s *zmtp.Socket, f func(b *zmtp.Batch) (enough bool)) {
 	t.Helper()
-	ctx := patient(t)
+	ctx := testContext(t)
 	for {
 		b, err := s.Receive(ctx)
 		if err != nil {
@@ -133,7 +133,7 @@ func TestPairs(t *testing.T) {
 	for _, kind := range []string{"SUB", "XSUB"} {
 		for _, weBind := range []bool{true, false} {
 			t.Run(fmt.Sprintf("XPUB to libzmq's %s, we bind: %v", kind, weBind), func(t *testing.T) {
-				pub := ours(t, zmtp.Options{Kind: zmtp.XPub})
+				pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 				sub := start(t, kind)
 				if weBind {
 					sub.do("connect " + bind(t, pub))
@@ -159,7 +159,7 @@ func TestPairs(t *testing.T) {
 	for _, kind := range []string{"PUB", "XPUB"} {
 		for _, weBind := range []bool{true, false} {
 			t.Run(fmt.Sprintf("SUB to libzmq's %s, we bind: %v", kind, weBind), func(t *testing.T) {
-				sub := ours(t, zmtp.Options{Kind: zmtp.Sub})
+				sub := newSocket(t, zmtp.Options{Kind: zmtp.Sub})
 				pub := start(t, kind)
 				if weBind {
 					pub.do("connect " + bind(t, sub))
@@ -227,7 +227,7 @@ func warm(t testing.TB, sub *zmtp.Socket, pub *peer, topic string) {
 
 // Our XPUB reports the same subscriptions as a verbose libzmq XPUB.
 func TestEverySubscription(t *testing.T) {
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub})
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 	endpoint := bind(t, pub)
 	one, two := start(t, "XSUB"), start(t, "XSUB")
 	one.do("connect " + endpoint)
@@ -247,14 +247,14 @@ func TestEverySubscription(t *testing.T) {
 
 // The welcome message is the first that a subscriber gets, in both directions.
 func TestWelcome(t *testing.T) {
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Welcome: []byte("W")})
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Welcome: []byte("W")})
 	sub := start(t, "SUB")
 	sub.subscribe("W", "a")
 	sub.do("connect " + bind(t, pub))
 	sub.expect("W")
 
 	theirs := start(t, "XPUB", zmqWelcome, "W")
-	ourSub := ours(t, zmtp.Options{Kind: zmtp.Sub})
+	ourSub := newSocket(t, zmtp.Options{Kind: zmtp.Sub})
 	subscribe(t, ourSub, "W")
 	connect(t, ourSub, theirs.bind())
 	expect(t, ourSub, "W")
@@ -264,7 +264,7 @@ func TestWelcome(t *testing.T) {
 func TestReconnect(t *testing.T) {
 	pub := start(t, "XPUB")
 	endpoint := pub.bind()
-	sub := ours(t, zmtp.Options{Kind: zmtp.Sub})
+	sub := newSocket(t, zmtp.Options{Kind: zmtp.Sub})
 	subscribe(t, sub, "a", "b")
 	connect(t, sub, endpoint)
 	for range 3 {
@@ -284,11 +284,11 @@ func TestReconnect(t *testing.T) {
 	for n := range 3 {
 		events(t, ourPub, "+a 1")
 		send(ourPub, "a", fmt.Sprint(n))
-		if err := ourPub.Close(patient(t)); err != nil {
+		if err := ourPub.Close(testContext(t)); err != nil {
 			t.Fatal(err)
 		}
 		theirSub.expect(fmt.Sprint("a|", n)) // Close has waited for it.
-		ourPub = ours(t, zmtp.Options{Kind: zmtp.XPub})
+		ourPub = newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 		if _, err := ourPub.Bind(endpoint); err != nil {
 			t.Fatal(err)
 		}
@@ -326,7 +326,7 @@ func (c countingConn) Write(p []byte) (int, error) {
 // eventually polls for a condition that has no notification.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for ctx := patient(t); !ok(); time.Sleep(time.Millisecond) {
+	for ctx := testContext(t); !ok(); time.Sleep(time.Millisecond) {
 		if ctx.Err() != nil {
 			t.Fatalf("still not: %s", what)
 		}
@@ -342,7 +342,7 @@ func TestHeartbeats(t *testing.T) {
 				counts.Listener, err = net.Listen(network, address)
 				return counts, err
 			}
-			pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Heartbeat: heartbeat, Listen: listen})
+			pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Heartbeat: heartbeat, Listen: listen})
 			sub := start(t, "SUB", options...)
 			sub.subscribe("a")
 			sub.do("connect " + bind(t, pub))
@@ -356,14 +356,14 @@ func TestHeartbeats(t *testing.T) {
 			sub.expect("a")
 		})
 	}
-	f("ours", zmtp.Heartbeat{Interval: 10 * time.Millisecond, Timeout: patience}, func(c *counting) int64 { return c.read.Load() })
+	f("ours", zmtp.Heartbeat{Interval: 10 * time.Millisecond, Timeout: testTimeout}, func(c *counting) int64 { return c.read.Load() })
 	f("libzmq's", zmtp.Heartbeat{}, func(c *counting) int64 { return c.written.Load() },
-		zmqHeartbeat, 10, zmqHeartbeatTimeout, int(patience.Milliseconds()))
+		zmqHeartbeat, 10, zmqHeartbeatTimeout, int(testTimeout.Milliseconds()))
 }
 
 // A peer that stops responding is disconnected, and reconnects when it resumes.
 func TestSilentPeer(t *testing.T) {
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Heartbeat: zmtp.Heartbeat{Interval: 50 * time.Millisecond, Timeout: 200 * time.Millisecond}})
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Heartbeat: zmtp.Heartbeat{Interval: 50 * time.Millisecond, Timeout: 200 * time.Millisecond}})
 	sub := start(t, "SUB")
 	sub.subscribe("a")
 	sub.do("connect " + bind(t, pub))
@@ -377,14 +377,14 @@ func TestSilentPeer(t *testing.T) {
 // A stalled subscriber fills only its own queue, and does not affect others.
 func TestStalledSubscriber(t *testing.T) {
 	const count, highWater = 150_000, 10_000
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub, SendHighWater: highWater})
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, SendHighWater: highWater})
 	endpoint := bind(t, pub)
 	stalled := start(t, "SUB", zmqReceiveHWM, 1000)
 	stalled.subscribe("a")
 	stalled.do("connect " + endpoint)
 	events(t, pub, "+a 1")
 	stalled.signal(syscall.SIGSTOP)
-	healthy := ours(t, zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: highWater})
+	healthy := newSocket(t, zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: highWater})
 	subscribe(t, healthy, "a")
 	connect(t, healthy, endpoint)
 	reads := events(t, pub, "+a 1")
@@ -411,13 +411,13 @@ func TestStalledSubscriber(t *testing.T) {
 	}
 	stalled.signal(syscall.SIGCONT)
 	stalled.begin(fmt.Sprintf("count %d 1", count))
-	ctx := patient(t)
+	ctx := testContext(t)
 	if err := pub.Flush(ctx); err != nil {
 		t.Fatal(err)
 	}
 	pub.Send(numbered("a", count))
 	var got, disorder int
-	if _, err := fmt.Sscan(stalled.answer(), &got, &disorder); err != nil || disorder > 0 || got >= count {
+	if _, err := fmt.Sscan(stalled.response(), &got, &disorder); err != nil || disorder > 0 || got >= count {
 		t.Errorf("the stalled one received %d, %d of them out of order (%v)", got, disorder, err)
 	}
 }
@@ -440,7 +440,7 @@ func numbered(topic string, n int) []byte {
 // what then arrives is in order.
 func TestFullInbox(t *testing.T) {
 	pub := start(t, "XPUB", zmqXPubNoDrop, 1)
-	sub := ours(t, zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: 500})
+	sub := newSocket(t, zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: 500})
 	subscribe(t, sub, "a")
 	connect(t, sub, pub.bind())
 	pub.expect("\x01a")
@@ -460,13 +460,13 @@ func TestFullInbox(t *testing.T) {
 		}
 		return next == count
 	})
-	pub.answer()
+	pub.response()
 }
 
 // Nothing is lost on the way to a libzmq that keeps up.
 func TestManyToLibzmq(t *testing.T) {
 	const count = 200_000
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub})
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 	sub := start(t, "SUB", zmqReceiveHWM, 0)
 	sub.subscribe("a")
 	sub.do("connect " + bind(t, pub))
@@ -476,20 +476,20 @@ func TestManyToLibzmq(t *testing.T) {
 	for n := range count {
 		batch = append(batch, zmtp.Message{numbered("a", n), []byte("x")})
 		if len(batch) == cap(batch) {
-			if _, err := pub.SendWait(patient(t), batch); err != nil {
+			if _, err := pub.SendWait(testContext(t), batch); err != nil {
 				t.Fatal(err)
 			}
 			batch = batch[:0]
 		}
 	}
-	if got := sub.answer(); got != fmt.Sprint(count, " 0") {
+	if got := sub.response(); got != fmt.Sprint(count, " 0") {
 		t.Errorf("libzmq counted %s, want %d in order", got, count)
 	}
 }
 
 // IPv6, and an endpoint that is given up and taken again.
 func TestIPv6(t *testing.T) {
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub})
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 	endpoint, err := pub.Bind("tcp://[::1]:*")
 	if err != nil {
 		t.Log("this machine has no IPv6: ", err) // The package's own tests have it in memory.

@@ -20,8 +20,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// patience is how long anything may take on a busy machine.
-const patience = time.Minute
+// testTimeout is how long anything may take on a busy machine.
+const testTimeout = time.Minute
 
 // Options of libzmq, by their numbers in zmq.h.
 const (
@@ -146,9 +146,9 @@ func (p *peer) begin(command string) {
 	}
 }
 
-func (p *peer) answer() string {
+func (p *peer) response() string {
 	p.t.Helper()
-	late := time.AfterFunc(patience, func() { _ = p.process.Process.Kill() })
+	late := time.AfterFunc(testTimeout, func() { _ = p.process.Process.Kill() })
 	defer late.Stop()
 	line, err := p.out.ReadString('\n')
 	if err != nil {
@@ -161,7 +161,7 @@ func (p *peer) answer() string {
 func (p *peer) do(command string) string {
 	p.t.Helper()
 	p.begin(command)
-	return p.answer()
+	return p.response()
 }
 
 func (p *peer) bind() (endpoint string) {
