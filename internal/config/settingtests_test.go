@@ -51,7 +51,7 @@ func proofs() map[string]string {
 		"security/keystore.TestNameSettings":       "ssl.principal.mapping.rules",
 		"security/keystore.TestCallSettings":       "ssl.endpoint.identification.algorithm",
 		"broker.TestDynamicKeystoreSettings":       "ssl.allow.dn.changes ssl.allow.san.changes",
-		"config.TestProtocolOfNodes":               "security.inter.broker.protocol",
+		"config.TestInterBrokerProtocol":           "security.inter.broker.protocol",
 		"broker.TestAuthorizerSettings":            "authorizer.class.name super.users allow.everyone.if.no.acl.found",
 		"broker.TestTLSSettings": "ssl.keystore.type ssl.truststore.type ssl.keystore.location ssl.keystore.key ssl.keystore.certificate.chain ssl.keystore.password ssl.key.password " +
 			"ssl.truststore.location ssl.truststore.certificates ssl.truststore.password ssl.client.auth ssl.enabled.protocols ssl.cipher.suites",
@@ -110,11 +110,11 @@ func proofs() map[string]string {
 			"group.consumer.session.timeout.ms group.consumer.min.session.timeout.ms group.consumer.max.session.timeout.ms " +
 			"group.consumer.migration.policy group.consumer.assignment.interval.ms group.consumer.min.assignment.interval.ms " +
 			"group.consumer.max.assignment.interval.ms group.consumer.regex.refresh.interval.ms",
-		"broker.TestPerGroupSettings":                   "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
-		"server/kafkaapi.TestAddPartitionRetrySettings": "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
-		"tests/dafka.TestBridge":                        "dafka.enable dafka.config dafka.producers",
-		"tests/dafka.TestMostPartitions":                "dafka.max.partitions",
-		"tests/dafka.TestPublishedTopic":                "dafka.publish",
+		"broker.TestPerGroupSettings":                       "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
+		"server/kafkaapi.TestAddPartitionRetrySettings":     "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
+		"tests/dafka.TestBridgeGivesEachProducerAPartition": "dafka.enable dafka.config dafka.producers",
+		"tests/dafka.TestBridgeEnforcesMaxPartitions":       "dafka.max.partitions",
+		"tests/dafka.TestBridgePublishesCommittedRecords":   "dafka.publish",
 
 		"broker.TestTransactionSettings": "transaction.max.timeout.ms transactional.id.expiration.ms transaction.partition.verification.enable " +
 			"transaction.abort.timed.out.transaction.cleanup.interval.ms transaction.remove.expired.transaction.cleanup.interval.ms",

@@ -95,7 +95,7 @@ func (c *rdkafkaCopier) begin() {
 	c.must(c.producer.BeginTransaction())
 	offsets := map[int32]kafka.Offset{}
 	c.pending = 0
-	for end := time.Now().Add(patience); c.pending == 0 || c.pending < 9 && c.copied+c.pending < numbers; {
+	for end := time.Now().Add(testTimeout); c.pending == 0 || c.pending < 9 && c.copied+c.pending < numbers; {
 		if time.Now().After(end) {
 			c.t.Fatalf("%s: no more than %d records", c.name, c.copied+c.pending)
 		}
@@ -127,7 +127,7 @@ func (c *rdkafkaCopier) end(commit bool) {
 	c.must(c.producer.AbortTransaction(c.t.Context()))
 	assigned, err := c.consumer.Assignment()
 	c.must(err)
-	at, err := c.consumer.Committed(assigned, int(patience.Milliseconds()))
+	at, err := c.consumer.Committed(assigned, int(testTimeout.Milliseconds()))
 	c.must(err)
 	for _, p := range at {
 		if p.Offset < 0 {

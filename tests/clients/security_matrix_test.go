@@ -35,7 +35,7 @@ import (
 )
 
 // securityCase is one combination of listener and credentials with which the user olga connects.
-type way struct {
+type securityCase struct {
 	Name, Addr, Protocol string
 	Mechanism, Secret    string // Secret is the password or token. Both are empty with a client certificate.
 	CA, Own              string // PEM files. Both are empty without TLS, and Own is empty with a SASL mechanism.
@@ -52,25 +52,25 @@ const (
 // TestSecurityMatrix connects each client family with each SASL mechanism and with a client certificate, to
 // listeners with each keystore type. Only olga is authorized, so a successful produce proves that the client
 // authenticated as olga.
-func TestEveryWay(t *testing.T) {
+func TestSecurityMatrix(t *testing.T) {
 	t.Parallel()
-	token, keys := issue(t)
-	_, ways := startWays(t, token, keys)
-	each := func(family string, write func(*testing.T, way)) {
-		for _, w := range ways {
+	token, keys := startOAuthServer(t)
+	_, cases := startSecureBroker(t, token, keys)
+	each := func(family string, write func(*testing.T, securityCase)) {
+		for _, w := range cases {
 			t.Run(family+"/"+w.Name, func(t *testing.T) { write(t, w) })
 		}
 	}
-	each("franz-go", franzWay)
-	each("Sarama", saramaWay)
-	each("librdkafka", rdkafkaWay)
+	each("franz-go", checkFranz)
+	each("Sarama", checkSarama)
+	each("librdkafka", checkLibrdkafka)
 	t.Run("KafkaJS", func(t *testing.T) {
 		dir := t.TempDir()
 		_, js := nodeProgram(t, dir)
-		run(t, "", js[0], filepath.Join(dir, "ways.js"), jsonFile(t, ways))
+		run(t, "", js[0], filepath.Join(dir, "security.js"), jsonFile(t, cases))
 	})
-	t.Run("Java", func(t *testing.T) { javaWays(t, ways, token) })
-	t.Run("openssl", func(t *testing.T) { opensslWays(t, ways) })
+	t.Run("Java", func(t *testing.T) { checkJava(t, cases, token) })
+	t.Run("openssl", func(t *testing.T) { checkOpenSSL(t, cases) })
 }
 
 func must(t *testing.T, err error) {
@@ -81,7 +81,7 @@ func must(t *testing.T, err error) {
 }
 
 // startOAuthServer returns a token for olga and the URL of the JWKS that verifies it.
-func issue(t *testing.T) (token, keys string) {
+func startOAuthServer(t *testing.T) (token, keys string) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	must(t, err)
 	encode, now := base64.RawURLEncoding.EncodeToString, time.Now().Unix()
@@ -98,7 +98,7 @@ func issue(t *testing.T) (token, keys string) {
 
 // startSecureBroker starts a broker with two listeners for each keystore type, and one without TLS. The first case
 // that it returns uses a client certificate.
-func startWays(t *testing.T, token, keys string) (*node.Node, []way) {
+func startSecureBroker(t *testing.T, token, keys string) (*node.Node, []securityCase) {
 	at, ca := certificates(t)
 	text := func(file string) string {
 		b, err := os.ReadFile(file)
@@ -113,19 +113,19 @@ func startWays(t *testing.T, token, keys string) (*node.Node, []way) {
 		"delegation.token.secret.key=" + tokenKey, "http.login=olga:" + httpPassword, "log.level=debug", "durability=os",
 		"listener.name.clear.oauthbearer.sasl.oauthbearer.client.credentials.client.secret=" + olgasPassword,
 	}
-	var doors []way
+	var listenerCases []securityCase
 	var listeners, protocols []string
-	listen := func(w way, settings ...string) {
+	listen := func(w securityCase, settings ...string) {
 		name := strings.ToUpper(w.Name)
-		doors, listeners, protocols = append(doors, w), append(listeners, name+"://127.0.0.1:0"), append(protocols, name+":"+w.Protocol)
+		listenerCases, listeners, protocols = append(listenerCases, w), append(listeners, name+"://127.0.0.1:0"), append(protocols, name+":"+w.Protocol)
 		for _, s := range settings {
 			options = append(options, "listener.name."+w.Name+"."+s)
 		}
 	}
 	const users = `plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="` + olgasPassword + `";`
 	store := func(name string, settings ...string) {
-		listen(way{Name: name, Protocol: "SSL", CA: ca, Own: at("client.pem")}, append(settings, "ssl.client.auth=required")...)
-		listen(way{Name: name + "_sasl", Protocol: "SASL_SSL", CA: ca}, append(settings, users)...)
+		listen(securityCase{Name: name, Protocol: "SSL", CA: ca, Own: at("client.pem")}, append(settings, "ssl.client.auth=required")...)
+		listen(securityCase{Name: name + "_sasl", Protocol: "SASL_SSL", CA: ca}, append(settings, users)...)
 	}
 	key, _, _ := strings.Cut(text(at("server.pem")), "-----BEGIN CERTIFICATE")
 	store("jks", "ssl.keystore.location="+at("server.jks"), "ssl.keystore.password=castle1", "ssl.key.password=village2", "ssl.truststore.location="+at("trust.jks"))
@@ -133,38 +133,38 @@ func startWays(t *testing.T, token, keys string) (*node.Node, []way) {
 	store("pem", "ssl.keystore.type=PEM", "ssl.keystore.location="+at("encrypted.pem"), "ssl.key.password=village2", "ssl.truststore.location="+at("client.crt"))
 	store("inline", "ssl.keystore.type=PEM", "ssl.keystore.key="+key, "ssl.keystore.certificate.chain="+text(ca), "ssl.truststore.certificates="+text(at("client.crt")),
 		"ssl.enabled.protocols=TLSv1.2", "ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384")
-	listen(way{Name: "clear", Protocol: "SASL_PLAINTEXT"}, users)
+	listen(securityCase{Name: "clear", Protocol: "SASL_PLAINTEXT"}, users)
 	n := node.Start(t, append(options, "listeners="+strings.Join(listeners, ","), "listener.security.protocol.map="+strings.Join(protocols, ","))...)
 
-	var ways []way
-	for i, w := range doors {
+	var cases []securityCase
+	for i, w := range listenerCases {
 		if w.Addr = n.Addrs[i]; w.Own != "" {
-			ways = append(ways, w)
+			cases = append(cases, w)
 			continue
 		}
 		for _, m := range mechanisms {
-			w.Name, w.Mechanism, w.Secret = doors[i].Name+"-"+m, m, olgasPassword
+			w.Name, w.Mechanism, w.Secret = listenerCases[i].Name+"-"+m, m, olgasPassword
 			if m == "OAUTHBEARER" {
 				w.Secret = token
 			}
-			ways = append(ways, w)
+			cases = append(cases, w)
 		}
 	}
-	run(t, olgasPassword, node.Binary(t), ways[0].flags("user", "add", "olga", "--password-stdin")...)
-	run(t, "", node.Binary(t), ways[0].flags("topic", "create", "letters")...)
-	return n, ways
+	run(t, olgasPassword, node.Binary(t), cases[0].flags("user", "add", "olga", "--password-stdin")...)
+	run(t, "", node.Binary(t), cases[0].flags("topic", "create", "letters")...)
+	return n, cases
 }
 
 // flags appends the barnabas flags that connect with this case's client certificate.
-func (w way) flags(words ...string) []string {
+func (w securityCase) flags(words ...string) []string {
 	return append(words, "-b", w.Addr, "--ca", w.CA, "--cert", w.Own, "--key", w.Own)
 }
 
-func (w way) tls(t *testing.T) *tls.Config {
+func (w securityCase) tls(t *testing.T) *tls.Config {
 	if w.CA == "" {
 		return nil
 	}
-	c := trusting(t, w.CA)
+	c := tlsConfigTrusting(t, w.CA)
 	if w.Own != "" {
 		own, err := tls.LoadX509KeyPair(w.Own, w.Own)
 		must(t, err)
@@ -173,7 +173,7 @@ func (w way) tls(t *testing.T) *tls.Config {
 	return c
 }
 
-func (w way) sasl() sasl.Mechanism {
+func (w securityCase) sasl() sasl.Mechanism {
 	return map[string]sasl.Mechanism{
 		"PLAIN":         plain.Auth{User: "olga", Pass: w.Secret}.AsMechanism(),
 		"SCRAM-SHA-256": scram.Auth{User: "olga", Pass: w.Secret}.AsSha256Mechanism(),
@@ -182,19 +182,19 @@ func (w way) sasl() sasl.Mechanism {
 	}[w.Mechanism]
 }
 
-func (w way) franz(t *testing.T, more ...kgo.Opt) (context.Context, *kgo.Client) {
+func (w securityCase) franz(t *testing.T, more ...kgo.Opt) (context.Context, *kgo.Client) {
 	if w.Mechanism != "" {
 		more = append(more, kgo.SASL(w.sasl()))
 	}
 	cl, err := kgo.NewClient(append(more, kgo.SeedBrokers(w.Addr), kgo.DialTLSConfig(w.tls(t)), kgo.DisableClientMetrics())...)
 	must(t, err)
 	t.Cleanup(cl.Close)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx, cl
 }
 
-func franzWay(t *testing.T, w way) {
+func checkFranz(t *testing.T, w securityCase) {
 	ctx, cl := w.franz(t, kgo.ConsumeTopics("letters"), kgo.FetchMaxWait(10*time.Millisecond))
 	must(t, cl.ProduceSync(ctx, &kgo.Record{Topic: "letters", Value: []byte(w.Name)}).FirstErr())
 	must(t, cl.PollFetches(ctx).Err())
@@ -202,10 +202,10 @@ func franzWay(t *testing.T, w way) {
 
 // saramaLogin implements what Sarama leaves to its users: the token provider and the SCRAM client.
 type saramaLogin struct {
-	way
-	talk  sasl.Session
-	first []byte
-	done  bool
+	securityCase
+	session sasl.Session
+	first   []byte
+	done    bool
 }
 
 func (s *saramaLogin) Token() (*sarama.AccessToken, error) {
@@ -213,27 +213,27 @@ func (s *saramaLogin) Token() (*sarama.AccessToken, error) {
 }
 
 func (s *saramaLogin) Begin(_, _, _ string) (err error) {
-	s.talk, s.first, err = s.sasl().Authenticate(context.Background(), s.Addr)
+	s.session, s.first, err = s.sasl().Authenticate(context.Background(), s.Addr)
 	return err
 }
 
-func (s *saramaLogin) Step(said string) (_ string, err error) {
+func (s *saramaLogin) Step(output string) (_ string, err error) {
 	words := s.first
-	if said != "" {
-		s.done, words, err = s.talk.Challenge([]byte(said))
+	if output != "" {
+		s.done, words, err = s.session.Challenge([]byte(output))
 	}
 	return string(words), err
 }
 
 func (s *saramaLogin) Done() bool { return s.done }
 
-func saramaWay(t *testing.T, w way) {
+func checkSarama(t *testing.T, w securityCase) {
 	c := sarama.NewConfig()
 	c.Producer.Return.Successes = true
 	c.Net.TLS.Enable, c.Net.TLS.Config = w.CA != "", w.tls(t)
 	s := &c.Net.SASL
 	s.Enable, s.Mechanism, s.User, s.Password = w.Mechanism != "", sarama.SASLMechanism(w.Mechanism), "olga", w.Secret
-	s.TokenProvider, s.SCRAMClientGeneratorFunc = &saramaLogin{way: w}, func() sarama.SCRAMClient { return &saramaLogin{way: w} }
+	s.TokenProvider, s.SCRAMClientGeneratorFunc = &saramaLogin{securityCase: w}, func() sarama.SCRAMClient { return &saramaLogin{securityCase: w} }
 	p, err := sarama.NewSyncProducer([]string{w.Addr}, c)
 	must(t, err)
 	defer p.Close()
@@ -241,8 +241,8 @@ func saramaWay(t *testing.T, w way) {
 	must(t, err)
 }
 
-func rdkafkaWay(t *testing.T, w way) {
-	c := rdkafka.ConfigMap{"bootstrap.servers": w.Addr, "security.protocol": w.Protocol, "message.timeout.ms": int(patience.Milliseconds()), "log_level": 3, "enable.metrics.push": false}
+func checkLibrdkafka(t *testing.T, w securityCase) {
+	c := rdkafka.ConfigMap{"bootstrap.servers": w.Addr, "security.protocol": w.Protocol, "message.timeout.ms": int(testTimeout.Milliseconds()), "log_level": 3, "enable.metrics.push": false}
 	for key, value := range map[string]string{
 		"ssl.ca.location": w.CA, "ssl.certificate.location": w.Own, "ssl.key.location": w.Own, "sasl.mechanism": w.Mechanism, "sasl.username": "olga", "sasl.password": w.Secret,
 	} {
@@ -263,8 +263,8 @@ func rdkafkaWay(t *testing.T, w way) {
 
 // checkJava runs AclCommand, ConfigCommand and the Java producer with each mechanism and each keystore type. All
 // combinations would take too long.
-func javaWays(t *testing.T, ways []way, token string) {
-	ways = slices.DeleteFunc(slices.Clone(ways), func(w way) bool {
+func checkJava(t *testing.T, cases []securityCase, token string) {
+	cases = slices.DeleteFunc(slices.Clone(cases), func(w securityCase) bool {
 		return !slices.Contains([]string{"jks", "jks_sasl-PLAIN", "pkcs12_sasl-SCRAM-SHA-256", "pem_sasl-SCRAM-SHA-512", "inline_sasl-OAUTHBEARER"}, w.Name)
 	})
 	dir := t.TempDir()
@@ -274,7 +274,7 @@ func javaWays(t *testing.T, ways []way, token string) {
 	}
 	tokenURL := "file://" + write("token", token)
 	s := &toolScript{flags: []string{"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls=" + tokenURL}}
-	for _, w := range ways {
+	for _, w := range cases {
 		s.addr = w.Addr
 		by := " --command-config " + write(w.Name, w.properties(tokenURL))
 		s.do(0, "Adding ACLs", "AclCommand"+by+" --add --allow-principal User:pepi --operation Read --topic "+w.Name)
@@ -282,12 +282,12 @@ func javaWays(t *testing.T, ways []way, token string) {
 		s.do(0, "^1 records sent", "ProducerPerformance"+by+" --topic letters --num-records 1 --record-size 10 --throughput -1")
 	}
 	s.run(t)
-	if rules := run(t, "", node.Binary(t), ways[0].flags("acl", "list", "pepi")...); strings.Count(rules, "\n") != len(ways) {
-		t.Errorf("want %d ACLs:\n%s", len(ways), rules)
+	if acls := run(t, "", node.Binary(t), cases[0].flags("acl", "list", "pepi")...); strings.Count(acls, "\n") != len(cases) {
+		t.Errorf("want %d ACLs:\n%s", len(cases), acls)
 	}
 }
 
-func (w way) properties(tokenURL string) string {
+func (w securityCase) properties(tokenURL string) string {
 	const security, password = "org.apache.kafka.common.security.", ` required username="olga" password="` + olgasPassword + `";`
 	text := "enable.metrics.push=false\nsecurity.protocol=" + w.Protocol
 	if w.CA != "" {
@@ -307,11 +307,11 @@ func (w way) properties(tokenURL string) string {
 }
 
 // checkOpenSSL verifies the certificate chain, protocol versions and ciphers of each keystore type with s_client.
-func opensslWays(t *testing.T, ways []way) {
-	for _, w := range ways {
+func checkOpenSSL(t *testing.T, cases []securityCase) {
+	for _, w := range cases {
 		f := func(works bool, want string, flags ...string) {
 			t.Helper()
-			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 			defer cancel()
 			words := []string{"s_client", "-brief", "-connect", w.Addr, "-CAfile", w.CA, "-verify_return_error", "-verify_hostname", "castle"}
 			out, err := exec.CommandContext(ctx, node.Tool(t, "openssl"), append(words, flags...)...).CombinedOutput()
@@ -335,22 +335,22 @@ func opensslWays(t *testing.T, ways []way) {
 
 // TestSecretsAreNotLeaked makes authentications and changes of secrets succeed and fail, and searches the broker's
 // responses and log for the secrets.
-func TestNoSecretIsTold(t *testing.T) {
+func TestSecretsAreNotLeaked(t *testing.T) {
 	t.Parallel()
-	token, keys := issue(t)
-	n, ways := startWays(t, token, keys)
-	said := n.Log()
-	for _, w := range ways[1:5] {
-		t.Run(w.Mechanism, func(t *testing.T) { franzWay(t, w) })
+	token, keys := startOAuthServer(t)
+	n, cases := startSecureBroker(t, token, keys)
+	output := n.Log()
+	for _, w := range cases[1:5] {
+		t.Run(w.Mechanism, func(t *testing.T) { checkFranz(t, w) })
 		w.Secret += wrongPassword
 		ctx, cl := w.franz(t, kgo.RequestRetries(0))
 		err := cl.Ping(ctx)
 		if err == nil {
 			t.Fatalf("%s accepts a wrong secret", w.Name)
 		}
-		said += err.Error()
+		output += err.Error()
 	}
-	ctx, cl := ways[0].franz(t)
+	ctx, cl := cases[0].franz(t)
 	admin := kadm.NewClient(cl)
 	for _, key := range []string{
 		"listener.name.pkcs12.ssl.keystore.password", "ssl.key.password", "listener.name.inline.ssl.keystore.key", "listener.name.clear.plain.sasl.jaas.config",
@@ -364,13 +364,13 @@ func TestNoSecretIsTold(t *testing.T) {
 				must(t, err)
 				text, err := json.Marshal([]any{changed, described})
 				must(t, err)
-				said += string(text)
+				output += string(text)
 			}
 		}
 	}
 	n.Stop()
-	said += n.Log()
-	if !strings.Contains(said, "msg=configuration") {
+	output += n.Log()
+	if !strings.Contains(output, "msg=configuration") {
 		t.Error("the start of the log was not captured")
 	}
 	at, _ := certificates(t)
@@ -378,8 +378,8 @@ func TestNoSecretIsTold(t *testing.T) {
 	must(t, err)
 	_, key, _ := strings.Cut(string(file), "PRIVATE KEY-----\n")
 	for _, secret := range []string{olgasPassword, wrongPassword, tokenKey, httpPassword, "castle1", "village2", token[len(token)-40:], key[:60]} {
-		if i := strings.Index(said, secret); i >= 0 {
-			t.Errorf("a secret was leaked: %s", said[max(0, i-300):i+len(secret)])
+		if i := strings.Index(output, secret); i >= 0 {
+			t.Errorf("a secret was leaked: %s", output[max(0, i-300):i+len(secret)])
 		}
 	}
 }

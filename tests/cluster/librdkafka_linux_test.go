@@ -22,7 +22,7 @@ import (
 
 // runLibrdkafkaClient runs an idempotent producer, a group consumer and a transactional copier with librdkafka.
 // Package ledger defines their protocol.
-func numbers(args []string) {
+func runLibrdkafkaClient(args []string) {
 	bootstrap, topic := args[0], args[1]
 	partitions, err := strconv.Atoi(args[2])
 	must(err)
@@ -41,7 +41,7 @@ func numbers(args []string) {
 		supervise("copier", func(a *attempt) error { return copyNumbers(a, common, topic, partitions, &written) })
 	})
 	n := writeNumbers(common, topic, partitions)
-	say("written", n)
+	report("written", n)
 	written.Store(n)
 	reading.Wait()
 }
@@ -93,17 +93,17 @@ func must(err error) {
 	}
 }
 
-var saying sync.Mutex
+var reportMu sync.Mutex
 
-func say(what ...any) {
-	saying.Lock()
-	defer saying.Unlock()
+func report(what ...any) {
+	reportMu.Lock()
+	defer reportMu.Unlock()
 	fmt.Println(what...)
 }
 
-func with(common, further kafka.ConfigMap) *kafka.ConfigMap {
+func mergeConfig(common, overrides kafka.ConfigMap) *kafka.ConfigMap {
 	all := kafka.ConfigMap{}
-	for _, m := range []kafka.ConfigMap{common, further} {
+	for _, m := range []kafka.ConfigMap{common, overrides} {
 		for k, v := range m {
 			all[k] = v
 		}
@@ -113,29 +113,29 @@ func with(common, further kafka.ConfigMap) *kafka.ConfigMap {
 
 // writeNumbers produces until standard input ends, and returns the number of records per partition.
 func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64) {
-	out, err := kafka.NewProducer(with(common, kafka.ConfigMap{
+	out, err := kafka.NewProducer(mergeConfig(common, kafka.ConfigMap{
 		"enable.idempotence": true, "linger.ms": 0, "message.timeout.ms": 0, "request.timeout.ms": 500,
 		// If one request is rejected and the next succeeds, librdkafka bumps the epoch for all partitions, and resends
 		// batches that other brokers may have accepted.
 		"max.in.flight.requests.per.connection": 1,
 	}))
 	must(err)
-	var told atomic.Bool
+	var stopped atomic.Bool
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
-		told.Store(true)
+		stopped.Store(true)
 	}()
 	go func() {
 		for e := range out.Events() {
 			if m, ok := e.(*kafka.Message); ok {
 				must(m.TopicPartition.Error)
-				say("acked", m.TopicPartition.Partition, string(m.Value))
+				report("acked", m.TopicPartition.Partition, string(m.Value))
 			} else if e, ok := e.(kafka.Error); ok && e.IsFatal() {
 				must(e)
 			}
 		}
 	}()
-	for ; !told.Load(); n++ {
+	for ; !stopped.Load(); n++ {
 		for p := range partitions {
 			at := kafka.TopicPartition{Topic: &topic, Partition: int32(p)}
 			for {
@@ -156,7 +156,7 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 
 // readNumbers reads until next, the position in each partition, has reached what was written.
 func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic.Int64, written *atomic.Int64) error {
-	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
+	in, err := kafka.NewConsumer(mergeConfig(common, kafka.ConfigMap{
 		"group.id": topic, "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
 		"max.poll.interval.ms": 45_000, "client.rack": "reader", // A consumer with a rack may be redirected to the tail of a chain.
 	}))
@@ -175,7 +175,7 @@ func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic
 		if m, ok := in.Poll(100).(*kafka.Message); ok && m.TopicPartition.Error == nil && !a.abandoned.Load() {
 			a.records.Add(1)
 			at := m.TopicPartition
-			say("read", at.Partition, int64(at.Offset), string(m.Value))
+			report("read", at.Partition, int64(at.Offset), string(m.Value))
 			next[at.Partition].Store(int64(at.Offset) + 1)
 		}
 		if time.Since(committed) < 100*time.Millisecond {
@@ -185,7 +185,7 @@ func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic
 		all, err := in.Commit()
 		for _, at := range all {
 			if err == nil && at.Error == nil && at.Offset >= 0 && !a.abandoned.Load() {
-				say("committed", at.Partition, int64(at.Offset))
+				report("committed", at.Partition, int64(at.Offset))
 			}
 		}
 	}
@@ -195,13 +195,13 @@ func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic
 // copyNumbers copies until its group has committed everything that was written, or until a transaction fails. The
 // next attempt then resumes after the last committed transaction.
 func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) (failed error) {
-	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
+	in, err := kafka.NewConsumer(mergeConfig(common, kafka.ConfigMap{
 		"group.id": topic + "-copiers", "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
 		"max.poll.interval.ms": 45_000, "statistics.interval.ms": 10_000,
 	}))
 	must(err)
 	defer in.Close()
-	out, err := kafka.NewProducer(with(common, kafka.ConfigMap{
+	out, err := kafka.NewProducer(mergeConfig(common, kafka.ConfigMap{
 		"transactional.id": topic + "-copier", "transaction.timeout.ms": 20_000, "linger.ms": 0, "request.timeout.ms": 500, "go.delivery.reports": false,
 	}))
 	must(err)
@@ -222,7 +222,7 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 	for !a.abandoned.Load() {
 		event := in.Poll(100)
 		if stats, ok := event.(*kafka.Stats); ok && written.Load() >= 0 {
-			sayWhere(stats)
+			logCopierState(stats)
 		}
 		m, ok := event.(*kafka.Message)
 		if !ok {
@@ -250,9 +250,9 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 				break
 			}
 		}
-		who, err := in.GetConsumerGroupMetadata()
+		groupMetadata, err := in.GetConsumerGroupMetadata()
 		if err == nil {
-			err = sendOffsets(out, slices.Collect(maps.Values(next)), who)
+			err = sendOffsets(out, slices.Collect(maps.Values(next)), groupMetadata)
 		}
 		if err == nil {
 			err = out.CommitTransaction(context.Background())
@@ -267,7 +267,7 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 
 // logCopierState logs the state of a copier that should have finished: its assignment, fetch state, position and
 // committed offsets.
-func sayWhere(stats *kafka.Stats) {
+func logCopierState(stats *kafka.Stats) {
 	var s struct {
 		Group  map[string]any `json:"cgrp"`
 		Topics map[string]struct {
@@ -289,9 +289,9 @@ var errStuck = errors.New("the producer waits for a coordinator that is gone")
 // sendOffsets adds offsets to the transaction. If the group coordinator dies first, librdkafka may wait forever
 // regardless of the timeout (librdkafka issues 5511 and 5456). Such a producer is abandoned, and the next one fences
 // it.
-func sendOffsets(out *kafka.Producer, offsets []kafka.TopicPartition, who *kafka.ConsumerGroupMetadata) error {
+func sendOffsets(out *kafka.Producer, offsets []kafka.TopicPartition, groupMetadata *kafka.ConsumerGroupMetadata) error {
 	done := make(chan error, 1)
-	go func() { done <- out.SendOffsetsToTransaction(context.Background(), offsets, who) }()
+	go func() { done <- out.SendOffsetsToTransaction(context.Background(), offsets, groupMetadata) }()
 	select {
 	case err := <-done:
 		return err

@@ -13,7 +13,7 @@ import (
 
 type librdkafka struct{}
 
-func withLibrdkafka() stranger { return librdkafka{} }
+func withLibrdkafka() otherClient { return librdkafka{} }
 
 func (librdkafka) write(t *testing.T, addr string, codec record.Codec, records []cluster.Record) {
 	p, err := kafka.NewProducer(&kafka.ConfigMap{"bootstrap.servers": addr, "compression.type": codec.String(), "log_level": 0})
@@ -38,7 +38,7 @@ func (librdkafka) read(t *testing.T, addr, topic string, n int) (lines []string)
 	defer c.Close()
 	must(t, c.Subscribe(topic, nil))
 	for range n {
-		m, err := c.ReadMessage(patience)
+		m, err := c.ReadMessage(testTimeout)
 		must(t, err)
 		r := cluster.Record{Partition: m.TopicPartition.Partition, Timestamp: m.Timestamp, Key: m.Key, Value: m.Value}
 		for _, h := range m.Headers {

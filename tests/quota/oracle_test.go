@@ -147,7 +147,7 @@ func write(t *testing.T, uses []*usage, answers []string) {
 	t.Helper()
 	var b strings.Builder
 	b.WriteString("# Uses, and for each the milliseconds that Kafka 4.4.0's Rate and TokenBucket make the client wait.\n" +
-		"# Written by: cd tests && go test ./quota -run TestWaitsAsKafka -record\n")
+		"# Written by: cd tests && go test ./quota -run TestThrottleTimesMatchKafka -record\n")
 	for i, u := range uses {
 		fmt.Fprintf(&b, "%s\n%s\n", u, answers[i])
 	}
