@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -204,7 +205,7 @@ func TestReadsDuringWrites(t *testing.T) {
 
 // TestPowerFailureKeepsSyncedRecords compares a log with a slice, through random operations and power failures.
 func TestPowerFailureKeepsSyncedRecords(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.One(t), 2))
 	fs, options := vfs.NewMem(), Options{SegmentBytes: 600}
 	l, err := open(fs, "/data/log", options)
 	must(t, err)

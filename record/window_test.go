@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -21,7 +22,7 @@ import (
 // batchWithSizes builds a batch with values of the given sizes, which compress about four to one.
 func batchWithSizes(t testing.TB, c record.Codec, sizes ...int) record.Batch {
 	t.Helper()
-	random := rand.New(rand.NewPCG(1, uint64(len(sizes))))
+	random := rand.New(rand.NewPCG(seeds.One(t), uint64(len(sizes))))
 	b := record.NewBuilder(record.BuilderOptions{Codec: c})
 	for i, n := range sizes {
 		value := make([]byte, n)
@@ -304,7 +305,7 @@ func TestCheckZstdWithLargeWindow(t *testing.T) {
 	f(20<<20, 0)
 	// A frame that really refers back further than the decoder's window is rejected.
 	random := make([]byte, 9<<20)
-	for i, r := 0, rand.New(rand.NewPCG(1, 2)); i < len(random); i += 8 {
+	for i, r := 0, rand.New(rand.NewPCG(seeds.One(t), 2)); i < len(random); i += 8 {
 		binary.LittleEndian.PutUint64(random[i:], r.Uint64())
 	}
 	b := record.NewBuilder(record.BuilderOptions{})

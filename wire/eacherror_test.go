@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/wire"
 	"github.com/barnabas-log/barnabas/wire/wiretest"
 )
 
 // EachError finds every error code in a response, at any depth.
 func TestEachError(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.One(t), 2))
 	found := 0
 	for _, api := range wire.APIs() {
 		for range 20 {

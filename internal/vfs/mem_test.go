@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
 // forBothFS runs a test on the OS file system and on Mem, which must behave the same.
@@ -235,7 +237,7 @@ func TestPreallocatedFilesAreIndependent(t *testing.T) {
 		}
 		last = f
 	}
-	killed, crashed := m.KillClone(), m.CrashClone(rand.New(rand.NewPCG(1, 1)))
+	killed, crashed := m.KillClone(), m.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 1)))
 	if _, err := last.WriteAt([]byte("x"), 1); errors.Join(err, last.Sync()) != nil {
 		t.Fatal(err)
 	}

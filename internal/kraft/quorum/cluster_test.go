@@ -20,6 +20,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -117,7 +118,7 @@ func (m *clusterNode) Send(ctx context.Context, address string, r wire.Request) 
 
 // newCluster starts n nodes. The first bootstraps the cluster, and the others join it.
 func newCluster(t *testing.T, n int, set option) *testCluster {
-	c := &testCluster{t: t, rng: rand.New(rand.NewPCG(1, 1)), isolated: map[model.NodeID]bool{}, set: set}
+	c := &testCluster{t: t, rng: rand.New(rand.NewPCG(seeds.One(t), 1)), isolated: map[model.NodeID]bool{}, set: set}
 	for i := range n {
 		disk := vfs.NewMem()
 		disk.SetCapacity(8 << 20)

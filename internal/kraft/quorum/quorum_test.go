@@ -228,7 +228,7 @@ func TestTornTail(t *testing.T) {
 	end := n.log.Size()
 	n.stop()
 	for cut := size; cut < end; cut += 7 {
-		disk := mem.CrashClone(rand.New(rand.NewPCG(1, 1)))
+		disk := mem.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 1)))
 		f, err := disk.OpenWrite("/data/__cluster_metadata-0/00000000000000000000.log")
 		if err != nil {
 			t.Fatal(err)

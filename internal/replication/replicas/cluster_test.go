@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -93,7 +94,7 @@ const controllerID = 0
 // withCluster runs a test with nodes 1 to n in a bubble.
 func withCluster(t *testing.T, n int, do func(*testCluster), options ...string) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &testCluster{t: t, options: options, random: rand.New(rand.NewPCG(1, 2))}
+		c := &testCluster{t: t, options: options, random: rand.New(rand.NewPCG(seeds.One(t), 2))}
 		c.mu.sent = map[model.NodeID]int{}
 		c.mu.nodes, c.mu.tracker = map[model.NodeID]*testNode{}, metadata.NewTracker(metadata.Empty())
 		elr := wire.NewFeatureLevelRecord()

@@ -15,6 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -71,7 +72,7 @@ func TestCompactOffline(t *testing.T) {
 				t.Errorf("%s: %s is left", name, n)
 			}
 		}
-		w.fs = mem.CrashClone(rand.New(rand.NewPCG(1, 2))) // All of it is durable.
+		w.fs = mem.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 2))) // All of it is durable.
 		w.start()
 		if k := w.keys("x"); len(k) != 7 || !slices.Equal(k["k3"], []model.Offset{100}) || !slices.Equal(k["k0"], []model.Offset{98}) {
 			t.Errorf("%s: %v", name, k)

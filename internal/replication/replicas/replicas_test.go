@@ -17,6 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -26,7 +27,7 @@ import (
 // fixture is one node's replica manager on in-memory disks, with a clock and cluster metadata that the test controls.
 type fixture struct {
 	*Replicas
-	t       *testing.T
+	t       testing.TB
 	fs      vfs.FS
 	paths   []string
 	options []string
@@ -51,7 +52,7 @@ func (w *fixture) fsOf(path string) vfs.FS {
 	return w.fs
 }
 
-func newFixture(t *testing.T, fs vfs.FS, options ...string) *fixture {
+func newFixture(t testing.TB, fs vfs.FS, options ...string) *fixture {
 	w := &fixture{
 		t: t, fs: fs, paths: []string{"/a"}, options: options, now: time.UnixMilli(1_700_000_000_000),
 		tracker: metadata.NewTracker(metadata.Empty()), ids: map[string]byte{}, random: rand.NewChaCha8([32]byte{5}),
@@ -696,7 +697,7 @@ func TestRecoveredRecordsAreSynced(t *testing.T) {
 			t.Errorf("x-%d: committed %d", i, got)
 		}
 	}
-	lost := mem.CrashClone(rand.New(rand.NewPCG(1, 2)))
+	lost := mem.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 2)))
 	a, err := vfs.ReadFile(mem, "/a/x-8/00000000000000000000.log", 1<<20)
 	w.ok(err)
 	b, err := vfs.ReadFile(lost, "/a/x-8/00000000000000000000.log", 1<<20)

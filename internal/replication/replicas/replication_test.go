@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -21,7 +22,7 @@ func TestReplicationOverLossyNetwork(t *testing.T) {
 		t.Run(durability, func(t *testing.T) {
 			withCluster(t, 3, func(c *testCluster) {
 				c.create("x", 6, map[string]string{"durability": durability})
-				random := rand.New(rand.NewPCG(3, 4))
+				random := rand.New(rand.NewPCG(seeds.One(t)+2, 4))
 				c.setNetworkFault(func(model.NodeID, model.NodeID) error {
 					if random.IntN(4) == 0 {
 						return errNetwork

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -89,7 +90,7 @@ func TestStrayLogsAreRestored(t *testing.T) {
 	w.ok(mem.MkdirAll("/a/x-2"))
 	w.ok(vfs.WriteFile(mem, "/a/x-2/"+datadir.PartitionMetaFile, datadir.FormatTopicID(w.id("x"))))
 
-	r := rand.New(rand.NewPCG(1, 1))
+	r := rand.New(rand.NewPCG(seeds.One(t), 1))
 	var cuts []*vfs.Mem
 	w.fs = vfs.NewFaulty(mem, func(op vfs.Op) error {
 		if op.Kind == vfs.OpRename {

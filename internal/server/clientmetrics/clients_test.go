@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -287,7 +288,7 @@ func TestMaximumIsWindowed(t *testing.T) {
 // Memory is bounded however many metric names, programs and clients there are, and existing series keep being
 // counted.
 func TestTotalsAreBounded(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.One(t), 2))
 	all := NewTotals()
 	first := &Identity{Software: "java", Version: "1"}
 	all.Add(begin, first, Point{"first", Delta, 1, 0})

@@ -11,6 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -78,7 +79,7 @@ func TestFollowerFetchWakesOnAnyChange(t *testing.T) {
 				}
 			}
 		})
-		random := rand.New(rand.NewPCG(1, 2))
+		random := rand.New(rand.NewPCG(seeds.One(t), 2))
 		sent := int64(0)
 		for range 300 {
 			var some sync.WaitGroup

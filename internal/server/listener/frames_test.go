@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
 // FuzzFrames checks that any bytes, delivered in random pieces, yield the same frames as slicing the whole input.
@@ -70,7 +72,7 @@ func TestMemoryFollowsReceivedBytes(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	c := &frameReader{
 		awaitTurn: func([]byte) error { return nil },
-		conn:      &splitConn{left: stream, r: rand.New(rand.NewPCG(1, 0))}, budget: NewBudget(1 << 30), max: claims,
+		conn:      &splitConn{left: stream, r: rand.New(rand.NewPCG(seeds.One(t), 0))}, budget: NewBudget(1 << 30), max: claims,
 		idle: time.Hour, body: time.Hour, busy: func() bool { return false }, flush: func() {}, stopping: new(atomic.Bool), muted: &mute{},
 	}
 	if _, err := c.next(); !errors.Is(err, io.ErrUnexpectedEOF) {

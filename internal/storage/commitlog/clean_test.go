@@ -10,13 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
 func TestOffsetMap(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := rand.New(rand.NewPCG(seeds.One(t)+2, 4))
 	m, err := NewOffsetMap(2000*slotBytes, 0.9)
 	if err != nil {
 		t.Fatal(err)

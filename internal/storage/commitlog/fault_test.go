@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -111,7 +112,7 @@ func TestFailedSync(t *testing.T) {
 	if l.SyncedEnd() != 5 {
 		t.Fatalf("synced %d", l.SyncedEnd())
 	}
-	again := mustOpen(t, mem.CrashClone(rand.New(rand.NewPCG(1, 1))), Options{})
+	again := mustOpen(t, mem.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 1))), Options{})
 	if again.End() < 5 {
 		t.Fatalf("end %d", again.End())
 	}
@@ -168,7 +169,7 @@ func TestReadAcrossOffsetGaps(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 1000, IndexInterval: 100})
 	var bases []model.Offset
 	at := model.Offset(0)
-	rng := rand.New(rand.NewPCG(1, 1))
+	rng := rand.New(rand.NewPCG(seeds.One(t), 1))
 	for range 60 {
 		at += model.Offset(rng.IntN(30))
 		b := makeBatch(3, 100, int64(at), 0)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -96,7 +97,7 @@ func readAll(t testing.TB, l *Log, from, limit model.Offset, max int) []byte {
 }
 
 func TestAppendRead(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(seeds.One(t), 2))
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 20_000, IndexInterval: 500})
 	var all []byte
 	var ends []model.Offset
@@ -250,7 +251,7 @@ func TestReopen(t *testing.T) {
 }
 
 func TestTruncate(t *testing.T) {
-	rng := rand.New(rand.NewPCG(3, 4))
+	rng := rand.New(rand.NewPCG(seeds.One(t)+2, 4))
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{SegmentBytes: 3000, IndexInterval: 300})
 	var all []byte

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -255,7 +256,7 @@ func TestRepairLostSegments(t *testing.T) {
 			s := good.clone()
 			damage(t, s)
 			var cuts []*vfs.Mem
-			rng := rand.New(rand.NewPCG(1, 2))
+			rng := rand.New(rand.NewPCG(seeds.One(t), 2))
 			l := mustOpen(t, vfs.NewFaulty(s.fs, func(op vfs.Op) error {
 				if op.Durable() {
 					cuts = append(cuts, s.fs.CrashClone(rng), s.fs.KillClone())

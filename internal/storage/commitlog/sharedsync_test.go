@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -56,7 +57,7 @@ func TestFinishAll(t *testing.T) {
 	if !second.epochs.mu.unflushed {
 		t.Error("an epoch that was added later counts as written")
 	}
-	crashed := mem.CrashClone(rand.New(rand.NewPCG(1, 1)))
+	crashed := mem.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 1)))
 	for i, rp := range points {
 		l, err := Open(crashed, dir(i), Options{RecoveryPoint: rp, Events: func(e Event) {
 			if i != 1 {

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -43,7 +44,7 @@ func TestPromoteFutureIsDurable(t *testing.T) {
 		t.Error("a missing log is reported as moved")
 	}
 	ok(d.PromoteFuture(name, p, from))
-	lost := mem.CrashClone(rand.New(rand.NewPCG(1, 1)))
+	lost := mem.CrashClone(rand.New(rand.NewPCG(seeds.One(t), 1)))
 	if got, is := moved(lost); got != from || !is {
 		t.Error("a crash lost the rename or the barnabas-moved file", got, is)
 	}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -19,7 +20,7 @@ func TestRenameFallsBackToCopy(t *testing.T) {
 	f := func(kind DirKind) {
 		t.Helper()
 		mem := vfs.NewMem()
-		r := rand.New(rand.NewPCG(1, uint64(kind)))
+		r := rand.New(rand.NewPCG(seeds.One(t), uint64(kind)))
 		random := rand.NewChaCha8([32]byte{1})
 		failed := false
 		var crashes []*vfs.Mem

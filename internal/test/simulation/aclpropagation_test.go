@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -16,7 +17,7 @@ import (
 // Once the response to an ACL change is sent, no node grants the revoked access.
 func TestACLChangeReachesAllNodesBeforeResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		defer func() {
 			if err := c.Stop(); err != nil {
 				t.Error(err)

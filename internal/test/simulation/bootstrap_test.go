@@ -50,7 +50,7 @@ func (n *fakeDNS) LookupSRV(_ context.Context, _, _, name string) (string, []*ne
 // several addresses.
 func TestDNSDiscovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		defer func() {
 			if err := c.Stop(); err != nil {
 				t.Error(err)
@@ -158,7 +158,7 @@ func (h logWatcher) WithAttrs(a []slog.Attr) slog.Handler {
 // later, the node keeps running and logs the conflict.
 func TestJoiningAnotherClusterIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		defer func() {
 			if err := c.Stop(); err != nil {
 				t.Error(err)

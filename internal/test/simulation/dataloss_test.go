@@ -23,7 +23,7 @@ const onlyVoter = "cluster.drained=1"
 // checking that every acknowledged record can be read and that all replicas are identical.
 func withReplicatedTopic(t *testing.T, nodes, partitions int, configs map[string]string, options []string, f func(c *Cluster, w *writer)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		must(t, c.add(t, "", options))
 		if slices.Contains(options, onlyVoter) {
 			c.voters, options = 1, append(slices.Clone(options), "process.roles=broker")
@@ -32,7 +32,7 @@ func withReplicatedTopic(t *testing.T, nodes, partitions int, configs map[string
 			must(t, c.add(t, c.seeds[0], options))
 		}
 		defer func() { must(t, c.Stop()) }()
-		w := newWriter(c.net, 0, rand.New(rand.NewPCG(2, 11)), c.seeds)
+		w := newWriter(c.net, 0, rand.New(rand.NewPCG(seeds.One(t)+1, 11)), c.seeds)
 		c.writers = append(c.writers, w)
 		configs["internal.segment.bytes"] = "16000"
 		must(t, w.create(partitions, configs), c.Settle())

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -34,7 +35,7 @@ func TestSelectorSettings(t *testing.T) {
 	f := func(selector string, near bool) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
-			c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+			c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 			defer func() {
 				if err := c.Stop(); err != nil {
 					t.Error(err)

@@ -158,7 +158,7 @@ func checkLinearizable(t *testing.T, c *Cluster) {
 		})
 	}
 	working.Go(func() {
-		w := newWriter(c.net, 20, rand.New(rand.NewPCG(1, 14)), c.seeds)
+		w := newWriter(c.net, 20, rand.New(rand.NewPCG(seeds.One(t), 14)), c.seeds)
 		defer w.close()
 		known := map[string]int64{}
 		for time.Since(began) < 20*time.Second {

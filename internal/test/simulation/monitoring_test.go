@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -45,7 +46,7 @@ func (l *capturedLog) take() string {
 // the id i+1.
 func withMonitoredCluster(t *testing.T, mode string, f func(t *testing.T, c *Cluster, w *writer, log *capturedLog)) {
 	synctest.Test(t, func(t *testing.T) {
-		c, log := &Cluster{seed: 1, rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}, new(capturedLog)
+		c, log := &Cluster{seed: seeds.One(t), rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}, new(capturedLog)
 		c.net.setMaxLatency(time.Millisecond)
 		defer func() {
 			must(t, c.Stop())
@@ -59,7 +60,7 @@ func withMonitoredCluster(t *testing.T, mode string, f func(t *testing.T, c *Clu
 			n.start(1)
 			must(t, n.await())
 		}
-		w := newWriter(c.net, 0, rand.New(rand.NewPCG(1, 12)), c.seeds)
+		w := newWriter(c.net, 0, rand.New(rand.NewPCG(seeds.One(t), 12)), c.seeds)
 		c.writers = append(c.writers, w)
 		must(t, w.create(6, map[string]string{"min.insync.replicas": "2", "replication.mode": mode}))
 		must(t, cmp.Or(c.Settle(), w.produceToEach()))

@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -70,7 +71,7 @@ func TestListOffsetsWhileDegraded(t *testing.T) {
 	for _, mode := range []string{"isr", "chain"} {
 		t.Run(mode, func(t *testing.T) {
 			withTopic(t, mode, nil, func(t *testing.T, c *Cluster, first *writer) {
-				w := newWriter(c.net, 1, rand.New(rand.NewPCG(2, 12)), c.seeds)
+				w := newWriter(c.net, 1, rand.New(rand.NewPCG(seeds.One(t)+1, 12)), c.seeds)
 				defer w.close()
 				must(t, w.create(1, map[string]string{"min.insync.replicas": "3", "replication.mode": mode}))
 				must(t, w.produce(0))
@@ -96,7 +97,7 @@ func TestListOffsetsWhileDegraded(t *testing.T) {
 // A new leader whose high watermark may be behind its predecessor's does not return it (KIP-207).
 func TestListOffsetsAtNewLeader(t *testing.T) {
 	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, _ *writer) {
-		w := newWriter(c.net, 1, rand.New(rand.NewPCG(2, 12)), c.seeds)
+		w := newWriter(c.net, 1, rand.New(rand.NewPCG(seeds.One(t)+1, 12)), c.seeds)
 		defer w.close()
 		must(t, w.create(1, map[string]string{"min.insync.replicas": "3"}))
 		must(t, w.produce(0))
@@ -127,7 +128,7 @@ const kafkaResponses = "testdata/replica-responses.txt"
 // Leaders and followers respond to requests about offsets, epochs and producers as Kafka's do.
 func TestReplicaResponsesMatchKafka(t *testing.T) {
 	if *kafkaCluster != "" {
-		w := newWriter(newNetwork(1), 1, rand.New(rand.NewPCG(2, 12)), []string{*kafkaCluster})
+		w := newWriter(newNetwork(seeds.One(t)), 1, rand.New(rand.NewPCG(seeds.One(t)+1, 12)), []string{*kafkaCluster})
 		x := conn.New(*kafkaCluster, conn.Options{})
 		defer x.Close()
 		m, err := x.Do(context.Background(), wire.NewMetadataRequest())
@@ -142,7 +143,7 @@ func TestReplicaResponsesMatchKafka(t *testing.T) {
 	want, err := os.ReadFile(kafkaResponses)
 	must(t, err)
 	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, _ *writer) {
-		w := newWriter(c.net, 1, rand.New(rand.NewPCG(2, 12)), c.seeds)
+		w := newWriter(c.net, 1, rand.New(rand.NewPCG(seeds.One(t)+1, 12)), c.seeds)
 		defer w.close()
 		if d := cmp.Diff(string(want), replicaResponses(t, w)); d != "" {
 			t.Errorf("-Kafka +Barnabas:\n%s", d)

@@ -29,7 +29,7 @@ import (
 // withNetwork runs f on a cluster that has no nodes yet.
 func withNetwork(t *testing.T, f func(t *testing.T, c *Cluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		defer func() { must(t, c.Stop()) }()
 		f(t, c)
 	})

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -18,7 +19,7 @@ import (
 func withNodes(t *testing.T, options []string, f func(c *Cluster, w *writer)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		for i := range 3 {
 			join := ""
 			if i > 0 {
@@ -130,7 +131,7 @@ func TestRebalanceSettings(t *testing.T) {
 // With a dedicated inter-broker listener, nodes can join (cluster.join) only through that listener.
 func TestNodeListenerSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		add := func(join string) *node {
 			name := fmt.Sprintf("10.0.0.%d", len(c.nodes)+1)
 			n := &node{name: name, net: c.net, disk: vfs.NewMem(), log: slog.New(clusterLog(t)), join: join, options: []string{
@@ -168,7 +169,7 @@ func TestNodeListenerSettings(t *testing.T) {
 // process.roles.
 func TestControllerSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		defer func() {
 			if err := c.Stop(); err != nil {
 				t.Error(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -21,7 +22,7 @@ import (
 // The writer is c.writers[0], and node i has the id i+1.
 func withTopic(t *testing.T, mode string, options []string, f func(t *testing.T, c *Cluster, w *writer)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &Cluster{seed: 1, rng: rand.New(rand.NewPCG(1, 11)), net: newNetwork(1)}
+		c := &Cluster{seed: seeds.One(t), rng: rand.New(rand.NewPCG(seeds.One(t), 11)), net: newNetwork(seeds.One(t))}
 		c.net.setMaxLatency(time.Millisecond)
 		defer func() {
 			for _, n := range c.nodes {
@@ -38,7 +39,7 @@ func withTopic(t *testing.T, mode string, options []string, f func(t *testing.T,
 			n.start(1)
 			must(t, n.await())
 		}
-		w := newWriter(c.net, 0, rand.New(rand.NewPCG(1, 12)), c.seeds)
+		w := newWriter(c.net, 0, rand.New(rand.NewPCG(seeds.One(t), 12)), c.seeds)
 		c.writers = append(c.writers, w)
 		must(t, w.create(3, map[string]string{"min.insync.replicas": "2", "replication.mode": mode}))
 		must(t, cmp.Or(c.Settle(), w.produceToEach()))
@@ -209,7 +210,7 @@ func TestAllDisksFull(t *testing.T) {
 		produced := make(chan error)
 		producer := *w
 		producer.parts, producer.conns = slices.Clone(w.parts), map[string]*conn.Conn{}
-		producer.rng = rand.New(rand.NewPCG(2, 12))
+		producer.rng = rand.New(rand.NewPCG(seeds.One(t)+1, 12))
 		defer producer.close()
 		go func() { produced <- producer.produce(0) }()
 		time.Sleep(30 * time.Second)

@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/record"
@@ -401,7 +402,7 @@ func TestConnectionsBreak(t *testing.T) {
 		}
 	}
 	var breaks atomic.Int32
-	r := rand.New(rand.NewPCG(1, 2))
+	r := rand.New(rand.NewPCG(seeds.One(t), 2))
 	var mu sync.Mutex
 	broken := cluster.New([]string{address}, func(a string) cluster.Conn {
 		return conn.New(a, conn.Options{Dial: func(ctx context.Context, a string) (net.Conn, error) {
