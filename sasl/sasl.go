@@ -66,7 +66,7 @@ func OAuthBearer(token func(ctx context.Context) (string, error), extensions map
 		message.WriteString("\x01")
 		return exchangeFunc(func(challenge []byte) ([]byte, bool, error) {
 			if len(challenge) > 0 { // The broker sends a message only on failure.
-				return nil, false, errors.New("sasl: the broker refuses the token: " + string(challenge))
+				return nil, false, errors.New("sasl: the broker rejected the token: " + string(challenge))
 			}
 			return []byte(message.String()), true, nil
 		}), nil

@@ -123,7 +123,7 @@ func (s *scram) clientFinal(message string) (string, error) {
 // verifyServerFinal checks "v=SIGNATURE" or "e=REASON".
 func (s *scram) verifyServerFinal(message string) error {
 	if reason, rejected := strings.CutPrefix(message, "e="); rejected {
-		return errors.New("the broker refuses: " + reason)
+		return errors.New("the broker rejected the authentication: " + reason)
 	}
 	signature, _ := strings.CutPrefix(message, "v=")
 	got, err := base64.StdEncoding.DecodeString(signature)

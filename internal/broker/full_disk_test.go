@@ -17,7 +17,7 @@ func TestFullDiskIsReported(t *testing.T) {
 		f := func(full bool) {
 			t.Helper()
 			code, ready := httpGet(t, w.b, "/ready")
-			if logged := ready == "ready\n/a is full: records are refused until there is space\n"; code != http.StatusOK || logged != full {
+			if logged := ready == "ready\n/a is full: writes are rejected until space is freed\n"; code != http.StatusOK || logged != full {
 				t.Errorf("full %v: /ready says %d %q", full, code, ready)
 			}
 			_, page := httpGet(t, w.b, "/metrics")

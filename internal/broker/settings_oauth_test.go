@@ -55,7 +55,7 @@ func TestOAuthSettings(t *testing.T) {
 			c := w.dialFrom(clientIP, "127.0.0.1:"+port)
 			lifetime, rejection := c.authenticate(sasl.OAuthBearer(func(context.Context) (string, error) { return token, nil }, nil))
 			if want == wire.SaslAuthenticationFailed {
-				if !strings.Contains(rejection, "the broker refuses the token") {
+				if !strings.Contains(rejection, "the broker rejected the token") {
 					t.Errorf("%v: %q", claims, rejection)
 				}
 				return c

@@ -33,16 +33,16 @@ func New() *Observer {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: "barnabas_" + name, Help: help, Buckets: prometheus.ExponentialBuckets(0.0005, 4, 10)}, []string{label})
 	}
 	return &Observer{
-		connects:        counter("conn_connects_total", "Connections that were made. Many: something between program and broker ends them.", "peer"),
-		connectFailures: counter("conn_connect_failures_total", "Connections that could not be made. Look whether the broker runs, and whether its address can be reached.", "peer"),
-		failures:        counter("conn_request_failures_total", "Requests without an answer. Look at the network and the broker's log.", "request"),
-		sent:            counter("conn_sent_bytes_total", "Bytes that were sent.", "peer"),
-		received:        counter("conn_received_bytes_total", "Bytes that were received.", "peer"),
-		took:            histogram("conn_request_seconds", "Time from request to answer. High: the broker or the way to it is slow; Fetch waits for records.", "request"),
-		stored:          histogram("produce_record_seconds", "Time until a record was stored. High: look at conn_request_seconds of Produce, or the program sends more than brokers take.", "topic"),
-		lost:            counter("produce_failures_total", "Records that were not stored. The program is told why.", "topic"),
-		given:           counter("consume_records_total", "Records that the program got.", "topic"),
-		givenBytes:      counter("consume_bytes_total", "Bytes of their keys and values.", "topic"),
+		connects:        counter("conn_connects_total", "Connections established. A high rate means that something between client and broker closes them.", "peer"),
+		connectFailures: counter("conn_connect_failures_total", "Failed connection attempts. Check that the broker is running and its address is reachable.", "peer"),
+		failures:        counter("conn_request_failures_total", "Requests that got no response. Check the network and the broker's log.", "request"),
+		sent:            counter("conn_sent_bytes_total", "Bytes sent.", "peer"),
+		received:        counter("conn_received_bytes_total", "Bytes received.", "peer"),
+		took:            histogram("conn_request_seconds", "Request latency. High values mean a slow broker or network; Fetch also includes the wait for records.", "request"),
+		stored:          histogram("produce_record_seconds", "Time until a record is acknowledged. If it is high, check conn_request_seconds for Produce, or whether the application produces faster than the brokers accept.", "topic"),
+		lost:            counter("produce_failures_total", "Records that failed to be produced. The application receives the error.", "topic"),
+		given:           counter("consume_records_total", "Records delivered to the application.", "topic"),
+		givenBytes:      counter("consume_bytes_total", "Key and value bytes delivered to the application.", "topic"),
 	}
 }
 
@@ -119,7 +119,7 @@ type lag struct {
 // Lag returns a collector for the lag of each of a consumer's partitions. Several consumers in one program need
 // distinct labels; see [prometheus.WrapRegistererWith].
 func Lag(of *consume.Consumer) prometheus.Collector {
-	const help = "Records that are there and were not given to the program yet. It grows: start more members, or look at what takes them so long."
+	const help = "Consumer lag: available records not yet delivered to the application. If it grows, add group members or speed up processing."
 	return &lag{of, prometheus.NewDesc("barnabas_consume_lag_records", help, []string{"topic", "partition"}, nil)}
 }
 

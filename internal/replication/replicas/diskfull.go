@@ -23,7 +23,7 @@ func (d *disk) recoverFromFullDisk() error {
 		d.owner.opts.Log.Info("disk has space again", "dir", d.dir.Path())
 		d.loggedFull = false
 	case !d.loggedFull:
-		d.owner.opts.Log.Error("disk full, records are refused until there is space", "dir", d.dir.Path())
+		d.owner.opts.Log.Error("disk full, writes are rejected until space is freed", "dir", d.dir.Path())
 		d.loggedFull = true
 	}
 	d.mu.Lock()

@@ -348,7 +348,7 @@ func TestFullDisk(t *testing.T) {
 	if !w.dirs[0].ReserveSpent() {
 		t.Error("the reserve came back without space")
 	}
-	if strings.Count(logged.String(), "disk full, records are refused") != 1 {
+	if strings.Count(logged.String(), "disk full, writes are rejected") != 1 {
 		t.Errorf("logged %q", logged.String())
 	}
 	w.remove("big")

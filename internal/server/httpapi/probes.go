@@ -24,7 +24,7 @@ func readyHandler(node Node) http.HandlerFunc {
 		}
 		io.WriteString(w, "ready\n")
 		for _, path := range node.FullDirs() { // Reads and deletions still work, so the node stays ready.
-			fmt.Fprintf(w, "%s is full: records are refused until there is space\n", path)
+			fmt.Fprintf(w, "%s is full: writes are rejected until space is freed\n", path)
 		}
 	}
 }

@@ -61,7 +61,7 @@ func (s *session) createACLs(c *call, q *wire.CreateAclsRequest) wire.Response {
 	})
 	for i := range rules {
 		if decided && errs[i] == nil {
-			s.auditACL(c, "rule added", &rules[i])
+			s.auditACL(c, "ACL added", &rules[i])
 		}
 		if err != nil {
 			errs[i] = err
@@ -114,7 +114,7 @@ func (s *session) deleteACLs(c *call, q *wire.DeleteAclsRequest) wire.Response {
 	for i := range filters {
 		if decided {
 			for _, binding := range gone[i] {
-				s.auditACL(c, "rule removed", binding)
+				s.auditACL(c, "ACL removed", binding)
 			}
 		}
 		if err != nil {

@@ -125,7 +125,7 @@ func controllerAPIDenied(c *call, q wire.Request, code int16, plain, cause *stri
 		r.ErrorCode, r.ErrorMessage = code, plain
 		return r
 	}
-	panic("api: " + q.Key().String() + " has no answer for who may not")
+	panic("api: " + q.Key().String() + " has no authorization error response")
 }
 
 // logDirErrors returns code for every partition of the request.

@@ -323,7 +323,7 @@ func (p *produceOp) reject(c *call, out *wire.ProduceResponsePartitionProduceRes
 }
 
 // dafkaTopicMessage is the error message for Kafka producers that write to a Dafka topic.
-const dafkaTopicMessage = "The topic belongs to Dafka producers, whose sequences are its offsets: nobody else can write to it."
+const dafkaTopicMessage = "The topic belongs to Dafka producers, whose sequences are its offsets. Kafka producers cannot write to it."
 
 // minDiskWait is the minimum time allowed for the leader's own disk. The client's timeout applies to
 // replication; a Kafka leader that is configured to fsync does so before it checks the timeout.

@@ -23,7 +23,7 @@ import (
 // authTimeout is how long a client may take to authenticate.
 const authTimeout = 30 * time.Second
 
-var errUnknownClient = errors.New("api: the client has not logged in")
+var errUnknownClient = errors.New("api: the client has not authenticated")
 
 // saslState is a connection's SASL authentication state. Only Handle uses it.
 type saslState struct {
@@ -194,7 +194,7 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 	}
 	resp, done, err := l.exchange.Next(q.AuthBytes)
 	if done && checkUser(l.exchange.User()) != nil {
-		err = &authn.AuthError{Message: "Authentication failed: nobody can have that name"}
+		err = &authn.AuthError{Message: "Authentication failed: the user name is not allowed"}
 	}
 	if done && l.authenticated && l.exchange.User() != s.user {
 		err = &authn.AuthError{Message: "Authentication failed: another user than before"}

@@ -136,7 +136,7 @@ func metadataRequest(topic string) wire.Request {
 func TestForwardedAsTheClient(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *saslCluster) {
 		v.expect(wire.None, v.connect(3, nil), allowRequest("olga", acl.All, acl.Topic, "letters"))
-		v.expectLogged("rule added", "user=ANONYMOUS", "principal=User:olga", "operation=ALL", "name=letters")
+		v.expectLogged("ACL added", "user=ANONYMOUS", "principal=User:olga", "operation=ALL", "name=letters")
 		olga, pepi := v.connect(2, plainAuth("olga")), v.connect(3, plainAuth("pepi"))
 		gone := wire.NewDeleteTopicsRequest()
 		wire.Extend(&gone.Topics).Name, gone.TimeoutMs = new("letters"), 10_000
@@ -152,7 +152,7 @@ func TestForwardedAsTheClient(t *testing.T) {
 		all := wire.NewDeleteAclsRequest()
 		all.Filters = []wire.DeleteAclsRequestDeleteAclsFilter{{ResourceTypeFilter: 1, PatternTypeFilter: 1, Operation: 1, PermissionType: 1}}
 		v.expect(wire.None, v.connect(3, nil), all)
-		v.expectLogged("rule removed", "principal=User:olga", "name=letters")
+		v.expectLogged("ACL removed", "principal=User:olga", "name=letters")
 		v.expect(wire.TopicAuthorizationFailed, olga, metadataRequest("letters-2"))
 	})
 }
