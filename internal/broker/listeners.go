@@ -42,7 +42,7 @@ type openListener struct {
 	config.Listener
 	socket         net.Listener
 	certificates   *keystore.Reloader // Nil without TLS.
-	tls            *config.TLS        // The keeper's current settings.
+	tls            *config.TLS        // The reloader's current settings.
 	server         *listener.Server   // Nil until connections are accepted.
 	cancelRequests func()             // Cancels waiting requests.
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Chains say what is wrong with them; two that overlap are both named.
+// Errors say what is wrong with a chain, and name both of two overlapping chains.
 func TestParseChains(t *testing.T) {
 	f := func(text, wrong string) {
 		t.Helper()

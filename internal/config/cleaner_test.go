@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What can be said about compaction, and what is refused.
+// Valid and invalid cleaner settings.
 func TestCleaner(t *testing.T) {
 	plain, _ := load(t, Sources{})
 	f := func(change func(*Cleaner), options ...string) {
@@ -42,7 +42,7 @@ func TestCleaner(t *testing.T) {
 	refused("log.cleaner.threads must be at least 1", "log.cleaner.threads=0")
 }
 
-// A compacted topic closes its segments in time for max.compaction.lag.ms.
+// A compacted topic rolls its segments in time for max.compaction.lag.ms.
 func TestCompactedTopicRolls(t *testing.T) {
 	b, _ := load(t, Sources{})
 	f := func(want time.Duration, overrides map[string]string) {

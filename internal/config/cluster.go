@@ -15,7 +15,7 @@ type Cluster struct {
 	// BootstrapExpect is the number of nodes, including this one, that bootstrap the cluster together
 	// (cluster.bootstrap.expect, or Kafka's settings). It is 0 for a joining or standalone node.
 	BootstrapExpect int
-	// ExpectGiven means that Founders comes from cluster.bootstrap.expect.
+	// ExpectGiven means that BootstrapExpect comes from cluster.bootstrap.expect.
 	ExpectGiven bool
 	// QuorumAddresses are the controllers' addresses as Kafka's settings list them, including this node's.
 	// StaticVoters means that they come from controller.quorum.voters.

@@ -82,8 +82,8 @@ func brokerAsKafka(t *testing.T, properties map[string]string) *Broker {
 	return b
 }
 
-// compareEntries compares everything but the texts. The order counts where nothing unusual is set: Kafka's own order is that of a
-// hash table, in which an extra key may stand anywhere.
+// compareEntries compares everything but the documentation. Order is compared only with default keys, because
+// Kafka's is that of a hash table, in which an extra key may land anywhere.
 func compareEntries(t *testing.T, what string, got []Entry, want []kafkaEntry) {
 	t.Helper()
 	var ours []kafkaEntry
@@ -109,7 +109,7 @@ func compareEntries(t *testing.T, what string, got []Entry, want []kafkaEntry) {
 	}
 }
 
-// TestTopicValuesAsKafka replays what CreateTopics of Kafka 4.4.0 said to good and bad configs.
+// TestTopicValuesAsKafka replays Kafka 4.4.0's CreateTopics responses to valid and invalid configs.
 func TestTopicValuesAsKafka(t *testing.T) {
 	data, err := os.ReadFile("testdata/topic_values.jsonl")
 	if err != nil {
@@ -149,7 +149,7 @@ func TestTopicValuesAsKafka(t *testing.T) {
 	}
 }
 
-// TestBrokerValuesAsKafka: whoever starts Kafka 4.4.0 with an empty value, 0, -1, 1 or the largest of a key starts a broker with it.
+// Every boundary value (empty, 0, -1, 1, the maximum) with which Kafka 4.4.0 starts also starts Barnabas.
 func TestBrokerValuesAsKafka(t *testing.T) {
 	data, err := os.ReadFile("testdata/broker_values.txt")
 	if err != nil {

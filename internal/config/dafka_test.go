@@ -2,7 +2,7 @@ package config
 
 import "testing"
 
-// What is stored may have white space around it, as Kafka stores it, and means what it would mean without.
+// Stored values may have surrounding white space, as in Kafka, which does not change their meaning.
 func TestStoredValues(t *testing.T) {
 	for text, want := range map[string]bool{"true": true, " TRUE\t": true, "false": false, "": false, "yes": false} {
 		if got := Published(map[string]string{"dafka.publish": text}); got != want {

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// What can be said about data directories, and what is refused.
+// Valid and invalid log directory settings.
 func TestDisks(t *testing.T) {
 	f := func(want Disks, options ...string) {
 		t.Helper()
@@ -49,7 +49,7 @@ func TestDisks(t *testing.T) {
 	refused("cordoned.log.dirs=/c,/a", "All entries in cordoned.log.dirs must be present in log.dirs or log.dir. Missing entries : /c")
 }
 
-// The limit can be changed for one broker and for all while it runs.
+// The limit can be changed at runtime, per broker and cluster-wide.
 func TestPercentIsDynamic(t *testing.T) {
 	b, _ := load(t, Sources{})
 	n, err := b.WithDynamic(map[string]string{"log.retention.disk.percent": "70"}, map[string]string{"log.retention.disk.percent": "60"})
@@ -61,7 +61,7 @@ func TestPercentIsDynamic(t *testing.T) {
 	}
 }
 
-// Kafka's words for what is cordoned and is no data directory, of a broker that runs.
+// Dynamically cordoning a path that is not a log directory fails with Kafka's message.
 func TestCordonedIsDynamic(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{"log.dirs=/a,/b"}})
 	if err := b.CheckDynamic(map[string]string{"cordoned.log.dirs": "*"}, true); err != nil {
@@ -74,7 +74,7 @@ func TestCordonedIsDynamic(t *testing.T) {
 	}
 }
 
-// A topic without configs of its own is made, whatever the defaults say: Kafka looks at none.
+// A topic without configs is created whatever the defaults are, because Kafka does not validate them then.
 func TestNewTopicWithoutConfigs(t *testing.T) {
 	b, _ := load(t, Sources{})
 	b, err := b.WithDynamic(nil, map[string]string{"log.cleaner.min.compaction.lag.ms": "9", "log.cleaner.max.compaction.lag.ms": "8"})

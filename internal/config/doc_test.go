@@ -12,7 +12,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the configuration pages in docs/")
 
-// TestConfigurationPages: the pages that users read are made of the tables that the broker runs by.
+// The configuration pages are generated from the tables that the broker uses.
 func TestConfigurationPages(t *testing.T) {
 	for name, want := range map[string]string{"configuration.md": configurationPage(), "configuration-rest.md": restPage()} {
 		file := "../../docs/" + name
@@ -31,7 +31,7 @@ func TestConfigurationPages(t *testing.T) {
 	}
 }
 
-// common are the keys that people change, the topics' first.
+// common returns the most frequently changed settings, topic settings first.
 func common() []string {
 	return strings.Fields("retention.ms retention.bytes cleanup.policy segment.bytes max.message.bytes compression.type durability message.timestamp.type " +
 		"log.dirs listeners advertised.listeners node.id num.partitions auto.create.topics.enable log.retention.hours log.retention.disk.percent " +

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A running broker is stricter with values than a file, and tells keys of one listener from others.
+// Dynamic changes are validated more strictly than a file, and per-listener keys are recognized.
 func TestInvalidDynamicChangesAreRejected(t *testing.T) {
 	b, _, err := Load(Sources{Options: []string{"metric.reporters=of.the.File"}})
 	if err != nil {
@@ -58,7 +58,7 @@ func TestInvalidDynamicChangesAreRejected(t *testing.T) {
 		"Invalid max.connection.creation.rate 0 for configuration Invalid dynamic configuration")
 }
 
-// What lies outside of its bounds is said at a start, and holds up no other change.
+// A value outside its bounds is reported at startup, and does not block other changes.
 func TestGroupSettingBounds(t *testing.T) {
 	f := func(option string, want ...string) {
 		t.Helper()

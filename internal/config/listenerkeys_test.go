@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// A listener may have limits of its own, from every place that sets keys.
+// Per-listener limits can be set from every source.
 func TestListenerKeys(t *testing.T) {
 	b, warnings, err := Load(Sources{
 		Options:  []string{"listener.name.inside.max.connections=7"},
@@ -62,7 +62,7 @@ func TestLogKeys(t *testing.T) {
 	}
 }
 
-// What was set while a broker runs holds after a restart, too: nobody could undo it.
+// Dynamic settings survive a restart, so a limit that locks out all clients could never be undone.
 func TestConnectionLimitsCannotLockOutAllClients(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{"listeners=A://:1,B://:2", "listener.security.protocol.map=A:PLAINTEXT,B:PLAINTEXT"}})
 	f := func(ok, named bool, configs map[string]string) {
@@ -76,6 +76,6 @@ func TestConnectionLimitsCannotLockOutAllClients(t *testing.T) {
 	f(true, true, map[string]string{"listener.name.a.max.connections": "0"})
 	f(false, true, map[string]string{"listener.name.a.max.connections": "0", "listener.name.b.max.connections": "0"})
 	f(true, true, map[string]string{"max.connections": "1"})
-	b, _ = load(t, Sources{Options: []string{"max.connections=0"}}) // Of the file, which can be changed.
+	b, _ = load(t, Sources{Options: []string{"max.connections=0"}}) // The file is exempt, because it can be edited.
 	f(true, true, map[string]string{"log.cleaner.backoff.ms": "1"})
 }

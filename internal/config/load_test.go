@@ -90,7 +90,7 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// TestPrecedence takes one source away after another, the strongest first.
+// TestPrecedence removes one source after another, highest precedence first.
 func TestPrecedence(t *testing.T) {
 	s := Sources{
 		Flags:    map[string]string{"num.partitions": "5"},
@@ -111,7 +111,8 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// TestEquivalentKeysOverrideTogether: a strong source that names a weak key of a group hides the strong key of a weak source.
+// A key in a higher-precedence source overrides all equivalent keys in lower sources, even those that Kafka would
+// prefer.
 func TestEquivalentKeysOverrideTogether(t *testing.T) {
 	file := []byte("log.dirs=/a,/b\nlog.retention.ms=1000\nnode.id=7\nlog.roll.ms=5\n")
 	b, _ := load(t, Sources{FileData: file, Options: []string{"log.dir=/c", "log.retention.hours=2", "broker.id=8", "log.roll.hours=3"}})
@@ -138,7 +139,7 @@ func TestEnvironment(t *testing.T) {
 	}
 }
 
-// TestListenersOverrideFlags: a listeners key anywhere is stronger than --listen.
+// The listeners setting takes precedence over --listen, whatever its source.
 func TestListenersOverrideFlags(t *testing.T) {
 	file := []byte("listeners=plaintext://[::1]:19092\nadvertised.listeners=PLAINTEXT://b:2\n")
 	b, warnings := load(t, Sources{FileData: file, Listen: "0.0.0.0:1", Advertise: "a:1"})
@@ -154,7 +155,7 @@ func TestListenersOverrideFlags(t *testing.T) {
 	}
 }
 
-// TestHTTPListen: an address, or nothing, which the flag calls off.
+// http.listen is an address or empty. The flag spells empty as "off".
 func TestHTTPListen(t *testing.T) {
 	f := func(text, want string) {
 		t.Helper()
@@ -177,7 +178,7 @@ func TestHTTPListen(t *testing.T) {
 	f("localhost:70000", "refused")
 }
 
-// TestStockProperties reads a file like the one Kafka is shipped with: it starts, and warns once for each kind of idle key.
+// A file like the one that ships with Kafka loads, with one warning for each kind of ineffective key.
 func TestStockProperties(t *testing.T) {
 	b, warnings := load(t, Sources{File: "testdata/server.properties"})
 	if d := cmp.Diff([]Listener{{"PLAINTEXT", "", 9092, "PLAINTEXT"}}, b.Listeners); d != "" {
@@ -194,7 +195,7 @@ func TestStockProperties(t *testing.T) {
 	}
 }
 
-// TestTyposInProperties: a key that nobody knows may be one of a plugin of Kafka's, and does no harm; or it is a typo.
+// An unknown key may belong to a Kafka plugin and be harmless, or it may be a typo.
 func TestTyposInProperties(t *testing.T) {
 	_, warnings := load(t, Sources{File: "k.properties", FileData: []byte("num.partition=3\nzookeeper.connect=x\nretention.ms=5\n")})
 	want := "k.properties: unknown keys are ignored: num.partition (did you mean num.partitions?), " +
@@ -204,7 +205,7 @@ func TestTyposInProperties(t *testing.T) {
 	}
 }
 
-// TestContradictions: values that are good alone and cannot be together, with Kafka's words.
+// Values that are valid alone but contradict each other are reported with Kafka's messages.
 func TestContradictions(t *testing.T) {
 	f := func(want string, options ...string) {
 		t.Helper()
@@ -263,7 +264,7 @@ func TestYAML(t *testing.T) {
 	}
 }
 
-// TestInvalidConfigurationIsRejected lists what must not start, and the word that tells why.
+// Each invalid configuration fails with an error that names the cause.
 func TestInvalidConfigurationIsRejected(t *testing.T) {
 	yaml := func(text string) Sources { return Sources{File: "x.yaml", FileData: []byte(text)} }
 	o := func(options ...string) Sources { return Sources{Options: options} }
@@ -321,7 +322,7 @@ func TestInvalidConfigurationIsRejected(t *testing.T) {
 	f(o("durability=maybe"), false, "String must be one of: fsync, os")
 }
 
-// TestSecretsStayHidden: neither a known secret nor a key nobody knows shows its value.
+// The values of known secrets and of unknown keys are never shown.
 func TestSecretsStayHidden(t *testing.T) {
 	b, _ := load(t, Sources{FileData: []byte("ssl.key.password=hush\nmy.token=hush\nnum.partitions=2\n")})
 	seen := 0
@@ -346,7 +347,7 @@ func TestSecretsStayHidden(t *testing.T) {
 	}
 }
 
-// TestDynamic: what is set while running wins over files, for this broker over for all.
+// Dynamic settings take precedence over files, and per-broker ones over cluster-wide ones.
 func TestDynamic(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{"log.retention.ms=1000"}})
 	b, err := b.WithDynamic(map[string]string{"log.retention.ms": "3000"}, map[string]string{"log.retention.ms": "2000", "x": "y"})
@@ -442,7 +443,7 @@ func FuzzLoad(f *testing.F) {
 	})
 }
 
-// Where the names are ours, times and sizes may have units; a file of Kafka's has none.
+// Times and sizes may have units in Barnabas's own sources, but not in a Kafka properties file.
 func TestUnits(t *testing.T) {
 	f := func(s Sources, good bool) {
 		t.Helper()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestPeerSettings: where other nodes are, whom this one founds a cluster with, and what it does there.
+// The settings that locate other nodes, select the bootstrap peers, and set this node's role.
 func TestPeerSettings(t *testing.T) {
 	f := func(want string, options ...string) {
 		t.Helper()
@@ -64,7 +64,7 @@ func TestPeerSettings(t *testing.T) {
 	f("include this node", "process.roles=broker", "node.id=2", "controller.quorum.voters=2@k1:9093")
 }
 
-// TestControllerOnly: Kafka's controller.properties is taken, and says by which listeners brokers are called.
+// Kafka's controller.properties is accepted, and determines the listeners on which brokers are contacted.
 func TestControllerOnly(t *testing.T) {
 	f := func(want string, options ...string) {
 		t.Helper()
@@ -91,7 +91,7 @@ func TestControllerOnly(t *testing.T) {
 	f("set a unique node.id")
 }
 
-// TestReachabilityWarning: who has a listener for nodes only is warned of nothing.
+// A node with a dedicated inter-broker listener gets no warning.
 func TestReachabilityWarning(t *testing.T) {
 	f := func(warned bool, options ...string) {
 		t.Helper()

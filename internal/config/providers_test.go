@@ -54,7 +54,7 @@ func TestProviders(t *testing.T) {
 	refused("config.providers.file.class=com.example.Vault", "com.example.Vault")
 }
 
-// TestFilesAsSaved: the programs with which files are written leave marks in them.
+// Files may contain byte-order marks and other traces of the editor that saved them.
 func TestFilesAsSaved(t *testing.T) {
 	utf16 := "\xff\xfe"
 	for _, b := range []byte("num.partitions: 3\r\n") {

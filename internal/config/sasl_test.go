@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A mechanism's own life of logins goes before that of the listener, and that before the one of all.
+// A mechanism's session lifetime takes precedence over the listener's, and that over the broker's.
 func TestSessionLifetime(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{
 		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512", "connections.max.reauth.ms=1000",
@@ -34,7 +34,7 @@ func FuzzPlainUsers(f *testing.F) {
 	})
 }
 
-// Keys of tokens may have the mechanism before them, as KIP-768 writes them.
+// OAuth settings may be prefixed with the mechanism, as in KIP-768.
 func TestTokenKeysOfMechanism(t *testing.T) {
 	const own = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer."
 	b, _ := load(t, Sources{Options: []string{

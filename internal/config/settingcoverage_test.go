@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// TestEveryKeyIsTested: a key of which the page says that it works names a test
-// that is there, in a file that names the key.
+// Every setting documented as working names an existing test, in a file that mentions the setting.
 func TestEveryKeyIsTested(t *testing.T) {
 	known, tests := map[string]bool{}, testOf()
 	for _, k := range slices.Concat(TopicKeys(), BrokerKeys(), GroupKeys(), ClientMetricsKeys()) {

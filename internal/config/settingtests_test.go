@@ -2,8 +2,8 @@ package config
 
 import "strings"
 
-// proofs name, for every key that works, a test that fails when its setting is ignored: the package, as a path below internal or
-// the root of the repository, and the function, then the keys. A test of this package holds every key and every name to it.
+// proofs names, for every working setting, a test that fails if the setting is ignored. Each entry maps a package (a
+// path below internal or the repository root) and a function to the settings. TestEveryKeyIsTested checks the table.
 func proofs() map[string]string {
 	return map[string]string{
 		"broker.TestRetentionSettings": "retention.ms log.retention.ms log.retention.minutes log.retention.hours retention.bytes log.retention.bytes " +
@@ -121,7 +121,7 @@ func proofs() map[string]string {
 	}
 }
 
-// testOf turns proofs round: the test of a key.
+// testOf inverts proofs: it maps each setting to its test.
 func testOf() map[string]string {
 	out := map[string]string{}
 	for test, keys := range proofs() {

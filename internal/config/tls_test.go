@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// What cannot work is refused at the start, by its name.
+// Invalid listener security is rejected at startup, with the name of the setting.
 func TestInvalidListenerSecurityIsRejected(t *testing.T) {
 	f := func(want string, options ...string) {
 		t.Helper()
@@ -74,7 +74,7 @@ func TestInterBrokerProtocol(t *testing.T) {
 	f("PLAINTEXT", "security.inter.broker.protocol=SASL_SSL") // No listener has it.
 }
 
-// As in Kafka, ssl.client.auth of all listeners is not about those at which clients log in.
+// As in Kafka, the broker-wide ssl.client.auth does not apply to SASL listeners.
 func TestClientAuthDoesNotApplyToSASLListeners(t *testing.T) {
 	f := func(option, ssl, saslSSL string) {
 		t.Helper()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Vonnegut's variables make a chain, if there is a name for it and nothing else is set.
+// Vonnegut's variables configure a chain, if they name one and no other setting conflicts.
 func TestVonnegutVariables(t *testing.T) {
 	f := func(environ, chains, discover string, founders int) {
 		t.Helper()

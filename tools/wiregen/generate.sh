@@ -1,5 +1,5 @@
 #!/bin/sh
-# Writes wire/*_gen.go anew from Apache Kafka's jars. Needs Java 17 and Maven.
+# Regenerates wire/*_gen.go from Apache Kafka's jars. Needs Java 17 and Maven.
 #
 #   generate.sh [OUT]    OUT: the directory to write to, by default wire
 #   generate.sh -jars    only fetch the jars, print their directory

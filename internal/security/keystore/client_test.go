@@ -17,12 +17,12 @@ func settings(t *testing.T, options ...string) *config.Broker {
 	return b
 }
 
-// TestCallSettings has a node call another one, whose certificate is for castle and 127.0.0.1.
+// A node connects to another whose certificate is for castle and 127.0.0.1.
 func TestCallSettings(t *testing.T) {
 	f := func(address string, good bool, options ...string) {
 		t.Helper()
 		s := settings(t, append(options, "listeners=NODES://:9093", "listener.security.protocol.map=NODES:SSL", "ssl.keystore.location=testdata/server.pem", "ssl.client.auth=required")...).TLS("NODES")
-		keeper, err := OpenInterBroker(s, func(error) {})
+		reloader, err := OpenInterBroker(s, func(error) {})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestCallSettings(t *testing.T) {
 			c, err := l.Accept()
 			if err == nil {
 				defer c.Close()
-				err = tls.Server(c, keeper.Config()).HandshakeContext(t.Context())
+				err = tls.Server(c, reloader.Config()).HandshakeContext(t.Context())
 			}
 			answered <- err
 		}()
@@ -44,7 +44,7 @@ func TestCallSettings(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := keeper.ClientHandshake(t.Context(), here, address)
+		c, err := reloader.ClientHandshake(t.Context(), here, address)
 		if (err == nil) != good {
 			t.Errorf("%s %v: %v", address, options, err)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// encrypted-3des.pem is of openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES.
+// encrypted-3des.pem was written by openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES.
 func TestKeyForOldJava(t *testing.T) {
 	s := &config.TLS{Keystore: "testdata/encrypted-3des.pem", KeyPassword: "village2"}
 	if _, err := load(s); err != nil {
@@ -23,7 +23,7 @@ func TestKeyForOldJava(t *testing.T) {
 	}
 }
 
-// A key that ends amid a block of its cipher is an error, not the end of a broker that renews it.
+// A key that ends within a cipher block is an error, and must not crash a broker that reloads it.
 func TestShortEncryptedKey(t *testing.T) {
 	for _, file := range []string{"encrypted.pem", "encrypted-3des.pem"} {
 		found, err := blocks([]byte(readText(t, "testdata/"+file)))

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// certificateOf is one of a subject whose parts are given from the last to the first.
+// certificateOf returns a certificate whose subject has the given parts, in reverse order.
 func certificateOf(t *testing.T, subject ...pkix.AttributeTypeAndValue) *x509.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -64,9 +64,9 @@ func TestPrincipalMapping(t *testing.T) {
 	f(`RULE:^.*CN=(.*?)\\=.*,O=.*$/$1/`, "Olga B.", "")
 	f(`RULE:^.*CN=(.*?)\\=.*,O=.*$/$1x/L , DEFAULT`, "olga b.x", "")
 	f(`RULE:^.*CN=(.*?)\\=.*,O=(.*?)\\,.*$/$1@$2/U`, "OLGA B.@CASTLE", "")
-	f(`RULE:^.*,C=(.*),DC=(.*)$/$2\/$1/`, "org/CZ", "") // A backslash is how a slash gets there.
+	f(`RULE:^.*,C=(.*),DC=(.*)$/$2\/$1/`, "org/CZ", "") // A backslash escapes a slash.
 	f(`RULE:^.*,C=(.*),DC=(.*)$/$2\\$1\$1/`, `org\CZ$1`, "")
-	f(`RULE:^.*,C=(.*),DC=(?<top>.*)$/${top}$10$3/`, "orgCZ0$3", "") // Groups that there are not.
+	f(`RULE:^.*,C=(.*),DC=(?<top>.*)$/${top}$10$3/`, "orgCZ0$3", "") // References to groups that do not exist.
 	f(`RULE:^.*(,)(C)(=)(C)(Z)(,)(D)(C)(=)(.*)$/$10/`, "org", "")
 	f("RULE:^CN=(.*?)$/$1/,\n DEFAULT", whole, "")
 	f(`RULE:^CN=(.*?)$/$1/`, "", "no rule in ssl.principal.mapping.rules matches")

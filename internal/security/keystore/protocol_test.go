@@ -13,14 +13,14 @@ func TestProtocolSetting(t *testing.T) {
 		tls.VersionTLS13: {nil, {"ssl.protocol=TLS"}, {"ssl.protocol=TLSv1.2", "ssl.enabled.protocols=TLSv1.3"}},
 	} {
 		for _, o := range options {
-			keeper, err := OpenInterBroker(settings(t, append(o, "listeners=NODES://:9093", "listener.security.protocol.map=NODES:SSL",
+			reloader, err := OpenInterBroker(settings(t, append(o, "listeners=NODES://:9093", "listener.security.protocol.map=NODES:SSL",
 				"ssl.keystore.location=testdata/server.pem", "ssl.truststore.location=testdata/server.pem")...).TLS("NODES"), func(error) {})
 			if err != nil {
 				t.Fatal(err)
 			}
 			here, there := net.Pipe()
-			go func() { _ = tls.Server(there, keeper.Config()).HandshakeContext(t.Context()) }() // The client reports a failure.
-			c, err := keeper.ClientHandshake(t.Context(), here, "castle:9093")
+			go func() { _ = tls.Server(there, reloader.Config()).HandshakeContext(t.Context()) }() // The client reports a failure.
+			c, err := reloader.ClientHandshake(t.Context(), here, "castle:9093")
 			if err != nil {
 				t.Fatal(err)
 			}

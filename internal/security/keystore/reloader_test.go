@@ -43,11 +43,11 @@ func TestKeystores(t *testing.T) {
 	at := strings.Index(text, "-----BEGIN CERT")
 	key, chain := text[:at], text[at:]
 	f(config.TLS{Key: key, Chain: chain}, "")
-	f(config.TLS{Key: strings.Join(strings.Fields(key), " "), Chain: strings.Join(strings.Fields(chain), " ")}, "") // As a properties file has it.
-	f(config.TLS{Key: strings.ReplaceAll(key, "\n", `\n`), Chain: strings.ReplaceAll(chain, "\n", `\r\n`)}, "")     // As a variable has it.
+	f(config.TLS{Key: strings.Join(strings.Fields(key), " "), Chain: strings.Join(strings.Fields(chain), " ")}, "") // As written in a properties file.
+	f(config.TLS{Key: strings.ReplaceAll(key, "\n", `\n`), Chain: strings.ReplaceAll(chain, "\n", `\r\n`)}, "")     // As written in an environment variable.
 	f(config.TLS{Key: "\ufeff" + strings.ReplaceAll(key, "\n", "\r\n"), Chain: strings.ReplaceAll(chain, "\n", "\r\n")}, "")
 	f(config.TLS{Key: key}, "ssl.keystore.key: it has no certificate")
-	f(config.TLS{Key: key, Chain: readText(t, "testdata/client.crt")}, "not that of the private key")
+	f(config.TLS{Key: key, Chain: readText(t, "testdata/client.crt")}, "does not match")
 	f(config.TLS{Key: key, Chain: readText(t, "testdata/client.crt") + chain}, "") // In another order.
 	f(config.TLS{Key: "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nAAAA\n-----END RSA PRIVATE KEY-----", Chain: chain}, "openssl pkcs8 -topk8")
 	f(config.TLS{Key: key, Chain: chain, Protocols: []string{"TLSv1.1"}}, "TLSv1.2, TLSv1.3 or both")
@@ -72,12 +72,12 @@ func readText(t testing.TB, file string) string {
 	return string(b)
 }
 
-// Damaged stores are refused, whatever is damaged.
+// Damaged stores are rejected, wherever the damage is.
 func TestDamagedStores(t *testing.T) {
 	for _, file := range []string{"server.p12", "server.jks", "trust.p12", "trust.jks", "server.pem", "encrypted.pem"} {
 		whole := []byte(readText(t, "testdata/"+file))
 		for n := range whole {
-			_, _ = new(reader).keys(whole[:n], "castle1", "village2") // An error or not: it must come back.
+			_, _ = new(reader).keys(whole[:n], "castle1", "village2") // It may fail, but it must return.
 			_, _ = new(reader).trusted(whole[:n], "castle1")
 			if _, err := new(reader).keys(whole[:n], "castle1", "village2"); err == nil && n < len(whole)/2 {
 				t.Fatalf("%s: %d of %d bytes are enough", file, n, len(whole))
@@ -86,7 +86,7 @@ func TestDamagedStores(t *testing.T) {
 	}
 }
 
-// A renewed file is taken when the next one connects, and a bad one is not.
+// A renewed file is loaded at the next connection, and an invalid one is ignored.
 func TestRenewedCertificateIsLoaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := filepath.Join(t.TempDir(), "server.pem")
@@ -131,7 +131,7 @@ func TestRenewedCertificateIsLoaded(t *testing.T) {
 	})
 }
 
-// A file that could not be read is tried again although it looks the same, as after its owner or its rights were mended.
+// An unreadable file is retried although it looks unchanged, because its owner or permissions may have been fixed.
 func TestFailedReloadIsRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file, written := filepath.Join(t.TempDir(), "server.pem"), time.Now()

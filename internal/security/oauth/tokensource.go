@@ -39,7 +39,7 @@ type cachedToken struct {
 	failed     error
 }
 
-// NewTokenSource returns a Holder that has no token until Run is called.
+// NewTokenSource returns a TokenSource that has no token until Run is called.
 func NewTokenSource(s *config.Grant, now func() time.Time) *TokenSource {
 	h := &TokenSource{settings: s, now: now, firstAttempt: make(chan struct{})}
 	h.current.Store(new(cachedToken))

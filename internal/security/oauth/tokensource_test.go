@@ -39,7 +39,7 @@ func put(t *testing.T, file, text string) {
 	}
 }
 
-// runTokenSource runs the Holder of a node with these settings, and counts its failures.
+// runTokenSource runs a TokenSource with these settings, and counts its failures.
 func runTokenSource(t *testing.T, keys string, options ...string) (*TokenSource, *Validator, *atomic.Int32) {
 	t.Helper()
 	b, _, err := config.Load(config.Sources{Options: append(options,
@@ -55,7 +55,8 @@ func runTokenSource(t *testing.T, keys string, options ...string) (*TokenSource,
 	return h, New(b.SASL("SASL_PLAINTEXT").Tokens, time.Now, slog.New(slog.DiscardHandler)), failures
 }
 
-// A node asks an issuer whom only its login module trusts, by Kafka's keys or that module's options.
+// A node requests a token from an issuer that only its login module trusts, configured by Kafka's settings or by the
+// module's options.
 func TestGrantSettings(t *testing.T) {
 	i := newIssuer(t)
 	answers := map[string]string{"letters all": i.tokenOf("node", time.Hour), "old": i.tokenOf("node", -time.Hour), "nameless": i.tokenOf("", time.Hour), "opaque": "klamm"}
@@ -95,12 +96,12 @@ func TestGrantSettings(t *testing.T) {
 	f("certificate", client)
 	f("401 Unauthorized: invalid_client", trust+client, "sasl.oauthbearer.client.credentials.client.secret=klamm")
 	f("no access_token", trust+client, "sasl.oauthbearer.scope=none")
-	f("no JWT", trust+client, "sasl.oauthbearer.scope=opaque")
+	f("not a JWT", trust+client, "sasl.oauthbearer.scope=opaque")
 	f("has ended", trust+client, "sasl.oauthbearer.scope=old")
 	f("no sub", trust+client, "sasl.oauthbearer.scope=nameless")
 }
 
-// The next token comes ahead of time, and while none does the old one serves to its end.
+// A token is refreshed ahead of time. If that fails, the old one is used until it expires.
 func TestRenewalSettings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i, file := newIssuer(t), filepath.Join(t.TempDir(), "token")

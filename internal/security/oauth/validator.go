@@ -42,7 +42,7 @@ type Validator struct {
 	failed      error
 }
 
-// New returns a Judge that loads the keys on first use.
+// New returns a Validator that loads the keys on first use.
 func New(s *config.Tokens, now func() time.Time, log *slog.Logger) *Validator {
 	return &Validator{settings: s, now: now, log: log}
 }

@@ -96,13 +96,13 @@ func TestTokenValidation(t *testing.T) {
 	f(i.sign("one", good(map[string]any{"sub": " "})), "no sub")
 	f(i.sign("one", good(map[string]any{"sub": 7})), "no claims")
 	f("a.b.c", "no token")
-	f("eyJhbGciOiJub25lIn0.eyJzdWIiOiJvbGdhIn0.", "no token") // Signed by nobody.
+	f("eyJhbGciOiJub25lIn0.eyJzdWIiOiJvbGdhIn0.", "no token") // Unsigned.
 
 	whole := i.sign("one", good(nil))
 	other := i.sign("one", good(map[string]any{"sub": "ivan"}))
 	f(whole[:strings.LastIndex(whole, ".")]+other[strings.LastIndex(other, "."):], "not signed")
 
-	// A new key is found when the issuer was not asked just now, an old one counts until others are there.
+	// A new key is fetched unless the issuer was just queried. An old key stays valid until new ones are loaded.
 	i.add("two")
 	f(i.sign("two", good(nil)), `no key "two"`)
 	now = now.Add(minReloadInterval)

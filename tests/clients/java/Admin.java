@@ -44,8 +44,8 @@ import org.apache.kafka.common.quota.ClientQuotaFilter;
 import org.apache.kafka.common.quota.ClientQuotaFilterComponent;
 
 /**
- * The admin client of Apache Kafka asked for what programs ask it for: {@code Admin BOOTSTRAP}. The scripts name the calls that AKHQ,
- * kafka-ui and Strimzi's topic operator make, without those about groups and security, and the last makes those nobody else does.
+ * Exercises Apache Kafka's admin client as real programs do: {@code Admin BOOTSTRAP}. The scenarios make the calls of AKHQ,
+ * kafka-ui and Strimzi's topic operator, except those for groups and security. The last one makes the remaining calls.
  */
 public class Admin {
   static org.apache.kafka.clients.admin.Admin admin;
@@ -84,7 +84,7 @@ public class Admin {
     return admin.describeConfigs(Set.of(r)).all().get().get(r);
   }
 
-  /** Kafka answers a change before every broker has learnt of it. */
+  /** Kafka acknowledges a change before every broker has applied it. */
   static void soon(String what, BooleanSupplier seen) throws Exception {
     for (int i = 0; i < 200 && !seen.getAsBoolean(); i++) {
       Thread.sleep(50);
@@ -179,7 +179,7 @@ public class Admin {
     var configs = admin.describeConfigs(resources, new DescribeConfigsOptions().includeSynonyms(true).includeDocumentation(true)).all().get();
     Client.want("settings of all", configs.size(), resources.size());
     Client.want("its own", own(configs.get(topic(name))), Set.of("cleanup.policy", "segment.bytes"));
-    // What the form no longer holds is deleted, the rest set.
+    // Settings that were removed from the form are deleted, and the rest are set.
     admin.incrementalAlterConfigs(Map.of(topic(name), List.of(op(OpType.SET, "cleanup.policy", "compact,delete"), op(OpType.SET, "retention.ms", "100000"), op(OpType.DELETE, "segment.bytes", "")))).all().get();
     soon("the form's settings", () -> {
       try {
@@ -225,7 +225,7 @@ public class Admin {
     return c.entries().stream().filter(e -> e.source() == ConfigEntry.ConfigSource.DYNAMIC_TOPIC_CONFIG).map(ConfigEntry::name).collect(Collectors.toCollection(TreeSet::new));
   }
 
-  /** Topics in batches, each with an outcome of its own; mistakes told apart by their kind. */
+  /** Topics in batches, each with its own result and error type. */
   static void strimzi() throws Exception {
     for (var node : admin.describeCluster().nodes().get()) {
       var broker = new ConfigResource(ConfigResource.Type.BROKER, node.idString());
@@ -268,7 +268,7 @@ public class Admin {
     Client.wantCause(UnknownTopicOrPartitionException.class, deleted.get("strimzi-none"));
   }
 
-  /** What the admin client can do besides. */
+  /** The remaining calls of the admin client. */
   static void rest() throws Exception {
     String name = "admin-rest";
     admin.createTopics(List.of(new NewTopic(name, 2, (short) 1))).all().get();

@@ -31,7 +31,7 @@ import org.apache.kafka.streams.state.Stores;
 
 /**
  * A word count of Kafka Streams in two instances, and Kafka Connect from a file into a topic and out to a file: {@code Apps BOOTSTRAP DIRECTORY}.
- * Twice it says "half" amid the work, and waits for a line of input: the broker is started again.
+ * It prints "half" twice while working, and waits for a line of input while the broker is restarted.
  */
 public class Apps {
   static final int LINES = 200; // Before each restart, and after the last.
@@ -73,12 +73,12 @@ public class Apps {
       }
       var surplus = counts.poll(Duration.ofSeconds(1));
       want("surplus counts", surplus.count(), 0);
-      // A sink may repeat what it could not commit, but it neither loses nor mixes.
+      // A sink may repeat uncommitted records, but must not lose or reorder any.
       want("the file", new ArrayList<>(new LinkedHashSet<>(Files.readAllLines(dir.resolve("out.txt")))), IntStream.range(0, total).mapToObj(Apps::line).toList());
     }
     instances.forEach(s -> want("closed", s.close(PATIENCE), true));
     System.out.println("# done");
-    Runtime.getRuntime().halt(0); // Connect would take its time.
+    Runtime.getRuntime().halt(0); // Connect would take long to shut down.
   }
 
   /** Each line has three words. */

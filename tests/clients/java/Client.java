@@ -28,7 +28,7 @@ import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** Apache Kafka's Java client at work: {@code Client SCENARIO BOOTSTRAP [TOPIC]}. Exits with 1 where it was disappointed. */
+/** Exercises Apache Kafka's Java client: {@code Client SCENARIO BOOTSTRAP [TOPIC]}. Exits with 1 if a check fails. */
 public class Client {
   static final int SAMPLES = 60;
   static final int LARGE_INDEX = 50;
@@ -136,7 +136,7 @@ public class Client {
     }
   }
 
-  /** A batch larger than the topic takes. */
+  /** A batch larger than the topic allows. */
   static void large(String topic) throws Exception {
     Properties p = properties();
     p.put("max.request.size", 4 << 20);

@@ -30,7 +30,7 @@ public class Dafka {
     System.exit(0);
   }
 
-  /** Prints the producers that the topic's configuration names, and its records; and is not let write. */
+  /** Prints the producers in the topic's configuration and its records, and checks that producing to it is rejected. */
   static void read(String topic, int count) throws Exception {
     try (Admin admin = Admin.create(properties());
         var consumer = new KafkaConsumer<>(properties(), new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
@@ -73,7 +73,7 @@ public class Dafka {
     }
   }
 
-  /** Makes a topic for Dafka consumers and writes 0 1, and in transactions 2 3, which is committed, 4, which is not, and 5. */
+  /** Creates a topic for Dafka consumers and writes 0 and 1, a committed transaction with 2 and 3, an aborted one with 4, and 5. */
   static void write(String topic) throws Exception {
     try (Admin admin = Admin.create(properties())) {
       admin.createTopics(List.of(new NewTopic(topic, 1, (short) 1).configs(Map.of("dafka.publish", "true")))).all().get();

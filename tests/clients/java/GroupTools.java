@@ -4,7 +4,7 @@ import java.lang.reflect.InvocationTargetException;
 import java.util.Arrays;
 import org.apache.kafka.common.utils.Exit;
 
-/** Runs tools of Apache Kafka one after the other in one machine: a line of input is class and arguments, tabs between; a line "done STATUS" ends its output. */
+/** Runs Apache Kafka's tools in one JVM. Each input line is a class and its arguments, separated by tabs; a line "done STATUS" ends its output. */
 public class GroupTools {
   static class Ended extends RuntimeException {
     final int status;

@@ -45,12 +45,12 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * Groups of both protocols and transactions of Apache Kafka's Java client: {@code Groups BOOTSTRAP}. All scenarios run at once; then those with
- * restarts, which say "half" and wait for a line of input. It prints what each group's generations and callbacks came to, and exits with 1 where
- * it was disappointed.
+ * restarts, which print "half" and wait for a line of input. It prints each group's generations and callback counts, and exits with 1 if
+ * a check fails.
  */
 public class Groups {
   static final Duration PATIENCE = Duration.ofSeconds(80);
-  static final String SESSION_MILLIS = "6000"; // The least that brokers take.
+  static final String SESSION_MILLIS = "6000"; // The minimum that brokers accept.
 
   static String bootstrap;
   static Admin admin;
@@ -165,12 +165,12 @@ public class Groups {
     want(name + " lost", m1.lost.get() + m2.lost.get() + m3.lost.get(), 0);
     if (p.isClassic()) {
       g.report("callbacks %d %d %d", m1.assigned.get(), m2.assigned.get(), m3.assigned.get());
-    } else { // They may be told in one heartbeat or two.
+    } else { // They may get their assignments in one heartbeat or two.
       g.report("done");
     }
   }
 
-  /** A static member goes and comes back: nobody notices. Another one with its name does not get both going. */
+  /** A static member leaves and returns without a rebalance. Two members with the same instance id cannot both be active. */
   static void staticMembers(Protocol p) throws Exception {
     String name = "static-" + p.name();
     topic(name, 4);
@@ -211,7 +211,7 @@ public class Groups {
     g.report("done");
   }
 
-  /** Offsets: committed with metadata, asynchronously, by nobody's member, by a stranger; found by time. */
+  /** Offsets are committed with metadata, asynchronously, without a group member and by a non-member, and looked up by timestamp. */
   static void commits(Protocol p) throws Exception {
     String name = "commits-" + p.name();
     topic(name, 2);
@@ -244,7 +244,7 @@ public class Groups {
       want(name + " by time", offset, 15L);
       c.seek(p1, offset);
       want(name + " sought", poll(c, 35).get(0).value(), "31");
-      // A stranger to the group is not to commit for it.
+      // A non-member may not commit for an active group.
       try (var stranger = consumer(name, p, Map.of())) {
         stranger.assign(List.of(p0));
         wantThrown(name + " stranger", CommitFailedException.class, () -> stranger.commitSync(Map.of(p0, new OffsetAndMetadata(1))));
@@ -255,7 +255,7 @@ public class Groups {
       var read = poll(c, 30);
       want(name + " goes on", read.get(0).value() + " of " + read.get(0).partition(), "40 of 0");
     }
-    // Nobody is in the group any more: whoever wants may commit.
+    // The group is empty, so any client may commit.
     try (var c = consumer(name, p, Map.of())) {
       c.assign(List.of(p0));
       c.commitSync(Map.of(p0, new OffsetAndMetadata(44)));
@@ -311,7 +311,7 @@ public class Groups {
         want(name + " done in time", System.nanoTime() < end, true);
         done = turn(c, out, name + ".out", turns % 3 == 2) ? committed(name) : done;
       }
-      // Who left the group, or is behind it, does not commit.
+      // A member that left the group or has a stale generation cannot commit.
       out.beginTransaction();
       out.send(new ProducerRecord<>(name + ".out", "never"));
       var old = new ConsumerGroupMetadata(name, c.groupMetadata().generationId() + 7, c.groupMetadata().memberId(), Optional.empty());
@@ -322,7 +322,7 @@ public class Groups {
     wantCopied(name, 200);
   }
 
-  /** One transaction, or none if there was nothing to read; tells whether it was committed. */
+  /** Runs one transaction, unless there was nothing to read, and returns whether it was committed. */
   static boolean turn(KafkaConsumer<String, String> c, KafkaProducer<String, String> out, String to, boolean abort) throws Exception {
     var records = c.poll(Duration.ofMillis(100));
     if (records.isEmpty()) {
@@ -348,7 +348,7 @@ public class Groups {
     return false;
   }
 
-  /** What a topic's copy has, read committed: each once, in order. */
+  /** Checks with read_committed that a topic's copy has each record once, in order. */
   static void wantCopied(String name, int count) {
     try (var c = consumer(null, PROTOCOLS.get(0), Map.of("isolation.level", "read_committed"))) {
       var all = List.of(new TopicPartition(name + ".out", 0), new TopicPartition(name + ".out", 1));
@@ -367,7 +367,7 @@ public class Groups {
     }
   }
 
-  /** The second producer with a transactional id ends the first one's transaction, and the first. */
+  /** A second producer with the same transactional id aborts the first one's transaction and fences it. */
   static void fencing() throws Exception {
     topic("fencing.out", 2);
     topic("fencing", 2);
@@ -387,7 +387,7 @@ public class Groups {
         one.commitTransaction();
         want("an error of the zombie", null, "one");
       } catch (ProducerFencedException | InvalidProducerEpochException e) {
-        // As it is to be.
+        // This is expected.
       }
     }
     wantCopied("fencing", 4);
@@ -419,11 +419,11 @@ public class Groups {
     g.report("done");
   }
 
-  /** The broker is started again under two members: they keep what they have, and nothing is read twice. */
+  /** The broker restarts under two members. They keep their assignments, and no record is read twice. */
   static void groupOverRestarts(Protocol p) throws Exception {
     String name = "restart-" + p.name();
     topic(name, 4);
-    // A client that bootstraps anew forgets all topics for a moment, and its group is disturbed by that.
+    // A client that bootstraps again briefly forgets all topics, which disturbs its group.
     var g = new Group(name, p, Map.of("metadata.recovery.strategy", "none"));
     Member a = g.join();
     g.settle("a", 4);
@@ -448,7 +448,7 @@ public class Groups {
     g.report("%d callbacks after restarts", more);
   }
 
-  /** Transactions that are open while the broker is started again: one goes on, one is aborted. */
+  /** Transactions are open across a broker restart: one continues, and one is aborted. */
   static void transactionsOverRestarts(Protocol p) throws Exception {
     String name = "txn-restart-" + p.name();
     topic(name, 2);
@@ -478,7 +478,7 @@ public class Groups {
         aborted.abortTransaction();
         out.commitTransaction();
         long all = (i + 1) * 40L;
-        await(name + " committed", () -> committed(name) == all); // The marker may come after the answer.
+        await(name + " committed", () -> committed(name) == all); // The marker may be written after the response.
       }
     }
     wantCopied(name, (RESTARTS + 1) * 40);
@@ -596,7 +596,7 @@ public class Groups {
     }
   }
 
-  /** A consumer and its thread: it commits what it has read after each poll, and before it gives partitions away. */
+  /** A consumer and its thread. It commits after each poll, and before its partitions are revoked. */
   static class Member extends Thread implements ConsumerRebalanceListener {
     final Group group;
     final KafkaConsumer<String, String> consumer;
@@ -713,7 +713,7 @@ public class Groups {
 
   static final Map<String, KafkaProducer<String, String>> producers = new ConcurrentHashMap<>();
 
-  /** Writes the numbers from to to, each to the partition that it is modulo their count. */
+  /** Writes a range of numbers, each to the partition that is the number modulo the partition count. */
   static void produce(String topic, int partitions, int from, int to) throws Exception {
     var out = producers.computeIfAbsent(topic, t -> producer(null));
     for (int i = from; i < to; i++) {

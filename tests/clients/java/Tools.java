@@ -7,13 +7,13 @@ import java.util.Arrays;
 import org.apache.kafka.common.utils.Exit;
 
 /**
- * Runs command line tools of Apache Kafka one after the other in one Java machine, which is most of what each would cost alone. A
- * line of the input is a class and its arguments with tabs between; "# code" and what the tool printed come out.
+ * Runs Apache Kafka's command line tools in one JVM, because starting a JVM is most of their cost. Each input
+ * line is a class and its arguments, separated by tabs. The output is "# code" and what the tool printed.
  */
 public class Tools {
   static ByteArrayOutputStream printed;
 
-  /** What a tool wanted to end the machine with, null before it did, and what it had printed by then. */
+  /** The exit code that a tool requested (null until then), and its output up to that point. */
   static Integer code;
   static String result;
 
@@ -43,7 +43,7 @@ public class Tools {
     System.exit(0);
   }
 
-  /** Some tools catch what they throw to end, tell of it and end a second time: the first counts. */
+  /** Some tools catch the exception that replaces their exit, report it and exit again. The first exit applies. */
   static void end(int c) {
     if (code == null) {
       code = c;

@@ -1,4 +1,4 @@
-// KafkaJS at work: node client.js SCENARIO BOOTSTRAP. It cannot read without a
+// Exercises KafkaJS: node client.js SCENARIO BOOTSTRAP. It cannot consume without a
 // group and knows no codec but gzip.
 import assert from 'node:assert/strict'
 import { createInterface } from 'node:readline'

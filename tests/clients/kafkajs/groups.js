@@ -1,7 +1,7 @@
 // KafkaJS with groups and transactions: node groups.js BOOTSTRAP. Two members
 // read the topic "js" as a group and write what they read to "js.out", each
 // batch and its offsets in one transaction; some are aborted and done again.
-// Amid the work it says "half" and waits for a line of input.
+// Halfway through it prints "half" and waits for a line of input.
 import { createInterface } from 'node:readline'
 import kafkajs from 'kafkajs'
 
@@ -17,7 +17,7 @@ let restarted = false
 let finish
 const finished = new Promise((resolve) => { finish = resolve })
 
-// Members take turns, so that none is within a call of a transaction while the broker is away: KafkaJS would give up.
+// Members take turns, so that none is in a transactional call while the broker is down, which KafkaJS would not retry.
 let last = Promise.resolve()
 function inTurn(work) {
   const mine = last.then(work)
@@ -51,14 +51,14 @@ async function member(index) {
   const producer = kafka.producer({ transactionalId: `js-${index}`, idempotent: true, maxInFlightRequests: 1 })
   const run = () => consumer.run({
     autoCommit: false,
-    eachBatchAutoResolve: false, // What is not resolved comes again.
+    eachBatchAutoResolve: false, // Unresolved messages are redelivered.
     eachBatch: async ({ batch, resolveOffset, heartbeat }) => {
       const messages = batch.messages.slice(0, 8)
       if (await inTurn(() => copy(producer, batch.partition, messages))) resolveOffset(messages.at(-1).offset)
       await heartbeat()
     },
   })
-  consumer.on(consumer.events.CRASH, ({ payload }) => { // Else it would wait for ever, and nobody know why.
+  consumer.on(consumer.events.CRASH, ({ payload }) => { // Otherwise a crash would hang the test without an explanation.
     console.error(payload.error)
     if (payload.restart) return
     if (payload.error.name !== 'KafkaJSGroupCoordinatorNotFound') process.exit(1)

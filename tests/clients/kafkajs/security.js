@@ -1,4 +1,4 @@
-// KafkaJS writes a record over each way to a broker: node ways.js FILE, with the ways of ways_test.go.
+// KafkaJS writes a record with each security case: node security.js FILE, with the cases of security_matrix_test.go.
 import { readFileSync } from 'node:fs'
 import kafkajs from 'kafkajs'
 

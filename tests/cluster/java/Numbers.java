@@ -17,7 +17,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
 
 /**
  * {@code Numbers BOOTSTRAP TOPIC PARTITIONS}: an idempotent producer, a member of a group, and one that copies in transactions. Package
- * ledger says what they are to do.
+ * ledger defines their protocol.
  */
 public class Numbers {
   static final Duration PACE = Duration.ofMillis(50);
@@ -25,7 +25,7 @@ public class Numbers {
   static volatile long written = -1;
 
   public static void main(String[] args) throws Exception {
-    Security.setProperty("networkaddress.cache.ttl", "0"); // Nodes move.
+    Security.setProperty("networkaddress.cache.ttl", "0"); // Nodes change their addresses.
     Security.setProperty("networkaddress.cache.negative.ttl", "0");
     String topic = args[1];
     int partitions = Integer.parseInt(args[2]);
@@ -44,7 +44,7 @@ public class Numbers {
     void run() throws Exception;
   }
 
-  /** Nobody waits for threads that failed. */
+  /** A failed thread must end the process, because nothing joins it. */
   static void run(Task t) {
     try {
       t.run();
@@ -60,7 +60,7 @@ public class Numbers {
     p.put("request.timeout.ms", "1500");
     p.put("delivery.timeout.ms", String.valueOf(Integer.MAX_VALUE));
     p.put("max.block.ms", "120000");
-    // Where a request is late and the next one is not, that is acknowledged first.
+    // If one request is delayed and the next is not, the later one is acknowledged first.
     p.put("max.in.flight.requests.per.connection", "1");
     try (var out = new KafkaProducer<>(p, new StringSerializer(), new StringSerializer())) {
       long n = 0;
@@ -88,7 +88,7 @@ public class Numbers {
     Properties p = properties(bootstrap);
     p.put("group.id", topic);
     p.put("group.protocol", "consumer");
-    p.put("client.rack", "reader"); // Who names one may be sent to the tail of a chain.
+    p.put("client.rack", "reader"); // A consumer with a rack may be redirected to the tail of a chain.
     p.put("auto.offset.reset", "earliest");
     p.put("enable.auto.commit", "false");
     p.put("request.timeout.ms", "1500");
@@ -122,7 +122,7 @@ public class Numbers {
       try {
         copyAll(bootstrap, topic, partitions);
         return;
-      } catch (KafkaException e) { // Whoever comes next begins where the last transaction ended that was committed.
+      } catch (KafkaException e) { // The next attempt resumes after the last committed transaction.
         System.err.println("the copier begins anew: " + e);
         Thread.sleep(PACE.toMillis());
       }
@@ -166,7 +166,7 @@ public class Numbers {
         }
         out.sendOffsetsToTransaction(records.nextOffsets(), in.groupMetadata());
         out.commitTransaction();
-        Thread.sleep(4 * PACE.toMillis()); // There are many all the same.
+        Thread.sleep(4 * PACE.toMillis()); // This still leaves many transactions.
       }
     }
   }

@@ -81,7 +81,7 @@ public class Clients {
         }
     }
 
-    /** Reads in a group until it is told anything. Records are told of when they are committed. */
+    /** Consumes in a group until it receives any input. Records are reported once they are committed. */
     static void member(Properties settings, String topic, BufferedReader in, PrintWriter out) throws IOException {
         try (var consumer = new KafkaConsumer<>(settings, new ByteArrayDeserializer(), new ByteArrayDeserializer())) {
             consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {

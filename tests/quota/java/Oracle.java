@@ -11,7 +11,7 @@ import org.apache.kafka.common.metrics.stats.Rate;
 import org.apache.kafka.common.metrics.stats.TokenBucket;
 
 /**
- * Tells how long Kafka's own classes make a client wait. A line of input is: rate, permissive or strict; samples; seconds
+ * Prints the throttle times that Kafka's own classes compute. A line of input is: rate, permissive or strict; samples; seconds
  * a sample; bound; then time and value of each use. A line of output has one wait in milliseconds for each use.
  */
 public class Oracle {
