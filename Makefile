@@ -15,8 +15,8 @@ REPORT     = bin/testreport
 TEST       = $(GO) test -json -tags ranked -vet off -ldflags -w -timeout 40m
 # The tag "integration" selects the tests that need more than Go: Java, Node, Python, kcat, Prometheus, root.
 ALL_TAGS   = -tags ranked,integration
-# Tests that start brokers and other clients. They mostly wait, so two packages run at a time.
-BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 2
+# Tests that start brokers and other clients, one package at a time.
+BLACK_BOX  = $(GO) build -tags ranked -o bin/barnabas-ranked ./cmd/barnabas && cd tests && $(TEST) $(ALL_TAGS) -count 1 -p 1
 SLOW       = BARNABAS_ROUNDS=500 BARNABAS_SLOW=1
 FAILED     = || echo "FAIL: go test"
 # These are separate modules, so that only the programs that use them get their dependencies.
