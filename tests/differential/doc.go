@@ -1,15 +1,15 @@
 // Package differential sends Barnabas the same requests as Apache Kafka, and compares the responses.
 //
-// A script (testdata/scripts/*.txt) is a list of requests, good and bad, for one fresh broker. Kafka's answers are recorded in
+// A script (testdata/scripts/*.txt) is a list of valid and invalid requests for one fresh broker. Kafka's responses are recorded in
 // testdata/answers and compared field by field with ours; `go test -tags integration ./differential -record` starts Kafka 4.4.0 and records
-// them anew (-scripts 'admin-*' plays some alone). What varies from run to run is replaced by name before anything is compared: ids, ports and times, and nothing
-// else (normalise.go); the sentences that document configs are not recorded, for each side has its own. What we do otherwise on purpose is one short list (differences.go).
+// them again (-scripts 'admin-*' selects scripts). Only IDs, ports and times are replaced by placeholders before the comparison (normalise.go).
+// Config documentation is not recorded, because its wording differs. The intended differences are one short list (differences.go).
 //
 // # The language
 //
 //	# a comment
 //	broker KEY=VALUE                   a property of the broker, before anything else; ${dir} is the directory that data directories are in,
-//	                                   ${port} and ${controller} are its ports, ${deaf} one that takes connections and never answers
+//	                                   ${port} and ${controller} are its ports, ${deaf} one that accepts connections and never responds
 //	topic NAME [partitions=N] [KEY=VALUE …]
 //	                                   makes a topic and waits until it can be used; $NAME is its id
 //	await NAME                         waits until a topic can be used; $NAME is its id
@@ -46,7 +46,7 @@
 //
 // VERSIONS is all, N, or N-M: the request is sent in each of them. Options of call: label=TEXT; cut=N drops the last N bytes of
 // the request, add=HEX appends bytes; client=NAME sets the client id (client= is an empty one, client=null none); as=N writes version N into the header;
-// by=USER+USER sends it once by each user, by=* by all; node=N asks that node of a cluster; later=NAME sends it on another connection, of that name, and goes on without its answer.
+// by=USER+USER sends it once by each user, by=* by all; node=N asks that node of a cluster; later=NAME sends it on another connection, of that name, and continues without reading its response.
 // Inside JSON, "$NAME" is a saved value, and ${NAME} in a longer string its text; ${v} is the version,
 // and ${TEXT*TIMES} a text that many times.
 // Records are a batch, or a list of batches: see [batch]. raw WHAT is a sequence of i8=N, i16=N, i32=N, i64=N, str=TEXT, hex=BYTES, zeros=N;

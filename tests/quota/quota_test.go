@@ -44,7 +44,7 @@ func within(t *testing.T, what string, allowed, share float64, measure func() fl
 			return
 		}
 	}
-	t.Errorf("%s: not what is allowed, %d times", what, tries)
+	t.Errorf("%s: the rate missed the quota %d times", what, tries)
 }
 
 // smooth limits bursts to one second's quota. With Kafka's default, a client may send ten seconds' quota at once and
@@ -144,7 +144,7 @@ func TestFetchQuota(t *testing.T) {
 	within(t, "bytes read", allowed, 0.2, func() float64 { return fetchFor(t, n, measured(8)) })
 	other := dial(t, n, "other")
 	if r := request[*wire.FetchResponse](other, fetch("t", 1), 11); r.ThrottleTimeMs != 0 || len(r.Responses) == 0 {
-		t.Errorf("another client is told to wait %d ms", r.ThrottleTimeMs)
+		t.Errorf("another client was throttled for %d ms", r.ThrottleTimeMs)
 	}
 }
 

@@ -77,7 +77,7 @@ func (w *fixture) check(topic string) (values [partitions][]string) {
 			}
 		}
 		if s == committed && n == 0 || s == aborted && n != 0 {
-			w.t.Errorf("%s: transaction %v has %d records, its writer knows %d of its end", topic, id, n, s)
+			w.t.Errorf("%s: transaction %v has %d records, but its writer saw status %d", topic, id, n, s)
 		}
 	}
 	return values
@@ -179,7 +179,7 @@ func (w *fixture) checkVersions(epochs map[string]map[int16]bool) {
 		}
 	}
 	if w.t.Logf("%d lives with few epochs, %d with many", one, two); one == 0 || two == 0 {
-		w.t.Error("only one version of transactions was at work")
+		w.t.Error("only one transaction version was used")
 	}
 }
 

@@ -328,7 +328,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for ctx := testContext(t); !ok(); time.Sleep(time.Millisecond) {
 		if ctx.Err() != nil {
-			t.Fatalf("still not: %s", what)
+			t.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }

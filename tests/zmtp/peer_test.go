@@ -152,7 +152,7 @@ func (p *peer) response() string {
 	defer late.Stop()
 	line, err := p.out.ReadString('\n')
 	if err != nil {
-		p.t.Fatalf("the peer does not answer: %v\n%s", err, p.errors)
+		p.t.Fatalf("the peer does not respond: %v\n%s", err, p.errors)
 	}
 	return strings.TrimSuffix(line, "\n")
 }

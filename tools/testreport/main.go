@@ -93,7 +93,7 @@ func (r *report) take(e event) {
 	case "fail":
 		r.fail(e, at)
 	case "skip":
-		if e.Test != "" { // Else a package without tests.
+		if e.Test != "" { // Otherwise it is a package without tests.
 			r.skipped = append(r.skipped, name(at)+": "+reason(r.text(at)))
 		}
 	case "pass":

@@ -58,8 +58,7 @@ func (f *member) dropped() string {
 	return condition(f.in, f.owner.in)
 }
 
-// filled is the Go expression for "a program filled f in". The zero of a literal says
-// nothing, whatever the default is.
+// filled is the Go expression for "the caller set f". A zero value counts as unset, whatever the default is.
 func (f *member) filled() string {
 	switch {
 	case f.kind == kindInt && f.def != "0":

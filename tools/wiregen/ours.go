@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// ours are fields that Kafka does not know, by message or by the path of a struct in it. Only Barnabas nodes and tools send
-// them. A reader skips tags that it does not know, and Kafka's are small.
+// ours holds the tagged fields that Barnabas adds, by message or struct path. Only Barnabas nodes and tools send
+// them. Readers skip unknown tags, and Kafka's own tags are small numbers.
 const ours = `{
 	"BrokerHeartbeatRequest": [
 		{"name": "LookAt", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "default": "-1"},
@@ -55,7 +55,7 @@ const ours = `{
 	]
 }`
 
-// addOurs gives messages our fields.
+// addOurs adds Barnabas's tagged fields to the messages.
 func addOurs(messages []*message) error {
 	var fields map[string][]*field
 	if err := json.Unmarshal([]byte(ours), &fields); err != nil {

@@ -192,8 +192,8 @@ func (m *message) fileName() string {
 	}
 }
 
-// goMessageName is Kafka's name, but for the coordinators' records: Kafka's
-// OffsetCommitKey, a record's key, would be the key of the OffsetCommit API.
+// goMessageName returns Kafka's name, except for coordinator records: the record key OffsetCommitKey would collide
+// with the API key of OffsetCommit.
 func goMessageName(m *message) string {
 	n := goName(m.Name)
 	switch m.Type {

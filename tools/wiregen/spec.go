@@ -84,7 +84,7 @@ type message struct {
 	Common         []*field  `json:"commonStructs"`
 
 	cluster     bool   // a record of the cluster metadata log
-	coordinator string // whose record it is: Group, Transaction or Share
+	coordinator string // the coordinator that owns the record: Group, Transaction or Share
 	goName      string
 	top         *structure
 	structs     []*structure // top first, then in the order of first use
@@ -124,7 +124,7 @@ func parse(text []byte) (*message, error) {
 // structure is a Go struct to generate: a message or a struct inside it.
 type structure struct {
 	msg    *message
-	name   string // Kafka's
+	name   string // Kafka's name
 	goName string
 	in     versions // where it is used
 	flex   versions
@@ -136,11 +136,11 @@ type structure struct {
 // member is a field of a structure, with all defaults filled in.
 type member struct {
 	owner    *structure
-	name     string // Kafka's
+	name     string // Kafka's name
 	goName   string
-	typ      string // Kafka's type, of arrays the element's
+	typ      string // Kafka's type; for an array, the element type
 	kind     kind
-	elem     *member // of an array: how an element looks
+	elem     *member // the element of an array
 	sub      *structure
 	in       versions // versions that have it, within those of the structure
 	nullable versions

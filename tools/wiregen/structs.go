@@ -75,7 +75,7 @@ func (f *member) goType() string {
 	return t
 }
 
-// facts is the comment of a field.
+// facts returns the generated comment of a field.
 func (f *member) facts() string {
 	facts := []string{"versions " + clip(f.in, f.owner)}
 	if !f.nullable.none() {
