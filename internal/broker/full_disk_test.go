@@ -17,7 +17,7 @@ func TestFullDiskIsReported(t *testing.T) {
 		f := func(full bool) {
 			t.Helper()
 			code, ready := httpGet(t, w.b, "/ready")
-			if logged := ready == "ready\n/a is full: records are refused until there is space\n"; code != http.StatusOK || logged != full {
+			if logged := ready == "ready\n/a is full: writes are rejected until space is freed\n"; code != http.StatusOK || logged != full {
 				t.Errorf("full %v: /ready says %d %q", full, code, ready)
 			}
 			_, page := httpGet(t, w.b, "/metrics")
@@ -30,7 +30,7 @@ func TestFullDiskIsReported(t *testing.T) {
 			}
 		}
 		f(false)
-		w.limitDisk(40 << 20)
+		w.mem.SetCapacity(40 << 20)
 		for n := 0; w.produce("t", w.batch(record.BuilderOptions{}, strings.Repeat("x", 900_000))).ErrorCode == 0; n++ {
 			if n > 100 {
 				t.Fatal("the disk does not fill")

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// A running broker is stricter with values than a file, and tells keys of one listener from others.
-func TestDynamicRefusals(t *testing.T) {
+// Dynamic changes are validated more strictly than a file, and per-listener keys are recognized.
+func TestInvalidDynamicChangesAreRejected(t *testing.T) {
 	b, _, err := Load(Sources{Options: []string{"metric.reporters=of.the.File"}})
 	if err != nil {
 		t.Fatal(err)
@@ -58,8 +58,8 @@ func TestDynamicRefusals(t *testing.T) {
 		"Invalid max.connection.creation.rate 0 for configuration Invalid dynamic configuration")
 }
 
-// What lies outside of its bounds is said at a start, and holds up no other change.
-func TestBoundsOfGroups(t *testing.T) {
+// A value outside its bounds is reported at startup, and does not block other changes.
+func TestGroupSettingBounds(t *testing.T) {
 	f := func(option string, want ...string) {
 		t.Helper()
 		b, warnings, err := Load(Sources{Options: []string{option}})

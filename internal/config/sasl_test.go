@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// A mechanism's own life of logins goes before that of the listener, and that before the one of all.
-func TestLoginLife(t *testing.T) {
+// A mechanism's session lifetime takes precedence over the listener's, and that over the broker's.
+func TestSessionLifetime(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{
 		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512", "connections.max.reauth.ms=1000",
 		"listener.name.sasl_plaintext.scram-sha-512.connections.max.reauth.ms=2000",
 	}})
-	if l := b.Logins("SASL_PLAINTEXT").Life; l["SCRAM-SHA-256"] != time.Second || l["SCRAM-SHA-512"] != 2*time.Second {
+	if l := b.SASL("SASL_PLAINTEXT").SessionLifetime; l["SCRAM-SHA-256"] != time.Second || l["SCRAM-SHA-512"] != 2*time.Second {
 		t.Error(l)
 	}
 }
@@ -34,14 +34,14 @@ func FuzzPlainUsers(f *testing.F) {
 	})
 }
 
-// Keys of tokens may have the mechanism before them, as KIP-768 writes them.
+// OAuth settings may be prefixed with the mechanism, as in KIP-768.
 func TestTokenKeysOfMechanism(t *testing.T) {
 	const own = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer."
 	b, _ := load(t, Sources{Options: []string{
 		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.expected.issuer=village",
 		own + "jwks.endpoint.url=file:/keys", own + "expected.issuer=castle", own + "allow.unverified.audience=true",
 	}})
-	if s := b.Logins("SASL_PLAINTEXT").Tokens; s.KeysURL != "file:/keys" || s.Issuer != "castle" {
+	if s := b.SASL("SASL_PLAINTEXT").Tokens; s.KeysURL != "file:/keys" || s.Issuer != "castle" {
 		t.Errorf("%+v", s)
 	}
 }

@@ -2,8 +2,8 @@ package config
 
 import "strings"
 
-// proofs name, for every key that works, a test that fails when its setting is ignored: the package, as a path below internal or
-// the root of the repository, and the function, then the keys. A test of this package holds every key and every name to it.
+// proofs names, for every working setting, a test that fails if the setting is ignored. Each entry maps a package (a
+// path below internal or the repository root) and a function to the settings. TestEveryKeyIsTested checks the table.
 func proofs() map[string]string {
 	return map[string]string{
 		"broker.TestRetentionSettings": "retention.ms log.retention.ms log.retention.minutes log.retention.hours retention.bytes log.retention.bytes " +
@@ -52,7 +52,7 @@ func proofs() map[string]string {
 		"security/keystore.TestNameSettings":       "ssl.principal.mapping.rules",
 		"security/keystore.TestCallSettings":       "ssl.endpoint.identification.algorithm",
 		"broker.TestDynamicKeystoreSettings":       "ssl.allow.dn.changes ssl.allow.san.changes",
-		"config.TestProtocolOfNodes":               "security.inter.broker.protocol",
+		"config.TestInterBrokerProtocol":           "security.inter.broker.protocol",
 		"broker.TestAuthorizerSettings":            "authorizer.class.name super.users allow.everyone.if.no.acl.found",
 		"broker.TestTLSSettings": "ssl.keystore.type ssl.truststore.type ssl.keystore.location ssl.keystore.key ssl.keystore.certificate.chain ssl.keystore.password ssl.key.password " +
 			"ssl.truststore.location ssl.truststore.certificates ssl.truststore.password ssl.client.auth ssl.enabled.protocols ssl.cipher.suites",
@@ -111,18 +111,18 @@ func proofs() map[string]string {
 			"group.consumer.session.timeout.ms group.consumer.min.session.timeout.ms group.consumer.max.session.timeout.ms " +
 			"group.consumer.migration.policy group.consumer.assignment.interval.ms group.consumer.min.assignment.interval.ms " +
 			"group.consumer.max.assignment.interval.ms group.consumer.regex.refresh.interval.ms",
-		"broker.TestPerGroupSettings":                   "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
-		"server/kafkaapi.TestAddPartitionRetrySettings": "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
-		"tests/dafka.TestBridge":                        "dafka.enable dafka.config dafka.producers",
-		"tests/dafka.TestMostPartitions":                "dafka.max.partitions",
-		"tests/dafka.TestPublishedTopic":                "dafka.publish",
+		"broker.TestPerGroupSettings":                       "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
+		"server/kafkaapi.TestAddPartitionRetrySettings":     "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
+		"tests/dafka.TestBridgeGivesEachProducerAPartition": "dafka.enable dafka.config dafka.producers",
+		"tests/dafka.TestBridgeEnforcesMaxPartitions":       "dafka.max.partitions",
+		"tests/dafka.TestBridgePublishesCommittedRecords":   "dafka.publish",
 
 		"broker.TestTransactionSettings": "transaction.max.timeout.ms transactional.id.expiration.ms transaction.partition.verification.enable " +
 			"transaction.abort.timed.out.transaction.cleanup.interval.ms transaction.remove.expired.transaction.cleanup.interval.ms",
 	}
 }
 
-// testOf turns proofs round: the test of a key.
+// testOf inverts proofs: it maps each setting to its test.
 func testOf() map[string]string {
 	out := map[string]string{}
 	for test, keys := range proofs() {

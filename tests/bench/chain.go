@@ -13,50 +13,50 @@ import (
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
 
-// compareChains shows what more copies cost the leader when all get the records from it,
-// and when each gets them from the one before. One partition: all of it is the leader's.
+// compareChains measures the leader's cost of additional replicas when all followers fetch from the leader, and when
+// each fetches from its predecessor in a chain. It uses one partition, so that one leader does all the work.
 func compareChains() error {
 	port, err := kafka.FreePort()
 	if err != nil {
 		return err
 	}
-	pages := fmt.Sprintf("127.0.0.1:%d", port)
-	c, err := startOurCluster(5, pages)
+	httpAddr := fmt.Sprintf("127.0.0.1:%d", port)
+	c, err := startOurCluster(5, httpAddr)
 	defer c.stop()
 	if err != nil {
 		return err
 	}
 	fmt.Println("the leader of one partition, page cache; latency at 1,000 records a second")
-	median := map[copying]float64{}
-	for _, l := range []copying{{"isr", 2}, {"isr", 3}, {"chain", 3}, {"isr", 5}, {"chain", 5}} {
+	median := map[replicationSetup]float64{}
+	for _, l := range []replicationSetup{{"isr", 2}, {"isr", 3}, {"chain", 3}, {"isr", 5}, {"chain", 5}} {
 		if !strings.Contains(l.String(), *only) {
 			continue
 		}
-		if median[l], err = l.measure(c[0], pages); err != nil {
+		if median[l], err = l.measure(c[0], httpAddr); err != nil {
 			return err
 		}
-		if without, ok := median[copying{"isr", l.copies}]; ok && l.mode == "chain" {
-			fmt.Printf("  %-15s  each hop after the first: %+.2f ms at p50\n", "", (median[l]-without)/float64(l.copies-2))
+		if without, ok := median[replicationSetup{"isr", l.replicas}]; ok && l.mode == "chain" {
+			fmt.Printf("  %-15s  each hop after the first: %+.2f ms at p50\n", "", (median[l]-without)/float64(l.replicas-2))
 		}
 	}
 	return nil
 }
 
-// copying is how a partition is copied, and how often.
-type copying struct {
-	mode   string
-	copies int
+// replicationSetup is a replication mode and a replication factor.
+type replicationSetup struct {
+	mode     string
+	replicas int
 }
 
-// String is its name, for -only.
-func (l copying) String() string { return fmt.Sprintf("%d copies, %s", l.copies, l.mode) }
+// String returns the name that -only matches.
+func (l replicationSetup) String() string { return fmt.Sprintf("%d copies, %s", l.replicas, l.mode) }
 
-// measure prints what it costs the leader, and returns the median latency in milliseconds.
-func (l copying) measure(leader *broker, pages string) (float64, error) {
-	if err := ledByFirst(leader.addr, "chained", l.copies, append(recycle(1), "durability=os", "replication.mode="+l.mode)); err != nil {
+// measure prints the leader's cost and returns the median latency in milliseconds.
+func (l replicationSetup) measure(leader *broker, httpAddr string) (float64, error) {
+	if err := createTopicOnFirstNode(leader.addr, "chained", l.replicas, append(recyclePages(1), "durability=os", "replication.mode="+l.mode)); err != nil {
 		return 0, err
 	}
-	time.Sleep(settle)
+	time.Sleep(settleTime)
 	load := func(args ...string) (row, error) {
 		rows, err := bench(append(args, "-b", leader.addr, "--topic", "chained")...)
 		if err != nil || len(rows) != 1 {
@@ -64,10 +64,10 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 		}
 		return rows[0], nil
 	}
-	if _, err := load("produce", "--bytes", fmt.Sprint(5e8**scale)); err != nil { // Warm.
+	if _, err := load("produce", "--bytes", fmt.Sprint(5e8**scale)); err != nil { // Warm-up.
 		return 0, err
 	}
-	cpuBefore, sentBefore, err := spent(leader, pages)
+	cpuBefore, sentBefore, err := cpuAndBytesSent(leader, httpAddr)
 	if err != nil {
 		return 0, err
 	}
@@ -75,7 +75,7 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	cpu, sent, err := spent(leader, pages)
+	cpu, sent, err := cpuAndBytesSent(leader, httpAddr)
 	if err != nil {
 		return 0, err
 	}
@@ -89,17 +89,17 @@ func (l copying) measure(leader *broker, pages string) (float64, error) {
 	return late.QuantileMs["p50"], barnabas("topic", "delete", "chained", "-b", leader.addr, "--yes")
 }
 
-// spent is the processor time that a node has used, and the bytes that its one listener has sent.
-func spent(b *broker, pages string) (cpu time.Duration, sent float64, err error) {
-	if sent, err = metric(pages, `barnabas_listener_sent_bytes_total{listener="PLAINTEXT"}`); err != nil {
+// cpuAndBytesSent returns the CPU time that a node has used, and the bytes that its only listener has sent.
+func cpuAndBytesSent(b *broker, httpAddr string) (cpu time.Duration, sent float64, err error) {
+	if sent, err = metric(httpAddr, `barnabas_listener_sent_bytes_total{listener="PLAINTEXT"}`); err != nil {
 		return 0, 0, err
 	}
 	cpu, err = cluster{b}.cpu()
 	return cpu, sent, err
 }
 
-// ledByFirst makes a topic of one partition that node 1 leads.
-func ledByFirst(addr, topic string, copies int, settings []string) error {
+// createTopicOnFirstNode creates a topic with one partition, led by node 1.
+func createTopicOnFirstNode(addr, topic string, replicas int, settings []string) error {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func ledByFirst(addr, topic string, copies int, settings []string) error {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = topic, -1, -1
 	a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-	for id := range int32(copies) {
+	for id := range int32(replicas) {
 		a.Replicas = append(a.Replicas, id+1)
 	}
 	t.ReplicaAssignment = append(t.ReplicaAssignment, a)

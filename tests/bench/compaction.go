@@ -16,19 +16,18 @@ import (
 )
 
 const (
-	compactedBytes = 7e9 // Of records of 1 KiB.
+	compactedBytes = 7e9 // Written as records of 1 KiB.
 	compactedKeys  = 400_000
-	// windows is how often latency is measured before the pass and within it; the
-	// median counts. Each takes windowSeconds.
+	// windows is the number of latency measurements before and during the cleaner pass; the median is reported. Each
+	// takes windowSeconds.
 	windows       = 3
 	windowSeconds = 3
 )
 
-// rates are those of the producers beside the pass, in records a second.
+// rates are the rates of the concurrent producers, in records per second.
 var rates = []int{10_000, 2_000}
 
-// compaction is what a pass of the cleaner makes of the latency of others, all
-// settings at their defaults.
+// compaction measures how a cleaner pass affects produce latency, with default settings.
 func compaction(ctx context.Context, b *broker) (cost, error) {
 	const topic = "compacted"
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(20_000))
@@ -36,11 +35,11 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 		return cost{}, err
 	}
 	defer c.Close()
-	x := &pass{topic: topic, client: c, admin: kadm.NewClient(c)}
+	x := &cleanerPass{topic: topic, client: c, admin: kadm.NewClient(c)}
 	if err := x.fill(ctx); err != nil {
 		return cost{}, err
 	}
-	syscall.Sync() // Else the disk would be busy with what was filled in while nothing else is.
+	syscall.Sync() // Otherwise writeback would distort the idle measurement.
 	full, err := x.size(ctx)
 	if err != nil {
 		return cost{}, err
@@ -53,7 +52,7 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 	if err := x.begin(ctx); err != nil {
 		return cost{}, err
 	}
-	beside, err := latencies(b)
+	during, err := latencies(b)
 	if err != nil {
 		return cost{}, err
 	}
@@ -64,22 +63,22 @@ func compaction(ctx context.Context, b *broker) (cost, error) {
 	if time.Since(began) < measured+time.Second {
 		return cost{}, fmt.Errorf("the pass ended within the %.0f s of the measurement: use a larger -scale", measured.Seconds())
 	}
-	said := ""
+	text := ""
 	for i, rate := range rates {
-		said += fmt.Sprintf("%d/s: p99 %.2f ms, idle %.2f (%.1f ×)  ", rate, beside[i], idle[i], beside[i]/idle[i])
+		text += fmt.Sprintf("%d/s: p99 %.2f ms, idle %.2f (%.1f ×)  ", rate, during[i], idle[i], during[i]/idle[i])
 	}
-	return cost{said: fmt.Sprintf("%spass %.0f s", said, time.Since(began).Seconds())}, nil
+	return cost{summary: fmt.Sprintf("%spass %.0f s", text, time.Since(began).Seconds())}, nil
 }
 
-// latencies are the medians of p99 at each rate, in milliseconds, durable.
+// latencies returns the median p99 latency of durable writes at each rate, in milliseconds.
 func latencies(b *broker) ([]float64, error) {
 	var out []float64
 	for _, rate := range rates {
 		var all []float64
 		for range windows {
 			r, err := b.measure(load{
-				args: []string{"latency", "--rate", strconv.Itoa(rate), "--seconds", strconv.Itoa(windowSeconds)},
-				ours: "durability=fsync", kafkas: "flush.messages=1",
+				args:      []string{"latency", "--rate", strconv.Itoa(rate), "--seconds", strconv.Itoa(windowSeconds)},
+				ourConfig: "durability=fsync", kafkaConfig: "flush.messages=1",
 			})
 			if err != nil {
 				return nil, err
@@ -92,15 +91,15 @@ func latencies(b *broker) ([]float64, error) {
 	return out, nil
 }
 
-// pass is a log that is compacted when it is told so.
-type pass struct {
+// cleanerPass is a log whose compaction starts on demand.
+type cleanerPass struct {
 	topic  string
 	client *kgo.Client
 	admin  *kadm.Client
 }
 
-func (x *pass) fill(ctx context.Context) error {
-	never, policy, segment, usual := "1", "compact", strconv.Itoa(64<<20), "60000" // Not what atOnce says.
+func (x *cleanerPass) fill(ctx context.Context) error {
+	never, policy, segment, usual := "1", "compact", strconv.Itoa(64<<20), "60000" // Override the delete delay of benchSettings.
 	configs := map[string]*string{"cleanup.policy": &policy, "segment.bytes": &segment, "min.cleanable.dirty.ratio": &never, "file.delete.delay.ms": &usual}
 	if _, err := x.admin.CreateTopic(ctx, 1, 1, configs, x.topic); err != nil {
 		return err
@@ -124,8 +123,8 @@ func (x *pass) fill(ctx context.Context) error {
 	return nil
 }
 
-// begin makes the log due.
-func (x *pass) begin(ctx context.Context) error {
+// begin makes the log eligible for compaction.
+func (x *cleanerPass) begin(ctx context.Context) error {
 	soon, ratio := "100", "0.01"
 	if _, err := x.admin.AlterBrokerConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "log.cleaner.backoff.ms", Value: &soon}}); err != nil {
 		return err
@@ -134,7 +133,7 @@ func (x *pass) begin(ctx context.Context) error {
 	return err
 }
 
-func (x *pass) size(ctx context.Context) (int64, error) {
+func (x *cleanerPass) size(ctx context.Context) (int64, error) {
 	dirs, err := x.admin.DescribeAllLogDirs(ctx, nil)
 	if err != nil {
 		return 0, err
@@ -144,8 +143,8 @@ func (x *pass) size(ctx context.Context) (int64, error) {
 	return size, nil
 }
 
-// await waits until the log is no larger than that.
-func (x *pass) await(ctx context.Context, bytes int64) error {
+// await waits until the log has shrunk to the given size.
+func (x *cleanerPass) await(ctx context.Context, bytes int64) error {
 	for range 600 {
 		if n, err := x.size(ctx); err != nil || n <= bytes {
 			return err

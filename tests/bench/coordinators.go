@@ -19,31 +19,30 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// task is a measurement of the coordinators, or the cleaner: it puts its own load on a broker,
-// and says what that cost.
+// task is a benchmark of a coordinator or the log cleaner. It generates its own load and returns the cost.
 type task struct {
 	name string
 	run  func(context.Context, *broker) (cost, error)
 }
 
-// cost is what came of a task. Figures that mean nothing are 0.
+// cost is the result of a task. Fields that do not apply are 0.
 type cost struct {
 	perSecond float64
 	unit      string
-	micros    float64 // Of the broker's processor, for one unit.
-	said      string
+	micros    float64 // Broker CPU time per unit.
+	summary   string
 }
 
 func (c cost) String() string {
-	s := c.said
+	s := c.summary
 	if c.perSecond > 0 {
-		s = fmt.Sprintf("%9.0f %s/s  %6.1f µs CPU each  %s", c.perSecond, c.unit, c.micros, c.said)
+		s = fmt.Sprintf("%9.0f %s/s  %6.1f µs CPU each  %s", c.perSecond, c.unit, c.micros, c.summary)
 	}
 	return s
 }
 
 const (
-	committers = 128 // Connections that commit, each for a group of its own.
+	committers = 128 // Connections that commit offsets, each for its own group.
 	commitTime = 5 * time.Second
 	txnTime    = 6 * time.Second
 	txnLength  = 100 * time.Millisecond
@@ -51,16 +50,16 @@ const (
 
 func tasks() []task {
 	return []task{
-		{"offset commits, one coordinator, durable, 128 groups", commits},
+		{"offset commits, one coordinator, durable, 128 groups", offsetCommitRate},
 		{"idempotent produce of 1 KiB, durable", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "") }},
 		{"the same in transactions of 100 ms", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "bench") }},
-		{"end of a transaction over 10 partitions, durable", ends},
-		{"load of a million offsets", reload},
+		{"end of a transaction over 10 partitions, durable", endTxnLatency},
+		{"load of a million offsets", offsetLoadTime},
 		{"latency of 1 KiB records, durable, beside compaction", compaction},
 	}
 }
 
-// compareTasks runs them on each broker in turn.
+// compareTasks runs every task on each broker in turn.
 func compareTasks(brokers []*broker) error {
 	ctx := context.Background()
 	for _, t := range tasks() {
@@ -70,7 +69,7 @@ func compareTasks(brokers []*broker) error {
 		fmt.Println(t.name)
 		var first cost
 		for i, b := range brokers {
-			time.Sleep(settle)
+			time.Sleep(settleTime)
 			c, err := t.run(ctx, b)
 			if err != nil {
 				return fmt.Errorf("%s: %s: %w", t.name, b.name, err)
@@ -87,9 +86,9 @@ func compareTasks(brokers []*broker) error {
 	return nil
 }
 
-// durable makes a Kafka sync a topic as Barnabas does.
-func durable(ctx context.Context, b *broker, topics ...string) error {
-	if b.ours {
+// makeDurable makes Kafka fsync every write to the topics, as Barnabas does.
+func makeDurable(ctx context.Context, b *broker, topics ...string) error {
+	if b.isBarnabas {
 		return nil
 	}
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr))
@@ -98,11 +97,11 @@ func durable(ctx context.Context, b *broker, topics ...string) error {
 	}
 	defer c.Close()
 	one := "1"
-	answers, err := kadm.NewClient(c).AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "flush.messages", Value: &one}}, topics...)
+	responses, err := kadm.NewClient(c).AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "flush.messages", Value: &one}}, topics...)
 	if err != nil {
 		return err
 	}
-	for _, a := range answers {
+	for _, a := range responses {
 		if a.Err != nil {
 			return fmt.Errorf("%s: %w", a.Name, a.Err)
 		}
@@ -110,20 +109,22 @@ func durable(ctx context.Context, b *broker, topics ...string) error {
 	return nil
 }
 
-// commits is how many offset commits a second a coordinator takes: each of many
-// connections sends the next when the last is answered.
-func commits(ctx context.Context, b *broker) (cost, error) {
+// offsetCommitRate measures how many offset commits per second one coordinator handles. Each of many connections
+// keeps one request in flight.
+func offsetCommitRate(ctx context.Context, b *broker) (cost, error) {
 	if err := prepare(ctx, b, "committed", 1); err != nil {
 		return cost{}, err
 	}
-	if err := durable(ctx, b, "__consumer_offsets"); err != nil {
+	if err := makeDurable(ctx, b, "__consumer_offsets"); err != nil {
 		return cost{}, err
 	}
 	var n atomic.Int64
 	errs := make(chan error, committers)
 	began, cpu, until := time.Now(), b.cpu(), time.Now().Add(commitTime)
 	for i := range committers {
-		go func() { errs <- commitUntil(b.addr, commitOf(fmt.Sprintf("group-%d", i), "committed", 1), until, &n) }()
+		go func() {
+			errs <- commitUntil(b.addr, offsetCommitFrame(fmt.Sprintf("group-%d", i), "committed", 1), until, &n)
+		}()
 	}
 	var failed error
 	for range committers {
@@ -134,7 +135,7 @@ func commits(ctx context.Context, b *broker) (cost, error) {
 	return b.rate(n.Load(), "commits", began, cpu), failed
 }
 
-// prepare makes a topic, and the coordinator's.
+// prepare creates a topic and waits for the group coordinator.
 func prepare(ctx context.Context, b *broker, topic string, partitions int32) error {
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr))
 	if err != nil {
@@ -145,10 +146,10 @@ func prepare(ctx context.Context, b *broker, topic string, partitions int32) err
 	if r, err := admin.CreateTopic(ctx, partitions, 1, nil, topic); err != nil && r.ErrMessage == "" && !strings.Contains(err.Error(), "EXISTS") {
 		return err
 	}
-	first := commitOf("group-0", topic, 1)
-	for range 200 { // It may be made first, and loaded.
+	first := offsetCommitFrame("group-0", topic, 1)
+	for range 200 { // The offsets topic may have to be created and loaded first.
 		admin.FindGroupCoordinators(ctx, "group-0")
-		if err = exchange(b.addr, func(c net.Conn) error { return commitOnce(c, first) }); err == nil {
+		if err = withConn(b.addr, func(c net.Conn) error { return commitOnce(c, first) }); err == nil {
 			return nil
 		}
 		time.Sleep(50 * time.Millisecond)
@@ -156,9 +157,9 @@ func prepare(ctx context.Context, b *broker, topic string, partitions int32) err
 	return err
 }
 
-// commitOf is a request, with its size before it, that commits an offset for
-// each of the first partitions of a topic, for a group without members.
-func commitOf(group, topic string, partitions int32) []byte {
+// offsetCommitFrame returns a size-prefixed OffsetCommit request for the first partitions of a topic, for a group
+// without members.
+func offsetCommitFrame(group, topic string, partitions int32) []byte {
 	q := kmsg.NewPtrOffsetCommitRequest()
 	q.Version, q.Group, q.Generation = 8, group, -1
 	t := kmsg.NewOffsetCommitRequestTopic()
@@ -172,9 +173,9 @@ func commitOf(group, topic string, partitions int32) []byte {
 	return kmsg.NewRequestFormatter().AppendRequest(nil, q, 1)
 }
 
-// commitUntil sends a request again and again.
+// commitUntil repeats a request until the deadline.
 func commitUntil(addr string, frame []byte, until time.Time, n *atomic.Int64) error {
-	return exchange(addr, func(c net.Conn) error {
+	return withConn(addr, func(c net.Conn) error {
 		for time.Now().Before(until) {
 			if err := commitOnce(c, frame); err != nil {
 				return err
@@ -185,7 +186,7 @@ func commitUntil(addr string, frame []byte, until time.Time, n *atomic.Int64) er
 	})
 }
 
-func exchange(addr string, do func(net.Conn) error) error {
+func withConn(addr string, do func(net.Conn) error) error {
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		return err
@@ -208,7 +209,7 @@ func commitOnce(c net.Conn, frame []byte) error {
 	}
 	r := kmsg.NewPtrOffsetCommitResponse()
 	r.Version = 8
-	if err := r.ReadFrom(body[5:]); err != nil { // Behind the correlation id and no tags.
+	if err := r.ReadFrom(body[5:]); err != nil { // Skip the correlation ID and the empty tagged fields.
 		return err
 	}
 	for _, t := range r.Topics {
@@ -221,13 +222,13 @@ func commitOnce(c net.Conn, frame []byte) error {
 	return nil
 }
 
-// produceFor produces for some time, in transactions if there is an id.
+// produceFor produces for a fixed time, in transactions if id is not empty.
 func produceFor(ctx context.Context, b *broker, id string) (cost, error) {
 	const topic = "produced"
 	if err := prepare(ctx, b, topic, 4); err != nil {
 		return cost{}, err
 	}
-	if err := durable(ctx, b, topic); err != nil {
+	if err := makeDurable(ctx, b, topic); err != nil {
 		return cost{}, err
 	}
 	options := []kgo.Opt{kgo.SeedBrokers(b.addr), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(2000)}
@@ -275,9 +276,8 @@ func produceFor(ctx context.Context, b *broker, id string) (cost, error) {
 	return b.rate(n.Load(), "records", began, cpu), err
 }
 
-// ends is how long EndTransaction takes when each of ten partitions got a
-// record.
-func ends(ctx context.Context, b *broker) (cost, error) {
+// endTxnLatency measures EndTransaction after a record was written to each of ten partitions.
+func endTxnLatency(ctx context.Context, b *broker) (cost, error) {
 	const topic, partitions, rounds = "ended", 10, 1000
 	if err := prepare(ctx, b, topic, partitions); err != nil {
 		return cost{}, err
@@ -300,7 +300,7 @@ func ends(ctx context.Context, b *broker) (cost, error) {
 			return cost{}, err
 		}
 		if i == 0 {
-			if err := durable(ctx, b, topic, "__transaction_state"); err != nil {
+			if err := makeDurable(ctx, b, topic, "__transaction_state"); err != nil {
 				return cost{}, err
 			}
 		}
@@ -312,22 +312,21 @@ func ends(ctx context.Context, b *broker) (cost, error) {
 	}
 	slices.Sort(took)
 	at := func(share float64) float64 { return took[int(share*float64(rounds-1))].Seconds() * 1e3 }
-	return cost{said: fmt.Sprintf("p50 %.2f  p99 %.2f  p99.9 %.2f ms", at(.5), at(.99), at(.999))}, nil
+	return cost{summary: fmt.Sprintf("p50 %.2f  p99 %.2f  p99.9 %.2f ms", at(.5), at(.99), at(.999))}, nil
 }
 
-// reload commits a million offsets, starts the broker anew, and measures how
-// long it takes from being ready to knowing them.
-func reload(ctx context.Context, b *broker) (cost, error) {
+// offsetLoadTime commits a million offsets, restarts the broker, and measures the time until it serves them.
+func offsetLoadTime(ctx context.Context, b *broker) (cost, error) {
 	const topic, partitions, groups = "loaded", 1000, 1000
-	if !b.ours {
-		return cost{said: "not measured"}, nil // Its start is not that of its coordinator.
+	if !b.isBarnabas {
+		return cost{summary: "not measured"}, nil // Kafka's startup time would not show its coordinator's load time.
 	}
 	if err := prepare(ctx, b, topic, partitions); err != nil {
 		return cost{}, err
 	}
-	if err := exchange(b.addr, func(c net.Conn) error {
+	if err := withConn(b.addr, func(c net.Conn) error {
 		for i := range groups {
-			if err := commitOnce(c, commitOf(fmt.Sprintf("many-%d", i), topic, partitions)); err != nil {
+			if err := commitOnce(c, offsetCommitFrame(fmt.Sprintf("many-%d", i), topic, partitions)); err != nil {
 				return err
 			}
 		}
@@ -335,7 +334,7 @@ func reload(ctx context.Context, b *broker) (cost, error) {
 	}); err != nil {
 		return cost{}, err
 	}
-	began, err := b.again()
+	began, err := b.restart()
 	if err != nil {
 		return cost{}, err
 	}
@@ -355,18 +354,18 @@ func reload(ctx context.Context, b *broker) (cost, error) {
 		}
 		time.Sleep(time.Millisecond)
 	}
-	return cost{said: fmt.Sprintf("%.2f s from exec", time.Since(began).Seconds())}, nil
+	return cost{summary: fmt.Sprintf("%.2f s from exec", time.Since(began).Seconds())}, nil
 }
 
-// again stops a broker and starts it anew; it returns when that was.
-func (b *broker) again() (time.Time, error) {
+// restart restarts a broker and returns the time at which the new process was started.
+func (b *broker) restart() (time.Time, error) {
 	b.stop()
 	began := time.Now()
 	b.process = b.command()
 	return began, b.process.Start()
 }
 
-// cpu is the processor time that a broker has had.
+// cpu returns the CPU time that a broker has used.
 func (b *broker) cpu() time.Duration {
 	text, err := os.ReadFile("/proc/" + strconv.Itoa(b.process.Process.Pid) + "/stat")
 	if err != nil {
@@ -374,14 +373,14 @@ func (b *broker) cpu() time.Duration {
 	}
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
 	var ticks int64
-	for _, f := range fields[11:13] { // utime and stime, 100 a second.
+	for _, f := range fields[11:13] { // utime and stime, in hundredths of a second.
 		n, _ := strconv.ParseInt(f, 10, 64)
 		ticks += n
 	}
 	return time.Duration(ticks) * 10 * time.Millisecond
 }
 
-// rate is the cost of n units since a moment.
+// rate returns the cost of n units since the given time.
 func (b *broker) rate(n int64, unit string, began time.Time, cpu time.Duration) cost {
 	return cost{
 		perSecond: float64(n) / time.Since(began).Seconds(), unit: unit,

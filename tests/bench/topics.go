@@ -21,22 +21,21 @@ import (
 	"github.com/barnabas-log/barnabas/tests/many"
 )
 
-// rest is longer than the two minutes after which Go looks for garbage in a process that
-// makes none.
-const rest = 150 * time.Second
+// idleTime exceeds the two minutes after which Go forces a garbage collection in an idle process.
+const idleTime = 150 * time.Second
 
 // manyTopics is a broker with very many topics of one partition each.
 type manyTopics struct {
 	*broker
-	dir, pages string // Its data directory, and where it answers HTTP.
-	n          int
-	client     *kgo.Client
-	topics     *many.Topics
+	dir, httpAddr string // The data directory and the HTTP address.
+	n             int
+	client        *kgo.Client
+	topics        *many.Topics
 }
 
-// measureTopics shows what very many topics cost that are made, written once, and left alone.
+// measureTopics measures the cost of very many topics that are created, written once, and left idle.
 func measureTopics(n int) error {
-	for _, perRequest := range []int{1, many.MostMade} {
+	for _, perRequest := range []int{1, many.MaxPerCreate} {
 		name := fmt.Sprintf("%d topics, made by %d", n, perRequest)
 		if !strings.Contains(name, *only) {
 			continue
@@ -46,9 +45,9 @@ func measureTopics(n int) error {
 		if err != nil {
 			return err
 		}
-		err = m.step("made", func(ctx context.Context) error { return m.topics.Make(ctx, perRequest) })
-		if err == nil && perRequest == many.MostMade {
-			err = m.live()
+		err = m.step("created", func(ctx context.Context) error { return m.topics.Create(ctx, perRequest) })
+		if err == nil && perRequest == many.MaxPerCreate {
+			err = m.runSteps()
 		}
 		m.client.Close()
 		m.stop()
@@ -68,8 +67,8 @@ func startForTopics(n, perRequest int) (*manyTopics, error) {
 		}
 		addrs[i] = fmt.Sprint("127.0.0.1:", port)
 	}
-	m := &manyTopics{n: n, dir: filepath.Join(*dir, fmt.Sprint("topics-", perRequest)), pages: addrs[1]}
-	m.broker = &broker{"barnabas", addrs[0], exec.Command(*program, "serve", "--data-dir", m.dir, "--listen", addrs[0], "--http", m.pages,
+	m := &manyTopics{n: n, dir: filepath.Join(*dir, fmt.Sprint("topics-", perRequest)), httpAddr: addrs[1]}
+	m.broker = &broker{"barnabas", addrs[0], exec.Command(*program, "serve", "--data-dir", m.dir, "--listen", addrs[0], "--http", m.httpAddr,
 		"--log-level", "warn"), true}
 	var err error
 	if m.client, err = kgo.NewClient(kgo.SeedBrokers(m.addr)); err != nil {
@@ -79,7 +78,7 @@ func startForTopics(n, perRequest int) (*manyTopics, error) {
 	return m, m.start()
 }
 
-// start starts the broker, also once more, and prints after how long it was ready.
+// start starts or restarts the broker, and prints how long it took to become ready.
 func (m *manyTopics) start() error {
 	m.process = m.command()
 	m.process.Stderr = os.Stderr
@@ -91,42 +90,42 @@ func (m *manyTopics) start() error {
 	if err != nil {
 		return err
 	}
-	said, err := bufio.NewReader(out).ReadString('\n')
-	if !strings.Contains(said, "is ready") {
+	text, err := bufio.NewReader(out).ReadString('\n')
+	if !strings.Contains(text, "is ready") {
 		m.stop()
-		return fmt.Errorf("the broker is not ready: %q: %w", said, err)
+		return fmt.Errorf("the broker is not ready: %q: %w", text, err)
 	}
 	fmt.Printf("  ready after %.2f s\n", time.Since(began).Seconds())
 	return nil
 }
 
-// step does something, and prints how long it took and what the broker has then.
+// step runs one step, and prints its duration and the broker's resource usage afterwards.
 func (m *manyTopics) step(name string, do func(context.Context) error) error {
 	process, before, began := m.process, m.cpu(), time.Now()
 	if err := do(context.Background()); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	took, cpu := time.Since(began), m.cpu()
-	if m.process == process { // Else it was started anew.
+	if m.process == process { // Otherwise the broker was restarted.
 		cpu -= before
 	}
-	heap, err := metric(m.pages, "go_memstats_heap_alloc_bytes")
+	heap, err := metric(m.httpAddr, "go_memstats_heap_alloc_bytes")
 	if err != nil {
 		return err
 	}
-	rss, err := metric(m.pages, "process_resident_memory_bytes")
+	rss, err := metric(m.httpAddr, "process_resident_memory_bytes")
 	if err != nil {
 		return err
 	}
-	files, err := metric(m.pages, "process_open_fds")
+	files, err := metric(m.httpAddr, "process_open_fds")
 	fmt.Printf("  %-36s %8.2f s  CPU %6.2f s (%5.2f%%)  memory %4.0f MB, heap %4.0f MB  %6.0f open files\n",
 		name, took.Seconds(), cpu.Seconds(), 100*cpu.Seconds()/took.Seconds(), rss/1e6, heap/1e6, files)
 	return err
 }
 
-// metric asks a broker for one of its metrics, named with its labels.
-func metric(pages, name string) (value float64, err error) {
-	r, err := http.Get("http://" + pages + "/metrics")
+// metric scrapes one metric from a broker. The name includes the labels.
+func metric(httpAddr, name string) (value float64, err error) {
+	r, err := http.Get("http://" + httpAddr + "/metrics")
 	if err != nil {
 		return 0, err
 	}
@@ -143,9 +142,9 @@ func metric(pages, name string) (value float64, err error) {
 	return value, err
 }
 
-// live is what becomes of the topics.
-func (m *manyTopics) live() error {
-	nothing := func(context.Context) error { time.Sleep(rest); return nil }
+// runSteps takes the topics through writes, idle periods, restarts and reads.
+func (m *manyTopics) runSteps() error {
+	idle := func(context.Context) error { time.Sleep(idleTime); return nil }
 	last := func(ctx context.Context) error { return m.topics.Read(ctx, m.n-1) }
 	killed := func(context.Context) error {
 		_ = m.process.Process.Kill()
@@ -157,22 +156,22 @@ func (m *manyTopics) live() error {
 		do   func(context.Context) error
 	}{
 		{"a record written to each", m.topics.Write},
-		{"nothing", nothing},
+		{"idle", idle},
 		{"Metadata of all", m.metadata},
 		{"barnabas topic list", func(context.Context) error { return barnabas("topic", "list", "-b", m.addr) }},
 		{"killed, and started", killed},
-		{"the record of one read", last},
-		{"the records of all read", func(ctx context.Context) error { return m.topics.Read(ctx, 0) }},
-		{"nothing", nothing},
+		{"one topic read", last},
+		{"all topics read", func(ctx context.Context) error { return m.topics.Read(ctx, 0) }},
+		{"idle", idle},
 		{"stopped, and started", func(context.Context) error { m.stop(); return m.start() }},
-		{"the record of one read", last},
-		{"nothing", nothing},
+		{"one topic read", last},
+		{"idle", idle},
 	} {
 		if err := m.step(s.name, s.do); err != nil {
 			return err
 		}
 	}
-	return m.disk()
+	return m.printDiskUsage()
 }
 
 func (m *manyTopics) metadata(ctx context.Context) error {
@@ -185,8 +184,8 @@ func (m *manyTopics) metadata(ctx context.Context) error {
 	return err
 }
 
-// disk prints what the topics take of the file system.
-func (m *manyTopics) disk() error {
+// printDiskUsage prints the disk space and inodes per topic.
+func (m *manyTopics) printDiskUsage() error {
 	var files, bytes int64
 	err := filepath.WalkDir(m.dir, func(path string, d os.DirEntry, err error) error {
 		if err != nil {
@@ -201,6 +200,6 @@ func (m *manyTopics) disk() error {
 		}
 		return err
 	})
-	fmt.Printf("  on disk: %.1f kB and %.2f inodes for each\n", float64(bytes)/1e3/float64(m.n), float64(files)/float64(m.n))
+	fmt.Printf("  on disk: %.1f kB and %.2f inodes per topic\n", float64(bytes)/1e3/float64(m.n), float64(files)/float64(m.n))
 	return err
 }

@@ -91,7 +91,7 @@ func kcatRead(t *testing.T, n *node.Node, k func(*testing.T, string, ...string) 
 	}
 }
 
-// length is how kcat prints it: -1 for null.
+// length returns the length as kcat prints it: -1 for null.
 func length(b []byte) int {
 	if b == nil {
 		return -1
@@ -122,7 +122,7 @@ func wantLines(t *testing.T, n *node.Node, topic string, want int) {
 // run runs a program to its end and returns what it printed.
 func run(t *testing.T, in, name string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	var out, errs bytes.Buffer

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestLibrdkafka drives librdkafka, as confluent-kafka-go has it: a member of a
-// group of either protocol copies in transactions, and the broker is killed.
+// TestLibrdkafka tests librdkafka through confluent-kafka-go. A group member of each protocol copies records in
+// transactions while the broker is killed.
 func TestLibrdkafka(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
@@ -46,7 +46,7 @@ type rdkafkaCopier struct {
 	name     string
 	consumer *kafka.Consumer
 	producer *kafka.Producer
-	next     []kafka.TopicPartition // Offsets of the transaction.
+	next     []kafka.TopicPartition // The offsets to commit with the transaction.
 	pending  int
 	copied   int
 	turns    int
@@ -79,7 +79,7 @@ func (c *rdkafkaCopier) must(err error) {
 	}
 }
 
-// copyUntil copies some at a time; each third transaction is aborted.
+// copyUntil copies records until count are committed. It aborts every third transaction.
 func (c *rdkafkaCopier) copyUntil(count int) {
 	c.t.Helper()
 	for c.copied < count {
@@ -95,7 +95,7 @@ func (c *rdkafkaCopier) begin() {
 	c.must(c.producer.BeginTransaction())
 	offsets := map[int32]kafka.Offset{}
 	c.pending = 0
-	for end := time.Now().Add(patience); c.pending == 0 || c.pending < 9 && c.copied+c.pending < numbers; {
+	for end := time.Now().Add(testTimeout); c.pending == 0 || c.pending < 9 && c.copied+c.pending < numbers; {
 		if time.Now().After(end) {
 			c.t.Fatalf("%s: no more than %d records", c.name, c.copied+c.pending)
 		}
@@ -127,7 +127,7 @@ func (c *rdkafkaCopier) end(commit bool) {
 	c.must(c.producer.AbortTransaction(c.t.Context()))
 	assigned, err := c.consumer.Assignment()
 	c.must(err)
-	at, err := c.consumer.Committed(assigned, int(patience.Milliseconds()))
+	at, err := c.consumer.Committed(assigned, int(testTimeout.Milliseconds()))
 	c.must(err)
 	for _, p := range at {
 		if p.Offset < 0 {

@@ -16,61 +16,62 @@ import (
 
 const (
 	domain = "cluster.test."
-	// service lists the nodes that are there, with their ports.
+	// service is the SRV record that lists the current nodes and their ports.
 	service = "_barnabas._tcp." + domain
 )
 
-// names is a DNS server that changes its answers: each node has a name, and an address for as long as it is somewhere.
-type names struct {
-	mu sync.Mutex
-	at map[string]net.IP // By the names of hosts.
+// dnsServer serves records that the test can change. Each node has a name, which resolves while the node has an
+// address.
+type dnsServer struct {
+	mu    sync.Mutex
+	addrs map[string]net.IP // By host name.
 }
 
-// serveNames has all processes of this test ask it, and nobody else.
-func serveNames(t *testing.T) *names {
+// startDNS starts a DNS server and makes it the only resolver of this test's processes.
+func startDNS(t *testing.T) *dnsServer {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "resolv.conf")
-	if err := os.WriteFile(file, []byte("nameserver "+address(here, 0).String()+"\noptions timeout:1\n"), 0o644); err != nil {
+	if err := os.WriteFile(file, []byte("nameserver "+address(testHost, 0).String()+"\noptions timeout:1\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if err := syscall.Mount(file, "/etc/resolv.conf", "", syscall.MS_BIND, ""); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = syscall.Unmount("/etc/resolv.conf", syscall.MNT_DETACH) })
-	at, err := net.ListenUDP("udp", &net.UDPAddr{IP: address(here, 0), Port: 53})
+	at, err := net.ListenUDP("udp", &net.UDPAddr{IP: address(testHost, 0), Port: 53})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { at.Close() })
-	s := &names{at: map[string]net.IP{}}
+	s := &dnsServer{addrs: map[string]net.IP{}}
 	go s.serve(at)
 	return s
 }
 
-// set says where a host is; nil is nowhere.
-func (s *names) set(host string, at net.IP) {
+// set sets the address of a host. Nil removes it.
+func (s *dnsServer) set(host string, at net.IP) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.at[host] = at; at == nil {
-		delete(s.at, host)
+	if s.addrs[host] = at; at == nil {
+		delete(s.addrs, host)
 	}
 }
 
-func (s *names) serve(at *net.UDPConn) {
-	for question := make([]byte, 1500); ; {
-		n, from, err := at.ReadFromUDP(question)
+func (s *dnsServer) serve(at *net.UDPConn) {
+	for query := make([]byte, 1500); ; {
+		n, from, err := at.ReadFromUDP(query)
 		if err != nil {
-			return // It is closed.
+			return // The socket is closed.
 		}
-		if answer, err := s.answer(question[:n]); err == nil {
+		if answer, err := s.respond(query[:n]); err == nil {
 			_, _ = at.WriteToUDP(answer, from)
 		}
 	}
 }
 
-func (s *names) answer(question []byte) ([]byte, error) {
+func (s *dnsServer) respond(query []byte) ([]byte, error) {
 	var p dnsmessage.Parser
-	h, err := p.Start(question)
+	h, err := p.Start(query)
 	if err != nil {
 		return nil, err
 	}
@@ -86,9 +87,9 @@ func (s *names) answer(question []byte) ([]byte, error) {
 	defer s.mu.Unlock()
 	name := strings.ToLower(q.Name.String())
 	head := dnsmessage.ResourceHeader{Name: q.Name, Type: q.Type, Class: q.Class}
-	switch ip := s.at[name]; {
-	case name == service && len(s.at) > 0:
-		for host := range s.at {
+	switch ip := s.addrs[name]; {
+	case name == service && len(s.addrs) > 0:
+		for host := range s.addrs {
 			if q.Type == dnsmessage.TypeSRV {
 				m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.SRVResource{Port: nodesPort, Target: dnsmessage.MustNewName(host)}})
 			}

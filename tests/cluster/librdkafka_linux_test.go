@@ -20,9 +20,9 @@ import (
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 )
 
-// numbers is a client with librdkafka: an idempotent producer, a member of a group, and one that copies in transactions. Package ledger says
-// what they are to do.
-func numbers(args []string) {
+// runLibrdkafkaClient runs an idempotent producer, a group consumer and a transactional copier with librdkafka.
+// Package ledger defines their protocol.
+func runLibrdkafkaClient(args []string) {
 	bootstrap, topic := args[0], args[1]
 	partitions, err := strconv.Atoi(args[2])
 	must(err)
@@ -41,12 +41,12 @@ func numbers(args []string) {
 		supervise("copier", func(a *attempt) error { return copyNumbers(a, common, topic, partitions, &written) })
 	})
 	n := writeNumbers(common, topic, partitions)
-	say("written", n)
+	report("written", n)
 	written.Store(n)
 	reading.Wait()
 }
 
-// attempt is one life of a supervised consumer.
+// attempt is one run of a supervised consumer.
 type attempt struct {
 	records   atomic.Int64
 	abandoned atomic.Bool
@@ -93,17 +93,17 @@ func must(err error) {
 	}
 }
 
-var saying sync.Mutex
+var reportMu sync.Mutex
 
-func say(what ...any) {
-	saying.Lock()
-	defer saying.Unlock()
+func report(what ...any) {
+	reportMu.Lock()
+	defer reportMu.Unlock()
 	fmt.Println(what...)
 }
 
-func with(common, further kafka.ConfigMap) *kafka.ConfigMap {
+func mergeConfig(common, overrides kafka.ConfigMap) *kafka.ConfigMap {
 	all := kafka.ConfigMap{}
-	for _, m := range []kafka.ConfigMap{common, further} {
+	for _, m := range []kafka.ConfigMap{common, overrides} {
 		for k, v := range m {
 			all[k] = v
 		}
@@ -111,31 +111,31 @@ func with(common, further kafka.ConfigMap) *kafka.ConfigMap {
 	return &all
 }
 
-// writeNumbers writes until its input ends, and returns how many each partition has then.
+// writeNumbers produces until standard input ends, and returns the number of records per partition.
 func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64) {
-	out, err := kafka.NewProducer(with(common, kafka.ConfigMap{
+	out, err := kafka.NewProducer(mergeConfig(common, kafka.ConfigMap{
 		"enable.idempotence": true, "linger.ms": 0, "message.timeout.ms": 0, "request.timeout.ms": 500,
-		// Where a request is refused and the next one is not, librdkafka takes another epoch for all partitions, and writes again with it
-		// what others may have taken.
+		// If one request is rejected and the next succeeds, librdkafka bumps the epoch for all partitions, and resends
+		// batches that other brokers may have accepted.
 		"max.in.flight.requests.per.connection": 1,
 	}))
 	must(err)
-	var told atomic.Bool
+	var stopped atomic.Bool
 	go func() {
 		_, _ = io.Copy(io.Discard, os.Stdin)
-		told.Store(true)
+		stopped.Store(true)
 	}()
 	go func() {
 		for e := range out.Events() {
 			if m, ok := e.(*kafka.Message); ok {
 				must(m.TopicPartition.Error)
-				say("acked", m.TopicPartition.Partition, string(m.Value))
+				report("acked", m.TopicPartition.Partition, string(m.Value))
 			} else if e, ok := e.(kafka.Error); ok && e.IsFatal() {
 				must(e)
 			}
 		}
 	}()
-	for ; !told.Load(); n++ {
+	for ; !stopped.Load(); n++ {
 		for p := range partitions {
 			at := kafka.TopicPartition{Topic: &topic, Partition: int32(p)}
 			for {
@@ -156,9 +156,9 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 
 // readNumbers reads until next, the position in each partition, has reached what was written.
 func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic.Int64, written *atomic.Int64) error {
-	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
+	in, err := kafka.NewConsumer(mergeConfig(common, kafka.ConfigMap{
 		"group.id": topic, "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
-		"max.poll.interval.ms": 45_000, "client.rack": "reader", // Who names one may be sent to the tail of a chain.
+		"max.poll.interval.ms": 45_000, "client.rack": "reader", // A consumer with a rack may be redirected to the tail of a chain.
 	}))
 	must(err)
 	must(in.Subscribe(topic, nil))
@@ -175,7 +175,7 @@ func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic
 		if m, ok := in.Poll(100).(*kafka.Message); ok && m.TopicPartition.Error == nil && !a.abandoned.Load() {
 			a.records.Add(1)
 			at := m.TopicPartition
-			say("read", at.Partition, int64(at.Offset), string(m.Value))
+			report("read", at.Partition, int64(at.Offset), string(m.Value))
 			next[at.Partition].Store(int64(at.Offset) + 1)
 		}
 		if time.Since(committed) < 100*time.Millisecond {
@@ -185,33 +185,33 @@ func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic
 		all, err := in.Commit()
 		for _, at := range all {
 			if err == nil && at.Error == nil && at.Offset >= 0 && !a.abandoned.Load() {
-				say("committed", at.Partition, int64(at.Offset))
+				report("committed", at.Partition, int64(at.Offset))
 			}
 		}
 	}
 	return in.Close()
 }
 
-// copyNumbers copies until its group has committed as much as was written, or a transaction is refused: then whoever comes next begins
-// where the last one ended that was committed.
+// copyNumbers copies until its group has committed everything that was written, or until a transaction fails. The
+// next attempt then resumes after the last committed transaction.
 func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) (failed error) {
-	in, err := kafka.NewConsumer(with(common, kafka.ConfigMap{
+	in, err := kafka.NewConsumer(mergeConfig(common, kafka.ConfigMap{
 		"group.id": topic + "-copiers", "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
 		"max.poll.interval.ms": 45_000, "statistics.interval.ms": 10_000,
 	}))
 	must(err)
 	defer in.Close()
-	out, err := kafka.NewProducer(with(common, kafka.ConfigMap{
+	out, err := kafka.NewProducer(mergeConfig(common, kafka.ConfigMap{
 		"transactional.id": topic + "-copier", "transaction.timeout.ms": 20_000, "linger.ms": 0, "request.timeout.ms": 500, "go.delivery.reports": false,
 	}))
 	must(err)
 	defer func() {
-		if !errors.Is(failed, errStuck) { // Else it would not end.
+		if !errors.Is(failed, errStuck) { // Close would hang.
 			out.Close()
 		}
 	}()
 	go func() {
-		for range out.Events() { // What becomes of a transaction is said at its end.
+		for range out.Events() { // The commit reports a transaction's errors.
 		}
 	}()
 	must(in.Subscribe(topic, nil))
@@ -222,7 +222,7 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 	for !a.abandoned.Load() {
 		event := in.Poll(100)
 		if stats, ok := event.(*kafka.Stats); ok && written.Load() >= 0 {
-			sayWhere(stats)
+			logCopierState(stats)
 		}
 		m, ok := event.(*kafka.Message)
 		if !ok {
@@ -250,9 +250,9 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 				break
 			}
 		}
-		who, err := in.GetConsumerGroupMetadata()
+		groupMetadata, err := in.GetConsumerGroupMetadata()
 		if err == nil {
-			err = sendOffsets(out, slices.Collect(maps.Values(next)), who)
+			err = sendOffsets(out, slices.Collect(maps.Values(next)), groupMetadata)
 		}
 		if err == nil {
 			err = out.CommitTransaction(context.Background())
@@ -260,13 +260,14 @@ func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions in
 		if err != nil {
 			return err
 		}
-		time.Sleep(200 * time.Millisecond) // There are many all the same.
+		time.Sleep(200 * time.Millisecond) // This still leaves many transactions.
 	}
 	return nil
 }
 
-// sayWhere tells where a copier stands that should have ended: whether it has partitions, fetches them, and has read more than is committed.
-func sayWhere(stats *kafka.Stats) {
+// logCopierState logs the state of a copier that should have finished: its assignment, fetch state, position and
+// committed offsets.
+func logCopierState(stats *kafka.Stats) {
 	var s struct {
 		Group  map[string]any `json:"cgrp"`
 		Topics map[string]struct {
@@ -285,11 +286,12 @@ func sayWhere(stats *kafka.Stats) {
 
 var errStuck = errors.New("the producer waits for a coordinator that is gone")
 
-// sendOffsets makes offsets a part of the transaction. If the group's coordinator dies before, librdkafka may wait for it for ever, whatever
-// time it is given (its issues 5511 and 5456): such a producer is left alone, and the next one fences it.
-func sendOffsets(out *kafka.Producer, offsets []kafka.TopicPartition, who *kafka.ConsumerGroupMetadata) error {
+// sendOffsets adds offsets to the transaction. If the group coordinator dies first, librdkafka may wait forever
+// regardless of the timeout (librdkafka issues 5511 and 5456). Such a producer is abandoned, and the next one fences
+// it.
+func sendOffsets(out *kafka.Producer, offsets []kafka.TopicPartition, groupMetadata *kafka.ConsumerGroupMetadata) error {
 	done := make(chan error, 1)
-	go func() { done <- out.SendOffsetsToTransaction(context.Background(), offsets, who) }()
+	go func() { done <- out.SendOffsetsToTransaction(context.Background(), offsets, groupMetadata) }()
 	select {
 	case err := <-done:
 		return err
@@ -298,7 +300,7 @@ func sendOffsets(out *kafka.Producer, offsets []kafka.TopicPartition, who *kafka
 	}
 }
 
-// isCopied reports whether the group of a consumer has committed so much of each partition.
+// isCopied reports whether the consumer's group has committed the offset written in every partition.
 func isCopied(in *kafka.Consumer, topic string, partitions int, written int64) (bool, error) {
 	if written < 0 {
 		return false, nil

@@ -13,50 +13,50 @@ import (
 	"github.com/vishvananda/netns"
 )
 
-// network is a switch with machines at it, and this process.
+// network is a bridge that connects the machines and this process.
 type network struct {
-	t       *testing.T
-	outside netns.NsHandle
-	hub     *netlink.Bridge
-	away    map[int]*machine
-	lost    map[way]int // How many faults have the network lose what goes there.
+	t        *testing.T
+	outside  netns.NsHandle
+	bridge   *netlink.Bridge
+	machines map[int]*machine
+	dropped  map[link]int // The number of active faults that drop packets on each link.
 }
 
 // machine is a network namespace with one interface.
 type machine struct {
 	ns    netns.NsHandle
 	links *netlink.Handle
-	port  netlink.Link // eth0, within.
-	moves int          // How often it got another address.
+	port  netlink.Link // eth0 inside the namespace.
+	moves int          // The number of address changes.
 }
 
-// way is from one machine to another.
-type way struct{ from, to int }
+// link is the direction from one machine to another.
+type link struct{ from, to int }
 
-// here is the number of this process in the network.
-const here = 254
+// testHost is the machine number of this process.
+const testHost = 254
 
-// address is what a machine has after so many moves, which no other had before.
+// address returns a machine's address after the given number of changes. Addresses are never reused.
 func address(machine, moves int) net.IP {
 	return net.IPv4(10, byte(moves>>8), byte(moves), byte(machine)).To4()
 }
 
 func newNetwork(t *testing.T) *network {
 	t.Helper()
-	n := &network{t: t, hub: &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "hub"}}, away: map[int]*machine{}, lost: map[way]int{}}
+	n := &network{t: t, bridge: &netlink.Bridge{LinkAttrs: netlink.LinkAttrs{Name: "hub"}}, machines: map[int]*machine{}, dropped: map[link]int{}}
 	var err error
 	n.outside, err = netns.Get()
-	n.ok(err)
+	n.must(err)
 	lo, err := netlink.LinkByName("lo")
-	n.ok(err)
-	n.ok(netlink.LinkSetUp(lo))
-	n.ok(netlink.LinkAdd(n.hub))
-	n.ok(netlink.AddrAdd(n.hub, mask(address(here, 0))))
-	n.ok(netlink.LinkSetUp(n.hub))
+	n.must(err)
+	n.must(netlink.LinkSetUp(lo))
+	n.must(netlink.LinkAdd(n.bridge))
+	n.must(netlink.AddrAdd(n.bridge, mask(address(testHost, 0))))
+	n.must(netlink.LinkSetUp(n.bridge))
 	return n
 }
 
-func (n *network) ok(err error) {
+func (n *network) must(err error) {
 	n.t.Helper()
 	if err != nil {
 		n.t.Fatal(err)
@@ -67,103 +67,104 @@ func mask(ip net.IP) *netlink.Addr {
 	return &netlink.Addr{IPNet: &net.IPNet{IP: ip, Mask: net.CIDRMask(8, 32)}}
 }
 
-// address is where a machine is now.
+// address returns a machine's current address.
 func (n *network) address(id int) net.IP {
-	if id == here {
-		return address(here, 0)
+	if id == testHost {
+		return address(testHost, 0)
 	}
-	return address(id, n.away[id].moves)
+	return address(id, n.machines[id].moves)
 }
 
-// add connects a further machine.
+// add connects a new machine.
 func (n *network) add(id int) {
 	n.t.Helper()
 	m := &machine{}
-	n.away[id] = m
-	n.onThread(func() { // New makes the thread's namespace another one.
+	n.machines[id] = m
+	n.onThread(func() { // netns.New switches the thread's namespace.
 		var err error
 		m.ns, err = netns.New()
-		n.ok(err)
+		n.must(err)
 	})
 	name := fmt.Sprintf("port%d", id)
-	n.ok(netlink.LinkAdd(&netlink.Veth{
-		LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: n.hub.Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(m.ns),
+	n.must(netlink.LinkAdd(&netlink.Veth{
+		LinkAttrs: netlink.LinkAttrs{Name: name, MasterIndex: n.bridge.Index}, PeerName: "eth0", PeerNamespace: netlink.NsFd(m.ns),
 	}))
 	outer, err := netlink.LinkByName(name)
-	n.ok(err)
-	n.ok(netlink.LinkSetUp(outer))
+	n.must(err)
+	n.must(netlink.LinkSetUp(outer))
 	m.links, err = netlink.NewHandleAt(m.ns)
-	n.ok(err)
+	n.must(err)
 	lo, err := m.links.LinkByName("lo")
-	n.ok(err)
-	n.ok(m.links.LinkSetUp(lo))
+	n.must(err)
+	n.must(m.links.LinkSetUp(lo))
 	m.port, err = m.links.LinkByName("eth0")
-	n.ok(err)
-	n.ok(m.links.AddrAdd(m.port, mask(n.address(id))))
-	n.ok(m.links.LinkSetUp(m.port))
+	n.must(err)
+	n.must(m.links.AddrAdd(m.port, mask(n.address(id))))
+	n.must(m.links.LinkSetUp(m.port))
 }
 
-// move gives a machine another address. What others lose on the way to it they go on losing.
+// move gives a machine a new address. Links that drop packets to it keep dropping them.
 func (n *network) move(id int) {
 	n.t.Helper()
-	m := n.away[id]
-	n.ok(m.links.AddrDel(m.port, mask(n.address(id))))
+	m := n.machines[id]
+	n.must(m.links.AddrDel(m.port, mask(n.address(id))))
 	m.moves++
-	n.ok(m.links.AddrAdd(m.port, mask(n.address(id))))
-	for w := range n.lost {
+	n.must(m.links.AddrAdd(m.port, mask(n.address(id))))
+	for w := range n.dropped {
 		if w.to == id {
-			n.ok(n.away[w.from].links.NeighSet(n.route(w)))
+			n.must(n.machines[w.from].links.NeighSet(n.route(w)))
 		}
 	}
 }
 
-// onThread calls f on a thread that is back where it was after it, or ends.
+// onThread calls f on a locked thread and then restores the thread's namespace. If f fails the test, the thread
+// exits.
 func (n *network) onThread(f func()) {
 	n.t.Helper()
 	runtime.LockOSThread()
 	f()
-	n.ok(netns.Set(n.outside))
+	n.must(netns.Set(n.outside))
 	runtime.UnlockOSThread()
 }
 
-// on starts processes on some machines, at the same time.
-func (n *network) on(ids []int, start func(id int)) {
+// startOn starts processes on the given machines concurrently.
+func (n *network) startOn(ids []int, start func(id int)) {
 	n.t.Helper()
 	var starting sync.WaitGroup
 	for _, id := range ids {
 		starting.Go(func() {
 			n.onThread(func() {
-				n.ok(netns.Set(n.away[id].ns))
+				n.must(netns.Set(n.machines[id].ns))
 				start(id)
 			})
 		})
 	}
 	starting.Wait()
-	if n.t.Failed() { // That ended a goroutine, and not the test.
+	if n.t.Failed() { // A failure in start ended only its goroutine, not the test.
 		n.t.FailNow()
 	}
 }
 
-// nobody is a hardware address that no machine has.
-var nobody = net.HardwareAddr{2, 0, 0, 0, 0, 1}
+// unusedMAC is a hardware address that no machine has.
+var unusedMAC = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 
-// lose has the network lose all that one machine sends to another. What comes back arrives.
-func (n *network) lose(w way) {
+// drop makes the network drop all packets from one machine to another. The reverse direction still works.
+func (n *network) drop(w link) {
 	n.t.Helper()
-	if n.lost[w]++; n.lost[w] == 1 {
-		n.ok(n.away[w.from].links.NeighSet(n.route(w)))
+	if n.dropped[w]++; n.dropped[w] == 1 {
+		n.must(n.machines[w.from].links.NeighSet(n.route(w)))
 	}
 }
 
-// pass ends that.
-func (n *network) pass(w way) {
+// restore undoes drop.
+func (n *network) restore(w link) {
 	n.t.Helper()
-	if n.lost[w]--; n.lost[w] == 0 {
-		delete(n.lost, w)
-		n.ok(n.away[w.from].links.NeighDel(n.route(w)))
+	if n.dropped[w]--; n.dropped[w] == 0 {
+		delete(n.dropped, w)
+		n.must(n.machines[w.from].links.NeighDel(n.route(w)))
 	}
 }
 
-func (n *network) route(w way) *netlink.Neigh {
-	return &netlink.Neigh{LinkIndex: n.away[w.from].port.Attrs().Index, IP: n.address(w.to), HardwareAddr: nobody, State: netlink.NUD_PERMANENT}
+func (n *network) route(w link) *netlink.Neigh {
+	return &netlink.Neigh{LinkIndex: n.machines[w.from].port.Attrs().Index, IP: n.address(w.to), HardwareAddr: unusedMAC, State: netlink.NUD_PERMANENT}
 }

@@ -24,16 +24,15 @@ func TestMain(m *testing.M) { node.Main(m) }
 
 const (
 	topic = "keys"
-	// recordBytes is what a record takes in the log: each key is written twice.
+	// recordBytes is the size of a record in the log. Each key is written twice.
 	recordBytes = 86
-	// mapBytes is log.cleaner.dedupe.buffer.size, and slack what a broker may need
-	// besides.
+	// mapBytes is log.cleaner.dedupe.buffer.size, and slack is the additional memory that the broker may use.
 	mapBytes = 128 << 20
 	slack    = 160 << 20
 )
 
-// size is how many bytes the topic gets: 8 GiB hold 50 million keys.
-func size(t *testing.T) int64 {
+// topicBytes returns the size of the topic. 8 GiB hold 50 million keys.
+func topicBytes(t *testing.T) int64 {
 	t.Helper()
 	if s := os.Getenv("BARNABAS_SLOW_BYTES"); s != "" {
 		n, err := strconv.ParseInt(s, 10, 64)
@@ -58,13 +57,13 @@ func client(t *testing.T, addr string, opts ...kgo.Opt) *kgo.Client {
 	return c
 }
 
-// TestManyKeys writes each key twice, half of them in another order, compacts
-// with a map that holds a fraction of them, and finds each key once, with what
-// was written last. The memory does not depend on how many keys there are.
-func TestManyKeys(t *testing.T) {
-	bytes := size(t)
+// TestCompactsMoreKeysThanFitInMemory writes each key twice, in two different orders, and compacts with an offset
+// map that holds a fraction of the keys. Each key must remain once, with its last value, and memory use must not
+// depend on the number of keys.
+func TestCompactsMoreKeysThanFitInMemory(t *testing.T) {
+	bytes := topicBytes(t)
 	keys := uint64(bytes / 2 / recordBytes)
-	// As many passes as with 8 GiB and Kafka's default.
+	// This needs as many passes as 8 GiB with Kafka's default buffer size.
 	buffer := max(2<<20, min(mapBytes, bytes/64))
 	n := node.Start(t, fmt.Sprintf("log.cleaner.dedupe.buffer.size=%d", buffer), "log.cleaner.backoff.ms=100",
 		"log.cleaner.min.cleanable.ratio=0", fmt.Sprintf("log.segment.bytes=%d", max(1<<20, min(1<<30, bytes/16))), "log.segment.delete.delay.ms=0")
@@ -73,10 +72,10 @@ func TestManyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	write(t, n.Addr, keys)
-	seal(t, n.Addr, admin)
+	writeKeysTwice(t, n.Addr, keys)
+	rollSegment(t, n.Addr, admin)
 	dir := filepath.Join(n.Data, topic+"-0")
-	t.Logf("%d keys, %d MiB written in %v", keys, du(t, dir)>>20, time.Since(began).Round(time.Second))
+	t.Logf("%d keys, %d MiB written in %v", keys, segmentBytes(t, dir)>>20, time.Since(began).Round(time.Second))
 
 	resetPeak(t, n.PID())
 	compact := kadm.AlterConfig{Op: kadm.SetConfig, Name: "cleanup.policy", Value: kadm.StringPtr("compact")}
@@ -84,20 +83,20 @@ func TestManyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	began = time.Now()
-	await(t, n.Data, dir)
+	awaitCompacted(t, n.Data, dir)
 	took := time.Since(began)
 	peak := peakBytes(t, n.PID())
-	t.Logf("compacted to %d MiB in %v, at most %d MiB of memory, %d MiB of them for keys", du(t, dir)>>20, took.Round(time.Second), peak>>20, buffer>>20)
+	t.Logf("compacted to %d MiB in %v, at most %d MiB of memory, %d MiB of them for keys", segmentBytes(t, dir)>>20, took.Round(time.Second), peak>>20, buffer>>20)
 	if peak > buffer+slack {
 		t.Errorf("%d MiB of memory", peak>>20)
 	}
-	read(t, n.Addr, keys)
+	verifyKeys(t, n.Addr, keys)
 }
 
-// place spreads the second round of keys.
-func place(i, keys uint64) uint64 { return i * 2654435761 % keys }
+// permute gives the order of the keys in the second round.
+func permute(i, keys uint64) uint64 { return i * 2654435761 % keys }
 
-// coprime makes place a permutation.
+// coprime adjusts the number of keys so that permute is a permutation.
 func coprime(keys uint64) uint64 {
 	for keys%2654435761 == 0 {
 		keys--
@@ -112,9 +111,9 @@ func value(key uint64, round byte) []byte {
 	return v
 }
 
-// write produces every key with round 1, and then, in another order, with
+// writeKeysTwice produces every key with round 1, and then, in another order, with
 // round 2.
-func write(t *testing.T, addr string, keys uint64) {
+func writeKeysTwice(t *testing.T, addr string, keys uint64) {
 	t.Helper()
 	keys = coprime(keys)
 	cl := client(t, addr, kgo.DefaultProduceTopic(topic), kgo.DisableIdempotentWrite(), kgo.RequiredAcks(kgo.LeaderAck()),
@@ -132,7 +131,7 @@ func write(t *testing.T, addr string, keys uint64) {
 		for i := range keys {
 			k := i
 			if round == 1 {
-				k = place(i, keys)
+				k = permute(i, keys)
 			}
 			cl.Produce(t.Context(), &kgo.Record{Key: binary.BigEndian.AppendUint64(nil, k), Value: value(k, round+1)}, done)
 		}
@@ -147,8 +146,8 @@ func write(t *testing.T, addr string, keys uint64) {
 	}
 }
 
-// seal closes the last segment.
-func seal(t *testing.T, addr string, admin *kadm.Client) {
+// rollSegment rolls the active segment.
+func rollSegment(t *testing.T, addr string, admin *kadm.Client) {
 	t.Helper()
 	old := kadm.AlterConfig{Op: kadm.SetConfig, Name: "segment.ms", Value: kadm.StringPtr("1")}
 	if _, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{old}, topic); err != nil {
@@ -160,8 +159,8 @@ func seal(t *testing.T, addr string, admin *kadm.Client) {
 	}
 }
 
-// read finds each key once.
-func read(t *testing.T, addr string, keys uint64) {
+// verifyKeys checks that each key occurs once.
+func verifyKeys(t *testing.T, addr string, keys uint64) {
 	t.Helper()
 	keys = coprime(keys)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -188,7 +187,7 @@ func read(t *testing.T, addr string, keys uint64) {
 			}
 			k := binary.BigEndian.Uint64(r.Key)
 			if k >= keys || string(r.Value) != string(value(k, r.Value[63])) {
-				t.Fatalf("record %d is not one", r.Offset)
+				t.Fatalf("record %d is corrupt", r.Offset)
 			}
 			seen[k] |= r.Value[63]
 		})
@@ -206,8 +205,8 @@ func read(t *testing.T, addr string, keys uint64) {
 	}
 }
 
-// await waits until everything that is sealed is compacted.
-func await(t *testing.T, data, dir string) {
+// awaitCompacted waits until all segments but the active one are compacted.
+func awaitCompacted(t *testing.T, data, dir string) {
 	t.Helper()
 	for end := time.Now().Add(2 * time.Hour); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
 		b, err := os.ReadFile(filepath.Join(data, "cleaner-offset-checkpoint"))
@@ -227,8 +226,8 @@ func await(t *testing.T, data, dir string) {
 	t.Fatal("not compacted after two hours")
 }
 
-// du is how many bytes the segments in a directory have.
-func du(t *testing.T, dir string) (n int64) {
+// segmentBytes returns the total size of the segments in a directory.
+func segmentBytes(t *testing.T, dir string) (n int64) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.log"))
 	if err != nil {
@@ -242,7 +241,7 @@ func du(t *testing.T, dir string) (n int64) {
 	return n
 }
 
-// resetPeak forgets how much memory a process had at most.
+// resetPeak resets the peak resident memory of a process.
 func resetPeak(t *testing.T, pid int) {
 	t.Helper()
 	if node.Peer() {
@@ -253,7 +252,7 @@ func resetPeak(t *testing.T, pid int) {
 	}
 }
 
-// peakBytes is how much memory a process had at most since resetPeak.
+// peakBytes returns the peak resident memory of a process since resetPeak.
 func peakBytes(t *testing.T, pid int) int64 {
 	t.Helper()
 	if node.Peer() {

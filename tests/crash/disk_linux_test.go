@@ -21,42 +21,42 @@ import (
 
 const (
 	blockSize = 4096
-	diskSize  = 1 << 30 // Only what is written takes memory.
+	diskSize  = 1 << 30 // Only written blocks use memory.
 )
 
-// block is a place on one of the disks.
+// block identifies a block on one of the disks.
 type block struct {
 	disk   int
 	number int64
 }
 
-// event is the write of a block, or a flush of a disk: then data is nil.
+// event is a block write or, if data is nil, a disk flush.
 type event struct {
 	block
 	data []byte
 }
 
-// disks are block devices that remember what was written to them, in order. Each
-// is a file of FUSE below a loop device, with a real file system on it.
+// disks are block devices that record their writes in order. Each is a FUSE file behind a loop device, with a real
+// file system on it.
 type disks struct {
-	count int
-	mu    sync.Mutex
-	now   map[block][]byte // Nobody changes the bytes.
-	// events are those since the disks were made.
+	count  int
+	mu     sync.Mutex
+	blocks map[block][]byte // The current contents. The byte slices are immutable.
+	// events holds all writes and flushes since the disks were created.
 	events []event
 }
 
-func newDisks(count int) *disks { return &disks{count: count, now: map[block][]byte{}} }
+func newDisks(count int) *disks { return &disks{count: count, blocks: map[block][]byte{}} }
 
-// moment is how many events there were.
+// moment returns the number of events so far, which serves as a logical clock.
 func (d *disks) moment() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.events)
 }
 
-// cut returns disks as a power cut at a moment may leave them: what was written
-// before the last flush is there, and of the rest all, nothing, or any part.
+// cut returns the disks as a power loss at the given moment could leave them. All writes before the last flush
+// survive; of the later ones, all, none or a random subset do.
 func (d *disks) cut(moment int, r *rand.Rand) *disks {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -66,14 +66,14 @@ func (d *disks) cut(moment int, r *rand.Rand) *disks {
 			flushed[e.disk] = i
 		}
 	}
-	c, luck := newDisks(d.count), r.IntN(3)
+	c, survival := newDisks(d.count), r.IntN(3)
 	for i, e := range d.events[:moment] {
-		if e.data != nil && (i < flushed[e.disk] || r.IntN(2) < luck) {
-			c.now[e.block] = e.data
+		if e.data != nil && (i < flushed[e.disk] || r.IntN(2) < survival) {
+			c.blocks[e.block] = e.data
 		}
 	}
-	// Its own events begin with how it was found: it may be cut, too.
-	for at, data := range c.now {
+	// The new disks' events begin with their initial contents, so that they can be cut too.
+	for at, data := range c.blocks {
 		c.events = append(c.events, event{at, data})
 	}
 	for i := range d.count {
@@ -82,14 +82,13 @@ func (d *disks) cut(moment int, r *rand.Rand) *disks {
 	return c
 }
 
-// mount puts the disks on directories, and returns what takes them off again. All
-// that waits for the disks is done by other processes: this one answers for them,
-// and if it were killed while it waits for itself, the kernel would wait for ever.
+// mount mounts the disks on dirs and returns a function that unmounts them. Only other processes may do I/O on the
+// disks: this process serves them, and if it were killed while waiting for itself, the kernel would wait forever.
 func (d *disks) mount(t *testing.T, dirs []string, format bool) (unmount func()) {
 	t.Helper()
 	files := t.TempDir()
-	// Not fs.Mount, which opens a file there itself.
-	server, err := fuse.NewServer(fs.NewNodeFS(&root{disks: d}, nil), files, &fuse.MountOptions{DirectMount: true, FsName: "disks", MaxWrite: 1 << 20})
+	// fs.Mount would open a file on the new mount from this process.
+	server, err := fuse.NewServer(fs.NewNodeFS(&fuseRoot{disks: d}, nil), files, &fuse.MountOptions{DirectMount: true, FsName: "disks", MaxWrite: 1 << 20})
 	if errors.Is(err, syscall.EPERM) || errors.Is(err, syscall.ENOENT) {
 		node.Missing(t, "/dev/fuse")
 	}
@@ -128,13 +127,13 @@ func (d *disks) mount(t *testing.T, dirs []string, format bool) (unmount func())
 	return unmount
 }
 
-// root has a file for each disk.
-type root struct {
+// fuseRoot is a directory with one file per disk.
+type fuseRoot struct {
 	fs.Inode
 	disks *disks
 }
 
-func (r *root) OnAdd(ctx context.Context) {
+func (r *fuseRoot) OnAdd(ctx context.Context) {
 	for i := range r.disks.count {
 		r.AddChild(strconv.Itoa(i), r.NewPersistentInode(ctx, &device{disks: r.disks, disk: i}, fs.StableAttr{Mode: syscall.S_IFREG}), false)
 	}
@@ -162,7 +161,7 @@ func (f *device) Read(_ context.Context, _ fs.FileHandle, to []byte, off int64) 
 	for n := 0; n < len(to); {
 		at := off + int64(n)
 		part := to[n:min(len(to), n+blockSize-int(at%blockSize))]
-		if data := f.disks.now[block{f.disk, at / blockSize}]; data != nil {
+		if data := f.disks.blocks[block{f.disk, at / blockSize}]; data != nil {
 			copy(part, data[at%blockSize:])
 		} else {
 			clear(part)
@@ -178,9 +177,9 @@ func (f *device) Write(_ context.Context, _ fs.FileHandle, from []byte, off int6
 	for n := 0; n < len(from); {
 		at := off + int64(n)
 		e := event{block{f.disk, at / blockSize}, make([]byte, blockSize)}
-		copy(e.data, f.disks.now[e.block])
+		copy(e.data, f.disks.blocks[e.block])
 		n += copy(e.data[at%blockSize:], from[n:])
-		f.disks.now[e.block] = e.data
+		f.disks.blocks[e.block] = e.data
 		f.disks.events = append(f.disks.events, e)
 	}
 	return uint32(len(from)), 0

@@ -16,16 +16,16 @@ import (
 	"github.com/barnabas-log/barnabas/dafka/tower"
 )
 
-// patience is how long anything may take on a loaded machine.
-const patience = time.Minute
+// waitTimeout bounds any wait on a loaded machine.
+const waitTimeout = time.Minute
 
-func patiently(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// mesh has a tower, and a configuration for nodes that know it.
+// mesh has a tower, and the configuration with which nodes find it.
 type mesh struct {
 	*testing.T
 	tower  *tower.Tower
@@ -55,28 +55,28 @@ func (m *mesh) startTower() {
 
 func (m *mesh) producer(topic string, change ...func(*dafka.Config)) *dafka.Producer {
 	m.Helper()
-	p, err := dafka.NewProducer(topic, dafka.ProducerOptions{Config: m.changed(change)})
+	p, err := dafka.NewProducer(topic, dafka.ProducerOptions{Config: m.configWith(change)})
 	if err != nil {
 		m.Fatal(err)
 	}
-	m.Cleanup(func() { _ = p.Close(ended()) })
+	m.Cleanup(func() { _ = p.Close(canceledContext()) })
 	return p
 }
 
 func (m *mesh) consumer(topic string, change ...func(*dafka.Config)) *dafka.Consumer {
 	m.Helper()
-	c, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.changed(change)})
+	c, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.configWith(change)})
 	if err != nil {
 		m.Fatal(err)
 	}
-	m.Cleanup(func() { _ = c.Close(ended()) })
+	m.Cleanup(func() { _ = c.Close(canceledContext()) })
 	if err := c.Subscribe(topic); err != nil {
 		m.Fatal(err)
 	}
 	return c
 }
 
-func (m *mesh) changed(change []func(*dafka.Config)) *dafka.Config {
+func (m *mesh) configWith(change []func(*dafka.Config)) *dafka.Config {
 	c := m.config
 	for _, f := range change {
 		f(&c)
@@ -84,8 +84,8 @@ func (m *mesh) changed(change []func(*dafka.Config)) *dafka.Config {
 	return &c
 }
 
-// ended is a context for nodes that are to leave at once.
-func ended() context.Context {
+// canceledContext makes Close return without waiting.
+func canceledContext() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	return ctx
@@ -93,7 +93,7 @@ func ended() context.Context {
 
 func (m *mesh) publish(p *dafka.Producer, first, n int) {
 	m.Helper()
-	ctx := patiently(m.T)
+	ctx := testContext(m.T)
 	for i := first; i < first+n; i++ {
 		if seq, err := p.Publish(ctx, content(p, i)); err != nil || seq != uint64(i) {
 			m.Fatalf("sequence %d: %v", seq, err)
@@ -105,10 +105,10 @@ func content(p *dafka.Producer, i int) []byte {
 	return fmt.Appendf(nil, "%s %s %d", p.Topic(), p.Address(), i)
 }
 
-// expect consumes n records of a producer's, in order from first, and no others.
+// expect consumes exactly n records of a producer, in order, starting at first.
 func (m *mesh) expect(c *dafka.Consumer, p *dafka.Producer, first, n int) {
 	m.Helper()
-	ctx := patiently(m.T)
+	ctx := testContext(m.T)
 	for i := first; i < first+n; i++ {
 		r, err := c.Next(ctx)
 		if err != nil {
@@ -120,9 +120,8 @@ func (m *mesh) expect(c *dafka.Consumer, p *dafka.Producer, first, n int) {
 	}
 }
 
-// TestWithoutStore: a consumer gets what is published while it is there, and
-// from the producer what was before.
-func TestWithoutStore(t *testing.T) {
+// Without a store, a consumer gets live records, and fetches earlier ones from the producer.
+func TestConsumeWithoutStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 600)
@@ -138,27 +137,27 @@ func TestWithoutStore(t *testing.T) {
 	}
 }
 
-// TestDurableProducer: who is closed, or dies, before a store has everything goes
-// on as the same, and publishes it again.
+// A durable producer that is closed or killed before a store has all its records restarts with the same address and
+// publishes them again.
 func TestDurableProducer(t *testing.T) {
 	m := newMesh(t)
 	dir := t.TempDir()
 	durable := func(c *dafka.Config) { c.Producer.Dir = dir }
 	p := m.producer("letters", durable)
 	m.publish(p, 0, 300)
-	if _, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: m.changed([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
+	if _, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: m.configWith([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
 		t.Errorf("two producers have one directory: %v", err)
 	}
-	if err := p.Persist(patiently(t)); err != nil {
+	if err := p.Persist(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Close(ended()); !errors.Is(err, dafka.ErrUnacked) {
+	if err := p.Close(canceledContext()); !errors.Is(err, dafka.ErrUnacked) {
 		t.Errorf("closed: %v", err)
 	}
 	if _, err := p.Publish(t.Context(), nil); !errors.Is(err, dafka.ErrClosed) {
 		t.Errorf("published when closed: %v", err)
 	}
-	if _, err := dafka.NewProducer("parcels", dafka.ProducerOptions{Config: m.changed([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
+	if _, err := dafka.NewProducer("parcels", dafka.ProducerOptions{Config: m.configWith([]func(*dafka.Config){durable})}); !errors.Is(err, dafka.ErrDir) {
 		t.Errorf("another topic: %v", err)
 	}
 	again := m.producer("letters", durable)
@@ -169,9 +168,8 @@ func TestDurableProducer(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 310)
 }
 
-// TestPositions: a consumer goes on where the one before it has stopped, if it
-// has a file for that.
-func TestPositions(t *testing.T) {
+// With a positions file, a consumer resumes where the previous one stopped.
+func TestConsumerResumesFromPositionsFile(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 100)
@@ -179,7 +177,7 @@ func TestPositions(t *testing.T) {
 	kept := func(c *dafka.Config) { c.Consumer.Positions = file }
 	c := m.consumer("letters", kept)
 	m.expect(c, p, 0, 60)
-	if err := c.Close(patiently(t)); err != nil {
+	if err := c.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	c = m.consumer("letters", kept)
@@ -190,21 +188,20 @@ func TestPositions(t *testing.T) {
 	if err := os.WriteFile(file, []byte(`[{"topic":"a"`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.changed([]func(*dafka.Config){kept})}); !errors.Is(err, dafka.ErrConfig) {
+	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.configWith([]func(*dafka.Config){kept})}); !errors.Is(err, dafka.ErrConfig) {
 		t.Errorf("a torn file: %v", err)
 	}
 	nowhere := func(c *dafka.Config) { c.Consumer.Positions = filepath.Join(file, "no", "directory") }
-	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.changed([]func(*dafka.Config){nowhere})}); !errors.Is(err, dafka.ErrConfig) {
-		t.Errorf("a directory that is not there: %v", err)
+	if _, err := dafka.NewConsumer(dafka.ConsumerOptions{Config: m.configWith([]func(*dafka.Config){nowhere})}); !errors.Is(err, dafka.ErrConfig) {
+		t.Errorf("a missing directory: %v", err)
 	}
 }
 
-// TestTowerComesLate: nodes start without a tower, meet when there is one, and
-// meet again when it was away.
-func TestTowerComesLate(t *testing.T) {
+// Nodes start without a tower, discover each other when it starts, and do so again after it was down.
+func TestNodesWaitForTower(t *testing.T) {
 	m := newMesh(t)
 	sub, pub := m.tower.Sub(), m.tower.Pub()
-	if err := m.tower.Close(patiently(t)); err != nil {
+	if err := m.tower.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	p := m.producer("letters")
@@ -213,10 +210,10 @@ func TestTowerComesLate(t *testing.T) {
 	m.config.Tower.Sub, m.config.Tower.Pub = sub, pub
 	m.startTower()
 	m.expect(c, p, 0, 10)
-	if err := m.tower.Close(patiently(t)); err != nil {
+	if err := m.tower.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
-	for c.Stats().Peers > 0 { // beacon/timeout
+	for c.Stats().Peers > 0 { // This takes beacon/timeout.
 		time.Sleep(10 * time.Millisecond)
 	}
 	m.publish(p, 10, 10)
@@ -224,9 +221,9 @@ func TestTowerComesLate(t *testing.T) {
 	m.expect(c, p, 10, 10)
 }
 
-// TestTopics: topics that begin like another are others, unless C's way is asked
-// for; the empty one is all.
-func TestTopics(t *testing.T) {
+// A subscription matches the topic name exactly, unless the C implementation's prefix matching is enabled. The empty
+// name matches all topics.
+func TestTopicMatching(t *testing.T) {
 	m := newMesh(t)
 	exact := m.consumer("id")
 	prefix := m.consumer("id", func(c *dafka.Config) { c.Consumer.Siblings = true })
@@ -238,7 +235,7 @@ func TestTopics(t *testing.T) {
 	for _, c := range []*dafka.Consumer{prefix, all} {
 		got := map[string]int{}
 		for range 10 {
-			r, err := c.Next(patiently(t))
+			r, err := c.Next(testContext(t))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -253,9 +250,8 @@ func TestTopics(t *testing.T) {
 	}
 }
 
-// TestSecurity: in a mesh with keys those without them, or with others, hear
-// nothing and are not heard.
-func TestSecurity(t *testing.T) {
+// In a mesh with CURVE keys, nodes with no keys or other keys can neither receive nor send.
+func TestCurveKeysExcludeOtherNodes(t *testing.T) {
 	m := newMesh(t)
 	open := m.config
 	m.config.Public, m.config.Secret = dafka.GenerateKeys()
@@ -263,27 +259,27 @@ func TestSecurity(t *testing.T) {
 	m.startTower()
 	p := m.producer("letters")
 	c := m.consumer("letters")
-	strange := m.config
-	strange.Public, strange.Secret = dafka.GenerateKeys()
+	otherKeys := m.config
+	otherKeys.Public, otherKeys.Secret = dafka.GenerateKeys()
 	open.Beacon.Sub, open.Beacon.Pub = m.config.Beacon.Sub, m.config.Beacon.Pub
-	var strangers []*dafka.Consumer
-	for _, config := range []dafka.Config{strange, open} {
-		strangers = append(strangers, m.consumer("letters", func(c *dafka.Config) { *c = config }))
+	var outsiders []*dafka.Consumer
+	for _, config := range []dafka.Config{otherKeys, open} {
+		outsiders = append(outsiders, m.consumer("letters", func(c *dafka.Config) { *c = config }))
 	}
 	m.publish(p, 0, 100)
 	m.expect(c, p, 0, 100)
-	for i, s := range strangers {
+	for i, s := range outsiders {
 		if n := s.Stats(); n.Peers != 0 || n.Received != 0 {
-			t.Errorf("stranger %d: %+v", i, n)
+			t.Errorf("unauthorized consumer %d: %+v", i, n)
 		}
 	}
-	m.config.Secret = strange.Secret
+	m.config.Secret = otherKeys.Secret
 	if _, err := dafka.NewProducer("letters", dafka.ProducerOptions{Config: &m.config}); err == nil {
-		t.Error("keys that do not belong together are taken")
+		t.Error("a mismatched key pair was accepted")
 	}
 }
 
-// TestObserver: what is there, and what it does, shows.
+// An observer reports the nodes, their roles and their partitions.
 func TestObserver(t *testing.T) {
 	m := newMesh(t)
 	p, c := m.producer("letters"), m.consumer("letters")
@@ -292,8 +288,8 @@ func TestObserver(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer o.Close(ended())
-	for ctx := patiently(t); ; time.Sleep(10 * time.Millisecond) {
+	defer o.Close(canceledContext())
+	for ctx := testContext(t); ; time.Sleep(10 * time.Millisecond) {
 		roles := map[string]dafka.NodeInfo{}
 		for _, n := range o.Nodes() {
 			roles[n.Address] = n
@@ -309,7 +305,7 @@ func TestObserver(t *testing.T) {
 	}
 }
 
-// TestTwoTowers: nodes that know two towers do not notice that one is gone.
+// Nodes that know two towers keep working when one of them stops.
 func TestTwoTowers(t *testing.T) {
 	m := newMesh(t)
 	first, sub, pub := m.tower, m.tower.Sub(), m.tower.Pub()
@@ -319,7 +315,7 @@ func TestTwoTowers(t *testing.T) {
 	p, c := m.producer("letters"), m.consumer("letters")
 	m.publish(p, 0, 10)
 	m.expect(c, p, 0, 10)
-	if err := first.Close(patiently(t)); err != nil {
+	if err := first.Close(testContext(t)); err != nil {
 		t.Fatal(err)
 	}
 	late := m.consumer("letters")

@@ -18,23 +18,23 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-const inside = "BARNABAS_TEST_NETWORK" // Set in the process that has a network of its own.
+const namespaceEnv = "BARNABAS_TEST_NETWORK" // Set in the process that has its own network namespace.
 
-// enter runs a test once more, in a network of its own that has a loopback
-// interface and nothing else, and reports whether this is that one.
-func enter(t *testing.T) bool {
-	if os.Getenv(inside) != "" {
+// inOwnNetwork reruns a test in a network namespace with only a loopback interface, and returns true only in that
+// process.
+func inOwnNetwork(t *testing.T) bool {
+	if os.Getenv(namespaceEnv) != "" {
 		if err := loopbackUp(); err != nil {
 			t.Fatal(err)
 		}
 		return true
 	}
 	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
-	again.Env = append(os.Environ(), inside+"=1", "BARNABAS_TEST_BINARY="+node.Binary(t))
+	again.Env = append(os.Environ(), namespaceEnv+"=1", "BARNABAS_TEST_BINARY="+node.Binary(t))
 	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET}
 	out, err := again.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
-		node.Missing(t, "the right to make a network namespace (root)")
+		node.Missing(t, "permission to create a network namespace (root)")
 	}
 	t.Logf("%s", out)
 	if err != nil {
@@ -57,17 +57,17 @@ func loopbackUp() error {
 	return unix.IoctlIfreq(s, unix.SIOCSIFFLAGS, lo)
 }
 
-// TestWithoutSettings: the four commands of the documentation, without a single
-// option, on a machine that has no network; each of the processes is killed once.
-func TestWithoutSettings(t *testing.T) {
-	if !enter(t) {
+// The four commands in the documentation work without any option, on a machine without a network. Each process is
+// killed once.
+func TestCommandsWorkWithDefaults(t *testing.T) {
+	if !inOwnNetwork(t) {
 		return
 	}
 	tower := spawn(t, "tower")
 	store := spawn(t, "store", "--data-dir", t.TempDir())
 	produce := func(line string) {
 		t.Helper()
-		cmd := exec.CommandContext(patiently(t), node.Binary(t), "dafka", "produce", "letters")
+		cmd := exec.CommandContext(testContext(t), node.Binary(t), "dafka", "produce", "letters")
 		cmd.Stdin = strings.NewReader(line + "\n")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)
@@ -75,7 +75,7 @@ func TestWithoutSettings(t *testing.T) {
 	}
 	consume := func(n string) string {
 		t.Helper()
-		out, err := exec.CommandContext(patiently(t), node.Binary(t), "dafka", "consume", "letters", "--from-beginning", "-n", n).Output()
+		out, err := exec.CommandContext(testContext(t), node.Binary(t), "dafka", "consume", "letters", "--from-beginning", "-n", n).Output()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -93,8 +93,7 @@ func TestWithoutSettings(t *testing.T) {
 	if got := consume("2"); !strings.Contains(got, " one\n") || !strings.Contains(got, " two\n") {
 		t.Errorf("%q", got)
 	}
-	// A producer that is killed before a store comes has promised nothing; one that
-	// is not waits for it.
+	// A producer that is killed before a store appears guarantees nothing. One that keeps running waits for the store.
 	store.kill()
 	for _, killed := range []bool{true, false} {
 		cmd := exec.Command(node.Binary(t), "dafka", "produce", "letters")
@@ -119,10 +118,10 @@ func TestWithoutSettings(t *testing.T) {
 	}
 }
 
-// TestIPv6: a mesh on IPv6 alone. A kernel without it has nothing to show; the
-// endpoints themselves are tested in package zmtp.
+// A mesh works on IPv6 alone. On a kernel without IPv6 there is nothing to test; package zmtp tests the endpoints
+// themselves.
 func TestIPv6(t *testing.T) {
-	if !enter(t) {
+	if !inOwnNetwork(t) {
 		return
 	}
 	l, err := net.Listen("tcp", "[::1]:0")

@@ -22,10 +22,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// store starts a store on a disk of its own.
+// store starts a store on the given file system.
 func (m *mesh) store(fs vfs.FS, change ...func(*dafka.Config)) *store.Store {
 	m.Helper()
-	c := m.changed(change)
+	c := m.configWith(change)
 	if c.Store.DB == "storedb" {
 		c.Store.DB = "/store"
 	}
@@ -37,7 +37,7 @@ func (m *mesh) store(fs vfs.FS, change ...func(*dafka.Config)) *store.Store {
 	return s
 }
 
-func (m *mesh) leave(s *store.Store) {
+func (m *mesh) closeStore(s *store.Store) {
 	m.Helper()
 	if err := s.Close(context.Background()); err != nil {
 		m.Errorf("store: %v", err)
@@ -47,14 +47,13 @@ func (m *mesh) leave(s *store.Store) {
 // finish closes a producer, which waits until a store has everything.
 func (m *mesh) finish(p *dafka.Producer) {
 	m.Helper()
-	if err := p.Close(patiently(m.T)); err != nil {
+	if err := p.Close(testContext(m.T)); err != nil {
 		m.Fatal(err)
 	}
 }
 
-// TestStore is C's own test: two records before there is a store, a third one
-// later; the producer leaves when all are acknowledged, and a consumer that comes
-// then gets them from the store.
+// This is the C implementation's own test: two records are published before the store starts and a third afterwards.
+// The producer exits when all are acknowledged, and a later consumer gets them from the store.
 func TestStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("hello")
@@ -69,9 +68,8 @@ func TestStore(t *testing.T) {
 	}
 }
 
-// TestDeadProducer: C's consumers stop after 100,001 records of a producer that
-// is gone.
-func TestDeadProducer(t *testing.T) {
+// Consumers of the C implementation stop after 100,001 records of a producer that has exited. Ours must not.
+func TestConsumeManyRecordsOfClosedProducer(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	p := m.producer("letters")
@@ -80,8 +78,7 @@ func TestDeadProducer(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 200_010)
 }
 
-// TestLateStore: a producer has more unacknowledged records than C's answers with
-// right contents.
+// A producer resends more unacknowledged records than the C implementation can without corrupting their contents.
 func TestLateStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
@@ -91,13 +88,13 @@ func TestLateStore(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 3000)
 }
 
-// TestSizes: a record may be empty, or large, or larger than a segment.
-func TestSizes(t *testing.T) {
+// A record may be empty, large, or larger than a segment.
+func TestStoreRecordSizes(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
 	p := m.producer("sizes")
 	sizes := []int{0, 1, 1 << 20, 0, 4096, 4097, 5 << 20, 100}
-	ctx := patiently(t)
+	ctx := testContext(t)
 	for i, n := range sizes {
 		if _, err := p.Publish(ctx, bytes.Repeat([]byte{byte(i)}, n)); err != nil {
 			t.Fatal(err)
@@ -116,9 +113,9 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestManyTopics: topics that begin alike are told apart, any bytes are a topic,
-// and the empty one stands for all.
-func TestManyTopics(t *testing.T) {
+// Topics with a common prefix are kept apart, a topic name may contain any bytes, and the empty name matches all
+// topics.
+func TestStoreUnusualTopicNames(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	topics := []string{"id", "idle", "i/d", "ι", "..", "__dafka_partitions", string(bytes.Repeat([]byte("x"), 255))}
@@ -135,7 +132,7 @@ func TestManyTopics(t *testing.T) {
 	all := m.consumer("")
 	next := map[string]int{}
 	for range 10 * len(topics) {
-		r, err := all.Next(patiently(t))
+		r, err := all.Next(testContext(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -150,9 +147,8 @@ func TestManyTopics(t *testing.T) {
 	}
 }
 
-// TestStoreAgain: a store that comes back has what it had, is who it was, and
-// goes on.
-func TestStoreAgain(t *testing.T) {
+// A restarted store keeps its records and its address, and continues.
+func TestStoreResumesAfterRestart(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	s := m.store(disk)
@@ -160,11 +156,11 @@ func TestStoreAgain(t *testing.T) {
 	m.publish(p, 0, 1000)
 	m.flush(p)
 	address := s.Address()
-	m.leave(s)
+	m.closeStore(s)
 	m.publish(p, 1000, 1000)
 	again := m.store(disk)
 	if again.Address() != address {
-		t.Errorf("it was %s and is %s", address, again.Address())
+		t.Errorf("the address changed from %s to %s", address, again.Address())
 	}
 	m.publish(p, 2000, 1000)
 	m.finish(p)
@@ -173,14 +169,14 @@ func TestStoreAgain(t *testing.T) {
 
 func (m *mesh) flush(p *dafka.Producer) {
 	m.Helper()
-	if err := p.Flush(patiently(m.T)); err != nil {
+	if err := p.Flush(testContext(m.T)); err != nil {
 		m.Fatal(err)
 	}
 }
 
-// TestRepair: a store that comes when the producer is gone gets everything from
-// another one, and they from it when that one has lost it.
-func TestRepair(t *testing.T) {
+// A store that starts after the producer has exited copies all records from another store, and can pass them on once
+// that store is gone.
+func TestStoreCopiesFromOtherStore(t *testing.T) {
 	m := newMesh(t)
 	first := m.store(vfs.NewMem())
 	p, q := m.producer("letters"), m.producer("numbers")
@@ -189,63 +185,61 @@ func TestRepair(t *testing.T) {
 	m.finish(p)
 	m.finish(q)
 	second := m.store(vfs.NewMem())
-	m.await("the second store has everything", func() bool { return records(second) == 150_007 })
-	m.leave(first)
+	m.await("the second store has everything", func() bool { return recordCount(second) == 150_007 })
+	m.closeStore(first)
 	third := m.store(vfs.NewMem())
-	m.await("the third store has everything", func() bool { return records(third) == 150_007 })
-	m.leave(second)
+	m.await("the third store has everything", func() bool { return recordCount(third) == 150_007 })
+	m.closeStore(second)
 	m.expect(m.consumer("letters"), p, 0, 150_000)
 	m.expect(m.consumer("numbers"), q, 0, 7)
 }
 
-// records is how many a store has.
-func records(s *store.Store) (n uint64) {
+// recordCount returns the number of records in a store.
+func recordCount(s *store.Store) (n uint64) {
 	for _, p := range s.Partitions() {
 		n += p.End - p.Start
 	}
 	return n
 }
 
-// await looks again and again.
+// await polls until ok returns true.
 func (m *mesh) await(what string, ok func() bool) {
 	m.Helper()
-	ctx := patiently(m.T)
+	ctx := testContext(m.T)
 	for tick := time.NewTicker(time.Millisecond); !ok(); {
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			m.Fatalf("never: %s", what)
+			m.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// TestTwoAcks: who wants two stores to have everything waits for the second, and
-// is not content with the first one twice.
-func TestTwoAcks(t *testing.T) {
+// A producer that requires two acknowledgements waits for a second store, and does not count the first one twice.
+func TestMinAcksCountsDistinctStores(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	first := m.store(disk)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks = 2 })
 	m.publish(p, 0, 100)
-	m.await("the first store has everything", func() bool { return records(first) == 100 })
-	m.leave(first)
+	m.await("the first store has everything", func() bool { return recordCount(first) == 100 })
+	m.closeStore(first)
 	first = m.store(disk)
 	m.publish(p, 100, 100)
-	m.await("the first store has everything again", func() bool { return records(first) == 200 })
+	m.await("the first store has everything again", func() bool { return recordCount(first) == 200 })
 	heard := p.Stats().Received
-	m.await("it has acknowledged, again and again", func() bool { return p.Stats().Received > heard+3 })
+	m.await("the store has acknowledged several times", func() bool { return p.Stats().Received > heard+3 })
 	if n, _ := p.Unacked(); n != 200 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
 	second := m.store(vfs.NewMem())
 	m.finish(p)
-	if records(first) != 200 || records(second) != 200 {
-		t.Errorf("they have %d and %d", records(first), records(second))
+	if recordCount(first) != 200 || recordCount(second) != 200 {
+		t.Errorf("they have %d and %d", recordCount(first), recordCount(second))
 	}
 }
 
-// TestKilledBeforeAck: a store ends when records are written and not
-// acknowledged. The next one has them once.
+// A store is killed after writing records but before acknowledging them. After the restart it has each record once.
 func TestKilledBeforeAck(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -253,7 +247,7 @@ func TestKilledBeforeAck(t *testing.T) {
 	first := m.store(vfs.NewFaulty(disk, func(op vfs.Op) error {
 		if op.Kind == vfs.OpSync && strings.Contains(op.Path, "letters-0") {
 			killed.CompareAndSwap(nil, disk.KillClone())
-			return errors.New("it is dead")
+			return errors.New("process killed")
 		}
 		return nil
 	}))
@@ -263,17 +257,16 @@ func TestKilledBeforeAck(t *testing.T) {
 	if n, _ := p.Unacked(); n != 100 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
-	_ = first.Close(context.Background()) // It cannot make anything durable.
+	_ = first.Close(context.Background()) // It cannot sync any more.
 	m.store(killed.Load())
 	m.publish(p, 100, 100)
 	m.finish(p)
 	m.expect(m.consumer("letters"), p, 0, 200)
 }
 
-// TestRetention: a consumer that begins with the earliest goes on behind what
-// retention has deleted, and is told.
+// A consumer that starts at the earliest record skips what retention has deleted, and is notified of the gap.
 func TestRetention(t *testing.T) {
-	t.Parallel() // It waits for patience to end.
+	t.Parallel() // The test waits for a timeout.
 	m := newMesh(t)
 	s := m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.RetentionSize, c.Store.SegmentBytes = 1<<20, 1<<20 })
 	p := m.producer("letters")
@@ -286,7 +279,7 @@ func TestRetention(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close(ended())
+	defer c.Close(canceledContext())
 	if err := c.Subscribe("letters"); err != nil {
 		t.Fatal(err)
 	}
@@ -297,9 +290,8 @@ func TestRetention(t *testing.T) {
 	}
 }
 
-// TestSegments: records come from many small segments, to several consumers at
-// once.
-func TestSegments(t *testing.T) {
+// Several consumers concurrently read records from many small segments.
+func TestConcurrentReadsAcrossSegments(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
 	p := m.producer("letters")
@@ -313,16 +305,16 @@ func TestSegments(t *testing.T) {
 	running.Wait()
 }
 
-// stranger publishes what it likes, to whom beacons bring to it.
-type stranger struct {
+// rawPeer announces itself with beacons and publishes arbitrary messages to the nodes that connect.
+type rawPeer struct {
 	*mesh
 	publisher *zmtp.Socket
 }
 
-func (m *mesh) stranger() *stranger {
+func (m *mesh) rawPeer() *rawPeer {
 	m.Helper()
-	s := &stranger{m, zmtp.New(zmtp.Options{Kind: zmtp.XPub})}
-	m.Cleanup(func() { _ = s.publisher.Close(ended()) })
+	s := &rawPeer{m, zmtp.New(zmtp.Options{Kind: zmtp.XPub})}
+	m.Cleanup(func() { _ = s.publisher.Close(canceledContext()) })
 	endpoint, err := s.publisher.Bind("tcp://127.0.0.1:*")
 	if err != nil {
 		m.Fatal(err)
@@ -332,7 +324,7 @@ func (m *mesh) stranger() *stranger {
 		m.Fatal(err)
 	}
 	beacons := zmtp.New(zmtp.Options{Kind: zmtp.Pub})
-	m.Cleanup(func() { _ = beacons.Close(ended()) })
+	m.Cleanup(func() { _ = beacons.Close(canceledContext()) })
 	if err := beacons.Connect(m.tower.Sub()); err != nil {
 		m.Fatal(err)
 	}
@@ -352,14 +344,14 @@ func (m *mesh) stranger() *stranger {
 	return s
 }
 
-// heard waits until somebody subscribes to all of these.
-func (s *stranger) heard(prefixes ...string) {
+// awaitSubscribed waits until there is a subscription to each of the prefixes.
+func (s *rawPeer) awaitSubscribed(prefixes ...string) {
 	s.Helper()
 	missing := map[string]bool{}
 	for _, p := range prefixes {
 		missing[p] = true
 	}
-	for ctx := patiently(s.T); len(missing) > 0; {
+	for ctx := testContext(s.T); len(missing) > 0; {
 		b, err := s.publisher.Receive(ctx)
 		if err != nil {
 			s.Fatalf("%v: %v", missing, err)
@@ -371,13 +363,12 @@ func (s *stranger) heard(prefixes ...string) {
 	}
 }
 
-// TestStrangers: messages that are none, and those that want too much, disturb
-// nobody and are counted.
-func TestStrangers(t *testing.T) {
+// Malformed messages and oversized requests are counted and do not disturb other nodes.
+func TestStoreCountsMalformedMessages(t *testing.T) {
 	m := newMesh(t)
 	s := m.store(vfs.NewMem())
-	x := m.stranger()
-	x.heard("M", "H", "F", "G")
+	x := m.rawPeer()
+	x.awaitSubscribed("M", "H", "F", "G")
 	record := func(sequence uint64) []byte {
 		return rfc46.Append(nil, &rfc46.Message{Kind: rfc46.Record, Topic: []byte("t"), Address: []byte("X"), Subject: []byte("t"), Sequence: sequence})
 	}
@@ -388,7 +379,7 @@ func TestStrangers(t *testing.T) {
 		malformed++
 	}
 	other := bytes.Clone(good)
-	other[len("Mt\x00")] = 2 // The version.
+	other[len("Mt\x00")] = 2 // Change the version byte.
 	for _, frames := range [][][]byte{{other, nil}, {good}, {good, nil, nil}, {record(math.MaxUint64), nil}, {record(math.MaxInt64), nil}} {
 		x.publisher.Send(frames...)
 		malformed++
@@ -408,14 +399,14 @@ func TestStrangers(t *testing.T) {
 	m.publish(p, 0, 10)
 	m.finish(p)
 	m.expect(m.consumer("letters"), p, 0, 10)
-	r, err := m.consumer("t").Next(patiently(t))
+	r, err := m.consumer("t").Next(testContext(t))
 	if err != nil || r.Producer != "X" || string(r.Content) != "content" {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
 
-// TestFullDisk: on a full disk nothing is acknowledged, and what was stored is
-// served; with space again everything is.
+// A store with a full disk acknowledges nothing but still serves stored records. Once space is free, it stores the
+// rest.
 func TestFullDisk(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
@@ -427,8 +418,8 @@ func TestFullDisk(t *testing.T) {
 	m.publish(p, 1000, 1000)
 	q := m.producer("numbers")
 	m.publish(q, 0, 10)
-	m.await("records are refused", func() bool { return s.Stats().Refused > 0 })
-	m.expect(m.consumer("letters"), p, 0, 2000) // The others come from the producer.
+	m.await("records are rejected", func() bool { return s.Stats().Refused > 0 })
+	m.expect(m.consumer("letters"), p, 0, 2000) // The remaining records come from the producer.
 	if n, _ := p.Unacked(); n != 1000 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
@@ -439,8 +430,8 @@ func TestFullDisk(t *testing.T) {
 	m.expect(m.consumer("numbers"), q, 0, 10)
 }
 
-// TestDamage: what a disk has changed is not served; another store has it.
-func TestDamage(t *testing.T) {
+// A store does not serve corrupted records. The consumer gets them from another store.
+func TestCorruptRecordsComeFromOtherStore(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	first := m.store(disk)
@@ -448,8 +439,8 @@ func TestDamage(t *testing.T) {
 	p := m.producer("letters")
 	m.publish(p, 0, 20_000)
 	m.finish(p)
-	m.await("both have everything", func() bool { return records(first) == 20_000 && records(second) == 20_000 })
-	m.leave(first)
+	m.await("both have everything", func() bool { return recordCount(first) == 20_000 && recordCount(second) == 20_000 })
+	m.closeStore(first)
 	f, err := disk.OpenWrite("/store/letters-0/00000000000000000000.log")
 	if err != nil {
 		t.Fatal(err)
@@ -465,35 +456,33 @@ func TestDamage(t *testing.T) {
 	m.expect(m.consumer("letters"), p, 0, 20_000)
 }
 
-// mortal is a disk whose process can be killed: nothing that it does afterwards
-// is done.
-type mortal struct {
+// killableDisk simulates killing the process that uses a disk: all later operations fail.
+type killableDisk struct {
 	*vfs.Faulty
 	disk *vfs.Mem
 	dead *atomic.Bool
 }
 
-func newMortal(disk *vfs.Mem) mortal {
+func newKillableDisk(disk *vfs.Mem) killableDisk {
 	dead := new(atomic.Bool)
-	return mortal{vfs.NewFaulty(disk, func(vfs.Op) error {
+	return killableDisk{vfs.NewFaulty(disk, func(vfs.Op) error {
 		if dead.Load() {
-			return errors.New("it is dead")
+			return errors.New("process killed")
 		}
 		return nil
 	}), disk, dead}
 }
 
-// kill returns what is left for the next process.
-func (m mortal) kill() mortal {
+// kill returns the disk as the next process finds it.
+func (m killableDisk) kill() killableDisk {
 	m.dead.Store(true)
-	return newMortal(m.disk.KillClone())
+	return newKillableDisk(m.disk.KillClone())
 }
 
-// TestRestarts: a store that leaves and comes back again and again, also by the
-// end of its process, while a producer publishes and a consumer follows.
-func TestRestarts(t *testing.T) {
+// A store is repeatedly restarted or killed while a producer publishes and a consumer follows.
+func TestStoreRestartsUnderLoad(t *testing.T) {
 	m := newMesh(t)
-	disk := newMortal(vfs.NewMem())
+	disk := newKillableDisk(vfs.NewMem())
 	s := m.store(disk)
 	p := m.producer("letters")
 	c := m.consumer("letters")
@@ -505,10 +494,10 @@ func TestRestarts(t *testing.T) {
 			m.flush(p)
 		case 1:
 			disk = disk.kill()
-			_ = s.Close(context.Background()) // It can write nothing any more.
+			_ = s.Close(context.Background()) // It can no longer write.
 			s = m.store(disk)
 		case 2:
-			m.leave(s)
+			m.closeStore(s)
 			s = m.store(disk)
 		}
 		m.expect(c, p, i*n, n)

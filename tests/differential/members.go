@@ -8,17 +8,17 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Several members of a group need several connections: the broker lets some wait for what others do.
+// Each group member needs its own connection, because the broker delays some responses until other members act.
 
-// owed is a request whose answer is still to be read.
-type owed struct {
+// pendingRequest is a request whose response has not been read yet.
+type pendingRequest struct {
 	step                   string
 	req                    wire.Request
 	version, headerVersion int16
 	correlation            int32
 }
 
-// on is a connection by its name. It numbers its requests itself.
+// on returns the connection with the given name. It has its own correlation IDs.
 func (r *runner) on(name string) *runner {
 	if r.others == nil {
 		r.others = map[string]*runner{}
@@ -29,44 +29,44 @@ func (r *runner) on(name string) *runner {
 	return r.others[name]
 }
 
-// owe sends a request whose answer is read when the script says so.
-func (r *runner) owe(o *owed, frame []byte) error {
-	if r.owed != nil {
-		return fmt.Errorf("the answer to %q was not asked for", r.owed.step)
+// sendPending sends a request whose response is read by a later step.
+func (r *runner) sendPending(o *pendingRequest, frame []byte) error {
+	if r.pending != nil {
+		return fmt.Errorf("the response to %q was not read", r.pending.step)
 	}
 	if err := r.dial(); err != nil {
 		return err
 	}
-	r.owed = o
+	r.pending = o
 	_, err := r.conn.Write(frame)
 	return err
 }
 
-// answered reads the answer that a connection owes.
-func (r *runner) answered(name string) error {
+// readPending reads the pending response of a connection.
+func (r *runner) readPending(name string) error {
 	on := r.on(name)
-	if on.owed == nil {
-		return fmt.Errorf("%s owes no answer", name)
+	if on.pending == nil {
+		return fmt.Errorf("%s has no pending response", name)
 	}
 	payload, err := on.exchange(nil)
 	if err != nil {
 		return err
 	}
-	o := on.owed
-	on.owed = nil
+	o := on.pending
+	on.pending = nil
 	return r.note(on, o, payload)
 }
 
-// group waits until a group is in a state: so it is known that requests of other connections have arrived.
+// group waits until a group is in a state, which shows that the requests of other connections have arrived.
 func (r *runner) group(s *step) error {
 	if len(s.args) != 2 {
 		return errors.New("group wants GROUP and STATE")
 	}
 	state := ""
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		req := wire.NewDescribeGroupsRequest()
 		req.Groups = s.args[:1]
-		resp, err := ask[*wire.DescribeGroupsResponse](r, req)
+		resp, err := request[*wire.DescribeGroupsResponse](r, req)
 		if err != nil {
 			return err
 		}

@@ -16,27 +16,27 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// names replaces what varies from run to run: ids, ports and times. An id becomes its kind and the order of its first
-// appearance in the script, so that two answers that must show the same id still must.
-type names struct {
+// normalizer replaces what varies between runs: IDs, ports and times. An ID becomes its kind and the order of its
+// first appearance, so that responses that must show the same ID still have to.
+type normalizer struct {
 	dir   string         // the broker's directory, in paths
 	ports map[int]string // of the broker
 	ids   map[string]string
 	next  map[string]int
-	since int64 // A time from here on was read from a clock; see isNow.
-	// Of a cluster: any node may be its controller, and is named as it.
+	since int64 // Later timestamps were read from a clock; see isNow.
+	// In a cluster, any node may be the controller, so its ID is masked.
 	cluster bool
 }
 
-func newNames(dir string, port, controllerPort int) *names {
-	return &names{
+func newNormalizer(dir string, port, controllerPort int) *normalizer {
+	return &normalizer{
 		dir: dir, ports: map[int]string{port: "<port>", controllerPort: "<controller port>"},
 		ids: map[string]string{}, next: map[string]int{}, since: time.Now().UnixMilli() - aDay,
 	}
 }
 
 // id names a value of one kind.
-func (n *names) id(kind, text string) string {
+func (n *normalizer) id(kind, text string) string {
 	key := kind + " " + text
 	if n.ids[key] == "" {
 		n.next[kind]++
@@ -45,28 +45,28 @@ func (n *names) id(kind, text string) string {
 	return n.ids[key]
 }
 
-func (n *names) topic(id model.UUID) string { return n.id("topic", id.String()) }
+func (n *normalizer) topic(id model.UUID) string { return n.id("topic", id.String()) }
 
-// aDay is how near to now a time lies to be one of this run.
+// aDay is how close to now a timestamp must be to belong to this run.
 const aDay = 24 * 60 * 60 * 1000
 
-// writtenTimes end here: all times that scripts write lie before it. Those of clocks, in data that was recorded on some day,
-// lie behind it, whatever day it is today.
+// writtenTimes separates the timestamps that scripts write (earlier) from the clock readings in recorded data
+// (later), whatever the current date.
 const writtenTimes = 1_700_000_000_000 + aDay
 
 // anyUUID is a UUID as Java writes it.
 var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
-// needs is what Kafka tells who may not do something, with all that it knows of the request.
-var needs = regexp.MustCompile(`^Request (Request\(.*\)|\w+) (needs \w+ permission\.)$`)
+// needsPermission matches Kafka's authorization error message, which includes a dump of the request.
+var needsPermission = regexp.MustCompile(`^Request (Request\(.*\)|\w+) (needs \w+ permission\.)$`)
 
-// isNow reports a time that the broker, or the one that wrote its data, read from a clock.
-func (n *names) isNow(ms int64) bool { return ms > n.since && ms < time.Now().UnixMilli()+aDay }
+// isNow reports whether a timestamp was read from a clock by this broker or the one that wrote its data.
+func (n *normalizer) isNow(ms int64) bool { return ms > n.since && ms < time.Now().UnixMilli()+aDay }
 
-// tree turns an answer into maps, lists and plain values without zero values, normalised.
-func (n *names) tree(answer any) any { return n.value("", reflect.ValueOf(answer)) }
+// tree converts a response to normalized maps, lists and scalars, without zero values.
+func (n *normalizer) tree(response any) any { return n.value("", reflect.ValueOf(response)) }
 
-func (n *names) value(name string, v reflect.Value) any {
+func (n *normalizer) value(name string, v reflect.Value) any {
 	switch {
 	case v.Type() == reflect.TypeFor[model.UUID]():
 		return n.uuid(name, v.Interface().(model.UUID))
@@ -99,9 +99,9 @@ func (n *names) value(name string, v reflect.Value) any {
 	return n.number(name, v.Int())
 }
 
-// fields leaves out what is zero or null, to keep recordings short: an absent field says just that. An empty list is kept, for it
-// is another answer than a null one.
-func (n *names) fields(v reflect.Value) any {
+// fields omits zero and null fields, to keep recordings short. An empty list is kept, because it differs from a null
+// one.
+func (n *normalizer) fields(v reflect.Value) any {
 	m := map[string]any{}
 	for i := range v.NumField() {
 		f, field := v.Field(i), v.Type().Field(i).Name
@@ -110,10 +110,10 @@ func (n *names) fields(v reflect.Value) any {
 			continue
 		}
 		m[field] = n.value(field, f)
-		if growing(v.Type().Name(), field) {
+		if isQuorumProgress(v.Type().Name(), field) {
 			m[field] = "<grows>"
 		}
-		if n.cluster && controls(v.Type().Name(), field) {
+		if n.cluster && isControllerID(v.Type().Name(), field) {
 			m[field] = "<a node>"
 		}
 		if unordered(v.Type().Name(), field) {
@@ -131,9 +131,8 @@ func (n *names) fields(v reflect.Value) any {
 	return m
 }
 
-// growing reports numbers of the quorum: each broker's metadata log has its own
-// length, epoch and times.
-func growing(message, field string) bool {
+// isQuorumProgress reports whether a field depends on the length, epoch or timing of the metadata log.
+func isQuorumProgress(message, field string) bool {
 	if !strings.HasPrefix(message, "DescribeQuorumResponse") {
 		return false
 	}
@@ -144,8 +143,8 @@ func growing(message, field string) bool {
 	return false
 }
 
-// controls reports the fields that name a cluster's controller, or any node in its place.
-func controls(message, field string) bool {
+// isControllerID reports whether a field names the controller, or any node in its place.
+func isControllerID(message, field string) bool {
 	return field == "ControllerID" || field == "LeaderID" && strings.HasPrefix(message, "DescribeQuorumResponse")
 }
 
@@ -184,8 +183,8 @@ func sortByName(list []any) {
 	})
 }
 
-// sortKey is what an element of an unordered list is called: a directory by its path, a config or topic by name or id, a
-// partition by its number.
+// sortKey identifies an element of an unordered list: a directory by path, a config or topic by name or ID, a
+// partition by index.
 func sortKey(element any) string {
 	m, ok := element.(map[string]any)
 	if !ok {
@@ -197,7 +196,7 @@ func sortKey(element any) string {
 		m["Topic"], m["ResourceType"], m["ResourceName"], m["Entity"], m["Key"], m["ProducerID"], index, partition)
 }
 
-func (n *names) uuid(name string, id model.UUID) any {
+func (n *normalizer) uuid(name string, id model.UUID) any {
 	if id.IsZero() {
 		return ""
 	}
@@ -207,7 +206,7 @@ func (n *names) uuid(name string, id model.UUID) any {
 	return n.id(name, id.String())
 }
 
-func (n *names) number(name string, v int64) any {
+func (n *normalizer) number(name string, v int64) any {
 	switch name {
 	case "ProducerID":
 		if v >= 0 {
@@ -237,7 +236,7 @@ func (n *names) number(name string, v int64) any {
 		}
 	case "IssueTimestampMs", "ExpiryTimestampMs", "MaxTimestampMs", "IssueTimestamp", "ExpiryTimestamp": // of tokens
 		if n.isNow(v) {
-			const about = 1_000_000 // Milliseconds: so long a test takes at most.
+			const about = 1_000_000 // The maximum duration of a test, in milliseconds.
 			return fmt.Sprintf("<now+%d>", (v-time.Now().UnixMilli()+about/2)/about*about)
 		}
 	case "LogAppendTimeMs", "TransactionStartTimeMs", "Timestamp", "BaseTimestamp", "MaxTimestamp", "LastTimestamp":
@@ -246,7 +245,7 @@ func (n *names) number(name string, v int64) any {
 		}
 	}
 	if v > 1<<53 || v < -1<<53 {
-		return strconv.FormatInt(v, 10) // JSON numbers end here
+		return strconv.FormatInt(v, 10) // too large for a JSON number
 	}
 	return float64(v)
 }
@@ -254,11 +253,11 @@ func (n *names) number(name string, v int64) any {
 var longNumber = regexp.MustCompile(`-?\b[0-9]{13,19}\b`)
 
 // text normalises ids and times within sentences.
-func (n *names) text(name, s string) any {
+func (n *normalizer) text(name, s string) any {
 	switch name {
 	case "ClusterID":
 		return n.id("cluster", s)
-	case "MemberID", "Leader": // given out by the broker, behind the client's id or instance id
+	case "MemberID", "Leader": // generated by the broker, as a suffix to the client ID or instance ID
 		if len(s) == 22 {
 			return n.id("member", s)
 		}
@@ -267,12 +266,12 @@ func (n *names) text(name, s string) any {
 		return n.id("token", s)
 	case "LogDir":
 		return strings.ReplaceAll(s, n.dir, "<dir>")
-	case "Documentation": // what a key is for is told in everyone's own words; whether it is told at all is compared
+	case "Documentation": // the wording differs, so only its presence is compared
 		if s != "" {
 			return "<text>"
 		}
 	case "ErrorMessage", "BatchIndexErrorMessage":
-		s = needs.ReplaceAllString(s, "Request <request> $2")
+		s = needsPermission.ReplaceAllString(s, "Request <request> $2")
 		for key, symbol := range n.ids {
 			if kind, id, _ := strings.Cut(key, " "); kind == "topic" || kind == "cluster" {
 				s = strings.ReplaceAll(s, id, symbol)
@@ -292,7 +291,7 @@ func (n *names) text(name, s string) any {
 	return s
 }
 
-func (n *names) config(name, value string) string {
+func (n *normalizer) config(name, value string) string {
 	switch name {
 	case "log.dirs", "log.dir":
 		return strings.ReplaceAll(value, n.dir, "<dir>")
@@ -304,7 +303,7 @@ func (n *names) config(name, value string) string {
 	return value
 }
 
-func (n *names) bytes(name string, b []byte) any {
+func (n *normalizer) bytes(name string, b []byte) any {
 	if name == "Hmac" && len(b) > 0 {
 		return n.id("secret", hex.EncodeToString(b))
 	}
@@ -314,9 +313,9 @@ func (n *names) bytes(name string, b []byte) any {
 	return hex.EncodeToString(b)
 }
 
-// batches shows the whole batches of an answer to a fetch. Kafka cuts the last one at the byte limit and clients drop the
-// part, so what is compared is what clients see.
-func (n *names) batches(b []byte) any {
+// batches returns the complete batches of a fetch response. Kafka truncates the last one at the byte limit, and
+// clients discard that part.
+func (n *normalizer) batches(b []byte) any {
 	list := []any{}
 	for len(b) > 0 {
 		batch, rest, err := record.Next(b)
@@ -329,7 +328,7 @@ func (n *names) batches(b []byte) any {
 	return list
 }
 
-func (n *names) batch(b record.Batch) any {
+func (n *normalizer) batch(b record.Batch) any {
 	m := map[string]any{
 		"BaseOffset": float64(b.BaseOffset()), "LastOffset": float64(b.LastOffset()), "LeaderEpoch": float64(b.LeaderEpoch()),
 		"Attributes": float64(b.Attributes()), "BaseTimestamp": n.number("BaseTimestamp", b.BaseTimestamp()),
@@ -358,15 +357,15 @@ func shorten(records []any) any {
 	return []any{records[0], fmt.Sprintf("<%d more, checksum %08x>", len(records)-2, sum), records[len(records)-1]}
 }
 
-func (n *names) record(r record.Record) any {
+func (n *normalizer) record(r record.Record) any {
 	m := map[string]any{"Offset": float64(r.Offset), "Timestamp": n.number("Timestamp", r.Timestamp), "Key": payload(r.Key), "Value": payload(r.Value)}
 	for _, h := range r.Headers {
-		m["Headers"] = fmt.Sprint(or2(m["Headers"]), h.Key, "=", payload(h.Value), " ")
+		m["Headers"] = fmt.Sprint(orEmpty(m["Headers"]), h.Key, "=", payload(h.Value), " ")
 	}
 	return m
 }
 
-func or2(v any) any {
+func orEmpty(v any) any {
 	if v == nil {
 		return ""
 	}

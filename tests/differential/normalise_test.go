@@ -12,10 +12,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// TestNormalise: ids, ports and times get names by their field; the same number elsewhere stays.
+// IDs, ports and times are replaced according to their field; the same number in another field is kept.
 func TestNormalise(t *testing.T) {
 	id := model.UUID{1}
-	n := newNames("/data", 1234, 1235)
+	n := newNormalizer("/data", 1234, 1235)
 	now := time.Now().UnixMilli()
 	produced := wire.NewProduceResponse()
 	produced.Responses = []wire.ProduceResponseTopicProduceResponse{{
@@ -41,8 +41,8 @@ func TestNormalise(t *testing.T) {
 	}
 }
 
-// TestComparisonSees: a recording with one field changed is another recording. If this fails, all other comparisons say nothing.
-func TestComparisonSees(t *testing.T) {
+// Changing one field of a recording must fail the comparison. Otherwise the other tests prove nothing.
+func TestComparisonDetectsChanges(t *testing.T) {
 	files, err := filepath.Glob("testdata/answers/*.json")
 	if err != nil || len(files) == 0 {
 		t.Fatal(err, files)
@@ -54,12 +54,12 @@ func TestComparisonSees(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, o := range outcomes {
-			changed, ok := clone(o.answer).(map[string]any)
+			changed, ok := clone(o.response).(map[string]any)
 			if !ok {
 				continue
 			}
 			changed["ErrorCode"] = float64(12345)
-			if cmp.Equal(excuse("Produce", o.step, o.answer), excuse("Produce", o.step, changed)) {
+			if cmp.Equal(maskDifferences("Produce", o.step, o.response), maskDifferences("Produce", o.step, changed)) {
 				t.Errorf("%s: %s: a changed error code is not seen", file, o.step)
 			}
 			seen++
@@ -70,7 +70,7 @@ func TestComparisonSees(t *testing.T) {
 	}
 }
 
-// TestScriptsAreRecorded: every script has its answers, and no answers are left of a script that is gone.
+// Every script has recorded responses, and every recording has a script.
 func TestScriptsAreRecorded(t *testing.T) {
 	scripts, _ := filepath.Glob("testdata/scripts/*.txt")
 	answers, _ := filepath.Glob("testdata/answers/*.json")

@@ -16,28 +16,28 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// What a step may come to beside an answer.
+// The outcomes of a step other than a response.
 const (
 	closed = "closed"
 	silent = "silent"
 )
 
-// outcome is what became of one request.
+// outcome is the result of one request.
 type outcome struct {
-	step    string
-	version int16
-	answer  any // a tree of maps, lists and plain values, normalised; or closed or silent
+	step     string
+	version  int16
+	response any // a tree of maps, lists and plain values, normalised; or closed or silent
 }
 
-// broker is what a script is played on.
+// broker is the server that a script runs against.
 type broker interface {
 	address() string
-	again(kill bool) error
-	// spoil puts a file in the place of a data directory, mend puts the directory back; both end the broker cleanly before and
-	// start it again, unless it is to go on while its directory is spoiled.
-	spoil(dir string, running bool) error
-	mend(dir string) error
-	// settle waits until the broker acts on what it has answered.
+	restart(kill bool) error
+	// breakDir replaces a data directory with a file, and restoreDir undoes that. Both restart the broker cleanly,
+	// unless running is set.
+	breakDir(dir string, running bool) error
+	restoreDir(dir string) error
+	// settle waits until acknowledged changes have taken effect on the broker.
 	settle()
 }
 
@@ -48,19 +48,19 @@ type runner struct {
 	sequence int32
 	scope    scope
 	last     wire.Response
-	names    *names
+	names    *normalizer
 	outcomes []outcome
 	others   map[string]*runner // further connections, by name
-	owed     *owed              // what this connection has still to answer
+	pending  *pendingRequest    // the request whose response has not been read
 }
 
-// patience bounds every wait for a broker that does not answer; no comparison depends on it.
-const patience = time.Minute
+// waitTimeout bounds every wait for the broker. No comparison depends on it.
+const waitTimeout = time.Minute
 
 // play runs a script and returns its outcomes.
-func play(s *script, b broker, n *names) ([]outcome, error) {
+func play(s *script, b broker, n *normalizer) ([]outcome, error) {
 	r := &runner{broker: b, scope: scope{"dir": n.dir}, names: n}
-	defer r.hangUp()
+	defer r.disconnect()
 	for i := range s.steps {
 		st := &s.steps[i]
 		if err := r.step(st); err != nil {
@@ -73,7 +73,7 @@ func play(s *script, b broker, n *names) ([]outcome, error) {
 func (r *runner) step(s *step) error {
 	switch s.verb {
 	case "answered":
-		return r.answered(s.args[0])
+		return r.readPending(s.args[0])
 	case "group":
 		return r.group(s)
 	case "topic":
@@ -81,7 +81,7 @@ func (r *runner) step(s *step) error {
 	case "await":
 		return r.await(s.args[0])
 	case "gone":
-		return r.gone(s.args[0])
+		return r.awaitDeleted(s.args[0])
 	case "producer":
 		return r.producer(s.args[0])
 	case "save":
@@ -104,20 +104,20 @@ func (r *runner) step(s *step) error {
 		r.broker.settle()
 		return nil
 	case "restart", "kill":
-		r.hangUp()
-		return r.broker.again(s.verb == "kill")
+		r.disconnect()
+		return r.broker.restart(s.verb == "kill")
 	case "break":
-		r.hangUp()
-		return r.broker.spoil(s.args[0], false)
+		r.disconnect()
+		return r.broker.breakDir(s.args[0], false)
 	case "ruin":
-		return r.broker.spoil(s.args[0], true)
+		return r.broker.breakDir(s.args[0], true)
 	case "mend":
-		r.hangUp()
-		return r.broker.mend(s.args[0])
+		r.disconnect()
+		return r.broker.restoreDir(s.args[0])
 	case "moved":
 		return r.moved(s)
 	case "allow", "deny":
-		return r.rule(s)
+		return r.createACL(s)
 	case "offline":
 		return r.offline(s)
 	case "brokers":
@@ -125,9 +125,9 @@ func (r *runner) step(s *step) error {
 	case "voters":
 		return r.voters(s.args)
 	case "placed":
-		return r.placed(s.args)
+		return r.awaitReplicas(s.args)
 	case "led":
-		return r.led(s.args)
+		return r.awaitLeader(s.args)
 	case "stop", "start":
 		return r.switchNode(s)
 	}
@@ -141,7 +141,7 @@ func (r *runner) step(s *step) error {
 	return nil
 }
 
-// call makes the request of a step in one version, by a user or by nobody.
+// call sends a step's request in one version, as the given user or unauthenticated.
 func (r *runner) call(s *step, version int16, user string) error {
 	r.scope["v"] = int64(version)
 	req := s.api.NewRequest()
@@ -155,7 +155,7 @@ func (r *runner) call(s *step, version int16, user string) error {
 	if err != nil {
 		return err
 	}
-	if body, err = s.spoil(body); err != nil {
+	if body, err = s.corrupt(body); err != nil {
 		return err
 	}
 	headerVersion := version
@@ -172,9 +172,9 @@ func (r *runner) call(s *step, version int16, user string) error {
 	if p, ok := req.(*wire.ProduceRequest); ok && p.Acks == 0 {
 		frame = append(frame, r.probe()...)
 	}
-	o := &owed{s.label(), req, version, headerVersion, h.CorrelationID}
+	o := &pendingRequest{s.label(), req, version, headerVersion, h.CorrelationID}
 	if on := s.options["later"]; on != "" {
-		return r.on(on).owe(o, frame)
+		return r.on(on).sendPending(o, frame)
 	}
 	on := r
 	if id := s.options["node"]; id != "" {
@@ -187,7 +187,7 @@ func (r *runner) call(s *step, version int16, user string) error {
 		}
 	}
 	if user != "" {
-		if on, err = r.by(user); err != nil {
+		if on, err = r.connectAs(user); err != nil {
 			return err
 		}
 		o.step += byUser + user
@@ -199,17 +199,17 @@ func (r *runner) call(s *step, version int16, user string) error {
 	return r.note(on, o, payload)
 }
 
-// byUser stands between the label of a step and who took it.
+// byUser separates a step's label from its user.
 const byUser = ", by "
 
-// note keeps what became of a request that was made on some connection.
-func (r *runner) note(on *runner, o *owed, payload []byte) error {
-	answer, err := on.read(payload, o.req, o.headerVersion, o.correlation)
+// note records the outcome of a request that was sent on some connection.
+func (r *runner) note(on *runner, o *pendingRequest, payload []byte) error {
+	response, err := on.read(payload, o.req, o.headerVersion, o.correlation)
 	if err != nil {
 		return err
 	}
 	r.last = on.last
-	r.outcomes = append(r.outcomes, outcome{o.step, o.version, answer})
+	r.outcomes = append(r.outcomes, outcome{o.step, o.version, response})
 	return nil
 }
 
@@ -224,7 +224,7 @@ func (s *step) clientID() *string {
 	return &id
 }
 
-func (s *step) spoil(body []byte) ([]byte, error) {
+func (s *step) corrupt(body []byte) ([]byte, error) {
 	if cut := s.options["cut"]; cut != "" {
 		n, err := strconv.Atoi(cut)
 		if err != nil || n > len(body) {
@@ -236,7 +236,7 @@ func (s *step) spoil(body []byte) ([]byte, error) {
 	return append(body, extra...), err
 }
 
-// probe is a request that every broker answers; if its answer comes first, the one before it got none.
+// probe returns a request that every broker responds to. If its response comes first, the previous request got none.
 func (r *runner) probe() []byte {
 	h := wire.RequestHeader{CorrelationID: -r.sequence}
 	frame, err := wire.AppendRequest(nil, h, wire.NewApiVersionsRequest())
@@ -251,29 +251,29 @@ func (r *runner) exchange(frame []byte) ([]byte, error) {
 	if err := r.dial(); err != nil {
 		return nil, err
 	}
-	// A broker may close before it has read everything: what it did shows when reading.
+	// The broker may close before it has read everything, which the read below detects.
 	_, writeErr := r.conn.Write(frame)
 	payload, err := readFrame(r.conn)
 	if err != nil && (isClosed(err) || writeErr != nil && !errors.Is(err, errTimeout)) {
-		r.hangUp()
+		r.disconnect()
 		return nil, nil
 	}
 	return payload, err
 }
 
-// dial connects, unless there is a connection, and gives it time for what is next.
+// dial connects if necessary, and extends the connection's deadline.
 func (r *runner) dial() error {
 	if r.conn == nil {
-		c, err := net.DialTimeout("tcp", r.broker.address(), patience)
+		c, err := net.DialTimeout("tcp", r.broker.address(), waitTimeout)
 		if err != nil {
 			return err
 		}
 		r.conn = c
 	}
-	return r.conn.SetDeadline(time.Now().Add(patience))
+	return r.conn.SetDeadline(time.Now().Add(waitTimeout))
 }
 
-var errTimeout = errors.New("no answer in time")
+var errTimeout = errors.New("timed out waiting for a response")
 
 func readFrame(c net.Conn) ([]byte, error) {
 	size := make([]byte, wire.FrameSizeBytes)
@@ -296,9 +296,9 @@ func isClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(err.Error(), "connection reset") || strings.Contains(err.Error(), "broken pipe")
 }
 
-func (r *runner) hangUp() {
+func (r *runner) disconnect() {
 	for _, other := range r.others {
-		other.hangUp()
+		other.disconnect()
 	}
 	if r.conn != nil {
 		r.conn.Close()
@@ -306,7 +306,7 @@ func (r *runner) hangUp() {
 	}
 }
 
-// read decodes an answer. ApiVersions in a version that the broker lacks is answered in version 0.
+// read decodes a response. An ApiVersions request in an unsupported version gets a version 0 response.
 func (r *runner) read(payload []byte, req wire.Request, version int16, correlation int32) (any, error) {
 	if payload == nil {
 		return closed, nil
@@ -316,10 +316,10 @@ func (r *runner) read(payload []byte, req wire.Request, version int16, correlati
 		return silent, nil
 	}
 	if got != correlation {
-		return nil, fmt.Errorf("answer to request %d, want %d", got, correlation)
+		return nil, fmt.Errorf("response to request %d, want %d", got, correlation)
 	}
 	if p, ok := req.(*wire.ProduceRequest); ok && p.Acks == 0 {
-		if _, err := readFrame(r.conn); err != nil { // the probe's
+		if _, err := readFrame(r.conn); err != nil { // the response to the probe
 			return nil, err
 		}
 	}
@@ -336,8 +336,8 @@ func (r *runner) read(payload []byte, req wire.Request, version int16, correlati
 		return nil, err
 	}
 	r.last = resp
-	if throttled(resp) { // Kafka does not read from it any more, for long.
-		r.hangUp()
+	if throttled(resp) { // Kafka mutes the connection for a long time.
+		r.disconnect()
 	}
 	return r.names.tree(resp), nil
 }
@@ -347,13 +347,13 @@ func throttled(resp wire.Response) bool {
 	return f.IsValid() && f.Int() > 0
 }
 
-// ask is a request of the runner's own, in the newest version.
-func ask[R wire.Response](r *runner, req wire.Request) (resp R, err error) {
+// request sends a setup request in the newest version.
+func request[R wire.Response](r *runner, req wire.Request) (resp R, err error) {
 	api, _ := wire.LookupAPI(req.Key())
-	return askIn[R](r, req, api.MaxVersion)
+	return requestVersion[R](r, req, api.MaxVersion)
 }
 
-func askIn[R wire.Response](r *runner, req wire.Request, version int16) (resp R, err error) {
+func requestVersion[R wire.Response](r *runner, req wire.Request, version int16) (resp R, err error) {
 	r.sequence++
 	id := "setup"
 	h := wire.RequestHeader{Version: version, CorrelationID: r.sequence, ClientID: &id}
@@ -378,7 +378,7 @@ func askIn[R wire.Response](r *runner, req wire.Request, version int16) (resp R,
 
 func (r *runner) createTopic(s *step) error {
 	if where := s.options["on"]; where != "" {
-		return r.place(s.args[0], where)
+		return r.createAssigned(s.args[0], where)
 	}
 	req := wire.NewCreateTopicsRequest()
 	t := wire.CreateTopicsRequestCreatableTopic{Name: s.args[0], NumPartitions: 1, ReplicationFactor: 1}
@@ -394,7 +394,7 @@ func (r *runner) createTopic(s *step) error {
 		t.Configs = append(t.Configs, wire.CreateTopicsRequestCreatableTopicConfig{Name: name, Value: &value})
 	}
 	req.Topics = append(req.Topics, t)
-	resp, err := ask[*wire.CreateTopicsResponse](r, req)
+	resp, err := request[*wire.CreateTopicsResponse](r, req)
 	if err != nil {
 		return err
 	}
@@ -404,15 +404,16 @@ func (r *runner) createTopic(s *step) error {
 	return r.await(s.args[0])
 }
 
-// await waits until a topic is known and all its partitions serve. Kafka creates topics behind the answer's back.
+// await waits until a topic is known and all its partitions are available. Kafka creates partitions after it has
+// responded.
 func (r *runner) await(topic string) error {
 	var last error
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		t, err := r.describe(topic)
 		if err != nil {
 			return err
 		}
-		if err = r.serves(t); err == nil {
+		if err = r.checkAvailable(t); err == nil {
 			r.scope[topic] = t.TopicID
 			r.names.topic(t.TopicID)
 			return nil
@@ -426,17 +427,17 @@ func (r *runner) describe(topic string) (*wire.MetadataResponseTopic, error) {
 	req := wire.NewMetadataRequest()
 	req.AllowAutoTopicCreation = false
 	req.Topics = []wire.MetadataRequestTopic{{Name: &topic}}
-	resp, err := ask[*wire.MetadataResponse](r, req)
+	resp, err := request[*wire.MetadataResponse](r, req)
 	if err != nil {
 		return nil, err
 	}
 	return &resp.Topics[0], nil
 }
 
-// serves says why a topic does not serve yet.
-func (r *runner) serves(t *wire.MetadataResponseTopic) error {
+// checkAvailable returns an error if a topic is not available yet.
+func (r *runner) checkAvailable(t *wire.MetadataResponseTopic) error {
 	if t.ErrorCode != 0 || len(t.Partitions) == 0 {
-		return fmt.Errorf("answer of Metadata: %w, %d partitions", wire.ErrorCode(t.ErrorCode), len(t.Partitions))
+		return fmt.Errorf("Metadata response: %w, %d partitions", wire.ErrorCode(t.ErrorCode), len(t.Partitions))
 	}
 	req := wire.NewListOffsetsRequest()
 	req.ReplicaID = -1
@@ -445,7 +446,7 @@ func (r *runner) serves(t *wire.MetadataResponseTopic) error {
 		topic.Partitions = append(topic.Partitions, wire.ListOffsetsRequestListOffsetsPartition{PartitionIndex: p.PartitionIndex, CurrentLeaderEpoch: -1, Timestamp: -1})
 	}
 	req.Topics = append(req.Topics, topic)
-	resp, err := ask[*wire.ListOffsetsResponse](r, req)
+	resp, err := request[*wire.ListOffsetsResponse](r, req)
 	if err != nil {
 		return err
 	}
@@ -457,8 +458,8 @@ func (r *runner) serves(t *wire.MetadataResponseTopic) error {
 	return nil
 }
 
-func (r *runner) gone(topic string) error {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+func (r *runner) awaitDeleted(topic string) error {
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		t, err := r.describe(topic)
 		if err != nil {
 			return err
@@ -477,7 +478,7 @@ func wireError(code int16) error {
 	return wire.ErrorCode(code)
 }
 
-// save keeps a field of the last answer under a name.
+// save stores a field of the last response under a name.
 func (r *runner) save(args []string) error {
 	if len(args) != 3 || args[1] != "=" || r.last == nil {
 		return errors.New("save wants NAME = PATH, after an answer")
@@ -486,13 +487,13 @@ func (r *runner) save(args []string) error {
 	for _, part := range strings.Split(args[2], ".") {
 		if n, err := strconv.Atoi(part); err == nil {
 			if v.Kind() != reflect.Slice || n >= v.Len() {
-				return fmt.Errorf("the last answer has no %s", args[2])
+				return fmt.Errorf("the last response has no %s", args[2])
 			}
 			v = v.Index(n)
 			continue
 		}
 		if v = v.FieldByName(part); !v.IsValid() {
-			return fmt.Errorf("the last answer has no %s", args[2])
+			return fmt.Errorf("the last response has no %s", args[2])
 		}
 	}
 	r.scope[args[0]] = v.Interface()
@@ -502,15 +503,15 @@ func (r *runner) save(args []string) error {
 	return nil
 }
 
-// raw sends bytes on a connection of their own, ends its side and sees what comes.
+// raw sends bytes on a new connection, half-closes it, and records the outcome.
 func (r *runner) raw(s *step) error {
 	b, as, version, err := r.rawBytes(s.args)
 	if err != nil {
 		return err
 	}
 	other := &runner{broker: r.broker, names: r.names, scope: r.scope}
-	defer other.hangUp()
-	c, err := net.DialTimeout("tcp", r.broker.address(), patience)
+	defer other.disconnect()
+	c, err := net.DialTimeout("tcp", r.broker.address(), waitTimeout)
 	if err != nil {
 		return err
 	}
@@ -522,14 +523,14 @@ func (r *runner) raw(s *step) error {
 	if err != nil {
 		return err
 	}
-	var answer any = closed
+	var response any = closed
 	switch {
 	case payload != nil && as != nil:
-		answer, err = other.read(payload, as, version, int32(binary.BigEndian.Uint32(payload)))
+		response, err = other.read(payload, as, version, int32(binary.BigEndian.Uint32(payload)))
 	case payload != nil:
-		answer = hex.EncodeToString(payload)
+		response = hex.EncodeToString(payload)
 	}
-	r.outcomes = append(r.outcomes, outcome{s.label(), 0, answer})
+	r.outcomes = append(r.outcomes, outcome{s.label(), 0, response})
 	return err
 }
 

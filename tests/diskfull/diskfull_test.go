@@ -24,8 +24,8 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	patience = time.Minute
-	size     = "64m"
+	testTimeout = time.Minute
+	size        = "64m"
 )
 
 func TestDiskFull(t *testing.T) {
@@ -75,7 +75,7 @@ func scenario(t *testing.T) {
 
 	w.create("more")
 	w.fill("more")
-	n.Kill() // Full as it is.
+	n.Kill() // While the disk is still full.
 	n.Again()
 	w.check("more")
 	w.check("other")
@@ -107,7 +107,7 @@ func newWriter(t *testing.T, n *node.Node) *writer {
 }
 
 func (w *writer) context() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(w.t.Context(), patience)
+	return context.WithTimeout(w.t.Context(), testTimeout)
 }
 
 func (w *writer) create(topic string) {
@@ -150,16 +150,16 @@ func (w *writer) mustProduce(topic string, times, bytesEach int) {
 	}
 }
 
-// fill produces until the disk is full, and no other error comes; small records
-// come last, so that next to nothing is left.
+// fill produces until the disk is full, and fails on any other error. Small records come last, to use up the
+// remaining space.
 func (w *writer) fill(topic string) {
 	w.t.Helper()
 	for _, each := range []int{900_000, 8000, 200} {
-		for refused := 0; refused < 3; {
+		for rejected := 0; rejected < 3; {
 			err := w.produce(topic, each)
 			switch {
 			case errors.Is(err, kerr.KafkaStorageError):
-				refused++
+				rejected++
 			case err != nil:
 				w.t.Fatalf("%d bytes: %v", each, err)
 			}
@@ -171,7 +171,7 @@ func (w *writer) fill(topic string) {
 	}
 }
 
-// status looks whether node status says that the disk is full; the broker has no /metrics.
+// status checks whether node status reports a full disk. This broker has no /metrics.
 func (w *writer) status(full bool) {
 	w.t.Helper()
 	if node.Peer() {
@@ -187,7 +187,7 @@ func (w *writer) status(full bool) {
 // file.delete.delay.ms, which is a minute.
 func (w *writer) produceAgain(topic string) {
 	w.t.Helper()
-	end := time.Now().Add(patience / 2)
+	end := time.Now().Add(testTimeout / 2)
 	for done := 0; done < 20; {
 		err := w.produce(topic, 900_000)
 		switch {

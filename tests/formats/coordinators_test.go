@@ -22,44 +22,42 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// oneReplica lets a single node of ours have the coordinators' topics of a
-// single node of Kafka's.
+// oneReplica lets a single Barnabas node use the internal topics of a single Kafka node.
 var oneReplica = []string{
 	"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", "group.initial.rebalance.delay.ms=0",
 }
 
-// open is a transaction that has neither end.
-type open struct {
+// openTxn is a transaction that is neither committed nor aborted.
+type openTxn struct {
 	id    int64
 	epoch int16
 }
 
-// fillCoordinators leaves groups of both protocols and transactions of every
-// kind behind: committed, aborted, open with a record and offsets, and one that
-// is decided but not told to anybody.
-func fillCoordinators(t *testing.T, addr string) open {
+// fillCoordinators creates groups of both protocols, and transactions that are committed, aborted, open with a
+// record and offsets, and prepared without markers.
+func fillCoordinators(t *testing.T, addr string) openTxn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	admin := kadm.NewClient(client(t, addr))
 	if _, err := admin.CreateTopics(ctx, 2, 1, nil, "in", "committed", "aborted", "open", "prepared"); err != nil {
 		t.Fatal(err)
 	}
 	commit(t, addr, "simple", 3, "of nobody")
-	member(t, addr, "classic")
+	joinAndLeave(t, addr, "classic")
 	commit(t, addr, "classic", 4, "by hand")
-	member(t, addr, "consumer", kgo.ServerSideBalancer())
+	joinAndLeave(t, addr, "consumer", kgo.ServerSideBalancer())
 	commit(t, addr, "consumer", 5, "")
-	stay(t, addr, "stays")
+	joinAndStay(t, addr, "stays")
 	transact(t, addr, "committed").end(kgo.TryCommit)
 	transact(t, addr, "aborted").end(kgo.TryAbort)
-	transact(t, addr, "prepared").decide(addr)
+	transact(t, addr, "prepared").prepareCommit(addr)
 	return transact(t, addr, "open").addOffsets(t, "of-open", 6)
 }
 
 func commit(t *testing.T, addr, group string, at int64, metadata string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	offsets := kadm.Offsets{}
 	offsets.Add(kadm.Offset{Topic: "in", Partition: 1, At: at, LeaderEpoch: -1, Metadata: metadata})
@@ -68,14 +66,14 @@ func commit(t *testing.T, addr, group string, at int64, metadata string) {
 	}
 }
 
-// member joins a group and leaves it.
-func member(t *testing.T, addr, group string, opts ...kgo.Opt) {
+// joinAndLeave joins a group and leaves it.
+func joinAndLeave(t *testing.T, addr, group string, opts ...kgo.Opt) {
 	t.Helper()
 	join(t, addr, group, opts...).Close()
 }
 
-// stay joins a group and is gone with the broker.
-func stay(t *testing.T, addr, group string) {
+// joinAndStay joins a group and is still a member when the broker stops.
+func joinAndStay(t *testing.T, addr, group string) {
 	t.Helper()
 	join(t, addr, group, kgo.InstanceID("instance"), kgo.SessionTimeout(5*time.Minute))
 }
@@ -87,8 +85,8 @@ func join(t *testing.T, addr, group string, opts ...kgo.Opt) *kgo.Client {
 		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { assigned <- struct{}{} }))...)
 	select {
 	case <-assigned:
-	case <-time.After(patience):
-		t.Fatalf("%s: no member after %v", group, patience)
+	case <-time.After(testTimeout):
+		t.Fatalf("%s: no member after %v", group, testTimeout)
 	}
 	return c
 }
@@ -108,7 +106,7 @@ func transact(t *testing.T, addr, name string) transaction {
 		t.Fatal(err)
 	}
 	x := transaction{t, c, name}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := c.ProduceSync(ctx, &kgo.Record{Topic: name, Value: []byte(name)}).FirstErr(); err != nil {
 		t.Fatal(name, err)
@@ -123,16 +121,15 @@ func (x transaction) end(how kgo.TransactionEndTry) {
 	}
 }
 
-// decide writes that the transaction is to be committed, as a coordinator
-// does that dies before it has told the partitions. Only Kafka lets its
-// own admin client write there.
-func (x transaction) decide(addr string) {
+// prepareCommit writes a PrepareCommit record, as left by a coordinator that dies before writing markers. Only Kafka
+// lets its admin client write to that topic.
+func (x transaction) prepareCommit(addr string) {
 	x.t.Helper()
 	if !strings.HasPrefix(x.t.Name(), "TestTakeOver") {
 		x.end(kgo.TryCommit)
 		return
 	}
-	ctx, cancel := context.WithTimeout(x.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(x.t.Context(), testTimeout)
 	defer cancel()
 	reader := client(x.t, addr, kgo.ConsumeTopics("__transaction_state"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	var last *kgo.Record
@@ -142,7 +139,7 @@ func (x transaction) decide(addr string) {
 			x.t.Fatal(err)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
-			const state, ongoing = 16, 1 // Where in the value, and what.
+			const state, ongoing = 16, 1 // The position of the state in the value, and the code of Ongoing.
 			if strings.HasSuffix(string(r.Key), x.name) && r.Value[state] == ongoing {
 				last = r
 				r.Value[state]++
@@ -156,9 +153,9 @@ func (x transaction) decide(addr string) {
 }
 
 // addOffsets commits an offset in the transaction, and leaves it open.
-func (x transaction) addOffsets(t *testing.T, group string, at int64) open {
+func (x transaction) addOffsets(t *testing.T, group string, at int64) openTxn {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	id, epoch, err := x.c.ProducerID(ctx)
 	if err != nil {
@@ -179,7 +176,7 @@ func (x transaction) addOffsets(t *testing.T, group string, at int64) open {
 	if err = errors.Join(err, kerr.ErrorForCode(done.Topics[0].Partitions[0].ErrorCode)); err != nil {
 		t.Fatal(err)
 	}
-	return open{id, epoch}
+	return openTxn{id, epoch}
 }
 
 // wantCoordinators checks what fillCoordinators has left.
@@ -210,7 +207,7 @@ func wantCoordinators(t *testing.T, addr string, isOpen bool) {
 
 func fetchOffset(t *testing.T, addr, group string) kadm.OffsetResponse {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	offsets, err := kadm.NewClient(client(t, addr)).FetchOffsets(ctx, group)
 	if err != nil {
@@ -225,7 +222,7 @@ func fetchOffset(t *testing.T, addr, group string) kadm.OffsetResponse {
 
 func wantGroups(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	admin := kadm.NewClient(client(t, addr))
 	listed, err := admin.ListGroups(ctx)
@@ -247,12 +244,12 @@ func wantGroups(t *testing.T, addr string) {
 	}
 }
 
-// wantStates waits for the states of transactions: what was decided is told
-// when the coordinator is up.
+// wantStates waits for the transaction states. Markers of prepared transactions are written once the coordinator has
+// loaded.
 func wantStates(t *testing.T, addr string, want map[string]string) {
 	t.Helper()
 	admin := kadm.NewClient(client(t, addr))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	for {
 		listed, err := admin.ListTransactions(ctx, nil, nil)
@@ -274,7 +271,7 @@ func wantStates(t *testing.T, addr string, want map[string]string) {
 
 func wantStableEnd(t *testing.T, addr, topic string, want int64) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	admin := kadm.NewClient(client(t, addr))
 	for {
@@ -290,10 +287,10 @@ func wantStableEnd(t *testing.T, addr, topic string, want int64) {
 	}
 }
 
-// commit ends the transaction that was open, by the producer that has it.
-func (o open) commit(t *testing.T, addr string) {
+// commit commits the open transaction with its producer's ID and epoch.
+func (o openTxn) commit(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	q := kmsg.NewEndTxnRequest()
 	q.TransactionalID, q.ProducerID, q.ProducerEpoch, q.Commit = "open", o.id, o.epoch, true

@@ -1,9 +1,7 @@
 //go:build integration
 
-// Package formats holds our files against a real Apache Kafka: its tools read
-// them, its broker serves them, and we take over what it wrote.
-//
-// It must never know how the files are made.
+// Package formats checks file compatibility with a real Apache Kafka: its tools read our files, its broker serves
+// them, and Barnabas takes over what Kafka wrote. It must not depend on how the files are written.
 package formats
 
 import (
@@ -26,9 +24,9 @@ import (
 func TestMain(m *testing.M) { node.Main(m) }
 
 const (
-	topic    = "letters"
-	records  = 600
-	patience = 2 * time.Minute
+	topic       = "letters"
+	records     = 600
+	testTimeout = 2 * time.Minute
 )
 
 // settings make a topic of several segments and dense indexes.
@@ -50,7 +48,7 @@ func create(t *testing.T, addr string) {
 	for k, v := range settings {
 		configs[k] = &v
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if _, err := kadm.NewClient(client(t, addr)).CreateTopic(ctx, 1, 1, configs, topic); err != nil {
 		t.Fatal(err)
@@ -62,7 +60,7 @@ func value(i int) string { return fmt.Sprintf("letter %d %s", i, strings.Repeat(
 // produce writes the letters with every codec in turn.
 func produce(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression(), kgo.NoCompression()}
 	share := records / len(codecs)
@@ -83,7 +81,7 @@ func produce(t *testing.T, addr string) {
 // consume reads the letters back, each in its place.
 func consume(t *testing.T, addr string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cl := client(t, addr, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	for n := 0; n < records; {
@@ -120,9 +118,9 @@ func startKafka(t *testing.T, dir string) *kafka.Broker {
 	return b
 }
 
-// TestKafkaReadsOurs lets Kafka's DumpLogSegments check a partition of ours,
+// TestKafkaReadsBarnabasLogs lets Kafka's DumpLogSegments check a partition of ours,
 // and a Kafka broker serve it after a crash, which makes it read every batch.
-func TestKafkaReadsOurs(t *testing.T) {
+func TestKafkaReadsBarnabasLogs(t *testing.T) {
 	n := node.Start(t)
 	create(t, n.Addr)
 	produce(t, n.Addr)
@@ -165,7 +163,7 @@ func dump(t *testing.T, dir string) {
 	}
 }
 
-// serve puts our files in the place of a topic's of Kafka, under its topic id.
+// serve replaces the files of a Kafka topic with ours, keeping Kafka's topic ID, and consumes them.
 func serve(t *testing.T, ours string) {
 	dir := t.TempDir()
 	b := startKafka(t, dir)
@@ -227,9 +225,8 @@ func takeOver(t *testing.T, end func(*kafka.Broker) error) {
 	consume(t, n.Addr)
 }
 
-// TestKafkaTakesOver starts a real Kafka on a whole data directory of ours,
-// metadata log included: whoever tries Barnabas can go back. Then Barnabas
-// takes the directory over again.
+// Kafka starts on a complete Barnabas data directory, including the metadata log, so users can migrate back.
+// Barnabas then takes the directory over again.
 func TestKafkaTakesOver(t *testing.T) {
 	n := node.Start(t)
 	create(t, n.Addr)
@@ -238,7 +235,7 @@ func TestKafkaTakesOver(t *testing.T) {
 	k := startKafka(t, filepath.Dir(n.Data))
 	consume(t, k.Addr)
 	cl := client(t, k.Addr, kgo.DefaultProduceTopic(topic))
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := cl.ProduceSync(ctx, &kgo.Record{Value: []byte(value(records))}).FirstErr(); err != nil {
 		t.Fatal(err)

@@ -31,10 +31,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// authentication has a Kafka that wants TLS and a proof of who we are, anew every two
-// seconds.
+// authentication tests against a Kafka that requires TLS and SASL, with reauthentication every two seconds.
 func authentication(t *testing.T, address, open, key string, roots *x509.CertPool) {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testTimeout)
 	t.Cleanup(cancel)
 	plain, err := barnabas.Dial(ctx, open)
 	if err != nil {
@@ -47,7 +46,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 		}
 	}
 	for _, m := range []sasl.Mechanism{sasl.ScramSHA256("olga", "käse"), sasl.ScramSHA512("barnabas", "käse")} {
-		logIn(ctx, t, address, roots, m).Close()
+		dialWithRetry(ctx, t, address, roots, m).Close()
 	}
 	f := func(name string, m sasl.Mechanism, ok bool) {
 		t.Run(name, func(t *testing.T) {
@@ -63,7 +62,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 				t.Fatal(err)
 			}
 			defer cl.Close()
-			for range 25 { // Past two proofs.
+			for range 25 { // Long enough for two reauthentications.
 				if err := cl.Produce(ctx, barnabas.Record{Topic: "secret"}); err != nil {
 					t.Fatal(err)
 				}
@@ -74,7 +73,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 	f("PLAIN", sasl.Plain("nicholas", "käse"), true)
 	f("SCRAM-SHA-256", sasl.ScramSHA256("olga", "käse"), true)
 	f("SCRAM-SHA-512", sasl.ScramSHA512("barnabas", "käse"), true)
-	f("OAUTHBEARER", sasl.OAuthBearer(unsigned, nil), true)
+	f("OAUTHBEARER", sasl.OAuthBearer(unsignedToken, nil), true)
 	f("wrong password", sasl.ScramSHA512("olga", "no käse"), false)
 	f("wrong mechanism", sasl.ScramSHA256("barnabas", "käse"), false)
 	f("no token", sasl.OAuthBearer(func(context.Context) (string, error) { return "", errors.New("nobody is there") }, nil), false)
@@ -87,8 +86,8 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 	}
 }
 
-// logIn tries until the broker has heard of a new password or token.
-func logIn(ctx context.Context, t *testing.T, address string, roots *x509.CertPool, m sasl.Mechanism) *barnabas.Client {
+// dialWithRetry retries until the broker knows a new password or token.
+func dialWithRetry(ctx context.Context, t *testing.T, address string, roots *x509.CertPool, m sasl.Mechanism) *barnabas.Client {
 	t.Helper()
 	for {
 		cl, err := barnabas.Dial(ctx, address, barnabas.TLS(&tls.Config{RootCAs: roots}), barnabas.SASL(m))
@@ -102,8 +101,8 @@ func logIn(ctx context.Context, t *testing.T, address string, roots *x509.CertPo
 	}
 }
 
-// commandLine has the commands log in as people wrote it down: for Kafka's tools, for kcat and by
-// a cluster's name.
+// commandLine checks that commands authenticate with a config file of Kafka's tools, one of kcat, and a named
+// cluster.
 func commandLine(t *testing.T, address, key string) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -133,8 +132,8 @@ func commandLine(t *testing.T, address, key string) {
 	f("-b", address, "--ca", filepath.Join(dir, "ca.pem"), "--user", "barnabas")
 }
 
-// unsigned is a token that Kafka takes when nobody has told it whom to ask.
-func unsigned(context.Context) (string, error) {
+// unsignedToken returns a token that Kafka accepts when no validator is configured.
+func unsignedToken(context.Context) (string, error) {
 	part := func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 	now := time.Now()
 	return part(`{"alg":"none"}`) + "." + part(fmt.Sprintf(`{"sub":"olga","iat":%d,"exp":%d}`, now.Unix()-1, now.Add(time.Hour).Unix())) + ".", nil
@@ -165,9 +164,8 @@ func certificate(t *testing.T) (string, *x509.CertPool) {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})) + string(block), roots
 }
 
-// secureKafka starts a Kafka that has one listener for those who prove themselves, and an open
-// one.
-func secureKafka(t *testing.T, key string) (_ *site, secure string) {
+// secureKafka starts a Kafka with a SASL_SSL listener and a plaintext one.
+func secureKafka(t *testing.T, key string) (_ *testCluster, secure string) {
 	t.Helper()
 	ports := []int{freePort(t), freePort(t), freePort(t)}
 	private, certificate, _ := strings.Cut(key, "-----BEGIN CERTIFICATE")
@@ -191,6 +189,6 @@ func secureKafka(t *testing.T, key string) (_ *site, secure string) {
 		"listener.name.secure.ssl.keystore.key="+line(private),
 		"listener.name.secure.ssl.keystore.certificate.chain="+line("-----BEGIN CERTIFICATE"+certificate),
 	)...)
-	p := startPeer(t, func() (*kafka.Broker, error) { return kafka.Start(dir, ports[0], properties) })
-	return newSite(t, p.broker.Addr, p), fmt.Sprintf("127.0.0.1:%d", ports[2])
+	p := startKafkaProcess(t, func() (*kafka.Broker, error) { return kafka.Start(dir, ports[0], properties) })
+	return newTestCluster(t, p.broker.Addr, p), fmt.Sprintf("127.0.0.1:%d", ports[2])
 }

@@ -22,15 +22,15 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "64") // They mostly wait. The command line is read later, and wins.
+	_ = flag.Set("test.parallel", "64") // The tests mostly wait. The command line is parsed later and takes precedence.
 	node.Main(m)
 }
 
-// patience is how long anything may take on a busy machine.
-const patience = 2 * time.Minute
+// testTimeout bounds any step on a busy machine.
+const testTimeout = 2 * time.Minute
 
-func enough(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+func testContext(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
@@ -45,10 +45,10 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// soon waits until there is no error: brokers hear of changes a little later.
-func soon(t *testing.T, try func() error) {
+// eventually retries until there is no error, because brokers apply changes asynchronously.
+func eventually(t *testing.T, try func() error) {
 	t.Helper()
-	end := time.Now().Add(patience)
+	end := time.Now().Add(testTimeout)
 	for err := try(); err != nil; err = try() {
 		if time.Now().After(end) {
 			t.Fatal(err)
@@ -57,7 +57,7 @@ func soon(t *testing.T, try func() error) {
 	}
 }
 
-func unless(ok bool, format string, args ...any) error {
+func errorUnless(ok bool, format string, args ...any) error {
 	if ok {
 		return nil
 	}
@@ -66,11 +66,11 @@ func unless(ok bool, format string, args ...any) error {
 
 var portsTried atomic.Int32
 
-// freePort is below those that the system deals out: one of the many connections here would take
-// such a one while its broker is dead.
+// freePort returns a port below the ephemeral range. An outgoing connection could otherwise take it while its broker
+// is down.
 func freePort(t *testing.T) (port int) {
 	t.Helper()
-	soon(t, func() error {
+	eventually(t, func() error {
 		port = 20_000 + (os.Getpid()*50+int(portsTried.Add(1)))%10_000
 		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port))
 		if err != nil {
@@ -99,13 +99,13 @@ func readAll(t *testing.T, address, topic string, n int) []*kgo.Record {
 		t.Fatal(err)
 	}
 	defer cl.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	var all []*kgo.Record
 	for len(all) < n {
 		f := cl.PollFetches(ctx)
 		if ctx.Err() != nil {
-			t.Fatalf("%d of %d records are there", len(all), n)
+			t.Fatalf("%d of %d records were read", len(all), n)
 		}
 		f.EachError(func(_ string, _ int32, err error) { t.Log(err) })
 		all = append(all, f.Records()...)

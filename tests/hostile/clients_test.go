@@ -18,19 +18,18 @@ import (
 // The good clients: producers, each with a partition of its own, and as many
 // consumers.
 const (
-	pairs  = 5
-	topic  = "good"
-	atMost = 10 * time.Second // What a good client may wait for anything, also on a machine that is busy: who starves waits longer.
+	pairs             = 5
+	topic             = "good"
+	maxGoodClientWait = 10 * time.Second // The longest that a good client may wait, even on a busy machine. A starved client waits longer.
 )
 
-// clients are the good ones. They notice every error, also those that a client
-// would hide by trying again.
+// clients are the well-behaved clients. They report every error, including those that retries would hide.
 type clients struct {
-	t        *testing.T
-	patience time.Duration
-	running  sync.WaitGroup
-	stop     atomic.Bool
-	ended    context.CancelFunc
+	t       *testing.T
+	maxWait time.Duration
+	running sync.WaitGroup
+	stop    atomic.Bool
+	ended   context.CancelFunc
 
 	produced, consumed atomic.Int64
 	slowest            [2]atomic.Int64 // Nanoseconds: of a produce request; from produce to consume.
@@ -42,7 +41,7 @@ var _ interface {
 	kgo.HookBrokerE2E
 } = (*clients)(nil)
 
-// OnBrokerDisconnect counts what the broker may not do.
+// OnBrokerDisconnect counts disconnects, which must not happen.
 func (c *clients) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) {
 	if !c.stop.Load() {
 		c.disconnects.Add(1)
@@ -56,9 +55,9 @@ func (c *clients) OnBrokerE2E(_ kgo.BrokerMetadata, key int16, e kgo.BrokerE2E) 
 	}
 }
 
-func startClients(t *testing.T, addr string, patience time.Duration) *clients {
+func startClients(t *testing.T, addr string, maxWait time.Duration) *clients {
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &clients{t: t, ended: cancel, patience: patience}
+	c := &clients{t: t, ended: cancel, maxWait: maxWait}
 	for i := range int32(pairs) {
 		c.running.Go(func() { c.produce(ctx, addr, i) })
 		c.running.Go(func() { c.consume(ctx, addr, i) })
@@ -82,7 +81,7 @@ func (c *clients) slow(which int, d time.Duration, what string) {
 			break
 		}
 	}
-	if d > c.patience {
+	if d > c.maxWait {
 		c.t.Errorf("a good client waited %v %s", d, what)
 	}
 }
@@ -110,7 +109,7 @@ func (c *clients) produce(ctx context.Context, addr string, partition int32) {
 	}
 }
 
-// consume reads one partition, and misses nothing.
+// consume reads one partition and checks that no record is missing.
 func (c *clients) consume(ctx context.Context, addr string, partition int32) {
 	client := c.dial(addr, kgo.FetchMaxWait(500*time.Millisecond), kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{
 		topic: {partition: kgo.NewOffset().AtStart()},
@@ -138,7 +137,7 @@ func (c *clients) consume(ctx context.Context, addr string, partition int32) {
 	}
 }
 
-// finish ends the clients and says how they fared.
+// finish stops the clients and reports their results.
 func (c *clients) finish() {
 	c.stop.Store(true)
 	c.ended()

@@ -69,7 +69,7 @@ func (b *broker) push() {
 	}
 }
 
-// total sums up what a client metric has come to; it reports false if there is none of that name.
+// total sums the values of a client metric, and reports whether it exists.
 func total(families map[string]*dto.MetricFamily, family, metric string) (sum float64, found bool) {
 	f := families[family]
 	if f == nil {
@@ -86,8 +86,8 @@ func total(families map[string]*dto.MetricFamily, family, metric string) (sum fl
 	return sum, found
 }
 
-// What clients push is added up, by metric and software; nothing tells which client it was.
-func TestPush(t *testing.T) {
+// Pushed metrics are aggregated by metric and client software, without identifying the client.
+func TestPushedMetricsAreAggregated(t *testing.T) {
 	b := start(t)
 	b.subscribe()
 	b.push()
@@ -114,7 +114,7 @@ func TestPush(t *testing.T) {
 	}
 }
 
-// Kafka's own Java client pushes its metrics without being told to, and they are seen.
+// Kafka's Java client pushes its metrics by default, and they appear on /metrics.
 func TestJavaClientPushes(t *testing.T) {
 	file, err := filepath.Abs("java/Pusher.java")
 	if err != nil {
@@ -181,9 +181,9 @@ func TestJavaClientPushes(t *testing.T) {
 	}
 }
 
-// While a broker works, what it counts never falls from one scrape to the next, and buckets hold what the count says: rates and
-// quantiles are nonsense otherwise.
-func TestScrapesAgree(t *testing.T) {
+// Under load, counters never decrease between scrapes, and histogram buckets agree with their counts. Rates and
+// quantiles depend on that.
+func TestCountersAreMonotonic(t *testing.T) {
 	b := start(t, "metrics.partitions=true")
 	b.subscribe()
 	done := make(chan struct{})
@@ -213,7 +213,7 @@ func TestScrapesAgree(t *testing.T) {
 	}
 }
 
-// counts are all values of ours that only grow.
+// counts returns the values of all monotonic Barnabas metrics.
 func counts(t *testing.T, families map[string]*dto.MetricFamily) map[string]float64 {
 	t.Helper()
 	out := map[string]float64{}
@@ -221,7 +221,7 @@ func counts(t *testing.T, families map[string]*dto.MetricFamily) map[string]floa
 		for _, m := range f.GetMetric() {
 			key := fmt.Sprint(name, m.GetLabel())
 			switch {
-			case !ours(name):
+			case !isBarnabasMetric(name):
 			case m.GetCounter() != nil:
 				out[key] = m.GetCounter().GetValue()
 			case m.GetHistogram() != nil:

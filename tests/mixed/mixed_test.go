@@ -23,10 +23,10 @@ import (
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// guest is the id of the node that joins.
-const guest = 9
+// joiningNode is the id of the node that joins.
+const joiningNode = 9
 
-// freePorts are as many as wanted.
+// freePorts returns n free ports.
 func freePorts(t *testing.T, n int) []int {
 	t.Helper()
 	ports := make([]int, n)
@@ -55,8 +55,8 @@ func startKafka(t *testing.T, dir string, port int, properties string) *kafka.Br
 	return k
 }
 
-// logins have nodes of either kind log in at the listener of controllers.
-func logins() []string {
+// controllerSASL returns the settings with which both kinds of node authenticate on the controller listener.
+func controllerSASL() []string {
 	return []string{
 		"controller.listener.names=CONTROLLER", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
 		"sasl.mechanism.controller.protocol=PLAIN", "listener.name.controller.sasl.enabled.mechanisms=PLAIN",
@@ -64,18 +64,18 @@ func logins() []string {
 	}
 }
 
-// A node of ours is a broker in a cluster whose metadata Kafka keeps.
+// A Barnabas broker joins a cluster with Kafka controllers.
 func TestJoinsKafka(t *testing.T) {
 	ports := freePorts(t, 2)
 	dir := t.TempDir()
-	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1], logins()...))
+	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1], controllerSASL()...))
 	defer k.Stop()
-	n := node.Start(t, append(logins(), fmt.Sprint("node.id=", guest), "process.roles=broker",
+	n := node.Start(t, append(controllerSASL(), fmt.Sprint("node.id=", joiningNode), "process.roles=broker",
 		fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]))...)
 	l := ledger.Open(t, 2, k.Addr, n.Addr)
 	l.AwaitInSync("a node of ours has joined")
 	leadsSome(t, l)
-	// What only we know is refused by name, and changes nothing.
+	// A setting that only Barnabas knows is rejected by name and changes nothing.
 	out, err := exec.Command(node.Binary(t), "config", "set", "topic", "ledger", "replication.mode=chain", "-b", n.Addr).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), "replication.mode") {
 		t.Errorf("a chain in Kafka's cluster: %v, %s", err, out)
@@ -91,12 +91,12 @@ func TestJoinsKafka(t *testing.T) {
 	l.Close()
 }
 
-// A node of Kafka's is a broker in a cluster whose metadata ours keep.
+// A Kafka broker joins a cluster with Barnabas controllers.
 func TestKafkaJoins(t *testing.T) {
 	ports := freePorts(t, 7)
 	var seeds []string
 	for i := range 3 {
-		options := append(logins(), fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[3+i]))
+		options := append(controllerSASL(), fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[i], ports[3+i]))
 		if i > 0 {
 			options = append(options, fmt.Sprint("cluster.join=127.0.0.1:", ports[3]))
 		}
@@ -104,8 +104,8 @@ func TestKafkaJoins(t *testing.T) {
 	}
 	dir := t.TempDir()
 	format(t, filepath.Join(dir, "data"), awaitNodes(t, seeds, 3))
-	properties := strings.Join(append(logins(),
-		"process.roles=broker", fmt.Sprint("node.id=", guest), fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[3]),
+	properties := strings.Join(append(controllerSASL(),
+		"process.roles=broker", fmt.Sprint("node.id=", joiningNode), fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[3]),
 		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d", ports[6]), "log.dirs="+filepath.Join(dir, "data"),
 	), "\n")
 	k := startKafka(t, dir, ports[6], properties)
@@ -113,7 +113,7 @@ func TestKafkaJoins(t *testing.T) {
 	l := ledger.Open(t, 3, append(seeds, k.Addr)...)
 	l.AwaitInSync("a node of Kafka's has joined")
 	leadsSome(t, l)
-	l.Chain(0) // Kafka's node copies from leaders, and ours from it only where it leads.
+	l.Chain(0) // The Kafka node fetches from leaders, and ours fetch from it only where it leads.
 	l.GoesOn("others copy in chains")
 	if err := k.Kill(); err != nil {
 		t.Fatal(err)
@@ -128,15 +128,15 @@ func TestKafkaJoins(t *testing.T) {
 	l.Close()
 }
 
-// A cluster moves from Kafka to Barnabas while it is used: nodes of ours join, get copies and votes, and the one that was there before
-// goes.
-func TestMovesFromKafka(t *testing.T) {
+// A cluster migrates from Kafka to Barnabas under load: Barnabas nodes join, get replicas and become voters, and the
+// Kafka node leaves.
+func TestMigratesFromKafka(t *testing.T) {
 	ports := freePorts(t, 6)
 	dir := t.TempDir()
 	properties := kafka.Properties(dir, ports[0], ports[1], fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]),
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[0], ports[1]))
 	properties = regexp.MustCompile("(?m)^controller.quorum.voters=.*\n").ReplaceAllString(properties, "")
-	formatAlone(t, dir, properties)
+	formatStandalone(t, dir, properties)
 	k := startKafka(t, dir, ports[0], properties)
 	seeds := []string{k.Addr, fmt.Sprintf("127.0.0.1:%d", ports[2]), fmt.Sprintf("127.0.0.1:%d", ports[4])} // The others are not there yet.
 	l := ledger.Open(t, 1, seeds...)
@@ -157,8 +157,8 @@ func TestMovesFromKafka(t *testing.T) {
 	l.Close()
 }
 
-// formatAlone makes a Kafka whose controllers may change.
-func formatAlone(t *testing.T, dir, properties string) {
+// formatStandalone formats a Kafka node with a dynamic quorum.
+func formatStandalone(t *testing.T, dir, properties string) {
 	t.Helper()
 	file := filepath.Join(dir, "alone.properties")
 	if err := os.WriteFile(file, []byte(properties), 0o644); err != nil {
@@ -176,30 +176,30 @@ func formatAlone(t *testing.T, dir, properties string) {
 	}
 }
 
-// leadsSome holds the guest to its share.
+// leadsSome checks that the joining node leads a partition.
 func leadsSome(t *testing.T, l *ledger.Ledger) {
 	t.Helper()
 	for p := range int32(ledger.Partitions) {
-		if l.Leader(p) == guest {
+		if l.Leader(p) == joiningNode {
 			return
 		}
 	}
 	t.Error("the guest leads nothing")
 }
 
-// format makes a data directory of Kafka's for a cluster that it did not found.
+// format formats a Kafka data directory for an existing cluster.
 func format(t *testing.T, dir, cluster string) {
 	t.Helper()
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	meta := fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=bWl4ZWQgZGlyZWN0b3J5IQ\n", cluster, guest)
+	meta := fmt.Sprintf("version=1\ncluster.id=%s\nnode.id=%d\ndirectory.id=bWl4ZWQgZGlyZWN0b3J5IQ\n", cluster, joiningNode)
 	if err := os.WriteFile(filepath.Join(dir, "meta.properties"), []byte(meta), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// awaitNodes waits until a cluster has so many nodes that live, and returns its id.
+// awaitNodes waits until a cluster has want live nodes, and returns its ID.
 func awaitNodes(t *testing.T, seeds []string, want int) (cluster string) {
 	t.Helper()
 	c, err := kgo.NewClient(kgo.SeedBrokers(seeds...))

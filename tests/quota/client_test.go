@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// client is one connection that does what it likes: it looks at no throttle time, so that only the broker can slow it down.
+// client is one connection that ignores throttle times, so that only the broker can slow it down.
 type client struct {
 	t    *testing.T
 	conn net.Conn
@@ -22,12 +22,12 @@ type client struct {
 	next int32
 }
 
-// patience is longer than any wait that a test asks for.
-const patience = 2 * time.Minute
+// testTimeout exceeds every throttle time in the tests.
+const testTimeout = 2 * time.Minute
 
 func dial(t *testing.T, n *node.Node, id string) *client {
 	t.Helper()
-	conn, err := net.DialTimeout("tcp", n.Addr, patience)
+	conn, err := net.DialTimeout("tcp", n.Addr, testTimeout)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,8 +35,8 @@ func dial(t *testing.T, n *node.Node, id string) *client {
 	return &client{t: t, conn: conn, id: id}
 }
 
-// ask sends a request and returns its answer.
-func ask[R wire.Response](c *client, q wire.Request, version int16) R {
+// request sends a request and returns its response.
+func request[R wire.Response](c *client, q wire.Request, version int16) R {
 	c.t.Helper()
 	c.write(q, version)
 	return read[R](c, q, version)
@@ -49,7 +49,7 @@ func (c *client) write(q wire.Request, version int16) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.conn.SetDeadline(time.Now().Add(patience))
+	c.conn.SetDeadline(time.Now().Add(testTimeout))
 	if _, err := c.conn.Write(frame); err != nil {
 		c.t.Fatal(err)
 	}
@@ -83,11 +83,11 @@ func topic(t *testing.T, n *node.Node, name string) {
 	q := wire.NewCreateTopicsRequest()
 	x := wire.Extend(&q.Topics)
 	x.Name, x.NumPartitions, x.ReplicationFactor, q.TimeoutMs = name, 1, 1, 10_000
-	if r := ask[*wire.CreateTopicsResponse](c, q, 5); r.Topics[0].ErrorCode != 0 {
+	if r := request[*wire.CreateTopicsResponse](c, q, 5); r.Topics[0].ErrorCode != 0 {
 		t.Fatalf("%s: %v", name, wire.ErrorCode(r.Topics[0].ErrorCode))
 	}
-	for end := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		r := ask[*wire.ProduceResponse](c, produce(t, name, 1), 9)
+	for end := time.Now().Add(testTimeout); ; time.Sleep(10 * time.Millisecond) {
+		r := request[*wire.ProduceResponse](c, produce(t, name, 1), 9)
 		if e := wire.ErrorCode(r.Responses[0].PartitionResponses[0].ErrorCode); e == wire.None {
 			return
 		} else if time.Now().After(end) {
@@ -108,16 +108,16 @@ func limit(t *testing.T, n *node.Node, id, key string, v float64) {
 
 func alter(t *testing.T, n *node.Node, q *wire.AlterClientQuotasRequest) {
 	t.Helper()
-	r := ask[*wire.AlterClientQuotasResponse](dial(t, n, "setup"), q, 1)
+	r := request[*wire.AlterClientQuotasResponse](dial(t, n, "setup"), q, 1)
 	if e := wire.ErrorCode(r.Entries[0].ErrorCode); e != wire.None {
 		t.Fatalf("%v: %s", e, *r.Entries[0].ErrorMessage)
 	}
-	if node.Peer() { // It acts on it a little later than it answers.
+	if node.Peer() { // Kafka applies it asynchronously.
 		time.Sleep(time.Second)
 	}
 }
 
-// produce is a request of about so many bytes.
+// produce returns a request of about the given size.
 func produce(t *testing.T, topic string, bytes int) *wire.ProduceRequest {
 	t.Helper()
 	b := record.NewBuilder(record.BuilderOptions{})
@@ -136,7 +136,7 @@ func produce(t *testing.T, topic string, bytes int) *wire.ProduceRequest {
 	return q
 }
 
-// fetch reads from an offset, and waits for nothing.
+// fetch returns a request that reads from an offset without waiting.
 func fetch(topic string, from int64) *wire.FetchRequest {
 	q := wire.NewFetchRequest()
 	q.MaxBytes, q.MinBytes, q.SessionEpoch = 1<<20, 1, -1

@@ -22,10 +22,10 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestInterface: commands, flags, settings, routes, metrics and fields of JSON that
-// a released binary had are there. interface.txt has one in each line.
+// The commands, flags, settings, routes, metrics and JSON fields of released binaries still exist. interface.txt
+// lists one per line.
 func TestInterface(t *testing.T) {
-	lines := lookInterface(t)
+	lines := describeInterface(t)
 	if *write != "" {
 		if err := os.WriteFile(filepath.Join("testdata", *write, "interface.txt"), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
@@ -49,8 +49,8 @@ func TestInterface(t *testing.T) {
 	}
 }
 
-func lookInterface(t *testing.T) []string {
-	i := &seen{t: t, lines: map[string]struct{}{}}
+func describeInterface(t *testing.T) []string {
+	i := &inventory{t: t, lines: map[string]struct{}{}}
 	i.command("barnabas")
 	archives, err := filepath.Glob("testdata/*/broker.tar.gz")
 	if err != nil || len(archives) == 0 {
@@ -74,7 +74,7 @@ func lookInterface(t *testing.T) []string {
 	} {
 		i.json(n.Addr, strings.Fields(c))
 	}
-	for _, c := range []string{ // Each finds what those before it left.
+	for _, c := range []string{ // Each command depends on the previous ones.
 		"doctor", "group lag reader", "group members reader", "dafka keys", "log reindex " + filepath.Join(stopped, "a", "letters-2"),
 		"log compact " + filepath.Join(stopped, "b", "keyed-0"), "group members present",
 		"bench produce --bytes 1000000", "bench consume --bytes 1000000", "bench latency --seconds 0.3",
@@ -95,13 +95,15 @@ func lookInterface(t *testing.T) []string {
 	return lines
 }
 
-// seen collects what there is.
-type seen struct {
+// inventory collects the public interface of a binary.
+type inventory struct {
 	t     *testing.T
 	lines map[string]struct{}
 }
 
-func (s *seen) add(format string, args ...any) { s.lines[fmt.Sprintf(format, args...)] = struct{}{} }
+func (s *inventory) add(format string, args ...any) {
+	s.lines[fmt.Sprintf(format, args...)] = struct{}{}
+}
 
 var (
 	subcommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +[A-Z]`)
@@ -109,7 +111,7 @@ var (
 )
 
 // command notes a command, its flags, and those below it, as help shows them.
-func (s *seen) command(name string) {
+func (s *inventory) command(name string) {
 	words := strings.Fields(name)
 	out, err := exec.Command(node.Binary(s.t), append(words[1:], "--help")...).Output()
 	if err != nil {
@@ -136,7 +138,7 @@ func (s *seen) command(name string) {
 }
 
 // settings notes the keys of brokers and topics.
-func (s *seen) settings(address string) {
+func (s *inventory) settings(address string) {
 	l := &load{t: s.t, node: &node.Node{Addr: address}}
 	adm := kadm.NewClient(l.client())
 	broker, err := adm.DescribeBrokerConfigs(s.t.Context(), 7)
@@ -155,7 +157,7 @@ func (s *seen) settings(address string) {
 var metric = regexp.MustCompile(`(?m)^(\w+)(?:\{([^}]*)\})? `)
 
 // pages notes what is served over HTTP.
-func (s *seen) pages(at string) {
+func (s *inventory) pages(at string) {
 	for _, path := range []string{"/live", "/ready", "/metrics"} {
 		r, err := http.Get(at + path)
 		if err != nil {
@@ -181,7 +183,7 @@ func (s *seen) pages(at string) {
 }
 
 // cluster notes what the commands print for three nodes.
-func (s *seen) cluster() {
+func (s *inventory) cluster() {
 	archives, err := filepath.Glob("testdata/*/cluster.tar.gz")
 	if err != nil || len(archives) == 0 {
 		s.t.Fatalf("no cluster archive: %v", err)
@@ -193,7 +195,7 @@ func (s *seen) cluster() {
 }
 
 // mesh notes what the commands of a mesh print.
-func (s *seen) mesh() {
+func (s *inventory) mesh() {
 	m := newMesh(s.t, s.t.TempDir())
 	m.startStore()
 	if err := m.produce("letters", "one\n\xff\n"); err != nil {
@@ -203,7 +205,7 @@ func (s *seen) mesh() {
 	s.json("", slices.Concat([]string{"dafka", "produce", "letters"}, m.flags))
 	s.json("", slices.Concat([]string{"dafka", "consume", "letters", "--from-beginning", "-n", "2"}, m.flags))
 	s.json("", []string{"dafka", "bench", "store", "--alone", "--count", "100", "--dir", s.t.TempDir()})
-	for m.ctx.Err() == nil { // The store and the consumer tell of themselves from time to time.
+	for m.ctx.Err() == nil { // The store and the consumer announce themselves periodically.
 		s.json("", slices.Concat([]string{"dafka", "status"}, m.flags))
 		_, stored := s.lines["json dafka status .partitions[].stored.ADDRESS float64"]
 		_, topics := s.lines["json dafka status .nodes[].topics[] string"]
@@ -214,11 +216,11 @@ func (s *seen) mesh() {
 }
 
 // json notes the fields that a command prints, and their types.
-func (s *seen) json(address string, args []string) {
+func (s *inventory) json(address string, args []string) {
 	cmd := exec.Command(node.Binary(s.t), append(args, "--json")...)
 	cmd.Env = append(os.Environ(), "BARNABAS_BROKERS="+address)
 	out, err := cmd.Output()
-	if err != nil && len(out) == 0 { // A doctor that finds something fails as well.
+	if err != nil && len(out) == 0 { // doctor also fails when it finds a problem.
 		s.t.Errorf("%v --json: %v", args, err)
 		return
 	}
@@ -233,10 +235,10 @@ func (s *seen) json(address string, args []string) {
 	}
 }
 
-// meshAddress is a node of a mesh, of which each has another.
+// meshAddress matches the random address of a mesh node.
 var meshAddress = regexp.MustCompile(`^[0-9A-F]{32}$`)
 
-func (s *seen) fields(at string, v any) {
+func (s *inventory) fields(at string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		for key, x := range v {
@@ -247,7 +249,7 @@ func (s *seen) fields(at string, v any) {
 		for _, x := range v {
 			s.fields(at+"[]", x)
 		}
-	case nil: // Another record tells its type.
+	case nil: // Another record shows its type.
 	default:
 		s.add("%s %T", at, v)
 	}

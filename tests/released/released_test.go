@@ -32,19 +32,19 @@ var (
 	describe = flag.Bool("describe", false, "write what the binary under test finds in the archives, to be reviewed")
 )
 
-// kind is a kind of directory: how users come to have one, and what they see in it.
+// kind is a kind of data directory, with functions that fill it and describe its contents.
 type kind struct {
-	name string
-	fill func(t *testing.T, dir string)
-	look func(t *testing.T, dir string) string
+	name     string
+	fill     func(t *testing.T, dir string)
+	describe func(t *testing.T, dir string) string
 }
 
 func kinds() []kind {
 	return []kind{
-		{"broker", fillBroker, lookBroker},
-		{"killed-broker", fillKilled, lookBroker},
-		{"cluster", fillCluster, lookCluster},
-		{"mesh", fillMesh, lookMesh},
+		{"broker", fillBroker, describeBroker},
+		{"killed-broker", fillKilled, describeBroker},
+		{"cluster", fillCluster, describeCluster},
+		{"mesh", fillMesh, describeMesh},
 	}
 }
 
@@ -61,7 +61,7 @@ func TestDirectoriesOpen(t *testing.T) {
 		for _, a := range archives {
 			t.Run(k.name+" of "+filepath.Base(filepath.Dir(a)), func(t *testing.T) {
 				t.Parallel()
-				got, text := k.look(t, unpack(t, a)), strings.TrimSuffix(a, ".tar.gz")+".txt"
+				got, text := k.describe(t, unpack(t, a)), strings.TrimSuffix(a, ".tar.gz")+".txt"
 				if *describe {
 					if err := os.WriteFile(text, []byte(got), 0o644); err != nil {
 						t.Fatal(err)
@@ -87,7 +87,7 @@ func archive(t *testing.T, k kind, at string) {
 		t.Fatal(err)
 	}
 	file := filepath.Join(at, k.name+".tar.gz")
-	// The reserve is 16 MiB of nothing.
+	// The reserve file is 16 MiB of zeros.
 	tar := exec.Command("tar", "-C", dir, "--exclude", "barnabas-reserve", "--owner=0", "--group=0", "--sort=name", "-czf", file, ".")
 	if out, err := tar.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -14,12 +14,12 @@ import (
 )
 
 // read returns what read_committed sees of a topic in which nothing is open.
-func (w *world) read(topic string) (all [partitions][]*kgo.Record) {
+func (w *fixture) read(topic string) (all [partitions][]*kgo.Record) {
 	w.t.Helper()
 	c := w.client(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(w.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(w.t.Context(), testTimeout)
 	defer cancel()
 	ends, err := kadm.NewClient(c).ListCommittedOffsets(ctx, topic)
 	if err != nil || ends.Error() != nil {
@@ -48,9 +48,9 @@ func (w *world) read(topic string) (all [partitions][]*kgo.Record) {
 	}
 }
 
-// check reads the source: each transaction is there in all partitions or in
-// none, once, in order, as its writer was told. It returns the values.
-func (w *world) check(topic string) (values [partitions][]string) {
+// check verifies that each transaction in the source topic is in all partitions or none, once, in order, and as
+// reported to its writer. It returns the values.
+func (w *fixture) check(topic string) (values [partitions][]string) {
 	w.t.Helper()
 	w.awaitStable(topic)
 	seen := [partitions]map[txnID]int{}
@@ -77,21 +77,21 @@ func (w *world) check(topic string) (values [partitions][]string) {
 			}
 		}
 		if s == committed && n == 0 || s == aborted && n != 0 {
-			w.t.Errorf("%s: transaction %v has %d records, its writer knows %d of its end", topic, id, n, s)
+			w.t.Errorf("%s: transaction %v has %d records, but its writer saw status %d", topic, id, n, s)
 		}
 	}
 	return values
 }
 
-func parse(w *world, r *kgo.Record) (id txnID, i int) {
+func parse(w *fixture, r *kgo.Record) (id txnID, i int) {
 	if _, err := fmt.Sscanf(string(r.Value), "%d %d %d", &id.writer, &id.number, &i); err != nil {
 		w.t.Fatalf("%s %d: offset %d is %q: %v", r.Topic, r.Partition, r.Offset, r.Value, err)
 	}
 	return id, i
 }
 
-// copiesAll waits until the group has committed that it has read all there is.
-func (w *world) copiesAll() {
+// awaitAllCopied waits until the group has committed the end of the source.
+func (w *fixture) awaitAllCopied() {
 	w.t.Helper()
 	last := w.read(source)
 	w.admin(func(ctx context.Context, a *kadm.Client) error {
@@ -120,11 +120,11 @@ func (w *world) copiesAll() {
 
 // checkCopy compares source and copy, and looks for torn transactions of
 // copiers.
-func (w *world) checkCopy(want [partitions][]string) {
+func (w *fixture) checkCopy(want [partitions][]string) {
 	w.t.Helper()
 	w.awaitStable(copied)
 	parts := map[string]int{}
-	epochs := map[string]map[int16]bool{} // By a copier's life.
+	epochs := map[string]map[int16]bool{} // By copier incarnation.
 	for p, records := range w.read(copied) {
 		var got []string
 		for _, r := range records {
@@ -146,7 +146,7 @@ func (w *world) checkCopy(want [partitions][]string) {
 	w.checkVersions(epochs)
 }
 
-func (w *world) compare(p int, got, want []string) {
+func (w *fixture) compare(p int, got, want []string) {
 	w.t.Helper()
 	if slices.Equal(got, want) {
 		return
@@ -167,9 +167,8 @@ func at(list []string, i int) string {
 	return "nothing"
 }
 
-// checkVersions makes sure that both versions of transactions were at work:
-// the second changes the epoch with each.
-func (w *world) checkVersions(epochs map[string]map[int16]bool) {
+// checkVersions verifies that both transaction versions were used. Version 2 bumps the epoch with each transaction.
+func (w *fixture) checkVersions(epochs map[string]map[int16]bool) {
 	w.t.Helper()
 	one, two := 0, 0
 	for _, of := range epochs {
@@ -180,13 +179,12 @@ func (w *world) checkVersions(epochs map[string]map[int16]bool) {
 		}
 	}
 	if w.t.Logf("%d lives with few epochs, %d with many", one, two); one == 0 || two == 0 {
-		w.t.Error("only one version of transactions was at work")
+		w.t.Error("only one transaction version was used")
 	}
 }
 
-// checkQuiet makes sure that nothing is open any more: the stable end is the
-// end, in the coordinators' own log, too.
-func (w *world) checkQuiet() {
+// checkNothingOpen verifies that the last stable offset equals the end offset, also in the coordinators' own log.
+func (w *fixture) checkNothingOpen() {
 	w.t.Helper()
 	w.awaitStable(source)
 	w.awaitStable("__consumer_offsets")
@@ -199,9 +197,8 @@ func (w *world) checkQuiet() {
 	})
 }
 
-// awaitStable waits until a topic's stable ends are its ends: what nobody ends
-// times out.
-func (w *world) awaitStable(topic string) {
+// awaitStable waits until a topic's last stable offsets reach its end offsets. Abandoned transactions time out.
+func (w *fixture) awaitStable(topic string) {
 	w.t.Helper()
 	w.admin(func(ctx context.Context, a *kadm.Client) error {
 		for {

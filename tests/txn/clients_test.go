@@ -16,9 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// line is what a client reaches the broker by: cut, it is dead to it, as a
-// process that was killed is.
-type line struct {
+// cuttableDialer holds a client's connections. Cutting them makes the client look killed to the broker.
+type cuttableDialer struct {
 	mu    sync.Mutex
 	isCut bool
 	conns []net.Conn
@@ -26,7 +25,7 @@ type line struct {
 
 var errCut = errors.New("killed")
 
-func (l *line) dial(ctx context.Context, network, host string) (net.Conn, error) {
+func (l *cuttableDialer) dial(ctx context.Context, network, host string) (net.Conn, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isCut {
@@ -39,7 +38,7 @@ func (l *line) dial(ctx context.Context, network, host string) (net.Conn, error)
 	return c, err
 }
 
-func (l *line) cut() {
+func (l *cuttableDialer) cut() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isCut = true
@@ -48,15 +47,14 @@ func (l *line) cut() {
 	}
 }
 
-// write is a writer's life. Each transaction is one to three records for every
-// partition; a third of them is aborted.
-func (w *world) write(ctx context.Context, writer int) {
+// write runs a writer. Each transaction has one to three records for every partition, and a third are aborted.
+func (w *fixture) write(ctx context.Context, writer int) {
 	r := w.random(uint64(100 + writer))
 	next := 0
 	for w.writing.Load() && ctx.Err() == nil {
 		further := []kgo.Opt{kgo.TransactionalID(fmt.Sprintf("writer-%d", writer)), kgo.TransactionTimeout(10 * txnTimeout)}
 		if r.IntN(2) == 0 {
-			further = append(further, old())
+			further = append(further, beforeKIP890())
 		}
 		c := w.client(further...)
 		for w.writing.Load() && ctx.Err() == nil {
@@ -73,20 +71,20 @@ func (w *world) write(ctx context.Context, writer int) {
 	}
 }
 
-func (w *world) setStatus(id txnID, s status) {
+func (w *fixture) setStatus(id txnID, s status) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.status[id] = s
 }
 
 // setSize says how many records a copier's transaction has, if it is committed.
-func (w *world) setSize(tag string, records int) {
+func (w *fixture) setSize(tag string, records int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sizes[tag] = records
 }
 
-func (w *world) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id txnID) (status, error) {
+func (w *fixture) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id txnID) (status, error) {
 	if err := c.BeginTransaction(); err != nil {
 		return aborted, err
 	}
@@ -105,14 +103,14 @@ func (w *world) writeOne(ctx context.Context, c *kgo.Client, r *rand.Rand, id tx
 	return committed, nil
 }
 
-// copies is a copier's life, and its lives after its deaths.
-func (w *world) copies(ctx context.Context, copier int) {
+// runCopiers runs a copier, and replaces it each time it dies.
+func (w *fixture) runCopiers(ctx context.Context, copier int) {
 	r := w.random(uint64(200 + copier))
 	var zombies sync.WaitGroup
 	defer zombies.Wait()
 	for life := 0; w.copying.Load() && ctx.Err() == nil; life++ {
 		id := fmt.Sprintf("copier-%d", copier)
-		if r.IntN(4) == 0 { // Only time ends what the one before has open.
+		if r.IntN(4) == 0 { // The predecessor's open transaction ends only by timeout.
 			id = fmt.Sprintf("copier-%d-%d", copier, life)
 		}
 		c, err := w.newCopier(id, fmt.Sprintf("%d.%d", copier, life), r, copier%2 == 1)
@@ -120,29 +118,29 @@ func (w *world) copies(ctx context.Context, copier int) {
 			w.t.Error(err)
 			return
 		}
-		if zombie := c.live(ctx); zombie != nil {
-			zombies.Go(func() { zombie(); c.bury() })
+		if zombie := c.run(ctx); zombie != nil {
+			zombies.Go(func() { zombie(); c.release() })
 		} else {
-			c.bury()
+			c.release()
 		}
 	}
 }
 
-// copier is one life of a member of the group.
+// copier is one incarnation of a group member.
 type copier struct {
-	w       *world
+	w       *fixture
 	r       *rand.Rand
 	id      string // Its transactional id.
 	name    string
-	line    *line
+	dialer  *cuttableDialer
 	session *kgo.GroupTransactSession
 	turns   int
 	commits int
-	isCalm  bool // It is new, and began when the world was calm.
+	isCalm  bool // It is new, and started while no faults were injected.
 }
 
-func (w *world) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, error) {
-	l := &line{}
+func (w *fixture) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, error) {
+	l := &cuttableDialer{}
 	further := []kgo.Opt{
 		kgo.Dialer(l.dial), kgo.TransactionalID(id), kgo.TransactionTimeout(txnTimeout),
 		kgo.ConsumerGroup(group), kgo.ConsumeTopics(source), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
@@ -153,15 +151,15 @@ func (w *world) newCopier(id, name string, r *rand.Rand, isOld bool) (*copier, e
 		further = append(further, kgo.Balancers(kgo.RangeBalancer(), kgo.CooperativeStickyBalancer()))
 	}
 	if isOld {
-		further = append(further, old())
+		further = append(further, beforeKIP890())
 	}
 	s, err := kgo.NewGroupTransactSession(w.options(further...)...)
-	return &copier{w: w, r: r, id: id, name: name, line: l, session: s, isCalm: !isOld && w.calm.Load()}, err
+	return &copier{w: w, r: r, id: id, name: name, dialer: l, session: s, isCalm: !isOld && w.calm.Load()}, err
 }
 
-// live copies until the copier dies. A zombie is what it does after its death,
-// while the next one is at work already.
-func (c *copier) live(ctx context.Context) (zombie func()) {
+// run copies until the copier dies. The returned zombie function is what it still does after its successor has
+// started.
+func (c *copier) run(ctx context.Context) (zombie func()) {
 	for c.w.copying.Load() && ctx.Err() == nil {
 		polled, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		fetches := c.session.PollRecords(polled, 1+c.r.IntN(300))
@@ -178,7 +176,7 @@ func (c *copier) live(ctx context.Context) (zombie func()) {
 		tag := fmt.Sprintf("%s.%d", c.name, c.turns)
 		if fate < 4 { // Dies with half of its work done.
 			_ = c.produce(ctx, tag, records[:(len(records)+1)/2])
-			c.line.cut()
+			c.dialer.cut()
 			c.w.counts.deaths.Add(1)
 			return nil
 		}
@@ -192,10 +190,10 @@ func (c *copier) live(ctx context.Context) (zombie func()) {
 		case fate < 14: // Too late for its transaction and its group.
 			c.w.counts.late.Add(1)
 			time.Sleep(txnTimeout + time.Second)
-		case fate < 21: // Offsets, too, are of no effect then.
+		case fate < 21: // The offsets must have no effect either.
 			c.commitOffsets(ctx, records)
 			if fate < 18 {
-				c.line.cut()
+				c.dialer.cut()
 				c.w.counts.deaths.Add(1)
 				return nil
 			}
@@ -241,8 +239,8 @@ func (c *copier) zombieEnd(ctx context.Context) func() {
 	}
 }
 
-// commitOffsets adds the offsets to a transaction, for which a session has no
-// call, and tells whether they were taken.
+// commitOffsets adds the offsets to a transaction, for which a session has no call, and reports whether they were
+// accepted.
 func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool {
 	client := c.session.Client()
 	id, epoch, err := client.ProducerID(ctx)
@@ -259,7 +257,7 @@ func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool 
 	q.MemberID, q.Generation = client.GroupMetadata()
 	topic := kmsg.NewTxnOffsetCommitRequestTopic()
 	topic.Topic = source
-	for _, r := range records { // The last of each partition counts.
+	for _, r := range records { // The last record of each partition determines its offset.
 		p := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		p.Partition, p.Offset = r.Partition, r.Offset+1
 		topic.Partitions = append(topic.Partitions, p)
@@ -273,7 +271,7 @@ func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool 
 	return true
 }
 
-// produce writes copies and tells whether all were taken.
+// produce writes the copies and reports whether all were accepted.
 func (c *copier) produce(ctx context.Context, tag string, records []*kgo.Record) bool {
 	c.w.setSize(tag, len(records))
 	var pending sync.WaitGroup
@@ -293,7 +291,7 @@ func (c *copier) produce(ctx context.Context, tag string, records []*kgo.Record)
 	return ok
 }
 
-// end ends the transaction and tells whether the copier can go on.
+// end ends the transaction and reports whether the copier can continue.
 func (c *copier) end(ctx context.Context, commit bool, n int) bool {
 	isCommitted, err := c.session.End(ctx, kgo.TransactionEndTry(commit))
 	switch {
@@ -312,10 +310,10 @@ func (c *copier) end(ctx context.Context, commit bool, n int) bool {
 	return true
 }
 
-// bury lets go of what the copier had. A dead one cannot say farewell.
-func (c *copier) bury() {
+// release frees the copier's resources. A dead copier cannot leave its group.
+func (c *copier) release() {
 	if c.r.IntN(2) == 0 {
-		c.line.cut()
+		c.dialer.cut()
 	}
 	c.session.CloseAllowingRebalance()
 }

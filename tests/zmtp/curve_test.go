@@ -47,7 +47,7 @@ func TestCurve(t *testing.T) {
 
 	publish := func(name string, curve *zmtp.Curve, theirs []any, key string) {
 		t.Run("publish as "+name, func(t *testing.T) {
-			pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Curve: curve, Welcome: []byte("aW")})
+			pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Curve: curve, Welcome: []byte("aW")})
 			sub := start(t, "SUB", theirs...)
 			sub.subscribe("a")
 			sub.do("connect " + bind(t, pub))
@@ -67,7 +67,7 @@ func TestCurve(t *testing.T) {
 
 	listen := func(name string, curve *zmtp.Curve, theirs []any) {
 		t.Run("subscribe as "+name, func(t *testing.T) {
-			sub := ours(t, zmtp.Options{Kind: zmtp.Sub, Curve: curve, Heartbeat: zmtp.Heartbeat{Interval: 5 * time.Millisecond, Timeout: patience}})
+			sub := newSocket(t, zmtp.Options{Kind: zmtp.Sub, Curve: curve, Heartbeat: zmtp.Heartbeat{Interval: 5 * time.Millisecond, Timeout: testTimeout}})
 			pub := start(t, "XPUB", append(theirs, zmqHeartbeat, 5, zmqHeartbeatTimeout, 60_000)...)
 			subscribe(t, sub, "a")
 			connect(t, sub, pub.bind())
@@ -81,7 +81,7 @@ func TestCurve(t *testing.T) {
 				n += len(b.Messages)
 				return n == 500
 			})
-			pub.answer()
+			pub.response()
 			if err := sub.Unsubscribe([]byte("a")); err != nil {
 				t.Fatal(err)
 			}
@@ -92,12 +92,12 @@ func TestCurve(t *testing.T) {
 	listen("client", client, theirServer)
 }
 
-// A server refuses whom its owner does not know.
-func TestCurveRefuses(t *testing.T) {
+// A server rejects clients whose keys are not allowed.
+func TestCurveRejectsUnknownClient(t *testing.T) {
 	serverPublic, serverSecret := theirKeys(t)
 	clientPublic, clientSecret := theirKeys(t)
 	asked := make(chan zmtp.Key, 100)
-	pub := ours(t, zmtp.Options{Kind: zmtp.XPub, Curve: &zmtp.Curve{
+	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Curve: &zmtp.Curve{
 		Server: true, Secret: parseKey(t, serverSecret),
 		Authenticate: func(k zmtp.Key, _ net.Addr) error {
 			select {
@@ -114,7 +114,7 @@ func TestCurveRefuses(t *testing.T) {
 	if k := <-asked; k.String() != clientPublic {
 		t.Errorf("the owner was asked about %v, not %s", k, clientPublic)
 	}
-	// libzmq hangs up when it has been told, and does not come again.
+	// libzmq disconnects after the rejection, and does not reconnect.
 	eventually(t, "the refusal is counted", func() bool { return pub.Stats().Malformed == 1 })
 	if n := len(pub.Peers()); n != 0 {
 		t.Errorf("%d peers", n)

@@ -106,7 +106,7 @@ func (n *node) bootstrap(ctx context.Context, dir string, self bootstrap.Status)
 
 // startCandidate makes this node a candidate that responds to other nodes until stop is called.
 func (n *node) startCandidate(dir string, self bootstrap.Status) (c *candidate, stop func(), err error) {
-	l := n.Config.NodeDoor()
+	l := n.Config.InterBrokerListener()
 	if l.Port == 0 {
 		return nil, nil, fmt.Errorf("listener %s needs a fixed port so that the other bootstrapping nodes can identify this node", l)
 	}
@@ -181,7 +181,7 @@ func exchangeStatus(ctx context.Context, p *peers.Peers, address string, self bo
 	}
 	resp, err := interbroker.EnvelopePayload(p.Send(ctx, address, interbroker.Envelope(request)))
 	if err != nil {
-		return s, explainNotAccepted(err, address)
+		return s, explainNotAccepted(peers.Cause(err), address)
 	}
 	return bootstrap.DecodeResponse(resp)
 }

@@ -31,12 +31,12 @@ func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.D
 		if !l.Authenticated() {
 			continue
 		}
-		settings := c.Logins(l.Name)
+		settings := c.SASL(l.Name)
 		users := authn.Users{Plain: settings.Plain, Scram: a.scramKeysOf}
 		if checkUser(user) == nil && a.passwords.Verify(&users, settings.Mechanisms, user, password) {
 			return true, 0
 		}
-		failureDelay = settings.Pause
+		failureDelay = settings.FailureDelay
 	}
 	return false, failureDelay
 }
@@ -46,7 +46,7 @@ func (a *API) CheckToken(ctx context.Context, token string) (user string, until 
 	c, listeners := a.clientListeners()
 	err = errors.New("no listener enables OAUTHBEARER")
 	for _, l := range listeners {
-		if s := c.Logins(l.Name).Tokens; s != nil && l.Authenticated() {
+		if s := c.SASL(l.Name).Tokens; s != nil && l.Authenticated() {
 			if user, until, err = a.validatorFor(l.Name, s).User(ctx, token); err == nil {
 				return user, until, checkUser(user)
 			}
@@ -61,11 +61,11 @@ func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
 	if settings.Truststore == "" && settings.Trusted == "" { // Any public CA could then issue a principal.
 		return "", errors.New("client certificates need a truststore: set listener.name.http.ssl.truststore.location")
 	}
-	names, err := keystore.ParseNames(settings.Names)
+	names, err := keystore.ParsePrincipalRules(settings.PrincipalRules)
 	if err != nil {
 		return "", err
 	}
-	user, err := names.User(certificate)
+	user, err := names.Principal(certificate)
 	if err != nil {
 		return "", err
 	}
