@@ -11,7 +11,11 @@ import (
 
 // avroCodec uses the JSON encoding of the Avro specification, in which a union value names its type. Fields are
 // sorted alphabetically.
-type avroCodec struct{ schema *avro.Schema }
+type avroCodec struct {
+	schema *avro.Schema
+	// isRaw means that the schema is "bytes", whose values Confluent's serializers write without their length.
+	isRaw bool
+}
 
 // newAvro compiles a schema. Each of its references must come after the references that it uses itself.
 func newAvro(text string, references []string) (codec, error) {
@@ -19,7 +23,10 @@ func newAvro(text string, references []string) (codec, error) {
 	if err != nil { // Some serializers register invalid defaults, and decoding needs none.
 		schema, err = compileAvro(text, references, false)
 	}
-	return avroCodec{schema}, err
+	if err != nil {
+		return nil, err
+	}
+	return avroCodec{schema, string(schema.Canonical()) == `"bytes"`}, nil
 }
 
 func compileAvro(text string, references []string, keepDefaults bool) (schema *avro.Schema, err error) {
@@ -63,14 +70,26 @@ func stripLogicalTypes(schema any, keepDefaults bool) {
 	}
 }
 
-func (a avroCodec) toJSON(data []byte) ([]byte, error) {
-	var value any
+func (a avroCodec) decode(data []byte) (value any, err error) {
+	if a.isRaw {
+		return data, nil
+	}
 	rest, err := a.schema.Decode(data, &value, avro.TaggedUnions())
+	if err == nil && len(rest) > 0 {
+		err = fmt.Errorf("%d bytes follow the value", len(rest))
+	}
+	return value, err
+}
+
+func (a avroCodec) validate(data []byte) error {
+	_, err := a.decode(data)
+	return err
+}
+
+func (a avroCodec) toJSON(data []byte) ([]byte, error) {
+	value, err := a.decode(data)
 	if err != nil {
 		return nil, err
-	}
-	if len(rest) > 0 {
-		return nil, fmt.Errorf("%d bytes follow the value", len(rest))
 	}
 	tree, err := a.jsonTree(value)
 	if err != nil {
@@ -100,6 +119,9 @@ func (a avroCodec) fromJSON(text []byte) ([]byte, error) {
 		if nullBecameNaN(given, stored) {
 			return nil, errors.New(`null is not a float or double; write "NaN" for not-a-number`)
 		}
+	}
+	if raw, ok := value.([]byte); ok && a.isRaw {
+		return raw, nil
 	}
 	return a.schema.Encode(value)
 }

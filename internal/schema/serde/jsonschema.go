@@ -8,7 +8,7 @@ import (
 )
 
 // jsonSchema is the codec for JSON Schema. Values are already JSON and are validated before they are written.
-type jsonSchema struct{ validate func(text []byte) error }
+type jsonSchema struct{ check func(text []byte) error }
 
 func newJSONSchema(text string, others map[string]string) (codec, error) {
 	schema, err := jsonschema.Parse(text, others)
@@ -25,4 +25,6 @@ func (jsonSchema) toJSON(data []byte) ([]byte, error) {
 	return line.Bytes(), err
 }
 
-func (s jsonSchema) fromJSON(text []byte) ([]byte, error) { return text, s.validate(text) }
+func (s jsonSchema) fromJSON(text []byte) ([]byte, error) { return text, s.check(text) }
+
+func (s jsonSchema) validate(data []byte) error { return s.check(data) }

@@ -33,7 +33,7 @@ func newProtobuf(text string, others map[string]string) (codec, error) {
 	return protobuf{schema.File, schema.Types}, nil
 }
 
-func (p protobuf) toJSON(data []byte) (_ []byte, err error) {
+func (p protobuf) decode(data []byte) (_ proto.Message, err error) {
 	defer func() { // proto panics if a map key has the wrong type.
 		if why := recover(); why != nil {
 			err = fmt.Errorf("it is damaged: %v", why)
@@ -44,7 +44,17 @@ func (p protobuf) toJSON(data []byte) (_ []byte, err error) {
 		return nil, err
 	}
 	m := dynamicpb.NewMessage(kind)
-	if err := (proto.UnmarshalOptions{Resolver: p.types}).Unmarshal(data, m); err != nil {
+	return m, proto.UnmarshalOptions{Resolver: p.types}.Unmarshal(data, m)
+}
+
+func (p protobuf) validate(data []byte) error {
+	_, err := p.decode(data)
+	return err
+}
+
+func (p protobuf) toJSON(data []byte) ([]byte, error) {
+	m, err := p.decode(data)
+	if err != nil {
 		return nil, err
 	}
 	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: p.types}.Marshal(m)

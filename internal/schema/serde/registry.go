@@ -5,102 +5,132 @@ package serde
 import (
 	"context"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
-	// frame is the length of the header: a zero magic byte and the schema ID.
-	frame = 5
-	// maxAnswer limits the size of a registry response, in bytes.
-	maxAnswer = 16 << 20
 	// maxReferences limits the number of schemas that one schema may reference.
 	maxReferences = 1000
-	// codeNoSchema is the registry's error code for an unknown schema ID.
-	codeNoSchema = 40403
+	// maxCached bounds the cache, which values that only look as if they had a schema ID would fill.
+	maxCached = 10_000
 )
 
-// Registry is a schema registry that speaks Confluent's REST interface.
+// Registry is a client of a schema registry that speaks Confluent's REST interface. It is safe for concurrent use.
 type Registry struct {
-	base *url.URL
-	http *http.Client
+	bases     []*url.URL
+	preferred atomic.Int32 // An index into bases.
+	http      *http.Client
 
-	mu   sync.Mutex
-	byID map[uint32]codec // Schemas are immutable. A nil entry caches an unknown ID.
+	mu     sync.Mutex
+	codecs map[cacheKey]codec // Schemas are immutable. A nil entry caches an unknown ID.
 }
 
-// codec converts the payload after the header to and from JSON.
+// cacheKey includes the subject, because each context has its own IDs.
+type cacheKey struct {
+	id      SchemaID
+	subject string
+}
+
+// codec converts the data after the schema ID to and from JSON.
 type codec interface {
 	toJSON(data []byte) ([]byte, error)
 	fromJSON(text []byte) ([]byte, error)
+	validate(data []byte) error
 }
 
-// New returns a client for the registry at address, which may include a user and password. patience is the request
-// timeout.
-func New(address string, patience time.Duration) (*Registry, error) {
-	base, err := url.Parse(strings.TrimRight(address, "/"))
-	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, errors.New("want http://HOST:PORT or https://HOST, and %23, %25 and %2F for #, % and / in a password") // The error of url.Parse shows the password.
+// New returns a client for the registry at address. That is a URL, which may include a user and password, or several
+// URLs of one registry that are separated by commas.
+func New(address string, timeout time.Duration) (*Registry, error) {
+	return NewAt(address, &http.Client{Timeout: timeout})
+}
+
+// NewAt is like [New] with a given HTTP client.
+func NewAt(address string, client *http.Client) (*Registry, error) {
+	bases, err := parseAddresses(address)
+	if err != nil {
+		return nil, err
 	}
-	return &Registry{base: base, http: &http.Client{Timeout: patience}, byID: map[uint32]codec{}}, nil
+	r := NewWithClient(client)
+	r.bases = bases
+	return r, nil
 }
 
 // NewWithClient returns a client for a registry that client reaches whatever the host of a URL is, such as the
 // built-in registry in process.
 func NewWithClient(client *http.Client) *Registry {
-	return &Registry{base: &url.URL{Scheme: "http", Host: "localhost", Path: "/"}, http: client, byID: map[uint32]codec{}}
+	return &Registry{bases: []*url.URL{{Scheme: "http", Host: "localhost", Path: "/"}}, http: client, codecs: map[cacheKey]codec{}}
 }
-
-// Framed reports whether a value starts with a schema registry header.
-func Framed(value []byte) bool { return len(value) >= frame && value[0] == 0 }
 
 // SchemaError says that a value could not be read because its schema is missing, not because of the value.
 type SchemaError struct {
-	ID  uint32
+	ID  SchemaID
 	Err error
 }
 
-func (e *SchemaError) Error() string { return fmt.Sprintf("schema %d: %v", e.ID, e.Err) }
+func (e *SchemaError) Error() string { return fmt.Sprintf("schema %v: %v", e.ID, e.Err) }
 
 func (e *SchemaError) Unwrap() error { return e.Err }
 
-// ErrUnknown is wrapped by errors of [Registry.Decode] if the registry has no schema with that ID. The value may
-// then be other data that starts with a zero byte, such as a number.
-var ErrUnknown = errors.New("it has no such schema")
-
-// Decode returns a framed value as JSON.
+// Decode returns a framed value of the default context as JSON. Prefer [Registry.DecodePayload] for a record.
 func (r *Registry) Decode(ctx context.Context, value []byte) ([]byte, error) {
-	if !Framed(value) {
+	return r.DecodePayload(ctx, Payload{Data: value})
+}
+
+// DecodePayload returns a key or a value as JSON.
+func (r *Registry) DecodePayload(ctx context.Context, p Payload) ([]byte, error) {
+	id, data, ok := p.Split()
+	if !ok {
 		return nil, errors.New("it names no schema")
 	}
-	id := binary.BigEndian.Uint32(value[1:])
-	c, err := r.codec(ctx, id)
+	c, err := r.codec(ctx, cacheKey{id, p.Subject()})
 	if err != nil {
 		return nil, &SchemaError{id, err}
 	}
-	text, err := c.toJSON(value[frame:])
+	text, err := c.toJSON(data)
 	if err != nil {
-		err = fmt.Errorf("it does not fit schema %d: %w", id, err)
+		err = fmt.Errorf("it does not fit schema %v: %w", id, err)
 	}
 	return text, err
 }
 
 // Encoder returns a function that encodes JSON as framed values with the latest schema of a subject.
-func (r *Registry) Encoder(ctx context.Context, subject string) (func(text []byte) ([]byte, error), error) {
-	var s schema
-	if err := r.get(ctx, &s, "subjects", subject, "versions", "latest"); err != nil {
-		return nil, fmt.Errorf("subject %s: %w", subject, err)
+func (r *Registry) Encoder(ctx context.Context, subject string) (encode func(text []byte) ([]byte, error), err error) {
+	s := &Schema{Subject: subject}
+	if err = r.Do(ctx, http.MethodGet, Path("subjects", subject, "versions", "latest"), nil, s); err == nil {
+		encode, err = r.encoder(ctx, s)
 	}
-	c, err := r.compile(ctx, &s)
 	if err != nil {
 		return nil, fmt.Errorf("subject %s: %w", subject, err)
+	}
+	return encode, nil
+}
+
+// EncoderByID is like [Registry.Encoder] for the schema that has an ID in the default context.
+func (r *Registry) EncoderByID(ctx context.Context, id uint32) (encode func(text []byte) ([]byte, error), err error) {
+	s, err := r.fetch(ctx, cacheKey{id: SchemaID{Number: id}})
+	if err == nil {
+		encode, err = r.encoder(ctx, s)
+	}
+	if err != nil {
+		return nil, &SchemaError{SchemaID{Number: id}, err}
+	}
+	return encode, nil
+}
+
+func (r *Registry) encoder(ctx context.Context, s *Schema) (func(text []byte) ([]byte, error), error) {
+	if err := s.checkNoEncryption(); err != nil {
+		return nil, err
+	}
+	c, err := r.compile(ctx, s)
+	if err != nil {
+		return nil, err
 	}
 	begin := binary.BigEndian.AppendUint32([]byte{0}, s.ID)
 	return func(text []byte) ([]byte, error) {
@@ -112,123 +142,91 @@ func (r *Registry) Encoder(ctx context.Context, subject string) (func(text []byt
 	}, nil
 }
 
-func (r *Registry) codec(ctx context.Context, id uint32) (codec, error) {
+func (r *Registry) codec(ctx context.Context, key cacheKey) (codec, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if c, ok := r.byID[id]; ok {
+	if c, ok := r.codecs[key]; ok {
 		if c == nil {
 			return nil, ErrUnknown
 		}
 		return c, nil
 	}
-	var s schema
-	if err := r.get(ctx, &s, "schemas", "ids", fmt.Sprint(id)); err != nil {
-		if errors.Is(err, ErrUnknown) {
-			r.byID[id] = nil
+	var c codec
+	s, err := r.fetch(ctx, key)
+	switch {
+	case err != nil:
+	case s.Type == "JSON": // Decoding needs no schema.
+		c = jsonSchema{}
+	default:
+		c, err = r.compile(ctx, s)
+	}
+	if err == nil || s == nil && errors.Is(err, ErrUnknown) {
+		if len(r.codecs) >= maxCached {
+			clear(r.codecs)
 		}
-		return nil, err
-	}
-	if s.Type == "JSON" { // Decoding needs no schema, and many use drafts that the validator does not support.
-		r.byID[id] = jsonSchema{}
-		return jsonSchema{}, nil
-	}
-	c, err := r.compile(ctx, &s)
-	if err == nil {
-		r.byID[id] = c
+		r.codecs[key] = c
 	}
 	return c, err
 }
 
-// schema is a schema as the registry returns it.
-type schema struct {
-	ID         uint32 `json:"id"`
-	Text       string `json:"schema"`
-	Type       string `json:"schemaType"` // Empty means Avro.
-	References []struct {
-		Name    string `json:"name"`
-		Subject string `json:"subject"`
-		Version int    `json:"version"`
-	} `json:"references"`
-}
-
-func (r *Registry) compile(ctx context.Context, s *schema) (codec, error) {
-	others := map[string]string{}
-	order, err := r.collect(ctx, s, others)
-	if err != nil {
-		return nil, err
+func (r *Registry) fetch(ctx context.Context, key cacheKey) (*Schema, error) {
+	s, path := &Schema{ID: key.id.Number}, Path("schemas", "ids", key.id.String())
+	if key.id.GUID != "" {
+		path, key.subject = Path("schemas", "guids", key.id.GUID), ""
 	}
-	switch s.Type {
-	case "", "AVRO":
-		texts := make([]string, len(order))
-		for i, name := range order {
-			texts[i] = others[name]
+	if key.subject != "" {
+		hint := "?subject=" + url.QueryEscape(key.subject)
+		err := r.Do(ctx, http.MethodGet, path+hint, nil, s)
+		if err == nil {
+			// References are relative to the schema's context, which older registries reveal only here.
+			var subjects []string
+			if s.Subject == "" && len(s.References) > 0 && r.Do(ctx, http.MethodGet, path+"/subjects"+hint, nil, &subjects) == nil && len(subjects) > 0 {
+				s.Subject = subjects[0]
+			}
+			return s, nil
 		}
-		return newAvro(s.Text, texts)
-	case "PROTOBUF":
-		return newProtobuf(s.Text, others)
-	case "JSON":
-		return newJSONSchema(s.Text, others)
-	}
-	return nil, fmt.Errorf("a schema of the kind %s is not known", s.Type)
-}
-
-// collect fetches the schemas that s references, keyed by reference name. It returns the names with dependencies
-// first.
-func (r *Registry) collect(ctx context.Context, s *schema, found map[string]string) (order []string, err error) {
-	for _, ref := range s.References {
-		if _, ok := found[ref.Name]; ok {
-			continue
-		}
-		if len(found) == maxReferences {
-			return nil, fmt.Errorf("it needs more than %d others", maxReferences)
-		}
-		var other schema
-		if err := r.get(ctx, &other, "subjects", ref.Subject, "versions", fmt.Sprint(ref.Version)); err != nil {
-			return nil, fmt.Errorf("%s, to which it refers: %w", ref.Name, err)
-		}
-		found[ref.Name] = other.Text
-		needed, err := r.collect(ctx, &other, found)
-		if err != nil {
+		// With another subject name strategy, the schema is not registered under that subject.
+		if failure, ok := errors.AsType[*ResponseError](err); !ok || failure.Status != http.StatusNotFound && failure.Status != http.StatusForbidden {
 			return nil, err
 		}
-		order = append(append(order, needed...), ref.Name)
 	}
-	return order, nil
+	if err := r.Do(ctx, http.MethodGet, path, nil, s); err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
-func (r *Registry) get(ctx context.Context, into any, path ...string) error {
-	for i := range path {
-		path[i] = url.PathEscape(path[i])
+func (r *Registry) compile(ctx context.Context, s *Schema) (codec, error) {
+	source := &Source{Type: s.Type, Text: s.Text, ByName: map[string]string{}}
+	if err := r.collect(ctx, s, source); err != nil {
+		return nil, err
 	}
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, r.base.JoinPath(path...).String(), http.NoBody)
-	if err != nil {
-		return err
-	}
-	q.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
-	a, err := r.http.Do(q)
-	if err != nil {
-		return err
-	}
-	defer a.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(a.Body, maxAnswer+1))
-	switch {
-	case err != nil:
-		return err
-	case len(body) > maxAnswer:
-		return fmt.Errorf("the registry's answer has more than %d bytes", maxAnswer)
-	case a.StatusCode != http.StatusOK:
-		var why struct {
-			Code    int `json:"error_code"`
-			Message string
+	return source.compile()
+}
+
+// collect fetches the schemas that s references, directly or not.
+func (r *Registry) collect(ctx context.Context, s *Schema, into *Source) error {
+	for _, ref := range s.References {
+		if _, ok := into.ByName[ref.Name]; ok {
+			continue
 		}
-		_ = json.Unmarshal(body, &why) // A proxy in front of the registry may respond in another format.
-		if why.Code == codeNoSchema {
-			return fmt.Errorf("the registry answers %s: %w", a.Status, ErrUnknown)
+		if len(into.ByName) == maxReferences {
+			return fmt.Errorf("it needs more than %d others", maxReferences)
 		}
-		return errors.New(strings.TrimSuffix(fmt.Sprintf("the registry answers %s: %s", a.Status, why.Message), ": "))
-	}
-	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("%s is no schema registry: %w", r.base.Redacted(), err)
+		other := &Schema{Subject: ref.Subject}
+		if rest, inContext := strings.CutPrefix(s.Subject, ":."); inContext && !strings.HasPrefix(ref.Subject, ":.") {
+			name, _, _ := strings.Cut(rest, ":")
+			other.Subject = ":." + name + ":" + ref.Subject
+		}
+		// Records outlive the soft deletion of their schema and of what it references.
+		if err := r.Do(ctx, http.MethodGet, Path("subjects", other.Subject, "versions", fmt.Sprint(ref.Version))+"?deleted=true", nil, other); err != nil {
+			return fmt.Errorf("%s, to which it refers: %w", ref.Name, err)
+		}
+		into.ByName[ref.Name] = other.Text
+		if err := r.collect(ctx, other, into); err != nil {
+			return err
+		}
+		into.Ordered = append(into.Ordered, other.Text)
 	}
 	return nil
 }

@@ -231,7 +231,7 @@ func TestNoSchema(t *testing.T) {
 	if missing != 1 {
 		t.Errorf("asked %d times", missing)
 	}
-	r.base.User = nil
+	r.bases[0].User = nil
 	_, err := r.Decode(t.Context(), []byte{0, 0, 0, 0, 1, 0})
 	if without := new(SchemaError); !errors.As(err, &without) || errors.Is(err, ErrUnknown) {
 		t.Error(err)
@@ -272,7 +272,7 @@ func TestAddresses(t *testing.T) {
 		}
 	}
 	r := registry(t)
-	r.base.User = nil
+	r.bases[0].User = nil
 	if _, err := r.Decode(t.Context(), []byte{0, 0, 0, 0, 1, 0}); err == nil || !strings.Contains(err.Error(), "401") {
 		t.Error(err)
 	}

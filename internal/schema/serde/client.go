@@ -1,0 +1,140 @@
+package serde
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+)
+
+const (
+	// maxResponseBytes limits the size of a registry response.
+	maxResponseBytes = 16 << 20
+	// maxAttempts, firstRetryDelay and maxRetryDelay apply while a registry is overloaded. The delay doubles, unless the
+	// registry names one.
+	maxAttempts     = 6
+	firstRetryDelay = 250 * time.Millisecond
+	maxRetryDelay   = 20 * time.Second
+	// codeNoSchema is the registry's error code for an unknown schema ID.
+	codeNoSchema = 40403
+)
+
+// ErrUnknown is wrapped by errors of [Registry.Decode] if the registry has no schema with that ID. The value may
+// then be other data that starts with a zero byte, such as a number.
+var ErrUnknown = errors.New("it has no such schema")
+
+// ResponseError is an error response of the registry.
+type ResponseError struct {
+	Status  int    `json:"-"`
+	Code    int    `json:"error_code"`
+	Message string `json:"message"`
+
+	retryAfter string
+}
+
+func (e *ResponseError) Error() string {
+	message := e.Message
+	if e.Code == codeNoSchema {
+		message = ErrUnknown.Error()
+	}
+	return strings.TrimSuffix(fmt.Sprintf("the registry answers %d %s: %s", e.Status, http.StatusText(e.Status), message), ": ")
+}
+
+// Is matches [ErrUnknown].
+func (e *ResponseError) Is(target error) bool { return target == ErrUnknown && e.Code == codeNoSchema }
+
+// parseAddresses parses URLs that are separated by commas. A comma in a password does not separate.
+func parseAddresses(list string) (bases []*url.URL, err error) {
+	for _, address := range strings.Split(strings.ReplaceAll(strings.ReplaceAll(list, ", http", ",http"), ",http", "\nhttp"), "\n") {
+		base, err := url.Parse(strings.TrimRight(address, "/") + "/")
+		if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
+			return nil, errors.New("want http://HOST:PORT or https://HOST, and %23, %25 and %2F for #, % and / in a password") // The error of url.Parse shows the password.
+		}
+		bases = append(bases, base)
+	}
+	return bases, nil
+}
+
+// Path joins and escapes the segments of a path for [Registry.Do].
+func Path(segments ...string) string {
+	escaped := make([]string, len(segments))
+	for i, segment := range segments {
+		escaped[i] = url.PathEscape(segment)
+	}
+	return strings.Join(escaped, "/")
+}
+
+// Do sends a request with a JSON body, unless that is nil, and decodes the response into result. path is relative to the
+// registry's URL and may have a query. Do retries while the registry is overloaded, and tries its other URLs if one cannot
+// be reached.
+func (r *Registry) Do(ctx context.Context, method, path string, body, result any) (err error) {
+	var encoded []byte
+	if body != nil {
+		if encoded, err = json.Marshal(body); err != nil {
+			return err
+		}
+	}
+	transient := []int{http.StatusTooManyRequests, http.StatusRequestTimeout, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
+	for attempt, unreachable := 0, 0; ; {
+		current := r.preferred.Load()
+		err = r.send(ctx, r.bases[int(current)%len(r.bases)], method, path, encoded, result)
+		response, responded := errors.AsType[*ResponseError](err)
+		switch _, failed := errors.AsType[*url.Error](err); {
+		case ctx.Err() != nil:
+			return err
+		case failed && unreachable+1 < len(r.bases):
+			unreachable++
+		case responded && slices.Contains(transient, response.Status) && attempt+1 < maxAttempts:
+			delay := firstRetryDelay << attempt
+			if seconds, err := strconv.ParseUint(response.retryAfter, 10, 16); err == nil {
+				delay = time.Duration(seconds) * time.Second
+			}
+			backoff.Sleep(ctx, min(delay, maxRetryDelay))
+			attempt, unreachable = attempt+1, 0
+		default:
+			return err
+		}
+		r.preferred.CompareAndSwap(current, (current+1)%int32(len(r.bases)))
+	}
+}
+
+func (r *Registry) send(ctx context.Context, base *url.URL, method, path string, body []byte, result any) error {
+	q, err := http.NewRequestWithContext(ctx, method, base.String()+path, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	q.Header.Set("Accept", "application/vnd.schemaregistry.v1+json, application/json")
+	if body != nil {
+		q.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	}
+	response, err := r.http.Do(q)
+	if err != nil {
+		return err
+	}
+	defer response.Body.Close()
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes+1))
+	switch {
+	case err != nil:
+		return err
+	case len(text) > maxResponseBytes:
+		return fmt.Errorf("the registry's response has more than %d bytes", maxResponseBytes)
+	case response.StatusCode != http.StatusOK:
+		failure := &ResponseError{Status: response.StatusCode, retryAfter: response.Header.Get("Retry-After")}
+		_ = json.Unmarshal(text, failure) // A proxy in front of the registry may respond in another format.
+		return failure
+	}
+	if err := json.Unmarshal(text, result); err != nil {
+		return fmt.Errorf("%s is no schema registry: %w", base.Redacted(), err)
+	}
+	return nil
+}

@@ -1,0 +1,79 @@
+package serde
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Schema is a schema as the registry takes and returns it.
+type Schema struct {
+	Subject    string      `json:"subject,omitempty"`
+	Version    int32       `json:"version,omitempty"`
+	ID         uint32      `json:"id,omitempty"`
+	Type       string      `json:"schemaType,omitempty"` // Empty means Avro.
+	References []Reference `json:"references,omitempty"`
+	RuleSet    *RuleSet    `json:"ruleSet,omitempty"`
+	Text       string      `json:"schema"`
+}
+
+// Reference names a version of a subject that a schema uses.
+type Reference struct {
+	Name    string `json:"name"`
+	Subject string `json:"subject"`
+	Version int    `json:"version"`
+}
+
+// RuleSet holds the rules that Confluent's serializers apply to each record.
+type RuleSet struct {
+	DomainRules   []Rule `json:"domainRules,omitempty"`
+	EncodingRules []Rule `json:"encodingRules,omitempty"`
+}
+
+// Rule is what this package needs to know of a rule. It runs none.
+type Rule struct {
+	Name     string `json:"name"`
+	Type     string `json:"type"`
+	Disabled bool   `json:"disabled,omitempty"`
+}
+
+func (s *Schema) checkNoEncryption() error {
+	if s.RuleSet == nil {
+		return nil
+	}
+	for _, rule := range slices.Concat(s.RuleSet.DomainRules, s.RuleSet.EncodingRules) {
+		if strings.HasPrefix(strings.ToUpper(rule.Type), "ENCRYPT") && !rule.Disabled {
+			return fmt.Errorf("its rule %q requires encryption, which Barnabas cannot do: use a serializer that has the key", rule.Name)
+		}
+	}
+	return nil
+}
+
+// Source is the text of a schema and of all that it references.
+type Source struct {
+	Type, Text string
+	// Ordered has each referenced text after those that it references itself. ByName has them by their reference names.
+	Ordered []string
+	ByName  map[string]string
+}
+
+func (s *Source) compile() (codec, error) {
+	switch s.Type {
+	case "", "AVRO":
+		return newAvro(s.Text, s.Ordered)
+	case "PROTOBUF":
+		return newProtobuf(s.Text, s.ByName)
+	case "JSON":
+		return newJSONSchema(s.Text, s.ByName)
+	}
+	return nil, fmt.Errorf("a schema of the kind %s is not known", s.Type)
+}
+
+// Validator returns a function that checks the data which [Payload.Split] returns. It is safe for concurrent use.
+func (s *Source) Validator() (func(data []byte) error, error) {
+	c, err := s.compile()
+	if err != nil {
+		return nil, err
+	}
+	return c.validate, nil
+}
