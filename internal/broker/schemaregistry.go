@@ -4,11 +4,13 @@ import (
 	"context"
 	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // schemaRegistry is the node's schema registry and its topic. Both are created on first use, and need not be stopped.
@@ -38,4 +40,8 @@ func (b *Broker) schemas() *schemaRegistry {
 
 func (b *Broker) serveSchemaLog(ctx context.Context, request []byte) []byte {
 	return b.schemas().topic.Serve(ctx, request)
+}
+
+func (b *Broker) validateSchemas(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error {
+	return b.schemas().registry.ValidateBatch(ctx, topic, rules, batch)
 }

@@ -48,12 +48,26 @@ type Topic struct {
 	SyncEach       bool // flush.messages is 1: acks=1 is also acknowledged after a sync
 	ValidateHeader bool // record.validation is header: records are not walked
 
+	Schemas SchemaValidation
+
 	// The replicas subject to [Cluster.Throttle], in the format of [IsThrottled]
 	// (*.replication.throttled.replicas).
 	ThrottledLeaders, ThrottledFollowers string
 
 	Dafka bool // dafka.producers is not empty: only Dafka producers write to the topic
 }
+
+// SchemaValidation says which produced records are checked against the schema registry. The zero value checks none.
+type SchemaValidation struct {
+	Key, Value string // key.schema.validation and value.schema.validation: "id", ValidatePayload, or empty for none
+	AnySubject bool   // schema.validation.subjects is any
+}
+
+// ValidatePayload is the level of schema validation that also decodes the data.
+const ValidatePayload = "payload"
+
+// IsEnabled reports whether anything is checked.
+func (v *SchemaValidation) IsEnabled() bool { return v.Key != "" || v.Value != "" }
 
 // Compression says how batches are stored. Type is one of Kafka's words: producer, uncompressed, gzip, snappy, lz4, zstd.
 type Compression struct {
@@ -170,6 +184,11 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 		FsyncAcks:      v.text("durability") == "fsync" || v.int("flush.messages") == 1,
 		SyncEach:       v.int("flush.messages") == 1,
 		ValidateHeader: v.text("record.validation") == "header",
+
+		Schemas: SchemaValidation{
+			Key: strings.TrimPrefix(v.text("key.schema.validation"), "none"), Value: strings.TrimPrefix(v.text("value.schema.validation"), "none"),
+			AnySubject: v.text("schema.validation.subjects") == "any",
+		},
 
 		ThrottledLeaders:   strings.Join(v.list("leader.replication.throttled.replicas"), ","),
 		ThrottledFollowers: strings.Join(v.list("follower.replication.throttled.replicas"), ","),

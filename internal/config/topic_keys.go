@@ -92,6 +92,12 @@ func topicRows() []row {
 			"Publishes the topic's committed records to Dafka consumers, if the broker has dafka.enable."},
 		{"dafka.producers", List, "", nil, ours, works,
 			"Addresses of the Dafka producers whose partitions are those of this topic, in the order of the partitions. The broker keeps the list; nobody else can change it, or write to the topic."},
+		{"key.schema.validation", String, "none", oneOf("none", "id", "payload"), ours, works,
+			"Rejects produced records unless the key has the ID of a schema in the built-in registry (id), and also matches that schema (payload)."},
+		{"value.schema.validation", String, "none", oneOf("none", "id", "payload"), ours, works,
+			"Rejects produced records unless the value has the ID of a schema in the built-in registry (id), and also matches that schema (payload)."},
+		{"schema.validation.subjects", String, "topic", oneOf("topic", "any"), ours, works,
+			"The subjects whose schemas pass schema validation: TOPIC-key and TOPIC-value (topic), or all (any), for producers with another subject name strategy."},
 	}
 }
 
@@ -142,6 +148,9 @@ func topicParseOrder() []string {
 		"retention.topic.bytes",
 		"dafka.publish",
 		"dafka.producers",
+		"key.schema.validation",
+		"value.schema.validation",
+		"schema.validation.subjects",
 	}
 }
 

@@ -83,6 +83,10 @@ func SettingValues(k dynconfig.Kind, key string) []string {
 		return []string{"CreateTime", "LogAppendTime"}
 	case "durability":
 		return []string{"fsync", "os"}
+	case "key.schema.validation", "value.schema.validation":
+		return []string{"none", "id", "payload"}
+	case "schema.validation.subjects":
+		return []string{"topic", "any"}
 	case "record.validation":
 		return []string{"full", "header"}
 	}

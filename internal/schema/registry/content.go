@@ -4,10 +4,11 @@ import (
 	"cmp"
 	"crypto/md5"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
 // The schema types. Avro is the default, and is stored as the empty string.
@@ -124,9 +125,5 @@ func (c *content) guid() string {
 	if c.hasAnnotations() {
 		_, _ = io.WriteString(digest, c.annotations())
 	}
-	return formatGUID(digest.Sum(nil))
-}
-
-func formatGUID(b []byte) string {
-	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+	return serde.FormatGUID(digest.Sum(nil))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
 	"github.com/barnabas-log/barnabas/internal/schema/jsonschema"
 	"github.com/barnabas-log/barnabas/internal/schema/protoschema"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
 const (
@@ -30,15 +31,14 @@ type parsed interface {
 
 // dependencies are the schemas that a schema references, directly or not.
 type dependencies struct {
-	texts  []string // Each comes after those that it references.
-	byName map[string]string
-	seen   map[*version]bool
-	bytes  int
+	serde.Source
+	seen  map[*version]bool
+	bytes int
 }
 
-func (s *state) dependenciesOf(context string, c *content) (*dependencies, error) {
-	d := &dependencies{byName: map[string]string{}, seen: map[*version]bool{}}
-	return d, d.add(s, context, c)
+func (s *state) sourceOf(context string, c *content) (*serde.Source, error) {
+	d := &dependencies{Source: serde.Source{Type: c.Type, Text: c.Text, ByName: map[string]string{}}, seen: map[*version]bool{}}
+	return &d.Source, d.add(s, context, c)
 }
 
 func (d *dependencies) add(s *state, context string, c *content) error {
@@ -57,9 +57,9 @@ func (d *dependencies) add(s *state, context string, c *content) error {
 			if err := d.add(s, contextOf(v.Subject), &v.content); err != nil {
 				return err
 			}
-			d.texts = append(d.texts, v.Text)
+			d.Ordered = append(d.Ordered, v.Text)
 		}
-		d.byName[r.Name] = v.Text
+		d.ByName[r.Name] = v.Text
 	}
 	return nil
 }
@@ -69,21 +69,21 @@ func (s *state) parse(context string, c *content, isNew bool) (parsed, error) {
 	if strings.TrimSpace(c.Text) == "" {
 		return nil, errors.New(`"schema" is empty`)
 	}
-	d, err := s.dependenciesOf(context, c)
+	d, err := s.sourceOf(context, c)
 	if err != nil {
 		return nil, err
 	}
 	switch c.typeName() {
 	case avroType:
-		return avroschema.Parse(c.Text, d.texts, isNew)
+		return avroschema.Parse(c.Text, d.Ordered, isNew)
 	case jsonType:
-		return jsonschema.Parse(c.Text, d.byName)
+		return jsonschema.Parse(c.Text, d.ByName)
 	case protobufType:
-		schema, err := protoschema.Compile(c.Text, d.byName)
+		schema, err := protoschema.Compile(c.Text, d.ByName)
 		if err != nil || !isNew {
 			return schema, err
 		}
-		return protoschema.Compile(schema.Canonical(), d.byName) // The text that is stored must compile too.
+		return protoschema.Compile(schema.Canonical(), d.ByName) // The text that is stored must compile too.
 	}
 	return nil, fmt.Errorf("the schemaType %q is not AVRO, JSON or PROTOBUF", c.Type)
 }
@@ -128,7 +128,8 @@ func (s *state) formatted(v *version, format string) (*version, error) {
 
 // derived caches what is computed from the content of a version.
 type derived struct {
-	digests atomic.Pointer[digests]
+	digests   atomic.Pointer[digests]
+	validator atomic.Pointer[func(data []byte) error]
 }
 
 type digests struct{ canonical, normalized [sha256.Size]byte }

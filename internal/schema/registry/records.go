@@ -45,7 +45,7 @@ type modeValue struct {
 
 type configValue struct {
 	Subject string `json:"subject,omitempty"`
-	config
+	scopeConfig
 }
 
 type deleteSubjectValue struct {
@@ -101,7 +101,7 @@ func (s *state) apply(rawKey, value []byte) error {
 	case k.Type == schemaKey:
 		return s.applySchema(subject, k.Version, value)
 	case k.Type == configKey:
-		return decodeThen(value, func(v configValue) { s.configs.Set(subject, v.config) })
+		return decodeThen(value, func(v configValue) { s.configs.Set(subject, v.scopeConfig) })
 	case k.Type == modeKey:
 		return decodeThen(value, func(v modeValue) { s.modes.Set(subject, v.Mode) })
 	case k.Type == noopKey:

@@ -19,8 +19,8 @@ const (
 	lenientPolicy = "LENIENT"
 )
 
-// config holds the settings of a scope: a subject, a context, or the whole registry. Empty fields are inherited.
-type config struct {
+// scopeConfig holds the settings of a scope: a subject, a context, or the whole registry. Empty fields are inherited.
+type scopeConfig struct {
 	Alias            string    `json:"alias,omitempty"`
 	Normalize        *bool     `json:"normalize,omitempty"`
 	Level            string    `json:"compatibilityLevel,omitempty"`
@@ -33,7 +33,7 @@ type config struct {
 }
 
 // over returns c with its empty fields taken from base.
-func (c config) over(base config) config {
+func (c scopeConfig) over(base scopeConfig) scopeConfig {
 	c.Alias, c.Normalize, c.Level = cmp.Or(c.Alias, base.Alias), cmp.Or(c.Normalize, base.Normalize), cmp.Or(c.Level, base.Level)
 	c.Policy, c.Group = cmp.Or(c.Policy, base.Policy), cmp.Or(c.Group, base.Group)
 	c.DefaultMetadata, c.OverrideMetadata = cmp.Or(c.DefaultMetadata, base.DefaultMetadata), cmp.Or(c.OverrideMetadata, base.OverrideMetadata)
@@ -49,12 +49,12 @@ func (c config) over(base config) config {
 // scopesOf returns a scope and those that it inherits from, the most specific first.
 func scopesOf(scope string) []string { return []string{scope, contextOf(scope), "", globalContext} }
 
-func (s *state) configFor(scope string) (effective config) {
+func (s *state) configFor(scope string) (effective scopeConfig) {
 	for _, outer := range scopesOf(scope) {
 		c, _ := s.configs.Get(outer)
 		effective = effective.over(c)
 	}
-	return effective.over(config{Level: "BACKWARD"})
+	return effective.over(scopeConfig{Level: "BACKWARD"})
 }
 
 func (s *state) modeFor(scope string) (effective string) {
@@ -93,7 +93,7 @@ func describeScope(scope string) string {
 
 // configUpdate is the body of PUT /config, which has another name for the level than GET.
 type configUpdate struct {
-	config
+	scopeConfig
 	Compatibility string `json:"compatibility,omitempty"`
 	// Alias and Group can be removed with an empty string.
 	Alias          *string `json:"alias,omitempty"`
@@ -106,7 +106,7 @@ func (s *state) setConfig(scope string, u configUpdate) (change, error) {
 	levels := []string{"NONE", "BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE"}
 	u.Compatibility, u.Policy, u.Level = strings.ToUpper(cmp.Or(u.Compatibility, u.Level)), strings.ToUpper(u.Policy), ""
 	old, _ := s.configs.Get(scope)
-	updated := config{Level: u.Compatibility}.over(u.config).over(old)
+	updated := scopeConfig{Level: u.Compatibility}.over(u.scopeConfig).over(old)
 	updated.Alias, updated.Group = *cmp.Or(u.Alias, &old.Alias), *cmp.Or(u.Group, &old.Group)
 	switch {
 	case u.Compatibility != "" && !slices.Contains(levels, u.Compatibility):
@@ -124,7 +124,7 @@ func (s *state) setConfig(scope string, u configUpdate) (change, error) {
 }
 
 // ownConfig returns what is set for a scope. The registry always has a level.
-func (s *state) ownConfig(scope string) (config, error) {
+func (s *state) ownConfig(scope string) (scopeConfig, error) {
 	own, ok := s.configs.Get(scope)
 	switch {
 	case scope == "":

@@ -37,7 +37,7 @@ func (v *version) asDeleted() *version {
 type state struct {
 	bySubject, byID, byGUID *btree.BTreeG[*version]
 	// configs and modes are keyed by subject, by context, or by "" for the whole registry.
-	configs    *btree.Map[string, config]
+	configs    *btree.Map[string, scopeConfig]
 	modes      *btree.Map[string, string]
 	highestIDs *btree.Map[string, int32] // By context.
 	// spellings lists, for a key as this registry writes it, the equivalent keys that other registries have written.
@@ -57,7 +57,7 @@ func newState() *state {
 		bySubject: tree(func(_, _ *version) int { return 0 }),
 		byID:      tree(func(a, b *version) int { return cmp.Compare(a.ID, b.ID) }),
 		byGUID:    tree(func(a, b *version) int { return strings.Compare(a.GUID, b.GUID) }),
-		configs:   new(btree.Map[string, config]), modes: new(btree.Map[string, string]),
+		configs:   new(btree.Map[string, scopeConfig]), modes: new(btree.Map[string, string]),
 		highestIDs: new(btree.Map[string, int32]), spellings: new(btree.Map[string, []string]),
 	}
 }

@@ -235,6 +235,11 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 	if batch.Codec() == record.Zstd && c.Version < zstdProduce {
 		return wire.UnsupportedCompressionType
 	}
+	if rules := &replica.Config().Schemas; rules.IsEnabled() {
+		if err := s.validateSchemas(replica, *rules, batch); err != nil {
+			return err
+		}
+	}
 	o := partition.AppendOptions{AcksAll: p.acks == acksAll}
 	if batch.IsTransactional() {
 		if o.Guard, err = x.verdicts.of(t.Name, in.Index); err != nil {

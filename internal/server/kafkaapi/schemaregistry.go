@@ -2,10 +2,13 @@ package kafkaapi
 
 import (
 	"bytes"
+	"errors"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -49,4 +52,20 @@ func (a *API) TrustedReplica(p model.Partition) (*partition.Partition, error) {
 func (a *API) MayDescribeTopic(client acl.Client, topic string) bool {
 	authorizer := a.authorizer()
 	return authorizer == nil || authorizer.Authorize(client, acl.Describe, acl.Topic, topic).Allowed
+}
+
+// validateSchemas checks a produced batch against the schema registry. It waits for the leader of _schemas if a schema
+// is not known here yet.
+func (s *session) validateSchemas(replica *partition.Partition, rules config.SchemaValidation, batch record.Batch) error {
+	if _, err := replica.State(model.NoEpoch); err != nil {
+		return err
+	}
+	if batch.CRC() != batch.ComputeCRC() { // The append reports it, with an error that the producer retries.
+		return nil
+	}
+	err := s.opts.ValidateSchemas(s.ctx, replica.ID.Topic, rules, batch)
+	if errors.Is(err, record.ErrCodec) || errors.Is(err, record.ErrTooBig) || errors.Is(err, record.ErrCompressed) {
+		return &record.Error{Kind: record.InvalidRecord, Message: err.Error(), Shown: true}
+	}
+	return err
 }
