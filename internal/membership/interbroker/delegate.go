@@ -112,14 +112,17 @@ func (c *Client) SendAlone(ctx context.Context, id model.NodeID, req wire.Reques
 		o.RequestTimeout = maxAloneWait
 		pool = peers.New(o)
 	}
-	defer func() {
-		select {
-		case c.spare <- pool:
-		default:
-			pool.Close()
-		}
-	}()
-	return c.send(ctx, pool, id, req)
+	response, err := c.send(ctx, pool, id, req)
+	if err != nil { // The node may still be serving the request, and the next one on the connection would wait for that.
+		pool.Close()
+		return nil, err
+	}
+	select {
+	case c.spare <- pool:
+	default:
+		pool.Close()
+	}
+	return response, nil
 }
 
 const (
