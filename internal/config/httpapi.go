@@ -1,12 +1,18 @@
 package config
 
-import "net"
+import (
+	"net"
+	"time"
+)
 
 // HTTPAPI holds the settings of the REST proxy, the schema registry and the console.
 type HTTPAPI struct {
 	Enabled      bool     // http.api.enable, with auto resolved
 	Hosts        []string // http.api.hosts
 	MaxBodyBytes int64    // http.api.max.body.bytes
+
+	MaxConsumers        int           // http.api.max.consumers
+	ConsumerIdleTimeout time.Duration // http.api.consumer.idle.timeout.ms
 }
 
 // fillHTTPAPI needs HTTPListen. The API is off by default beyond loopback, because an HTTP listener that was opened
@@ -17,6 +23,7 @@ func (b *Broker) fillHTTPAPI() {
 	host, _, _ := net.SplitHostPort(b.HTTPListen)
 	b.HTTPAPI = HTTPAPI{
 		Enabled: enable.text == "true" || enable.text == "auto" && isLoopback(host), MaxBodyBytes: b.int("http.api.max.body.bytes"),
-		Hosts: append([]string(nil), hosts.list...),
+		Hosts:        append([]string(nil), hosts.list...),
+		MaxConsumers: int(b.int("http.api.max.consumers")), ConsumerIdleTimeout: time.Duration(b.int("http.api.consumer.idle.timeout.ms")) * time.Millisecond,
 	}
 }

@@ -44,10 +44,15 @@ func AsError(err error) *Error {
 		e.Code = 40301
 	case wire.UnknownTopicOrPartition, wire.UnknownTopicID:
 		e.Code = 40401
+	case wire.GroupIDNotFound:
+		e.Code = 404
+	case wire.MessageTooLarge, wire.RecordListTooLarge:
+		e.Code = 41303
 	case wire.ThrottlingQuotaExceeded:
 		e.Code = 429
 	case wire.InvalidTopicException, wire.InvalidConfig, wire.InvalidRequest, wire.InvalidPartitions, wire.InvalidReplicationFactor,
-		wire.InvalidReplicaAssignment, wire.InvalidGroupID, wire.TopicAlreadyExists, wire.PolicyViolation, wire.SecurityDisabled:
+		wire.InvalidReplicaAssignment, wire.InvalidGroupID, wire.TopicAlreadyExists, wire.PolicyViolation, wire.SecurityDisabled,
+		wire.InvalidRecord, wire.InvalidTimestamp, wire.OffsetMetadataTooLarge, wire.TopicDeletionDisabled:
 		e.Code = 40002
 	default:
 		if isKafka && code.Retriable() || errors.Is(err, context.DeadlineExceeded) {

@@ -1,0 +1,22 @@
+package broker
+
+import (
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/server/restproxy"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func (b *Broker) registerRESTProxy(g *gateway.Gateway) *restproxy.Proxy {
+	return restproxy.Register(g, restproxy.Options{
+		Self: b.NodeID(), ClusterID: b.ClusterID(), AutoCreateTopics: b.config.AutoCreateTopics,
+		MaxConsumers: b.config.HTTPAPI.MaxConsumers, ConsumerIdleTimeout: b.config.HTTPAPI.ConsumerIdleTimeout,
+		Brokers: func() (live []model.NodeID) {
+			for _, broker := range b.quorum.Image().Brokers() {
+				if !broker.Fenced {
+					live = append(live, broker.ID)
+				}
+			}
+			return live
+		},
+	})
+}

@@ -1,0 +1,128 @@
+package restproxy
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+)
+
+// The functions in this file split JSON into its values without copying or examining them. encoding/json visits
+// each byte twice, which alone takes longer than the rest of a produce request. They check the punctuation between
+// the values, and the caller must validate each value that it receives.
+
+var errMalformedJSON = errors.New("malformed JSON")
+
+// eachMember calls visit for the members of an object.
+func eachMember(object []byte, visit func(name string, value []byte) error) error {
+	return eachItem(object, '{', '}', func(text []byte) (rest []byte, err error) {
+		quoted, rest := cutValue(text)
+		if len(quoted) == 0 || quoted[0] != '"' || len(rest) == 0 || rest[0] != ':' {
+			return nil, errMalformedJSON
+		}
+		name, err := memberName(quoted)
+		value, rest := cutValue(skipSpace(rest[1:]))
+		if err != nil || len(value) == 0 {
+			return nil, errMalformedJSON
+		}
+		return rest, visit(name, value)
+	})
+}
+
+// memberName does not allocate for the names that each record has.
+func memberName(quoted []byte) (string, error) {
+	switch string(quoted) {
+	case `"key"`:
+		return "key", nil
+	case `"value"`:
+		return "value", nil
+	}
+	var name string
+	err := json.Unmarshal(quoted, &name)
+	return name, err
+}
+
+// eachElement calls visit for the elements of an array.
+func eachElement(array []byte, visit func(value []byte) error) error {
+	return eachItem(array, '[', ']', func(text []byte) ([]byte, error) {
+		value, rest := cutValue(text)
+		if len(value) == 0 {
+			return nil, errMalformedJSON
+		}
+		return rest, visit(value)
+	})
+}
+
+// eachItem walks a comma-separated list between two brackets. consume returns the text after one item.
+func eachItem(text []byte, opening, closing byte, consume func([]byte) ([]byte, error)) (err error) {
+	if len(text) < 2 || text[0] != opening || text[len(text)-1] != closing {
+		return errMalformedJSON
+	}
+	if text = skipSpace(text[1 : len(text)-1]); len(text) == 0 {
+		return nil
+	}
+	for {
+		if text, err = consume(text); err != nil || len(text) == 0 {
+			return err
+		}
+		if text[0] != ',' {
+			return errMalformedJSON
+		}
+		text = skipSpace(text[1:])
+	}
+}
+
+// cutValue returns the value at the start of text, or nothing if it is incomplete, and the rest without leading space.
+func cutValue(text []byte) (value, rest []byte) {
+	depth := 0
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '"':
+			if i = closingQuote(text, i); i < 0 {
+				return nil, nil
+			}
+		case '{', '[':
+			depth++
+			continue
+		case '}', ']':
+			depth--
+		case ',', ':', ' ', '\t', '\r', '\n':
+			if depth == 0 {
+				return text[:i], skipSpace(text[i:])
+			}
+		default:
+			continue
+		}
+		if depth <= 0 {
+			return text[:i+1], skipSpace(text[i+1:])
+		}
+	}
+	if depth > 0 {
+		return nil, nil
+	}
+	return text, nil
+}
+
+// closingQuote returns the index of the quote that ends the string which opens at i, or -1.
+func closingQuote(text []byte, i int) int {
+	for {
+		n := bytes.IndexByte(text[i+1:], '"')
+		if n < 0 {
+			return -1
+		}
+		i += n + 1
+		backslashes := 0
+		for text[i-1-backslashes] == '\\' {
+			backslashes++
+		}
+		if backslashes%2 == 0 {
+			return i
+		}
+	}
+}
+
+func skipSpace(text []byte) []byte {
+	for len(text) > 0 && (text[0] == ' ' || text[0] == '\n' || text[0] == '\t' || text[0] == '\r') {
+		text = text[1:]
+	}
+	return text
+}

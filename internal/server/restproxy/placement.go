@@ -1,0 +1,173 @@
+package restproxy
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// An instance lives on the broker that ranks first for its key at its creation (rendezvous hashing), so all nodes
+// agree on where a name is taken and find it with one hop. It stays there when brokers join, so a node tries the
+// others in the order of their rank before it reports that an instance does not exist.
+
+// These headers are only honoured in forwarded requests.
+const (
+	forwardIDHeader = "Barnabas-Forward-Id"
+	// undeliveredHeader names a forwarded poll whose response has not reached the client.
+	undeliveredHeader = "Barnabas-Undelivered"
+	// absentHeader marks the response of a node that does not have the instance.
+	absentHeader = "Barnabas-Instance-Absent"
+)
+
+// rankBrokers returns the live brokers and this node, with the preferred host of an instance first.
+func (p *Proxy) rankBrokers(k instanceKey) []model.NodeID {
+	brokers := p.opts.Brokers()
+	if !slices.Contains(brokers, p.opts.Self) {
+		brokers = append(brokers, p.opts.Self)
+	}
+	scores := map[model.NodeID][]byte{}
+	for _, id := range brokers {
+		score := sha256.Sum256(fmt.Appendf(nil, "%d %q %q %q", id, k.user, k.group, k.name))
+		scores[id] = score[:]
+	}
+	slices.SortFunc(brokers, func(a, b model.NodeID) int { return bytes.Compare(scores[a], scores[b]) })
+	return brokers
+}
+
+// onInstance runs an endpoint on the node that has the instance in the path, with the instance's turn.
+func (p *Proxy) onInstance(e endpoint) endpoint {
+	serve := e.serve
+	e.serve = func(q *request) error {
+		in := q.instance
+		defer context.AfterFunc(in.ctx, q.abort)()
+		if err := in.acquire(q.ctx); err != nil {
+			return err
+		}
+		defer in.release()
+		err := serve(q)
+		if err != nil && in.ctx.Err() != nil {
+			return errNoInstance(in.key)
+		}
+		return err
+	}
+	return p.onInstanceHost(e)
+}
+
+// onInstanceHost is onInstance for an endpoint that must not wait for a running poll.
+func (p *Proxy) onInstanceHost(e endpoint) endpoint {
+	serve := e.serve
+	e.serve = func(q *request) error {
+		key := instanceKey{q.caller.User, q.PathValue("group"), q.PathValue("instance")}
+		if err := q.authorize(acl.Read, acl.Group, key.group); err != nil {
+			return err
+		}
+		if _, err := q.readBody(); err != nil {
+			return err
+		}
+		if q.caller.Forwarded {
+			q.forwardID = q.Header.Get(forwardIDHeader)
+		}
+		if q.instance = p.instances.enter(key, q); q.instance == nil {
+			return p.forwardToInstance(q, key)
+		}
+		defer p.instances.leave(q.instance, q)
+		if id := q.Header.Get(undeliveredHeader); id != "" && q.caller.Forwarded {
+			return p.takeBackPoll(q, id)
+		}
+		return serve(q)
+	}
+	return e
+}
+
+func (p *Proxy) forwardToInstance(q *request, key instanceKey) error {
+	if q.caller.Forwarded {
+		q.w.Header().Set(absentHeader, "true")
+		return errNoInstance(key)
+	}
+	q.setTimeout(maxPollTimeout + startupGrace + requestTimeout)
+	var firstFailure error
+	for _, node := range p.rankBrokers(key) {
+		if node == p.opts.Self {
+			continue
+		}
+		id := rand.Text()
+		response, err := q.forward(q.ctx, node, forwardIDHeader, id)
+		if err == nil && response.header.Get(absentHeader) != "" {
+			continue
+		}
+		if err == nil && q.lifetime.Err() == nil && q.relay(response) == nil {
+			return nil
+		}
+		if q.Method == http.MethodGet { // It may have been a poll, whose records must not be lost.
+			ctx, cancel := context.WithTimeout(p.ctx, closeTimeout)
+			_, _ = q.forward(ctx, node, undeliveredHeader, id) // If the node is down, so is the instance.
+			cancel()
+		}
+		if err == nil || q.ctx.Err() != nil {
+			return err
+		}
+		if firstFailure == nil {
+			firstFailure = err
+		}
+	}
+	if firstFailure != nil {
+		return firstFailure
+	}
+	return errNoInstance(key)
+}
+
+// takeBackPoll ends a forwarded poll, or returns to its records if it has already responded.
+func (p *Proxy) takeBackPoll(q *request, id string) error {
+	in := q.instance
+	p.instances.abortForwarded(in, id)
+	if err := in.acquire(q.ctx); err != nil {
+		return err
+	}
+	defer in.release()
+	if in.lastPollID == id {
+		in.rewind(in.lastPoll)
+		in.lastPoll = nil
+	}
+	q.w.WriteHeader(http.StatusNoContent)
+	return nil
+}
+
+// forward sends the request to another node with one more header, and returns the response.
+func (q *request) forward(ctx context.Context, to model.NodeID, header, value string) (*recordedResponse, error) {
+	out := q.Clone(ctx)
+	out.Header.Del(forwardIDHeader)
+	out.Header.Del(undeliveredHeader)
+	out.Header.Set(header, value)
+	if q.TLS != nil {
+		out.Header.Set("X-Forwarded-Proto", "https")
+	}
+	response := &recordedResponse{header: http.Header{}}
+	return response, q.caller.Forward(response, out, q.body, to)
+}
+
+func (q *request) relay(r *recordedResponse) error {
+	maps.Copy(q.w.Header(), r.header)
+	q.w.WriteHeader(r.status)
+	if r.Len() == 0 {
+		return nil
+	}
+	return q.write(r.Bytes())
+}
+
+// recordedResponse is an [http.ResponseWriter] in memory.
+type recordedResponse struct {
+	bytes.Buffer
+	header http.Header
+	status int
+}
+
+func (r *recordedResponse) Header() http.Header    { return r.header }
+func (r *recordedResponse) WriteHeader(status int) { r.status = status }

@@ -1,0 +1,234 @@
+package restproxy
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const (
+	// consumerBufferBytes is what a consumer fetches ahead, and the most that a response carries.
+	consumerBufferBytes = 4 << 20
+	maxRecordsPerPoll   = 5000
+	// defaultPollTimeout is the default of consumer.request.timeout.ms.
+	defaultPollTimeout = time.Second
+	// maxPollTimeout stays below the idle timeout of most load balancers.
+	maxPollTimeout = 50 * time.Second
+	// startupGrace is how much longer than its timeout a first poll waits for the group to form and for the first
+	// fetch. It exceeds group.initial.rebalance.delay.ms and the heartbeat interval of the other members.
+	startupGrace = 10 * time.Second
+	// pollStep is the shortest poll, and how often a first poll checks whether the consumer has caught up.
+	pollStep = 25 * time.Millisecond
+	// closeTimeout bounds the last commit and leaving the group.
+	closeTimeout = 5 * time.Second
+)
+
+// reader consumes records as one caller and renders them as JSON. It is not safe for concurrent use.
+type reader struct {
+	cluster  *cluster.Map
+	consumer *consume.Consumer // Nil before start.
+	// starting means that there has been no poll since the partitions or positions were set.
+	starting               bool
+	keyFormat, valueFormat format
+	schemas                *serde.Registry
+	releaseSlot            func()
+}
+
+// newReader takes one of the node's consumer slots, which close returns.
+func (p *Proxy) newReader(c *gateway.Caller, keyFormat, valueFormat format) (*reader, error) {
+	select {
+	case p.consumerSlots <- struct{}{}:
+	default:
+		return nil, gateway.Errorf(42901, "node %d has reached http.api.max.consumers (%d): delete unused consumer instances, or retry later", p.opts.Self, p.opts.MaxConsumers)
+	}
+	return &reader{
+		cluster: c.Connect(), keyFormat: keyFormat, valueFormat: valueFormat, schemas: serde.NewWithClient(c.HTTPClient()),
+		releaseSlot: func() { <-p.consumerSlots },
+	}, nil
+}
+
+func (r *reader) start(o consume.Options) {
+	o.BufferBytes, o.MaxBytes, o.MaxRecords = consumerBufferBytes, consumerBufferBytes, maxRecordsPerPoll
+	o.Refresh = 30 * time.Second
+	r.consumer, r.starting = consume.New(r.cluster, o), true
+}
+
+// stop closes the consumer. start can be called again afterwards.
+func (r *reader) stop(ctx context.Context) (err error) {
+	if r.consumer != nil {
+		ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+		defer cancel()
+		err = r.consumer.Close(ctx)
+		r.consumer = nil
+	}
+	return err
+}
+
+func (r *reader) close(ctx context.Context) error {
+	defer r.releaseSlot()
+	defer r.cluster.Close()
+	return r.stop(ctx)
+}
+
+// poll returns no records and no error after the timeout. A first poll continues until it is known that there are
+// no records, so that an empty response means the same as it does later.
+func (r *reader) poll(ctx context.Context, timeout time.Duration) ([]cluster.Record, error) {
+	starting, graceEnd := r.starting, time.Now().Add(timeout+startupGrace)
+	r.starting = false
+	for wait := max(timeout, pollStep); ; wait = pollStep {
+		step, cancel := context.WithTimeout(ctx, wait)
+		records, err := r.consumer.Poll(step)
+		timedOut := step.Err() != nil && ctx.Err() == nil && errors.Is(err, context.DeadlineExceeded)
+		cancel()
+		switch {
+		case !timedOut || gateway.AsError(err).Code == 40301:
+			return records, err
+		case !starting || r.caughtUp() || errors.Is(err, wire.UnknownTopicOrPartition) || time.Now().After(graceEnd):
+			return nil, nil
+		}
+	}
+}
+
+func (r *reader) caughtUp() bool {
+	assigned := r.consumer.Assignment()
+	for _, p := range assigned {
+		if lag, known := r.consumer.Lag(p); !known || lag > 0 {
+			return false
+		}
+	}
+	return len(assigned) > 0
+}
+
+// firstOffsets returns the offset of the first record of each partition.
+func firstOffsets(records []cluster.Record) map[model.Partition]model.Offset {
+	first := map[model.Partition]model.Offset{}
+	for i := len(records) - 1; i >= 0; i-- {
+		first[model.Partition{Topic: records[i].Topic, Index: records[i].Partition}] = records[i].Offset
+	}
+	return first
+}
+
+// rewind returns to records that the client has not received, so that they are neither skipped nor committed.
+func (r *reader) rewind(to map[model.Partition]model.Offset) {
+	for p, offset := range to {
+		_ = r.consumer.Seek(p, offset) // The new owner of a revoked partition starts at the committed offset.
+		r.starting = true
+	}
+}
+
+// consumedRecord is a record in a response.
+type consumedRecord struct {
+	Topic     string          `json:"topic"`
+	Key       json.RawMessage `json:"key"`
+	Value     json.RawMessage `json:"value"`
+	Partition int32           `json:"partition"`
+	Offset    model.Offset    `json:"offset"`
+	Timestamp *int64          `json:"timestamp,omitempty"`
+	Headers   []headerV2      `json:"headers,omitempty"`
+}
+
+// render appends a record to out as one line of JSON, without the line break.
+func (r *reader) render(ctx context.Context, out *bytes.Buffer, from *cluster.Record) (err error) {
+	to := consumedRecord{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset}
+	undecodable := func(field string, f format) error {
+		return gateway.Errorf(42206, "the %s at offset %d of %s-%d cannot be read as %s: %v; seek past it, or use the binary format",
+			field, from.Offset, from.Topic, from.Partition, f, err)
+	}
+	if to.Key, err = r.keyFormat.toJSON(ctx, r.schemas, from.Key); err != nil {
+		return undecodable("key", r.keyFormat)
+	}
+	if to.Value, err = r.valueFormat.toJSON(ctx, r.schemas, from.Value); err != nil {
+		return undecodable("value", r.valueFormat)
+	}
+	if !from.Timestamp.IsZero() {
+		to.Timestamp = new(from.Timestamp.UnixMilli())
+	}
+	to.Headers = mapSlice(from.Headers, func(h record.Header) headerV2 { return headerV2(h) })
+	e := json.NewEncoder(out)
+	e.SetEscapeHTML(false)
+	if err := e.Encode(to); err != nil {
+		return err
+	}
+	out.Truncate(out.Len() - 1)
+	return nil
+}
+
+// pollLimits bound one response.
+type pollLimits struct {
+	timeout      time.Duration
+	bytes, count int64
+}
+
+func pollParameters() []parameter {
+	return []parameter{
+		{name: "timeout", jsonType: "integer", description: "Milliseconds to wait for the first record, at most 50000."},
+		{name: "max_bytes", jsonType: "integer", description: "Limit of the stored keys and values in the response. One record is always returned."},
+		{name: "count", jsonType: "integer", description: "Limit of the number of records. One record is always returned."},
+	}
+}
+
+func (q *request) pollLimits(defaultTimeout time.Duration) (l pollLimits, err error) {
+	ms, err := q.queryInt("timeout", defaultTimeout.Milliseconds())
+	if err != nil {
+		return l, err
+	}
+	l.timeout = time.Duration(min(ms, maxPollTimeout.Milliseconds())) * time.Millisecond
+	if l.bytes, err = q.queryInt("max_bytes", consumerBufferBytes); err != nil {
+		return l, err
+	}
+	l.bytes = min(l.bytes, consumerBufferBytes)
+	l.count, err = q.queryInt("count", maxRecordsPerPoll)
+	return l, err
+}
+
+// respond polls once and writes the records as a JSON array. It rewinds to the records that it leaves out, and
+// returns where those that it wrote begin. A record that cannot be decoded ends the array, or is the error if it is
+// the first.
+func (r *reader) respond(q *request, l pollLimits) (written map[model.Partition]model.Offset, err error) {
+	q.setTimeout(l.timeout + startupGrace + requestTimeout)
+	records, err := r.poll(q.ctx, l.timeout)
+	if _, ok := errors.AsType[*consume.OffsetError](err); ok {
+		return nil, gateway.Errorf(40903, "%v", err)
+	} else if err != nil {
+		return nil, err
+	}
+	out := bytes.NewBufferString("[")
+	n := 0
+	for size := int64(0); n < len(records); n++ {
+		if size += int64(storedSize(&records[n])); n > 0 && (size > l.bytes || int64(n) >= l.count) {
+			break
+		}
+		if err = r.render(q.ctx, out, &records[n]); err != nil {
+			break
+		}
+		out.WriteByte(',')
+	}
+	if n == 0 && err != nil || q.lifetime.Err() != nil {
+		r.rewind(firstOffsets(records))
+		return nil, errors.Join(err, q.lifetime.Err())
+	}
+	q.w.Header().Set("Content-Type", r.valueFormat.mediaType())
+	if q.write(append(bytes.TrimSuffix(out.Bytes(), []byte(",")), "]\n"...)) != nil {
+		n = 0
+	}
+	r.rewind(firstOffsets(records[n:]))
+	return firstOffsets(records[:n]), nil
+}
+
+func storedSize(r *cluster.Record) int {
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
+}

@@ -1,0 +1,289 @@
+package httpapi_test
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
+)
+
+const (
+	binaryRecords = "Content-Type: application/vnd.kafka.binary.v2+json"
+	jsonRecords   = "Content-Type: application/vnd.kafka.json.v2+json"
+	stringRecords = "Content-Type: application/vnd.kafka.string.v2+json"
+)
+
+func (c *testCluster) createRESTTopic(name string, partitions int32) {
+	c.t.Helper()
+	must(c.t, c.kafka.Admin().CreateTopics(c.t.Context(), admin.NewTopic{Name: name, Partitions: partitions}))
+	c.awaitMetadata()
+}
+
+// storedRecords reads the first n records of a topic with the Kafka protocol.
+func (c *testCluster) storedRecords(topic string, n int) (records []cluster.Record) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), testTimeout)
+	defer cancel()
+	consumer := consume.New(c.kafka.Admin().Cluster(), consume.Options{Topics: []string{topic}})
+	defer consumer.Close(ctx)
+	for len(records) < n {
+		more, err := consumer.Poll(ctx)
+		must(c.t, err)
+		records = append(records, more...)
+	}
+	return records
+}
+
+// expectValues fails unless the response is a list of records with these JSON values, separated by spaces.
+func (r response) expectValues(t testing.TB, want string) {
+	t.Helper()
+	var records []struct{ Value json.RawMessage }
+	var values []string
+	err := json.Unmarshal([]byte(r.body), &records)
+	for _, record := range records {
+		values = append(values, string(record.Value))
+	}
+	if err != nil || r.status != 200 || strings.Join(values, " ") != want {
+		t.Errorf("got %d %s\nwant the values %s", r.status, r.body, want)
+	}
+}
+
+func TestProduceV2(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, "auto.create.topics.enable=false", "message.max.bytes=2000")
+	n := c.nodes[0]
+	c.createRESTTopic("letters", 1)
+	n.do("", "POST /topics/letters", `{"records":[{"key":"aw==","value":"\/\/8=","headers":[{"key":"h","value":"dg=="},{"key":"h","value":null}]},{"key":"","value":null}]}`, binaryRecords).
+		expect(t, 200, `{"offsets":[{"partition":0,"offset":0,"error_code":null,"error":null},{"partition":0,"offset":1,"error_code":null,"error":null}],"key_schema_id":null,"value_schema_id":null}`)
+	n.do("", "POST /topics/letters/partitions/0", `{"records": [ {"value": {"id": 9007199254740993, "s": "<\"]}"}} ]}`, jsonRecords).expect(t, 200, `"offset":2`)
+	var got []string
+	for _, r := range c.storedRecords("letters", 3) {
+		got = append(got, fmt.Sprintf("%q %v %q %v %q", r.Key, r.Key == nil, r.Value, r.Value == nil, r.Headers))
+	}
+	if want := `"k" false "\xff\xff" false [{"h" "v"} {"h" ""}]; "" false "" true []; "" true "{\"id\":9007199254740993,\"s\":\"<\\\"]}\"}" false []`; strings.Join(got, "; ") != want {
+		t.Errorf("stored %s\nwant   %s", strings.Join(got, "; "), want)
+	}
+
+	for body, want := range map[string]string{
+		`{"records":[{"value":"YQ=="},{"value":"not base64"}]}`: `42203,"message":"record 1: invalid value`,
+		`{"records":[{"value":"YQ==","partition":1}]}`:          `40402,`,
+		`{"records":[{"value":"YQ==","partition":-1}]}`:         `40402,`,
+		`{"records":[{"valeu":"YQ=="}]}`:                        `422,"message":"record 0: unknown or repeated field \"valeu\"`,
+		`{"records":[{"value":"YQ=="}],"value_schema_id":1}`:    `422,"message":"the binary format takes no value schema`,
+		`{"records":[{"value":"YQ=="},]}`:                       `400,`,
+		`{"records":[]}`:                                        `422,`,
+		``:                                                      `422,`,
+	} {
+		if r := n.do("", "POST /topics/letters", body, binaryRecords); !strings.Contains(r.body, `{"error_code":`+want) {
+			t.Errorf("%s: got %s, want %s", body, r.body, want)
+		}
+	}
+	n.do("", "POST /topics/letters", `{"records":[{"value":1}]}`, "Content-Type: application/x-www-form-urlencoded").expect(t, 415, "application/vnd.kafka.FORMAT.v2+json")
+	n.do("", "POST /topics/missing", `{"records":[{"value":1}]}`, jsonRecords).expect(t, 404, "40401")
+	n.do("", "GET /topics/letters/partitions/0/offsets", "").expect(t, 200, `{"beginning_offset":0,"end_offset":3}`)
+	n.do("", "POST /topics/letters", `{"records":[{"value":"`+strings.Repeat("x", 3000)+`"}]}`, stringRecords).expect(t, 200, `{"partition":null,"offset":null,"error_code":41303,`)
+
+	// A pooled producer must use added partitions at once.
+	n.do("", "POST /topics/letters", `{"records":[{"value":1}]}`, jsonRecords).expect(t, 200, `"offset":3`)
+	must(t, c.kafka.Admin().AddPartitions(t.Context(), "letters", 7))
+	c.awaitMetadata()
+	for _, key := range []string{"a", "b", "c"} {
+		want := produce.JavaPartitioner(&cluster.Record{Key: []byte(`"` + key + `"`)}, 7)
+		n.do("", "POST /topics/letters", `{"records":[{"key":"`+key+`"}]}`, jsonRecords).expect(t, 200, fmt.Sprintf(`"partition":%d,`, want))
+	}
+
+	n.do("", "GET /brokers", "").expect(t, 200, `{"brokers":[1]}`)
+	n.do("", "GET /topics", "").expect(t, 200, `["letters"]`)
+	n.do("", "GET /topics/letters", "").expect(t, 200, `"cleanup.policy":"delete"`)
+	n.do("", "GET /topics/letters/partitions", "").expect(t, 200, `{"partition":6,`)
+	n.do("", "GET /topics/letters/partitions/6", "").expect(t, 200, `{"partition":6,"leader":1,"replicas":[{"broker":1,"leader":true,"in_sync":true}]}`)
+	n.do("", "GET /topics/letters/partitions/7", "").expect(t, 404, "40402")
+}
+
+func TestConsumerInstanceOnEveryNode(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, secured...)
+	c.createRESTTopic("letters", 1)
+	c.allow(admin.ACL{Resource: admin.ACLResourceGroup, Name: "castle", Principal: "User:*", Operation: admin.ACLOperationRead})
+	c.allow(admin.ACL{Resource: admin.ACLResourceTopic, Name: "letters", Principal: "User:olga", Operation: admin.ACLOperationAll})
+	turn := 0
+	do := func(request, body string, headers ...string) response { // A load balancer without affinity.
+		t.Helper()
+		turn++
+		return c.nodes[turn%3].do("olga", request, body, headers...)
+	}
+	const k = " /consumers/castle/instances/k"
+	const partition = `{"partitions":[{"topic":"letters","partition":0}]}`
+	do("POST /topics/letters", `{"records":[{"value":1},{"value":2},{"value":3},{"value":4}]}`, jsonRecords).expect(t, 200, `"offset":3`)
+	config := `{"name":"k","format":"json","auto.offset.reset":"earliest","auto.commit.enable":"false"}`
+	do("POST /consumers/castle", config).expect(t, 200, `{"instance_id":"k","base_uri":"`+c.nodes[turn%3].url()+k[1:]+`"}`)
+	for _, n := range c.nodes {
+		do("POST /consumers/castle", config).expect(t, 409, "40902")
+		n.do("hans", "GET"+k+"/records", "").expect(t, 404, "40403")
+		n.do("admin", "DELETE"+k, "").expect(t, 404, "40403")
+	}
+	do("POST /consumers/castle", `{"format":"xml"}`).expect(t, 422, "42204")
+	do("GET"+k+"/records", "").expect(t, 409, "40903")
+	do("POST"+k+"/subscription", `{"topics":["secrets"]}`).expect(t, 403, "40301")
+	do("POST"+k+"/subscription", `{"topics":["letters"]}`).expect(t, 204, "")
+	do("GET"+k+"/subscription", "").expect(t, 200, `{"topics":["letters"]}`)
+	do("GET"+k+"/records", "", "Accept: application/vnd.kafka.avro.v2+json").expect(t, 406, "40601")
+	do("HEAD"+k+"/records", "").expect(t, 405, "")
+
+	// The first poll has records although its timeout is too short to join a group.
+	do("GET"+k+"/records?timeout=1&max_bytes=2", "").expectValues(t, "1 2")
+	do("POST"+k+"/offsets", "").expect(t, 204, "")
+	do("GET"+k+"/offsets", partition).expect(t, 200, `{"offsets":[{"topic":"letters","partition":0,"offset":2,"metadata":""}]}`)
+	do("GET"+k+"/records?timeout=1", "").expectValues(t, "3 4")
+	do("GET"+k+"/records?timeout=1", "").expect(t, 200, "[]")
+	do("POST"+k+"/offsets", `{"offsets":[{"topic":"letters","partition":0,"offset":0,"metadata":"m"}]}`).expect(t, 204, "")
+	do("GET"+k+"/offsets", partition).expect(t, 200, `"offset":1,"metadata":"m"`)
+	do("POST"+k+"/offsets", partition).expect(t, 422, `unknown field \"partitions\"`)
+	do("POST"+k+"/offsets", `{"offsets":[{"topic":"letters","partition":9,"offset":0}]}`).expect(t, 404, "40402")
+	do("POST"+k+"/assignments", partition).expect(t, 409, "40903")
+
+	do("DELETE"+k+"/subscription", "").expect(t, 204, "")
+	do("POST"+k+"/assignments", partition).expect(t, 204, "")
+	do("GET"+k+"/assignments", "").expect(t, 200, partition)
+	do("GET"+k+"/records?timeout=1", "").expectValues(t, "2 3 4")
+	do("POST"+k+"/positions", `{"offsets":[{"topic":"letters","partition":0,"offset":3}]}`).expect(t, 204, "")
+	do("GET"+k+"/records?timeout=1", "").expectValues(t, "4")
+	do("POST"+k+"/positions/beginning", partition).expect(t, 204, "")
+	do("GET"+k+"/records?timeout=1&count=1", "").expectValues(t, "1")
+	do("POST"+k+"/positions/end", partition).expect(t, 204, "")
+	do("GET"+k+"/records?timeout=1", "").expect(t, 200, "[]")
+
+	// A poll whose client has left must not swallow the next record, whichever node received it.
+	for i, n := range c.nodes {
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		q, err := http.NewRequestWithContext(ctx, "GET", n.url()+k[1:]+"/records?timeout=50000", nil)
+		must(t, err)
+		q.SetBasicAuth("olga", "secret")
+		if _, err := http.DefaultClient.Do(q); err == nil {
+			t.Error("the poll of an idle topic has returned")
+		}
+		cancel()
+		do("GET"+k+"/subscription", "").expect(t, 200, "") // It waits for the end of the poll.
+		do("POST /topics/letters", fmt.Sprintf(`{"records":[{"value":%d}]}`, i), jsonRecords).expect(t, 200, "")
+		do("GET"+k+"/records?timeout=50000", "").expectValues(t, fmt.Sprint(i))
+	}
+	do("DELETE"+k, "").expect(t, 204, "")
+	do("DELETE"+k, "").expect(t, 404, "40403")
+
+	// Auto-commit covers what was delivered, and not what max_bytes left out.
+	do("POST /consumers/castle", `{"name":"k","format":"json"}`).expect(t, 200, "")
+	do("POST"+k+"/subscription", `{"topic_pattern":"let.*"}`).expect(t, 204, "")
+	do("GET"+k+"/records?max_bytes=1", "").expectValues(t, "2")
+	do("GET"+k+"/subscription", "").expect(t, 200, `{"topics":["letters"]}`)
+	do("DELETE"+k, "").expect(t, 204, "")
+	committed, err := c.kafka.Admin().Committed(t.Context(), "castle", false)
+	if got := committed[model.Partition{Topic: "letters"}]; err != nil || got != 2 {
+		t.Errorf("committed offset %d, %v; want 2", got, err)
+	}
+}
+
+func TestConsumerLimits(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1, "http.api.max.consumers=1", "http.api.consumer.idle.timeout.ms=100").nodes[0]
+	n.do("", "POST /topics/created", `{"records":[{"value":1}]}`, jsonRecords).expect(t, 200, `"offset":0`)
+	n.do("", "POST /consumers/g", `{"name":"idle"}`).expect(t, 200, "")
+	var stream *eventReader
+	eventually(t, "the idle instance has made room", func() bool {
+		stream = n.openEvents("", "/topics/created/events")
+		return stream.status == 200
+	})
+	n.do("", "GET /consumers/g/instances/idle/subscription", "").expect(t, 404, "40403")
+	n.do("", "POST /consumers/g", "").expect(t, 429, "http.api.max.consumers")
+	stream.close()
+	eventually(t, "the stream has made room", func() bool { return n.do("", "POST /consumers/g", "").status == 200 })
+}
+
+type eventReader struct {
+	status int
+	lines  *bufio.Scanner
+	close  func()
+}
+
+func (n *testNode) openEvents(lastEventID, path string) *eventReader {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(n.t.Context(), testTimeout)
+	n.t.Cleanup(cancel)
+	q, err := http.NewRequestWithContext(ctx, "GET", n.url()+path, nil)
+	must(n.t, err)
+	q.Header.Set("Last-Event-ID", lastEventID)
+	r, err := http.DefaultClient.Do(q)
+	must(n.t, err)
+	if r.StatusCode != 200 {
+		r.Body.Close()
+	}
+	return &eventReader{r.StatusCode, bufio.NewScanner(r.Body), cancel}
+}
+
+// expect reads one event, whose lines are joined by "|", and checks how it begins.
+func (e *eventReader) expect(t testing.TB, prefix string) {
+	t.Helper()
+	var lines []string
+	for e.lines.Scan() && (e.lines.Text() != "" || lines == nil) {
+		if line := e.lines.Text(); line != "" && line[0] != ':' {
+			lines = append(lines, line)
+		}
+	}
+	if got := strings.Join(lines, "|"); !strings.HasPrefix(got, prefix) {
+		t.Errorf("got the event %s\nwant %s", got, prefix)
+	}
+}
+
+func TestReadWithoutInstance(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1)
+	n := c.nodes[0]
+	c.createRESTTopic("letters", 2)
+	send := func(partition int, records string) {
+		t.Helper()
+		n.do("", fmt.Sprint("POST /topics/letters/partitions/", partition), `{"records":[`+records+`]}`, stringRecords).expect(t, 200, "")
+	}
+	send(0, `{"key":"k","value":"{\n\"a\": 1}","headers":[{"key":"h","value":"dg=="}]},{"value":"2"},{"value":"text"}`)
+
+	const read = "GET /topics/letters/partitions/0/records"
+	n.do("", read+"?count=1", "").expect(t, 200, `"headers":[{"key":"h","value":"dg=="}]`).expectValues(t, `"ewoiYSI6IDF9"`)
+	n.do("", read+"?offset=1", "", "Accept: application/vnd.kafka.string.v2+json").expectValues(t, `"2" "text"`)
+	n.do("", read+"?format=json&key_format=string", "").expectValues(t, `{"a":1} 2`)
+	n.do("", read+"?format=json&offset=2", "").expect(t, 422, "the value at offset 2 of letters-0 cannot be read as json")
+	n.do("", read+"?offset=3", "").expect(t, 200, "[]")
+	n.do("", read+"?offset=4", "").expect(t, 416, "begins at 0 and ends at 3")
+
+	const events = "/topics/letters/events?format=json&key_format=string"
+	live := n.openEvents("", events)
+	live.expect(t, "id: 3,0")
+	all := n.openEvents("", events+"&from=earliest")
+	all.expect(t, "id: 0,0")
+	all.expect(t, `id: 1,0|data: {"topic":"letters","key":"k","value":{"a":1},"partition":0,"offset":0,"timestamp":`)
+	all.close()
+	resumed := n.openEvents("1,0", events)
+	resumed.expect(t, "id: 1,0")
+	resumed.expect(t, `id: 2,0|data: {"topic":"letters","key":null,"value":2,`)
+	resumed.expect(t, `id: 3,0|event: undecodable|data: {"error_code":42206,`)
+	send(1, `{"value":"true"}`)
+	for _, stream := range []*eventReader{live, resumed} {
+		stream.expect(t, `id: 3,1|data: {"topic":"letters","key":null,"value":true,"partition":1,`)
+	}
+	n.do("", "GET "+events, "", "Last-Event-ID: 1,2,3").expect(t, 400, "Last-Event-ID")
+	n.do("", "GET "+events, "", "Last-Event-ID: -1").expect(t, 400, "Last-Event-ID")
+
+	n.stop()
+	for live.lines.Scan() {
+	}
+	if err := live.lines.Err(); err != nil {
+		t.Errorf("the stream did not end cleanly at shutdown: %v", err)
+	}
+}
