@@ -171,12 +171,13 @@ func (c *comparison) someBranch(alternatives choice, w valueSet) []problem {
 			}
 			continue
 		}
-		for j, other := range alternatives.branches {
-			if alternatives.exclusive && j != i && !c.excludes(other, w) && !requiresUndeclared(other, w) {
-				return problemf("ONE_OF_AMBIGUOUS", "a value may match both alternative %d and %d of oneOf", i, j)
-			}
+		j := slices.IndexFunc(alternatives.branches, func(other *node) bool {
+			return alternatives.exclusive && other != branch && !c.excludes(other, w) && !requiresUndeclared(other, w)
+		})
+		if j < 0 {
+			return nil
 		}
-		return nil
+		problems = problemf("ONE_OF_AMBIGUOUS", "a value may match both alternative %d and %d of oneOf", i, j)
 	}
 	return problems
 }

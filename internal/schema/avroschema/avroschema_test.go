@@ -1,0 +1,119 @@
+package avroschema
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/twmb/avro"
+
+	"github.com/barnabas-log/barnabas/internal/schema/schematest"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+)
+
+func mustParse(t *testing.T, text string) *Schema {
+	t.Helper()
+	s, err := Parse(text, nil, true)
+	if err != nil {
+		t.Fatalf("%s: %v", text, err)
+	}
+	return s
+}
+
+func TestInvalidSchemasAreRejected(t *testing.T) {
+	record := func(fields string) string { return `{"type":"record","name":"A","fields":[` + fields + `]}` }
+	for text, want := range map[string]string{
+		`string`:                              "invalid JSON",
+		`7`:                                   "is not a type",
+		`["int",["long"]]`:                    "another union",
+		`["int",{"type":"int"}]`:              "int twice",
+		`{"type":"array"}`:                    `no "items"`,
+		`{"type":"fixed","name":"F"}`:         `"size"`,
+		record(`{"name":"a-b","type":"int"}`): "must consist of letters",
+		record(`{"name":"a","type":"B"}`):     `A: field a: the type "B" is not defined`,
+		record(`{"name":"a","type":"int"},{"name":"a","type":"int"}`): "defined twice",
+		record(`{"name":"a","type":` + record(``) + `}`):              "defined twice",
+		`{"type":"enum","name":"E","symbols":["A"],"default":"B"}`:    "not one of the symbols",
+		strings.Repeat("[", 600) + strings.Repeat("]", 600):           "levels deep",
+	} {
+		if _, err := Parse(text, nil, true); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.100s: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+// appendRandom appends a random value in Avro's binary encoding.
+func appendRandom(b []byte, s *Schema, random *rand.Rand) []byte {
+	switch s.kind {
+	case "boolean":
+		return append(b, byte(random.IntN(2)))
+	case "int":
+		return binary.AppendVarint(b, int64(random.Int32()))
+	case "long":
+		return binary.AppendVarint(b, random.Int64())
+	case "float":
+		return append(b, 0, 0, 0, 0x3f)
+	case "double":
+		return append(b, 0, 0, 0, 0, 0, 0, 0, 0x3f)
+	case "bytes", "string":
+		return append(b, 2, 'K')
+	case "fixed":
+		return append(b, make([]byte, s.size)...)
+	case "enum":
+		return binary.AppendVarint(b, random.Int64N(int64(len(s.symbols))))
+	case "array":
+		return append(appendRandom(append(b, 2), s.element, random), 0)
+	case "map":
+		return append(appendRandom(append(b, 2, 2, 'k'), s.element, random), 0)
+	case "union":
+		i := random.IntN(len(s.branches))
+		if len(b) > 200 && s.branches[0].kind == "null" { // This ends a recursive value.
+			i = 0
+		}
+		return appendRandom(binary.AppendVarint(b, int64(i)), s.branches[i], random)
+	}
+	for _, f := range s.fields {
+		b = appendRandom(b, f.schema, random)
+	}
+	return b
+}
+
+func TestCompatibleReaderDecodesTheWritersData(t *testing.T) {
+	compatible := 0
+	for seed := range seeds.Each(t, 2000) {
+		readerText, writerText := schematest.AvroPair(seed)
+		reader, writer := mustParse(t, readerText), mustParse(t, writerText)
+		if again := mustParse(t, writer.Canonical()); again.Canonical() != writer.Canonical() || Incompatibilities(again, writer) != nil {
+			t.Fatalf("printing changes %s", writerText)
+		}
+		if Incompatibilities(reader, writer) != nil {
+			continue
+		}
+		compatible++
+		resolved, err := avro.Resolve(avro.MustParse(writerText), avro.MustParse(readerText))
+		random := rand.New(rand.NewPCG(seed, 0))
+		for i := 0; i < 20 && err == nil; i++ {
+			_, err = resolved.Decode(appendRandom(nil, writer, random), new(any))
+		}
+		if err != nil {
+			t.Errorf("%v\nreader %s\nwriter %s", err, readerText, writerText)
+		}
+	}
+	if total := seeds.Count(2000); !seeds.Single() && (compatible < total/5 || compatible > total*9/10) {
+		t.Errorf("%d of %d pairs are compatible", compatible, total)
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	reader, writer := schematest.AvroPair(1)
+	f.Add(reader, writer)
+	f.Fuzz(func(t *testing.T, reader, writer string) {
+		r, readerErr := Parse(reader, nil, true)
+		w, writerErr := Parse(writer, nil, true)
+		if readerErr == nil && writerErr == nil {
+			Incompatibilities(r, w)
+			mustParse(t, r.Normalized())
+		}
+	})
+}
