@@ -45,3 +45,12 @@ func (b *Broker) serveSchemaLog(ctx context.Context, request []byte) []byte {
 func (b *Broker) validateSchemas(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error {
 	return b.schemas().registry.ValidateBatch(ctx, topic, rules, batch)
 }
+
+// serveRegistryTunnel serves a Kafka client's request to the schema registry. It gives no access to the other HTTP routes.
+func (b *Broker) serveRegistryTunnel(ctx context.Context, client acl.Client, request []byte) []byte {
+	g, err := b.Gateway()
+	if err != nil {
+		return gateway.ForwardedError(gateway.Errorf(50301, "node %d: %v", b.NodeID(), err))
+	}
+	return g.ServeTunneled(ctx, gateway.Identity(client), request, "/subjects", "/schemas", "/compatibility", "/config")
+}

@@ -285,7 +285,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable, ServeHTTP: b.serveForwardedHTTP,
-		ServeSchemaLog: b.serveSchemaLog, ValidateSchemas: b.validateSchemas,
+		ServeSchemaLog: b.serveSchemaLog, ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)

@@ -66,7 +66,11 @@ func TestScripts(t *testing.T) {
 
 // scriptBroker runs a broker until the script is over and returns its address.
 func scriptBroker(env *testscript.Env) string {
-	return serveProcess(env.T().(testing.TB), env.Defer, env.WorkDir)
+	var flags []string
+	if strings.HasSuffix(env.WorkDir, "script-schema") {
+		flags = []string{"-o", "http.api.enable=true"}
+	}
+	return serveProcess(env.T().(testing.TB), env.Defer, env.WorkDir, flags...)
 }
 
 // serveProcess starts "barnabas serve" with its data under dir, and returns its address. It passes the function that stops

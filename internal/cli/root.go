@@ -28,6 +28,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/partitioncmd"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/cli/recordcmd"
+	"github.com/barnabas-log/barnabas/internal/cli/schemacmd"
 	"github.com/barnabas-log/barnabas/internal/cli/securitycmd"
 	"github.com/barnabas-log/barnabas/internal/cli/servecmd"
 	"github.com/barnabas-log/barnabas/internal/cli/shellcmd"
@@ -105,7 +106,7 @@ func addCommands(root *cobra.Command) {
 	topic.AddCommand(recordcmd.NewProduce(), recordcmd.NewTopicConsume()) // This is where rpk has them.
 	section("Server", servecmd.New(), servecmd.NewFormat(), servecmd.NewDev(), dafkacmd.New())
 	section("Record", recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), shellcmd.New(NewRoot))
-	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta())
+	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta(), schemacmd.New())
 	section("Group and transaction", groupcmd.New(), groupcmd.NewRollback(), groupcmd.NewCoord(), txncmd.New())
 	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), configcmd.New())
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())

@@ -8,6 +8,7 @@ import (
 // HTTPAPI holds the settings of the REST proxy, the schema registry and the console.
 type HTTPAPI struct {
 	Enabled      bool     // http.api.enable, with auto resolved
+	Explicit     bool     // http.api.enable is true, so the API is not meant for this machine only
 	Hosts        []string // http.api.hosts
 	MaxBodyBytes int64    // http.api.max.body.bytes
 
@@ -23,7 +24,7 @@ func (b *Broker) fillHTTPAPI() {
 	host, _, _ := net.SplitHostPort(b.HTTPListen)
 	b.HTTPAPI = HTTPAPI{
 		Enabled: enable.text == "true" || enable.text == "auto" && isLoopback(host), MaxBodyBytes: b.int("http.api.max.body.bytes"),
-		Hosts:        append([]string(nil), hosts.list...),
+		Hosts: append([]string(nil), hosts.list...), Explicit: enable.text == "true",
 		MaxConsumers: int(b.int("http.api.max.consumers")), ConsumerIdleTimeout: time.Duration(b.int("http.api.consumer.idle.timeout.ms")) * time.Millisecond,
 	}
 }

@@ -3,7 +3,6 @@ package clientconfig
 import (
 	"cmp"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -181,11 +180,7 @@ func (p *Properties) Settings() (*Settings, error) {
 		}
 		s.Brokers = append(s.Brokers, address)
 	}
-	if s.Registry, _, _ = strings.Cut(p.get("schema.registry.url"), ","); s.Registry != "" {
-		if user, password, ok := strings.Cut(p.get("schema.registry.basic.auth.user.info"), ":"); ok {
-			s.Registry = strings.Replace(s.Registry, "://", "://"+url.UserPassword(user, password).String()+"@", 1)
-		}
-	}
+	p.readRegistry(s)
 	protocol := strings.ToUpper(p.get("security.protocol"))
 	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
 		return nil, cmp.Or(p.err, fmt.Errorf("security.protocol %s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", quoteWord(protocol)))

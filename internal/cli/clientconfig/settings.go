@@ -42,15 +42,21 @@ type Settings struct {
 
 	// Registry is the address of the cluster's schema registry, with its own user and password.
 	Registry string `yaml:"registry"`
+	// RegistryTLS holds the certificate files for that registry, or is nil. RegistryToken is its bearer token.
+	RegistryTLS   *Settings `yaml:"-"`
+	RegistryToken string    `yaml:"-"`
 	// Acks, Compression and Isolation are defaults for the flags of those names. Group is group.id.
 	Acks, Compression, Isolation, Group string `yaml:"-"`
 }
 
-// Over returns base with the fields replaced that are set in s. Credentials are dropped if s names another user.
+// Over returns base with the fields replaced that are set in s. Credentials are dropped if s names another user or registry.
 func (s *Settings) Over(base *Settings) *Settings {
 	merged := *base
 	if s.User != "" && s.User != base.User {
 		merged.Password, merged.Token, merged.Delegated = "", "", false
+	}
+	if s.Registry != "" && s.Registry != base.Registry {
+		merged.RegistryToken = ""
 	}
 	from, to := reflect.ValueOf(s).Elem(), reflect.ValueOf(&merged).Elem()
 	for i := range from.NumField() {

@@ -76,10 +76,12 @@ With --time-field, it selects records by a timestamp inside their values, from t
 --count prints only the number of matches. The encoding of each value is detected automatically for this, wherever the output
 goes.
 
-With --encoding, MessagePack and URL-encoded values are printed as JSON, and other binary values in hexadecimal. With --registry,
-values that refer to a schema in the registry (Avro, Protobuf, JSON Schema) are also printed as JSON. Without --encoding, a
-terminal gets text unchanged and other values as with --encoding auto; a pipe or file gets the stored bytes, so pass --encoding
-auto to decode them.
+Keys and values that refer to a schema (Avro, Protobuf, JSON Schema) in the built-in registry, or in the one that --registry names,
+are printed as JSON. --registry none turns that off.
+
+With --encoding, MessagePack and URL-encoded values are printed as JSON, and other binary values in hexadecimal. Without
+--encoding, a terminal gets text unchanged and other values as with --encoding auto; a pipe or file gets the stored bytes, so pass
+--encoding auto to decode them.
 
 With --json, a key or value that is not UTF-8 is null, and its bytes are in keyBase64 or valueBase64. If --encoding is also given,
 JSON values are embedded as JSON.`,
@@ -123,8 +125,8 @@ func (f *consumeFlags) add(cmd *cobra.Command, number int, numberHelp string) {
 	flags.StringVar(&f.format, "format", "", "layout of one record, such as '%k %v', or a Go template with .Topic .Partition .Offset .Timestamp .Time .Key .Value .Headers")
 	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
 	f.level.add(cmd)
-	f.encoding.add(cmd, "decode values for printing: json, url, msgpack, string, hex, schema (with --registry), or auto to detect each value's encoding", string(autoEncoding))
-	addRegistryFlag(cmd, &f.Flags)
+	f.encoding.add(cmd, "decode values for printing: json, url, msgpack, string, hex, schema, or auto to detect each value's encoding", string(autoEncoding))
+	f.AddRegistryFlag(cmd)
 }
 
 // resolve validates the flags, and derives the start position and whether to follow.

@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -57,8 +58,9 @@ Each line is a value, a key and a value with --key-separator, or the fields of -
 literal text that follows it. Both flags accept the escapes \t, \n, \r, \0, \\ and \xNN. With --tombstone, an empty value is
 written as a tombstone, which deletes its key from a compacted topic.
 
---encoding converts each value before it is written. With --registry, values are serialized with the latest schema of the subject
-TOPIC-value.
+--encoding converts each value before it is written. Without it, if the built-in registry or the one that --registry names has the
+subject TOPIC-value or TOPIC-key, values or keys are read as JSON and serialized with its latest schema. --registry none turns
+that off.
 
 Records with a key go to the partition that Kafka's Java client would choose. Records without a key fill one partition's batch and
 then move to another. With --acks all, the default, the producer is idempotent: a request that is retried after a broken
@@ -84,8 +86,8 @@ connection is stored once.`,
 	flags.Int32VarP(&f.partition, "partition", "p", -1, "write to this partition only")
 	flags.StringVarP(&f.compression, "compression", "z", "none", "none, gzip, snappy, lz4 or zstd")
 	flags.StringVar(&f.acks, "acks", "all", "acknowledgments required for a write: 0, 1 or all")
-	f.encoding.add(cmd, "encode values: msgpack, url or schema (with --registry) from a JSON line, bytes from a hex line; json and string only validate")
-	addRegistryFlag(cmd, &f.Flags)
+	f.encoding.add(cmd, "encode values: msgpack, url or schema from a JSON line, bytes from a hex line; json and string only validate")
+	f.AddRegistryFlag(cmd)
 	flags.StringVar(&f.file, "file", "", "read this file instead of standard input")
 	f.addAliases(flags)
 	cmdline.CompleteFlag(cmd, "partition", f.CompletePartitions)
@@ -129,11 +131,13 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 		return err
 	}
 	o.Notes = cmd.ErrOrStderr()
-	encode, err := newValueWriter(cmd.Context(), &f.Flags, topic, f.encoding)
-	if err != nil {
+	m := f.Open()
+	defer m.Close()
+	schemas := newSchemas(cmd.Context(), &f.Flags, m)
+	if err := schemas.checkWritable(f.encoding); err != nil {
 		return err
 	}
-	read, err := f.lineParser(encode)
+	parse, err := f.lineParser()
 	if err != nil {
 		return err
 	}
@@ -146,9 +150,18 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 		defer file.Close()
 		in = file
 	}
-	m := f.Open()
-	defer m.Close()
+	// A named registry is asked first, so that a missing subject creates no topic. The built-in one needs a broker.
+	encoder := sync.OnceValues(func() (recordEncoder, error) { return schemas.newEncoder(topic, f.encoding) })
+	if f.Registry != "" {
+		if _, err := encoder(); err != nil {
+			return err
+		}
+	}
 	t, err := f.awaitTopic(cmd.Context(), m, topic)
+	if err != nil {
+		return err
+	}
+	encode, err := encoder()
 	if err != nil {
 		return err
 	}
@@ -157,7 +170,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	}
 	w := stream.NewWriter(cmd.Context(), m, topic, o)
 	stop := showProgress(cmd.ErrOrStderr(), in, w)
-	err = writeLines(w, cmdline.Interruptible(cmd.Context(), in), read)
+	err = writeLines(w, cmdline.Interruptible(cmd.Context(), in), encode.after(parse))
 	err = errors.Join(err, w.Close())
 	stop()
 	if err != nil {
@@ -199,7 +212,7 @@ func (f *produceFlags) awaitTopic(ctx context.Context, m *cluster.Map, name stri
 }
 
 // lineParser returns a function that converts a line to a record.
-func (f *produceFlags) lineParser(encode func(text []byte) ([]byte, error)) (func(line []byte) (record.Record, error), error) {
+func (f *produceFlags) lineParser() (func(line []byte) (record.Record, error), error) {
 	headers, err := parseHeaders(f.headers)
 	if err != nil {
 		return nil, err
@@ -234,9 +247,6 @@ func (f *produceFlags) lineParser(encode func(text []byte) ([]byte, error)) (fun
 		err := into(line, &r)
 		if f.tombstone && len(r.Value) == 0 {
 			r.Value = nil
-		}
-		if err == nil && r.Value != nil {
-			r.Value, err = encode(r.Value)
 		}
 		return r, err
 	}, nil

@@ -2,87 +2,206 @@ package recordcmd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
-
-	"github.com/spf13/cobra"
+	"sync"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/record"
 )
 
-// errNoRegistry is returned when a schema is needed and no registry is configured.
-var errNoRegistry = usage.Errorf("--encoding schema requires --registry URL, or a registry in the clusters file")
+// errNoRegistry is returned when a schema is needed and there is no registry.
+var errNoRegistry = usage.Errorf("--encoding schema requires --registry URL, a registry in the clusters file, or a broker with http.api.enable=true")
 
 // valueReader returns a record's value in readable form, and whether that is JSON.
 type valueReader func(cluster.Record) (text []byte, isJSON bool, err error)
 
-func addRegistryFlag(cmd *cobra.Command, f *connect.Flags) {
-	cmd.Flags().StringVar(&f.Settings.Registry, "registry", "", "`URL` of a Confluent-compatible schema registry")
+// encoder converts user input to a key or a value.
+type encoder func(text []byte) ([]byte, error)
+
+// schemas reads and writes records by their schemas, for one command.
+type schemas struct {
+	ctx   context.Context
+	flags *connect.Flags
+	// open returns the registry, or nil if there is none. Only its first call asks the broker.
+	open func() (*serde.Registry, error)
 }
 
-// openRegistry returns the registry that the flags or the file of clusters name.
-func openRegistry(f *connect.Flags) (*serde.Registry, error) {
-	if f.Registry == "" {
-		return nil, errNoRegistry
+func newSchemas(ctx context.Context, f *connect.Flags, m *cluster.Map) *schemas {
+	return &schemas{ctx, f, sync.OnceValues(func() (*serde.Registry, error) {
+		if f.Registry == connect.NoRegistry {
+			return nil, nil
+		}
+		r, err := f.OpenRegistry(ctx, m)
+		if errors.Is(err, connect.ErrNoRegistry) {
+			return nil, nil
+		}
+		return r, err
+	})}
+}
+
+// isNamedByFlag reports whether the command line, and not a file, names a registry.
+func (s *schemas) isNamedByFlag() bool {
+	return s.flags.Settings.Registry != "" && s.flags.Registry != connect.NoRegistry
+}
+
+// decode returns a key or a value as JSON, or nil if it has no schema. Unless strict is set, that includes data that
+// only looks as if it had one, such as a number.
+func (s *schemas) decode(r cluster.Record, isKey, strict bool) ([]byte, error) {
+	p := serde.Payload{Topic: r.Topic, IsKey: isKey, Data: r.Value, Headers: r.Headers}
+	if isKey {
+		p.Data = r.Key
 	}
-	r, err := serde.New(f.Registry, f.Timeout)
-	if err != nil {
-		err = usage.Errorf("the address of the schema registry: %w", err)
+	if !p.HasSchema() {
+		return nil, nil
 	}
-	return r, err
+	registry, err := s.open()
+	if registry == nil {
+		return nil, err
+	}
+	text, err := registry.DecodePayload(s.ctx, p)
+	_, lacksSchema := errors.AsType[*serde.SchemaError](err)
+	isBuiltIn := s.flags.Registry == ""
+	switch {
+	case err == nil:
+		return text, nil
+	case strict:
+	case errors.Is(err, serde.ErrUnknown), isBuiltIn && isNotForCaller(err), !lacksSchema && (isBuiltIn || isKey):
+		return nil, nil
+	}
+	return nil, fmt.Errorf("%s-%d at %d: %w", r.Topic, r.Partition, r.Offset, err)
+}
+
+// isNotForCaller reports whether a registry has nothing that the caller could use, as opposed to being unavailable.
+func isNotForCaller(err error) bool {
+	const unsuitableTopic = 50001
+	failure, ok := errors.AsType[*serde.ResponseError](err)
+	return ok && (failure.Status == http.StatusNotFound || failure.Status == http.StatusForbidden || failure.Code == unsuitableTopic)
 }
 
 // newValueReader reads values by their schemas where they name one, and others as the encoding says.
-func newValueReader(ctx context.Context, f *connect.Flags, e encoding) (valueReader, error) {
-	if e != schemaEncoding && (f.Registry == "" || e != noEncoding && e != autoEncoding) {
+func (s *schemas) newValueReader(e encoding) (valueReader, error) {
+	if !e.allowsSchemas() {
 		return e.decodeRecord, nil
 	}
-	registry, err := openRegistry(f)
-	if err != nil {
-		return nil, err
+	if e == schemaEncoding || s.flags.Registry != "" {
+		if registry, err := s.open(); err != nil {
+			return nil, err
+		} else if registry == nil && e == schemaEncoding {
+			return nil, errNoRegistry
+		}
 	}
+	strict := e == schemaEncoding || e == noEncoding && s.isNamedByFlag() // The user said that the values have a schema.
 	return func(r cluster.Record) ([]byte, bool, error) {
-		if r.Value == nil || e != schemaEncoding && !serde.Framed(r.Value) {
-			return e.decodeRecord(r)
+		switch text, err := s.decode(r, false, strict); {
+		case text != nil || err != nil:
+			return text, true, err
+		case e == schemaEncoding && r.Value != nil:
+			return nil, true, fmt.Errorf("%s-%d at %d: it names no schema", r.Topic, r.Partition, r.Offset)
 		}
-		text, err := registry.Decode(ctx, r.Value)
-		if errors.Is(err, serde.ErrUnknown) && (e == autoEncoding || e == noEncoding && f.Settings.Registry == "") { // The user did not say that all values have a schema.
-			return e.decodeRecord(r)
-		}
-		if err != nil {
-			err = fmt.Errorf("%s-%d at %d: %w", r.Topic, r.Partition, r.Offset, err)
-		}
-		return text, true, err
+		return e.decodeRecord(r)
 	}, nil
 }
 
-// newValueWriter returns a function that encodes user input as a value for the topic.
-func newValueWriter(ctx context.Context, f *connect.Flags, topic string, e encoding) (func(text []byte) ([]byte, error), error) {
-	if e == noEncoding && f.Settings.Registry != "" { // On this command line, not in a file.
-		e = schemaEncoding
-	}
-	if e != schemaEncoding && f.Settings.Registry != "" {
-		return nil, usage.Errorf("--registry excludes --encoding %s: it writes values by their schema", e)
-	}
-	switch e {
-	case autoEncoding:
-		return nil, usage.Errorf("--encoding auto is for reading: want %s", strings.Join(encodings, ", "))
-	case schemaEncoding:
-		registry, err := openRegistry(f)
+func (e encoding) allowsSchemas() bool {
+	return e == noEncoding || e == autoEncoding || e == schemaEncoding
+}
+
+// withKeys returns a printer that shows keys with a schema as JSON.
+func (s *schemas) withKeys(print func(cluster.Record) error) func(cluster.Record) error {
+	return func(r cluster.Record) error {
+		key, err := s.decode(r, true, false)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		return registry.Encoder(ctx, topic+"-value")
+		if key != nil {
+			r.Key = key
+		}
+		return print(r)
 	}
-	return func(text []byte) ([]byte, error) {
-		value, err := e.encode(text)
+}
+
+// checkWritable rejects the combinations of flags that produce cannot follow.
+func (s *schemas) checkWritable(e encoding) error {
+	switch {
+	case e != noEncoding && e != schemaEncoding && s.isNamedByFlag():
+		return usage.Errorf("--registry excludes --encoding %s: it writes values by their schema", e)
+	case e == autoEncoding:
+		return usage.Errorf("--encoding auto is for reading: want %s", strings.Join(encodings, ", "))
+	}
+	return nil
+}
+
+type recordEncoder struct{ key, value encoder }
+
+// after returns a function that parses a line and encodes the record.
+func (e recordEncoder) after(parse func(line []byte) (record.Record, error)) func(line []byte) (record.Record, error) {
+	return func(line []byte) (record.Record, error) {
+		r, err := parse(line)
+		if err == nil && r.Key != nil {
+			r.Key, err = e.key(r.Key)
+		}
+		if err == nil && r.Value != nil {
+			r.Value, err = e.value(r.Value)
+		}
+		return r, err
+	}
+}
+
+// newEncoder returns the encoder for the records of a topic. The built-in registry applies if it has a subject for the
+// topic. One that a file names applies only with --encoding schema.
+func (s *schemas) newEncoder(topic string, e encoding) (out recordEncoder, err error) {
+	out.key, out.value = noEncoding.encode, func(text []byte) ([]byte, error) {
+		data, err := e.encode(text)
 		if err != nil {
 			err = fmt.Errorf("the value is not valid for --encoding %s: %w", e, err)
 		}
-		return value, err
-	}, nil
+		return data, err
+	}
+	required := e == schemaEncoding || s.isNamedByFlag()
+	if !required && (e != noEncoding || s.flags.Registry != "") {
+		return out, nil
+	}
+	registry, err := s.open()
+	switch {
+	case registry == nil && err == nil && required:
+		return out, errNoRegistry
+	case registry == nil:
+		return out, err
+	}
+	switch encode, err := registry.Encoder(s.ctx, topic+"-value"); {
+	case err == nil:
+		out.value = encode
+	case required:
+		return out, err
+	case !isNotForCaller(err):
+		return out, fmt.Errorf("%w; with --registry none, lines are written as they are", err)
+	}
+	if encode, err := registry.Encoder(s.ctx, topic+"-key"); err == nil {
+		out.key = keyEncoder(encode)
+	} else if !isNotForCaller(err) {
+		return out, err
+	}
+	return out, nil
+}
+
+// keyEncoder also takes a string without its quotes, as in -k Olga.
+func keyEncoder(encode encoder) encoder {
+	return func(text []byte) ([]byte, error) {
+		data, err := encode(text)
+		if err != nil {
+			quoted, _ := json.Marshal(string(text)) // A string can always be encoded.
+			if data, stringErr := encode(quoted); stringErr == nil {
+				return data, nil
+			}
+			return nil, fmt.Errorf("the key: %w", err)
+		}
+		return data, nil
+	}
 }

@@ -71,27 +71,38 @@ func (f *consumeFlags) openSession(cmd *cobra.Command, topics []string) (*sessio
 	if f.quiet {
 		d.notes = io.Discard
 	}
-	valueOf, err := newValueReader(d.ctx, &f.Flags, f.encoding)
-	if err != nil {
-		return nil, err
-	}
-	if f.encoding == noEncoding && !f.JSON && output.IsTerminal(cmd.OutOrStdout()) {
-		valueOf = decodeBinary(valueOf)
-	}
-	if d.print, err = newPrinter(d.out, f.format, f.JSON, valueOf); err != nil {
-		return nil, err
-	}
-	if f.timeField.field != "" {
-		if f.timeField.valueOf, err = newValueReader(d.ctx, &f.Flags, cmp.Or(f.encoding, autoEncoding)); err != nil {
-			return nil, err
-		}
-	}
 	d.m = f.Open()
-	if err := d.resolveTopics(topics); err != nil {
+	err := d.choosePrinter(output.IsTerminal(cmd.OutOrStdout()))
+	if err == nil {
+		err = d.resolveTopics(topics)
+	}
+	if err != nil {
 		d.close()
 		return nil, err
 	}
 	return d, nil
+}
+
+func (d *session) choosePrinter(toTerminal bool) error {
+	f := d.flags
+	schemas := newSchemas(d.ctx, &f.Flags, d.m)
+	valueOf, err := schemas.newValueReader(f.encoding)
+	if err != nil {
+		return err
+	}
+	if f.encoding == noEncoding && !f.JSON && toTerminal {
+		valueOf = decodeBinary(valueOf)
+	}
+	if d.print, err = newPrinter(d.out, f.format, f.JSON, valueOf); err != nil {
+		return err
+	}
+	if f.encoding.allowsSchemas() {
+		d.print = schemas.withKeys(d.print)
+	}
+	if f.timeField.field != "" {
+		f.timeField.valueOf, err = schemas.newValueReader(cmp.Or(f.encoding, autoEncoding))
+	}
+	return err
 }
 
 func (d *session) close() { d.m.Close() }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -54,6 +56,21 @@ func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byt
 		WriteError(w, Errorf(400, "invalid forwarded request: %v", err))
 	} else {
 		g.ServeHTTP(w, r.WithContext(context.WithValue(ctx, authenticatedKey{}, Caller{Identity: id, Forwarded: true})))
+	}
+	return w.serialize()
+}
+
+// ServeTunneled serves a serialized request of a client that a Kafka listener has authenticated, if its path has one of
+// the prefixes.
+func (g *Gateway) ServeTunneled(ctx context.Context, id Identity, request []byte, prefixes ...string) []byte {
+	w := newBufferedResponse()
+	switch r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request))); {
+	case err != nil:
+		WriteError(w, Errorf(400, "invalid request: %v", err))
+	case !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(r.URL.Path, prefix) }):
+		WriteError(w, Errorf(404, "there is no route %s on a Kafka listener", r.URL.Path))
+	default:
+		g.ServeHTTP(w, r.WithContext(context.WithValue(ctx, authenticatedKey{}, Caller{Identity: id})))
 	}
 	return w.serialize()
 }

@@ -89,6 +89,8 @@ type Options struct {
 	ServeHTTP func(ctx context.Context, client acl.Client, request []byte) []byte
 	// ServeSchemaLog serves the request in a SchemaLogEnvelope. It is nil during startup.
 	ServeSchemaLog func(ctx context.Context, request []byte) []byte
+	// ServeRegistry serves a Kafka client's serialized HTTP request to the schema registry. It is nil during startup.
+	ServeRegistry func(ctx context.Context, client acl.Client, request []byte) []byte
 	// ValidateSchemas checks a batch against the schema registry. It is called only for topics that ask for it.
 	ValidateSchemas func(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error
 	// IsHost reports whether a name resolves to a host. If it is nil, only IP addresses are accepted.

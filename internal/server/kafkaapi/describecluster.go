@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -19,6 +20,10 @@ const (
 // describeCluster lists the brokers or the controllers.
 func (s *session) describeCluster(c *call, q *wire.DescribeClusterRequest) wire.Response {
 	r := wire.NewDescribeClusterResponse()
+	if q.EndpointType == tunnel.EndpointType && s.offersRegistry(c) {
+		r.EndpointType = tunnel.EndpointType
+		return r
+	}
 	switch q.EndpointType {
 	case brokerEndpoints:
 	case controllerEndpoints:

@@ -6,6 +6,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -68,4 +69,31 @@ func (s *session) validateSchemas(replica *partition.Partition, rules config.Sch
 		return &record.Error{Kind: record.InvalidRecord, Message: err.Error(), Shown: true}
 	}
 	return err
+}
+
+// offersRegistry reports whether the client may reach the schema registry through package tunnel. That must open no more
+// than the HTTP listener does: a registry that is on by default serves only its own machine, and one behind http.login
+// serves no anonymous client.
+func (s *session) offersRegistry(c *call) bool {
+	cfg := s.opts.Config
+	return s.opts.ServeRegistry != nil && !cfg.Cluster.ControllerOnly && cfg.HTTPAPI.Enabled && (cfg.HTTPAPI.Explicit || c.host.IsLoopback()) &&
+		(c.user != anonymous || cfg.HTTPLogin == "" && !s.RequiresAuthentication())
+}
+
+// serveRegistryTunnel responds to the HTTP request in a DescribeConfigs request, or returns nil if there is none.
+func (s *session) serveRegistryTunnel(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if len(q.Resources) != 1 || q.Resources[0].ResourceType != tunnel.ResourceType || !s.offersRegistry(c) {
+		return nil
+	}
+	request, err := tunnel.Join(q.Resources[0].ConfigurationKeys)
+	if err != nil {
+		return nil
+	}
+	r := wire.NewDescribeConfigsResponse()
+	result := wire.Extend(&r.Results)
+	result.ResourceType = tunnel.ResourceType
+	for _, part := range tunnel.Split(s.opts.ServeRegistry(s.ctx, c.caller(), request)) {
+		wire.Extend(&result.Configs).Name = part
+	}
+	return r
 }

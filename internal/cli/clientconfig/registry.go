@@ -1,0 +1,62 @@
+package clientconfig
+
+import (
+	"cmp"
+	"crypto/tls"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+)
+
+// readRegistry reads the properties of Confluent's serializers.
+func (p *Properties) readRegistry(s *Settings) {
+	addresses := strings.Split(p.get("schema.registry.url"), ",")
+	if addresses[0] == "" {
+		return
+	}
+	if user, password, ok := strings.Cut(p.get("schema.registry.basic.auth.user.info"), ":"); ok {
+		for i, address := range addresses {
+			addresses[i] = strings.Replace(address, "://", "://"+url.UserPassword(user, password).String()+"@", 1)
+		}
+	}
+	get := func(key string) string { return p.get("schema.registry." + key) }
+	s.Registry, s.RegistryToken = strings.Join(addresses, ","), cmp.Or(get("bearer.auth.token"), p.get("bearer.auth.token"))
+	files := &Settings{
+		CA: cmp.Or(get("ssl.truststore.location"), get("ssl.ca.location")), CAText: get("ssl.truststore.certificates"), CAPassword: get("ssl.truststore.password"),
+		Cert: cmp.Or(get("ssl.keystore.location"), get("ssl.certificate.location")), StorePassword: get("ssl.keystore.password"), KeyPassword: get("ssl.key.password"),
+	}
+	if files.CA+files.CAText+files.Cert != "" {
+		files.Key = cmp.Or(get("ssl.key.location"), files.Cert)
+		files.resolvePaths(p.locate)
+		s.RegistryTLS = files
+	}
+}
+
+// RegistryTransport returns the HTTP transport for the registry at [Settings.Registry].
+func (s *Settings) RegistryTransport() (_ http.RoundTripper, err error) {
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	if files := s.RegistryTLS; files != nil {
+		c := &tls.Config{MinVersion: tls.VersionTLS12}
+		if c.RootCAs, err = files.roots(); err == nil {
+			c.Certificates, err = files.certificates()
+		}
+		if transport.TLSClientConfig = c; err != nil {
+			return nil, fmt.Errorf("schema.registry.ssl: %w", err)
+		}
+	}
+	return bearerTransport{transport, s.RegistryToken}, nil
+}
+
+type bearerTransport struct {
+	http.RoundTripper
+	token string
+}
+
+func (t bearerTransport) RoundTrip(q *http.Request) (*http.Response, error) {
+	if t.token != "" && q.Response == nil { // A redirect may lead to another host.
+		q = q.Clone(q.Context())
+		q.Header.Set("Authorization", "Bearer "+t.token)
+	}
+	return t.RoundTripper.RoundTrip(q)
+}

@@ -1,0 +1,56 @@
+package connect
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+)
+
+// NoRegistry is the value of --registry that turns off the use of schemas.
+const NoRegistry = "none"
+
+// ErrNoRegistry means that no registry is configured, and that the broker does not offer its own.
+var ErrNoRegistry = errors.New("the broker offers no schema registry to this client: set http.api.enable=true on it, or use --registry URL")
+
+// AddRegistryFlag registers --registry for cmd and its subcommands.
+func (f *Flags) AddRegistryFlag(cmd *cobra.Command) {
+	cmd.PersistentFlags().StringVar(&f.Settings.Registry, "registry", "", "`URL` of a Confluent-compatible schema registry, or none (default: the cluster's built-in registry)")
+}
+
+// OpenRegistry returns the registry that the flags or files name, or else the built-in one, which it reaches through m.
+func (f *Flags) OpenRegistry(ctx context.Context, m *cluster.Map) (*serde.Registry, error) {
+	if f.Registry == NoRegistry {
+		return nil, usage.Errorf("this needs a schema registry, and --registry is none")
+	}
+	if f.Registry != "" {
+		transport, err := f.Resolved.RegistryTransport()
+		if err != nil {
+			return nil, err
+		}
+		r, err := serde.NewAt(f.Registry, &http.Client{Transport: transport, Timeout: f.Timeout})
+		if err != nil {
+			err = usage.Errorf("the address of the schema registry: %w", err)
+		}
+		return r, err
+	}
+	ctx, cancel := f.WithTimeout(ctx)
+	defer cancel()
+	if _, err := m.Nodes(ctx); err != nil { // This reports a failed connection or authentication as such.
+		return nil, err
+	}
+	transport, err := tunnel.Open(ctx, m)
+	switch {
+	case errors.Is(err, tunnel.ErrNotOffered):
+		return nil, ErrNoRegistry
+	case err != nil:
+		return nil, err
+	}
+	return serde.NewWithClient(&http.Client{Transport: transport, Timeout: f.Timeout}), nil
+}

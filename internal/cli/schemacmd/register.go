@@ -1,0 +1,127 @@
+package schemacmd
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+)
+
+// fileFlags describe the schema in a file.
+type fileFlags struct {
+	schemaType string
+	references []string
+}
+
+func (f *fileFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.schemaType, "type", "", "avro, protobuf or json (default: by the file's extension, .avsc, .proto or .json)")
+	cmd.Flags().StringArrayVar(&f.references, "reference", nil, "a schema that this one uses, `NAME=SUBJECT:VERSION`; may be repeated")
+	cmdline.CompleteFlag(cmd, "type", cmdline.Words("avro", "protobuf", "json"))
+}
+
+func (f *fileFlags) read(cmd *cobra.Command, file string) (*serde.Schema, error) {
+	byExtension := map[string]string{".avsc": "AVRO", ".avro": "AVRO", ".proto": "PROTOBUF", ".json": "JSON"}
+	s := &serde.Schema{Type: cmp.Or(strings.ToUpper(f.schemaType), byExtension[strings.ToLower(filepath.Ext(file))])}
+	if !slices.Contains([]string{"AVRO", "PROTOBUF", "JSON"}, s.Type) {
+		return nil, usage.Errorf("the type of %s is not known: want --type avro, protobuf or json", file)
+	}
+	for _, text := range f.references {
+		name, target, _ := strings.Cut(text, "=")
+		colon := strings.LastIndexByte(target, ':')
+		version, err := strconv.Atoi(target[colon+1:])
+		if name == "" || colon < 1 || err != nil {
+			return nil, usage.Errorf("--reference %q: want NAME=SUBJECT:VERSION", text)
+		}
+		s.References = append(s.References, serde.Reference{Name: name, Subject: target[:colon], Version: version})
+	}
+	read := os.ReadFile
+	if file == "-" {
+		read = func(string) ([]byte, error) { return io.ReadAll(cmdline.Interruptible(cmd.Context(), cmd.InOrStdin())) }
+	}
+	text, err := read(file)
+	s.Text = strings.TrimPrefix(string(text), "\ufeff")
+	return s, err
+}
+
+func newRegisterCmd(f *connect.Flags) *cobra.Command {
+	var file fileFlags
+	var normalize bool
+	cmd := &cobra.Command{
+		Use: "register SUBJECT FILE", Aliases: []string{"create"}, Short: "Register a schema as the next version of a subject",
+		Long: `Register a schema as the next version of a subject, if it is compatible with the earlier ones. If the subject has the schema
+already, nothing changes. The file - is standard input.`,
+		Example: `  barnabas schema register letters-value letter.avsc
+  barnabas schema register parcels-value parcel.proto --reference seal.proto=seal:1`,
+		Args: cmdline.Args(cobra.ExactArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := file.read(cmd, args[1])
+			if err != nil {
+				return err
+			}
+			return withRegistry(cmd.Context(), f, func(send sender) error {
+				path, query, stored := serde.Path("subjects", args[0]), phrase.If(normalize, "?normalize=true"), new(serde.Schema)
+				err := send(http.MethodPost, path+"/versions"+query, s, stored)
+				if err == nil && stored.Version == 0 { // Other registries return only the ID.
+					err = send(http.MethodPost, path+query, s, stored)
+				}
+				if err != nil {
+					return err
+				}
+				stored.Subject = cmp.Or(stored.Subject, args[0])
+				return f.Printf(cmd, listed(stored), "%s version %d has the ID %d\n", phrase.Printable(stored.Subject), stored.Version, stored.ID)
+			})
+		},
+	}
+	file.add(cmd)
+	cmd.Flags().BoolVar(&normalize, "normalize", false, "ignore differences in the order of properties, imports and references")
+	return cmd
+}
+
+func newCheckCmd(f *connect.Flags) *cobra.Command {
+	var file fileFlags
+	cmd := &cobra.Command{
+		Use: "check SUBJECT FILE", Short: "Check whether a schema is compatible with a subject",
+		Long:    "Check whether a schema is valid, and compatible with a subject at its compatibility level. If not, print the reasons and exit with 1.",
+		Example: "  barnabas schema check letters-value letter.avsc",
+		Args:    cmdline.Args(cobra.ExactArgs(2)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			s, err := file.read(cmd, args[1])
+			if err != nil {
+				return err
+			}
+			return withRegistry(cmd.Context(), f, func(send sender) error {
+				var verdict struct {
+					IsCompatible bool     `json:"is_compatible"`
+					Messages     []string `json:"messages"`
+				}
+				if err := send(http.MethodPost, serde.Path("compatibility", "subjects", args[0], "versions")+"?verbose=true", s, &verdict); err != nil {
+					return err
+				}
+				text := phrase.If(verdict.IsCompatible, fmt.Sprintf("%s is compatible with %s\n", args[1], args[0]))
+				for _, message := range verdict.Messages {
+					text += phrase.Printable(message) + "\n"
+				}
+				if err := f.Printf(cmd, verdict, "%s", text); err != nil || verdict.IsCompatible {
+					return err
+				}
+				return errors.New(args[1] + " is not compatible with " + args[0])
+			})
+		},
+	}
+	file.add(cmd)
+	return cmd
+}

@@ -1,0 +1,191 @@
+// Package schemacmd implements the schema command.
+package schemacmd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+)
+
+// New returns the schema command.
+func New() *cobra.Command {
+	f := new(connect.Flags)
+	cmd := &cobra.Command{
+		Use:   "schema",
+		Short: "Register, check and inspect schemas",
+		Long: `Register, check and inspect Avro, Protobuf and JSON schemas, in the built-in registry or the one that --registry names.
+
+The schema of a topic's values belongs to the subject TOPIC-value, and that of its keys to TOPIC-key.`,
+		Example: `  barnabas schema register letters-value letter.avsc
+  barnabas schema list`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	f.Add(cmd)
+	f.AddRegistryFlag(cmd)
+	cmd.AddCommand(newListCmd(f), newGetCmd(f), newRegisterCmd(f), newCheckCmd(f), newDeleteCmd(f))
+	return cmd
+}
+
+// sender sends one request to the registry.
+type sender func(method, path string, body, result any) error
+
+func withRegistry(ctx context.Context, f *connect.Flags, do func(sender) error) error {
+	m := f.Open()
+	defer m.Close()
+	registry, err := f.OpenRegistry(ctx, m)
+	if err != nil {
+		return err
+	}
+	return do(func(method, path string, body, result any) error { return registry.Do(ctx, method, path, body, result) })
+}
+
+func hasCode(err error, code int) bool {
+	failure, ok := errors.AsType[*serde.ResponseError](err)
+	return ok && failure.Code == code
+}
+
+// listedVersion is a version as schema list and schema register show it.
+type listedVersion struct {
+	Subject string `json:"subject"`
+	Version int32  `json:"version"`
+	ID      uint32 `json:"id"`
+	Type    string `json:"type"`
+}
+
+func listed(s *serde.Schema) listedVersion {
+	return listedVersion{s.Subject, s.Version, s.ID, cmp.Or(s.Type, "AVRO")}
+}
+
+func newListCmd(f *connect.Flags) *cobra.Command {
+	return &cobra.Command{
+		Use: "list [SUBJECT]", Aliases: []string{"ls"}, Short: "List the latest version of each subject, or all versions of one",
+		Example: `  barnabas schema list
+  barnabas schema list letters-value`,
+		Args: cmdline.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return withRegistry(cmd.Context(), f, func(send sender) error {
+				path := "schemas?latestOnly=true"
+				if len(args) > 0 {
+					path = "schemas?subjectPrefix=" + url.QueryEscape(args[0])
+				}
+				var all []serde.Schema
+				if err := send(http.MethodGet, path, nil, &all); err != nil {
+					return err
+				}
+				var list []listedVersion
+				for i := range all {
+					if len(args) == 0 || all[i].Subject == args[0] {
+						list = append(list, listed(&all[i]))
+					}
+				}
+				if len(args) > 0 && len(list) == 0 {
+					return fmt.Errorf("subject %s does not exist", args[0])
+				}
+				return f.Print(cmd.OutOrStdout(), list, func(out io.Writer) error {
+					return output.WriteTable(out, "SUBJECT\tVERSION\tID\tTYPE", func(w io.Writer) {
+						for _, v := range list {
+							fmt.Fprintf(w, "%s\t%d\t%d\t%s\n", phrase.Printable(v.Subject), v.Version, v.ID, phrase.Printable(v.Type))
+						}
+					})
+				})
+			})
+		},
+	}
+}
+
+func newGetCmd(f *connect.Flags) *cobra.Command {
+	var version string
+	var id uint32
+	cmd := &cobra.Command{
+		Use: "get [SUBJECT]", Short: "Print a schema",
+		Example: `  barnabas schema get letters-value
+  barnabas schema get --id 1 --json`,
+		Args: cmdline.Args(cobra.MaximumNArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path := serde.Path("schemas", "ids", fmt.Sprint(id))
+			switch byID := cmd.Flags().Changed("id"); {
+			case byID == (len(args) > 0), byID && version != "":
+				return usage.Errorf("want either a subject, with an optional --version, or --id")
+			case !byID:
+				path = serde.Path("subjects", args[0], "versions", cmp.Or(version, "latest"))
+			}
+			return withRegistry(cmd.Context(), f, func(send sender) error {
+				var raw json.RawMessage
+				var s serde.Schema
+				if err := send(http.MethodGet, path, nil, &raw); err != nil {
+					return err
+				}
+				if err := json.Unmarshal(raw, &s); err != nil {
+					return err
+				}
+				if indented := new(bytes.Buffer); json.Indent(indented, []byte(s.Text), "", "  ") == nil {
+					s.Text = indented.String()
+				}
+				return f.Printf(cmd, raw, "%s\n", strings.TrimRight(s.Text, "\n"))
+			})
+		},
+	}
+	cmd.Flags().StringVar(&version, "version", "", "`number` of the version (default: the latest)")
+	cmd.Flags().Uint32Var(&id, "id", 0, "print the schema with this `ID`")
+	return cmd
+}
+
+func newDeleteCmd(f *connect.Flags) *cobra.Command {
+	var version string
+	var permanent, yes bool
+	cmd := &cobra.Command{
+		Use: "delete SUBJECT", Short: "Delete a subject or one of its versions",
+		Long: `Delete a subject or one of its versions. The schemas are hidden, but consumers can still look them up by ID.
+With --permanent they are removed, and records that were written with them can no longer be decoded.`,
+		Example: `  barnabas schema delete letters-value --version 1
+  barnabas schema delete letters-value --permanent --yes`,
+		Args: cmdline.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path, what := serde.Path("subjects", args[0]), "subject "+args[0]
+			if cmd.Flags().Changed("version") {
+				if n, err := strconv.ParseInt(version, 10, 32); err != nil || n < 1 {
+					return usage.Errorf("--version %q: want a number from 1", version)
+				}
+				path, what = path+"/versions/"+version, "version "+version+" of "+what
+			}
+			if permanent {
+				if err := cmdline.ConfirmDestructive(cmd, yes, "this removes "+what+", and records written with it can no longer be decoded"); err != nil {
+					return err
+				}
+			}
+			return withRegistry(cmd.Context(), f, func(send sender) error {
+				const subjectHidden, versionHidden = 40404, 40406
+				err := send(http.MethodDelete, path, nil, new(any))
+				if permanent && (err == nil || hasCode(err, subjectHidden) || hasCode(err, versionHidden)) {
+					err = send(http.MethodDelete, path+"?permanent=true", nil, new(any))
+				}
+				if err != nil {
+					return err
+				}
+				return f.Printf(cmd, map[string]any{"subject": args[0], "permanent": permanent}, "deleted %s%s\n", what, phrase.If(permanent, " permanently"))
+			})
+		},
+	}
+	cmd.Flags().StringVar(&version, "version", "", "delete only the version with this `number`")
+	cmd.Flags().BoolVar(&permanent, "permanent", false, "remove the schemas instead of hiding them")
+	cmdline.AddYesFlag(cmd, &yes)
+	return cmd
+}

@@ -1,0 +1,89 @@
+// Package tunnel carries the HTTP requests of the schema registry over a Kafka connection. The command line uses it to
+// reach the built-in registry with the address and the credentials that it has, so that no password goes to another
+// port and no URL has to be configured.
+//
+// A client first sends DescribeCluster with [EndpointType], which other brokers reject without logging an error. It then
+// sends DescribeConfigs requests for the resource type [ResourceType], whose config names are the serialized HTTP request.
+// The config names of the response are the serialized HTTP response.
+package tunnel
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// EndpointType and ResourceType are far above the values that Kafka assigns.
+const (
+	EndpointType = 120
+	ResourceType = 120
+)
+
+// maxStringBytes is below the limit of a string in Kafka's protocol.
+const maxStringBytes = 32_000
+
+// ErrNotOffered means that the broker has no registry, or does not offer it to this client.
+var ErrNotOffered = errors.New("the broker does not offer a built-in schema registry")
+
+// Split encodes a message as strings of Kafka's protocol.
+func Split(message []byte) (parts []string) {
+	for part := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, message), maxStringBytes) {
+		parts = append(parts, string(part))
+	}
+	return parts
+}
+
+// Join reverses Split.
+func Join(parts []string) ([]byte, error) {
+	return base64.StdEncoding.DecodeString(strings.Join(parts, ""))
+}
+
+// Open returns a transport to the registry of any broker, or [ErrNotOffered].
+func Open(ctx context.Context, brokers cluster.Broker) (http.RoundTripper, error) {
+	q := wire.NewDescribeClusterRequest()
+	q.EndpointType = EndpointType
+	r, err := cluster.Request[*wire.DescribeClusterResponse](ctx, brokers, q)
+	switch {
+	case err != nil && (cluster.Retriable(err) || ctx.Err() != nil):
+		return nil, err
+	case err != nil || r.ErrorCode != 0 || r.EndpointType != EndpointType: // An old broker lacks the request or the field.
+		return nil, ErrNotOffered
+	}
+	return transport{brokers}, nil
+}
+
+type transport struct{ brokers cluster.Broker }
+
+func (t transport) RoundTrip(request *http.Request) (*http.Response, error) {
+	var serialized bytes.Buffer
+	if err := request.Write(&serialized); err != nil {
+		return nil, err
+	}
+	q := wire.NewDescribeConfigsRequest()
+	resource := wire.Extend(&q.Resources)
+	resource.ResourceType, resource.ConfigurationKeys = ResourceType, Split(serialized.Bytes())
+	r, err := cluster.Request[*wire.DescribeConfigsResponse](request.Context(), t.brokers, q)
+	if err != nil {
+		return nil, err
+	}
+	if len(r.Results) != 1 || r.Results[0].ErrorCode != 0 {
+		return nil, ErrNotOffered
+	}
+	var parts []string
+	for _, c := range r.Results[0].Configs {
+		parts = append(parts, c.Name)
+	}
+	response, err := Join(parts)
+	if err != nil {
+		return nil, err
+	}
+	return http.ReadResponse(bufio.NewReader(bytes.NewReader(response)), request)
+}
