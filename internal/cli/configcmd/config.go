@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
@@ -315,7 +316,7 @@ func Alter(cmd *cobra.Command, f *connect.Flags, r dynconfig.Resource, a *dyncon
 		if err := checkUnset(ctx, client, r, a.Unset, cmd.ErrOrStderr()); err != nil {
 			return err
 		}
-		if effects = configEffects(ctx, client, r, a); len(effects) == 0 {
+		if effects = configeffects.Describe(ctx, client, r, a); len(effects) == 0 {
 			return dynconfig.Alter(ctx, client, r, a)
 		}
 		check := *a // Do not warn about a change that the broker would reject.

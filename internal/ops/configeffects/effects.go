@@ -1,4 +1,6 @@
-package configcmd
+// Package configeffects describes how a change of settings deletes records or weakens durability, so that the user can
+// be asked first.
+package configeffects
 
 import (
 	"context"
@@ -73,8 +75,8 @@ func formatMillis(ms int64) string {
 	return d.String()
 }
 
-// configEffects describes how a change of settings deletes records or weakens durability.
-func configEffects(ctx context.Context, client *admin.Client, r dynconfig.Resource, a *dynconfig.Alteration) (effects []string) {
+// Describe describes how a change of settings deletes records or weakens durability.
+func Describe(ctx context.Context, client *admin.Client, r dynconfig.Resource, a *dynconfig.Alteration) (effects []string) {
 	if r.Kind != dynconfig.Topic && r.Kind != dynconfig.Broker {
 		return nil
 	}
