@@ -19,6 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/configcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/consolecmd"
 	"github.com/barnabas-log/barnabas/internal/cli/dafkacmd"
 	"github.com/barnabas-log/barnabas/internal/cli/doctorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/groupcmd"
@@ -110,7 +111,7 @@ func addCommands(root *cobra.Command) {
 	section("Group and transaction", groupcmd.New(), groupcmd.NewRollback(), groupcmd.NewCoord(), txncmd.New())
 	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), configcmd.New())
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
-	section("Diagnostic", topcmd.New(), doctorcmd.New(), logcmd.New(), benchcmd.New())
+	section("Diagnostic", consolecmd.New(), topcmd.New(), doctorcmd.New(), logcmd.New(), benchcmd.New())
 	section("Other", newVersionCmd())
 	root.SetHelpCommandGroupID("Other")
 	root.SetCompletionCommandGroupID("Other")

@@ -473,6 +473,8 @@ func moreBrokerRows() []row {
 			"Maximum number of REST consumer instances, event streams and partition reads on a node. Each buffers up to 4 MiB."},
 		{"http.api.consumer.idle.timeout.ms", Int, "300000", atLeast(1), readOnly | ours, works,
 			"Time without a request after which a REST consumer instance is deleted."},
+		{"http.console.read.only", Boolean, "false", nil, readOnly | ours, works,
+			"Makes this node's console reject all changes. It does not restrict the REST proxy, the schema registry or Kafka clients."},
 		{"http.tls", Boolean, "false", nil, readOnly | ours, works,
 			"Serves the HTTP endpoints over TLS, with the certificate of ssl.keystore.location or listener.name.http.ssl.keystore.location."},
 		{"http.login", Password, null, httpLogin, readOnly | ours, works,

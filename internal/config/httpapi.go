@@ -14,6 +14,7 @@ type HTTPAPI struct {
 
 	MaxConsumers        int           // http.api.max.consumers
 	ConsumerIdleTimeout time.Duration // http.api.consumer.idle.timeout.ms
+	ConsoleReadOnly     bool          // http.console.read.only
 }
 
 // fillHTTPAPI needs HTTPListen. The API is off by default beyond loopback, because an HTTP listener that was opened
@@ -26,5 +27,6 @@ func (b *Broker) fillHTTPAPI() {
 		Enabled: enable.text == "true" || enable.text == "auto" && isLoopback(host), MaxBodyBytes: b.int("http.api.max.body.bytes"),
 		Hosts: append([]string(nil), hosts.list...), Explicit: enable.text == "true",
 		MaxConsumers: int(b.int("http.api.max.consumers")), ConsumerIdleTimeout: time.Duration(b.int("http.api.consumer.idle.timeout.ms")) * time.Millisecond,
+		ConsoleReadOnly: b.bool("http.console.read.only"),
 	}
 }

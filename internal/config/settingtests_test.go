@@ -42,6 +42,7 @@ func proofs() map[string]string {
 		"test/httpapi.TestGatewayGuards":                          "http.api.enable http.api.hosts http.api.max.body.bytes",
 		"test/httpapi.TestProducedRecordsAreValidated":            "key.schema.validation value.schema.validation schema.validation.subjects",
 		"test/httpapi.TestConsumerLimits":                         "http.api.max.consumers http.api.consumer.idle.timeout.ms",
+		"test/httpapi.TestConsoleReadOnly":                        "http.console.read.only",
 		"broker.TestHTTPListener":                                 "http.listen http.tls http.login",
 		"broker.TestSASLSettings":                                 "sasl.enabled.mechanisms connections.max.reauth.ms sasl.server.max.receive.size sasl.jaas.config connection.failed.authentication.delay.ms",
 		"broker.TestDelegationSettings":                           "delegation.token.secret.key delegation.token.expiry.time.ms delegation.token.max.lifetime.ms",

@@ -80,7 +80,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	flags.StringVar(&f.gossipJoin, "gossip-join", "", "gossip addresses of other nodes, HOST:PORT, comma-separated (cluster.gossip.join)")
 	flags.StringVar(&f.expect, "bootstrap-expect", "", "number of nodes that bootstrap a new cluster, preferably 3 or 5; they find each other by --join, --discover or --gossip (cluster.bootstrap.expect)")
 	flags.StringVar(&f.file, "config", "", "configuration file: Kafka's server.properties, or YAML")
-	flags.StringVar(&f.http, "http", "", "HOST:PORT for /metrics, /live and /ready, or 'off' (http.listen; default 127.0.0.1:9644)")
+	flags.StringVar(&f.http, "http", "", "HOST:PORT for the console, the HTTP API and /metrics, or 'off' (http.listen; default 127.0.0.1:9644)")
 	flags.BoolVar(&f.dev, "dev", false, "use settings for fast tests: no initial rebalance delay, one partition per coordinator topic")
 	flags.StringArrayVarP(&f.options, "option", "o", nil, "a setting, `key=value`; times and sizes may have units: 7d, 64MiB; may be repeated")
 	flags.BoolVar(&f.pprof, "pprof", false, "serve Go profiles at /debug/pprof/ on the metrics address (http.pprof)")
@@ -219,7 +219,8 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	}
 }
 
-// announce prints one line saying that the broker is ready, and one with a command to try.
+// announce prints one line saying that the broker is ready, one with a command to try, and one with the
+// URL of the console.
 func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Duration) {
 	var addrs []string
 	for _, l := range b.Bound() {
@@ -234,6 +235,9 @@ func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Durat
 	}
 	fmt.Fprintf(w, "barnabas is ready on %s (node %d, cluster %s, after %d ms)\nTry in another terminal:  %s\n",
 		strings.Join(addrs, ","), b.NodeID(), b.ClusterID(), took.Milliseconds(), output.Styled(w, output.Bold, try))
+	if url := b.ConsoleURL(); url != "" {
+		fmt.Fprintf(w, "Open the console:         %s\n", output.Styled(w, output.Bold, url))
+	}
 }
 
 // brokersFlag returns the flags that a local client needs to reach a broker listening on address.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/dafka"
 	"github.com/barnabas-log/barnabas/internal/dafka/mesh"
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -166,6 +167,9 @@ type Stats struct {
 	Served         uint64 // Records sent in response to fetches.
 	Published      uint64 // Records of Kafka producers that were published.
 }
+
+// Peers returns the connected Dafka nodes, sorted by endpoint.
+func (b *Bridge) Peers() []rfc46.Peer { return b.writer.node.Peers() }
 
 // Stats returns the counters.
 func (b *Bridge) Stats() Stats {

@@ -122,7 +122,26 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 	if err != nil {
 		return nil, err
 	}
-	h := &Cluster{Problems: []string{}}
+	chained, err := chainedTopics(ctx, b, meta.Topics)
+	if err != nil {
+		return nil, err
+	}
+	h, err := Summarize(ctx, b, meta, now)
+	if err != nil {
+		return nil, err
+	}
+	for i := range meta.Topics {
+		if name := meta.Topics[i].Name; name != nil && chained[*name] {
+			h.countRoles(&meta.Topics[i])
+		}
+	}
+	return h, nil
+}
+
+// Summarize is like [Examine] for a caller that has the metadata of all topics. It omits the chain roles, which take
+// the settings of every topic.
+func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataResponse, now time.Time) (h *Cluster, err error) {
+	h = &Cluster{Problems: []string{}}
 	if meta.ClusterID != nil {
 		h.ID = *meta.ClusterID
 	}
@@ -132,21 +151,35 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 	if err := h.readSecureStep(ctx, b); err != nil {
 		return nil, err
 	}
-	chained, err := chainedTopics(ctx, b, meta.Topics)
-	if err != nil {
-		return nil, err
-	}
 	if err := h.readControllerState(ctx, b); err != nil {
 		return nil, err
 	}
 	for i := range meta.Topics {
 		h.count(&meta.Topics[i])
-		if name := meta.Topics[i].Name; name != nil && chained[*name] {
-			h.countRoles(&meta.Topics[i])
-		}
 	}
 	h.findProblems()
 	return h, nil
+}
+
+// FromMetadata returns what metadata alone says about a cluster, for a client that may not describe the cluster.
+func FromMetadata(meta *wire.MetadataResponse) *Cluster {
+	h := &Cluster{Controller: model.NoNode, Problems: []string{}}
+	if meta.ClusterID != nil {
+		h.ID = *meta.ClusterID
+	}
+	for _, x := range meta.Brokers {
+		n := &Node{ID: model.NodeID(x.NodeID), Address: net.JoinHostPort(x.Host, strconv.Itoa(int(x.Port)))}
+		if x.Rack != nil {
+			n.Rack = *x.Rack
+		}
+		h.Nodes = append(h.Nodes, n)
+	}
+	slices.SortFunc(h.Nodes, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })
+	for i := range meta.Topics {
+		h.count(&meta.Topics[i])
+	}
+	h.findPartitionProblems()
+	return h
 }
 
 func responseError(what string, code int16) error {
@@ -417,11 +450,7 @@ func nodeIDs(all []int32) []model.NodeID {
 
 // findProblems fills in h.Problems.
 func (h *Cluster) findProblems() {
-	report := func(bad bool, format string, args ...any) {
-		if bad {
-			h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
-		}
-	}
+	report := h.reportIf
 	report(h.Controller < 0, "no active controller: metadata cannot change until a majority of voters is up")
 	for _, n := range slices.Concat(h.Controllers, h.Nodes) {
 		report(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
@@ -434,6 +463,16 @@ func (h *Cluster) findProblems() {
 	}
 	report(h.Controller >= 0 && eligible >= 3 && h.voters < 3, "the metadata quorum has only %s; more voters are added within seconds", phrase.Count(h.voters, "node"))
 	report(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
-	report(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", phrase.Count(h.Leaderless, "partition"))
-	report(h.Behind > 0, "%s under-replicated", phrase.Count(h.Behind, "partition"))
+	h.findPartitionProblems()
+}
+
+func (h *Cluster) findPartitionProblems() {
+	h.reportIf(h.Leaderless > 0, "%s without a leader (compare the replicas with: barnabas partition elect --unclean --dry-run)", phrase.Count(h.Leaderless, "partition"))
+	h.reportIf(h.Behind > 0, "%s under-replicated", phrase.Count(h.Behind, "partition"))
+}
+
+func (h *Cluster) reportIf(bad bool, format string, args ...any) {
+	if bad {
+		h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
+	}
 }

@@ -54,6 +54,25 @@ func DrainEffects(ctx context.Context, a *admin.Client, id model.NodeID) ([]stri
 	return ReplicationEffects(plan.Moves), nil
 }
 
+// PlanDrain returns the moves that [Drain] would start with if it may not drop replicas, and its expected report. It does
+// not change the cluster.
+func PlanDrain(ctx context.Context, a *admin.Client, id model.NodeID) (Plan, *DrainReport, error) {
+	l, err := ReadLayout(ctx, a)
+	if err == nil {
+		err = l.CheckNode(id)
+	}
+	if err != nil {
+		return Plan{}, nil, err
+	}
+	r := &DrainReport{Node: id}
+	var plan Plan
+	plan, r.Partitions = r.plan(l)
+	if r.Moved = r.Partitions - r.Stay - r.Leaderless; r.Stay == r.Partitions {
+		plan = Plan{}
+	}
+	return plan, r, nil
+}
+
 // Drain reassigns all movable replicas off a node, including those of partitions created meanwhile, and keeps new
 // replicas off it until [EndDrain]. If none can move, nothing changes. With dropReplicas, a replica that no other node can
 // take is removed, unless it is the partition's last.

@@ -69,7 +69,9 @@ func parseAddresses(list string) (bases []*url.URL, err error) {
 func Path(segments ...string) string {
 	escaped := make([]string, len(segments))
 	for i, segment := range segments {
-		escaped[i] = url.PathEscape(segment)
+		if escaped[i] = url.PathEscape(segment); segment == "." || segment == ".." { // These would address a parent.
+			escaped[i] = strings.Repeat("%2E", len(segment))
+		}
 	}
 	return strings.Join(escaped, "/")
 }

@@ -21,6 +21,8 @@ type Caller struct {
 	Until time.Time
 	// Forwarded means that another node received the request, so it must not be forwarded again.
 	Forwarded bool
+	// HasSession means that a session cookie has authenticated the request.
+	HasSession bool
 
 	gateway *Gateway
 	client  *pooledClient
@@ -58,7 +60,11 @@ func (g *Gateway) authenticate(r *http.Request) (*Caller, error) {
 		c.gateway = g
 		return &c, nil
 	}
-	user, until, err := g.opts.Backend.Authenticate(r.Context(), credentialsOf(r))
+	return g.authenticateWith(r, credentialsOf(r))
+}
+
+func (g *Gateway) authenticateWith(r *http.Request, credentials Credentials) (*Caller, error) {
+	user, until, err := g.opts.Backend.Authenticate(r.Context(), credentials)
 	switch {
 	case errors.Is(err, ErrUnauthenticated):
 		return nil, Errorf(40101, "%v", err)

@@ -69,6 +69,7 @@ type Gateway struct {
 	mux      *http.ServeMux
 	patterns []string
 	clients  clientPool
+	sessions sessionStore
 }
 
 // New returns a Gateway without routes.

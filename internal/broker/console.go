@@ -1,0 +1,60 @@
+package broker
+
+import (
+	"net"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/internal/console"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
+	o := console.Options{
+		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic,
+		Registry: func(c *gateway.Caller) *serde.Registry { return serde.NewWithClient(c.HTTPClient()) },
+	}
+	if b.config.Dafka.Enable {
+		o.Dafka = b.dafkaStatus
+	}
+	return console.Register(g, o)
+}
+
+// ConsoleURL returns where a browser on this machine finds the console, or "" if the node does not serve it.
+func (b *Broker) ConsoleURL() string {
+	at, ok := b.HTTPAddr().(*net.TCPAddr)
+	if !ok || !b.config.HTTPAPI.Enabled || b.config.Cluster.ControllerOnly {
+		return ""
+	}
+	scheme, host := "http", at.IP.String()
+	if b.config.HTTPTLS {
+		scheme = "https"
+	}
+	if at.IP.IsUnspecified() {
+		host = "localhost"
+	}
+	return scheme + "://" + net.JoinHostPort(host, strconv.Itoa(at.Port)) + "/console"
+}
+
+func (b *Broker) traffic() console.Traffic {
+	stats := b.api.Stats()
+	t := console.Traffic{ProducedBytes: stats.ProducedBytes.Load(), FetchedBytes: stats.FetchedBytes.Load(), Records: stats.ProducedRecords.Load()}
+	stats.APIs(func(key wire.Key, api *kafkaapi.APIStats) {
+		if key == wire.ProduceKey {
+			t.SetProduceLatency(api.Total)
+		}
+	})
+	return t
+}
+
+func (b *Broker) dafkaStatus() (status console.Dafka) {
+	if sources := b.metricSources.Load(); sources != nil && sources.Bridge != nil {
+		stats := sources.Bridge.Stats()
+		status = console.Dafka{
+			Peers: sources.Bridge.Peers(), Partitions: stats.Partitions, Stored: stats.Records, Published: stats.Published, Rejected: stats.Refused,
+		}
+	}
+	return status
+}

@@ -1,0 +1,110 @@
+// Package consolecmd implements the console command, which serves the web console for any Kafka cluster.
+package consolecmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/console"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/server/httpapi"
+)
+
+const (
+	loginVariable = "BARNABAS_CONSOLE_LOGIN"
+	// maxBodyBytes is the default of http.api.max.body.bytes.
+	maxBodyBytes = 32 << 20
+)
+
+type flags struct {
+	connect.Flags
+	listen   string
+	readOnly bool
+}
+
+// New returns the console command.
+func New() *cobra.Command {
+	f := new(flags)
+	cmd := &cobra.Command{
+		Use:   "console",
+		Short: "Serve the web console for any Kafka cluster",
+		Long: `Serve the web console for any Kafka cluster, until interrupted. Barnabas nodes also serve it themselves, at http.listen.
+
+Every visitor acts with this command's credentials, so the console listens on loopback. To listen on another address, set
+BARNABAS_CONSOLE_LOGIN to NAME:PASSWORD, which visitors must then enter.`,
+		Example: "  barnabas console -b kafka-1:9092\n  barnabas console -b kafka-1:9092 --registry http://registry:8081 --read-only",
+		Args:    cmdline.Args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
+	}
+	f.Add(cmd)
+	cmd.Flags().StringVar(&f.listen, "listen", "127.0.0.1:9645", "`HOST:PORT` to serve the console on")
+	cmd.Flags().BoolVar(&f.readOnly, "read-only", false, "reject all changes")
+	cmd.Flags().StringVar(&f.Settings.Registry, "registry", "", "`URL` of a Confluent-compatible schema registry")
+	return cmd
+}
+
+func (f *flags) run(cmd *cobra.Command) error {
+	login := os.Getenv(loginVariable)
+	if err := checkExposure(f.listen, login); err != nil {
+		return err
+	}
+	options := console.Options{ReadOnly: f.readOnly}
+	if f.Registry != "" {
+		registry, err := serde.New(f.Registry, f.Timeout)
+		if err != nil {
+			return usage.Errorf("the address of the schema registry: %w", err)
+		}
+		options.Registry = func(*gateway.Caller) *serde.Registry { return registry }
+	}
+	if err := f.WithSession(cmd.Context(), func(*admin.Client) error { return nil }); err != nil {
+		return err
+	}
+	l, err := net.Listen("tcp", f.listen)
+	if err != nil {
+		return fmt.Errorf("%w: choose another address with --listen", err)
+	}
+	log := slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), nil))
+	g := gateway.New(gateway.Options{Backend: &backend{open: f.Open, login: login}, MaxBodyBytes: maxBodyBytes, Log: log})
+	defer g.Close()
+	defer console.Register(g, options).Stop(context.Background())
+	server := httpapi.NewHTTPServer(g, log)
+	defer server.Close()
+	defer context.AfterFunc(cmd.Context(), func() { server.Close() })()
+	url := "http://" + l.Addr().String() + "/console"
+	if err := f.Printf(cmd, map[string]string{"url": url}, "the console for %s is at %s\n", strings.Join(f.Brokers, ","), url); err != nil {
+		return errors.Join(err, l.Close())
+	}
+	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+// checkExposure rejects an address that would lend the command's credentials to the whole network.
+func checkExposure(listen, login string) error {
+	host, _, err := net.SplitHostPort(listen)
+	name, password, _ := strings.Cut(login, ":")
+	switch {
+	case err != nil:
+		return usage.Errorf("--listen %s: want HOST:PORT", listen)
+	case login != "" && (name == "" || password == ""):
+		return usage.Errorf("%s: want NAME:PASSWORD", loginVariable)
+	case login == "" && !nodestatus.IsLoopback(host):
+		return usage.Errorf("--listen %s: every visitor would act with your credentials; set %s=NAME:PASSWORD, or use a loopback address", listen, loginVariable)
+	}
+	return nil
+}

@@ -1,0 +1,222 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func bindingOf(a admin.ACL) acl.Binding {
+	b := acl.Binding{
+		Type: acl.ResourceType(a.Resource), Pattern: acl.Literal, Name: a.Name, Principal: a.Principal, Host: cmp.Or(a.Host, acl.Wildcard),
+		Operation: acl.Operation(a.Operation), Permission: acl.Allow,
+	}
+	if a.Prefixed {
+		b.Pattern = acl.Prefixed
+	}
+	if a.Deny {
+		b.Permission = acl.Deny
+	}
+	return b
+}
+
+func describeBinding(b acl.Binding) string {
+	return fmt.Sprintf("%s %s to %s on %s %s%q, from host %s", b.Permission, phrase.Printable(b.Principal), b.Operation, b.Type,
+		phrase.If(b.Pattern == acl.Prefixed, "names that start with "), b.Name, b.Host)
+}
+
+// aclChoices are the options of the forms.
+type aclChoices struct{}
+
+func (aclChoices) Types() []acl.ResourceType {
+	return []acl.ResourceType{acl.Topic, acl.Group, acl.Cluster, acl.TransactionalID, acl.DelegationToken, acl.User}
+}
+
+func (aclChoices) Operations() (all []acl.Operation) {
+	for o := acl.Read; o <= acl.TwoPhaseCommit; o++ {
+		all = append(all, o)
+	}
+	return all
+}
+
+type aclsPage struct {
+	aclChoices
+	listing[acl.Binding]
+	HasAuthorizer bool
+}
+
+// bindings returns all ACLs, and whether the cluster has an authorizer.
+func (r *request) bindings() (all []acl.Binding, hasAuthorizer bool, err error) {
+	acls, err := r.reader().ACLs(r.ctx)
+	if errors.Is(err, wire.SecurityDisabled) {
+		return nil, false, nil
+	}
+	for _, a := range acls {
+		all = append(all, bindingOf(a))
+	}
+	return all, true, err
+}
+
+func (r *request) showACLs() error {
+	all, hasAuthorizer, err := r.bindings()
+	if err != nil {
+		return err
+	}
+	slices.SortStableFunc(all, func(a, b acl.Binding) int {
+		return cmp.Or(strings.Compare(a.Principal, b.Principal), cmp.Compare(a.Type, b.Type), strings.Compare(a.Name, b.Name), cmp.Compare(a.Operation, b.Operation))
+	})
+	rows := filter(r, all, func(b acl.Binding) string { return b.Principal + "\n" + b.Name })
+	return r.show("acls", "ACLs", aclsPage{listing: paginate(r, rows), HasAuthorizer: hasAuthorizer})
+}
+
+// access returns the operation and the resource that a form names.
+func (r *request) access() (o acl.Operation, t acl.ResourceType, name string, err error) {
+	o, isOperation := acl.ParseOperation(r.field("operation"))
+	t, isType := acl.ParseResourceType(r.field("type"))
+	if name = r.form.Get("name"); t == acl.Cluster {
+		name = cmp.Or(name, acl.ClusterName)
+	}
+	switch {
+	case !isOperation || o == acl.AnyOperation:
+		err = badInput("unknown operation %q", r.field("operation"))
+	case !isType || t == acl.AnyResource:
+		err = badInput("unknown resource type %q", r.field("type"))
+	case name == "":
+		err = badInput("name the resource")
+	}
+	return o, t, name, err
+}
+
+// postedACL returns the ACL that a form describes. A principal without a type is a user.
+func (r *request) postedACL() (admin.ACL, error) {
+	o, t, name, err1 := r.access()
+	pattern, err2 := r.choice("pattern", "LITERAL", "PREFIXED")
+	permission, err3 := r.choice("permission", "ALLOW", "DENY")
+	principal := r.form.Get("principal")
+	if principal == "" {
+		return admin.ACL{}, badInput("name the principal")
+	} else if !strings.Contains(principal, ":") {
+		principal = acl.Principal(principal)
+	}
+	return admin.ACL{
+		Resource: int8(t), Name: name, Prefixed: pattern == "PREFIXED", Principal: principal, Host: cmp.Or(r.field("host"), acl.Wildcard),
+		Operation: int8(o), Deny: permission == "DENY",
+	}, cmp.Or(err1, err2, err3)
+}
+
+func (r *request) awaitACL(a admin.ACL, exists bool) {
+	r.awaitMetadata(func() bool {
+		all, err := r.reader().ACLs(r.ctx)
+		return err != nil || slices.Contains(all, a) == exists
+	})
+}
+
+func (r *request) addACL() error {
+	a, err := r.postedACL()
+	if err != nil {
+		return err
+	}
+	add := func() error {
+		if err := r.writer().AddACLs(r.ctx, a); err != nil {
+			return err
+		}
+		r.awaitACL(a, true)
+		return r.done("/console/acls", "created")
+	}
+	if !a.Deny {
+		return add()
+	}
+	effects := []string{describeBinding(bindingOf(a)) + ".", "It takes precedence over every ALLOW, also for clients that are running."}
+	return r.confirm(confirmation{Title: "Deny this access?", Button: "Add ACL", Effects: effects}, add)
+}
+
+func (r *request) deleteACL() error {
+	a, err := r.postedACL()
+	if err != nil {
+		return err
+	}
+	return r.confirm(confirmation{Title: "Delete this ACL?", Button: "Delete ACL", Effects: []string{describeBinding(bindingOf(a)) + "."}}, func() error {
+		if err := r.writer().DeleteACLs(r.ctx, a); err != nil {
+			return err
+		}
+		r.awaitACL(a, false)
+		return r.done("/console/acls", "deleted")
+	})
+}
+
+type accessCheckPage struct {
+	aclChoices
+	// Reason is empty until the form is filled in.
+	Reason    string
+	IsAllowed bool
+	// Related are the ACLs of the resource, for any principal.
+	Related listing[acl.Binding]
+}
+
+// showAccessCheck explains a decision by evaluating the cluster's ACLs with the broker's own authorizer.
+func (r *request) showAccessCheck() error {
+	var page accessCheckPage
+	if r.form.Has("user") {
+		if err := r.checkAccess(&page); err != nil {
+			return err
+		}
+	}
+	return r.show("access", "Check access", page)
+}
+
+func (r *request) checkAccess(page *accessCheckPage) error {
+	o, t, name, err := r.access()
+	if err != nil {
+		return err
+	}
+	client := acl.Client{User: strings.TrimPrefix(r.field("user"), acl.Principal(""))}
+	if client.Host, err = netip.ParseAddr(r.field("host")); err != nil && r.field("host") != "" {
+		return badInput("host %q: want an IP address", r.field("host"))
+	}
+	all, hasAuthorizer, err := r.bindings()
+	if err != nil || !hasAuthorizer {
+		page.IsAllowed, page.Reason = true, "The cluster has no authorizer, so it allows everything."
+		return err
+	}
+	authorizer := r.authorizer(all)
+	decision := authorizer.Authorize(client, o, t, name)
+	ofResource := acl.Filter{Type: t, Pattern: acl.Matching, Name: &name, Operation: acl.AnyOperation, Permission: acl.AnyPermission}
+	related := slices.DeleteFunc(all, func(b acl.Binding) bool { return !ofResource.Matches(&b) })
+	switch page.IsAllowed, page.Related = decision.Allowed, paginate(r, related); {
+	case decision.ACL != nil:
+		page.Reason = "This ACL decides: " + describeBinding(*decision.ACL) + "."
+	case slices.Contains(authorizer.SuperUsers, acl.Principal(client.User)):
+		page.Reason = "The user is in super.users."
+	case decision.Allowed:
+		page.Reason = "The resource has no ACL, and allow.everyone.if.no.acl.found is true."
+	default:
+		page.Reason = fmt.Sprintf("No ACL allows %s to %s on this resource%s.", phrase.Printable(acl.Principal(client.User)), o,
+			phrase.If(!client.Host.IsValid(), " from every host"))
+	}
+	return nil
+}
+
+// authorizer combines ACLs with the settings of one broker.
+func (r *request) authorizer(all []acl.Binding) *acl.Authorizer {
+	var settings map[string]string
+	if nodes, _ := r.caller.Cluster().Nodes(r.ctx); len(nodes) > 0 {
+		settings = dynconfig.BrokerValues(r.ctx, r.reader(), nodes[0].ID, "super.users", "allow.everyone.if.no.acl.found")
+	}
+	if len(settings) == 0 {
+		r.warn("Only ACLs are considered", errors.New("the broker does not reveal super.users and allow.everyone.if.no.acl.found"))
+	}
+	return &acl.Authorizer{
+		ACLs: (*acl.List)(nil).With(all...), SuperUsers: config.SuperUsers(settings["super.users"]),
+		AllowIfNoACL: strings.EqualFold(settings["allow.everyone.if.no.acl.found"], "true"),
+	}
+}

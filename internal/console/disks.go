@@ -1,0 +1,100 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// nodeTimeout keeps a node that has died but is not yet fenced from holding up a page.
+const nodeTimeout = 3 * time.Second
+
+// disk is a log directory and its file system.
+type disk struct {
+	Path        string
+	Total, Free int64
+	Err         error
+	replicas    []wire.DescribeLogDirsResponseDescribeLogDirsTopic
+}
+
+// UsedPercent is -1 if the broker does not report the size.
+func (d disk) UsedPercent() int64 {
+	if d.Total <= 0 || d.Free < 0 {
+		return -1
+	}
+	return int64(100 * float64(d.Total-d.Free) / float64(d.Total))
+}
+
+// disks describes the log directories of all live brokers. Unlike admin.Client.LogDirs it asks for the sizes of only the
+// given partitions, which keeps a page fast in a large cluster. It returns nothing if the caller lacks the permission.
+func (r *request) disks(partitions []model.Partition) map[model.NodeID][]disk {
+	q := wire.NewDescribeLogDirsRequest()
+	q.Topics = []wire.DescribeLogDirsRequestDescribableLogDirTopic{} // Nil would select all.
+	for topic, indexes := range lookup.IndexesByTopic(partitions) {
+		t := wire.Extend(&q.Topics)
+		t.Topic, t.Partitions = topic, indexes
+	}
+	return askEachNode(r, "Disk usage", func(ctx context.Context, id model.NodeID) (disks []disk, err error) {
+		b, err := r.caller.Cluster().Node(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		response, err := cluster.Request[*wire.DescribeLogDirsResponse](ctx, b, q)
+		if err != nil {
+			return nil, err
+		}
+		if err := cluster.ResponseError(response.ErrorCode, nil); err != nil && !errors.Is(err, wire.ClusterAuthorizationFailed) {
+			return nil, err
+		}
+		for _, d := range response.Results {
+			disks = append(disks, disk{d.LogDir, d.TotalBytes, d.UsableBytes, cluster.ResponseError(d.ErrorCode, nil), d.Topics})
+		}
+		return disks, nil
+	})
+}
+
+// eachReplicaSize calls visit with the size of each replica of the partitions.
+func (r *request) eachReplicaSize(partitions []model.Partition, visit func(p model.Partition, node model.NodeID, bytes int64)) {
+	if len(partitions) == 0 {
+		return
+	}
+	for node, disks := range r.disks(partitions) {
+		for _, d := range disks {
+			for _, t := range d.replicas {
+				for _, p := range t.Partitions {
+					if !p.IsFutureKey {
+						visit(model.Partition{Topic: t.Name, Index: p.PartitionIndex}, node, p.PartitionSize)
+					}
+				}
+			}
+		}
+	}
+}
+
+// askEachNode calls ask for all live brokers concurrently, and notes failures on the page.
+func askEachNode[T any](r *request, what string, ask func(context.Context, model.NodeID) (T, error)) map[model.NodeID]T {
+	ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
+	defer cancel()
+	nodes, err := r.caller.Cluster().Nodes(ctx)
+	r.warn(what+" is unknown", err)
+	results, errs := make([]T, len(nodes)), make([]error, len(nodes))
+	var asking sync.WaitGroup
+	for i, n := range nodes {
+		asking.Go(func() { results[i], errs[i] = ask(ctx, n.ID) })
+	}
+	asking.Wait()
+	byNode := map[model.NodeID]T{}
+	for i, n := range nodes {
+		if r.warn(fmt.Sprintf("%s of node %d is unknown", what, n.ID), errs[i]); errs[i] == nil {
+			byNode[n.ID] = results[i]
+		}
+	}
+	return byNode
+}

@@ -1,0 +1,136 @@
+package console
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
+)
+
+// exportWriteTimeout is how long a browser may take to accept each part of an export.
+const exportWriteTimeout = 30 * time.Second
+
+// exportRecords streams all records that the query selects, oldest first within each partition.
+func (r *request) exportRecords() error {
+	q, err1 := r.recordQuery()
+	format, err2 := r.choice("format", "jsonl", "csv")
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	ranges, err := r.ranges(q)
+	if err != nil {
+		return err
+	}
+	if len(r.warnings) > 0 {
+		return gateway.Errorf(503, "the export would be incomplete. %s", r.warnings[0])
+	}
+	ctx := r.http.Context()
+	if !r.caller.Until.IsZero() {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, r.caller.Until)
+		defer cancel()
+	}
+	download := &download{request: r, name: q.Topic + "." + format, contentType: "application/jsonl"}
+	out := bufio.NewWriterSize(download, 64<<10)
+	write := jsonLineWriter(out)
+	if format == "csv" {
+		download.contentType, write = "text/csv; charset=utf-8", csvWriter(out)
+	}
+	err = q.Scan(ctx, ranges, func(x *cluster.Record) error {
+		if q.match != nil && !q.match(x) {
+			return nil
+		}
+		return write(exportOf(q.decoder, x))
+	})
+	if err == nil {
+		_, _ = download.Write(nil) // An empty export is a file too.
+		err = out.Flush()
+	}
+	if err != nil && download.started {
+		panic(http.ErrAbortHandler) // Only a broken connection tells the browser that the file is incomplete.
+	}
+	return err
+}
+
+// download sends its headers with the first write, so that an earlier error can still be a page.
+type download struct {
+	*request
+	name, contentType string
+	started           bool
+}
+
+func (d *download) Write(p []byte) (int, error) {
+	if !d.started {
+		d.startDownload(d.contentType, d.name)
+		d.started = true
+	}
+	connection := http.NewResponseController(d.w)
+	_ = connection.SetWriteDeadline(time.Now().Add(exportWriteTimeout))
+	defer connection.SetWriteDeadline(time.Time{}) // A search may take long to find the next match.
+	return d.w.Write(p)
+}
+
+type exportedRecord struct {
+	Partition     int32            `json:"partition"`
+	Offset        int64            `json:"offset"`
+	Timestamp     string           `json:"timestamp"`
+	Key           string           `json:"key"`
+	KeyEncoding   string           `json:"keyEncoding"`
+	Value         string           `json:"value"`
+	ValueEncoding string           `json:"valueEncoding"`
+	Headers       []exportedHeader `json:"headers"`
+}
+
+type exportedHeader struct {
+	Key      string `json:"key"`
+	Value    string `json:"value"`
+	Encoding string `json:"encoding"`
+}
+
+func exportOf(d *decoder, x *cluster.Record) exportedRecord {
+	key, value := fieldOf(d.key(x)), fieldOf(d.value(x))
+	e := exportedRecord{x.Partition, int64(x.Offset), "", key.Text, key.Format, value.Text, value.Format, []exportedHeader{}}
+	if !x.Timestamp.IsZero() {
+		e.Timestamp = x.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z")
+	}
+	for _, h := range x.Headers {
+		field := fieldOf(rawPayload(h.Value))
+		e.Headers = append(e.Headers, exportedHeader{h.Key, field.Text, field.Format})
+	}
+	return e
+}
+
+func jsonLineWriter(out io.Writer) func(exportedRecord) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	return func(e exportedRecord) error { return encoder.Encode(e) }
+}
+
+// csvWriter quotes every text, which encoding/csv cannot. A spreadsheet that splits at semicolons or tabs would otherwise
+// start a new cell, and so a formula, in the middle of a value.
+func csvWriter(out *bufio.Writer) func(exportedRecord) error {
+	out.WriteString("partition,offset,timestamp,key,keyEncoding,value,valueEncoding,headers\r\n")
+	return func(e exportedRecord) error {
+		headers, _ := json.Marshal(e.Headers)
+		_, err := fmt.Fprintf(out, "%d,%d,%s,%s,%s,%s,%s,%s\r\n",
+			e.Partition, e.Offset, e.Timestamp, csvCell(e.Key), e.KeyEncoding, csvCell(e.Value), e.ValueEncoding, csvCell(string(headers)))
+		return err
+	}
+}
+
+// csvCell puts an apostrophe before text that a spreadsheet would evaluate as a formula.
+func csvCell(text string) string {
+	if strings.IndexAny(strings.TrimLeftFunc(text, unicode.IsSpace), "=+-@＝＋－＠") == 0 || strings.IndexAny(text, "\t\r\n") == 0 {
+		text = "'" + text
+	}
+	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+}

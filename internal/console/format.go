@@ -1,0 +1,138 @@
+package console
+
+import (
+	"fmt"
+	"html/template"
+	"math"
+	"net/url"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// unknown stands for a figure that could not be determined, which is negative in Go.
+const unknown = "–"
+
+func templateFuncs() template.FuncMap {
+	return template.FuncMap{
+		"number": func(n any) string { return formatNumber(toInt64(n)) },
+		"bytes":  func(n any) string { return formatBytes(toInt64(n)) },
+		"count": func(n any, noun string) string {
+			return formatNumber(toInt64(n)) + " " + noun + phrase.If(toInt64(n) != 1, "s")
+		},
+		"time": formatTime, "age": formatAge, "name": phrase.Printable, "humanSetting": humanSetting, "tone": toneOf,
+		"lower": strings.ToLower, "join": strings.Join, "hasNode": slices.Contains[[]model.NodeID],
+		"url": withQuery, "topicURL": topicURL, "groupURL": groupURL, "post": postAttributes, "refresh": refreshAttributes,
+		"list": func(items ...any) []any { return items },
+	}
+}
+
+func toInt64(n any) int64 {
+	return reflect.ValueOf(n).Convert(reflect.TypeFor[int64]()).Int()
+}
+
+func formatNumber(n int64) string {
+	if n < 0 {
+		return unknown
+	}
+	text := strconv.FormatInt(n, 10)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+func formatBytes(n int64) string {
+	if n < 0 {
+		return unknown
+	}
+	return units.FormatBytes(float64(n))
+}
+
+func formatTime(t time.Time) string {
+	if t.IsZero() {
+		return unknown
+	}
+	return t.UTC().Format("2006-01-02 15:04:05.000")
+}
+
+func formatAge(t time.Time) string {
+	if t.IsZero() {
+		return unknown
+	}
+	return max(time.Since(t), 0).Round(time.Second).String()
+}
+
+// humanSetting restates a large size or duration in a unit that a person can read, or returns "".
+func humanSetting(key, value string) string {
+	n, err := strconv.ParseInt(value, 10, 64)
+	isBytes, isMillis := strings.HasSuffix(key, ".bytes"), strings.HasSuffix(key, ".ms")
+	const day = 24 * 60 * 60 * 1000
+	switch {
+	case err != nil || !isBytes && !isMillis:
+		return ""
+	case n == math.MaxInt64 || n == -1 && strings.HasPrefix(key, "retention."):
+		return "unlimited"
+	case isBytes && n >= 1024:
+		return formatBytes(n)
+	case isMillis && n >= day:
+		return strconv.FormatFloat(math.Round(float64(n)/day*10)/10, 'f', -1, 64) + " day" + phrase.If(n != day, "s")
+	case isMillis && n >= 1000 && n%60000 == 0:
+		return phrase.Duration(time.Duration(n) * time.Millisecond)
+	case isMillis && n >= 1000:
+		return (time.Duration(n) * time.Millisecond).String()
+	}
+	return ""
+}
+
+// toneOf returns the CSS class for the state of a group.
+func toneOf(state string) string {
+	switch state {
+	case "Stable":
+		return "good"
+	case "", "Empty", "Dead":
+		return ""
+	}
+	return "warn"
+}
+
+// withQuery sets parameters of a URL, given as pairs of name and value. An empty value removes the parameter.
+func withQuery(target string, pairs ...any) string {
+	path, raw, _ := strings.Cut(target, "?")
+	query, _ := url.ParseQuery(raw) // Malformed parameters are dropped, as they were when the request was read.
+	for pair := range slices.Chunk(pairs, 2) {
+		name, value := fmt.Sprint(pair[0]), fmt.Sprint(pair[1])
+		if query.Set(name, value); value == "" {
+			query.Del(name)
+		}
+	}
+	return path + phrase.If(len(query) > 0, "?"+query.Encode())
+}
+
+func topicURL(topic string, below ...any) string {
+	path := "/console/topics/" + url.PathEscape(topic)
+	for _, element := range below {
+		path += "/" + fmt.Sprint(element)
+	}
+	return path
+}
+
+func groupURL(group string) string { return withQuery("/console/group", "id", group) }
+
+// postAttributes makes a form post to one of the console's URLs. With JavaScript, a question or error opens in the dialog,
+// so that the form keeps its input.
+func postAttributes(target string) template.HTMLAttr {
+	return template.HTMLAttr(fmt.Sprintf(`method="post" action="%s" hx-post="%[1]s" hx-target="#dialog"`, template.HTMLEscapeString(target)))
+}
+
+// refreshAttributes makes an element refresh itself from the page's URL.
+func refreshAttributes(v view, id string) template.HTMLAttr {
+	return template.HTMLAttr(fmt.Sprintf(`id="%s" hx-get="%s" hx-select="#%[1]s" hx-trigger="every 5s" hx-sync="this:drop" hx-swap="outerMorph" data-background`,
+		id, template.HTMLEscapeString(v.URL.RequestURI())))
+}

@@ -1,0 +1,150 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+type resetPage struct {
+	Group   string
+	Members int
+	Topics  []string
+	Preview *resetPreview // Nil until a target is chosen.
+}
+
+type resetPreview struct {
+	Rows listing[resetRow]
+	// Replayed and Skipped count the offsets that the group will consume again, or never.
+	Replayed, Skipped int64
+	// Offsets has a line TOPIC PARTITION OFFSET for each row. The form posts it, so that what is committed is what was
+	// shown, although "latest" or "-1h" has moved since.
+	Offsets string
+}
+
+type resetRow struct {
+	groups.Offset
+	Before model.Offset
+}
+
+// Change is the distance from the committed offset, with its sign.
+func (r resetRow) Change() string {
+	switch change := r.Offset.Offset - int64(r.Before); {
+	case r.Before < 0:
+		return unknown
+	case change < 0:
+		return "−" + formatNumber(-change)
+	default:
+		return phrase.If(change > 0, "+") + formatNumber(change)
+	}
+}
+
+func (r *request) showOffsetReset() error {
+	g, err := r.reader().Group(r.ctx, r.form.Get("id"))
+	if err != nil {
+		return err
+	}
+	commits, err := r.reader().Committed(r.ctx, g.Group, false)
+	if err != nil {
+		return err
+	}
+	page := resetPage{Group: g.Group, Members: len(g.Members), Topics: slices.Sorted(maps.Keys(lookup.IndexesByTopic(slices.Collect(maps.Keys(commits)))))}
+	if r.form.Has("to") {
+		if page.Preview, err = r.previewReset(g.Group, commits); err != nil {
+			return err
+		}
+	}
+	return r.show("reset", "Reset offsets", page)
+}
+
+func (r *request) previewReset(group string, commits map[model.Partition]model.Offset) (*resetPreview, error) {
+	target, err1 := r.resetTarget()
+	selection, err2 := r.resetSelection()
+	if err := cmp.Or(err1, err2); err != nil {
+		return nil, err
+	}
+	plan, err := groups.PlanReset(r.ctx, r.reader(), group, selection, target)
+	if err != nil {
+		return nil, err
+	}
+	preview, rows := new(resetPreview), make([]resetRow, len(plan))
+	var lines strings.Builder
+	for i, o := range plan {
+		rows[i] = resetRow{o, offsetOrNone(commits, model.Partition{Topic: o.Topic, Index: o.Partition})}
+		if before := int64(rows[i].Before); before >= 0 {
+			preview.Replayed += max(before-o.Offset, 0)
+			preview.Skipped += max(o.Offset-before, 0)
+		}
+		fmt.Fprintln(&lines, o.Topic, o.Partition, o.Offset)
+	}
+	preview.Rows, preview.Offsets = paginate(r, rows), lines.String()
+	return preview, nil
+}
+
+func (r *request) resetTarget() (groups.Target, error) {
+	to, err := r.choice("to", "earliest", "latest", "time", "offset", "shift")
+	switch at := r.field("at"); to {
+	case "latest":
+		return groups.ToLatest(), nil
+	case "time":
+		t, err := parseTime(at)
+		return groups.ToTime(t.UnixMilli()), err
+	case "offset":
+		offset, err := parseNumber("offset", at, math.MaxInt64)
+		return groups.ToOffset(offset), err
+	case "shift":
+		n, err := strconv.ParseInt(at, 10, 48)
+		if err != nil {
+			err = badInput("shift %q: want a number of records, such as -100 to go back", at)
+		}
+		return groups.ShiftBy(n), err
+	}
+	return groups.ToEarliest(), err
+}
+
+func (r *request) resetSelection() (groups.Selection, error) {
+	partition, err := r.number("partition", -1, math.MaxInt32)
+	switch topic := r.field("topic"); {
+	case err != nil:
+		return nil, err
+	case topic == "" && partition >= 0:
+		return nil, badInput("choose the topic of partition %d", partition)
+	case topic == "":
+		return nil, nil
+	case partition < 0:
+		return groups.Selection{topic: nil}, nil
+	default:
+		return groups.Selection{topic: {int32(partition)}}, nil
+	}
+}
+
+func (r *request) resetOffsets() error {
+	group := r.form.Get("id")
+	var offsets []groups.Offset
+	for line := range strings.Lines(r.field("offsets")) {
+		var o groups.Offset
+		if _, err := fmt.Sscan(line, &o.Topic, &o.Partition, &o.Offset); err != nil || o.Offset < 0 {
+			return badInput("offset %q: want TOPIC PARTITION OFFSET", line)
+		}
+		offsets = append(offsets, o)
+	}
+	if len(offsets) == 0 {
+		return badInput("there are no offsets to commit")
+	}
+	effects := []string{fmt.Sprintf("This replaces the committed offsets of %s. The old offsets are not kept.", phrase.Count(len(offsets), "partition"))}
+	return r.confirm(confirmation{Title: "Reset the offsets of " + phrase.Printable(group) + "?", Button: "Reset offsets", Effects: effects}, func() error {
+		if err := groups.Commit(r.ctx, r.writer(), group, offsets); err != nil {
+			return err
+		}
+		return r.done(groupURL(group), "reset")
+	})
+}

@@ -1,0 +1,115 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// diskWarningPercent is the disk usage from which a log directory needs attention.
+const diskWarningPercent = 85
+
+// clusterStatus is what the overview and the cluster's pages show.
+type clusterStatus struct {
+	*health.Cluster
+	Topics int
+	Rows   []nodeRow
+	// IsComplete is false if the caller may not describe the cluster, and so sees only metadata.
+	IsComplete bool
+}
+
+type nodeRow struct {
+	*health.Node
+	Status, Tone string
+	IsController bool
+	Disks        []disk
+}
+
+func (r *request) clusterStatus() (*clusterStatus, error) {
+	meta, err := r.caller.Cluster().Metadata(r.ctx, nil, false)
+	if err != nil {
+		return nil, err
+	}
+	h, err := health.Summarize(r.ctx, r.caller.Cluster(), meta, time.Now())
+	s := &clusterStatus{Cluster: h, Topics: len(meta.Topics), IsComplete: err == nil}
+	if err != nil {
+		if s.Cluster = health.FromMetadata(meta); !errors.Is(err, wire.ClusterAuthorizationFailed) {
+			r.warn("The state of the controller quorum is unknown", err)
+		}
+	}
+	var disks map[model.NodeID][]disk
+	if s.IsComplete {
+		disks = r.disks(nil)
+	}
+	for _, n := range slices.Concat(s.Nodes, s.Controllers) {
+		row := nodeRow{Node: n, Status: strings.Replace(n.State(time.Now()), "away", "down", 1), Tone: "warn", IsController: n.ID == s.Controller, Disks: disks[n.ID]}
+		if n.Fenced {
+			row.Tone = "bad"
+		} else if row.Status == "up" {
+			row.Tone = "good"
+		}
+		s.Rows = append(s.Rows, row)
+		for _, d := range row.Disks {
+			if d.UsedPercent() >= diskWarningPercent {
+				s.Problems = append(s.Problems, fmt.Sprintf("the disk of %s on node %d is %d%% full", d.Path, n.ID, d.UsedPercent()))
+			}
+		}
+	}
+	return s, nil
+}
+
+type overviewPage struct {
+	*clusterStatus
+	Sentence, Tone string
+	// HasTraffic selects the charts of the brokers' counters over the one that end offsets give.
+	HasTraffic bool
+}
+
+func (r *request) showOverview() error {
+	s, err := r.clusterStatus()
+	if err != nil {
+		return err
+	}
+	page := overviewPage{clusterStatus: s, HasTraffic: s.IsComplete && r.opts.Traffic != nil && r.mayOnCluster(acl.Describe)}
+	page.Sentence, page.Tone = s.sentence()
+	return r.show("overview", "Overview", page)
+}
+
+// sentence sums up the cluster's health by its worst problem.
+func (s *clusterStatus) sentence() (text, tone string) {
+	are := func(n int, noun string) string {
+		return phrase.Count(n, noun) + cmp.Or(phrase.If(n == 1, " is"), " are")
+	}
+	down := 0
+	for _, n := range s.Rows {
+		if n.Fenced {
+			down++
+		}
+	}
+	switch {
+	case s.IsComplete && s.Controller < 0:
+		return "The cluster has no active controller.", "bad"
+	case s.Leaderless > 0:
+		return are(s.Leaderless, "partition") + " offline.", "bad"
+	case down > 0:
+		return are(down, "node") + " down, but every partition has a leader.", "warn"
+	case s.Behind > 0:
+		return are(s.Behind, "partition") + " under-replicated.", "warn"
+	case len(s.Problems) > 0:
+		return "Every partition is in sync, but the cluster needs attention.", "warn"
+	case !s.IsComplete:
+		return "Every partition that you can see is in sync.", "good"
+	case len(s.Rows) == 1:
+		return "The node is up, and every partition is online.", "good"
+	}
+	return fmt.Sprintf("All %d nodes are up, and every partition is in sync.", len(s.Rows)), "good"
+}

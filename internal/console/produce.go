@@ -1,0 +1,169 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// produceTab holds the initial values of the form.
+type produceTab struct {
+	Key, Value  payloadField
+	Headers     string
+	HasRegistry bool
+}
+
+type payloadField struct{ Text, Format string }
+
+// showProduce shows an empty form, or a copy of the record that the query names.
+func (r *request) showProduce() error {
+	t, err := r.topic()
+	if err != nil {
+		return err
+	}
+	tab := produceTab{HasRegistry: r.opts.Registry != nil}
+	if r.form.Has("offset") {
+		x, err := r.recordAt(t, r.field("partition"), r.field("offset"))
+		if err != nil {
+			return err
+		}
+		d := r.newDecoder()
+		tab.Key, tab.Value = fieldOf(d.key(x)), fieldOf(d.value(x))
+		for _, h := range x.Headers {
+			if h.Key == "__key_schema_id" && tab.Key.Format == "schema" || h.Key == "__value_schema_id" && tab.Value.Format == "schema" {
+				continue // The copy gets the id of the latest schema, in its first bytes.
+			}
+			line := h.Key + "=" + string(h.Value)
+			if h.Value == nil || strings.Contains(h.Key, "=") || strings.ContainsAny(line, "\r\n") || !rawPayload([]byte(line)).isText() {
+				r.warn("A header is left out", fmt.Errorf("%q is not a line of text. To keep it, resend the record unchanged", h.Key))
+				continue
+			}
+			tab.Headers += line + "\n"
+		}
+	}
+	return r.showForm("produce", t.Name+": produce", topicPage[produceTab]{t, tab})
+}
+
+// fieldOf picks a format in which the form returns the same payload.
+func fieldOf(p payload) payloadField {
+	switch {
+	case p.bytes == nil:
+		return payloadField{Format: "null"}
+	case p.isDecoded:
+		return payloadField{string(p.bytes), "schema"}
+	case p.isText() && !bytes.ContainsRune(p.bytes, '\r'):
+		return payloadField{string(p.bytes), "text"}
+	}
+	return payloadField{base64.StdEncoding.EncodeToString(p.bytes), "base64"}
+}
+
+func (r *request) produceRecord() error {
+	topic := r.http.PathValue("topic")
+	key, err1 := r.encodeField(topic, "key")
+	value, err2 := r.encodeField(topic, "value")
+	headers, err3 := parseHeaders(r.form.Get("headers"))
+	partition, err4 := r.number("partition", produce.AnyPartition, math.MaxInt32)
+	if err := cmp.Or(err1, err2, err3, err4); err != nil {
+		return err
+	}
+	if len(key) == 0 { // Otherwise all records without a key would go to one partition.
+		key = nil
+	}
+	send := func() error {
+		return r.send(cluster.Record{Topic: topic, Partition: int32(partition), Key: key, Value: value, Headers: headers})
+	}
+	if value != nil {
+		return send()
+	}
+	effects := []string{"In a compacted topic, a null value deletes all earlier records with this key."}
+	return r.confirm(confirmation{Title: "Send a tombstone?", Button: "Send tombstone", Effects: effects}, send)
+}
+
+// encodeField returns the bytes of the form's key or value.
+func (r *request) encodeField(topic, name string) ([]byte, error) {
+	format, err := r.choice(name+"-format", "text", "base64", "schema", "null")
+	text := strings.ReplaceAll(r.form.Get(name), "\r\n", "\n") // Browsers send every line break as CRLF.
+	var encoded []byte
+	switch {
+	case err != nil:
+		return nil, err
+	case format == "null" && text != "":
+		err = errors.New("it must be empty to be null")
+	case format == "text":
+		encoded = append([]byte{}, text...)
+	case format == "base64":
+		encoded, err = base64.StdEncoding.AppendDecode([]byte{}, []byte(strings.TrimSpace(text)))
+	case format == "schema" && r.opts.Registry == nil:
+		return nil, errNoRegistry
+	case format == "schema":
+		var encode func([]byte) ([]byte, error)
+		if encode, err = r.opts.Registry(r.caller).Encoder(r.ctx, topic+"-"+name); err == nil {
+			encoded, err = encode([]byte(text))
+		}
+	}
+	if err != nil {
+		return nil, badInput("the %s: %v", name, err)
+	}
+	return encoded, nil
+}
+
+func parseHeaders(text string) (headers []record.Header, err error) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimRight(line, "\r\n"); line == "" {
+			continue
+		}
+		key, value, ok := strings.Cut(line, "=")
+		if !ok {
+			return nil, badInput("header %q: want NAME=VALUE", line)
+		}
+		headers = append(headers, record.Header{Key: key, Value: append([]byte{}, value...)})
+	}
+	return headers, nil
+}
+
+// resendRecord sends the stored key, value and headers again, to the same topic or another.
+func (r *request) resendRecord() error {
+	_, x, err := r.record()
+	if err != nil {
+		return err
+	}
+	out := cluster.Record{Topic: r.field("to"), Partition: produce.AnyPartition, Key: x.Key, Value: x.Value, Headers: x.Headers}
+	if out.Topic == x.Topic {
+		out.Partition = x.Partition // The original producer may use another partitioner.
+	}
+	effects := []string{"The consumers of " + out.Topic + " will process it as a new record."}
+	return r.confirm(confirmation{Title: "Resend this record?", Button: "Resend", Effects: effects}, func() error { return r.send(out) })
+}
+
+// send produces a record, and redirects to it.
+func (r *request) send(x cluster.Record) error {
+	topics, err := r.reader().Topics(r.ctx, x.Topic) // The producer would wait for a missing topic.
+	if err != nil {
+		return err
+	}
+	o := produce.Options{MustExist: true, Timeout: requestTimeout / 2}
+	if x.Partition != produce.AnyPartition {
+		if o.Partitioner = produce.ManualPartitioner; len(topics) != 1 || int(x.Partition) >= len(topics[0].Partitions) {
+			return badInput("topic %s has no partition %d", x.Topic, x.Partition)
+		}
+	}
+	p := produce.New(r.caller.Cluster(), o)
+	defer p.Close(r.ctx)
+	results, err := p.ProduceSync(r.ctx, x)
+	if err != nil {
+		return err
+	}
+	if !r.caller.Authorize(acl.Read, acl.Topic, x.Topic) {
+		return r.done(topicURL(x.Topic, "produce"), "sent")
+	}
+	return r.done(topicURL(x.Topic, "records", results[0].Partition, results[0].Offset), "sent")
+}

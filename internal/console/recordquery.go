@@ -1,0 +1,113 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/ops/browse"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// recordQuery is the form above a topic's records.
+type recordQuery struct {
+	browse.Source
+	topic      *topicSummary
+	partitions []model.Partition
+	// from is newest, oldest, offset, time or live.
+	from    string
+	decoder *decoder
+	// match is nil without a search text.
+	match func(*cluster.Record) bool
+}
+
+func (r *request) recordQuery() (*recordQuery, error) {
+	t, err1 := r.topic()
+	from, err2 := r.choice("from", "newest", "oldest", "offset", "time", "live")
+	in, err3 := r.choice("in", "all", "key", "value", "headers")
+	partition, err4 := r.number("partition", -1, math.MaxInt32)
+	if err := cmp.Or(err1, err2, err3, err4); err != nil {
+		return nil, err
+	}
+	q := &recordQuery{
+		Source: browse.Source{Cluster: r.caller.Cluster(), Topic: t.Name}, topic: t, partitions: partitionsOf(t.Topic), from: from, decoder: r.newDecoder(),
+	}
+	if partition >= int64(len(q.partitions)) {
+		return nil, badInput("topic %s has no partition %d", t.Name, partition)
+	} else if partition >= 0 {
+		q.partitions = q.partitions[partition : partition+1]
+	}
+	if r.field("committed") != "" {
+		q.Isolation = consume.ReadCommitted
+	}
+	if text := r.form.Get("q"); text != "" {
+		q.match = q.decoder.matcher(browse.NewSearch(text), in)
+	}
+	return q, nil
+}
+
+// matcher searches the decoded form of keys and values that have a schema, and otherwise their bytes.
+func (d *decoder) matcher(s *browse.Search, in string) func(*cluster.Record) bool {
+	inKey, inValue, inHeaders := in == "all" || in == "key", in == "all" || in == "value", in == "all" || in == "headers"
+	return func(x *cluster.Record) bool {
+		return inKey && s.In(d.key(x).bytes) || inValue && s.In(d.value(x).bytes) ||
+			inHeaders && slices.ContainsFunc(x.Headers, func(h record.Header) bool { return s.In([]byte(h.Key)) || s.In(h.Value) })
+	}
+}
+
+func (r *request) endOffsets(q *recordQuery) map[model.Partition]model.Offset {
+	return r.offsetsFor(admin.OffsetQuery{Timestamp: admin.LatestTimestamp, ReadCommitted: q.Isolation == consume.ReadCommitted}, q.partitions)
+}
+
+// ranges returns what a query selects of each partition that is online.
+func (r *request) ranges(q *recordQuery) (ranges []browse.Range, err error) {
+	timestamp, offset := int64(admin.EarliestTimestamp), int64(0)
+	switch q.from {
+	case "offset":
+		offset, err = parseNumber("offset", cmp.Or(r.field("at"), "0"), math.MaxInt64)
+	case "time":
+		var at time.Time
+		at, err = parseTime(r.field("at"))
+		timestamp = at.UnixMilli()
+	}
+	if err != nil {
+		return nil, err
+	}
+	ends, starts := r.endOffsets(q), r.offsets(timestamp, q.partitions)
+	for _, p := range q.partitions {
+		start, hasStart := starts[p]
+		if end, hasEnd := ends[p]; hasStart && hasEnd && start != model.NoOffset {
+			ranges = append(ranges, browse.Range{Partition: p.Index, Start: max(start, model.Offset(offset)), End: end})
+		}
+	}
+	return ranges, nil
+}
+
+// formatRanges encodes a position for a URL, as PARTITION.START.END with an underscore between the partitions.
+func formatRanges(ranges []browse.Range) string {
+	parts := make([]string, len(ranges))
+	for i, x := range ranges {
+		parts[i] = fmt.Sprintf("%d.%d.%d", x.Partition, x.Start, x.End)
+	}
+	return strings.Join(parts, "_")
+}
+
+func parseRanges(text string, partitions int) (ranges []browse.Range, err error) {
+	for part := range strings.FieldsFuncSeq(text, func(c rune) bool { return c == '_' }) {
+		var x browse.Range
+		_, err := fmt.Sscanf(part, "%d.%d.%d", &x.Partition, &x.Start, &x.End)
+		isAscending := len(ranges) == 0 || x.Partition > ranges[len(ranges)-1].Partition
+		if err != nil || !isAscending || x.Partition < 0 || int(x.Partition) >= partitions || x.Start < 0 || x.End < x.Start {
+			return nil, badInput("the position %q does not fit this topic: start again from its first page", part)
+		}
+		ranges = append(ranges, x)
+	}
+	return ranges, nil
+}

@@ -1,0 +1,138 @@
+package console
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/ops/browse"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	// firstPageBudget shows the page quickly. The browser continues a longer search in steps of searchBudget, so a
+	// search stops when the browser leaves.
+	firstPageBudget = 100 * time.Millisecond
+	searchBudget    = time.Second
+	// previewBytes is how much of a key or value a row shows.
+	previewBytes = 400
+)
+
+type recordRow struct {
+	Partition  int32
+	Offset     model.Offset
+	Time       time.Time
+	Key, Value payloadText
+	Headers    int
+}
+
+type recordsTab struct {
+	From string
+	Rows []recordRow
+	// Position is where the next page or the live tail continues, or "" after the last page.
+	Position string
+	// Wanted is how many matches the page still lacks. If it is not 0, the browser continues at once.
+	Wanted int
+	// Scanned counts the records that all steps of a search have examined, and Left the offsets that remain.
+	Scanned, Left int64
+	// Skipped counts the offsets that the live tail has passed over to keep up.
+	Skipped int64
+	// IsEmptyTopic distinguishes a topic without records from a search without matches.
+	IsEmptyTopic bool
+}
+
+func (r *request) readRecords(q *recordQuery, ranges []browse.Range, limit int, budget time.Duration) (browse.Page[recordRow], error) {
+	return browse.Read(r.ctx, browse.Query[recordRow]{
+		Source: q.Source, Ranges: ranges, NewestFirst: q.from == "newest" || q.from == "live", Limit: limit, Budget: budget, Match: q.match,
+		Convert: func(x *cluster.Record) recordRow {
+			return recordRow{x.Partition, x.Offset, x.Timestamp, q.decoder.key(x).text(previewBytes), q.decoder.value(x).text(previewBytes), len(x.Headers)}
+		},
+	})
+}
+
+func (r *request) showRecords() error { return r.showRecordPage("layout", firstPageBudget) }
+
+func (r *request) showMoreRecords() error { return r.showRecordPage("rows", searchBudget) }
+
+func (r *request) showRecordPage(block string, budget time.Duration) error {
+	q, err1 := r.recordQuery()
+	wanted, err2 := r.number("wanted", pageSize, pageSize)
+	scanned, err3 := r.number("scanned", 0, math.MaxInt64/2)
+	if err := cmp.Or(err1, err2, err3); err != nil {
+		return err
+	}
+	ranges, err := parseRanges(r.field("position"), len(q.topic.Partitions))
+	if err == nil && ranges == nil {
+		ranges, err = r.ranges(q)
+	}
+	if err != nil {
+		return err
+	}
+	page, err := r.readRecords(q, ranges, max(int(wanted), 1), budget)
+	if err != nil {
+		return err
+	}
+	tab := recordsTab{
+		From: q.from, Rows: page.Records, Position: formatRanges(page.Rest), Wanted: max(int(wanted)-len(page.Records), 0),
+		Scanned: scanned + page.Scanned, Left: totalLen(page.Rest),
+		IsEmptyTopic: totalLen(ranges) == 0 && q.from != "offset" && q.from != "time" && len(r.warnings) == 0,
+	}
+	if q.from == "live" {
+		tab.Position = formatRanges(endsOf(ranges))
+	}
+	return r.showBlock("records", block, q.Topic, topicPage[recordsTab]{q.topic, tab})
+}
+
+// showNewRecords is one step of the live tail, which the browser polls. Unlike a stream, each step is authenticated
+// anew, and holds neither memory nor one of the browser's six connections in between.
+func (r *request) showNewRecords() error {
+	q, err := r.recordQuery()
+	if err != nil {
+		return err
+	}
+	seen, err := parseRanges(r.field("position"), len(q.topic.Partitions))
+	if err != nil {
+		return err
+	}
+	ranges := advance(seen, q.partitions, r.endOffsets(q))
+	page, err := r.readRecords(q, ranges, pageSize, searchBudget)
+	if err != nil {
+		return err
+	}
+	tab := recordsTab{Rows: page.Records, Position: formatRanges(endsOf(ranges)), Skipped: totalLen(page.Rest)}
+	return r.showBlock("records", "tail", q.Topic, topicPage[recordsTab]{q.topic, tab})
+}
+
+// advance returns the ranges between the positions that were seen and the current ends. A partition that is offline keeps
+// its position, and one without a position starts at its end.
+func advance(seen []browse.Range, partitions []model.Partition, ends map[model.Partition]model.Offset) (ranges []browse.Range) {
+	for _, p := range partitions {
+		i, wasSeen := slices.BinarySearchFunc(seen, p.Index, func(x browse.Range, index int32) int { return cmp.Compare(x.Partition, index) })
+		switch end, isOnline := ends[p]; {
+		case wasSeen && isOnline:
+			ranges = append(ranges, browse.Range{Partition: p.Index, Start: min(seen[i].End, end), End: end})
+		case wasSeen:
+			ranges = append(ranges, seen[i])
+		case isOnline:
+			ranges = append(ranges, browse.Range{Partition: p.Index, Start: end, End: end})
+		}
+	}
+	return ranges
+}
+
+func endsOf(ranges []browse.Range) []browse.Range {
+	ends := slices.Clone(ranges)
+	for i := range ends {
+		ends[i].Start = ends[i].End
+	}
+	return ends
+}
+
+func totalLen(ranges []browse.Range) (n int64) {
+	for _, x := range ranges {
+		n += x.Len()
+	}
+	return n
+}

@@ -1,0 +1,219 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// topicSummary is a topic with its totals. Records and Bytes are -1 if they are unknown.
+type topicSummary struct {
+	cluster.Topic
+	ReplicationFactor, Offline, UnderReplicated int
+	Records, Bytes                              int64
+}
+
+func summarize(t cluster.Topic) *topicSummary {
+	s := &topicSummary{Topic: t, Records: -1, Bytes: -1}
+	for _, p := range t.Partitions {
+		if s.ReplicationFactor == 0 || len(p.Replicas) < s.ReplicationFactor { // A reassignment adds replicas for a while.
+			s.ReplicationFactor = len(p.Replicas)
+		}
+		if p.Leader < 0 {
+			s.Offline++
+		} else if len(p.InSync) < len(p.Replicas) {
+			s.UnderReplicated++
+		}
+	}
+	return s
+}
+
+func partitionsOf(topics ...cluster.Topic) (partitions []model.Partition) {
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			partitions = append(partitions, model.Partition{Topic: t.Name, Index: p.Index})
+		}
+	}
+	return partitions
+}
+
+func (r *request) allTopics() ([]cluster.Topic, error) { return lookup.AllTopics(r.ctx, r.reader()) }
+
+// topic returns the topic that the path names.
+func (r *request) topic() (*topicSummary, error) {
+	topics, err := r.reader().Topics(r.ctx, r.http.PathValue("topic"))
+	if err != nil {
+		return nil, err
+	}
+	if len(topics) != 1 {
+		return nil, fmt.Errorf("topic %s: %w", r.http.PathValue("topic"), wire.UnknownTopicOrPartition)
+	}
+	return summarize(topics[0]), nil
+}
+
+// offsets returns the offsets of those partitions that have a leader, and notes the others on the page.
+func (r *request) offsets(timestamp int64, partitions []model.Partition) map[model.Partition]model.Offset {
+	return r.offsetsFor(admin.OffsetQuery{Timestamp: timestamp}, partitions)
+}
+
+func (r *request) offsetsFor(q admin.OffsetQuery, partitions []model.Partition) map[model.Partition]model.Offset {
+	if len(partitions) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, offsetsTimeout)
+	defer cancel()
+	found, err := r.reader().ListOffsets(ctx, q, partitions...)
+	if errors.Is(err, wire.NotLeaderOrFollower) || errors.Is(err, wire.FencedLeaderEpoch) || errors.Is(err, wire.OffsetNotAvailable) {
+		backoff.Sleep(ctx, cluster.RetryPause) // The leader has just changed, or has yet to learn of a new topic.
+		found, err = r.reader().ListOffsets(ctx, q, partitions...)
+	}
+	if err != nil && !slices.ContainsFunc(r.warnings, func(w string) bool { return strings.HasPrefix(w, missingOffsets) }) {
+		r.warn(missingOffsets, err)
+	}
+	return found
+}
+
+const (
+	missingOffsets = "Some partitions are left out"
+	// offsetsTimeout keeps a leader that does not respond from using up the request timeout.
+	offsetsTimeout = 5 * time.Second
+)
+
+type topicsPage struct {
+	listing[*topicSummary]
+	Sort string
+}
+
+func (r *request) showTopics() error {
+	order, err1 := r.choice("sort", "name", "partitions", "size")
+	show, err2 := r.choice("show", "user", "all", "unhealthy")
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	topics, err := r.allTopics()
+	if err != nil {
+		return err
+	}
+	var rows []*topicSummary
+	for _, t := range filter(r, topics, func(t cluster.Topic) string { return t.Name }) {
+		s := summarize(t)
+		if show == "all" || show == "user" && !t.Internal && t.Name != "_schemas" || show == "unhealthy" && s.Offline+s.UnderReplicated > 0 {
+			rows = append(rows, s)
+		}
+	}
+	switch order {
+	case "partitions":
+		sortDescending(rows, func(s *topicSummary) int64 { return int64(len(s.Partitions)) })
+	case "size":
+		r.addSizes(rows)
+		sortDescending(rows, func(s *topicSummary) int64 { return s.Bytes })
+	}
+	page := topicsPage{paginate(r, rows), order}
+	if order != "size" {
+		r.addSizes(page.Rows)
+	}
+	r.addRecordCounts(page.Rows)
+	return r.show("topics", "Topics", page)
+}
+
+func indexTopics(rows []*topicSummary) (byName map[string]*topicSummary, partitions []model.Partition) {
+	byName = make(map[string]*topicSummary, len(rows))
+	for _, s := range rows {
+		byName[s.Name], partitions = s, append(partitions, partitionsOf(s.Topic)...)
+	}
+	return byName, partitions
+}
+
+// addSizes adds up the sizes of all replicas.
+func (r *request) addSizes(rows []*topicSummary) {
+	byName, partitions := indexTopics(rows)
+	r.eachReplicaSize(partitions, func(p model.Partition, _ model.NodeID, bytes int64) {
+		if s := byName[p.Topic]; s != nil {
+			s.Bytes = max(s.Bytes, 0) + bytes
+		}
+	})
+}
+
+// addRecordCounts counts offsets, which include compacted records and transaction markers.
+func (r *request) addRecordCounts(rows []*topicSummary) {
+	byName, partitions := indexTopics(rows)
+	starts := r.offsets(admin.EarliestTimestamp, partitions)
+	for p, end := range r.offsets(admin.LatestTimestamp, partitions) {
+		if start, ok := starts[p]; ok {
+			byName[p.Topic].Records = max(byName[p.Topic].Records, 0) + int64(end-start)
+		}
+	}
+}
+
+func (r *request) showNewTopic() error { return r.showForm("new-topic", "New topic", nil) }
+
+func (r *request) createTopic() error {
+	partitions, err1 := r.number("partitions", 0, math.MaxInt32)
+	replicas, err2 := r.number("replicas", 0, math.MaxInt16)
+	settings, err3 := parseSettings(r.field("settings"))
+	if err := cmp.Or(err1, err2, err3); err != nil {
+		return err
+	}
+	t := admin.NewTopic{Name: r.field("name"), Partitions: int32(partitions), Replicas: int16(replicas), Config: settings}
+	if err := r.writer().CreateTopics(r.ctx, t); err != nil {
+		return err
+	}
+	r.awaitMetadata(func() bool { _, err := r.reader().Ends(r.ctx, t.Name); return !cluster.Retriable(err) })
+	return r.done(topicURL(t.Name), "created")
+}
+
+// awaitMetadata waits briefly until a change is visible, so that the next page shows it. The controller acknowledges a
+// change before the brokers have applied it.
+func (r *request) awaitMetadata(isVisible func() bool) {
+	for end := time.Now().Add(time.Second); !isVisible() && time.Now().Before(end) && r.ctx.Err() == nil; {
+		backoff.Sleep(r.ctx, 20*time.Millisecond)
+	}
+}
+
+// parseSettings reads one KEY=VALUE per line. Values may have units, as on the command line.
+func parseSettings(text string) (map[string]string, error) {
+	settings := map[string]string{}
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		key, value, ok := strings.Cut(line, "=")
+		if key = strings.TrimSpace(key); !ok {
+			return nil, badInput("setting %q: want KEY=VALUE", line)
+		}
+		var err error
+		if settings[key], err = units.NormalizeSetting(key, strings.TrimSpace(value)); err != nil {
+			return nil, badInput("%v", err)
+		}
+	}
+	return settings, nil
+}
+
+func (r *request) deleteTopic() error {
+	t, err := r.topic()
+	if err != nil {
+		return err
+	}
+	effect := fmt.Sprintf("This deletes %s with all records, and cannot be undone.", phrase.Count(len(t.Partitions), "partition"))
+	return r.confirm(confirmation{Title: "Delete topic " + t.Name + "?", Button: "Delete topic", Effects: []string{effect}, Phrase: t.Name}, func() error {
+		if err := r.writer().DeleteTopics(r.ctx, t.Name); err != nil {
+			return err
+		}
+		r.awaitMetadata(func() bool { _, err := r.topic(); return err != nil })
+		return r.done("/console/topics", "deleted")
+	})
+}

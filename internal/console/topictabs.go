@@ -1,0 +1,158 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/configeffects"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// topicPage is one tab of a topic.
+type topicPage[T any] struct {
+	Topic *topicSummary
+	Tab   T
+}
+
+type partitionRow struct {
+	cluster.Partition
+	Start, End model.Offset
+	Bytes      int64 // Of the largest replica.
+}
+
+func (r *request) showPartitions() error {
+	t, err := r.topic()
+	if err != nil {
+		return err
+	}
+	var rows []*partitionRow
+	for _, p := range t.Partitions {
+		rows = append(rows, &partitionRow{p, model.NoOffset, model.NoOffset, -1})
+	}
+	page, byID := paginate(r, rows), map[model.Partition]*partitionRow{}
+	for _, row := range page.Rows {
+		byID[model.Partition{Topic: t.Name, Index: row.Index}] = row
+	}
+	partitions := slices.Collect(maps.Keys(byID))
+	for p, start := range r.offsets(admin.EarliestTimestamp, partitions) {
+		byID[p].Start = start
+	}
+	for p, end := range r.offsets(admin.LatestTimestamp, partitions) {
+		byID[p].End = end
+	}
+	r.eachReplicaSize(partitions, func(p model.Partition, _ model.NodeID, bytes int64) {
+		if row := byID[p]; row != nil {
+			row.Bytes = max(row.Bytes, bytes)
+		}
+	})
+	return r.show("partitions", t.Name+": partitions", topicPage[listing[*partitionRow]]{t, page})
+}
+
+func (r *request) addPartitions() error {
+	t, err1 := r.topic()
+	total, err2 := parseNumber("partitions", r.field("partitions"), math.MaxInt32)
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	if err := r.writer().CheckPartitions(r.ctx, t.Name, int32(total)); err != nil {
+		return err
+	}
+	question := confirmation{
+		Title: fmt.Sprintf("Grow %s from %d to %d partitions?", t.Name, len(t.Partitions), total), Button: "Add partitions",
+		Effects: []string{"Keys may map to other partitions afterwards, which breaks their order. Partitions cannot be removed."},
+	}
+	return r.confirm(question, func() error {
+		if err := r.writer().AddPartitions(r.ctx, t.Name, int32(total)); err != nil {
+			return err
+		}
+		r.awaitMetadata(func() bool { t, err := r.topic(); return err != nil || len(t.Partitions) >= int(total) })
+		return r.done(topicURL(t.Name, "partitions"), "saved")
+	})
+}
+
+func (r *request) showTopicConsumers() error {
+	t, err := r.topic()
+	if err != nil {
+		return err
+	}
+	rows, err := r.groupRows()
+	if err != nil {
+		return err
+	}
+	r.addLag(rows, t.Name)
+	rows = slices.DeleteFunc(rows, func(g *groupRow) bool { return g.Partitions == 0 })
+	sortDescending(rows, func(g *groupRow) int64 { return g.Lag })
+	return r.show("consumers", t.Name+": consumers", topicPage[listing[*groupRow]]{t, paginate(r, rows)})
+}
+
+type settingRow struct {
+	Key, Value, Source, Doc     string
+	IsOwn, IsReadOnly, IsSecret bool
+}
+
+// settings returns a resource's settings, with those first that are set for it.
+func (r *request) settings(resource dynconfig.Resource) (rows []settingRow, err error) {
+	settings, err := dynconfig.Describe(r.ctx, r.reader(), resource, dynconfig.DescribeOptions{Docs: true})
+	for _, s := range settings {
+		row := settingRow{Key: s.Key, Source: s.Source, Doc: s.Doc, IsOwn: resource.Overrides(s), IsReadOnly: s.ReadOnly, IsSecret: s.Sensitive}
+		if s.Value != nil {
+			row.Value = *s.Value
+		}
+		rows = append(rows, row)
+	}
+	sortDescending(rows, func(s settingRow) int64 {
+		if s.IsOwn {
+			return 2
+		} else if s.Source != dynconfig.SourceDefault {
+			return 1
+		}
+		return 0
+	})
+	return filter(r, rows, func(s settingRow) string { return s.Key }), err
+}
+
+func (r *request) showTopicSettings() error {
+	t, err := r.topic()
+	if err != nil {
+		return err
+	}
+	rows, err := r.settings(dynconfig.OfTopic(t.Name))
+	if err != nil {
+		return err
+	}
+	return r.show("settings", t.Name+": settings", topicPage[[]settingRow]{t, rows})
+}
+
+func (r *request) alterTopicSetting() error {
+	resource, key := dynconfig.OfTopic(r.http.PathValue("topic")), r.field("key")
+	value, err := units.NormalizeSetting(key, r.field("value"))
+	if err != nil {
+		return badInput("%v", err)
+	}
+	change, unset := &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: key, Value: value}}}, r.form.Has("unset")
+	if unset {
+		change = &dynconfig.Alteration{Unset: []string{key}}
+	}
+	alter := func() error {
+		if err := dynconfig.Alter(r.ctx, r.writer(), resource, change); err != nil {
+			return err
+		}
+		r.awaitMetadata(func() bool {
+			now, _ := dynconfig.Describe(r.ctx, r.reader(), resource, dynconfig.DescribeOptions{Keys: []string{key}})
+			return len(now) == 0 || resource.Overrides(now[0]) != unset && (unset || now[0].Value == nil || *now[0].Value == value)
+		})
+		return r.done(topicURL(resource.Name, "settings"), "saved")
+	}
+	effects := configeffects.Describe(r.ctx, r.reader(), resource, change)
+	if len(effects) == 0 {
+		return alter()
+	}
+	return r.confirm(confirmation{Title: "Change " + key + "?", Button: "Change setting", Effects: effects}, alter)
+}

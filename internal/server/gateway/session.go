@@ -1,0 +1,186 @@
+package gateway
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"maps"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+)
+
+const (
+	// sessionLifetime covers a working day.
+	sessionLifetime = 12 * time.Hour
+	// maxSessionsPerUser keeps one user from displacing the sessions of others.
+	maxSessionsPerUser = 32
+	// maxSessions bounds the memory. A session with a token takes a few kilobytes.
+	maxSessions = 4096
+	// sessionPath keeps browsers from sending the cookie to other routes.
+	sessionPath = "/console"
+)
+
+// HandlePage is like [Gateway.Handle] for a route that browsers visit. It also accepts a session cookie, and passes
+// errors, including those of authentication, to fail.
+func (g *Gateway) HandlePage(pattern string, h Handler, fail func(http.ResponseWriter, *http.Request, error)) {
+	g.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		c, err := g.authenticateSession(r)
+		if err == nil {
+			defer c.release()
+			err = h(w, r, c)
+		}
+		if err != nil {
+			fail(w, r, err)
+		}
+	})
+}
+
+// HandlePublic registers a route that needs no authentication, and so must reveal nothing about the cluster.
+func (g *Gateway) HandlePublic(pattern string, h http.HandlerFunc) { g.mux.HandleFunc(pattern, h) }
+
+// StartSession checks a password or token and sets a session cookie. It replaces the request's session, if it has one.
+func (g *Gateway) StartSession(w http.ResponseWriter, r *http.Request, c Credentials) error {
+	caller, err := g.authenticateWith(r, c)
+	if err != nil {
+		return err
+	}
+	g.sessions.remove(sessionSecret(r))
+	secret, ok := g.sessions.add(caller.User, c, time.Now())
+	if !ok {
+		return Errorf(50301, "this node has too many sessions: retry later")
+	}
+	http.SetCookie(w, sessionCookie(r, secret))
+	return nil
+}
+
+// EndSession ends the request's session, if it has one.
+func (g *Gateway) EndSession(w http.ResponseWriter, r *http.Request) {
+	g.sessions.remove(sessionSecret(r))
+	cookie := sessionCookie(r, "")
+	cookie.MaxAge = -1
+	http.SetCookie(w, cookie)
+}
+
+// authenticateSession presents a session's credentials to the backend again at each request. That is what ends the
+// session when its password changes, its user is deleted or its token expires.
+func (g *Gateway) authenticateSession(r *http.Request) (*Caller, error) {
+	secret := sessionSecret(r)
+	credentials, expires, ok := g.sessions.get(secret, time.Now())
+	if !ok {
+		return g.authenticate(r)
+	}
+	c, err := g.authenticateWith(r, credentials)
+	if err != nil {
+		if AsError(err).Status() == http.StatusUnauthorized {
+			g.sessions.remove(secret)
+		}
+		return nil, err
+	}
+	if c.HasSession = true; c.Until.IsZero() || c.Until.After(expires) {
+		c.Until = expires
+	}
+	return c, nil
+}
+
+// sessionCookie names the cookie after the port, because browsers share cookies among the ports of a host, and several
+// nodes may run on one. SameSite=Lax lets a link in an alert open a page; checkOrigin rejects all other foreign requests.
+func sessionCookie(r *http.Request, secret string) *http.Cookie {
+	_, port, _ := net.SplitHostPort(r.Host)
+	return &http.Cookie{
+		Name: "barnabas_session" + port, Value: secret, Path: sessionPath, HttpOnly: true, SameSite: http.SameSiteLaxMode,
+		Secure: r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https",
+	}
+}
+
+func sessionSecret(r *http.Request) string {
+	cookie, err := r.Cookie(sessionCookie(r, "").Name)
+	if err != nil {
+		return ""
+	}
+	return cookie.Value
+}
+
+// sessionStore holds the sessions of one node. Their credentials are encrypted with the cookie's secret, which only the
+// browser keeps, so that the store itself reveals neither passwords nor cookies.
+type sessionStore struct {
+	mu       sync.Mutex
+	sessions map[sessionID]session
+}
+
+type sessionID [sha256.Size]byte
+
+type session struct {
+	user    string
+	sealed  []byte
+	expires time.Time
+}
+
+func idOfSession(secret string) sessionID { return sha256.Sum256([]byte("id " + secret)) }
+
+func cipherOfSession(secret string) cipher.AEAD {
+	key := sha256.Sum256([]byte("key " + secret))
+	block, _ := aes.NewCipher(key[:]) // Both fail only for other key and block sizes.
+	aead, _ := cipher.NewGCMWithRandomNonce(block)
+	return aead
+}
+
+// add returns the secret of a new session, or false if the store is full.
+func (s *sessionStore) add(user string, c Credentials, now time.Time) (secret string, ok bool) {
+	secret = rand.Text()
+	plain, _ := json.Marshal([3][]byte{[]byte(c.User), []byte(c.Password), []byte(c.Token)})
+	sealed := cipherOfSession(secret).Seal(nil, nil, plain, nil)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.sessions, func(_ sessionID, x session) bool { return !now.Before(x.expires) })
+	s.makeRoomLocked(user)
+	if len(s.sessions) >= maxSessions {
+		return "", false
+	}
+	if s.sessions == nil {
+		s.sessions = map[sessionID]session{}
+	}
+	s.sessions[idOfSession(secret)] = session{user, sealed, now.Add(sessionLifetime)}
+	return secret, true
+}
+
+// makeRoomLocked ends a user's oldest session if the user is at the limit.
+func (s *sessionStore) makeRoomLocked(user string) {
+	var oldest sessionID
+	count := 0
+	for id, x := range s.sessions {
+		if x.user != user {
+			continue
+		}
+		if count++; count == 1 || x.expires.Before(s.sessions[oldest].expires) {
+			oldest = id
+		}
+	}
+	if count >= maxSessionsPerUser {
+		delete(s.sessions, oldest)
+	}
+}
+
+func (s *sessionStore) get(secret string, now time.Time) (c Credentials, expires time.Time, ok bool) {
+	s.mu.Lock()
+	x, found := s.sessions[idOfSession(secret)]
+	s.mu.Unlock()
+	if !found || !now.Before(x.expires) {
+		return c, expires, false
+	}
+	var fields [3][]byte
+	plain, err := cipherOfSession(secret).Open(nil, nil, x.sealed, nil)
+	if err != nil || json.Unmarshal(plain, &fields) != nil {
+		return c, expires, false
+	}
+	return Credentials{User: string(fields[0]), Password: string(fields[1]), Token: string(fields[2])}, x.expires, true
+}
+
+func (s *sessionStore) remove(secret string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.sessions, idOfSession(secret))
+}

@@ -1,0 +1,70 @@
+package gateway
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// expiringBackend accepts any password, and any token until a time.
+type expiringBackend struct {
+	Backend
+	tokensUntil time.Time
+}
+
+func (b expiringBackend) Authenticate(_ context.Context, c Credentials) (string, time.Time, error) {
+	switch {
+	case c.User != "":
+		return c.User, time.Time{}, nil
+	case c.Token != "" && time.Now().Before(b.tokensUntil):
+		return "bearer", b.tokensUntil, nil
+	}
+	return "", time.Time{}, ErrUnauthenticated
+}
+
+func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
+	for credentials, lifetime := range map[Credentials]time.Duration{{Token: "t"}: time.Hour, {User: "olga", Password: "p"}: sessionLifetime} {
+		synctest.Test(t, func(t *testing.T) {
+			g, end := New(Options{Backend: expiringBackend{tokensUntil: time.Now().Add(time.Hour)}}), time.Now().Add(lifetime)
+			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "https://node:9644/console", nil)
+			if err := g.StartSession(w, r, credentials); err != nil {
+				t.Fatal(err)
+			}
+			cookie := w.Result().Cookies()[0]
+			if r.AddCookie(cookie); !cookie.Secure {
+				t.Error("the cookie of an HTTPS page is not Secure")
+			}
+			time.Sleep(lifetime - time.Second)
+			if c, err := g.authenticateSession(r); err != nil || !c.Until.Equal(end) {
+				t.Fatalf("before the end: %+v, %v", c, err)
+			}
+			time.Sleep(time.Second)
+			if _, err := g.authenticateSession(r); err == nil {
+				t.Errorf("the session of %+v outlives %s", credentials, lifetime)
+			}
+		})
+	}
+}
+
+func TestUserDisplacesOnlyItsOwnSessions(t *testing.T) {
+	var store sessionStore
+	now := time.Now()
+	other, _ := store.add("hans", Credentials{Password: "hans's password"}, now)
+	var own []string
+	for i := range maxSessionsPerUser + 1 {
+		secret, _ := store.add("olga", Credentials{}, now.Add(time.Duration(i)))
+		own = append(own, secret)
+	}
+	isValid := func(secret string) bool { _, _, ok := store.get(secret, now); return ok }
+	if got := fmt.Sprint(isValid(other), isValid(own[0]), isValid(own[1])); got != "true false true" {
+		t.Errorf("the other, oldest and second session are valid: %s", got)
+	}
+	if bytes.Contains(store.sessions[idOfSession(other)].sealed, []byte("aGFucydz")) { // The start of the password in Base64.
+		t.Error("the store holds a readable password")
+	}
+}
