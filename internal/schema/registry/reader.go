@@ -31,7 +31,9 @@ func (r *Registry) catchUp(ctx context.Context) error {
 	}
 	attempt := r.catchUps.Add(1)
 	for done := false; !done; {
-		chunk, err := r.opts.Topic.Read(ctx, r.reader.next)
+		brief, cancel := context.WithTimeout(ctx, readTimeout)
+		chunk, err := r.opts.Topic.Read(brief, r.reader.next)
+		cancel()
 		if err != nil && !errors.Is(err, schemalog.ErrNoTopic) { // Without a topic, the empty chunk empties the state.
 			return err
 		}

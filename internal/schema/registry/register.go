@@ -132,8 +132,12 @@ func (s *state) register(subject string, q submission) (change, error) {
 	return change{[]record.Record{put(newKey(schemaKey, subject, v.Version), v)}, v}, nil
 }
 
+// withSameContent returns a version whose ID the candidate can share. A normalized candidate does not share that of an
+// unnormalized schema, because the ID would not return the text that was registered.
 func (s *state) withSameContent(c *candidate, versions []*version) *version {
-	return s.match(c, slices.DeleteFunc(versions, func(v *version) bool { return !v.hasSameAnnotations(&c.content) }))
+	exact := *c
+	exact.normalize = false
+	return s.match(&exact, slices.DeleteFunc(versions, func(v *version) bool { return !v.hasSameAnnotations(&c.content) }))
 }
 
 func (s *state) assignID(context string, c *candidate) (int32, error) {

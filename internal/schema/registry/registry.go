@@ -21,6 +21,8 @@ const (
 	requestTimeout = 12 * time.Second
 	// staleAfter is how long a read waits for the leader before it settles for what this node has.
 	staleAfter = time.Second
+	// readTimeout bounds one read, so that a request moves on to the next leader if a machine dies silently.
+	readTimeout = 3 * time.Second
 	// recheckInterval is how long a node may serve an ID that has been deleted permanently through another node.
 	recheckInterval = time.Second
 	retryPause      = 20 * time.Millisecond
@@ -100,7 +102,7 @@ func unavailable(err error) error {
 // query runs f on a state that has every write that was acknowledged before the call. While the leader cannot be
 // reached, f may succeed on an older state, but it never fails on one.
 func query[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
-	if r.current.Load() != nil {
+	if r.current.Load() != nil && r.knowsTopic() {
 		brief, cancel := context.WithTimeout(ctx, staleAfter)
 		_ = retry(brief, func() error { return r.catchUp(brief) }) // A failure is reported below, if it matters.
 		cancel()
@@ -108,18 +110,26 @@ func query[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (
 			return result, err
 		}
 	}
-	return queryLatest(ctx, r, f)
+	return queryLatest(ctx, r, false, f)
+}
+
+func (r *Registry) knowsTopic() bool {
+	_, _, err := r.opts.Topic.Leader()
+	return !errors.Is(err, schemalog.ErrNoTopic)
 }
 
 // queryLatest also asks the controller who the leader is, because a node that has not heard of an election yet would
-// miss the writes of the new leader.
-func queryLatest[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (result T, err error) {
+// miss the writes of the new leader. If expectsTopic is set, only the controller can confirm that there is no topic.
+func queryLatest[T any](ctx context.Context, r *Registry, expectsTopic bool, f func(*state) (T, error)) (result T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err = retry(ctx, func() error {
 		brief, cancel := context.WithTimeout(ctx, staleAfter)
 		defer cancel()
-		_ = r.opts.Topic.RefreshMetadata(brief) // Without a controller there are no elections to miss.
+		// Other failures are ignored, because without a controller there are no elections to miss.
+		if err := r.opts.Topic.RefreshMetadata(brief); err != nil && expectsTopic && !r.knowsTopic() {
+			return err
+		}
 		return r.catchUp(ctx)
 	})
 	if err != nil {
@@ -142,7 +152,7 @@ func queryImmutable[T any](ctx context.Context, r *Registry, f func(*state) (T, 
 			return result, nil
 		}
 	}
-	return queryLatest(ctx, r, f)
+	return queryLatest(ctx, r, true, f)
 }
 
 // change is the outcome of a write request: the records to append, and the response once they are committed.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/admin"
@@ -95,6 +96,7 @@ func (c *testCluster) deleteAndCompact(reader *testNode) {
 	reader.do("", "GET /subjects/gone/versions?deleted=true", "").expect(c.t, 200, "[1]")
 	c.nodes[0].do("", "DELETE /subjects/gone?permanent=true", "").expect(c.t, 200, "[1]")
 	eventually(c.t, "the schema and its tombstones are compacted away", func() bool {
+		time.Sleep(250 * time.Millisecond) // Each pass of the cleaner waits for a recovery point, and each look adds a segment.
 		return !strings.Contains(strings.Join(c.schemasRecords(), "\n"), "gone")
 	})
 }
