@@ -27,6 +27,8 @@ const (
 	Tools   ClassPath = "tools"
 	Clients ClassPath = "clients"
 	Apps    ClassPath = "apps"
+	// Avro is Apache Avro 1.12.2 and Confluent's schema registry client 7.5.3.
+	Avro ClassPath = "avro"
 )
 
 // ErrMissing means that Java or Maven is not installed. The caller should skip the test, or fail in CI.
