@@ -117,7 +117,8 @@ func decodeBase64(text []byte) (data []byte, err error) {
 }
 
 // toJSON converts a stored key or value to its JSON form.
-func (f format) toJSON(ctx context.Context, schemas *serde.Registry, data []byte) (json.RawMessage, error) {
+func (f format) toJSON(ctx context.Context, schemas *serde.Registry, p serde.Payload) (json.RawMessage, error) {
+	data := p.Data
 	switch {
 	case data == nil:
 		return json.RawMessage("null"), nil
@@ -125,7 +126,7 @@ func (f format) toJSON(ctx context.Context, schemas *serde.Registry, data []byte
 		return append(base64.StdEncoding.AppendEncode([]byte{'"'}, data), '"'), nil
 	case f.schemaType() != "":
 		var err error
-		if data, err = schemas.Decode(ctx, data); err != nil {
+		if data, err = schemas.DecodePayload(ctx, p); err != nil {
 			return nil, err
 		}
 	}

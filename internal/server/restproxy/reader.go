@@ -144,10 +144,10 @@ func (r *reader) render(ctx context.Context, out *bytes.Buffer, from *cluster.Re
 		return gateway.Errorf(42206, "the %s at offset %d of %s-%d cannot be read as %s: %v; seek past it, or use the binary format",
 			field, from.Offset, from.Topic, from.Partition, f, err)
 	}
-	if to.Key, err = r.keyFormat.toJSON(ctx, r.schemas, from.Key); err != nil {
+	if to.Key, err = r.keyFormat.toJSON(ctx, r.schemas, serde.Payload{Topic: from.Topic, IsKey: true, Data: from.Key, Headers: from.Headers}); err != nil {
 		return undecodable("key", r.keyFormat)
 	}
-	if to.Value, err = r.valueFormat.toJSON(ctx, r.schemas, from.Value); err != nil {
+	if to.Value, err = r.valueFormat.toJSON(ctx, r.schemas, serde.Payload{Topic: from.Topic, Data: from.Value, Headers: from.Headers}); err != nil {
 		return undecodable("value", r.valueFormat)
 	}
 	if !from.Timestamp.IsZero() {
