@@ -63,7 +63,7 @@ func expectLetters(t *testing.T, url string, lines []string, count int) {
 			must(t, err)
 			p.Headers = append(p.Headers, record.Header{Key: "__value_schema_id", Value: value})
 		}
-		if text, err := registry.DecodePayload(t.Context(), p); err != nil || string(text) != `{"to":"K."}` {
+		if text, err := registry.DecodePayload(t.Context(), p); err != nil || string(text) != `{"to":"the castle"}` {
 			t.Errorf("%s: got %s, %v", line, text, err)
 		}
 	}

@@ -18,7 +18,7 @@ const { SerdeType } = require("@confluentinc/schemaregistry/dist/serde/serde");
  */
 async function roundTrip(topic, value, serializer, deserializer) {
   const data = await serializer.serialize(topic, value);
-  assert.equal((await deserializer.deserialize(topic, data)).to, "K.");
+  assert.equal((await deserializer.deserialize(topic, data)).to, "the castle");
   console.log(topic, data.toString("hex"));
 }
 
@@ -38,11 +38,11 @@ async function main(urls) {
   await first.register("js-json-value", { schemaType: "JSON", schema: '{"type":"object","properties":{"to":{"type":"string"}}}' });
   const latest = { useLatestVersion: true };
   const { VALUE } = SerdeType;
-  await roundTrip("js-avro", { to: "K." }, new AvroSerializer(second, VALUE, latest), new AvroDeserializer(third, VALUE, {}));
-  await roundTrip("js-json", { to: "K." }, new JsonSerializer(second, VALUE, { ...latest, validate: true }), new JsonDeserializer(third, VALUE, {}));
+  await roundTrip("js-avro", { to: "the castle" }, new AvroSerializer(second, VALUE, latest), new AvroDeserializer(third, VALUE, {}));
+  await roundTrip("js-json", { to: "the castle" }, new JsonSerializer(second, VALUE, { ...latest, validate: true }), new JsonDeserializer(third, VALUE, {}));
   for (const [client, conf] of /** @type {const} */ ([[first, { autoRegisterSchemas: true }], [second, {}], [second, latest]])) {
     const serializer = new ProtobufSerializer(client, VALUE, { ...conf, registry });
-    await roundTrip("js-protobuf", create(letter, { to: "K." }), serializer, new ProtobufDeserializer(third, VALUE, {}));
+    await roundTrip("js-protobuf", create(letter, { to: "the castle" }), serializer, new ProtobufDeserializer(third, VALUE, {}));
   }
 
   assert.deepEqual(await third.getAllVersions("js-protobuf-value"), [1]);

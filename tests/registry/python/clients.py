@@ -37,6 +37,7 @@ def round_trip(topic: str, value: Any, serializer: Any, deserializer: Any) -> No
 
 def main(urls: list[str]) -> None:
     letter = letter_class()
+    lookup = {"auto.register.schemas": False}
     configurations: dict[str, tuple[str, dict[str, Any]]] = {
         "auto": ("", {}),
         "normalized": ("", {"normalize.schemas": True}),
@@ -45,12 +46,13 @@ def main(urls: list[str]) -> None:
     }
     for name, (path, conf) in configurations.items():
         # The first node registers. The second must find the same schemas, as written and as the latest version.
-        for url, more in ((urls[0], {}), (urls[1], {"auto.register.schemas": False}), (urls[1], {"auto.register.schemas": False, "use.latest.version": True})):
+        for url, more in ((urls[0], {}), (urls[1], lookup), (urls[1], lookup | {"use.latest.version": True})):
             writer, reader = SchemaRegistryClient({"url": url + path}), SchemaRegistryClient({"url": urls[2] + path})
-            round_trip(f"py-{name}-avro", {"to": "K."}, AvroSerializer(writer, AVRO, conf=conf | more), AvroDeserializer(reader))
-            round_trip(f"py-{name}-json", {"to": "K."}, JSONSerializer(JSON, writer, conf=conf | more), JSONDeserializer(None, schema_registry_client=reader))
+            value = {"to": "the castle"}
+            round_trip(f"py-{name}-avro", value, AvroSerializer(writer, AVRO, conf=conf | more), AvroDeserializer(reader))
+            round_trip(f"py-{name}-json", value, JSONSerializer(JSON, writer, conf=conf | more), JSONDeserializer(None, schema_registry_client=reader))
             serializer = ProtobufSerializer(letter, writer, conf | more)
-            round_trip(f"py-{name}-protobuf", letter(to="K."), serializer, ProtobufDeserializer(letter, {}, reader))
+            round_trip(f"py-{name}-protobuf", letter(to="the castle"), serializer, ProtobufDeserializer(letter, {}, reader))
 
     client, subject = SchemaRegistryClient({"url": urls[1]}), "py-auto-avro-value"
     assert client.get_versions(subject) == [1]
