@@ -1,0 +1,42 @@
+package console
+
+import (
+	"strings"
+	"testing"
+	"unicode/utf8"
+)
+
+func TestCSVCellsAreNeverFormulas(t *testing.T) {
+	for text, want := range map[string]string{
+		"=1+1": `"'=1+1"`, "+1": `"'+1"`, "-1": `"'-1"`, "@SUM(A1)": `"'@SUM(A1)"`, "  =1": `"'  =1"`, "\t1": "\"'\t1\"", "＝1": `"'＝1"`,
+		"a;=1": `"a;=1"`, `",=1`: `""",=1"`, "": `""`,
+	} {
+		if got := csvCell(text); got != want {
+			t.Errorf("%q becomes %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestSettingsAreRestatedInReadableUnits(t *testing.T) {
+	for setting, want := range map[string]string{
+		"retention.ms=604800000": "7 days", "retention.ms=-1": "unlimited", "flush.ms=9223372036854775807": "unlimited", "segment.ms=1500": "1.5s",
+		"segment.jitter.ms=0": "", "min.insync.replicas=2000": "",
+	} {
+		if key, value, _ := strings.Cut(setting, "="); humanSetting(key, value) != want {
+			t.Errorf("%s: %q, want %q", setting, humanSetting(key, value), want)
+		}
+	}
+}
+
+// Whatever a record holds, its text is valid UTF-8 of a bounded size.
+func FuzzPayloadText(f *testing.F) {
+	for _, seed := range []string{"", "\xff\x00", strings.Repeat("é", 999), `{"a":[1,2]}`, strings.Repeat("[", 490) + strings.Repeat("]", 490)} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, b []byte) {
+		const limit = 1001
+		if got := rawPayload(b).fullText(limit); !utf8.ValidString(got.Text) || len(got.Text) > (2*maxIndentDepth+2)*limit {
+			t.Errorf("%d bytes of text: %.100q", len(got.Text), got.Text)
+		}
+	})
+}

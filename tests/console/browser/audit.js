@@ -1,0 +1,59 @@
+// Checks that apply to every page: no errors, no foreign requests, no accessibility violations, and no sideways scrolling.
+"use strict";
+
+const assert = require("node:assert/strict");
+const path = require("node:path");
+const axe = require("axe-core");
+
+/** @typedef {import("playwright-core").Page} Page */
+
+const wide = { width: 1280, height: 800 };
+const narrow = { width: 390, height: 800 };
+
+/**
+ * Collects what must never happen in a page.
+ * @type {(page: Page, origins: string[]) => string[]}
+ */
+const watch = (page, origins) => {
+  /** @type {string[]} */
+  const problems = [];
+  page.on("console", (message) => ["error", "warning"].includes(message.type()) && problems.push(`${page.url()}: ${message.text()}`));
+  page.on("pageerror", (error) => problems.push(`${page.url()}: ${error.stack}`));
+  page.on("request", (request) => origins.includes(new URL(request.url()).origin) || problems.push(`foreign request to ${request.url()}`));
+  page.on("dialog", (dialog) => problems.push(`a script has run: ${dialog.message()}`) && dialog.dismiss());
+  return problems;
+};
+
+/** @type {(page: Page, options: import("axe-core").RunOptions) => Promise<string[]>} */
+const violations = (page, options) =>
+  page.evaluate(`axe.run(${JSON.stringify({ ...options, resultTypes: ["violations"] })})
+    .then((result) => result.violations.map((v) => v.id + ": " + v.nodes[0].html + " " + v.nodes[0].failureSummary))`);
+
+/** @type {(page: Page, name: string) => Promise<void>} */
+const screenshot = async (page, name) => {
+  const dir = process.env.BARNABAS_SCREENSHOTS;
+  if (dir) await page.screenshot({ path: path.join(dir, `${name}.png`), caret: "initial" });
+};
+
+/**
+ * Checks the current page in the light theme, the dark theme and a narrow window, and returns the findings.
+ * @type {(page: Page, name: string) => Promise<string[]>}
+ */
+const audit = async (page, name) => {
+  await page.waitForLoadState();
+  assert.equal(await page.locator("main img, main script, dialog img, b[hx-get]").count(), 0, `${name} has text as markup`);
+  await page.evaluate(axe.source);
+  const found = await violations(page, {});
+  await screenshot(page, `${name}-light`);
+  await page.emulateMedia({ colorScheme: "dark" });
+  found.push(...(await violations(page, { runOnly: ["color-contrast"] })));
+  await screenshot(page, `${name}-dark`);
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.setViewportSize(narrow);
+  if (await page.evaluate(() => document.documentElement.scrollWidth > innerWidth)) found.push("it scrolls sideways in a narrow window");
+  await screenshot(page, `${name}-narrow`);
+  await page.setViewportSize(wide);
+  return found.map((text) => `${name}: ${text}`);
+};
+
+module.exports = { audit, watch, wide };

@@ -1,0 +1,260 @@
+// Performs an operator's tasks in one browser tab, and audits each page on the way.
+// Usage: node tasks.js CHROMIUM CONSOLE-URL STANDALONE-CONSOLE-URL
+"use strict";
+
+const assert = require("node:assert/strict");
+const fs = require("node:fs/promises");
+const { chromium } = require("playwright-core");
+const { audit, watch, wide } = require("./audit.js");
+
+const [executablePath, base, standalone] = process.argv.slice(2);
+
+/** @type {(page: import("playwright-core").Page, problems: string[]) => Record<string, () => Promise<unknown>>} */
+const tasks = (page, problems) => {
+  const open = (/** @type {string} */ path) => page.goto(base + path);
+  const check = async (/** @type {string} */ name) => problems.push(...(await audit(page, name)));
+  const see = (/** @type {string | RegExp} */ text) => page.getByText(text).filter({ visible: true }).first().waitFor();
+  const press = (/** @type {string} */ name) => page.getByRole("button", { name, exact: true }).last().click();
+  const follow = async (/** @type {string | RegExp} */ name) => {
+    const before = page.url();
+    await page.getByRole("link", { name, exact: true }).first().click();
+    await page.waitForURL((url) => url.href !== before);
+  };
+  const fill = (/** @type {string} */ name, /** @type {string} */ value) => page.locator(`[name=${name}]:visible`).last().fill(value);
+  const choose = (/** @type {string} */ name, /** @type {string} */ value) => page.selectOption(`select[name=${name}]`, value);
+  const confirm = () => page.locator("dialog[open] button").click();
+  const rows = page.locator("tr.record");
+  /** The browser logs each response with an error status, also where a task provokes it. */
+  const expectStatus = (/** @type {number} */ status) => {
+    const i = problems.findIndex((text) => text.includes(`status of ${status}`));
+    assert(i >= 0, `no response had the status ${status}`);
+    problems.splice(i, 1);
+  };
+
+  return {
+    async "log in with the keyboard"() {
+      await open("/topics");
+      await check("login");
+      await page.getByLabel("User", { exact: true }).focus();
+      for (const [text, key] of [["admin", "Tab"], ["secret", "Enter"]]) {
+        await page.keyboard.type(text);
+        await page.keyboard.press(key);
+      }
+      await page.waitForURL(`${base}/topics`);
+      assert.equal(await page.evaluate(() => document.cookie), "");
+    },
+    async "filter topics"() {
+      await check("topics");
+      await page.keyboard.press("/");
+      await page.keyboard.type("pay");
+      await page.waitForURL(/q=pay/);
+      await page.getByRole("link", { name: "orders" }).waitFor({ state: "detached" });
+    },
+    async "watch the overview"() {
+      await open("");
+      for (const text of ["All 3 nodes are up", /^produced [\d.]+ (Ki)?B\/s/, /^p99 [\d.]+ m?s/]) await see(text);
+      if (process.env.BARNABAS_SCREENSHOTS) await page.waitForTimeout(20_000); // The charts need some history.
+      await page.waitForResponse(base);
+      await check("overview");
+      assert.equal(await page.locator("canvas").count(), 3, "the charts do not survive a refresh");
+      await press("Switch theme");
+      await page.reload();
+      assert.equal(await page.locator("html").getAttribute("data-theme"), "dark");
+      await press("Switch theme");
+      await page.evaluate(() => delete document.documentElement.dataset.theme);
+    },
+    async "create, alter and delete a topic"() {
+      await open("/new-topic");
+      await check("new-topic");
+      await fill("name", "orders");
+      await press("Create topic");
+      await see("TOPIC_ALREADY_EXISTS");
+      expectStatus(400);
+      await page.keyboard.press("Escape");
+      await fill("name", "letters");
+      await press("Create topic");
+      await see("No records here yet");
+      await check("records-empty");
+      await follow("Settings");
+      await follow("Edit cleanup.policy");
+      await check("settings");
+      await fill("value", "compact");
+      await press("Save");
+      await see("deletes all but the latest record");
+      await confirm();
+      await see("Saved.");
+      await press("Delete topic");
+      await fill("confirm", "letters");
+      await check("confirm");
+      await confirm();
+      await see("Deleted.");
+    },
+    async "browse, search, tail and export"() {
+      await open("/topics/orders?from=oldest");
+      await rows.nth(49).waitFor();
+      await check("records");
+      await page.getByRole("link", { name: "Load more" }).click();
+      await rows.nth(99).waitFor();
+      await fill("q", "ORDER-7123");
+      await press("Show");
+      await see("The search is complete");
+      assert.equal(await rows.count(), 1);
+      const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "CSV" }).click()]);
+      assert.match(await fs.readFile(await download.path(), "utf8"), /^partition,.*\r\n.*order-7123.*\r\n$/);
+      await rows.locator(".value").click();
+      await see('"customer": "klamm"');
+      await check("record");
+      await open("/topics/orders?from=live");
+      await rows.nth(55).waitFor();
+      await press("Pause");
+      await check("tail");
+      const shown = await rows.count();
+      await press("Resume");
+      await rows.nth(shown + 5).waitFor();
+      const links = await rows.locator("a").evaluateAll((all) => all.map((a) => a.getAttribute("href")));
+      assert.equal(new Set(links).size, links.length, "the live tail repeats records");
+    },
+    async "show hostile records as text"() {
+      await open("/topics/hostile");
+      await check("hostile-records");
+      await follow("0");
+      await see("<script>alert(2)</script>");
+      await check("hostile-record");
+      await fill("to", "hostile");
+      await press("Resend");
+      await confirm();
+      await see("Offset 3");
+    },
+    async "evolve a schema and produce with it"() {
+      const schema = (/** @type {object[]} */ more) => JSON.stringify({ type: "record", name: "Payment", fields: [{ name: "cents", type: "long" }, ...more] });
+      await open("/new-schema");
+      await fill("subject", "payments-value");
+      await fill("schema", schema([]));
+      await check("new-schema");
+      await press("Register");
+      await see("Saved.");
+      await follow("New version");
+      await fill("schema", schema([{ name: "currency", type: "string", default: "EUR" }]));
+      await press("Register");
+      await see("Changes from version 1");
+      await check("schema");
+      await open("/topics/payments/produce");
+      await fill("value", '{"cents": 1250, "currency": "CZK"}');
+      await choose("value-format", "schema");
+      await check("produce");
+      await press("Send");
+      await see('"cents": 1250');
+    },
+    async "inspect groups and reset offsets"() {
+      await open("/groups");
+      await check("groups");
+      await follow("billing");
+      for (const text of ["billing-1", /^lag \d+$/]) await see(text);
+      await page.locator(".readout").getByText(/\d/).waitFor();
+      await check("group");
+      await open("/groups");
+      await follow(/alert/);
+      await follow("Reset offsets");
+      await choose("to", "shift");
+      await fill("at", "-1");
+      await press("Preview");
+      await see("read 1 record again");
+      await check("reset");
+      await press("Apply");
+      await confirm();
+      await see("The offsets were reset.");
+    },
+    async "abort a hanging transaction"() {
+      await open("/transactions");
+      await see("payments: 0");
+      await check("transactions");
+      await follow("Hanging");
+      await fill("idle", "0s");
+      await press("Search");
+      await see("4711");
+      await check("hanging");
+      await press("Abort");
+      await confirm();
+      await see("No transaction hangs");
+    },
+    async "drain a node and rebalance"() {
+      await open("/cluster/nodes/3");
+      await check("node");
+      await follow("Plan a drain");
+      await check("drain");
+      await fill("throttle", "1KB");
+      await press("Start drain");
+      await confirm();
+      await see("Drain node 3");
+      await page.waitForURL(/reassignments/);
+      await page.reload();
+      await check("reassignments");
+      await open("/cluster/nodes/3");
+      await press("End drain");
+      await see("Saved.");
+      await follow("Plan a rebalance");
+      await check("rebalance");
+    },
+    async "manage users, ACLs and quotas"() {
+      await open("/users");
+      await fill("user", "amalia");
+      await fill("password", "letter");
+      await press("Save user");
+      await see("SCRAM-SHA-512");
+      await check("users");
+      await open("/acls");
+      await fill("principal", "amalia");
+      await fill("name", "orders");
+      await press("Add ACL");
+      await see("Created.");
+      await check("acls");
+      await follow("Check access");
+      await fill("user", "amalia");
+      await fill("name", "orders");
+      await choose("operation", "WRITE");
+      await press("Check");
+      await see("No ACL allows User:amalia to WRITE");
+      await check("access");
+      await follow("Quotas");
+      await fill("user", "amalia");
+      await fill("limit", "10MiB");
+      await press("Set quota");
+      await see("MiB/s");
+      await check("quotas");
+    },
+    async "visit the other pages"() {
+      for (const path of ["topics/orders/partitions", "topics/orders/consumers", "schemas", "cluster", "cluster/chains", "cluster/dafka", "topics/none"]) {
+        await open(`/${path}`);
+        await check(path.split("/").at(-1) ?? "");
+      }
+      expectStatus(404);
+      await press("Log out");
+      await page.waitForURL(/login/);
+    },
+    async "use barnabas console"() {
+      await page.goto(standalone);
+      for (const text of ["Read-only", /^records [\d.]+\/s/]) await see(text);
+      await check("standalone");
+      await page.goto(`${standalone}/topics/payments?q=czk`);
+      await see('"cents":1250');
+    },
+  };
+};
+
+const main = async () => {
+  const args = ["--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking", "--disable-component-update", "--disable-sync"];
+  const browser = await chromium.launch({ executablePath, args });
+  try {
+    const page = await browser.newPage({ viewport: wide });
+    const problems = watch(page, [base, standalone].map((url) => new URL(url).origin));
+    for (const [name, task] of Object.entries(tasks(page, problems))) {
+      await task().catch(async (error) => problems.push(`${name}: ${error.stack}\n${(await page.locator("body").innerText()).slice(0, 1000)}`));
+    }
+    for (const problem of problems) console.error(problem);
+    process.exitCode = problems.length ? 1 : 0;
+  } finally {
+    await browser.close();
+  }
+};
+
+main();
