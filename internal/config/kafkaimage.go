@@ -60,6 +60,11 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 		return nil, nil
 	}
 	if reason := ownConfiguration(static, s); mode == "" && reason != "" {
+		// Without the variables, such a node would lose its authentication or its data directory.
+		if dir := image.markedDir(static); dir != "" {
+			return nil, fmt.Errorf("%w: the variables of a Kafka image have configured the node in %s so far, but now %s: set %s to apply or ignore",
+				ErrSource, dir, reason, kafkaVariablesSwitch)
+		}
 		*warnings = append(*warnings, fmt.Sprintf("ignoring %s and the other settings of a Kafka image, because %s: set %s to apply or ignore",
 			strings.Join(evidence, ", "), reason, kafkaVariablesSwitch))
 		return nil, nil
@@ -75,7 +80,11 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 	if unused := image.unusedVariables(); len(unused) > 0 {
 		*warnings = append(*warnings, "these environment variables have no effect: "+strings.Join(unused, ", "))
 	}
-	if dir := image.dataDir(); dir != "" && static["log.dirs"] == s.Flags["log.dirs"] {
+	dir := cmp.Or(image.settings["log.dirs"], image.settings["log.dir"])
+	if used, _ := inspectDir(ownDataDir(static)); dir == "" && !used { // A volume that is mounted later must not hide the data.
+		dir = image.defaultDataDir()
+	}
+	if dir != "" && static["log.dirs"] == s.Flags["log.dirs"] {
 		// --data-dir and --listen are in the default command of Barnabas's image, so they are only defaults here.
 		delete(static, "log.dirs")
 		image.settings["log.dirs"] = dir
@@ -100,7 +109,8 @@ func (k *kafkaImage) brokerVariables() (names []string) {
 	return names
 }
 
-var brokerVariable = regexp.MustCompile(`^KAFKA_(CFG_\w+|PROCESS_ROLES|NODE_ID|BROKER_ID|LISTENERS|ADVERTISED_LISTENERS|CONTROLLER_QUORUM_\w+)$`)
+var brokerVariable = regexp.MustCompile(`^KAFKA_(CFG_\w+|PROCESS_ROLES|NODE_ID|BROKER_ID|LISTENERS|ADVERTISED_LISTENERS|CONTROLLER_QUORUM_\w+|` +
+	`LISTENER_NAME_\w+|LISTENER_SECURITY_PROTOCOL_MAP|SASL_ENABLED_MECHANISMS|AUTHORIZER_CLASS_NAME|SUPER_USERS)$`)
 
 // mountedFile returns the server.properties at the path where the apache/kafka or Bitnami image expects one, or "".
 func (k *kafkaImage) mountedFile() string {
@@ -133,11 +143,42 @@ func ownConfiguration(static map[string]string, s *Sources) string {
 			return key + " is set by a flag or a BARNABAS_ variable"
 		}
 	}
-	dir, _, _ := strings.Cut(cmp.Or(static["log.dirs"], static["log.dir"], DefaultDataDir), ",")
+	if used, marked := inspectDir(ownDataDir(static)); used && !marked {
+		return "Barnabas has already run in " + ownDataDir(static) + " without them"
+	}
+	return ""
+}
+
+// ownDataDir returns the first log directory of a node that ignores Kafka's variables.
+func ownDataDir(static map[string]string) string {
+	return firstDir(cmp.Or(static["log.dirs"], static["log.dir"], DefaultDataDir))
+}
+
+func firstDir(list string) string {
+	dir, _, _ := strings.Cut(list, ",")
+	return strings.TrimSpace(dir)
+}
+
+// inspectDir reports whether Barnabas has run in a directory, and whether it applied Kafka's variables there.
+func inspectDir(dir string) (used, marked bool) {
 	entries, _ := os.ReadDir(dir) // A directory that cannot be read fails the start later.
-	used := slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Type().IsRegular() && strings.HasPrefix(e.Name(), "barnabas-") })
-	if used && !slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == KafkaVariablesMarker }) {
-		return "Barnabas has already run in " + dir + " without them"
+	for _, e := range entries {
+		used = used || e.Type().IsRegular() && strings.HasPrefix(e.Name(), "barnabas-")
+		marked = marked || e.Name() == KafkaVariablesMarker
+	}
+	return used, marked
+}
+
+// markedDir returns the directory in which this node has run with Kafka's variables, or "". A node that has data of
+// its own is not the one that ran in the image's directory.
+func (k *kafkaImage) markedDir(static map[string]string) string {
+	imageDir := cmp.Or(k.env["KAFKA_CFG_LOG_DIRS"], k.env["KAFKA_LOG_DIRS"], k.env["KAFKA_CFG_LOG_DIR"], k.env["KAFKA_LOG_DIR"], k.defaultDataDir())
+	for _, dir := range []string{ownDataDir(static), firstDir(imageDir)} {
+		if used, marked := inspectDir(dir); marked {
+			return dir
+		} else if used {
+			break
+		}
 	}
 	return ""
 }
@@ -145,10 +186,11 @@ func ownConfiguration(static map[string]string, s *Sources) string {
 // translate derives the settings from a mounted file, which may be empty, and the variables.
 func (k *kafkaImage) translate(file layer) error {
 	bitnamiFile := strings.HasPrefix(file.from, k.root+bitnamiVolume)
-	bitnami := bitnamiFile || slices.ContainsFunc(sortedKeys(k.env), func(name string) bool { return strings.HasPrefix(name, bitnamiPrefix) })
+	bitnami := bitnamiFile || k.hasBitnamiVariables()
 	switch {
 	case bitnamiFile: // Bitnami's image then ignores the settings in variables.
 	case bitnami:
+		k.addBitnamiPrefix()
 		k.takeSettings(bitnamiPrefix)
 	default:
 		k.takeSettings("KAFKA_")
@@ -207,7 +249,7 @@ func (k *kafkaImage) translateSecretFiles() {
 	for _, of := range []string{"key", "keystore", "truststore"} {
 		name := "KAFKA_SSL_" + strings.ToUpper(of) + "_CREDENTIALS"
 		if file := k.take(name); file != "" {
-			k.setDefault("ssl."+of+".password", k.readSecret(name, k.root+dir+file))
+			k.setDefault("ssl."+of+".password", k.readSecret(name+" (in "+dir+")", k.root+dir+file))
 		}
 	}
 }
@@ -216,7 +258,8 @@ func (k *kafkaImage) translateSecretFiles() {
 func (k *kafkaImage) readSecret(variable, path string) string {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		k.fail("%s: %w", variable, err)
+		// The path is left out, because a variable that should name a file is easily given the password itself.
+		k.fail("cannot read the file that %s names: %w", variable, cmp.Or(errors.Unwrap(err), err))
 	}
 	return strings.TrimRight(string(text), "\r\n")
 }
@@ -244,12 +287,8 @@ func (k *kafkaImage) unusedVariables() []string {
 	})
 }
 
-// dataDir returns the configured log directories, or else the default directory of a Kafka image if it holds data or
-// is on a mounted volume, or else "".
-func (k *kafkaImage) dataDir() string {
-	if dir := cmp.Or(k.settings["log.dirs"], k.settings["log.dir"]); dir != "" {
-		return dir
-	}
+// defaultDataDir returns the default directory of a Kafka image if it holds data or is on a mounted volume, or else "".
+func (k *kafkaImage) defaultDataDir() string {
 	defaults := []string{bitnamiVolume + "/data", "/var/lib/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs"}
 	for _, dir := range defaults {
 		if k.firstExisting(dir+"/meta.properties") != "" {

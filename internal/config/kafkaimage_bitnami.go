@@ -15,6 +15,27 @@ const (
 // credential is a user name with its password.
 type credential struct{ user, password string }
 
+// hasBitnamiVariables reports whether the variables are written for Bitnami's image. Compose files for the other
+// images often have a leftover KAFKA_CFG_ variable, so the prefix of the listeners and roles decides first.
+func (k *kafkaImage) hasBitnamiVariables() bool {
+	for _, prefix := range []string{bitnamiPrefix, "KAFKA_"} {
+		if k.env[prefix+"LISTENERS"]+k.env[prefix+"ADVERTISED_LISTENERS"]+k.env[prefix+"PROCESS_ROLES"] != "" {
+			return prefix == bitnamiPrefix
+		}
+	}
+	return slices.ContainsFunc(k.brokerVariables(), func(name string) bool { return strings.HasPrefix(name, bitnamiPrefix) })
+}
+
+// addBitnamiPrefix renames broker variables such as KAFKA_BROKER_ID to their KAFKA_CFG_ form, unless that is set too.
+// Files for Bitnami's image often mix the two, and a node must not lose its id or its quorum for that.
+func (k *kafkaImage) addBitnamiPrefix() {
+	for _, name := range k.brokerVariables() {
+		if prefixed := bitnamiPrefix + strings.TrimPrefix(name, "KAFKA_"); !strings.HasPrefix(name, bitnamiPrefix) && k.env[prefixed] == "" {
+			k.env[prefixed] = k.take(name)
+		}
+	}
+}
+
 // translateBitnami derives the TLS and SASL settings that Bitnami's image generates from its own variables.
 func (k *kafkaImage) translateBitnami() {
 	if slices.ContainsFunc(k.listenerNames(), func(l string) bool { return strings.HasSuffix(protocolOf(k.settings, l), "SSL") }) {
@@ -66,7 +87,7 @@ func (k *kafkaImage) bitnamiTLS() {
 	k.setDefault("ssl.truststore.location", cmp.Or(truststore, find("kafka.truststore.pem")))
 	for _, part := range [][2]string{{"ssl.keystore.key", "kafka.keystore.key"}, {"ssl.keystore.certificate.chain", "kafka.keystore.pem"}} {
 		if path := find(part[1]); path != "" {
-			k.setDefault(part[0], k.readSecret("KAFKA_TLS_TYPE=PEM", path))
+			k.setDefault(part[0], k.readSecret("KAFKA_TLS_TYPE=PEM ("+path+")", path))
 		}
 	}
 }

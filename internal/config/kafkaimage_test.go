@@ -116,6 +116,48 @@ func TestKafkaVariablesDoNotChangeABarnabasDeployment(t *testing.T) {
 	}
 }
 
+// Ignoring the variables would restart the node without authentication, or on an empty directory.
+func TestNodeThatUsedKafkaVariablesDoesNotDropThem(t *testing.T) {
+	const overridden = composeEnvironment + "\nKAFKA_LOG_DIRS=ROOT/logs\nBARNABAS_ADVERTISED_LISTENERS=IN://kafka-1:19092,OUT://example.com:9092"
+	for _, dir := range []string{"/data/", "/logs/"} {
+		files := map[string]string{dir + KafkaVariablesMarker: ""}
+		wantLoadError(t, inContainer(t, overridden, files), "set BARNABAS_KAFKA_VARIABLES to apply or ignore")
+		if b, _ := load(t, inContainer(t, overridden+"\nBARNABAS_KAFKA_VARIABLES=apply", files)); b.Image == nil {
+			t.Errorf("%s: the variables were not applied", dir)
+		}
+	}
+	other := map[string]string{"/logs/" + KafkaVariablesMarker: "", "/data/barnabas-marks": ""}
+	if b, _ := load(t, inContainer(t, composeEnvironment+"\nKAFKA_LOG_DIRS=ROOT/logs", other)); b.Image != nil {
+		t.Error("the variables changed a node that has data of its own")
+	}
+}
+
+func TestMixedKafkaVariablePrefixes(t *testing.T) {
+	b, warnings := loadImage(t, inContainer(t, composeEnvironment+"\nKAFKA_CFG_NUM_PARTITIONS=3", nil))
+	if len(b.Cluster.Join) != 2 || b.SASL("OUT").Plain["olga"] != "castle" {
+		t.Errorf("a leftover Bitnami variable hid the others: %+v", b.Cluster)
+	}
+	if diff := cmp.Diff([]string{"these environment variables have no effect: KAFKA_CFG_NUM_PARTITIONS"}, warnings); diff != "" {
+		t.Error(diff)
+	}
+	if b, _ = load(t, inContainer(t, "KAFKA_CFG_LISTENERS=PLAINTEXT://:9092\nKAFKA_BROKER_ID=7", nil)); b.NodeID != 7 {
+		t.Errorf("node id %d, want 7", b.NodeID)
+	}
+}
+
+func TestAuthorizerVariableAloneApplies(t *testing.T) {
+	if b, _ := load(t, inContainer(t, "KAFKA_AUTHORIZER_CLASS_NAME="+StandardAuthorizer, nil)); b.Authorizer == nil {
+		t.Error("the broker would run without the authorizer")
+	}
+}
+
+func TestPasswordInPlaceOfAFileNameIsNotPrinted(t *testing.T) {
+	_, _, err := Load(inContainer(t, "KAFKA_NODE_ID=1\nKAFKA_SSL_KEYSTORE_CREDENTIALS=changeit", nil))
+	if err == nil || strings.Contains(err.Error(), "changeit") {
+		t.Errorf("error %v, want one without the password", err)
+	}
+}
+
 func TestKafkaImageDataDirectory(t *testing.T) {
 	mount := func(at string) map[string]string {
 		return map[string]string{"/proc/self/mountinfo": "1 0 0:1 / / rw - overlay overlay rw\n2 1 8:1 /v " + at + " rw - ext4 /dev/sda1 rw\n"}
@@ -131,6 +173,7 @@ func TestKafkaImageDataDirectory(t *testing.T) {
 		{"KAFKA_LOG_DIRS=ROOT/logs\nBARNABAS_LOG_DIRS=ROOT/own", nil, "/logs"}, // --data-dir hides the BARNABAS_ variable.
 		{"", mount("/var/lib/kafka/data"), "/var/lib/kafka/data"},
 		{"", mount("/var/lib/kafka"), "/var/lib/kafka/data"},
+		{"", map[string]string{"/tmp/kafka-logs/meta.properties": "", "/data/" + KafkaVariablesMarker: ""}, "/data"},
 		{"", mount("/bitnami"), "/bitnami/kafka/data"},
 		{"", map[string]string{"/tmp/kraft-combined-logs/meta.properties": ""}, "/tmp/kraft-combined-logs"},
 	} {
