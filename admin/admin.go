@@ -56,7 +56,7 @@ func (c *Client) retry(ctx context.Context, f func() error) error {
 type Error struct {
 	// Node is the broker that was asked, or model.NoNode if any broker could have been.
 	Node model.NodeID
-	// Of names the resource: "letters-3", "topic letters", "group castle".
+	// Of is the resource that the error is about, such as "letters-3", "topic letters", "group castle".
 	Of string
 	// Err wraps a wire.ErrorCode if a broker rejected the request.
 	Err error

@@ -282,7 +282,7 @@ func (c *Client) forEachNode(resources []Resource, ask func(model.NodeID, []Reso
 		if (r.Kind == BrokerResource || r.Kind == LoggerResource) && r.Name != "" {
 			n, err := strconv.ParseInt(r.Name, 10, 32)
 			if err != nil {
-				failed = append(failed, &Error{model.NoNode, r.String(), fmt.Errorf("a broker's name is its id: %w", err)})
+				failed = append(failed, &Error{model.NoNode, r.String(), fmt.Errorf("a broker resource must be named by its node id: %w", err)})
 				continue
 			}
 			id = model.NodeID(n)

@@ -77,7 +77,9 @@ type Log struct {
 }
 
 // Open opens the log in a directory, creating both if necessary, and recovers it after a crash. It locks the
-// directory until Close. If synced records are missing, the error wraps [ErrDamaged].
+// directory until Close. If records before the last checkpoint are missing, the error wraps [ErrDamaged]. Close,
+// Truncate, DeleteBefore and the first Sync of each segment write a checkpoint. Later corruption looks like a torn
+// write, and the log is truncated there. Do not open a directory that a broker is using.
 func Open(dir string, o Options) (*Log, error) { return open(vfs.OS{}, dir, o) }
 
 func open(fs vfs.FS, dir string, o Options) (*Log, error) {

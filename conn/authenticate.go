@@ -17,7 +17,7 @@ var ErrAuthentication = errors.New("conn: authentication failed")
 
 // errRetired ends a session whose authentication is about to expire. Requests in flight complete, and new ones use
 // the next session.
-var errRetired = errors.New("conn: the session has ended")
+var errRetired = errors.New("conn: the SASL session is about to expire")
 
 // dial opens a connection, with TLS if it is configured.
 func (c *Conn) dial(ctx context.Context) (net.Conn, error) {
@@ -62,7 +62,7 @@ func (s *session) authenticate(ctx context.Context) error {
 	case len(handshake.Mechanisms) == 0:
 		return s.authenticationError(fmt.Errorf("the listener does not use SASL: %w", code))
 	default:
-		return s.authenticationError(fmt.Errorf("%w: the broker knows %v, not %s", code, handshake.Mechanisms, m.Name()))
+		return s.authenticationError(fmt.Errorf("%w: the broker supports the mechanisms %v, not %s", code, handshake.Mechanisms, m.Name()))
 	}
 	exchange, err := m.Begin(ctx)
 	if err != nil {

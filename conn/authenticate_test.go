@@ -89,7 +89,7 @@ func TestAuthenticationFails(t *testing.T) {
 		b.all.Wait()
 	}
 	f(sasl.Plain("olga", "forest"), "SASL_AUTHENTICATION_FAILED")
-	f(sasl.ScramSHA256("olga", "castle"), "the broker knows [PLAIN]")
+	f(sasl.ScramSHA256("olga", "castle"), "the broker supports the mechanisms [PLAIN]")
 }
 
 // The error explains a mismatch between TLS and plaintext, in either direction.

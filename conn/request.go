@@ -38,7 +38,7 @@ func (s *session) encode(req wire.Request, inPlace bool) (*call, error) {
 	}
 	if b, ok := req.(wire.UpTo); ok {
 		if req, newest = b.Request, min(newest, b.Version); newest < oldest {
-			return nil, fmt.Errorf("%w: %s in a version up to %d", ErrUnsupported, req.Key(), b.Version)
+			return nil, fmt.Errorf("%w: the broker does not support %s in version %d or lower", ErrUnsupported, req.Key(), b.Version)
 		}
 	}
 	filled := withKafkaDefaults(req)

@@ -156,7 +156,7 @@ func (s *session) negotiate(ctx context.Context, version int16, expected brokerI
 			version = 0
 		}
 	}
-	return false, fmt.Errorf("%w: no agreement on ApiVersions", ErrProtocol)
+	return false, fmt.Errorf("%w: the broker and the client have no ApiVersions version in common", ErrProtocol)
 }
 
 // exchange sends the request in a given version and waits for the response.

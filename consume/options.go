@@ -173,7 +173,7 @@ func (o *Options) validate() (pattern *regexp.Regexp, err error) {
 	}
 	if slices.Min([]int{o.MaxRecords, o.MinBytes, o.MaxBytes, o.PartitionBytes, o.BufferBytes}) < 0 || o.MaxWait < 0 || o.Refresh < 0 ||
 		o.SessionTimeout < 0 || o.Heartbeat < 0 || o.RebalanceTimeout < 0 {
-		return nil, errors.New("consume: a number in the options is negative")
+		return nil, errors.New("consume: a size, count or duration in the options is negative")
 	}
 	if o.Start < Fail && !o.Start.isOffset() {
 		return nil, fmt.Errorf("consume: Start %d: want Earliest, Latest, Fail, Since, or AtOffset with an offset from 0", o.Start)

@@ -80,8 +80,8 @@ type Config struct {
 		DiskPercent   int           // Extension (store/retention_disk_percent): 0 disables it.
 		SegmentBytes  int64         // Extension.
 	}
-	// Public and Secret are the mesh's keys, in 40 characters of Z85 (extension: curve/public_key and secret_key).
-	// Without them nothing is encrypted, as in C.
+	// Public and Secret are the mesh's CURVE keys, each 40 characters of Z85 (curve/public_key and curve/secret_key).
+	// Without them, traffic is unencrypted, as in the C implementation, which lacks these settings.
 	Public, Secret string
 
 	unknown []string

@@ -341,7 +341,7 @@ func (l *partitionQueue) expireLocked(now time.Time) {
 // markTxnIncomplete makes the transaction abort-only, because it would be incomplete without the removed records.
 func (l *partitionQueue) markTxnIncomplete() {
 	if p := l.topic.p; p.opts.TransactionalID != "" && p.mu.txn.abortCause == nil {
-		p.mu.txn.abortCause = errors.New("the context of a record has ended")
+		p.mu.txn.abortCause = errors.New("a record's context was canceled or timed out")
 	}
 }
 

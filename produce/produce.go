@@ -148,8 +148,8 @@ type Producer struct {
 	}
 }
 
-// New returns a producer. It sends no request before the first record. The brokers that c returns must be
-// comparable, as pointers are.
+// New returns a producer. It sends no request before the first record. If c is a custom implementation, the brokers
+// that it returns must be comparable with ==, for example pointers.
 func New(c cluster.Cluster, o Options) *Producer {
 	p := &Producer{cluster: c, opts: o.withDefaults(), txnLock: make(chan struct{}, 1)}
 	p.ctx, p.cancel = context.WithCancel(context.Background())

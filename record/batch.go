@@ -52,7 +52,7 @@ const NoSequence int32 = -1
 // Errors from parsing the framing of a batch.
 var (
 	// ErrShort reports that the input ends before the batch does.
-	ErrShort = errors.New("record: batch cut short")
+	ErrShort = errors.New("record: truncated batch")
 	// ErrCorrupt reports an inconsistent header or a checksum mismatch.
 	ErrCorrupt = errors.New("record: batch corrupt")
 	// ErrMagic reports a batch whose format is not v2.

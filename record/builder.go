@@ -98,7 +98,7 @@ func (b *Builder) Size() int { return len(b.batch) }
 // batch, not when they start it. The base offset must not change.
 func (b *Builder) BuildAs(dst []byte, o BuilderOptions) ([]byte, Batch, error) {
 	if o.BaseOffset != b.opts.BaseOffset {
-		return nil, nil, fmt.Errorf("record: batch begun at %d cannot be built at %d", b.opts.BaseOffset, o.BaseOffset)
+		return nil, nil, fmt.Errorf("record: the base offset changed from %d to %d after records were added", b.opts.BaseOffset, o.BaseOffset)
 	}
 	if o.Level == 0 {
 		o.Level = DefaultLevel
@@ -115,7 +115,7 @@ func (b *Builder) Seal(o BuilderOptions) (Batch, error) {
 		return batch, err
 	}
 	if o.BaseOffset != b.opts.BaseOffset {
-		return nil, fmt.Errorf("record: batch begun at %d cannot be built at %d", b.opts.BaseOffset, o.BaseOffset)
+		return nil, fmt.Errorf("record: the base offset changed from %d to %d after records were added", b.opts.BaseOffset, o.BaseOffset)
 	}
 	b.opts = o
 	b.header(b.batch)

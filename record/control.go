@@ -45,7 +45,7 @@ func (t ControlType) String() string {
 }
 
 // ErrControl reports a malformed or missing control record.
-var ErrControl = errors.New("record: no control record")
+var ErrControl = errors.New("record: not a valid control record")
 
 // Control is a control record.
 type Control struct {

@@ -18,7 +18,7 @@ var (
 	// ErrTooBig reports that the records exceed the given limit.
 	ErrTooBig = errors.New("record: decompressed records exceed the limit")
 	// ErrCompressed reports corrupt compressed data.
-	ErrCompressed = errors.New("record: compressed block broken")
+	ErrCompressed = errors.New("record: corrupt compressed block")
 )
 
 // DefaultMaxDecompressed limits the decompressed size of one batch, in bytes. A larger batch could never have been

@@ -42,8 +42,8 @@ type Sieve struct {
 // span is the position of a record in the decompressed payload.
 type span struct{ from, to int }
 
-// Each calls do with every record's key, until it returns false. Errors are of
-// type *Error or those of Decompress.
+// Each calls do for each record of a batch, and stops when do returns false. It returns an *Error or an error from
+// Decompress.
 func (s *Sieve) Each(b Batch, do func(Item) bool) error {
 	return s.withDecompressed(b, func(data []byte) error {
 		_, err := b.items(data, func(i Item, _ span) bool { return do(i) })

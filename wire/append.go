@@ -125,15 +125,14 @@ func AppendCompactBytes(dst, b []byte) []byte {
 	return append(AppendUvarint(dst, uint32(len(b))+1), b...)
 }
 
-// AppendArrayLen appends the int32 length of an array; -1 is null. Nullable
-// bytes and records have the same length before them.
+// AppendArrayLen appends the int32 length of an array; -1 is null. Nullable bytes and records use the same prefix.
 func AppendArrayLen(dst []byte, n int) []byte { return AppendInt32(dst, int32(n)) }
 
 // AppendCompactArrayLen appends a length as an unsigned varint + 1; -1 is null.
-// Compact bytes and records have the same length before them.
+// Compact bytes and records use the same prefix.
 func AppendCompactArrayLen(dst []byte, n int) []byte { return AppendUvarint(dst, uint32(n+1)) }
 
-// AppendTag appends the head of a tagged field of size bytes, which follow.
+// AppendTag appends the tag and size of a tagged field. The caller then appends its data.
 // Tagged fields come in ascending order, after their count as an unsigned
 // varint.
 func AppendTag(dst []byte, tag uint32, size int) []byte {

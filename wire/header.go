@@ -21,8 +21,9 @@ func flexibleHeader(key Key, version int16) (flexible, known bool) {
 }
 
 // ReadRequestHeader reads a request header of version 1 or 2, depending on its API key and version. The client id
-// has an int16 length in both. A version out of range is not an error here, because ApiVersions must respond to
-// one. An unknown key or a negative version wraps ErrVersion, and the header holds what was read until then.
+// has an int16 length in both. An unsupported version is not an error, because a broker must still respond to such an
+// ApiVersions request. For an unknown key or a negative version, the error wraps ErrVersion and the header is partly
+// filled.
 func ReadRequestHeader(r *Reader) (RequestHeader, error) {
 	h := RequestHeader{Key: Key(r.Int16()), Version: r.Int16(), CorrelationID: r.Int32()}
 	if r.failed() {
@@ -77,12 +78,10 @@ func ReadResponseHeader(r *Reader, key Key, version int16) (correlationID int32,
 	return correlationID, r.Err()
 }
 
-// FrameSizeBytes is the length of the size before a frame: an int32 that counts
-// the bytes after it.
+// FrameSizeBytes is the length of a frame's size prefix, an int32 that does not count itself.
 const FrameSizeBytes = 4
 
-// BeginFrame appends space for a frame's size. EndFrame fills it in; start is
-// the length of dst before.
+// BeginFrame appends space for a frame's size. EndFrame fills it in; start is the position of that space.
 func BeginFrame(dst []byte) (frame []byte, start int) {
 	return append(dst, 0, 0, 0, 0), len(dst)
 }

@@ -116,8 +116,8 @@ func ReadExactly(r *Reader, m Message, version int16) error {
 	return r.done()
 }
 
-// ReadRequest reads the request after a header, all of it. The error wraps
-// ErrVersion, for a key or version that the codec lacks, or ErrMalformed.
+// ReadRequest reads the request body that follows a header, and rejects trailing bytes. The error wraps ErrVersion for
+// an unsupported key or version, and ErrMalformed otherwise.
 func ReadRequest(r *Reader, h RequestHeader) (Request, error) {
 	api, ok := LookupAPI(h.Key)
 	if !ok {

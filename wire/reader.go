@@ -128,7 +128,7 @@ func (r *Reader) Int8() int8 {
 	return int8(v)
 }
 
-// Bool reads one byte; any but 0 is true.
+// Bool reads one byte, and returns true unless it is 0.
 func (r *Reader) Bool() bool { return r.Int8() != 0 }
 
 // Int16 reads two bytes, big-endian as all integers.
@@ -297,8 +297,8 @@ func (r *Reader) newText() *string {
 	return p
 }
 
-// Blob reads bytes: compact with an unsigned varint length + 1, else with an
-// int32 length. It aliases the frame, and is not nil unless null.
+// Blob reads a byte string, with an unsigned varint length + 1 if compact and an int32 length otherwise. The result
+// aliases the frame, and is nil only for null.
 func (r *Reader) Blob(compact bool) []byte { return r.blob(compact, false) }
 
 // NullableBlob reads bytes that may be null: nil then.

@@ -33,7 +33,7 @@ func AppendMetadataRecord(dst []byte, m MetadataRecord, version int16) ([]byte, 
 	return m.AppendTo(dst, version)
 }
 
-// ReadMetadataRecord reads the value of a metadata record, all of it. The
+// ReadMetadataRecord reads the value of a metadata record, and rejects trailing bytes. The
 // record aliases b. The error wraps ErrVersion for a frame version, type or
 // version that the codec lacks, else ErrMalformed.
 func ReadMetadataRecord(b []byte) (m MetadataRecord, version int16, err error) {
@@ -80,7 +80,7 @@ func AppendCoordinatorValue(dst []byte, value Message, version int16) ([]byte, e
 	return value.AppendTo(AppendInt16(dst, version), version)
 }
 
-// ReadCoordinatorKey reads a record's key, all of it; newKey is NewGroupKey,
+// ReadCoordinatorKey reads a record's key, and rejects trailing bytes. newKey is NewGroupKey,
 // NewTransactionKey or NewShareKey. The key aliases b. The error wraps
 // ErrVersion for a type that the codec lacks, else ErrMalformed.
 func ReadCoordinatorKey(b []byte, newKey func(recordType int16) CoordinatorKey) (CoordinatorKey, error) {
@@ -96,8 +96,8 @@ func ReadCoordinatorKey(b []byte, newKey func(recordType int16) CoordinatorKey) 
 	return key, ReadExactly(r, key, 0)
 }
 
-// ReadCoordinatorValue reads a record's value into value, all of it, and
-// returns its version. It aliases b. The error is that of ReadFrom.
+// ReadCoordinatorValue decodes b into value, rejects trailing bytes, and returns the version. value aliases b. The
+// error wraps ErrVersion or ErrMalformed.
 func ReadCoordinatorValue(b []byte, value Message) (version int16, err error) {
 	r := NewReader(b)
 	version = r.Int16()

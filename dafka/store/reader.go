@@ -104,7 +104,7 @@ func records(batches []byte, from, end model.Offset, err *error) iter.Seq[record
 		for len(batches) > 0 && *err == nil {
 			var b record.Batch
 			if b, batches, *err = record.Next(batches); *err == nil && b.ComputeCRC() != b.CRC() {
-				*err = fmt.Errorf("%w: checksum of the batch at %d", record.ErrCorrupt, b.BaseOffset())
+				*err = fmt.Errorf("%w: wrong checksum in the batch at offset %d", record.ErrCorrupt, b.BaseOffset())
 			}
 			if *err != nil {
 				return

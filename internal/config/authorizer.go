@@ -54,7 +54,8 @@ func (b *Broker) openToAll(secured bool) string {
 	return "any client that reaches " + strings.Join(open, ", ") + " may read and change everything: enable authentication (sasl.enabled.mechanisms, ssl.client.auth) or ACLs (authorizer.class.name)"
 }
 
-// authorizers rejects any other authorizer class, whose decisions could differ.
+// authorizers accepts only Kafka's StandardAuthorizer, because Barnabas cannot reproduce the decisions of another
+// class.
 func authorizers(name string, v value) (value, error) {
 	if v.text != "" && v.text != StandardAuthorizer {
 		return v, invalid(name, v.text, "only "+StandardAuthorizer+" works")

@@ -40,7 +40,7 @@ func ParseChain(text string) (Chain, error) {
 			return c, fmt.Errorf("chain %s: node %q: want a node id", c.Name, n)
 		}
 		if slices.Contains(c.Nodes, int32(id)) {
-			return c, fmt.Errorf("chain %s: node %d comes twice", c.Name, id)
+			return c, fmt.Errorf("chain %s: node %d is listed twice", c.Name, id)
 		}
 		c.Nodes = append(c.Nodes, int32(id))
 	}

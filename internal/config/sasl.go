@@ -144,7 +144,7 @@ func (b *Broker) checkSASL(l Listener) error {
 	s := b.SASL(l.Name)
 	for _, m := range s.Mechanisms {
 		if !slices.Contains(saslMechanisms(), m) {
-			return &InvalidError{fmt.Sprintf("listener %s: sasl.enabled.mechanisms has %s: only %s work so far", l, m, strings.Join(saslMechanisms(), ", "))}
+			return &InvalidError{fmt.Sprintf("listener %s: sasl.enabled.mechanisms has %s: only %s are supported", l, m, strings.Join(saslMechanisms(), ", "))}
 		}
 	}
 	if err := b.checkTokens(l, s.Tokens); err != nil {

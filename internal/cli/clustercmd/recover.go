@@ -109,7 +109,7 @@ func (r *recovery) bootstrap(cmd *cobra.Command, dirs []*datadir.Dir) error {
 	lost := make([]model.NodeID, len(r.lost))
 	for i, id := range r.lost {
 		if lost[i] = model.NodeID(id); lost[i] == r.Node {
-			return usage.Errorf("--lost %d: this is node %d", id, id)
+			return usage.Errorf("--lost %d: node %d is this node, which is not lost", id, id)
 		}
 	}
 	effect := fmt.Sprintf("this starts a new cluster from the metadata of node %d; data that only the lost nodes have is lost", r.Node)

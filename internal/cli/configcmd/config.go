@@ -62,7 +62,7 @@ func (f *configFlags) target(a []string) (r dynconfig.Resource, named bool, rest
 	}
 	switch a = a[1:]; {
 	case f.defaults && r.Kind != dynconfig.Broker:
-		return r, false, nil, usage.Errorf("--default is for brokers: a %s has none of its own", r.Word)
+		return r, false, nil, usage.Errorf("--default is for brokers: a %s has no default resource", r.Word)
 	case f.defaults:
 		return r, true, a, nil
 	case len(a) == 0:

@@ -35,11 +35,11 @@ const (
 // quotaKeys are the quotas of Kafka and what each limits.
 func quotaKeys() []string {
 	return []string{
-		"producer_byte_rate\tbytes a second written, such as 1MiB",
-		"consumer_byte_rate\tbytes a second read, such as 10MiB",
+		"producer_byte_rate\tbytes written per second, such as 1MiB",
+		"consumer_byte_rate\tbytes read per second, such as 10MiB",
 		"request_percentage\tshare of the time of one thread, such as 50%",
-		"controller_mutation_rate\tpartitions created and deleted a second",
-		"connection_creation_rate\tconnections accepted a second, of --ip only",
+		"controller_mutation_rate\tpartitions created and deleted per second",
+		"connection_creation_rate\tconnections accepted per second, only with --ip",
 	}
 }
 

@@ -207,7 +207,7 @@ func brokerAddresses(named []string) ([]string, error) {
 		out = append(out, net.JoinHostPort(host, port))
 	}
 	if len(out) == 0 {
-		return nil, usage.Errorf("no broker is named: want --brokers host:port")
+		return nil, usage.Errorf("no broker address given: want --brokers host:port")
 	}
 	return out, nil
 }

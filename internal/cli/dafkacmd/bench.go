@@ -57,7 +57,7 @@ CPU time is that of this process, which with --alone includes all nodes.`,
 
 func (f *dafkaBenchFlags) run(cmd *cobra.Command, kind string) error {
 	if f.count <= 0 || f.size < 0 {
-		return usage.Errorf("--count %d --size %d: want at least one record", f.count, f.size)
+		return usage.Errorf("--count %d --size %d: want a count of at least 1 and a size of at least 0", f.count, f.size)
 	}
 	c, err := f.loadNode(cmd)
 	if err != nil {

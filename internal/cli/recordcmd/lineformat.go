@@ -72,7 +72,7 @@ func (f lineFormat) read(line []byte, r *record.Record) error {
 			field, rest, ok = bytes.Cut(rest, x.until)
 		}
 		if !ok {
-			return fmt.Errorf("no %q behind %%%c", x.until, x.letter)
+			return fmt.Errorf("missing %q after %%%c", x.until, x.letter)
 		}
 		if err := x.store(field, r); err != nil {
 			return err

@@ -22,7 +22,7 @@ func NewTail() *cobra.Command {
   barnabas tail letters -n 1 --json
   barnabas tail letters --follow`,
 	}, f.tail)
-	f.add(cmd, 10, "how many records")
+	f.add(cmd, 10, "number of records")
 	cmd.Flags().BoolVarP(&f.follow, "follow", "f", false, "keep printing new records")
 	return cmd
 }

@@ -23,7 +23,7 @@ func newTopicSetReplicationFactorCmd(f *connect.Flags) *cobra.Command {
 racks first, then to the nodes with the fewest replicas. When replicas are removed, those outside the ISR go first, and the leader's
 stays. Lowering prints a warning and asks first on a terminal.
 
-min.insync.replicas does not change. "cluster spread" also sets that, for topics that were created on a single node.`,
+This command does not change min.insync.replicas. For topics that were created on a single node, "cluster spread" raises both.`,
 		Example: "  barnabas topic set-replication-factor letters -r 3\n  barnabas topic set-replication-factor 'test-*' -r 1 --dry-run",
 	}, func(cmd *cobra.Command, patterns []string) error {
 		if !cmd.Flags().Changed("replication-factor") {

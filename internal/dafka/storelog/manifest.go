@@ -41,7 +41,7 @@ func (l *Logs) openManifest(r *datadir.Recovery) error {
 
 func (l *Logs) readManifest(b record.Batch) error {
 	if b.ComputeCRC() != b.CRC() {
-		return fmt.Errorf("%w: checksum at %d", ErrManifest, b.BaseOffset())
+		return fmt.Errorf("%w: wrong checksum at %d", ErrManifest, b.BaseOffset())
 	}
 	for r, err := range b.Records(0) {
 		switch {
@@ -64,7 +64,7 @@ func (l *Logs) checkDirectories() error {
 	}
 	for _, d := range logs {
 		if int(d.Partition.Index) >= len(l.mu.parts) {
-			return fmt.Errorf("%w: there is %s, but no number %d", ErrManifest, d.Name, d.Partition.Index)
+			return fmt.Errorf("%w: %s exists, but partition %d is missing", ErrManifest, d.Name, d.Partition.Index)
 		}
 	}
 	return nil

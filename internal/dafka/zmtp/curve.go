@@ -232,7 +232,7 @@ func (s *curveServer) newCookie() []byte {
 // admit decrypts an INITIATE, verifies the vouch and authorizes the client.
 func (s *curveServer) admit(initiate []byte) ([]byte, *handshakeResult, error) {
 	if string(initiate[:cookieSize]) != string(s.cookie) {
-		return nil, nil, fmt.Errorf("%w: another cookie in INITIATE", ErrMalformed)
+		return nil, nil, fmt.Errorf("%w: wrong cookie in INITIATE", ErrMalformed)
 	}
 	rest := initiate[cookieSize:]
 	n := binary.BigEndian.Uint64(rest)

@@ -62,12 +62,12 @@ func parseHeader(b []byte, limit int) (flags byte, size, n int, err error) {
 		}
 		claimed := binary.BigEndian.Uint64(b[1:])
 		if claimed > uint64(limit) {
-			return 0, 0, 0, fmt.Errorf("%w: a frame of %d bytes, at most %d", ErrMalformed, claimed, limit)
+			return 0, 0, 0, fmt.Errorf("%w: a frame of %d bytes exceeds the limit of %d", ErrMalformed, claimed, limit)
 		}
 		size, n = int(claimed), maxHeader
 	}
 	if size > limit {
-		return 0, 0, 0, fmt.Errorf("%w: a frame of %d bytes, at most %d", ErrMalformed, size, limit)
+		return 0, 0, 0, fmt.Errorf("%w: a frame of %d bytes exceeds the limit of %d", ErrMalformed, size, limit)
 	}
 	return flags, size, n, nil
 }

@@ -142,7 +142,7 @@ func (p *Peer) handshake() error {
 		return err
 	}
 	if !p.socket.options.Kind.isCompatibleWith(a.socketType) {
-		err := fmt.Errorf("%w: a %.20q socket at a %v", errNotAllowed, a.socketType, p.socket.options.Kind)
+		err := fmt.Errorf("%w: socket type %.20q is incompatible with %v", errNotAllowed, a.socketType, p.socket.options.Kind)
 		return &rejection{reasonSocketType, err}
 	}
 	p.key, p.cipher = a.key, a.cipher
@@ -189,7 +189,7 @@ func (p *Peer) runMechanism(m mechanism) (*handshakeResult, error) {
 			return nil, err
 		}
 		if !f.command() {
-			return nil, fmt.Errorf("%w: a message in the handshake", ErrMalformed)
+			return nil, fmt.Errorf("%w: the peer sent a message before completing the handshake", ErrMalformed)
 		}
 		name, rest, err := parseCommand(f.body)
 		if err != nil {

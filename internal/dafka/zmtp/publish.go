@@ -239,7 +239,7 @@ func (s *Socket) countLocked(p *Peer, prefix string, on bool) (count int, err er
 func (s *Socket) addLocked(p *Peer, prefix string) error {
 	size := len(prefix) + subscriptionEntries
 	if p.wantsSize+size > maxSubscriptions || s.wantsSize+size > maxAllSubscriptions {
-		return fmt.Errorf("%w: more than %d bytes of subscriptions, or %d of all peers", ErrMalformed, maxSubscriptions, maxAllSubscriptions)
+		return fmt.Errorf("%w: subscriptions exceed the limit of %d bytes per peer or %d bytes in total", ErrMalformed, maxSubscriptions, maxAllSubscriptions)
 	}
 	p.wantsSize += size
 	s.wantsSize += size

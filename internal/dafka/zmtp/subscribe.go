@@ -15,7 +15,7 @@ func (s *Socket) Subscribe(prefix []byte) error {
 		return fmt.Errorf("zmtp: a %v cannot subscribe", s.options.Kind)
 	}
 	if len(prefix) > maxPrefix {
-		return fmt.Errorf("zmtp: a prefix of %d bytes, at most %d", len(prefix), maxPrefix)
+		return fmt.Errorf("zmtp: a prefix of %d bytes exceeds the limit of %d", len(prefix), maxPrefix)
 	}
 	key := string(prefix)
 	s.wanted[key]++
@@ -78,7 +78,7 @@ func (p *Peer) request(prefix string, on bool) error {
 		ok = p.queue.command(appendCommand(nil, commandCancel, []byte(prefix)))
 	}
 	if !ok {
-		return fmt.Errorf("%w: too many subscriptions wait for it", errNotAllowed)
+		return fmt.Errorf("%w: too many subscriptions are queued for the peer", errNotAllowed)
 	}
 	return nil
 }

@@ -148,7 +148,7 @@ func (b *builder) addPartition(m *wire.PartitionRecord, created model.Offset) er
 	case n >= 0 && n < len(t.Partitions):
 		t.Partitions[n] = p
 	default:
-		return fmt.Errorf("%w: topic %q has %d partitions, no %d", ErrRecord, t.Name, len(t.Partitions), n)
+		return fmt.Errorf("%w: topic %q has %d partitions, so partition %d does not exist", ErrRecord, t.Name, len(t.Partitions), n)
 	}
 	return nil
 }

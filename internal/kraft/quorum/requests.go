@@ -179,7 +179,7 @@ func isGone(response wire.Response, err error) bool {
 }
 
 // errInvalidLogData means that another node sent data that does not belong in this log.
-var errInvalidLogData = errors.New("batches do not continue the log")
+var errInvalidLogData = errors.New("fetched batches do not start at the log end offset")
 
 // appendFetched appends the leader's batches unchanged and syncs them.
 func (q *Quorum) appendFetched(b []byte) error {

@@ -21,7 +21,7 @@ func NormalizeSetting(key, value string) (string, error) {
 	if unit > 0 {
 		d, err := ParseDuration(value)
 		if err != nil || d%unit != 0 {
-			return "", fmt.Errorf("want a whole number, or a time such as 90s, 12h or 7d that is whole %s", unitOf(key))
+			return "", fmt.Errorf("want a whole number, or a time such as 90s, 12h or 7d that converts to whole %s", unitOf(key))
 		}
 		return strconv.FormatInt(int64(d/unit), 10), nil
 	}

@@ -34,7 +34,7 @@ type awaitingProposalError string
 
 // Error implements error.
 func (e awaitingProposalError) Error() string {
-	return fmt.Sprintf("%s has not proposed the cluster yet", string(e))
+	return fmt.Sprintf("%s has not yet proposed the new cluster's id and voters", string(e))
 }
 
 // errJoining is the failure of a node that takes no part in bootstrapping.

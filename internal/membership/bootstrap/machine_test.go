@@ -64,8 +64,9 @@ func TestRequestEncoding(t *testing.T) {
 	}
 }
 
-// With a formatted cluster ID, a running cluster may have come from another proposal. Only one of the promise's own
-// members proves that it has not.
+// Formatted disks share their cluster ID, so a running node with that ID may belong to a different bootstrap attempt.
+// A node completes its own attempt only if the running node has one of that attempt's directory IDs, and otherwise
+// joins.
 func TestFormattedPromiseNeedsItsOwnMembers(t *testing.T) {
 	promise := &bootstrap.Promise{Cluster: "x", Formatted: true, Members: []bootstrap.Member{
 		{Address: "a:1", Directory: "disk-a"}, {Address: "b:1", Directory: "disk-b"}, {Address: "c:1", Directory: "disk-c"},

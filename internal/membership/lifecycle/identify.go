@@ -141,7 +141,7 @@ func (n *node) checkStandalone(ctx context.Context, meta datadir.Meta) error {
 func (m *Member) warnOfUnusedFormat() {
 	for _, r := range m.Quorum.FormattedRecords() {
 		if u, ok := r.Message.(*wire.UserScramCredentialRecord); ok && m.Quorum.Image().ScramKeys(u.Name, u.Mechanism) == nil {
-			m.Log.Warn("the cluster does not have a user that this node was formatted with, because it started from another node's format: create it with barnabas user add",
+			m.Log.Warn("a user from this node's --add-scram is missing, because the cluster was bootstrapped from another node's records: create it with barnabas user add",
 				"user", u.Name)
 		}
 	}

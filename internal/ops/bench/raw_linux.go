@@ -132,7 +132,7 @@ func (r *rawBench) receive() error {
 	})
 }
 
-// eachBatch calls a step for every batch, with memory that is used again.
+// eachBatch calls step once per batch, always with the same buffer.
 func (r *rawBench) eachBatch(step func(buf []byte) error) error {
 	buf := bytes.Clone(r.payload)
 	for done := int64(0); done+int64(len(buf)) <= r.total; done += int64(len(buf)) {

@@ -18,7 +18,7 @@ import (
 
 // ErrNotAligned says that the leader has not compared this replica's log with its own in
 // this epoch yet.
-var ErrNotAligned = errors.New("partition: not compared with the leader's log yet")
+var ErrNotAligned = errors.New("partition: the log has not been checked against the leader's yet")
 
 // checkAlignedLocked reports whether this follower may take part in a chain in an epoch.
 func (p *Partition) checkAlignedLocked(epoch model.Epoch) error {

@@ -12,7 +12,7 @@ import (
 
 // ErrWrongProducerType means that the producer type does not match the topic. Only a Dafka producer, whose sequence numbers
 // are the offsets, can append to its partition, and it cannot append to other topics.
-var ErrWrongProducerType = errors.New("partition: only a topic's Dafka producers, or only others, write to it")
+var ErrWrongProducerType = errors.New("partition: Dafka producers and Kafka producers cannot write to the same topic")
 
 // AppendNumbered appends a batch that already has offsets. It starts at the log end offset, or above it if the
 // records in between are permanently lost; an empty log then starts at the batch. Otherwise it behaves like

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrCompactOnly means that records cannot be deleted because the topic's cleanup.policy is compact only.
-var ErrCompactOnly = errors.New("partition: records are kept by the topic's policy")
+var ErrCompactOnly = errors.New("partition: the topic's cleanup.policy does not allow deleting records")
 
 // ToHighWatermark asks DeleteRecords for everything that is committed.
 const ToHighWatermark model.Offset = -1

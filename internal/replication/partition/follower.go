@@ -140,7 +140,7 @@ func verifyBatches(b []byte) (whole []byte, newest model.Epoch, err error) {
 		}
 		if !record.IsOld(rest) {
 			if batch.CRC() != batch.ComputeCRC() {
-				return nil, newest, fmt.Errorf("%w: checksum of the batch at %d", record.ErrCorrupt, batch.BaseOffset())
+				return nil, newest, fmt.Errorf("%w: wrong checksum in the batch at offset %d", record.ErrCorrupt, batch.BaseOffset())
 			}
 			newest = max(newest, batch.LeaderEpoch())
 		}

@@ -27,7 +27,7 @@ type Future struct {
 func OpenFuture(p *Partition, o Options) (*Future, error) {
 	f := &Future{p: p, o: o}
 	if err := f.open(); err != nil {
-		return nil, fmt.Errorf("partition: future of %s: %w", p.ID, err)
+		return nil, fmt.Errorf("partition: future replica of %s: %w", p.ID, err)
 	}
 	return f, nil
 }
@@ -233,7 +233,7 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 		}
 	}
 	if f.log.End() != left.End() {
-		return nil, fmt.Errorf("partition: copy of %s ends at %d, the log at %d", p.ID, f.log.End(), left.End())
+		return nil, fmt.Errorf("partition: the future replica of %s ends at offset %d, but the log at %d", p.ID, f.log.End(), left.End())
 	}
 	if err := f.log.SetStart(left.Start()); err != nil {
 		return nil, err

@@ -26,8 +26,8 @@ var (
 	ErrDiskFull = errors.New("partition: disk full")
 	// ErrFencedEpoch and ErrUnknownEpoch mean that the caller's leader epoch is older or newer than this replica's
 	// (KIP-320).
-	ErrFencedEpoch  = errors.New("partition: leader epoch is older")
-	ErrUnknownEpoch = errors.New("partition: leader epoch is newer")
+	ErrFencedEpoch  = errors.New("partition: the request's leader epoch is stale")
+	ErrUnknownEpoch = errors.New("partition: the request's leader epoch is newer than this replica's")
 	// ErrOutOfRange means that an offset is below the log start offset or above what the reader may see.
 	ErrOutOfRange = errors.New("partition: offset out of range")
 	// ErrNotEnoughReplicas says that acks=all needs more replicas than are in sync

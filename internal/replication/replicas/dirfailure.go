@@ -47,7 +47,7 @@ func (d *disk) failure() error {
 func (r *Replicas) diskFailed(d *disk) {
 	switch {
 	case d.dir.Path() == r.opts.MetadataDir:
-		r.fatal(fmt.Errorf("%w; it holds the metadata log, without which no node can go on", d.failure()))
+		r.fatal(fmt.Errorf("%w; it holds the metadata log, which the node needs to run", d.failure()))
 	case len(r.online()) == 0:
 		r.fatal(fmt.Errorf("all data directories have failed, the last one: %w", d.failure()))
 	default:

@@ -76,7 +76,7 @@ func (r *Replicas) reportFailedDirs(ctx context.Context) {
 }
 
 // errFailureNotReported stops a node that cannot report a failed log directory in time.
-var errFailureNotReported = errors.New("the metadata log did not take note within log.dir.failure.timeout.ms")
+var errFailureNotReported = errors.New("the controller did not record the failure within log.dir.failure.timeout.ms")
 
 // sendOfflineDirs reports failed disks to the active controller in a heartbeat.
 func (r *Replicas) sendOfflineDirs(ctx context.Context, failed []*disk) error {

@@ -19,7 +19,7 @@ import (
 )
 
 // ErrNoLog says that a directory is not the log of a partition.
-var ErrNoLog = errors.New("replicas: not the log of a partition")
+var ErrNoLog = errors.New("replicas: not a partition directory")
 
 // OfflineLog is a partition log, written by Barnabas or Kafka, opened for maintenance while no broker uses it.
 type OfflineLog struct {

@@ -92,7 +92,7 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		deletedBelow = min(deletedBelow, deleted.logStart)
 		if err == nil && (lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd)) {
 			s.diverged = cmp.Or(s.diverged, &divergence{theirs, node, from, to})
-			err = errors.New("compacted too differently")
+			err = errors.New("the replicas are compacted to different offsets")
 		}
 		if err == nil {
 			s.replicas[0], s.replicas[i] = node, s.replicas[0] // Do not wait for a dead node each time.
@@ -227,7 +227,7 @@ func wholeBatches(b []byte, from model.Offset, contiguous bool) ([]byte, model.O
 		n, end = len(b)-len(rest), batch.End()
 	}
 	if n == 0 {
-		return nil, from, errors.New("no intact records there")
+		return nil, from, errors.New("that replica has no intact records in the range")
 	}
 	return b[:n], end, nil
 }

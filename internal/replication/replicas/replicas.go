@@ -28,7 +28,7 @@ import (
 // Errors of partitions that this node cannot serve.
 var (
 	// ErrUnknown says that this node has no replica of a partition.
-	ErrUnknown = errors.New("replicas: no replica here")
+	ErrUnknown = errors.New("replicas: this broker has no replica of the partition")
 	// ErrMissing says that a partition's directory should exist and does not: a
 	// disk was wiped or not mounted.
 	ErrMissing = errors.New("replicas: directory missing")

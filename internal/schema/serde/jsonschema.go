@@ -37,7 +37,7 @@ func newJSONSchema(text string, others map[string]string) (codec, error) {
 	resolved, err := s.Resolve(&jsonschema.ResolveOptions{BaseURI: root, Loader: func(address *url.URL) (*jsonschema.Schema, error) {
 		other, ok := at[address.String()]
 		if !ok {
-			return nil, errors.New("the schema has no reference to it")
+			return nil, errors.New("the schema's references do not include this import")
 		}
 		s := new(jsonschema.Schema)
 		return s, json.Unmarshal([]byte(other), s)

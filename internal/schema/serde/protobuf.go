@@ -36,7 +36,7 @@ func newProtobuf(ctx context.Context, text string, others map[string]string) (co
 		source, ok := files[path]
 		if !ok {
 			if source, ok = knownFile(path); !ok {
-				return protocompile.SearchResult{}, errors.New("the schema has no reference to it")
+				return protocompile.SearchResult{}, errors.New("the schema's references do not include this import")
 			}
 		}
 		// Python's serializer registers a descriptor instead of a text.
@@ -56,7 +56,7 @@ func newProtobuf(ctx context.Context, text string, others map[string]string) (co
 		return nil, err
 	}
 	if compiled[0].Messages().Len() == 0 {
-		return nil, errors.New("it has no message")
+		return nil, errors.New("the Protobuf schema defines no message")
 	}
 	all := new(protoregistry.Files)
 	register(all, compiled[0])
@@ -131,7 +131,7 @@ func (p protobuf) fromJSON(text []byte) ([]byte, error) {
 // message reads the message indexes: a count, an index into the file's messages, an index into that message's
 // nested types, and so on. An empty list means the first message.
 func (p protobuf) message(data []byte) (protoreflect.MessageDescriptor, []byte, error) {
-	errIndex := errors.New("it names a message that is not there")
+	errIndex := errors.New("the record's message index does not exist in the Protobuf schema")
 	depth, n := protowire.ConsumeVarint(data)
 	if n < 0 {
 		return nil, nil, errIndex

@@ -163,7 +163,7 @@ func (r *Registry) compile(ctx context.Context, s *schema) (codec, error) {
 	case "JSON":
 		return newJSONSchema(s.Text, others)
 	}
-	return nil, fmt.Errorf("a schema of the kind %s is not known", s.Type)
+	return nil, fmt.Errorf("unsupported schema type %s", s.Type)
 }
 
 // collect fetches the schemas that s references, keyed by reference name. It returns the names with dependencies
@@ -174,7 +174,7 @@ func (r *Registry) collect(ctx context.Context, s *schema, found map[string]stri
 			continue
 		}
 		if len(found) == maxReferences {
-			return nil, fmt.Errorf("it needs more than %d others", maxReferences)
+			return nil, fmt.Errorf("the schema references more than %d other schemas", maxReferences)
 		}
 		var other schema
 		if err := r.get(ctx, &other, "subjects", ref.Subject, "versions", fmt.Sprint(ref.Version)); err != nil {
@@ -209,7 +209,7 @@ func (r *Registry) get(ctx context.Context, into any, path ...string) error {
 	case err != nil:
 		return err
 	case len(body) > maxAnswer:
-		return fmt.Errorf("the registry's answer has more than %d bytes", maxAnswer)
+		return fmt.Errorf("the registry's response exceeds %d bytes", maxAnswer)
 	case a.StatusCode != http.StatusOK:
 		var why struct {
 			Code    int `json:"error_code"`
@@ -222,7 +222,7 @@ func (r *Registry) get(ctx context.Context, into any, path ...string) error {
 		return errors.New(strings.TrimSuffix(fmt.Sprintf("the registry answers %s: %s", a.Status, why.Message), ": "))
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("%s is no schema registry: %w", r.base.Redacted(), err)
+		return fmt.Errorf("%s is not a schema registry: %w", r.base.Redacted(), err)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ type Options struct {
 	StepChanged func(from, to Step)
 }
 
-// Manager holds this node's cluster key and step. It is safe for concurrent use.
+// Manager holds this node's cluster key and its progress in the migration to mTLS. It is safe for concurrent use.
 type Manager struct {
 	opts    Options
 	current atomic.Pointer[activeState]

@@ -268,7 +268,7 @@ func (r *reader) trusted(text []byte, password string) (all []*x509.Certificate,
 		}
 	}
 	if len(all) == 0 {
-		return nil, errors.Join(append([]error{errors.New("it has no certificate that can be trusted")}, r.skipped...)...)
+		return nil, errors.Join(append([]error{errors.New("it contains no usable CA certificate")}, r.skipped...)...)
 	}
 	return all, nil
 }

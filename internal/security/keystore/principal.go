@@ -39,7 +39,7 @@ func ParsePrincipalRules(text string) (names PrincipalMapper, err error) {
 			break
 		}
 		if rest[0] != ',' && rest[0] != '\n' {
-			return nil, fmt.Errorf("ssl.principal.mapping.rules: %q is behind a rule: want a comma", rest)
+			return nil, fmt.Errorf("ssl.principal.mapping.rules: unexpected %q after a rule: want a comma", rest)
 		}
 		rest = strings.TrimSpace(rest[1:])
 	}

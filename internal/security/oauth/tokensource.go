@@ -60,7 +60,7 @@ func (h *TokenSource) Token(ctx context.Context) (string, error) {
 	return t.text, nil
 }
 
-var errExpired = errors.New("the token has ended")
+var errExpired = errors.New("the token has expired")
 
 // User returns the user of the latest token, or "" before the first.
 func (h *TokenSource) User() string { return h.current.Load().user }

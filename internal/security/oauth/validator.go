@@ -58,7 +58,7 @@ func algorithms() []jose.SignatureAlgorithm {
 func (j *Validator) User(ctx context.Context, text string) (user string, until time.Time, err error) {
 	token, err := jwt.ParseSigned(text, algorithms())
 	if err != nil || len(token.Headers) == 0 {
-		return "", until, fmt.Errorf("oauth: no token: %w", err)
+		return "", until, fmt.Errorf("oauth: cannot parse the token: %w", err)
 	}
 	keys, err := j.keysFor(ctx, token.Headers[0].KeyID)
 	if err != nil {
@@ -73,12 +73,12 @@ func (j *Validator) User(ctx context.Context, text string) (user string, until t
 		}
 	}
 	if err != nil {
-		return "", until, fmt.Errorf("oauth: not signed by the issuer, or no claims: %w", err)
+		return "", until, fmt.Errorf("oauth: the token's signature or claims are invalid: %w", err)
 	}
 	s := j.settings
 	switch {
 	case common.Expiry == nil, common.IssuedAt == nil:
-		return "", until, errors.New("oauth: it has no exp or no iat")
+		return "", until, errors.New("oauth: the token lacks the exp or iat claim")
 	case s.Issuer != "" && common.Issuer != s.Issuer:
 		return "", until, fmt.Errorf("oauth: issuer %q, want %q", common.Issuer, s.Issuer)
 	}
@@ -87,7 +87,7 @@ func (j *Validator) User(ctx context.Context, text string) (user string, until t
 		return "", until, fmt.Errorf("oauth: %w", err)
 	}
 	if user, _ = all[s.UserClaim].(string); strings.TrimSpace(user) == "" {
-		return "", until, fmt.Errorf("oauth: it has no %s", s.UserClaim)
+		return "", until, fmt.Errorf("oauth: the token has no %s claim", s.UserClaim)
 	}
 	return user, common.Expiry.Time(), nil
 }

@@ -13,11 +13,11 @@ import (
 
 // Reasons for rejecting a telemetry request.
 var (
-	ErrThrottled           = errors.New("telemetry: before the push interval is over")
+	ErrThrottled           = errors.New("telemetry: pushed before the push interval has elapsed")
 	ErrUnknownSubscription = errors.New("telemetry: unknown subscription id")
 	ErrCompression         = errors.New("telemetry: unknown compression type")
 	ErrTooLarge            = errors.New("telemetry: push too large")
-	ErrTerminated          = errors.New("telemetry: the client had said it was its last push")
+	ErrTerminated          = errors.New("telemetry: push after the client's terminating push")
 	ErrInvalidInstance     = errors.New("telemetry: invalid client instance id")
 )
 

@@ -86,7 +86,7 @@ func parseSelector(text string) (selector, error) {
 	name, pattern, ok := config.ParseMatch(text)
 	of, known := attribute(name)
 	if !ok || !known {
-		return selector{}, fmt.Errorf("selector %q: it must be NAME=PATTERN, with one of the names of KIP-714 and a regular expression of Go's", text)
+		return selector{}, fmt.Errorf("selector %q: it must be NAME=PATTERN, with a KIP-714 selector name and a Go regular expression", text)
 	}
 	return selector{of, pattern}, nil
 }

@@ -40,7 +40,7 @@ type Replicas interface {
 }
 
 // ErrNoReplica says that this node has no replica of a partition.
-var ErrNoReplica = errors.New("api: no replica here")
+var ErrNoReplica = errors.New("api: this broker has no replica of the partition")
 
 // Metadata is how requests see and change the cluster.
 type Metadata interface {
@@ -474,7 +474,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 	*c = call{}
 }
 
-var errNotServed = errors.New("api: key or version not served")
+var errNotServed = errors.New("api: unsupported API key or version")
 
 // malformed closes the connection of a client that cannot be understood.
 func (s *session) malformed(a *listener.Response, h wire.RequestHeader, err error) {

@@ -297,7 +297,7 @@ const maxUser = 4096
 // checkUser rejects user names that could not be forwarded between nodes.
 func checkUser(name string) error {
 	if name == "" || len(name) > maxUser {
-		return fmt.Errorf("api: a name of %d bytes", len(name))
+		return fmt.Errorf("api: the principal name is empty or too long: %d bytes", len(name))
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ var (
 	errSlowBody  = errors.New("listener: request body did not arrive in time")
 	errStopped   = errors.New("listener: stopped")
 	errHangup    = errors.New("listener: hung up")
-	errShed      = errors.New("listener: closed to come down to max.connections")
+	errShed      = errors.New("listener: connection closed to enforce max.connections")
 )
 
 // frameReader cuts requests out of a connection. It is used by one goroutine.

@@ -86,7 +86,7 @@ type Server struct {
 
 // errDescriptors says that a connection was turned away because the descriptors
 // that are left belong to the logs.
-var errDescriptors = errors.New("listener: too many open files to take connections")
+var errDescriptors = errors.New("listener: too many open files to accept connections")
 
 // NewServer returns a server without listeners.
 func NewServer(opts Options) *Server {

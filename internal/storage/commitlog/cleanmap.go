@@ -40,7 +40,7 @@ type OffsetMap struct {
 func NewOffsetMap(bytes int64, load float64) (*OffsetMap, error) {
 	m := &OffsetMap{maxSlots: int(bytes / slotBytes), load: load}
 	if float64(m.maxSlots)*load <= 1 || m.maxSlots < 2 {
-		return nil, fmt.Errorf("commitlog: offset map of %d bytes, filled to %v: no space for a key", bytes, load)
+		return nil, fmt.Errorf("commitlog: an offset map of %d bytes with load factor %v has no room for a key", bytes, load)
 	}
 	return m, nil
 }

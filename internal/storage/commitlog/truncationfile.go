@@ -82,7 +82,7 @@ func parseTruncations(b []byte) ([]truncation, error) {
 	in := bufio.NewReader(bytes.NewReader(b))
 	var version, n int
 	if _, err := fmt.Fscanf(in, "%d\n%d\n", &version, &n); err != nil || version != 0 || n < 0 || n > maxTruncations {
-		return nil, fmt.Errorf("commitlog: %s: not of version 0: %w", truncationFile, err)
+		return nil, fmt.Errorf("commitlog: %s: unsupported file version: %w", truncationFile, err)
 	}
 	list := make([]truncation, n)
 	for i := range list {

@@ -34,7 +34,7 @@ func ParseAborted(b []byte) ([]AbortedTxn, error) {
 	list := make([]AbortedTxn, 0, len(b)/txnWidth)
 	for ; len(b) >= txnWidth; b = b[txnWidth:] {
 		if v := binary.BigEndian.Uint16(b); v != 0 {
-			return list, fmt.Errorf("commitlog: transaction index: version %d", v)
+			return list, fmt.Errorf("commitlog: transaction index: unsupported version %d", v)
 		}
 		list = append(list, AbortedTxn{
 			ProducerID: model.ProducerID(binary.BigEndian.Uint64(b[2:])),

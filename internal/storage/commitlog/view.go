@@ -40,7 +40,7 @@ func (v View) ReadAt(p []byte, off int64) (int, error) {
 	}
 	n, err := v.file.ReadAt(p, v.pos+off)
 	if n < len(p) {
-		return n, fmt.Errorf("commitlog: view of %d bytes at %d: %w", v.size, v.pos, noEOF(err))
+		return n, fmt.Errorf("commitlog: read %d bytes at segment position %d: %w", v.size, v.pos, noEOF(err))
 	}
 	if short {
 		return n, io.EOF

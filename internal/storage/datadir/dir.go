@@ -318,7 +318,7 @@ func (d *Dir) RestoreLogName(name string, p model.Partition, random io.Reader) e
 // RemoveLog removes the directory of a log that was retired.
 func (d *Dir) RemoveLog(name string) error {
 	if l, ok := ParseLogDir(name); !ok || l.Kind == Live {
-		return fmt.Errorf("datadir: remove %s: not retired", name)
+		return fmt.Errorf("datadir: cannot remove %s: it has not been renamed for deletion", name)
 	}
 	if err := d.fs.RemoveAll(d.LogPath(name)); err != nil {
 		return fmt.Errorf("datadir: %w", err)
@@ -327,7 +327,7 @@ func (d *Dir) RemoveLog(name string) error {
 }
 
 // ErrTopicID reports a directory that belongs to another topic of the same name.
-var ErrTopicID = errors.New("datadir: directory of another topic id")
+var ErrTopicID = errors.New("datadir: the partition directory has a different topic id")
 
 // TopicID reads the topic id of a log's directory; ok is false if it has none.
 func (d *Dir) TopicID(name string) (id model.TopicID, ok bool, err error) {

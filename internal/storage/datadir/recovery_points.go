@@ -19,7 +19,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // errDamagedPoints reports a malformed or corrupt marks file. Every log is then recovered in full, which is slow but
 // correct.
-var errDamagedPoints = errors.New("datadir: marks file damaged")
+var errDamagedPoints = errors.New("datadir: the recovery point file is damaged")
 
 // pointsFileHeader begins the first line. A file of another version is ignored,
 // which costs a full recovery.

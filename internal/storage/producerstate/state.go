@@ -254,7 +254,7 @@ func (p *producer) checkSequence(b record.Batch) error {
 	}
 	if b.ProducerEpoch() != p.epoch {
 		if first != 0 {
-			return fmt.Errorf("%w: producer %d begins epoch %d with %d, not 0 (current epoch %d)",
+			return fmt.Errorf("%w: producer %d begins epoch %d with sequence %d, not 0 (current epoch %d)",
 				ErrOutOfOrderSequence, p.id, b.ProducerEpoch(), first, p.epoch)
 		}
 		return nil

@@ -88,8 +88,8 @@ func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	}
 }
 
-// withLastInSync runs f on a partition with two rounds of records, in a cluster that keeps its quorum while all
-// replicas are down. earlier is the disk of the first replica between the rounds.
+// withLastInSync produces to a replicated partition twice and then calls f. earlier is a backup of the first replica's
+// disk, taken between the two writes. The quorum stays up even if f stops all replicas.
 func withLastInSync(t *testing.T, configs map[string]string, options []string, f func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem)) {
 	withReplicatedTopic(t, 5, 1, configs, append(options, onlyVoter), func(c *Cluster, w *writer) {
 		m, err := w.describe(c.seeds[0])

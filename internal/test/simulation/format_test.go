@@ -222,7 +222,7 @@ func TestFormattedUsersAreAppliedOnce(t *testing.T) {
 		remove := &wire.AlterUserScramCredentialsRequest{Deletions: []wire.AlterUserScramCredentialsRequestScramCredentialDeletion{{Name: "olga", Mechanism: metadata.ScramSHA512}}}
 		must(t, errorOf(request[*wire.AlterUserScramCredentialsResponse](t, c, 0, remove).Results[0].ErrorCode))
 		c.prepareKafkaNode(t, "broker,controller", quorum).copyFormatted(t, "static/2")
-		if n := c.restartWith(t).count("does not have a user that this node was formatted with"); n != 1 {
+		if n := c.restartWith(t).count("a user from this node's --add-scram is missing"); n != 1 {
 			t.Errorf("%d warnings about the missing user, want 1", n)
 		}
 		for _, n := range c.nodes {

@@ -75,7 +75,7 @@ func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) erro
 		case !b.Supports(clustertls.Feature):
 			return permanentError{errors.New("it runs an older release or Kafka, or its inter-broker listener is not PLAINTEXT")}
 		case b.Fenced:
-			return permanentError{errors.New("it is down, and could not rejoin afterwards: start it, or remove it")}
+			return permanentError{errors.New("the node is down, and would be unable to rejoin after the change: start it, or remove it")}
 		}
 		s, err := l.Status(w.epoch)
 		switch {
