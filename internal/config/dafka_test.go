@@ -3,7 +3,7 @@ package config
 import "testing"
 
 // Stored values may have surrounding white space, as in Kafka, which does not change their meaning.
-func TestStoredValues(t *testing.T) {
+func TestStoredValuesMayHaveWhiteSpace(t *testing.T) {
 	for text, want := range map[string]bool{"true": true, " TRUE\t": true, "false": false, "": false, "yes": false} {
 		if got := Published(map[string]string{"dafka.publish": text}); got != want {
 			t.Errorf("dafka.publish=%q: %v", text, got)

@@ -6,7 +6,7 @@ import (
 )
 
 // Per-listener limits can be set from every source.
-func TestListenerKeys(t *testing.T) {
+func TestPerListenerLimitsFromEverySource(t *testing.T) {
 	b, warnings, err := Load(Sources{
 		Options:  []string{"listener.name.inside.max.connections=7"},
 		File:     "server.properties",

@@ -35,7 +35,7 @@ func FuzzPlainUsers(f *testing.F) {
 }
 
 // OAuth settings may be prefixed with the mechanism, as in KIP-768.
-func TestTokenKeysOfMechanism(t *testing.T) {
+func TestOAuthSettingsAcceptMechanismPrefix(t *testing.T) {
 	const own = "listener.name.sasl_plaintext.oauthbearer.sasl.oauthbearer."
 	b, _ := load(t, Sources{Options: []string{
 		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=OAUTHBEARER", "sasl.oauthbearer.expected.issuer=village",

@@ -191,7 +191,7 @@ func TestReadCompactedPartition(t *testing.T) {
 
 // Runs are committed exactly once when appendRuns returns. A run that cannot be stored is rejected along with all
 // later ones.
-func TestAppendRuns(t *testing.T) {
+func TestRecordsAreAppendedExactlyOnce(t *testing.T) {
 	c := newCluster(t)
 	c.addProducers("letters", "A", "B")
 	b := c.bridge()

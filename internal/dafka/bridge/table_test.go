@@ -13,7 +13,7 @@ import (
 )
 
 // The table has the partitions of the image, and their indexes are stable unless one is removed.
-func TestTable(t *testing.T) {
+func TestPartitionTableFollowsMetadata(t *testing.T) {
 	c := newCluster(t)
 	at := &table{}
 	f := func(rebuilt bool, want ...string) {
@@ -63,7 +63,7 @@ func topicID(c *testCluster, name string) model.TopicID { return c.image().Topic
 func id(c *testCluster, name string) string { return topicID(c, name).String() }
 
 // Partitions are published under distinct addresses in the format of C producers.
-func TestAddress(t *testing.T) {
+func TestPartitionsGetDistinctAddresses(t *testing.T) {
 	id := model.TopicID{0: 0xab, 12: 0xff, 15: 1}
 	for index, want := range map[int32]string{
 		0: "AB0000000000000000000000FF000001", 1: "AB0000000000000000000000FF000000", 257: "AB0000000000000000000000FF000100",
@@ -76,7 +76,7 @@ func TestAddress(t *testing.T) {
 
 // A new producer gets a partition before its messages are handled, or is rejected for a while without affecting
 // others. The set of rejected producers is bounded.
-func TestAdmission(t *testing.T) {
+func TestNewProducerGetsPartitionOrIsRejected(t *testing.T) {
 	c := newCluster(t)
 	b := c.bridge()
 	c.createTopic("kafkas", 1)

@@ -3,7 +3,7 @@ package mesh
 import "testing"
 
 // An owner's second node binds to the next port if the first has a fixed port.
-func TestNextPort(t *testing.T) {
+func TestSecondNodeBindsNextPort(t *testing.T) {
 	for bind, want := range map[string]string{
 		"tcp://*:*": "tcp://*:*", "tcp://10.0.0.1:7000": "tcp://10.0.0.1:7001", "tcp://[::1]:7000": "tcp://[::1]:7001",
 		"tcp://*:0": "tcp://*:0", "tcp://*:65535": "tcp://*:65535",
@@ -15,7 +15,7 @@ func TestNextPort(t *testing.T) {
 }
 
 // A node that listens on a loopback address advertises that address.
-func TestLoopback(t *testing.T) {
+func TestLoopbackAddressIsAdvertised(t *testing.T) {
 	f := func(endpoint, want string) {
 		t.Helper()
 		if got := loopback(endpoint); got != want {

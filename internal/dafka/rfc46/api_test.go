@@ -10,7 +10,7 @@ import (
 
 // Two records are published before the store starts, and one after. The producer finishes when they are
 // acknowledged, and a later consumer gets all three from the store.
-func TestStoreAPI(t *testing.T) {
+func TestStoreAcknowledgesAndServesEarlierRecords(t *testing.T) {
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "hello"})
 	for _, content := range []string{"1", "2"} {
 		if _, err := p.Publish(startTime, []byte(content)); err != nil {
@@ -78,7 +78,7 @@ func TestStoreAPI(t *testing.T) {
 
 // A node is reached at its advertised host until its beacons stop. Without an advertised host, it is reached at the
 // address that the tower saw.
-func TestBeaconAPI(t *testing.T) {
+func TestNodeIsReachableUntilBeaconsStop(t *testing.T) {
 	tower := Tower{Own: netip.MustParseAddr("192.0.2.1")}
 	loopback := netip.MustParseAddr("127.0.0.1")
 	peers := NewPeers(startTime, PeersOptions{Address: "receiver"})

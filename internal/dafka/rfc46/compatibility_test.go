@@ -73,7 +73,7 @@ func TestCConsumerCatchesUp(t *testing.T) {
 }
 
 // A C store returns one record more than requested, sends its hello twice, and sends no head after a response.
-func TestCStore(t *testing.T) {
+func TestQuirksOfCStoreAreTolerated(t *testing.T) {
 	const all = 250_000
 	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})
 	c.Subscribe(startTime, "t")
@@ -104,7 +104,7 @@ func TestCStore(t *testing.T) {
 }
 
 // If an ACK to a C producer is lost, the store repeats it on the next HEAD, so that the producer can exit.
-func TestCProducerEnds(t *testing.T) {
+func TestLostAckToCProducerIsRepeated(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
 	w.receive(0, record(Record, "t", "P", "t", 0), "P")
 	w.expectEffects(`append to 0 t/P 0 [0]`)
@@ -115,7 +115,7 @@ func TestCProducerEnds(t *testing.T) {
 }
 
 // Every kind of message from jdafka is dropped.
-func TestJdafka(t *testing.T) {
+func TestJdafkaMessagesAreDropped(t *testing.T) {
 	const id = "550e8400-e29b-41d4-a716-446655440000"
 	for _, frame := range []string{
 		"Mhello\x00\x05hello\x24" + id + "\x00\x00\x00\x00\x00\x00\x00\x01",

@@ -10,7 +10,7 @@ import (
 
 // A consumer delivers three records in order: one from before it subscribed, one that triggers a fetch, and one
 // live. With the latest policy, it starts at the second.
-func TestConsumerAPI(t *testing.T) {
+func TestConsumerDeliversOldAndLiveRecordsInOrder(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
 	c.Subscribe(startTime, "hello")
 	c.expectEffects(`G hello from C`)
@@ -131,7 +131,7 @@ func TestUnsubscribe(t *testing.T) {
 
 // An unanswered fetch is retried with growing backoff, which a store's head resets. A fetch that makes slow progress
 // is not repeated.
-func TestRetry(t *testing.T) {
+func TestUnansweredFetchIsRetried(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, HeadRequestInterval: time.Hour})
 	c.Subscribe(startTime, "t")
 	c.Drain()
@@ -176,7 +176,7 @@ func TestRetry(t *testing.T) {
 }
 
 // If more than one chunk is missing, each fetch follows the last without waiting for a head.
-func TestChunks(t *testing.T) {
+func TestLargeGapIsFetchedInChunks(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
 	c.Subscribe(startTime, "t")
 	c.Drain()
@@ -201,7 +201,7 @@ func TestChunks(t *testing.T) {
 }
 
 // Records that retention deleted are skipped, with a notification, once no node has served them within the timeout.
-func TestSkip(t *testing.T) {
+func TestDeletedRecordsAreSkipped(t *testing.T) {
 	start := func(o ConsumerOptions) consumerTest {
 		o.Reset = Earliest
 		c := newConsumerTest(t, o)
@@ -278,7 +278,7 @@ func TestSkip(t *testing.T) {
 }
 
 // A consumer tracks at most MaxPartitions partitions, and ignores messages addressed to other nodes.
-func TestConsumerBounds(t *testing.T) {
+func TestConsumerLimitsTrackedPartitions(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, MaxPartitions: 2})
 	c.Subscribe(startTime, "")
 	c.Drain()

@@ -104,7 +104,7 @@ func (c consumerTest) receive(at time.Duration, m *Message) {
 }
 
 // These are scenarios 1 to 5 of the C project's feature files.
-func TestConsumerFeatures(t *testing.T) {
+func TestConsumerPassesCFeatureScenarios(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
 	c.receive(0, storeHello("C", "S"))
 	c.expectEffects(`W S from C []`)
@@ -138,7 +138,7 @@ func TestConsumerFeatures(t *testing.T) {
 }
 
 // These are scenarios 6 and 7 of the C project's feature files.
-func TestProducerFeatures(t *testing.T) {
+func TestProducerPassesCFeatureScenarios(t *testing.T) {
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "hello", HeadInterval: 100 * time.Millisecond, TerminateUnacked: true})
 	p.Tick(after(time.Hour))
 	if d := p.Deadline(); !d.IsZero() {
@@ -176,7 +176,7 @@ func TestProducerFeatures(t *testing.T) {
 }
 
 // This is the C implementation's test of unacknowledged records, with the contents checked too.
-func TestUnacked(t *testing.T) {
+func TestProducerKeepsUnacknowledgedRecords(t *testing.T) {
 	const million = 1_000_000
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 2 * million})
 	publish := func(n int) {
@@ -336,7 +336,7 @@ func TestBackPressure(t *testing.T) {
 }
 
 // Records are kept until MinAcks distinct stores have acknowledged them.
-func TestMinAcks(t *testing.T) {
+func TestRecordsAreKeptUntilMinAcks(t *testing.T) {
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MinAcks: 2})
 	for range 10 {
 		if _, err := p.Publish(startTime, nil); err != nil {

@@ -41,7 +41,7 @@ func (w writerTest) receive(at time.Duration, m *Message, from string) {
 
 // Two records were published before the store started, and a third after. The writer fetches them, appends them in
 // one run, and acknowledges what is stored.
-func TestWriter(t *testing.T) {
+func TestStoreFetchesAndAcknowledgesMissedRecords(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, nil, nil)
 	w.receive(0, record(Record, "t", "P", "t", 2), "P")
 	w.receive(0, record(Head, "t", "P", "t", 2), "P")
@@ -77,7 +77,7 @@ func TestWriter(t *testing.T) {
 }
 
 // A restarted store continues at the end of its logs.
-func TestWriterRestart(t *testing.T) {
+func TestRestartedStoreResumesAtLogEnd(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{}, []Partition{{"t", "P"}, {"t", "Q"}}, []uint64{4, 0})
 	w.receive(0, record(Head, "t", "P", "t", 3), "P")
 	w.receive(0, record(Head, "t", "Q", "t", 0), "Q")

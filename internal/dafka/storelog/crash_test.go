@@ -32,7 +32,7 @@ type ackedPartition struct {
 }
 
 // Acknowledged records survive power failures and process kills.
-func TestCrashes(t *testing.T) {
+func TestAcknowledgedRecordsSurviveCrashes(t *testing.T) {
 	for seed := range 9 {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			t.Parallel()

@@ -42,7 +42,7 @@ func TestPartitionNumbersAreStable(t *testing.T) {
 }
 
 // The written logs are valid in Kafka's format.
-func TestFormat(t *testing.T) {
+func TestLogsHaveKafkaFormat(t *testing.T) {
 	h := newHarness(t, Options{SegmentBytes: 4096})
 	p := part("letters", "P")
 	for first := uint64(0); first < 500; first += 50 {
@@ -59,7 +59,7 @@ func TestFormat(t *testing.T) {
 }
 
 // A log starts at its first record and may have gaps.
-func TestGap(t *testing.T) {
+func TestLogMayHaveOffsetGaps(t *testing.T) {
 	h := newHarness(t, Options{Sync: true})
 	p := part("letters", "P")
 	h.append(run(p, 1000, 10))
@@ -103,7 +103,7 @@ func TestRecordLargerThanSegment(t *testing.T) {
 }
 
 // No segment exceeds its size limit, however large an append and however small its records.
-func TestSegmentBytes(t *testing.T) {
+func TestSegmentsStayWithinSizeLimit(t *testing.T) {
 	const limit = 1 << 20
 	f := func(size, n int) {
 		t.Helper()
@@ -172,7 +172,7 @@ func TestDirectoryHasOneOwner(t *testing.T) {
 }
 
 // If the manifest is lost, Open fails instead of reusing partition numbers.
-func TestManifestLost(t *testing.T) {
+func TestOpenFailsWithoutManifest(t *testing.T) {
 	h := newHarness(t, Options{})
 	h.append(run(part("a", "P"), 0, 1), run(part("b", "P"), 0, 1))
 	if err := h.logs.Close(); err != nil {
@@ -193,7 +193,7 @@ func TestManifestLost(t *testing.T) {
 }
 
 // A partition whose directory is lost starts empty, and keeps its number.
-func TestDirectoryLost(t *testing.T) {
+func TestLostPartitionDirectoryStartsEmpty(t *testing.T) {
 	h := newHarness(t, Options{})
 	h.append(run(part("a", "P"), 0, 5), run(part("b", "P"), 0, 5))
 	if err := h.logs.Close(); err != nil {
@@ -211,7 +211,7 @@ func TestDirectoryLost(t *testing.T) {
 }
 
 // A full disk rejects appends and loses nothing, and appends resume when there is space.
-func TestFullDisk(t *testing.T) {
+func TestFullDiskRejectsAppends(t *testing.T) {
 	for _, sync := range []bool{true, false} {
 		t.Run(fmt.Sprint(sync), func(t *testing.T) {
 			var logged bytes.Buffer
@@ -248,7 +248,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 // Records whose sync failed never count as stored, and other partitions are unaffected.
-func TestFailedSync(t *testing.T) {
+func TestFailedSyncIsNotAcknowledged(t *testing.T) {
 	h := newHarness(t, Options{Sync: true})
 	a, b := part("a", "P"), part("b", "P")
 	h.append(run(a, 0, 10), run(b, 0, 10))
@@ -275,7 +275,7 @@ func TestFailedSync(t *testing.T) {
 }
 
 // Time and size retention advance the log start offset and notify watchers.
-func TestRetention(t *testing.T) {
+func TestRetentionAdvancesLogStartOffset(t *testing.T) {
 	for name, o := range map[string]Options{"age": {Age: time.Hour}, "bytes": {Bytes: 64 << 10}, "percent": {DiskPercent: 50}} {
 		t.Run(name, func(t *testing.T) {
 			o.SegmentBytes, o.Sync = 16<<10, true

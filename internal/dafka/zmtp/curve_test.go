@@ -21,7 +21,7 @@ func curvePair() (server, client *Curve) {
 }
 
 // Messages pass whichever side is the CURVE server, and each side knows the other's key.
-func TestCurve(t *testing.T) {
+func TestCurveWorksWithEitherSideAsServer(t *testing.T) {
 	server, client := curvePair()
 	for _, pubIsServer := range []bool{true, false} {
 		pubCurve, subCurve := server, client
@@ -112,7 +112,7 @@ func runHandshake(change func(step int, name string, rest []byte) []byte) (serve
 func unchanged(_ int, _ string, rest []byte) []byte { return rest }
 
 // Every byte of every command is authenticated, except for the padding of HELLO.
-func TestCurveTampering(t *testing.T) {
+func TestCurveDetectsTampering(t *testing.T) {
 	if s, c, err := runHandshake(unchanged); err != nil || s.socketType != "SUB" || c.socketType != "SUB" {
 		t.Fatal(s, c, err)
 	}
@@ -135,7 +135,7 @@ func TestCurveTampering(t *testing.T) {
 }
 
 // A vouch is valid for one connection to one server, and the nonce must increase.
-func TestCurveVouch(t *testing.T) {
+func TestCurveVouchCannotBeReplayed(t *testing.T) {
 	unknownKey, _ := GenerateKey()
 	f := func(want bool, about, to *Key, nonce uint64) {
 		t.Helper()
@@ -172,7 +172,7 @@ func TestCurveVouch(t *testing.T) {
 }
 
 // An encrypted frame can be decrypted once, in order, and only by the peer.
-func TestCurveMessages(t *testing.T) {
+func TestCurveFramesDecryptOnceAndInOrder(t *testing.T) {
 	s, c, err := runHandshake(unchanged)
 	if err != nil {
 		t.Fatal(err)

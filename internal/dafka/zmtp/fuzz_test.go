@@ -147,7 +147,7 @@ func FuzzKey(f *testing.F) {
 }
 
 // The keys are from the example in RFC 32 and from the libzmq manual.
-func TestKeyText(t *testing.T) {
+func TestZ85KeyEncoding(t *testing.T) {
 	public, secret := "rq:rM>}U?@Lns47E1%kR.o@n%FcmmsL/@{H8]yf7", "JTKVSB%%)wK0E.X)V>+}o?pNmC{O&4W4b!Ni{Lh6"
 	k, err := ParseKey(secret)
 	if err != nil {

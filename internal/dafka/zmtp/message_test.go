@@ -6,7 +6,7 @@ import (
 )
 
 // Frames copied into a batch stay intact while it grows, and are copied only once if the total size is known.
-func TestBatchMemory(t *testing.T) {
+func TestFramesSurviveBatchGrowth(t *testing.T) {
 	var sizes []int
 	for i := range 60 {
 		sizes = append(sizes, i*i%1500)
@@ -32,7 +32,7 @@ func TestBatchMemory(t *testing.T) {
 }
 
 // A new batch is preallocated to the size of the last one, and a reused batch keeps its capacity.
-func TestBatchSpace(t *testing.T) {
+func TestBatchIsPreallocatedAndKeepsCapacity(t *testing.T) {
 	b := new(Batch)
 	b.preallocate(0)
 	if b.preallocate(100); cap(b.Messages) != 100 || cap(b.frames) != 200 || !b.empty() {

@@ -13,7 +13,7 @@ import (
 )
 
 // Published messages reach their subscribers, whichever side binds.
-func TestPublish(t *testing.T) {
+func TestPublishedMessagesReachSubscribers(t *testing.T) {
 	for _, subscriberBinds := range []bool{false, true} {
 		pub := open(t, Options{Kind: XPub})
 		sub := open(t, Options{Kind: Sub})
@@ -39,7 +39,7 @@ func TestPublish(t *testing.T) {
 }
 
 // One matching prefix is enough, and two deliver a message only once. A peer without subscriptions gets nothing.
-func TestPrefixes(t *testing.T) {
+func TestSubscriptionsMatchByPrefix(t *testing.T) {
 	pub := open(t, Options{Kind: XPub})
 	endpoint := bind(t, pub)
 	var subs []*Socket
@@ -71,7 +71,7 @@ func TestPrefixes(t *testing.T) {
 }
 
 // A peer reports the endpoint that was dialed and its remote address.
-func TestPeers(t *testing.T) {
+func TestPeerReportsItsAddresses(t *testing.T) {
 	pub, sub := open(t, Options{Kind: XPub}), open(t, Options{Kind: XSub})
 	endpoint := bind(t, pub)
 	subscribe(t, sub, "a")
@@ -140,7 +140,7 @@ func TestSendHighWater(t *testing.T) {
 }
 
 // SendWait blocks instead of dropping, until its context ends or the peer disconnects.
-func TestSendWait(t *testing.T) {
+func TestSendWaitBlocksInsteadOfDropping(t *testing.T) {
 	pub := open(t, Options{Kind: XPub, SendHighWater: 10})
 	r := dial(t, bind(t, pub))
 	r.greet("SUB", 1)
@@ -225,7 +225,7 @@ func TestReceiveHighWater(t *testing.T) {
 }
 
 // A batch larger than sendChunk is sent completely and in order.
-func TestLongBatch(t *testing.T) {
+func TestLargeBatchIsSentInOrder(t *testing.T) {
 	const count = 3*sendChunk + 1
 	pub := open(t, Options{Kind: XPub, SendHighWater: count})
 	sub := open(t, Options{Kind: Sub})
@@ -289,7 +289,7 @@ func TestUnreleasedBatchIsNotReused(t *testing.T) {
 }
 
 // Receive returns when its context ends or the socket closes.
-func TestReceiveEnds(t *testing.T) {
+func TestReceiveReturnsOnCancelOrClose(t *testing.T) {
 	sub := open(t, Options{Kind: Sub})
 	ctx, cancel := context.WithCancelCause(t.Context())
 	enough := errors.New("enough")

@@ -60,7 +60,7 @@ func TestConnectRedialsImmediately(t *testing.T) {
 }
 
 // Without a listener, the reconnect backoff doubles up to its maximum, with some jitter.
-func TestBackOff(t *testing.T) {
+func TestReconnectBackoffDoubles(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: Sub, ReconnectMin: 100 * time.Millisecond, ReconnectMax: 2 * time.Second}))
 		defer closeNow(t, sub)
@@ -119,7 +119,7 @@ func TestHandshakeTimeout(t *testing.T) {
 }
 
 // A peer that is silent for the interval plus the timeout is disconnected. One that responds to PINGs is not.
-func TestHeartbeat(t *testing.T) {
+func TestSilentPeerIsDisconnected(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: XPub, Heartbeat: Heartbeat{Interval: time.Second, Timeout: 3 * time.Second, TTL: 5 * time.Second}}))
 		defer closeNow(t, pub)
@@ -178,7 +178,7 @@ func TestTimeToLive(t *testing.T) {
 }
 
 // Close waits for the queues up to the linger time, and reports lost messages.
-func TestLinger(t *testing.T) {
+func TestCloseWaitsForLingerTime(t *testing.T) {
 	f := func(linger, timeout, want time.Duration, lost bool) {
 		t.Helper()
 		inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
@@ -263,7 +263,7 @@ func TestIPv6(t *testing.T) {
 }
 
 // A subscriber that does not read delays Disconnect for the linger time, and no longer.
-func TestDisconnectStalled(t *testing.T) {
+func TestStalledSubscriberDelaysDisconnectOnlyForLinger(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		l, err := m.listen("tcp", "somewhere:1")
 		if err != nil {
@@ -324,7 +324,7 @@ func TestDisconnectFullInbox(t *testing.T) {
 }
 
 // A listener keeps accepting after Accept fails.
-func TestAcceptFails(t *testing.T) {
+func TestListenerSurvivesAcceptErrors(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		o := m.options(Options{Kind: XPub})
 		failures := 0

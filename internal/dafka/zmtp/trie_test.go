@@ -13,7 +13,7 @@ import (
 )
 
 // The trie agrees with a map and strings.HasPrefix.
-func TestTrie(t *testing.T) {
+func TestTrieMatchesLikeHasPrefix(t *testing.T) {
 	words := rapid.StringMatching(`[abc]{0,5}`)
 	seeds.ForRapid(t)
 	rapid.Check(t, func(t *rapid.T) {

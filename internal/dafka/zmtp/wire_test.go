@@ -84,7 +84,7 @@ func TestSubscriptionFormFollowsPeerVersion(t *testing.T) {
 }
 
 // Every socket type responds to PING with its context, and ignores unknown commands.
-func TestCommands(t *testing.T) {
+func TestPingIsAnsweredAndUnknownCommandsAreIgnored(t *testing.T) {
 	for _, kind := range []Kind{Pub, Sub, XPub, XSub} {
 		s := open(t, Options{Kind: kind})
 		r := dial(t, bind(t, s))
@@ -104,7 +104,7 @@ func TestCommands(t *testing.T) {
 }
 
 // A peer that violates the protocol is disconnected and counted, without affecting other peers.
-func TestMalformed(t *testing.T) {
+func TestProtocolViolationDisconnectsPeer(t *testing.T) {
 	pub := open(t, Options{Kind: Pub})
 	sub := open(t, Options{Kind: Sub, MaxMessage: 1000})
 	pubAt, subAt := bind(t, pub), bind(t, sub)
@@ -187,7 +187,7 @@ func TestClaimedLengthAllocatesNothing(t *testing.T) {
 }
 
 // The number of frames in a message is limited too.
-func TestManyFrames(t *testing.T) {
+func TestFramesPerMessageAreLimited(t *testing.T) {
 	sub := open(t, Options{Kind: Sub})
 	subscribe(t, sub, "")
 	r := dial(t, bind(t, sub))
@@ -202,7 +202,7 @@ func TestManyFrames(t *testing.T) {
 }
 
 // MaxMessage limits the total size of one message's frames, and nothing else.
-func TestMaxMessage(t *testing.T) {
+func TestMessageSizeIsLimited(t *testing.T) {
 	sub := open(t, Options{Kind: Sub, MaxMessage: 400})
 	subscribe(t, sub, "")
 	r := dial(t, bind(t, sub))
@@ -219,7 +219,7 @@ func TestMaxMessage(t *testing.T) {
 }
 
 // A peer that sends PINGs and does not read the PONGs uses no extra memory.
-func TestPingsUnread(t *testing.T) {
+func TestUnreadPongsUseNoMemory(t *testing.T) {
 	sub := open(t, Options{Kind: Sub})
 	subscribe(t, sub, "")
 	r := dial(t, bind(t, sub))

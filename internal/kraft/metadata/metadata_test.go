@@ -184,7 +184,7 @@ func TestInconsistentRecordsAreRejected(t *testing.T) {
 }
 
 // The changes of a transaction are invisible until it ends, however many batches it spans.
-func TestTransactions(t *testing.T) {
+func TestMetadataTransactionIsInvisibleUntilItEnds(t *testing.T) {
 	k := NewTracker(Empty())
 	f := func(name string, topics int, published, open bool, records ...Record) {
 		t.Helper()
@@ -233,7 +233,7 @@ func TestConfigsOfAType(t *testing.T) {
 }
 
 // The delta names what changed.
-func TestDelta(t *testing.T) {
+func TestDeltaListsChanges(t *testing.T) {
 	k := NewTracker(apply(t, topic("a", 1), partitionRecord(1, 0), topic("b", 2), partitionRecord(2, 0)))
 	a := Resource{ResourceTopic, "a"}
 	d, err := k.Apply(10, []Record{

@@ -67,7 +67,7 @@ func TestRequestEncoding(t *testing.T) {
 // Formatted disks share their cluster ID, so a running node with that ID may belong to a different bootstrap attempt.
 // A node completes its own attempt only if the running node has one of that attempt's directory IDs, and otherwise
 // joins.
-func TestFormattedPromiseNeedsItsOwnMembers(t *testing.T) {
+func TestFormattedNodeJoinsClusterFromAnotherBootstrapAttempt(t *testing.T) {
 	promise := &bootstrap.Promise{Cluster: "x", Formatted: true, Members: []bootstrap.Member{
 		{Address: "a:1", Directory: "disk-a"}, {Address: "b:1", Directory: "disk-b"}, {Address: "c:1", Directory: "disk-c"},
 	}}

@@ -70,7 +70,7 @@ func newReplicas(moves []Move) (n int) {
 
 // In any cluster, rack diversity never decreases, closed nodes gain nothing, and no node has two more replicas than a node
 // that it could give one to.
-func TestEven(t *testing.T) {
+func TestRebalanceEvensOutReplicaCounts(t *testing.T) {
 	for seed := range uint64(3000) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		nodes, parts := randomCluster(r)
@@ -116,7 +116,7 @@ func TestEven(t *testing.T) {
 }
 
 // Without racks and sizes, only surplus replicas move.
-func TestEvenMovesFew(t *testing.T) {
+func TestRebalanceMovesFewReplicas(t *testing.T) {
 	for seed := range uint64(1000) {
 		nodes, parts := randomCluster(rand.New(rand.NewPCG(seed, 2)))
 		for i := range nodes {
@@ -145,7 +145,7 @@ func TestEvenMovesFew(t *testing.T) {
 }
 
 // A few large partitions on one node are spread over several nodes.
-func TestEvenBytes(t *testing.T) {
+func TestRebalanceSpreadsLargePartitions(t *testing.T) {
 	nodes := []Node{{ID: 1}, {ID: 2}, {ID: 3}}
 	var parts []Partition
 	for i := range 30 {
@@ -164,7 +164,7 @@ func TestEvenBytes(t *testing.T) {
 
 // Busy partitions with one leader are spread out. No data moves if every node has a replica, and nothing moves if the gain
 // is small or disk usage would become uneven.
-func TestEvenTraffic(t *testing.T) {
+func TestRebalanceSpreadsBusyPartitions(t *testing.T) {
 	f := func(replicas int, traffic int64, sizes [3]int64, wantLeaders, wantCopied int) {
 		t.Helper()
 		nodes := []Node{{ID: 1}, {ID: 2}, {ID: 3}}
@@ -195,7 +195,7 @@ func TestEvenTraffic(t *testing.T) {
 }
 
 // A node's replicas move to other nodes, preferably in other racks. A replica without a target stays but loses leadership.
-func TestDrain(t *testing.T) {
+func TestDrainMovesReplicasOffNode(t *testing.T) {
 	for seed := range uint64(2000) {
 		nodes, parts := randomCluster(rand.New(rand.NewPCG(seed, 3)))
 		dropReplicas := seed%2 == 0

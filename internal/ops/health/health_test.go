@@ -38,7 +38,7 @@ func (survivor) Do(ctx context.Context, q wire.Request) (wire.Response, error) {
 }
 
 // If a majority of voters is down, the report says so and includes what is still known.
-func TestWithoutController(t *testing.T) {
+func TestReportWithoutQuorumIsPartial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 		defer cancel()

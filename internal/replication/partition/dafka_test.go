@@ -13,7 +13,7 @@ import (
 
 // The partition of a Dafka producer accepts records at their own offsets, accepts none twice, and rejects Kafka
 // producers.
-func TestAppendNumbered(t *testing.T) {
+func TestDafkaRecordsKeepTheirOffsets(t *testing.T) {
 	fs := vfs.NewMem()
 	c := topicConfig(t, "durability", "os", "dafka.producers", "A", "cleanup.policy", "compact")
 	if c.Compact || !c.Delete {

@@ -205,7 +205,7 @@ func TestAcknowledgementRequiresUnbrokenLeadership(t *testing.T) {
 }
 
 // An idempotent producer's batches are appended once, even across restarts.
-func TestIdempotence(t *testing.T) {
+func TestIdempotentBatchesAreAppendedOnce(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t))
 	send := func(sequence int32) (Appended, error) {
@@ -323,7 +323,7 @@ func TestWriteErrors(t *testing.T) {
 }
 
 // A partition that is retired while its sync runs has not failed.
-func TestRetiredDuringSync(t *testing.T) {
+func TestRemovalDuringSyncIsNotADiskFailure(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	a := appendValues(t, p, "a")
 	s, err := p.BeginSync()

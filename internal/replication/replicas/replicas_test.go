@@ -314,7 +314,7 @@ func TestTopicDeletedDuringRecoveryPoint(t *testing.T) {
 
 // While the reserve is in use, appends are rejected but reads and deletions work. Deleted files are removed without
 // waiting for file.delete.delay.ms.
-func TestFullDisk(t *testing.T) {
+func TestFullDiskRejectsAppendsButServesReads(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetCapacity(64 << 20)
 	w := newFixture(t, mem)
@@ -455,7 +455,7 @@ func TestTopicDeletion(t *testing.T) {
 
 // A partition whose directory has vanished goes offline and is never replaced by an empty log. A partition assigned
 // while the node was down is created.
-func TestMissingDirectory(t *testing.T) {
+func TestMissingDirectoryTakesPartitionOffline(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)
 	w.start()

@@ -192,7 +192,7 @@ func TestEncoder(t *testing.T) {
 }
 
 // A damaged value that says how many items it has must not cost the memory for them.
-func TestManyItems(t *testing.T) {
+func TestClaimedItemCountAllocatesNoMemory(t *testing.T) {
 	c, err := newAvro(`{"type":"array","items":"long"}`, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -220,7 +220,7 @@ func TestKeysOfMaps(t *testing.T) {
 }
 
 // What a registry does not have is asked for once, and known from what it cannot say now.
-func TestNoSchema(t *testing.T) {
+func TestMissingSchemaIsRequestedOnce(t *testing.T) {
 	r := registry(t)
 	missing = 0
 	for range 3 {
@@ -251,7 +251,7 @@ func TestSlowRegistry(t *testing.T) {
 }
 
 // To read JSON, no schema is needed: many are in old drafts, or have expressions that Go does not.
-func TestOldJSONSchema(t *testing.T) {
+func TestJSONIsReadWithoutCompilingItsSchema(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"schemaType":"JSON","schema":"{\"minimum\":0,\"exclusiveMinimum\":true,\"pattern\":\"^(?!x)\"}"}`)
 	}))

@@ -162,7 +162,7 @@ func TestEmptyFrame(t *testing.T) {
 }
 
 // A hangup waits for earlier responses, and later requests are not handled.
-func TestHangup(t *testing.T) {
+func TestHangupWaitsForEarlierResponses(t *testing.T) {
 	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(slices.Concat(request(opPark, 1), request(opEcho, 2), request(opHangup, 3), request(opEcho, 4)))
@@ -395,7 +395,7 @@ func TestBudgetIsFIFOAndExact(t *testing.T) {
 
 // A size without a body costs nothing. A stalled body closes the connection after 30 seconds, whereas a slow one
 // does not.
-func TestSlowBody(t *testing.T) {
+func TestStalledRequestBodyClosesConnection(t *testing.T) {
 	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(request(opEcho, 1, make([]byte, 50<<20)...)[:4+100])
@@ -460,7 +460,7 @@ func TestIdleTimeout(t *testing.T) {
 }
 
 // Stop sends the responses that complete in time, and closes the remaining connections.
-func TestStop(t *testing.T) {
+func TestStopSendsResponsesThatCompleteInTime(t *testing.T) {
 	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		idle, ready, never, body := w.dial(), w.dial(), w.dial(), w.dial()
 		ready.send(request(opPark, 1))

@@ -9,7 +9,7 @@ import (
 
 // A muted connection is not read until the throttle time has passed, but its pending responses are sent at once
 // (KIP-219).
-func TestMute(t *testing.T) {
+func TestThrottledConnectionIsNotRead(t *testing.T) {
 	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(slices.Concat(request(opMute, 1), request(opEcho, 2)))

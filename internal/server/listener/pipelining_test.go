@@ -86,7 +86,7 @@ func (h *halfOpen) SetReadDeadline(t time.Time) error { return h.in.SetReadDeadl
 func (h *halfOpen) Close() error                      { return errors.Join(h.in.Close(), h.Conn.Close()) }
 
 // A client that half-closes its connection still gets its pending responses, within the idle timeout.
-func TestHalfClose(t *testing.T) {
+func TestHalfClosedConnectionGetsPendingResponses(t *testing.T) {
 	withServer(t, Options{Idle: time.Minute}, func(t *testing.T, w *fixture) {
 		in, asks := net.Pipe()
 		out, listens := net.Pipe()

@@ -83,7 +83,7 @@ func TestTLSOnPlaintextListenerIsReported(t *testing.T) {
 }
 
 // One port serves clients with and without TLS once it has a certificate.
-func TestOptionalTLS(t *testing.T) {
+func TestOnePortServesTLSAndPlaintext(t *testing.T) {
 	var config atomic.Pointer[tls.Config]
 	withServer(t, Options{OptionalTLS: config.Load}, func(t *testing.T, w *fixture) {
 		echo := func(encrypted bool) error {

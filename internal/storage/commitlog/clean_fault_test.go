@@ -46,7 +46,7 @@ func TestCleanLargeBatch(t *testing.T) {
 }
 
 // A corrupt batch ends the pass. The log stays unchanged and online.
-func TestCleanDamaged(t *testing.T) {
+func TestCompactionStopsAtCorruptBatch(t *testing.T) {
 	f := func(name string, position int64) {
 		t.Helper()
 		mem := vfs.NewMem()
@@ -82,7 +82,7 @@ func TestCleanDamaged(t *testing.T) {
 
 // After any I/O error the log has the same records, and can be compacted once the disk works again. It stays online
 // unless the state of the disk is unknown.
-func TestCleanFaults(t *testing.T) {
+func TestCompactionSurvivesIOErrors(t *testing.T) {
 	f := func(kind vfs.OpKind, pattern string, failure error, offline bool) {
 		t.Helper()
 		name := string(kind) + " " + pattern
@@ -110,12 +110,12 @@ func TestCleanFaults(t *testing.T) {
 				}
 			}
 			mustClean(t, l)
-			expect(t, l, "3:a=3 4:b=2")
+			expectContents(t, l, "3:a=3 4:b=2")
 		}
 		l.Close()
 		l = mustOpen(t, fsys, Options{WrittenByKafka: true})
 		mustClean(t, l)
-		expect(t, l, "3:a=3 4:b=2")
+		expectContents(t, l, "3:a=3 4:b=2")
 		verify(t, l)
 	}
 	f(vfs.OpCreate, "*.cleaned", syscall.ENOSPC, false)
@@ -133,7 +133,7 @@ func TestCleanFaults(t *testing.T) {
 }
 
 // A concurrent change to the log ends the pass.
-func TestCleanInterrupted(t *testing.T) {
+func TestConcurrentChangeEndsCompaction(t *testing.T) {
 	f := func(name string, meanwhile func(l *Log) error, want error) {
 		t.Helper()
 		mem := vfs.NewMem()
@@ -198,11 +198,11 @@ func TestCleanFailsWithoutKeyOrSpace(t *testing.T) {
 	if !errors.Is(err, ErrNoSpace) || asked != l.Size() {
 		t.Error(err, asked)
 	}
-	expect(t, l, "0:a=1 1:=keyless 2:a=2")
+	expectContents(t, l, "0:a=1 1:=keyless 2:a=2")
 	if done := mustClean(t, l); done.Keyless != 1 {
 		t.Errorf("%+v", done)
 	}
-	expect(t, l, "2:a=2")
+	expectContents(t, l, "2:a=2")
 }
 
 // A reader of a segment that is being replaced keeps reading the old one.
@@ -228,7 +228,7 @@ func TestViewsSurviveCompaction(t *testing.T) {
 	if err != nil || !bytes.Equal(after, before) {
 		t.Errorf("%d bytes, %v", len(after), err)
 	}
-	expect(t, l, "1:a=2 2:b=1")
+	expectContents(t, l, "1:a=2 2:b=1")
 }
 
 // All reads and writes are throttled, and a smaller buffer causes more reads.
@@ -284,7 +284,7 @@ func TestCleanStartsWritebackIncrementally(t *testing.T) {
 	if _, err := l.Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, failure) {
 		t.Error(err)
 	}
-	expect(t, l, before)
+	expectContents(t, l, before)
 	given, failure = 0, nil
 	done := mustClean(t, l)
 	// Writeback is started for each piece, and awaited for all but the last.
@@ -294,7 +294,7 @@ func TestCleanStartsWritebackIncrementally(t *testing.T) {
 }
 
 // Appends, reads, deletions and timestamp lookups run concurrently with compaction.
-func TestCleanConcurrently(t *testing.T) {
+func TestCompactionRunsBesideAppendsAndReads(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 2000, IndexInterval: 100})
 	var done atomic.Bool
 	var all sync.WaitGroup

@@ -191,7 +191,7 @@ func contents(t testing.TB, l *Log) string {
 	return strings.Join(out, " ")
 }
 
-func expect(t testing.TB, l *Log, want string) {
+func expectContents(t testing.TB, l *Log, want string) {
 	t.Helper()
 	if got := contents(t, l); got != want {
 		t.Errorf("log has %s\n   want %s", got, want)
@@ -211,8 +211,8 @@ func fileNames(t testing.TB, fsys vfs.FS) []string {
 	return list
 }
 
-// TestClean checks a log's contents after each of several compaction passes.
-func TestClean(t *testing.T) {
+// TestCompactionPassesLeaveExpectedRecords checks a log's contents after each of several compaction passes.
+func TestCompactionPassesLeaveExpectedRecords(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{})
 	put(t, l, "a=1", "b=1", "a=2", "c=1")
@@ -220,7 +220,7 @@ func TestClean(t *testing.T) {
 	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a=3"), 0)
 	done := mustClean(t, l)
 	// The active segment is not cleaned: a=3 does not count yet.
-	expect(t, l, "2:a=2 4:b=2 5:c 6:d=1 7:a=3")
+	expectContents(t, l, "2:a=2 4:b=2 5:c 6:d=1 7:a=3")
 	if done.End != 7 || done.Replaced != 2 || l.Segments() != 2 || done.RecordsRead != 7 || done.RecordsKept != 4 || done.Freed <= 0 {
 		t.Errorf("%+v, %d segments", done, l.Segments())
 	}
@@ -231,13 +231,13 @@ func TestClean(t *testing.T) {
 	}
 	seal(t, l)
 	done = mustClean(t, l, at(testNow.Add(time.Hour-time.Millisecond)), func(o *CleanOptions) { o.From = 7 })
-	expect(t, l, "4:b=2 5:c 6:d=1 7:a=3")
+	expectContents(t, l, "4:b=2 5:c 6:d=1 7:a=3")
 	if done.End != 8 || l.Segments() != 2 {
 		t.Errorf("%+v, %d segments", done, l.Segments())
 	}
 	put(t, l, "b=3")
 	mustClean(t, l, at(testNow.Add(time.Hour)), func(o *CleanOptions) { o.From = 8 })
-	expect(t, l, "6:d=1 7:a=3 8:b=3")
+	expectContents(t, l, "6:d=1 7:a=3 8:b=3")
 	if n, err := l.DeleteExpired(testNow.Add(2*time.Hour), time.Hour); n != 0 || err != nil {
 		t.Error(n, err)
 	}
@@ -248,13 +248,13 @@ func TestClean(t *testing.T) {
 		}
 	}
 	l = mustOpen(t, mem, Options{WrittenByKafka: true})
-	expect(t, l, "6:d=1 7:a=3 8:b=3")
+	expectContents(t, l, "6:d=1 7:a=3 8:b=3")
 	verify(t, l)
 }
 
 // Aborted records are removed immediately. Markers stay until their records are gone and their delete horizon has
 // passed.
-func TestCleanTransactions(t *testing.T) {
+func TestCompactionRemovesAbortedRecords(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	txn := func(id model.ProducerID) record.BuilderOptions {
 		return record.BuilderOptions{Producer: &record.Producer{ID: id}, Transactional: true}
@@ -271,7 +271,7 @@ func TestCleanTransactions(t *testing.T) {
 		o.Producers = func() map[model.ProducerID]LastBatch { return map[model.ProducerID]LastBatch{2: {Offset: 3}} }
 	}
 	mustClean(t, l, producers)
-	expect(t, l, "2:a=2 3:c=1 4:marker 5:marker")
+	expectContents(t, l, "2:a=2 3:c=1 4:marker 5:marker")
 	list, err := l.Aborted(0, l.End())
 	if err != nil || len(list) != 1 {
 		t.Error(list, err)
@@ -285,16 +285,16 @@ func TestCleanTransactions(t *testing.T) {
 	// All records of the committed transaction are removed. Its empty batch stays for the sequence number, and so does
 	// its marker.
 	mustClean(t, l, producers, at(testNow.Add(time.Hour-1)))
-	expect(t, l, "[2,4) 4:marker 5:marker 6:a=3 7:c=2")
+	expectContents(t, l, "[2,4) 4:marker 5:marker 6:a=3 7:c=2")
 	mustClean(t, l, producers, at(testNow.Add(time.Hour)))
-	expect(t, l, "[2,4) 4:marker 6:a=3 7:c=2")
+	expectContents(t, l, "[2,4) 4:marker 6:a=3 7:c=2")
 	// Once the producer has expired, its batch is removed and the marker gets a delete horizon.
 	mustClean(t, l, at(testNow.Add(2*time.Hour)))
-	expect(t, l, "4:marker 6:a=3 7:c=2")
+	expectContents(t, l, "4:marker 6:a=3 7:c=2")
 	mustClean(t, l, at(testNow.Add(2*time.Hour)))
-	expect(t, l, "4:marker 6:a=3 7:c=2")
+	expectContents(t, l, "4:marker 6:a=3 7:c=2")
 	mustClean(t, l, at(testNow.Add(3*time.Hour)))
-	expect(t, l, "6:a=3 7:c=2")
+	expectContents(t, l, "6:a=3 7:c=2")
 	// A marker with the last epoch of a producer that has no batch stays.
 	mustAppend(t, l, record.EndTxnMarker(9, 4, 0, record.Commit, 1000), 0)
 	put(t, l, "x=1")
@@ -306,7 +306,7 @@ func TestCleanTransactions(t *testing.T) {
 	}
 	mustClean(t, l, epoch)
 	mustClean(t, l, epoch)
-	expect(t, l, "6:a=3 7:c=2 [8,9) 9:x=1")
+	expectContents(t, l, "6:a=3 7:c=2 [8,9) 9:x=1")
 }
 
 // The batch that ends at the high watermark is kept even if it is empty.
@@ -315,10 +315,10 @@ func TestCleanKeepsBatchAtHighWatermark(t *testing.T) {
 	put(t, l, "a=1", "a")
 	mustClean(t, l, func(o *CleanOptions) { o.DeleteRetention = 0 })
 	mustClean(t, l, func(o *CleanOptions) { o.DeleteRetention = 0 })
-	expect(t, l, "[1,2)")
+	expectContents(t, l, "[1,2)")
 	put(t, l, "b=1")
 	mustClean(t, l)
-	expect(t, l, "2:b=1")
+	expectContents(t, l, "2:b=1")
 }
 
 // An infinite delete.retention.ms sets no delete horizon.
@@ -328,7 +328,7 @@ func TestInfiniteRetentionSetsNoDeleteHorizon(t *testing.T) {
 	forever := func(o *CleanOptions) { o.DeleteRetention = 1<<63 - 1 }
 	mustClean(t, l, forever)
 	mustClean(t, l, forever, at(testNow.Add(1e6*time.Hour)))
-	expect(t, l, "1:a")
+	expectContents(t, l, "1:a")
 }
 
 // With an offset map that holds few keys, compaction reaches the end in several passes.
@@ -384,12 +384,12 @@ func TestCleanWritesOnlyChanges(t *testing.T) {
 	}
 	want := strings.Replace(before, " 17:k17="+strings.Repeat("0", 17), "", 1)
 	want = strings.Replace(want, " 29:k29="+strings.Repeat("0", 29), "", 1)
-	expect(t, l, want+" 30:k17=new 31:k29=new")
+	expectContents(t, l, want+" 30:k17=new 31:k29=new")
 	verify(t, l)
 }
 
 // Small segments are merged, up to the segment size.
-func TestCleanMerges(t *testing.T) {
+func TestCompactionMergesSmallSegments(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{SegmentBytes: 1000})
 	for i := range 40 {
@@ -413,7 +413,7 @@ func TestCleanMerges(t *testing.T) {
 }
 
 // The clean and dirty sections are measured as in Kafka.
-func TestCleanStats(t *testing.T) {
+func TestDirtyRatioIsMeasuredAsInKafka(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	sizes := []int64{}
 	for i, ts := range []int64{100, 200, 300} {
@@ -448,7 +448,7 @@ func TestCleanStats(t *testing.T) {
 
 // Open handles the directories that a killed cleaner, Kafka's or Barnabas's, may leave, with the same result as
 // LogLoader in Kafka 4.4.0.
-func TestInterruptedSwap(t *testing.T) {
+func TestOpenRecoversInterruptedCompaction(t *testing.T) {
 	old := map[model.Offset]string{0: "a=1 b=1", 2: "a=2 c=1", 4: "b=2"}
 	f := func(name string, files []string, want string) {
 		t.Helper()

@@ -108,7 +108,7 @@ func TestCleanFullSegment(t *testing.T) {
 	put(t, l, "y=1")
 	run(size, testNow)
 	const kept = "14:a 15:b 16:c 17:d 18:e 19:f 20:g 22:h 23:x=2"
-	expect(t, l, kept+" 24:y=1")
+	expectContents(t, l, kept+" 24:y=1")
 	if n := horizons(); n != 2 {
 		t.Errorf("%d horizons although many records were removed", n)
 	}
@@ -118,7 +118,7 @@ func TestCleanFullSegment(t *testing.T) {
 	put(t, l, "h", "x=1")
 	size = l.Size()
 	run(size, testNow)
-	expect(t, l, "0:a 1:b 2:c 3:d 4:e 5:f 6:g 7:h 8:x=1")
+	expectContents(t, l, "0:a 1:b 2:c 3:d 4:e 5:f 6:g 7:h 8:x=1")
 	if n := horizons(); n != 0 {
 		t.Errorf("%d horizons without space", n)
 	}
@@ -128,5 +128,5 @@ func TestCleanFullSegment(t *testing.T) {
 	}
 	put(t, l, "y=1")
 	run(2*size, testNow.Add(2*time.Hour))
-	expect(t, l, "8:x=1 9:y=1")
+	expectContents(t, l, "8:x=1 9:y=1")
 }

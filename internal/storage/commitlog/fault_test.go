@@ -18,7 +18,7 @@ import (
 
 // The disk fills up at every point of a sequence of appends, rolls and retention, and is then freed. Acknowledged
 // records survive, and the log stays online.
-func TestFullDisk(t *testing.T) {
+func TestAcknowledgedRecordsSurviveFullDisk(t *testing.T) {
 	for capacity := int64(2000); capacity < 30_000; capacity += 170 {
 		mem := vfs.NewMem()
 		l := mustOpen(t, mem, Options{SegmentBytes: 3000, IndexInterval: 300})
@@ -79,7 +79,7 @@ func TestRetainOnFullDisk(t *testing.T) {
 }
 
 // A failed sync takes the log offline until it is reopened, and what was synced before survives.
-func TestFailedSync(t *testing.T) {
+func TestFailedSyncTakesLogOffline(t *testing.T) {
 	mem := vfs.NewMem()
 	var broken atomic.Bool
 	fs := vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -223,7 +223,7 @@ func TestReadAcrossOffsetGaps(t *testing.T) {
 
 // Readers see whole batches in order during concurrent appends, syncs, recovery points, retention and Idle calls.
 // Run it with -race.
-func TestConcurrent(t *testing.T) {
+func TestReadersSeeWholeBatchesDuringAppends(t *testing.T) {
 	dir := t.TempDir()
 	l, err := Open(vfs.OS{}, dir, Options{SegmentBytes: 50_000, IndexInterval: 500})
 	if err != nil {

@@ -164,7 +164,7 @@ func TestKafkaTimestampLookup(t *testing.T) {
 }
 
 // Kafka's transaction index is read correctly.
-func TestKafkaAborted(t *testing.T) {
+func TestKafkaTransactionIndexIsRead(t *testing.T) {
 	fs := loadKafka(t, "txn-0")
 	l := mustOpen(t, fs, Options{Clean: true, WrittenByKafka: true})
 	all, err := l.Aborted(0, l.End())

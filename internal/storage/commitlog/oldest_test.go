@@ -9,7 +9,7 @@ import (
 
 // Oldest reports the first segment's largest timestamp. The segment can be deleted regardless of its age, and its
 // space is freed once no reader has it open.
-func TestOldest(t *testing.T) {
+func TestOldestSegmentCanBeDeletedEarly(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetTime(77)
 	if err := mem.MkdirAll("/d"); err != nil {

@@ -468,14 +468,14 @@ func TestScrubDuringTruncation(t *testing.T) {
 }
 
 // The removed end survives a restart, and the cleaner respects the removal limit.
-func TestRemovedEnd(t *testing.T) {
+func TestTombstoneRemovalOffsetSurvivesRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{})
 	put(t, l, "a=1", "b=1", "a", "b")
 	mustClean(t, l)
 	put(t, l, "c=1")
 	mustClean(t, l, at(testNow.Add(2*time.Hour)), func(o *CleanOptions) { o.RemovalLimit = func() model.Offset { return 3 } })
-	expect(t, l, "3:b 4:c=1")
+	expectContents(t, l, "3:b 4:c=1")
 	if end, err := store(t, fs, l).open(t).RemovedEnd(); end != 3 || err != nil {
 		t.Errorf("removed end %d, %v", end, err)
 	}

@@ -13,7 +13,7 @@ import (
 
 // FinishAll takes recovery points for many logs without syncing single files, and everything that they cover
 // survives a crash.
-func TestFinishAll(t *testing.T) {
+func TestBulkRecoveryPointsSurviveCrash(t *testing.T) {
 	mem, alone := vfs.NewMem(), 0
 	fs := vfs.NewFaulty(mem, func(o vfs.Op) error {
 		if o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncDir {
@@ -81,7 +81,7 @@ func TestFinishAll(t *testing.T) {
 }
 
 // If the shared sync fails, no recovery point is returned, and the logs stay online.
-func TestFinishAllFails(t *testing.T) {
+func TestBulkRecoveryPointFailure(t *testing.T) {
 	for failing := 1; failing <= 2; failing++ {
 		l := mustOpen(t, vfs.NewMem(), Options{})
 		mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)

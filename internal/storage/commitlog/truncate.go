@@ -235,7 +235,7 @@ func (l *Log) restartAt(o model.Offset) error {
 	if err := l.fs.SyncDir(l.dir); err != nil {
 		return err
 	}
-	return l.restartDone()
+	return l.finishFullTruncation()
 }
 
 // SetStart advances the log start offset, for DeleteRecords or to follow the leader. It changes only memory; the

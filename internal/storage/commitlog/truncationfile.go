@@ -59,8 +59,8 @@ func (l *Log) recordTruncation(t truncation) error {
 	return l.storeTruncations(addTruncation(l.truncations, t))
 }
 
-// restartDone notes that the last truncation, a restart, is complete.
-func (l *Log) restartDone() error {
+// finishFullTruncation records that the last truncation, which emptied the log, is complete.
+func (l *Log) finishFullTruncation() error {
 	list := slices.Clone(l.truncations)
 	list[len(list)-1].pending = false
 	return l.storeTruncations(list)

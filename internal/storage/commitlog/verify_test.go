@@ -8,7 +8,7 @@ import (
 )
 
 // Verify finds no problem in Kafka's directories, and finds each kind of damage in corrupted ones.
-func TestVerify(t *testing.T) {
+func TestVerifyFindsEachKindOfDamage(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		r, err := Verify(loadKafka(t, name), "/d")
 		if err != nil || len(r.Problems) > 0 || r.Records == 0 || r.End == 0 {

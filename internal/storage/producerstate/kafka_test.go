@@ -37,7 +37,7 @@ func batches(t testing.TB, log []byte) []record.Batch {
 // Apache Kafka 4.4.0 wrote this partition with one idempotent and two transactional producers (transaction version
 // 2), and committed, aborted, interleaved and open transactions. Replaying its log must yield Kafka's own snapshot
 // and .txnindex.
-func TestReplayKafka(t *testing.T) {
+func TestReplayOfLogWrittenByKafka(t *testing.T) {
 	s := New(Options{})
 	var index []byte
 	end := int64(0)

@@ -255,7 +255,7 @@ func runSimulation(t *testing.T, seed uint64) {
 
 // A client that uses a new producer id for each record cannot exhaust memory. Producers with an open transaction are
 // never evicted.
-func TestMaxProducers(t *testing.T) {
+func TestProducerCountIsBounded(t *testing.T) {
 	s := New(Options{MaxProducers: 10})
 	s.Apply(dataBatch(0, record.Producer{ID: 1000}, 1, true, 5))
 	for i := range 500 {

@@ -10,7 +10,7 @@ import (
 )
 
 // docs/dependencies.md lists exactly the required modules.
-func TestDependencies(t *testing.T) {
+func TestDependenciesAreDocumented(t *testing.T) {
 	required := map[string]bool{}
 	for _, file := range []string{"../../../go.mod", "../../../tests/go.mod", "../../../examples/go.mod", "../../../tools/go.mod", "../../../tools/release/go.mod", "../../../observe/metrics/go.mod", "../../../observe/traces/go.mod"} {
 		text, err := os.ReadFile(file)

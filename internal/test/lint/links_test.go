@@ -10,7 +10,7 @@ import (
 )
 
 // Every link in the docs resolves, and README.md links to every page.
-func TestLinks(t *testing.T) {
+func TestDocLinksResolve(t *testing.T) {
 	const top = "../../../"
 	pages := []string{top + "README.md", top + "CONTRIBUTING.md"}
 	err := filepath.WalkDir(top+"docs", func(path string, _ fs.DirEntry, err error) error {

@@ -10,7 +10,7 @@ import (
 )
 
 // The repository passes all lint rules.
-func TestRepository(t *testing.T) {
+func TestRepositoryPassesLintRules(t *testing.T) {
 	tree, err := Load("../../..")
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func TestRepository(t *testing.T) {
 }
 
 // Each rule reports a violation and accepts a similar, valid case.
-func TestRules(t *testing.T) {
+func TestEachRuleReportsViolations(t *testing.T) {
 	const doc = "// Package x is documented.\npackage x\n"
 	f := func(name, src string, want ...string) {
 		t.Helper()

@@ -34,12 +34,12 @@ type testCluster struct {
 	run    context.Context
 	all    sync.WaitGroup
 
-	mu      sync.Mutex
-	leads   bool
-	term    model.Epoch
-	tracker *metadata.Tracker
-	brokers [nodes + 1]*broker
-	rejects map[[2]model.NodeID]bool // One-way firewall rules.
+	mu           sync.Mutex
+	leads        bool
+	term         model.Epoch
+	tracker      *metadata.Tracker
+	brokers      [nodes + 1]*broker
+	blockedLinks map[[2]model.NodeID]bool // One-way firewall rules.
 }
 
 // broker is a simulated broker process.
@@ -64,7 +64,7 @@ func runCluster(t *testing.T, rules controller.Rules, do func(*testing.T, *testC
 }
 
 func newCluster(ctx context.Context, t *testing.T, rules controller.Rules) *testCluster {
-	c := &testCluster{t: t, leads: true, tracker: metadata.NewTracker(metadata.Empty()), rejects: map[[2]model.NodeID]bool{}}
+	c := &testCluster{t: t, leads: true, tracker: metadata.NewTracker(metadata.Empty()), blockedLinks: map[[2]model.NodeID]bool{}}
 	if _, err := c.tracker.Apply(0, controller.Format()); err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func (c *testCluster) crash(id model.NodeID) {
 func (c *testCluster) reject(by, at model.NodeID, yes bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.rejects[[2]model.NodeID{by, at}] = yes
+	c.blockedLinks[[2]model.NodeID{by, at}] = yes
 }
 
 // probe implements [active.Options].
@@ -145,7 +145,7 @@ func (c *testCluster) probe(_ context.Context, by, at model.NodeID) error {
 	switch {
 	case c.brokers[by].dead:
 		return context.DeadlineExceeded
-	case c.brokers[at].closed || c.rejects[[2]model.NodeID{by, at}]:
+	case c.brokers[at].closed || c.blockedLinks[[2]model.NodeID{by, at}]:
 		return syscall.ECONNREFUSED
 	}
 	return nil

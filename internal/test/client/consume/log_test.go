@@ -80,7 +80,7 @@ func TestReadCommitted(t *testing.T) {
 }
 
 // Every codec is decoded, with headers, null values and timestamps.
-func TestCodecs(t *testing.T) {
+func TestEveryCodecIsDecoded(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "a", 1)
@@ -219,7 +219,7 @@ func TestRecreatedTopicIsDetected(t *testing.T) {
 }
 
 // New topics that match the pattern, and new partitions, are consumed as they are created.
-func TestPattern(t *testing.T) {
+func TestPatternPicksUpNewTopics(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	first := createUniqueTopic(t, m, "a", 1)
@@ -246,7 +246,7 @@ func TestPattern(t *testing.T) {
 }
 
 // A paused partition returns no records, and skips none after Resume.
-func TestPause(t *testing.T) {
+func TestPauseAndResumeSkipNoRecords(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "a", 2)
@@ -391,7 +391,7 @@ func (c *breakingConn) Read(p []byte) (int, error) {
 }
 
 // However connections break, each record is delivered once and in order.
-func TestConnectionsBreak(t *testing.T) {
+func TestBrokenConnectionsLoseNoRecords(t *testing.T) {
 	t.Parallel()
 	address := bootstrap(t)
 	m := dial(t, address)
