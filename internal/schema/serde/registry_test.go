@@ -185,8 +185,8 @@ func TestEncoder(t *testing.T) {
 	f("connector", `{"1st":1,"größe":{"my-db.Size":{"cm":2}}}`, "")
 	f("money", `{"sum":{"currency_code":"EUR","units":"9007199254740993","nanos":0},"rate":{"value":"AQ==","precision":1,"scale":0},"more":{"@type":"type.googleapis.com/Tip","units":"1"}}`, "")
 	f("extended", `{"a":1,"[b]":"2"}`, "")
-	f("file", `{}`, "no reference")
-	f("loose", `{}`, "no reference")
+	f("file", `{}`, "references do not include")
+	f("loose", `{}`, "references do not include")
 	f("thrift", `{}`, "THRIFT")
 	f("nobody", `{}`, "Subject not found")
 }

@@ -97,7 +97,7 @@ func TestGrantSettings(t *testing.T) {
 	f("401 Unauthorized: invalid_client", trust+client, "sasl.oauthbearer.client.credentials.client.secret=klamm")
 	f("no access_token", trust+client, "sasl.oauthbearer.scope=none")
 	f("not a JWT", trust+client, "sasl.oauthbearer.scope=opaque")
-	f("has ended", trust+client, "sasl.oauthbearer.scope=old")
+	f("has expired", trust+client, "sasl.oauthbearer.scope=old")
 	f("no sub", trust+client, "sasl.oauthbearer.scope=nameless")
 }
 

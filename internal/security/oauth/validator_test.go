@@ -90,17 +90,17 @@ func TestTokenValidation(t *testing.T) {
 	f(i.sign("one", good(map[string]any{"exp": now.Add(-31 * time.Second).Unix()})), "expired")
 	f(i.sign("one", good(map[string]any{"iat": now.Add(2 * time.Minute).Unix()})), "")
 	f(i.sign("one", good(map[string]any{"nbf": now.Add(time.Minute).Unix()})), "not valid yet")
-	f(i.sign("one", good(map[string]any{"exp": nil})), "no exp")
+	f(i.sign("one", good(map[string]any{"exp": nil})), "lacks the exp")
 	f(i.sign("one", good(map[string]any{"aud": "else"})), "audience")
 	f(i.sign("one", good(map[string]any{"iss": "https://village"})), "issuer")
 	f(i.sign("one", good(map[string]any{"sub": " "})), "no sub")
-	f(i.sign("one", good(map[string]any{"sub": 7})), "no claims")
-	f("a.b.c", "no token")
-	f("eyJhbGciOiJub25lIn0.eyJzdWIiOiJvbGdhIn0.", "no token") // Unsigned.
+	f(i.sign("one", good(map[string]any{"sub": 7})), "claims are invalid")
+	f("a.b.c", "cannot parse the token")
+	f("eyJhbGciOiJub25lIn0.eyJzdWIiOiJvbGdhIn0.", "cannot parse the token") // Unsigned.
 
 	whole := i.sign("one", good(nil))
 	other := i.sign("one", good(map[string]any{"sub": "ivan"}))
-	f(whole[:strings.LastIndex(whole, ".")]+other[strings.LastIndex(other, "."):], "not signed")
+	f(whole[:strings.LastIndex(whole, ".")]+other[strings.LastIndex(other, "."):], "signature or claims are invalid")
 
 	// A new key is fetched unless the issuer was just queried. An old key stays valid until new ones are loaded.
 	i.add("two")
