@@ -90,7 +90,7 @@ func Size(header []byte) (int, error) {
 		return 0, fmt.Errorf("%w: magic %d", ErrMagic, int8(header[posMagic]))
 	}
 	if n < HeaderSize {
-		return 0, fmt.Errorf("%w: length field %d", ErrCorrupt, n-prefixSize)
+		return 0, fmt.Errorf("%w: invalid batch length %d", ErrCorrupt, n-prefixSize)
 	}
 	return int(n), nil
 }

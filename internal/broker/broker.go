@@ -178,6 +178,6 @@ func (b *Broker) abortStartup() {
 		r.Abandon()
 	}
 	if b.dirs != nil {
-		b.dirs.Abandon()
+		b.dirs.CloseAfterFailedStart()
 	}
 }

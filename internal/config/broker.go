@@ -450,7 +450,7 @@ func (b *Broker) checkListeners(protocols map[string]string) error {
 			errs = append(errs, invalid("listeners", l.String(), "each listener must have a different port"))
 		}
 		if s := b.TLS(l.Name); l.Encrypted() && s.Keystore == "" && s.Key == "" {
-			errs = append(errs, &InvalidError{fmt.Sprintf("listener %s wants %s: set ssl.keystore.location", l, l.Protocol)})
+			errs = append(errs, &InvalidError{fmt.Sprintf("listener %s uses %s: set ssl.keystore.location", l, l.Protocol)})
 		}
 		if l.Authenticated() {
 			errs = append(errs, b.checkSASL(l))

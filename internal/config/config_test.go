@@ -150,7 +150,7 @@ func TestTopicValuesAsKafka(t *testing.T) {
 }
 
 // Every boundary value (empty, 0, -1, 1, the maximum) with which Kafka 4.4.0 starts also starts Barnabas.
-func TestBrokerValuesAsKafka(t *testing.T) {
+func TestBrokerValuesAreValidatedAsInKafka(t *testing.T) {
 	data, err := os.ReadFile("testdata/broker_values.txt")
 	if err != nil {
 		t.Fatal(err)

@@ -78,7 +78,7 @@ func (b *Broker) checkOutgoing(l Listener) error {
 	case !slices.Contains([]string{plaintext, "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, l.Protocol):
 		return &InvalidError{fmt.Sprintf("listener %s has the unknown security protocol %q: set its protocol in listener.security.protocol.map", l, l.Protocol)}
 	case l.Encrypted() && s.Keystore == "" && s.Key == "":
-		return &InvalidError{fmt.Sprintf("listener %s wants %s: set ssl.keystore.location", l.Name, l.Protocol)}
+		return &InvalidError{fmt.Sprintf("listener %s uses %s: set ssl.keystore.location", l.Name, l.Protocol)}
 	case !l.Authenticated():
 		return nil
 	}

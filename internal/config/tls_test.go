@@ -15,7 +15,7 @@ func TestInvalidListenerSecurityIsRejected(t *testing.T) {
 			t.Errorf("%v: %v", options, err)
 		}
 	}
-	f("wants SSL: set ssl.keystore.location", "listeners=SSL://:9093", "cluster.join=a:9092")
+	f("uses SSL: set ssl.keystore.location", "listeners=SSL://:9093", "cluster.join=a:9092")
 	f("sasl.enabled.mechanisms has GSSAPI: only PLAIN", "listeners=SASL_SSL://:9093")
 	f("sasl.enabled.mechanisms is empty", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=")
 	f("has no users: set listener.name.sasl_ssl.plain.sasl.jaas.config", "listeners=SASL_SSL://:9093", "sasl.enabled.mechanisms=PLAIN")

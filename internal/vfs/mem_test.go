@@ -173,7 +173,7 @@ func TestCrashKeepsOrderOfDirectoryOperations(t *testing.T) {
 	}
 }
 
-func TestCapacity(t *testing.T) {
+func TestMemFileSystemEnforcesCapacity(t *testing.T) {
 	m := NewMem()
 	m.SetCapacity(100)
 	f := must(m.Create("/f"))(t)

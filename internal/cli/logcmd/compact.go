@@ -42,7 +42,7 @@ If it is interrupted, the log stays consistent and the next run resumes.`,
 	cmd.Flags().BoolVar(&f.asJSON, "json", false, "print a JSON object per log")
 	cmdline.DurationVar(cmd.Flags(), &f.options.DeleteRetention, "delete-retention", 24*time.Hour, "how long tombstones are kept (the topic's delete.retention.ms)")
 	cmd.Flags().StringVar(&f.segment, "segment-size", "1GiB", "maximum size of merged segments (the topic's segment.bytes)")
-	cmd.Flags().StringVar(&f.memory, "memory", "128MiB", "memory for keys: 24 bytes each")
+	cmd.Flags().StringVar(&f.memory, "memory", "128MiB", "memory for the offset map, which needs 24 bytes per key")
 	cmd.Flags().BoolVar(&f.options.DropKeyless, "drop-keyless", false, "remove keyless records instead of rejecting the log")
 	return cmd
 }

@@ -65,7 +65,7 @@ as @-1h and @-2h:-1h. kcat's s@TIME and e@TIME work too.
 
 --format takes a Go template, or the fields of kcat and rpk: %t topic, %p partition, %o offset, %k key, %v or %s value, %K and %V
 their sizes, %h headers, %T or %d timestamp in milliseconds, %e leader epoch. {hex} or {base64} after a field encodes it. A format
-that ends with a field and has no newline gets one.
+that ends with a field is followed by a newline, unless it contains one.
 
 With --group, it joins the consumer group, resumes from the committed offsets, and commits its progress. The start position
 applies only to partitions without a committed offset. It waits while all partitions are assigned to other members.

@@ -44,7 +44,7 @@ func (m *classicManager) syncClassic(to coordinator.Token, c *classicGroup, body
 	}
 }
 
-// differs reports whether both are known and not the same.
+// differs reports whether two optional strings are both set and unequal.
 func differs(a, b *string) bool { return a != nil && b != nil && *a != *b }
 
 // syncResponse returns the SyncGroup response with a member's assignment.

@@ -15,7 +15,7 @@ import (
 var ErrClosed = errors.New("zmtp: the socket is closed")
 
 // ErrUnsent reports messages that were still queued for a peer when the socket closed.
-var ErrUnsent = errors.New("not sent to all peers")
+var ErrUnsent = errors.New("some peers did not get their queued messages")
 
 // Kind is a socket type. PUB and XPUB send to subscribers, and pair only with SUB and XSUB.
 type Kind int

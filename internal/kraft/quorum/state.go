@@ -63,7 +63,7 @@ func (q *Quorum) readState() (h raft.PersistentState, alone bool, err error) {
 		VotedDirectoryID string `json:"votedDirectoryId"`
 	}
 	if err := json.Unmarshal(b, &s); err != nil {
-		return h, false, fmt.Errorf("%s: damaged: delete it; the epoch is recovered from the log: %w", q.path(stateFile), err)
+		return h, false, fmt.Errorf("%s: damaged: delete it, and the epoch will be recovered from the metadata log: %w", q.path(stateFile), err)
 	}
 	for _, v := range s.CurrentVoters {
 		if v.VoterID != int32(q.opts.Self) {

@@ -31,7 +31,7 @@ func EncodeResponse(s Status) ([]byte, error) { return json.Marshal(s) }
 // DecodeResponse decodes a response.
 func DecodeResponse(response []byte) (s Status, err error) {
 	if err = json.Unmarshal(response, &s); err == nil && (s.Incarnation == "" || s.Address == "") {
-		err = errors.New("it has no incarnation id or no address")
+		err = errors.New("the status lacks an incarnation id or an address")
 	}
 	if err != nil {
 		err = fmt.Errorf("bootstrap: invalid status from another node: %w", err)

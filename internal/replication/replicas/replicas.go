@@ -234,8 +234,9 @@ func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
 }
 
-// diskFor returns the disk on which to create the local replica: the one in the image, or nil if that disk is
-// absent. chooseDisk decides if the image names none, or if the disk was replaced and the replica may start empty.
+// diskFor returns the disk on which to create the local replica: the one that the metadata assigns, or nil if that
+// disk is absent. It falls back to chooseDisk when no disk is assigned, or when the disk was replaced and the replica
+// may start empty.
 func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition) *disk {
 	switch id := r.assignedDir(p); {
 	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayStartEmpty(p)):

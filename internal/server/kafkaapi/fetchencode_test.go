@@ -170,7 +170,7 @@ func TestFetchEncodingRecords(t *testing.T) {
 	}
 }
 
-func TestCodeOfWrappedError(t *testing.T) {
+func TestWrappedErrorMapsToItsErrorCode(t *testing.T) {
 	if got := code(errors.Join(errors.New("context"), partition.ErrDiskFull)); got != wire.KafkaStorageError {
 		t.Errorf("%v", got)
 	}

@@ -106,8 +106,8 @@ type partitionRef struct{ topic, index int32 }
 // alreadyAnswered replaces the count of a partition that is already in the response.
 const alreadyAnswered = -1
 
-// countPartitionRefs counts how often each partition is asked for. A request may name
-// 100,000 of them, so a key is eight bytes.
+// countPartitionRefs counts how often each partition occurs in a request. There may be 100,000, so the map's keys are
+// kept to eight bytes.
 func countPartitionRefs(topics *keyIndex[string], q *wire.ListOffsetsRequest) map[partitionRef]int32 {
 	total := 0
 	for i := range q.Topics {

@@ -133,7 +133,7 @@ func (x *segmentRewrite) add(ctx context.Context, b record.Batch, txn *AbortedTx
 		if i := slices.IndexFunc(x.aborted, func(t AbortedTxn) bool { return t.Last == at && t.ProducerID == id }); i >= 0 {
 			x.w.aborted = append(x.w.aborted, x.aborted[i])
 		} else if txn != nil {
-			// A last stable offset of 0 only makes lookups read on.
+			// The entry's last stable offset is unknown and stays 0. That is safe: lookups then scan further in the index.
 			x.w.aborted = append(x.w.aborted, AbortedTxn{ProducerID: id, First: txn.First, Last: at})
 		}
 	}

@@ -183,7 +183,7 @@ func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, err
 				break // A crash tore this frame, so it was never acknowledged.
 			}
 			if b[frameHeaderBytes] != journalVersion {
-				return nil, fmt.Errorf("unknown version %d: start the release that wrote it", b[frameHeaderBytes])
+				return nil, fmt.Errorf("unsupported journal version %d: run the release that wrote it", b[frameHeaderBytes])
 			}
 			frames, b = append(frames, b[:n]), b[n:]
 		}

@@ -49,7 +49,7 @@ func TestParseJournal(t *testing.T) {
 		f([]byte{1}, "", slices.Concat(one, two[:n]))
 		f([]byte{1}, "", slices.Concat(one, two[:n], make([]byte, 100)))
 	}
-	f(nil, "unknown version 2", frameOf("02", "01"))
+	f(nil, "unsupported journal version 2", frameOf("02", "01"))
 	f(nil, ErrDamaged.Error(), framed(one[frameHeaderBytes:len(one)-1]))
 }
 

@@ -41,9 +41,8 @@ func (w fingerprint) matches(recoveryPoints []byte, birth uint64) bool {
 	return (sum == w.checksums[0] || sum == w.checksums[1]) && w.birth == birth
 }
 
-// formatRecoveryPoints returns the file: a line with name, version and witness, one with
-// the count, one for each log, and the CRC-32C, in hexadecimal, of everything
-// before it.
+// formatRecoveryPoints encodes the recovery point file. It has a header line (name, version and fingerprint), a count,
+// one line per log, and a hexadecimal CRC-32C of the preceding text.
 func formatRecoveryPoints(m RecoveryPoints, w fingerprint) []byte {
 	b := fmt.Appendf(nil, "%s %08x %08x %016x\n%d\n", pointsFileHeader, w.checksums[0], w.checksums[1], w.birth, len(m))
 	for _, p := range sortedPartitions(m) {

@@ -38,7 +38,7 @@ func Open(fsys vfs.FS, log *slog.Logger, metadataDir string, logDirs []string, w
 		return nil, err
 	}
 	if err := s.openLogDirs(logDirs); err != nil {
-		s.Abandon()
+		s.CloseAfterFailedStart()
 		return nil, err
 	}
 	return s, nil
@@ -145,8 +145,8 @@ func (s *Set) CloseMetadata() error {
 	return s.Metadata.Close()
 }
 
-// Abandon closes all directories after a failed startup.
-func (s *Set) Abandon() {
+// CloseAfterFailedStart closes all directories after a failed startup.
+func (s *Set) CloseAfterFailedStart() {
 	for _, d := range s.All() {
 		d.Close()
 	}

@@ -133,7 +133,7 @@ func metadataRequest(topic string) wire.Request {
 }
 
 // A forwarded request is authorized and audited as the client's, although the forwarding node is a super user.
-func TestForwardedAsTheClient(t *testing.T) {
+func TestForwardedRequestKeepsClientPrincipal(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *saslCluster) {
 		v.expect(wire.None, v.connect(3, nil), allowRequest("olga", acl.All, acl.Topic, "letters"))
 		v.expectLogged("ACL added", "user=ANONYMOUS", "principal=User:olga", "operation=ALL", "name=letters")
