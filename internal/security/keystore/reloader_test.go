@@ -60,7 +60,7 @@ func TestKeystores(t *testing.T) {
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.jks", TruststorePassword: "x"}, "trust.jks")
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Trusted: readText(t, "testdata/client.crt")}, "")
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.p12", TruststorePassword: "x"}, "trust.p12")
-	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Trusted: "x"}, "ssl.truststore.certificates: it has no certificate")
+	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Trusted: "x"}, "ssl.truststore.certificates: it contains no usable CA certificate")
 }
 
 func readText(t testing.TB, file string) string {
