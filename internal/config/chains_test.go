@@ -28,7 +28,7 @@ func TestParseChains(t *testing.T) {
 	f("a:1:a:n,z:3:m:", "chains a and z overlap")
 	f("z:3:m:,a:1::", "chains z and a overlap")
 	f("a:1:a:b,a:2:c:d", "chain a is defined twice")
-	f("a:1-1:a:b", "node 1 comes twice")
+	f("a:1-1:a:b", "node 1 is listed twice")
 	f("a:x:a:b", `node "x"`)
 	f("a::a:b", `node ""`)
 	f(":1:a:b", "no name")
