@@ -36,7 +36,7 @@ func TestVerifyFindsEachKindOfDamage(t *testing.T) {
 	log := FileName(0, logSuffix)
 	damage("codec-none-0", log, 100, "checksum")
 	damage("codec-none-0", log, 7, "after")
-	damage("codec-none-0", log, 8, "cut short")
+	damage("codec-none-0", log, 8, "truncated batch")
 	damage("codec-none-0", log, 16, "magic")
 	damage("codec-none-0", log, 15, "epoch")
 	damage("codec-none-0", FileName(0, indexSuffix), 7, "entry for offset")
