@@ -52,7 +52,7 @@ const NoSequence int32 = -1
 // Errors from parsing the framing of a batch.
 var (
 	// ErrShort reports that the input ends before the batch does.
-	ErrShort = errors.New("record: batch cut short")
+	ErrShort = errors.New("record: truncated batch")
 	// ErrCorrupt reports an inconsistent header or a checksum mismatch.
 	ErrCorrupt = errors.New("record: batch corrupt")
 	// ErrMagic reports a batch whose format is not v2.
@@ -90,7 +90,7 @@ func Size(header []byte) (int, error) {
 		return 0, fmt.Errorf("%w: magic %d", ErrMagic, int8(header[posMagic]))
 	}
 	if n < HeaderSize {
-		return 0, fmt.Errorf("%w: length field %d", ErrCorrupt, n-prefixSize)
+		return 0, fmt.Errorf("%w: invalid batch length %d", ErrCorrupt, n-prefixSize)
 	}
 	return int(n), nil
 }

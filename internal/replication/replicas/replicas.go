@@ -28,7 +28,7 @@ import (
 // Errors of partitions that this node cannot serve.
 var (
 	// ErrUnknown says that this node has no replica of a partition.
-	ErrUnknown = errors.New("replicas: no replica here")
+	ErrUnknown = errors.New("replicas: this broker has no replica of the partition")
 	// ErrMissing says that a partition's directory should exist and does not: a
 	// disk was wiped or not mounted.
 	ErrMissing = errors.New("replicas: directory missing")
@@ -234,8 +234,9 @@ func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
 }
 
-// diskFor returns the disk on which to create the local replica: the one in the image, or nil if that disk is
-// absent. chooseDisk decides if the image names none, or if the disk was replaced and the replica may start empty.
+// diskFor returns the disk on which to create the local replica: the one that the metadata assigns, or nil if that
+// disk is absent. It falls back to chooseDisk when no disk is assigned, or when the disk was replaced and the replica
+// may start empty.
 func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition) *disk {
 	switch id := r.assignedDir(p); {
 	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayStartEmpty(p)):

@@ -59,8 +59,8 @@ func (l *Log) recordTruncation(t truncation) error {
 	return l.storeTruncations(addTruncation(l.truncations, t))
 }
 
-// restartDone notes that the last truncation, a restart, is complete.
-func (l *Log) restartDone() error {
+// finishFullTruncation records that the last truncation, which emptied the log, is complete.
+func (l *Log) finishFullTruncation() error {
 	list := slices.Clone(l.truncations)
 	list[len(list)-1].pending = false
 	return l.storeTruncations(list)
@@ -82,7 +82,7 @@ func parseTruncations(b []byte) ([]truncation, error) {
 	in := bufio.NewReader(bytes.NewReader(b))
 	var version, n int
 	if _, err := fmt.Fscanf(in, "%d\n%d\n", &version, &n); err != nil || version != 0 || n < 0 || n > maxTruncations {
-		return nil, fmt.Errorf("commitlog: %s: not of version 0: %w", truncationFile, err)
+		return nil, fmt.Errorf("commitlog: %s: unsupported file version: %w", truncationFile, err)
 	}
 	list := make([]truncation, n)
 	for i := range list {

@@ -8,7 +8,7 @@ import (
 )
 
 // Verify finds no problem in Kafka's directories, and finds each kind of damage in corrupted ones.
-func TestVerify(t *testing.T) {
+func TestVerifyFindsEachKindOfDamage(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		r, err := Verify(loadKafka(t, name), "/d")
 		if err != nil || len(r.Problems) > 0 || r.Records == 0 || r.End == 0 {
@@ -36,7 +36,7 @@ func TestVerify(t *testing.T) {
 	log := FileName(0, logSuffix)
 	damage("codec-none-0", log, 100, "checksum")
 	damage("codec-none-0", log, 7, "after")
-	damage("codec-none-0", log, 8, "cut short")
+	damage("codec-none-0", log, 8, "truncated batch")
 	damage("codec-none-0", log, 16, "magic")
 	damage("codec-none-0", log, 15, "epoch")
 	damage("codec-none-0", FileName(0, indexSuffix), 7, "entry for offset")
