@@ -121,6 +121,7 @@ type API struct {
 	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // See authorizer.
 	denials             denialLog
 	passwords           authn.PasswordVerifier
+	httpSASL            atomic.Pointer[parsedSASL]
 	tokens              sync.Map // Maps a listener name to its *issuer.
 }
 

@@ -24,14 +24,31 @@ func (a *API) RequiresAuthentication() bool {
 	return slices.ContainsFunc(listeners, c.AuthenticatesClients)
 }
 
+// parsedSASL holds the SASL settings of the client listeners in one configuration.
+type parsedSASL struct {
+	config    *config.Broker
+	listeners []*config.SASL
+}
+
+// saslOfClientListeners is cached, because parsing the JAAS users costs more than the rest of an HTTP request.
+func (a *API) saslOfClientListeners() []*config.SASL {
+	c, listeners := a.clientListeners()
+	parsed := a.httpSASL.Load()
+	if parsed == nil || parsed.config != c {
+		parsed = &parsedSASL{config: c}
+		for _, l := range listeners {
+			if l.Authenticated() {
+				parsed.listeners = append(parsed.listeners, c.SASL(l.Name))
+			}
+		}
+		a.httpSASL.Store(parsed)
+	}
+	return parsed.listeners
+}
+
 // CheckPassword reports whether a user could authenticate with a password on some listener, by PLAIN or SCRAM.
 func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.Duration) {
-	c, listeners := a.clientListeners()
-	for _, l := range listeners {
-		if !l.Authenticated() {
-			continue
-		}
-		settings := c.SASL(l.Name)
+	for _, settings := range a.saslOfClientListeners() {
 		users := authn.Users{Plain: settings.Plain, Scram: a.scramKeysOf}
 		if checkUser(user) == nil && a.passwords.Verify(&users, settings.Mechanisms, user, password) {
 			return true, 0
