@@ -48,12 +48,15 @@ func (a *API) saslOfClientListeners() []*config.SASL {
 
 // CheckPassword reports whether a user could authenticate with a password on some listener, by PLAIN or SCRAM.
 func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.Duration) {
-	for _, settings := range a.saslOfClientListeners() {
-		users := authn.Users{Plain: settings.Plain, Scram: a.scramKeysOf}
-		if checkUser(user) == nil && a.passwords.Verify(&users, settings.Mechanisms, user, password) {
-			return true, 0
+	listeners := a.saslOfClientListeners()
+	for _, check := range []func(*authn.Users, []string, string, string) bool{a.passwords.Knows, a.passwords.Verify} {
+		for _, settings := range listeners {
+			users := authn.Users{Plain: settings.Plain, Scram: a.scramKeysOf}
+			if checkUser(user) == nil && check(&users, settings.Mechanisms, user, password) {
+				return true, 0
+			}
+			failureDelay = settings.FailureDelay
 		}
-		failureDelay = settings.FailureDelay
 	}
 	return false, failureDelay
 }
