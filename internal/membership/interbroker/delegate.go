@@ -3,6 +3,7 @@ package interbroker
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -32,16 +33,32 @@ func (c *Client) DialAndHandOver(ctx context.Context, id model.NodeID, handOver 
 	stop := context.AfterFunc(ctx, func() { nc.Close() })
 	err = identifyAsNode(ctx, nc, c.peerOptions.SASL(address))
 	if err == nil {
-		err = exchange(nc, handOver, 0, wire.NewEnvelopeResponse())
+		response := wire.NewEnvelopeResponse()
+		if err = exchange(nc, handOver, 0, response); response.ErrorCode != 0 {
+			err = DelegationError(response)
+		}
 	}
 	if !stop() {
 		err = ctx.Err()
 	}
 	if err != nil {
 		nc.Close()
-		return nil, fmt.Errorf("node %d does not accept requests on behalf of HTTP clients: %w", id, err)
+		return nil, fmt.Errorf("cannot connect to node %d on behalf of an HTTP client: %v", id, err) // The codes are not about the client's request.
 	}
 	return nc, nil
+}
+
+// DelegationError returns why a node has rejected an envelope of an HTTP client, or nil. A node without the HTTP API
+// takes the envelope for a malformed request to the controller.
+func DelegationError(response *wire.EnvelopeResponse) error {
+	switch code := wire.ErrorCode(response.ErrorCode); code {
+	case wire.None:
+		return nil
+	case wire.NotController, wire.InvalidRequest:
+		return errors.New("the node does not support the HTTP API: upgrade it")
+	default:
+		return code
+	}
 }
 
 // identifyAsNode reports the software name of a node, and authenticates if mechanism is not nil.

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"slices"
 	"time"
 )
 
@@ -50,6 +49,9 @@ func (c *Caller) ReadBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 	if r.ContentLength > c.MaxBodyBytes() {
 		return nil, tooLarge()
 	}
+	if r.Body == http.NoBody { // It must not queue for memory behind large bodies.
+		return nil, nil
+	}
 	ctx, cancel := context.WithTimeout(r.Context(), bodyTimeout)
 	defer cancel()
 	connection := http.NewResponseController(w) // A forwarded request has no connection, and needs no deadline.
@@ -57,14 +59,14 @@ func (c *Caller) ReadBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 	var body []byte
 	for {
 		if len(body) == cap(body) {
-			more := max(len(body), 4<<10)
+			more := int(min(int64(max(len(body), 4<<10)), c.MaxBodyBytes()+1-int64(len(body))))
 			if left := r.ContentLength - int64(len(body)); left >= 0 {
 				more = int(min(int64(more), left+1)) // One byte more lets the next read report the end.
 			}
 			if !c.Claim().Grow(ctx, more) {
 				return nil, Errorf(50302, "the memory for request bodies is exhausted: retry later")
 			}
-			body = slices.Grow(body, more)
+			body = append(make([]byte, 0, len(body)+more), body...) // slices.Grow would take more than was charged.
 		}
 		n, err := r.Body.Read(body[len(body):cap(body)])
 		switch body = body[:len(body)+n]; {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -102,10 +103,11 @@ func (g *Gateway) servesHost(host string) bool {
 }
 
 // checkOrigin rejects requests that a browser sends for a page of another origin. Unlike the standard library it also
-// rejects GET, which advances a REST consumer, unless the user follows a link to a page.
+// rejects GET, which advances a REST consumer, unless the user follows a link to the console.
 func checkOrigin(r *http.Request) error {
 	site := r.Header.Get("Sec-Fetch-Site")
-	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "document"
+	first, _, _ := strings.Cut(strings.TrimPrefix(path.Clean(r.URL.Path), "/"), "/")
+	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "document" && (first == "" || first == "console")
 	if new(http.CrossOriginProtection).Check(r) != nil || (site == "cross-site" || site == "same-site") && !isLink {
 		return Errorf(40303, "cross-origin requests are not allowed")
 	}

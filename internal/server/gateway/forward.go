@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -50,7 +51,13 @@ func (c *Caller) Forward(w http.ResponseWriter, r *http.Request, body []byte, to
 }
 
 // ServeForwarded serves a request that [Caller.Forward] has serialized on another node.
-func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byte) []byte {
+func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byte) (response []byte) {
+	defer func() { // net/http confines a handler's panic to its request, and forwarding must not make it end the node.
+		if cause := recover(); cause != nil {
+			g.opts.Log.Error("forwarded HTTP request failed", "err", cause, "stack", string(debug.Stack()))
+			response = ForwardedError(Errorf(500, "internal error: see the log of the node"))
+		}
+	}()
 	w := newBufferedResponse()
 	if r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request))); err != nil {
 		WriteError(w, Errorf(400, "invalid forwarded request: %v", err))

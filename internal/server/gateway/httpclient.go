@@ -10,9 +10,9 @@ import (
 
 // HTTPClient returns a client whose requests this gateway serves in process, as the caller. The scheme and host of a
 // URL are ignored. Responses are buffered, so it cannot read streams. The client may outlive the request, and is safe
-// for concurrent use.
+// for concurrent use. Its bodies are not charged to the budget: the outer request would hold memory while it waits.
 func (c *Caller) HTTPClient() *http.Client {
-	return &http.Client{Transport: inProcessTransport{c.gateway, Caller{Identity: c.Identity, Until: c.Until}}}
+	return &http.Client{Transport: inProcessTransport{c.gateway, Caller{Identity: c.Identity, Until: c.Until, claim: unlimited{}}}}
 }
 
 type inProcessTransport struct {

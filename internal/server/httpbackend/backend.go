@@ -146,7 +146,7 @@ func (b *Backend) Forward(ctx context.Context, to model.NodeID, id gateway.Ident
 		return nil, err
 	}
 	envelope := response.(*wire.EnvelopeResponse)
-	return envelope.ResponseData, cluster.Refusal(envelope.ErrorCode, nil)
+	return envelope.ResponseData, interbroker.DelegationError(envelope)
 }
 
 // clientPipe is the server's end of an in-process connection. Its remote address carries the client's identity.

@@ -121,6 +121,7 @@ func TestGatewayGuards(t *testing.T) {
 	n.do("", echo, "", "Host: rebound.example.com").expect(t, 403, "http.api.hosts")
 	n.do("", echo, "", "Origin: https://example.com").expect(t, 403, "cross-origin")
 	n.do("", "GET /probe/1/acls", "", "Sec-Fetch-Site: cross-site").expect(t, 403, "cross-origin")
+	n.do("", "GET /probe/1/acls", "", "Sec-Fetch-Site: cross-site", "Sec-Fetch-Dest: document").expect(t, 403, "cross-origin")
 	n.do("", "GET /no/such/route", "").expect(t, 404, `{"error_code":404,`)
 	n.do("", "PUT /probe/1/echo", "").expect(t, 405, "only POST")
 
