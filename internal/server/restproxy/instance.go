@@ -61,6 +61,7 @@ func (in *instance) acquire(ctx context.Context) error {
 		in.release()
 		return errNoInstance(in.key)
 	}
+	in.rewindToLeftOut()
 	return nil
 }
 
@@ -103,6 +104,7 @@ func (in *instance) close(ctx context.Context, requested bool) (err error) {
 	}
 	defer in.release()
 	if requested {
+		in.rewindToLeftOut()
 		err = in.commitIfAutomatic(ctx)
 	}
 	_ = in.reader.close(ctx) // A member that cannot leave is removed by its session timeout.

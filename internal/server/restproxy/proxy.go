@@ -50,7 +50,7 @@ func Register(g *gateway.Gateway, o Options) *Proxy {
 }
 
 func (p *Proxy) routes() []route {
-	return slices.Concat(p.v2MetadataRoutes(), p.v2ProduceRoutes(), p.v2ConsumerRoutes(), p.readRoutes())
+	return slices.Concat(p.v2MetadataRoutes(), p.v2ProduceRoutes(), p.v2ConsumerRoutes(), p.readRoutes(), p.v3Routes(), p.openAPIRoutes())
 }
 
 func (p *Proxy) handler(r route) gateway.Handler {

@@ -42,6 +42,9 @@ type reader struct {
 	keyFormat, valueFormat format
 	schemas                *serde.Registry
 	releaseSlot            func()
+	// leftOut is where the polled records begin that the last response had no room for. A seek would let auto-commit
+	// cover the records before them, so it waits for the client's next request.
+	leftOut map[model.Partition]model.Offset
 }
 
 // newReader takes one of the node's consumer slots, which close returns.
@@ -126,6 +129,11 @@ func (r *reader) rewind(to map[model.Partition]model.Offset) {
 	}
 }
 
+func (r *reader) rewindToLeftOut() {
+	r.rewind(r.leftOut)
+	r.leftOut = nil
+}
+
 // consumedRecord is a record in a response.
 type consumedRecord struct {
 	Topic     string          `json:"topic"`
@@ -191,9 +199,8 @@ func (q *request) pollLimits(defaultTimeout time.Duration) (l pollLimits, err er
 	return l, err
 }
 
-// respond polls once and writes the records as a JSON array. It rewinds to the records that it leaves out, and
-// returns where those that it wrote begin. A record that cannot be decoded ends the array, or is the error if it is
-// the first.
+// respond polls once and writes the records as a JSON array. It returns where those that it wrote begin.
+// A record that cannot be decoded ends the array, or is the error if it is the first.
 func (r *reader) respond(q *request, l pollLimits) (written map[model.Partition]model.Offset, err error) {
 	q.setTimeout(l.timeout + startupGrace + requestTimeout)
 	records, err := r.poll(q.ctx, l.timeout)
@@ -219,9 +226,10 @@ func (r *reader) respond(q *request, l pollLimits) (written map[model.Partition]
 	}
 	q.w.Header().Set("Content-Type", r.valueFormat.mediaType())
 	if q.write(append(bytes.TrimSuffix(out.Bytes(), []byte(",")), "]\n"...)) != nil {
-		n = 0
+		r.rewind(firstOffsets(records))
+		return nil, nil
 	}
-	r.rewind(firstOffsets(records[n:]))
+	r.leftOut = firstOffsets(records[n:])
 	return firstOffsets(records[:n]), nil
 }
 

@@ -1,14 +1,13 @@
 package restproxy
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
-	"strconv"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
@@ -30,33 +29,27 @@ type resolvedSchema struct {
 	encode      encoder
 }
 
-// registeredSchema is a schema in the requests and responses of the registry.
-type registeredSchema struct {
-	ID      int32  `json:"id,omitempty"`
-	Version int32  `json:"version,omitempty"`
-	Type    string `json:"schemaType,omitempty"`
-	Text    string `json:"schema"`
-}
-
 // resolveSchema looks a schema up as the caller, and registers it first if it is given as text.
-func resolveSchema(ctx context.Context, registry *http.Client, c schemaChoice) (r resolvedSchema, err error) {
-	versions := "/subjects/" + url.PathEscape(c.subject) + "/versions"
-	s := registeredSchema{ID: c.id}
+func resolveSchema(ctx context.Context, client *http.Client, c schemaChoice) (r resolvedSchema, err error) {
+	registry, versions := serde.NewWithClient(client), serde.Path("subjects", c.subject, "versions")
+	s := serde.Schema{ID: uint32(c.id)}
 	switch {
+	case strings.HasPrefix(c.subject, ":."): // Each context has its own ids, and the encoder would use the default one.
+		return r, invalid("subjects in a schema context are not supported")
 	case c.text != "":
-		s = registeredSchema{Type: c.format.schemaType(), Text: c.text}
-		err = callRegistry(ctx, registry, http.MethodPost, versions, &s)
+		s = serde.Schema{Type: c.format.schemaType(), Text: c.text}
+		err = registry.Do(ctx, http.MethodPost, versions, s, &s)
 	case c.id != 0:
-		err = callRegistry(ctx, registry, http.MethodGet, fmt.Sprint("/schemas/ids/", c.id), &s)
+		err = registry.Do(ctx, http.MethodGet, serde.Path("schemas", "ids", fmt.Sprint(c.id)), nil, &s)
 	case c.version != 0:
-		err = callRegistry(ctx, registry, http.MethodGet, versions+"/"+strconv.Itoa(int(c.version)), &s)
+		err = registry.Do(ctx, http.MethodGet, fmt.Sprint(versions, "/", c.version), nil, &s)
 	default:
-		err = callRegistry(ctx, registry, http.MethodGet, versions+"/latest", &s)
+		err = registry.Do(ctx, http.MethodGet, versions+"/latest", nil, &s)
 	}
 	if err != nil {
-		return r, err
+		return r, schemaError(err)
 	}
-	r = resolvedSchema{id: s.ID, version: s.Version}
+	r = resolvedSchema{id: int32(s.ID), version: s.Version}
 	for _, f := range []format{formatAvro, formatProtobuf, formatJSONSchema} {
 		if f.schemaType() == cmp.Or(s.Type, "AVRO") {
 			r.format = f
@@ -65,9 +58,9 @@ func resolveSchema(ctx context.Context, registry *http.Client, c schemaChoice) (
 	if c.format != "" && c.format != r.format {
 		return r, gateway.Errorf(42205, "schema %d has the format %s, not %s", s.ID, r.format, c.format)
 	}
-	encode, err := serde.NewWithClient(registry).EncoderByID(ctx, uint32(s.ID))
+	encode, err := registry.EncoderByID(ctx, s.ID)
 	if err != nil {
-		return r, gateway.Errorf(42205, "%v", err)
+		return r, schemaError(err)
 	}
 	r.encode = func(text []byte) ([]byte, error) {
 		if !json.Valid(text) {
@@ -78,29 +71,14 @@ func resolveSchema(ctx context.Context, registry *http.Client, c schemaChoice) (
 	return r, nil
 }
 
-// callRegistry sends s with a POST, and reads the response into it.
-func callRegistry(ctx context.Context, registry *http.Client, method, path string, s *registeredSchema) error {
-	var body bytes.Buffer
-	if method == http.MethodPost {
-		_ = json.NewEncoder(&body).Encode(s) // Strings and numbers always encode.
+// schemaError replaces the registry's codes, which mean other things here: its 40401 is not a missing topic.
+func schemaError(err error) error {
+	response, ok := errors.AsType[*serde.ResponseError](err)
+	switch {
+	case ok && response.Status == http.StatusForbidden:
+		return gateway.Errorf(40301, "%v", err)
+	case ok && response.Status >= 500, errors.Is(err, context.DeadlineExceeded):
+		return gateway.Errorf(50003, "%v", err)
 	}
-	q, err := http.NewRequestWithContext(ctx, method, "http://localhost"+path, &body)
-	if err != nil {
-		return err
-	}
-	q.Header.Set("Content-Type", mediaTypeJSON)
-	response, err := registry.Do(q)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	if response.StatusCode == http.StatusOK {
-		return json.NewDecoder(response.Body).Decode(s)
-	}
-	failure := gateway.Error{Code: response.StatusCode}
-	_ = json.NewDecoder(response.Body).Decode(&failure) // The status is enough.
-	if status := response.StatusCode; status != http.StatusForbidden && status < 500 {
-		failure.Code = 42205 // The registry's own codes mean other things here: its 40401 is not a missing topic.
-	}
-	return gateway.Errorf(failure.Code, "schema registry: %s", failure.Message)
+	return gateway.Errorf(42205, "%v", err)
 }

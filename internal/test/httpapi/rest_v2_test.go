@@ -184,11 +184,22 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	do("POST /consumers/castle", `{"name":"k","format":"json"}`).expect(t, 200, "")
 	do("POST"+k+"/subscription", `{"topic_pattern":"let.*"}`).expect(t, 204, "")
 	do("GET"+k+"/records?max_bytes=1", "").expectValues(t, "2")
-	do("GET"+k+"/subscription", "").expect(t, 200, `{"topics":["letters"]}`)
 	do("DELETE"+k, "").expect(t, 204, "")
+
+	// An instance that ends with its node does not commit its last poll, which may not have arrived.
+	var created struct {
+		ID string `json:"instance_id"`
+	}
+	must(t, json.Unmarshal([]byte(c.nodes[2].do("olga", "POST /consumers/castle", `{"format":"json"}`).body), &created))
+	generated := " /consumers/castle/instances/" + created.ID
+	do("POST"+generated+"/subscription", `{"topic_pattern":"let.*"}`).expect(t, 204, "")
+	do("GET"+generated+"/records?count=1", "").expectValues(t, "3")
+	do("GET"+generated+"/subscription", "").expect(t, 200, `{"topics":["letters"]}`)
+	do("GET"+generated+"/records?count=1", "").expectValues(t, "4")
+	c.nodes[2].stop()
 	committed, err := c.kafka.Admin().Committed(t.Context(), "castle", false)
-	if got := committed[model.Partition{Topic: "letters"}]; err != nil || got != 2 {
-		t.Errorf("committed offset %d, %v; want 2", got, err)
+	if got := committed[model.Partition{Topic: "letters"}]; err != nil || got != 3 {
+		t.Errorf("committed offset %d, %v; want 3", got, err)
 	}
 }
 
