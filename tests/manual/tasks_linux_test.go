@@ -26,6 +26,7 @@ func TestReadme(t *testing.T) {
 		"make run":  func(command) { _, stop = o.start("./barnabas serve --data-dir barnabas-data", "is ready") },
 		"make test": func(command) {}, // CI runs it before this package.
 	})
+	o.follow("README.md", "Produce and consume with curl", nil)
 	o.follow("README.md", "Everyday commands", steps{
 		"tail audit": func(c command) {
 			o.sh("seq 9 | ./barnabas produce audit")
