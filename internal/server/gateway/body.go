@@ -59,7 +59,7 @@ func (c *Caller) ReadBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 	var body []byte
 	for {
 		if len(body) == cap(body) {
-			more := int(min(int64(max(len(body), 4<<10)), c.MaxBodyBytes()+1-int64(len(body))))
+			more := int(min(int64(max(3*len(body), 4<<10)), c.MaxBodyBytes()+1-int64(len(body))))
 			if left := r.ContentLength - int64(len(body)); left >= 0 {
 				more = int(min(int64(more), left+1)) // One byte more lets the next read report the end.
 			}

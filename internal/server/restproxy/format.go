@@ -70,7 +70,8 @@ func (f format) schemaType() string {
 	return ""
 }
 
-// encoder converts a JSON value other than null to the bytes of a key or value. It also validates the text.
+// encoder converts a JSON value other than null to the bytes of a key or value. It also validates the text, and
+// may overwrite it.
 type encoder func(text []byte) ([]byte, error)
 
 // plainEncoder returns the encoder of a format without a schema.
@@ -86,12 +87,6 @@ func plainEncoder(f format) encoder {
 
 func isNull(text []byte) bool { return len(text) == 0 || string(text) == "null" }
 
-func compactJSON(text []byte) ([]byte, error) {
-	compact := bytes.NewBuffer(make([]byte, 0, len(text)))
-	err := json.Compact(compact, text)
-	return compact.Bytes(), err
-}
-
 func unquote(text []byte) ([]byte, error) {
 	var s string
 	if json.Unmarshal(text, &s) != nil {
@@ -100,7 +95,7 @@ func unquote(text []byte) ([]byte, error) {
 	return append([]byte{}, s...), nil
 }
 
-func decodeBase64(text []byte) (data []byte, err error) {
+func decodeBase64(text []byte) (_ []byte, err error) {
 	if len(text) >= 2 && text[0] == '"' && text[len(text)-1] == '"' && bytes.IndexByte(text, '\\') < 0 {
 		text = text[1 : len(text)-1]
 	} else if text, err = unquote(text); err != nil { // Some encoders escape slashes.
@@ -110,10 +105,11 @@ func decodeBase64(text []byte) (data []byte, err error) {
 	if len(text)%4 != 0 {
 		encoding = base64.RawStdEncoding
 	}
-	if data, err = encoding.AppendDecode([]byte{}, text); err != nil {
+	n, err := encoding.Decode(text, text) // In place: the decoder writes behind what it has read.
+	if err != nil {
 		return nil, errors.New("the binary format needs a base64 string; plain text needs the string or json format")
 	}
-	return data, nil
+	return text[:n], nil
 }
 
 // toJSON converts a stored key or value to its JSON form.
