@@ -29,8 +29,14 @@ func TestSearchIgnoresCase(t *testing.T) {
 		text, in string
 		want     bool
 	}{
-		{"castle", "The CASTLE hill", true}, {"Castle", "\xff\x00castle", true}, {"castle", "cast le", false},
-		{"ÄRGER", "kein ärger", true}, {"ärger", "\xffKEIN ÄRGER", true}, {"ärger", "arger", false}, {"замок", "ЗАМОК", true}, {"城", "a城b", true},
+		{"castle", "The CASTLE hill", true},
+		{"Castle", "\xff\x00castle", true},
+		{"castle", "cast le", false},
+		{"ÄRGER", "kein ärger", true},
+		{"ärger", "\xffKEIN ÄRGER", true},
+		{"ärger", "arger", false},
+		{"замок", "ЗАМОК", true},
+		{"城", "a城b", true},
 	} {
 		in := []byte(c.in)
 		if got := NewSearch(c.text).In(in); got != c.want || string(in) != c.in {
