@@ -109,7 +109,7 @@ func TestLogDirFailure(t *testing.T) {
 		if got := w.highWatermark("x", 0); got != 4 || fatal != nil {
 			t.Errorf("%s: committed %d, fatal %v", what, got, fatal)
 		}
-		dirs := w.LogDirs()
+		dirs := w.LogDirs(nil)
 		if dirs[0].Err != nil || len(dirs[0].Logs) != 5 || !errors.Is(dirs[1].Err, ErrDirFailed) || dirs[1].Logs != nil {
 			t.Errorf("%s: %+v", what, dirs)
 		}
@@ -252,7 +252,7 @@ func TestUnusableLogDirPreventsRecreation(t *testing.T) {
 	if _, err := w.Partition(model.Partition{Topic: "x", Index: 1}); !errors.Is(err, ErrMissing) {
 		t.Error(err)
 	}
-	dirs := w.LogDirs()
+	dirs := w.LogDirs(nil)
 	if len(dirs) != 2 || dirs[1].Path != "/b" || !errors.Is(dirs[1].Err, ErrDirFailed) {
 		t.Errorf("%+v", dirs)
 	}
@@ -271,7 +271,7 @@ func TestPartitionPlacement(t *testing.T) {
 	w.paths = []string{"/a", "/b", "/c"}
 	w.usePlacement = true
 	count := func() (n [3]int) {
-		for i, d := range w.LogDirs() {
+		for i, d := range w.LogDirs(nil) {
 			n[i] = len(d.Logs)
 		}
 		return n
@@ -311,7 +311,7 @@ func TestPartitionPlacement(t *testing.T) {
 	if !w.Cordoned() || !w.Place(model.Partition{Topic: "nowhere"}).IsZero() {
 		t.Error("not cordoned although all log directories are")
 	}
-	if !w.LogDirs()[1].Cordoned {
+	if !w.LogDirs(nil)[1].Cordoned {
 		t.Error("not described as cordoned")
 	}
 }

@@ -27,11 +27,12 @@ type LogInDir struct {
 	Future bool
 }
 
-// LogDirs describes this node's log directories, including unusable ones.
-func (r *Replicas) LogDirs() []LogDir {
+// LogDirs describes this node's log directories, including unusable ones. It lists the logs of the wanted partitions, or
+// all logs if wanted is nil.
+func (r *Replicas) LogDirs(wanted map[model.Partition]bool) []LogDir {
 	dirs := make([]LogDir, 0, len(r.disks)+len(r.opts.Unusable))
 	for _, d := range r.disks {
-		dirs = append(dirs, d.describe())
+		dirs = append(dirs, d.describe(wanted))
 	}
 	for _, u := range r.opts.Unusable {
 		dirs = append(dirs, LogDir{Path: u.Path, Err: errors.Join(ErrDirFailed, u.Err)})
@@ -39,7 +40,7 @@ func (r *Replicas) LogDirs() []LogDir {
 	return dirs
 }
 
-func (d *disk) describe() LogDir {
+func (d *disk) describe(wanted map[model.Partition]bool) LogDir {
 	l := LogDir{Path: d.dir.Path(), Err: d.failure()}
 	if l.Err != nil {
 		return l
@@ -51,17 +52,29 @@ func (d *disk) describe() LogDir {
 		l.Usage.Free = 0 // The remaining space is not available for records.
 	}
 	l.Cordoned = d.cordoned(d.owner.config.Load())
-	d.each(func(x *replica) {
+	d.eachWanted(wanted, func(x *replica) {
 		s, _ := x.State(model.NoEpoch)
 		l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: x.Log().Size(), Lag: int64(max(0, s.HighWatermark-s.End))})
 	})
 	for _, m := range d.owner.movesTo(d) {
-		if x := d.owner.lookup(m.p); x != nil && x.err == nil {
+		if x := d.owner.lookup(m.p); x != nil && x.err == nil && (wanted == nil || wanted[m.p]) {
 			lag := int64(x.Log().End()) - m.end.Load()
 			l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: m.size.Load(), Lag: lag, Future: true})
 		}
 	}
 	return l
+}
+
+// eachWanted is like each, but its cost depends on the number of wanted partitions, unless wanted is nil.
+func (d *disk) eachWanted(wanted map[model.Partition]bool, do func(*replica)) {
+	if wanted == nil {
+		d.each(do)
+	}
+	for p := range wanted {
+		if x := d.owner.lookup(p); x != nil && x.err == nil && x.disk == d {
+			do(x)
+		}
+	}
 }
 
 // movesTo returns the moves to a disk that are still copying.

@@ -90,9 +90,14 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 	if got := w.logDirsOf(partitionX0()); !slices.Equal(got, []string{"/a", "/b-future"}) {
 		t.Error(got)
 	}
-	logs := w.LogDirs()[1].Logs
+	logs := w.LogDirs(nil)[1].Logs
 	if len(logs) != 1 || !logs[0].Future || logs[0].Lag != 20 || logs[0].Bytes != 0 {
 		t.Errorf("%+v", logs)
+	}
+	for p, want := range map[model.Partition]int{partitionX0(): 1, {Topic: "unknown"}: 0} {
+		if dirs := w.LogDirs(map[model.Partition]bool{p: true}); len(dirs[0].Logs) != want || len(dirs[1].Logs) != want {
+			t.Errorf("the logs of %s are %+v, want %d in each directory", p, dirs, want)
+		}
 	}
 	w.mustAppend("x", 0, 10, 1)
 	parked := &countingWaker{}
@@ -122,7 +127,7 @@ func TestMoveBetweenLogDirs(t *testing.T) {
 	if got := w.highWatermark("x", 0); got != 24 {
 		t.Errorf("committed %d", got)
 	}
-	if dirs := w.LogDirs(); len(dirs[0].Logs) != 0 || len(dirs[1].Logs) != 1 || dirs[1].Logs[0].Future {
+	if dirs := w.LogDirs(nil); len(dirs[0].Logs) != 0 || len(dirs[1].Logs) != 1 || dirs[1].Logs[0].Future {
 		t.Errorf("%+v", dirs)
 	}
 	if a, b := w.disks[0].partitionCount.Load(), w.disks[1].partitionCount.Load(); a != 0 || b != 1 {

@@ -18,24 +18,21 @@ func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.
 			}
 		}
 	}
-	for _, d := range s.opts.Disks.LogDirs() {
+	for _, d := range s.opts.Disks.LogDirs(wanted) {
 		x := wire.Extend(&r.Results)
 		x.LogDir, x.ErrorCode = d.Path, s.codeOf(d.Err, c)
 		if d.Err == nil {
 			x.TotalBytes, x.UsableBytes, x.IsCordoned = d.Usage.Total, d.Usage.Free, d.Cordoned
-			x.Topics = logsByTopic(d.Logs, wanted)
+			x.Topics = logsByTopic(d.Logs)
 		}
 	}
 	return r
 }
 
-func logsByTopic(logs []replicas.LogInDir, wanted map[model.Partition]bool) []wire.DescribeLogDirsResponseDescribeLogDirsTopic {
+func logsByTopic(logs []replicas.LogInDir) []wire.DescribeLogDirsResponseDescribeLogDirsTopic {
 	topics := []wire.DescribeLogDirsResponseDescribeLogDirsTopic{}
 	places := map[string]int{}
 	for _, l := range logs {
-		if wanted != nil && !wanted[l.Partition] {
-			continue
-		}
 		at, known := places[l.Partition.Topic]
 		if !known {
 			at = len(topics)

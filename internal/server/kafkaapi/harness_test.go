@@ -200,12 +200,14 @@ func (n *node) CleanedEnd(model.Partition) model.Offset { return 0 }
 // durable.
 func (n *node) PersistLogStarts(ps []model.Partition) []error { return make([]error, len(ps)) }
 
-func (n *node) LogDirs() []replicas.LogDir {
+func (n *node) LogDirs(wanted map[model.Partition]bool) []replicas.LogDir {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	d := replicas.LogDir{Path: "/data"}
 	for id, p := range n.parts {
-		d.Logs = append(d.Logs, replicas.LogInDir{Partition: id, Bytes: p.Log().Size()})
+		if wanted == nil || wanted[id] {
+			d.Logs = append(d.Logs, replicas.LogInDir{Partition: id, Bytes: p.Log().Size()})
+		}
 	}
 	return []replicas.LogDir{d}
 }
