@@ -10,6 +10,13 @@ func (b *Broker) AuthenticatesClients(l Listener) bool {
 	return l.Authenticated() || l.Encrypted() && !strings.EqualFold(b.listenerValue(l.Name, "ssl.client.auth").text, "none")
 }
 
+// HasOwnClientAuth reports whether a listener sets ssl.client.auth itself, rather than inheriting it.
+func (b *Broker) HasOwnClientAuth(listener string) bool {
+	key, _ := LookupBrokerKey("ssl.client.auth")
+	_, isSet := b.ofListener(listener, &key)
+	return isSet
+}
+
 // RestrictsAccess reports whether an authorizer, or authentication on any listener, is configured. On such a node
 // an address or a software name does not make a client a node.
 func (b *Broker) RestrictsAccess() bool {

@@ -76,7 +76,7 @@ func (b *Backend) Authenticate(ctx context.Context, c gateway.Credentials) (user
 			backoff.Sleep(ctx, delay)
 			err = fmt.Errorf("wrong password for the user %.64q, or no such user", c.User)
 		}
-	case c.Certificate != nil:
+	case c.Certificate != nil && api.AcceptsCertificates():
 		user, err = api.CertificateUser(c.Certificate)
 		until = c.Certificate.NotAfter
 	case required:

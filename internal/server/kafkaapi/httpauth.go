@@ -24,6 +24,14 @@ func (a *API) RequiresAuthentication() bool {
 	return slices.ContainsFunc(listeners, c.AuthenticatesClients)
 }
 
+// AcceptsCertificates reports whether a client certificate alone authenticates an HTTP client. An inherited
+// ssl.client.auth is not enough where all Kafka clients must log in with SASL, or HTTP would be the easier way in.
+func (a *API) AcceptsCertificates() bool {
+	c, listeners := a.clientListeners()
+	return c.HasOwnClientAuth(config.HTTPListener) ||
+		slices.ContainsFunc(listeners, func(l config.Listener) bool { return !l.Authenticated() && c.AuthenticatesClients(l) })
+}
+
 // parsedSASL holds the SASL settings of the client listeners in one configuration.
 type parsedSASL struct {
 	config    *config.Broker

@@ -70,40 +70,58 @@ func TestBearerTokenIsAPrincipal(t *testing.T) {
 	n.do("", "GET /topics/letters/events", "", bearer(key, "olga", "letters", 4*time.Second)).expect(t, 200, "id: 1")
 }
 
-func TestClientCertificateIsAPrincipal(t *testing.T) {
-	t.Parallel()
-	const certificates, prefix = "../../security/keystore/testdata/", "listener.name.http.ssl."
-	trusted, err := os.ReadFile(certificates + "client.crt")
+const testCertificates = "../../security/keystore/testdata/"
+
+// startWithHTTPS starts a node whose Kafka clients use SASL, and whose HTTP listener trusts client.pem.
+func startWithHTTPS(t *testing.T, clientAuth string) string {
+	const prefix = "listener.name.http.ssl."
+	trusted, err := os.ReadFile(testCertificates + "client.crt")
 	must(t, err)
 	n := startAlone(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=SCRAM-SHA-256", "http.tls=true",
-		prefix+"keystore.location="+certificates+"server.pem", prefix+"truststore.certificates="+string(trusted), prefix+"client.auth=requested",
+		prefix+"keystore.location="+testCertificates+"server.pem", prefix+"truststore.certificates="+string(trusted), clientAuth,
 		"ssl.principal.mapping.rules=RULE:^CN=(.*)$/$1/").nodes[0]
-	post := func(file, path string) string {
-		// The test certificate of the server does not name this address.
-		settings := &tls.Config{InsecureSkipVerify: true}
-		if file != "" {
-			own, err := tls.LoadX509KeyPair(certificates+file, certificates+file)
-			must(t, err)
-			settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }
-		}
-		client := &http.Client{Transport: &http.Transport{TLSClientConfig: settings, DisableKeepAlives: true}}
-		r, err := client.Post("https://"+n.HTTPAddr().String()+path, "application/json", nil)
-		if err != nil {
-			return "rejected"
-		}
-		defer r.Body.Close()
-		body, _ := io.ReadAll(r.Body)
-		return string(body)
+	return "https://" + n.HTTPAddr().String()
+}
+
+// postWithCertificate returns the response body, or "rejected" if the handshake fails.
+func postWithCertificate(t *testing.T, file, url string) string {
+	// The test certificate of the server does not name this address.
+	settings := &tls.Config{InsecureSkipVerify: true}
+	if file != "" {
+		own, err := tls.LoadX509KeyPair(testCertificates+file, testCertificates+file)
+		must(t, err)
+		settings.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }
 	}
+	client := &http.Client{Transport: &http.Transport{TLSClientConfig: settings, DisableKeepAlives: true}}
+	r, err := client.Post(url, "application/json", nil)
+	if err != nil {
+		return "rejected"
+	}
+	defer r.Body.Close()
+	body, _ := io.ReadAll(r.Body)
+	return string(body)
+}
+
+func TestClientCertificateIsAPrincipal(t *testing.T) {
+	t.Parallel()
+	base := startWithHTTPS(t, "listener.name.http.ssl.client.auth=requested")
 	for _, c := range [][3]string{
 		{"client.pem", "/probe/1/echo", "user olga,"},
 		{"", "/probe/1/echo", "40101"},
 		{"server.pem", "/probe/1/echo", "rejected"},
 		{"client.pem", "/consumers/g", `"base_uri":"https://`},
 	} {
-		if got := post(c[0], c[1]); !strings.Contains(got, c[2]) {
+		if got := postWithCertificate(t, c[0], base+c[1]); !strings.Contains(got, c[2]) {
 			t.Errorf("certificate %q: got %s, want %s", c[0], got, c[2])
 		}
+	}
+}
+
+func TestInheritedClientAuthDoesNotReplaceSASL(t *testing.T) {
+	t.Parallel()
+	base := startWithHTTPS(t, "ssl.client.auth=required")
+	if got := postWithCertificate(t, "client.pem", base+"/probe/1/echo"); !strings.Contains(got, "40101") {
+		t.Errorf("a certificate without a password got %s, want error 40101", got)
 	}
 }
 
