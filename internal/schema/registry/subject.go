@@ -60,6 +60,9 @@ func checkScope(scope string) error {
 	if len(scope) > maxSubjectBytes || !utf8.ValidString(scope) || strings.ContainsFunc(scope, unicode.IsControl) || strings.HasPrefix(scope, anyContext) {
 		return gateway.Errorf(codeInvalidSubject, "the subject %.80q is invalid: want at most %d bytes of UTF-8 without control characters or a wildcard", scope, maxSubjectBytes)
 	}
+	if qualify("", scope) != scope { // The reader of the topic would apply the record to another subject than was checked.
+		return gateway.Errorf(codeInvalidSubject, "the subject %.80q is invalid: it repeats the prefix of the default context", scope)
+	}
 	return nil
 }
 
