@@ -74,3 +74,12 @@ func TestPanicInForwardedRequestIsAnError(t *testing.T) {
 		t.Errorf("got %s", response)
 	}
 }
+
+func TestPanicInTunneledRequestIsAnErrorResponse(t *testing.T) {
+	g := gateway.New(gateway.Options{Backend: openBackend{}, Log: slog.New(slog.DiscardHandler)})
+	g.Handle("GET /subjects", func(http.ResponseWriter, *http.Request, *gateway.Caller) error { panic("bug") })
+	response := g.ServeTunneled(t.Context(), gateway.Identity{User: "olga"}, []byte("GET /subjects HTTP/1.1\r\nHost: localhost\r\n\r\n"), "/subjects")
+	if !strings.HasPrefix(string(response), "HTTP/1.1 500") {
+		t.Errorf("got %q, want status 500", response)
+	}
+}

@@ -52,12 +52,7 @@ func (c *Caller) Forward(w http.ResponseWriter, r *http.Request, body []byte, to
 
 // ServeForwarded serves a request that [Caller.Forward] has serialized on another node.
 func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byte) (response []byte) {
-	defer func() { // net/http confines a handler's panic to its request, and forwarding must not make it end the node.
-		if cause := recover(); cause != nil {
-			g.opts.Log.Error("forwarded HTTP request failed", "err", cause, "stack", string(debug.Stack()))
-			response = ForwardedError(Errorf(500, "internal error: see the log of the node"))
-		}
-	}()
+	defer g.recoverAsError(&response)
 	w := newBufferedResponse()
 	if r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request))); err != nil {
 		WriteError(w, Errorf(400, "invalid forwarded request: %v", err))
@@ -69,7 +64,8 @@ func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byt
 
 // ServeTunneled serves a serialized request of a client that a Kafka listener has authenticated, if its path has one of
 // the prefixes.
-func (g *Gateway) ServeTunneled(ctx context.Context, id Identity, request []byte, prefixes ...string) []byte {
+func (g *Gateway) ServeTunneled(ctx context.Context, id Identity, request []byte, prefixes ...string) (response []byte) {
+	defer g.recoverAsError(&response)
 	w := newBufferedResponse()
 	switch r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request))); {
 	case err != nil:
@@ -80,6 +76,14 @@ func (g *Gateway) ServeTunneled(ctx context.Context, id Identity, request []byte
 		g.ServeHTTP(w, r.WithContext(context.WithValue(ctx, authenticatedKey{}, Caller{Identity: id})))
 	}
 	return w.serialize()
+}
+
+// recoverAsError confines a handler's panic to its request, as net/http does. On a Kafka connection it would end the node.
+func (g *Gateway) recoverAsError(response *[]byte) {
+	if cause := recover(); cause != nil {
+		g.opts.Log.Error("forwarded HTTP request failed", "err", cause, "stack", string(debug.Stack()))
+		*response = ForwardedError(Errorf(500, "internal error: see the log of the node"))
+	}
 }
 
 // ForwardedError returns the serialized response for a forwarded request that no gateway can serve.
