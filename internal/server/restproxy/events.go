@@ -2,6 +2,7 @@ package restproxy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -142,26 +143,37 @@ func (s *eventStream) addNewPartitions(ctx context.Context) error {
 	return s.assignFrom(known)
 }
 
-// appendEvents polls once. A record that cannot be decoded becomes an event of its own type, because a browser would
-// reconnect to it forever.
+// appendEvents polls once.
 func (s *eventStream) appendEvents(ctx context.Context, timeout time.Duration) error {
 	s.starting = false
 	records, err := s.poll(ctx, timeout)
+	return cmp.Or(s.appendRecords(ctx, records), err)
+}
+
+// appendRecords makes a record that cannot be decoded an event of its own type, because a browser would reconnect to it
+// forever. After any other error the id stays before the record, so that the client gets it when it reconnects.
+func (s *eventStream) appendRecords(ctx context.Context, records []cluster.Record) error {
 	for i := range records {
 		r := &records[i]
+		beforeID := s.out.Len()
 		s.next[r.Partition] = r.Offset + 1
 		if len(s.next) <= maxPartitionsForExactIDs || i == len(records)-1 {
 			s.writeID()
 		}
 		begin := s.out.Len()
 		s.out.WriteString("data: ")
-		if err := s.render(ctx, &s.out, r); err != nil {
+		switch err := s.render(ctx, &s.out, r); {
+		case err == nil:
+		case gateway.AsError(err).Code == codeUndecodable:
 			s.out.Truncate(begin)
 			s.writeFailure("undecodable", err)
+		default:
+			s.out.Truncate(beforeID)
+			return err
 		}
 		s.out.WriteString("\n\n")
 	}
-	return err
+	return nil
 }
 
 func (s *eventStream) writeID() {

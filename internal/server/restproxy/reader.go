@@ -31,6 +31,8 @@ const (
 	pollStep = 25 * time.Millisecond
 	// closeTimeout bounds the last commit and leaving the group.
 	closeTimeout = 5 * time.Second
+	// codeUndecodable is the error code of a stored record that does not fit the format.
+	codeUndecodable = 42206
 )
 
 // reader consumes records as one caller and renders them as JSON. It is not safe for concurrent use.
@@ -149,7 +151,10 @@ type consumedRecord struct {
 func (r *reader) render(ctx context.Context, out *bytes.Buffer, from *cluster.Record) (err error) {
 	to := consumedRecord{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset}
 	undecodable := func(field string, f format) error {
-		return gateway.Errorf(42206, "the %s at offset %d of %s-%d cannot be read as %s: %v; seek past it, or use the binary format",
+		if isRegistryFailure(err) { // The record may be valid, so the client must not skip it.
+			return schemaError(err)
+		}
+		return gateway.Errorf(codeUndecodable, "the %s at offset %d of %s-%d cannot be read as %s: %v; seek past it, or use the binary format",
 			field, from.Offset, from.Topic, from.Partition, f, err)
 	}
 	if to.Key, err = r.keyFormat.toJSON(ctx, r.schemas, serde.Payload{Topic: from.Topic, IsKey: true, Data: from.Key, Headers: from.Headers}); err != nil {

@@ -77,8 +77,14 @@ func schemaError(err error) error {
 	switch {
 	case ok && response.Status == http.StatusForbidden:
 		return gateway.Errorf(40301, "%v", err)
-	case ok && response.Status >= 500, errors.Is(err, context.DeadlineExceeded):
+	case isRegistryFailure(err):
 		return gateway.Errorf(50003, "%v", err)
 	}
 	return gateway.Errorf(42205, "%v", err)
+}
+
+// isRegistryFailure reports whether a schema lookup failed for a reason that a retry can fix.
+func isRegistryFailure(err error) bool {
+	response, ok := errors.AsType[*serde.ResponseError](err)
+	return ok && response.Status >= 500 || errors.Is(err, context.DeadlineExceeded)
 }
