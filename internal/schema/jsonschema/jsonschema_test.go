@@ -38,6 +38,20 @@ func TestInvalidSchemasAreRejected(t *testing.T) {
 	}
 }
 
+func TestSchemaThatExpandsTooMuchIsRejected(t *testing.T) {
+	long, many := strings.Repeat("a", 100_000), `"allOf":[`+strings.Repeat(`true,`, 2000)+`true]`
+	for name, text := range map[string]string{
+		"long property name": `{"properties":{"` + long + `":{` + many + `}}}`,
+		"long ID":            `{"$id":"` + long + `",` + many + `}`,
+		"repetitions":        `{"pattern":"` + strings.Repeat("a{1000}b{1000}", 1000) + `"}`,
+	} {
+		if _, err := Parse(text, nil); err == nil || !strings.Contains(err.Error(), "bytes of memory") {
+			t.Errorf("%s: got %.200v, want the memory limit", name, err)
+		}
+	}
+	mustParse(t, `{"pattern":"^\\pL{1,255}$","properties":{"a":{`+many+`}}}`)
+}
+
 func TestCompatibilityRules(t *testing.T) {
 	const (
 		closed = `"type":"object","additionalProperties":false`

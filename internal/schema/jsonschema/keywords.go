@@ -133,7 +133,7 @@ func (k keywords) readValues(n *node) {
 	}
 	n.length = k.span("Length", n.length)
 	if text, ok := read[string](k, "pattern", "a string"); ok {
-		n.pattern = newPattern(text)
+		n.pattern = k.parser.pattern(text)
 	}
 }
 
@@ -173,7 +173,7 @@ func (k keywords) readObjects(n *node) {
 	}
 	members, names = k.object("patternProperties")
 	for _, name := range names {
-		n.patternProperties = append(n.patternProperties, patternProperty{newPattern(name), members.schema(name)})
+		n.patternProperties = append(n.patternProperties, patternProperty{k.parser.pattern(name), members.schema(name)})
 	}
 	for _, key := range []string{"dependencies", "dependentRequired", "dependentSchemas"} {
 		members, names = k.object(key)

@@ -6,12 +6,18 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"regexp/syntax"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 )
+
+// maxExpandedBytes bounds the paths, base URIs and compiled patterns of a schema and its references. They can be
+// thousands of times larger than the text, because every subschema repeats the names above it.
+const maxExpandedBytes = 128 << 20
 
 // Parse parses a schema. references holds the texts of other schemas under the names by which $ref refers to them.
 func Parse(text string, references map[string]string) (*Schema, error) {
@@ -38,6 +44,7 @@ type parser struct {
 	located    map[string]location // By the absolute URI that $id, $anchor or the name of a reference gives it.
 	nodes      map[string]*node    // By location.path.
 	unresolved []func()
+	expanded   int   // The bytes that count against maxExpandedBytes.
 	err        error // The first error.
 }
 
@@ -97,6 +104,43 @@ func (p *parser) fail(at location, format string, args ...any) {
 	}
 }
 
+// charge counts bytes against maxExpandedBytes, and reports whether parsing may continue.
+func (p *parser) charge(bytes int) bool {
+	if p.expanded += bytes; p.expanded > maxExpandedBytes && p.err == nil {
+		p.err = fmt.Errorf("the schema needs more than %d bytes of memory: shorten its property names, IDs or patterns", maxExpandedBytes)
+	}
+	return p.err == nil
+}
+
+// pattern compiles a regular expression if the memory limit allows it.
+func (p *parser) pattern(text string) *pattern {
+	const instructionBytes = 40
+	if p.err == nil {
+		if tree, err := syntax.Parse(text, syntax.Perl); err == nil {
+			if instructions, runes := sizeOf(tree); p.charge(instructions*instructionBytes + runes*utf8.UTFMax) {
+				return newPattern(text)
+			}
+		}
+	}
+	return &pattern{text: text}
+}
+
+// sizeOf estimates the size of a compiled regular expression, in which a repetition such as a{1000} is unrolled.
+func sizeOf(re *syntax.Regexp) (instructions, runes int) {
+	instructions, runes = 1, len(re.Rune)
+	if re.Op == syntax.OpLiteral {
+		instructions = runes
+	}
+	for _, sub := range re.Sub {
+		i, r := sizeOf(sub)
+		instructions, runes = instructions+i, runes+r
+	}
+	if re.Op == syntax.OpRepeat {
+		instructions *= max(re.Min, re.Max, 1)
+	}
+	return instructions, runes
+}
+
 func (p *parser) addDocument(name, text string, address *url.URL) (location, error) {
 	l := location{path: name + "#", base: address}
 	if err := json.Unmarshal([]byte(text), &l.value); err != nil {
@@ -106,7 +150,7 @@ func (p *parser) addDocument(name, text string, address *url.URL) (location, err
 	l = l.withOwnBase()
 	p.located[address.String()], p.located[l.base.String()] = l, l
 	p.index(l)
-	return l, nil
+	return l, p.err
 }
 
 // index records the subschemas that have an $id or an anchor.
@@ -129,7 +173,11 @@ func (p *parser) index(l location) {
 			p.located[withFragment(l.base, anchor).String()] = l
 		}
 	}
+	inherited := len(l.path) + len(l.base.String())
 	for _, key := range keys {
+		if !p.charge(inherited + len(key)) {
+			return
+		}
 		if child, _ := l.get(key); typeOf(child.value)&(objectType|arrayType) != 0 {
 			p.index(child)
 		}
