@@ -36,6 +36,8 @@ func TestInvalidSchemasAreRejected(t *testing.T) {
 		record(`{"name":"a","type":` + record(``) + `}`):              "defined twice",
 		`{"type":"enum","name":"E","symbols":["A"],"default":"B"}`:    "not one of the symbols",
 		strings.Repeat("[", 600) + strings.Repeat("]", 600):           "levels deep",
+
+		`{"type":"fixed","size":1,"name":"` + strings.Repeat("a", 1025) + `.F"}`: "namespace has more than",
 	} {
 		if _, err := Parse(text, nil, true); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.100s: got %v, want %q", text, err, want)

@@ -72,6 +72,9 @@ func (s *Schema) typeName() string {
 	return s.kind
 }
 
+// maxNamespaceBytes bounds the memory for full names, because every nested type repeats the namespace that it inherits.
+const maxNamespaceBytes = 1024
+
 type parser struct {
 	named      map[name]*Schema
 	defined    map[name]bool // By the text that is being parsed.
@@ -80,8 +83,8 @@ type parser struct {
 }
 
 // Parse parses a schema. Each reference must come after those that it uses itself. checkNames rejects type, field and
-// symbol names that Apache Avro rejects. Namespaces are never checked, because connectors derive them from host and
-// database names. Neither are defaults, which many schemas in use get wrong.
+// symbol names that Apache Avro rejects. Namespaces may have any characters, because connectors derive them from host and
+// database names. Defaults are not checked, because many schemas in use get them wrong.
 func Parse(text string, references []string, checkNames bool) (*Schema, error) {
 	p := &parser{named: map[name]*Schema{}, referenced: true}
 	for _, reference := range references {
@@ -184,6 +187,9 @@ func (p *parser) parseNamed(s *Schema, o jsontree.Object, space string) error {
 		space = *own
 	}
 	s.name, s.doc, s.referenced = newName(*text, space), textOf(o, "doc"), p.referenced
+	if p.checkNames && len(s.name.space) > maxNamespaceBytes {
+		return fmt.Errorf("the namespace has more than %d bytes", maxNamespaceBytes)
+	}
 	if err := p.checkName(s.name.simple); err != nil {
 		return err
 	}
