@@ -35,6 +35,7 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 	}
 	switch {
 	case all:
+		r.Topics = slices.Grow(r.Topics, image.TopicCount())
 		image.Topics("", func(t *metadata.Topic) bool {
 			if s.isVisible(c, acl.Topic, t.Name) {
 				s.topicMetadata(r, c, q, t)
@@ -141,6 +142,7 @@ func (s *session) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.Metad
 	if q.IncludeTopicAuthorizedOperations {
 		x.TopicAuthorizedOperations = s.authorizedOperations(c, acl.Topic, t.Name)
 	}
+	x.Partitions = slices.Grow(x.Partitions, len(t.Partitions))
 	for i, p := range t.Partitions {
 		y := wire.Extend(&x.Partitions)
 		leader, e := s.leader(t, i)
