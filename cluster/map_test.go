@@ -98,7 +98,7 @@ func TestLeaderIsFoundAndCached(t *testing.T) {
 	}
 }
 
-func TestControllerLookup(t *testing.T) {
+func TestControllerIsLookedUpInMetadata(t *testing.T) {
 	f := newFakeCluster()
 	b, err := f.cluster("seed:1").Controller(context.Background())
 	if err != nil || address(b) != "[::1]:2" {

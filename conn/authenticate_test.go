@@ -77,7 +77,7 @@ func TestReauthenticationLosesNoRequest(t *testing.T) {
 	})
 }
 
-func TestAuthenticationFails(t *testing.T) {
+func TestFailedAuthenticationReportsCause(t *testing.T) {
 	f := func(m sasl.Mechanism, want string) {
 		t.Helper()
 		b := &fakeBroker{serve: saslBroker}

@@ -251,7 +251,7 @@ func TestRequestsDoNotWaitForResponses(t *testing.T) {
 	all.Wait()
 }
 
-func TestReconnects(t *testing.T) {
+func TestReconnectsAfterConnectionBreaks(t *testing.T) {
 	f := &fakeBroker{serve: func(nc net.Conn) {
 		if serveApiVersions(nc, metadata()) != nil {
 			return
@@ -274,7 +274,7 @@ func TestReconnects(t *testing.T) {
 	}
 }
 
-func TestAcksZero(t *testing.T) {
+func TestAcksZeroDoesNotAwaitResponse(t *testing.T) {
 	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	req := wire.NewProduceRequest()
@@ -370,7 +370,7 @@ func rawResponseBroker(response []byte) *fakeBroker {
 	}}
 }
 
-func TestMalformedResponses(t *testing.T) {
+func TestMalformedResponsesAreErrors(t *testing.T) {
 	f := func(name string, response []byte) {
 		t.Helper()
 		if _, err := rawResponseBroker(response).conn(t).Do(context.Background(), requestTopic("a")); err == nil {

@@ -95,7 +95,7 @@ func TestSendWithoutResponse(t *testing.T) {
 }
 
 // If a request's deadline passes without a response, the connection is closed and later requests fail too.
-func TestSendDeadline(t *testing.T) {
+func TestMissedDeadlineClosesConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeBroker{serve: func(nc net.Conn) {
 			if serveApiVersions(nc, metadata()) != nil {
@@ -131,7 +131,7 @@ func TestSendDeadline(t *testing.T) {
 }
 
 // Observers see every request, including failed ones.
-func TestObserve(t *testing.T) {
+func TestObserverSeesEveryRequest(t *testing.T) {
 	f := &fakeBroker{serve: echoTopics}
 	seen := make(chan conn.Exchange, 10)
 	c := conn.New("broker:9092", conn.Options{Dial: f.dial, Observe: func(e conn.Exchange) { seen <- e }})

@@ -63,7 +63,7 @@ func TestConfigWithBOM(t *testing.T) {
 
 // Durations and sizes are plain numbers or have units. A month in milliseconds overflows the C implementation's
 // integers.
-func TestConfigUnits(t *testing.T) {
+func TestConfigAcceptsUnits(t *testing.T) {
 	c := DefaultConfig()
 	for _, set := range [][2]string{
 		{"beacon/interval", "1.5s"},
@@ -100,7 +100,7 @@ func TestConfigUnits(t *testing.T) {
 	}
 }
 
-func TestConfigErrors(t *testing.T) {
+func TestInvalidConfigValuesAreRejected(t *testing.T) {
 	for key, values := range map[string][]string{
 		"beacon/interval":              {"0", "-1", "soon", "5000", "99999999999999"},
 		"beacon/timeout":               {"999"},

@@ -3,7 +3,7 @@ package produce
 import "testing"
 
 // The values are those of org.apache.kafka.common.utils.Utils.murmur2 4.4.0.
-func TestMurmur2(t *testing.T) {
+func TestMurmur2MatchesKafka(t *testing.T) {
 	f := func(key string, want uint32) {
 		t.Helper()
 		if got := murmur2([]byte(key)); got != want {

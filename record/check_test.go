@@ -143,7 +143,7 @@ func anyRecord(t *rapid.T, offset model.Offset) record.Record {
 
 // A built batch passes Check with the expected results, reads back unchanged, and survives recompression with any
 // codec.
-func TestRoundTrip(t *testing.T) {
+func TestBuiltBatchReadsBackUnchanged(t *testing.T) {
 	seeds.ForRapid(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		var want []record.Record
@@ -199,7 +199,7 @@ func TestRecompressRenumbers(t *testing.T) {
 }
 
 // Every level that Kafka allows is accepted, and the result decompresses.
-func TestCompressLevels(t *testing.T) {
+func TestEveryKafkaCompressionLevelWorks(t *testing.T) {
 	src := bytes.Repeat([]byte("barnabas keeps a log. "), 5000)
 	f := func(c record.Codec, levels ...int) {
 		t.Helper()
@@ -233,7 +233,7 @@ func TestDecompressPlainSnappy(t *testing.T) {
 }
 
 // The limit is exact: output that fills it is accepted, and one more byte is not.
-func TestDecompressLimit(t *testing.T) {
+func TestDecompressionLimitIsExact(t *testing.T) {
 	for c := record.None; c <= record.Zstd; c++ {
 		for _, size := range []int{1, 1000, 64 << 10, 64<<10 + 1, 1 << 20, 3<<20 + 7} {
 			compressed, err := record.Compress(c, record.DefaultLevel, nil, bytes.Repeat([]byte("ab7"), size/3+1)[:size])

@@ -96,7 +96,7 @@ func at(rs []record.Record, offsets ...model.Offset) []record.Record {
 }
 
 // Every batch from the Java client decodes to its input, and passes Check.
-func TestReadJava(t *testing.T) {
+func TestJavaClientBatchesDecode(t *testing.T) {
 	batches := javaBatches(t)
 	f := func(name string, want []record.Record) {
 		t.Helper()
@@ -294,7 +294,7 @@ func checkMessages(t *testing.T, label string, err error, message, faulty string
 	}
 }
 
-func TestSequenceWraps(t *testing.T) {
+func TestSequenceNumberWrapsToZero(t *testing.T) {
 	b := javaBatches(t)["idempotent-none"]
 	if b.BaseSequence() != 2147483645 || b.LastSequence() != 1 {
 		t.Errorf("sequences %d to %d, want 2147483645 to 1", b.BaseSequence(), b.LastSequence())

@@ -59,7 +59,7 @@ func TestUpgradeRejectsCorruptEntries(t *testing.T) {
 }
 
 // Batches in format v2 stay unchanged, and are not copied if there is no legacy message.
-func TestUpgradeAll(t *testing.T) {
+func TestUpgradeAllLeavesV2BatchesUnchanged(t *testing.T) {
 	b, err := os.ReadFile("../internal/storage/commitlog/testdata/kafka/old-0/00000000000000000000.log")
 	if err != nil {
 		t.Fatal(err)

@@ -108,7 +108,7 @@ func sameBatch(got, want record.Batch) string {
 
 // Retained records keep their offset, timestamp, key, value and headers. A second pass that keeps everything changes
 // nothing.
-func TestSift(t *testing.T) {
+func TestSiftPreservesRetainedRecords(t *testing.T) {
 	seeds.ForRapid(t)
 	rapid.Check(t, func(t *rapid.T) {
 		o := record.BuilderOptions{

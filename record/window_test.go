@@ -230,7 +230,7 @@ func TestRecompressStreamsLargeBatches(t *testing.T) {
 }
 
 // FirstSince agrees with a scan of all records, with any codec and with the offset gaps that compaction leaves.
-func TestFirstSince(t *testing.T) {
+func TestFirstSinceAgreesWithFullScan(t *testing.T) {
 	for c := record.None; c <= record.Zstd; c++ {
 		b := record.NewBuilder(record.BuilderOptions{BaseOffset: 100, Codec: c})
 		var all []record.Record

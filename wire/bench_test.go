@@ -138,7 +138,7 @@ func BenchmarkAppendMetadataResponse(b *testing.B) {
 }
 
 // The messages on the hot path allocate nothing once their buffers exist.
-func TestNoAllocations(t *testing.T) {
+func TestHotPathDoesNotAllocate(t *testing.T) {
 	f := func(what string, run func()) {
 		t.Helper()
 		if n := testing.AllocsPerRun(50, run); n != 0 {

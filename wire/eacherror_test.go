@@ -13,7 +13,7 @@ import (
 )
 
 // EachError finds every error code in a response, at any depth.
-func TestEachError(t *testing.T) {
+func TestEachErrorFindsEveryCode(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seeds.One(t), 2))
 	found := 0
 	for _, api := range wire.APIs() {

@@ -11,7 +11,7 @@ import (
 
 // Request headers are checked byte by byte: v1, v2 with its non-compact client id, and ApiVersions from a newer
 // client.
-func TestRequestHeader(t *testing.T) {
+func TestRequestHeaderHasExpectedBytes(t *testing.T) {
 	t.Parallel()
 	id := "cli"
 	f := func(key wire.Key, version int16, client *string, want string) {
@@ -56,7 +56,7 @@ func TestRequestHeaderErrors(t *testing.T) {
 	f("\x00\x12\xff\xff\x00\x00\x01\x02\xff\xff", wire.ErrVersion)
 }
 
-func TestResponseHeader(t *testing.T) {
+func TestResponseHeaderHasExpectedBytes(t *testing.T) {
 	t.Parallel()
 	f := func(key wire.Key, version int16, want string) {
 		t.Helper()
@@ -77,7 +77,7 @@ func TestResponseHeader(t *testing.T) {
 }
 
 // The helper functions encode and decode whole request and response frames.
-func TestFrames(t *testing.T) {
+func TestWholeFramesEncodeAndDecode(t *testing.T) {
 	t.Parallel()
 	req := wire.NewApiVersionsRequest()
 	req.ClientSoftwareName = "n"
@@ -100,7 +100,7 @@ func TestFrames(t *testing.T) {
 	}
 }
 
-func TestAPIs(t *testing.T) {
+func TestLookupAPIReturnsVersionRanges(t *testing.T) {
 	t.Parallel()
 	f := func(k wire.Key, name string, lowest, highest, flexible int16, unstable bool) {
 		t.Helper()
@@ -130,7 +130,7 @@ func TestAPIs(t *testing.T) {
 	}
 }
 
-func TestErrorCodes(t *testing.T) {
+func TestErrorCodesHaveKafkasNamesAndMessages(t *testing.T) {
 	t.Parallel()
 	if e := wire.UnknownTopicOrPartition; e != 3 || e.Error() != "UNKNOWN_TOPIC_OR_PARTITION" || !e.Retriable() || e.Message() != "This server does not host this topic-partition." {
 		t.Errorf("%d %v %v %q", e, e, e.Retriable(), e.Message())

@@ -81,7 +81,7 @@ func TestEmptyElementsAreValid(t *testing.T) {
 
 // As in Kafka, tagged fields may come in any order and may repeat; the last one wins. A field that does not fill its
 // declared size is rejected.
-func TestTaggedFields(t *testing.T) {
+func TestTaggedFieldsMayRepeatInAnyOrder(t *testing.T) {
 	t.Parallel()
 	read := func(tags ...byte) (*wire.FetchRequest, error) {
 		b := make([]byte, 0, 64)
@@ -122,7 +122,7 @@ func TestTaggedFields(t *testing.T) {
 }
 
 // Invalid UTF-8 is passed through unchanged.
-func TestInvalidUTF8(t *testing.T) {
+func TestInvalidUTF8IsKeptUnchanged(t *testing.T) {
 	t.Parallel()
 	m := wire.NewApiVersionsRequest()
 	b := []byte{3, 0xff, 0xc0, 1, 0}
@@ -131,7 +131,7 @@ func TestInvalidUTF8(t *testing.T) {
 	}
 }
 
-func TestEncodeErrors(t *testing.T) {
+func TestUnencodableMessagesReturnErrors(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 32768)
 	f := func(what string, m wire.Message, version int16, want string) {
@@ -155,7 +155,7 @@ func TestEncodeErrors(t *testing.T) {
 }
 
 // The values have sizes around those at which a tag's size field grows by a byte.
-func TestTagSizes(t *testing.T) {
+func TestTagsOfBoundarySizesRoundTrip(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{0, 1, 60, 61, 62, 120, 125, 126, 127, 128, 129, 200, 16380, 16381, 16382, 16383, 16384, 16385, 32767} {
 		id := strings.Repeat("c", n)

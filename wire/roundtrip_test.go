@@ -15,7 +15,7 @@ import (
 
 // Every message in every version, filled at random, survives a round trip, also when it is decoded into a used
 // struct.
-func TestRoundTrip(t *testing.T) {
+func TestEveryMessageSurvivesRoundTrip(t *testing.T) {
 	t.Parallel()
 	seed := seeds.One(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

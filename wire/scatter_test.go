@@ -6,7 +6,7 @@ import (
 )
 
 // Inserting the records at the cuts gives the same frame as AppendRequest.
-func TestAppendProduce(t *testing.T) {
+func TestScatteredProduceEqualsWholeFrame(t *testing.T) {
 	id := "castle"
 	req := &ProduceRequest{Acks: -1, TimeoutMs: 5, TransactionalID: &id, TopicData: []ProduceRequestTopicProduceData{
 		{Name: "letters", TopicID: UUID{1}, PartitionData: []ProduceRequestPartitionProduceData{

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestCompilePattern(t *testing.T) {
+func TestCompiledPatternMatchesWholeName(t *testing.T) {
 	f := func(expression, name string, want bool) {
 		t.Helper()
 		p, err := CompilePattern(expression)

@@ -278,7 +278,7 @@ func TestRepliesWaitForCommit(t *testing.T) {
 
 // A reply that waits too long for the commit fails, although its records may still be committed later. Sends keep
 // waiting.
-func TestCommitTimeout(t *testing.T) {
+func TestReplyFailsAfterCommitTimeout(t *testing.T) {
 	withRuntime(t, true, func(s *fixture) {
 		a := s.submitAndWait(t, addInput{"k", 2, nil})
 		time.Sleep(commitTimeout / 2)

@@ -42,7 +42,7 @@ func ok(t *testing.T, err error) {
 	}
 }
 
-func TestFS(t *testing.T) {
+func TestMemAndOSFileSystemsBehaveAlike(t *testing.T) {
 	forBothFS(t, func(t *testing.T, v FS, dir string) {
 		name := filepath.Join(dir, "a")
 		_, err := v.Open(name)
@@ -191,7 +191,7 @@ func TestMemFileSystemEnforcesCapacity(t *testing.T) {
 	}
 }
 
-func TestFaulty(t *testing.T) {
+func TestFaultyFailsOnlyMatchingOperation(t *testing.T) {
 	f := NewFaulty(NewMem(), FailAt(OpWrite, "*.log", 2, ShortWrite{3, syscall.ENOSPC}))
 	a := must(f.Create("/a.log"))(t)
 	if _, err := a.WriteAt([]byte("12345"), 0); err != nil {

@@ -7,7 +7,7 @@ import (
 )
 
 // Network file systems report usage in small blocks and a much larger I/O size.
-func TestBlockSize(t *testing.T) {
+func TestBlockSizePrefersFragmentSize(t *testing.T) {
 	for _, st := range []unix.Statfs_t{{Bsize: 1 << 20, Frsize: 4096}, {Bsize: 4096}} {
 		if got := blockSize(&st); got != 4096 {
 			t.Fatalf("%d for %+v", got, st)
@@ -16,7 +16,7 @@ func TestBlockSize(t *testing.T) {
 }
 
 // syncfs is used only on file systems where it is known to work.
-func TestSyncsAll(t *testing.T) {
+func TestSyncfsIsUsedOnlyWhereKnownToWork(t *testing.T) {
 	f := func(kind uint32, want bool) {
 		t.Helper()
 		if got := syncsAll(kind); got != want {

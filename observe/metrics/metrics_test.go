@@ -17,7 +17,7 @@ import (
 )
 
 // Failures are counted, but not included in the latency histograms.
-func TestFailures(t *testing.T) {
+func TestFailuresAreCountedButNotTimed(t *testing.T) {
 	o := metrics.New()
 	o.Connected("a:1", time.Second, errors.New("refused"))
 	o.Exchanged(t.Context(), conn.Exchange{Address: "a:1", Key: wire.ProduceKey, Sent: 5, Err: errors.New("cut")})

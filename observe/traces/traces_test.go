@@ -18,7 +18,7 @@ func parent(ctx context.Context) context.Context {
 }
 
 // A record ends up with exactly one trace header, whatever headers it had.
-func TestHeader(t *testing.T) {
+func TestRecordGetsExactlyOneTraceHeader(t *testing.T) {
 	f := func(headers ...record.Header) {
 		t.Helper()
 		r := cluster.Record{Headers: headers}

@@ -27,8 +27,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// TestAlerts injects real faults, several at a time where they are independent, and ends with those that destroy the cluster.
-func TestAlerts(t *testing.T) {
+// TestAlertsFireOnRealFaults injects real faults, several at a time where they are independent, and ends with those that destroy the cluster.
+func TestAlertsFireOnRealFaults(t *testing.T) {
 	node.Tool(t, "prometheus")
 	if !node.OwnNetwork(t) {
 		return

@@ -23,8 +23,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestACLs creates ACLs with Kafka's AclCommand and with barnabas acl, and checks that they apply to clients.
-func TestACLs(t *testing.T) {
+// TestACLsApplyToClients creates ACLs with Kafka's AclCommand and with barnabas acl, and checks that they apply to clients.
+func TestACLsApplyToClients(t *testing.T) {
 	n := node.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="castle" user_olga="castle" user_pepi="castle";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin")
@@ -101,8 +101,8 @@ func TestACLs(t *testing.T) {
 	}
 }
 
-// TestDelegationToken creates a token with which Java and franz-go clients authenticate as its owner.
-func TestDelegationToken(t *testing.T) {
+// TestDelegationTokenAuthenticatesOwner creates a token with which Java and franz-go clients authenticate as its owner.
+func TestDelegationTokenAuthenticatesOwner(t *testing.T) {
 	n := node.Start(t, "listeners=SASL_PLAINTEXT://127.0.0.1:0", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "delegation.token.secret.key=castle",
 		`listener.name.sasl_plaintext.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="castle";`,
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:olga")

@@ -16,9 +16,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestFranzAdmin makes every kadm call that applies to a single broker, except those for groups, transactions and
+// TestFranzAdminCallsWork makes every kadm call that applies to a single broker, except those for groups, transactions and
 // security.
-func TestFranzAdmin(t *testing.T) {
+func TestFranzAdminCallsWork(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)
 	const topic = "franz-admin"

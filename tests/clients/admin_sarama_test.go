@@ -15,9 +15,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestSaramaAdmin makes every call of Sarama's ClusterAdmin that applies to a single broker, except those for groups
+// TestSaramaAdminCallsWork makes every call of Sarama's ClusterAdmin that applies to a single broker, except those for groups
 // and security, and the calls that Terraform's Kafka provider makes through Sarama.
-func TestSaramaAdmin(t *testing.T) {
+func TestSaramaAdminCallsWork(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)
 	t.Run("terraform", func(t *testing.T) { terraform(t, n) })

@@ -17,9 +17,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestDafka checks that Kafka clients consume the records of Dafka producers at the same offsets, and that Dafka
+// TestDafkaAndKafkaClientsInteroperate checks that Kafka clients consume the records of Dafka producers at the same offsets, and that Dafka
 // consumers receive the records of Kafka producers.
-func TestDafka(t *testing.T) {
+func TestDafkaAndKafkaClientsInteroperate(t *testing.T) {
 	t.Parallel()
 	config, n := startBridge(t)
 	var addresses, want []string

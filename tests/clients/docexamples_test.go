@@ -15,8 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestDocExamples runs the programs in docs/clients.md, each against its own broker instead of 127.0.0.1:9092.
-func TestDocExamples(t *testing.T) {
+// TestClientsPageProgramsRun runs the programs in docs/clients.md, each against its own broker instead of 127.0.0.1:9092.
+func TestClientsPageProgramsRun(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/clients.md")
 	if err != nil {

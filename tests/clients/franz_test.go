@@ -18,7 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-func TestFranz(t *testing.T) {
+func TestFranzGoProducesAndConsumes(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)
 	t.Run("topics", func(t *testing.T) { franzTopics(t, n) })

@@ -81,8 +81,8 @@ func wantRow(t *testing.T, what string, rows [][]string, words ...string) {
 	t.Errorf("%s: %q, want a row that begins with %q", what, rows, words)
 }
 
-// TestGroupTools drives Kafka's ConsumerGroupCommand and ConsoleConsumer.
-func TestGroupTools(t *testing.T) {
+// TestKafkaGroupToolsWork drives Kafka's ConsumerGroupCommand and ConsoleConsumer.
+func TestKafkaGroupToolsWork(t *testing.T) {
 	t.Parallel()
 	b := newToolbox(t)
 	n := node.Start(t, quickGroups...)
@@ -180,8 +180,8 @@ func toolsDescribe(t *testing.T, n *node.Node, groups func(...string) [][]string
 	c.Close()
 }
 
-// TestTransactionTools drives Kafka's TransactionsCommand.
-func TestTransactionTools(t *testing.T) {
+// TestKafkaTransactionToolWorks drives Kafka's TransactionsCommand.
+func TestKafkaTransactionToolWorks(t *testing.T) {
 	t.Parallel()
 	b := newToolbox(t)
 	n := node.Start(t, quickGroups...)

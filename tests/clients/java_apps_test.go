@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestJavaApps runs an exactly-once word count in Kafka Streams, and Kafka Connect between two files. The broker is
+// TestStreamsAndConnectSurviveRestarts runs an exactly-once word count in Kafka Streams, and Kafka Connect between two files. The broker is
 // stopped and killed while they run.
-func TestJavaApps(t *testing.T) {
+func TestStreamsAndConnectSurviveRestarts(t *testing.T) {
 	t.Parallel()
 	java := node.Tool(t, "java")
 	classPath := compileClass(t, "java/Apps.java", kafka.Apps)

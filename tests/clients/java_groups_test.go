@@ -47,9 +47,9 @@ var javaGenerations = map[string][]string{
 	"restart-range":          {"a 2", "a and b 3", "after the restarts 3", "0 callbacks after restarts"},
 }
 
-// TestJavaGroups tests groups of both protocols and transactions with Apache Kafka's Java client. At the end, the
+// TestJavaGroupsAndTransactionsWork tests groups of both protocols and transactions with Apache Kafka's Java client. At the end, the
 // broker is stopped and killed while they run.
-func TestJavaGroups(t *testing.T) {
+func TestJavaGroupsAndTransactionsWork(t *testing.T) {
 	t.Parallel()
 	java := node.Tool(t, "java")
 	classPath := compileClass(t, "java/Groups.java", kafka.Clients)

@@ -19,8 +19,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestJava drives Apache Kafka's Java client 4.4.0.
-func TestJava(t *testing.T) {
+// TestJavaClientWorks drives Apache Kafka's Java client 4.4.0.
+func TestJavaClientWorks(t *testing.T) {
 	t.Parallel()
 	j := compileJava(t)
 	n := node.Start(t)
@@ -161,8 +161,8 @@ func (j javaClient) runClass(t *testing.T, class string, args ...string) string 
 // jvm holds flags that make a JVM start fast and stay small.
 var jvm = []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto"}
 
-// TestTools drives the command line tools of Apache Kafka 4.3.1.
-func TestTools(t *testing.T) {
+// TestKafkaCommandLineToolsWork drives the command line tools of Apache Kafka 4.3.1.
+func TestKafkaCommandLineToolsWork(t *testing.T) {
 	t.Parallel()
 	java := node.Tool(t, "java")
 	dir := jars(t, kafka.Tools)

@@ -15,9 +15,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestKafkaGo tests kafka-go's writer, and two group readers that commit every record. The broker is killed when
+// TestKafkaGoSurvivesBrokerKill tests kafka-go's writer, and two group readers that commit every record. The broker is killed when
 // they have read half of the records.
-func TestKafkaGo(t *testing.T) {
+func TestKafkaGoSurvivesBrokerKill(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
 	const topic = "kafka-go"

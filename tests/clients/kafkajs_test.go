@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestKafkaJS tests KafkaJS, which cannot consume without a group and supports only gzip.
-func TestKafkaJS(t *testing.T) {
+// TestKafkaJSProducesAndConsumes tests KafkaJS, which cannot consume without a group and supports only gzip.
+func TestKafkaJSProducesAndConsumes(t *testing.T) {
 	t.Parallel()
 	js, npm := node.Tool(t, "node"), node.Tool(t, "npm")
 	dir := t.TempDir()

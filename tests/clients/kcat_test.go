@@ -16,8 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestKcat drives librdkafka.
-func TestKcat(t *testing.T) {
+// TestKcatProducesAndConsumes drives librdkafka.
+func TestKcatProducesAndConsumes(t *testing.T) {
 	t.Parallel()
 	kcat := node.Tool(t, "kcat")
 	n := node.Start(t)

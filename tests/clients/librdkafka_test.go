@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestLibrdkafka tests librdkafka through confluent-kafka-go. A group member of each protocol copies records in
+// TestLibrdkafkaSurvivesBrokerKill tests librdkafka through confluent-kafka-go. A group member of each protocol copies records in
 // transactions while the broker is killed.
-func TestLibrdkafka(t *testing.T) {
+func TestLibrdkafkaSurvivesBrokerKill(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
 	names := map[string]kafka.ConfigMap{

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-func TestSarama(t *testing.T) {
+func TestSaramaProducesAndConsumes(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)
 	t.Run("topics", func(t *testing.T) { saramaTopics(t, n) })

@@ -18,8 +18,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestSASL authenticates three client families with passwords set by barnabas user and by Kafka's ConfigCommand.
-func TestSASL(t *testing.T) {
+// TestClientsAuthenticateWithSASL authenticates three client families with passwords set by barnabas user and by Kafka's ConfigCommand.
+func TestClientsAuthenticateWithSASL(t *testing.T) {
 	at, ca := certificates(t)
 	n := node.Start(t, "listeners=SASL_SSL://127.0.0.1:0", "ssl.keystore.location="+at("server.p12"), "ssl.keystore.password=castle1",
 		"sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",

@@ -49,10 +49,10 @@ const (
 	httpPassword  = "look-at-klamm"
 )
 
-// TestSecurityMatrix connects each client family with each SASL mechanism and with a client certificate, to
+// TestEveryClientAuthenticatesEveryWay connects each client family with each SASL mechanism and with a client certificate, to
 // listeners with each keystore type. Only olga is authorized, so a successful produce proves that the client
 // authenticated as olga.
-func TestSecurityMatrix(t *testing.T) {
+func TestEveryClientAuthenticatesEveryWay(t *testing.T) {
 	t.Parallel()
 	token, keys := startOAuthServer(t)
 	_, cases := startSecureBroker(t, token, keys)

@@ -51,8 +51,8 @@ func tlsConfigTrusting(t *testing.T, ca string) *tls.Config {
 	return c
 }
 
-// TestTLS authenticates three client families by certificate to a broker that uses Java keystores.
-func TestTLS(t *testing.T) {
+// TestClientsAuthenticateByCertificate authenticates three client families by certificate to a broker that uses Java keystores.
+func TestClientsAuthenticateByCertificate(t *testing.T) {
 	t.Parallel()
 	at, ca := certificates(t)
 	n := node.Start(t, "listeners=SSL://127.0.0.1:0", "ssl.client.auth=required",
@@ -130,8 +130,8 @@ func TestTLS(t *testing.T) {
 	})
 }
 
-// TestClientKeystores checks that the barnabas command accepts the keystore settings of Kafka's tools and of kcat.
-func TestClientKeystores(t *testing.T) {
+// TestCLIAcceptsKafkaKeystoreOptions checks that the barnabas command accepts the keystore settings of Kafka's tools and of kcat.
+func TestCLIAcceptsKafkaKeystoreOptions(t *testing.T) {
 	t.Parallel()
 	at, ca := certificates(t)
 	n := node.Start(t, "listeners=SSL://127.0.0.1:0", "ssl.client.auth=required", "ssl.keystore.location="+at("server.pem"), "ssl.truststore.location="+ca)

@@ -95,9 +95,9 @@ func jsonFile(t *testing.T, v any) string {
 	return name
 }
 
-// TestAdminTools administers a broker with Apache Kafka's tools 4.3.1: topics, configs of every resource type,
+// TestKafkaAdminToolsWork administers a broker with Apache Kafka's tools 4.3.1: topics, configs of every resource type,
 // quotas, log directories, records, reassignments, features and the quorum.
-func TestAdminTools(t *testing.T) {
+func TestKafkaAdminToolsWork(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t)
 	s := &toolScript{addr: n.Addr}

@@ -116,8 +116,8 @@ func awaitStable(ctx context.Context, t *testing.T, c *kgo.Client, topic string)
 	}
 }
 
-// TestKafkaJSGroups drives KafkaJS with groups and transactions.
-func TestKafkaJSGroups(t *testing.T) {
+// TestKafkaJSGroupsAndTransactionsWork drives KafkaJS with groups and transactions.
+func TestKafkaJSGroupsAndTransactionsWork(t *testing.T) {
 	t.Parallel()
 	js, npm := node.Tool(t, "node"), node.Tool(t, "npm")
 	dir := t.TempDir()
@@ -148,8 +148,8 @@ func TestPythonGroups(t *testing.T) {
 	wantCopied(t, n, "python")
 }
 
-// TestKcatGroup checks that a librdkafka consumer resumes from another member's offsets after the broker was killed.
-func TestKcatGroup(t *testing.T) {
+// TestKcatGroupResumesAfterBrokerKill checks that a librdkafka consumer resumes from another member's offsets after the broker was killed.
+func TestKcatGroupResumesAfterBrokerKill(t *testing.T) {
 	t.Parallel()
 	kcat := node.Tool(t, "kcat")
 	n := node.Start(t, quickGroups...)
@@ -171,8 +171,8 @@ func TestKcatGroup(t *testing.T) {
 	wantAtEnd(t, n, "kcat")
 }
 
-// TestSaramaGroup runs two Sarama group members, each with a transactional producer.
-func TestSaramaGroup(t *testing.T) {
+// TestSaramaGroupsAndTransactionsWork runs two Sarama group members, each with a transactional producer.
+func TestSaramaGroupsAndTransactionsWork(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, quickGroups...)
 	writeNumbers(t, n, "sarama")

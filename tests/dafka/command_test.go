@@ -41,7 +41,7 @@ func barnabas(t *testing.T, stdin string, args ...string) (stdout, stderr string
 }
 
 // The commands produce the output that scripts rely on.
-func TestCommands(t *testing.T) {
+func TestCommandOutputIsStable(t *testing.T) {
 	m := newProcessMesh(t, 1)
 	with := func(args ...string) []string { return append(args, m.flags...) }
 	out, errs, code := barnabas(t, "one\r\n\nthree", with("produce", "letters", "--json")...)
@@ -92,7 +92,7 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-func TestBenchCommands(t *testing.T) {
+func TestBenchCommandsReportRates(t *testing.T) {
 	for _, kind := range []string{"store", "catch-up", "live"} {
 		out, errs, code := barnabas(t, "", "bench", kind, "--alone", "--count", "2000", "--size", "10", "--json", "--dir", t.TempDir())
 		var b struct {
@@ -162,7 +162,7 @@ func (m *processMesh) awaitStored(topic string) {
 }
 
 // Invalid arguments produce a one-sentence error and exit code 2.
-func TestUsageErrors(t *testing.T) {
+func TestUsageErrorsExitWithCode2(t *testing.T) {
 	torn := filepath.Join(t.TempDir(), "torn.conf")
 	if err := os.WriteFile(torn, []byte("beacon\n   interval = 5\n"), 0o644); err != nil {
 		t.Fatal(err)

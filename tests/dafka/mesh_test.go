@@ -139,7 +139,7 @@ func TestConsumeWithoutStore(t *testing.T) {
 
 // A durable producer that is closed or killed before a store has all its records restarts with the same address and
 // publishes them again.
-func TestDurableProducer(t *testing.T) {
+func TestDurableProducerRepublishes(t *testing.T) {
 	m := newMesh(t)
 	dir := t.TempDir()
 	durable := func(c *dafka.Config) { c.Producer.Dir = dir }
@@ -223,7 +223,7 @@ func TestNodesWaitForTower(t *testing.T) {
 
 // A subscription matches the topic name exactly, unless the C implementation's prefix matching is enabled. The empty
 // name matches all topics.
-func TestTopicMatching(t *testing.T) {
+func TestSubscriptionMatchesExactTopic(t *testing.T) {
 	m := newMesh(t)
 	exact := m.consumer("id")
 	prefix := m.consumer("id", func(c *dafka.Config) { c.Consumer.Siblings = true })
@@ -280,7 +280,7 @@ func TestCurveKeysExcludeOtherNodes(t *testing.T) {
 }
 
 // An observer reports the nodes, their roles and their partitions.
-func TestObserver(t *testing.T) {
+func TestObserverReportsNodes(t *testing.T) {
 	m := newMesh(t)
 	p, c := m.producer("letters"), m.consumer("letters")
 	m.publish(p, 0, 7)
@@ -306,7 +306,7 @@ func TestObserver(t *testing.T) {
 }
 
 // Nodes that know two towers keep working when one of them stops.
-func TestTwoTowers(t *testing.T) {
+func TestMeshSurvivesLossOfOneTower(t *testing.T) {
 	m := newMesh(t)
 	first, sub, pub := m.tower, m.tower.Sub(), m.tower.Pub()
 	m.config.Tower.Sub, m.config.Tower.Pub = "tcp://127.0.0.1:*", "tcp://127.0.0.1:*"

@@ -120,7 +120,7 @@ func TestCommandsWorkWithDefaults(t *testing.T) {
 
 // A mesh works on IPv6 alone. On a kernel without IPv6 there is nothing to test; package zmtp tests the endpoints
 // themselves.
-func TestIPv6(t *testing.T) {
+func TestMeshWorksOnIPv6(t *testing.T) {
 	if !inOwnNetwork(t) {
 		return
 	}

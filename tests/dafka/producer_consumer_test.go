@@ -233,7 +233,7 @@ func TestSequencesAreNotReusedAfterKill(t *testing.T) {
 }
 
 // A consumer so slow that most messages are dropped still gets every record once and in order.
-func TestSlowConsumer(t *testing.T) {
+func TestSlowConsumerGetsEveryRecord(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.HighWatermark = 50 })
 	c := m.consumer("letters", func(c *dafka.Config) { c.Consumer.HighWatermark = 1 })

@@ -54,7 +54,7 @@ func (m *mesh) finish(p *dafka.Producer) {
 
 // This is the C implementation's own test: two records are published before the store starts and a third afterwards.
 // The producer exits when all are acknowledged, and a later consumer gets them from the store.
-func TestStore(t *testing.T) {
+func TestStoreServesLateConsumer(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("hello")
 	m.publish(p, 0, 2)
@@ -79,7 +79,7 @@ func TestConsumeManyRecordsOfClosedProducer(t *testing.T) {
 }
 
 // A producer resends more unacknowledged records than the C implementation can without corrupting their contents.
-func TestLateStore(t *testing.T) {
+func TestProducerResendsToLateStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 3000)
@@ -265,7 +265,7 @@ func TestKilledBeforeAck(t *testing.T) {
 }
 
 // A consumer that starts at the earliest record skips what retention has deleted, and is notified of the gap.
-func TestRetention(t *testing.T) {
+func TestConsumerSkipsDeletedRecords(t *testing.T) {
 	t.Parallel() // The test waits for a timeout.
 	m := newMesh(t)
 	s := m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.RetentionSize, c.Store.SegmentBytes = 1<<20, 1<<20 })
@@ -407,7 +407,7 @@ func TestStoreCountsMalformedMessages(t *testing.T) {
 
 // A store with a full disk acknowledges nothing but still serves stored records. Once space is free, it stores the
 // rest.
-func TestFullDisk(t *testing.T) {
+func TestFullStoreServesButDoesNotAck(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	s := m.store(disk)

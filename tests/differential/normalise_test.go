@@ -13,7 +13,7 @@ import (
 )
 
 // IDs, ports and times are replaced according to their field; the same number in another field is kept.
-func TestNormalise(t *testing.T) {
+func TestNormalizerReplacesIDsPortsAndTimes(t *testing.T) {
 	id := model.UUID{1}
 	n := newNormalizer("/data", 1234, 1235)
 	now := time.Now().UnixMilli()

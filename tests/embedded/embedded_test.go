@@ -13,7 +13,7 @@ import (
 )
 
 // A record goes in and comes out, with and without a port.
-func TestClient(t *testing.T) {
+func TestEmbeddedBrokerServesClient(t *testing.T) {
 	private, err := broker.Start(t.Context(), broker.Options{Private: true})
 	if err != nil {
 		t.Fatal(err)

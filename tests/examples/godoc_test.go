@@ -14,10 +14,10 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestClientExamples runs the examples in the client packages' documentation. They cannot start a broker
+// TestClientPackageExamplesRun runs the examples in the client packages' documentation. They cannot start a broker
 // themselves, because every user of the client would then download the broker's dependencies. So they name
 // localhost:9092 and end in "Prints:" instead of "Output:", and this test compiles them with both replaced.
-func TestClientExamples(t *testing.T) {
+func TestClientPackageExamplesRun(t *testing.T) {
 	for _, dir := range []string{".", "admin", "cluster", "conn", "consume", "produce"} {
 		t.Run(dir, func(t *testing.T) {
 			program, names := buildExamples(t, filepath.Join(top(t), dir))

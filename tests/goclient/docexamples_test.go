@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestDocExamples runs the programs in docs/go.md and checks their stated output.
-func TestDocExamples(t *testing.T) {
+// TestGoPageProgramsRun runs the programs in docs/go.md and checks their stated output.
+func TestGoPageProgramsRun(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/go.md")
 	if err != nil {

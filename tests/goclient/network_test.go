@@ -78,7 +78,7 @@ func (r *flakyProxy) forward(to, from net.Conn, random *rand.Rand) {
 }
 
 // Over an unreliable network, each record is stored once and delivered once, in order.
-func TestBadNetwork(t *testing.T) {
+func TestBadNetworkLosesAndDuplicatesNothing(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -43,7 +43,7 @@ func gathered(t *testing.T, r *prometheus.Registry) map[string]float64 {
 }
 
 // The metrics observer reports a client's connections, requests and records.
-func TestMetrics(t *testing.T) {
+func TestMetricsObserverReportsActivity(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "auto.create.topics.enable=true", "num.partitions=1")
 	registry := prometheus.NewRegistry()
@@ -96,7 +96,7 @@ func TestMetrics(t *testing.T) {
 }
 
 // A record carries its trace from the sending span to the processing span.
-func TestTrace(t *testing.T) {
+func TestRecordCarriesTraceToConsumer(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "auto.create.topics.enable=true")
 	spans := tracetest.NewInMemoryExporter()

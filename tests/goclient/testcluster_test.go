@@ -54,7 +54,7 @@ type tools struct {
 	consumeTests string
 }
 
-func TestBehaviour(t *testing.T) {
+func TestClientSuitePasses(t *testing.T) {
 	t.Parallel()
 	with := tools{startJava(t), buildConsumeTests(t)}
 	f := func(name string, test func(*testing.T)) {

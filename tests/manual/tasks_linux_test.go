@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-func TestReadme(t *testing.T) {
+func TestReadmeCommandsWork(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {
 		return
@@ -98,7 +98,7 @@ func (o *operator) checkOrders() {
 	o.await("barnabas consume orders --from-beginning -n 1000 | sort -u | wc -l", "1000")
 }
 
-func TestOperateACluster(t *testing.T) {
+func TestOperatingProceduresWork(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {
 		return
@@ -171,7 +171,7 @@ func TestGrowASingleNode(t *testing.T) {
 	o.await("barnabas topic describe orders", "[1 2 3]")
 }
 
-func TestSecureACluster(t *testing.T) {
+func TestSecuringProcedureWorks(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {
 		return

@@ -267,7 +267,7 @@ func count(found [][]string, name string) (n int) {
 	return n
 }
 
-func TestCheckForm(t *testing.T) {
+func TestCheckFormFindsMisusedMetricTypes(t *testing.T) {
 	types := map[string]dto.MetricType{
 		"c_total": dto.MetricType_COUNTER, "g": dto.MetricType_GAUGE, "h_bucket": dto.MetricType_HISTOGRAM, "h_count": dto.MetricType_HISTOGRAM,
 	}

@@ -65,7 +65,7 @@ func controllerSASL() []string {
 }
 
 // A Barnabas broker joins a cluster with Kafka controllers.
-func TestJoinsKafka(t *testing.T) {
+func TestBarnabasJoinsKafkaCluster(t *testing.T) {
 	ports := freePorts(t, 2)
 	dir := t.TempDir()
 	k := startKafka(t, dir, ports[0], kafka.Properties(dir, ports[0], ports[1], controllerSASL()...))
@@ -92,7 +92,7 @@ func TestJoinsKafka(t *testing.T) {
 }
 
 // A Kafka broker joins a cluster with Barnabas controllers.
-func TestKafkaJoins(t *testing.T) {
+func TestKafkaJoinsBarnabasCluster(t *testing.T) {
 	ports := freePorts(t, 7)
 	var seeds []string
 	for i := range 3 {

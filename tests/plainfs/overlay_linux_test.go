@@ -18,7 +18,7 @@ import (
 
 // Topics can be deleted and recreated on data from a container image, although overlayfs cannot rename directories
 // of a lower layer.
-func TestOverlay(t *testing.T) {
+func TestTopicsAreRecreatedOnOverlayfs(t *testing.T) {
 	if !node.OwnMounts(t) {
 		return
 	}

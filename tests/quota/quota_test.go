@@ -129,7 +129,7 @@ func produceFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 }
 
 // A consumer is held to its quota, and gets empty responses when it fetches too early.
-func TestFetchQuota(t *testing.T) {
+func TestConsumerIsHeldToFetchQuota(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "quota.window.num=4")
 	topic(t, n, "t")
@@ -172,7 +172,7 @@ func fetchFor(t *testing.T, n *node.Node, d time.Duration) float64 {
 }
 
 // A client gets the share of request time that its quota allows, as measured by the broker.
-func TestRequestPercentage(t *testing.T) {
+func TestClientIsHeldToRequestPercentage(t *testing.T) {
 	t.Parallel()
 	if node.Peer() {
 		t.Skip("Kafka does not tell the time by the same name")
@@ -208,7 +208,7 @@ func TestRequestPercentage(t *testing.T) {
 }
 
 // Connections from an address above its rate quota are delayed and then closed. Accepted connections work.
-func TestConnectionRate(t *testing.T) {
+func TestConnectionsAboveRateAreClosed(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "quota.window.num=3")
 	q := wire.NewAlterClientQuotasRequest()

@@ -97,8 +97,8 @@ const (
 
 func (w *fixture) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(w.seed, stream)) }
 
-// TestExactlyOnce runs writers and copiers over a broker that is killed.
-func TestExactlyOnce(t *testing.T) {
+// TestExactlyOnceSurvivesBrokerKills runs writers and copiers over a broker that is killed.
+func TestExactlyOnceSurvivesBrokerKills(t *testing.T) {
 	t.Parallel()
 	exactlyOnce(t, 1, node.Start(t, slices.Concat(settings, singleNode)...))
 }

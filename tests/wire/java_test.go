@@ -59,7 +59,7 @@ func samples(t *testing.T, n int) []sample {
 }
 
 // Kafka's own classes read what we write, field by field, and write the same.
-func TestKafkaClasses(t *testing.T) {
+func TestEncodingMatchesKafkasClasses(t *testing.T) {
 	t.Parallel()
 	all := samples(t, 4)
 	var in bytes.Buffer
@@ -213,7 +213,7 @@ func isDefault(v, d reflect.Value) bool {
 }
 
 // Kafka encodes request headers as we do in every version, and agrees on the response header.
-func TestKafkaHeaders(t *testing.T) {
+func TestHeadersMatchKafkasEncoding(t *testing.T) {
 	t.Parallel()
 	client := "a client, é"
 	var headers []wire.RequestHeader

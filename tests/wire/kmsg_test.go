@@ -15,7 +15,7 @@ import (
 
 // kmsg, the codec of franz-go, reads what we write and writes the same, where
 // it has the version.
-func TestKmsg(t *testing.T) {
+func TestEncodingMatchesKmsg(t *testing.T) {
 	t.Parallel()
 	compared, lacking := 0, map[string]bool{}
 	failed := map[string]bool{}

@@ -33,7 +33,7 @@ func parseKey(t *testing.T, text string) zmtp.Key {
 }
 
 // CURVE in both roles and both directions, with messages of all sizes.
-func TestCurve(t *testing.T) {
+func TestCurveInteroperatesWithLibzmq(t *testing.T) {
 	serverPublic, serverSecret := theirKeys(t)
 	clientPublic, clientSecret := theirKeys(t)
 	if got := parseKey(t, serverSecret).Public().String(); got != serverPublic {

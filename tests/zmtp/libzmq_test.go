@@ -226,7 +226,7 @@ func warm(t testing.TB, sub *zmtp.Socket, pub *peer, topic string) {
 }
 
 // Our XPUB reports the same subscriptions as a verbose libzmq XPUB.
-func TestEverySubscription(t *testing.T) {
+func TestXPubReportsEverySubscription(t *testing.T) {
 	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 	endpoint := bind(t, pub)
 	one, two := start(t, "XSUB"), start(t, "XSUB")
@@ -246,7 +246,7 @@ func TestEverySubscription(t *testing.T) {
 }
 
 // The welcome message is the first that a subscriber gets, in both directions.
-func TestWelcome(t *testing.T) {
+func TestWelcomeMessageArrivesFirst(t *testing.T) {
 	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Welcome: []byte("W")})
 	sub := start(t, "SUB")
 	sub.subscribe("W", "a")
@@ -261,7 +261,7 @@ func TestWelcome(t *testing.T) {
 }
 
 // A connecting socket finds a peer that starts late or is restarted, and subscribes again.
-func TestReconnect(t *testing.T) {
+func TestReconnectingSocketResubscribes(t *testing.T) {
 	pub := start(t, "XPUB")
 	endpoint := pub.bind()
 	sub := newSocket(t, zmtp.Options{Kind: zmtp.Sub})
@@ -334,7 +334,7 @@ func eventually(t testing.TB, what string, ok func() bool) {
 }
 
 // Each answers the other's PINGs, and the connection lives through many of them.
-func TestHeartbeats(t *testing.T) {
+func TestHeartbeatsKeepConnectionAlive(t *testing.T) {
 	f := func(name string, heartbeat zmtp.Heartbeat, pongs func(*counting) int64, options ...any) {
 		t.Run(name, func(t *testing.T) {
 			counts := &counting{}
@@ -362,7 +362,7 @@ func TestHeartbeats(t *testing.T) {
 }
 
 // A peer that stops responding is disconnected, and reconnects when it resumes.
-func TestSilentPeer(t *testing.T) {
+func TestSilentPeerIsDisconnected(t *testing.T) {
 	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, Heartbeat: zmtp.Heartbeat{Interval: 50 * time.Millisecond, Timeout: 200 * time.Millisecond}})
 	sub := start(t, "SUB")
 	sub.subscribe("a")
@@ -375,7 +375,7 @@ func TestSilentPeer(t *testing.T) {
 }
 
 // A stalled subscriber fills only its own queue, and does not affect others.
-func TestStalledSubscriber(t *testing.T) {
+func TestStalledSubscriberDoesNotAffectOthers(t *testing.T) {
 	const count, highWater = 150_000, 10_000
 	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub, SendHighWater: highWater})
 	endpoint := bind(t, pub)
@@ -438,7 +438,7 @@ func numbered(topic string, n int) []byte {
 
 // A receiver that does not read stops the sender through TCP, not through memory;
 // what then arrives is in order.
-func TestFullInbox(t *testing.T) {
+func TestFullInboxBlocksSender(t *testing.T) {
 	pub := start(t, "XPUB", zmqXPubNoDrop, 1)
 	sub := newSocket(t, zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: 500})
 	subscribe(t, sub, "a")
@@ -488,7 +488,7 @@ func TestManyToLibzmq(t *testing.T) {
 }
 
 // IPv6, and an endpoint that is given up and taken again.
-func TestIPv6(t *testing.T) {
+func TestIPv6EndpointCanBeReconnected(t *testing.T) {
 	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 	endpoint, err := pub.Bind("tcp://[::1]:*")
 	if err != nil {

@@ -6,7 +6,7 @@ import (
 )
 
 // The verdict and the last lines follow from the events of `go test -json`.
-func TestReport(t *testing.T) {
+func TestReportSummarizesTestEvents(t *testing.T) {
 	const (
 		ok   = `{"Action":"pass","Package":"p","Elapsed":1}` + "\n"
 		fail = `{"Action":"output","Package":"p","Test":"TestX","Output":"x_test.go:3: wrong\n"}` + "\n" + `{"Action":"fail","Package":"p","Test":"TestX"}` + "\n"
@@ -48,7 +48,7 @@ func TestReport(t *testing.T) {
 }
 
 // Goroutines with the same stack are shown once.
-func TestDistinct(t *testing.T) {
+func TestIdenticalStacksAreShownOnce(t *testing.T) {
 	const (
 		one = "goroutine 7 [select]:\np.wait(0xc000, 0x1)\n\t/p/wait.go:12 +0x25\ncreated by p.start in goroutine 1\n\n"
 		two = "goroutine 8 [select, 2 minutes]:\np.wait(0xc008, 0x2)\n\t/p/wait.go:12 +0x25\ncreated by p.start in goroutine 3\n\n"

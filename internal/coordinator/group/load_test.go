@@ -49,7 +49,7 @@ func TestUnknownRecordTypesAreSkipped(t *testing.T) {
 }
 
 // Values of future versions are skipped, and malformed ones are an error.
-func TestUnreadableRecords(t *testing.T) {
+func TestLoadSkipsFutureRecordsAndRejectsMalformed(t *testing.T) {
 	f := func(name string, key wire.CoordinatorKey, value []byte, want error) {
 		t.Helper()
 		k, err := wire.AppendCoordinatorKey(nil, key)

@@ -21,7 +21,7 @@ var rewriteState = flag.Bool("rewrite-state", false, "rewrite testdata/kafka-4.4
 
 // testdata/kafka-4.4.0.log holds the partitions of __transaction_state, concatenated, as Kafka 4.4.0 wrote them for
 // the scripts in testdata/kafka. The machine must load it, and would write the same bytes for each record.
-func TestLoadKafka(t *testing.T) {
+func TestLoadsTransactionLogWrittenByKafka(t *testing.T) {
 	log, err := os.ReadFile("testdata/kafka-4.4.0.log")
 	if err != nil {
 		t.Fatal(err)

@@ -30,7 +30,7 @@ func TestConsumerDeliversOldAndLiveRecordsInOrder(t *testing.T) {
 	c.expectEffects()
 }
 
-func TestReset(t *testing.T) {
+func TestResetPolicyChoosesFirstFetch(t *testing.T) {
 	f := func(o ConsumerOptions, m *Message, want ...string) {
 		t.Helper()
 		c := newConsumerTest(t, o)
@@ -102,7 +102,7 @@ func TestSubscriptionMatchesTopicPrefix(t *testing.T) {
 	f(ConsumerOptions{Siblings: true}, "", `deliver id/P 0 "0"`, `deliver idle/P 0 "0"`, `deliver other/P 0 "0"`)
 }
 
-func TestUnsubscribe(t *testing.T) {
+func TestUnsubscribeStopsDelivery(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest})
 	c.Subscribe(startTime, "b")
 	c.Subscribe(startTime, "a")

@@ -28,7 +28,7 @@ func unhex(t testing.TB, s string) []byte {
 }
 
 // Messages captured from the C implementation are encoded and parsed byte for byte.
-func TestCapturedMessages(t *testing.T) {
+func TestEncodingMatchesCapturedMessages(t *testing.T) {
 	const (
 		producer = "4530303441433442314543413445343341434436383232373238303246333445"
 		consumer = "3032383737463539344637363438434439384535413831314542433432384141"
@@ -67,7 +67,7 @@ func TestCapturedMessages(t *testing.T) {
 }
 
 // The sizes of the captured frames are checked separately, in case the bytes above were shortened by mistake.
-func TestCapturedSizes(t *testing.T) {
+func TestFrameSizesMatchCapturedMessages(t *testing.T) {
 	f := func(size int, m Message) {
 		t.Helper()
 		if got := len(Append(nil, &m)); got != size {
@@ -186,7 +186,7 @@ func TestParseFrames(t *testing.T) {
 	f(ErrTruncated, hello[:2], "")
 }
 
-func TestBeacons(t *testing.T) {
+func TestBeaconsEncodeAndParse(t *testing.T) {
 	b := Beacon{Address: producerID, Port: 49152}
 	if d := cmp.Diff([][]byte{{0x42}, []byte(producerID), {}, unhex(t, "3439313532")}, b.Frames()); d != "" {
 		t.Error(d)
@@ -232,7 +232,7 @@ func TestBeacons(t *testing.T) {
 	f("B", "id", strings.Repeat("h", 300))
 }
 
-func TestTower(t *testing.T) {
+func TestTowerRewritesBeaconHost(t *testing.T) {
 	f := func(own, host, from, want string) {
 		t.Helper()
 		var tower Tower

@@ -301,7 +301,7 @@ func TestProducerFetch(t *testing.T) {
 	expect(t, showAll(p.Drain()))
 }
 
-func TestBackPressure(t *testing.T) {
+func TestPublishFailsWhenBufferIsFull(t *testing.T) {
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 3, MaxBytes: 10})
 	f := func(content string, want error) {
 		t.Helper()
@@ -370,7 +370,7 @@ func TestRecordsAreKeptUntilMinAcks(t *testing.T) {
 	}
 }
 
-func TestResume(t *testing.T) {
+func TestProducerResumesFromSavedState(t *testing.T) {
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{First: 7, Contents: [][]byte{[]byte("7"), []byte("8")}}})
 	if d := p.Deadline(); !d.Equal(startTime) {
 		t.Errorf("the head is due at %v", d)

@@ -201,7 +201,7 @@ func TestWriterSkipsLostRecords(t *testing.T) {
 	w.expectEffects(`K P t 10`)
 }
 
-func TestWriterBounds(t *testing.T) {
+func TestWriterLimitsFetchesAndPartitions(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{MaxPartitions: 1, HeadRequestInterval: time.Hour}, nil, nil)
 	w.receive(0, record(Head, "t", "P", "t", MaxSequence), "")
 	w.receive(0, record(Record, "t", "Q", "t", 0), "")
@@ -243,7 +243,7 @@ func (r readerTest) expectEffects(limit int, want ...string) {
 	expect(r.t, append(got, showAll(r.Drain())...), want...)
 }
 
-func TestReader(t *testing.T) {
+func TestReaderServesRequestedRecords(t *testing.T) {
 	r := readerTest{t, NewReader(ReaderOptions{Address: "R", Writer: "W", MaxRequesters: 3})}
 	r.Handle(fetch("P", "C", "id", 0, 1))
 	r.SetRange(0, Partition{"id", "P"}, 0, 0, 5)

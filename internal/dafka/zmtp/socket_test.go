@@ -319,7 +319,7 @@ func TestReceiveReturnsOnCancelOrClose(t *testing.T) {
 	}
 }
 
-func TestEndpoints(t *testing.T) {
+func TestEndpointsBindAndUnbind(t *testing.T) {
 	s := open(t, Options{Kind: Pub})
 	good := func(endpoint, want string) {
 		t.Helper()
@@ -358,7 +358,7 @@ func TestEndpoints(t *testing.T) {
 }
 
 // Connections beyond MaxPeers are closed immediately, and a closed connection frees its slot.
-func TestMaxPeers(t *testing.T) {
+func TestConnectionsBeyondMaxPeersAreClosed(t *testing.T) {
 	pub := open(t, Options{Kind: XPub, MaxPeers: 2})
 	endpoint := bind(t, pub)
 	var rs []rawPeer
@@ -380,7 +380,7 @@ func TestMaxPeers(t *testing.T) {
 }
 
 // Concurrent senders, subscribers and reconnections do not interfere with each other.
-func TestConcurrentUse(t *testing.T) {
+func TestSocketIsSafeForConcurrentUse(t *testing.T) {
 	pub := open(t, Options{Kind: XPub})
 	endpoint := bind(t, pub)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -99,7 +99,7 @@ func TestReconnectBackoffDoubles(t *testing.T) {
 }
 
 // A peer that does not complete the handshake in time is disconnected.
-func TestHandshakeTimeout(t *testing.T) {
+func TestSlowHandshakeIsDisconnected(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: Pub}))
 		defer closeNow(t, pub)
@@ -214,7 +214,7 @@ func TestCloseWaitsForLingerTime(t *testing.T) {
 }
 
 // On Disconnect a publisher first sends its queue, and a subscriber closes immediately.
-func TestDisconnect(t *testing.T) {
+func TestDisconnectFlushesOnlyPublishers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: XSub}))
 		defer closeNow(t, sub)
@@ -245,7 +245,7 @@ func TestDisconnect(t *testing.T) {
 }
 
 // IPv6 addresses are in brackets, and a bound endpoint can be connected to.
-func TestIPv6(t *testing.T) {
+func TestIPv6EndpointsBindAndConnect(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		const endpoint = "tcp://[fe80::1%eth0]:5556"
 		pub := New(m.options(Options{Kind: XPub}))

@@ -26,7 +26,7 @@ empty =
 last/one = x=y "z"
 `
 
-func TestGet(t *testing.T) {
+func TestGetFindsValueByPath(t *testing.T) {
 	root, err := Parse([]byte(example))
 	if err != nil {
 		t.Fatal(err)
@@ -54,7 +54,7 @@ func TestGet(t *testing.T) {
 	}
 }
 
-func TestErrors(t *testing.T) {
+func TestParseErrorsNameLineAndReason(t *testing.T) {
 	f := func(text string, line int, why string) {
 		t.Helper()
 		_, err := Parse([]byte(text))
@@ -78,7 +78,7 @@ func TestErrors(t *testing.T) {
 	f("é = 1", 1, "")
 }
 
-func TestAppendText(t *testing.T) {
+func TestAppendTextFormatsSections(t *testing.T) {
 	root, err := Parse([]byte(example))
 	if err != nil {
 		t.Fatal(err)

@@ -56,7 +56,7 @@ func configChange(of metadata.Resource, keys ...string) ConfigChange {
 }
 
 // Each operation has the expected effect on a topic config, and a resource changes atomically.
-func TestAlterTopic(t *testing.T) {
+func TestTopicConfigChangesApplyAtomically(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(topicSpec("t"))
 	f := func(message string, want map[string]string, keys ...string) {
@@ -118,7 +118,7 @@ func TestRecordsOfUnchangedConfigs(t *testing.T) {
 }
 
 // A broker rejects invalid changes to its own config, and any change to another broker's.
-func TestAlterBroker(t *testing.T) {
+func TestInvalidBrokerConfigChangesAreRejected(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	f := func(name, want string, keys ...string) {
 		t.Helper()
@@ -188,7 +188,7 @@ func TestTooManyConfigs(t *testing.T) {
 	}
 }
 
-func TestUpdateFeatures(t *testing.T) {
+func TestFeatureUpdatesAreValidated(t *testing.T) {
 	c := newCluster(t, 1)
 	f := func(name string, level int16, how UpgradeType, want string) {
 		t.Helper()
@@ -247,7 +247,7 @@ func TestUpdateFeatures(t *testing.T) {
 	}
 }
 
-func TestCreatePartitions(t *testing.T) {
+func TestCreatePartitionsValidatesAndAssignsReplicas(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	c.create(TopicSpec{Name: "t", Partitions: 1, Replication: 2})
 	f := func(m PartitionIncrease, want error, replicas ...[]model.NodeID) {

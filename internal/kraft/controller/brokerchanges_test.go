@@ -93,7 +93,7 @@ func (l *sessionCluster) alter(leader model.NodeID, p *metadata.Partition, isr .
 
 // Nothing is committed below min.insync.replicas, so a replica that leaves the ISR then stays eligible (KIP-966),
 // unless it may have lost records.
-func TestEligibleLeaders(t *testing.T) {
+func TestReplicaLeavingISRBelowMinimumStaysEligible(t *testing.T) {
 	l := threeReplicas(t)
 	l.expectLeadership("new", leadership{Leader: 2, ISR: ids(2, 3, 1)})
 	l.fence(2)
@@ -213,7 +213,7 @@ func TestELRAfterBrokerRestart(t *testing.T) {
 	stopped("controlled shutdown, then a disk was added", false, ids(3), model.UUID{33})
 }
 
-func TestAlterPartition(t *testing.T) {
+func TestAlterPartitionValidatesISRChanges(t *testing.T) {
 	f := func(what string, want wire.ErrorCode, change func(*wire.AlterPartitionRequest, *wire.AlterPartitionRequestPartitionData)) {
 		t.Helper()
 		l := threeReplicas(t)

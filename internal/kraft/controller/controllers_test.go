@@ -26,7 +26,7 @@ func (c *testCluster) registerController(id byte, more ...string) wire.ErrorCode
 
 // A dedicated Barnabas controller is unregistered as a broker, unless that would lose replicas. A Kafka controller
 // may have both roles.
-func TestControllerRegistration(t *testing.T) {
+func TestDedicatedControllerIsUnregisteredAsBroker(t *testing.T) {
 	c := newCluster(t)
 	for id := range byte(3) {
 		c.register(registrationRequest(2+id), noSession)

@@ -36,7 +36,7 @@ func (c *testCluster) expectProducers(topic, want string, partitions int) {
 }
 
 // Each producer is permanently assigned the next partition.
-func TestDafkaProducers(t *testing.T) {
+func TestEachDafkaProducerGetsNextPartition(t *testing.T) {
 	c := newCluster(t, 1)
 	ok := func(err error) {
 		t.Helper()

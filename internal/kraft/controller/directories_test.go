@@ -151,7 +151,7 @@ func TestReplicaFoundUnderNewDirectoryID(t *testing.T) {
 }
 
 // A replica whose log has failed loses leadership and does not enter the ELR. The last ISR member is left unchanged.
-func TestLostReplica(t *testing.T) {
+func TestReplicaWithFailedLogLosesLeadership(t *testing.T) {
 	l := newSessionCluster(t, 1, 2)
 	feature := wire.NewFeatureLevelRecord()
 	feature.Name, feature.FeatureLevel = ELRVersion, 1

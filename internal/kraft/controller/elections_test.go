@@ -27,7 +27,7 @@ func (c *testCluster) fence(id model.NodeID) {
 	c.apply([]metadata.Record{{Message: m}})
 }
 
-func TestElectLeaders(t *testing.T) {
+func TestElectLeadersChoosesLeaderOrReportsError(t *testing.T) {
 	never := func(model.Partition) bool { return false }
 	f := func(what string, e Election, prepare func(*testCluster), broken func(model.Partition) bool, want error, wantLeader model.NodeID, wantISR ...model.NodeID) {
 		t.Helper()
@@ -78,7 +78,7 @@ type partitionState struct {
 	Leader                          model.NodeID
 }
 
-func TestReassign(t *testing.T) {
+func TestReassignValidatesAndChangesReplicas(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	c.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, []model.NodeID{1}}}})
 	ids := func(list ...model.NodeID) []model.NodeID { return list }
@@ -111,7 +111,7 @@ func TestReassign(t *testing.T) {
 
 // An unregistered broker leaves the cluster and its ISRs. Where it was the last ISR member, it moves to the ELR.
 // This node cannot unregister itself.
-func TestUnregister(t *testing.T) {
+func TestUnregisteredBrokerLeavesISRs(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	c.create(
 		TopicSpec{Name: "shared", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, []model.NodeID{2, 1}}}},

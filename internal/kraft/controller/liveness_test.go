@@ -71,7 +71,7 @@ func (c *testCluster) partition() *metadata.Partition {
 	return c.tracker.Image().Topic("t").Partitions[0]
 }
 
-func TestHeartbeat(t *testing.T) {
+func TestHeartbeatControlsBrokerFencing(t *testing.T) {
 	l := newSessionCluster(t)
 	l.register(registrationRequest(1), noSession)
 	f := func(what string, got, want *wire.BrokerHeartbeatResponse, live ...model.NodeID) {
@@ -154,7 +154,7 @@ func TestNewControllerWaitsFullSession(t *testing.T) {
 }
 
 // A broker in controlled shutdown hands off its leadership, and may stop once all other brokers have seen that.
-func TestControlledShutdown(t *testing.T) {
+func TestControlledShutdownHandsOffLeadership(t *testing.T) {
 	l := newSessionCluster(t, 1, 2, 3)
 	l.create(topicOn(2, 3, 1))
 	f := func(what string, stop bool, leader model.NodeID) {
@@ -176,7 +176,7 @@ func TestControlledShutdown(t *testing.T) {
 }
 
 // In a rolling restart, each broker's shutdown waits for the previous broker. If all brokers stop, none waits.
-func TestRollingRestart(t *testing.T) {
+func TestRollingRestartWaitsForPreviousBroker(t *testing.T) {
 	l := threeReplicas(t)
 	stop := func(id model.NodeID) bool {
 		l.heartbeat(id, wantShutDown)

@@ -82,7 +82,7 @@ func TestInvalidQuotasAreRejected(t *testing.T) {
 }
 
 // Changes are independent of each other. If an entity is repeated, its first change is applied.
-func TestQuotaChanges(t *testing.T) {
+func TestQuotaChangesApplyIndependently(t *testing.T) {
 	u, c := quotaName("user", "u"), quotaName("client-id", "c")
 	entity := quota.Entity{User: quota.Named("u"), Client: quota.Named("c")}
 	image, errs := alter(
@@ -123,7 +123,7 @@ func TestTooManyQuotas(t *testing.T) {
 	}
 }
 
-func TestQuotaFilter(t *testing.T) {
+func TestQuotaFilterMatchesEntities(t *testing.T) {
 	type part struct {
 		entityType string
 		match      int8

@@ -32,7 +32,7 @@ func (c *testCluster) register(q *wire.BrokerRegistrationRequest, hasSession fun
 	return resp
 }
 
-func TestBrokerRegistration(t *testing.T) {
+func TestBrokerRegistrationIsValidated(t *testing.T) {
 	f := func(what string, want wire.ErrorCode, change func(*wire.BrokerRegistrationRequest)) {
 		t.Helper()
 		c := newCluster(t)

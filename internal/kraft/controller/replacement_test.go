@@ -14,7 +14,7 @@ import (
 
 // The replicas of a broker that stays down are rebuilt in other racks, evenly and a few at a time. No replica is
 // removed before its replacement is in sync.
-func TestReplaceBroker(t *testing.T) {
+func TestReplicasOfDownBrokerAreRebuilt(t *testing.T) {
 	l := newSessionCluster(t)
 	for id, rack := range []string{"a", "b", "c", "c", "c"} {
 		q := registrationRequest(byte(id + 1))

@@ -8,7 +8,7 @@ import (
 )
 
 // The expected errors were recorded from Apache Kafka 4.4.0.
-func TestAlterScram(t *testing.T) {
+func TestAlterScramReturnsKafkasErrors(t *testing.T) {
 	tracker := newCluster(t).tracker
 	type change struct {
 		user       string

@@ -173,7 +173,7 @@ func TestInvalidTopicsAreRejected(t *testing.T) {
 }
 
 // A created topic is in the image as requested, with evenly spread leaders and the brokers' directories.
-func TestAssignments(t *testing.T) {
+func TestCreatedTopicHasExpectedAssignment(t *testing.T) {
 	c := newCluster(t, 1, 2, 3)
 	f := func(name string, s TopicSpec, want ...[]model.NodeID) {
 		t.Helper()

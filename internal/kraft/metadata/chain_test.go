@@ -8,7 +8,7 @@ import (
 )
 
 // In a chain each replica fetches from its predecessor. A replica outside the ISR fetches from the tail.
-func TestChainOrder(t *testing.T) {
+func TestChainReplicaFetchesFromPredecessor(t *testing.T) {
 	p := &Partition{Leader: 3, Replicas: []model.NodeID{1, 2, 3, 4, 5}, ISR: []model.NodeID{5, 1, 3}}
 	if got := p.Chain(); !slices.Equal(got, []model.NodeID{3, 1, 5}) {
 		t.Error(got)

@@ -102,7 +102,7 @@ func apply(t *testing.T, records ...Record) *Image {
 }
 
 // Each record type has the expected effect on the image.
-func TestApplyRecords(t *testing.T) {
+func TestEachRecordTypeUpdatesImage(t *testing.T) {
 	f := func(name string, want any, get func(*Image) any, records ...Record) {
 		t.Helper()
 		if diff := cmp.Diff(want, get(apply(t, records...))); diff != "" {

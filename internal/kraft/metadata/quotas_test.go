@@ -27,7 +27,7 @@ func randomQuotaRecord(rng *rand.Rand) Record {
 	return Record{Message: QuotaRecord(e, fmt.Sprint("key", rng.IntN(2)), value)}
 }
 
-func TestQuotas(t *testing.T) {
+func TestQuotaRecordsSetAndRemoveQuotas(t *testing.T) {
 	user, pair := quota.Entity{User: quota.Named("u")}, quota.Entity{User: quota.Default(), Client: quota.Named("c")}
 	set := func(e quota.Entity, key string, v float64) Record { return Record{Message: QuotaRecord(e, key, &v)} }
 	unset := func(e quota.Entity, key string) Record { return Record{Message: QuotaRecord(e, key, nil)} }
@@ -46,7 +46,7 @@ func TestQuotas(t *testing.T) {
 }
 
 // Each quota kind has its own limits, and IP entities are not among those of users and clients.
-func TestQuotaLimits(t *testing.T) {
+func TestQuotaLimitsAreSeparateByKind(t *testing.T) {
 	user := quota.Entity{User: quota.Named("u")}
 	i := apply(
 		t,
@@ -78,7 +78,7 @@ func TestUnknownQuotaEntityIsRetained(t *testing.T) {
 }
 
 // The delta reports a quota change, and the previous image is not modified.
-func TestQuotaDelta(t *testing.T) {
+func TestDeltaReportsQuotaChange(t *testing.T) {
 	e := quota.Entity{Client: quota.Named("c")}
 	k := NewTracker(apply(t, Record{Message: QuotaRecord(e, "x", new(1.0))}))
 	d, err := k.Apply(10, []Record{{Message: QuotaRecord(e, "x", new(2.0))}})

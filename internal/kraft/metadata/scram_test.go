@@ -8,7 +8,7 @@ import (
 )
 
 // ScramUsers lists the current credentials, including those that Kafka wrote.
-func TestScramUsers(t *testing.T) {
+func TestScramUsersListsCurrentCredentials(t *testing.T) {
 	tracker := NewTracker(Empty())
 	add := func(name string, mechanism int8, iterations int32) Record {
 		r := wire.NewUserScramCredentialRecord()

@@ -317,7 +317,7 @@ func TestQuorumGrowsToThreeAndFiveVoters(t *testing.T) {
 }
 
 // A failed leader is replaced, and rejoins as a follower when it is back.
-func TestLeaderFailover(t *testing.T) {
+func TestFailedLeaderIsReplacedAndRejoins(t *testing.T) {
 	f := func(n int, die func(*clusterNode), maxOutage time.Duration) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {

@@ -105,7 +105,7 @@ func TestUnpublishedImagesAreBounded(t *testing.T) {
 	})
 }
 
-func TestAwaitOffset(t *testing.T) {
+func TestAwaitOffsetBlocksUntilPublished(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		open := make(chan struct{})
 		close(open)
@@ -148,7 +148,7 @@ func TestSoleVoterRejectsUnknownCandidate(t *testing.T) {
 }
 
 // A sole voter is the leader, and has no other leader to send requests to.
-func TestSoleVoter(t *testing.T) {
+func TestSoleVoterIsLeader(t *testing.T) {
 	n := mustStart(t, vfs.NewMem())
 	if leader, epoch := n.Leader(); leader != 1 || epoch != 1 {
 		t.Error(leader, epoch)

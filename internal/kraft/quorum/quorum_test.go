@@ -187,7 +187,7 @@ func TestEpochSurvivesALostState(t *testing.T) {
 }
 
 // Snapshots are written, the log before them is deleted, and a restart restores the same image.
-func TestSnapshots(t *testing.T) {
+func TestRestartRestoresImageFromSnapshot(t *testing.T) {
 	mem := vfs.NewMem()
 	small := func(o *Options) { o.SnapshotBytes = 4000 }
 	n := mustStart(t, mem, small)
@@ -218,7 +218,7 @@ func TestSnapshots(t *testing.T) {
 }
 
 // A torn tail is truncated, and the acknowledged changes before it survive.
-func TestTornTail(t *testing.T) {
+func TestTornTailIsTruncated(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetCapacity(8 << 20) // No space for a reserve, which costs time to clone.
 	n := mustStart(t, mem)
@@ -344,7 +344,7 @@ func TestUnknownRecordsAreRejected(t *testing.T) {
 }
 
 // An incomplete snapshot is ignored.
-func TestTornSnapshot(t *testing.T) {
+func TestIncompleteSnapshotIsIgnored(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
 	n.mustCreate(t, "a", 1)
@@ -450,7 +450,7 @@ func TestCancelledProposalIsNotEvaluated(t *testing.T) {
 }
 
 // On a full disk the reserve is released. Once that is used up too, changes are rejected but the node keeps running.
-func TestDiskFull(t *testing.T) {
+func TestFullDiskRejectsChangesWithoutStopping(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
 	mem.SetCapacity(16<<20 + 1<<20) // The reserve plus 1 MiB.
@@ -508,7 +508,7 @@ func TestFailedDiskIsFatal(t *testing.T) {
 }
 
 // Lost data below the synced offset is not mistaken for a torn tail, and the log is left unmodified.
-func TestDamagedLog(t *testing.T) {
+func TestDamagedLogIsNotMistakenForTornTail(t *testing.T) {
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
 	n.mustCreate(t, "a", 1)

@@ -14,7 +14,7 @@ import (
 )
 
 // A snapshot is written once the interval has passed, however small the log, if anything has changed.
-func TestSnapshotInterval(t *testing.T) {
+func TestSnapshotIsWrittenAfterInterval(t *testing.T) {
 	at := time.Unix(1_700_000_000, 0)
 	n := mustStart(t, vfs.NewMem(), func(o *Options) {
 		o.Now, o.SnapshotInterval = func() time.Time { return at }, time.Hour

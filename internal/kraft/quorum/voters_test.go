@@ -14,7 +14,7 @@ import (
 )
 
 // The quorum has one, three or five voters. Other sizes are only transitional.
-func TestNextVoters(t *testing.T) {
+func TestQuorumSettlesAtOneThreeOrFiveVoters(t *testing.T) {
 	f := func(voters, candidates, want string) {
 		t.Helper()
 		list := func(s string) (out []raft.Voter) {
@@ -61,7 +61,7 @@ func isVoter(leader, m *clusterNode) bool {
 }
 
 // A voter is removed if another node can replace it, or if it is gone.
-func TestRemoveVoter(t *testing.T) {
+func TestVoterIsRemovedIfReplaceableOrGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 4, nil)
 		c.awaitVoters(3)

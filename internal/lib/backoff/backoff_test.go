@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestDelay(t *testing.T) {
+func TestDelayGrowsExponentiallyToLimit(t *testing.T) {
 	for failures, want := range map[int]time.Duration{0: Initial, 2: 4 * Initial, 4: time.Second, 1 << 30: time.Second} {
 		for range 100 {
 			if d := Delay(failures); d < want*79/100 || d > want*121/100 {
@@ -15,7 +15,7 @@ func TestDelay(t *testing.T) {
 	}
 }
 
-func TestSchedule(t *testing.T) {
+func TestScheduleGroupsRetries(t *testing.T) {
 	var s Schedule
 	now := time.Unix(0, 0)
 	late := s.Next(now, 5)

@@ -12,7 +12,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 )
 
-func TestReader(t *testing.T) {
+func TestReaderDecodesByByteOrderMark(t *testing.T) {
 	f := func(in, want string) {
 		t.Helper()
 		for _, r := range []io.Reader{bytes.NewReader([]byte(in)), iotest.OneByteReader(bytes.NewReader([]byte(in)))} {
@@ -36,7 +36,7 @@ func TestReader(t *testing.T) {
 	}
 }
 
-func TestTruncatedUTF16(t *testing.T) {
+func TestTruncatedUTF16IsRejected(t *testing.T) {
 	for _, in := range []string{"\xff\xfe\n", "\xfe\xff\x00a\x00\n\x00", "\xff\xfea\x00b"} {
 		if got, err := io.ReadAll(NewReader(iotest.OneByteReader(strings.NewReader(in)))); !errors.Is(err, ErrTruncated) {
 			t.Errorf("%q: %q %v", in, got, err)
@@ -53,7 +53,7 @@ func TestInteractiveInputIsNotDelayed(t *testing.T) {
 	}
 }
 
-func TestText(t *testing.T) {
+func TestTextStripsMarkAndRejectsUTF16(t *testing.T) {
 	if text, err := Text([]byte("\ufeffa=b")); string(text) != "a=b" || err != nil {
 		t.Errorf("%q %v", text, err)
 	}

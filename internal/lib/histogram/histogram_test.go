@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestDurations(t *testing.T) {
+func TestDurationsAreCountedInBuckets(t *testing.T) {
 	var h Durations
 	for _, d := range []time.Duration{-time.Hour, 0, 50 * time.Microsecond, 51 * time.Microsecond, time.Second, time.Hour} {
 		h.Observe(d)
@@ -28,7 +28,7 @@ func TestDurations(t *testing.T) {
 }
 
 // Each bucket bound is two to three times the previous one.
-func TestBounds(t *testing.T) {
+func TestBucketBoundsGrowTwoToThreeTimes(t *testing.T) {
 	for i, b := range bounds[1:] {
 		if f := b.Seconds() / bounds[i].Seconds(); f < 1.9 || f > 3.1 || math.IsNaN(f) {
 			t.Errorf("%v after %v", b, bounds[i])

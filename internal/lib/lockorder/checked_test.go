@@ -15,7 +15,7 @@ type locks struct {
 	log             Mutex[Log]
 }
 
-func TestOrder(t *testing.T) {
+func TestLockOrderViolationsPanic(t *testing.T) {
 	// f checks that do panics with a message containing the words, or does not panic if there are none.
 	f := func(name string, do func(*locks), words ...string) {
 		t.Helper()

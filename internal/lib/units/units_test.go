@@ -25,7 +25,7 @@ func TestParseBytes(t *testing.T) {
 	f("Inf", -1)
 }
 
-func TestFormatBytes(t *testing.T) {
+func TestFormatBytesUsesBinaryUnits(t *testing.T) {
 	f := func(n float64, want string) {
 		t.Helper()
 		if got := FormatBytes(n); got != want {

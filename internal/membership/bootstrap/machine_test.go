@@ -48,7 +48,7 @@ func TestWaitingNodeExplainsWhy(t *testing.T) {
 }
 
 // A status request survives encoding, and a malformed one is rejected.
-func TestRequestEncoding(t *testing.T) {
+func TestStatusRequestSurvivesEncoding(t *testing.T) {
 	me := bootstrap.Status{Incarnation: "a", Address: "10.0.0.1:9092", Promise: &bootstrap.Promise{Cluster: "x", Self: 2}}
 	q, err := bootstrap.EncodeRequest(me)
 	if err != nil || !bootstrap.IsRequest(q) {

@@ -68,7 +68,7 @@ func TestDiskSpeedFindings(t *testing.T) {
 }
 
 // A measurement leaves no file behind.
-func TestMeasureDisk(t *testing.T) {
+func TestDiskMeasurementLeavesNoFile(t *testing.T) {
 	dir := t.TempDir()
 	m, err := measureDisk(dir)
 	if err != nil || m.syncs == 0 || m.median <= 0 || m.p99 < m.median {
@@ -82,7 +82,7 @@ func TestMeasureDisk(t *testing.T) {
 	}
 }
 
-func TestClockJump(t *testing.T) {
+func TestClockJumpIsReported(t *testing.T) {
 	c := startClock()
 	later := c.monotonic.Add(3 * time.Second)
 	if j := c.jump(later); j != 0 {

@@ -2,7 +2,7 @@ package doctor
 
 import "testing"
 
-func TestMountOf(t *testing.T) {
+func TestMountOfFindsFileSystemOfDirectory(t *testing.T) {
 	const mounts = `22 1 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 rw
 30 22 0:25 / /dev/shm rw,nosuid - tmpfs tmpfs rw
 40 22 8:17 / /data rw,relatime shared:9 - ext4 /dev/sdb1 rw,barrier=0

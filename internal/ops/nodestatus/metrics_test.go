@@ -21,7 +21,7 @@ process_open_fds 1.2e+02
 	}
 }
 
-func TestMetricsURL(t *testing.T) {
+func TestMetricsURLIsDerivedFromListenAddress(t *testing.T) {
 	f := func(listen, address, want string) {
 		t.Helper()
 		if got, err := metricsURL(listen, address); got != want || (err == nil) != (want != "") {

@@ -17,7 +17,7 @@ func (f fixedResponse) Do(context.Context, wire.Request) (wire.Response, error) 
 	return f.Response, nil
 }
 
-func TestUnwritableNodes(t *testing.T) {
+func TestNodeWithoutWritableLogDirIsUnwritable(t *testing.T) {
 	r := wire.NewDescribeQuorumResponse()
 	wire.Extend(&wire.Extend(&r.Topics).Partitions)
 	for id, dirs := range map[int32][]health.LogDir{

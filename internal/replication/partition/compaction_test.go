@@ -198,7 +198,7 @@ func TestCompactedTopicsNeedKeys(t *testing.T) {
 }
 
 // The delay is how far the oldest uncompacted record is past max.compaction.lag.ms.
-func TestCompactionDelay(t *testing.T) {
+func TestCompactionDelayCountsFromMaxLag(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os", "cleanup.policy", "compact", "max.compaction.lag.ms", "60000"))
 	if _, err := p.Append(keyedBatch(t, record.BuilderOptions{}, "a=1", "a=2"), true, now); err != nil {
 		t.Fatal(err)

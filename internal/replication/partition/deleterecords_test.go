@@ -78,7 +78,7 @@ func TestDeleteRecordsWakesFetches(t *testing.T) {
 }
 
 // The deadline is the first moment at which retention.ms deletes something.
-func TestRetentionDeadline(t *testing.T) {
+func TestRetentionDeadlineIsFirstExpiry(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "retention.ms", "1000"))
 	f := func(want int64, wantOK bool) {
 		t.Helper()
@@ -107,7 +107,7 @@ func TestRetentionDeadline(t *testing.T) {
 }
 
 // Only sealed, committed segments of topics with cleanup.policy=delete may be deleted to free space.
-func TestDeletableSegment(t *testing.T) {
+func TestOnlySealedCommittedSegmentsAreDeletable(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	f := func(want bool) {
 		t.Helper()

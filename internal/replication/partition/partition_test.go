@@ -287,7 +287,7 @@ func TestRetentionDoesNotBlockAppends(t *testing.T) {
 }
 
 // Each kind of write error is reported correctly, and only disk failures take the partition offline for good.
-func TestWriteErrors(t *testing.T) {
+func TestOnlyDiskFailuresTakePartitionOffline(t *testing.T) {
 	f := func(name string, kind vfs.OpKind, failure, want error, usable bool) {
 		t.Helper()
 		failing := false

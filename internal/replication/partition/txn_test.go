@@ -84,7 +84,7 @@ func TestAbortedTransactionsAreIndexed(t *testing.T) {
 
 // The first write of a transaction needs verification by the coordinator, and a marker invalidates that
 // verification.
-func TestTransactionVerification(t *testing.T) {
+func TestFirstTransactionalWriteNeedsVerification(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	pr := record.Producer{ID: 7}
 	try := func(g producerstate.Guard) error {
@@ -124,7 +124,7 @@ func TestTransactionVerification(t *testing.T) {
 	}
 }
 
-func TestMarkerValidation(t *testing.T) {
+func TestInvalidMarkersAreRejected(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	f := func(m Marker, want error) {
 		t.Helper()
@@ -150,7 +150,7 @@ func TestMarkerValidation(t *testing.T) {
 }
 
 // The oldest open transaction is reported, and the last stable offset is never below the log start offset.
-func TestOldestTransaction(t *testing.T) {
+func TestOldestOpenTransactionIsReported(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	if _, ok := p.OldestTransaction(); ok || p.Stats().OldestTxn != 0 {
 		t.Error("nothing is open")

@@ -107,7 +107,7 @@ func (w *fixture) records(topic string) (n int) {
 	return n
 }
 
-func TestCompaction(t *testing.T) {
+func TestCleanerCompactsOnlyCompactedTopics(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)
 	w.start()
@@ -243,7 +243,7 @@ func TestRecoveryPointIsTakenEarlyForCompaction(t *testing.T) {
 	f("x", 3, false)
 }
 
-func TestDeleteRetention(t *testing.T) {
+func TestTombstonesStayForDeleteRetention(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, append(slices.Clone(compacted), "delete.retention.ms=60000", "min.cleanable.dirty.ratio=0")...)
@@ -704,7 +704,7 @@ func TestCleanerSettings(t *testing.T) {
 }
 
 // The offset map and the buffers have the configured sizes, divided among the threads.
-func TestCleanerMemory(t *testing.T) {
+func TestCleanerMemoryIsDividedAmongThreads(t *testing.T) {
 	reads := 0
 	mem := vfs.NewMem()
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {

@@ -124,7 +124,7 @@ func TestJournalMakesSmallAppendsDurable(t *testing.T) {
 
 // Logs that rely on the journal get recovery points after a minute, or when the journal is large. Other logs get
 // them at the usual interval.
-func TestJournalRotation(t *testing.T) {
+func TestJournaledLogsGetEarlierRecoveryPoints(t *testing.T) {
 	w := newJournalFixture(t)
 	w.create("large", 1)
 	d := w.disks[0]

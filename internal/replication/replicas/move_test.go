@@ -336,7 +336,7 @@ func TestFutureReplicaIsKeptWhenLogFails(t *testing.T) {
 }
 
 // All moves share replica.alter.log.dirs.io.max.bytes.per.second, and a rate of 0 halts them.
-func TestMoveThrottled(t *testing.T) {
+func TestMovesShareOneThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, vfs.NewMem(), "replica.alter.log.dirs.io.max.bytes.per.second=100000")
 		w.paths = []string{"/a", "/b"}

@@ -46,7 +46,7 @@ func (w *fixture) stop() {
 
 // Offline compaction is durable and visible to the broker, after a clean shutdown, after a kill, and in a directory
 // that has only Kafka's checkpoints.
-func TestCompactOffline(t *testing.T) {
+func TestOfflineCompactionIsDurable(t *testing.T) {
 	f := func(name string, end func(w *fixture)) {
 		t.Helper()
 		mem := vfs.NewMem()
@@ -183,7 +183,7 @@ func TestOfflineToolErrors(t *testing.T) {
 }
 
 // Reindexing restores corrupt indexes, including the transaction index, and the broker then starts normally.
-func TestReindexOffline(t *testing.T) {
+func TestOfflineReindexRestoresCorruptIndexes(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=1000", "durability=os", "index.interval.bytes=100")
@@ -250,7 +250,7 @@ func TestReindexOffline(t *testing.T) {
 }
 
 // If reindexing is interrupted, no recovery point vouches for a partly replaced index.
-func TestReindexInterrupted(t *testing.T) {
+func TestInterruptedReindexLeavesNoStaleRecoveryPoint(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)
 	w.start()

@@ -362,7 +362,7 @@ func TestFullDiskRejectsAppendsButServesReads(t *testing.T) {
 }
 
 // Retention by size and by time deletes old segments, and removes their files after file.delete.delay.ms.
-func TestRetention(t *testing.T) {
+func TestRetentionDeletesSegmentsBySizeAndTime(t *testing.T) {
 	w := newFixture(t, vfs.NewMem(), "log.segment.bytes=1048576", "log.segment.delete.delay.ms=60000")
 	w.start()
 	w.create("bytes", 1, "retention.bytes=2000000")
@@ -411,7 +411,7 @@ func TestRetention(t *testing.T) {
 
 // A deleted topic's directory is renamed at once and removed after the delay;
 // the name can be used again at once.
-func TestTopicDeletion(t *testing.T) {
+func TestDeletedTopicIsRenamedThenRemoved(t *testing.T) {
 	w := newFixture(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.start()
 	w.create("x", 2)

@@ -27,7 +27,7 @@ func listWith(acls ...Binding) (l *List) {
 	return l
 }
 
-func TestAuthorize(t *testing.T) {
+func TestAuthorizerAppliesAllowAndDenyACLs(t *testing.T) {
 	t.Parallel()
 	home := Client{"olga", netip.MustParseAddr("127.0.0.1")}
 	inNet := newACL(Allow, "olga", Read, Topic, "net")
@@ -93,7 +93,7 @@ func TestAllowIfNoACL(t *testing.T) {
 	}
 }
 
-func TestAuthorizeAny(t *testing.T) {
+func TestAuthorizeAnyNeedsOneAllowedResource(t *testing.T) {
 	t.Parallel()
 	client := Client{"olga", netip.MustParseAddr("127.0.0.1")}
 	for _, x := range []struct {
@@ -172,7 +172,7 @@ func TestListIsImmutable(t *testing.T) {
 	}
 }
 
-func TestFilter(t *testing.T) {
+func TestFilterSelectsMatchingACLs(t *testing.T) {
 	t.Parallel()
 	l := listWith(newACL(Allow, "olga", Read, Topic, "letters"), newACL(Allow, "olga", Read, Topic, "let*"), newACL(Allow, "olga", Read, Topic, "*"), newACL(Deny, "ivan", Write, Group, "letters"))
 	for want, f := range map[string]Filter{

@@ -77,7 +77,7 @@ func authenticate(t *testing.T, u *Users, m sasl.Mechanism, change func([]byte) 
 
 func unchanged(b []byte) []byte { return b }
 
-func TestMechanisms(t *testing.T) {
+func TestMechanismsAcceptOnlyValidCredentials(t *testing.T) {
 	u := users(t)
 	for _, m := range []func(user, password string) sasl.Mechanism{sasl.Plain, sasl.ScramSHA256, sasl.ScramSHA512} {
 		f := func(user, password, want string) {
@@ -173,7 +173,7 @@ func TestOversizedNonceIsRejected(t *testing.T) {
 }
 
 // librdkafka 2.0 repeats its nonce in the final message.
-func TestRepeatedNonce(t *testing.T) {
+func TestScramAcceptsRepeatedClientNonce(t *testing.T) {
 	u := users(t)
 	for _, password := range []string{"castle", "village"} {
 		d, err := u.Begin(ScramSHA256)

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestVerifyHost(t *testing.T) {
+func TestVerifyHostMatchesCertificateNames(t *testing.T) {
 	f := func(host string, want bool, commonName string, dnsNames []string, ca x509.Certificate) {
 		t.Helper()
 		leaf := &x509.Certificate{Subject: pkix.Name{CommonName: commonName}, DNSNames: dnsNames}

@@ -16,7 +16,7 @@ import (
 
 // testdata was made by keytool of Java 17 and openssl 3: one key in each form.
 
-func TestKeystores(t *testing.T) {
+func TestKeystoresLoadInEveryFormat(t *testing.T) {
 	f := func(s config.TLS, want string) {
 		t.Helper()
 		c, err := load(&s)
@@ -73,7 +73,7 @@ func readText(t testing.TB, file string) string {
 }
 
 // Damaged stores are rejected, wherever the damage is.
-func TestDamagedStores(t *testing.T) {
+func TestDamagedStoresAreRejected(t *testing.T) {
 	for _, file := range []string{"server.p12", "server.jks", "trust.p12", "trust.jks", "server.pem", "encrypted.pem"} {
 		whole := []byte(readText(t, "testdata/"+file))
 		for n := range whole {

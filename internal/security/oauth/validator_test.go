@@ -62,7 +62,7 @@ func (i *issuer) sign(id string, claims map[string]any) string {
 	return text
 }
 
-func TestTokenValidation(t *testing.T) {
+func TestOnlyValidTokensAreAccepted(t *testing.T) {
 	i := newIssuer(t)
 	now := time.Date(2026, 12, 24, 12, 0, 0, 0, time.UTC)
 	j := New(&config.Tokens{

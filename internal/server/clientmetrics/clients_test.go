@@ -29,7 +29,7 @@ func subscription(t *testing.T, name string, configs ...string) *Subscription {
 	return s
 }
 
-func TestSelectors(t *testing.T) {
+func TestSelectorsMatchClientIdentity(t *testing.T) {
 	i := &Identity{Instance: "id", ClientID: "c-1", Software: "apache-kafka-java", Version: "4.4.0", Address: "10.0.0.1", Port: "99"}
 	f := func(match string, want bool) {
 		t.Helper()
@@ -219,7 +219,7 @@ func TestInstancesAreBounded(t *testing.T) {
 	}
 }
 
-func TestTotals(t *testing.T) {
+func TestTotalsAggregateByMetricAndSoftware(t *testing.T) {
 	all := NewTotals()
 	a, b := &Identity{Software: "java", Version: "1"}, &Identity{Software: "librdkafka", Version: "2"}
 	now := begin

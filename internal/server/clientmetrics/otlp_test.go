@@ -67,7 +67,7 @@ func read(t *testing.T, b []byte) []Point {
 	return all
 }
 
-func TestReadMetrics(t *testing.T) {
+func TestOTLPMetricsAreDecoded(t *testing.T) {
 	f := func(name string, want []Point, m ...[]byte) {
 		t.Helper()
 		if d := cmp.Diff(want, read(t, metrics(concat(m...)))); d != "" {

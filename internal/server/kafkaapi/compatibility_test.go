@@ -19,7 +19,7 @@ const (
 )
 
 // The API table in the documentation is generated from the APIs that are served.
-func TestCompatibilityPage(t *testing.T) {
+func TestCompatibilityPageListsServedAPIs(t *testing.T) {
 	b, err := os.ReadFile(compatibilityPage)
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ func deleteRecords(offset int64, topics ...string) *wire.DeleteRecordsRequest {
 
 // DeleteRecords does not disturb a fetch that waits at the log end for long, and a fetch below the new start is
 // rejected. Records of internal topics cannot be deleted.
-func TestDeleteRecords(t *testing.T) {
+func TestDeleteRecordsMovesLogStartForFetches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)

@@ -8,7 +8,7 @@ import (
 )
 
 // The Fetch response is encoded by hand, because its records are not in memory: they are file sections inserted
-// between the bytes. TestFetchEncoding compares it with the generated encoder in every version.
+// between the bytes. TestFetchEncoderMatchesGeneratedCode compares it with the generated encoder in every version.
 
 // encode appends the whole frame but for the records, and places their views.
 func (f *fetchOp) encode(out []byte) []byte {

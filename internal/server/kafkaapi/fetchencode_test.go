@@ -19,7 +19,7 @@ import (
 
 // The hand-written encoder produces the same bytes as the generated one in every version, for any response without
 // records: with and without sessions, errors, aborted transactions and diverging epochs.
-func TestFetchEncoding(t *testing.T) {
+func TestFetchEncoderMatchesGeneratedCode(t *testing.T) {
 	s := &session{API: &API{opts: Options{Log: slog.New(slog.DiscardHandler)}, logLimit: newLogLimit(time.Now)}}
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))

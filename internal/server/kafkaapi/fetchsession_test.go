@@ -52,7 +52,7 @@ const modelSlots = 4
 
 // The fetch session cache is compared with a model: which fetches get a session or an error, which session is
 // evicted, and which partitions each session holds in which order (KIP-227).
-func TestFetchSessions(t *testing.T) {
+func TestFetchSessionCacheMatchesModel(t *testing.T) {
 	for seed := range uint64(60) {
 		w := &sessionSimulation{t: t, r: rand.New(rand.NewPCG(seed, 7)), now: time.Unix(1_700_000_000, 0)}
 		w.cache = newFetchSessionCache(modelSlots, func() time.Time { return w.now })

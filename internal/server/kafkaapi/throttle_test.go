@@ -92,7 +92,7 @@ func TestProduceQuotaWithoutAcks(t *testing.T) {
 }
 
 // A fetch that would exceed the quota gets an empty response at once, and all records after the throttle time.
-func TestFetchQuota(t *testing.T) {
+func TestFetchOverQuotaGetsEmptyResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
@@ -184,7 +184,7 @@ func TestFetchQuotaLimitsResponseSize(t *testing.T) {
 }
 
 // The processing time of any request counts toward the quota, and the throttle time is at most one second.
-func TestRequestQuota(t *testing.T) {
+func TestRequestTimeCountsTowardQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
@@ -332,7 +332,7 @@ func deleteTopics(names ...string) *wire.DeleteTopicsRequest {
 }
 
 // Newer API versions reject changes above the quota. Older ones apply them and throttle the client afterwards.
-func TestMutationQuota(t *testing.T) {
+func TestMutationQuotaRejectsOrThrottlesByVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.limit(quota.Mutation, 1) // A bucket of eleven.

@@ -8,7 +8,7 @@ import (
 )
 
 // The listen backlog has the configured length, which Linux exposes.
-func TestBacklog(t *testing.T) {
+func TestListenBacklogHasConfiguredLength(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

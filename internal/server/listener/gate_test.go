@@ -45,7 +45,7 @@ func (c *client) isServed() bool {
 }
 
 // A connection beyond the limit waits until there is room, and later ones queue behind it.
-func TestMaxConnections(t *testing.T) {
+func TestConnectionsBeyondLimitWait(t *testing.T) {
 	withGate(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *fixture, _ *Gate) {
 		a, b, c := w.dial(), w.dialFrom("10.0.0.2"), w.dialFrom("10.0.0.3")
 		if !a.isServed() || !b.isServed() || c.isServed() || c.closed() {
@@ -128,7 +128,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 
 // Connections that exceed the rate of the node or the listener are accepted later, each delayed by at most one
 // sample.
-func TestConnectionRate(t *testing.T) {
+func TestConnectionsAboveRateAreDelayed(t *testing.T) {
 	f := func(change func(*Limits)) {
 		t.Helper()
 		withGate(t, change, func(t *testing.T, w *fixture, _ *Gate) {

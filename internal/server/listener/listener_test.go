@@ -88,7 +88,7 @@ func testOrder(t *testing.T, opts Options, seed uint64, disconnect bool) {
 }
 
 // Frames with sizes around every buffer boundary arrive intact.
-func TestFrameSizes(t *testing.T) {
+func TestFramesOfBoundarySizesArriveIntact(t *testing.T) {
 	var sizes []int
 	for _, border := range []int{5, idleBuffer, smallFrame, busyBuffer, 1<<minClass + slack, 1<<(minClass+1) + slack} {
 		for d := -9; d <= 9; d++ {
@@ -151,7 +151,7 @@ func TestInvalidFrameSizeClosesConnection(t *testing.T) {
 }
 
 // An empty frame is passed to the session, which decides whether to reject it.
-func TestEmptyFrame(t *testing.T) {
+func TestEmptyFrameReachesSession(t *testing.T) {
 	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(make([]byte, 4))
@@ -428,7 +428,7 @@ func TestStalledRequestBodyClosesConnection(t *testing.T) {
 }
 
 // An idle connection is closed, but not while a response is pending.
-func TestIdleTimeout(t *testing.T) {
+func TestIdleConnectionIsClosed(t *testing.T) {
 	withServer(t, Options{Idle: time.Minute}, func(t *testing.T, w *fixture) {
 		silent, halfway, waiting := w.dial(), w.dial(), w.dial()
 		halfway.send([]byte{0, 0, 0})

@@ -43,7 +43,7 @@ func TestStalledUnauthenticatedClientsBlockNoOthers(t *testing.T) {
 
 // An unauthenticated client cannot extend its timeout by sending requests or by not reading, and its responses do
 // not pile up.
-func TestAuthenticationTimeout(t *testing.T) {
+func TestUnauthenticatedClientCannotExtendTimeout(t *testing.T) {
 	encrypted := encryptedOptions(t)
 	encrypted.TLS.SessionTicketsDisabled = true // Tickets would block on the client that does not read.
 	for _, o := range []Options{{}, encrypted} {

@@ -155,7 +155,7 @@ Per-partition metrics need ´metrics.partitions=true´. Durations are histograms
 const metricsPage = "../../../docs/operating/metrics.md"
 
 // docs/operating/metrics.md is generated from the metric tables.
-func TestMetricsPage(t *testing.T) {
+func TestMetricsPageIsUpToDate(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(strings.ReplaceAll(metricsIntroduction, "´", "`"))
 	for _, m := range allMetrics() {

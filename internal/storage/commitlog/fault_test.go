@@ -119,7 +119,7 @@ func TestFailedSyncTakesLogOffline(t *testing.T) {
 }
 
 // Retention deletes by age and size, never past the limit, and rolls an expired active segment.
-func TestRetention(t *testing.T) {
+func TestRetentionDeletesByAgeAndSize(t *testing.T) {
 	open := func(age bool) *Log {
 		l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 1000})
 		for i := range 10 {

@@ -55,7 +55,7 @@ func read(t *testing.T, fs vfs.FS, name string) []byte {
 }
 
 // Indexes rebuilt from Kafka's segments equal Kafka's own, byte for byte.
-func TestKafkaIndexes(t *testing.T) {
+func TestRebuiltIndexesEqualKafkas(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		fs := loadKafka(t, name)
 		before := map[string][]byte{}
@@ -205,7 +205,7 @@ func TestKafkaTransactionIndexIsRead(t *testing.T) {
 	}
 }
 
-func TestEpochFile(t *testing.T) {
+func TestEpochFileRoundTripsAndRejectsMalformed(t *testing.T) {
 	b := read(t, loadKafka(t, "txn-0"), "/d/"+EpochFile)
 	list, err := ParseEpochs(b)
 	if err != nil || !bytes.Equal(FormatEpochs(list), b) {

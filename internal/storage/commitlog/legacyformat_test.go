@@ -52,7 +52,7 @@ func legacyRecords(t *testing.T, l *Log, from model.Offset) string {
 
 // Legacy messages are served by offset and by timestamp, after both a clean shutdown and a kill, and the file is not
 // modified.
-func TestLegacyMessages(t *testing.T) {
+func TestLegacyMessagesAreServedUnmodified(t *testing.T) {
 	for _, o := range []Options{{Clean: true}, {}, {KafkaRecoveryPoint: 39}} {
 		o.WrittenByKafka, o.IndexInterval = true, 100
 		fs := loadKafka(t, "old-0")

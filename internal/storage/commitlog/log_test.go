@@ -96,7 +96,7 @@ func readAll(t testing.TB, l *Log, from, limit model.Offset, max int) []byte {
 	}
 }
 
-func TestAppendRead(t *testing.T) {
+func TestAppendedBatchesAreReadBack(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seeds.One(t), 2))
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 20_000, IndexInterval: 500})
 	var all []byte
@@ -219,7 +219,7 @@ func entry(t testing.TB, l *Log, x *sparseIndex, n int, e *[timeWidth]byte) {
 	}
 }
 
-func TestReopen(t *testing.T) {
+func TestReopenedLogKeepsAllRecords(t *testing.T) {
 	fs := vfs.NewMem()
 	opts := Options{SegmentBytes: 5000, IndexInterval: 300}
 	l := mustOpen(t, fs, opts)
@@ -250,7 +250,7 @@ func TestReopen(t *testing.T) {
 	}
 }
 
-func TestTruncate(t *testing.T) {
+func TestTruncateCutsAtBatchBoundary(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seeds.One(t)+2, 4))
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{SegmentBytes: 3000, IndexInterval: 300})

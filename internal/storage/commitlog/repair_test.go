@@ -339,7 +339,7 @@ func TestRepairIndexes(t *testing.T) {
 
 // In a compacted log, gaps are normal. Losses are still found, and the replacement may come
 // from a replica that has compacted more or less.
-func TestRepairCompacted(t *testing.T) {
+func TestRepairFindsLossesInCompactedLog(t *testing.T) {
 	fs := vfs.NewMem()
 	l := mustOpen(t, fs, Options{})
 	put(t, l, "a=1", "x=1", "x=2")

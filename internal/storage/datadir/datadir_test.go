@@ -260,7 +260,7 @@ func FuzzFiles(f *testing.F) {
 }
 
 // A damaged checkpoint fails the startup only if no other file has its information.
-func TestDamagedCheckpoints(t *testing.T) {
+func TestDamagedCheckpointFailsStartupOnlyIfNeeded(t *testing.T) {
 	fs := vfs.NewMem()
 	f := func(file string, known bool, want string) {
 		t.Helper()

@@ -152,7 +152,7 @@ func (c *txnFixture) wantCommitted(committed ...string) {
 }
 
 // With transaction version 2, the producer does not add partitions and groups to the transaction itself.
-func TestTransactionVersions(t *testing.T) {
+func TestTransactionV2AddsPartitionsImplicitly(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *txnFixture, second bool) {
 		for _, value := range []string{"a", "b"} {
 			c.begin(value)

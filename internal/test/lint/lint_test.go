@@ -108,7 +108,7 @@ func TestEachRuleReportsViolations(t *testing.T) {
 }
 
 // An exception removes exactly the findings that it names, and a stale exception is reported.
-func TestApplyExceptions(t *testing.T) {
+func TestExceptionsRemoveOnlyNamedFindings(t *testing.T) {
 	found := []Finding{{"init", "a.go", 3, "has"}, {"long", "b.go", 900, "has"}}
 	f := func(exceptions string, want ...string) {
 		t.Helper()

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestEach(t *testing.T) {
+func TestEachChoosesSeedsFromEnvironment(t *testing.T) {
 	for _, c := range []struct {
 		seed, times string
 		full        int

@@ -47,7 +47,7 @@ func TestClusterForms(t *testing.T) {
 }
 
 // When a node fails, others take over soon after its session expires. It then returns and catches up.
-func TestFailover(t *testing.T) {
+func TestOtherNodesTakeOverFromFailedNode(t *testing.T) {
 	f := func(name string, how stopKind, find func(*Cluster) (*node, error)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

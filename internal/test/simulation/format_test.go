@@ -117,7 +117,7 @@ func TestDirectoriesFormattedByKafka(t *testing.T) {
 
 // A node that is formatted with --standalone starts the cluster, and the others wait for it. If its disk is formatted
 // that way again, it does not start a second one.
-func TestStandaloneFormat(t *testing.T) {
+func TestStandaloneFormatStartsOneCluster(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		logs := new(logCapture)
 		for i, roles := range []string{"broker,controller", "broker,controller", "broker"} {
@@ -183,7 +183,7 @@ func TestStaticVotersSurviveCrashes(t *testing.T) {
 }
 
 // Three nodes that barnabas format has prepared become one cluster in each of its modes.
-func TestFormatCommand(t *testing.T) {
+func TestFormattedNodesBecomeOneCluster(t *testing.T) {
 	voters, err := format.ParseVoters("1@10.0.0.1:9093:TLifn49P4zWRKZAhwq7uEQ,2@10.0.0.2:9093:TLifn49P4zWRKZAhwq7uEg,3@10.0.0.3:9093:TLifn49P4zWRKZAhwq7uEw")
 	must(t, err)
 	same := func(m format.Mode) [3]format.Mode { return [3]format.Mode{m, m, m} }

@@ -31,7 +31,7 @@ func (w *writer) fetch(at string, index, from int) (int, error) {
 // A leader that is isolated from the other nodes, but not from clients, makes its clients look for another leader.
 // It still serves committed records, because there may be no other leader. After reconnecting it follows the
 // controller.
-func TestIsolatedLeader(t *testing.T) {
+func TestIsolatedLeaderRedirectsClients(t *testing.T) {
 	f := func(name string, find func(*Cluster) (*node, error)) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

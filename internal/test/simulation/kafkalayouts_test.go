@@ -216,7 +216,7 @@ func (c *Cluster) expectNoMetadataLogForClients(t *testing.T) {
 
 // Two voters in Kafka's settings stay two voters. The third node has only the listener that clients use, and replicates
 // over theirs.
-func TestTwoVoters(t *testing.T) {
+func TestTwoConfiguredVotersStayTwo(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		for _, roles := range []string{"broker,controller", "broker,controller", "broker"} {
 			listeners := "listeners=PLAINTEXT://kafka-{N}:9092,CONTROLLER://kafka-{N}:9093"

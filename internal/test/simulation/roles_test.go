@@ -119,7 +119,7 @@ func mustFailToStart(t *testing.T, n *node, why string) {
 
 // Dedicated controllers (process.roles=controller) are voters and get no replicas, and no node directs a client to
 // one.
-func TestDedicatedControllers(t *testing.T) {
+func TestDedicatedControllersVoteAndHoldNoReplicas(t *testing.T) {
 	f := func(brokers, controllers, replicaCount int, want string) {
 		withDedicatedControllers(t, brokers, controllers, func(t *testing.T, c *Cluster) {
 			c.awaitStatus(t, want)
@@ -239,7 +239,7 @@ func TestDedicatedControllerFailover(t *testing.T) {
 }
 
 // Dedicated controllers can join combined nodes, and a node can change its roles if no replica is lost.
-func TestRolesChange(t *testing.T) {
+func TestNodeChangesRolesIfNoReplicaIsLost(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		both := func(n *node, more ...string) []string {
 			return append(more, fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://%s:9093", n.address(), n.name), "controller.listener.names=CONTROLLER")
@@ -287,7 +287,7 @@ func TestRolesChange(t *testing.T) {
 
 // A non-voting controller is listed. If it is unregistered while running, it registers again; if it is down, it
 // stays unregistered.
-func TestUnregisterController(t *testing.T) {
+func TestUnregisteredControllerReturnsOnlyIfRunning(t *testing.T) {
 	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
 		n := c.prepareController(t, 7, "cluster.join=10.0.0.2:9093")
 		n.start(1)
@@ -309,7 +309,7 @@ func TestUnregisterController(t *testing.T) {
 }
 
 // Controllers get the cluster key along with the brokers, and the cluster cannot be secured while one is down.
-func TestSecuresControllers(t *testing.T) {
+func TestControllersReceiveClusterKey(t *testing.T) {
 	withDedicatedControllers(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(1), c.Settle())
 		n, err := c.controller(c.writers[0])

@@ -128,7 +128,7 @@ func keyOption(key []byte) string { return "cluster.key=" + base64.StdEncoding.E
 
 // An eavesdropper can read records until the cluster is secured, and never sees the key. From then on a node needs
 // the key. Reverting discards it.
-func TestSecure(t *testing.T) {
+func TestSecuringClusterStopsEavesdropping(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		observed := c.eavesdrop()
 		must(t, c.add(t, "", nil), c.add(t, "10.0.0.1:9092", nil), c.add(t, "10.0.0.1:9092", nil), c.AddWriter(1), c.Settle())

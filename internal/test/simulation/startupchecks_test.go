@@ -135,7 +135,7 @@ func TestFirstNodeWithWipedDisk(t *testing.T) {
 
 // A node does not start if its clock is years ahead. It starts with a wrong time zone, and a clock that is years
 // behind does not keep other nodes from starting.
-func TestClockAhead(t *testing.T) {
+func TestNodeWithClockYearsAheadDoesNotStart(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		restart := func(n *node, ahead time.Duration) {

@@ -222,7 +222,7 @@ func TestRangeOrdersStaticMembersFirst(t *testing.T) {
 }
 
 // Groups without members, without subscriptions or with a deleted topic get empty assignments.
-func TestEmptyAssignments(t *testing.T) {
+func TestNothingToAssignGivesEmptyAssignments(t *testing.T) {
 	t.Parallel()
 	gone := Group{Members: []Member{{ID: "a", Topics: []model.TopicID{topic(1)}}}, Partitions: func(model.TopicID) int { return -1 }}
 	for _, g := range []Group{{}, gone, {Members: []Member{{ID: "a"}}, Homogeneous: true, Partitions: func(model.TopicID) int { return 1 }}} {

@@ -189,7 +189,7 @@ func TestClientSeesAddedPartitions(t *testing.T) {
 }
 
 // The client waits for offsets that an open transaction may still change.
-func TestStableOffsets(t *testing.T) {
+func TestClientWaitsForStableOffsets(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Bool
 	a := dial(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {

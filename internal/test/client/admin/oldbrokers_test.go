@@ -9,7 +9,7 @@ import (
 )
 
 // The API versions of Kafka 2.1 are enough to create topics, and to describe the cluster and its configuration.
-func TestOldBrokers(t *testing.T) {
+func TestAdminWorksWithOldBrokers(t *testing.T) {
 	t.Parallel()
 	a := dial(t, barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
 		switch q := req.(type) {

@@ -26,7 +26,7 @@ func TestConsumeWithoutGroup(t *testing.T) {
 }
 
 // A manually assigned partition is consumed from the requested position.
-func TestAssign(t *testing.T) {
+func TestAssignStartsAtPosition(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "a", 2)
@@ -56,7 +56,7 @@ func TestAssign(t *testing.T) {
 }
 
 // Consumption ends at the offsets passed to StopAt, even before markers and later records.
-func TestStopAt(t *testing.T) {
+func TestConsumerEndsAtStopOffsets(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "a", 3)

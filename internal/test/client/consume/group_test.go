@@ -326,7 +326,7 @@ func TestTopicCreatedAfterJoin(t *testing.T) {
 }
 
 // Deleting one topic does not stop the consumption of the others.
-func TestTopicDeleted(t *testing.T) {
+func TestOtherTopicsSurviveDeletion(t *testing.T) {
 	t.Parallel()
 	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		gone, stays := createUniqueTopic(t, m, "a", 1), createUniqueTopic(t, m, "b", 1)

@@ -27,7 +27,7 @@ import (
 )
 
 // Records of aborted transactions are not returned, and the position moves past them and all markers.
-func TestReadCommitted(t *testing.T) {
+func TestReadCommittedSkipsAborted(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "a", 1)

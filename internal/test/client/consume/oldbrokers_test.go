@@ -11,7 +11,7 @@ import (
 )
 
 // The API versions of Kafka 2.1 are enough, although topics have no ids and LeaveGroup has another format.
-func TestOldBrokers(t *testing.T) {
+func TestConsumesFromOldBrokers(t *testing.T) {
 	t.Parallel()
 	address := bootstrap(t)
 	versions := map[wire.Key]int16{
