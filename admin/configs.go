@@ -115,7 +115,7 @@ func (c *Client) Settings(ctx context.Context, resources []Resource, names ...st
 			}
 		}
 		err := sendToNode(ctx, c, id, "settings", req, read)
-		if isUnsupported(err) { // Before Kafka 2.6.
+		if isUnsupported(err) { // Brokers older than Kafka 2.6 do not support the request.
 			req.IncludeDocumentation = false
 			err = sendToNode(ctx, c, id, "settings", req, read)
 		}

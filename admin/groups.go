@@ -59,7 +59,7 @@ type Group struct {
 // Member is a member of a group.
 type Member struct {
 	ID         string
-	Instance   string // of a static member, else ""
+	Instance   string // the group.instance.id of a static member, else ""
 	Client     string // client.id
 	Host       string
 	Subscribed []string

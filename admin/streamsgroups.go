@@ -33,7 +33,7 @@ type Subtopology struct {
 // StreamsMember is a member of a streams group.
 type StreamsMember struct {
 	ID            string
-	Instance      string // of a static member, else ""
+	Instance      string // the group.instance.id of a static member, else ""
 	Client, Host  string
 	Process, Rack string
 	Epoch         int32

@@ -98,7 +98,7 @@ type Topic struct {
 // Partition is one partition of a Topic.
 type Partition struct {
 	Index    int32
-	Leader   model.NodeID // or model.NoNode
+	Leader   model.NodeID // the leader's id, or model.NoNode if there is none
 	Epoch    model.Epoch
 	Replicas []model.NodeID
 	InSync   []model.NodeID

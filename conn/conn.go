@@ -104,7 +104,7 @@ type Conn struct {
 	address     string
 	opts        Options
 	retiring    sync.WaitGroup
-	expected    atomic.Pointer[func() (string, model.NodeID)] // See ExpectBroker.
+	expected    atomic.Pointer[func() (string, model.NodeID)] // Returns the cluster id and node id that a new connection must reach; set by ExpectBroker.
 	disconnects atomic.Uint64
 	mu          struct {
 		sync.Mutex
@@ -247,7 +247,7 @@ func (c *Conn) session(ctx context.Context) (*session, error) {
 			c.mu.session, c.mu.connecting = nil, connecting
 			c.mu.Unlock()
 			if dead != nil {
-				dead.wait() // Its callbacks must run before those of the next session.
+				dead.wait() // The dead session's callbacks must run before those of the next session.
 			}
 			return c.establishSession(ctx, connecting)
 		}
@@ -275,7 +275,7 @@ func (c *Conn) establishSession(ctx context.Context, connecting chan struct{}) (
 	}
 	c.mu.Unlock()
 	close(connecting)
-	if errors.As(err, new(*handshakeError)) { // It names the address already.
+	if errors.As(err, new(*handshakeError)) { // The error already names the address.
 		return nil, withCause(ctx, err)
 	}
 	if err != nil {

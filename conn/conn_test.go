@@ -119,7 +119,7 @@ func echoTopics(nc net.Conn) {
 			return
 		}
 		if _, ok := req.(*wire.ProduceRequest); ok {
-			continue // acks=0
+			continue // A request with acks=0 gets no response.
 		}
 		resp := wire.NewMetadataResponse()
 		for _, t := range req.(*wire.MetadataRequest).Topics {

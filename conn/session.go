@@ -31,9 +31,9 @@ type session struct {
 	features      []wire.ApiVersionsResponseFinalizedFeatureKey
 	inFlightSlots chan struct{}  // A semaphore for the requests in flight.
 	out           *bufio.Writer  // Owned by the writing goroutine.
-	dead          chan struct{}  // Closed by fail.
+	dead          chan struct{}  // Closed when the session fails.
 	expires       time.Time      // When to authenticate again; zero means never.
-	disconnects   *atomic.Uint64 // Incremented by fail.
+	disconnects   *atomic.Uint64 // Incremented when the session fails.
 	reader        sync.WaitGroup
 	writer        sync.WaitGroup
 	mu            struct {
@@ -146,7 +146,7 @@ func (s *session) negotiate(ctx context.Context, version int16, expected brokerI
 		}
 		if wire.ErrorCode(resp.ErrorCode) == wire.None {
 			for _, f := range resp.FinalizedFeatures {
-				f.Name = strings.Clone(f.Name) // See Options.Reuse.
+				f.Name = strings.Clone(f.Name) // The name aliases a buffer that may be reused; see Options.Reuse.
 				s.features = append(s.features, f)
 			}
 			return expected.complete() && version >= firstVersionWithIdentity, nil

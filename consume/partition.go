@@ -45,13 +45,13 @@ type partition struct {
 	revoked          bool // OnRevoked has been called.
 	unsubscribed     bool // The topic has left the subscription, but the group has not revoked the partition yet.
 
-	// Routing.
+	// These fields say where the partition is fetched from.
 	source           *source
 	slot             int // The index in source.partitions.
 	leaderEpoch      model.Epoch
 	readReplica      model.NodeID // The preferred read replica, or NoNode.
 	readReplicaUntil time.Time
-	inSession        sessionEntry // What the fetch session has recorded.
+	inSession        sessionEntry // The partition's state as the fetch session last recorded it.
 
 	// The offsets in the last fetch response.
 	highWatermark, lastStable model.Offset

@@ -78,7 +78,7 @@ type Config struct {
 		RetentionTime time.Duration // Extension (store/retention_ms): 0 means forever.
 		RetentionSize int64         // Extension (store/retention_bytes): for each partition; 0 means no limit.
 		DiskPercent   int           // Extension (store/retention_disk_percent): 0 disables it.
-		SegmentBytes  int64         // Extension.
+		SegmentBytes  int64         // Extension (store/segment_bytes): the size at which a segment is rolled.
 	}
 	// Public and Secret are the mesh's CURVE keys, each 40 characters of Z85 (curve/public_key and curve/secret_key).
 	// Without them, traffic is unencrypted, as in the C implementation, which lacks these settings.

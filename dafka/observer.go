@@ -56,7 +56,7 @@ type Observer struct {
 
 	mu          sync.Mutex
 	subscribers map[*zmtp.Peer]*subscriber
-	topics      int // The total over all subscribers.
+	topics      int // The number of topics over all subscribers.
 	pruneAt     int // The size of heard at which closed connections are removed.
 	partitions  map[Partition]*PartitionInfo
 }
@@ -71,9 +71,9 @@ type subscriber struct {
 // Limits on the memory that untrusted peers can make an observer use.
 const (
 	maxObserved       = 100_000
-	maxObservedTopics = 1000    // For each connection.
-	maxAllTopics      = 100_000 // For all connections.
-	maxObservedStores = 256     // For each partition.
+	maxObservedTopics = 1000    // Limit for each connection.
+	maxAllTopics      = 100_000 // Limit for all connections together.
+	maxObservedStores = 256     // Limit for each partition.
 )
 
 // Observe joins a mesh to inspect it. Its view is complete after one or two beacon intervals.

@@ -449,7 +449,7 @@ func (p *Producer) turn() time.Duration {
 // fetching peer reads slowly, because a peer that gets an incomplete response retries only after a second.
 func (p *Producer) publishLocked() (slow bool) {
 	sends := p.machine.Drain()
-	responses := len(sends) // Responses come last.
+	responses := len(sends) // Index of the first response; responses follow all other messages.
 	for responses > 0 && isResponse(&sends[responses-1]) {
 		responses--
 	}

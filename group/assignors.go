@@ -215,7 +215,7 @@ func decodeStickyUserData(b []byte) (previous []topicPartition, generation int32
 			previous = append(previous, topicPartition{topic, r.Int32()})
 		}
 	}
-	if generation = -1; r.Remaining() >= 4 { // Its first version had no generation.
+	if generation = -1; r.Remaining() >= 4 { // The first version of the user data had no generation.
 		generation = r.Int32()
 	}
 	if r.Err() != nil {

@@ -119,7 +119,7 @@ type Member struct {
 	metadata []Topic
 	err      error
 
-	// Partitions.
+	// The member's partitions.
 	owned     []Partition
 	target    []Partition // The assignment, once hasTarget is true.
 	hasTarget bool
@@ -133,7 +133,7 @@ type Member struct {
 	heartbeatAt time.Time
 	interval    time.Duration
 
-	// The application.
+	// What the application is doing.
 	polling       bool
 	polledAt      time.Time
 	pollTimedOut  bool   // The poll interval was exceeded.

@@ -13,7 +13,7 @@ import (
 
 // producerIdentity is the producer id and epoch, by which a broker deduplicates and orders batches (KIP-98).
 type producerIdentity struct {
-	id    model.ProducerID // or NoProducer
+	id    model.ProducerID // the producer id, or NoProducer
 	epoch int16
 }
 
@@ -28,7 +28,7 @@ type batch struct {
 	builder     *record.Builder
 	callbacks   []func(Result) // The callback of each record.
 	contexts    []contextRange
-	bytes       int // as counted by sizeOf
+	bytes       int // the records' total size, as counted by sizeOf
 	createdAt   time.Time
 	// hasSequence is set when the batch is first sent and gets its identity and sequence number.
 	hasSequence bool
@@ -39,7 +39,7 @@ type batch struct {
 	// topicID and requestIndex locate the batch in its request.
 	topicID      model.TopicID
 	requestIndex struct{ topic, partition int }
-	result       Result // of the first record
+	result       Result // the result of the batch's first record
 }
 
 // contextRange is the context of the records from an index on.

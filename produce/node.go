@@ -30,7 +30,7 @@ type node struct {
 	// ready have something to send, in sending order. full counts their full batches.
 	ready       []*partitionQueue
 	full        int
-	inFlight    int // requests
+	inFlight    int // the number of requests in flight
 	working     bool
 	lingerTimer *time.Timer // Fires when the linger time ends.
 }

@@ -15,7 +15,7 @@ type GroupOffsets struct {
 	// Member, Instance and Generation identify the member, so that it is fenced if it has lost its partitions
 	// (KIP-447). If Member is empty, none of them is sent.
 	Member     string
-	Instance   string // "" if it has none
+	Instance   string // the group.instance.id, or "" if the member has none
 	Generation int32
 	// Next is the next offset to consume for each partition.
 	Next map[model.Partition]model.Offset

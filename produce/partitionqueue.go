@@ -199,7 +199,7 @@ type outcome struct {
 func (l *partitionQueue) handleOutcomeLocked(b *batch, o outcome) {
 	i := slices.Index(l.inFlight, b)
 	if i < 0 {
-		return // It was already abandoned.
+		return // The batch was already abandoned.
 	}
 	if o.err != nil && l.topic.p.ctx.Err() != nil {
 		o.err = ErrClosed

@@ -117,7 +117,7 @@ type Result struct {
 type Producer struct {
 	cluster cluster.Cluster
 	opts    Options
-	ctx     context.Context // ends with Close
+	ctx     context.Context // cancelled by Close
 	cancel  context.CancelFunc
 	run     sync.WaitGroup
 	// txnLock is a semaphore that serializes adding partitions to a transaction and ending it.

@@ -154,13 +154,13 @@ func (p *Producer) endTransaction(ctx context.Context, commit bool) error {
 	var lateResult error
 	if txn.started {
 		err := p.endTxn(ctx, commit)
-		if commit && version == txnV2 && errors.Is(err, wire.InvalidTxnState) { // The coordinator has aborted it.
+		if commit && version == txnV2 && errors.Is(err, wire.InvalidTxnState) { // The coordinator has aborted the transaction.
 			p.mu.Lock()
 			defer p.mu.Unlock()
 			p.requireAbortLocked(err)
 			return fmt.Errorf("%w: %w", ErrAbortRequired, err)
 		}
-		if !commit && errors.Is(err, wire.InvalidTxnState) { // It is over, or never began.
+		if !commit && errors.Is(err, wire.InvalidTxnState) { // The transaction has ended, or never began.
 			if err = nil; txn.commitSent {
 				lateResult = ErrCommitted
 			}

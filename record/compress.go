@@ -81,7 +81,7 @@ func compressGzip(level int, dst, src []byte) ([]byte, error) {
 
 func gzipLevel(level int) int {
 	if level < gzip.BestSpeed || level > gzip.BestCompression {
-		return 6 // What zlib means by -1.
+		return 6 // zlib's default level, which -1 selects.
 	}
 	return level
 }

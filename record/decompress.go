@@ -172,7 +172,7 @@ func decompressStream(c Codec, buf *Buffer, src []byte, limit int) error {
 		return err
 	}
 	reusable := false
-	defer func() { s.release(reusable) }() // Also after a panic.
+	defer func() { s.release(reusable) }() // The stream is released after a panic too.
 	err = drain(buf, s, limit)
 	reusable = true
 	return err

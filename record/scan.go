@@ -62,9 +62,9 @@ func decompressError(err error) error {
 // recordSummary holds the fields of one record that the scan needs.
 type recordSummary struct {
 	end       int   // position after the record
-	timestamp int64 // delta
-	offset    int32 // delta
-	key       int32 // length, negative for null
+	timestamp int64 // relative to the batch's base timestamp
+	offset    int32 // relative to the batch's base offset
+	key       int32 // the key's length, negative for null
 }
 
 // scanAll scans data, which must hold all of the batch's records.

@@ -38,7 +38,7 @@ func openStream(c Codec, src []byte) (stream, error) {
 // source is an io.Reader over bytes; ReadByte spares gzip a buffered reader of
 // its own.
 type source struct {
-	head []byte // Comes before b.
+	head []byte // Bytes that are read before b.
 	b    []byte
 }
 
@@ -292,7 +292,7 @@ const (
 
 // snappyStream reads blocks in Java's framing, or one plain block.
 type snappyStream struct {
-	src   []byte // What follows the current block.
+	src   []byte // The input after the current block.
 	plain bool
 	block *Buffer // Holds a block that did not fit the caller's buffer.
 	rest  []byte  // The unread part of block.

@@ -55,7 +55,7 @@ type window struct {
 	data  []byte // Decompressed bytes that were not scanned yet.
 	from  stream
 	whole *Buffer // Backs data instead of mem if the batch was decompressed in one call.
-	ended bool    // Nothing follows data.
+	ended bool    // No input is left after data.
 	total int     // Bytes decompressed so far.
 	err   error   // The decompression error, if any.
 

@@ -26,7 +26,7 @@ type reader struct {
 	logs *storelog.Logs
 	log  *slog.Logger
 
-	// Owned by run.
+	// Only the run goroutine uses the fields below.
 	buf           []byte
 	errorLoggedAt time.Time // When a read error was last logged.
 }

@@ -29,7 +29,7 @@ type writer struct {
 
 	wake mesh.Signal
 
-	// Owned by run.
+	// Only the run goroutine uses the fields below.
 	work     rfc46.Work
 	storing  []*zmtp.Batch
 	outcomes []storelog.Outcome

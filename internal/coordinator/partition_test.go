@@ -11,7 +11,7 @@ func TestPartitionUsesJavaHashCode(t *testing.T) {
 			t.Errorf("hash of %q is %d, want %d", key, got, hash)
 		}
 	}
-	// Its hash is math.MinInt32.
+	// This string's hash is math.MinInt32.
 	if got := Partition("polygenelubricants", 50); got != 0 {
 		t.Errorf("partition of the minimum hash is %d", got)
 	}

@@ -260,7 +260,7 @@ func TestRepliesWaitForCommit(t *testing.T) {
 		a, b := s.submitAndWait(t, addInput{"k", 2, nil}), s.submitAndWait(t, readInput{"k"})
 		c := s.submitAndWait(t, sendInput{"hear"})
 		a.wantNone(t)
-		b.wantNone(t) // It has read uncommitted state.
+		b.wantNone(t) // This request has read uncommitted state.
 		if len(s.sends) > 0 {
 			t.Fatal("sent before the commit")
 		}
@@ -315,7 +315,7 @@ func TestReplayRestoresState(t *testing.T) {
 		s.submitAndWait(t, addInput{"a", 100, two})
 		s.submitAndWait(t, endInput{*one, true}).want(t, "ended", nil)
 		s.submitAndWait(t, endInput{*two, false})
-		s.submitAndWait(t, addInput{"a", 1000, two}) // Open.
+		s.submitAndWait(t, addInput{"a", 1000, two}) // This transaction stays open.
 		s.submitAndWait(t, readInput{"a"}).want(t, 12, nil)
 		s.log.set(func() { s.log.mu.epoch = 4 })
 		s.submitAndWait(t, readInput{"a"}).want(t, nil, ErrNotCoordinator)

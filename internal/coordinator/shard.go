@@ -37,7 +37,7 @@ type shard struct {
 
 	// Used only by the shard's goroutine.
 	machine        Machine
-	share          *Share // The machine's memory.
+	share          *Share // The state machine's share of the coordinator memory.
 	batch          *record.Builder
 	built          []byte
 	end            model.Offset // The log end offset as seen by the machine.
@@ -60,7 +60,7 @@ const (
 type input struct {
 	in    any
 	done  Done // Nil if no reply is wanted.
-	bytes int  // Its memory while queued.
+	bytes int  // The memory that the input holds while it is queued.
 }
 
 // uncommitted holds replies and sends until the log is committed up to end.

@@ -192,7 +192,7 @@ func (w *simulation) checkOutcome(r *request) {
 	got, _ := total.v.(int)
 	at, most := 0, 1
 	switch {
-	case r.reply.err != nil: // It may or may not have been applied.
+	case r.reply.err != nil: // The request may or may not have been applied.
 	case r.transactional && r.committed, !r.transactional:
 		at = 1
 	case r.aborted:

@@ -25,7 +25,7 @@ const clusterSize = 3
 // replicatedLoad is a load on three nodes with replication factor 3. Its cost is the sum over the nodes.
 type replicatedLoad struct {
 	name                   string
-	ourConfig, kafkaConfig string // See load.
+	ourConfig, kafkaConfig string // The topic configs for Barnabas and for Kafka, as in type load.
 }
 
 func compareClusters() error {

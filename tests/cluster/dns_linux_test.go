@@ -24,7 +24,7 @@ const (
 // address.
 type dnsServer struct {
 	mu    sync.Mutex
-	addrs map[string]net.IP // By host name.
+	addrs map[string]net.IP // Keyed by host name.
 }
 
 // startDNS starts a DNS server and makes it the only resolver of this test's processes.

@@ -528,7 +528,7 @@ func TestBridgedRecordSizes(t *testing.T) {
 // of the C implementation cannot resend them.
 func TestBridgeKeepsRecordsDuringAssignment(t *testing.T) {
 	b := newBridgedMesh(t)
-	x := b.rawPeer() // It never responds to a FETCH.
+	x := b.rawPeer() // This peer never responds to a FETCH.
 	x.awaitSubscribed("M")
 	var all []zmtp.Message
 	for i := range uint64(3000) {

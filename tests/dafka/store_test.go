@@ -257,7 +257,7 @@ func TestKilledBeforeAck(t *testing.T) {
 	if n, _ := p.Unacked(); n != 100 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
-	_ = first.Close(context.Background()) // It cannot sync any more.
+	_ = first.Close(context.Background()) // The store cannot sync any more.
 	m.store(killed.Load())
 	m.publish(p, 100, 100)
 	m.finish(p)
@@ -494,7 +494,7 @@ func TestStoreRestartsUnderLoad(t *testing.T) {
 			m.flush(p)
 		case 1:
 			disk = disk.kill()
-			_ = s.Close(context.Background()) // It can no longer write.
+			_ = s.Close(context.Background()) // The store can no longer write.
 			s = m.store(disk)
 		case 2:
 			m.closeStore(s)

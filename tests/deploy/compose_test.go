@@ -74,7 +74,7 @@ func TestComposeBrokerAdvertisesReachableAddresses(t *testing.T) {
 	if err := broker.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = broker.Process.Kill() }) // After a failure.
+	t.Cleanup(func() { _ = broker.Process.Kill() }) // Stops the broker if the test fails early.
 	awaitReady(t, out)
 
 	if s.Healthcheck.Test[0] != "CMD" || s.Healthcheck.Test[1] != imageCommand(t)[0] {

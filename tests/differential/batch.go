@@ -26,16 +26,16 @@ type batch struct {
 	Transactional bool
 	Control       bool
 	LogAppendTime bool
-	Attributes    int32 // further bits
+	Attributes    int32 // additional attribute bits
 
 	// The remaining fields override or corrupt parts of the encoding.
 	BaseOffset      int64
 	LeaderEpoch     int32
 	Magic           int32
-	CRC             string // bad
+	CRC             string // "bad" corrupts the checksum
 	Count           *int32
 	LastOffsetDelta *int32
-	Length          *int32 // of the batch
+	Length          *int32 // overrides the batch's length field
 	BaseTimestamp   *int64
 	MaxTimestamp    *int64
 	Payload         *string // hex, instead of the records
@@ -49,7 +49,7 @@ type recordText struct {
 	Value   *string
 	Time    *string // a number, or now±milliseconds
 	Headers []headerText
-	Delta   *int32 // of the offset
+	Delta   *int32 // overrides the offset delta
 	Size    int32  // a value of that many bytes
 	Attr    int32
 }

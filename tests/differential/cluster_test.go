@@ -13,7 +13,7 @@ import (
 
 // servers are the nodes of a cluster, by their ids, which begin with 1.
 type servers struct {
-	*server // The first.
+	*server // The cluster's first server.
 	nodes   []*server
 }
 

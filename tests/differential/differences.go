@@ -192,7 +192,7 @@ func dropLaterAborts(p map[string]any) {
 	last := float64(-1)
 	each(p, "Records", func(b map[string]any) { last, _ = b["LastOffset"].(float64) })
 	keep(p, "AbortedTransactions", func(t map[string]any) bool {
-		first, _ := t["FirstOffset"].(float64) // absent is zero
+		first, _ := t["FirstOffset"].(float64) // an absent field means zero
 		return first <= last
 	})
 }
@@ -230,7 +230,7 @@ func eachConfig(response map[string]any, predicate func(map[string]any) bool) {
 
 // isImplemented reports whether Barnabas implements an API.
 func isImplemented(key map[string]any) bool {
-	n, _ := key["ApiKey"].(float64) // absent is zero: Produce
+	n, _ := key["ApiKey"].(float64) // an absent key is zero, which is Produce
 	return slices.Contains([]wire.Key{
 		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.MetadataKey, wire.FindCoordinatorKey, wire.ApiVersionsKey,
 		wire.CreateTopicsKey, wire.DeleteTopicsKey, wire.InitProducerIDKey, wire.OffsetForLeaderEpochKey, wire.DescribeConfigsKey,

@@ -20,7 +20,7 @@ import (
 // first appearance, so that responses that must show the same ID still have to.
 type normalizer struct {
 	dir   string         // the broker's directory, in paths
-	ports map[int]string // of the broker
+	ports map[int]string // the broker's ports
 	ids   map[string]string
 	next  map[string]int
 	since int64 // Later timestamps were read from a clock; see isNow.
@@ -119,11 +119,11 @@ func (n *normalizer) fields(v reflect.Value) any {
 		if unordered(v.Type().Name(), field) {
 			sortByName(m[field].([]any))
 		}
-		if field == "RequestedMetrics" { // a set
+		if field == "RequestedMetrics" { // the order of this field is irrelevant
 			slices.SortFunc(m[field].([]any), func(a, b any) int { return strings.Compare(a.(string), b.(string)) })
 		}
 	}
-	for _, key := range []string{"Name", "Value"} { // of configs: a path, a port
+	for _, key := range []string{"Name", "Value"} { // a config may contain a path or a port
 		if text, ok := m[key].(string); ok && m["Name"] != nil {
 			m[key] = n.config(m["Name"].(string), text)
 		}
@@ -190,7 +190,7 @@ func sortKey(element any) string {
 	if !ok {
 		return fmt.Sprint(element)
 	}
-	index, _ := m["Index"].(float64) // absent is zero
+	index, _ := m["Index"].(float64) // an absent field means zero
 	partition, _ := m["PartitionIndex"].(float64)
 	return fmt.Sprintf("%v %v %v %v %v %v %v %v %v %v %v %v %v %v %v %011.0f %011.0f", m["NodeID"], m["ReplicaID"], m["LogDir"], m["GroupID"], m["MemberID"], m["TransactionalID"], m["TopicName"], m["Name"], m["TopicID"],
 		m["Topic"], m["ResourceType"], m["ResourceName"], m["Entity"], m["Key"], m["ProducerID"], index, partition)
@@ -220,7 +220,7 @@ func (n *normalizer) number(name string, v int64) any {
 		if v >= 0 {
 			return "<offset>"
 		}
-	case "TotalBytes", "UsableBytes": // of the file system that the test runs on
+	case "TotalBytes", "UsableBytes": // these depend on the file system that the test runs on
 		if v > 0 {
 			return "<bytes>"
 		}
@@ -234,7 +234,7 @@ func (n *normalizer) number(name string, v int64) any {
 		if p, ok := n.ports[int(v)]; ok {
 			return p
 		}
-	case "IssueTimestampMs", "ExpiryTimestampMs", "MaxTimestampMs", "IssueTimestamp", "ExpiryTimestamp": // of tokens
+	case "IssueTimestampMs", "ExpiryTimestampMs", "MaxTimestampMs", "IssueTimestamp", "ExpiryTimestamp": // the timestamps of delegation tokens
 		if n.isNow(v) {
 			const about = 1_000_000 // The maximum duration of a test, in milliseconds.
 			return fmt.Sprintf("<now+%d>", (v-time.Now().UnixMilli()+about/2)/about*about)

@@ -268,7 +268,7 @@ func TestLimitAppliesPerFileSystem(t *testing.T) {
 	}
 	dirs := []string{tmpfs(t, fsSize), tmpfs(t, fsSize)}
 	n, admin := start(t, dirs, fmt.Sprint("log.retention.disk.percent=", percent))
-	create(t, admin, "x", 2) // One in each.
+	create(t, admin, "x", 2) // One partition in each directory.
 	where := map[int32]int{}
 	for i, d := range dirs {
 		for p := range int32(2) {

@@ -39,7 +39,7 @@ func authentication(t *testing.T, address, open, key string, roots *x509.CertPoo
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { plain.Close() }) // After the parallel tests.
+	t.Cleanup(func() { plain.Close() }) // Close it only after the parallel subtests have finished.
 	for user, how := range map[string]admin.Scram{"olga": admin.ScramSHA256, "barnabas": admin.ScramSHA512} {
 		if err := plain.Admin().SetPassword(ctx, user, "käse", how); err != nil {
 			t.Fatal(err)

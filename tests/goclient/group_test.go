@@ -43,7 +43,7 @@ func mixedGroup(t *testing.T, s *testCluster, j *java) {
 	f := func(name string, franz kgo.Opt, settings string) {
 		if ours, ok := s.protocols()[name]; ok {
 			t.Run(name, func(t *testing.T) {
-				t.Parallel() // They mostly wait for each other's heartbeats.
+				t.Parallel() // The subtests mostly wait for heartbeats.
 				runMixedGroup(t, s, "all-"+name, ours, franz, j, settings)
 			})
 		}
@@ -57,7 +57,7 @@ func mixedGroup(t *testing.T, s *testCluster, j *java) {
 type groupTracker struct {
 	mu    sync.Mutex
 	owned map[string]map[int32]bool
-	read  map[string]int // By member.
+	read  map[string]int // Records read, by member.
 	more  chan struct{}
 }
 

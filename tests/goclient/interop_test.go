@@ -60,7 +60,7 @@ func interop(t *testing.T, s *testCluster, j *java) {
 	}
 	f("franz-go", franz{}, nil, "null")
 	f("java", j, nil, "null")
-	f("librdkafka", withLibrdkafka(), produce.LibrdkafkaPartitioner, "null", "x") // It treats an empty key as null.
+	f("librdkafka", withLibrdkafka(), produce.LibrdkafkaPartitioner, "null", "x") // librdkafka treats an empty key as null.
 }
 
 // samples covers null, empty and duplicate fields, and timestamps out of order.

@@ -102,7 +102,7 @@ type pipeline struct {
 	site *testCluster
 	m    *cluster.Map
 	sent counts
-	read map[string]*counts // By group.
+	read map[string]*counts // Records read, by group.
 	// ending is held while the copier ends a transaction.
 	ending sync.Mutex
 }

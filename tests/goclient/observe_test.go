@@ -72,7 +72,7 @@ func TestMetricsObserverReportsActivity(t *testing.T) {
 	}
 	got := gathered(t, registry)
 	want := map[string]float64{
-		"barnabas_conn_connects_total " + n.Addr:  2, // Consumers have their own.
+		"barnabas_conn_connects_total " + n.Addr:  2, // Consumers have their own connection.
 		"barnabas_produce_record_seconds letters": 5,
 		"barnabas_produce_failures_total letters": 1,
 		"barnabas_consume_records_total letters":  2,

@@ -136,7 +136,7 @@ func tame(r *rand.Rand, q wire.Request) {
 	case *wire.AlterClientQuotasRequest:
 		for i := range q.Entries {
 			for j := range q.Entries[i].Entity {
-				if e := &q.Entries[i].Entity[j]; e.EntityName == nil { // All clients.
+				if e := &q.Entries[i].Entity[j]; e.EntityName == nil { // A null name is the default for all clients.
 					e.EntityName = text("nobody")
 				}
 			}
@@ -207,7 +207,7 @@ func aims(field string) []string {
 		return []string{"", strings.Repeat("m", 4096), strings.Repeat("m", 4097), huge}
 	case "Topic", "TopicName", "TopicNames", "SubscribedTopicNames":
 		return []string{badTopic, stampTopic, keyTopic, packTopic, "no-such", huge}
-	case "Name": // Of a topic, a setting, a protocol.
+	case "Name": // The name of a topic, a setting or a protocol.
 		return []string{badTopic, stampTopic, "retention.bytes", "flush.messages", "no-such", "range", huge}
 	case "ResourceName":
 		return []string{badTopic, "", "1", "storm-1", huge}

@@ -80,7 +80,7 @@ func TestBadFramesDoNotAffectGoodClients(t *testing.T) {
 	time.Sleep(time.Second)
 	began, used := time.Now(), p.node.CPU()
 	time.Sleep(time.Second)
-	idle := float64(p.node.CPU()-used) / float64(time.Since(began)) // What the good clients cost.
+	idle := float64(p.node.CPU()-used) / float64(time.Since(began)) // The CPU share that the good clients alone use.
 	files, goroutines, before := p.files(), p.metric("go_goroutines"), p.resident()
 	stop := p.watch()
 	release := stall(t, n.Addr, seed, 300)

@@ -44,7 +44,7 @@ func TestFailedAuthenticationsAreContained(t *testing.T) {
 	p, clear, encrypted := &process{t: t, node: n}, n.Addrs[1], n.Addrs[2]
 	create(t, n.Addr)
 	defer startClients(t, n.Addr, time.Hour).finish() // Package listener tests in virtual time that they are not delayed.
-	files := p.files() + 150                          // What good clients and their logs may yet open.
+	files := p.files() + 150                          // Allow for files that good clients and their logs may still open.
 	t.Run("cut", func(t *testing.T) {
 		cutEverywhere(t, encrypted, tls.VersionTLS12, olga("castle"))
 		cutEverywhere(t, encrypted, tls.VersionTLS13, olga("castle"))
@@ -92,7 +92,7 @@ func dialLimited(t *testing.T, addr string, bytes int) *limitedConn {
 	}
 	s := &limitedConn{c.(*net.TCPConn), bytes}
 	s.SetDeadline(time.Now().Add(2 * time.Minute))
-	_ = s.SetLinger(0) // Its port is free at once.
+	_ = s.SetLinger(0) // The port is then freed at once.
 	t.Cleanup(func() { s.Close() })
 	return s
 }

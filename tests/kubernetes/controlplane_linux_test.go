@@ -175,6 +175,6 @@ func await(t *testing.T, what string, check func() error) {
 }
 
 func tail(file string, size int) string {
-	text, _ := os.ReadFile(file) // It is only shown after a failure.
+	text, _ := os.ReadFile(file) // The text is only shown after a failure.
 	return strings.TrimSpace(string(text[max(0, len(text)-size):]))
 }

@@ -126,7 +126,7 @@ func (p *pod) run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case grace := <-p.deleted:
-			_ = cmd.Process.Signal(syscall.SIGTERM) // It may have exited just now.
+			_ = cmd.Process.Signal(syscall.SIGTERM) // The process may have just exited.
 			kill = time.After(grace)
 		case <-kill:
 			return errors.New("it did not stop within its grace period")

@@ -44,7 +44,7 @@ func buildImage(t *testing.T, dir string) string {
 	t.Helper()
 	image := filepath.Join(dir, "image")
 	files := map[string]string{"/barnabas": node.Binary(t)}
-	libraries, _ := exec.Command("ldd", node.Binary(t)).Output() // It fails for a static binary.
+	libraries, _ := exec.Command("ldd", node.Binary(t)).Output() // ldd fails for a static binary.
 	for _, library := range regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1) {
 		files[library] = library
 	}

@@ -107,7 +107,7 @@ func (l *Ledger) write(ctx context.Context, c *kgo.Client) {
 // GoesOn waits until every partition has accepted a record sent after the call and delivered it to the consumer.
 func (l *Ledger) GoesOn(when string) {
 	l.t.Helper()
-	want := l.sent.Load() + 2 // One may be in flight.
+	want := l.sent.Load() + 2 // One record may be in flight.
 	for end := time.Now().Add(stepTimeout); ; time.Sleep(10 * time.Millisecond) {
 		waits := ""
 		for p := range l.acked {

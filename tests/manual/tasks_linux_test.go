@@ -90,7 +90,7 @@ func (o *operator) killAll() {
 		n.Kill()
 	}
 	for _, p := range o.started {
-		_ = p.Kill() // It may have ended already.
+		_ = p.Kill() // The process may have ended already.
 	}
 }
 
@@ -237,7 +237,7 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 				o.run(c)
 				return
 			}
-			o.await(c.line, "no controller") // It exits with an error then.
+			o.await(c.line, "no controller") // Without a controller, the command exits with an error.
 			o.killAll()
 		},
 		"--lost": func(c command) {

@@ -207,7 +207,7 @@ func unitOf(expr string) string {
 		return slices.ContainsFunc(ends, func(e string) bool { return strings.HasSuffix(name, e) })
 	}
 	switch {
-	case len(metrics) > 1: // A ratio.
+	case len(metrics) > 1: // An expression with several metrics is a ratio.
 		if has("_bytes_total") {
 			return "bytes"
 		}
@@ -245,7 +245,7 @@ func checkForm(expr string, types map[string]dto.MetricType) (wrong []string) {
 			if rates > 0 {
 				wrong = append(wrong, name+" is a gauge, which has no rate")
 			}
-		case dto.MetricType_UNTYPED: // Prometheus' own.
+		case dto.MetricType_UNTYPED: // Only Prometheus's own metrics are untyped.
 		default:
 			if rates < times || count(inDeriv, name) > 0 {
 				wrong = append(wrong, name+" is a counter and needs a rate")

@@ -10,9 +10,9 @@ import (
 
 func TestMain(m *testing.M) { node.Main(m) }
 
-// TestFailover kills a partition leader of a three-node cluster while franz-go produces and consumes. Every
+// TestFailoverKeepsAckedRecords kills a partition leader of a three-node cluster while franz-go produces and consumes. Every
 // acknowledged record has to arrive once and in order.
-func TestFailover(t *testing.T) {
+func TestFailoverKeepsAckedRecords(t *testing.T) {
 	nodes := []*node.Node{node.Start(t, "min.insync.replicas=2")}
 	for range 2 {
 		nodes = append(nodes, node.Start(t, "min.insync.replicas=2", "cluster.join="+nodes[0].Addr))

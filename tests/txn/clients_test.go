@@ -250,7 +250,7 @@ func (c *copier) commitOffsets(ctx context.Context, records []*kgo.Record) bool 
 	add := kmsg.NewAddOffsetsToTxnRequest()
 	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = c.id, id, epoch, group
 	if r, err := add.RequestWith(ctx, client); err != nil || r.ErrorCode != 0 {
-		return false // It is a zombie.
+		return false // The copier has been fenced as a zombie.
 	}
 	q := kmsg.NewTxnOffsetCommitRequest()
 	q.TransactionalID, q.ProducerID, q.ProducerEpoch, q.Group = c.id, id, epoch, group

@@ -67,7 +67,7 @@ func rounds(t *testing.T) int {
 // fixture is the state that all clients share.
 type fixture struct {
 	t       *testing.T
-	addr    []string // Of all brokers.
+	addr    []string // The addresses of all brokers.
 	factor  int16    // The replication factor.
 	seed    uint64
 	version int16       // The finalized transaction.version.
@@ -79,8 +79,8 @@ type fixture struct {
 	counts  struct{ commits, aborts, deaths, zombies, late, offsets, refused atomic.Int64 }
 
 	mu     sync.Mutex
-	status map[txnID]status // Of writers' transactions.
-	sizes  map[string]int   // Of copiers' transactions: records that were written.
+	status map[txnID]status // The outcome of each writer's transaction.
+	sizes  map[string]int   // The number of records written in each copier's transaction.
 }
 
 // txnID is a writer's transaction.

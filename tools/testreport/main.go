@@ -167,7 +167,7 @@ func (r *report) rerunCommand(at [2]string) string {
 			command[0] = f + " " + command[0]
 		}
 	}
-	for _, m := range []string{"tests", "tools"} { // Modules of their own.
+	for _, m := range []string{"tests", "tools"} { // These directories are separate modules.
 		if rest, ok := strings.CutPrefix(pkg, "./"+m); ok {
 			pkg, command[0] = "."+rest, "cd "+m+" && "+strings.Replace(command[0], "ranked", "ranked,integration", 1)
 		}

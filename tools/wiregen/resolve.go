@@ -50,7 +50,7 @@ func (m *message) resolve() error {
 				return fmt.Errorf("%s: %w", f.Name, err)
 			}
 			if x.in.none() {
-				continue // of versions that Kafka has dropped
+				continue // the field exists only in versions that Kafka has dropped
 			}
 			target := x
 			if x.kind == kindArray {

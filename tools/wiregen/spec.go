@@ -126,7 +126,7 @@ type structure struct {
 	msg    *message
 	name   string // Kafka's name
 	goName string
-	in     versions // where it is used
+	in     versions // the versions in which it is used
 	flex   versions
 	fields []*member
 	// compared says that isDefault is needed.

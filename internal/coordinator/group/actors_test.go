@@ -25,7 +25,7 @@ type classicActor struct {
 	protocol          string
 	state             string                         // joining, syncing, stable
 	members           []wire.JoinGroupResponseMember // The member list, if it is the leader.
-	skip              bool                           // It was told to skip the assignment.
+	skip              bool                           // The coordinator told the member to skip the assignment.
 	assignedTopics    string                         // The topics for which it computed the assignment.
 	callID            int                            // Counts restarts and requests, to recognize stale responses.
 	waits             bool
@@ -290,7 +290,7 @@ type consumerActor struct {
 	topics            []string
 	regex             *string
 	full              bool // The next heartbeat has all fields.
-	reportedOwned     bool // It has reported the partitions that it owns.
+	reportedOwned     bool // The member has reported the partitions that it owns.
 }
 
 func newConsumerActor(w *simulation, i int, group string) *consumerActor {
@@ -388,7 +388,7 @@ func (c *consumerActor) act(w *simulation) {
 	case c.waits || w.now.Before(c.beatAt):
 		return
 	}
-	// It revokes partitions after a random delay.
+	// The member revokes partitions after a random delay.
 	if w.IntN(3) > 0 || !w.faults {
 		c.reconcile()
 	}

@@ -74,10 +74,10 @@ type classicMember struct {
 	rebalanceTimeout, sessionTimeout int32 // In milliseconds.
 	protocols                        []wire.JoinGroupRequestProtocol
 	assignment                       []byte
-	join                             *pendingJoin      // JoinGroup that waits.
-	sync                             coordinator.Token // SyncGroup that waits, if syncing.
+	join                             *pendingJoin      // The member's JoinGroup request that awaits a response, or nil.
+	sync                             coordinator.Token // The member's SyncGroup request that awaits a response, if it is syncing.
 	syncing                          bool
-	isNew                            bool // It has never been in a generation.
+	isNew                            bool // The member has never been in a generation.
 	timer                            timer
 }
 
@@ -125,7 +125,7 @@ func classicMemberFrom(group string, r *wire.GroupMetadataRecordValue, v *wire.G
 		timer:     timer{kind: sessionTimeout, group: group, member: v.MemberID},
 	}
 	if member.rebalanceTimeout == -1 {
-		member.rebalanceTimeout = member.sessionTimeout // As before KIP-62.
+		member.rebalanceTimeout = member.sessionTimeout // Members from before KIP-62 have only a session timeout.
 	}
 	return member
 }

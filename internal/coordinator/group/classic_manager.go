@@ -155,7 +155,7 @@ func (m *classicManager) retentionStart(g *group) (since int64, ok bool) {
 	case g.record == nil || g.record.ProtocolType == "" || g.record.CurrentStateTimestamp == -1:
 		return 0, true // Offsets of a simple group, or written before Kafka 2.1.
 	}
-	return g.record.CurrentStateTimestamp, true // Since it became empty.
+	return g.record.CurrentStateTimestamp, true // Retention counts from when the group became empty.
 }
 
 // maxUnrecorded limits the groups that clients can create without a record. A client that is given a member ID

@@ -11,16 +11,16 @@ import (
 // tentative group of its own.
 type consumerGroup struct {
 	epoch           int32
-	hash            int64 // Of the topics that it is subscribed to.
+	hash            int64 // The hash of the subscribed topics.
 	assignmentEpoch int32
-	assignedAt      int64 // In milliseconds since 1970; 0 means never.
+	assignedAt      int64 // When the target assignment was computed, in Unix milliseconds; 0 means never.
 	members         map[string]*member
 	targets         map[string]assign.Assignment
 	regexes         map[string]*resolvedRegex
 	// hasLegacyTopicRecord means that the log has an obsolete record of a type that Kafka wrote before 4.0.
 	hasLegacyTopicRecord bool
 	shard                *shard // Nil while the group is tentative.
-	chargedBytes         int    // Its memory in bytes.
+	chargedBytes         int    // The memory charged for the group.
 
 	// Indexes derived from members and regexes.
 	static           map[string]string // Maps an instance ID to its member ID.
@@ -37,9 +37,9 @@ type subscribers struct{ names, regexes int }
 
 // resolvedRegex are the topics that a regular expression matches.
 type resolvedRegex struct {
-	topics  []string // In order.
+	topics  []string // The matching topics, sorted.
 	version int64    // The last offset of the cluster's metadata that was looked at.
-	at      int64    // In milliseconds since 1970.
+	at      int64    // When the regex was resolved, in Unix milliseconds.
 }
 
 // firstEpoch is the epoch of a group of which nothing was recorded.

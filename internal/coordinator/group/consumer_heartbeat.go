@@ -95,11 +95,11 @@ func (m *consumerManager) validateHeartbeat(q *Request, body *wire.ConsumerGroup
 
 // memberUpdate is the pending change that a member's request makes to its group.
 type memberUpdate struct {
-	id           string         // Of the group.
+	id           string         // The group id.
 	c            *consumerGroup // The current group, or the converted one during an upgrade.
 	member       *member        // The member before the request.
 	next         *member        // The member after the request.
-	epoch        int32          // The group's.
+	epoch        int32          // The group epoch.
 	targetGrowth int            // The growth of the target assignments, in bytes.
 	// upgraded means that the group is being converted from a classic group.
 	upgraded bool

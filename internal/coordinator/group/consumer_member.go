@@ -84,7 +84,7 @@ func ownedFromAssignment(a assign.Assignment, epoch int32) ownedPartitions {
 
 // classicMetadata is the JoinGroup data of a member that uses the classic protocol.
 type classicMetadata struct {
-	session   int32 // In milliseconds.
+	session   int32 // The session timeout in milliseconds.
 	protocols []wire.JoinGroupRequestProtocol
 }
 
@@ -102,7 +102,7 @@ type member struct {
 	// From the member metadata record.
 	instance, rack, assignor *string
 	clientID, clientHost     string
-	topics                   []string // In order, each once.
+	topics                   []string // The subscribed topics, sorted and without duplicates.
 	regex                    string
 	rebalanceTimeout         int32 // In milliseconds; -1 is unknown.
 	classic                  *classicMetadata

@@ -165,7 +165,7 @@ type reconciler struct {
 	m       *consumerManager
 	c       *consumerGroup
 	member  *member
-	epoch   int32 // Of the target.
+	epoch   int32 // The epoch of the target assignment.
 	target  assign.Assignment
 	owned   []wire.ConsumerGroupHeartbeatRequestTopicPartitions
 	changed bool // The member's subscription has changed.

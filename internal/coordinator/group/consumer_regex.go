@@ -103,7 +103,7 @@ type regexJob struct {
 	found        [][]string
 	next         string // The next topic to examine.
 	timer        timer
-	chargedBytes int // What it takes, in bytes.
+	chargedBytes int // The memory charged for this job.
 }
 
 // maybeResolveRegexes starts resolving the group's expressions if that is due. Only topics that the client may describe
@@ -128,7 +128,7 @@ func (m *consumerManager) maybeResolveRegexes(g *group, s *memberUpdate, q *Requ
 	for i, name := range j.names {
 		if e, err := coordinator.CompilePattern(name); err == nil {
 			j.expressions[i] = e
-		} // What cannot be used matches nothing.
+		} // A regex that does not compile matches no topic.
 	}
 	g.consumerLive.lastRegexAttempt = m.millis
 	if m.chargeJob(g, j, s.grownBy(g)) {

@@ -15,7 +15,7 @@ type consumerLiveState struct {
 	hashCurrent bool
 	// lastRegexAttempt is the time of the last regex resolution that recorded no result, in milliseconds since 1970, or 0.
 	lastRegexAttempt int64
-	costs            map[string]int // Of regular expressions, as far as they are known.
+	costs            map[string]int // The cost of each regular expression, where it is known.
 	members          map[string]*memberTimers
 }
 
@@ -23,7 +23,7 @@ type consumerLiveState struct {
 type memberTimers struct {
 	session timer
 	revoke  *timer
-	rejoin  *timer // Of classic members.
+	rejoin  *timer // The rejoin timeout; only classic members have one.
 	resync  *timer
 }
 

@@ -23,7 +23,7 @@ import (
 // cluster builds metadata images.
 type cluster struct {
 	tracker *metadata.Tracker
-	made    byte                     // Topics so far.
+	made    byte                     // The number of topics created so far.
 	ids     map[string]model.TopicID // Topic IDs that were assigned by a real Kafka.
 }
 

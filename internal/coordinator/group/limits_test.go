@@ -132,7 +132,7 @@ func TestProtocolsAreBounded(t *testing.T) {
 			r = s.joinGroup(q)
 		}
 		if r == nil {
-			return wire.None // It waits.
+			return wire.None // The request is pending.
 		}
 		return wire.ErrorCode(r.ErrorCode)
 	}
@@ -344,7 +344,7 @@ func TestRegexesAreBounded(t *testing.T) {
 			used++
 		}
 	}
-	if used < 50 || used > 150 { // Of about 90 instructions each.
+	if used < 50 || used > 150 { // Each regex compiles to about 90 instructions.
 		t.Errorf("%d expressions", used)
 	}
 	for i := range maxRegexes + 10 {

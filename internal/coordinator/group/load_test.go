@@ -40,7 +40,7 @@ func TestUnknownRecordTypesAreSkipped(t *testing.T) {
 			}
 		}
 	}
-	if kinds < 10 { // Those of share groups and of streams groups.
+	if kinds < 10 { // These record types belong to share groups and streams groups.
 		t.Errorf("%d kinds are known", kinds)
 	}
 	if d := m.dump(); d != "" || len(m.groups) > 0 {

@@ -11,17 +11,17 @@ const (
 	groupBytes          = 400
 	classicBytes        = 700
 	classicMemberBytes  = 800
-	pendingBytes        = 300 // A pending member.
-	topicBytes          = 60  // A subscribed topic.
+	pendingBytes        = 300 // Memory charged for a pending member.
+	topicBytes          = 60  // Memory charged for a subscribed topic.
 	consumerBytes       = 1500
 	consumerMemberBytes = 1500
-	committedTopicBytes = 300 // A topic with committed offsets.
+	committedTopicBytes = 300 // Memory charged for a topic with committed offsets.
 	offsetBytes         = 200
 	transactionBytes    = 800 // The offsets of one group in a transaction.
-	nameBytes           = 100 // A topic in a subscription.
+	nameBytes           = 100 // Memory charged for a topic name in a subscription.
 	ownedTopicBytes     = 250 // A topic of which a member has partitions.
 	ownedPartitionBytes = 40
-	targetBytes         = 150 // A member's target assignment.
+	targetBytes         = 150 // Memory charged for a member's target assignment.
 	targetTopicBytes    = 50
 	instructionBytes    = 100 // One instruction of an expression during resolution.
 	matchBytes          = 32  // A topic that an expression has matched.
@@ -183,7 +183,7 @@ type commitGrowth struct {
 	shard   *shard
 	group   *group // Nil if it is new.
 	txn     bool
-	offsets offsets // Those that change.
+	offsets offsets // The offsets that the commit changes.
 	base    int     // The fixed cost of having any offsets.
 	bytes   int     // The cost of the offsets accepted so far.
 }

@@ -322,7 +322,7 @@ func TestMemoryLimitRejectsGrowthOnly(t *testing.T) {
 	for name := range s.groups {
 		names = append(names, name)
 	}
-	s.wait(2 * time.Minute) // Sessions are over.
+	s.wait(2 * time.Minute) // The members' sessions expire.
 	for _, name := range names {
 		s.call(2, &wire.DeleteGroupsRequest{GroupsNames: []string{name}})
 	}
@@ -395,7 +395,7 @@ func TestRegexesWaitForMemory(t *testing.T) {
 			t.Fatalf("%v, %d topics", code, n)
 		}
 	}
-	if memory.Rejections() < 2 || memory.Rejections() > 10 { // Once in ten seconds.
+	if memory.Rejections() < 2 || memory.Rejections() > 10 { // One attempt is expected every ten seconds.
 		t.Errorf("refused %d times", memory.Rejections())
 	}
 	s.opts.Memory.Add(-1_000_000)

@@ -12,17 +12,17 @@ const (
 	commitIDVersion    = 10
 	fetchIDVersion     = 10
 	txnIDVersion       = 6
-	memberEpochVersion = 9 // Of OffsetCommit.
+	memberEpochVersion = 9 // The first OffsetCommit version with a member epoch.
 )
 
 // committer identifies the sender of an offset commit.
 type committer struct {
 	group, member string
 	instance      *string
-	generation    int32 // Or the member's epoch; below 0 is none.
+	generation    int32 // The generation or member epoch; negative means none.
 	version       int16
 	txn           bool
-	producer      model.ProducerID // Of txn.
+	producer      model.ProducerID // The producer of a transactional commit.
 }
 
 // topicOf finds a topic that is named, from some version on, by its id.
@@ -144,7 +144,7 @@ func (m *offsetManager) commitAll(sender *committer, expires int64) {
 		m.writer.reset()
 		m.setQueuedErrors(sender.compatibleCode(code))
 	}
-	clear(m.queued) // They reference the request.
+	clear(m.queued) // The queued entries reference the request.
 }
 
 func (m *offsetManager) commitEach(sender *committer, check commitCheck, expires int64) wire.ErrorCode {

@@ -83,7 +83,7 @@ func (m *offsetManager) fetchGroup(version int16, in *wire.OffsetFetchRequestGro
 			return offsetResult(c, held.has(name, n), topic.TopicID)
 		}))
 	}
-	out.Topics = append(out.Topics, rejected...) // Kafka has them last.
+	out.Topics = append(out.Topics, rejected...) // Kafka lists rejected topics last.
 }
 
 // topicResult builds a result for each partition of a topic.
@@ -121,7 +121,7 @@ func (m *offsetManager) fetchAll(version int16, g *group, held pendingIndex) (li
 		if version >= fetchIDVersion {
 			t := m.image.Topic(name)
 			if t == nil {
-				continue // It has no id to be named by.
+				continue // The topic has no id to put in the response.
 			}
 			out.Name, out.TopicID = "", t.ID
 		}

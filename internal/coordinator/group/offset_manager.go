@@ -103,7 +103,7 @@ func (m *offsetManager) addPendingOffset(g *group, topic string, c committedOffs
 		txn[g.id] = offsets{}
 		m.chargePending(g, transactionBytes)
 	}
-	m.chargePending(g, 2*txn[g.id].put(topic, c)) // Once more for pendingOffsets.
+	m.chargePending(g, 2*txn[g.id].put(topic, c)) // The size is charged twice, the second time for pendingOffsets.
 	if g.pendingOffsets == nil {
 		g.pendingOffsets = pendingIndex{}
 	}

@@ -11,7 +11,7 @@ import (
 // committedOffset is a committed offset.
 type committedOffset struct {
 	partition   int32
-	leaderEpoch int32 // -1 is none.
+	leaderEpoch int32 // -1 if the commit has no leader epoch.
 	offset      int64
 	at          int64 // When it was committed, in milliseconds since 1970.
 	expires     int64 // The expiry time, which only old clients set; -1 means none.

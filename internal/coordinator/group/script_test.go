@@ -371,7 +371,7 @@ func (p *player) request(verb string, c *client, a args) {
 		p.send(c, a, 4, &wire.HeartbeatRequest{GroupID: c.group, GenerationID: int32(a.num("generation", int64(c.generation))), MemberID: c.id, GroupInstanceID: c.instanceID()})
 	case "leave":
 		r := &wire.LeaveGroupRequest{GroupID: c.group}
-		if a.num("v", 5) < 3 { // It has one member.
+		if a.num("v", 5) < 3 { // Before version 3, the request names a single member.
 			r.MemberID = c.id
 			p.send(c, a, 2, r)
 			return

@@ -29,7 +29,7 @@ type shard struct {
 	wall         clockjump.Clock
 	clock        time.Time     // The current wall-clock time; zero during replay.
 	now          time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
-	millis       int64         // clock in milliseconds since 1970.
+	millis       int64         // The clock's time in Unix milliseconds.
 	expiryMillis int64         // The time used for offset expiry, in milliseconds since 1970.
 	timers       timers
 
@@ -49,14 +49,14 @@ type group struct {
 	// Durable state.
 	offsets          offsets
 	pendingOffsets   pendingIndex
-	record           *wire.GroupMetadataRecordValue // Of a classic group.
+	record           *wire.GroupMetadataRecordValue // The group metadata record; only classic groups have one.
 	consumer         *consumerGroup
 	pendingBytes     int // The memory of pending transactional offsets, in bytes.
 	peakPendingBytes int // The peak of pendingBytes.
 
 	// Volatile state.
 	classic      *classicGroup
-	consumerLive *consumerLiveState // Of a consumer group.
+	consumerLive *consumerLiveState // Set only for a consumer group.
 	unrecorded   uint64             // Its number among the unrecorded groups, or 0.
 	deleting     bool               // The group is dropped with its last record.
 }

@@ -365,7 +365,7 @@ func compacted(log []loggedBatch, upTo int, dropTombstones bool) []loggedBatch {
 		committed  bool
 	}
 	open := map[model.ProducerID]*txn{}
-	of := make([]*txn, len(log)) // By batch.
+	of := make([]*txn, len(log)) // The transaction of each batch.
 	for i, l := range log {
 		switch {
 		case l.producer == nil:
@@ -611,7 +611,7 @@ type txnActor struct {
 	sent      int64
 	inTxn     []int64 // The offsets that this transaction may have written.
 	sure      bool    // The last of them was acknowledged.
-	decided   int     // 1 commit, 2 abort.
+	decided   int     // 1 means commit, 2 means abort.
 	possible  []int64 // The possible committed offsets; nil means none.
 	busy      bool
 }

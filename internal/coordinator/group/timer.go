@@ -39,7 +39,7 @@ type timer struct {
 	member    string
 	set       bool
 	at        time.Duration
-	queued    time.Duration // Its key in the heap; never after at while set.
+	queued    time.Duration // The timer's key in the heap; never later than at while the timer is set.
 	heapIndex int           // Its heap index plus one; 0 if not queued.
 	order     uint64        // Breaks ties in queueing order.
 }
@@ -79,7 +79,7 @@ func (s *timers) stop(t *timer) {
 func (s *timers) due(now time.Duration) *timer {
 	for len(s.heap) > 0 && s.heap[0].queued <= now {
 		t := s.heap[0]
-		if t.at > now { // It was postponed.
+		if t.at > now { // The timer was postponed.
 			t.queued = t.at
 			heap.Fix(s, 0)
 			continue

@@ -251,7 +251,7 @@ func (h *Host) run(ctx context.Context) {
 			}
 		case shard := <-h.idRequests:
 			first, end := h.api.ProducerIDs(ctx, idsPerShard)
-			_ = h.Transactions.Submit(shard, txn.ProducerIDs{First: first, End: end}, nil) // It may have moved.
+			_ = h.Transactions.Submit(shard, txn.ProducerIDs{First: first, End: end}, nil) // The shard may have moved to another broker.
 		case <-ctx.Done():
 			return
 		}

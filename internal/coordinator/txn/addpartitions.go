@@ -117,7 +117,7 @@ func (m *Machine) add(now time.Time, a *addRequest) wire.ErrorCode {
 	switch {
 	case code != wire.None:
 		return code
-	case e.status.prepared(): // As in endV2.
+	case e.status.prepared(): // Pending markers take precedence over other errors, as in endV2.
 		return wire.ConcurrentTransactions
 	}
 	if code := e.checkProducer(a.producer); code != wire.None {

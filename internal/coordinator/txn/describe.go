@@ -67,7 +67,7 @@ func (m *Machine) list(now time.Time, q *wire.ListTransactionsRequest) wire.Resp
 // filter says which transactional ids are listed.
 type filter struct {
 	now         int64
-	states      uint16 // A bit for each.
+	states      uint16 // A bit mask of transaction states.
 	unknown     []string
 	producers   []int64
 	minDuration int64 // Open for longer than so many milliseconds, or negative.

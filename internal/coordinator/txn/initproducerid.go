@@ -35,7 +35,7 @@ func (m *Machine) assignProducer(now time.Time, q *wire.InitProducerIDRequest) (
 	switch {
 	case e == nil:
 		return m.create(now, *q.TransactionalID, timeout)
-	case e.status.prepared(): // As in endV2.
+	case e.status.prepared(): // Pending markers take precedence over other errors, as in endV2.
 		return noProducer, wire.ConcurrentTransactions
 	case was != noProducer && !e.isOrWasOwner(was):
 		return noProducer, wire.ProducerFenced
@@ -54,7 +54,7 @@ func (m *Machine) assignProducer(now time.Time, q *wire.InitProducerIDRequest) (
 func (m *Machine) checkInit(q *wire.InitProducerIDRequest) (timeout int32, code wire.ErrorCode) {
 	limit := m.opts.Settings.MaxTimeout.Milliseconds()
 	switch {
-	case (q.ProducerID == int64(model.NoProducer)) != (q.ProducerEpoch == noEpoch): // One without the other.
+	case (q.ProducerID == int64(model.NoProducer)) != (q.ProducerEpoch == noEpoch): // The producer id and epoch must be given together.
 		return 0, wire.InvalidRequest
 	case q.TransactionalID == nil || *q.TransactionalID == "":
 		return 0, wire.InvalidRequest

@@ -17,13 +17,13 @@ type Machine struct {
 
 	// Durable state, built from the log by Apply.
 	ids   map[string]*entry
-	bytes int // The memory of ids.
+	bytes int // The memory used by the ids map.
 
 	// Volatile state: see background.go.
 	wall           clockjump.Clock
-	open           map[string]*entry // Those that are ongoing.
-	resend         []string          // Those whose markers must be sent again after a load.
-	attempts       uint64            // The last attempt.
+	open           map[string]*entry // The ongoing transactions.
+	resend         []string          // Transactional ids whose markers must be resent after a load.
+	attempts       uint64            // The number of the latest attempt to write markers.
 	abortAt        time.Time         // The next check for timed-out transactions.
 	expireAt       time.Time         // The next check for expired IDs.
 	nextWork       time.Time         // When there is something left to do, or zero.

@@ -33,9 +33,9 @@ type attempt struct {
 type client struct {
 	w        *simulation
 	id       string
-	usesV2   bool // It uses transaction version 2.
+	usesV2   bool // The client uses transaction version 2.
 	identity producerIdentity
-	hasEpoch bool // It has an epoch.
+	hasEpoch bool // The client has a producer epoch.
 	dead     bool
 	busy     bool
 	next     map[int]int32 // The next sequence number of each partition.
@@ -44,8 +44,8 @@ type client struct {
 	ending   bool
 	commits  bool
 	abort    bool         // Something went wrong: it can only abort.
-	retry    record.Batch // Sent, and not acknowledged.
-	at       int          // The partition of retry.
+	retry    record.Batch // A batch that was sent but not acknowledged.
+	at       int          // The partition to which the retry batch was sent.
 	// waits means that a batch is in flight. batchCount counts the batches, so that responses to abandoned ones are
 	// ignored.
 	waits      bool
@@ -59,7 +59,7 @@ func (w *simulation) newClient(id string) *client {
 // act does the next thing.
 func (c *client) act() {
 	switch {
-	case c.waits && c.w.faultOneIn(60): // It may still be on its way.
+	case c.waits && c.w.faultOneIn(60): // The request may still be in flight.
 		c.waits, c.busy, c.retry, c.abort = false, false, nil, true
 		c.batchCount++
 	case c.dead || c.busy:

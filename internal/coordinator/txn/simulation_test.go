@@ -108,7 +108,7 @@ func newSimulation(t *testing.T, seed uint64) *simulation {
 	w := &simulation{t: t, seed: seed, rng: rand.New(rand.NewPCG(seed, 7)), now: time.UnixMilli(1_700_000_000_000), nextID: 1}
 	w.opts = Options{Settings: settings(), TransactionVersion: int16(w.rng.IntN(3)), MaxBatch: 1 << 20}
 	if w.rng.IntN(5) == 0 {
-		w.share = coordinator.NewMemory(1100 + w.rng.Int64N(2500)).Share() // For one producer at least.
+		w.share = coordinator.NewMemory(1100 + w.rng.Int64N(2500)).Share() // Enough memory for at least one producer.
 	}
 	for i := range 1 + w.rng.IntN(4) {
 		w.parts = append(w.parts, &simPartition{w: w, id: model.Partition{Topic: "t", Index: int32(i)}, s: producerstate.New(producerstate.Options{})})
@@ -173,7 +173,7 @@ func (w *simulation) injectFault() {
 	case 3:
 		i := w.rng.IntN(len(w.clients))
 		if len(w.clients) < 8 {
-			w.clients = append(w.clients, w.clients[i]) // The other becomes a zombie.
+			w.clients = append(w.clients, w.clients[i]) // The old client becomes a zombie.
 		}
 		w.clients[i] = w.newClient(w.clients[i].id)
 	case 4:
@@ -321,7 +321,7 @@ func (w *simulation) send(what any) {
 		for _, p := range s.Partitions {
 			w.writeMarker(s, w.epoch, w.parts[p.Index])
 			if s.TransactionVersion >= transactionV2 && w.faultOneIn(3) {
-				w.writeMarker(s, w.epoch, w.parts[p.Index]) // An answer was lost.
+				w.writeMarker(s, w.epoch, w.parts[p.Index]) // A response was lost, so the marker is written again.
 			}
 		}
 	}

@@ -65,8 +65,8 @@ type transaction struct {
 	producer model.ProducerID
 	previous model.ProducerID // The producer before the last change.
 	next     model.ProducerID // The producer after this transaction, if its epochs are used up.
-	started  int64            // Milliseconds since 1970, or noTime.
-	updated  int64            // Of the last change.
+	started  int64            // The start time in Unix milliseconds, or noTime.
+	updated  int64            // The time of the last change, in Unix milliseconds.
 	timeout  int32            // Milliseconds, or forever.
 	epoch    int16
 	version  int16 // The transaction version of the client, as far as known.

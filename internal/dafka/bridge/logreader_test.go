@@ -18,7 +18,7 @@ import (
 type published struct {
 	*testCluster
 	part *meshPartition
-	want []string // By sequence.
+	want []string // The expected contents, indexed by sequence number.
 }
 
 func newPublished(t *testing.T) *published {

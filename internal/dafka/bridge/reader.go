@@ -23,7 +23,7 @@ type reader struct {
 	table   *table
 	indexes map[*meshPartition]int // Index in table, which is the state machine's partition number.
 
-	logReader logReader // Owned by run.
+	logReader logReader // Used only by the run goroutine.
 }
 
 func newReader(b *Bridge, address, writer string) *reader {

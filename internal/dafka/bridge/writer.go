@@ -32,7 +32,7 @@ type writer struct {
 
 	wake mesh.Signal
 
-	// Owned by run.
+	// Only the run goroutine uses the fields below.
 	work           rfc46.Work
 	storing        []*zmtp.Batch
 	workTable      *table // The table that work.Runs belong to.
@@ -125,7 +125,7 @@ func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 func (w *writer) newProducers(b *zmtp.Batch) (all []rfc46.Partition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	const sequence = 8 // Bytes, at the end.
+	const sequence = 8 // The sequence number takes the last eight bytes.
 	var m rfc46.Message
 	var last []byte
 	for _, frames := range b.Messages {

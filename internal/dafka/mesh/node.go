@@ -76,7 +76,7 @@ type Node struct {
 	peers     struct {
 		sync.RWMutex
 		*rfc46.Peers
-		at map[string]string // Addresses by endpoint.
+		at map[string]string // Maps each peer's endpoint to its address.
 	}
 	send struct {
 		sync.Mutex
@@ -299,7 +299,7 @@ func (n *Node) Malformed() { n.malformed.Add(1) }
 type Stats struct {
 	Peers          int
 	Towers         int    // Towers that the node currently receives from.
-	Sent, Received uint64 // Messages.
+	Sent, Received uint64 // Message counts.
 	Dropped        uint64 // Messages dropped because a peer's queue was full.
 	Malformed      uint64 // Messages that could not be parsed.
 	Ignored        uint64 // Beacons ignored because of the peer limit.

@@ -109,7 +109,7 @@ func TestLostAckToCProducerIsRepeated(t *testing.T) {
 	w.receive(0, record(Record, "t", "P", "t", 0), "P")
 	w.expectEffects(`append to 0 t/P 0 [0]`)
 	w.Stored(0, 1)
-	w.expectEffects(`K P t 0`) // Lost.
+	w.expectEffects(`K P t 0`) // This ACK is lost.
 	w.receive(time.Second, record(Head, "t", "P", "t", 0), "P")
 	w.expectEffects(`K P t 0`)
 }

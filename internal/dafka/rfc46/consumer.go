@@ -78,7 +78,7 @@ type Consumer struct {
 	o      ConsumerOptions
 	topics []string // Sorted.
 	fetcher
-	all           []*trackedPartition // In order of discovery.
+	all           []*trackedPartition // All partitions, in order of discovery.
 	known         map[Partition]*trackedPartition
 	last          *trackedPartition // Partition of the last message.
 	headRequestAt time.Time         // Time of the next head request, or zero.
@@ -260,7 +260,7 @@ func (c *Consumer) find(m *Message) *trackedPartition {
 func (c *Consumer) discover(m *Message) *trackedPartition {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Address)}
 	if !c.wants(p.Subject) || m.Kind == DirectHead && c.o.Reset != Earliest {
-		return nil // Not subscribed, or old records that the reset policy excludes.
+		return nil // The topic is not subscribed, or the reset policy excludes these old records.
 	}
 	if len(c.known) >= c.o.MaxPartitions {
 		c.overLimit++

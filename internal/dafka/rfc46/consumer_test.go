@@ -72,7 +72,7 @@ func TestLatestPolicyFetchesTailFromStores(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{HeadRequestInterval: time.Minute})
 	c.Subscribe(startTime, "t")
 	c.Tick(after(time.Minute))
-	c.expectEffects() // It tracks no partition yet.
+	c.expectEffects() // The consumer tracks no partition yet.
 	c.receive(0, record(Record, "t", "P", "t", 2))
 	c.expectEffects(`deliver t/P 2 "2"`)
 	c.Tick(after(2 * time.Minute))

@@ -18,12 +18,12 @@ const (
 	Record        Kind = 'M' // P → C, W; has a content.
 	DirectRecord  Kind = 'D' // P or R → requester; has a content.
 	Fetch         Kind = 'F' // C or W → P and all R.
-	Ack           Kind = 'K' // W → P.
-	Head          Kind = 'H' // P → C, W.
-	DirectHead    Kind = 'E' // R → C.
-	GetHeads      Kind = 'G' // C → R.
-	ConsumerHello Kind = 'W' // C → R.
-	StoreHello    Kind = 'L' // R → C.
+	Ack           Kind = 'K' // From a store's writer to a producer.
+	Head          Kind = 'H' // From a producer to consumers and store writers.
+	DirectHead    Kind = 'E' // From a store's reader to a consumer.
+	GetHeads      Kind = 'G' // From a consumer to a store's reader.
+	ConsumerHello Kind = 'W' // From a consumer to a store's reader.
+	StoreHello    Kind = 'L' // From a store's reader to a consumer.
 )
 
 // HasContent reports whether a second frame with a record's content follows.

@@ -140,7 +140,7 @@ func TestParseErrors(t *testing.T) {
 	f(ErrName, "M"+long+"x\x00\x01\x01a\x01b12345678")
 	f(nil, "M"+long+"\x00\x01\x01a\x01b\x0012345678")
 	f(ErrVersion, "Mtopic\x00\x02\x01a\x01b\x0012345678")
-	f(ErrVersion, "Mtopic\x00\x24550e8400-e29b-41d4-a716-446655440000") // As jdafka does.
+	f(ErrVersion, "Mtopic\x00\x24550e8400-e29b-41d4-a716-446655440000") // jdafka sends this format, which has no version byte.
 	f(ErrTruncated, "M\x00\x01\x02a")
 	f(ErrTruncated, "M\x00\x01\x01a")
 	f(ErrTruncated, "M\x00\x01\x01a\x01b\x00234567")

@@ -34,7 +34,7 @@ type PeersEffects struct {
 //	                              └──┘ beacon
 type Peers struct {
 	o        PeersOptions
-	known    map[string]*peerState // By endpoint.
+	known    map[string]*peerState // Keyed by endpoint.
 	beaconAt time.Time
 	sweepAt  time.Time
 	ignored  uint64

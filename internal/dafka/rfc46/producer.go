@@ -25,7 +25,7 @@ const NoAcks = -1
 // ProducerOptions configures a [Producer]. Zero values select the defaults.
 type ProducerOptions struct {
 	Address string // Must not be an earlier producer's address, unless Resume is set.
-	Topic   string // See [CheckName].
+	Topic   string // Must pass [CheckName].
 	// HeadInterval is the interval between HEAD messages (default 1 s).
 	HeadInterval time.Duration
 	// MinAcks is the number of distinct stores that must acknowledge a record before it is released (default 1, as
@@ -76,7 +76,7 @@ type Producer struct {
 // storeAck is what a store has acknowledged.
 type storeAck struct {
 	store string
-	end   uint64 // One past the last.
+	end   uint64 // One past the last acknowledged sequence number.
 }
 
 // maxStores is the number of distinct stores tracked. Further stores' acknowledgements are ignored.
@@ -210,7 +210,7 @@ func (p *Producer) Serve(limit int) bool {
 		if q == nil {
 			return false
 		}
-		if q.next < p.unacked.first { // Stores have it by now.
+		if q.next < p.unacked.first { // Stores have these records by now.
 			p.fetches.drop(q)
 			continue
 		}

@@ -2,7 +2,7 @@ package rfc46
 
 // ring is a ring buffer of the contents of consecutive records.
 type ring struct {
-	first  uint64   // The sequence of the oldest.
+	first  uint64   // The sequence number of the oldest record.
 	slots  [][]byte // Sequence s is at s % len(slots); the length is a power of two.
 	length int
 	bytes  int

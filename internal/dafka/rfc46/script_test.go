@@ -134,7 +134,7 @@ func TestConsumerPassesCFeatureScenarios(t *testing.T) {
 	c.receive(0, record(Record, "hello", "P", "hello", 2))
 	c.expectEffects(`deliver hello/P 2 "2"`)
 	c.receive(0, storeHello("C", "S"))
-	c.expectEffects(`W S from C ["hello"]`) // So that it gets the rest if the producer fails.
+	c.expectEffects(`W S from C ["hello"]`) // The consumer greets the store, so that it gets the rest if the producer fails.
 }
 
 // These are scenarios 6 and 7 of the C project's feature files.

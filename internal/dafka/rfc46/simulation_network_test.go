@@ -49,7 +49,7 @@ type node struct {
 	endpoint    string
 	peers       *Peers
 	connections map[string]*connection // Its subscriber connections, by endpoint.
-	stalled     bool                   // It does not read at present.
+	stalled     bool                   // The node is not reading at present.
 	prefixes    func() [][]byte
 	// subscribed is nil for nodes that do not see subscriptions.
 	subscribed func(prefix []byte)

@@ -135,7 +135,7 @@ type store struct {
 	writer        *Writer // Nil while it is down.
 	reader        *Reader
 	wNode, rNode  *node
-	order         []Partition // By the writer's numbers.
+	order         []Partition // Indexed by the writer's partition numbers.
 	pending       []Run       // Appended, not synced.
 	appended      map[int]uint64
 	readerAddress string

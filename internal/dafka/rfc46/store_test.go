@@ -308,7 +308,7 @@ func TestLogChangesDuringResponse(t *testing.T) {
 		t.Fatalf("read %+v", read)
 	}
 	r.Served(read, 2)
-	r.SetRange(0, Partition{"t", "P"}, 0, 4, 6) // Retention, and a new record.
+	r.SetRange(0, Partition{"t", "P"}, 0, 4, 6) // Retention deletes old records, and a new record arrives.
 	r.expectEffects(1, `E C from P t 5 none before 4`)
 	r.Handle(fetch("P", "C", "t", 4, 10))
 	r.expectEffects(1, `D C from P t 4 "4"`, `D C from P t 5 "5"`)

@@ -88,7 +88,7 @@ func (w *Work) Clear() {
 type Writer struct {
 	o WriterOptions
 	fetcher
-	parts         []*writerPartition // By number.
+	parts         []*writerPartition // Indexed by partition number.
 	known         map[Partition]*writerPartition
 	last          *writerPartition // Partition of the last message.
 	headRequestAt time.Time
@@ -106,7 +106,7 @@ type writerPartition struct {
 	cursor
 	number     int
 	stored     uint64 // The log end offset.
-	ackPending bool   // It is in Writer.pendingAcks.
+	ackPending bool   // The partition is in Writer.pendingAcks.
 	run        int    // Its open run in Writer.runs, or -1.
 	// otherStoreEnd is the highest log end offset reported by another store.
 	otherStoreEnd uint64

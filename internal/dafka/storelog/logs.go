@@ -36,7 +36,7 @@ type Options struct {
 	// DiskPercent, if nonzero, limits file system usage. Above it, the oldest segments across all partitions are
 	// deleted.
 	DiskPercent int
-	Now         func() time.Time // Nil: time.Now.
+	Now         func() time.Time // Nil means time.Now.
 	Log         *slog.Logger     // Nil: nothing is logged.
 }
 
@@ -63,7 +63,7 @@ type Logs struct {
 	manifest *commitlog.Log
 	mu       struct {
 		lockorder.RWMutex[lockorder.Store]
-		parts    []*Partition // By number.
+		parts    []*Partition // Indexed by partition number.
 		known    map[rfc46.Partition]*Partition
 		watchers []func(*Partition)
 	}
@@ -81,7 +81,7 @@ type Partition struct {
 
 	name   model.Partition
 	log    atomic.Pointer[commitlog.Log] // Nil before the first record.
-	stored atomic.Int64                  // Records below it are stored.
+	stored atomic.Int64                  // Records below this offset are stored.
 	used   atomic.Bool                   // Set if used since the last sweep.
 	due    time.Time                     // Next retention check; owned by Maintain.
 }
@@ -305,7 +305,7 @@ func (l *Logs) closeLogs() error {
 
 // Stats are counts since Open.
 type Stats struct {
-	Records, Bytes uint64 // Appended; bytes of contents.
+	Records, Bytes uint64 // The records appended, and the total size of their contents.
 	Syncs          uint64 // Group syncs.
 	Rejected       uint64 // Records that could not be appended.
 	Dropped        uint64 // Segments that retention deleted.

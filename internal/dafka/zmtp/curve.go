@@ -66,7 +66,7 @@ const (
 	cookieSize   = longNonce + 64 + secretbox.Overhead
 	welcomeSize  = longNonce + 32 + cookieSize + box.Overhead
 	vouchSize    = longNonce + 64 + box.Overhead
-	initiateSize = cookieSize + shortNonce + 32 + vouchSize + box.Overhead // And metadata.
+	initiateSize = cookieSize + shortNonce + 32 + vouchSize + box.Overhead // Excludes the metadata that follows.
 )
 
 // counterNonce is a nonce that ends in a counter.

@@ -87,7 +87,7 @@ type mechanism interface {
 type handshakeResult struct {
 	socketType string
 	key        *Key   // The peer's key, if authenticated by CURVE.
-	cipher     cipher // Nil: none.
+	cipher     cipher // Nil without encryption.
 }
 
 // cipher is one connection's encryption, in both directions.

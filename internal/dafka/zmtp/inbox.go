@@ -10,10 +10,10 @@ import (
 // They are woken in FIFO order, so that a busy peer cannot starve the others.
 type inbox struct {
 	mu       sync.Mutex
-	filled   sync.Cond // For receivers.
-	emptied  sync.Cond // For readers.
+	filled   sync.Cond // Wakes receivers when a message arrives.
+	emptied  sync.Cond // Wakes connection readers when there is room.
 	batches  []*Batch
-	first    int // Index of the oldest one.
+	first    int // Index of the oldest message.
 	messages int
 	bytes    int
 	closed   bool

@@ -141,7 +141,7 @@ func (s *Socket) matchLocked(m Message) []*Peer {
 	for n, rest := &s.subscriptions.root, m[0]; n != nil; n, rest = n.step(rest) {
 		for _, p := range n.value {
 			if p.sent == s.send {
-				continue // It has subscribed to two prefixes of this topic.
+				continue // The peer has subscribed to two prefixes of this topic.
 			}
 			p.sent = s.send
 			s.matched = append(s.matched, p)

@@ -32,10 +32,10 @@ type piece struct {
 // queue is what waits to be written to one peer.
 type queue struct {
 	mu       sync.Mutex
-	filled   sync.Cond // For the writer.
+	filled   sync.Cond // Wakes the writer when a message is queued.
 	pieces   []piece
-	first    int // Index of the oldest one.
-	messages int // Queued or being written.
+	first    int // Index of the oldest message.
+	messages int // The number of messages that are queued or being written.
 	bytes    int
 	ending   bool          // Accepts no more data; the writer exits once it is empty.
 	aborted  bool          // The writer ends at once.

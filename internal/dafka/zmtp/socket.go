@@ -73,7 +73,7 @@ type Options struct {
 	MaxPeers   int    // Accepted connections at a time (4096). Others are closed at once.
 	Welcome    []byte // XPub: a message of one frame that every subscriber gets first, whatever it subscribes to.
 
-	HandshakeTimeout time.Duration // 30 s.
+	HandshakeTimeout time.Duration // The default is 30 s.
 	ReconnectMin     time.Duration // Initial reconnect backoff (100 ms), doubled after each failure.
 	ReconnectMax     time.Duration // Maximum backoff (5 s). Jitter adds up to half.
 	Linger           time.Duration // How long Close and Disconnect let queues be sent (1 s; negative: not at all).
@@ -152,12 +152,12 @@ type Socket struct {
 	connectors    map[string]*connector
 	peers         map[*Peer]struct{} // All connections, including those still in the handshake.
 	accepted      int                // How many of them were accepted.
-	subscriptions trie[[]*Peer]      // Publishers: subscribed peers by prefix.
+	subscriptions trie[[]*Peer]      // In a publisher, the subscribed peers by prefix.
 	wantsSize     int                // Bytes of subscriptions, of all peers.
 	send          uint64             // Number of the message that is being sent; see Peer.sent.
 	matched       []*Peer            // Peers that match that message.
 	touched       []*Peer            // Peers whose queues are locked during the send.
-	wanted        map[string]int     // Subscribers: subscription count per prefix.
+	wanted        map[string]int     // In a subscriber, the subscription count per prefix.
 
 	filter struct {
 		sync.RWMutex

@@ -51,7 +51,7 @@ func TestConnectRedialsImmediately(t *testing.T) {
 		if took := time.Since(begin); took > 0 {
 			t.Errorf("after %v", took)
 		}
-		connect(t, sub, testEndpoint) // It is connected: nothing happens.
+		connect(t, sub, testEndpoint) // The socket is already connected, so nothing happens.
 		time.Sleep(time.Minute)
 		if n := m.dials.Load(); n != 2 {
 			t.Errorf("dialled %d times", n)

@@ -128,10 +128,10 @@ func TestProtocolViolationDisconnectsPeer(t *testing.T) {
 		f(at, []byte("GET / HTTP/1.1\r\n\r\n"))
 		f(at, []byte("\x01\x00padding-of-zmtp-1"))
 		f(at, []byte("\xff\x00\x00\x00\x00\x00\x00\x00\x01\x7f\x01\x02\x00\x00"+strings.Repeat("\x00", 60))) // ZMTP 2.0
-		f(at, bytes.Replace(greeting(1), []byte("NULL"), []byte("PLAIN"), 1))                                // One byte more.
-		f(at, greeting(1), message(0, "no command"))                                                         // In the handshake.
-		f(at, greeting(1), command("HELLO", ""))                                                             // Of another mechanism.
-		f(at, greeting(1), command("ERROR", "\x00"))                                                         // Without a reason.
+		f(at, bytes.Replace(greeting(1), []byte("NULL"), []byte("PLAIN"), 1))                                // The longer name also adds one byte to the greeting.
+		f(at, greeting(1), message(0, "no command"))                                                         // A message during the handshake.
+		f(at, greeting(1), command("HELLO", ""))                                                             // A command of another mechanism.
+		f(at, greeting(1), command("ERROR", "\x00"))                                                         // An ERROR without a reason.
 		f(at, greeting(1), command("READY", "\x0bSocket-Type\x00\x00\x00\xffSUB"))                           // A truncated value.
 		f(at, greeting(1), command("READY", "\x00"))                                                         // A property without a name.
 		f(at, greeting(1), ready("DEALER"))                                                                  // Incompatible socket types.

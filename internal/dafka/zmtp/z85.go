@@ -9,7 +9,7 @@ import (
 // z85 is the alphabet of RFC 32. Five digits encode four bytes.
 const z85 = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#"
 
-const keyText = 40 // Characters of a key.
+const keyText = 40 // The length of a key in Z85 text.
 
 // String writes a key in Z85.
 func (k Key) String() string {

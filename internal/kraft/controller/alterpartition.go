@@ -114,7 +114,7 @@ func (r Rules) validateISRChange(
 			return wire.IneligibleReplica
 		}
 		if !slices.Contains(p.ISR, b.ID) && r.hasHealthierISRMember(image, p, b.ID) {
-			return wire.IneligibleReplica // It may have caught up, but it cannot append the next record.
+			return wire.IneligibleReplica // The replica may have caught up, but it cannot append the next record.
 		}
 	}
 	return wire.None

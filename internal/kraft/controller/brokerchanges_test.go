@@ -264,7 +264,7 @@ func TestAlterPartitionValidatesISRChanges(t *testing.T) {
 	f("recovering without an unclean election", wire.InvalidRequest, func(_ *request, w *isrChange) { w.LeaderRecoveryState = recovering })
 	f("unknown recovery state", wire.InvalidRequest, func(_ *request, w *isrChange) { w.LeaderRecoveryState = 2 })
 	f("one partition twice", wire.InvalidRequest, func(q *request, w *isrChange) { q.Topics[0].Partitions = append(q.Topics[0].Partitions, *w) })
-	first := threeReplicas(t).tracker.Image().Broker(1).Epoch // It is the same in every case.
+	first := threeReplicas(t).tracker.Image().Broker(1).Epoch // The broker epoch is the same in every case.
 	f("not the leader", wire.InvalidRequest, func(q *request, _ *isrChange) { q.BrokerID, q.BrokerEpoch = 1, first })
 }
 

@@ -77,5 +77,5 @@ func TestUnfenceLegacySoleBroker(t *testing.T) {
 	f(true, 1, SyncedVersion)
 	f(false, 2, SyncedVersion)
 	f(false, 1, SyncedVersion, metadata.ControllerVersion)
-	f(false, 1) // Kafka.
+	f(false, 1) // The broker is a Kafka broker.
 }

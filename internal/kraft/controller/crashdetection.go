@@ -19,10 +19,10 @@ import (
 //
 // Otherwise the session timeout applies.
 type crashEvidence struct {
-	disconnected   bool // It has no heartbeat connection.
-	stopping       bool // It wanted to shut down.
-	localRefusals  int  // Connections refused to this node.
-	remoteRefusals int  // Connections refused to other nodes.
+	disconnected   bool // The broker has no heartbeat connection.
+	stopping       bool // The broker asked to shut down.
+	localRefusals  int  // How often the broker refused connections from this node.
+	remoteRefusals int  // How often the broker refused connections from other nodes.
 }
 
 func (d *crashEvidence) isConclusive() bool {

@@ -11,7 +11,7 @@ import (
 // DafkaTopic names producers of a Dafka mesh that publish on a topic.
 type DafkaTopic struct {
 	Name      string
-	Producers []string // Addresses, each once.
+	Producers []string // The producers' addresses, without duplicates.
 }
 
 // DafkaProducers permanently assigns each new producer the next partition of its topic, creating the topic if

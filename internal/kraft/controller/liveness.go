@@ -22,7 +22,7 @@ type Liveness struct {
 	rules    Rules
 	self     model.NodeID
 	timeout  time.Duration
-	sessions map[model.NodeID]*session // Of registered brokers only.
+	sessions map[model.NodeID]*session // Only registered brokers have a session.
 	// lastCrash is when a broker was last declared dead before its session expired.
 	lastCrash   time.Time
 	fencedSince map[model.NodeID]time.Time // When [Liveness.BrokerToReplace] first saw each broker fenced.
@@ -30,13 +30,13 @@ type Liveness struct {
 
 // session is a broker's heartbeat session.
 type session struct {
-	epoch          int64     // Of the broker.
+	epoch          int64     // The broker epoch.
 	expiresAt      time.Time // Expiry time.
 	metadataOffset model.Offset
 	// handoffOffset is the metadata log end offset when a broker in controlled shutdown first led no partitions, or 0.
 	handoffOffset model.Offset
 	hasHeartbeat  bool // A heartbeat has arrived in this term.
-	direct        bool // See [DirectVersion].
+	direct        bool // The broker is reachable without a proxy; see [DirectVersion].
 	crashEvidence
 }
 

@@ -18,7 +18,7 @@ import (
 type placer struct {
 	racks   []rack
 	live    int
-	ordinal int // Of the next partition.
+	ordinal int // The ordinal of the next partition to place.
 	round   int // The round of the last shuffle.
 }
 

@@ -36,7 +36,7 @@ const maxQuotaRecords = 10_000
 // the last. isHost validates the name of an IP entity.
 func AlterQuotas(image *metadata.Image, changes []QuotaChange, isHost func(string) bool) ([]metadata.Record, []error, error) {
 	var records []metadata.Record
-	result := map[string]error{} // By entity.
+	result := map[string]error{} // Keyed by quota entity.
 	for _, c := range changes {
 		key := c.Key()
 		if _, exists := result[key]; exists || hasDuplicateKey(c.Ops) {

@@ -86,7 +86,7 @@ func keptAckedRecords(image *metadata.Image, q *wire.BrokerRegistrationRequest, 
 			return false
 		}
 	} else if slices.ContainsFunc(old.Directories, func(d model.UUID) bool { return !slices.Contains(q.LogDirs, d) }) {
-		return false // It may have been in the one that is missing.
+		return false // The replica may have been in the missing directory.
 	}
 	if q.PreviousBrokerEpoch == old.Epoch {
 		return true
@@ -125,7 +125,7 @@ func validateRegistration(
 	}
 	for _, b := range image.Brokers() {
 		if b.ID != model.NodeID(q.BrokerID) && slices.ContainsFunc(b.Directories, func(d model.UUID) bool { return slices.Contains(q.LogDirs, d) }) {
-			return wire.InvalidRegistration // A copied disk.
+			return wire.InvalidRegistration // Another broker has this directory id, so the disk was copied.
 		}
 	}
 	if !supportsAllFeatures(image, featuresIn(q)) {

@@ -360,7 +360,7 @@ func (w *simulation) injectFault(n *simBroker) {
 	switch p := w.rng.IntN(20); {
 	case p < 5 && n.up:
 		w.crash(n)
-		if w.rng.IntN(2) == 0 { // It is restarted immediately.
+		if w.rng.IntN(2) == 0 { // The broker is restarted immediately.
 			w.start(n)
 			w.showMetadata(n, len(w.images))
 			w.heartbeatIfConnected(n)

@@ -106,7 +106,7 @@ func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadat
 	for _, s := range specs {
 		if count[s.Name] > 1 {
 			created = append(created, TopicCreated{Name: s.Name, Err: reject(ErrInvalidRequest, "Duplicate topic name.")})
-			count[s.Name] = 0 // Report it once.
+			count[s.Name] = 0 // Report the duplicate name only once.
 		}
 	}
 	if count[metadata.LogTopic] == 1 {

@@ -270,8 +270,8 @@ func TestRestartAndDelete(t *testing.T) {
 			t.Errorf("%s-%d: epoch %d, want %d", topic, partition, got, want)
 		}
 	}
-	f("alone", 0, 1) // On broker 1.
-	f("alone", 1, 0) // On broker 2.
+	f("alone", 0, 1) // This partition is on broker 1.
+	f("alone", 1, 0) // This partition is on broker 2.
 	f("shared", 0, 0)
 
 	ids := []model.TopicID{c.tracker.Image().Topic("alone").ID, {9}}

@@ -46,7 +46,7 @@ type Options struct {
 	// when it starts.
 	ClusterID string
 	Mode      Mode
-	Voters    []raft.Voter // See ParseVoters.
+	Voters    []raft.Voter // ParseVoters parses these from text.
 	Users     []User
 	Features  map[string]int16 // Levels that differ from the defaults.
 	// IgnoreFormatted skips directories that are already formatted, which is otherwise an error.

@@ -28,8 +28,8 @@ type builder struct {
 	owner       *ownerToken
 	ownBrokers  bool
 	ownOthers   bool
-	configured  map[Resource]bool // In delta already.
-	addedACLs   []acl.Binding     // See flushACLs.
+	configured  map[Resource]bool // Resources that the delta already lists.
+	addedACLs   []acl.Binding     // Queued until flushACLs applies them.
 	removedACLs map[model.UUID]bool
 }
 

@@ -46,7 +46,7 @@ type Partition struct {
 	ISR            []model.NodeID
 	Removing       []model.NodeID
 	Adding         []model.NodeID
-	ELR            []model.NodeID // KIP-966.
+	ELR            []model.NodeID // Eligible leader replicas (KIP-966).
 	LastKnownELR   []model.NodeID
 	Recovery       int8         // 0 recovered, 1 recovering from an unclean election (KIP-704).
 	Directories    []model.UUID // Parallel to Replicas (KIP-858).

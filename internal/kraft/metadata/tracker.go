@@ -10,7 +10,7 @@ import (
 // Tracker turns the metadata log into images. It is a pure state machine.
 type Tracker struct {
 	image *Image
-	open  *builder // Inside a transaction (KIP-868).
+	open  *builder // Set while a metadata transaction is open (KIP-868).
 }
 
 // NewTracker starts from an image.

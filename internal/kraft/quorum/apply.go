@@ -20,7 +20,7 @@ type pendingChange struct {
 	image     *metadata.Image // Nil if nothing changes.
 	bytesRead int64           // Bytes of the log that led to the image, since Open.
 	time      int64           // Timestamp of the newest batch in it.
-	epoch     model.Epoch     // Its epoch.
+	epoch     model.Epoch     // The leader epoch of the last batch applied.
 	voters    []raft.Voter    // The voter set at end, if the log stores one.
 	proposal  *proposal       // The waiting proposal, or nil.
 }

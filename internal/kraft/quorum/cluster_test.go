@@ -488,7 +488,7 @@ func TestFollowerStopsOnDiskFailure(t *testing.T) {
 		if err := <-m.ended; !errors.Is(err, syscall.EIO) {
 			t.Error(err)
 		}
-		m.ended <- nil // For shutDown.
+		m.ended <- nil // shutDown waits for this value.
 	})
 }
 

@@ -22,7 +22,7 @@ const maxProposals = 256
 // wins.
 type proposal struct {
 	decide          func(*metadata.Image) ([]metadata.Record, error)
-	skipPublishWait bool // See Decide.
+	skipPublishWait bool // Reply once committed, without waiting for the image; set by Decide.
 	claimed         atomic.Bool
 	decided         chan struct{} // Closed when decide has been called.
 	done            chan error

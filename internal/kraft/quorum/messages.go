@@ -184,7 +184,7 @@ type peerRequest struct {
 // decodeRequest decodes a Kafka request. It returns false if the request is invalid or not for the metadata log.
 func (q *Quorum) decodeRequest(r wire.Request) (a peerRequest, ok bool) {
 	me := func(id int32, directory model.UUID) raft.Replica {
-		if id < 0 { // Versions before directories had ids.
+		if id < 0 { // Older versions have no directory ids.
 			return q.self
 		}
 		return raft.Replica{ID: model.NodeID(id), Directory: directory}

@@ -45,13 +45,13 @@ func (a address) String() string {
 // view is the event loop's state as seen by other goroutines.
 type view struct {
 	leader        model.NodeID
-	leaderAddress address // Of the leader, as far as it is known.
+	leaderAddress address // The leader's address, if it is known.
 	epoch         model.Epoch
 	isActive      bool // This node is the active controller.
 	highWatermark model.Offset
 	readableEnd   model.Offset // The fetch limit, if this node is the leader.
 	voters        []raft.Voter
-	catchUpOffset model.Offset  // See AwaitCaughtUp; model.NoOffset while not known.
+	catchUpOffset model.Offset  // The offset that AwaitCaughtUp waits for; model.NoOffset while unknown.
 	changed       chan struct{} // Closed when the view is replaced.
 	leaderChanged chan struct{} // Closed when the leader or its address changes.
 }

@@ -109,18 +109,18 @@ type Quorum struct {
 	image             atomic.Pointer[metadata.Image]
 	changed           atomic.Pointer[chan struct{}] // Closed when image changes.
 	view              atomic.Pointer[view]
-	members           atomic.Pointer[[]Member] // Of a leader.
+	members           atomic.Pointer[[]Member] // The quorum's members; valid only while this node leads.
 	queue             chan *proposal
 	calls             chan loopCall
 	publishQueue      chan pendingChange
 	publishQueueSpace chan struct{} // Signalled when publishQueue has shrunk.
 	stopped           chan struct{}
 	stopping          <-chan struct{} // Closed when Run is to return; nil before Run.
-	noSpace           atomic.Bool     // See OutOfSpace.
+	noSpace           atomic.Bool     // The metadata log is waiting for disk space.
 
 	beat, publishBeat chan struct{}
 	caughtUp          atomic.Bool
-	formatted         []metadata.Record // See FormattedRecords.
+	formatted         []metadata.Record // The records with which the directory was formatted.
 
 	// removed holds the topics whose deletion was seen in the log. The map is nil after TakeRemoved.
 	removed struct {
@@ -130,19 +130,19 @@ type Quorum struct {
 
 	// Owned by the event loop.
 	raft              *raft.Machine
-	stored            raft.PersistentState // On disk.
+	stored            raft.PersistentState // The state as last written to disk.
 	staticQuorum      bool                 // The log has no voter set, so this node is the sole voter.
 	bootstrapRecords  []metadata.Record
 	isActive          bool              // Active controller: tracker has the whole log.
 	tracker           *metadata.Tracker // Ahead of lastQueued while it leads.
 	next              model.Offset      // The next offset for tracker to apply.
 	lastQueued        *metadata.Image   // The latest committed image handed to the publisher.
-	pending           []pendingChange   // Not yet committed or handed to the publisher.
+	pending           []pendingChange   // Changes that are not yet committed or handed to the publisher.
 	bytesRead         int64             // Bytes of the log that tracker has seen since Open.
 	time              int64             // Timestamp of the newest batch in it.
-	epoch             model.Epoch       // Its epoch.
+	epoch             model.Epoch       // The leader epoch of the last batch applied.
 	builder           *record.Builder
-	leaderAddress     address // Of the leader.
+	leaderAddress     address // The leader's address.
 	unreachable       map[model.NodeID]*unreachableVoter
 	catchUpOffset     model.Offset    // The first high watermark received from a leader.
 	nextSeed          int             // Index of the next seed to try.
@@ -151,7 +151,7 @@ type Quorum struct {
 	voterToRemove     raft.Replica // The voter to remove, if any.
 	preferred         raft.Replica // The preferred next voter, if any.
 	membersReportedAt time.Time    // When members was last updated.
-	votersCheckedAt   time.Time    // See maintainVoters.
+	votersCheckedAt   time.Time    // When maintainVoters last checked the voter set.
 	inFlight          sync.WaitGroup
 
 	// Owned by the publisher.

@@ -467,7 +467,7 @@ func TestFullDiskRejectsChangesWithoutStopping(t *testing.T) {
 		} else if err != nil {
 			t.Fatal(err)
 		} else if full > 0 {
-			full = 0 // A smaller one fitted.
+			full = 0 // A smaller change still fit.
 		}
 	}
 	if full == 0 || !n.dir.ReserveSpent() {
@@ -549,7 +549,7 @@ func TestDamagedLogIsNotMistakenForTornTail(t *testing.T) {
 	f(flipped, 0, true)
 	copied = true
 	f(flipped, 0, false)
-	f(complete[:len(complete)-5], 0, true) // Backed up during a write.
+	f(complete[:len(complete)-5], 0, true) // As in a backup that was taken during a write.
 }
 
 func TestStateWithOtherVotersIsRejected(t *testing.T) {

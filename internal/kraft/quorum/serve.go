@@ -233,7 +233,7 @@ func (q *Quorum) serveVoter(ctx context.Context, v raft.Voter) (code wire.ErrorC
 		}
 		ok, err := q.recordVoterRequest(v)
 		if !ok {
-			code = wire.RequestTimedOut // It may become a voter later: see nextVoters.
+			code = wire.RequestTimedOut // The node may become a voter later; see nextVoters.
 		}
 		return err
 	})

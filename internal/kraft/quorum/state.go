@@ -93,7 +93,7 @@ func (q *Quorum) persistState() error {
 		return nil
 	}
 	if h.Leader == q.opts.Self {
-		h.Voted = raft.NoReplica() // As Kafka writes it.
+		h.Voted = raft.NoReplica() // Kafka also omits the vote in this case.
 	}
 	var s any = dynamicQuorumState{int32(h.Leader), int32(h.Epoch), int32(h.Voted.ID), h.Voted.Directory.String(), 1}
 	if q.staticQuorum {

@@ -22,7 +22,7 @@ type Status struct {
 // Member is a replica of the metadata log.
 type Member struct {
 	ID        model.NodeID
-	Directory model.UUID // Of its metadata log.
+	Directory model.UUID // The directory id of the member's metadata log.
 	End       model.Offset
 	// LastFetch is the time of the replica's last fetch, and LastCaughtUp when it was last caught up with the
 	// leader.

@@ -55,7 +55,7 @@ func (q *Quorum) recordReachability(r raft.Request, at string, a peerResponse, e
 	case err == nil && a.Error == wire.None && at != known:
 		q.unreachable[id] = &unreachableVoter{foundAt: parseAddress(id, at)}
 	case err == nil && a.Error == wire.None && s != nil && s.foundAt.host == "":
-		delete(q.unreachable, id) // It is back.
+		delete(q.unreachable, id) // The voter is reachable again.
 	case at == known && (err != nil || a.Error == wire.InvalidVoterKey) && (s == nil || s.foundAt.host != ""):
 		q.unreachable[id] = &unreachableVoter{}
 	}

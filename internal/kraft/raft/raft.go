@@ -85,7 +85,7 @@ type Machine struct {
 	votes           map[Replica]bool    // Vote responses, while Prospective or Candidate.
 	preVoteRequests map[Replica]Request // The last pre-vote request of each voter, while this replica counts as restored.
 	grantingVoters  []model.NodeID      // The voters that elected this leader.
-	fetchSequence   int                 // Of the newest fetch.
+	fetchSequence   int                 // The sequence number of the newest fetch.
 	fetching        bool
 	fetched         bool // A fetch from the current leader has succeeded.
 
@@ -99,7 +99,7 @@ type Machine struct {
 	highWatermark model.Offset // Kafka's high watermark.
 	voterSets     []voterSet   // Voter sets, oldest first.
 
-	disabledRule safetyRule // For tests.
+	disabledRule safetyRule // Tests disable one safety rule to show that it is needed.
 }
 
 type epochStart struct {

@@ -6,7 +6,7 @@ type safetyRule uint8
 
 const (
 	allRules           safetyRule = iota
-	ruleOneVote                   // One vote in an epoch.
+	ruleOneVote                   // A replica votes at most once per epoch.
 	ruleUpToDate                  // No vote for a log that is behind.
 	ruleOwnEpoch                  // Only a record of the leader's epoch advances the high watermark.
 	ruleSyncedLeader              // A leader counts itself when it has synced.

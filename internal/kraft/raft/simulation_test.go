@@ -29,7 +29,7 @@ type disk struct {
 	directory model.UUID
 	state     PersistentState
 	snapshot  Position
-	voters    []Voter // Of the snapshot.
+	voters    []Voter // The voters recorded in the snapshot.
 	log       []entry // The entries after the snapshot.
 	synced    model.Offset
 }

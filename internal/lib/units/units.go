@@ -73,7 +73,7 @@ func FormatExactBytes(n int) string {
 // ParseDuration parses what [time.ParseDuration] accepts, and also whole days such as 7d.
 func ParseDuration(s string) (time.Duration, error) {
 	if days, ok := strings.CutSuffix(s, "d"); ok {
-		n, err := strconv.ParseUint(days, 10, 16) // 65,535 days: no overflow.
+		n, err := strconv.ParseUint(days, 10, 16) // At most 65,535 days, so the duration cannot overflow.
 		return time.Duration(n) * 24 * time.Hour, err
 	}
 	return time.ParseDuration(s)

@@ -34,7 +34,7 @@ func (p *Promise) isSameProposal(other *Promise) bool {
 
 // Status is what a node reports about itself.
 type Status struct {
-	Incarnation string       `json:"life"` // Incarnation ID of its process.
+	Incarnation string       `json:"life"` // The incarnation ID of the node's process.
 	Listener    string       `json:"listener"`
 	Address     string       `json:"address"`
 	Node        model.NodeID `json:"node"`              // model.NoNode if any ID is acceptable.

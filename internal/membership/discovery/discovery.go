@@ -54,7 +54,7 @@ type Finder struct {
 // lookupResult is the result of a lookup.
 type lookupResult struct {
 	addresses []string
-	names     map[string][]string // See NamesOf.
+	names     map[string][]string // The host names that resolved to each address.
 	err       error               // Errors for the seeds that did not resolve.
 	at        time.Time
 }

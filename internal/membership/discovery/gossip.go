@@ -214,7 +214,7 @@ func (g *Gossip) Address(cluster string, id model.NodeID) string {
 // Member describes a live member of the gossip group.
 type Member struct {
 	GossipAddress string       `json:"gossipAddress"`
-	Address       string       `json:"address"` // Of its inter-broker listener.
+	Address       string       `json:"address"` // The address of the member's inter-broker listener.
 	Node          model.NodeID `json:"node"`    // -1 while it has no id.
 	Cluster       string       `json:"cluster"` // "" while it belongs to none.
 	Self          bool         `json:"self"`

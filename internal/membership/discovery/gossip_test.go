@@ -149,7 +149,7 @@ func TestGossipSpreadsAddresses(t *testing.T) {
 		}
 		stop2()
 		moved, stop5 := startGossip(t, network, "e", at("10.0.0.9:9092", 2, "x"), key)
-		awaitAddresses(moved, "") // It sees two clusters, so it returns no address.
+		awaitAddresses(moved, "") // The node sees two clusters, so it returns no address.
 		awaitAddresses(one, "x", "10.0.0.9:9092")
 		if got := one.Address("x", 2) + one.Address("x", 3); got != "10.0.0.9:9092" {
 			t.Errorf("node 2 is at %q", got)

@@ -54,7 +54,7 @@ type poolDialer struct {
 	*Dialer
 	mu struct {
 		sync.Mutex
-		keystores map[string]*keystore.Reloader // By listener.
+		keystores map[string]*keystore.Reloader // Keyed by listener name.
 	}
 }
 

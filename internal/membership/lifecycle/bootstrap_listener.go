@@ -81,7 +81,7 @@ type candidateSession struct {
 	sasl     *config.NodeCredentials
 	ownUser  *authn.InterBrokerUser
 	users    *authn.Users
-	exchange *authn.Exchange // From the handshake on.
+	exchange *authn.Exchange // Nil until the SASL handshake.
 	rejected bool
 }
 

@@ -43,7 +43,7 @@ func (m *Member) registerController(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case resp.ErrorCode == int16(wire.InvalidRegistration): // It was assigned replicas after the check.
+		case resp.ErrorCode == int16(wire.InvalidRegistration): // The node was assigned replicas after the check.
 			return hasReplicasError(m.self)
 		case resp.ErrorCode != 0:
 			return registrationError(wire.ErrorCode(resp.ErrorCode), m.self)

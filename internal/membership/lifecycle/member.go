@@ -60,10 +60,10 @@ type Member struct {
 	stopHeartbeats context.CancelFunc
 	// lastHeartbeat is the send time of the last heartbeat that a controller acknowledged, or nil.
 	lastHeartbeat atomic.Pointer[time.Time]
-	notInSync     atomic.Pointer[string] // See NotInSyncReason.
-	diskBlocked   atomic.Bool            // See MetadataMayBeStale.
-	mayBeWiped    atomic.Bool            // See detectWipedDisk.
-	restored      atomic.Bool            // See detectRestoredBackup.
+	notInSync     atomic.Pointer[string] // What the node has yet to catch up on since startup.
+	diskBlocked   atomic.Bool            // A stalled or full disk may be keeping the metadata out of date.
+	mayBeWiped    atomic.Bool            // Enables the check in detectWipedDisk.
+	restored      atomic.Bool            // Set by detectRestoredBackup if the directory is a restored backup.
 }
 
 // NewMember returns a Member that has not registered yet.

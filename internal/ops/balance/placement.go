@@ -11,7 +11,7 @@ import (
 type Node struct {
 	ID     model.NodeID
 	Rack   string // Nodes without a rack count as one rack.
-	Closed bool   // It receives no replicas, because it is down or being drained.
+	Closed bool   // The node receives no replicas, because it is down or being drained.
 }
 
 // Partition is a replica assignment, as it will be once ongoing reassignments complete.

@@ -146,7 +146,7 @@ func (c *Change) store(ctx context.Context, a *admin.Client) error {
 // left the changed chain.
 func (c *Change) setReplicationModes(ctx context.Context, a *admin.Client) error {
 	var chained, released []string
-	for _, p := range c.layout.Partitions { // They are sorted by topic.
+	for _, p := range c.layout.Partitions { // The partitions are sorted by topic.
 		if c.after.ChainOf(p.Topic) != nil {
 			chained = append(chained, p.Topic)
 		} else if c.Old != nil && c.Old.Holds(p.Topic) {

@@ -138,7 +138,7 @@ func (d *doctor) checkDiskSpace(dir, at string) {
 // measurement is what a disk did in a few seconds.
 type measurement struct {
 	syncs          int
-	median, p99    time.Duration // of a write of 4 KiB and its sync
+	median, p99    time.Duration // the latency of a 4 KiB write and its sync
 	bytesPerSecond float64       // written in one go and synced, 0 if not measured
 	noReserve      bool          // space cannot be preallocated
 }
@@ -256,7 +256,7 @@ type diskInfo struct {
 	noBarriers bool   // mounted so that syncs do not reach the disk
 	device     string // "nvme0n1"
 	rotating   bool
-	virtual    bool   // of a virtual machine
+	virtual    bool   // the disk belongs to a virtual machine
 	cache      string // "write back" or "write through", empty if unknown
 }
 

@@ -54,7 +54,7 @@ func (d *doctor) checkClock(began clockStart) {
 // segment, two indexes and occasionally one more.
 const (
 	filesPerPartition = 4
-	baseFiles         = 10_000 // connections, readers of old segments
+	baseFiles         = 10_000 // descriptors for connections and for readers of old segments
 	minOpenFiles      = 10_240
 )
 

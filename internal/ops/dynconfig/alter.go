@@ -38,7 +38,7 @@ func (a *Alteration) ResultFor(key, current, inherited string) string {
 
 // Alteration is an incremental change of one resource's settings.
 type Alteration struct {
-	Set, Append, Subtract []Pair // add and subtract change lists
+	Set, Append, Subtract []Pair // Append and Subtract apply to list-valued settings
 	Unset                 []string
 	DryRun                bool
 }

@@ -44,7 +44,7 @@ func sourceName(code admin.Source) string {
 
 // DescribeOptions select what [Describe] returns.
 type DescribeOptions struct {
-	Keys           []string // nil for all
+	Keys           []string // nil means all keys
 	Synonyms, Docs bool
 }
 

@@ -37,7 +37,7 @@ type Group struct {
 	Group    string   `json:"group"`
 	Type     string   `json:"type"`
 	State    string   `json:"state"`
-	Epoch    int32    `json:"epoch,omitempty"` // Of groups of the consumer protocol.
+	Epoch    int32    `json:"epoch,omitempty"` // Set only for groups that use the consumer protocol.
 	Assignor string   `json:"assignor"`
 	Members  []Member `json:"members"`
 	Offsets  []Offset `json:"offsets,omitempty"`
@@ -56,9 +56,9 @@ type Member struct {
 type Offset struct {
 	Topic     string `json:"topic"`
 	Partition int32  `json:"partition"`
-	Offset    int64  `json:"offset"` // -1 without a commit.
+	Offset    int64  `json:"offset"` // -1 if the group has not committed an offset.
 	End       int64  `json:"end"`
-	Lag       int64  `json:"lag"` // -1 without a commit.
+	Lag       int64  `json:"lag"` // -1 if the group has not committed an offset.
 	Metadata  string `json:"metadata,omitempty"`
 }
 

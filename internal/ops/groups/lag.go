@@ -13,7 +13,7 @@ import (
 type TopicLag struct {
 	Group      string `json:"group"`
 	Topic      string `json:"topic"`
-	Partitions int    `json:"partitions"` // With a commit.
+	Partitions int    `json:"partitions"` // The number of partitions with a committed offset.
 	Lag        int64  `json:"lag"`
 }
 

@@ -49,9 +49,9 @@ type DirState string
 // The states of a log directory.
 const (
 	DirOnline  DirState = "online"
-	DirFull    DirState = "full"    // It has no space for records.
-	DirStalled DirState = "stalled" // Its disk does not complete writes.
-	DirOffline DirState = "offline" // It has failed, or could not be opened.
+	DirFull    DirState = "full"    // The directory has no space for records.
+	DirStalled DirState = "stalled" // The directory's disk does not complete writes.
+	DirOffline DirState = "offline" // The directory has failed, or could not be opened.
 )
 
 // EncodeLogDirs returns the report that a broker sends with its heartbeats.

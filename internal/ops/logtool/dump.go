@@ -26,9 +26,9 @@ type dumper struct {
 	out             io.Writer
 	json            *json.Encoder
 	asJSON, records bool
-	current         string // the file that is dumped
-	files           int    // dumped so far
-	damaged         int    // places where something is wrong
+	current         string // the file being dumped
+	files           int    // the number of files dumped so far
+	damaged         int    // the number of defects found
 	outErr          error  // the first error from writing to out
 }
 
@@ -219,7 +219,7 @@ func timestampType(b record.Batch) string {
 func (d *dumper) batchRecords(b record.Batch, valid bool) error {
 	for r, err := range b.Records(0) {
 		if err != nil {
-			if valid { // Else the batch has been counted.
+			if valid { // An invalid batch has already been counted as damaged.
 				d.damaged++
 			}
 			return d.printItem("damage", "baseOffset", b.BaseOffset(), "error", quotedText(err.Error()))

@@ -19,7 +19,7 @@ const maxScrapeBytes = 64 << 20
 // metrics are the samples of a Prometheus text.
 type metrics struct {
 	sums map[string]float64            // by name, added up over labels
-	dirs map[string]map[string]float64 // of each data directory, by name
+	dirs map[string]map[string]float64 // each data directory's metrics, by metric name
 }
 
 // scrape reads a /metrics page. It must not take long: nothing depends on it.

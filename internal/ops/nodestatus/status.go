@@ -49,7 +49,7 @@ type Directory struct {
 	// Disk sizes refer to the file system, and are -1 if the broker does not report them.
 	DiskBytes        int64    `json:"diskBytes"`
 	DiskFreeBytes    int64    `json:"diskFreeBytes"`
-	UsedPercent      *float64 `json:"diskUsedPercent"`      // as df has it; nil if unknown
+	UsedPercent      *float64 `json:"diskUsedPercent"`      // as df computes it; nil if unknown
 	RetentionPercent *int     `json:"retentionDiskPercent"` // nil if off or unknown
 	Cordoned         bool     `json:"cordoned,omitempty"`
 	Full             bool     `json:"full,omitempty"` // Known to reject writes for lack of space.
@@ -72,7 +72,7 @@ func (d *Directory) Usage() (percent float64, ok bool) {
 type TopicSize struct {
 	Topic    string `json:"topic"`
 	Replicas int    `json:"replicas"`
-	Bytes    int64  `json:"bytes"` // of all replicas
+	Bytes    int64  `json:"bytes"` // the total size of all replicas
 }
 
 // collector collects the responses of all brokers.

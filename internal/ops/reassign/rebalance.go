@@ -17,7 +17,7 @@ type RebalancePlan struct {
 	Nodes       []*NodeLoad   `json:"nodes"`
 	Moves       []PlannedMove `json:"moves"`
 	NewReplicas int           `json:"newCopies"`
-	Bytes       int64         `json:"bytes"`      // To be replicated.
+	Bytes       int64         `json:"bytes"`      // The bytes to replicate.
 	NewLeaders  int           `json:"newLeaders"` // Partitions that change leader.
 	Done        bool          `json:"done"`
 	Moving      int           `json:"moving"` // Reassignments already in progress.

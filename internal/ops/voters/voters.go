@@ -49,7 +49,7 @@ func Describe(ctx context.Context, a *admin.Client) (*Quorum, error) {
 	for i, r := range slices.Concat(state.CurrentVoters, state.Observers) {
 		node, votes := q.Cluster.Node(r.ReplicaID), i < len(state.CurrentVoters)
 		if !votes && node.Address == "" {
-			continue // It was removed a moment ago.
+			continue // The voter was removed a moment ago.
 		}
 		m := Member{Node: model.NodeID(r.ReplicaID), Rack: node.Rack, Directory: r.ReplicaDirectoryID, Votes: votes, Leads: r.ReplicaID == state.LeaderID}
 		if r.LogEndOffset >= 0 {

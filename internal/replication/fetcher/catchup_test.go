@@ -39,7 +39,7 @@ func TestCatchUpPacing(t *testing.T) {
 			took := time.Duration(pieceMillis) * time.Millisecond
 			fetched, more := min(lacks, perMilli*int64(pieceMillis)), rate*int64((took+rested).Milliseconds())
 			if fetched == lacks {
-				break // It has reached the log end offset.
+				break // The follower has reached the log end offset.
 			}
 			p.recordProgress(fetched, more)
 			now, lacks, written = now.Add(took), lacks-fetched+more, written+more

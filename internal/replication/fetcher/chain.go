@@ -18,7 +18,7 @@ const predecessorTimeout = 200 * time.Millisecond
 
 // chainLink is a follower's position in a chain.
 type chainLink struct {
-	predecessor  model.NodeID              // The predecessor.
+	predecessor  model.NodeID              // The replica before this one in the chain.
 	fetcher      *fetcher                  // Guarded by the Manager's lock.
 	lastDelivery atomic.Pointer[time.Time] // When the predecessor last delivered records; nil after a reset.
 }

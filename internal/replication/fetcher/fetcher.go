@@ -44,10 +44,10 @@ type fetcher struct {
 	// The remaining fields belong to the fetcher's goroutine.
 
 	partitions map[partitionID]*partitionState
-	due        []*partitionState // To be listed in the next request.
+	due        []*partitionState // Partitions to list in the next request.
 	backingOff []*partitionState
-	outOfRange []*partitionState // See resetOutOfRange.
-	toReport   []*partitionState // To be reported to their leaders; see chainReporter.
+	outOfRange []*partitionState // Partitions that got OFFSET_OUT_OF_RANGE and await resetOutOfRange.
+	toReport   []*partitionState // Partitions to report to their leaders; see chainReporter.
 	// forgotten are the partitions to remove from the session, and sessionSize counts the others in it. A partition must
 	// be removed before it is listed again; otherwise the leader would omit the high watermark, which it assumes
 	// the follower knows.
@@ -75,11 +75,11 @@ type partitionState struct {
 	assignment
 	id                partitionID
 	position          partition.Position // The position last sent to the peer.
-	inSession         bool               // It is in the fetch session.
+	inSession         bool               // The partition is in the fetch session.
 	due               bool
 	failures          int
 	retryAt           time.Time    // When its backoff ends.
-	caughtUp          bool         // It has reached the high watermark.
+	caughtUp          bool         // The replica has reached the high watermark.
 	lastHighWatermark model.Offset // The high watermark in the last response.
 }
 
@@ -107,7 +107,7 @@ func (f *fetcher) interruptLongPoll(ctx context.Context) {
 		q := wire.NewFetchRequest()
 		q.ReplicaState.ReplicaID, q.MaxWaitMs, q.SessionEpoch = int32(f.manager.opts.Self), 0, -1
 		if _, err := f.send(ctx, q); err != nil {
-			return // Then no fetch is waiting either.
+			return // If the connection has failed, no fetch is waiting on it either.
 		}
 		backoff.Sleep(ctx, initialBackoff)
 	}
@@ -293,7 +293,7 @@ func (f *fetcher) buildRequest() *wire.FetchRequest {
 	for _, x := range due {
 		x.due = false
 		if _, ok := f.forgotten[x.id]; ok && f.partitions[x.id] == x {
-			f.schedule(x) // With the next request.
+			f.schedule(x) // This request removes the partition from the session, so add it in the next.
 			continue
 		}
 		if !f.updatePosition(x, now) {

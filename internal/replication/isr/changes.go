@@ -28,7 +28,7 @@ type Change struct {
 // followerState is the leader's view of another replica in the current leader epoch.
 type followerState struct {
 	Follower
-	inISR   bool // It is in the ISR.
+	inISR   bool // The follower is in the ISR.
 	joining bool // The in-flight ISR change adds it.
 	// end and synced are its log end offset and synced offset, or model.NoOffset until it reports them in this
 	// epoch.
@@ -135,7 +135,7 @@ func (r *Replica) canJoin(p *followerState) bool {
 // isLagging reports whether an ISR member has been behind for longer than MaxLag.
 func (r *Replica) isLagging(p *followerState) bool {
 	if p.lastCaughtUp.IsZero() {
-		p.lastCaughtUp = r.now // It was in sync when the epoch began.
+		p.lastCaughtUp = r.now // The follower was in sync when the epoch began.
 	}
 	return r.replicatedEnd(p.end, p.synced) < r.end && r.now.Sub(p.lastCaughtUp) > r.settings.MaxLag
 }

@@ -39,8 +39,8 @@ func TestSingleReplicaHighWatermark(t *testing.T) {
 	r.expect(Appended{End: 12}, 8, false)
 	r.expect(Synced{10}, 10, true)
 	r.expect(Synced{9}, 10, false)        // An older sync changes nothing.
-	r.expect(Synced{20}, 12, true)        // Never beyond the end.
-	r.expect(Appended{End: 13}, 13, true) // That sync covered it.
+	r.expect(Synced{20}, 12, true)        // The high watermark never passes the log end offset.
+	r.expect(Appended{End: 13}, 13, true) // The previous sync covered this append.
 	r.expect(Configured{Settings{MinInSync: 1}}, 13, false)
 	r.expect(Appended{End: 14}, 14, true)
 	r.expect(fsync, 14, false) // The high watermark does not move back.
@@ -66,7 +66,7 @@ func TestFollowerHighWatermark(t *testing.T) {
 	r.expect(Assigned{Assignment{Epoch: 1, Leader: 1, ISR: nodes(1, 2), Replicas: nodes(1, 2)}, 5, 5}, 0, false)
 	r.expect(LeaderHighWatermark{3}, 3, true)
 	r.expect(LeaderHighWatermark{2}, 3, false)
-	r.expect(LeaderHighWatermark{9}, 5, true) // It is capped at the follower's log end offset.
+	r.expect(LeaderHighWatermark{9}, 5, true) // The high watermark is capped at the follower's log end offset.
 	r.expect(Appended{End: 8}, 5, false)
 	r.expect(Truncated{0, 4}, 4, false)
 	r.expect(Truncated{20, 20}, 20, false) // The log restarts at a later offset.
@@ -181,7 +181,7 @@ func TestPreferredReadReplica(t *testing.T) {
 			t.Errorf("from %d near %v: %d, want %d", from, near, got, want)
 		}
 	}
-	f(0, nodes(2, 3), model.NoNode) // They have not reported their offsets yet.
+	f(0, nodes(2, 3), model.NoNode) // The followers have not reported their offsets yet.
 	r.fetch(2, 5, 0, 0, false)
 	r.fetch(3, 7, 0, 5, true)
 	f(0, nodes(2, 3), 3)

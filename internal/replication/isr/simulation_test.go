@@ -153,9 +153,9 @@ type node struct {
 	synced          int
 	syncing         int  // The end offset that the sync in progress will cover.
 	assignmentsSeen int  // The number of assignments that it has received.
-	sent            int  // Requests to the controller.
+	sent            int  // The number of requests sent to the controller.
 	checked         int  // The number of committed records that were verified.
-	lost            bool // It lost records in its last crash.
+	lost            bool // The node lost records in its last crash.
 	r               *Replica
 	lastFollowers   []followerState // Its follower state from when it was last the leader.
 }
@@ -220,7 +220,7 @@ type simulation struct {
 	maxStep      time.Duration // The longest duration of one step.
 	failure      error
 
-	committed []int // Values, by offset.
+	committed []int // The committed values, indexed by offset.
 
 	// The controller's state.
 

@@ -32,7 +32,7 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 		return d, false, nil
 	}
 	d.MinRatio = cfg.MinCleanableRatio
-	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // Else nothing is old enough.
+	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // With a larger maximum lag, no record can be old enough.
 	d.CleanStats, err = log.CleanStats(scope, now, cfg.MinCompactionLag, lagging)
 	if lagging && d.Oldest >= 0 {
 		d.Delay = max(0, now.Add(-max(cfg.MaxCompactionLag, 0)).Sub(time.UnixMilli(d.Oldest)))

@@ -17,7 +17,7 @@ import (
 // replicaPair is two replicas of one partition, each on its own node.
 type replicaPair struct {
 	testing.TB
-	nodes []*Partition // By node; there is no node 0.
+	nodes []*Partition // Indexed by node id; there is no node 0.
 	now   time.Time
 }
 
@@ -183,7 +183,7 @@ func TestFollowerFetchWakesOnHighWatermark(t *testing.T) {
 		if !p.nodes[1].AwaitData(r.State, NewFetchWait(b, 1000, ReadToLogEnd)) {
 			t.Fatal("not registered")
 		}
-		appendValues(t, p.nodes[1], "b") // Too little to wake it.
+		appendValues(t, p.nodes[1], "b") // Too few bytes to wake the fetch.
 		p.fetch(2)
 		p.fetch(2)
 		if b.wasWoken() != want {

@@ -18,7 +18,7 @@ type Future struct {
 	o         Options // Options for the destination directory.
 	log       *commitlog.Log
 	producers *producerstate.State // Producer state at its log end offset.
-	promoted  bool                 // It is now the partition's log and uses the partition's producer state.
+	promoted  bool                 // The future replica is now the partition's log and uses its producer state.
 	buf       []byte
 }
 

@@ -20,8 +20,8 @@ var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed 
 
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
-	lost     bool // See [commitlog.Log.DetectLoss].
-	verified bool // See [LogReport.Verified].
+	lost     bool // The log has lost durable records; see [commitlog.Log.DetectLoss].
+	verified bool // The log cannot have lost its end unnoticed; see [LogReport.Verified].
 	// conflict is the first leader epoch in which this follower refused to truncate, or NoEpoch.
 	conflict model.Epoch
 	// unclean and partitionEpoch are those of the latest assignment.

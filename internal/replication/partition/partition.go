@@ -81,8 +81,8 @@ type Partition struct {
 	ID     model.Partition
 	name   string // ID as a string, for messages.
 	self   model.NodeID
-	expiry atomic.Int64  // Nanoseconds: Options.ProducerExpiry.
-	maxLag time.Duration // Options.MaxLag.
+	expiry atomic.Int64  // Options.ProducerExpiry in nanoseconds.
+	maxLag time.Duration // A copy of Options.MaxLag.
 	// unverified is Options.Unverified.
 	unverified atomic.Bool
 	location   atomic.Pointer[location] // Replaced under the lock.
@@ -104,9 +104,9 @@ type Partition struct {
 		// Bytes ever appended since open, and how many of those the newest sync covers.
 		appended, syncing int64
 		uncommitted       appendSizes // Bytes appended above the high watermark.
-		followerReads     bool        // State.FollowerReads.
-		alignedEpoch      model.Epoch // See chain.go.
-		since             model.Epoch // See ledSinceLocked.
+		followerReads     bool        // A copy of State.FollowerReads.
+		alignedEpoch      model.Epoch // The epoch in which this log is known not to diverge from the leader's.
+		since             model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
 		// The last stable offset when the high watermark last rose, and whether an open transaction held it back.
 		stable   model.Offset
 		heldBack bool

@@ -153,7 +153,7 @@ func TestFetchWakesAtMinBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendValues(t, p, "a") // Not in this sync.
+	appendValues(t, p, "a") // The sync in progress does not cover this record.
 	p.FinishSync(s, s.Flush())
 	if b.wasWoken() {
 		t.Error("woken for two batches of three")

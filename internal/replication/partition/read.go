@@ -25,7 +25,7 @@ const (
 type State struct {
 	Start         model.Offset // Log start offset.
 	HighWatermark model.Offset // High watermark.
-	LastStable    model.Offset // Last stable offset: LSO.
+	LastStable    model.Offset // The last stable offset (LSO).
 	End           model.Offset // Log end offset.
 	Epoch         model.Epoch
 	// FollowerReads means that consumers were redirected to followers in this epoch, so followers need each new high

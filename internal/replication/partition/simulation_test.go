@@ -250,7 +250,7 @@ func (w *simulation) maintainLog(m *simNode) {
 func (w *simulation) sendFetch(m *simNode) {
 	at, err := m.p.Position()
 	if err != nil {
-		return // It leads.
+		return // The node is the leader.
 	}
 	leader := w.nodes[at.Leader-1].p
 	if leader == nil {
@@ -284,7 +284,7 @@ func (w *simulation) deliver() {
 	switch s := a.read.State; {
 	case errors.Is(a.err, ErrOutOfRange):
 		err = a.to.RestartAt(a.at, s.Start)
-	case a.err != nil: // Another epoch.
+	case a.err != nil: // The leader is in another epoch.
 	case a.read.Diverged != nil:
 		err = a.to.TruncateDiverged(a.at, *a.read.Diverged)
 	default:

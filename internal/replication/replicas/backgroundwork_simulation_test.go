@@ -25,7 +25,7 @@ type keyValue struct{ key, value string }
 // points, compaction, retention, DeleteRecords, the trimmer, moves, configuration changes and topic deletions.
 type backgroundWorkModel struct {
 	*diskModel
-	appended map[model.Partition][]keyValue // By offset.
+	appended map[model.Partition][]keyValue // Each partition's records, indexed by offset.
 	trimmed  map[model.Partition]model.Offset
 	clock    *atomic.Int64 // How far the clock was advanced, in nanoseconds.
 }

@@ -264,7 +264,7 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 		w, mems := trimmerFixture(t, 1, "/a", "/b")
 		w.withController()
 		w.start()
-		w.create("x", 2, smallSegments) // One on each.
+		w.create("x", 2, smallSegments) // One partition on each disk.
 		for i := range int32(2) {
 			w.mustAppend("x", i, 90_000, 60)
 		}

@@ -45,7 +45,7 @@ type compactionPass struct {
 // cleanerBackoff is a log's backoff and its cause.
 type cleanerBackoff struct {
 	until time.Time
-	err   error // Already logged.
+	err   error // The error that has already been logged.
 }
 
 func newCleaner(r *Replicas) *cleaner {
@@ -274,7 +274,7 @@ func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err erro
 			log.Warn("records without keys removed by compaction", "records", done.Keyless)
 		}
 		c.retry(x.Partition)
-	case errors.Is(err, context.Canceled): // By a move, a configuration change or shutdown.
+	case errors.Is(err, context.Canceled): // A move, a configuration change or shutdown cancelled the pass.
 	case isInterruption(err) || x.Err() != nil:
 		c.backOff(x, nil) // Something else changed the log, or took it offline.
 	case isShortage(err):

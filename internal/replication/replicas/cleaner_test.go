@@ -487,7 +487,7 @@ func TestNoCompactionDuringMove(t *testing.T) {
 	began, moved := make(chan struct{}), make(chan struct{})
 	tools.Pace = func(ctx context.Context, _ int) error {
 		once.Do(func() { close(began) })
-		<-ctx.Done() // Until the move stops it.
+		<-ctx.Done() // Block until the move cancels the pass.
 		return ctx.Err()
 	}
 	go func() {
@@ -696,7 +696,7 @@ func TestCleanerSettings(t *testing.T) {
 		if sleep(time.Second); busy(w) != 2 {
 			t.Errorf("%d logs at a time with two threads", busy(w))
 		}
-		w.remove("y") // Ends its pass.
+		w.remove("y") // Deleting the topic ends its compaction pass.
 		if sleep(time.Second); busy(w) != 1 {
 			t.Errorf("%d logs at a time when one is deleted", busy(w))
 		}

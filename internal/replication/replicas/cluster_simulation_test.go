@@ -37,7 +37,7 @@ type clusterSimulation struct {
 	mode          string
 
 	pending []pendingAppend
-	acked   map[recordPosition]uint32 // Checksums.
+	acked   map[recordPosition]uint32 // The checksum of each acknowledged record.
 	n       int
 }
 

@@ -396,7 +396,7 @@ func TestStartupFinishesDeletionsAndKeepsStrays(t *testing.T) {
 	w.start()
 	want := map[string]datadir.DirKind{"deleted": datadir.Deleted, "unknown": datadir.Stray, "again": datadir.Live}
 	got := kinds(w)
-	got["again"] = datadir.Live // Both are there.
+	got["again"] = datadir.Live // Both directories exist.
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}

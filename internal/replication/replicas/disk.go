@@ -29,7 +29,7 @@ type disk struct {
 	failureReported atomic.Bool  // The failure has been reported to the controller.
 	loggedFull      bool         // The maintenance loop has logged that the disk is full.
 	recovery        datadir.Recovery
-	appliedOffset   model.Offset // See appliedFile; math.MaxInt64 if not known.
+	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
 	// failed is nil while the disk is usable. It is atomic because it is also read under the partition table's
 	// lock.
 	failed atomic.Pointer[error]
@@ -45,7 +45,7 @@ type disk struct {
 		retryable map[model.Partition]bool
 	}
 	wake              chan struct{} // Wakes the maintenance loop.
-	heartbeat         chan struct{} // See LoopProbe.
+	heartbeat         chan struct{} // Offers a value while the loop waits for work; see LoopProbe.
 	recoveryPoints    recoveryPoints
 	journal           journal
 	retention         retention

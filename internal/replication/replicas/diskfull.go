@@ -49,7 +49,7 @@ func (d *disk) retryPartitions() error {
 	for p, found := range retryable {
 		x, t := r.lookup(p), image.Topic(p.Topic)
 		if x == nil || t == nil || x.id != t.ID || x.disk != d || !isShortage(x.err) {
-			continue // Its topic was deleted.
+			continue // The partition's topic was deleted.
 		}
 		if found {
 			r.open(image, d, p, t.ID, true)

@@ -36,7 +36,7 @@ type diskModel struct {
 	online []model.UUID // The IDs of the log directories.
 	tick   int64        // Makes record timestamps unique.
 
-	times             map[model.Partition][]int64      // By offset.
+	times             map[model.Partition][]int64      // Each partition's timestamps, indexed by offset.
 	inFlight          model.Partition                  // The partition with an append in progress.
 	durableEnd        map[model.Partition]model.Offset // The end of the records that must survive.
 	start             map[model.Partition]model.Offset // The last observed log start offset.

@@ -20,7 +20,7 @@ type flusher struct {
 		awaited chan struct{} // See nextFlush; nil if there are no waiters.
 	}
 	wake      chan struct{}
-	heartbeat chan struct{} // See LoopProbe.
+	heartbeat chan struct{} // Offers a value while the loop waits for work; see LoopProbe.
 	choice    datadir.SyncStrategy
 	// Reused for the next group.
 	group []*partition.Partition
@@ -101,7 +101,7 @@ func (f *flusher) flush() {
 		s, err := p.BeginSyncOn(f.disk)
 		switch {
 		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved):
-			continue // Its topic was deleted, or it moved to another disk.
+			continue // The partition was deleted, or moved to another disk.
 		case err != nil:
 			p.Fail(err)
 			continue

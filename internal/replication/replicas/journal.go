@@ -162,7 +162,7 @@ func (j *journal) rotate() error {
 func (j *journal) release(h *journalHalf) error {
 	forget := func() {
 		for l, end := range h.ends {
-			if l.IsSyncedBelow(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // It was deleted, or has moved.
+			if l.IsSyncedBelow(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // The log was deleted, or has moved.
 				delete(h.ends, l)
 			}
 		}

@@ -41,7 +41,7 @@ func (d *disk) deferOpen(t *metadata.Topic, l datadir.LogDir) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.mu.parts[l.Partition] != nil || r.mu.deferred[l.Partition] != nil {
-		return false // In two data directories.
+		return false // Another data directory has this partition too.
 	}
 	r.mu.deferred[l.Partition] = &deferredLog{disk: d, topic: t, log: l}
 	d.partitionCount.Add(1)
@@ -72,7 +72,7 @@ func (r *Replicas) openDeferred(p model.Partition) {
 
 func (d *disk) openDeferred(l *deferredLog) {
 	r, p := d.owner, l.log.Partition
-	d.partitionCount.Add(-1) // It is counted again once it is open.
+	d.partitionCount.Add(-1) // The partition is counted again once it is open.
 	if err := d.failure(); err != nil {
 		r.put(p, &replica{id: l.topic.ID, disk: d, err: fmt.Errorf("%w: %w", partition.ErrOffline, err)})
 		return

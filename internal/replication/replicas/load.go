@@ -87,7 +87,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		log.Error("partition found in two log directories, ignoring the second", "dir", d.dir.LogPath(l.Name))
 	default:
 		if !d.shouldExist(t.Partitions[l.Partition.Index].Created) {
-			d.needsSync.Store(true) // It is there, but perhaps in the page cache only.
+			d.needsSync.Store(true) // The log exists, but perhaps only in the page cache.
 		}
 		if !known { // The topic ID was lost in a power failure, or the log predates Kafka's topic IDs.
 			if err := d.dir.CreateLog(l.Partition, t.ID, true); err != nil {

@@ -110,7 +110,7 @@ func (d *disk) writeLogStarts(moved []*replica) []error {
 	for i, x := range moved {
 		errs[i] = errors.Join(errs[i], err)
 		if errs[i] == nil && d.replicaOf(x.Partition) == nil {
-			errs[i] = ErrUnknown // Deleted or moved away meanwhile.
+			errs[i] = ErrUnknown // The partition was deleted or moved in the meantime.
 		}
 	}
 	return errs

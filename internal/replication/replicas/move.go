@@ -65,7 +65,7 @@ type move struct {
 
 	cancelled atomic.Bool
 	abandoned atomic.Bool  // No goroutine is working on it any more.
-	size, end atomic.Int64 // Of the future replica, for LogDirs.
+	size, end atomic.Int64 // The future replica's size and end offset, which LogDirs reports.
 
 	// from and oldLog are the source disk and the old log, set from step 2 on. Guarded by changing.
 	from   *disk
@@ -421,7 +421,7 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 			break
 		}
 	}
-	if err := r.awaitFinished(ctx, m, x); err != nil { // It may have moved a moment ago.
+	if err := r.awaitFinished(ctx, m, x); err != nil { // The partition may have moved a moment ago.
 		return err
 	}
 	r.changing.Lock()
@@ -476,7 +476,7 @@ func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.Recove
 func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 	y := r.lookup(m.p)
 	if y == nil || y.err != nil || y.disk != m.to {
-		return nil // Its topic was deleted.
+		return nil // The partition's topic was deleted.
 	}
 	s, err := y.BeginSyncOn(m.to)
 	if err != nil {

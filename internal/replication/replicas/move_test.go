@@ -186,7 +186,7 @@ func TestInvalidMovesAreRejected(t *testing.T) {
 	if p := w.mustPartition("later", 1); p.Disk() != w.disks[1] {
 		t.Error("the requested log directory was not used")
 	}
-	if len(w.mu.preferred) != 1 { // x-7.
+	if len(w.mu.preferred) != 1 { // The one entry is for partition x-7.
 		t.Error(w.mu.preferred)
 	}
 	for i := range int32(maxPreferred + 10) {

@@ -30,7 +30,7 @@ const compactionLeadRatio = 8
 // producerYielder makes a cleaner worker yield to producers. While records are being appended it pauses after each piece of
 // work, so a request waits for the CPU or disk for at most one piece, not a whole pass.
 type producerYielder struct {
-	busy func() time.Duration // See Replicas.YieldTime.
+	busy func() time.Duration // Returns how much longer to yield to producers; see Replicas.YieldTime.
 	// appended returns the total bytes of appends started on compacted logs.
 	appended func() int64
 

@@ -161,7 +161,7 @@ func (m *recoveryPoints) takeBatch(logs []*replica) []error {
 			errs[i] = m.retryLater(x, err)
 			continue
 		}
-		m.disk.checkpoints.markStale(x.ID) // It is no longer in the grown set.
+		m.disk.checkpoints.markStale(x.ID) // The partition is no longer in the grown set.
 		x.lastRecoveryPoint.Store(m.disk.owner.opts.Now().UnixNano())
 		begun, pending = append(begun, i), append(pending, marking)
 	}
@@ -228,7 +228,7 @@ func (m *recoveryPoints) noteWritten(all datadir.RecoveryPoints, forgotten []mod
 	for p, point := range all {
 		now, ok := m.mu.newest[p]
 		if !ok {
-			delete(all, p) // Forgotten meanwhile.
+			delete(all, p) // The partition has been removed in the meantime.
 		} else if x := m.disk.owner.lookupOpen(p); point == now && point != m.mu.written[p] && x != nil && x.disk == m.disk {
 			changed[x] = point
 		}

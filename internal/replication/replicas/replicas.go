@@ -115,7 +115,7 @@ type replica struct {
 	err  error // Set instead of Partition.
 
 	lastRecoveryPoint atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
-	offlineLogged     bool         // Its going offline has been logged. Owned by the maintenance loop.
+	offlineLogged     bool         // The replica has been logged as offline. Owned by the maintenance loop.
 }
 
 // Open opens the replicas that the image assigns to this node.
@@ -509,7 +509,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
 	r.put(p, y)
 	d.retention.schedule(x)
-	d.trimmer.segmentRolled(p) // It may have segments that the trimmer can delete.
+	d.trimmer.segmentRolled(p) // The partition may have segments that the trimmer can delete.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
 		if x.HasLossOrConflict() {
 			r.logLoss(y, t.Partitions[p.Index])

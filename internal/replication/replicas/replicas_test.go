@@ -516,7 +516,7 @@ func TestOneDiskFails(t *testing.T) {
 	}))
 	w.paths = []string{"/a", "/b"}
 	w.start()
-	w.create("x", 2) // One on each.
+	w.create("x", 2) // One partition on each disk.
 	for i := range int32(2) {
 		w.mustAppend("x", i, 10, 1)
 		w.flush()
@@ -531,7 +531,7 @@ func TestOneDiskFails(t *testing.T) {
 	if err := w.append("x", 1, 10); !errors.Is(err, partition.ErrOffline) {
 		t.Errorf("failed disk: %v", err)
 	}
-	w.flush() // It is never retried, even if it would work now.
+	w.flush() // A failed sync is never retried, even if it would work now.
 	if err := w.append("x", 1, 10); !errors.Is(err, partition.ErrOffline) {
 		t.Errorf("failed disk, later: %v", err)
 	}

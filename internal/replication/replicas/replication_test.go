@@ -71,7 +71,7 @@ func TestReplicationAcrossLeaderChanges(t *testing.T) {
 			for id := range model.NodeID(3) {
 				c.kill(id+1, false)
 				for i := range 12 {
-					c.append("x", int32(i%6), fmt.Sprint("without", id+1, i)) // Waits for leaders.
+					c.append("x", int32(i%6), fmt.Sprint("without", id+1, i)) // The append waits until the partition has a leader.
 				}
 				c.start(id + 1)
 				c.awaitConvergence("x", 10*time.Second)

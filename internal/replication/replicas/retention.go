@@ -27,7 +27,7 @@ type retention struct {
 		lockorder.Mutex[lockorder.Retention]
 		due      partitionQueue
 		touched  map[*partition.Partition]struct{}
-		trimmed  map[*partition.Partition]struct{} // See logStartMoved.
+		trimmed  map[*partition.Partition]struct{} // Partitions that may have segments below their log start offset.
 		checking []*partition.Partition            // The remainder of the check in progress.
 		// deleting are the partitions with deleted segments to remove; retired are the directories to remove.
 		deleting map[*partition.Partition]struct{}
@@ -136,7 +136,7 @@ func (r *retention) checkPartition(x *replica, now time.Time) error {
 	}
 	at, ok, err2 := x.RetentionDeadline()
 	if err = ignoreClosed(errors.Join(err, err2)); err != nil {
-		at, ok = 0, true // It is tried again.
+		at, ok = 0, true // The check is retried.
 	}
 	if ok {
 		// Segments that could not be deleted yet wait for the next check.

@@ -29,8 +29,8 @@ func BenchmarkRetention(b *testing.B) {
 
 const (
 	benchTopics   = 10
-	benchParts    = 1000 // Per topic.
-	benchSegments = 10   // Per partition.
+	benchParts    = 1000 // Partitions per topic.
+	benchSegments = 10   // Segments per partition.
 )
 
 func benchRetention(b *testing.B, written bool, options []string) {

@@ -188,7 +188,7 @@ func (s *scrubber) yield() func(ctx context.Context, bytes int, limit *rateLimit
 	return func(ctx context.Context, bytes int, limit *rateLimiter) error {
 		ended := time.Now()
 		if limit != nil {
-			_ = limit.wait(ctx, bytes) // It only fails with the error of ctx.
+			_ = limit.wait(ctx, bytes) // wait fails only if ctx has ended.
 		}
 		m.yield(ctx, bytes, ended)
 		return ctx.Err()

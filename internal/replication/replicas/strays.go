@@ -66,7 +66,7 @@ func (r *Replicas) checkStrays(image *metadata.Image, assigned map[model.Partiti
 			known++
 		default:
 			id, ok, err := f.disk.dir.TopicID(f.Name)
-			elsewhere := image.TopicByID(id) != nil // Its replicas are on other brokers.
+			elsewhere := image.TopicByID(id) != nil // The topic exists, so its replicas are on other brokers.
 			if err != nil || !ok || !elsewhere && !r.wasRemoved(id) {
 				unknown, example = unknown+1, f
 			}

@@ -32,7 +32,7 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 type topicConfigCache struct {
 	image  *metadata.Image
 	broker *config.Broker
-	topics sync.Map // *config.Topic by name.
+	topics sync.Map // Maps a topic name to its *config.Topic.
 }
 
 // topicConfig is the effective configuration of a topic.

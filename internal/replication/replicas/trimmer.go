@@ -48,7 +48,7 @@ const (
 // trimmer enforces log.retention.disk.percent on one disk.
 type trimmer struct {
 	disk    *disk
-	percent atomic.Int64 // 0 is off.
+	percent atomic.Int64 // The disk usage limit; 0 disables it.
 	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the
 	// disk reaches its limit. Appends completed before a usage check are included in its result; all others are
 	// counted on top, so none is missed.
@@ -389,7 +389,7 @@ func (t *trimmer) dropOldest() (dropped, pending bool) {
 		}
 		x := t.disk.replicaOf(q.p)
 		if x == nil {
-			continue // It is gone.
+			continue // The replica is no longer on this disk.
 		}
 		o, ok, err := deletableSegment(x)
 		switch {

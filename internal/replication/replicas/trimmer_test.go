@@ -225,7 +225,7 @@ func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 func TestTrimmersOfLogDirsAreIndependent(t *testing.T) {
 	w, mems := trimmerFixture(t, 50, "/a", "/b")
 	w.start()
-	w.create("x", 2, smallSegments) // One on each.
+	w.create("x", 2, smallSegments) // One partition on each disk.
 	for i := range int32(2) {
 		for range 6 {
 			w.mustAppend("x", i, 90_000, 1)

@@ -58,10 +58,10 @@ func authError(format string, args ...any) error { return &AuthError{fmt.Sprintf
 type Exchange struct {
 	users     *Users
 	mechanism string
-	scram     *scram // For SCRAM.
-	bearer    bearer // For OAUTHBEARER.
+	scram     *scram // Set for the SCRAM mechanisms.
+	bearer    bearer // Used for the OAUTHBEARER mechanism.
 	user      string // Set once authenticated.
-	cause     error  // See FailureCause.
+	cause     error  // Details of a failure that are logged but not sent to the client.
 	owner     string // Owner of the delegation token.
 }
 

@@ -48,10 +48,10 @@ func TestKeystoresLoadInEveryFormat(t *testing.T) {
 	f(config.TLS{Key: "\ufeff" + strings.ReplaceAll(key, "\n", "\r\n"), Chain: strings.ReplaceAll(chain, "\n", "\r\n")}, "")
 	f(config.TLS{Key: key}, "ssl.keystore.key: it has no certificate")
 	f(config.TLS{Key: key, Chain: readText(t, "testdata/client.crt")}, "does not match")
-	f(config.TLS{Key: key, Chain: readText(t, "testdata/client.crt") + chain}, "") // In another order.
+	f(config.TLS{Key: key, Chain: readText(t, "testdata/client.crt") + chain}, "") // The chain is in another order.
 	f(config.TLS{Key: "-----BEGIN RSA PRIVATE KEY-----\nProc-Type: 4,ENCRYPTED\n\nAAAA\n-----END RSA PRIVATE KEY-----", Chain: chain}, "openssl pkcs8 -topk8")
 	f(config.TLS{Key: key, Chain: chain, Protocols: []string{"TLSv1.1"}}, "TLSv1.2, TLSv1.3 or both")
-	f(config.TLS{Key: key, Chain: chain, Protocols: []string{"TLSv1.2", "TLSv1.1", "TLSv1"}}, "") // Of old files.
+	f(config.TLS{Key: key, Chain: chain, Protocols: []string{"TLSv1.2", "TLSv1.1", "TLSv1"}}, "") // Old configuration files still list these protocols.
 	f(config.TLS{Key: key, Chain: chain, Ciphers: []string{"TLS_RSA_WITH_RC4_128_SHA"}}, "TLS_RSA_WITH_RC4_128_SHA")
 
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.p12", TruststorePassword: "castle1"}, "")

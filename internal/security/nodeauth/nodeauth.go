@@ -41,7 +41,7 @@ type Auth struct {
 	Users map[string]*authn.InterBrokerUser
 
 	opts       Options
-	mechanisms map[string]sasl.Mechanism // By listener.
+	mechanisms map[string]sasl.Mechanism // Keyed by listener name.
 	// certificateUsers has the principal of this node's certificate on the listeners where that is what identifies it.
 	certificateUsers map[string]string
 }

@@ -36,7 +36,7 @@ type Clients struct {
 	MaxBytes int // telemetry.max.bytes
 
 	subscriptions []*Subscription
-	version       int // Of subscriptions.
+	version       int // Incremented when the subscriptions change.
 	byID          map[model.UUID]*list.Element
 	order         list.List // Holds *client, most recently used first.
 }

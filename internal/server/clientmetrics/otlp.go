@@ -25,10 +25,10 @@ const (
 
 // Point is one data point of a metric.
 type Point struct {
-	Name  string // Aliases what was read.
+	Name  string // Aliases the input buffer.
 	Kind  Kind
-	Value float64 // Of a distribution, the sum.
-	Count uint64  // Of a distribution.
+	Value float64 // For a distribution, the sum of its samples.
+	Count uint64  // The number of samples in a distribution.
 }
 
 // The fields that are read, by OpenTelemetry's numbers (opentelemetry-proto,
@@ -180,7 +180,7 @@ func checkMessages(b []byte) error {
 type field struct {
 	number protowire.Number
 	wire   protowire.Type
-	value  uint64 // Of a varint, or the bits of a fixed one.
+	value  uint64 // The value of a varint field, or the bits of a fixed-size field.
 	bytes  []byte
 }
 

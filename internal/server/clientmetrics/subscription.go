@@ -26,7 +26,7 @@ const allMetrics = "*"
 // Subscription is a set of metrics requested from matching clients (KIP-714).
 type Subscription struct {
 	Name     string
-	Metrics  []string // Prefixes, or "*".
+	Metrics  []string // Metric name prefixes, or "*".
 	Interval time.Duration
 	match    []selector
 }

@@ -10,7 +10,7 @@ import (
 
 // Limits on the state that clients can create.
 const (
-	maxSeries   = 2000 // Some 400 bytes each.
+	maxSeries   = 2000 // Each series takes about 400 bytes.
 	maxSoftware = 40   // Distinct name and version pairs; further ones are reported as "other".
 	maxName     = 200
 	maxVersion  = 64
@@ -28,7 +28,7 @@ const (
 // Totals are the metrics of all clients together.
 type Totals struct {
 	series   map[seriesKey]*series
-	software map[software]time.Time // When each was last seen.
+	software map[software]time.Time // When each client software was last seen.
 	lastScan time.Time              // The time of the last scan for idle entries.
 	// Dropped counts points that were invalid or did not fit. Unasked counts points that no subscription requested.
 	Dropped, Unrequested uint64
@@ -49,7 +49,7 @@ type series struct {
 	seen     time.Time
 	sum      float64
 	count    uint64
-	max      [2]float64 // Of this window and the one before.
+	max      [2]float64 // The maximum in the current window and in the previous one.
 	windowOf time.Time  // Zero if there were distributions only.
 }
 
@@ -183,7 +183,7 @@ type Total struct {
 	Kind                      Kind
 	Sum                       float64
 	Count                     uint64
-	Max                       float64 // Of values only.
+	Max                       float64 // Set only for metrics of kind Value.
 }
 
 // All returns all recently pushed series, sorted by name.

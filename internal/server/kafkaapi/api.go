@@ -108,8 +108,8 @@ type API struct {
 	metrics             clientMetrics
 	logLimit            *logLimit
 	stats               Stats
-	secret              []byte                         // See [authn.Users].
-	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // See authorizer.
+	secret              []byte                         // The random secret that is passed to [authn.Users].
+	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // The authorizer for the current ACLs.
 	denials             denialLog
 	tokens              sync.Map // Maps a listener name to its *issuer.
 }
@@ -218,7 +218,7 @@ type session struct {
 	clusterCert     *x509.Certificate        // The client's certificate, if it uses cluster TLS.
 	names           keystore.PrincipalMapper // Maps a certificate to a principal; nil once that is done.
 	user            string                   // The client's principal. Written before any response is parked.
-	byToken         bool                     // See call.
+	byToken         bool                     // The client authenticated with a delegation token.
 	host            netip.Addr               // The client's address.
 	advertised      Address                  // This node's address as advertised to the client.
 	ctx             context.Context          // Ends with the connection.
@@ -265,7 +265,7 @@ type call struct {
 	quotaExempt    bool
 	response       *listener.Response
 	began          time.Time
-	bytes          int           // Of the request.
+	bytes          int           // The size of the request.
 	processingTime time.Duration // Processing time until the request was parked.
 	idle           time.Duration // Time since began that was spent waiting, such as for the metadata log.
 	throttleTime   time.Duration // The throttle time.

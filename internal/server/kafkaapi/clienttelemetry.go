@@ -24,7 +24,7 @@ type clientMetrics struct {
 	clients struct {
 		sync.Mutex
 		*clientmetrics.Clients
-		end model.Offset // Of the newest image whose subscriptions are in force.
+		end model.Offset // The end offset of the newest image whose subscriptions apply.
 	}
 	totals struct {
 		sync.Mutex

@@ -100,7 +100,7 @@ func (s *session) submitAll(c *call, of Coordinator, inputs []shardInput, whole 
 	p := s.newCoordinatorCall(c)
 	got, errs := make([]any, len(inputs)), make([]error, len(inputs))
 	var mu sync.Mutex
-	left := len(inputs) + 1 // Plus one for this function.
+	left := len(inputs) + 1 // This function holds one extra count until all inputs are submitted.
 	splitMemoryCharge(inputs)
 	one := func(i int, resp any, err error) {
 		mu.Lock()

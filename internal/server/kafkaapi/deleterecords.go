@@ -50,7 +50,7 @@ func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Resp
 	s.persistLogStarts(deletions, moved)
 	s.awaitFollowerStarts(deletions, timeout-s.opts.Now().Sub(c.began))
 	r := wire.NewDeleteRecordsResponse()
-	responses := make([]int, topics) // By topic: its index in the response plus one.
+	responses := make([]int, topics) // For each topic, its index in the response plus one.
 	for i := range deletions {
 		t := &deletions[i]
 		if responses[t.topic] == 0 {

@@ -9,7 +9,7 @@ import (
 // describeLogDirs lists the replicas in each log directory (KIP-113).
 func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.Response {
 	r := wire.NewDescribeLogDirsResponse()
-	var wanted map[model.Partition]bool // Nil is all.
+	var wanted map[model.Partition]bool // Nil means all partitions.
 	if q.Topics != nil {
 		wanted = map[model.Partition]bool{}
 		for i := range q.Topics {

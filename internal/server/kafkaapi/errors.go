@@ -162,7 +162,7 @@ func message(err error) *string {
 	if text := err.Error(); text != "" {
 		return truncateMessage(text)
 	}
-	return nil // The code says it all.
+	return nil // The error code needs no message.
 }
 
 // maxMessage is the protocol's maximum string length. Messages that quote a client-supplied name may exceed it and

@@ -17,9 +17,9 @@ import (
 
 // Versions of Fetch that change the request's meaning.
 const (
-	fetchByID       = 13 // Topics by id (KIP-516).
-	fetchDiverging  = 12 // Last fetched epoch (KIP-595).
-	fetchInSessions = 7  // KIP-227.
+	fetchByID       = 13 // The first Fetch version that names topics by id (KIP-516).
+	fetchDiverging  = 12 // The first Fetch version with the last fetched epoch (KIP-595).
+	fetchInSessions = 7  // The first Fetch version with fetch sessions (KIP-227).
 )
 
 // serveFetch returns the available records, or waits until there are enough.
@@ -98,9 +98,9 @@ type fetchOp struct {
 	urgent bool           // Some partition has a result that must not wait.
 	failed wire.ErrorCode // The top-level error.
 
-	isolated     bool          // See API.isIsolated.
+	isolated     bool          // No controller has acknowledged this node for a session timeout.
 	throttleRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
-	yield        time.Duration // See yieldTime.
+	yield        time.Duration // How long an out-of-sync follower should pause between fetches.
 	throttledFor time.Duration // The time until throttled records may be sent; 0 if none are withheld.
 	rack         string        // The rack of a consumer that may fetch from followers.
 	parked       bool
@@ -116,7 +116,7 @@ type fetchPart struct {
 	id               model.TopicID
 	index            int32
 	request          partition.ReadRequest
-	cached           *cachedPart // In a session.
+	cached           *cachedPart // The partition's entry in the fetch session, or nil.
 	partition        *partition.Partition
 	read             partition.ReadResult
 	aborted          []commitlog.AbortedTxn
@@ -131,7 +131,7 @@ type fetchPart struct {
 // begin reads the request's top-level fields. It returns false for an unknown isolation level.
 func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
-	f.call.client, f.call.ClientID = f.session.quotaClientID(c.client), nil // Both aliased the frame.
+	f.call.client, f.call.ClientID = f.session.quotaClientID(c.client), nil // Both strings aliased the request frame, which is reused.
 	f.maxBytes = min(int(q.MaxBytes), int(f.session.opts.Config.FetchMaxBytes))
 	f.wait = time.Duration(q.MaxWaitMs) * time.Millisecond
 	f.follower, f.durableStart = followerOf(q), q.DurableLogStart
@@ -281,7 +281,7 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		return
 	}
 	switch {
-	case f.maxBytes < 0 || p.request.MaxBytes < 0: // Kafka fails on them.
+	case f.maxBytes < 0 || p.request.MaxBytes < 0: // Kafka fails on negative limits too.
 		p.err = wire.UnknownServerError
 		return
 	case f.follower.ID != model.NoNode && f.isolation != partition.ReadToLogEnd: // A replica ID from a client that is not a node.

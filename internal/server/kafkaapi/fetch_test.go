@@ -38,7 +38,7 @@ func TestFetchWaitsForMinBytes(t *testing.T) {
 		f("only what is missing", fetch("t", 7), 0, 0, false)
 		f("one record", fetch("t", 0, 1), 1, 100*time.Millisecond, true)
 		more := fetch("t", 0)
-		more.MinBytes, more.Topics[0].Partitions[0].FetchOffset = 200, 1 // A batch takes about 70.
+		more.MinBytes, more.Topics[0].Partitions[0].FetchOffset = 200, 1 // A batch takes about 70 bytes.
 		f("several records", more, 3, 300*time.Millisecond, true)
 	})
 }

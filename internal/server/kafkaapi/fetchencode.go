@@ -172,7 +172,7 @@ const firstFetchStorageError = 6
 
 func (f *fetchOp) encodeAborted(out []byte, p *fetchPart, flexible bool) []byte {
 	switch {
-	case p.missing: // Never null there, in Kafka.
+	case p.missing: // Kafka never sends null for a missing partition.
 		return appendLen(out, 0, flexible)
 	case f.isolation != partition.ReadCommitted || p.err != nil:
 		return appendLen(out, -1, flexible)

@@ -32,7 +32,7 @@ type fetchSessionCache struct {
 	mu  struct {
 		sync.Mutex
 		byID  map[int32]*fetchSession
-		used  list.List // Of *fetchSession, the least recently used first.
+		used  list.List // Holds *fetchSession values, the least recently used first.
 		parts int
 	}
 }
@@ -66,7 +66,7 @@ type fetchSession struct {
 	removeWhenIdle bool // To be removed when no longer busy.
 
 	watch *sessionWatch // Nil except for followers.
-	parts []*cachedPart // In the order to serve.
+	parts []*cachedPart // The partitions in the order in which they are served.
 	index map[partKey]*cachedPart
 }
 

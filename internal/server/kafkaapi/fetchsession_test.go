@@ -34,7 +34,7 @@ type modelSession struct {
 	removeWhenIdle bool
 	created        time.Time
 	lastUsed       time.Time
-	size           int // As the cache counts it.
+	size           int // The size that the cache counts for the session.
 	parts          []modelPart
 }
 

@@ -44,7 +44,7 @@ func (s *session) submitToGroup(c *call, id string, body wire.Request, rejected 
 // shardPart is the share of one shard in a request of several groups.
 type shardPart struct {
 	shard int32
-	at    []int // Which groups of the request.
+	at    []int // The indexes of this shard's groups in the request.
 	in    any
 }
 

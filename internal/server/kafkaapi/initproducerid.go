@@ -20,7 +20,7 @@ func (s *session) initProducerID(c *call, q *wire.InitProducerIDRequest) {
 		s.reply(c, rejected(wire.TransactionalIDAuthorizationFailed))
 	case q.TransactionalID == nil && !s.authorizeProducerID(c):
 		s.reply(c, rejected(wire.ClusterAuthorizationFailed))
-	case (q.ProducerID == -1) != (q.ProducerEpoch == -1): // One without the other.
+	case (q.ProducerID == -1) != (q.ProducerEpoch == -1): // The producer id and epoch must be given together.
 		s.reply(c, rejected(wire.InvalidRequest))
 	case q.TransactionalID == nil:
 		s.reply(c, s.idempotentProducer(c, rejected))

@@ -21,7 +21,7 @@ import (
 
 // followerActivity tracks when each follower last fetched from this node.
 type followerActivity struct {
-	last sync.Map // Of model.NodeID: *atomic.Int64, nanoseconds since 1970.
+	last sync.Map // Maps model.NodeID to an *atomic.Int64 of Unix nanoseconds.
 }
 
 // recordFetch records a fetch from a follower, if it is a registered broker.

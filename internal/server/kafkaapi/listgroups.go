@@ -13,7 +13,7 @@ func (s *session) listGroups(c *call, q *wire.ListGroupsRequest) {
 	r, sees := wire.NewListGroupsResponse(), s.groupFilter(c)
 	s.gather(c, parts, func(_ shardPart, got any, e wire.ErrorCode) {
 		if e == wire.NotCoordinator {
-			return // It has moved: another broker lists its groups.
+			return // The shard has moved, and another broker lists its groups.
 		}
 		if e != wire.None {
 			r.ErrorCode = int16(e)

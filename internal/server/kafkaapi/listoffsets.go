@@ -42,7 +42,7 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response
 	late := s.awaitCommitted(s.uncommittedLookups(c, image, q), minCommitWait)
 	var topics keyIndex[string]
 	refs := countPartitionRefs(&topics, q)
-	responses := make([]int, topics.n) // By topic: its index in the response plus one.
+	responses := make([]int, topics.n) // For each topic, its index in the response plus one.
 	for i := range q.Topics {
 		t := &q.Topics[i]
 		at, _ := topics.at(t.Name)

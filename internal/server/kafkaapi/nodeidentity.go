@@ -84,7 +84,7 @@ func (s *session) isForControllersOnly(k wire.Key) bool {
 	case s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert) || s.hasOwnPrincipal():
 		return false
 	case c.Authorizer == nil && !c.Cluster.IsForNodes(s.listener) && !isLocal(s.conn.RemoteAddr(), s.conn.LocalAddr()):
-		return true // It may be any client, and must not get the metadata log.
+		return true // The sender may be any client, and must not get the metadata log.
 	case !c.Cluster.Observer || c.Cluster.Remote == nil || !s.restrictsAccess():
 		return false
 	case c.Authorizer == nil:
@@ -126,7 +126,7 @@ func isSentByNodes(k wire.Key, resource string) bool {
 	switch k {
 	case wire.ListOffsetsKey, wire.DescribeQuorumKey, wire.AddRaftVoterKey:
 		return true
-	case wire.FindCoordinatorKey: // See createStateTopic.
+	case wire.FindCoordinatorKey: // Nodes send this request in createStateTopic.
 		return resource == ""
 	case wire.CreateTopicsKey:
 		return controller.IsInternalTopic(resource)

@@ -135,10 +135,10 @@ type produceOp struct {
 	acks         int16
 	response     wire.ProduceResponse
 	waits        []produceWait
-	count        int // Of partitions.
+	count        int // The number of partitions in the request.
 	failed       bool
-	deadline     time.Time // For other replicas.
-	diskDeadline time.Time // For this node's disk.
+	deadline     time.Time // When to stop waiting for other replicas.
+	diskDeadline time.Time // When to stop waiting for this node's disk.
 	timer        deadlineTimer
 }
 
@@ -147,7 +147,7 @@ type produceWait struct {
 	partition *partition.Partition
 	end       model.Offset
 	epoch     model.Epoch
-	topic     int // Where in the response.
+	topic     int // The topic's index in the response.
 	index     int
 }
 

@@ -13,7 +13,7 @@ import (
 // busyCoordinator is still completing the previous transaction.
 type busyCoordinator struct {
 	until time.Time
-	asked []time.Duration // Before until.
+	asked []time.Duration // For each request, how long before until it arrived.
 }
 
 func (b *busyCoordinator) Shards() []int32 { return []int32{0} }
@@ -41,9 +41,9 @@ func TestAddPartitionRetrySettings(t *testing.T) {
 		code    wire.ErrorCode
 		tries   int
 	}{
-		{name: "short", version: 12, busy: 6 * time.Millisecond, took: 7 * time.Millisecond, tries: 4},                               // 1, 2, 4
-		{name: "longer", version: 12, busy: 60 * time.Millisecond, took: 71 * time.Millisecond, tries: 8},                            // … 8, 16, 20, 20
-		{name: "too long", version: 12, busy: time.Second, took: 91 * time.Millisecond, code: wire.ConcurrentTransactions, tries: 9}, // … 20
+		{name: "short", version: 12, busy: 6 * time.Millisecond, took: 7 * time.Millisecond, tries: 4},                               // The backoffs are 1, 2 and 4 ms.
+		{name: "longer", version: 12, busy: 60 * time.Millisecond, took: 71 * time.Millisecond, tries: 8},                            // The backoffs continue with 8, 16, 20 and 20 ms.
+		{name: "too long", version: 12, busy: time.Second, took: 91 * time.Millisecond, code: wire.ConcurrentTransactions, tries: 9}, // The backoff grows to 20 ms.
 		// A client that adds partitions explicitly has started too early.
 		{name: "an old client", version: 11, busy: time.Second, code: wire.NotEnoughReplicas, tries: 1},
 		{

@@ -30,7 +30,7 @@ type saslState struct {
 	settings      *config.SASL
 	users         authn.Users
 	began         time.Time
-	mechanism     string          // Of the last handshake.
+	mechanism     string          // The mechanism of the last SASL handshake.
 	exchange      *authn.Exchange // Nil unless a SASL exchange is in progress.
 	authenticated bool
 	until         time.Time // When the client must re-authenticate; zero means never.
@@ -306,7 +306,7 @@ func checkUser(name string) error {
 func principal(user string, byToken bool) []byte {
 	p := wire.NewDefaultPrincipalData()
 	p.Type, p.Name, p.TokenAuthenticated = "User", user, byToken
-	b, _ := p.AppendTo(wire.AppendInt16(nil, 0), 0) // See checkUser.
+	b, _ := p.AppendTo(wire.AppendInt16(nil, 0), 0) // Encoding cannot fail for a user that checkUser accepted.
 	return b
 }
 

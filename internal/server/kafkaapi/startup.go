@@ -11,7 +11,7 @@ import (
 // of node requests and of those that need only the metadata log.
 func IsServedDuringStartup(of listener.Session, frame []byte) bool {
 	if len(frame) < 2 {
-		return true // It will be rejected.
+		return true // The request will be rejected.
 	}
 	s, k := of.(*session), binary.BigEndian.Uint16(frame)
 	switch key := wire.Key(k); {
@@ -19,7 +19,7 @@ func IsServedDuringStartup(of listener.Session, frame []byte) bool {
 		return true
 	case key == wire.SaslHandshakeKey, key == wire.SaslAuthenticateKey:
 		return s.claimsNode()
-	case s.sasl != nil && !s.isPeer(): // See Introduce.
+	case s.sasl != nil && !s.isPeer(): // A peer first identifies itself; see Introduce.
 		return false
 	case s.awaitsACLs() && !s.actsForCluster(&call{user: s.user}):
 		// A client waits for the ACLs: it would not retry after an authorization error. Node requests are rejected at once.

@@ -75,7 +75,7 @@ func (s *Stats) unanswered(k wire.Key) { s.apis[apiSlot(k)].unanswered.Add(1) }
 
 func (s *Stats) failed(k wire.Key, e wire.ErrorCode) {
 	if e != wire.None {
-		s.errors[apiSlot(k)][max(0, min(int(e), maxCode-1))].Add(1) // -1, UNKNOWN_SERVER_ERROR, has place 0.
+		s.errors[apiSlot(k)][max(0, min(int(e), maxCode-1))].Add(1) // UNKNOWN_SERVER_ERROR (-1) is counted at index 0.
 	}
 }
 
@@ -83,7 +83,7 @@ func (s *Stats) failed(k wire.Key, e wire.ErrorCode) {
 type APIStats struct {
 	Received                    uint64
 	RequestBytes, ResponseBytes uint64
-	Parked                      int64 // Received and not answered yet.
+	Parked                      int64 // Requests that were received and have no response yet.
 	// Total is the time from reading a request to its response. Processing excludes waits for an fsync, a timeout or
 	// other requests. Waited is the remainder, for delayed responses only.
 	Total, Processing, Waited histogram.Counts

@@ -25,7 +25,7 @@ type throttle struct {
 	mutation                mutationMeter
 
 	mu  sync.Mutex
-	end model.Offset // Of the newest image whose limits are enforced.
+	end model.Offset // The end offset of the newest image whose limits are enforced.
 }
 
 // meter is a quota.Meter that is safe for concurrent use.

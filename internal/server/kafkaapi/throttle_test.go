@@ -47,7 +47,7 @@ func TestProduceQuota(t *testing.T) {
 		n.topic("t", 1)
 		q := produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v"))
 		size := frameBytes(t, q, 9)
-		n.limit(quota.Produce, size/10) // Over ten seconds, one request.
+		n.limit(quota.Produce, size/10) // The quota allows one request per ten seconds.
 		c := n.dial()
 		f := func(wait time.Duration) {
 			t.Helper()
@@ -335,7 +335,7 @@ func deleteTopics(names ...string) *wire.DeleteTopicsRequest {
 func TestMutationQuotaRejectsOrThrottlesByVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
-		n.limit(quota.Mutation, 1) // A bucket of eleven.
+		n.limit(quota.Mutation, 1) // The token bucket holds eleven mutations.
 		c := n.dial()
 		create := func(version int16, partitions int32, name string, want wire.ErrorCode, wait time.Duration) {
 			t.Helper()
@@ -348,7 +348,7 @@ func TestMutationQuotaRejectsOrThrottlesByVersion(t *testing.T) {
 			}
 		}
 		create(6, 10, "ten", wire.None, 0)
-		create(6, 5, "five", wire.None, 0) // Overdraws.
+		create(6, 5, "five", wire.None, 0) // This request overdraws the quota.
 		create(6, 1, "one", wire.ThrottlingQuotaExceeded, 4*time.Second)
 		took := elapsed(func() { create(5, 1, "old", wire.None, time.Second) })
 		if took != 4*time.Second {

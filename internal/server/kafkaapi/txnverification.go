@@ -16,7 +16,7 @@ type txnClientSupport uint8
 const (
 	oldErrors         txnClientSupport = iota
 	supportsAbortable                  // It understands TRANSACTION_ABORTABLE.
-	addsImplicitly                     // Its writes add partitions implicitly.
+	addsImplicitly                     // The producer's writes add partitions to the transaction implicitly.
 )
 
 func supportOf(version, abort, adds int16) txnClientSupport {

@@ -35,7 +35,7 @@ func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Re
 	for i := range q.FeatureUpdates {
 		if _, isNew := seen.at(q.FeatureUpdates[i].Feature); isNew {
 			x := wire.Extend(&r.Results)
-			x.Feature, x.ErrorMessage = q.FeatureUpdates[i].Feature, new("NONE") // As Kafka says it.
+			x.Feature, x.ErrorMessage = q.FeatureUpdates[i].Feature, new("NONE") // Kafka returns this text on success.
 		}
 	}
 	return r

@@ -89,7 +89,7 @@ func (s *session) writeTxnMarkers(c *call, q *wire.WriteTxnMarkersRequest) {
 	denied := !s.actsForCluster(c) && !s.authorizeCluster(c, acl.Alter)
 	p := s.newCoordinatorCall(c)
 	var mu sync.Mutex
-	left := 1 // This function.
+	left := 1 // This function holds one count until it has started every write.
 	one := func() {
 		mu.Lock()
 		defer mu.Unlock()

@@ -43,8 +43,8 @@ type Conn struct {
 	muted            mute
 	parked           atomic.Int32 // The number of parked responses.
 	nextRequestWaits atomic.Bool  // The next request is waiting for the parked responses.
-	lane             Lane         // Of the last request. Used by the reader only.
-	authTimer        *time.Timer  // See LimitUnauthenticated. Used by the reader only.
+	lane             Lane         // The lane of the last request. Only the reader uses it.
+	authTimer        *time.Timer  // Closes the connection if the client does not authenticate in time. Only the reader uses it.
 
 	mu struct {
 		sync.Mutex
@@ -57,7 +57,7 @@ type Conn struct {
 	space     *sync.Cond // Uses mu. Signaled when the queue shrinks, no response is parked, or the connection ends.
 	scratch   net.Buffers
 	coalesced []byte        // Small responses, coalesced into one write.
-	cork      func(on bool) // See corker.
+	cork      func(on bool) // Toggles TCP_CORK.
 	closeOnce sync.Once
 	closeErr  error // Why the connection was closed. Set once, in ends.
 

@@ -30,7 +30,7 @@ func descriptorOf(nc net.Conn) (fd uintptr) {
 	}
 	if sc, ok := nc.(syscall.Conn); ok {
 		if raw, err := sc.SyscallConn(); err == nil {
-			_ = raw.Control(func(n uintptr) { fd = n }) // Closed already: it has none.
+			_ = raw.Control(func(n uintptr) { fd = n }) // A closed connection has no descriptor.
 		}
 	}
 	return fd

@@ -51,11 +51,11 @@ type frameReader struct {
 	busy   func() bool // Reports whether responses are outstanding, in which case the connection is not idle.
 	flush  func()      // Sends what is ready: called before waiting for the budget.
 
-	unauthenticated bool // See [Conn.LimitUnauthenticated].
+	unauthenticated bool // Frames are limited and use a separate pool; see [Conn.LimitUnauthenticated].
 
 	stopping     *atomic.Bool // Set before a deadline in the past ends the wait.
 	muted        *mute
-	awaitUnmuted func() error // Waits until muted is over.
+	awaitUnmuted func() error // Blocks until the connection is no longer muted.
 	// awaitTurn waits until a request may be handled, by its first bytes.
 	awaitTurn func(head []byte) error
 
@@ -124,7 +124,7 @@ func (f *frameReader) next() (frame []byte, err error) {
 		return nil, errStopped
 	}
 	f.heldBody = getBuffer(first)
-	have := copy(f.heldBody.b, f.buf[f.r+4:f.w]) // Less than n.
+	have := copy(f.heldBody.b, f.buf[f.r+4:f.w]) // The buffer holds fewer than n bytes of the frame.
 	f.r, f.w = 0, 0
 	if n >= busyBuffer { // The next is likely as large: little of it should be read here and copied.
 		f.filled = false

@@ -48,7 +48,7 @@ type Gate struct {
 		byListener map[string]int
 		byAddress  map[netip.Addr]int
 		rate       quota.Rate
-		rates      map[string]*quota.Rate // By listener.
+		rates      map[string]*quota.Rate // Keyed by listener name.
 		addresses  *quota.Meter
 		changed    chan struct{} // Closed and replaced when there may be space.
 	}

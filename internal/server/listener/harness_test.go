@@ -61,8 +61,8 @@ type fixture struct {
 	budget  *Budget
 	hold    chan struct{} // Closed when opHold may go on.
 	handled atomic.Int64
-	views   counter // Opened and closed.
-	parks   counter // Parked and ended.
+	views   counter // Counts opened and closed views.
+	parks   counter // Counts responses that were parked and that ended.
 	opens   counter // Sessions opened and closed.
 	viewErr error   // The error that views return after their first half.
 

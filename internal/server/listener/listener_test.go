@@ -97,7 +97,7 @@ func TestFramesOfBoundarySizesArriveIntact(t *testing.T) {
 			}
 		}
 	}
-	for _, border := range []int{bodyStep, firstBody, firstBody + slack, 4 * (firstBody + slack)} { // The last: it grows twice.
+	for _, border := range []int{bodyStep, firstBody, firstBody + slack, 4 * (firstBody + slack)} { // At the last size, the buffer grows twice.
 		sizes = append(sizes, border-1, border, border+1)
 	}
 	for seed := range uint64(2) {
@@ -351,7 +351,7 @@ func TestBudgetIsFIFOAndExact(t *testing.T) {
 		check := func(inUse int64, want ...int) {
 			t.Helper()
 			synctest.Wait()
-			slices.Sort(order) // Those of one release.
+			slices.Sort(order) // Claims granted by one release may finish in any order.
 			if !slices.Equal(order, want) || p.inUse() != inUse {
 				t.Errorf("granted %v, %d in use; want %v, %d", order, p.inUse(), want, inUse)
 			}
@@ -360,7 +360,7 @@ func TestBudgetIsFIFOAndExact(t *testing.T) {
 		fresh := func() *claim { return &claim{pool: &p} }
 		a := take(fresh(), 60, nil)
 		take(fresh(), 50, stop)      // Does not fit, and gives up below.
-		b := take(fresh(), 500, nil) // Fits only alone.
+		b := take(fresh(), 500, nil) // Exceeds the budget, so it is granted only when nothing else is held.
 		c := take(fresh(), 1, nil)   // Would fit, but is last.
 		if fresh().try(1) {
 			t.Error("a claim overtook those that were waiting")

@@ -48,7 +48,7 @@ const (
 )
 
 type insertedView struct {
-	at   int // Before out[at].
+	at   int // The view is sent before out[at].
 	view View
 }
 

@@ -74,12 +74,12 @@ type Server struct {
 	mu struct {
 		sync.Mutex
 		conns     map[*Conn]struct{}
-		delayed   map[net.Conn]*time.Timer // Rejected, but not yet closed.
+		delayed   map[net.Conn]*time.Timer // Connections that were rejected but are not closed yet.
 		listeners []net.Listener
 		stopped   bool
 	}
 	halt    chan struct{}  // Closed by Stop.
-	running sync.WaitGroup // Connections.
+	running sync.WaitGroup // Counts the open connections.
 	// descriptors is the lowest file descriptor that connections may not use.
 	descriptors uintptr
 }

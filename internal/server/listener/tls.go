@@ -108,9 +108,9 @@ var tlsWritePool = sync.Pool{New: func() any { b := make([]byte, 0, tlsWriteByte
 type tlsWriteBuffer struct {
 	net.Conn
 
-	mu  sync.Mutex // Alerts come from the reader.
+	mu  sync.Mutex // Needed because the reading goroutine also writes TLS alerts.
 	buf *[]byte    // Nil while nothing is held.
-	err error      // Of an earlier write.
+	err error      // The error of an earlier write.
 }
 
 func (g *tlsWriteBuffer) Write(b []byte) (int, error) {

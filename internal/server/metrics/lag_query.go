@@ -31,7 +31,7 @@ type lagProbe struct {
 type lagResult struct {
 	Known         bool         `json:"known"`
 	HighWatermark model.Offset `json:"highWatermark"`
-	UnreadSince   int64        `json:"unreadSince,omitempty"` // See position.unreadSince.
+	UnreadSince   int64        `json:"unreadSince,omitempty"` // The timestamp of the first unread record in Unix milliseconds, or 0.
 }
 
 // probeLeaders sends each probe to the leader of its partition. Leaders that do not respond in time are left out.

@@ -18,7 +18,7 @@ import (
 type metric struct {
 	name   string // Without the prefix.
 	kind   kind
-	help   string // Its meaning, and what to do about it.
+	help   string // What the metric means, and what to do about it.
 	labels []string
 }
 

@@ -33,7 +33,7 @@ func shortAddress(text string) (netip.Addr, bool) {
 	for i, p := range parts {
 		bits := 8
 		if i == len(parts)-1 {
-			bits = 8 * (5 - len(parts)) // What the parts before have left.
+			bits = 8 * (5 - len(parts)) // The last part fills all remaining bits.
 		}
 		n, err := strconv.ParseUint(p, 10, 64)
 		if err != nil || n >= 1<<bits {

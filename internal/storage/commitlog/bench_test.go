@@ -145,7 +145,7 @@ func BenchmarkOpen(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if i%10 == 0 { // Some have data.
+		if i%10 == 0 { // Every tenth log has data.
 			if _, _, err := l.Append(makeBatch(10, 1000, 1, 1), 0, time.Now()); err != nil {
 				b.Fatal(err)
 			}

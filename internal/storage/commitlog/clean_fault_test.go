@@ -320,7 +320,7 @@ func TestCompactionRunsBesideAppendsAndReads(t *testing.T) {
 			from := start + model.Offset(rng.Int64N(int64(l.End()-start)+1))
 			v, err := l.Read(from, l.End(), 1+rng.IntN(4000), true)
 			if errors.Is(err, ErrOutOfRange) {
-				continue // Deleted meanwhile.
+				continue // The segment was deleted in the meantime.
 			}
 			if err != nil {
 				t.Error(err)

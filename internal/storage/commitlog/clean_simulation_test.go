@@ -171,7 +171,7 @@ func (w *compactionSim) append() {
 func (w *compactionSim) write(batch record.Batch, b cleanBatch) bool {
 	_, end, err := w.l.Append(batch, w.epoch, time.UnixMilli(w.now))
 	if batch.BaseOffset() != w.end {
-		batch.SetBaseOffset(w.end) // Never stamped.
+		batch.SetBaseOffset(w.end) // The append failed before it assigned the offset.
 	}
 	b.header = slices.Clone(batch[:record.HeaderSize])
 	if !b.marker {

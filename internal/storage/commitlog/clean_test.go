@@ -259,10 +259,10 @@ func TestCompactionRemovesAbortedRecords(t *testing.T) {
 	txn := func(id model.ProducerID) record.BuilderOptions {
 		return record.BuilderOptions{Producer: &record.Producer{ID: id}, Transactional: true}
 	}
-	mustAppend(t, l, keyedBatch(t, txn(1), 1000, "a=1", "b=1"), 0)         // 0, 1
-	mustAppend(t, l, keyedBatch(t, txn(2), 1000, "a=2", "c=1"), 0)         // 2, 3
-	mustAppend(t, l, record.EndTxnMarker(2, 0, 0, record.Commit, 1000), 0) // 4
-	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1000), 0)  // 5
+	mustAppend(t, l, keyedBatch(t, txn(1), 1000, "a=1", "b=1"), 0)         // Offsets 0 and 1.
+	mustAppend(t, l, keyedBatch(t, txn(2), 1000, "a=2", "c=1"), 0)         // Offsets 2 and 3.
+	mustAppend(t, l, record.EndTxnMarker(2, 0, 0, record.Commit, 1000), 0) // Offset 4.
+	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1000), 0)  // Offset 5.
 	if err := l.AppendAborted(AbortedTxn{ProducerID: 1, First: 0, Last: 5, LastStable: 6}); err != nil {
 		t.Fatal(err)
 	}

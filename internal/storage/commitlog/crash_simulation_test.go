@@ -58,8 +58,8 @@ type crashSim struct {
 	snapshotLost  bool          // A producer snapshot was lost.
 	// pending is what a crashed operation may have done to the end or start.
 	pending struct {
-		truncate model.Offset // -1: none.
-		restart  model.Offset // -1: none.
+		truncate model.Offset // The offset of a truncation in progress, or -1.
+		restart  model.Offset // The offset of a restart in progress, or -1.
 		start    model.Offset // If retention was interrupted, the highest possible log start offset.
 	}
 }

@@ -71,7 +71,7 @@ func (l *Log) dependsOnJournal(below model.Offset) bool {
 // this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded
 // the truncation. The caller must keep the entries until the next sync.
 func (l *Log) Restore(entries []JournalEntry) (bytes int, err error) {
-	var chain []JournalEntry // One batch each.
+	var chain []JournalEntry // Each entry holds one batch.
 	for _, t := range entries {
 		// An entry that overlaps earlier ones was taken after a truncation.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {

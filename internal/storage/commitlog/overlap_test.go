@@ -22,7 +22,7 @@ func logWithBatches(t *testing.T, batches int, segmentBytes int64) (fs *vfs.Mem,
 // A backup taken while compaction merged segments may have both the merged segment and one of its originals. No
 // record is lost or duplicated.
 func TestBackupWithOriginalAndMergedSegment(t *testing.T) {
-	const batch = 161 // Bytes.
+	const batch = 161 // The size of a batch in bytes.
 	small, old := logWithBatches(t, 6, 2*batch)
 	large, all := logWithBatches(t, 4, 4*batch)
 	name := FileName(0, logSuffix)

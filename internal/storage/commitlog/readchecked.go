@@ -82,7 +82,7 @@ func (l *Log) intactPartAt(r *readState, from model.Offset, damage []DamagedRang
 	p.indexed = p.position > 0
 	for _, d := range damage {
 		switch {
-		case errors.Is(d.Err, errIndex): // Sorted first.
+		case errors.Is(d.Err, errIndex): // Index damage is sorted before other damage.
 			p.position, p.indexed = 0, false
 		case d.To <= from && d.End > p.position:
 			p.position, p.from, p.indexed = d.End, d.To, false

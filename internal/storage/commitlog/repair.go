@@ -171,7 +171,7 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 	}
 	defer h.release()
 	old := make([]byte, size)
-	n, _ := h.ReadAt(old, d.Position) // What cannot be read differs from the replacement.
+	n, _ := h.ReadAt(old, d.Position) // Bytes that cannot be read count as different from the replacement.
 	if errors.Is(d.Err, errLeaderEpoch) && r.opts.Fetch == nil && n == len(old) {
 		err := eachBatch(old, func(b record.Batch) error {
 			b.SetLeaderEpoch(r.epochs.at(b.BaseOffset()))

@@ -78,7 +78,7 @@ func (i *indexScrub) finish(x *segmentScrub) error {
 // txnScrub follows the transactions of a log from its first segment on, and compares the
 // abort markers with the transaction indexes. A nil *txnScrub checks nothing.
 type txnScrub struct {
-	start model.Offset // Of the log, when the scrub began.
+	start model.Offset // The log start offset when the scrub began.
 	// open maps a producer to the first offset of its open transaction, ended to its last marker.
 	open, ended map[model.ProducerID]model.Offset
 	// segments have been read; markers are the abort markers of the current one.

@@ -62,7 +62,7 @@ func TestFutureNameFits(t *testing.T) {
 	f := func(length int, want bool) {
 		t.Helper()
 		p := model.Partition{Topic: strings.Repeat("n", length)}
-		whole := strings.HasPrefix(DirName(p, Future, model.UUID{}), p.String()+".") // Not shortened.
+		whole := strings.HasPrefix(DirName(p, Future, model.UUID{}), p.String()+".") // The topic name was not shortened.
 		if got := FutureNameFits(p); got != want || got != whole {
 			t.Errorf("%d: fits %v, whole %v", length, got, whole)
 		}

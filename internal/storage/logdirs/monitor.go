@@ -25,7 +25,7 @@ type Monitor struct {
 	set     *Set
 	dirs    []*monitoredDir
 	calls   *vfs.Watched // Counts all I/O except the probes'.
-	timeout int          // In ticks.
+	timeout int          // The stall timeout in ticks.
 	log     *slog.Logger
 	changes chan struct{}
 }

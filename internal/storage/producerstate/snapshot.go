@@ -18,7 +18,7 @@ const (
 	snapshotVersion    = 1
 	snapshotHeaderSize = 2 + 4 + 4 // version, checksum, count
 	snapshotCRC        = 2         // position of the checksum
-	snapshotBody       = 6         // what the checksum covers begins here
+	snapshotBody       = 6         // the position at which the checksummed bytes begin
 	entrySize          = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 )
 

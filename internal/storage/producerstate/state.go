@@ -89,11 +89,11 @@ func (w *batchMetadata) firstSequence() int32 {
 // active.
 type producer struct {
 	id               model.ProducerID
-	txnFirst         model.Offset // of the open transaction, or NoOffset
+	txnFirst         model.Offset // the first offset of the open transaction, or NoOffset
 	lastTimestamp    int64
 	coordinatorEpoch int32 // -1 before the first marker
 	epoch            int16
-	count            uint8 // valid entries of batches
+	count            uint8 // the number of valid entries in batches
 	batches          [maxCachedBatches]batchMetadata
 	older, newer     *producer
 }
@@ -137,8 +137,8 @@ type State struct {
 	producers map[model.ProducerID]*producer
 	// oldest and newest are the ends of the list. oldest is evicted first.
 	oldest, newest *producer
-	open           []txn // by first offset
-	undecided      []txn // by first offset; marker written but not yet below the high watermark
+	open           []txn // the open transactions, sorted by first offset
+	undecided      []txn // transactions whose marker is written but not yet below the high watermark, by first offset
 	// Pending transaction verifications, which are not durable; see Verify.
 	verifying         map[model.ProducerID]*verification
 	verificationQueue []queuedVerification

@@ -23,7 +23,7 @@ const maxVerifying = 10_000
 // verification is the pending verification of one producer's transaction.
 type verification struct {
 	guard Guard
-	since int64 // Milliseconds since 1970.
+	since int64 // When the verification began, in Unix milliseconds.
 	// lowest is the lowest sequence submitted for verification in this epoch. No batch may overtake it.
 	lowest int32
 	epoch  int16

@@ -35,7 +35,7 @@ func (n *node) segmentsOf(t *testing.T, dir string) (segments [][]storedBatch) {
 	for _, f := range files {
 		if path := "/data/" + dir + "/" + f.Name; strings.HasSuffix(path, ".log") {
 			var batches []storedBatch
-			_ = commitlog.EachBatch(n.disk, path, func(pos, _ int64, b record.Batch) error { // It may be damaged already.
+			_ = commitlog.EachBatch(n.disk, path, func(pos, _ int64, b record.Batch) error { // The segment may be damaged already.
 				batches = append(batches, storedBatch{path, pos, b.BaseOffset(), b.End()})
 				return nil
 			})

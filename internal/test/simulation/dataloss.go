@@ -186,7 +186,7 @@ func (c *Cluster) settleAfter(how dataLoss) error {
 	case wipeDisk:
 		time.Sleep(10 * time.Second) // The new directory replaces the old one among the voters.
 	case flipBitInLastSegment, deleteFirstSegment:
-		time.Sleep(10 * time.Second) // The scrubber finds it.
+		time.Sleep(10 * time.Second) // Give the scrubber time to find the damage.
 	}
 	return c.Settle()
 }

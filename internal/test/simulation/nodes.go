@@ -156,7 +156,7 @@ func (n *node) crash(how stopKind, operations int) {
 	close(l.cancelStart)
 	n.zombies.Go(func() {
 		if <-l.started; l.err == nil {
-			_ = l.broker.Stop() // It is off the network, and its disk is discarded.
+			_ = l.broker.Stop() // The broker is off the network, and its disk is discarded.
 		}
 	})
 }

@@ -114,7 +114,7 @@ func mustFailToStart(t *testing.T, n *node, why string) {
 	if err := n.await(); err == nil || !strings.Contains(err.Error(), why) {
 		t.Fatalf("%v, want %q", err, why)
 	}
-	_ = n.stop() // The same error.
+	_ = n.stop() // stop returns the error that was just checked.
 }
 
 // Dedicated controllers (process.roles=controller) are voters and get no replicas, and no node directs a client to

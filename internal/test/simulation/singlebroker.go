@@ -196,7 +196,7 @@ func (w *SingleBroker) loseSnapshots() error {
 func (w *SingleBroker) loseSnapshot(log string) error {
 	files, err := w.disk.ReadDir(log)
 	if err != nil {
-		return nil // Not a directory.
+		return nil // The entry is not a log directory.
 	}
 	newest := ""
 	for _, f := range files {

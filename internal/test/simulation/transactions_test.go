@@ -73,7 +73,7 @@ func TestIsolatedTransactionCoordinator(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second) // Its markers are written.
+		time.Sleep(time.Second) // Wait until the transaction's markers are written.
 		w.seeds = nil
 		for _, n := range c.nodes {
 			if n != old {

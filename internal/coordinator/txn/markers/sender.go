@@ -52,7 +52,7 @@ type job struct {
 	shard    int32
 	epoch    model.Epoch
 	request  txn.WriteMarkers
-	failed   []model.Partition // To be tried again.
+	failed   []model.Partition // Partitions whose markers must be retried.
 	inFlight int
 }
 
@@ -89,7 +89,7 @@ func (s *Sender) writeTo(j *job, partitions []model.Partition) {
 	}
 	for _, p := range partitions {
 		if !s.opts.Exists(p) {
-			s.handleResult(j, p, nil) // Its topic is gone, and its records with it.
+			s.handleResult(j, p, nil) // The topic was deleted, and the transaction's records with it.
 			continue
 		}
 		s.opts.Write(p, marker, func(err error) { s.handleResult(j, p, err) })

@@ -21,11 +21,11 @@ import (
 // fixture is a Sender whose partitions and shards are fakes.
 type fixture struct {
 	*Sender
-	writeErrors map[int32]error // By partition.
+	writeErrors map[int32]error // The error to inject for each partition.
 	deleted     map[int32]bool
 	shardError  error    // What Options.Written returns.
 	written     []string // "attempt/partition", as written to partitions.
-	reported    []string // As reported to shards.
+	reported    []string // The results that were reported to shards.
 }
 
 func newFixture() *fixture {

@@ -27,7 +27,7 @@ const (
 // heartbeatConn is the connection by which a broker sends heartbeats.
 type heartbeatConn struct {
 	ctx   context.Context // Ends when the connection closes.
-	epoch int64           // Of the broker.
+	epoch int64           // The broker epoch.
 }
 
 // trackConnection records the connection on which a heartbeat arrived.

@@ -14,7 +14,7 @@ import (
 // Disks holds what brokers have reported about their disks to this controller in its current
 // term. The zero value is ready for concurrent use.
 type Disks struct {
-	reports sync.Map // From model.NodeID to diskReport.
+	reports sync.Map // Maps model.NodeID to diskReport.
 }
 
 type diskReport struct {
