@@ -65,10 +65,10 @@ type input struct {
 
 // uncommitted holds replies and sends until the log is committed up to end.
 type uncommitted struct {
-	end     model.Offset
-	since   time.Time
-	replies []Reply
-	sends   []any
+	end          model.Offset
+	waitingSince time.Time
+	replies      []Reply
+	sends        []any
 }
 
 func newShard(r *Runtime, partition int32, epoch model.Epoch, log Log) *shard {
@@ -266,7 +266,7 @@ func (s *shard) serve() error {
 func (s *shard) deadline() time.Time {
 	at := s.machine.Deadline()
 	if timeout := s.runtime.opts.CommitTimeout; timeout > 0 && s.timedOut < len(s.parked) {
-		if end := s.parked[s.timedOut].since.Add(timeout); at.IsZero() || end.Before(at) {
+		if end := s.parked[s.timedOut].waitingSince.Add(timeout); at.IsZero() || end.Before(at) {
 			return end
 		}
 	}
@@ -487,7 +487,7 @@ func (s *shard) failTimedOut(now time.Time) {
 	timeout := s.runtime.opts.CommitTimeout
 	for ; timeout > 0 && s.timedOut < len(s.parked); s.timedOut++ {
 		p := &s.parked[s.timedOut]
-		if now.Sub(p.since) < timeout {
+		if now.Sub(p.waitingSince) < timeout {
 			return
 		}
 		for _, r := range p.replies {

@@ -194,19 +194,19 @@ func (f *Faulty) Birth(name string) (uint64, error) {
 
 type faultyFile struct {
 	File
-	f    *Faulty
-	name string
+	faulty *Faulty
+	name   string
 }
 
 func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.f.hook(Op{OpRead, f.name}); err != nil {
+	if err := f.faulty.hook(Op{OpRead, f.name}); err != nil {
 		return 0, err
 	}
 	return f.File.ReadAt(p, off)
 }
 
 func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
-	err := f.f.hook(Op{OpWrite, f.name})
+	err := f.faulty.hook(Op{OpWrite, f.name})
 	var short ShortWrite
 	if errors.As(err, &short) {
 		n, werr := f.File.WriteAt(p[:min(short.N, len(p))], off)
@@ -219,21 +219,21 @@ func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
 }
 
 func (f *faultyFile) Truncate(size int64) error {
-	return f.f.do(OpTruncate, f.name, func() error { return f.File.Truncate(size) })
+	return f.faulty.do(OpTruncate, f.name, func() error { return f.File.Truncate(size) })
 }
 
-func (f *faultyFile) Sync() error { return f.f.do(OpSync, f.name, f.File.Sync) }
+func (f *faultyFile) Sync() error { return f.faulty.do(OpSync, f.name, f.File.Sync) }
 
 func (f *faultyFile) WriteOut(off, n int64, wait bool) error {
-	return f.f.do(OpWriteOut, f.name, func() error { return f.File.WriteOut(off, n, wait) })
+	return f.faulty.do(OpWriteOut, f.name, func() error { return f.File.WriteOut(off, n, wait) })
 }
 
 func (f *faultyFile) Allocate(n int64) error {
-	return f.f.do(OpAllocate, f.name, func() error { return f.File.Allocate(n) })
+	return f.faulty.do(OpAllocate, f.name, func() error { return f.File.Allocate(n) })
 }
 
 func (f *faultyFile) Reserve(n int64) error {
-	return f.f.do(OpReserve, f.name, func() error { return f.File.Reserve(n) })
+	return f.faulty.do(OpReserve, f.name, func() error { return f.File.Reserve(n) })
 }
 
 func (f *faultyFile) Fd() (uintptr, bool) { return 0, false }

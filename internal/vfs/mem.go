@@ -171,7 +171,7 @@ func (m *Mem) open(name string, write bool) (File, error) {
 	if n.isDir() {
 		return nil, pathError("open", name, syscall.EISDIR)
 	}
-	return &memFile{m: m, n: n, name: name, write: write}, nil
+	return &memFile{mem: m, node: n, name: name, write: write}, nil
 }
 
 // Create implements FS.
@@ -192,7 +192,7 @@ func (m *Mem) Create(name string) (File, error) {
 	default:
 		m.resizeLocked(n, 0)
 	}
-	return &memFile{m: m, n: n, name: name, write: true}, nil
+	return &memFile{mem: m, node: n, name: name, write: true}, nil
 }
 
 // Rename implements FS.
@@ -387,14 +387,14 @@ func (m *Mem) Lock(name string) (io.Closer, error) {
 
 type memLock struct {
 	File
-	m    *Mem
+	mem  *Mem
 	name string
 }
 
 func (l memLock) Close() error {
-	l.m.mu.Lock()
-	defer l.m.mu.Unlock()
-	delete(l.m.mu.locks, l.name)
+	l.mem.mu.Lock()
+	defer l.mem.mu.Unlock()
+	delete(l.mem.mu.locks, l.name)
 	return nil
 }
 

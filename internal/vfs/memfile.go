@@ -9,8 +9,8 @@ import (
 )
 
 type memFile struct {
-	m     *Mem
-	n     *node
+	mem   *Mem
+	node  *node
 	name  string
 	write bool
 	// closed is guarded by m.mu.
@@ -25,15 +25,15 @@ func (f *memFile) checkLocked(op string) error {
 }
 
 func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
 	if err := f.checkLocked("read"); err != nil {
 		return 0, err
 	}
-	if off >= int64(len(f.n.data)) {
+	if off >= int64(len(f.node.data)) {
 		return 0, io.EOF
 	}
-	n := copy(p, f.n.data[off:])
+	n := copy(p, f.node.data[off:])
 	if n < len(p) {
 		return n, io.EOF
 	}
@@ -41,8 +41,8 @@ func (f *memFile) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
 	if err := f.checkLocked("write"); err != nil {
 		return 0, err
 	}
@@ -50,16 +50,16 @@ func (f *memFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, pathError("write", f.name, syscall.EBADF)
 	}
 	n := len(p)
-	if grow := off + int64(n) - int64(len(f.n.data)); grow > 0 && f.m.mu.capacity > 0 {
-		if short := grow - (f.m.mu.capacity - f.m.mu.used); short > 0 {
+	if grow := off + int64(n) - int64(len(f.node.data)); grow > 0 && f.mem.mu.capacity > 0 {
+		if short := grow - (f.mem.mu.capacity - f.mem.mu.used); short > 0 {
 			n = max(0, n-int(short))
 		}
 	}
 	if n > 0 {
-		f.n.unshare()
-		f.m.resizeLocked(f.n, max(len(f.n.data), int(off)+n))
-		copy(f.n.data[off:], p[:n])
-		f.n.touch(int(off), int(off)+n)
+		f.node.unshare()
+		f.mem.resizeLocked(f.node, max(len(f.node.data), int(off)+n))
+		copy(f.node.data[off:], p[:n])
+		f.node.touch(int(off), int(off)+n)
 	}
 	if n < len(p) {
 		return n, pathError("write", f.name, syscall.ENOSPC)
@@ -108,22 +108,22 @@ func (m *Mem) resizeLocked(n *node, size int) {
 }
 
 func (f *memFile) Truncate(size int64) error {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
 	if err := f.checkLocked("truncate"); err != nil {
 		return err
 	}
-	f.m.resizeLocked(f.n, int(size))
+	f.mem.resizeLocked(f.node, int(size))
 	return nil
 }
 
 func (f *memFile) Sync() error {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
 	if err := f.checkLocked("sync"); err != nil {
 		return err
 	}
-	f.n.syncData()
+	f.node.syncData()
 	return nil
 }
 
@@ -146,43 +146,43 @@ func (n *node) syncData() {
 }
 
 func (f *memFile) Size() (int64, error) {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
-	return int64(len(f.n.data)), f.checkLocked("size")
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
+	return int64(len(f.node.data)), f.checkLocked("size")
 }
 
 func (f *memFile) Allocate(n int64) error {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
-	if f.m.mu.plain {
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
+	if f.mem.mu.plain {
 		return pathError("allocate", f.name, errors.ErrUnsupported)
 	}
-	grow := n - int64(len(f.n.data))
+	grow := n - int64(len(f.node.data))
 	if grow <= 0 {
 		return f.checkLocked("allocate")
 	}
-	if f.m.mu.capacity > 0 && grow > f.m.mu.capacity-f.m.mu.used {
+	if f.mem.mu.capacity > 0 && grow > f.mem.mu.capacity-f.mem.mu.used {
 		return pathError("allocate", f.name, syscall.ENOSPC)
 	}
-	if len(f.n.data) == 0 && len(f.n.synced) == 0 {
-		f.n.blank = true
+	if len(f.node.data) == 0 && len(f.node.synced) == 0 {
+		f.node.blank = true
 	}
-	f.m.resizeLocked(f.n, int(n))
+	f.mem.resizeLocked(f.node, int(n))
 	return nil
 }
 
 // WriteOut does nothing, because writeback does not make data durable.
 func (f *memFile) WriteOut(int64, int64, bool) error {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
 	return f.checkLocked("write out")
 }
 
 // Reserve reserves nothing, but fails if the space is not available.
 func (f *memFile) Reserve(n int64) error {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
-	if more := n - int64(len(f.n.data)); f.m.mu.capacity > 0 && more > f.m.mu.capacity-f.m.mu.used {
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
+	if more := n - int64(len(f.node.data)); f.mem.mu.capacity > 0 && more > f.mem.mu.capacity-f.mem.mu.used {
 		return pathError("reserve", f.name, syscall.ENOSPC)
 	}
 	return f.checkLocked("reserve")
@@ -191,8 +191,8 @@ func (f *memFile) Reserve(n int64) error {
 func (f *memFile) Fd() (uintptr, bool) { return 0, false }
 
 func (f *memFile) Close() error {
-	f.m.mu.Lock()
-	defer f.m.mu.Unlock()
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
 	err := f.checkLocked("close")
 	f.closed = true
 	return err

@@ -50,7 +50,7 @@ func offsetsLog(b *testing.B, records int) *benchLog {
 		s.reset()
 		group := fmt.Sprint("group-", n/100%100)
 		for range 100 {
-			s.offset(group, fmt.Sprint("topic-", n%10), &committedOffset{partition: int32(n / 10000 % 100), leaderEpoch: 3, offset: int64(n), at: 1_700_000_000_000 + int64(n), topicID: model.TopicID{1}})
+			s.offset(group, fmt.Sprint("topic-", n%10), &committedOffset{partition: int32(n / 10000 % 100), leaderEpoch: 3, offset: int64(n), committedAt: 1_700_000_000_000 + int64(n), topicID: model.TopicID{1}})
 			n++
 		}
 		builder.Reset(record.BuilderOptions{BaseOffset: l.end})

@@ -35,24 +35,24 @@ const consumerProtocol = "consumer"
 // classicGroup is the live state of a classic group. Only the record written with its last assignment survives a
 // failover.
 type classicGroup struct {
-	group         *group
-	state         classicState
-	previousState classicState
-	since         int64 // When it entered its state, in milliseconds since 1970.
-	protocolType  string
-	protocol      *string
-	generation    int32
-	leader        string // "" if there is none.
-	members       map[string]*classicMember
-	static        map[string]string // Maps an instance ID to its member ID.
-	pending       map[string]*timer // Members that were given an ID and have not joined yet.
-	unsynced      map[string]bool   // Members that have not sent SyncGroup yet.
-	supported     map[string]int    // How many members support a protocol.
-	joining       int               // How many members await a JoinGroup response.
-	bytes         int               // The members' size in the group's record.
-	protocolBytes int               // The memory of all their protocols.
-	shard         *shard            // Nil while the group is tentative, and after it has ended.
-	chargedBytes  int               // Total memory in bytes: see memory.go.
+	group          *group
+	state          classicState
+	previousState  classicState
+	stateEnteredAt int64 // When it entered its state, in milliseconds since 1970.
+	protocolType   string
+	protocol       *string
+	generation     int32
+	leader         string // "" if there is none.
+	members        map[string]*classicMember
+	static         map[string]string // Maps an instance ID to its member ID.
+	pending        map[string]*timer // Members that were given an ID and have not joined yet.
+	unsynced       map[string]bool   // Members that have not sent SyncGroup yet.
+	supported      map[string]int    // How many members support a protocol.
+	joining        int               // How many members await a JoinGroup response.
+	bytes          int               // The members' size in the group's record.
+	protocolBytes  int               // The memory of all their protocols.
+	shard          *shard            // Nil while the group is tentative, and after it has ended.
+	chargedBytes   int               // Total memory in bytes: see memory.go.
 
 	// topics are those that the members subscribe to, if that is known: the
 	// protocol is that of consumers, and could be read.
@@ -83,13 +83,13 @@ type classicMember struct {
 
 // pendingJoin is a JoinGroup that awaits its response.
 type pendingJoin struct {
-	to      coordinator.Token
-	version int16
+	replyToken coordinator.Token
+	version    int16
 }
 
 func newClassicGroup(g *group, millis int64) *classicGroup {
 	return &classicGroup{
-		chargedBytes: classicBytes, group: g, since: millis, members: map[string]*classicMember{}, static: map[string]string{}, pending: map[string]*timer{},
+		chargedBytes: classicBytes, group: g, stateEnteredAt: millis, members: map[string]*classicMember{}, static: map[string]string{}, pending: map[string]*timer{},
 		unsynced: map[string]bool{}, supported: map[string]int{},
 		joinTimer: timer{kind: joinTimeout, group: g.id}, syncTimer: timer{kind: syncTimeout, group: g.id},
 	}
@@ -103,7 +103,7 @@ func (m *classicManager) liveState(g *group) *classicGroup {
 	}
 	c := newClassicGroup(g, m.millis)
 	if r := g.record; r != nil {
-		c.protocolType, c.protocol, c.generation, c.leader, c.since = r.ProtocolType, r.Protocol, r.Generation, textOf(r.Leader), r.CurrentStateTimestamp
+		c.protocolType, c.protocol, c.generation, c.leader, c.stateEnteredAt = r.ProtocolType, r.Protocol, r.Generation, textOf(r.Leader), r.CurrentStateTimestamp
 		for i := range r.Members {
 			c.add(classicMemberFrom(g.id, r, &r.Members[i]))
 		}
@@ -155,7 +155,7 @@ func (c *classicGroup) usesConsumerProtocol() bool { return c.protocolType == co
 
 // transition changes the state.
 func (m *classicManager) transition(c *classicGroup, s classicState) {
-	c.previousState, c.state, c.since = c.state, s, m.millis
+	c.previousState, c.state, c.stateEnteredAt = c.state, s, m.millis
 }
 
 func (c *classicGroup) add(member *classicMember) {
@@ -203,7 +203,7 @@ func (m *classicManager) remove(c *classicGroup, id string) {
 		c.countProtocols(member, -1)
 		if member.join != nil {
 			c.joining--
-			m.reply(member.join.to, joinError(member.join.version, "", wire.UnknownMemberID))
+			m.reply(member.join.replyToken, joinError(member.join.version, "", wire.UnknownMemberID))
 		}
 		m.failSync(c, member, wire.UnknownMemberID)
 		if member.instance != nil && c.static[*member.instance] == id {
@@ -426,7 +426,7 @@ func (c *classicGroup) isSubscribed(topic string) bool {
 
 // toRecord returns the group's record, with the current assignments.
 func (c *classicGroup) toRecord() *wire.GroupMetadataRecordValue {
-	v := &wire.GroupMetadataRecordValue{ProtocolType: c.protocolType, Generation: c.generation, Protocol: c.protocol, CurrentStateTimestamp: c.since}
+	v := &wire.GroupMetadataRecordValue{ProtocolType: c.protocolType, Generation: c.generation, Protocol: c.protocol, CurrentStateTimestamp: c.stateEnteredAt}
 	if c.leader != "" {
 		v.Leader = &c.leader
 	}

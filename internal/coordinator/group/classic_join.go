@@ -83,7 +83,7 @@ func (c *classicGroup) memberList() []wire.JoinGroupResponseMember {
 func (m *classicManager) joinClassic(g *group, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	unknown := body.MemberID == ""
 	if !unknown && (g == nil || g.consumer != nil) {
-		m.reply(p.to, joinError(p.version, body.MemberID, wire.UnknownMemberID))
+		m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.UnknownMemberID))
 		return
 	}
 	if g == nil {
@@ -93,9 +93,9 @@ func (m *classicManager) joinClassic(g *group, p pendingJoin, q *Request, body *
 	switch {
 	case !m.accepts(c, body.MemberID):
 		m.remove(c, body.MemberID)
-		m.reply(p.to, joinError(p.version, "", wire.GroupMaxSizeReached))
+		m.reply(p.replyToken, joinError(p.version, "", wire.GroupMaxSizeReached))
 	case !c.supports(body.ProtocolType, body.Protocols):
-		m.reply(p.to, joinError(p.version, body.MemberID, wire.InconsistentGroupProtocol))
+		m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.InconsistentGroupProtocol))
 	case unknown:
 		m.joinNew(c, p, q, body)
 	default:
@@ -155,7 +155,7 @@ func (m *classicManager) joinNew(c *classicGroup, p pendingJoin, q *Request, bod
 		id := m.newClassicID(*body.GroupInstanceID)
 		if old, ok := c.static[*body.GroupInstanceID]; ok {
 			if !m.hasSpace(c, c.members[old].withProtocols(id, body), c.members[old]) {
-				m.reply(p.to, joinError(p.version, "", wire.GroupMaxSizeReached))
+				m.reply(p.replyToken, joinError(p.version, "", wire.GroupMaxSizeReached))
 				return
 			}
 			m.replaceStatic(c, p, body, old, id)
@@ -169,10 +169,10 @@ func (m *classicManager) joinNew(c *classicGroup, p pendingJoin, q *Request, bod
 	case p.version < knownIDVersion:
 		m.addMember(c, p, q, body, id)
 	case len(c.pending) >= maxPending || !m.hasMemory(c.group, pendingBytes+len(id)):
-		m.reply(p.to, joinError(p.version, "", wire.GroupMaxSizeReached))
+		m.reply(p.replyToken, joinError(p.version, "", wire.GroupMaxSizeReached))
 	default:
 		m.addPending(c, id, body.SessionTimeoutMs)
-		m.reply(p.to, joinError(p.version, id, wire.MemberIDRequired))
+		m.reply(p.replyToken, joinError(p.version, id, wire.MemberIDRequired))
 	}
 }
 
@@ -180,19 +180,19 @@ func (m *classicManager) joinNew(c *classicGroup, p pendingJoin, q *Request, bod
 func (m *classicManager) joinAgain(c *classicGroup, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	if c.pending[body.MemberID] != nil {
 		if body.GroupInstanceID != nil {
-			m.reply(p.to, joinError(p.version, body.MemberID, wire.UnknownMemberID)) // Such an id was never given to a static member.
+			m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.UnknownMemberID)) // Such an id was never given to a static member.
 			return
 		}
 		m.addMember(c, p, q, body, body.MemberID)
 		return
 	}
 	if code := c.validate(body.MemberID, body.GroupInstanceID); code != wire.None {
-		m.reply(p.to, joinError(p.version, body.MemberID, code))
+		m.reply(p.replyToken, joinError(p.version, body.MemberID, code))
 		return
 	}
 	member := c.members[body.MemberID]
 	if !m.hasSpace(c, member.withProtocols(member.id, body), member) {
-		m.reply(p.to, joinError(p.version, body.MemberID, wire.GroupMaxSizeReached))
+		m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.GroupMaxSizeReached))
 		return
 	}
 	same := sameProtocols(member.protocols, body.Protocols)
@@ -203,9 +203,9 @@ func (m *classicManager) joinAgain(c *classicGroup, p pendingJoin, q *Request, b
 		if c.leader == member.id {
 			r.Members = c.memberList()
 		}
-		m.reply(p.to, r)
+		m.reply(p.replyToken, r)
 	case c.state == classicStable && same && c.leader != member.id:
-		m.reply(p.to, c.joinResponse(p.version, member.id))
+		m.reply(p.replyToken, c.joinResponse(p.version, member.id))
 	default:
 		// The leader of a stable group asks for a rebalance by joining.
 		m.updateMember(c, member, &p, body)
@@ -221,7 +221,7 @@ func (m *classicManager) addMember(c *classicGroup, p pendingJoin, q *Request, b
 		timer: timer{kind: sessionTimeout, group: c.group.id, member: id},
 	}
 	if !m.hasSpace(c, member, nil) {
-		m.reply(p.to, joinError(p.version, "", wire.GroupMaxSizeReached))
+		m.reply(p.replyToken, joinError(p.version, "", wire.GroupMaxSizeReached))
 		return
 	}
 	if c.state == preparing && c.previousState == empty {
@@ -260,7 +260,7 @@ func (m *classicManager) updateMember(c *classicGroup, member *classicMember, p 
 	c.countProtocols(member, 1)
 	member.rebalanceTimeout, member.sessionTimeout = body.RebalanceTimeoutMs, body.SessionTimeoutMs
 	if member.join != nil {
-		m.reply(member.join.to, joinError(member.join.version, member.id, wire.RebalanceInProgress))
+		m.reply(member.join.replyToken, joinError(member.join.version, member.id, wire.RebalanceInProgress))
 	} else {
 		c.joining++
 	}
@@ -270,7 +270,7 @@ func (m *classicManager) updateMember(c *classicGroup, member *classicMember, p 
 // respondToJoin responds to a member's waiting JoinGroup.
 func (m *classicManager) respondToJoin(c *classicGroup, member *classicMember, r *wire.JoinGroupResponse) {
 	if member.join != nil {
-		m.reply(member.join.to, r)
+		m.reply(member.join.replyToken, r)
 		member.join = nil
 		c.joining--
 	}

@@ -16,7 +16,7 @@ func (m *consumerManager) joinConsumer(g *group, p pendingJoin, q *Request, body
 		m.writer.reset()
 		r = joinError(p.version, "", rejected.code)
 	}
-	m.reply(p.to, r)
+	m.reply(p.replyToken, r)
 }
 
 func (m *consumerManager) tryJoinConsumer(g *group, p pendingJoin, q *Request, body *wire.JoinGroupRequest) (*wire.JoinGroupResponse, *rejection) {

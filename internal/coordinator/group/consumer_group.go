@@ -37,9 +37,9 @@ type subscribers struct{ names, regexes int }
 
 // resolvedRegex are the topics that a regular expression matches.
 type resolvedRegex struct {
-	topics  []string // The matching topics, sorted.
-	version int64    // The last offset of the cluster's metadata that was looked at.
-	at      int64    // When the regex was resolved, in Unix milliseconds.
+	topics     []string // The matching topics, sorted.
+	version    int64    // The last offset of the cluster's metadata that was looked at.
+	resolvedAt int64    // When the regex was resolved, in Unix milliseconds.
 }
 
 // firstEpoch is the epoch of a group of which nothing was recorded.
@@ -217,8 +217,8 @@ const (
 // version of the cluster's metadata. They are resolved together.
 func (c *consumerGroup) lastResolution() (at, version int64, ever bool) {
 	for _, r := range c.regexes {
-		if !ever || r.at > at {
-			at, version, ever = r.at, r.version, true
+		if !ever || r.resolvedAt > at {
+			at, version, ever = r.resolvedAt, r.version, true
 		}
 	}
 	return at, version, ever

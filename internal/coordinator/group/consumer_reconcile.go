@@ -148,7 +148,7 @@ func (m *consumerManager) reconcile(s *memberUpdate, epoch int32, target assign.
 	if !changed && s.next.reconciled(epoch) {
 		return nil
 	}
-	r := &reconciler{m: m, c: s.c, member: s.next, epoch: epoch, target: target, owned: owned, changed: changed}
+	r := &reconciler{manager: m, c: s.c, member: s.next, epoch: epoch, target: target, owned: owned, changed: changed}
 	next, rejected := r.run()
 	if rejected != nil {
 		return rejected
@@ -162,7 +162,7 @@ func (m *consumerManager) reconcile(s *memberUpdate, epoch int32, target assign.
 
 // reconciler brings one member nearer to its target.
 type reconciler struct {
-	m       *consumerManager
+	manager *consumerManager
 	c       *consumerGroup
 	member  *member
 	epoch   int32 // The epoch of the target assignment.
@@ -217,7 +217,7 @@ func (r *reconciler) owns(h ownedPartitions) bool {
 
 // revokeUnsubscribed revokes topics that the member no longer subscribes to, before its target is updated.
 func (r *reconciler) revokeUnsubscribed() *member {
-	ids := r.m.topicIDs(r.c, r.member)
+	ids := r.manager.topicIDs(r.c, r.member)
 	var keep, drop ownedPartitions
 	for _, t := range r.member.assigned {
 		if _, ok := slices.BinarySearchFunc(ids, t.id, assign.Compare); ok {
@@ -256,7 +256,7 @@ func mergeOwned(a, b ownedPartitions) ownedPartitions {
 
 // advance computes which partitions the member keeps, revokes and gains.
 func (r *reconciler) advance(from int32) *member {
-	ids := r.m.topicIDs(r.c, r.member)
+	ids := r.manager.topicIDs(r.c, r.member)
 	var keep, drop, gain ownedPartitions
 	waits := false
 	zipTopics(r.target, r.member.assigned, func(id model.TopicID, target []int32, has []ownedPartition) {

@@ -96,7 +96,7 @@ func (w *consumerLiveState) cost(regex string) int {
 type regexJob struct {
 	image        *metadata.Image
 	version      int64
-	at           int64 // When it began, in milliseconds since 1970.
+	startedAt    int64 // When it began, in milliseconds since 1970.
 	canDescribe  func(topic string) bool
 	names        []string               // The expressions, in order.
 	expressions  []*coordinator.Pattern // Nil where one cannot be used.
@@ -123,7 +123,7 @@ func (m *consumerManager) maybeResolveRegexes(g *group, s *memberUpdate, q *Requ
 	default:
 		return
 	}
-	j := &regexJob{image: m.image, version: m.metadataVersion(), at: m.millis, canDescribe: q.CanDescribe, names: sortedKeys(wanted), timer: timer{kind: regexStep, group: g.id}}
+	j := &regexJob{image: m.image, version: m.metadataVersion(), startedAt: m.millis, canDescribe: q.CanDescribe, names: sortedKeys(wanted), timer: timer{kind: regexStep, group: g.id}}
 	j.expressions, j.found = make([]*coordinator.Pattern, len(j.names)), make([][]string, len(j.names))
 	for i, name := range j.names {
 		if e, err := coordinator.CompilePattern(name); err == nil {
@@ -222,7 +222,7 @@ func (m *consumerManager) writeMatches(g *group, j *regexJob) {
 		if c.regexSubscribers[name] == 0 {
 			continue
 		}
-		found := &resolvedRegex{j.found[i], j.version, j.at}
+		found := &resolvedRegex{j.found[i], j.version, j.startedAt}
 		m.writer.regex(g.id, name, found)
 		grown += found.bytesOf(name) - c.regexes[name].bytesOf(name)
 		if old := c.regexes[name]; !found.same(old) {

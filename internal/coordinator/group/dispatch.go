@@ -51,10 +51,10 @@ func (m *Machine) join(p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	session := time.Duration(body.SessionTimeoutMs) * time.Millisecond
 	switch {
 	case body.GroupID == "":
-		m.reply(p.to, joinError(p.version, body.MemberID, wire.InvalidGroupID))
+		m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.InvalidGroupID))
 		return
 	case session < m.settings.MinSessionTimeout || session > m.settings.MaxSessionTimeout:
-		m.reply(p.to, joinError(p.version, body.MemberID, wire.InvalidSessionTimeout))
+		m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.InvalidSessionTimeout))
 		return
 	}
 	if p.version == 0 {

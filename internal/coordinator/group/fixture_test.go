@@ -300,7 +300,7 @@ func dumpOffsets(b *strings.Builder, indent string, o offsets) {
 	for _, topic := range o.topics() {
 		for _, c := range o[topic].sorted() {
 			fmt.Fprintf(b, "%s%s-%d is at %d epoch %d %q, since %d until %d, topic %s\n",
-				indent, topic, c.partition, c.offset, c.leaderEpoch, c.metadata, c.at, c.expires, c.topicID)
+				indent, topic, c.partition, c.offset, c.leaderEpoch, c.metadata, c.committedAt, c.expires, c.topicID)
 		}
 	}
 }
@@ -320,7 +320,7 @@ func dumpConsumer(b *strings.Builder, c *consumerGroup) {
 		fmt.Fprintf(b, "    target of %s %v\n", id, c.targets[id])
 	}
 	for _, regex := range sortedKeys(c.regexes) {
-		fmt.Fprintf(b, "    regex %s %q %d %d\n", regex, c.regexes[regex].topics, c.regexes[regex].version, c.regexes[regex].at)
+		fmt.Fprintf(b, "    regex %s %q %d %d\n", regex, c.regexes[regex].topics, c.regexes[regex].version, c.regexes[regex].resolvedAt)
 	}
 }
 

@@ -148,7 +148,7 @@ func (m *offsetManager) commitAll(sender *committer, expires int64) {
 }
 
 func (m *offsetManager) commitEach(sender *committer, check commitCheck, expires int64) wire.ErrorCode {
-	c := committedOffset{at: m.millis, expires: expires}
+	c := committedOffset{committedAt: m.millis, expires: expires}
 	growth := m.newCommitGrowth(sender)
 	for i := range m.queued {
 		w := &m.queued[i]

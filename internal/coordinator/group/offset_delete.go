@@ -80,7 +80,7 @@ func (m *offsetManager) expired(c *committedOffset, since int64) bool {
 		return m.expiryMillis >= c.expires
 	}
 	if since == 0 {
-		since = c.at
+		since = c.committedAt
 	}
 	return m.expiryMillis-since >= m.settings.OffsetsRetention.Milliseconds()
 }

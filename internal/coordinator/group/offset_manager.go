@@ -73,7 +73,7 @@ func (m *offsetManager) applyOffset(o coordinator.Origin, value []byte) error {
 	}
 	m.order++
 	c := committedOffset{
-		partition: k.Partition, leaderEpoch: v.LeaderEpoch, offset: v.Offset, at: v.CommitTimestamp, expires: v.ExpireTimestamp,
+		partition: k.Partition, leaderEpoch: v.LeaderEpoch, offset: v.Offset, committedAt: v.CommitTimestamp, expires: v.ExpireTimestamp,
 		order: m.order, metadata: v.Metadata, topicID: v.TopicID,
 	}
 	g := m.groupForRecord(k.Group, value)

@@ -13,7 +13,7 @@ type committedOffset struct {
 	partition   int32
 	leaderEpoch int32 // -1 if the commit has no leader epoch.
 	offset      int64
-	at          int64 // When it was committed, in milliseconds since 1970.
+	committedAt int64 // When it was committed, in milliseconds since 1970.
 	expires     int64 // The expiry time, which only old clients set; -1 means none.
 	// order is the sequence number of the offset's record. The later record takes precedence, even if an earlier
 	// one's transaction commits afterwards.

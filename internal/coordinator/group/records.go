@@ -70,14 +70,14 @@ func (s *recordWriter) offset(group, topic string, c *committedOffset) {
 		b = wire.AppendInt16(b, offsetExpiresVersion)
 		b = wire.AppendInt64(b, c.offset)
 		b = wire.AppendString(b, c.metadata)
-		b = wire.AppendInt64(b, c.at)
+		b = wire.AppendInt64(b, c.committedAt)
 		b = wire.AppendInt64(b, c.expires)
 	} else {
 		b = wire.AppendInt16(b, offsetVersion)
 		b = wire.AppendInt64(b, c.offset)
 		b = wire.AppendInt32(b, c.leaderEpoch)
 		b = wire.AppendCompactString(b, c.metadata)
-		b = wire.AppendInt64(b, c.at)
+		b = wire.AppendInt64(b, c.committedAt)
 		if c.topicID.IsZero() {
 			b = wire.AppendNoTags(b)
 		} else {
@@ -201,7 +201,7 @@ func (s *recordWriter) deleteMember(group, id string) {
 
 // regex records what a regular expression matches.
 func (s *recordWriter) regex(group, regex string, r *resolvedRegex) {
-	v := &wire.ConsumerGroupRegularExpressionRecordValue{Topics: r.topics, Version: r.version, Timestamp: r.at}
+	v := &wire.ConsumerGroupRegularExpressionRecordValue{Topics: r.topics, Version: r.version, Timestamp: r.resolvedAt}
 	s.write(&wire.ConsumerGroupRegularExpressionRecordKey{GroupID: group, RegularExpression: regex}, v, 0)
 }
 

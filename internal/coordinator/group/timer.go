@@ -38,8 +38,8 @@ type timer struct {
 	group     string
 	member    string
 	set       bool
-	at        time.Duration
-	queued    time.Duration // The timer's key in the heap; never later than at while the timer is set.
+	dueAt     time.Duration
+	queued    time.Duration // The timer's key in the heap; never later than dueAt while the timer is set.
 	heapIndex int           // Its heap index plus one; 0 if not queued.
 	order     uint64        // Breaks ties in queueing order.
 }
@@ -52,7 +52,7 @@ type timers struct {
 
 // start sets t to fire at the given time, replacing any earlier setting.
 func (s *timers) start(t *timer, at time.Duration) {
-	t.set, t.at = true, at
+	t.set, t.dueAt = true, at
 	switch {
 	case t.heapIndex == 0:
 		s.count++
@@ -79,8 +79,8 @@ func (s *timers) stop(t *timer) {
 func (s *timers) due(now time.Duration) *timer {
 	for len(s.heap) > 0 && s.heap[0].queued <= now {
 		t := s.heap[0]
-		if t.at > now { // The timer was postponed.
-			t.queued = t.at
+		if t.dueAt > now { // The timer was postponed.
+			t.queued = t.dueAt
 			heap.Fix(s, 0)
 			continue
 		}

@@ -24,7 +24,7 @@ const (
 // admission assigns partitions to producers. An inlet that sees new producers stops reading until the assignment is
 // decided. If their first records were dropped and refetched, C producers would respond with wrong contents.
 type admission struct {
-	b        *Bridge
+	bridge   *Bridge
 	requests chan admissionRequest
 	done     chan struct{} // Closed when run returns.
 
@@ -42,7 +42,7 @@ type admissionRequest struct {
 }
 
 func newAdmission(b *Bridge) *admission {
-	a := &admission{b: b, requests: make(chan admissionRequest), done: make(chan struct{})}
+	a := &admission{bridge: b, requests: make(chan admissionRequest), done: make(chan struct{})}
 	a.mu.rejected = map[rfc46.Partition]time.Time{}
 	return a
 }
@@ -112,13 +112,13 @@ func (a *admission) admit(ctx context.Context, newProducers []rfc46.Partition) {
 // propose returns one error per topic, or nil if the controller cannot decide now. In that case the producers' next
 // messages trigger a retry.
 func (a *admission) propose(ctx context.Context, topics []controller.DafkaTopic) (errs []error) {
-	err := a.b.o.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, err error) {
-		records, errs = a.b.o.Rules.DafkaProducers(image, topics, a.b.o.MaxPartitions)
+	err := a.bridge.opts.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, err error) {
+		records, errs = a.bridge.opts.Rules.DafkaProducers(image, topics, a.bridge.opts.MaxPartitions)
 		return records, nil
 	})
 	if err != nil {
 		if ctx.Err() == nil {
-			a.b.o.Log.Error("cannot assign partitions to dafka producers", "err", err)
+			a.bridge.opts.Log.Error("cannot assign partitions to dafka producers", "err", err)
 		}
 		return nil
 	}
@@ -143,6 +143,6 @@ func (a *admission) reject(p rfc46.Partition, err error) {
 	a.mu.Unlock()
 	if now.Sub(a.loggedAt) >= rejectionLogInterval {
 		a.loggedAt = now
-		a.b.o.Log.Warn("dafka producer rejected: its records are not stored or acknowledged", "topic", p.Subject, "producer", p.Address, "err", err)
+		a.bridge.opts.Log.Warn("dafka producer rejected: its records are not stored or acknowledged", "topic", p.Subject, "producer", p.Address, "err", err)
 	}
 }

@@ -33,7 +33,7 @@ type outcome struct {
 
 // appender appends runs to partitions. One goroutine uses it.
 type appender struct {
-	b         *Bridge
+	bridge    *Bridge
 	builder   *record.Builder
 	buf       []byte
 	committed commitSignal
@@ -61,7 +61,7 @@ func (b commitSignal) Wake() {
 }
 
 func newAppender(b *Bridge) appender {
-	return appender{b: b, builder: record.NewBuilder(record.BuilderOptions{}), committed: make(commitSignal, 1), failed: map[*meshPartition]error{}}
+	return appender{bridge: b, builder: record.NewBuilder(record.BuilderOptions{}), committed: make(commitSignal, 1), failed: map[*meshPartition]error{}}
 }
 
 // appendRuns appends all runs and then waits for them to commit, so that they are synced together. Runs of one
@@ -72,7 +72,7 @@ func (k *appender) appendRuns(ctx context.Context, t *table, runs []rfc46.Run) [
 	clear(k.failed)
 	for i := range runs {
 		r := &runs[i]
-		p := t.by[r.Partition]
+		p := t.byPartition[r.Partition]
 		w, err := pendingCommit{epoch: model.NoEpoch}, errPartitionGone
 		if p != nil && p.replica != nil {
 			if err = k.failed[p]; err == nil {
@@ -104,7 +104,7 @@ func (k *appender) append(p *meshPartition, r *rfc46.Run) (w pendingCommit, err 
 		if err != nil {
 			return w, err
 		}
-		a, err := p.replica.AppendNumbered(b, k.b.o.Now())
+		a, err := p.replica.AppendNumbered(b, k.bridge.opts.Now())
 		if err != nil {
 			return w, err
 		}
@@ -128,7 +128,7 @@ func batchLength(contents [][]byte) int {
 // batch builds a record batch, which is valid until the next call.
 func (k *appender) batch(base model.Offset, contents [][]byte) (record.Batch, error) {
 	k.builder.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
-	now := k.b.o.Now().UnixMilli()
+	now := k.bridge.opts.Now().UnixMilli()
 	for _, c := range contents {
 		if c == nil {
 			c = []byte{} // Null would be a tombstone.
@@ -155,9 +155,9 @@ func (k *appender) finish(ctx context.Context, o *outcome, w pendingCommit, r *r
 	}
 	switch {
 	case o.err == nil:
-		k.b.records.Add(uint64(len(r.Contents)))
+		k.bridge.records.Add(uint64(len(r.Contents)))
 		for _, c := range r.Contents {
-			k.b.bytes.Add(uint64(len(c)))
+			k.bridge.bytes.Add(uint64(len(c)))
 		}
 	case ctx.Err() == nil && !errors.Is(o.err, errPartitionGone) && !errors.Is(o.err, partition.ErrNotLeader):
 		k.logRejection(o, r)
@@ -165,10 +165,10 @@ func (k *appender) finish(ctx context.Context, o *outcome, w pendingCommit, r *r
 }
 
 func (k *appender) logRejection(o *outcome, r *rfc46.Run) {
-	k.b.rejected.Add(uint64(len(r.Contents)))
+	k.bridge.rejected.Add(uint64(len(r.Contents)))
 	if now := time.Now(); now.Sub(k.loggedAt) >= rejectionLogInterval {
 		k.loggedAt = now
-		k.b.o.Log.Error("cannot store records of a dafka producer, not acknowledging them",
+		k.bridge.opts.Log.Error("cannot store records of a dafka producer, not acknowledging them",
 			"topic", r.Subject, "partition", o.part.index, "producer", r.Address, "err", o.err)
 	}
 }

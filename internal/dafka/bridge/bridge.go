@@ -37,7 +37,7 @@ type Options struct {
 
 // Bridge connects a broker to a Dafka mesh.
 type Bridge struct {
-	o         Options
+	opts      Options
 	writer    *writer
 	reader    *reader
 	publisher *publisher
@@ -63,7 +63,7 @@ func Start(o Options, image *metadata.Image) (*Bridge, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &Bridge{o: o}
+	b := &Bridge{opts: o}
 	b.mu.table, b.mu.image = &table{}, metadata.Empty()
 	at := &o.Config.Beacon
 	mo := mesh.Options{
@@ -123,7 +123,7 @@ func (b *Bridge) retryUnavailable() {
 }
 
 func (b *Bridge) rebuildTableLocked() {
-	t := newTable(b.mu.table, b.mu.image, b.o.Self, b.o.Partition)
+	t := newTable(b.mu.table, b.mu.image, b.opts.Self, b.opts.Partition)
 	if !t.rebuilt && len(t.parts) == len(b.mu.table.parts) {
 		return
 	}

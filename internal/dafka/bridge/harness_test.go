@@ -147,7 +147,7 @@ func (c *testCluster) open(dir string, p model.Partition, overrides map[string]s
 
 // bridge returns a bridge that is not connected to a mesh.
 func (c *testCluster) bridge() *Bridge {
-	b := &Bridge{o: Options{
+	b := &Bridge{opts: Options{
 		Config: dafka.DefaultConfig(), Self: 1, Partition: c.find, Rules: c.rules, MaxPartitions: 1000,
 		Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler),
 		Propose: func(_ context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error {

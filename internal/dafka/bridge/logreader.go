@@ -18,10 +18,10 @@ type logReader struct{ buf []byte }
 
 // logRead is the state of one log read.
 type logRead struct {
-	p         *meshPartition
+	partition *meshPartition
 	next, end model.Offset
 	aborted   []commitlog.AbortedTxn
-	each      func(sequence uint64, content []byte) bool
+	onRecord  func(sequence uint64, content []byte) bool
 	large     bool
 	// gapEnd is the offset at which a Dafka producer's log resumes after a gap.
 	gapEnd model.Offset
@@ -33,7 +33,7 @@ type logRead struct {
 //
 // It returns [partition.ErrOutOfRange] if first is below the log start offset.
 func (s *logReader) read(p *meshPartition, first, end uint64, each func(uint64, []byte) bool) (gapEnd uint64, err error) {
-	g := logRead{p: p, next: model.Offset(first), end: model.Offset(end), each: each}
+	g := logRead{partition: p, next: model.Offset(first), end: model.Offset(end), onRecord: each}
 	r, err := p.replica.Read(partition.ReadRequest{
 		From: g.next, MaxBytes: readBytes, Isolation: p.isolation(), CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch, MinOneBatch: true,
 	})
@@ -109,7 +109,7 @@ func (g *logRead) records(b record.Batch) (more bool, err error) {
 		}
 		g.large = g.large || len(x.Value) > zmtp.MaxCopied
 		g.next++
-		if !g.each(uint64(x.Offset), x.Value) {
+		if !g.onRecord(uint64(x.Offset), x.Value) {
 			return false, nil
 		}
 	}
@@ -119,7 +119,7 @@ func (g *logRead) records(b record.Batch) (more bool, err error) {
 // fill emits empty records up to offset to in a published partition. In a stored partition it records a gap
 // instead.
 func (g *logRead) fill(to model.Offset) (more bool) {
-	if !g.p.published {
+	if !g.partition.published {
 		if to > g.next && g.gapEnd == 0 {
 			g.gapEnd = to
 		}
@@ -127,7 +127,7 @@ func (g *logRead) fill(to model.Offset) (more bool) {
 	}
 	for to = min(to, g.end); g.next < to; {
 		g.next++
-		if !g.each(uint64(g.next-1), nil) {
+		if !g.onRecord(uint64(g.next-1), nil) {
 			return false
 		}
 	}

@@ -15,28 +15,28 @@ import (
 // publisher publishes topics with dafka.publish. It sends records as they become stable, and periodic heads. Consumers
 // fetch missed records from the reader.
 type publisher struct {
-	b         *Bridge
+	bridge    *Bridge
 	wake      mesh.Signal
 	logReader logReader
 	sends     []rfc46.Send
 
-	mu    sync.Mutex
-	feeds map[*meshPartition]*feed
-	due   []*feed // Feeds that need a check.
+	mu       sync.Mutex
+	feeds    map[*meshPartition]*feed
+	dueFeeds []*feed // Feeds that need a check.
 }
 
 // feed is a partition that is published.
 type feed struct {
-	l     *publisher
-	part  *meshPartition
-	next  uint64               // Next sequence to publish; owned by run.
-	wait  *partition.FetchWait // The registered wait for data, or nil; used by run and stopAll.
-	due   bool                 // It is in live.due.
-	ended bool                 // No longer published.
+	publisher *publisher
+	part      *meshPartition
+	next      uint64               // Next sequence to publish; owned by run.
+	wait      *partition.FetchWait // The registered wait for data, or nil; used by run and stopAll.
+	due       bool                 // The feed is in publisher.dueFeeds.
+	ended     bool                 // No longer published.
 }
 
 func newPublisher(b *Bridge) *publisher {
-	return &publisher{b: b, wake: mesh.NewSignal(), feeds: map[*meshPartition]*feed{}}
+	return &publisher{bridge: b, wake: mesh.NewSignal(), feeds: map[*meshPartition]*feed{}}
 }
 
 // applyTable applies a new table. A new partition is published from its current end; its head announces the earlier
@@ -52,7 +52,7 @@ func (l *publisher) applyTable(t *table) {
 		here[p] = true
 		if l.feeds[p] == nil {
 			_, end := p.offsetRange()
-			l.feeds[p] = &feed{l: l, part: p, next: end}
+			l.feeds[p] = &feed{publisher: l, part: p, next: end}
 			l.markDueLocked(l.feeds[p])
 		}
 	}
@@ -82,9 +82,9 @@ func (l *publisher) stopAll() {
 
 // Wake implements [partition.Waker]: there is something to publish.
 func (f *feed) Wake() {
-	f.l.mu.Lock()
-	defer f.l.mu.Unlock()
-	f.l.markDueLocked(f)
+	f.publisher.mu.Lock()
+	defer f.publisher.mu.Unlock()
+	f.publisher.markDueLocked(f)
 }
 
 func (l *publisher) markDueLocked(f *feed) {
@@ -92,13 +92,13 @@ func (l *publisher) markDueLocked(f *feed) {
 		return
 	}
 	f.due = true
-	l.due = append(l.due, f)
+	l.dueFeeds = append(l.dueFeeds, f)
 	l.wake.Notify()
 }
 
 // run publishes until ctx ends.
 func (l *publisher) run(ctx context.Context) {
-	heads := time.NewTicker(l.b.o.Config.Producer.HeadInterval)
+	heads := time.NewTicker(l.bridge.opts.Config.Producer.HeadInterval)
 	defer heads.Stop()
 	for {
 		select {
@@ -119,8 +119,8 @@ func (l *publisher) run(ctx context.Context) {
 func (l *publisher) takeDue() []*feed {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	due := l.due
-	l.due = nil
+	due := l.dueFeeds
+	l.dueFeeds = nil
 	for _, f := range due {
 		f.due = false
 	}
@@ -135,12 +135,12 @@ func (l *publisher) publish(f *feed) {
 	}
 	end := uint64(seen.LastStable)
 	f.next = max(f.next, uint64(seen.Start))
-	if l.b.reader.Node.Stats().Peers == 0 {
+	if l.bridge.reader.Node.Stats().Peers == 0 {
 		f.next = end // There are no peers; later ones catch up through heads.
 	}
 	if f.next < end {
 		l.publishRecords(f, end)
-		l.b.reader.updateRange(f.part)
+		l.bridge.reader.updateRange(f.part)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,15 +179,15 @@ func (l *publisher) publishRecords(f *feed, end uint64) {
 		})
 		return true
 	})
-	l.b.reader.Node.Publish(l.sends)
-	l.b.published.Add(uint64(len(l.sends)))
+	l.bridge.reader.Node.Publish(l.sends)
+	l.bridge.published.Add(uint64(len(l.sends)))
 	f.next += uint64(len(l.sends))
 	clear(l.sends)
 	if len(l.sends) == 0 {
 		f.next = end // Unreadable or deleted; consumers must fetch these records.
 	}
 	if err != nil && !errors.Is(err, partition.ErrOutOfRange) {
-		l.b.o.Log.Error("cannot publish partition to dafka consumers", "topic", p.Subject, "partition", p.index, "err", err)
+		l.bridge.opts.Log.Error("cannot publish partition to dafka consumers", "topic", p.Subject, "partition", p.index, "err", err)
 	}
 }
 
@@ -211,9 +211,9 @@ func (l *publisher) publishHeads() {
 			}})
 		}
 		if len(l.sends) == headsAtATime {
-			l.b.reader.Node.Publish(l.sends)
+			l.bridge.reader.Node.Publish(l.sends)
 			l.sends = l.sends[:0]
 		}
 	}
-	l.b.reader.Node.Publish(l.sends)
+	l.bridge.reader.Node.Publish(l.sends)
 }

@@ -16,8 +16,8 @@ const rangeRefreshInterval = 5 * time.Second
 // reader is the node that serves fetches and publishes topics; see [mesh.FetchServer].
 type reader struct {
 	*mesh.FetchServer
-	b *Bridge
-	o rfc46.ReaderOptions
+	b    *Bridge
+	opts rfc46.ReaderOptions
 
 	// Guarded by the FetchServer's lock.
 	table   *table
@@ -28,7 +28,7 @@ type reader struct {
 
 func newReader(b *Bridge, address, writer string) *reader {
 	o := rfc46.ReaderOptions{Address: address, Writer: writer}
-	return &reader{FetchServer: mesh.NewFetchServer(rfc46.NewReader(o)), b: b, o: o, table: &table{}, indexes: map[*meshPartition]int{}}
+	return &reader{FetchServer: mesh.NewFetchServer(rfc46.NewReader(o)), b: b, opts: o, table: &table{}, indexes: map[*meshPartition]int{}}
 }
 
 // applyTable applies a new table. If partitions were removed or replaced, the state machine is rebuilt, and pending
@@ -38,7 +38,7 @@ func (r *reader) applyTable(t *table) {
 	defer r.Unlock()
 	from := len(r.table.parts)
 	if t.rebuilt {
-		r.Machine, r.indexes, from = rfc46.NewReader(r.o), map[*meshPartition]int{}, 0
+		r.Machine, r.indexes, from = rfc46.NewReader(r.opts), map[*meshPartition]int{}, 0
 	}
 	r.table = t
 	for i, p := range t.parts[from:] {

@@ -49,8 +49,8 @@ func (p *meshPartition) offsetRange() (start, end uint64) {
 
 // table is the immutable set of mesh partitions in a metadata image.
 type table struct {
-	parts []*meshPartition // Indexes are stable across tables unless rebuilt is set.
-	by    map[rfc46.Partition]*meshPartition
+	parts       []*meshPartition // Indexes are stable across tables unless rebuilt is set.
+	byPartition map[rfc46.Partition]*meshPartition
 	// rebuilt is set if parts of the previous table were removed or replaced.
 	rebuilt bool
 }
@@ -80,7 +80,7 @@ func newTable(was *table, image *metadata.Image, self model.NodeID, find func(mo
 
 // next returns t's successor, which holds the wanted parts.
 func (t *table) next(wanted map[rfc46.Partition]*meshPartition, order []*meshPartition) *table {
-	n := &table{by: wanted}
+	n := &table{byPartition: wanted}
 	for _, p := range t.parts {
 		x := wanted[p.Partition]
 		if x == nil || !x.same(p) {

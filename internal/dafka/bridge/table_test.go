@@ -28,7 +28,7 @@ func TestPartitionTableFollowsMetadata(t *testing.T) {
 			if p.replica == nil {
 				kind = "offline " + kind
 			}
-			if at.by[p.Partition] != p {
+			if at.byPartition[p.Partition] != p {
 				t.Errorf("%v is not found", p.Partition)
 			}
 			address := strings.Replace(p.Address, id(c, p.Subject), "ID", 1)

@@ -19,9 +19,9 @@ const maxBacklogBytes = 32 << 20
 // writer is the node that collects records. Its inlets feed them to the state machine; run stores them and sends
 // the state machine's messages.
 type writer struct {
-	b    *Bridge
-	node *mesh.Node
-	o    rfc46.WriterOptions
+	bridge *Bridge
+	node   *mesh.Node
+	opts   rfc46.WriterOptions
 
 	mu         sync.Mutex
 	table      *table
@@ -41,15 +41,15 @@ type writer struct {
 }
 
 func newWriter(b *Bridge, address, reader string) *writer {
-	w := &writer{b: b, table: &table{}, wake: mesh.NewSignal(), o: rfc46.WriterOptions{Address: address, Reader: reader}}
+	w := &writer{bridge: b, table: &table{}, wake: mesh.NewSignal(), opts: rfc46.WriterOptions{Address: address, Reader: reader}}
 	w.backlog = mesh.NewBacklog(&w.mu, maxBacklogBytes)
-	w.machine = rfc46.NewWriter(time.Now(), w.o, nil, nil)
+	w.machine = rfc46.NewWriter(time.Now(), w.opts, nil, nil)
 	w.appender = newAppender(b)
 	return w
 }
 
 func (w *writer) join(o mesh.Options) (err error) {
-	o.Address, o.Publisher, o.Subscribed = w.o.Address, zmtp.XPub, w.subscribed
+	o.Address, o.Publisher, o.Subscribed = w.opts.Address, zmtp.XPub, w.subscribed
 	o.Inlets = []mesh.Inlet{
 		{Prefixes: rfc46.WriterPrefixes(o.Address), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, true) }},
 		{Prefixes: rfc46.PublishedPrefixes(), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, false) }},
@@ -80,7 +80,7 @@ func (w *writer) applyTable(t *table) {
 		has, ends = append(has, p.Partition), append(ends, end)
 	}
 	w.generation++
-	w.machine = rfc46.NewWriter(time.Now(), w.o, has, ends)
+	w.machine = rfc46.NewWriter(time.Now(), w.opts, has, ends)
 	w.backlog.Drop()
 	w.wake.Notify()
 }
@@ -92,7 +92,7 @@ func (w *writer) stores(p *meshPartition) bool { return !p.published && p.replic
 // admission of new producers is decided.
 func (w *writer) receive(b *zmtp.Batch, from string, urgent bool) {
 	if newProducers := w.newProducers(b); len(newProducers) > 0 {
-		w.b.admission.wait(newProducers)
+		w.bridge.admission.wait(newProducers)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -141,7 +141,7 @@ func (w *writer) newProducers(b *zmtp.Batch) (all []rfc46.Partition) {
 			continue
 		}
 		p := rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}
-		if !slices.Contains(all, p) && !w.b.admission.isRejected(p) {
+		if !slices.Contains(all, p) && !w.bridge.admission.isRejected(p) {
 			all = append(all, p)
 		}
 	}
@@ -162,7 +162,7 @@ func (w *writer) knownLocked(m *rfc46.Message) *meshPartition {
 	if p := w.last; p != nil && string(m.Address) == p.Address && string(m.Subject) == p.Subject {
 		return p
 	}
-	p := w.table.by[rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}]
+	p := w.table.byPartition[rfc46.Partition{Subject: string(m.Subject), Address: string(m.Address)}]
 	if p != nil {
 		w.last = p
 	}
@@ -177,7 +177,7 @@ func (w *writer) admittedLocked(m *rfc46.Message) bool {
 	}
 	p := w.knownLocked(m)
 	if p == nil {
-		w.b.rejected.Add(1)
+		w.bridge.rejected.Add(1)
 		return false
 	}
 	return w.stores(p)
@@ -237,7 +237,7 @@ func (w *writer) drainEffects() {
 	e := w.machine.Drain()
 	w.work.CopyFrom(e)
 	for _, s := range e.Skips {
-		w.b.o.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
+		w.bridge.opts.Log.Warn("skipping records of a dafka producer that are no longer available", "topic", s.Subject, "producer", s.Address, "from", s.From, "to", s.To)
 	}
 	w.storing = w.backlog.Take(w.storing)
 	w.workTable, w.workGeneration = w.table, w.generation
@@ -258,7 +258,7 @@ func (w *writer) reportOutcomes(outcomes []outcome) {
 	w.mu.Unlock()
 	for _, o := range outcomes {
 		if o.part != nil {
-			w.b.reader.updateRange(o.part)
+			w.bridge.reader.updateRange(o.part)
 		}
 	}
 }

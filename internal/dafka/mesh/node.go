@@ -67,7 +67,7 @@ func NewAddress() string {
 
 // Node is one node of a mesh.
 type Node struct {
-	o         Options
+	opts      Options
 	endpoint  string
 	publisher *zmtp.Socket
 	inlets    []*zmtp.Socket
@@ -91,7 +91,7 @@ type Node struct {
 
 // Join creates a node, which runs until Close.
 func Join(o Options) (*Node, error) {
-	n := &Node{o: o}
+	n := &Node{opts: o}
 	n.publisher = zmtp.New(o.Security.Listening(zmtp.Options{Kind: o.Publisher, SendHighWater: o.HighWater, SendHighWaterBytes: o.HighWaterBytes, Linger: o.Linger, Log: o.Log}))
 	endpoint, err := n.publisher.Bind(o.Bind)
 	if err != nil {
@@ -132,8 +132,8 @@ func portOf(endpoint string) (uint16, error) {
 
 // connect creates the dialing sockets.
 func (n *Node) connect() error {
-	for _, in := range n.o.Inlets {
-		s := zmtp.New(n.o.Security.Dialling(zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: in.HighWater, Log: n.o.Log}))
+	for _, in := range n.opts.Inlets {
+		s := zmtp.New(n.opts.Security.Dialling(zmtp.Options{Kind: zmtp.Sub, ReceiveHighWater: in.HighWater, Log: n.opts.Log}))
 		n.inlets = append(n.inlets, s)
 		for _, prefix := range in.Prefixes {
 			if err := s.Subscribe(prefix); err != nil {
@@ -141,14 +141,14 @@ func (n *Node) connect() error {
 			}
 		}
 	}
-	n.towers.to = zmtp.New(n.o.Security.Dialling(zmtp.Options{Kind: zmtp.XPub, Log: n.o.Log}))
-	n.towers.from = zmtp.New(n.o.Security.Dialling(zmtp.Options{Kind: zmtp.Sub, Log: n.o.Log}))
+	n.towers.to = zmtp.New(n.opts.Security.Dialling(zmtp.Options{Kind: zmtp.XPub, Log: n.opts.Log}))
+	n.towers.from = zmtp.New(n.opts.Security.Dialling(zmtp.Options{Kind: zmtp.Sub, Log: n.opts.Log}))
 	for _, prefix := range rfc46.BeaconPrefixes() {
 		if err := n.towers.from.Subscribe(prefix); err != nil {
 			return err
 		}
 	}
-	return errors.Join(connectAll(n.towers.to, n.o.ToTowers), connectAll(n.towers.from, n.o.FromTowers))
+	return errors.Join(connectAll(n.towers.to, n.opts.ToTowers), connectAll(n.towers.from, n.opts.FromTowers))
 }
 
 func connectAll(s *zmtp.Socket, endpoints []string) error {
@@ -163,9 +163,9 @@ func (n *Node) run() {
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(context.Background())
 	for i, s := range n.inlets {
-		n.running.Go(func() { n.receive(ctx, s, n.o.Inlets[i].Receive) })
+		n.running.Go(func() { n.receive(ctx, s, n.opts.Inlets[i].Receive) })
 	}
-	if n.o.Publisher == zmtp.XPub {
+	if n.opts.Publisher == zmtp.XPub {
 		n.running.Go(func() { n.receiveSubscriptions(ctx) })
 	}
 	announcements := make(chan rfc46.Peer, 64)
@@ -192,11 +192,11 @@ func (n *Node) receiveSubscriptions(ctx context.Context) {
 			return
 		}
 		for _, s := range b.Subscriptions {
-			if s.Subscribe && n.o.Subscribed != nil {
-				n.o.Subscribed(s.Prefix)
+			if s.Subscribe && n.opts.Subscribed != nil {
+				n.opts.Subscribed(s.Prefix)
 			}
-			if s.Subscribe && n.o.SubscribedBy != nil {
-				n.o.SubscribedBy(s.Prefix, b.From)
+			if s.Subscribe && n.opts.SubscribedBy != nil {
+				n.opts.SubscribedBy(s.Prefix, b.From)
 			}
 		}
 		b.Release()
@@ -207,7 +207,7 @@ func (n *Node) receiveSubscriptions(ctx context.Context) {
 func (n *Node) Endpoint() string { return n.endpoint }
 
 // Address returns the node's identity.
-func (n *Node) Address() string { return n.o.Address }
+func (n *Node) Address() string { return n.opts.Address }
 
 // Subscribe subscribes an inlet to messages that start with prefix. Subscriptions are reference-counted.
 func (n *Node) Subscribe(inlet int, prefix []byte) error { return n.inlets[inlet].Subscribe(prefix) }

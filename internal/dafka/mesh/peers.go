@@ -49,7 +49,7 @@ func (n *Node) receiveFromTowers(ctx context.Context, to chan<- rfc46.Peer, welc
 				}
 				continue
 			}
-			if n.o.Sibling != "" && peer.Address == n.o.Sibling {
+			if n.opts.Sibling != "" && peer.Address == n.opts.Sibling {
 				continue
 			}
 			select {
@@ -80,7 +80,7 @@ func (n *Node) awaitTowers(ctx context.Context, listening chan<- struct{}) {
 // runDiscovery drives the peer state machine. Peers reply to the first beacon they receive, and C peers to no later
 // one, so it is sent once the node and the tower are subscribed to each other.
 func (n *Node) runDiscovery(ctx context.Context, announcements <-chan rfc46.Peer, listening, welcome <-chan struct{}) {
-	timer := time.NewTimer(n.o.Interval) // Fallback for a tower that sends no welcome.
+	timer := time.NewTimer(n.opts.Interval) // Fallback for a tower that sends no welcome.
 	defer timer.Stop()
 	var towers struct{ listen, speak int }
 	introduce := func() {
@@ -94,10 +94,10 @@ func (n *Node) runDiscovery(ctx context.Context, announcements <-chan rfc46.Peer
 		case <-ctx.Done():
 			return
 		case <-listening:
-			towers.listen = min(towers.listen+1, len(n.o.ToTowers))
+			towers.listen = min(towers.listen+1, len(n.opts.ToTowers))
 			introduce()
 		case <-welcome:
-			towers.speak = min(towers.speak+1, len(n.o.FromTowers))
+			towers.speak = min(towers.speak+1, len(n.opts.FromTowers))
 			introduce()
 		case p := <-announcements:
 			n.update(func() { n.peers.Handle(time.Now(), p) })
@@ -131,19 +131,19 @@ func (n *Node) update(change func()) {
 		for _, s := range n.inlets {
 			_ = s.Disconnect(p.Endpoint) // Fails only for an invalid endpoint, which was never connected.
 		}
-		n.o.Log.Info("peer left the mesh", "address", p.Address, "endpoint", p.Endpoint)
+		n.opts.Log.Info("peer left the mesh", "address", p.Address, "endpoint", p.Endpoint)
 	}
 	for _, p := range e.Connect {
-		n.o.Log.Info("peer", "address", p.Address, "endpoint", p.Endpoint)
+		n.opts.Log.Info("peer", "address", p.Address, "endpoint", p.Endpoint)
 	}
 	if e.Beacon {
 		n.towers.to.Send(n.beacon...)
 	}
-	if n.o.Left == nil {
+	if n.opts.Left == nil {
 		return
 	}
 	for _, p := range append(left, e.Disconnect...) {
-		n.o.Left(p)
+		n.opts.Left(p)
 	}
 }
 
@@ -152,7 +152,7 @@ func (n *Node) update(change func()) {
 func (n *Node) connectTo(p rfc46.Peer) {
 	for _, s := range n.inlets {
 		if err := s.Connect(p.Endpoint); err != nil {
-			n.o.Log.Debug("cannot connect to peer", "address", p.Address, "err", err)
+			n.opts.Log.Debug("cannot connect to peer", "address", p.Address, "err", err)
 		}
 	}
 }

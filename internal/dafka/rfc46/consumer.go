@@ -75,7 +75,7 @@ type ConsumerEffects struct {
 //
 // Effects accumulate until [Consumer.Drain].
 type Consumer struct {
-	o      ConsumerOptions
+	opts   ConsumerOptions
 	topics []string // Sorted.
 	fetcher
 	all           []*trackedPartition // All partitions, in order of discovery.
@@ -98,7 +98,7 @@ type trackedPartition struct {
 func NewConsumer(o ConsumerOptions) *Consumer {
 	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
 	o.MaxPartitions = orDefault(o.MaxPartitions, 1<<17)
-	c := &Consumer{o: o, known: map[Partition]*trackedPartition{}}
+	c := &Consumer{opts: o, known: map[Partition]*trackedPartition{}}
 	c.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 5*time.Second), o.chunk)
 	for _, p := range slices.SortedFunc(maps.Keys(o.Positions), Partition.compare) {
 		c.track(p, o.Positions[p])
@@ -109,7 +109,7 @@ func NewConsumer(o ConsumerOptions) *Consumer {
 // needsHeads reports whether the consumer needs the stores' heads, either to start from the earliest record or to
 // continue from a position. The C implementation asks only in the first case, so with the latest policy it misses
 // the tail of a partition whose producer fails before the tail is fetched.
-func (c *Consumer) needsHeads() bool { return c.o.Reset == Earliest || len(c.all) > 0 }
+func (c *Consumer) needsHeads() bool { return c.opts.Reset == Earliest || len(c.all) > 0 }
 
 // Subscribe adds a topic, which must pass [CheckName]. The empty topic matches all topics. The caller must
 // subscribe to [TopicPrefixes] before it publishes the resulting messages.
@@ -120,7 +120,7 @@ func (c *Consumer) Subscribe(now time.Time, topic string) {
 	}
 	c.topics = slices.Insert(c.topics, at, topic)
 	c.updateWanted()
-	c.headRequestAt = now.Add(c.o.HeadRequestInterval)
+	c.headRequestAt = now.Add(c.opts.HeadRequestInterval)
 	if c.needsHeads() {
 		c.getHeads(topic)
 	}
@@ -151,7 +151,7 @@ func (c *Consumer) updateWanted() {
 }
 
 func (c *Consumer) wants(subject string) bool {
-	if c.o.Siblings {
+	if c.opts.Siblings {
 		return slices.ContainsFunc(c.topics, func(t string) bool { return strings.HasPrefix(subject, t) })
 	}
 	_, found := slices.BinarySearch(c.topics, subject)
@@ -187,7 +187,7 @@ func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string
 	case Record:
 		c.record(now, m, content)
 	case DirectRecord, DirectHead, StoreHello:
-		if string(m.Topic) != c.o.Address {
+		if string(m.Topic) != c.opts.Address {
 			return
 		}
 		switch m.Kind {
@@ -259,10 +259,10 @@ func (c *Consumer) find(m *Message) *trackedPartition {
 
 func (c *Consumer) discover(m *Message) *trackedPartition {
 	p := Partition{Subject: string(m.Subject), Address: string(m.Address)}
-	if !c.wants(p.Subject) || m.Kind == DirectHead && c.o.Reset != Earliest {
+	if !c.wants(p.Subject) || m.Kind == DirectHead && c.opts.Reset != Earliest {
 		return nil // The topic is not subscribed, or the reset policy excludes these old records.
 	}
-	if len(c.known) >= c.o.MaxPartitions {
+	if len(c.known) >= c.opts.MaxPartitions {
 		c.overLimit++
 		return nil
 	}
@@ -272,9 +272,9 @@ func (c *Consumer) discover(m *Message) *trackedPartition {
 // start returns the initial position, given the first message of a partition.
 func (c *Consumer) start(m *Message) uint64 {
 	switch {
-	case c.o.Reset == Earliest:
+	case c.opts.Reset == Earliest:
 		return 0
-	case m.Kind == Head && c.o.Reset == AfterLatest:
+	case m.Kind == Head && c.opts.Reset == AfterLatest:
 		return m.Sequence + 1
 	}
 	return m.Sequence
@@ -297,7 +297,7 @@ func (c *Consumer) Tick(now time.Time) {
 	if c.headRequestAt.IsZero() || now.Before(c.headRequestAt) {
 		return
 	}
-	c.headRequestAt = now.Add(c.o.HeadRequestInterval)
+	c.headRequestAt = now.Add(c.opts.HeadRequestInterval)
 	if !c.needsHeads() {
 		return
 	}

@@ -44,7 +44,7 @@ type cursor struct {
 	fetchEnd  uint64    // One past the last sequence requested.
 	tries     int       // Unanswered attempts, plus the current one.
 	sent      time.Time // Time of the last attempt.
-	due       time.Time // Time of the next check.
+	nextCheck time.Time // Time of the next check.
 	heapIndex int       // Index in fetcher.heap.
 
 	// gone, if nonzero, is the lowest start offset reported by peers that no longer have the next record. goneSince
@@ -119,9 +119,9 @@ func (f *fetcher) fetch(now time.Time, c *cursor) {
 	}})
 	wait := min(f.retry<<min(c.tries, 16), f.maxRetry)
 	fresh := c.fetchEnd == 0
-	c.fetchFrom, c.fetchEnd, c.tries, c.sent, c.due = c.next, c.next+count, c.tries+1, now, now.Add(wait)
-	if until := c.goneSince.Add(f.skipTimeout); c.gone > c.next && until.After(now) && until.Before(c.due) {
-		c.due = until
+	c.fetchFrom, c.fetchEnd, c.tries, c.sent, c.nextCheck = c.next, c.next+count, c.tries+1, now, now.Add(wait)
+	if until := c.goneSince.Add(f.skipTimeout); c.gone > c.next && until.After(now) && until.Before(c.nextCheck) {
+		c.nextCheck = until
 	}
 	if fresh {
 		c.heapIndex = len(f.heap)
@@ -133,7 +133,7 @@ func (f *fetcher) fetch(now time.Time, c *cursor) {
 // scheduleFetch schedules a fetch for c after the retry backoff, unless the records arrive first.
 func (f *fetcher) scheduleFetch(now time.Time, c *cursor) {
 	f.stopFetch(c)
-	c.fetchFrom, c.fetchEnd, c.sent, c.due, c.heapIndex = c.next, c.next+1, now, now.Add(f.retry), len(f.heap)
+	c.fetchFrom, c.fetchEnd, c.sent, c.nextCheck, c.heapIndex = c.next, c.next+1, now, now.Add(f.retry), len(f.heap)
 	f.heap = append(f.heap, c)
 	f.fix(c.heapIndex)
 }
@@ -216,8 +216,8 @@ func (f *fetcher) recordDeleted(now time.Time, c *cursor, first uint64) {
 }
 
 func (f *fetcher) rescheduleEarlier(c *cursor, due time.Time) {
-	if due.Before(c.due) {
-		c.due = due
+	if due.Before(c.nextCheck) {
+		c.nextCheck = due
 		f.fix(c.heapIndex)
 	}
 }
@@ -225,11 +225,11 @@ func (f *fetcher) rescheduleEarlier(c *cursor, due time.Time) {
 // tick retries the fetches that are due. If a cursor's next record is permanently lost, tick calls skip, which must
 // advance the cursor.
 func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
-	for len(f.heap) > 0 && !f.heap[0].due.After(now) {
+	for len(f.heap) > 0 && !f.heap[0].nextCheck.After(now) {
 		c := f.heap[0]
 		switch {
 		case c.next > c.fetchFrom: // Slow, but making progress.
-			c.fetchFrom, c.tries, c.due = c.next, 1, now.Add(f.retry)
+			c.fetchFrom, c.tries, c.nextCheck = c.next, 1, now.Add(f.retry)
 			f.fix(0)
 		case f.shouldSkip(now, c):
 			skip(c, c.gone)
@@ -260,22 +260,22 @@ func (f *fetcher) deadline() time.Time {
 	if len(f.heap) == 0 {
 		return time.Time{}
 	}
-	return f.heap[0].due
+	return f.heap[0].nextCheck
 }
 
 // fix restores the order of the heap after the cursor at i was changed.
 func (f *fetcher) fix(i int) {
 	h := f.heap
-	for i > 0 && h[i].due.Before(h[(i-1)/2].due) {
+	for i > 0 && h[i].nextCheck.Before(h[(i-1)/2].nextCheck) {
 		f.swap(i, (i-1)/2)
 		i = (i - 1) / 2
 	}
 	for {
 		first := 2*i + 1
-		if first+1 < len(h) && h[first+1].due.Before(h[first].due) {
+		if first+1 < len(h) && h[first+1].nextCheck.Before(h[first].nextCheck) {
 			first++
 		}
-		if first >= len(h) || !h[first].due.Before(h[i].due) {
+		if first >= len(h) || !h[first].nextCheck.Before(h[i].nextCheck) {
 			return
 		}
 		f.swap(i, first)

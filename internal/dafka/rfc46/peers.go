@@ -33,7 +33,7 @@ type PeersEffects struct {
 //	                              │  ▲
 //	                              └──┘ beacon
 type Peers struct {
-	o        PeersOptions
+	opts     PeersOptions
 	known    map[string]*peerState // Keyed by endpoint.
 	beaconAt time.Time
 	sweepAt  time.Time
@@ -54,16 +54,16 @@ func NewPeers(now time.Time, o PeersOptions) *Peers {
 	o.Interval = orDuration(o.Interval, time.Second)
 	o.Timeout = orDuration(o.Timeout, 4*time.Second)
 	o.MaxPeers = orDefault(o.MaxPeers, 4096)
-	return &Peers{o: o, known: map[string]*peerState{}, beaconAt: now, sweepAt: now.Add(sweepInterval)}
+	return &Peers{opts: o, known: map[string]*peerState{}, beaconAt: now, sweepAt: now.Add(sweepInterval)}
 }
 
 // Handle processes a tower's announcement. A new peer triggers an immediate beacon, so that it discovers this node
 // without waiting for the next interval.
 func (p *Peers) Handle(now time.Time, peer Peer) {
-	if peer.Address == p.o.Address {
+	if peer.Address == p.opts.Address {
 		return
 	}
-	expires := now.Add(p.o.Timeout)
+	expires := now.Add(p.opts.Timeout)
 	if known := p.known[peer.Endpoint]; known != nil {
 		if known.address != peer.Address {
 			p.out.Renamed = append(p.out.Renamed, peer)
@@ -72,7 +72,7 @@ func (p *Peers) Handle(now time.Time, peer Peer) {
 		known.address, known.expires = peer.Address, expires
 		return
 	}
-	if len(p.known) >= p.o.MaxPeers {
+	if len(p.known) >= p.opts.MaxPeers {
 		p.ignored++
 		return
 	}
@@ -84,13 +84,13 @@ func (p *Peers) Handle(now time.Time, peer Peer) {
 // Tick runs the timers that are due.
 func (p *Peers) Tick(now time.Time) {
 	if !now.Before(p.beaconAt) {
-		p.beaconAt = now.Add(p.o.Interval)
+		p.beaconAt = now.Add(p.opts.Interval)
 		p.out.Beacon = true
 	}
 	if now.Before(p.sweepAt) {
 		return
 	}
-	p.sweepAt = now.Add(min(sweepInterval, p.o.Timeout))
+	p.sweepAt = now.Add(min(sweepInterval, p.opts.Timeout))
 	first := len(p.out.Disconnect)
 	for endpoint, known := range p.known {
 		if !now.Before(known.expires) {

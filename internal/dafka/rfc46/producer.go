@@ -59,7 +59,7 @@ type ProducerState struct {
 //
 // Outgoing messages accumulate until [Producer.Drain].
 type Producer struct {
-	o          ProducerOptions
+	opts       ProducerOptions
 	topic      []byte
 	address    []byte
 	unacked    ring
@@ -90,7 +90,7 @@ func NewProducer(now time.Time, o ProducerOptions) *Producer {
 	o.MinAcks = max(orDefault(o.MinAcks, 1), NoAcks)
 	o.MaxRecords = orDefault(o.MaxRecords, 1_000_000)
 	o.MaxBytes = orDefault(o.MaxBytes, 256<<20)
-	p := &Producer{o: o, topic: []byte(o.Topic), address: []byte(o.Address), fetches: newFetchQueue(orDefault(o.MaxRequesters, 1024))}
+	p := &Producer{opts: o, topic: []byte(o.Topic), address: []byte(o.Address), fetches: newFetchQueue(orDefault(o.MaxRequesters, 1024))}
 	if o.Resume != nil {
 		p.resume(now)
 	}
@@ -98,11 +98,11 @@ func NewProducer(now time.Time, o ProducerOptions) *Producer {
 }
 
 func (p *Producer) resume(now time.Time) {
-	p.unacked.first = p.o.Resume.First
-	for _, content := range p.o.Resume.Contents {
+	p.unacked.first = p.opts.Resume.First
+	for _, content := range p.opts.Resume.Contents {
 		p.unacked.push(content)
 	}
-	p.o.Resume = nil
+	p.opts.Resume = nil
 	if p.unacked.end() > 0 {
 		p.lastHeadAt, p.headAt = now, now
 	}
@@ -114,11 +114,11 @@ func (p *Producer) Publish(now time.Time, content []byte) (uint64, error) {
 	switch {
 	case p.ending:
 		return 0, ErrTerminated
-	case len(content) > p.o.MaxBytes:
+	case len(content) > p.opts.MaxBytes:
 		return 0, ErrTooLarge
 	}
 	for p.full(len(content)) {
-		if p.o.MinAcks != NoAcks {
+		if p.opts.MinAcks != NoAcks {
 			return 0, ErrFull
 		}
 		p.unacked.drop(1)
@@ -127,13 +127,13 @@ func (p *Producer) Publish(now time.Time, content []byte) (uint64, error) {
 	p.unacked.push(content)
 	p.sends = append(p.sends, p.record(Record, p.topic, sequence))
 	if sequence == 0 {
-		p.lastHeadAt, p.headAt = now, now.Add(p.o.HeadInterval)
+		p.lastHeadAt, p.headAt = now, now.Add(p.opts.HeadInterval)
 	}
 	return sequence, nil
 }
 
 func (p *Producer) full(more int) bool {
-	return p.unacked.len() >= p.o.MaxRecords || p.unacked.bytes+more > p.o.MaxBytes && p.unacked.len() > 0
+	return p.unacked.len() >= p.opts.MaxRecords || p.unacked.bytes+more > p.opts.MaxBytes && p.unacked.len() > 0
 }
 
 func (p *Producer) record(kind Kind, topic []byte, sequence uint64) Send {
@@ -146,10 +146,10 @@ func (p *Producer) record(kind Kind, topic []byte, sequence uint64) Send {
 // Handle processes a received message. from is the sender's address according to the endpoint's beacon, if known.
 func (p *Producer) Handle(m *Message, from string) {
 	switch {
-	case string(m.Topic) != p.o.Address:
-	case m.Kind == Ack && string(m.Subject) == p.o.Topic:
+	case string(m.Topic) != p.opts.Address:
+	case m.Kind == Ack && string(m.Subject) == p.opts.Topic:
 		p.ack(from, min(m.Sequence+1, p.unacked.end()))
-	case m.Kind == Fetch && string(m.Subject) == p.o.Topic:
+	case m.Kind == Fetch && string(m.Subject) == p.opts.Topic:
 		p.fetch(m)
 	}
 }
@@ -157,7 +157,7 @@ func (p *Producer) Handle(m *Message, from string) {
 // ack records that a store has everything before end. If one acknowledgement is enough, the store's identity is
 // ignored.
 func (p *Producer) ack(from string, end uint64) {
-	if p.o.MinAcks <= 1 {
+	if p.opts.MinAcks <= 1 {
 		p.release(end)
 		return
 	}
@@ -171,8 +171,8 @@ func (p *Producer) ack(from string, end uint64) {
 	}
 	p.acks[at].end = max(p.acks[at].end, end)
 	slices.SortStableFunc(p.acks, func(a, b storeAck) int { return cmp.Compare(b.end, a.end) })
-	if len(p.acks) >= p.o.MinAcks {
-		p.release(p.acks[p.o.MinAcks-1].end)
+	if len(p.acks) >= p.opts.MinAcks {
+		p.release(p.acks[p.opts.MinAcks-1].end)
 	}
 }
 
@@ -266,7 +266,7 @@ func (p *Producer) Tick(now time.Time) {
 		return
 	}
 	p.sends = append(p.sends, p.head(Head, p.topic))
-	p.lastHeadAt, p.headAt, p.headPending = now, now.Add(p.o.HeadInterval), false
+	p.lastHeadAt, p.headAt, p.headPending = now, now.Add(p.opts.HeadInterval), false
 }
 
 // newSubscriberHeadDelay is the delay between a subscription to heads and the HEAD sent for it. It gives the
@@ -280,8 +280,8 @@ func (p *Producer) Subscribed(now time.Time, prefix []byte) {
 	if p.headAt.IsZero() || len(prefix) == 0 || Kind(prefix[0]) != Head || !bytes.HasPrefix(p.topic, prefix[1:]) {
 		return
 	}
-	at := now.Add(min(newSubscriberHeadDelay, p.o.HeadInterval))
-	if at.Before(p.headAt) || !at.After(p.lastHeadAt.Add(2*p.o.HeadInterval)) {
+	at := now.Add(min(newSubscriberHeadDelay, p.opts.HeadInterval))
+	if at.Before(p.headAt) || !at.After(p.lastHeadAt.Add(2*p.opts.HeadInterval)) {
 		p.headAt, p.headPending = at, true
 	}
 }
@@ -305,7 +305,7 @@ func (p *Producer) Terminate() { p.ending = true }
 // Done reports whether the producer is terminated and need not wait for acknowledgements. A producer that needs no
 // store never waits.
 func (p *Producer) Done() bool {
-	return p.ending && (p.unacked.len() == 0 || p.o.TerminateUnacked || p.o.MinAcks == NoAcks)
+	return p.ending && (p.unacked.len() == 0 || p.opts.TerminateUnacked || p.opts.MinAcks == NoAcks)
 }
 
 // First returns the first buffered sequence number, or Next if the buffer is empty.

@@ -41,7 +41,7 @@ func (r *Read) Message(sequence uint64) Message {
 //
 // Outgoing messages accumulate until [Reader.Drain].
 type Reader struct {
-	o       ReaderOptions
+	opts    ReaderOptions
 	self    []byte
 	parts   []storedRange // Indexed by the writer's partition number.
 	known   map[Partition]int
@@ -82,7 +82,7 @@ const maxHeadBytes = 16 << 20
 // NewReader returns the reader of an empty store.
 func NewReader(o ReaderOptions) *Reader {
 	o.MaxRequesters = orDefault(o.MaxRequesters, 4096)
-	return &Reader{o: o, self: []byte(o.Address), known: map[Partition]int{}, fetches: newFetchQueue(o.MaxRequesters)}
+	return &Reader{opts: o, self: []byte(o.Address), known: map[Partition]int{}, fetches: newFetchQueue(o.MaxRequesters)}
 }
 
 // SetRange records that the log with the given writer's number holds [start, end). The log originally started at
@@ -102,7 +102,7 @@ func (r *Reader) SetRange(number int, p Partition, begin, start, end uint64) {
 // Subscribed handles a subscription to prefix on the reader's publisher. Consumers and other stores' writers are
 // sent a STORE-HELLO.
 func (r *Reader) Subscribed(prefix []byte) {
-	if len(prefix) < 2 || len(prefix) > 1+maxName || Kind(prefix[0]) != StoreHello || string(prefix[1:]) == r.o.Writer {
+	if len(prefix) < 2 || len(prefix) > 1+maxName || Kind(prefix[0]) != StoreHello || string(prefix[1:]) == r.opts.Writer {
 		return
 	}
 	r.sends = append(r.sends, Send{Message: Message{Kind: StoreHello, Topic: slices.Clone(prefix[1:]), Address: r.self}})
@@ -110,7 +110,7 @@ func (r *Reader) Subscribed(prefix []byte) {
 
 // Handle processes a received message.
 func (r *Reader) Handle(m *Message) {
-	if string(m.Address) == r.o.Writer {
+	if string(m.Address) == r.opts.Writer {
 		return
 	}
 	switch m.Kind {
@@ -119,7 +119,7 @@ func (r *Reader) Handle(m *Message) {
 	case GetHeads:
 		r.queueHeadRequest(m.Address, MakeTopics(string(m.Topic)))
 	case ConsumerHello:
-		if string(m.Topic) == r.o.Address && len(m.Topics) > 0 {
+		if string(m.Topic) == r.opts.Address && len(m.Topics) > 0 {
 			r.queueHeadRequest(m.Address, m.Topics)
 		}
 	}
@@ -132,7 +132,7 @@ func (r *Reader) queueHeadRequest(requester []byte, topics Topics) {
 			return
 		}
 	}
-	if len(r.heads) >= r.o.MaxRequesters || r.headBytes+len(topics) > maxHeadBytes {
+	if len(r.heads) >= r.opts.MaxRequesters || r.headBytes+len(topics) > maxHeadBytes {
 		return
 	}
 	r.headBytes += len(topics)

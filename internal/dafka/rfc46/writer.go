@@ -86,7 +86,7 @@ func (w *Work) Clear() {
 //
 // Effects accumulate until [Writer.Drain].
 type Writer struct {
-	o WriterOptions
+	opts WriterOptions
 	fetcher
 	parts         []*writerPartition // Indexed by partition number.
 	known         map[Partition]*writerPartition
@@ -119,7 +119,7 @@ type writerPartition struct {
 func NewWriter(now time.Time, o WriterOptions, has []Partition, ends []uint64) *Writer {
 	o.HeadRequestInterval = orDuration(o.HeadRequestInterval, time.Minute)
 	o.MaxPartitions = orDefault(o.MaxPartitions, 1<<18)
-	w := &Writer{o: o, known: map[Partition]*writerPartition{}, headRequestAt: now}
+	w := &Writer{opts: o, known: map[Partition]*writerPartition{}, headRequestAt: now}
 	w.fetcher = newFetcher(o.Address, o.Retry, o.MaxRetry, orDuration(o.SkipTimeout, 30*time.Second), o.chunk)
 	for i, p := range has {
 		w.add(p, ends[i])
@@ -146,7 +146,7 @@ func (w *Writer) Subscribed(prefix []byte) {
 
 // sendHello asks another store's reader for all its heads.
 func (w *Writer) sendHello(reader []byte) {
-	if string(reader) != w.o.Reader {
+	if string(reader) != w.opts.Reader {
 		w.sends = append(w.sends, Send{Message: Message{
 			Kind: ConsumerHello, Topic: slices.Clone(reader), Address: w.self, Topics: MakeTopics(""),
 		}})
@@ -164,7 +164,7 @@ func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) 
 	case Head:
 		w.head(now, m)
 	case DirectRecord, DirectHead, StoreHello:
-		if string(m.Topic) != w.o.Address {
+		if string(m.Topic) != w.opts.Address {
 			return
 		}
 		switch m.Kind {
@@ -262,7 +262,7 @@ func (w *Writer) find(m *Message) *writerPartition {
 	}
 	p := w.known[Partition{Subject: string(m.Subject), Address: string(m.Address)}]
 	if p == nil {
-		if len(w.parts) >= w.o.MaxPartitions {
+		if len(w.parts) >= w.opts.MaxPartitions {
 			w.overLimit++
 			return nil
 		}
@@ -319,7 +319,7 @@ func (w *Writer) Tick(now time.Time) {
 	if now.Before(w.headRequestAt) {
 		return
 	}
-	w.headRequestAt = now.Add(w.o.HeadRequestInterval)
+	w.headRequestAt = now.Add(w.opts.HeadRequestInterval)
 	w.sends = append(w.sends, Send{Message: Message{Kind: GetHeads, Address: w.self}})
 }
 

@@ -59,7 +59,7 @@ var errFull = fmt.Errorf("storelog: the disk is full except for the reserve: %w"
 // in order; if one is rejected, so are the later ones. Run numbers are only passed through. The outcomes, one per
 // run, are valid until the next call.
 func (l *Logs) Append(runs []rfc46.Run) []Outcome {
-	a := &l.a
+	a := &l.appender
 	a.out, a.touched, a.createdDir = a.out[:0], a.touched[:0], false
 	clear(a.failed)
 	err := l.numberAll(runs)
@@ -80,13 +80,13 @@ func (l *Logs) numberAll(runs []rfc46.Run) error {
 	l.mu.RLock()
 	for i := range runs {
 		p := runs[i].Partition
-		if l.mu.known[p] == nil && !l.a.failed[p] {
-			l.a.failed[p] = true
+		if l.mu.known[p] == nil && !l.appender.failed[p] {
+			l.appender.failed[p] = true
 			fresh = append(fresh, p)
 		}
 	}
 	l.mu.RUnlock()
-	clear(l.a.failed)
+	clear(l.appender.failed)
 	if len(fresh) > 0 && l.dir.ReserveSpent() {
 		return errFull
 	}
@@ -94,7 +94,7 @@ func (l *Logs) numberAll(runs []rfc46.Run) error {
 }
 
 func (l *Logs) appendRun(r *rfc46.Run, unnumbered error) Outcome {
-	a := &l.a
+	a := &l.appender
 	l.mu.RLock()
 	p := l.mu.known[r.Partition]
 	l.mu.RUnlock()
@@ -123,11 +123,11 @@ func (l *Logs) write(p *Partition, r *rfc46.Run) error {
 		return err
 	}
 	l.touch(p)
-	if n := len(l.a.touched); n == 0 || l.a.touched[n-1] != p {
-		l.a.touched = append(l.a.touched, p)
+	if n := len(l.appender.touched); n == 0 || l.appender.touched[n-1] != p {
+		l.appender.touched = append(l.appender.touched, p)
 	}
-	now, atOnce := l.o.Now().UnixMilli(), int(min(writeBytes, l.o.SegmentBytes))
-	buf, next := l.a.buf[:0], model.Offset(r.First)
+	now, atOnce := l.opts.Now().UnixMilli(), int(min(writeBytes, l.opts.SegmentBytes))
+	buf, next := l.appender.buf[:0], model.Offset(r.First)
 	for rest := r.Contents; len(rest) > 0; {
 		n, whole := batchLength(rest), len(buf)
 		if buf, err = l.encode(buf, next, now, rest[:n]); err != nil {
@@ -144,7 +144,7 @@ func (l *Logs) write(p *Partition, r *rfc46.Run) error {
 	if err := l.appendBatches(log, buf); err != nil {
 		return err
 	}
-	l.a.buf = buf
+	l.appender.buf = buf
 	return nil
 }
 
@@ -154,7 +154,7 @@ func (l *Logs) prepareLog(p *Partition, first model.Offset) (log *commitlog.Log,
 		if log, err = l.createLog(p); err != nil {
 			return nil, err
 		}
-		l.a.createdDir = true
+		l.appender.createdDir = true
 	}
 	if err := log.Err(); err != nil {
 		return nil, err
@@ -180,7 +180,7 @@ func batchLength(contents [][]byte) int {
 }
 
 func (l *Logs) encode(buf []byte, base model.Offset, now int64, contents [][]byte) ([]byte, error) {
-	b := l.a.builder
+	b := l.appender.builder
 	b.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
 	for _, c := range contents {
 		if c == nil {
@@ -192,7 +192,7 @@ func (l *Logs) encode(buf []byte, base model.Offset, now int64, contents [][]byt
 	}
 	out, _, err := b.Build(buf)
 	if b.Size() > maxRetainedBuffer {
-		l.a.builder = record.NewBuilder(record.BuilderOptions{})
+		l.appender.builder = record.NewBuilder(record.BuilderOptions{})
 	}
 	if err != nil {
 		return buf, err
@@ -217,12 +217,12 @@ func (l *Logs) appendBatches(log *commitlog.Log, batches []byte) error {
 
 // finish syncs the written logs if required and completes each run's outcome.
 func (l *Logs) finish(runs []rfc46.Run) {
-	a := &l.a
+	a := &l.appender
 	var lost error
-	if l.o.Sync && a.createdDir {
+	if l.opts.Sync && a.createdDir {
 		lost = l.dir.SyncEntries()
 	}
-	if l.o.Sync && lost == nil {
+	if l.opts.Sync && lost == nil {
 		l.sync(a.touched) // An error takes the log offline and leaves its stored end unchanged.
 	}
 	for _, p := range a.touched {
@@ -270,7 +270,7 @@ func (l *Logs) failureCause(p *Partition, lost error) error {
 func (l *Logs) publish(p *Partition, lost error) {
 	log := p.log.Load()
 	end := log.End()
-	if l.o.Sync {
+	if l.opts.Sync {
 		end = log.SyncedEnd()
 	}
 	if lost != nil || log.Err() != nil || int64(end) <= p.stored.Load() {
@@ -300,8 +300,8 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 		return failed
 	}
 	l.stat.syncs.Add(1)
-	began := l.o.Now()
-	together := l.dir.HasSyncFS() && l.a.choice.UseSyncFS(len(syncs))
+	began := l.opts.Now()
+	together := l.dir.HasSyncFS() && l.appender.choice.UseSyncFS(len(syncs))
 	var all error
 	if together {
 		all = l.dir.SyncAll()
@@ -315,7 +315,7 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 			failed = append(failed, err)
 		}
 	}
-	l.a.choice.Observe(together, len(syncs), l.o.Now().Sub(began))
+	l.appender.choice.Observe(together, len(syncs), l.opts.Now().Sub(began))
 	return failed
 }
 
@@ -328,17 +328,17 @@ type failureState struct {
 
 // logFailureState logs once when appends start to fail and once when they recover.
 func (l *Logs) logFailureState() {
-	r := &l.a.failure
-	switch now := l.o.Now(); {
+	r := &l.appender.failure
+	switch now := l.opts.Now(); {
 	case r.err != nil && !r.logged:
 		r.logged = true
-		l.o.Log.Error("cannot store records, not acknowledging them", "dir", l.dir.Path(), "err", r.err)
+		l.opts.Log.Error("cannot store records, not acknowledging them", "dir", l.dir.Path(), "err", r.err)
 		fallthrough
 	case r.err != nil:
 		r.since = now
 	case r.logged && now.Sub(r.since) > quietAfter:
 		r.logged = false
-		l.o.Log.Info("storing records again", "dir", l.dir.Path())
+		l.opts.Log.Info("storing records again", "dir", l.dir.Path())
 	}
 	r.err = nil
 }

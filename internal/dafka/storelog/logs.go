@@ -58,7 +58,7 @@ func (o *Options) setDefaults() {
 // Logs is a directory of partitions. Its methods are safe for concurrent use, except that Append and Maintain each
 // allow only one goroutine.
 type Logs struct {
-	o        Options
+	opts     Options
 	dir      *datadir.Dir
 	manifest *commitlog.Log
 	mu       struct {
@@ -67,7 +67,7 @@ type Logs struct {
 		known    map[rfc46.Partition]*Partition
 		watchers []func(*Partition)
 	}
-	a           appender
+	appender    appender
 	maintenance maintenance
 	diskLimit   diskLimit
 	stat        struct{ records, bytes, syncs, rejected, dropped atomic.Uint64 }
@@ -119,9 +119,9 @@ func Open(path string, o Options) (*Logs, error) {
 	if !dir.HasReserve() {
 		o.Log.Warn(datadir.NoReserveWarning, "dir", path)
 	}
-	l := &Logs{o: o, dir: dir}
+	l := &Logs{opts: o, dir: dir}
 	l.mu.known = map[rfc46.Partition]*Partition{}
-	l.a.init()
+	l.appender.init()
 	l.maintenance.init()
 	l.diskLimit.holders = map[*Partition]struct{}{}
 	if err := l.recover(); err != nil {
@@ -180,12 +180,12 @@ func (l *Logs) openAll(r *datadir.Recovery) error {
 // records counted as stored.
 func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 	dir := l.dir.LogPath(p.name.String())
-	if _, err := l.o.FS.Stat(dir); isMissing(err) {
+	if _, err := l.opts.FS.Stat(dir); isMissing(err) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	log, err := commitlog.Open(l.o.FS, dir, r.Options(p.name, l.options()))
+	log, err := commitlog.Open(l.opts.FS, dir, r.Options(p.name, l.options()))
 	if err != nil {
 		return err
 	}
@@ -197,10 +197,10 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 }
 
 func (l *Logs) options() commitlog.Options {
-	o := commitlog.Options{SegmentBytes: l.o.SegmentBytes, Events: l.logEvent}
-	if l.o.Age > 0 {
+	o := commitlog.Options{SegmentBytes: l.opts.SegmentBytes, Events: l.logEvent}
+	if l.opts.Age > 0 {
 		// Otherwise a low-volume partition would keep its records for a week.
-		o.SegmentAge = max(l.o.Age/8, time.Minute)
+		o.SegmentAge = max(l.opts.Age/8, time.Minute)
 	}
 	return o
 }
@@ -214,12 +214,12 @@ func (l *Logs) logEvent(e commitlog.Event) {
 	case commitlog.EventOffline:
 		level = slog.LevelError
 	}
-	l.o.Log.Log(context.Background(), level, string(e.Kind), "dir", filepath.Base(e.Dir), "offset", e.Offset, "bytes", e.Bytes, "err", e.Err)
+	l.opts.Log.Log(context.Background(), level, string(e.Kind), "dir", filepath.Base(e.Dir), "offset", e.Offset, "bytes", e.Bytes, "err", e.Err)
 }
 
 // syncRecovered makes durable what an earlier process wrote and did not sync.
 func (l *Logs) syncRecovered() error {
-	if !l.o.Sync {
+	if !l.opts.Sync {
 		return nil
 	}
 	var dirty []*Partition

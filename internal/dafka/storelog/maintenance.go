@@ -82,7 +82,7 @@ func (l *Logs) Maintain(ctx context.Context) {
 
 // Tick is one step of Maintain, for tests.
 func (l *Logs) Tick() {
-	now := l.o.Now()
+	now := l.opts.Now()
 	l.retain(now)
 	l.enforceDiskLimit()
 	l.dir.RestoreReserve()
@@ -93,7 +93,7 @@ func (l *Logs) Tick() {
 	l.sweep()
 	if err := l.checkpoint(); err != nil && now.Sub(l.maintenance.errorLoggedAt) >= errorLogInterval {
 		l.maintenance.errorLoggedAt = now
-		l.o.Log.Error("cannot checkpoint recovery points, the next start may take longer", "dir", l.dir.Path(), "err", err)
+		l.opts.Log.Error("cannot checkpoint recovery points, the next start may take longer", "dir", l.dir.Path(), "err", err)
 	}
 }
 

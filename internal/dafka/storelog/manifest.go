@@ -24,7 +24,7 @@ func (l *Logs) openManifest(r *datadir.Recovery) error {
 	o := r.Options(manifestName, l.options())
 	o.SegmentBytes = 1<<31 - 1
 	var err error
-	if l.manifest, err = commitlog.Open(l.o.FS, dir, o); err != nil {
+	if l.manifest, err = commitlog.Open(l.opts.FS, dir, o); err != nil {
 		return err
 	}
 	if err := l.manifest.Scan(0, l.readManifest); err != nil {
@@ -106,7 +106,7 @@ func (l *Logs) assignNumbers(fresh []rfc46.Partition) error {
 	if len(fresh) == 0 {
 		return nil
 	}
-	now := l.o.Now().UnixMilli()
+	now := l.opts.Now().UnixMilli()
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: l.manifest.End(), LeaderEpoch: model.NoEpoch})
 	for _, p := range fresh {
 		if err := b.Add(record.Record{Timestamp: now, Key: []byte(p.Subject), Value: []byte(p.Address)}); err != nil {
@@ -136,10 +136,10 @@ func (l *Logs) assignNumbers(fresh []rfc46.Partition) error {
 // createLog creates a partition's directory and log.
 func (l *Logs) createLog(p *Partition) (*commitlog.Log, error) {
 	dir := l.dir.LogPath(p.name.String())
-	if err := l.o.FS.MkdirAll(dir); err != nil {
+	if err := l.opts.FS.MkdirAll(dir); err != nil {
 		return nil, err
 	}
-	log, err := commitlog.Open(l.o.FS, dir, l.options())
+	log, err := commitlog.Open(l.opts.FS, dir, l.options())
 	if err != nil {
 		return nil, err
 	}

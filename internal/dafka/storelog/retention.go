@@ -17,7 +17,7 @@ const retentionRetryInterval = 10 * time.Second
 
 // retain enforces time and size retention.
 func (l *Logs) retain(now time.Time) {
-	if l.o.Age == 0 && l.o.Bytes == 0 {
+	if l.opts.Age == 0 && l.opts.Bytes == 0 {
 		return
 	}
 	for _, p := range l.Partitions() {
@@ -29,7 +29,7 @@ func (l *Logs) retain(now time.Time) {
 }
 
 func (l *Logs) retainOne(now time.Time, p *Partition, log *commitlog.Log) {
-	r := commitlog.Retention{Age: l.o.Age, Bytes: l.o.Bytes, Limit: model.Offset(p.stored.Load())}
+	r := commitlog.Retention{Age: l.opts.Age, Bytes: l.opts.Bytes, Limit: model.Offset(p.stored.Load())}
 	err := l.dir.WithReserve(func() error { return log.RollExpired(now, r) })
 	if err == nil {
 		err = l.delete(now, p, log, r)
@@ -41,11 +41,11 @@ func (l *Logs) retainOne(now time.Time, p *Partition, log *commitlog.Log) {
 // there is a size limit.
 func (l *Logs) nextRetentionCheck(now time.Time, log *commitlog.Log) time.Time {
 	soon := now.Add(retentionRetryInterval)
-	if l.o.Bytes > 0 {
+	if l.opts.Bytes > 0 {
 		return soon
 	}
 	if o, err := log.Oldest(); err == nil {
-		if due := time.UnixMilli(o.Time).Add(l.o.Age); due.After(now) {
+		if due := time.UnixMilli(o.Time).Add(l.opts.Age); due.After(now) {
 			return due
 		}
 	}
@@ -71,9 +71,9 @@ func (l *Logs) logRetentionError(err error) {
 	if err == nil || errors.Is(err, commitlog.ErrOffline) || errors.Is(err, commitlog.ErrClosed) {
 		return
 	}
-	now := l.o.Now().UnixNano()
+	now := l.opts.Now().UnixNano()
 	if last := l.diskLimit.errorLoggedAt.Load(); now-last >= int64(errorLogInterval) && l.diskLimit.errorLoggedAt.CompareAndSwap(last, now) {
-		l.o.Log.Error("retention cannot delete records", "dir", l.dir.Path(), "err", err)
+		l.opts.Log.Error("retention cannot delete records", "dir", l.dir.Path(), "err", err)
 	}
 }
 
@@ -103,7 +103,7 @@ const (
 
 // makeSpace must be called before every write.
 func (l *Logs) makeSpace(bytes int64) {
-	if l.o.DiskPercent == 0 {
+	if l.opts.DiskPercent == 0 {
 		return
 	}
 	l.diskLimit.mu.Lock()
@@ -116,7 +116,7 @@ func (l *Logs) makeSpace(bytes int64) {
 
 // enforceDiskLimit deletes segments until file system usage is within the limit.
 func (l *Logs) enforceDiskLimit() {
-	if l.o.DiskPercent == 0 {
+	if l.opts.DiskPercent == 0 {
 		return
 	}
 	l.diskLimit.mu.Lock()
@@ -125,7 +125,7 @@ func (l *Logs) enforceDiskLimit() {
 }
 
 func (l *Logs) enforceDiskLimitLocked() {
-	b, now := &l.diskLimit, l.o.Now()
+	b, now := &l.diskLimit, l.opts.Now()
 	over, err := l.bytesOverLimit(now)
 	if err != nil {
 		l.logRetentionError(err)
@@ -134,7 +134,7 @@ func (l *Logs) enforceDiskLimitLocked() {
 	}
 	if over > 0 && now.Sub(b.warnedAt) >= deletionWarnInterval {
 		b.warnedAt = now
-		l.o.Log.Warn("disk usage exceeds store/retention_disk_percent, deleting the oldest segments", "dir", l.dir.Path(), "percent", l.o.DiskPercent)
+		l.opts.Log.Warn("disk usage exceeds store/retention_disk_percent, deleting the oldest segments", "dir", l.dir.Path(), "percent", l.opts.DiskPercent)
 	}
 	if over > 0 {
 		over -= l.dropOldest(now, over)
@@ -146,7 +146,7 @@ func (l *Logs) enforceDiskLimitLocked() {
 	b.headroom = headroomWhenStuck
 	if !b.stuck {
 		b.stuck = true
-		l.o.Log.Error("disk usage exceeds store/retention_disk_percent, but no segment can be deleted", "dir", l.dir.Path(), "percent", l.o.DiskPercent, "bytes", over)
+		l.opts.Log.Error("disk usage exceeds store/retention_disk_percent, but no segment can be deleted", "dir", l.dir.Path(), "percent", l.opts.DiskPercent, "bytes", over)
 	}
 }
 
@@ -163,7 +163,7 @@ func (l *Logs) bytesOverLimit(now time.Time) (int64, error) {
 			delete(l.diskLimit.holders, p)
 		}
 	}
-	return u.Above(int64(l.o.DiskPercent)) - held, nil
+	return u.Above(int64(l.opts.DiskPercent)) - held, nil
 }
 
 // dropOldest deletes segments, oldest first, until wanted bytes are freed or none remain. It returns the bytes
@@ -187,9 +187,9 @@ func (l *Logs) dropOldest(now time.Time, wanted int64) (freed int64) {
 func (l *Logs) dropFrom(queue *segmentHeap, now time.Time, wanted int64) (freed int64) {
 	for len(*queue) > 0 && freed < wanted {
 		first := &(*queue)[0]
-		n := l.drop(now, first.p, first.Bytes)
+		n := l.drop(now, first.partition, first.Bytes)
 		freed += n
-		o, ok := droppable(first.p)
+		o, ok := droppable(first.partition)
 		if n == 0 || !ok {
 			heap.Pop(queue)
 			continue
@@ -225,7 +225,7 @@ func droppable(p *Partition) (o commitlog.Oldest, ok bool) {
 type segmentHeap []oldest
 
 type oldest struct {
-	p *Partition
+	partition *Partition
 	commitlog.Oldest
 }
 

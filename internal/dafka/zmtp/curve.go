@@ -276,15 +276,15 @@ func (s *curveServer) checkVouch(client Key, vouch []byte) error {
 // its own. The queue's lock guards what concerns sending, the reader's goroutine
 // owns the rest.
 type curveSession struct {
-	shared       [32]byte
-	sent, got    uint64   // Counters of the last nonces.
-	ours, theirs [24]byte // The nonces: a prefix, and space for the counter.
-	plain        []byte   // Reusable buffer for encryption.
-	opened       []byte   // Reusable buffer for decryption.
+	shared                [32]byte
+	sent, got             uint64   // Counters of the last nonces.
+	localNonce, peerNonce [24]byte // The nonces: a prefix, and space for the counter.
+	plain                 []byte   // Reusable buffer for encryption.
+	opened                []byte   // Reusable buffer for decryption.
 }
 
 func newCurveSession(shared *[32]byte, ours, theirs string) *curveSession {
-	return &curveSession{shared: *shared, ours: *counterNonce(ours, 0), theirs: *counterNonce(theirs, 0)}
+	return &curveSession{shared: *shared, localNonce: *counterNonce(ours, 0), peerNonce: *counterNonce(theirs, 0)}
 }
 
 // Flags inside a MESSAGE.
@@ -308,9 +308,9 @@ func (c *curveSession) seal(dst []byte, flags byte, body []byte) []byte {
 	dst = appendHeader(dst, 0, messageHeader+box.Overhead+1+len(body))
 	dst = appendCommand(dst, curveMessage)
 	dst = binary.BigEndian.AppendUint64(dst, c.sent)
-	binary.BigEndian.PutUint64(c.ours[16:], c.sent)
+	binary.BigEndian.PutUint64(c.localNonce[16:], c.sent)
 	c.plain = append(append(c.plain[:0], inner), body...)
-	dst = box.SealAfterPrecomputation(dst, c.plain, &c.ours, &c.shared)
+	dst = box.SealAfterPrecomputation(dst, c.plain, &c.localNonce, &c.shared)
 	if cap(c.plain) > maxBuffer {
 		c.plain = nil
 	}
@@ -326,8 +326,8 @@ func (c *curveSession) open(body []byte) (frame, error) {
 	if n <= c.got {
 		return frame{}, fmt.Errorf("%w: MESSAGE %d after %d", ErrMalformed, n, c.got)
 	}
-	binary.BigEndian.PutUint64(c.theirs[16:], n)
-	opened, ok := box.OpenAfterPrecomputation(c.opened[:0], rest[shortNonce:], &c.theirs, &c.shared)
+	binary.BigEndian.PutUint64(c.peerNonce[16:], n)
+	opened, ok := box.OpenAfterPrecomputation(c.opened[:0], rest[shortNonce:], &c.peerNonce, &c.shared)
 	if !ok {
 		return frame{}, errBox(curveMessage)
 	}

@@ -30,12 +30,12 @@ type Peer struct {
 	key *Key // Set before ready.
 
 	// Guarded by Socket.mu.
-	ready     bool           // The handshake is over.
-	sent      uint64         // Number of the last message that matched this peer.
-	touched   bool           // Its queue is locked; see Socket.touched.
-	wants     map[string]int // Subscription count per prefix.
-	wantsSize int
-	deadline  *time.Timer // Closes the connection after Disconnect.
+	ready              bool           // The handshake is over.
+	sent               uint64         // Number of the last message that matched this peer.
+	touched            bool           // Its queue is locked; see Socket.touched.
+	subscriptionCounts map[string]int // Subscription count per prefix.
+	wantsSize          int
+	deadline           *time.Timer // Closes the connection after Disconnect.
 }
 
 // Endpoint is what Connect was called with, or empty for an accepted connection.
@@ -88,9 +88,9 @@ func (s *Socket) serve(conn net.Conn, endpoint string) bool {
 func (s *Socket) admit(conn net.Conn, endpoint string) *Peer {
 	p := &Peer{
 		socket: s, endpoint: endpoint, remote: conn.RemoteAddr(), conn: conn,
-		queue: newQueue(s.options.SendHighWater, s.options.SendHighWaterBytes),
-		in:    reader{conn: conn},
-		wants: map[string]int{},
+		queue:              newQueue(s.options.SendHighWater, s.options.SendHighWaterBytes),
+		in:                 reader{conn: conn},
+		subscriptionCounts: map[string]int{},
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -216,7 +216,7 @@ func (p *Peer) subscribe(prefix []byte, on bool) error {
 // countLocked updates and returns p's subscription count for prefix. It returns -1 for a cancel without a
 // subscription.
 func (s *Socket) countLocked(p *Peer, prefix string, on bool) (count int, err error) {
-	count = p.wants[prefix]
+	count = p.subscriptionCounts[prefix]
 	switch {
 	case !on && count == 0:
 		return -1, nil
@@ -231,7 +231,7 @@ func (s *Socket) countLocked(p *Peer, prefix string, on bool) (count int, err er
 		count++
 	}
 	if err == nil {
-		p.wants[prefix] = count
+		p.subscriptionCounts[prefix] = count
 	}
 	return count, err
 }
@@ -255,7 +255,7 @@ func (s *Socket) removeLocked(p *Peer, prefix string) {
 	if len(*peers) == 0 {
 		s.subscriptions.remove(prefix)
 	}
-	delete(p.wants, prefix)
+	delete(p.subscriptionCounts, prefix)
 	p.wantsSize -= len(prefix) + subscriptionEntries
 	s.wantsSize -= len(prefix) + subscriptionEntries
 }
@@ -263,7 +263,7 @@ func (s *Socket) removeLocked(p *Peer, prefix string) {
 // cancelSubscriptions cancels all subscriptions of a closed connection. An XPUB reports them to its owner.
 func (s *Socket) cancelSubscriptions(p *Peer) {
 	s.mu.Lock()
-	prefixes := slices.Sorted(maps.Keys(p.wants))
+	prefixes := slices.Sorted(maps.Keys(p.subscriptionCounts))
 	s.mu.Unlock()
 	for chunk := range slices.Chunk(prefixes, cancelChunk) {
 		s.mu.Lock()

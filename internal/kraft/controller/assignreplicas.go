@@ -64,11 +64,11 @@ func (a directoryAssigner) assign(self model.NodeID, topic model.TopicID, index 
 		}
 		v.lost = []model.NodeID{self}
 	}
-	if !isOnline(v.from, self, a.image.Broker(self).Directories) && len(v.Replicas) > 1 {
+	if !isOnline(v.original, self, a.image.Broker(self).Directories) && len(v.Replicas) > 1 {
 		v.LastKnownELR = without(v.LastKnownELR, []model.NodeID{self}) // A recreated, empty replica must not lead replicas that have data.
 	}
 	v.Directories = make([]model.UUID, len(v.Replicas))
-	copy(v.Directories, v.from.Directories)
+	copy(v.Directories, v.original.Directories)
 	v.Directories[i] = dir
 	if v.Leader == model.NoNode && len(v.Replicas) == 1 {
 		v.ISR = []model.NodeID{self} // No other replica exists.

@@ -81,7 +81,7 @@ func (r Rules) partitionChanges(image *metadata.Image, lost func(*metadata.Topic
 // never committed a record without it. Leaving together puts every member into the ELR. A member that
 // is up after all is elected again with its next heartbeat.
 func (r Rules) dropSilentISR(v *partitionUpdate) {
-	if r.Silent == nil || !v.elr || len(v.ISR) == len(v.from.ISR) || !v.allReportLogs() {
+	if r.Silent == nil || !v.elr || len(v.ISR) == len(v.original.ISR) || !v.allReportLogs() {
 		return
 	}
 	if !slices.ContainsFunc(v.ISR, func(n model.NodeID) bool { return !r.Silent(n) }) {

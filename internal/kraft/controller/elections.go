@@ -50,7 +50,7 @@ func (r Rules) electLeader(
 		return nil, reject(wire.ElectionNotNeeded, "%s", wire.ElectionNotNeeded.Message())
 	}
 	records := v.build()
-	if v.Leader == model.NoNode || v.Leader == v.from.Leader {
+	if v.Leader == model.NoNode || v.Leader == v.original.Leader {
 		reason := wire.PreferredLeaderNotAvailable
 		if e == Unclean {
 			reason = wire.EligibleLeadersNotAvailable

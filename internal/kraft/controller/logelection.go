@@ -13,22 +13,22 @@ import (
 
 // readLogReports takes replicas that are known to lack committed records out of the ISR and ELR.
 func (v *partitionUpdate) readLogReports() {
-	v.logs = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.from)
-	if v.from.Leader != model.NoNode {
+	v.logs = v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.original)
+	if v.original.Leader != model.NoNode {
 		// A report is outdated if the follower has caught up since, and has joined the ISR or is joining it now.
-		joining := without(v.ISR, v.from.ISR)
+		joining := without(v.ISR, v.original.ISR)
 		v.logs = slices.DeleteFunc(v.logs, func(l replicaLog) bool {
-			return l.PartitionEpoch != v.from.PartitionEpoch || slices.Contains(joining, l.broker)
+			return l.PartitionEpoch != v.original.PartitionEpoch || slices.Contains(joining, l.broker)
 		})
 	}
 	for _, l := range v.logs {
-		if l.LostRecords || v.from.Leader == model.NoNode && v.lacksCommitted(l) {
+		if l.LostRecords || v.original.Leader == model.NoNode && v.lacksCommitted(l) {
 			v.lost = append(v.lost, l.broker)
 			v.ISR = without(v.ISR, []model.NodeID{l.broker})
 		}
 		// A follower has committed records that the leader lacks. Taking the partition offline makes all
 		// replicas report. This happens once, in the epoch in which the follower first noticed.
-		if l.ConflictEpoch == int32(v.from.LeaderEpoch) && v.from.Leader != model.NoNode && v.elr && v.allReportLogs() {
+		if l.ConflictEpoch == int32(v.original.LeaderEpoch) && v.original.Leader != model.NoNode && v.elr && v.allReportLogs() {
 			v.ISR = nil
 		}
 	}
@@ -61,20 +61,20 @@ func (v *partitionUpdate) allReportLogs() bool {
 
 // comparesLogs reports whether the next leader is chosen by the replicas' logs.
 func (v *partitionUpdate) comparesLogs() bool {
-	return (v.from.Leader == model.NoNode || len(v.ISR) == 0) && v.allReportLogs()
+	return (v.original.Leader == model.NoNode || len(v.ISR) == 0) && v.allReportLogs()
 }
 
 // electByLogs chooses the leader of an offline partition, or NoNode to keep waiting.
 func (v *partitionUpdate) electByLogs() (leader model.NodeID, clean bool) {
 	// A report is final only while there is no leader to append to the log.
-	if v.from.Leader != model.NoNode || len(v.logs) == 0 || slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.lastEpoch() > v.LeaderEpoch }) {
+	if v.original.Leader != model.NoNode || len(v.logs) == 0 || slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.lastEpoch() > v.LeaderEpoch }) {
 		return model.NoNode, true
 	}
 	eligible := without(slices.Concat(v.ISR, v.ELR), v.lost)
 	absent := slices.DeleteFunc(v.registeredReplicas(), v.hasReported)
 	liveReported := !slices.ContainsFunc(absent, v.canLead)
 	waited := v.requested || len(absent) == 0 || v.unclean && liveReported ||
-		slices.ContainsFunc(v.logs, func(l replicaLog) bool { return v.reports.now.Sub(l.since) >= v.reports.wait })
+		slices.ContainsFunc(v.logs, func(l replicaLog) bool { return v.reports.now.Sub(l.firstReportedAt) >= v.reports.wait })
 
 	if best, ok := v.bestLog(func(l replicaLog) bool { return slices.Contains(eligible, l.broker) }); ok {
 		// After a crash, a log that lost its last records looks like one with a torn write. Only the other

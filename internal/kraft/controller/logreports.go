@@ -51,7 +51,7 @@ func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, now time.Time) {
 	for _, reported := range q.ReplicaLogs {
 		key, log := partitionKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reported, id, now}
 		if old, ok := before[key]; ok && old.LeaderEpoch == log.LeaderEpoch {
-			log.since = old.since
+			log.firstReportedAt = old.firstReportedAt
 		}
 		logs[key] = log
 	}
@@ -116,7 +116,7 @@ func (v *partitionUpdate) skipUsedEpochs(limit int) (records []metadata.Record) 
 		return nil
 	}
 	newest := v.LeaderEpoch
-	for _, log := range v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.from) {
+	for _, log := range v.reports.current(v.image, partitionKey{v.topic.ID, v.index}, v.original) {
 		newest = max(newest, log.lastEpoch())
 	}
 	for range min(int(newest-v.LeaderEpoch), limit) {
@@ -130,8 +130,8 @@ func (v *partitionUpdate) skipUsedEpochs(limit int) (records []metadata.Record) 
 // replicaLog is one replica's description of its log. LogEndOffset is -1 if the log's directory is missing.
 type replicaLog struct {
 	wire.BrokerHeartbeatRequestReplicaLog
-	broker model.NodeID
-	since  time.Time // When the broker first reported the partition in this leader epoch.
+	broker          model.NodeID
+	firstReportedAt time.Time // When the broker first reported the partition in this leader epoch.
 }
 
 func (l *replicaLog) isMissing() bool { return l.LogEndOffset < 0 }

@@ -14,10 +14,10 @@ import (
 // reassignment completion, the ELR (KIP-966) and the leader.
 type partitionUpdate struct {
 	metadata.Partition
-	from  *metadata.Partition
-	topic *metadata.Topic
-	index int32
-	image *metadata.Image
+	original *metadata.Partition
+	topic    *metadata.Topic
+	index    int32
+	image    *metadata.Image
 
 	electionPolicy
 	// canLead reports whether a replica may lead: its broker is live, its directory
@@ -71,7 +71,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 // newPartitionUpdate starts a change to a partition.
 func newPartitionUpdate(image *metadata.Image, of electionPolicy, t *metadata.Topic, index int32) *partitionUpdate {
 	p := t.Partitions[index]
-	v := &partitionUpdate{Partition: *p, from: p, topic: t, index: index, image: image, electionPolicy: of}
+	v := &partitionUpdate{Partition: *p, original: p, topic: t, index: index, image: image, electionPolicy: of}
 	v.canLead = func(n model.NodeID) bool { return hasOnlineReplica(image.Broker(n), &v.Partition) }
 	return v
 }
@@ -129,12 +129,12 @@ func (v *partitionUpdate) updateELR() {
 	case !v.elr:
 		v.ELR, v.LastKnownELR = nil, nil
 		if len(v.ISR) == 0 {
-			v.ISR = v.from.ISR // Without ELR, the last ISR records who has every committed record.
+			v.ISR = v.original.ISR // Without ELR, the last ISR records who has every committed record.
 		}
 	case len(v.ISR) >= min(v.minISR, v.ReplicationFactor()):
 		v.ELR = nil
 	default:
-		had := slices.Concat(v.from.ELR, without(v.from.ISR, v.from.ELR))
+		had := slices.Concat(v.original.ELR, without(v.original.ISR, v.original.ELR))
 		v.ELR = slices.DeleteFunc(had, func(n model.NodeID) bool {
 			return slices.Contains(v.lost, n) || slices.Contains(v.ISR, n) || !slices.Contains(v.Replicas, n)
 		})
@@ -146,8 +146,8 @@ func (v *partitionUpdate) updateLeader() {
 	leader, clean := v.elect()
 	switch {
 	case leader == model.NoNode:
-		if v.elr && v.from.Leader != model.NoNode {
-			v.LastKnownELR = []model.NodeID{v.from.Leader}
+		if v.elr && v.original.Leader != model.NoNode {
+			v.LastKnownELR = []model.NodeID{v.original.Leader}
 		}
 	case !clean:
 		v.ISR, v.ELR, v.LastKnownELR, v.Recovery = []model.NodeID{leader}, nil, nil, recovering
@@ -161,7 +161,7 @@ func (v *partitionUpdate) updateLeader() {
 	}
 	// A new epoch fences a removed replica that may not know of its removal. It also sends clients that keep
 	// fetching from a failed follower back to the leader.
-	if v.Leader = leader; leader != v.from.Leader || len(without(v.from.Replicas, v.Replicas)) > 0 || v.followerFetching && len(without(v.from.ISR, v.ISR)) > 0 {
+	if v.Leader = leader; leader != v.original.Leader || len(without(v.original.Replicas, v.Replicas)) > 0 || v.followerFetching && len(without(v.original.ISR, v.ISR)) > 0 {
 		v.LeaderEpoch++
 	}
 }
@@ -177,8 +177,8 @@ func (v *partitionUpdate) elect() (leader model.NodeID, clean bool) {
 		complete = v.ELR
 	}
 	electable := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.canLead(n) && !v.reportsLoss(n) }
-	if !(v.preferred && electable(v.Replicas[0])) && electable(v.from.Leader) {
-		return v.from.Leader, true
+	if !(v.preferred && electable(v.Replicas[0])) && electable(v.original.Leader) {
+		return v.original.Leader, true
 	}
 	if i := slices.IndexFunc(v.Replicas, electable); i >= 0 {
 		return v.Replicas[i], true
@@ -194,13 +194,13 @@ func (v *partitionUpdate) elect() (leader model.NodeID, clean bool) {
 
 // realignDirectories keeps Directories parallel to Replicas.
 func (v *partitionUpdate) realignDirectories() {
-	if len(v.from.Directories) == 0 || slices.Equal(v.Replicas, v.from.Replicas) {
+	if len(v.original.Directories) == 0 || slices.Equal(v.Replicas, v.original.Replicas) {
 		return
 	}
 	v.Directories = make([]model.UUID, len(v.Replicas))
 	for i, n := range v.Replicas {
-		if before := slices.Index(v.from.Replicas, n); before >= 0 && before < len(v.from.Directories) {
-			v.Directories[i] = v.from.Directories[before]
+		if before := slices.Index(v.original.Replicas, n); before >= 0 && before < len(v.original.Directories) {
+			v.Directories[i] = v.original.Directories[before]
 		} else {
 			v.Directories[i] = directoryOf(v.image.Broker(n))
 		}
@@ -215,19 +215,19 @@ func (v *partitionUpdate) record() (m *wire.PartitionChangeRecord, changed bool)
 			*to, changed = toInt32s(now), true
 		}
 	}
-	differ(&m.Replicas, v.Replicas, v.from.Replicas)
-	differ(&m.Isr, v.ISR, v.from.ISR)
-	differ(&m.RemovingReplicas, v.Removing, v.from.Removing)
-	differ(&m.AddingReplicas, v.Adding, v.from.Adding)
-	differ(&m.EligibleLeaderReplicas, v.ELR, v.from.ELR)
-	differ(&m.LastKnownElr, v.LastKnownELR, v.from.LastKnownELR)
-	if v.LeaderEpoch != v.from.LeaderEpoch {
+	differ(&m.Replicas, v.Replicas, v.original.Replicas)
+	differ(&m.Isr, v.ISR, v.original.ISR)
+	differ(&m.RemovingReplicas, v.Removing, v.original.Removing)
+	differ(&m.AddingReplicas, v.Adding, v.original.Adding)
+	differ(&m.EligibleLeaderReplicas, v.ELR, v.original.ELR)
+	differ(&m.LastKnownElr, v.LastKnownELR, v.original.LastKnownELR)
+	if v.LeaderEpoch != v.original.LeaderEpoch {
 		m.Leader, changed = int32(v.Leader), true
 	}
-	if v.Recovery != v.from.Recovery {
+	if v.Recovery != v.original.Recovery {
 		m.LeaderRecoveryState, changed = v.Recovery, true
 	}
-	if !slices.Equal(v.Directories, v.from.Directories) {
+	if !slices.Equal(v.Directories, v.original.Directories) {
 		m.Directories, changed = v.Directories, true
 	}
 	return m, changed

@@ -26,15 +26,15 @@ func Delay(earlierFailures int) time.Duration {
 // independent jitter, each of thousands of partitions would send its own. The zero value is ready to use; it is not
 // safe for concurrent use.
 type Schedule struct {
-	at       time.Time
+	retryAt  time.Time
 	failures int
 }
 
 // Next returns when to retry: at the pending retry, unless the caller has failed less often and so deserves an
 // earlier one.
 func (s *Schedule) Next(now time.Time, earlierFailures int) time.Time {
-	if !s.at.After(now) || earlierFailures < s.failures {
-		s.at, s.failures = now.Add(Delay(earlierFailures)), earlierFailures
+	if !s.retryAt.After(now) || earlierFailures < s.failures {
+		s.retryAt, s.failures = now.Add(Delay(earlierFailures)), earlierFailures
 	}
-	return s.at
+	return s.retryAt
 }

@@ -20,22 +20,22 @@ var ErrTruncated = errors.New("it ends in the middle of a character: it is trunc
 // NewReader returns a reader that converts r to UTF-8 and strips the BOM. Input without a BOM, including binary
 // data, passes through unchanged. It never waits for more input than it needs, so interactive input is processed
 // line by line.
-func NewReader(r io.Reader) io.Reader { return &reader{from: r} }
+func NewReader(r io.Reader) io.Reader { return &reader{source: r} }
 
 type reader struct {
-	from io.Reader
-	text io.Reader // Nil until the first Read has checked for a BOM.
+	source io.Reader
+	text   io.Reader // Nil until the first Read has checked for a BOM.
 }
 
 func (r *reader) Read(p []byte) (int, error) {
 	if r.text == nil {
-		in := bufio.NewReader(r.from)
+		in := bufio.NewReader(r.source)
 		r.text = in
 		switch {
 		case hasPrefix(in, "\xef\xbb\xbf"):
 			_, _ = in.Discard(3) // These bytes are buffered, so this cannot fail.
 		case hasPrefix(in, "\xff\xfe"), hasPrefix(in, "\xfe\xff"):
-			r.text = unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM).NewDecoder().Reader(&evenLengthReader{from: in})
+			r.text = unicode.UTF16(unicode.BigEndian, unicode.ExpectBOM).NewDecoder().Reader(&evenLengthReader{source: in})
 		}
 	}
 	return r.text.Read(p)
@@ -43,12 +43,12 @@ func (r *reader) Read(p []byte) (int, error) {
 
 // evenLengthReader is a reader that fails with ErrTruncated if the input has an odd length.
 type evenLengthReader struct {
-	from io.Reader
-	odd  bool
+	source io.Reader
+	odd    bool
 }
 
 func (r *evenLengthReader) Read(p []byte) (int, error) {
-	n, err := r.from.Read(p)
+	n, err := r.source.Read(p)
 	r.odd = r.odd != (n%2 == 1)
 	if errors.Is(err, io.EOF) && r.odd {
 		err = ErrTruncated

@@ -57,9 +57,9 @@ const maxPeers = 100
 // peer is what is known of the node at an address.
 type peer struct {
 	Status
-	fresh   bool  // Status is from the most recent request.
-	lastErr error // Error of the last failed request.
-	since   int   // Value of clock when this incarnation was first seen.
+	fresh     bool  // Status is from the most recent request.
+	lastErr   error // Error of the last failed request.
+	firstSeen int   // Value of clock when this incarnation was first seen.
 }
 
 // Machine is the bootstrap state machine of one node.
@@ -129,7 +129,7 @@ func (m *Machine) recordIncarnation(s Status) *peer {
 	o := m.peerAt(s.Address)
 	if o.Incarnation != s.Incarnation {
 		m.clock++
-		*o = peer{Status: Status{Incarnation: s.Incarnation}, since: m.clock}
+		*o = peer{Status: Status{Incarnation: s.Incarnation}, firstSeen: m.clock}
 	}
 	return o
 }
@@ -154,7 +154,7 @@ func (m *Machine) HandleResponse(request int, address string, s Status) {
 		m.duplicate = address
 		return
 	}
-	if o := m.peers[s.Address]; o != nil && request < o.since {
+	if o := m.peers[s.Address]; o != nil && request < o.firstSeen {
 		return
 	}
 	for _, a := range s.Known {

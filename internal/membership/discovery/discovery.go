@@ -53,10 +53,10 @@ type Finder struct {
 
 // lookupResult is the result of a lookup.
 type lookupResult struct {
-	addresses []string
-	names     map[string][]string // The host names that resolved to each address.
-	err       error               // Errors for the seeds that did not resolve.
-	at        time.Time
+	addresses  []string
+	names      map[string][]string // The host names that resolved to each address.
+	err        error               // Errors for the seeds that did not resolve.
+	resolvedAt time.Time
 }
 
 // New returns a Finder that has looked up nothing yet.
@@ -94,13 +94,13 @@ func (f *Finder) withHints(all []string) []string {
 // Lookup returns all current addresses as HOST:PORT, and an error for the seeds that did not resolve.
 func (f *Finder) Lookup(ctx context.Context) ([]string, error) {
 	last := f.last.Load()
-	if !last.at.IsZero() && time.Since(last.at) < minLookupInterval {
+	if !last.resolvedAt.IsZero() && time.Since(last.resolvedAt) < minLookupInterval {
 		return f.withHints(last.addresses), last.err
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	all, err := resolveAll(f.opts.Seeds, func(seed string) ([]resolved, error) { return f.resolveSeed(ctx, seed) })
-	now := &lookupResult{names: map[string][]string{}, err: err, at: time.Now()}
+	now := &lookupResult{names: map[string][]string{}, err: err, resolvedAt: time.Now()}
 	for _, r := range all {
 		if !slices.Contains(now.addresses, r.address) {
 			if len(now.addresses) == maxAddresses {

@@ -18,9 +18,9 @@ import (
 
 // verifier is the state of one call of Verify.
 type verifier struct {
-	fs    vfs.FS
-	each  func(Verified) error
-	total VerifyTotals
+	fs         vfs.FS
+	onVerified func(Verified) error
+	total      VerifyTotals
 }
 
 // Verified is the result for one log directory or data directory.
@@ -44,7 +44,7 @@ type VerifyTotals struct {
 // Verify checks log directories, or all logs and checkpoints of data directories, and calls each with every result.
 // Damage is part of the results, and not an error.
 func Verify(dirs []string, each func(Verified) error) (VerifyTotals, error) {
-	v := &verifier{fs: vfs.OS{}, each: each}
+	v := &verifier{fs: vfs.OS{}, onVerified: each}
 	for _, dir := range dirs {
 		if err := v.verifyDir(dir); err != nil {
 			return v.total, err
@@ -209,5 +209,5 @@ func (v *verifier) report(r Verified) error {
 	if len(r.Problems) > 0 {
 		v.total.DamagedDirs++
 	}
-	return v.each(r)
+	return v.onVerified(r)
 }

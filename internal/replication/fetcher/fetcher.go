@@ -43,11 +43,11 @@ type fetcher struct {
 
 	// The remaining fields belong to the fetcher's goroutine.
 
-	partitions map[partitionID]*partitionState
-	due        []*partitionState // Partitions to list in the next request.
-	backingOff []*partitionState
-	outOfRange []*partitionState // Partitions that got OFFSET_OUT_OF_RANGE and await resetOutOfRange.
-	toReport   []*partitionState // Partitions to report to their leaders; see chainReporter.
+	partitions    map[partitionID]*partitionState
+	duePartitions []*partitionState // Partitions to list in the next request.
+	backingOff    []*partitionState
+	outOfRange    []*partitionState // Partitions that got OFFSET_OUT_OF_RANGE and await resetOutOfRange.
+	toReport      []*partitionState // Partitions to report to their leaders; see chainReporter.
 	// forgotten are the partitions to remove from the session, and sessionSize counts the others in it. A partition must
 	// be removed before it is listed again; otherwise the leader would omit the high watermark, which it assumes
 	// the follower knows.
@@ -199,7 +199,7 @@ func (f *fetcher) applyUpdates() bool {
 func (f *fetcher) schedule(x *partitionState) {
 	if !x.due {
 		x.due = true
-		f.due = append(f.due, x)
+		f.duePartitions = append(f.duePartitions, x)
 	}
 }
 
@@ -288,8 +288,8 @@ func (f *fetcher) buildRequest() *wire.FetchRequest {
 	q.MinBytes, q.MaxBytes = int32(cfg.MinBytes), int32(f.pacer.fetchBytes(now, cfg.ResponseBytes))
 	q.SessionID, q.SessionEpoch = f.sessionID, f.sessionEpoch
 	topics := map[model.TopicID]int{}
-	due := f.due
-	f.due = nil
+	due := f.duePartitions
+	f.duePartitions = nil
 	for _, x := range due {
 		x.due = false
 		if _, ok := f.forgotten[x.id]; ok && f.partitions[x.id] == x {
@@ -305,9 +305,9 @@ func (f *fetcher) buildRequest() *wire.FetchRequest {
 		q.ForgottenTopicsData = append(q.ForgottenTopicsData, wire.FetchRequestForgottenTopic{TopicID: id.topic, Partitions: []int32{id.index}})
 	}
 	switch {
-	case f.sessionSize > 0 && len(f.due) == 0:
+	case f.sessionSize > 0 && len(f.duePartitions) == 0:
 		q.MaxWaitMs = int32((f.capAtNextRetry(f.fetchWait(cfg.Wait)) + time.Millisecond - 1).Milliseconds()) // Round up, to avoid spinning during the last millisecond.
-	case f.sessionSize == 0 && len(f.due) == 0:
+	case f.sessionSize == 0 && len(f.duePartitions) == 0:
 		return nil
 	case f.sessionSize == 0: // The session is empty, so start a new one.
 		f.sessionEpoch = 0
@@ -516,7 +516,7 @@ func (f *fetcher) resetOutOfRange(ctx context.Context) {
 func (f *fetcher) awaitSync(ctx context.Context) (waited bool) {
 	timeout, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Wait)
 	defer cancel()
-	for _, x := range f.due {
+	for _, x := range f.duePartitions {
 		for timeout.Err() == nil && x.Config().FsyncAcks && x.Err() == nil {
 			synced := f.manager.replicas.NextSync(x.Partition)
 			if l := x.Log(); synced == nil || l.SyncedEnd() >= l.End() {

@@ -115,7 +115,7 @@ type source struct {
 // leaderChange sets the broker from which a partition is fetched. model.NoNode stops fetching.
 type leaderChange struct {
 	id          partitionID
-	p           *partition.Partition
+	partition   *partition.Partition
 	leader      model.NodeID
 	predecessor model.NodeID // The predecessor in a chain, which is fetched from as well.
 }
@@ -185,16 +185,16 @@ func (m *Manager) applyChangeLocked(x leaderChange) {
 	if x.predecessor != model.NoNode {
 		l := m.mu.chains[x.id]
 		if l == nil {
-			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(source{x.predecessor, !x.p.IsInSync()})}
+			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(source{x.predecessor, !x.partition.IsInSync()})}
 			m.mu.chains[x.id] = l
 		}
 		l.lastDelivery.Store(nil) // The chain starts over in a new epoch.
-		l.fetcher.queueUpdate(x.id, assignment{x.p, l, true})
+		l.fetcher.queueUpdate(x.id, assignment{x.partition, l, true})
 	}
 	if m.mu.byPartition[x.id] == nil {
-		m.mu.byPartition[x.id] = m.fetcherLocked(source{x.leader, !x.p.IsInSync()})
+		m.mu.byPartition[x.id] = m.fetcherLocked(source{x.leader, !x.partition.IsInSync()})
 	}
-	m.mu.byPartition[x.id].queueUpdate(x.id, assignment{x.p, m.mu.chains[x.id], false})
+	m.mu.byPartition[x.id].queueUpdate(x.id, assignment{x.partition, m.mu.chains[x.id], false})
 }
 
 // fetcherLocked returns the fetcher for a source, starting it if needed.

@@ -14,8 +14,8 @@ import (
 // Future is a future replica: a copy of a partition's log in another log directory that will replace it (KIP-113).
 // Only the mover's goroutine uses it until it becomes the partition's log.
 type Future struct {
-	p         *Partition
-	o         Options // Options for the destination directory.
+	partition *Partition
+	opts      Options // Options for the destination directory.
 	log       *commitlog.Log
 	producers *producerstate.State // Producer state at its log end offset.
 	promoted  bool                 // The future replica is now the partition's log and uses its producer state.
@@ -25,7 +25,7 @@ type Future struct {
 // OpenFuture opens a future replica, or creates one in an empty directory. It truncates any records that the
 // partition itself lost in a crash.
 func OpenFuture(p *Partition, o Options) (*Future, error) {
-	f := &Future{p: p, o: o}
+	f := &Future{partition: p, opts: o}
 	if err := f.open(); err != nil {
 		return nil, fmt.Errorf("partition: future replica of %s: %w", p.ID, err)
 	}
@@ -33,7 +33,7 @@ func OpenFuture(p *Partition, o Options) (*Future, error) {
 }
 
 func (f *Future) open() (err error) {
-	if f.log, err = f.o.openLog(f.snapshot); err != nil {
+	if f.log, err = f.opts.openLog(f.snapshot); err != nil {
 		return err
 	}
 	if _, err = f.truncateToCommonPrefix(); err == nil {
@@ -48,7 +48,7 @@ func (f *Future) open() (err error) {
 // snapshot is called when a segment rolls, either while copying or under the partition's lock.
 func (f *Future) snapshot() []byte {
 	if f.promoted {
-		return f.p.snapshotLocked()
+		return f.partition.snapshotLocked()
 	}
 	if f.producers == nil || f.producers.Len() == 0 {
 		return nil
@@ -68,7 +68,7 @@ func (f *Future) align() error {
 // truncateToCommonPrefix truncates the future replica to the prefix it shares with the partition, and reports whether it removed
 // anything.
 func (f *Future) truncateToCommonPrefix() (cut bool, err error) {
-	from := f.p.Log()
+	from := f.partition.Log()
 	for {
 		last, err := f.log.LastEpoch()
 		if err != nil || last == model.NoEpoch {
@@ -106,13 +106,13 @@ func (f *Future) Copy(atMost int) (int, error) {
 		n, err = f.copy(atMost)
 	}
 	if err != nil {
-		return n, fmt.Errorf("partition: copy %s: %w", f.p.ID, err)
+		return n, fmt.Errorf("partition: copy %s: %w", f.partition.ID, err)
 	}
 	return n, nil
 }
 
 func (f *Future) copy(atMost int) (int, error) {
-	from := f.p.Log()
+	from := f.partition.Log()
 	// Retention may have overtaken the copy, or it has not begun.
 	at, end := max(f.log.End(), from.Start()), from.End()
 	v, err := from.ReadChecked(at, end, atMost, true)
@@ -179,12 +179,12 @@ func (f *Future) restart(at model.Offset) error {
 }
 
 func (f *Future) append() error {
-	return appendReplicated(f.log, f.producers, f.p.config.Load(), f.buf)
+	return appendReplicated(f.log, f.producers, f.partition.config.Load(), f.buf)
 }
 
 // applyConfig gives the copy the topic's configuration, which may have changed.
 func (f *Future) applyConfig() {
-	f.log.Reconfigure(withTopicConfig(commitlog.Options{}, f.p.config.Load()))
+	f.log.Reconfigure(withTopicConfig(commitlog.Options{}, f.partition.config.Load()))
 }
 
 // Sync makes the copied data durable.
@@ -201,8 +201,8 @@ func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, renam
 	if err := rename(); err != nil {
 		return err
 	}
-	f.o.Dir, f.o.Log.RecoveryPoint = dir, recoveryPoint
-	log, err := f.o.openLog(f.snapshot)
+	f.opts.Dir, f.opts.Log.RecoveryPoint = dir, recoveryPoint
+	log, err := f.opts.openLog(f.snapshot)
 	if err != nil {
 		return err
 	}
@@ -214,7 +214,7 @@ func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, renam
 // under the partition's lock. It returns the old log. The caller must sync the partition before removing the old
 // log, which until then may be the only complete one on disk.
 func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
-	p := f.p
+	p := f.partition
 	var w wakeList
 	defer w.wake()
 	p.mu.Lock()
@@ -240,7 +240,7 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	}
 	f.applyConfig()
 	f.promoted = true
-	p.location.Store(newLocation(&f.o, f.log))
+	p.location.Store(newLocation(&f.opts, f.log))
 	p.mu.dirty, p.mu.grown = true, true
 	w.afterUnlock = func() {
 		h := p.Disk()

@@ -44,8 +44,8 @@ type compactionPass struct {
 
 // cleanerBackoff is a log's backoff and its cause.
 type cleanerBackoff struct {
-	until time.Time
-	err   error // The error that has already been logged.
+	retryAt time.Time
+	err     error // The error that has already been logged.
 }
 
 func newCleaner(r *Replicas) *cleaner {
@@ -237,7 +237,7 @@ func (c *cleaner) isEligible(x *replica, now time.Time) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.busy[x.Partition] == nil && c.mu.uncleanable[x.Partition] == nil && !now.Before(c.mu.backoffs[x.Partition].until)
+	return c.mu.busy[x.Partition] == nil && c.mu.uncleanable[x.Partition] == nil && !now.Before(c.mu.backoffs[x.Partition].retryAt)
 }
 
 // dropRemoved drops partitions that are no longer on this node.

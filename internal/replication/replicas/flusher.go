@@ -28,8 +28,8 @@ type flusher struct {
 }
 
 type pendingSync struct {
-	p *partition.Partition
-	s partition.Syncing
+	partition *partition.Partition
+	syncing   partition.Syncing
 }
 
 func newFlusher(d *disk) *flusher {
@@ -131,9 +131,9 @@ func (f *flusher) syncFiles(some []pendingSync) {
 	for i := range some {
 		x := &some[i]
 		if !together {
-			err = x.s.Flush()
+			err = x.syncing.Flush()
 		}
-		x.p.FinishSync(x.s, err)
+		x.partition.FinishSync(x.syncing, err)
 	}
 	f.choice.Observe(together, len(some), f.disk.owner.opts.Now().Sub(began))
 }

@@ -250,7 +250,7 @@ func (r *Replicas) resumeMove(p model.Partition, t *metadata.Topic, fs []foundLo
 			r.opts.Log.Warn("keeping a directory of an offline partition unchanged", "dir", f.path())
 		case err == nil && known && t != nil && id == t.ID && diskOf != f.disk && f.disk.recovery.HasPoints && !taken:
 			taken = true
-			r.enqueueMove(&move{p: p, to: f.disk, name: f.Name})
+			r.enqueueMove(&move{partition: p, to: f.disk, name: f.Name})
 		default:
 			f.disk.retention.removeLater(f.Name)
 		}

@@ -50,17 +50,17 @@ type journal struct {
 // journalHalf is one of the journal's two files. The flusher owns it while writing; otherwise the maintenance loop owns the old
 // half.
 type journalHalf struct {
-	file    *datadir.JournalFile
-	ends    map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
-	writing bool                            // Guarded by the journal's lock, as is used.
-	used    bool
+	file       *datadir.JournalFile
+	endOffsets map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
+	writing    bool                            // Guarded by the journal's lock, as is used.
+	used       bool
 }
 
 func (j *journal) init(d *disk) {
 	files := d.dir.JournalFiles()
 	j.disk, j.rotatedAt = d, d.owner.opts.Now()
-	j.mu.current = &journalHalf{file: &files[0], ends: map[*commitlog.Log]model.Offset{}}
-	j.mu.old = &journalHalf{file: &files[1], ends: map[*commitlog.Log]model.Offset{}}
+	j.mu.current = &journalHalf{file: &files[0], endOffsets: map[*commitlog.Log]model.Offset{}}
+	j.mu.old = &journalHalf{file: &files[1], endOffsets: map[*commitlog.Log]model.Offset{}}
 }
 
 // sync completes the syncs of a group that fit in the journal, and returns the others.
@@ -73,8 +73,8 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 	j.frame.Reset()
 	taken := 0 // Journaled syncs are moved to the front.
 	for i := range group {
-		x, r := &group[i], j.disk.replicaOf(group[i].p)
-		if r != nil && x.s.NewBytes < maxJournalEntry && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.s.PendingSync, maxJournalEntry) {
+		x, r := &group[i], j.disk.replicaOf(group[i].partition)
+		if r != nil && x.syncing.NewBytes < maxJournalEntry && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.syncing.PendingSync, maxJournalEntry) {
 			group[taken], group[i] = group[i], group[taken]
 			taken++
 		}
@@ -88,9 +88,9 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 		return group
 	}
 	for _, x := range group[:taken] {
-		h.ends[x.s.Log] = x.s.End()
-		x.s.Journaled()
-		x.p.FinishSync(x.s, nil)
+		h.endOffsets[x.syncing.Log] = x.syncing.End()
+		x.syncing.Journaled()
+		x.partition.FinishSync(x.syncing, nil)
 	}
 	if h.file.Size() >= rotateBytes {
 		j.disk.recoveryPoints.addSyncedBytes(recoveryPointBytes) // This wakes the maintenance loop.
@@ -104,7 +104,7 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 func (j *journal) begin(group []pendingSync) *journalHalf {
 	small := 0
 	for i := range group {
-		if group[i].s.NewBytes < maxJournalEntry {
+		if group[i].syncing.NewBytes < maxJournalEntry {
 			small++
 		}
 	}
@@ -122,7 +122,7 @@ func (j *journal) begin(group []pendingSync) *journalHalf {
 func (j *journal) end(h *journalHalf) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	h.writing, h.used = false, len(h.ends) > 0
+	h.writing, h.used = false, len(h.endOffsets) > 0
 }
 
 // takeDueRecoveryPoints takes recovery points for the logs that have grown. Logs that rely on the journal are included only when it
@@ -161,23 +161,23 @@ func (j *journal) rotate() error {
 // the other fills up. On a failed disk both are kept, because a sync after a failed one may falsely report success.
 func (j *journal) release(h *journalHalf) error {
 	forget := func() {
-		for l, end := range h.ends {
+		for l, end := range h.endOffsets {
 			if l.IsSyncedBelow(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // The log was deleted, or has moved.
-				delete(h.ends, l)
+				delete(h.endOffsets, l)
 			}
 		}
 	}
 	forget()
-	if err := j.disk.dir.SyncAhead(len(h.ends)); err != nil {
+	if err := j.disk.dir.SyncAhead(len(h.endOffsets)); err != nil {
 		j.disk.fail(err) // Later syncs of single files would not report this error again.
 		return err
 	}
-	for l := range h.ends {
+	for l := range h.endOffsets {
 		if l.Err() == nil {
 			j.disk.checkDiskError(l.Sync())
 		}
 	}
-	if forget(); len(h.ends) > 0 || j.disk.failure() != nil {
+	if forget(); len(h.endOffsets) > 0 || j.disk.failure() != nil {
 		return nil
 	}
 	err := h.file.Truncate()

@@ -56,7 +56,7 @@ func (d *disk) describe() LogDir {
 		l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: x.Log().Size(), Lag: int64(max(0, s.HighWatermark-s.End))})
 	})
 	for _, m := range d.owner.movesTo(d) {
-		if x := d.owner.lookup(m.p); x != nil && x.err == nil {
+		if x := d.owner.lookup(m.partition); x != nil && x.err == nil {
 			lag := int64(x.Log().End()) - m.end.Load()
 			l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: m.size.Load(), Lag: lag, Future: true})
 		}

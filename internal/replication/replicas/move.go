@@ -59,9 +59,9 @@ const (
 
 // move is a partition's move to another log directory.
 type move struct {
-	p    model.Partition
-	to   *disk
-	name string // Directory name of the future replica.
+	partition model.Partition
+	to        *disk
+	name      string // Directory name of the future replica.
 
 	cancelled atomic.Bool
 	abandoned atomic.Bool  // No goroutine is working on it any more.
@@ -159,17 +159,17 @@ func (r *Replicas) beginMove(p model.Partition, x *replica, to *disk) error {
 		return fmt.Errorf("%w: %w", partition.ErrOffline, err)
 	}
 	r.opts.Log.Info("moving partition to another log directory", "topic", p.Topic, "partition", p.Index, "from", x.disk.dir.Path(), "to", to.dir.Path())
-	r.enqueueMove(&move{p: x.ID, to: to, name: name})
+	r.enqueueMove(&move{partition: x.ID, to: to, name: name})
 	return nil
 }
 
 func (r *Replicas) enqueueMove(m *move) {
 	m.to.partitionCount.Add(1)
 	r.moves.Lock()
-	r.moves.copying[m.p] = m
+	r.moves.copying[m.partition] = m
 	r.moves.queue = append(r.moves.queue, m)
 	r.moves.Unlock()
-	if x := r.lookup(m.p); x != nil && x.err == nil {
+	if x := r.lookup(m.partition); x != nil && x.err == nil {
 		r.cleaner.stop(x.Partition) // Compaction does not resume until the move ends.
 	}
 	r.wakeMovers()
@@ -194,7 +194,7 @@ func (r *Replicas) activeMove(p model.Partition) *move {
 func (r *Replicas) awaitFinished(ctx context.Context, m *move, x *replica) error {
 	for {
 		r.moves.Lock()
-		before := r.moves.finishing[m.p]
+		before := r.moves.finishing[m.partition]
 		r.moves.Unlock()
 		if before == nil {
 			return nil
@@ -220,8 +220,8 @@ func (r *Replicas) cancelMove(m *move) {
 func (r *Replicas) forgetMove(m *move) {
 	r.moves.Lock()
 	defer r.moves.Unlock()
-	if r.moves.copying[m.p] == m {
-		delete(r.moves.copying, m.p)
+	if r.moves.copying[m.partition] == m {
+		delete(r.moves.copying, m.partition)
 	}
 }
 
@@ -274,7 +274,7 @@ var errCancelled = errors.New("replicas: move cancelled")
 func (r *Replicas) runMove(ctx context.Context, m *move) {
 	err := r.executeMove(ctx, m)
 	m.abandoned.Store(err != nil)
-	log := r.opts.Log.With("topic", m.p.Topic, "partition", m.p.Index, "to", m.to.dir.Path())
+	log := r.opts.Log.With("topic", m.partition.Topic, "partition", m.partition.Index, "to", m.to.dir.Path())
 	switch {
 	case err == nil:
 		log.Info("partition moved to another log directory")
@@ -291,7 +291,7 @@ func (r *Replicas) runMove(ctx context.Context, m *move) {
 		m.to.checkDiskError(err)
 		r.forgetMove(m)
 		// If the log itself is broken, the future replica may be the only data left.
-		if x := r.lookup(m.p); x == nil || x.err == nil && x.Err() == nil && m.to.failure() == nil {
+		if x := r.lookup(m.partition); x == nil || x.err == nil && x.Err() == nil && m.to.failure() == nil {
 			r.removeFutureReplica(m)
 		}
 	}
@@ -306,14 +306,14 @@ func (r *Replicas) removeFutureReplica(m *move) {
 }
 
 func (r *Replicas) executeMove(ctx context.Context, m *move) error {
-	x := r.lookup(m.p)
+	x := r.lookup(m.partition)
 	if x == nil || x.err != nil || x.disk == m.to {
 		return errCancelled
 	}
 	if m.cancelled.Load() {
 		return errCancelled
 	}
-	o := m.to.partitionOptions(m.p, x.Config(), commitlog.Options{Events: m.to.logEventHandler(m.p)})
+	o := m.to.partitionOptions(m.partition, x.Config(), commitlog.Options{Events: m.to.logEventHandler(m.partition)})
 	o.Dir = m.to.dir.LogPath(m.name)
 	f, err := partition.OpenFuture(x.Partition, o)
 	if err != nil {
@@ -355,7 +355,7 @@ func (r *Replicas) copyUntilCaughtUp(ctx context.Context, m *move, x *replica, f
 		if piece == 0 || m.to.dir.ReserveSpent() || m.to.dir.LowOnSpace() {
 			if piece > 0 && !logged {
 				logged = true
-				r.opts.Log.Warn("log directory move is waiting for disk space", "topic", m.p.Topic, "partition", m.p.Index, "dir", m.to.dir.Path())
+				r.opts.Log.Warn("log directory move is waiting for disk space", "topic", m.partition.Topic, "partition", m.partition.Index, "dir", m.to.dir.Path())
 			}
 			backoff.Sleep(ctx, moveRetry)
 			continue
@@ -429,43 +429,43 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 	if err := m.stopReason(ctx, x); err != nil {
 		return err
 	}
-	if r.lookup(m.p) != x {
+	if r.lookup(m.partition) != x {
 		return errCancelled
 	}
-	live := m.to.dir.LogPath(m.p.String())
-	err = f.Reopen(live, point, func() error { return m.to.dir.PromoteFuture(m.name, m.p, x.disk.id()) })
+	live := m.to.dir.LogPath(m.partition.String())
+	err = f.Reopen(live, point, func() error { return m.to.dir.PromoteFuture(m.name, m.partition, x.disk.id()) })
 	if err != nil {
 		return err
 	}
 	left, err := r.swapLogs(m, f, point)
 	if err != nil {
-		return errors.Join(err, m.to.dir.DemoteToFuture(m.p, m.name))
+		return errors.Join(err, m.to.dir.DemoteToFuture(m.partition, m.name))
 	}
 	y := &replica{Partition: x.Partition, id: x.id, disk: m.to}
 	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
-	r.put(m.p, y)
+	r.put(m.partition, y)
 	r.forgetMove(m)
 	m.from, m.oldLog = x.disk, left
 	r.moves.Lock()
-	r.moves.finishing[m.p] = m
+	r.moves.finishing[m.partition] = m
 	r.moves.Unlock()
 	m.from.partitionCount.Add(-1)
-	m.from.checkpoints.markStale(m.p)
+	m.from.checkpoints.markStale(m.partition)
 	m.to.retention.schedule(y.Partition)
-	m.to.trimmer.segmentRolled(m.p)
+	m.to.trimmer.segmentRolled(m.partition)
 	return nil
 }
 
 // swapLogs replaces the log with the future replica. Appends block while the remainder is copied. If producers outpace
 // the copying, the allowed remainder doubles.
 func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.RecoveryPoint) (left *commitlog.Log, err error) {
-	m.to.recoveryPoints.set(m.p, point)
+	m.to.recoveryPoints.set(m.partition, point)
 	err = m.to.recoveryPoints.write(false)
 	for atMost := moveStepBytes; err == nil && left == nil; atMost *= 2 {
 		left, err = f.Promote(min(atMost, math.MaxInt32))
 	}
 	if err != nil {
-		m.to.recoveryPoints.forget(m.p)
+		m.to.recoveryPoints.forget(m.partition)
 		f.Close()
 	}
 	return left, err
@@ -474,7 +474,7 @@ func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.Recove
 // finishMove makes the partition durable in its new directory, notifies the controller, and disposes of the old log
 // (steps 3 to 5). The old log is kept as long as any step fails.
 func (r *Replicas) finishMove(ctx context.Context, m *move) error {
-	y := r.lookup(m.p)
+	y := r.lookup(m.partition)
 	if y == nil || y.err != nil || y.disk != m.to {
 		return nil // The partition's topic was deleted.
 	}
@@ -490,18 +490,18 @@ func (r *Replicas) finishMove(ctx context.Context, m *move) error {
 	if err := errors.Join(m.to.recoveryPoints.take([]*replica{y}, 1), m.to.recoveryPoints.write(false)); err != nil {
 		return err
 	}
-	for r.opts.SendToController != nil && r.assignedDirOf(m.p) != m.to.id() {
+	for r.opts.SendToController != nil && r.assignedDirOf(m.partition) != m.to.id() {
 		if err := m.stopReason(ctx, y); err != nil {
 			return err
 		}
-		if r.reportDirAssignments(ctx); r.assignedDirOf(m.p) != m.to.id() {
+		if r.reportDirAssignments(ctx); r.assignedDirOf(m.partition) != m.to.id() {
 			backoff.Sleep(ctx, moveRetry)
 		}
 	}
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	r.retireOldLog(m)
-	return m.to.dir.ClearMovedFrom(m.p)
+	return m.to.dir.ClearMovedFrom(m.partition)
 }
 
 // assignedDirOf returns the log directory that the cluster metadata records for a partition.
@@ -518,12 +518,12 @@ func (r *Replicas) retireOldLog(m *move) {
 	if m.oldLog == nil {
 		return
 	}
-	if err := errors.Join(m.oldLog.Close(), m.from.renameForDeletion(m.p)); err != nil {
-		r.opts.Log.Error("cannot rename the old directory of a moved partition for deletion", "topic", m.p.Topic, "partition", m.p.Index, "err", err)
+	if err := errors.Join(m.oldLog.Close(), m.from.renameForDeletion(m.partition)); err != nil {
+		r.opts.Log.Error("cannot rename the old directory of a moved partition for deletion", "topic", m.partition.Topic, "partition", m.partition.Index, "err", err)
 		m.from.checkDiskError(err)
 	}
 	m.oldLog = nil
 	r.moves.Lock()
-	delete(r.moves.finishing, m.p)
+	delete(r.moves.finishing, m.partition)
 	r.moves.Unlock()
 }

@@ -13,8 +13,8 @@ type partitionQueue struct {
 }
 
 type queueEntry struct {
-	p  *partition.Partition
-	at int64 // Milliseconds since 1970.
+	partition *partition.Partition
+	at        int64 // Milliseconds since 1970.
 }
 
 // heapItems implements heap.Interface.
@@ -56,11 +56,11 @@ func (h *heapItems) Less(i, j int) bool { return h.list[i].at < h.list[j].at }
 
 func (h *heapItems) Swap(i, j int) {
 	h.list[i], h.list[j] = h.list[j], h.list[i]
-	h.index[h.list[i].p], h.index[h.list[j].p] = i, j
+	h.index[h.list[i].partition], h.index[h.list[j].partition] = i, j
 }
 
 func (h *heapItems) Push(x any) {
-	h.index[x.(queueEntry).p] = len(h.list)
+	h.index[x.(queueEntry).partition] = len(h.list)
 	h.list = append(h.list, x.(queueEntry))
 }
 
@@ -69,6 +69,6 @@ func (h *heapItems) Pop() any {
 	x := h.list[n]
 	h.list[n] = queueEntry{}
 	h.list = h.list[:n]
-	delete(h.index, x.p)
+	delete(h.index, x.partition)
 	return x
 }

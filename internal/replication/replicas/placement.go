@@ -39,8 +39,8 @@ func (r *Replicas) chooseDisk(p model.Partition) *disk {
 
 // plannedPlacement is the disk chosen for a partition that has not been created yet.
 type plannedPlacement struct {
-	disk *disk
-	at   time.Time
+	disk      *disk
+	plannedAt time.Time
 }
 
 // placementTTL is how long a plan lasts without its partition appearing in an image. After that the creation is assumed
@@ -103,7 +103,7 @@ func (r *Replicas) expirePlans() {
 	defer r.mu.Unlock()
 	now := r.opts.Now()
 	for p, x := range r.mu.plans {
-		if now.Sub(x.at) >= placementTTL {
+		if now.Sub(x.plannedAt) >= placementTTL {
 			r.unplanLocked(p)
 		}
 	}

@@ -40,7 +40,7 @@ func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
 // other. If every replica is that far apart, resync replaces a larger part of the log.
 type repairSource struct {
 	owner     *Replicas
-	x         *replica
+	replica   *replica
 	replicas  []model.NodeID
 	compacted bool
 	// diverged is set if a replica has a damaged range but is compacted too differently.
@@ -57,7 +57,7 @@ type divergence struct {
 func newRepairSource(r *Replicas, x *replica) *repairSource {
 	removedEnd, _ := x.Log().RemovedEnd() // A fetch reports the error.
 	return &repairSource{
-		owner: r, x: x, replicas: r.otherReplicas(x),
+		owner: r, replica: x, replicas: r.otherReplicas(x),
 		compacted: x.Config().Compact || removedEnd > 0 || r.CleanedEnd(x.ID) > 0,
 	}
 }
@@ -74,8 +74,8 @@ func (r *Replicas) otherReplicas(x *replica) []model.NodeID {
 }
 
 func (s *repairSource) own() (compaction, error) {
-	removedEnd, err := s.x.Log().RemovedEnd()
-	return compaction{removedEnd, max(removedEnd, s.owner.CleanedEnd(s.x.ID))}, err
+	removedEnd, err := s.replica.Log().RemovedEnd()
+	return compaction{removedEnd, max(removedEnd, s.owner.CleanedEnd(s.replica.ID))}, err
 }
 
 // fetch implements [commitlog.RepairOptions.Fetch] with the first replica that has the records.
@@ -100,9 +100,9 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		}
 		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
 	}
-	if log := s.x.Log(); deletedBelow > from && from <= log.Start() {
+	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() {
 		// Retention has deleted these records on every other replica, so they go here as well.
-		s.x.disk.recoveryPoints.markGrown(s.x.Partition)
+		s.replica.disk.recoveryPoints.markGrown(s.replica.Partition)
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}
 	return commitlog.Replacement{}, errors.Join(errs...)
@@ -123,11 +123,11 @@ func lacksTombstones(a, b compaction, from, to model.Offset) bool {
 // cleaner has to look at them again, and they may lack tombstones.
 func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
 	own, err := s.own()
-	if cleaned := max(from, theirs.cleanedEnd); err == nil && cleaned < s.owner.CleanedEnd(s.x.ID) {
-		err = s.x.disk.setCleanedOffset(s.x.Partition, cleaned)
+	if cleaned := max(from, theirs.cleanedEnd); err == nil && cleaned < s.owner.CleanedEnd(s.replica.ID) {
+		err = s.replica.disk.setCleanedOffset(s.replica.Partition, cleaned)
 	}
 	if removed := min(to, theirs.removedEnd); err == nil && removed > max(from, own.removedEnd) {
-		err = s.x.Log().SetRemovedEnd(removed)
+		err = s.replica.Log().SetRemovedEnd(removed)
 	}
 	return err
 }
@@ -136,7 +136,7 @@ func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
 // concern. The order keeps the log correct if it is interrupted: deleted records go before
 // their tombstones do, and tombstones come back before the records that they delete.
 func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) error {
-	d, log := s.diverged, s.x.Log()
+	d, log := s.diverged, s.replica.Log()
 	own, err := s.own()
 	if err != nil {
 		return err
@@ -163,7 +163,7 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 // fetchFrom fetches from one replica. Kafka and earlier releases treat the request as that of
 // a consumer: they neither verify the batches nor report how far they have compacted.
 func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
-	p, err := s.owner.fetchForRepair(ctx, node, s.x.id, s.x.ID.Index, from, repairBytes)
+	p, err := s.owner.fetchForRepair(ctx, node, s.replica.id, s.replica.ID.Index, from, repairBytes)
 	if err != nil {
 		return got, theirs, err
 	}

@@ -356,9 +356,9 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 
 // newPartition is a partition to create on a disk.
 type newPartition struct {
-	disk *disk
-	p    model.Partition
-	id   model.TopicID
+	disk      *disk
+	partition model.Partition
+	id        model.TopicID
 }
 
 // applyTopicChange applies the changes of one topic and returns the partitions to create.
@@ -408,17 +408,17 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 		for _, m := range some {
 			err := d.failure()
 			if err == nil {
-				err = d.prepareNew(m.p)
+				err = d.prepareNew(m.partition)
 			}
 			if err == nil {
-				err = d.dir.CreateLog(m.p, m.id, each)
+				err = d.dir.CreateLog(m.partition, m.id, each)
 			}
 			if err != nil {
-				r.creationFailed(d, m.p, m.id, err)
+				r.creationFailed(d, m.partition, m.id, err)
 				continue
 			}
-			r.open(image, d, m.p, m.id, false)
-			if r.assignedDirOf(m.p) != d.id() {
+			r.open(image, d, m.partition, m.id, false)
+			if r.assignedDirOf(m.partition) != d.id() {
 				r.wakeDirReporter()
 			}
 		}

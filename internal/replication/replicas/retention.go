@@ -98,7 +98,7 @@ func (r *retention) takeDue(now time.Time, atMost int) (due []*partition.Partiti
 		r.mu.checking = slices.Collect(maps.Keys(r.mu.touched))
 		clear(r.mu.touched)
 		for q, ok := r.mu.due.takeFirst(now.UnixMilli()); ok; q, ok = r.mu.due.takeFirst(now.UnixMilli()) {
-			r.mu.checking = append(r.mu.checking, q.p)
+			r.mu.checking = append(r.mu.checking, q.partition)
 		}
 	}
 	n := min(atMost, len(r.mu.checking))

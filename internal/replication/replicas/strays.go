@@ -22,7 +22,7 @@ var errStrays = errors.New("the metadata log does not know the topics")
 // strayClaim is a stray log and the partition to restore it to.
 type strayClaim struct {
 	foundLog
-	p model.Partition
+	partition model.Partition
 	// displaces are the directories that now have the partition's name but hold none of its records.
 	displaces []foundLog
 	mark      commitlog.RecoveryPoint // Recovery point of the log in its current state.
@@ -39,11 +39,11 @@ func (r *Replicas) restoreStrays(image *metadata.Image, assigned map[model.Parti
 	r.readClaims(image, claims)
 	best := map[model.Partition]*strayClaim{}
 	for _, c := range claims {
-		switch b := best[c.p]; {
+		switch b := best[c.partition]; {
 		case c.err != nil:
 			r.opts.Log.Error("cannot read stray log", "dir", c.path(), "err", c.err)
 		case b == nil || b.mark.Offset < c.mark.Offset:
-			best[c.p] = c
+			best[c.partition] = c
 		}
 	}
 	for _, d := range r.disks {
@@ -107,7 +107,7 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 			continue
 		}
 		if !slices.ContainsFunc(live[p], func(o foundLog) bool { return o.mayHoldRecords(id) }) {
-			claims = append(claims, &strayClaim{foundLog: f, p: p, displaces: live[p]})
+			claims = append(claims, &strayClaim{foundLog: f, partition: p, displaces: live[p]})
 		}
 	}
 	return claims
@@ -147,13 +147,13 @@ func (r *Replicas) readClaims(image *metadata.Image, claims []*strayClaim) {
 // readClaim takes a recovery point for a stray log. Without one it would be treated as newly created, and so as
 // free of compaction gaps.
 func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
-	cfg, err := r.topicConfig(image, c.p.Topic)
+	cfg, err := r.topicConfig(image, c.partition.Topic)
 	if err != nil {
 		return err
 	}
 	x, err := partition.Open(partition.Options{
-		FS: c.disk.dir.FS(), Dir: c.path(), ID: c.p, Self: r.opts.Self, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration,
-		Log: commitlog.Options{WrittenByKafka: true, Events: c.disk.logEventHandler(c.p)},
+		FS: c.disk.dir.FS(), Dir: c.path(), ID: c.partition, Self: r.opts.Self, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration,
+		Log: commitlog.Options{WrittenByKafka: true, Events: c.disk.logEventHandler(c.partition)},
 	})
 	if err != nil {
 		return err
@@ -191,11 +191,11 @@ func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 		}
 	}
 	for _, c := range mine {
-		if err := d.dir.RestoreLogName(c.Name, c.p, d.owner.opts.Random); err != nil {
+		if err := d.dir.RestoreLogName(c.Name, c.partition, d.owner.opts.Random); err != nil {
 			log.Error("cannot restore stray log", "dir", c.path(), "err", err)
 			continue
 		}
-		log.Warn("restored stray log, which belongs to a topic again", "topic", c.p.Topic, "partition", c.p.Index, "dir", c.path())
+		log.Warn("restored stray log, which belongs to a topic again", "topic", c.partition.Topic, "partition", c.partition.Index, "dir", c.path())
 	}
 	d.failUnlessTransient("take back", d.dir.SyncEntries())
 }

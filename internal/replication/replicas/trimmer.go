@@ -387,7 +387,7 @@ func (t *trimmer) dropOldest() (dropped, pending bool) {
 		if !ok {
 			return false, len(waiting) > 0
 		}
-		x := t.disk.replicaOf(q.p)
+		x := t.disk.replicaOf(q.partition)
 		if x == nil {
 			continue // The replica is no longer on this disk.
 		}

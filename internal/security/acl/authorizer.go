@@ -37,7 +37,7 @@ func (j *Authorizer) authorize(client Client, o Operation, t ResourceType, name 
 	if j.isSuper(client.User) {
 		return Decision{Allowed: true}
 	}
-	s := search{who: client, operation: o}
+	s := search{client: client, operation: o}
 	if l := j.ACLs; l != nil {
 		if withLiteral {
 			s.checkResource(l.literalACLs(t, name))
@@ -90,7 +90,7 @@ func (j *Authorizer) AuthorizeAny(client Client, o Operation, t ResourceType) bo
 		if r.kind != t {
 			break
 		}
-		s := search{who: client, operation: o}
+		s := search{client: client, operation: o}
 		if s.checkResource(r); s.allow != nil && s.deny == nil && j.authorize(client, o, t, r.name, r.pattern == Literal).Allowed {
 			return true
 		}
@@ -134,7 +134,7 @@ func commonPrefixLen(a, b string) int {
 
 // search collects the ACLs that match one authorization request.
 type search struct {
-	who         Client
+	client      Client
 	operation   Operation
 	allow, deny *entry
 	hasACL      bool // The resource has an ACL, for any principal.
@@ -146,8 +146,8 @@ func (s *search) checkResource(r *resource) {
 		return
 	}
 	s.hasACL = true
-	s.checkUser(r.entries, s.who.User)
-	if s.who.User != Wildcard {
+	s.checkUser(r.entries, s.client.User)
+	if s.client.User != Wildcard {
 		s.checkUser(r.entries, Wildcard)
 	}
 }
@@ -158,7 +158,7 @@ func (s *search) checkUser(acls []*entry, user string) {
 		if compareUser(e.Principal, user) != 0 {
 			return
 		}
-		if !e.covers(s.operation) || e.Host != Wildcard && !e.network.Contains(s.who.Host) {
+		if !e.covers(s.operation) || e.Host != Wildcard && !e.network.Contains(s.client.Host) {
 			continue
 		}
 		switch {

@@ -13,8 +13,8 @@ const Bearer = "OAUTHBEARER"
 
 // bearer is the state of an OAUTHBEARER exchange.
 type bearer struct {
-	rejected bool // The client was sent an error and must acknowledge it.
-	until    time.Time
+	rejected  bool // The client was sent an error and must acknowledge it.
+	expiresAt time.Time
 }
 
 var errNotBearer = errors.New("authn: invalid OAUTHBEARER message")
@@ -37,7 +37,7 @@ func (d *Exchange) bearerNext(message []byte) (response []byte, done bool, err e
 		d.bearer.rejected, d.cause = true, fmt.Errorf("%.500s", err.Error()) // The error may quote unauthenticated input of any length.
 		return []byte(`{"status":"invalid_token"}`), false, nil
 	}
-	d.user, d.bearer.until = user, until
+	d.user, d.bearer.expiresAt = user, until
 	return nil, true, nil
 }
 
@@ -64,7 +64,7 @@ func readBearer(message []byte) (token, authzID string, err error) {
 }
 
 // Expiry returns when the client's credential expires, or zero if it never does.
-func (d *Exchange) Expiry() time.Time { return d.bearer.until }
+func (d *Exchange) Expiry() time.Time { return d.bearer.expiresAt }
 
 // ByToken reports whether the client authenticated with a delegation token rather than a password.
 func (d *Exchange) ByToken() bool { return d.scram != nil && d.scram.isToken }

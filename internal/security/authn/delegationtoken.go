@@ -31,7 +31,7 @@ func (d *Exchange) tokenKeys(id string) Keys {
 	if err != nil {
 		return k
 	}
-	d.owner, d.bearer.until = owner, until
+	d.owner, d.bearer.expiresAt = owner, until
 	k.StoredKey, k.ServerKey = DeriveKeys(of, salted)
 	return k
 }

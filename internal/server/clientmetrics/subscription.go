@@ -33,7 +33,7 @@ type Subscription struct {
 
 // selector is one condition: all have to hold.
 type selector struct {
-	of      func(*Identity) string
+	valueOf func(*Identity) string
 	pattern *regexp.Regexp
 }
 
@@ -104,7 +104,7 @@ func splitList(text string) []string {
 // matches reports whether a subscription applies to a client.
 func (s *Subscription) matches(i *Identity) bool {
 	for _, x := range s.match {
-		if v := x.of(i); v == "" || !x.pattern.MatchString(v) {
+		if v := x.valueOf(i); v == "" || !x.pattern.MatchString(v) {
 			return false
 		}
 	}

@@ -40,9 +40,9 @@ type software struct{ name, version string }
 // seriesKey identifies a series. Values and distributions with the same name share one, because both are a sum and
 // a count and are exported under one name.
 type seriesKey struct {
-	metric string
-	delta  bool
-	of     software
+	metric   string
+	delta    bool
+	software software
 }
 
 type series struct {
@@ -191,7 +191,7 @@ func (t *Totals) All(now time.Time) []Total {
 	t.expire(now)
 	out := make([]Total, 0, len(t.series))
 	for k, s := range t.series {
-		out = append(out, Total{k.metric, k.of.name, k.of.version, s.kind(k.delta), s.sum, s.count, s.recentMax(now)})
+		out = append(out, Total{k.metric, k.software.name, k.software.version, s.kind(k.delta), s.sum, s.count, s.recentMax(now)})
 	}
 	slices.SortFunc(out, func(a, b Total) int {
 		return cmp.Or(

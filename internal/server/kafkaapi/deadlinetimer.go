@@ -10,14 +10,14 @@ import (
 // deadlineTimer wakes a delayed response at its deadline. It is reused, so a late timer may cause a spurious Poll of a
 // later response.
 type deadlineTimer struct {
-	timer *time.Timer
-	a     atomic.Pointer[listener.Response]
+	timer    *time.Timer
+	response atomic.Pointer[listener.Response]
 }
 
 func (t *deadlineTimer) set(d time.Duration, a *listener.Response) {
-	t.a.Store(a)
+	t.response.Store(a)
 	if t.timer == nil {
-		t.timer = time.AfterFunc(d, func() { t.a.Load().Wake() })
+		t.timer = time.AfterFunc(d, func() { t.response.Load().Wake() })
 		return
 	}
 	t.timer.Reset(d)

@@ -15,13 +15,13 @@ func (s *session) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
 	parts := s.byShard(c, acl.Delete, len(q.GroupsNames), func(i int) (string, *int16) { return q.GroupsNames[i], &r.Results[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewDeleteGroupsRequest()
-		for _, at := range parts[i].at {
+		for _, at := range parts[i].groupIndexes {
 			one.GroupsNames = append(one.GroupsNames, q.GroupsNames[at])
 		}
 		parts[i].in = s.groupInput(c, one)
 	}
 	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
-		for n, at := range p.at {
+		for n, at := range p.groupIndexes {
 			if r.Results[at].ErrorCode = int16(e); e == wire.None {
 				r.Results[at] = got.(*wire.DeleteGroupsResponse).Results[n]
 			}

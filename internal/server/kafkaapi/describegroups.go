@@ -15,14 +15,14 @@ func (s *session) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
 	parts := s.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewDescribeGroupsRequest()
-		for _, at := range parts[i].at {
+		for _, at := range parts[i].groupIndexes {
 			one.Groups = append(one.Groups, q.Groups[at])
 		}
 		parts[i].in = s.groupInput(c, one)
 	}
 	rights := s.groupOperations(c)
 	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
-		for n, at := range p.at {
+		for n, at := range p.groupIndexes {
 			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
 				continue
 			}
@@ -51,14 +51,14 @@ func (s *session) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRe
 	parts := s.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewConsumerGroupDescribeRequest()
-		for _, at := range parts[i].at {
+		for _, at := range parts[i].groupIndexes {
 			one.GroupIDs = append(one.GroupIDs, q.GroupIDs[at])
 		}
 		parts[i].in = s.groupInput(c, one)
 	}
 	rights, sees := s.groupOperations(c), s.topicFilter(c)
 	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
-		for n, at := range p.at {
+		for n, at := range p.groupIndexes {
 			if r.Groups[at].ErrorCode = int16(e); e != wire.None {
 				continue
 			}

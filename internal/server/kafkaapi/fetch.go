@@ -511,7 +511,7 @@ func (f *fetchOp) send() {
 func (f *fetchOp) charge(now time.Time) {
 	s, c := f.session, &f.call
 	s.chargeTime(c, now)
-	if f.follower.ID != model.NoNode || !s.throttle.fetch.on.Load() {
+	if f.follower.ID != model.NoNode || !s.throttle.fetch.enabled.Load() {
 		return
 	}
 	size := float64(f.size())

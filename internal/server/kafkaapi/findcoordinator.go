@@ -13,9 +13,9 @@ import (
 
 // coordinatorLocation is a coordinator's location, or an error code.
 type coordinatorLocation struct {
-	code wire.ErrorCode
-	node model.NodeID
-	at   Address
+	code    wire.ErrorCode
+	node    model.NodeID
+	address Address
 }
 
 // findCoordinator returns the coordinator for each key. The first request creates the coordinator's internal topic.
@@ -27,13 +27,13 @@ func (s *session) findCoordinator(c *call, q *wire.FindCoordinatorRequest) wire.
 		if f.code != wire.None {
 			message = f.code.Message()
 		}
-		r.ErrorCode, r.ErrorMessage, r.NodeID, r.Host, r.Port = int16(f.code), &message, int32(f.node), f.at.Host, f.at.Port
+		r.ErrorCode, r.ErrorMessage, r.NodeID, r.Host, r.Port = int16(f.code), &message, int32(f.node), f.address.Host, f.address.Port
 		return r
 	}
 	for _, key := range q.CoordinatorKeys {
 		f := s.coordinatorOf(c, q.KeyType, key)
 		x := wire.Extend(&r.Coordinators)
-		x.Key, x.ErrorCode, x.NodeID, x.Host, x.Port = key, int16(f.code), int32(f.node), f.at.Host, f.at.Port
+		x.Key, x.ErrorCode, x.NodeID, x.Host, x.Port = key, int16(f.code), int32(f.node), f.address.Host, f.address.Port
 		if q.KeyType < groupCoordinator || q.KeyType > shareCoordinator || f.code == wire.ClusterAuthorizationFailed {
 			x.ErrorMessage = new(f.code.Message())
 		}
@@ -49,7 +49,7 @@ const (
 )
 
 func noCoordinator(e wire.ErrorCode) coordinatorLocation {
-	return coordinatorLocation{code: e, node: model.NoNode, at: Address{Port: -1}}
+	return coordinatorLocation{code: e, node: model.NoNode, address: Address{Port: -1}}
 }
 
 func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLocation {
@@ -82,7 +82,7 @@ func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLo
 	if !ok {
 		return noCoordinator(wire.CoordinatorNotAvailable)
 	}
-	return coordinatorLocation{node: leader, at: at}
+	return coordinatorLocation{node: leader, address: at}
 }
 
 // sharePartition reports whether a key is group:topic-id:partition (KIP-932).

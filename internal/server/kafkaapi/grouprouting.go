@@ -43,9 +43,9 @@ func (s *session) submitToGroup(c *call, id string, body wire.Request, rejected 
 
 // shardPart is the share of one shard in a request of several groups.
 type shardPart struct {
-	shard int32
-	at    []int // The indexes of this shard's groups in the request.
-	in    any
+	shard        int32
+	groupIndexes []int // The indexes of this shard's groups in the request.
+	in           any
 }
 
 // byShard partitions a request's groups by shard. It leaves out unauthorized groups, whose error it sets, and all
@@ -66,7 +66,7 @@ func (s *session) byShard(c *call, o acl.Operation, n int, group func(i int) (id
 		if isNew {
 			parts = append(parts, shardPart{shard: shard})
 		}
-		parts[at].at = append(parts[at].at, i)
+		parts[at].groupIndexes = append(parts[at].groupIndexes, i)
 	}
 	return parts
 }

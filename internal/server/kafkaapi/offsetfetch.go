@@ -92,13 +92,13 @@ func (s *session) offsetFetches(c *call, q *wire.OffsetFetchRequest) {
 	for i := range parts {
 		one := wire.NewOffsetFetchRequest()
 		one.RequireStable = q.RequireStable
-		for _, at := range parts[i].at {
+		for _, at := range parts[i].groupIndexes {
 			one.Groups = append(one.Groups, q.Groups[at])
 		}
 		parts[i].in = s.groupInput(c, one)
 	}
 	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
-		for n, at := range p.at {
+		for n, at := range p.groupIndexes {
 			if r.Groups[at].ErrorCode = int16(e); e == wire.None {
 				r.Groups[at] = got.(*wire.OffsetFetchResponse).Groups[n]
 			}

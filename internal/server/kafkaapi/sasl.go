@@ -27,15 +27,15 @@ var errUnknownClient = errors.New("api: the client has not authenticated")
 
 // saslState is a connection's SASL authentication state. Only Handle uses it.
 type saslState struct {
-	settings      *config.SASL
-	users         authn.Users
-	began         time.Time
-	mechanism     string          // The mechanism of the last SASL handshake.
-	exchange      *authn.Exchange // Nil unless a SASL exchange is in progress.
-	authenticated bool
-	until         time.Time // When the client must re-authenticate; zero means never.
-	failed        bool      // The next request ends the connection.
-	rawToken      bool      // The next frame is a raw SASL token, not a request.
+	settings         *config.SASL
+	users            authn.Users
+	began            time.Time
+	mechanism        string          // The mechanism of the last SASL handshake.
+	exchange         *authn.Exchange // Nil unless a SASL exchange is in progress.
+	authenticated    bool
+	reauthenticateBy time.Time // When the client must re-authenticate; zero means never.
+	failed           bool      // The next request ends the connection.
+	rawToken         bool      // The next frame is a raw SASL token, not a request.
 	// sentVersions says that an ApiVersions request has succeeded.
 	sentVersions bool
 }
@@ -132,14 +132,14 @@ func (l *saslState) admits(k wire.Key, now time.Time) bool {
 	case k == wire.ApiVersionsKey, k == wire.SaslHandshakeKey, k == wire.SaslAuthenticateKey:
 		return true
 	}
-	return l.authenticated && (l.until.IsZero() || now.Before(l.until))
+	return l.authenticated && (l.reauthenticateBy.IsZero() || now.Before(l.reauthenticateBy))
 }
 
 // saslHandshake starts SASL authentication. An authenticated client may re-authenticate if its session has a
 // lifetime (KIP-368).
 func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Response {
 	r, l := wire.NewSaslHandshakeResponse(), s.sasl
-	if l == nil || l.authenticated && l.until.IsZero() {
+	if l == nil || l.authenticated && l.reauthenticateBy.IsZero() {
 		r.ErrorCode = int16(wire.IllegalSaslState)
 		return r
 	}
@@ -216,13 +216,13 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 		s.conn.LimitUnauthenticated(0, 0)
 	}
 	s.byToken, l.exchange = l.exchange.ByToken(), nil // A client that re-authenticates with a token must not create tokens.
-	l.until = time.Time{}
+	l.reauthenticateBy = time.Time{}
 	lifetime := l.settings.SessionLifetime[l.mechanism]
 	if left := ends.Sub(s.opts.Now()); !ends.IsZero() && (lifetime <= 0 || left < lifetime) {
 		lifetime = max(left, time.Millisecond)
 	}
 	if lifetime > 0 {
-		l.until = s.opts.Now().Add(lifetime)
+		l.reauthenticateBy = s.opts.Now().Add(lifetime)
 		if c.Version >= 1 { // Older clients do not learn the lifetime, and reconnect.
 			r.SessionLifetimeMs = lifetime.Milliseconds()
 		}

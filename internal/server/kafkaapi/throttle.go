@@ -30,9 +30,9 @@ type throttle struct {
 
 // meter is a quota.Meter that is safe for concurrent use.
 type meter struct {
-	on atomic.Bool // Whether any quota is set. Usually none is, and that case must cost nothing.
-	mu sync.Mutex
-	m  *quota.Meter
+	enabled atomic.Bool // Whether any quota is set. Usually none is, and that case must cost nothing.
+	mu      sync.Mutex
+	rates   *quota.Meter
 	throttled
 }
 
@@ -50,8 +50,8 @@ func (t *throttled) count(wait time.Duration) {
 func (t *throttle) init(cfg *config.Broker, now time.Time) {
 	t.end = -1
 	w := quota.Window{Samples: cfg.QuotaSamples, Length: cfg.QuotaSample}
-	t.produce.m, t.fetch.m, t.request.m = quota.NewMeter(quota.Produce, w, now), quota.NewMeter(quota.Fetch, w, now), quota.NewMeter(quota.Request, w, now)
-	t.mutation.m = quota.NewMutations(quota.Window{Samples: cfg.MutationSamples, Length: cfg.MutationSample}, now)
+	t.produce.rates, t.fetch.rates, t.request.rates = quota.NewMeter(quota.Produce, w, now), quota.NewMeter(quota.Fetch, w, now), quota.NewMeter(quota.Request, w, now)
+	t.mutation.buckets = quota.NewMutations(quota.Window{Samples: cfg.MutationSamples, Length: cfg.MutationSample}, now)
 }
 
 // set applies an image's quotas, unless a newer image was already applied.
@@ -65,24 +65,24 @@ func (t *throttle) set(image *metadata.Image) {
 	for kind, m := range map[quota.Kind]*meter{quota.Produce: &t.produce, quota.Fetch: &t.fetch, quota.Request: &t.request} {
 		l := image.Limits(kind)
 		m.mu.Lock()
-		m.m.SetLimits(l)
+		m.rates.SetLimits(l)
 		m.mu.Unlock()
-		m.on.Store(!l.None())
+		m.enabled.Store(!l.None())
 	}
 	l := image.Limits(quota.Mutation)
 	t.mutation.mu.Lock()
-	t.mutation.m.SetLimits(l)
+	t.mutation.buckets.SetLimits(l)
 	t.mutation.mu.Unlock()
-	t.mutation.on.Store(!l.None())
+	t.mutation.enabled.Store(!l.None())
 }
 
 // charge records a client's usage and returns its throttle time.
 func (m *meter) charge(now time.Time, user, client string, v float64) time.Duration {
-	if !m.on.Load() {
+	if !m.enabled.Load() {
 		return 0
 	}
 	m.mu.Lock()
-	wait := m.m.Charge(now, user, client, v)
+	wait := m.rates.Charge(now, user, client, v)
 	m.mu.Unlock()
 	m.count(wait)
 	return wait
@@ -91,18 +91,18 @@ func (m *meter) charge(now time.Time, user, client string, v float64) time.Durat
 // refund takes back what was charged and then not given.
 func (m *meter) refund(now time.Time, user, client string, v float64) {
 	m.mu.Lock()
-	m.m.Record(now, user, client, -v)
+	m.rates.Record(now, user, client, -v)
 	m.mu.Unlock()
 }
 
 // maxPerRequest caps n at what a client can use at once without certainly being throttled.
 func (m *meter) maxPerRequest(user, client string, n int) int {
-	if !m.on.Load() {
+	if !m.enabled.Load() {
 		return n
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if most, limited := m.m.MaxPerRequest(user, client); limited && most < float64(n) {
+	if most, limited := m.rates.MaxPerRequest(user, client); limited && most < float64(n) {
 		return int(most)
 	}
 	return n
@@ -111,36 +111,36 @@ func (m *meter) maxPerRequest(user, client string, n int) int {
 func (m *meter) clients() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.m.Clients()
+	return m.rates.Clients()
 }
 
 // mutationMeter is the same for mutations.
 type mutationMeter struct {
-	on atomic.Bool
-	mu sync.Mutex
-	m  *quota.Mutations
+	enabled atomic.Bool
+	mu      sync.Mutex
+	buckets *quota.Mutations
 	throttled
 }
 
 func (m *mutationMeter) charge(now time.Time, user, client string, n int, strict bool) (wait time.Duration, rejected bool) {
-	if !m.on.Load() {
+	if !m.enabled.Load() {
 		return 0, false
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.m.Charge(now, user, client, float64(n), strict)
+	return m.buckets.Charge(now, user, client, float64(n), strict)
 }
 
 func (m *mutationMeter) clients() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.m.Clients()
+	return m.buckets.Clients()
 }
 
 // quotaClientID returns a copy of the client ID for charging quotas after the frame is released, or "" if no quota needs
 // it.
 func (s *session) quotaClientID(client string) string {
-	if !s.throttle.fetch.on.Load() && !s.throttle.request.on.Load() {
+	if !s.throttle.fetch.enabled.Load() && !s.throttle.request.enabled.Load() {
 		return ""
 	}
 	if s.client != client {
@@ -167,7 +167,7 @@ func (s *session) chargeProduce(c *call) {
 
 // chargeTime charges a request's processing time to the request quota.
 func (s *session) chargeTime(c *call, now time.Time) {
-	if s.throttle.request.on.Load() && !c.quotaExempt && (c.envelope != nil || !s.isNode()) {
+	if s.throttle.request.enabled.Load() && !c.quotaExempt && (c.envelope != nil || !s.isNode()) {
 		c.mute(s.throttle.request.charge(now, c.user, c.client, percent(c.processing(now))))
 	}
 }

@@ -29,7 +29,7 @@ func (a *API) WriteMarker(p model.Partition, m partition.Marker, done func(error
 		done(err)
 		return
 	}
-	w := &commitWait{replica: replica, at: at, done: done}
+	w := &commitWait{replica: replica, appended: at, done: done}
 	w.Wake()
 }
 
@@ -53,21 +53,21 @@ func (a *API) writeOffsetMarker(shard int32, m partition.Marker, done func(error
 
 // commitWait calls done once what was appended is committed, or never will be.
 type commitWait struct {
-	replica *partition.Partition
-	at      partition.Appended
-	mu      sync.Mutex
-	done    func(error) // Nil once it was called.
+	replica  *partition.Partition
+	appended partition.Appended
+	mu       sync.Mutex
+	done     func(error) // Nil once it was called.
 }
 
 // Wake looks at the partition. See [partition.Waker].
 func (w *commitWait) Wake() {
 	for {
-		ok, err := w.replica.Acknowledged(w.at.End, w.at.Epoch)
+		ok, err := w.replica.Acknowledged(w.appended.End, w.appended.Epoch)
 		if ok || err != nil {
 			w.finish(err)
 			return
 		}
-		if w.replica.AwaitCommitted(w.at.End, w.at.Epoch, w) {
+		if w.replica.AwaitCommitted(w.appended.End, w.appended.Epoch, w) {
 			return
 		}
 	}

@@ -127,8 +127,8 @@ type pool struct {
 }
 
 type budgetWaiter struct {
-	c       *claim
-	n       int
+	claim   *claim
+	bytes   int
 	granted chan struct{}
 }
 
@@ -171,7 +171,7 @@ func (p *pool) grantLocked() {
 	for _, q := range [...]*[]*budgetWaiter{&p.mu.growing, &p.mu.waiting} {
 		for len(*q) > 0 {
 			t := (*q)[0]
-			if !p.takeLocked(t.c, t.n) {
+			if !p.takeLocked(t.claim, t.bytes) {
 				return
 			}
 			*q = slices.Delete(*q, 0, 1)

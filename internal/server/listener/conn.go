@@ -371,10 +371,10 @@ func (c *Conn) sendCoalesced() error {
 func (c *Conn) sendLarge(a *Response) error {
 	at := 0
 	for _, p := range a.views {
-		if err := c.sendPiece(a.out[at:p.at]); err != nil {
+		if err := c.sendPiece(a.out[at:p.position]); err != nil {
 			return err
 		}
-		at = p.at
+		at = p.position
 		if p.view.Size() == 0 {
 			continue
 		}

@@ -48,8 +48,8 @@ const (
 )
 
 type insertedView struct {
-	at   int // The view is sent before out[at].
-	view View
+	position int // The view is sent before out[position].
+	view     View
 }
 
 // Buffer returns an empty slice to append the response to, including the size prefix (see [Response.Send]). It is

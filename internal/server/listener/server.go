@@ -78,7 +78,7 @@ type Server struct {
 		listeners []net.Listener
 		stopped   bool
 	}
-	halt    chan struct{}  // Closed by Stop.
+	stopCh  chan struct{}  // Closed by Stop.
 	running sync.WaitGroup // Counts the open connections.
 	// descriptors is the lowest file descriptor that connections may not use.
 	descriptors uintptr
@@ -93,7 +93,7 @@ func NewServer(opts Options) *Server {
 	if opts.Gate == nil {
 		opts.Gate = NewGate(quota.Window{Samples: 1, Length: time.Second}, NoLimits())
 	}
-	s := &Server{opts: opts, halt: make(chan struct{}), descriptors: descriptorLimit()}
+	s := &Server{opts: opts, stopCh: make(chan struct{}), descriptors: descriptorLimit()}
 	s.mu.conns, s.mu.delayed = map[*Conn]struct{}{}, map[net.Conn]*time.Timer{}
 	return s
 }
@@ -138,7 +138,7 @@ func (s *Server) Admit(nc net.Conn) {
 	s.tune(nc)
 	from := addressOf(nc.RemoteAddr())
 	endWait := s.stats.beginAcceptWait()
-	v := s.opts.Gate.enter(s.opts.Name, from, s.halt)
+	v := s.opts.Gate.enter(s.opts.Name, from, s.stopCh)
 	endWait()
 	if !v.admitted {
 		s.reject(nc, v.wait)
@@ -231,7 +231,7 @@ func (s *Server) tune(nc net.Conn) {
 func (s *Server) Stop(ctx context.Context) {
 	s.mu.Lock()
 	if !s.mu.stopped {
-		close(s.halt)
+		close(s.stopCh)
 	}
 	s.mu.stopped = true
 	for _, l := range s.mu.listeners {

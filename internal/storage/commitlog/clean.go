@@ -485,7 +485,7 @@ func (p *cleanPass) cleanGroup(ctx context.Context, group []*segment) error {
 		return errors.Join(err, w.discard())
 	}
 	p.result.Replaced += len(group)
-	p.result.Freed += sizeOf(group) - w.s.size
+	p.result.Freed += sizeOf(group) - w.segment.size
 	return nil
 }
 
@@ -528,7 +528,7 @@ func (p *cleanPass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment
 		size := p.reader.pos - pos
 		p.result.BytesRead += size
 		w.unread -= size
-		out, same, err := p.filterBatch(b, p.maxSegmentBytes-w.s.size-w.unread)
+		out, same, err := p.filterBatch(b, p.maxSegmentBytes-w.segment.size-w.unread)
 		if err != nil {
 			return true, &Damage{FileName(s.base, logSuffix), pos, err}
 		}

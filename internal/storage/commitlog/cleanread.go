@@ -20,12 +20,12 @@ type cleanReader struct {
 	buf []byte // A larger batch is read into big.
 	big []byte
 
-	file       *handle
-	name       string
-	base, next model.Offset // The segment's base offset; the lowest offset allowed for the next batch.
-	pos, end   int64        // The position of the next batch; the end of the segment.
-	at         int64        // The file position of buf.
-	filled     int
+	file        *handle
+	name        string
+	base, next  model.Offset // The segment's base offset; the lowest offset allowed for the next batch.
+	pos, end    int64        // The position of the next batch; the end of the segment.
+	bufPosition int64        // The file position of buf.
+	filled      int
 	// unpaced is how many bytes were read from the file since the last call of throttle.
 	unpaced int
 	// legacy is set if the last batch was converted from a legacy message format.
@@ -36,7 +36,7 @@ type cleanReader struct {
 func (r *cleanReader) open(h *handle, base model.Offset, pos, size int64) {
 	r.file, r.name = h, FileName(base, logSuffix)
 	r.base, r.next, r.pos, r.end = base, base, pos, size
-	r.at, r.filled, r.big = pos, 0, nil
+	r.bufPosition, r.filled, r.big = pos, 0, nil
 }
 
 // more reports whether there is another batch.
@@ -98,11 +98,11 @@ func (r *cleanReader) size() (int, error) {
 
 // bytes returns n bytes at pos. n must not exceed the buffer size.
 func (r *cleanReader) bytes(n int) ([]byte, error) {
-	if r.pos+int64(n) > r.at+int64(r.filled) {
+	if r.pos+int64(n) > r.bufPosition+int64(r.filled) {
 		r.filled = copy(r.buf, r.rest())
-		r.at = r.pos
-		to := min(int64(max(n, r.filled+cleanReadSize)), int64(len(r.buf)), r.end-r.at)
-		got, err := r.readAt(r.buf[r.filled:to], r.at+int64(r.filled))
+		r.bufPosition = r.pos
+		to := min(int64(max(n, r.filled+cleanReadSize)), int64(len(r.buf)), r.end-r.bufPosition)
+		got, err := r.readAt(r.buf[r.filled:to], r.bufPosition+int64(r.filled))
 		if r.filled += got; r.filled < n {
 			return nil, noEOF(err)
 		}
@@ -112,7 +112,7 @@ func (r *cleanReader) bytes(n int) ([]byte, error) {
 
 // rest returns the buffered bytes from pos on.
 func (r *cleanReader) rest() []byte {
-	return r.buf[min(r.pos-r.at, int64(r.filled)):r.filled]
+	return r.buf[min(r.pos-r.bufPosition, int64(r.filled)):r.filled]
 }
 
 func (r *cleanReader) readAt(b []byte, off int64) (int, error) {
@@ -124,7 +124,7 @@ func (r *cleanReader) readAt(b []byte, off int64) (int, error) {
 func (r *cleanReader) readBig(size int) ([]byte, error) {
 	if size > maxUnverifiedBatchBytes {
 		// Verify the checksum first, so that a corrupt length cannot cause a huge allocation.
-		c := batchChecker{f: r.file, pos: r.pos, end: r.end, base: r.base, next: r.next, buf: make([]byte, checkBlock)}
+		c := batchChecker{file: r.file, pos: r.pos, end: r.end, base: r.base, next: r.next, buf: make([]byte, checkBlock)}
 		if _, bad, err := c.step(); bad != nil || err != nil {
 			if err != nil {
 				return nil, err

@@ -57,7 +57,7 @@ func (l *Log) swap(old []*segment, w *cleanWriter, generation int64, now time.Ti
 	if err := l.mayReplace(old, generation); err != nil {
 		return err
 	}
-	if err := w.p.storeRecords(); err != nil {
+	if err := w.pass.storeRecords(); err != nil {
 		return err
 	}
 	suffixes := w.suffixes()

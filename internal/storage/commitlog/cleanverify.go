@@ -42,7 +42,7 @@ func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 
 // record describes the segment that the writer has produced, or has left as it was.
 func (w *cleanWriter) record(next model.Offset) segmentRecord {
-	return segmentRecord{w.base, w.s.size, next, w.summary.offsetSum}
+	return segmentRecord{w.base, w.segment.size, next, w.summary.offsetSum}
 }
 
 // storeRecords makes the records and removals of the pass durable. The caller holds removal.

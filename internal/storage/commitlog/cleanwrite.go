@@ -24,10 +24,10 @@ var errSegmentOverflow = errors.New("commitlog: compacted segment would be too l
 // cleanWriter writes a replacement segment to .cleaned files. If it replaces a single segment, it writes nothing
 // until a batch differs.
 type cleanWriter struct {
-	p *cleanPass
-	// s is the new segment. Both of its indexes stay in memory.
-	s    *segment
-	base model.Offset
+	pass *cleanPass
+	// segment is the new segment. Both of its indexes stay in memory.
+	segment *segment
+	base    model.Offset
 	// source is the file of the segment being replaced, if there is only one. Its unchanged prefix is copied at the
 	// first difference.
 	source *handle
@@ -43,15 +43,15 @@ type cleanWriter struct {
 }
 
 func (p *cleanPass) newWriter(base model.Offset) *cleanWriter {
-	w := &cleanWriter{p: p, base: base, s: p.l.newSegment(base), buf: p.out[:0]}
-	w.s.setEmpty()
-	w.s.offsets.untrimmed, w.s.times.untrimmed = false, false
-	w.s.offsets.dirty, w.s.times.dirty = false, false
+	w := &cleanWriter{pass: p, base: base, segment: p.l.newSegment(base), buf: p.out[:0]}
+	w.segment.setEmpty()
+	w.segment.offsets.untrimmed, w.segment.times.untrimmed = false, false
+	w.segment.offsets.dirty, w.segment.times.dirty = false, false
 	return w
 }
 
 func (w *cleanWriter) path(suffix string) string {
-	return w.p.l.path(w.base, suffix) + cleanedSuffix
+	return w.pass.l.path(w.base, suffix) + cleanedSuffix
 }
 
 // addBatch adds the filtered form of the batch that was at pos: nothing, the unchanged batch (same), or a new batch.
@@ -59,19 +59,19 @@ func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, s
 	if len(b) == 0 {
 		return nil
 	}
-	if w.file == nil && (w.source == nil || !same || pos != w.s.size) {
+	if w.file == nil && (w.source == nil || !same || pos != w.segment.size) {
 		if err := w.create(ctx); err != nil {
 			return err
 		}
 	}
-	if w.s.size+int64(len(b)) > w.p.maxSegmentBytes || b.LastOffset()-w.base > maxRelative {
+	if w.segment.size+int64(len(b)) > w.pass.maxSegmentBytes || b.LastOffset()-w.base > maxRelative {
 		return errSegmentOverflow
 	}
-	interval := w.p.indexInterval
-	if w.s.offsets.bytes()+offsetWidth > w.p.maxIndex {
+	interval := w.pass.indexInterval
+	if w.segment.offsets.bytes()+offsetWidth > w.pass.maxIndex {
 		interval = maxRelative // The index is full, so readers scan a little further.
 	}
-	w.s.indexBatch(b, w.s.size, interval)
+	w.segment.indexBatch(b, w.segment.size, interval)
 	w.summary.add(b)
 	if w.file == nil {
 		return nil
@@ -90,7 +90,7 @@ func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, s
 
 // create creates the file and copies the unchanged prefix of the source into it.
 func (w *cleanWriter) create(ctx context.Context) error {
-	f, err := w.p.l.fs.Create(w.path(logSuffix))
+	f, err := w.pass.l.fs.Create(w.path(logSuffix))
 	if err != nil {
 		return err
 	}
@@ -98,9 +98,9 @@ func (w *cleanWriter) create(ctx context.Context) error {
 	if w.source == nil {
 		return nil
 	}
-	buf := make([]byte, len(w.p.reader.buf))
-	for w.written < w.s.size {
-		n, err := w.source.ReadAt(buf[:min(int64(len(buf)), w.s.size-w.written)], w.written)
+	buf := make([]byte, len(w.pass.reader.buf))
+	for w.written < w.segment.size {
+		n, err := w.source.ReadAt(buf[:min(int64(len(buf)), w.segment.size-w.written)], w.written)
 		if n == 0 {
 			return noEOF(err)
 		}
@@ -125,13 +125,13 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 		return err
 	}
 	w.written += int64(len(b))
-	w.p.result.BytesWritten += int64(len(b))
+	w.pass.result.BytesWritten += int64(len(b))
 	if w.written-w.writebackStarted >= writebackChunk {
 		if err := w.writeOut(); err != nil {
 			return err
 		}
 	}
-	return w.p.throttle(ctx, len(b))
+	return w.pass.throttle(ctx, len(b))
 }
 
 // writeOut starts writeback of the new bytes and waits for the previous writeback.
@@ -152,7 +152,7 @@ func (w *cleanWriter) writeOut() error {
 // replaced.
 func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) {
 	if w.file == nil {
-		if w.source != nil && w.s.size == old[0].size && len(w.aborted) == len(w.p.sourceAborted) {
+		if w.source != nil && w.segment.size == old[0].size && len(w.aborted) == len(w.pass.sourceAborted) {
 			return false, nil
 		}
 		if err := w.create(ctx); err != nil {
@@ -162,31 +162,31 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 	if err := w.flush(ctx); err != nil {
 		return false, err
 	}
-	w.s.indexMaxTime() // Every sealed segment gets a final time index entry.
+	w.segment.indexMaxTime() // Every sealed segment gets a final time index entry.
 	if err := w.file.Sync(); err != nil {
 		return false, err
 	}
 	if err := w.writeIndexes(); err != nil {
 		return false, err
 	}
-	info, err := w.p.l.fs.Stat(w.p.l.path(old[len(old)-1].base, logSuffix))
+	info, err := w.pass.l.fs.Stat(w.pass.l.path(old[len(old)-1].base, logSuffix))
 	if errors.Is(err, fs.ErrNotExist) { // A repair replaces a deleted file.
-		info, err = w.p.l.fs.Stat(w.path(logSuffix))
+		info, err = w.pass.l.fs.Stat(w.path(logSuffix))
 	}
 	if err != nil {
 		return false, err
 	}
 	// Retention uses the modification time if the records have no timestamps.
-	w.s.modTime = info.ModTime
-	if err := w.p.l.fs.SetModTime(w.path(logSuffix), info.ModTime); err != nil {
+	w.segment.modTime = info.ModTime
+	if err := w.pass.l.fs.SetModTime(w.path(logSuffix), info.ModTime); err != nil {
 		return false, err
 	}
 	// Sync the directory, so that a crash during the renames cannot leave a .log file without its indexes.
-	return true, w.p.l.fs.SyncDir(w.p.l.dir)
+	return true, w.pass.l.fs.SyncDir(w.pass.l.dir)
 }
 
 func (w *cleanWriter) writeIndexes() error {
-	indexFiles := map[string][]byte{indexSuffix: w.s.offsets.tail, timeSuffix: w.s.times.tail}
+	indexFiles := map[string][]byte{indexSuffix: w.segment.offsets.tail, timeSuffix: w.segment.times.tail}
 	if len(w.aborted) > 0 {
 		var b bytes.Buffer
 		for _, t := range w.aborted {
@@ -199,7 +199,7 @@ func (w *cleanWriter) writeIndexes() error {
 		if !ok {
 			continue
 		}
-		if err := writeSynced(w.p.l.fs, w.path(suffix), b); err != nil {
+		if err := writeSynced(w.pass.l.fs, w.path(suffix), b); err != nil {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func (w *cleanWriter) discard() error {
 	}
 	errs := []error{w.file.Close()}
 	for _, suffix := range segmentSuffixes {
-		if err := w.p.l.fs.Remove(w.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := w.pass.l.fs.Remove(w.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
@@ -237,9 +237,9 @@ func (w *cleanWriter) discard() error {
 // sealed returns the segment for readers, which takes ownership of the file. Its indexes stay in memory until their
 // files have their final names.
 func (w *cleanWriter) sealed() *segment {
-	s := w.s
+	s := w.segment
 	s.synced = s.size
-	s.file, s.used, s.swapping = w.p.l.newHandle(w.file), true, true
+	s.file, s.used, s.swapping = w.pass.l.newHandle(w.file), true, true
 	w.file = nil
 	s.hasTxns, s.txnsKnown, s.aborted = len(w.aborted) > 0, true, slices.Clip(w.aborted)
 	return s

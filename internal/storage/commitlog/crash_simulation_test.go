@@ -307,7 +307,7 @@ func (w *crashSim) splitSync() {
 	}
 	// The step, which may have reopened the log, may have invalidated the sync.
 	ferr := s.Flush()
-	if w.clone == nil && ferr == nil && s.l == w.l {
+	if w.clone == nil && ferr == nil && s.log == w.l {
 		w.succeeded(w.l.FinishSync(s, nil), "finish sync")
 		w.synced = max(w.synced, w.l.SyncedEnd())
 	}

@@ -15,19 +15,19 @@ var scanBuffers = sync.Pool{New: func() any { b := make([]byte, scanBlock); retu
 // scanner walks the batch headers of a file in [pos, end) without reading the
 // records of batches that are larger than a block.
 type scanner struct {
-	r        io.ReaderAt
+	source   io.ReaderAt
 	pos, end int64 // The position of the current batch; the end of the range to scan.
 	header   record.Batch
 	size     int64 // The size of the current batch.
 	err      error
 
-	buf    *[]byte
-	at     int64 // The file position of buf.
-	filled int
+	buf         *[]byte
+	bufPosition int64 // The file position of buf.
+	filled      int
 }
 
 func newScanner(r io.ReaderAt, pos, end int64) scanner {
-	return scanner{r: r, pos: pos, end: end, buf: scanBuffers.Get().(*[]byte), at: -1}
+	return scanner{source: r, pos: pos, end: end, buf: scanBuffers.Get().(*[]byte), bufPosition: -1}
 }
 
 func (s *scanner) close() {
@@ -44,12 +44,12 @@ func (s *scanner) next() bool {
 		return false
 	}
 	head := min(record.HeaderSize, s.end-s.pos)
-	if s.at < 0 || s.pos < s.at || s.pos+head > s.at+int64(s.filled) {
+	if s.bufPosition < 0 || s.pos < s.bufPosition || s.pos+head > s.bufPosition+int64(s.filled) {
 		if s.err = s.fill(int(head)); s.err != nil {
 			return false
 		}
 	}
-	s.header = record.Batch((*s.buf)[s.pos-s.at:][:head])
+	s.header = record.Batch((*s.buf)[s.pos-s.bufPosition:][:head])
 	if record.IsOld(s.header) {
 		return s.readLegacy()
 	}
@@ -77,7 +77,7 @@ func (s *scanner) readLegacy() bool {
 		return false
 	}
 	b := make([]byte, n)
-	if got, err := s.r.ReadAt(b, s.pos); got < n {
+	if got, err := s.source.ReadAt(b, s.pos); got < n {
 		s.err = noEOF(err)
 		return false
 	}
@@ -89,8 +89,8 @@ func (s *scanner) readLegacy() bool {
 }
 
 func (s *scanner) fill(head int) error {
-	n, err := s.r.ReadAt((*s.buf)[:min(scanBlock, s.end-s.pos)], s.pos)
-	s.at, s.filled = s.pos, n
+	n, err := s.source.ReadAt((*s.buf)[:min(scanBlock, s.end-s.pos)], s.pos)
+	s.bufPosition, s.filled = s.pos, n
 	if n < head {
 		return noEOF(err)
 	}

@@ -136,7 +136,7 @@ func Verify(fsys vfs.FS, dir string) (*Report, error) {
 		return nil, err
 	}
 	r := &Report{}
-	v := &verifier{fs: fsys, dir: dir, r: r, maxRecords: record.DefaultMaxDecompressed}
+	v := &verifier{fs: fsys, dir: dir, report: r, maxRecords: record.DefaultMaxDecompressed}
 	if err := v.loadEpochs(); err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func Verify(fsys vfs.FS, dir string) (*Report, error) {
 type verifier struct {
 	fs         vfs.FS
 	dir        string
-	r          *Report
+	report     *Report
 	epochs     []EpochStart
 	maxRecords int
 
@@ -177,11 +177,11 @@ func (v *verifier) loadEpochs() error {
 		return err
 	}
 	if v.epochs, err = ParseEpochs(b); err != nil {
-		v.r.problem(EpochFile, 0, "%w", err)
+		v.report.problem(EpochFile, 0, "%w", err)
 	}
 	for i := 1; i < len(v.epochs); i++ {
 		if a, b := v.epochs[i-1], v.epochs[i]; a.Epoch >= b.Epoch || a.Start >= b.Start {
-			v.r.problem(EpochFile, 0, "epoch %d from %d after epoch %d from %d", b.Epoch, b.Start, a.Epoch, a.Start)
+			v.report.problem(EpochFile, 0, "epoch %d from %d after epoch %d from %d", b.Epoch, b.Start, a.Epoch, a.Start)
 		}
 	}
 	return nil
@@ -209,21 +209,21 @@ func (v *verifier) segment(base model.Offset) error {
 	})
 	var damage *Damage
 	if errors.As(err, &damage) {
-		v.r.Problems = append(v.r.Problems, damage)
+		v.report.Problems = append(v.report.Problems, damage)
 	} else if err != nil {
 		return err
 	}
-	v.r.Segments++
-	v.r.Bytes += end
-	v.r.End = max(v.r.End, v.next)
+	v.report.Segments++
+	v.report.Bytes += end
+	v.report.End = max(v.report.End, v.next)
 	for _, e := range v.offsets {
-		v.r.problem(FileName(base, indexSuffix), 0, "entry for offset %d at %d: the log ends at %d", e.Offset, e.Position, end)
+		v.report.problem(FileName(base, indexSuffix), 0, "entry for offset %d at %d: the log ends at %d", e.Offset, e.Position, end)
 	}
 	for _, e := range v.times {
 		v.timeEntry(e)
 	}
 	for _, t := range v.txns {
-		v.r.problem(FileName(base, txnSuffix), 0, "aborted transaction of producer %d: no marker at %d", t.ProducerID, t.Last)
+		v.report.problem(FileName(base, txnSuffix), 0, "aborted transaction of producer %d: no marker at %d", t.ProducerID, t.Last)
 	}
 	return nil
 }
@@ -234,26 +234,26 @@ func (v *verifier) loadIndexes() error {
 		return err
 	}
 	v.offsets = ParseIndex(b, v.base)
-	ordered(v.r, FileName(v.base, indexSuffix), v.offsets, func(a, b IndexEntry) bool {
+	ordered(v.report, FileName(v.base, indexSuffix), v.offsets, func(a, b IndexEntry) bool {
 		return a.Offset < b.Offset && a.Position < b.Position
 	})
 	if b, err = v.read(FileName(v.base, timeSuffix)); err != nil {
 		return err
 	}
 	v.times = ParseTimeIndex(b, v.base)
-	ordered(v.r, FileName(v.base, timeSuffix), v.times, func(a, b TimeEntry) bool {
+	ordered(v.report, FileName(v.base, timeSuffix), v.times, func(a, b TimeEntry) bool {
 		return a.Timestamp < b.Timestamp && a.Offset <= b.Offset
 	})
 	if b, err = v.read(FileName(v.base, txnSuffix)); err != nil {
 		return err
 	}
 	if v.txns, err = ParseAborted(b); err != nil {
-		v.r.problem(FileName(v.base, txnSuffix), 0, "%w", err)
+		v.report.problem(FileName(v.base, txnSuffix), 0, "%w", err)
 	}
 	if n := len(b) % txnWidth; n != 0 {
-		v.r.problem(FileName(v.base, txnSuffix), int64(len(b)-n), "%d bytes are not an entry", n)
+		v.report.problem(FileName(v.base, txnSuffix), int64(len(b)-n), "%d bytes are not an entry", n)
 	}
-	ordered(v.r, FileName(v.base, txnSuffix), v.txns, func(a, b AbortedTxn) bool { return a.Last < b.Last })
+	ordered(v.report, FileName(v.base, txnSuffix), v.txns, func(a, b AbortedTxn) bool { return a.Last < b.Last })
 	return nil
 }
 
@@ -266,21 +266,21 @@ func ordered[E any](r *Report, file string, list []E, less func(a, b E) bool) {
 }
 
 func (v *verifier) batch(pos int64, b record.Batch) {
-	v.r.Batches++
-	v.r.Records += int64(b.Count())
+	v.report.Batches++
+	v.report.Records += int64(b.Count())
 	if crc := b.ComputeCRC(); crc != b.CRC() {
-		v.r.problem(v.log, pos, "batch at offset %d: checksum %08x, stored %08x", b.BaseOffset(), crc, b.CRC())
+		v.report.problem(v.log, pos, "batch at offset %d: checksum %08x, stored %08x", b.BaseOffset(), crc, b.CRC())
 	} else {
 		v.records(pos, b)
 	}
 	if b.BaseOffset() < v.next || b.LastOffset() < b.BaseOffset() || b.LastOffset() >= v.limit || b.LastOffset()-v.base > maxRelative {
-		v.r.problem(v.log, pos, "batch of offsets %d to %d after %d, in a segment of %d to %d", b.BaseOffset(), b.LastOffset(), v.next-1, v.base, v.limit-1)
+		v.report.problem(v.log, pos, "batch of offsets %d to %d after %d, in a segment of %d to %d", b.BaseOffset(), b.LastOffset(), v.next-1, v.base, v.limit-1)
 	}
 	v.next = max(v.next, b.End())
 	v.epoch(pos, b)
 	for len(v.offsets) > 0 && v.offsets[0].Position <= pos {
 		if e := v.offsets[0]; e.Position < pos || e.Offset < b.BaseOffset() {
-			v.r.problem(FileName(v.base, indexSuffix), 0, "entry for offset %d at %d: the batch at %d begins with offset %d", e.Offset, e.Position, pos, b.BaseOffset())
+			v.report.problem(FileName(v.base, indexSuffix), 0, "entry for offset %d at %d: the batch at %d begins with offset %d", e.Offset, e.Position, pos, b.BaseOffset())
 		}
 		v.offsets = v.offsets[1:]
 	}
@@ -292,7 +292,7 @@ func (v *verifier) batch(pos int64, b record.Batch) {
 	for len(v.txns) > 0 && v.txns[0].Last <= b.LastOffset() {
 		t := v.txns[0]
 		if c, err := b.Control(); t.Last < b.BaseOffset() || t.First >= t.Last || err != nil || c.Type != record.Abort || b.ProducerID() != t.ProducerID {
-			v.r.problem(FileName(v.base, txnSuffix), 0, "%+v: no abort marker there", t)
+			v.report.problem(FileName(v.base, txnSuffix), 0, "%+v: no abort marker there", t)
 		}
 		v.txns = v.txns[1:]
 	}
@@ -300,7 +300,7 @@ func (v *verifier) batch(pos int64, b record.Batch) {
 
 func (v *verifier) timeEntry(e TimeEntry) {
 	if e.Timestamp < v.maxTime {
-		v.r.problem(FileName(v.base, timeSuffix), 0, "entry for offset %d says %d, a record before has %d", e.Offset, e.Timestamp, v.maxTime)
+		v.report.problem(FileName(v.base, timeSuffix), 0, "entry for offset %d says %d, a record before has %d", e.Offset, e.Timestamp, v.maxTime)
 	}
 }
 
@@ -316,7 +316,7 @@ func (v *verifier) epoch(pos int64, b record.Batch) {
 	case i == len(v.epochs)-1 && b.LeaderEpoch() > v.epochs[i].Epoch: // The next recovery point would add it to the checkpoint.
 		v.epochs = append(v.epochs, EpochStart{b.LeaderEpoch(), b.BaseOffset()})
 	default:
-		v.r.problem(v.log, pos, "batch at offset %d has epoch %d, where %s and the batches before have %d",
+		v.report.problem(v.log, pos, "batch at offset %d has epoch %d, where %s and the batches before have %d",
 			b.BaseOffset(), b.LeaderEpoch(), EpochFile, v.epochs[i].Epoch)
 	}
 }
@@ -326,11 +326,11 @@ func (v *verifier) records(pos int64, b record.Batch) {
 	last := b.BaseOffset() - 1
 	for r, err := range b.Records(v.maxRecords) {
 		if err != nil {
-			v.r.problem(v.log, pos, "batch at offset %d: %w", b.BaseOffset(), err)
+			v.report.problem(v.log, pos, "batch at offset %d: %w", b.BaseOffset(), err)
 			return
 		}
 		if r.Offset <= last || r.Offset > b.LastOffset() {
-			v.r.problem(v.log, pos, "record at offset %d after %d, in a batch of %d to %d", r.Offset, last, b.BaseOffset(), b.LastOffset())
+			v.report.problem(v.log, pos, "record at offset %d after %d, in a batch of %d to %d", r.Offset, last, b.BaseOffset(), b.LastOffset())
 			return
 		}
 		last = r.Offset

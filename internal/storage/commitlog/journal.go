@@ -23,7 +23,7 @@ type JournalEntry struct {
 // files. Sealed segments must be synced because recovery may continue past a gap between segments, which no journal
 // entry could fill.
 func (s *PendingSync) JournalEntry(buf []byte, maxBytes int) (JournalEntry, bool) {
-	l := s.l
+	l := s.log
 	v, err := l.Read(s.from, s.end, maxBytes, false)
 	if err != nil {
 		return JournalEntry{}, false

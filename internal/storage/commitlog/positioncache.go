@@ -15,13 +15,13 @@ type cachedPosition struct {
 // positionCache caches where recent reads and appends ended, so that sequential readers need no index lookup. The
 // oldest entry is evicted first. An idle log has none.
 type positionCache struct {
-	ring []cachedPosition // Grows up to maxCachedPositions.
-	n    int              // The number of positions ever added; the latest is number n-1.
+	ring  []cachedPosition // Grows up to maxCachedPositions.
+	added int              // The number of positions ever added; the latest is number n-1.
 }
 
 func (p *positionCache) add(at cachedPosition) {
-	if p.n > 0 {
-		if last := &p.ring[(p.n-1)%maxCachedPositions]; last.offset == at.offset {
+	if p.added > 0 {
+		if last := &p.ring[(p.added-1)%maxCachedPositions]; last.offset == at.offset {
 			*last = at
 			return
 		}
@@ -29,14 +29,14 @@ func (p *positionCache) add(at cachedPosition) {
 	if len(p.ring) < maxCachedPositions {
 		p.ring = append(p.ring, at)
 	} else {
-		p.ring[p.n%maxCachedPositions] = at
+		p.ring[p.added%maxCachedPositions] = at
 	}
-	p.n++
+	p.added++
 }
 
 // find returns the cached position of an offset, the newest if there are two.
 func (p *positionCache) find(offset model.Offset) (cachedPosition, bool) {
-	for i := p.n - 1; i >= max(0, p.n-maxCachedPositions); i-- {
+	for i := p.added - 1; i >= max(0, p.added-maxCachedPositions); i-- {
 		if at := p.ring[i%maxCachedPositions]; at.offset == offset {
 			return at, true
 		}

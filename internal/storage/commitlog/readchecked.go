@@ -120,7 +120,7 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 	// The loop also checks the header of the first batch that does not fit the view.
 	buf := copyBuffers.Get().(*[]byte)
 	defer copyBuffers.Put(buf)
-	c := &batchChecker{f: r.file, end: part.end, base: r.base, buf: (*buf)[:min(len(*buf), 2*scanBlock+min(max(maxBytes, 0), copyBlock))]}
+	c := &batchChecker{file: r.file, end: part.end, base: r.base, buf: (*buf)[:min(len(*buf), 2*scanBlock+min(max(maxBytes, 0), copyBlock))]}
 	sc := newScanner(checkerReader{c}, part.position, part.end)
 	defer sc.close()
 	skipped, next := int64(-1), part.from
@@ -198,5 +198,5 @@ func (r checkerReader) ReadAt(p []byte, off int64) (int, error) {
 		}
 		r.c.filled = 0
 	}
-	return r.c.f.ReadAt(p, off)
+	return r.c.file.ReadAt(p, off)
 }

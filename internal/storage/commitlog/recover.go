@@ -23,7 +23,7 @@ const crcFrom = 21
 // batchChecker iterates over the batches of a file like a scanner, but also verifies their checksums. Its memory use
 // does not depend on their length fields.
 type batchChecker struct {
-	f        vfs.File
+	file     vfs.File
 	pos, end int64
 	next     model.Offset // The lowest offset allowed for the next batch.
 	base     model.Offset // The segment's base offset.
@@ -92,7 +92,7 @@ func (c *batchChecker) stepLegacy(size int64) (_ int64, bad, err error) {
 		return 0, fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, stored), nil
 	}
 	entry := make([]byte, size)
-	if n, err := c.f.ReadAt(entry, c.pos); n < len(entry) {
+	if n, err := c.file.ReadAt(entry, c.pos); n < len(entry) {
 		return 0, nil, noEOF(err)
 	}
 	b, bad := record.Upgrade(entry)
@@ -121,7 +121,7 @@ func (c *batchChecker) checkOffsets() error {
 func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
 	if pos < c.at || pos+int64(n) > c.at+int64(c.filled) {
 		want := min(int64(len(c.buf)), c.end-pos)
-		got, err := c.f.ReadAt(c.buf[:want], pos)
+		got, err := c.file.ReadAt(c.buf[:want], pos)
 		if got < n {
 			return nil, noEOF(err)
 		}
@@ -161,7 +161,7 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 	}
 	defer h.release()
 	size := s.size
-	c := &batchChecker{f: h, pos: from, end: size, base: s.base, next: s.base}
+	c := &batchChecker{file: h, pos: from, end: size, base: s.base, next: s.base}
 	c.buf = make([]byte, min(checkBlock, max(size-from, record.HeaderSize)))
 	s.setEmpty()
 	if from > 0 {

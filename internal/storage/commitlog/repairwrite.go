@@ -14,7 +14,7 @@ import (
 // ranges to a new file, with new indexes.
 type segmentRewrite struct {
 	*repair
-	w *cleanWriter
+	writer *cleanWriter
 	// aborted is the transaction index of the damaged segment.
 	aborted []AbortedTxn
 }
@@ -24,31 +24,31 @@ type segmentRewrite struct {
 func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []DamagedRange) error {
 	first := damage[0]
 	insert := errors.Is(first.Err, errMissing) && first.From > s.base
-	x := &segmentRewrite{repair: r, w: r.newWriter(s.base)}
+	x := &segmentRewrite{repair: r, writer: r.newWriter(s.base)}
 	if insert {
-		x.w = r.newWriter(first.From)
+		x.writer = r.newWriter(first.From)
 	} else {
 		x.aborted = r.abortedIn(s)
 	}
 	next, err := x.fill(ctx, s, damage, insert)
 	if err == nil {
-		_, err = x.w.finish(ctx, []*segment{s})
+		_, err = x.writer.finish(ctx, []*segment{s})
 	}
 	if err == nil {
-		r.records = append(r.records, x.w.record(next))
+		r.records = append(r.records, x.writer.record(next))
 		if insert {
-			err = r.insertAfter(s, x.w)
+			err = r.insertAfter(s, x.writer)
 		} else {
-			err = r.l.swap([]*segment{s}, x.w, r.generation, r.opts.Now)
+			err = r.l.swap([]*segment{s}, x.writer, r.generation, r.opts.Now)
 		}
 	}
 	if err != nil {
 		r.records = nil
-		return errors.Join(err, x.w.discard())
+		return errors.Join(err, x.writer.discard())
 	}
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
-	x.w.s.health.suspect = true // The next scrub verifies the result, and finds what is still missing.
+	x.writer.segment.health.suspect = true // The next scrub verifies the result, and finds what is still missing.
 	if next < r.endOf(s) {
 		r.l.distrustLocked(r.endOf(s))
 	}
@@ -82,7 +82,7 @@ func (x *segmentRewrite) fill(ctx context.Context, s *segment, damage []DamagedR
 		}
 		pos = d.End
 		reached, err := x.fetch(ctx, d, func(b record.Batch, txn *AbortedTxn) (bool, error) {
-			return d.To < end || x.w.s.size < max(s.size, x.segmentBytes-int64(len(b))), x.addFetched(ctx, b, txn)
+			return d.To < end || x.writer.segment.size < max(s.size, x.segmentBytes-int64(len(b))), x.addFetched(ctx, b, txn)
 		})
 		if err != nil || reached < d.To {
 			return reached, err
@@ -131,13 +131,13 @@ func (x *segmentRewrite) add(ctx context.Context, b record.Batch, txn *AbortedTx
 	if b.IsControl() && isAbortMarker(b) {
 		id, at := b.ProducerID(), b.BaseOffset()
 		if i := slices.IndexFunc(x.aborted, func(t AbortedTxn) bool { return t.Last == at && t.ProducerID == id }); i >= 0 {
-			x.w.aborted = append(x.w.aborted, x.aborted[i])
+			x.writer.aborted = append(x.writer.aborted, x.aborted[i])
 		} else if txn != nil {
 			// The entry's last stable offset is unknown and stays 0. That is safe: lookups then scan further in the index.
-			x.w.aborted = append(x.w.aborted, AbortedTxn{ProducerID: id, First: txn.First, Last: at})
+			x.writer.aborted = append(x.writer.aborted, AbortedTxn{ProducerID: id, First: txn.First, Last: at})
 		}
 	}
-	return x.w.addBatch(ctx, b, 0, false)
+	return x.writer.addBatch(ctx, b, 0, false)
 }
 
 // insertAfter adds a segment after s. The files take the same steps as in a swap, so that a

@@ -62,18 +62,18 @@ func (l *Log) Scrub(ctx context.Context, o ScrubOptions) error {
 		if slices.ContainsFunc(x.damage, func(d DamagedRange) bool { return d.From < d.To }) {
 			txns = nil
 		}
-		at, retries = x.s.base+1, 0
+		at, retries = x.segment.base+1, 0
 	}
 	return nil
 }
 
 // segmentScrub verifies one segment, as far as it was written when the scrub began.
 type segmentScrub struct {
-	l    *Log
+	log  *Log
 	ctx  context.Context
 	pace func(context.Context, int) error
 
-	s          *segment
+	segment    *segment
 	size       int64
 	end        model.Offset // Of the log or, if the segment is sealed, the next base offset.
 	sealed     bool
@@ -104,7 +104,7 @@ func (l *Log) nextScrub(from model.Offset, suspectOnly bool) (*segmentScrub, err
 		if s.base < from || suspectOnly && !s.health.suspect {
 			continue
 		}
-		x := &segmentScrub{l: l, s: s, size: s.size, end: l.mu.end, generation: l.mu.generation, repairs: s.health.repairs}
+		x := &segmentScrub{log: l, segment: s, size: s.size, end: l.mu.end, generation: l.mu.generation, repairs: s.health.repairs}
 		if x.sealed = i+1 < len(l.mu.segments); x.sealed {
 			x.end = l.mu.segments[i+1].base
 		}
@@ -117,16 +117,16 @@ func (l *Log) nextScrub(from model.Offset, suspectOnly bool) (*segmentScrub, err
 // publish stores the result. It reports false if the segment changed during the scrub, which
 // makes the result void.
 func (x *segmentScrub) publish(err error) (current bool) {
-	l := x.l
+	l := x.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if x.s.gone || x.generation != l.mu.generation || x.repairs != x.s.health.repairs {
+	if x.segment.gone || x.generation != l.mu.generation || x.repairs != x.segment.health.repairs {
 		return false
 	}
 	if err != nil {
 		return true
 	}
-	h := &x.s.health
+	h := &x.segment.health
 	h.suspect, h.damage, h.aborted = false, x.damage, x.aborted
 	h.tailAccepted, h.epochsDiffer = x.sealed, x.epochsDiffer
 	if x.txns != nil {
@@ -139,7 +139,7 @@ func (x *segmentScrub) publish(err error) (current bool) {
 }
 
 func (x *segmentScrub) run() error {
-	l, s := x.l, x.s
+	l, s := x.log, x.segment
 	if !x.epochsDiffer {
 		x.epochs = l.epochHistory()
 	}
@@ -151,7 +151,7 @@ func (x *segmentScrub) run() error {
 		return err
 	}
 	defer h.release()
-	x.checker.f, x.checker.end, x.checker.base = h, x.size, s.base
+	x.checker.file, x.checker.end, x.checker.base = h, x.size, s.base
 	if err := x.indexes.load(x); err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ func (x *segmentScrub) walk() error {
 // like any other: writing it again lets the disk replace it.
 func (x *segmentScrub) batchAt(pos int64) (size int64, bad, err error) {
 	c := &x.checker
-	c.pos, c.next = pos, x.s.base
+	c.pos, c.next = pos, x.segment.base
 	size, bad, err = c.step()
 	if isMalformed(err) || errors.Is(err, syscall.EIO) {
 		c.filled = 0
@@ -249,7 +249,7 @@ func (x *segmentScrub) paceTo(pos int64) error {
 			return err
 		}
 	}
-	if err := x.l.Err(); err != nil {
+	if err := x.log.Err(); err != nil {
 		return err
 	}
 	return x.ctx.Err()
@@ -262,7 +262,7 @@ func (x *segmentScrub) epochIsPlausible(following int64, previous model.Epoch) b
 	if x.epochs.matches(b) || x.epochsDiffer && b.LeaderEpoch() == previous {
 		return true
 	}
-	sc := newScanner(x.checker.f, following, x.size)
+	sc := newScanner(x.checker.file, following, x.size)
 	defer sc.close()
 	if sc.next() && sc.header.LeaderEpoch() == b.LeaderEpoch() && !x.epochs.matches(sc.header) {
 		x.epochsDiffer = true
@@ -276,7 +276,7 @@ func (x *segmentScrub) epochIsPlausible(following int64, previous model.Epoch) b
 func (x *segmentScrub) addDamage(pos int64, from model.Offset, reason error) {
 	n := len(x.damage)
 	if n == 0 || x.damage[n-1].End < pos {
-		x.damage = append(x.damage, DamagedRange{Segment: x.s.base, From: from, Position: pos, Err: reason})
+		x.damage = append(x.damage, DamagedRange{Segment: x.segment.base, From: from, Position: pos, Err: reason})
 	} else if errors.Is(x.damage[n-1].Err, errLeaderEpoch) {
 		x.damage[n-1].Err = reason // More than the leader epoch is wrong.
 	}
@@ -326,7 +326,7 @@ func (x *segmentScrub) skipDamage(pos, size int64) (int64, error) {
 
 // plausibleSize returns the size that the header at a position claims, or 0.
 func (x *segmentScrub) plausibleSize(pos int64) int64 {
-	sc := newScanner(x.checker.f, pos, x.size)
+	sc := newScanner(x.checker.file, pos, x.size)
 	defer sc.close()
 	sc.next()
 	return sc.size
@@ -334,7 +334,7 @@ func (x *segmentScrub) plausibleSize(pos int64) int64 {
 
 // baseAt returns the base offset that the header at a position claims, or where the segment ends.
 func (x *segmentScrub) baseAt(pos int64) model.Offset {
-	sc := newScanner(x.checker.f, pos, x.size)
+	sc := newScanner(x.checker.file, pos, x.size)
 	defer sc.close()
 	if sc.next() {
 		return sc.header.BaseOffset()
@@ -344,7 +344,7 @@ func (x *segmentScrub) baseAt(pos int64) model.Offset {
 
 // checkEnd verifies that no records are missing after the last batch.
 func (x *segmentScrub) checkEnd() error {
-	l, s, n := x.l, x.s, len(x.damage)
+	l, s, n := x.log, x.segment, len(x.damage)
 	if n > 0 && x.damage[n-1].End == x.size {
 		return nil
 	}
@@ -369,7 +369,7 @@ func (x *segmentScrub) checkEnd() error {
 
 // checkFiles looks for damage that affects no record, in a segment whose batches are intact.
 func (x *segmentScrub) checkFiles() error {
-	s := x.s
+	s := x.segment
 	reason := x.indexes.finish(x)
 	aborted, err := x.txns.finish(x)
 	if err != nil {
@@ -378,13 +378,13 @@ func (x *segmentScrub) checkFiles() error {
 	if x.aborted = aborted; aborted != nil {
 		reason = indexError(s, txnSuffix)
 	}
-	x.l.mu.Lock()
+	x.log.mu.Lock()
 	renaming := s.swapping
 	if x.txns == nil && s.health.aborted != nil { // Found by an earlier, full scrub.
 		x.aborted, reason = s.health.aborted, indexError(s, txnSuffix)
 	}
-	x.l.mu.Unlock()
-	if _, err := x.l.fs.Stat(x.l.path(s.base, logSuffix)); errors.Is(err, fs.ErrNotExist) && !renaming {
+	x.log.mu.Unlock()
+	if _, err := x.log.fs.Stat(x.log.path(s.base, logSuffix)); errors.Is(err, fs.ErrNotExist) && !renaming {
 		reason = errFileMissing // The open file still has the records.
 	}
 	if reason != nil {

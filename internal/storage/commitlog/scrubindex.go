@@ -31,7 +31,7 @@ type indexScrub struct {
 
 func (i *indexScrub) load(x *segmentScrub) (err error) {
 	i.last.Offset, i.lastTime, i.maxTime = model.NoOffset, record.NoTimestamp, record.NoTimestamp
-	i.offsets, i.times, err = x.l.readIndexes(x.s)
+	i.offsets, i.times, err = x.log.readIndexes(x.segment)
 	return err
 }
 
@@ -58,9 +58,9 @@ func (i *indexScrub) batch(pos int64, b record.Batch) {
 // finish returns the reason if an index is wrong. The indexes of the active segment may
 // have entries for batches that were appended during the scrub.
 func (i *indexScrub) finish(x *segmentScrub) error {
-	x.l.mu.Lock()
-	grown := x.s.size > x.size
-	x.l.mu.Unlock()
+	x.log.mu.Lock()
+	grown := x.segment.size > x.size
+	x.log.mu.Unlock()
 	switch {
 	case !grown && (len(i.offsets) > 0 || i.last.Offset >= x.end):
 		i.wrong = indexSuffix
@@ -72,7 +72,7 @@ func (i *indexScrub) finish(x *segmentScrub) error {
 	if i.wrong == "" {
 		return nil
 	}
-	return indexError(x.s, i.wrong)
+	return indexError(x.segment, i.wrong)
 }
 
 // txnScrub follows the transactions of a log from its first segment on, and compares the
@@ -139,9 +139,9 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 	if t == nil {
 		return nil, nil
 	}
-	l, markers := x.l, t.markers
-	t.markers, t.segments = nil, append(t.segments, x.s)
-	b, err := vfs.ReadFile(l.fs, l.path(x.s.base, txnSuffix), maxTxnIndex)
+	l, markers := x.log, t.markers
+	t.markers, t.segments = nil, append(t.segments, x.segment)
+	b, err := vfs.ReadFile(l.fs, l.path(x.segment.base, txnSuffix), maxTxnIndex)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
@@ -175,7 +175,7 @@ func (m abortMarker) allows(e AbortedTxn) bool {
 
 // isCurrent reports whether the batches that were followed are still those of the log.
 func (t *txnScrub) isCurrent(x *segmentScrub) bool {
-	l := x.l
+	l := x.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.start == t.start && !slices.ContainsFunc(t.segments, func(s *segment) bool { return s.gone || s.swapping })

@@ -57,7 +57,7 @@ type staged struct {
 
 // stage writes the leader epoch checkpoint and the producer snapshot to temporary files, without syncing.
 func (m *PendingRecoveryPoint) stage() error {
-	l := m.l
+	l := m.log
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
 	if l.epochs.mu.unflushed {
@@ -75,7 +75,7 @@ func (m *PendingRecoveryPoint) stage() error {
 
 // renameStaged renames the staged files to their final names.
 func (m *PendingRecoveryPoint) renameStaged() error {
-	l := m.l
+	l := m.log
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.epochs.mu.Lock()
@@ -95,7 +95,7 @@ func (m *PendingRecoveryPoint) renameStaged() error {
 // discards the snapshot, because other records may now have its offsets. The caller holds append, which excludes
 // truncations.
 func (m *PendingRecoveryPoint) renameSnapshotHeld() error {
-	l := m.l
+	l := m.log
 	l.mu.Lock()
 	cut := l.mu.generation != m.recoveryPoint.Generation
 	l.mu.Unlock()
@@ -108,12 +108,12 @@ func (m *PendingRecoveryPoint) renameSnapshotHeld() error {
 // stagedEpochsLocked reports whether the staged leader epoch checkpoint is still usable. Any version written since
 // is newer.
 func (m *PendingRecoveryPoint) stagedEpochsLocked() bool {
-	return m.staged.epochs != nil && m.staged.stored == m.l.epochs.mu.stored
+	return m.staged.epochs != nil && m.staged.stored == m.log.epochs.mu.stored
 }
 
 // finishSynced is Finish after a shared sync. stageErr is the error from staging and renaming this log's files.
 func (m *PendingRecoveryPoint) finishSynced(stageErr error) (RecoveryPoint, error) {
-	l := m.l
+	l := m.log
 	defer l.pendingRecoveryPoints.Done()
 	if err := l.FinishSync(m.sync, nil); err != nil || stageErr != nil {
 		return RecoveryPoint{}, errors.Join(err, stageErr)
@@ -128,5 +128,5 @@ func (m *PendingRecoveryPoint) finishSynced(stageErr error) (RecoveryPoint, erro
 }
 
 func (m *PendingRecoveryPoint) snapshotFile() string {
-	return m.l.path(m.recoveryPoint.Offset, snapshotSuffix)
+	return m.log.path(m.recoveryPoint.Offset, snapshotSuffix)
 }

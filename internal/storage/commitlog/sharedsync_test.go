@@ -40,7 +40,7 @@ func TestBulkRecoveryPointsSurviveCrash(t *testing.T) {
 		pendingPoints = append(pendingPoints, m)
 	}
 	// Meanwhile a newer epoch checkpoint is written for the first log, and the second log gains an epoch.
-	first, second, syncs := pendingPoints[0].l, pendingPoints[1].l, 0
+	first, second, syncs := pendingPoints[0].log, pendingPoints[1].log, 0
 	points, errs := FinishAll(pendingPoints, func() error {
 		if syncs++; syncs == 1 {
 			mustAppend(t, second, makeBatch(3, 10, 1, 1), 8)

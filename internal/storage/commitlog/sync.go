@@ -14,7 +14,7 @@ import (
 // PendingSync is a sync in progress. Between BeginSync and FinishSync, and without holding a lock, the caller makes the
 // files durable with Flush or with one vfs.FS.SyncFS for many logs.
 type PendingSync struct {
-	l          *Log
+	log        *Log
 	from, end  model.Offset // SyncedEnd before and after this sync.
 	generation int64
 	journaled  bool
@@ -27,15 +27,15 @@ type PendingSync struct {
 }
 
 type syncTarget struct {
-	s    *segment
-	size int64
+	segment *segment
+	size    int64
 }
 
 // End returns what SyncedEnd will be after this sync.
 func (s *PendingSync) End() model.Offset { return s.end }
 
 // Empty reports that there is nothing to sync.
-func (s *PendingSync) Empty() bool { return s.first.s == nil && !s.dir }
+func (s *PendingSync) Empty() bool { return s.first.segment == nil && !s.dir }
 
 // BeginSync captures what is not yet durable. FinishSync must follow.
 func (l *Log) BeginSync() (PendingSync, error) {
@@ -45,7 +45,7 @@ func (l *Log) BeginSync() (PendingSync, error) {
 		return PendingSync{}, l.mu.err
 	}
 	s := PendingSync{
-		l: l, from: max(l.mu.synced, l.mu.journaled), end: l.mu.end, generation: l.mu.generation,
+		log: l, from: max(l.mu.synced, l.mu.journaled), end: l.mu.end, generation: l.mu.generation,
 		dir: l.mu.dirChanges > l.mu.dirSynced, dirSeq: l.mu.dirChanges,
 	}
 	for i := len(l.mu.segments) - 1; i >= 0; i-- {
@@ -63,7 +63,7 @@ func (l *Log) BeginSync() (PendingSync, error) {
 }
 
 func (s *PendingSync) add(t syncTarget) {
-	if s.first.s == nil {
+	if s.first.segment == nil {
 		s.first = t
 	} else {
 		s.more = append(s.more, t)
@@ -71,7 +71,7 @@ func (s *PendingSync) add(t syncTarget) {
 }
 
 func (s *PendingSync) each(f func(*syncTarget)) {
-	if s.first.s != nil {
+	if s.first.segment != nil {
 		f(&s.first)
 	}
 	for i := range s.more {
@@ -84,11 +84,11 @@ func (s *PendingSync) each(f func(*syncTarget)) {
 func (s *PendingSync) Flush() (err error) {
 	s.each(func(t *syncTarget) {
 		if err == nil {
-			err = awaitDescriptor(func() error { return s.flushSegment(t.s) })
+			err = awaitDescriptor(func() error { return s.flushSegment(t.segment) })
 		}
 	})
 	if err == nil && s.dir {
-		err = s.l.fs.SyncDir(s.l.dir)
+		err = s.log.fs.SyncDir(s.log.dir)
 	}
 	return err
 }
@@ -105,7 +105,7 @@ func (s *PendingSync) flushSegment(x *segment) error {
 
 // open returns nil if there is nothing to sync any more.
 func (s *PendingSync) open(x *segment) (*handle, error) {
-	l := s.l
+	l := s.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -145,7 +145,7 @@ func (l *Log) FinishSync(s PendingSync, err error) error {
 		l.mu.journaled = max(l.mu.journaled, s.end)
 		return nil
 	}
-	s.each(func(t *syncTarget) { t.s.synced = max(t.s.synced, t.size) })
+	s.each(func(t *syncTarget) { t.segment.synced = max(t.segment.synced, t.size) })
 	l.mu.synced = max(l.mu.synced, s.end)
 	invariant.Must(l.mu.synced <= l.mu.end, "synced beyond the end")
 	return nil
@@ -165,7 +165,7 @@ func (l *Log) syncHeld() error { return l.Sync() }
 
 // PendingRecoveryPoint is a recovery point in progress, between BeginRecoveryPoint and Finish.
 type PendingRecoveryPoint struct {
-	l             *Log
+	log           *Log
 	recoveryPoint RecoveryPoint
 	snapshot      []byte
 	sync          PendingSync
@@ -193,7 +193,7 @@ func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error)
 	if err != nil {
 		return nil, l.wrap("recovery point", err)
 	}
-	m := &PendingRecoveryPoint{l: l, snapshot: slices.Clone(snapshot), sync: sync}
+	m := &PendingRecoveryPoint{log: l, snapshot: slices.Clone(snapshot), sync: sync}
 	l.pendingRecoveryPoints.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -214,7 +214,7 @@ func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error)
 // collectIndexesLocked lists the index files written since they were last
 // synced.
 func (m *PendingRecoveryPoint) collectIndexesLocked() {
-	for _, s := range m.l.mu.segments {
+	for _, s := range m.log.mu.segments {
 		for _, x := range [...]*sparseIndex{&s.offsets, &s.times} {
 			if x.dirty {
 				x.dirty = false
@@ -223,11 +223,11 @@ func (m *PendingRecoveryPoint) collectIndexesLocked() {
 		}
 		if s.snapshotDirty { // Recovery keeps the snapshots below a recovery point, so they must be complete.
 			s.snapshotDirty = false
-			m.indexes = append(m.indexes, m.l.path(s.base, snapshotSuffix))
+			m.indexes = append(m.indexes, m.log.path(s.base, snapshotSuffix))
 		}
 		if s.txnsDirty {
 			s.txnsDirty = false
-			m.indexes = append(m.indexes, m.l.path(s.base, txnSuffix))
+			m.indexes = append(m.indexes, m.log.path(s.base, txnSuffix))
 		}
 	}
 }
@@ -236,20 +236,20 @@ func (m *PendingRecoveryPoint) collectIndexesLocked() {
 // recovery points stay valid until the caller calls [Log.RecoveryPointStored]. A log may have only one
 // PendingRecoveryPoint at a time, and each must be finished.
 func (m *PendingRecoveryPoint) Finish() (RecoveryPoint, error) {
-	defer m.l.pendingRecoveryPoints.Done()
+	defer m.log.pendingRecoveryPoints.Done()
 	stageErr := m.flushMetadataFiles()
-	if err := m.l.FinishSync(m.sync, m.sync.Flush()); err != nil {
+	if err := m.log.FinishSync(m.sync, m.sync.Flush()); err != nil {
 		return RecoveryPoint{}, err
 	}
 	if stageErr != nil {
-		return RecoveryPoint{}, m.l.wrap("recovery point", stageErr)
+		return RecoveryPoint{}, m.log.wrap("recovery point", stageErr)
 	}
 	return m.recoveryPoint, nil
 }
 
 // flushMetadataFiles makes everything but the batches durable.
 func (m *PendingRecoveryPoint) flushMetadataFiles() error {
-	l := m.l
+	l := m.log
 	for _, path := range m.indexes {
 		if err := awaitDescriptor(func() error { return vfs.SyncFile(l.fs, path) }); err != nil {
 			return l.fail(fmt.Errorf("index: %w", err))

@@ -99,7 +99,7 @@ func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 			return nil
 		}
 		b := make([]byte, sc.size)
-		if _, err := sc.r.ReadAt(b, sc.pos); err != nil {
+		if _, err := sc.source.ReadAt(b, sc.pos); err != nil {
 			return noEOF(err)
 		}
 		batch, _, err := record.Next(b)

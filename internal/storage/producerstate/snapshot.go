@@ -76,7 +76,7 @@ func (s *State) Load(snapshot []byte) error {
 	}
 	for p := loaded.oldest; p != nil; p = p.newer {
 		if p.txnFirst != model.NoOffset {
-			loaded.open = insert(loaded.open, txn{producer: p.id, first: p.txnFirst, since: p.lastTimestamp})
+			loaded.open = insert(loaded.open, txn{producer: p.id, first: p.txnFirst, firstTimestamp: p.lastTimestamp})
 		}
 	}
 	loaded.guards = s.guards // Guards must never be reused.

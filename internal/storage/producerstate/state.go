@@ -326,7 +326,7 @@ func (s *State) Apply(b record.Batch) (CompletedTxn, bool) {
 	p.add(batchMetadata{lastOffset: b.LastOffset(), timestamp: b.MaxTimestamp(), lastSequence: b.LastSequence(), offsetDelta: b.LastOffsetDelta()})
 	if b.IsTransactional() && p.txnFirst == model.NoOffset {
 		p.txnFirst = b.BaseOffset()
-		s.open = insert(s.open, txn{producer: id, first: p.txnFirst, since: p.lastTimestamp})
+		s.open = insert(s.open, txn{producer: id, first: p.txnFirst, firstTimestamp: p.lastTimestamp})
 	}
 	return CompletedTxn{}, false
 }

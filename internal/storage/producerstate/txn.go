@@ -10,10 +10,10 @@ import (
 
 // txn is a transaction that holds back the last stable offset.
 type txn struct {
-	producer model.ProducerID
-	first    model.Offset
-	marker   model.Offset // offset of the marker, once there is one
-	since    int64        // timestamp of the first batch
+	producer       model.ProducerID
+	first          model.Offset
+	marker         model.Offset // offset of the marker, once there is one
+	firstTimestamp int64        // timestamp of the first batch
 }
 
 func byFirst(t txn, first model.Offset) int { return cmp.Compare(t.first, first) }
@@ -114,5 +114,5 @@ func (s *State) OldestOpen() (OpenTxn, bool) {
 	if len(s.open) == 0 {
 		return OpenTxn{}, false
 	}
-	return OpenTxn{s.open[0].producer, s.open[0].first, s.open[0].since}, true
+	return OpenTxn{s.open[0].producer, s.open[0].first, s.open[0].firstTimestamp}, true
 }

@@ -22,8 +22,8 @@ const maxVerifying = 10_000
 
 // verification is the pending verification of one producer's transaction.
 type verification struct {
-	guard Guard
-	since int64 // When the verification began, in Unix milliseconds.
+	guard     Guard
+	startedAt int64 // When the verification began, in Unix milliseconds.
 	// lowest is the lowest sequence submitted for verification in this epoch. No batch may overtake it.
 	lowest int32
 	epoch  int16
@@ -72,7 +72,7 @@ func (s *State) startVerification(now time.Time, p record.Producer, startAtZero 
 	// Guards derive from the clock, so that they differ from those of an earlier State, for example before the log
 	// was moved.
 	s.guards = max(s.guards+1, Guard(max(0, now.UnixNano())))
-	v := &verification{guard: s.guards, since: now.UnixMilli(), lowest: p.Sequence, epoch: p.Epoch, confirmed: noEpoch, startAtZero: startAtZero}
+	v := &verification{guard: s.guards, startedAt: now.UnixMilli(), lowest: p.Sequence, epoch: p.Epoch, confirmed: noEpoch, startAtZero: startAtZero}
 	if s.verifying == nil {
 		s.verifying = map[model.ProducerID]*verification{}
 	}
@@ -146,7 +146,7 @@ func (s *State) expireVerifying(limit int64) {
 	for len(s.verificationQueue) > 0 {
 		v := s.verifying[s.verificationQueue[0].id]
 		if v != nil && v.guard == s.verificationQueue[0].guard {
-			if v.since > limit {
+			if v.startedAt > limit {
 				return
 			}
 			delete(s.verifying, s.verificationQueue[0].id)

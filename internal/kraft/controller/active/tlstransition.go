@@ -26,7 +26,7 @@ const (
 type tlsTransition struct {
 	*Controller
 	epoch         model.Epoch
-	to            clustertls.Step
+	targetStep    clustertls.Step
 	key           []byte
 	rollbackCause error // Why the transition is being rolled back.
 }
@@ -44,16 +44,16 @@ func (c *Controller) Secure(ctx context.Context, to clustertls.Step, dryRun bool
 		return ctx.Err()
 	}
 	epoch, _ := c.opts.Quorum.Leads()
-	w := &tlsTransition{Controller: c, epoch: epoch, to: to, key: c.opts.NewKey()}
+	w := &tlsTransition{Controller: c, epoch: epoch, targetStep: to, key: c.opts.NewKey()}
 	for {
 		var image *metadata.Image // The latest image: the last step may be committed but not yet published here.
 		if err := c.decide(ctx, func(i *metadata.Image) []metadata.Record { image = i; return nil }); err != nil {
 			return err
 		}
-		if err := w.confirm(ctx, image); err != nil || dryRun || stepOf(image) == w.to {
+		if err := w.confirm(ctx, image); err != nil || dryRun || stepOf(image) == w.targetStep {
 			return cmp.Or(err, w.rollbackCause)
 		}
-		if stepOf(image) == clustertls.DialTLS && w.to < clustertls.DialTLS && len(image.Nodes()) > 1 {
+		if stepOf(image) == clustertls.DialTLS && w.targetStep < clustertls.DialTLS && len(image.Nodes()) > 1 {
 			if err := w.checkPlaintextWorks(ctx, image); err != nil {
 				return err
 			}
@@ -81,7 +81,7 @@ func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) erro
 		switch {
 		case err != nil:
 			return err
-		case s.Pinned && w.to < clustertls.RejectPlain:
+		case s.Pinned && w.targetStep < clustertls.RejectPlain:
 			return permanentError{errors.New("it has cluster.key: start it without that setting")}
 		case s.Step != stepOf(image):
 			return fmt.Errorf("it is at %q", s.Step)
@@ -96,7 +96,7 @@ func (w *tlsTransition) checkPlaintextWorks(ctx context.Context, image *metadata
 	return w.forEachNode(ctx, image, func(b *metadata.Broker, _ clustertls.Sender) error {
 		accepts, err := w.opts.AcceptsPlaintext(ctx, b.ID)
 		if err == nil && !accepts {
-			w.to, w.rollbackCause = clustertls.RejectPlain, transitionError(clustertls.RejectPlain, b.ID,
+			w.targetStep, w.rollbackCause = clustertls.RejectPlain, transitionError(clustertls.RejectPlain, b.ID,
 				errors.New("without the key it could not recognize the other nodes: they need a dedicated listener and, if ACLs are enforced, must be in super.users"))
 		}
 		return err
@@ -106,7 +106,7 @@ func (w *tlsTransition) checkPlaintextWorks(ctx context.Context, image *metadata
 // step proposes the next step, unless a node has joined or restarted since the confirmed image.
 func (w *tlsTransition) step(ctx context.Context, confirmed *metadata.Image) error {
 	at := stepOf(confirmed)
-	next := at + clustertls.Step(cmp.Compare(w.to, at))
+	next := at + clustertls.Step(cmp.Compare(w.targetStep, at))
 	if next > at && next <= clustertls.DialTLS { // Repeat before the second step, because nodes can join without the key until then.
 		if err := w.forEachNode(ctx, confirmed, func(_ *metadata.Broker, l clustertls.Sender) error { return l.SendKey(w.epoch, w.key) }); err != nil {
 			return err
