@@ -291,7 +291,7 @@ func TestAcksZeroDoesNotAwaitResponse(t *testing.T) {
 
 // A deadline closes the connection. A cancellation ends only the wait, and the late response does not reach another
 // request.
-func TestDeadlineAndCancellation(t *testing.T) {
+func TestDeadlineClosesConnectionButCancelDoesNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeBroker{serve: func(nc net.Conn) {
 			if serveApiVersions(nc, metadata()) != nil {
@@ -337,7 +337,7 @@ func TestDeadlineAndCancellation(t *testing.T) {
 }
 
 // Close ends requests in flight.
-func TestCloseInFlight(t *testing.T) {
+func TestCloseEndsRequestsInFlight(t *testing.T) {
 	waiting := make(chan struct{})
 	f := &fakeBroker{serve: func(nc net.Conn) {
 		if serveApiVersions(nc, metadata()) != nil {

@@ -76,7 +76,7 @@ func TestSendKeepsOrder(t *testing.T) {
 }
 
 // The callback runs even for a Produce request with acks=0, which has no response.
-func TestSendWithoutResponse(t *testing.T) {
+func TestSendCallbackRunsWithAcksZero(t *testing.T) {
 	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	req := wire.NewProduceRequest()

@@ -54,7 +54,7 @@ nobody
 }
 
 // Some programs begin a file with a byte-order mark.
-func TestConfigWithBOM(t *testing.T) {
+func TestConfigMayStartWithByteOrderMark(t *testing.T) {
 	got, err := ParseConfig([]byte("\ufeffbeacon\r\n    interval = 50\r\n"))
 	if err != nil || got.Beacon.Interval != 50*time.Millisecond || len(got.Unknown()) > 0 {
 		t.Errorf("the interval is %v, unknown keys: %q, %v", got.Beacon.Interval, got.Unknown(), err)

@@ -50,7 +50,7 @@ func TestAssignorsMatchKafka(t *testing.T) {
 
 // Whatever partitions the members claim, the sticky assignors assign all of them, evenly if the subscriptions are
 // equal, and with the fewest moves. A cooperative member never gets a partition that another still owns.
-func TestStickyAssignorProperties(t *testing.T) {
+func TestStickyAssignorsBalanceWithFewestMoves(t *testing.T) {
 	for seed := range seeds.Each(t, 2000) {
 		r := rand.New(rand.NewPCG(seed, 11))
 		var topics []Topic
@@ -125,7 +125,7 @@ func checkAssignments(members []subscriber, topics []Topic, assignments [][]topi
 
 // Subscriptions are encoded as in the Java client and survive a round trip. Malformed bytes cause an error or are
 // ignored.
-func TestSubscriptionRoundTrip(t *testing.T) {
+func TestSubscriptionSurvivesRoundTrip(t *testing.T) {
 	m := New(Options{Group: "g", InstanceID: "i", Strategies: []Strategy{Sticky}}, time.Time{})
 	m.topics, m.epoch, m.previousGeneration = []string{"t", "u"}, 5, 5
 	m.previous = []Partition{{Topic: "t", Index: 1}, {Topic: "t", Index: 2}, {Topic: "u"}}

@@ -129,7 +129,7 @@ func TestRejectedCommitLosesPartitions(t *testing.T) {
 
 // A member that leaves while its first heartbeat has no response still sends a leave request. Otherwise any
 // partitions assigned to it would wait for its session timeout.
-func TestLeaveWhileJoining(t *testing.T) {
+func TestMemberLeavesEvenWhileJoining(t *testing.T) {
 	now := time.Unix(1_700_000_000, 0)
 	m := New(Options{Group: "g", ID: "a"}, now)
 	m.Subscribe([]string{"t"})

@@ -70,7 +70,7 @@ func TestCheckRewritesHeader(t *testing.T) {
 
 // As in Kafka 4.4.0, max.decompressed.message.bytes limits each record of a compressed batch. It does not limit the
 // whole batch or uncompressed records.
-func TestCheckMaxDecompressed(t *testing.T) {
+func TestMaxDecompressedLimitsEachRecord(t *testing.T) {
 	f := func(c record.Codec, n, value, want int) {
 		t.Helper()
 		var rs []record.Record
@@ -224,7 +224,7 @@ func TestEveryKafkaCompressionLevelWorks(t *testing.T) {
 }
 
 // Snappy as librdkafka and others write it: one block, no framing.
-func TestDecompressPlainSnappy(t *testing.T) {
+func TestUnframedSnappyDecompresses(t *testing.T) {
 	buf, err := record.Decompress(record.Snappy, []byte{5, 4 << 2, 'h', 'e', 'l', 'l', 'o'}, 0)
 	if err != nil || string(buf.Bytes()) != "hello" {
 		t.Errorf("%v", err)

@@ -125,7 +125,7 @@ func TestJavaClientBatchesDecode(t *testing.T) {
 }
 
 // A Builder writes the same bytes as the Java client. Only compressed blocks may differ.
-func TestBuildLikeJava(t *testing.T) {
+func TestBuilderWritesSameBytesAsJava(t *testing.T) {
 	batches := javaBatches(t)
 	f := func(name string, o record.BuilderOptions, rs []record.Record) {
 		t.Helper()

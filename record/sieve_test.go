@@ -19,7 +19,7 @@ import (
 // The test data holds batches filtered by MemoryRecords.filterTo of kafka-clients 4.4.0. Its columns are the name,
 // the bit mask of the records to keep, whether the batch is the marker of an empty transaction, the clock,
 // delete.retention.ms, whether an empty batch is kept, the batch, and the result.
-func TestSiftLikeKafka(t *testing.T) {
+func TestSiftMatchesKafkasFilter(t *testing.T) {
 	cases := 0
 	for line := range lines(t, "testdata/kafka-4.4.0-filtered.txt") {
 		f := strings.Split(line, "\t")

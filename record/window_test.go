@@ -45,7 +45,7 @@ func batchWithSizes(t testing.TB, c record.Codec, sizes ...int) record.Batch {
 }
 
 // The result of Check does not depend on the codec, or on where the window boundaries fall within the records.
-func TestCheckAcrossWindowBoundaries(t *testing.T) {
+func TestCheckIsIndependentOfWindowBoundaries(t *testing.T) {
 	const window = 256 << 10
 	f := func(name string, sizes ...int) {
 		t.Helper()
@@ -142,7 +142,7 @@ func TestCheckFindsInvalidFieldsInLargeBatches(t *testing.T) {
 }
 
 // Large raw snappy blocks are decompressed one at a time. Both valid and corrupt ones release their memory.
-func TestCheckLargeSnappyBlocks(t *testing.T) {
+func TestLargeSnappyBlocksAreCheckedOneAtATime(t *testing.T) {
 	plain := batchWithSizes(t, record.None, 12<<20)
 	block := s2.EncodeSnappy(nil, plain.Payload())
 	for i := range 6 {
@@ -331,7 +331,7 @@ func TestCheckZstdWithLargeWindow(t *testing.T) {
 
 // This batch from a Java producer has one record that decompresses from 360 bytes to 900,014. A decoder with a size
 // limit reports its blocks as too large.
-func TestCheckJavaZstd(t *testing.T) {
+func TestCheckAcceptsHighlyCompressedJavaZstd(t *testing.T) {
 	b, err := os.ReadFile("testdata/java-zstd-900014.batch")
 	if err != nil {
 		t.Fatal(err)

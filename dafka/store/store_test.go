@@ -79,7 +79,7 @@ func TestBacklogIsBounded(t *testing.T) {
 }
 
 // A store that has reached its partition limit logs that, but not for every record.
-func TestTooManyProducers(t *testing.T) {
+func TestStoreLogsPartitionLimitSparingly(t *testing.T) {
 	logs, err := storelog.Open("/store", storelog.Options{FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)

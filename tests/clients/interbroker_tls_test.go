@@ -18,9 +18,9 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-// TestInterBrokerMTLS runs three nodes that authenticate each other with certificates, and clients whose principals
+// TestNodesAuthenticateWithMTLS runs three nodes that authenticate each other with certificates, and clients whose principals
 // come from their certificates.
-func TestInterBrokerMTLS(t *testing.T) {
+func TestNodesAuthenticateWithMTLS(t *testing.T) {
 	at, ca := certificates(t)
 	var ports [6]int
 	for i := range ports {

@@ -11,7 +11,7 @@ import (
 )
 
 // Clients that verify every record are not affected when the cluster is secured, or when that is undone.
-func TestSecureClusterUnderLoad(t *testing.T) {
+func TestSecuringDoesNotAffectClients(t *testing.T) {
 	first := node.Start(t)
 	seeds := []string{first.Addr, node.Start(t, "cluster.join="+first.Addr).Addr, node.Start(t, "cluster.join="+first.Addr).Addr}
 	l := ledger.Open(t, 3, seeds...)
@@ -29,7 +29,7 @@ func TestSecureClusterUnderLoad(t *testing.T) {
 }
 
 // Nodes with a single SASL_SSL listener form a cluster, as the manual describes.
-func TestInterBrokerSASL(t *testing.T) {
+func TestNodesFormClusterOverSASL(t *testing.T) {
 	at, ca := certificates(t)
 	const login = `org.apache.kafka.common.security.scram.ScramLoginModule required username="node" password="castle";`
 	options := []string{

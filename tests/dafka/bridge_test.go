@@ -489,7 +489,7 @@ func TestBridgedRecordsDeleted(t *testing.T) {
 }
 
 // Empty and large records pass the bridge unchanged.
-func TestBridgedRecordSizes(t *testing.T) {
+func TestBridgePassesEmptyAndLargeRecords(t *testing.T) {
 	b := newBridgedMesh(t)
 	p := b.producer("sizes")
 	sizes := []int{0, 1, 4 << 10, 4<<10 + 1, 1 << 20, 0, 8 << 20, 3}

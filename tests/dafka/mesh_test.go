@@ -121,7 +121,7 @@ func (m *mesh) expect(c *dafka.Consumer, p *dafka.Producer, first, n int) {
 }
 
 // Without a store, a consumer gets live records, and fetches earlier ones from the producer.
-func TestConsumeWithoutStore(t *testing.T) {
+func TestConsumerWorksWithoutStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 600)

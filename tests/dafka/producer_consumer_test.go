@@ -122,7 +122,7 @@ func TestPeerQueueHoldsAllUnackedRecords(t *testing.T) {
 }
 
 // Close unblocks a waiting Publish, even though Close itself waits for stores.
-func TestCloseWhilePublishing(t *testing.T) {
+func TestCloseUnblocksWaitingPublish(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MaxRecords = 1 })
 	m.publish(p, 0, 1)
@@ -153,7 +153,7 @@ func TestCloseWhilePublishing(t *testing.T) {
 }
 
 // A producer that requires no acknowledgements does not wait for a store.
-func TestFlushWithoutRequiredAcks(t *testing.T) {
+func TestFlushSkipsWaitWithoutAcks(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters", func(c *dafka.Config) { c.Producer.MinAcks = -1 })
 	m.publish(p, 0, 10)

@@ -89,7 +89,7 @@ func TestProducerResendsToLateStore(t *testing.T) {
 }
 
 // A record may be empty, large, or larger than a segment.
-func TestStoreRecordSizes(t *testing.T) {
+func TestStoreKeepsRecordsOfAnySize(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
 	p := m.producer("sizes")
@@ -115,7 +115,7 @@ func TestStoreRecordSizes(t *testing.T) {
 
 // Topics with a common prefix are kept apart, a topic name may contain any bytes, and the empty name matches all
 // topics.
-func TestStoreUnusualTopicNames(t *testing.T) {
+func TestStoreAcceptsUnusualTopicNames(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	topics := []string{"id", "idle", "i/d", "ι", "..", "__dafka_partitions", string(bytes.Repeat([]byte("x"), 255))}
@@ -240,7 +240,7 @@ func TestMinAcksCountsDistinctStores(t *testing.T) {
 }
 
 // A store is killed after writing records but before acknowledging them. After the restart it has each record once.
-func TestKilledBeforeAck(t *testing.T) {
+func TestKillBeforeAckLeavesNoDuplicates(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	var killed atomic.Pointer[vfs.Mem]

@@ -103,8 +103,8 @@ func TestExactlyOnceSurvivesBrokerKills(t *testing.T) {
 	exactlyOnce(t, 1, node.Start(t, slices.Concat(settings, singleNode)...))
 }
 
-// TestExactlyOnceInCluster does the same with three brokers, one of which fails at a time.
-func TestExactlyOnceInCluster(t *testing.T) {
+// TestExactlyOnceSurvivesFailovers does the same with three brokers, one of which fails at a time.
+func TestExactlyOnceSurvivesFailovers(t *testing.T) {
 	t.Parallel()
 	few := append([]string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}, settings...)
 	first := node.Start(t, few...)

@@ -15,7 +15,7 @@ import (
 
 // Kafka's own serdes read the records of the metadata log and of the
 // coordinators, frames and version prefixes included, and write the same.
-func TestKafkaRecordSerdes(t *testing.T) {
+func TestRecordsMatchKafkasSerdes(t *testing.T) {
 	t.Parallel()
 	seed := seeds.One(t)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -464,7 +464,7 @@ func TestFullInboxBlocksSender(t *testing.T) {
 }
 
 // Nothing is lost on the way to a libzmq that keeps up.
-func TestManyToLibzmq(t *testing.T) {
+func TestNothingSentToLibzmqIsLost(t *testing.T) {
 	const count = 200_000
 	pub := newSocket(t, zmtp.Options{Kind: zmtp.XPub})
 	sub := start(t, "SUB", zmqReceiveHWM, 0)

@@ -79,7 +79,7 @@ func TestLoadSkipsFutureRecordsAndRejectsMalformed(t *testing.T) {
 }
 
 // Old offset records have keys of type 0 and values without a leader epoch.
-func TestLegacyOffsetRecords(t *testing.T) {
+func TestLegacyOffsetRecordsAreLoaded(t *testing.T) {
 	m := New(Options{Settings: shortTimeouts()})
 	apply := func(kind int16, partition int32, value string) {
 		t.Helper()

@@ -78,7 +78,7 @@ func (p *published) read(s *logReader, from, to int) (got []string) {
 }
 
 // Mesh consumers see a published partition without gaps, and no records of open or aborted transactions.
-func TestReadPublishedPartition(t *testing.T) {
+func TestPublishedPartitionIsReadWithoutGaps(t *testing.T) {
 	for seed := range uint64(12) {
 		p := newPublished(t)
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -124,7 +124,7 @@ func TestReadPublishedPartition(t *testing.T) {
 }
 
 // Records that a Dafka producer has permanently lost are a gap, and those that retention deleted are out of range.
-func TestReadStoredPartition(t *testing.T) {
+func TestStoredPartitionReportsGapsAndDeletions(t *testing.T) {
 	c := newCluster(t)
 	c.addProducers("letters", "A")
 	b := c.bridge()
@@ -167,7 +167,7 @@ func TestReadStoredPartition(t *testing.T) {
 }
 
 // Compacted records are sent as empty records, even if a read begins or ends among them.
-func TestReadCompactedPartition(t *testing.T) {
+func TestCompactedRecordsAreSentEmpty(t *testing.T) {
 	c := newCluster(t)
 	x := c.open("/x-0", model.Partition{Topic: "x"}, map[string]string{"durability": "os", "dafka.producers": "A"}) // This partition accepts records with offset gaps.
 	p := &published{c, &meshPartition{replica: x, published: true}, nil}

@@ -7,7 +7,7 @@ import (
 
 // A new subscriber to heads gets a HEAD for the earlier records, after the producer has had time to connect to it.
 // Subscribers that arrive close together share one HEAD.
-func TestHeadForNewSubscribers(t *testing.T) {
+func TestNewSubscribersGetHead(t *testing.T) {
 	begin := time.Unix(1000, 0)
 	p := NewProducer(begin, ProducerOptions{Address: "A", Topic: "letters"})
 	p.Subscribed(begin, Head.Prefix("letters"))

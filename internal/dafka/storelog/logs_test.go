@@ -84,7 +84,7 @@ func span(from, to uint64) (s []uint64) {
 }
 
 // A record may be larger than a segment, and then gets a segment of its own.
-func TestRecordLargerThanSegment(t *testing.T) {
+func TestOversizedRecordGetsOwnSegment(t *testing.T) {
 	h := newHarness(t, Options{SegmentBytes: 1 << 20})
 	large := bytes.Repeat([]byte("0123456789"), 500_000)
 	r := rfc46.Run{Partition: part("l", "P"), Contents: [][]byte{{}, large, nil, large, []byte("end")}}

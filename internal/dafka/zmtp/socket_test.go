@@ -91,7 +91,7 @@ func TestPeerReportsItsAddresses(t *testing.T) {
 }
 
 // A full queue drops whole messages, for its peer only, and counts them.
-func TestSendHighWater(t *testing.T) {
+func TestFullSendQueueDropsWholeMessages(t *testing.T) {
 	f := func(name string, o Options, m Message) {
 		t.Run(name, func(t *testing.T) {
 			o.Kind = XPub
@@ -180,7 +180,7 @@ func TestSendWaitBlocksInsteadOfDropping(t *testing.T) {
 }
 
 // A full inbox blocks the readers without losing messages. The oldest batch is delivered first, and no peer starves.
-func TestReceiveHighWater(t *testing.T) {
+func TestFullInboxBlocksReadersWithoutLoss(t *testing.T) {
 	const publishers, each = 3, 20_000
 	sub := open(t, Options{Kind: Sub, ReceiveHighWater: 100})
 	subscribe(t, sub, "")

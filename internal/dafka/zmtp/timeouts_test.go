@@ -155,7 +155,7 @@ func TestSilentPeerIsDisconnected(t *testing.T) {
 }
 
 // A peer is disconnected if nothing follows its PING within the TTL.
-func TestTimeToLive(t *testing.T) {
+func TestPeerIsDisconnectedAfterPingTTL(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: Sub}))
 		defer closeNow(t, sub)
@@ -297,7 +297,7 @@ func TestStalledSubscriberDelaysDisconnectOnlyForLinger(t *testing.T) {
 }
 
 // A reader that waits for space in the inbox ends with its connection.
-func TestDisconnectFullInbox(t *testing.T) {
+func TestDisconnectEndsReaderBlockedOnInbox(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: XPub}))
 		defer closeNow(t, pub)

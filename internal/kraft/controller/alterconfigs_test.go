@@ -170,7 +170,7 @@ func TestMinISRChangeClearsELR(t *testing.T) {
 }
 
 // A request may not produce more records than fit in one batch.
-func TestTooManyConfigs(t *testing.T) {
+func TestConfigChangesMustFitOneBatch(t *testing.T) {
 	c := newCluster(t, 1)
 	c.rules.Effective = func(*metadata.Image) *config.Broker { return c.rules.Config } // The broker caches this too.
 	var changes []ConfigChange
@@ -284,7 +284,7 @@ func TestCreatePartitionsValidatesAndAssignsReplicas(t *testing.T) {
 
 // The controller revalidates the node-independent parts of a forwarded change, because a node of an older release
 // does not validate them.
-func TestForwardedBrokerConfigs(t *testing.T) {
+func TestForwardedBrokerConfigsAreRevalidated(t *testing.T) {
 	c := newCluster(t, 1)
 	f := func(want string, broker, key string) {
 		t.Helper()

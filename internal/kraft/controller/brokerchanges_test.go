@@ -173,7 +173,7 @@ func TestUncleanElection(t *testing.T) {
 
 // A broker that syncs before it acknowledges loses nothing in a crash. A broker whose disk was replaced loses
 // everything, however it stopped.
-func TestELRAfterBrokerRestart(t *testing.T) {
+func TestRestartedBrokerStaysEligibleOnlyIfNothingIsLost(t *testing.T) {
 	synced := func(q *wire.BrokerRegistrationRequest) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: SyncedVersion, MaxSupportedVersion: 1})
 	}

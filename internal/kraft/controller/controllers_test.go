@@ -55,7 +55,7 @@ func TestDedicatedControllerIsUnregisteredAsBroker(t *testing.T) {
 
 // A broker is unfenced without a heartbeat only if it is the sole broker and its release predates dedicated
 // controllers.
-func TestUnfenceLegacySoleBroker(t *testing.T) {
+func TestOnlyLegacySoleBrokerIsUnfencedWithoutHeartbeat(t *testing.T) {
 	f := func(want bool, brokers byte, features ...string) {
 		t.Helper()
 		c := newCluster(t)

@@ -17,7 +17,7 @@ func clusterAtLevel(t *testing.T, level int16) *testCluster {
 }
 
 // The outcomes were recorded from Kafka 4.4.0.
-func TestMetadataVersionDowngrades(t *testing.T) {
+func TestMetadataVersionDowngradesMatchKafka(t *testing.T) {
 	for _, x := range []struct {
 		from, to int16
 		how      UpgradeType
@@ -40,7 +40,7 @@ func TestMetadataVersionDowngrades(t *testing.T) {
 
 // Each operation is rejected one level below the metadata.version that introduced its record, and accepted from
 // there on.
-func TestMetadataVersionGates(t *testing.T) {
+func TestOperationsRequireMinimumMetadataVersion(t *testing.T) {
 	for level, try := range map[int16]func(Rules, *metadata.Image) error{
 		11: func(_ Rules, image *metadata.Image) error {
 			q := wire.NewAlterUserScramCredentialsRequest()

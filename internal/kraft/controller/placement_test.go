@@ -128,7 +128,7 @@ func TestPlacementOnFenced(t *testing.T) {
 
 // A coordinator topic that was created on a single node grows to three replicas, a few partitions at a time, and
 // then gets min.insync.replicas=2.
-func TestGrowStateTopics(t *testing.T) {
+func TestCoordinatorTopicsGrowToThreeReplicas(t *testing.T) {
 	c := newCluster(t, 1)
 	records, err := c.rules.StateTopic(c.tracker.Image(), OffsetsTopic)
 	if err != nil {

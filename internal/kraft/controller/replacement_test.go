@@ -65,7 +65,7 @@ func TestReplicasOfDownBrokerAreRebuilt(t *testing.T) {
 }
 
 // A broker is replaced only if it is the only one down and stays down for the whole delay.
-func TestBrokerToReplace(t *testing.T) {
+func TestOnlySoleDownBrokerIsReplacedAfterDelay(t *testing.T) {
 	const delay = 10 * time.Minute
 	l := newSessionCluster(t, 1, 2, 3, 4)
 	l.create(topicOn(1, 2, 3))
@@ -93,7 +93,7 @@ func TestBrokerToReplace(t *testing.T) {
 }
 
 // Reassignments to a broker that fails are retargeted, even if the limit of concurrent reassignments is reached.
-func TestReplaceFailedReassignmentTarget(t *testing.T) {
+func TestReassignmentToFailedBrokerIsRetargeted(t *testing.T) {
 	l := newSessionCluster(t, 1, 2, 3, 4, 5)
 	var parts []ReplicaAssignment
 	var moves []Reassignment

@@ -85,7 +85,7 @@ func TestTopicNameValidation(t *testing.T) {
 
 // Names that differ only in '.' and '_' collide, whichever came first. Names in one request do not, because Kafka
 // checks against the state before the request.
-func TestTopicNameCollisions(t *testing.T) {
+func TestTopicNamesCollideOnDotAndUnderscore(t *testing.T) {
 	f := func(existing, name, want string) {
 		t.Helper()
 		c := newCluster(t, 1)
@@ -203,7 +203,7 @@ func TestCreatedTopicHasExpectedAssignment(t *testing.T) {
 }
 
 // A new cluster has the expected features, and dynamic configs override static ones until they are deleted.
-func TestFormatAndConfigs(t *testing.T) {
+func TestNewClusterHasFeaturesAndDynamicConfigs(t *testing.T) {
 	c := newCluster(t, 1)
 	image := c.tracker.Image()
 	if got := image.Feature(metadata.MetadataVersion); got != Level {
@@ -260,7 +260,7 @@ func TestProducerIDs(t *testing.T) {
 }
 
 // A restarted broker is re-elected only where it has the only replica. Deleting a deleted topic changes nothing.
-func TestRestartAndDelete(t *testing.T) {
+func TestRestartReelectsSoleReplicasAndDeleteIsIdempotent(t *testing.T) {
 	c := newCluster(t, 1, 2)
 	c.create(TopicSpec{Name: "alone", Partitions: 2, Replication: 1}, TopicSpec{Name: "shared", Partitions: 1, Replication: 2})
 	c.apply(Restart(c.tracker.Image(), 1, []model.UUID{{7}}))

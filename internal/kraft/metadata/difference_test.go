@@ -8,7 +8,7 @@ import (
 )
 
 // The difference lists what only one image has or what differs between them, and nothing that they share.
-func TestDifferenceBetweenImages(t *testing.T) {
+func TestImageDifferenceListsOnlyChanges(t *testing.T) {
 	topic := func(name string) Record {
 		m := wire.NewTopicRecord()
 		m.Name, m.TopicID = name, model.TopicID{name[0]}

@@ -257,7 +257,7 @@ func TestDeltaListsChanges(t *testing.T) {
 }
 
 // A snapshot of any image restores the same image, including uninterpreted records.
-func TestSnapshotRoundTrip(t *testing.T) {
+func TestSnapshotRestoresSameImage(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		k := NewTracker(Empty())

@@ -26,7 +26,7 @@ func directoryOf(t *testing.T, id model.NodeID) model.UUID {
 
 // Nodes that bootstrap a cluster together are voters from the start, and a node that joins later learns of them. One
 // of them alone cannot become leader.
-func TestBootstrapWithSeveralVoters(t *testing.T) {
+func TestBootstrappingNodesAreVotersFromStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var initialVoters []raft.Voter
 		for id := model.NodeID(1); id <= 3; id++ {

@@ -698,7 +698,7 @@ func (a *expectedTopics) check(i *metadata.Image) error {
 }
 
 // A snapshot has the header and footer that Kafka's readers expect.
-func TestSnapshotHeaderAndFooter(t *testing.T) {
+func TestSnapshotHasKafkasHeaderAndFooter(t *testing.T) {
 	n := mustStart(t, vfs.NewMem())
 	n.mustCreate(t, "a", 1)
 	if err := n.writeSnapshot(); err != nil {

@@ -99,7 +99,7 @@ func TestNoSnapshotBeforeAllLogsCreated(t *testing.T) {
 
 // An idle node that starts with a long log writes a snapshot too. Otherwise each start would have more to read than
 // the last.
-func TestSnapshotWithoutChange(t *testing.T) {
+func TestIdleNodeSnapshotsLongLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
 		var ready atomic.Bool

@@ -27,7 +27,7 @@ func (d *doctor) onlyFinding(t *testing.T) Finding {
 }
 
 // The doctor judges a disk by its type, its mount options and its sync latency.
-func TestSyncDurabilityFindings(t *testing.T) {
+func TestDoctorJudgesDiskDurability(t *testing.T) {
 	f := func(disk diskInfo, sync time.Duration, want Level, expect string) {
 		t.Helper()
 		d := newTestDoctor()
@@ -100,7 +100,7 @@ func TestClockJumpIsReported(t *testing.T) {
 }
 
 // The doctor reports advertised addresses that no client can use.
-func TestUnusableAdvertisedAddresses(t *testing.T) {
+func TestDoctorReportsUnusableAdvertisedAddresses(t *testing.T) {
 	f := func(seed, address string, want Level, expect string) {
 		t.Helper()
 		d := newTestDoctor(seed)
@@ -136,7 +136,7 @@ func TestFullDirectoryMustBeFixed(t *testing.T) {
 }
 
 // A directory without meta.properties is new, unless it has a metadata log.
-func TestIdentityOfDirectory(t *testing.T) {
+func TestDirectoryWithoutMetaPropertiesIsNew(t *testing.T) {
 	dir := t.TempDir()
 	f := func(want Level, expect string) {
 		t.Helper()

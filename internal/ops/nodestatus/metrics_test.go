@@ -39,7 +39,7 @@ func TestMetricsURLIsDerivedFromListenAddress(t *testing.T) {
 }
 
 // A broker keeps a reserve on each disk, so only a metric shows that the disk is full.
-func TestFullDirectoryFromMetrics(t *testing.T) {
+func TestFullDirectoryIsDetectedFromMetrics(t *testing.T) {
 	m, err := parseMetrics(strings.NewReader("barnabas_datadir_used_ratio{dir=\"/a\"} 0.87\nbarnabas_datadir_full{dir=\"/a\"} 1\nbarnabas_datadir_full{dir=\"/b\"} 0\n"))
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 // A replica that is catching up fetches at full speed while no appends are awaited, and otherwise in small pieces
 // with pauses. However busy the producers are, it catches up before they have written as much as it initially
 // lacked.
-func TestCatchUpPacing(t *testing.T) {
+func TestCatchUpYieldsToAwaitedAppends(t *testing.T) {
 	for seed := range seeds.Each(t, 500) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		var p catchUpPacer

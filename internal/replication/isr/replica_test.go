@@ -29,7 +29,7 @@ func (s replicaTester) expect(in Input, committed model.Offset, rose bool) {
 func nodes(ids ...model.NodeID) []model.NodeID { return ids }
 
 // With one replica the high watermark follows the log end offset, or the synced offset with durability=fsync.
-func TestSingleReplicaHighWatermark(t *testing.T) {
+func TestSoleReplicaHighWatermarkFollowsLog(t *testing.T) {
 	assign := func(epoch model.Epoch, leader model.NodeID, end, synced model.Offset, members ...model.NodeID) Input {
 		return Assigned{Assignment{Epoch: epoch, Leader: leader, ISR: members, Replicas: members}, end, synced}
 	}
@@ -61,7 +61,7 @@ func TestSingleReplicaHighWatermark(t *testing.T) {
 }
 
 // A follower takes the high watermark from its leader, and lowers it only when its log is truncated.
-func TestFollowerHighWatermark(t *testing.T) {
+func TestFollowerTakesHighWatermarkFromLeader(t *testing.T) {
 	r := replicaTester{t, New(2, fsync.Settings, 0)}
 	r.expect(Assigned{Assignment{Epoch: 1, Leader: 1, ISR: nodes(1, 2), Replicas: nodes(1, 2)}, 5, 5}, 0, false)
 	r.expect(LeaderHighWatermark{3}, 3, true)

@@ -387,7 +387,7 @@ func (h signalingDisk) NeedsSync(*Partition) { h.work.Wake() }
 
 // Every waiter is woken while producers, a flusher, readers and changes of durability and assignment run
 // concurrently.
-func TestNoLostWakeups(t *testing.T) {
+func TestEveryWaiterIsWoken(t *testing.T) {
 	for seed := range uint64(8) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		work := newChanWaker()

@@ -44,7 +44,7 @@ func endTransaction(t testing.TB, p *Partition, m Marker) Appended {
 }
 
 // read_committed fetches wait while a transaction is open, and are woken when its marker is committed.
-func TestLastStableOffset(t *testing.T) {
+func TestReadCommittedWaitsForOpenTransaction(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	stable := awaitData(t, p, 1, ReadCommitted)
 	appendInTransaction(t, p, record.Producer{ID: 7}, "t")
@@ -194,7 +194,7 @@ func TestTransactionsSurviveRestart(t *testing.T) {
 }
 
 // A coordinator can append only in its own leader epoch, and replays uncommitted records too.
-func TestCoordinatorAppendAndReplay(t *testing.T) {
+func TestCoordinatorAppendsOnlyInOwnEpoch(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "cleanup.policy", "compact"))
 	in := func(e model.Epoch, b record.Batch) error {
 		_, err := p.AppendInEpoch(e, b, now)

@@ -112,7 +112,7 @@ func TestPolicyChangeStopsCompactionPass(t *testing.T) {
 }
 
 // Unthrottled moves copy in large steps, and raising a very low rate takes effect at once.
-func TestMoveStepSize(t *testing.T) {
+func TestMoveStepSizeFollowsThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, vfs.NewMem())
 		w.paths = []string{"/a", "/b"}
@@ -190,7 +190,7 @@ func TestCompactionAtDiskUsageLimit(t *testing.T) {
 
 // Running out of file descriptors is not a disk failure: partitions stay online, and those that could not be
 // created are created later.
-func TestOutOfFileDescriptors(t *testing.T) {
+func TestRunningOutOfDescriptorsKeepsPartitionsOnline(t *testing.T) {
 	var out atomic.Bool
 	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		switch o.Kind {

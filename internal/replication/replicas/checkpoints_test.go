@@ -12,7 +12,7 @@ import (
 
 // The high watermark checkpoint examines only some partitions, and must have the same result as if it had examined
 // all.
-func TestIncrementalHighWatermarkCheckpoint(t *testing.T) {
+func TestIncrementalHighWatermarkCheckpointEqualsFull(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()

@@ -206,7 +206,7 @@ func TestCompactionSettings(t *testing.T) {
 }
 
 // An append after max.compaction.lag.ms rolls the segment, so that the older records can be compacted.
-func TestMaxCompactionLag(t *testing.T) {
+func TestMaxCompactionLagRollsSegment(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, append(slices.Clone(compacted), "max.compaction.lag.ms=5000", "min.cleanable.dirty.ratio=1")...)
@@ -268,7 +268,7 @@ func TestTombstonesStayForDeleteRetention(t *testing.T) {
 }
 
 // Compaction starts and stops with cleanup.policy, and can be combined with deletion.
-func TestCleanupPolicyChanges(t *testing.T) {
+func TestCompactionFollowsCleanupPolicy(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=1000", "durability=os")
@@ -383,7 +383,7 @@ func TestUncleanableLogIsSkipped(t *testing.T) {
 }
 
 // Without disk space, compaction is postponed and logged once. An I/O error fails the log directory.
-func TestCompactionWithoutDiskSpace(t *testing.T) {
+func TestCompactionIsPostponedWithoutDiskSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	var failure error
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -475,7 +475,7 @@ func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
 }
 
 // A move between log directories stops the current compaction pass and prevents new ones.
-func TestNoCompactionDuringMove(t *testing.T) {
+func TestMoveSuspendsCompaction(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()

@@ -68,7 +68,7 @@ func (b *dirFault) hook(o vfs.Op) error {
 
 // However a log directory fails, exactly its own partitions go offline, the controller is notified, and new
 // partitions go to other directories.
-func TestLogDirFailure(t *testing.T) {
+func TestFailedLogDirTakesOnlyItsPartitionsOffline(t *testing.T) {
 	f := func(what string, kind vfs.OpKind, err error, use func(w *fixture)) {
 		t.Helper()
 		b := &dirFault{kind: kind, dir: "/b"}
@@ -163,7 +163,7 @@ func TestFileErrorDoesNotFailLogDir(t *testing.T) {
 }
 
 // The node stops if the directory of the metadata log fails, or the last usable directory.
-func TestFatalLogDirFailures(t *testing.T) {
+func TestNodeStopsIfMetadataOrLastLogDirFails(t *testing.T) {
 	f := func(metadata string, fail []int, want string) {
 		t.Helper()
 		w := newFixture(t, vfs.NewMem())

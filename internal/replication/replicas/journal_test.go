@@ -181,7 +181,7 @@ func TestJournalSyncsLogsWithoutRecoveryPoint(t *testing.T) {
 }
 
 // Journal entries of a deleted topic are not restored into a new topic with the same name.
-func TestJournalOfDeletedTopic(t *testing.T) {
+func TestJournalOfDeletedTopicIsNotRestored(t *testing.T) {
 	w := newJournalFixture(t)
 	w.write()
 	w.remove("x")
@@ -191,7 +191,7 @@ func TestJournalOfDeletedTopic(t *testing.T) {
 }
 
 // If the journal cannot be written for lack of space, the logs are synced instead.
-func TestJournalOnFullDisk(t *testing.T) {
+func TestLogsAreSyncedIfJournalHasNoSpace(t *testing.T) {
 	w := newJournalFixture(t)
 	w.write()
 	w.fault = vfs.FailAt(vfs.OpWrite, "barnabas-journal-*", 1, vfs.ShortWrite{N: 500, Err: syscall.ENOSPC})

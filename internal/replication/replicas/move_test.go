@@ -67,7 +67,7 @@ func partitionX0() model.Partition { return model.Partition{Topic: "x"} }
 
 // A move keeps the partition's records, log start offset and waiting requests, and the partition is usable
 // throughout.
-func TestMoveBetweenLogDirs(t *testing.T) {
+func TestPartitionStaysUsableDuringLogDirMove(t *testing.T) {
 	w := newFixture(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.paths = []string{"/a", "/b"}
 	w.withController()

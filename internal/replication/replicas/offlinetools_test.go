@@ -116,7 +116,7 @@ func TestCompactOfflineStopsAtHighWatermark(t *testing.T) {
 }
 
 // An interrupted compaction leaves a valid log, and the next run completes it.
-func TestCompactOfflineInterrupted(t *testing.T) {
+func TestInterruptedOfflineCompactionLeavesValidLog(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
@@ -152,7 +152,7 @@ func TestCompactOfflineInterrupted(t *testing.T) {
 }
 
 // The offline tools reject a directory that is not a log, a log without keys, and a log that a broker has locked.
-func TestOfflineToolErrors(t *testing.T) {
+func TestOfflineToolsRejectUnusableLogs(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "durability=os")

@@ -708,7 +708,7 @@ func TestRecoveredRecordsAreSynced(t *testing.T) {
 
 // Directories that were created but not synced before a kill are made durable before the node records them as
 // created.
-func TestKilledWhileCreatingPartitions(t *testing.T) {
+func TestUnsyncedDirectoriesAreSyncedAfterKill(t *testing.T) {
 	mem := vfs.NewMem()
 	var killed *vfs.Mem
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {

@@ -40,7 +40,7 @@ func TestReplicationOverLossyNetwork(t *testing.T) {
 }
 
 // Records that only a former leader has are truncated, and a broker that was down fetches what it missed.
-func TestReplicationAcrossLeaderChanges(t *testing.T) {
+func TestReplicasConvergeAcrossLeaderChanges(t *testing.T) {
 	withCluster(t, 3, func(c *testCluster) {
 		c.create("x", 6, nil)
 		for i := range 60 {
@@ -122,7 +122,7 @@ func TestReplacedDiskIsReplicatedAgain(t *testing.T) {
 }
 
 // A deleted topic leaves no state in the fetchers or the ISR change sender, and its name can be reused.
-func TestTopicDeletedDuringReplication(t *testing.T) {
+func TestDeletedTopicLeavesNoReplicationState(t *testing.T) {
 	withCluster(t, 2, func(c *testCluster) {
 		for range 3 {
 			c.create("x", 4, nil)

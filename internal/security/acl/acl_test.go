@@ -216,7 +216,7 @@ func BenchmarkAuthorize(b *testing.B) {
 }
 
 // An explicit cluster ACL lets a user delete every topic. The absence of cluster ACLs does not.
-func TestAuthorizeAllTopics(t *testing.T) {
+func TestOnlyExplicitClusterACLCoversAllTopics(t *testing.T) {
 	j, olga := Authorizer{AllowIfNoACL: true}, Client{User: "olga"}
 	f := func(o Operation, want bool) {
 		t.Helper()

@@ -12,7 +12,7 @@ import (
 )
 
 // encrypted-3des.pem was written by openssl pkcs8 -topk8 -v1 PBE-SHA1-3DES.
-func TestKeyForOldJava(t *testing.T) {
+func TestTripleDESEncryptedKeyIsRead(t *testing.T) {
 	s := &config.TLS{Keystore: "testdata/encrypted-3des.pem", KeyPassword: "village2"}
 	if _, err := load(s); err != nil {
 		t.Error(err)
@@ -24,7 +24,7 @@ func TestKeyForOldJava(t *testing.T) {
 }
 
 // A key that ends within a cipher block is an error, and must not crash a broker that reloads it.
-func TestShortEncryptedKey(t *testing.T) {
+func TestTruncatedEncryptedKeyIsRejected(t *testing.T) {
 	for _, file := range []string{"encrypted.pem", "encrypted-3des.pem"} {
 		found, err := blocks([]byte(readText(t, "testdata/"+file)))
 		if err != nil {

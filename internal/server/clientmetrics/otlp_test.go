@@ -144,7 +144,7 @@ func FuzzReadMetrics(f *testing.F) {
 }
 
 // Random metrics are read as they were written.
-func TestReadAnyMetrics(t *testing.T) {
+func TestRandomMetricsSurviveRoundTrip(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		var want []Point

@@ -90,7 +90,7 @@ func (l *loggers) Set(name, level string) error {
 }
 
 // A request sets all its levels or none, and the level of a single logger can be reset.
-func TestAlterLoggerLevels(t *testing.T) {
+func TestLoggerLevelsChangeAtomically(t *testing.T) {
 	n := newNode(t)
 	have := &loggers{levels: map[string]string{RootLogger: "INFO", "api": "WARN", "stubborn": "WARN"}}
 	n.api.opts.Loggers = have

@@ -8,7 +8,7 @@ import (
 
 // Replicas are moved to the requested directories, and absent ones get an error. tests/differential covers the
 // rest.
-func TestAlterReplicaLogDirs(t *testing.T) {
+func TestAlterReplicaLogDirsMovesReplicas(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)
 	c := n.dial()

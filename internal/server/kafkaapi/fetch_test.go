@@ -45,7 +45,7 @@ func TestFetchWaitsForMinBytes(t *testing.T) {
 
 // Partitions are served in request order. The first with records returns a whole batch however small the limits
 // are, and the others only what fits (KIP-74).
-func TestFetchSizeLimits(t *testing.T) {
+func TestFetchReturnsFirstBatchBeyondSizeLimits(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 3)
 	c := n.dial()

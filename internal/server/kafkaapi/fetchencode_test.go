@@ -130,7 +130,7 @@ func generatedPart(f *fetchOp, p *fetchPart, y *wire.FetchResponsePartitionData)
 
 // With records, which are inserted between the encoded bytes, the frame decodes and matches the generated encoder's
 // output.
-func TestFetchEncodingRecords(t *testing.T) {
+func TestFetchWithRecordsMatchesGeneratedEncoder(t *testing.T) {
 	n := newNode(t, "durability=os")
 	id := n.topic("t", 3).ID
 	c := n.dial()

@@ -306,7 +306,7 @@ func (w *sessionSimulation) check(where string) {
 
 // An incremental response has only the changed partitions, and repeats errors. A partition that returned records
 // moves to the end.
-func TestIncrementalFetchResponses(t *testing.T) {
+func TestIncrementalFetchReturnsOnlyChanges(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 3)
 	c := n.dial()

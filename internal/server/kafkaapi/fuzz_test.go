@@ -127,7 +127,7 @@ func seedRequest(t testing.TB, api wire.API, version int16) []byte {
 }
 
 // Client software names and versions are validated as in KIP-511.
-func TestClientSoftwareNameValidation(t *testing.T) {
+func TestClientSoftwareNamesAreValidated(t *testing.T) {
 	f := func(name string, want bool) {
 		t.Helper()
 		if got := softwareName.MatchString(name); got != want {

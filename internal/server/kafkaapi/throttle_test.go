@@ -127,7 +127,7 @@ func TestFetchOverQuotaGetsEmptyResponse(t *testing.T) {
 
 // A throttled response does not create a fetch session. An existing session continues, and the withheld records are
 // sent later.
-func TestFetchQuotaInSessions(t *testing.T) {
+func TestThrottledFetchKeepsButCreatesNoSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 2)

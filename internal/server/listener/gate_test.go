@@ -62,7 +62,7 @@ func TestConnectionsBeyondLimitWait(t *testing.T) {
 }
 
 // A listener has its own limit.
-func TestListenerMaxConnections(t *testing.T) {
+func TestListenerHasOwnConnectionLimit(t *testing.T) {
 	limit := func(l *Limits) {
 		l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {1, Unlimited}, "OTHER": {0, Unlimited}}
 	}
@@ -156,7 +156,7 @@ func TestConnectionsAboveRateAreDelayed(t *testing.T) {
 }
 
 // An address that connects too fast is rejected after a delay, and other addresses are unaffected.
-func TestConnectionRatePerAddress(t *testing.T) {
+func TestAddressAboveConnectionRateIsRejected(t *testing.T) {
 	limit := func(l *Limits) {
 		l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Default(): 1, quota.Named("10.0.0.9"): 100})
 		l.Rate = 3

@@ -31,7 +31,7 @@ func TestThrottledConnectionIsNotRead(t *testing.T) {
 }
 
 // A connection can be muted while it waits for the next request, as happens when the writer completes a long poll.
-func TestMuteWhileReading(t *testing.T) {
+func TestConnectionCanBeMutedWhileReading(t *testing.T) {
 	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(request(opPark, 1))
@@ -97,7 +97,7 @@ func TestMutedConnectionIsIdle(t *testing.T) {
 }
 
 // A server stops while connections are muted, and still sends their responses.
-func TestStopWhileMuted(t *testing.T) {
+func TestServerStopsWhileConnectionsAreMuted(t *testing.T) {
 	withServer(t, Options{}, func(t *testing.T, w *fixture) {
 		c := w.dial()
 		c.send(slices.Concat(request(opPark, 1), request(opMute, 2)))

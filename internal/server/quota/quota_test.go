@@ -45,7 +45,7 @@ func TestQuotaPrecedence(t *testing.T) {
 }
 
 // Only user quotas apply to an empty client ID; the default client quota does not.
-func TestEmptyClientID(t *testing.T) {
+func TestEmptyClientIDGetsOnlyUserQuotas(t *testing.T) {
 	f := func(e Entity, limited bool) {
 		t.Helper()
 		l := NewLimits(map[Entity]float64{e: 1})
@@ -115,7 +115,7 @@ func TestRequestWaitIsBounded(t *testing.T) {
 }
 
 // Refunded usage does not count, and recorded usage counts at the next charge.
-func TestRefundAndRecord(t *testing.T) {
+func TestRefundedUsageDoesNotCountButRecordedDoes(t *testing.T) {
 	now := time.Unix(0, 0)
 	m := NewMeter(Fetch, defaultWindow, now)
 	m.SetLimits(NewLimits(map[Entity]float64{{Client: Named("c")}: 10}))

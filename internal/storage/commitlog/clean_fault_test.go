@@ -21,7 +21,7 @@ import (
 
 // The cleaner reads a batch that is larger than its buffer, and stops at a corrupt length without allocating that
 // much memory.
-func TestCleanLargeBatch(t *testing.T) {
+func TestCleanerReadsBatchLargerThanBuffer(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{})
 	big := strings.Repeat("x", maxUnverifiedBatchBytes+100)

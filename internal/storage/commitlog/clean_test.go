@@ -68,7 +68,7 @@ func TestOffsetMap(t *testing.T) {
 }
 
 // The offset map stays within its memory limit, however many keys are expected.
-func TestOffsetMapMemory(t *testing.T) {
+func TestOffsetMapStaysWithinMemoryLimit(t *testing.T) {
 	m, err := NewOffsetMap(1<<20, 0.9)
 	if err != nil {
 		t.Fatal(err)
@@ -332,7 +332,7 @@ func TestInfiniteRetentionSetsNoDeleteHorizon(t *testing.T) {
 }
 
 // With an offset map that holds few keys, compaction reaches the end in several passes.
-func TestCleanSmallMap(t *testing.T) {
+func TestSmallOffsetMapCompactsInSeveralPasses(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 600})
 	for i := range 60 {
 		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=1", i%20), fmt.Sprintf("k%d=2", (i*7)%20)), 0)

@@ -13,7 +13,7 @@ import (
 
 // Whatever retention deletes during a pass, the pass finishes with the same result as one that started after the
 // deletion.
-func TestCleanDuringRetention(t *testing.T) {
+func TestCompactionToleratesConcurrentRetention(t *testing.T) {
 	fill := func(segmentBytes int64) *Log {
 		l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: segmentBytes})
 		put(t, l, "a=1", "b=1", "c=1")
@@ -73,7 +73,7 @@ func TestCleanDuringRetention(t *testing.T) {
 
 // A segment at the maximum size that its index can address has no space for delete horizons, but is still compacted.
 // Removed records make space for them.
-func TestCleanFullSegment(t *testing.T) {
+func TestMaximumSizeSegmentIsCompacted(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	for range 3 {
 		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, "a", "b", "c", "d", "e", "f", "g"), 0)

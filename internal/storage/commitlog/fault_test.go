@@ -59,7 +59,7 @@ func TestAcknowledgedRecordsSurviveFullDisk(t *testing.T) {
 }
 
 // Retention deletes segments even if nothing can be written.
-func TestRetainOnFullDisk(t *testing.T) {
+func TestRetentionDeletesOnFullDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	l := mustOpen(t, mem, Options{SegmentBytes: 1000})
 	for i := range 20 {
@@ -165,7 +165,7 @@ func TestRetentionDeletesByAgeAndSize(t *testing.T) {
 }
 
 // Reads handle the offset gaps that compaction leaves between batches, between segments and at the end of a segment.
-func TestReadAcrossOffsetGaps(t *testing.T) {
+func TestReadsSkipOffsetGaps(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 1000, IndexInterval: 100})
 	var bases []model.Offset
 	at := model.Offset(0)

@@ -298,7 +298,7 @@ func (f cleanFile) ReadAt(b []byte, at int64) (int, error) {
 
 // After a failed sync the process restarts on the same page cache, so the log only appears to have what the journal
 // has.
-func TestRestoreAfterFailedSync(t *testing.T) {
+func TestJournalIsRestoredAfterFailedSync(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})
 	var entries []JournalEntry

@@ -83,7 +83,7 @@ func TestRebuiltIndexesEqualKafkas(t *testing.T) {
 
 // Kafka's directories open after a clean shutdown, and after a kill that leaves preallocated indexes with trailing
 // zeros.
-func TestOpenKafkaDirectories(t *testing.T) {
+func TestDirectoriesWrittenByKafkaOpen(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		for _, clean := range []bool{true, false} {
 			fs := loadKafka(t, name)
@@ -125,7 +125,7 @@ func atEnd(l *Log, b record.Batch) record.Batch {
 }
 
 // Each record is found by its timestamp. The twelve batches begin a second apart, and their records are 10 ms apart.
-func TestKafkaTimestampLookup(t *testing.T) {
+func TestRecordsWrittenByKafkaAreFoundByTimestamp(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		if name == "txn-0" {
 			return // Its timestamps are not unique.

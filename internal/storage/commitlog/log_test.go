@@ -307,7 +307,7 @@ func TestRollKeepsRecoveryPointSnapshot(t *testing.T) {
 }
 
 // A follower that has truncated all records of an epoch continues with its leader's records of an older epoch.
-func TestEpochWithoutRecords(t *testing.T) {
+func TestFollowerContinuesInOlderEpochAfterTruncation(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	mustAppend(t, l, makeBatch(3, 10, 1, 1), 3)
 	mustAppend(t, l, makeBatch(3, 10, 1, 1), 6)

@@ -76,7 +76,7 @@ func TestOldestSegmentCanBeDeletedEarly(t *testing.T) {
 }
 
 // The age of a segment without timestamps is that of its file.
-func TestOldestWithoutTimes(t *testing.T) {
+func TestSegmentWithoutTimestampsUsesFileAge(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetTime(77)
 	if err := mem.MkdirAll("/d"); err != nil {

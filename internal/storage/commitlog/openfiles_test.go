@@ -72,7 +72,7 @@ func (f *limitedFile) Close() error {
 
 // Many logs with many segments are written, read, synced and checkpointed concurrently with few descriptors. Nothing
 // fails, and the open files stay within the configured limit, or the system's if that is lower.
-func TestOpenFileLimit(t *testing.T) {
+func TestOpenFilesStayWithinLimit(t *testing.T) {
 	for _, c := range []struct{ bound, system int }{{20, 1000}, {1000, 40}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			disk := &limitedFS{FS: vfs.NewMem(), limit: c.system}

@@ -7,7 +7,7 @@ import (
 )
 
 // A recovery point that is in progress during a truncation keeps nothing of the truncated records.
-func TestTruncationDuringRecoveryPoint(t *testing.T) {
+func TestPendingRecoveryPointExcludesTruncatedRecords(t *testing.T) {
 	for _, together := range []bool{false, true} {
 		mem := vfs.NewMem()
 		l := mustOpen(t, mem, Options{})

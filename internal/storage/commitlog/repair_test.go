@@ -208,7 +208,7 @@ func TestRepairAnyFlippedBit(t *testing.T) {
 }
 
 // Replicas whose lengths are damaged in neighbouring batches still repair each other.
-func TestRepairFromDamagedReplica(t *testing.T) {
+func TestDamagedReplicasRepairEachOther(t *testing.T) {
 	good := plainLog(t)
 	want, _ := consume(good.clone().open(t), 1<<20)
 	a, b := good.clone(), good.clone()
@@ -378,7 +378,7 @@ func TestRepairFindsLossesInCompactedLog(t *testing.T) {
 
 // Without another replica, a wrong leader epoch is restored from the checkpoint, and damaged
 // records can be given up or deleted.
-func TestRepairWithoutReplica(t *testing.T) {
+func TestSoleReplicaIsRepairedOrDiscardsDamage(t *testing.T) {
 	good := plainLog(t)
 	want, _ := consume(good.clone().open(t), 1<<20)
 	s := good.clone()
@@ -430,7 +430,7 @@ func TestScrubWithDamagedEpochCheckpoint(t *testing.T) {
 }
 
 // The scrubber finds nothing in logs that Kafka wrote.
-func TestScrubKafkaLogs(t *testing.T) {
+func TestScrubberFindsNoDamageInKafkaLogs(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		mustBeUndamaged(t, mustOpen(t, loadKafka(t, name), Options{Clean: true, WrittenByKafka: true}), true)
 	})
@@ -457,7 +457,7 @@ func TestSnapshotsBelowRecoveryPointAreDurable(t *testing.T) {
 }
 
 // A truncation during a scrub voids the result for a segment, but does not make the scrub skip it.
-func TestScrubDuringTruncation(t *testing.T) {
+func TestTruncationDoesNotMakeScrubSkipSegment(t *testing.T) {
 	s := plainLog(t)
 	s.flip(t, FileName(0, logSuffix), 70*8)
 	l := s.open(t)

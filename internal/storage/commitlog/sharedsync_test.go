@@ -81,7 +81,7 @@ func TestBulkRecoveryPointsSurviveCrash(t *testing.T) {
 }
 
 // If the shared sync fails, no recovery point is returned, and the logs stay online.
-func TestBulkRecoveryPointFailure(t *testing.T) {
+func TestFailedSharedSyncReturnsNoRecoveryPoint(t *testing.T) {
 	for failing := 1; failing <= 2; failing++ {
 		l := mustOpen(t, vfs.NewMem(), Options{})
 		mustAppend(t, l, makeBatch(3, 10, 1, 1), 7)

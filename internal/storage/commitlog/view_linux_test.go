@@ -22,7 +22,7 @@ type unsendable struct {
 func (f unsendable) Fd() (uintptr, bool) { return f.fd, true }
 
 // If sendfile rejects a file, the view is copied instead.
-func TestViewWithoutSendfile(t *testing.T) {
+func TestViewIsCopiedIfSendfileFails(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	if _, _, err := l.Append(makeBatch(10, 2*sendfileMin, 1, 1), 1, time.Now()); err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 )
 
 // Without preallocation there is no reserve, but a full disk is still detected, and so is new space.
-func TestFullDiskWithoutPreallocation(t *testing.T) {
+func TestFullDiskIsDetectedWithoutPreallocation(t *testing.T) {
 	mem := vfs.NewMem()
 	mem.SetLimitedFeatures()
 	mem.SetCapacity(64 << 20)

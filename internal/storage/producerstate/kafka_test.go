@@ -76,7 +76,7 @@ func TestReplayOfLogWrittenByKafka(t *testing.T) {
 }
 
 // Loading and rewriting Kafka's snapshot yields the same bytes, with one entry per producer.
-func TestKafkaSnapshotRoundTrip(t *testing.T) {
+func TestKafkaSnapshotIsRewrittenUnchanged(t *testing.T) {
 	want := read(t, "kafka-4.4.0.snapshot")
 	s := New(Options{})
 	if err := s.Load(want); err != nil {

@@ -12,7 +12,7 @@ import (
 )
 
 // Successful requests are logged at debug level, and failures as warnings.
-func TestLogObserverLevels(t *testing.T) {
+func TestLogObserverWarnsOnlyOnFailure(t *testing.T) {
 	b := barnabastest.Start(t)
 	var text bytes.Buffer
 	see := func(level slog.Level) barnabas.DialOption {

@@ -234,7 +234,7 @@ func TestFormattedUsersAreAppliedOnce(t *testing.T) {
 }
 
 // A cluster starts at the metadata.version of --release-version, with the features that that implies.
-func TestFormattedReleaseVersion(t *testing.T) {
+func TestClusterStartsAtFormattedReleaseVersion(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		const quorum = "controller.quorum.voters=1@10.0.0.1:9093"
 		c.prepareKafkaNode(t, "broker,controller", quorum).copyFormatted(t, "release-3.9/1")

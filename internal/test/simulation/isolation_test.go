@@ -250,7 +250,7 @@ func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *
 
 // A group coordinator that has lost the controller does not return its offsets once another coordinator has accepted
 // newer ones, because a consumer would read records twice. Its followers fetch from it until that moment.
-func TestIsolatedGroupCoordinator(t *testing.T) {
+func TestIsolatedCoordinatorReturnsNoStaleOffsets(t *testing.T) {
 	withGroupOn(t, func(controller int32) []int32 { return []int32{5, controller%3 + 1} }, func(c *Cluster, w *writer, controller *node) {
 		old := c.nodes[3]
 		between := link{old.name, controller.name}
@@ -277,7 +277,7 @@ func TestIsolatedGroupCoordinator(t *testing.T) {
 }
 
 // Without a controller quorum, a group stays available as long as its replicas are.
-func TestGroupWithoutQuorum(t *testing.T) {
+func TestGroupStaysAvailableWithoutQuorum(t *testing.T) {
 	withGroupOn(t, func(int32) []int32 { return []int32{5} }, func(c *Cluster, w *writer, _ *node) {
 		if err := w.produce(0); err != nil {
 			t.Fatal(err)

@@ -236,7 +236,7 @@ func TestTwoConfiguredVotersStayTwo(t *testing.T) {
 }
 
 // Vonnegut's example: a chain of two replicas, found by an SRV record.
-func TestChainOfTwoReplicas(t *testing.T) {
+func TestVonnegutChainOfTwoReplicasWorks(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		for range 2 {
 			prepare(c.nodeListener("PLAINTEXT", "inter.broker.listener.name=NODES")...).environ = []string{"CHAIN_NAME=chain1", "REPLICAS=2", "DISCOVERY_DOMAIN=nodes"}

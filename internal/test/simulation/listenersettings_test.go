@@ -106,7 +106,7 @@ func TestConnectionLimitsOnEveryBroker(t *testing.T) {
 
 // As in Kafka, the controller's min.insync.replicas becomes the cluster-wide value, which takes precedence over the
 // brokers' files. Each broker warns about that, and a topic with three replicas still gets a minimum of two.
-func TestMinISROnlyOnBrokers(t *testing.T) {
+func TestControllerMinISROverridesBrokerFiles(t *testing.T) {
 	withDedicatedControllers(t, 3, 1, func(t *testing.T, c *Cluster) {
 		must(t, c.Settle())
 		for _, n := range c.nodes[:3] {

@@ -206,7 +206,7 @@ func TestOnlyControllerIsWiped(t *testing.T) {
 // Crashes are detected long before the session expires: that of the active controller, and that of a broker, which
 // the controller has to probe on a listener that it does not have itself. No broker replaces a dead controller as a
 // voter.
-func TestDedicatedControllerFailover(t *testing.T) {
+func TestDedicatedControllersDetectCrashesEarly(t *testing.T) {
 	withDedicatedControllers(t, 3, 3, func(t *testing.T, c *Cluster) {
 		must(t, c.AddWriter(3), c.Settle())
 		w := c.writers[0]

@@ -184,7 +184,7 @@ func TestSecuringClusterStopsEavesdropping(t *testing.T) {
 }
 
 // An isolated node shuts down without waiting for the TLS close of each connection.
-func TestSecuredNodeStops(t *testing.T) {
+func TestIsolatedSecuredNodeStopsPromptly(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		err := errors.Join(c.secure(c.seeds[0], clustertls.RejectPlain), w.produce(0), w.commit(0))
 		c.net.cut(link{c.nodes[1].name, ""})
@@ -198,7 +198,7 @@ func TestSecuredNodeStops(t *testing.T) {
 
 // The cluster is repeatedly secured and reverted while nodes crash and links are cut. No node is locked out, and no
 // record is lost.
-func TestSecureUnderRandomFaults(t *testing.T) {
+func TestSecuringSurvivesRandomFaults(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))

@@ -165,7 +165,7 @@ func TestMissedTombstones(t *testing.T) {
 }
 
 // A replica that has missed an abort marker does not keep the transaction open.
-func TestMissedTransactionMarker(t *testing.T) {
+func TestMissedAbortMarkerLeavesNoOpenTransaction(t *testing.T) {
 	withCompactedTopic(t, "isr", []string{"producer.id.expiration.ms=1000", "producer.id.expiration.check.interval.ms=1000"}, func(t *testing.T, c *Cluster, w *writer) {
 		x := &transactor{writer: w}
 		must(t, x.begin())

@@ -62,7 +62,7 @@ func transactUnderFaults(c *Cluster) error {
 }
 
 // An isolated transaction coordinator does not fence a producer that has continued with the other nodes.
-func TestIsolatedTransactionCoordinator(t *testing.T) {
+func TestIsolatedCoordinatorDoesNotFenceProducer(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		x := &transactor{writer: w}
 		var old *node

@@ -10,7 +10,7 @@ import (
 )
 
 // Without a group, all partitions of a topic are consumed, each in order.
-func TestConsumeWithoutGroup(t *testing.T) {
+func TestNoGroupConsumesAllPartitions(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "a", 3)

@@ -309,7 +309,7 @@ func TestStaticMember(t *testing.T) {
 }
 
 // A member can subscribe to a topic that is created later.
-func TestTopicCreatedAfterJoin(t *testing.T) {
+func TestLaterCreatedTopicIsConsumed(t *testing.T) {
 	t.Parallel()
 	forEachProtocol(t, func(t *testing.T, m *cluster.Map, o consume.Options) {
 		first := createUniqueTopic(t, m, "a", 1)
@@ -366,7 +366,7 @@ func TestOtherTopicsSurviveDeletion(t *testing.T) {
 }
 
 // A commit inside the Records loop covers only the records that the loop has seen.
-func TestCommitInLoop(t *testing.T) {
+func TestCommitCoversOnlySeenRecords(t *testing.T) {
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "loop", 1)
 	produceValues(t, m, topic, 0, numbers(0, 50)...)

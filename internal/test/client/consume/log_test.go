@@ -141,7 +141,7 @@ func deleteRecords(t *testing.T, m *cluster.Map, topic string, to int64) {
 }
 
 // If the position is out of range, the consumer resets it according to Start.
-func TestOutOfRange(t *testing.T) {
+func TestOutOfRangePositionIsReset(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
 	topic := createUniqueTopic(t, m, "a", 1)

@@ -121,7 +121,7 @@ func labelled(value string) (n int) {
 }
 
 // The cost of a Seek does not grow with the number of assigned partitions.
-func TestSeekInManyPartitions(t *testing.T) {
+func TestSeekCostIgnoresPartitionCount(t *testing.T) {
 	all := make([]model.Partition, 2000)
 	for i := range all {
 		all[i] = model.Partition{Topic: "a", Index: int32(i)}

@@ -65,7 +65,7 @@ func (r *reader) wantCommitted(at model.Partition, want model.Offset) {
 }
 
 // The application seeks while the starting offset is being looked up. The stale response is ignored.
-func TestSeekDuringOffsetLookup(t *testing.T) {
+func TestSeekOverridesOffsetLookup(t *testing.T) {
 	t.Parallel()
 	f := func(name string, key wire.Key, group string) {
 		t.Run(name, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestCommitPassesMarkers(t *testing.T) {
 }
 
 // Retention overtakes a slow consumer. It gets its buffered records before it continues after the gap.
-func TestFetchedBeforeRetention(t *testing.T) {
+func TestBufferedRecordsSurviveRetention(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m := privateBroker(t).dial(t)
@@ -160,7 +160,7 @@ func TestFetchedBeforeRetention(t *testing.T) {
 
 // An interrupted program closes its consumer with a context that has ended. The processed records are still
 // committed, and the other members need not wait for a session timeout.
-func TestCloseWhenInterrupted(t *testing.T) {
+func TestInterruptedCloseStillCommits(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		m, at, _ := withDelayedResponse(t, wire.OffsetCommitKey)
