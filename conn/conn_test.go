@@ -119,7 +119,7 @@ func echoTopics(nc net.Conn) {
 			return
 		}
 		if _, ok := req.(*wire.ProduceRequest); ok {
-			continue // acks=0
+			continue // A request with acks=0 gets no response.
 		}
 		resp := wire.NewMetadataResponse()
 		for _, t := range req.(*wire.MetadataRequest).Topics {
@@ -251,7 +251,7 @@ func TestRequestsDoNotWaitForResponses(t *testing.T) {
 	all.Wait()
 }
 
-func TestReconnects(t *testing.T) {
+func TestReconnectsAfterConnectionBreaks(t *testing.T) {
 	f := &fakeBroker{serve: func(nc net.Conn) {
 		if serveApiVersions(nc, metadata()) != nil {
 			return
@@ -274,7 +274,7 @@ func TestReconnects(t *testing.T) {
 	}
 }
 
-func TestAcksZero(t *testing.T) {
+func TestAcksZeroDoesNotAwaitResponse(t *testing.T) {
 	f := &fakeBroker{serve: echoTopics}
 	c := f.conn(t)
 	req := wire.NewProduceRequest()
@@ -291,7 +291,7 @@ func TestAcksZero(t *testing.T) {
 
 // A deadline closes the connection. A cancellation ends only the wait, and the late response does not reach another
 // request.
-func TestDeadlineAndCancellation(t *testing.T) {
+func TestDeadlineClosesConnectionButCancelDoesNot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeBroker{serve: func(nc net.Conn) {
 			if serveApiVersions(nc, metadata()) != nil {
@@ -337,7 +337,7 @@ func TestDeadlineAndCancellation(t *testing.T) {
 }
 
 // Close ends requests in flight.
-func TestCloseInFlight(t *testing.T) {
+func TestCloseEndsRequestsInFlight(t *testing.T) {
 	waiting := make(chan struct{})
 	f := &fakeBroker{serve: func(nc net.Conn) {
 		if serveApiVersions(nc, metadata()) != nil {
@@ -370,7 +370,7 @@ func rawResponseBroker(response []byte) *fakeBroker {
 	}}
 }
 
-func TestMalformedResponses(t *testing.T) {
+func TestMalformedResponsesAreErrors(t *testing.T) {
 	f := func(name string, response []byte) {
 		t.Helper()
 		if _, err := rawResponseBroker(response).conn(t).Do(context.Background(), requestTopic("a")); err == nil {

@@ -54,7 +54,7 @@ nobody
 }
 
 // Some programs begin a file with a byte-order mark.
-func TestConfigWithBOM(t *testing.T) {
+func TestConfigMayStartWithByteOrderMark(t *testing.T) {
 	got, err := ParseConfig([]byte("\ufeffbeacon\r\n    interval = 50\r\n"))
 	if err != nil || got.Beacon.Interval != 50*time.Millisecond || len(got.Unknown()) > 0 {
 		t.Errorf("the interval is %v, unknown keys: %q, %v", got.Beacon.Interval, got.Unknown(), err)
@@ -63,7 +63,7 @@ func TestConfigWithBOM(t *testing.T) {
 
 // Durations and sizes are plain numbers or have units. A month in milliseconds overflows the C implementation's
 // integers.
-func TestConfigUnits(t *testing.T) {
+func TestConfigAcceptsUnits(t *testing.T) {
 	c := DefaultConfig()
 	for _, set := range [][2]string{
 		{"beacon/interval", "1.5s"},
@@ -100,7 +100,7 @@ func TestConfigUnits(t *testing.T) {
 	}
 }
 
-func TestConfigErrors(t *testing.T) {
+func TestInvalidConfigValuesAreRejected(t *testing.T) {
 	for key, values := range map[string][]string{
 		"beacon/interval":              {"0", "-1", "soon", "5000", "99999999999999"},
 		"beacon/timeout":               {"999"},

@@ -489,7 +489,7 @@ func TestBridgedRecordsDeleted(t *testing.T) {
 }
 
 // Empty and large records pass the bridge unchanged.
-func TestBridgedRecordSizes(t *testing.T) {
+func TestBridgePassesEmptyAndLargeRecords(t *testing.T) {
 	b := newBridgedMesh(t)
 	p := b.producer("sizes")
 	sizes := []int{0, 1, 4 << 10, 4<<10 + 1, 1 << 20, 0, 8 << 20, 3}
@@ -528,7 +528,7 @@ func TestBridgedRecordSizes(t *testing.T) {
 // of the C implementation cannot resend them.
 func TestBridgeKeepsRecordsDuringAssignment(t *testing.T) {
 	b := newBridgedMesh(t)
-	x := b.rawPeer() // It never responds to a FETCH.
+	x := b.rawPeer() // This peer never responds to a FETCH.
 	x.awaitSubscribed("M")
 	var all []zmtp.Message
 	for i := range uint64(3000) {

@@ -54,7 +54,7 @@ func (m *mesh) finish(p *dafka.Producer) {
 
 // This is the C implementation's own test: two records are published before the store starts and a third afterwards.
 // The producer exits when all are acknowledged, and a later consumer gets them from the store.
-func TestStore(t *testing.T) {
+func TestStoreServesLateConsumer(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("hello")
 	m.publish(p, 0, 2)
@@ -79,7 +79,7 @@ func TestConsumeManyRecordsOfClosedProducer(t *testing.T) {
 }
 
 // A producer resends more unacknowledged records than the C implementation can without corrupting their contents.
-func TestLateStore(t *testing.T) {
+func TestProducerResendsToLateStore(t *testing.T) {
 	m := newMesh(t)
 	p := m.producer("letters")
 	m.publish(p, 0, 3000)
@@ -89,7 +89,7 @@ func TestLateStore(t *testing.T) {
 }
 
 // A record may be empty, large, or larger than a segment.
-func TestStoreRecordSizes(t *testing.T) {
+func TestStoreKeepsRecordsOfAnySize(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.SegmentBytes = 1 << 20 })
 	p := m.producer("sizes")
@@ -115,7 +115,7 @@ func TestStoreRecordSizes(t *testing.T) {
 
 // Topics with a common prefix are kept apart, a topic name may contain any bytes, and the empty name matches all
 // topics.
-func TestStoreUnusualTopicNames(t *testing.T) {
+func TestStoreAcceptsUnusualTopicNames(t *testing.T) {
 	m := newMesh(t)
 	m.store(vfs.NewMem())
 	topics := []string{"id", "idle", "i/d", "ι", "..", "__dafka_partitions", string(bytes.Repeat([]byte("x"), 255))}
@@ -240,7 +240,7 @@ func TestMinAcksCountsDistinctStores(t *testing.T) {
 }
 
 // A store is killed after writing records but before acknowledging them. After the restart it has each record once.
-func TestKilledBeforeAck(t *testing.T) {
+func TestKillBeforeAckLeavesNoDuplicates(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	var killed atomic.Pointer[vfs.Mem]
@@ -257,7 +257,7 @@ func TestKilledBeforeAck(t *testing.T) {
 	if n, _ := p.Unacked(); n != 100 {
 		t.Errorf("%d records are unacknowledged", n)
 	}
-	_ = first.Close(context.Background()) // It cannot sync any more.
+	_ = first.Close(context.Background()) // The store cannot sync any more.
 	m.store(killed.Load())
 	m.publish(p, 100, 100)
 	m.finish(p)
@@ -265,7 +265,7 @@ func TestKilledBeforeAck(t *testing.T) {
 }
 
 // A consumer that starts at the earliest record skips what retention has deleted, and is notified of the gap.
-func TestRetention(t *testing.T) {
+func TestConsumerSkipsDeletedRecords(t *testing.T) {
 	t.Parallel() // The test waits for a timeout.
 	m := newMesh(t)
 	s := m.store(vfs.NewMem(), func(c *dafka.Config) { c.Store.RetentionSize, c.Store.SegmentBytes = 1<<20, 1<<20 })
@@ -407,7 +407,7 @@ func TestStoreCountsMalformedMessages(t *testing.T) {
 
 // A store with a full disk acknowledges nothing but still serves stored records. Once space is free, it stores the
 // rest.
-func TestFullDisk(t *testing.T) {
+func TestFullStoreServesButDoesNotAck(t *testing.T) {
 	m := newMesh(t)
 	disk := vfs.NewMem()
 	s := m.store(disk)
@@ -494,7 +494,7 @@ func TestStoreRestartsUnderLoad(t *testing.T) {
 			m.flush(p)
 		case 1:
 			disk = disk.kill()
-			_ = s.Close(context.Background()) // It can no longer write.
+			_ = s.Close(context.Background()) // The store can no longer write.
 			s = m.store(disk)
 		case 2:
 			m.closeStore(s)

@@ -43,7 +43,7 @@ func gathered(t *testing.T, r *prometheus.Registry) map[string]float64 {
 }
 
 // The metrics observer reports a client's connections, requests and records.
-func TestMetrics(t *testing.T) {
+func TestMetricsObserverReportsActivity(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "auto.create.topics.enable=true", "num.partitions=1")
 	registry := prometheus.NewRegistry()
@@ -72,7 +72,7 @@ func TestMetrics(t *testing.T) {
 	}
 	got := gathered(t, registry)
 	want := map[string]float64{
-		"barnabas_conn_connects_total " + n.Addr:  2, // Consumers have their own.
+		"barnabas_conn_connects_total " + n.Addr:  2, // Consumers have their own connection.
 		"barnabas_produce_record_seconds letters": 5,
 		"barnabas_produce_failures_total letters": 1,
 		"barnabas_consume_records_total letters":  2,
@@ -96,7 +96,7 @@ func TestMetrics(t *testing.T) {
 }
 
 // A record carries its trace from the sending span to the processing span.
-func TestTrace(t *testing.T) {
+func TestRecordCarriesTraceToConsumer(t *testing.T) {
 	t.Parallel()
 	n := node.Start(t, "auto.create.topics.enable=true")
 	spans := tracetest.NewInMemoryExporter()

@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/tests/node"
 )
 
-func TestReadme(t *testing.T) {
+func TestReadmeCommandsWork(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {
 		return
@@ -91,7 +91,7 @@ func (o *operator) killAll() {
 		n.Kill()
 	}
 	for _, p := range o.started {
-		_ = p.Kill() // It may have ended already.
+		_ = p.Kill() // The process may have ended already.
 	}
 }
 
@@ -99,7 +99,7 @@ func (o *operator) checkOrders() {
 	o.await("barnabas consume orders --from-beginning -n 1000 | sort -u | wc -l", "1000")
 }
 
-func TestOperateACluster(t *testing.T) {
+func TestOperatingProceduresWork(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {
 		return
@@ -172,7 +172,7 @@ func TestGrowASingleNode(t *testing.T) {
 	o.await("barnabas topic describe orders", "[1 2 3]")
 }
 
-func TestSecureACluster(t *testing.T) {
+func TestSecuringProcedureWorks(t *testing.T) {
 	o := newOperator(t)
 	if o == nil {
 		return
@@ -238,7 +238,7 @@ func TestRecoverFromQuorumLoss(t *testing.T) {
 				o.run(c)
 				return
 			}
-			o.await(c.line, "no controller") // It exits with an error then.
+			o.await(c.line, "no controller") // Without a controller, the command exits with an error.
 			o.killAll()
 		},
 		"--lost": func(c command) {

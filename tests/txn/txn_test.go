@@ -67,7 +67,7 @@ func rounds(t *testing.T) int {
 // fixture is the state that all clients share.
 type fixture struct {
 	t       *testing.T
-	addr    []string // Of all brokers.
+	addr    []string // The addresses of all brokers.
 	factor  int16    // The replication factor.
 	seed    uint64
 	version int16       // The finalized transaction.version.
@@ -79,8 +79,8 @@ type fixture struct {
 	counts  struct{ commits, aborts, deaths, zombies, late, offsets, refused atomic.Int64 }
 
 	mu     sync.Mutex
-	status map[txnID]status // Of writers' transactions.
-	sizes  map[string]int   // Of copiers' transactions: records that were written.
+	status map[txnID]status // The outcome of each writer's transaction.
+	sizes  map[string]int   // The number of records written in each copier's transaction.
 }
 
 // txnID is a writer's transaction.
@@ -97,14 +97,14 @@ const (
 
 func (w *fixture) random(stream uint64) *rand.Rand { return rand.New(rand.NewPCG(w.seed, stream)) }
 
-// TestExactlyOnce runs writers and copiers over a broker that is killed.
-func TestExactlyOnce(t *testing.T) {
+// TestExactlyOnceSurvivesBrokerKills runs writers and copiers over a broker that is killed.
+func TestExactlyOnceSurvivesBrokerKills(t *testing.T) {
 	t.Parallel()
 	exactlyOnce(t, 1, node.Start(t, slices.Concat(settings, singleNode)...))
 }
 
-// TestExactlyOnceInCluster does the same with three brokers, one of which fails at a time.
-func TestExactlyOnceInCluster(t *testing.T) {
+// TestExactlyOnceSurvivesFailovers does the same with three brokers, one of which fails at a time.
+func TestExactlyOnceSurvivesFailovers(t *testing.T) {
 	t.Parallel()
 	few := append([]string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}, settings...)
 	first := node.Start(t, few...)

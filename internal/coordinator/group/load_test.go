@@ -40,7 +40,7 @@ func TestUnknownRecordTypesAreSkipped(t *testing.T) {
 			}
 		}
 	}
-	if kinds < 10 { // Those of share groups and of streams groups.
+	if kinds < 10 { // These record types belong to share groups and streams groups.
 		t.Errorf("%d kinds are known", kinds)
 	}
 	if d := m.dump(); d != "" || len(m.groups) > 0 {
@@ -49,7 +49,7 @@ func TestUnknownRecordTypesAreSkipped(t *testing.T) {
 }
 
 // Values of future versions are skipped, and malformed ones are an error.
-func TestUnreadableRecords(t *testing.T) {
+func TestLoadSkipsFutureRecordsAndRejectsMalformed(t *testing.T) {
 	f := func(name string, key wire.CoordinatorKey, value []byte, want error) {
 		t.Helper()
 		k, err := wire.AppendCoordinatorKey(nil, key)
@@ -79,7 +79,7 @@ func TestUnreadableRecords(t *testing.T) {
 }
 
 // Old offset records have keys of type 0 and values without a leader epoch.
-func TestLegacyOffsetRecords(t *testing.T) {
+func TestLegacyOffsetRecordsAreLoaded(t *testing.T) {
 	m := New(Options{Settings: shortTimeouts()})
 	apply := func(kind int16, partition int32, value string) {
 		t.Helper()

@@ -73,7 +73,7 @@ func (m *offsetManager) applyOffset(o coordinator.Origin, value []byte) error {
 	}
 	m.order++
 	c := committedOffset{
-		partition: k.Partition, leaderEpoch: v.LeaderEpoch, offset: v.Offset, at: v.CommitTimestamp, expires: v.ExpireTimestamp,
+		partition: k.Partition, leaderEpoch: v.LeaderEpoch, offset: v.Offset, committedAt: v.CommitTimestamp, expires: v.ExpireTimestamp,
 		order: m.order, metadata: v.Metadata, topicID: v.TopicID,
 	}
 	g := m.groupForRecord(k.Group, value)
@@ -103,7 +103,7 @@ func (m *offsetManager) addPendingOffset(g *group, topic string, c committedOffs
 		txn[g.id] = offsets{}
 		m.chargePending(g, transactionBytes)
 	}
-	m.chargePending(g, 2*txn[g.id].put(topic, c)) // Once more for pendingOffsets.
+	m.chargePending(g, 2*txn[g.id].put(topic, c)) // The size is charged twice, the second time for pendingOffsets.
 	if g.pendingOffsets == nil {
 		g.pendingOffsets = pendingIndex{}
 	}

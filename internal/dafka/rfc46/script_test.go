@@ -134,7 +134,7 @@ func TestConsumerPassesCFeatureScenarios(t *testing.T) {
 	c.receive(0, record(Record, "hello", "P", "hello", 2))
 	c.expectEffects(`deliver hello/P 2 "2"`)
 	c.receive(0, storeHello("C", "S"))
-	c.expectEffects(`W S from C ["hello"]`) // So that it gets the rest if the producer fails.
+	c.expectEffects(`W S from C ["hello"]`) // The consumer greets the store, so that it gets the rest if the producer fails.
 }
 
 // These are scenarios 6 and 7 of the C project's feature files.
@@ -301,7 +301,7 @@ func TestProducerFetch(t *testing.T) {
 	expect(t, showAll(p.Drain()))
 }
 
-func TestBackPressure(t *testing.T) {
+func TestPublishFailsWhenBufferIsFull(t *testing.T) {
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", MaxRecords: 3, MaxBytes: 10})
 	f := func(content string, want error) {
 		t.Helper()
@@ -370,7 +370,7 @@ func TestRecordsAreKeptUntilMinAcks(t *testing.T) {
 	}
 }
 
-func TestResume(t *testing.T) {
+func TestProducerResumesFromSavedState(t *testing.T) {
 	p := NewProducer(startTime, ProducerOptions{Address: "P", Topic: "t", Resume: &ProducerState{First: 7, Contents: [][]byte{[]byte("7"), []byte("8")}}})
 	if d := p.Deadline(); !d.Equal(startTime) {
 		t.Errorf("the head is due at %v", d)

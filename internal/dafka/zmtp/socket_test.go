@@ -91,7 +91,7 @@ func TestPeerReportsItsAddresses(t *testing.T) {
 }
 
 // A full queue drops whole messages, for its peer only, and counts them.
-func TestSendHighWater(t *testing.T) {
+func TestFullSendQueueDropsWholeMessages(t *testing.T) {
 	f := func(name string, o Options, m Message) {
 		t.Run(name, func(t *testing.T) {
 			o.Kind = XPub
@@ -180,7 +180,7 @@ func TestSendWaitBlocksInsteadOfDropping(t *testing.T) {
 }
 
 // A full inbox blocks the readers without losing messages. The oldest batch is delivered first, and no peer starves.
-func TestReceiveHighWater(t *testing.T) {
+func TestFullInboxBlocksReadersWithoutLoss(t *testing.T) {
 	const publishers, each = 3, 20_000
 	sub := open(t, Options{Kind: Sub, ReceiveHighWater: 100})
 	subscribe(t, sub, "")
@@ -319,7 +319,7 @@ func TestReceiveReturnsOnCancelOrClose(t *testing.T) {
 	}
 }
 
-func TestEndpoints(t *testing.T) {
+func TestEndpointsBindAndUnbind(t *testing.T) {
 	s := open(t, Options{Kind: Pub})
 	good := func(endpoint, want string) {
 		t.Helper()
@@ -358,7 +358,7 @@ func TestEndpoints(t *testing.T) {
 }
 
 // Connections beyond MaxPeers are closed immediately, and a closed connection frees its slot.
-func TestMaxPeers(t *testing.T) {
+func TestConnectionsBeyondMaxPeersAreClosed(t *testing.T) {
 	pub := open(t, Options{Kind: XPub, MaxPeers: 2})
 	endpoint := bind(t, pub)
 	var rs []rawPeer
@@ -380,7 +380,7 @@ func TestMaxPeers(t *testing.T) {
 }
 
 // Concurrent senders, subscribers and reconnections do not interfere with each other.
-func TestConcurrentUse(t *testing.T) {
+func TestSocketIsSafeForConcurrentUse(t *testing.T) {
 	pub := open(t, Options{Kind: XPub})
 	endpoint := bind(t, pub)
 	ctx, cancel := context.WithCancel(t.Context())

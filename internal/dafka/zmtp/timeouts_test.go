@@ -51,7 +51,7 @@ func TestConnectRedialsImmediately(t *testing.T) {
 		if took := time.Since(begin); took > 0 {
 			t.Errorf("after %v", took)
 		}
-		connect(t, sub, testEndpoint) // It is connected: nothing happens.
+		connect(t, sub, testEndpoint) // The socket is already connected, so nothing happens.
 		time.Sleep(time.Minute)
 		if n := m.dials.Load(); n != 2 {
 			t.Errorf("dialled %d times", n)
@@ -99,7 +99,7 @@ func TestReconnectBackoffDoubles(t *testing.T) {
 }
 
 // A peer that does not complete the handshake in time is disconnected.
-func TestHandshakeTimeout(t *testing.T) {
+func TestSlowHandshakeIsDisconnected(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: Pub}))
 		defer closeNow(t, pub)
@@ -155,7 +155,7 @@ func TestSilentPeerIsDisconnected(t *testing.T) {
 }
 
 // A peer is disconnected if nothing follows its PING within the TTL.
-func TestTimeToLive(t *testing.T) {
+func TestPeerIsDisconnectedAfterPingTTL(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: Sub}))
 		defer closeNow(t, sub)
@@ -214,7 +214,7 @@ func TestCloseWaitsForLingerTime(t *testing.T) {
 }
 
 // On Disconnect a publisher first sends its queue, and a subscriber closes immediately.
-func TestDisconnect(t *testing.T) {
+func TestDisconnectFlushesOnlyPublishers(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		sub := New(m.options(Options{Kind: XSub}))
 		defer closeNow(t, sub)
@@ -245,7 +245,7 @@ func TestDisconnect(t *testing.T) {
 }
 
 // IPv6 addresses are in brackets, and a bound endpoint can be connected to.
-func TestIPv6(t *testing.T) {
+func TestIPv6EndpointsBindAndConnect(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		const endpoint = "tcp://[fe80::1%eth0]:5556"
 		pub := New(m.options(Options{Kind: XPub}))
@@ -297,7 +297,7 @@ func TestStalledSubscriberDelaysDisconnectOnlyForLinger(t *testing.T) {
 }
 
 // A reader that waits for space in the inbox ends with its connection.
-func TestDisconnectFullInbox(t *testing.T) {
+func TestDisconnectEndsReaderBlockedOnInbox(t *testing.T) {
 	inVirtualTime(t, func(t *testing.T, m *memoryNetwork) {
 		pub := New(m.options(Options{Kind: XPub}))
 		defer closeNow(t, pub)

@@ -93,7 +93,7 @@ func (l *sessionCluster) alter(leader model.NodeID, p *metadata.Partition, isr .
 
 // Nothing is committed below min.insync.replicas, so a replica that leaves the ISR then stays eligible (KIP-966),
 // unless it may have lost records.
-func TestEligibleLeaders(t *testing.T) {
+func TestReplicaLeavingISRBelowMinimumStaysEligible(t *testing.T) {
 	l := threeReplicas(t)
 	l.expectLeadership("new", leadership{Leader: 2, ISR: ids(2, 3, 1)})
 	l.fence(2)
@@ -173,7 +173,7 @@ func TestUncleanElection(t *testing.T) {
 
 // A broker that syncs before it acknowledges loses nothing in a crash. A broker whose disk was replaced loses
 // everything, however it stopped.
-func TestELRAfterBrokerRestart(t *testing.T) {
+func TestRestartedBrokerStaysEligibleOnlyIfNothingIsLost(t *testing.T) {
 	synced := func(q *wire.BrokerRegistrationRequest) {
 		q.Features = append(q.Features, wire.BrokerRegistrationRequestFeature{Name: SyncedVersion, MaxSupportedVersion: 1})
 	}
@@ -213,7 +213,7 @@ func TestELRAfterBrokerRestart(t *testing.T) {
 	stopped("controlled shutdown, then a disk was added", false, ids(3), model.UUID{33})
 }
 
-func TestAlterPartition(t *testing.T) {
+func TestAlterPartitionValidatesISRChanges(t *testing.T) {
 	f := func(what string, want wire.ErrorCode, change func(*wire.AlterPartitionRequest, *wire.AlterPartitionRequestPartitionData)) {
 		t.Helper()
 		l := threeReplicas(t)
@@ -264,7 +264,7 @@ func TestAlterPartition(t *testing.T) {
 	f("recovering without an unclean election", wire.InvalidRequest, func(_ *request, w *isrChange) { w.LeaderRecoveryState = recovering })
 	f("unknown recovery state", wire.InvalidRequest, func(_ *request, w *isrChange) { w.LeaderRecoveryState = 2 })
 	f("one partition twice", wire.InvalidRequest, func(q *request, w *isrChange) { q.Topics[0].Partitions = append(q.Topics[0].Partitions, *w) })
-	first := threeReplicas(t).tracker.Image().Broker(1).Epoch // It is the same in every case.
+	first := threeReplicas(t).tracker.Image().Broker(1).Epoch // The broker epoch is the same in every case.
 	f("not the leader", wire.InvalidRequest, func(q *request, _ *isrChange) { q.BrokerID, q.BrokerEpoch = 1, first })
 }
 

@@ -26,7 +26,7 @@ func (c *testCluster) registerController(id byte, more ...string) wire.ErrorCode
 
 // A dedicated Barnabas controller is unregistered as a broker, unless that would lose replicas. A Kafka controller
 // may have both roles.
-func TestControllerRegistration(t *testing.T) {
+func TestDedicatedControllerIsUnregisteredAsBroker(t *testing.T) {
 	c := newCluster(t)
 	for id := range byte(3) {
 		c.register(registrationRequest(2+id), noSession)
@@ -55,7 +55,7 @@ func TestControllerRegistration(t *testing.T) {
 
 // A broker is unfenced without a heartbeat only if it is the sole broker and its release predates dedicated
 // controllers.
-func TestUnfenceLegacySoleBroker(t *testing.T) {
+func TestOnlyLegacySoleBrokerIsUnfencedWithoutHeartbeat(t *testing.T) {
 	f := func(want bool, brokers byte, features ...string) {
 		t.Helper()
 		c := newCluster(t)
@@ -77,5 +77,5 @@ func TestUnfenceLegacySoleBroker(t *testing.T) {
 	f(true, 1, SyncedVersion)
 	f(false, 2, SyncedVersion)
 	f(false, 1, SyncedVersion, metadata.ControllerVersion)
-	f(false, 1) // Kafka.
+	f(false, 1) // The broker is a Kafka broker.
 }

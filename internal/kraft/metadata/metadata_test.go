@@ -102,7 +102,7 @@ func apply(t *testing.T, records ...Record) *Image {
 }
 
 // Each record type has the expected effect on the image.
-func TestApplyRecords(t *testing.T) {
+func TestEachRecordTypeUpdatesImage(t *testing.T) {
 	f := func(name string, want any, get func(*Image) any, records ...Record) {
 		t.Helper()
 		if diff := cmp.Diff(want, get(apply(t, records...))); diff != "" {
@@ -257,7 +257,7 @@ func TestDeltaListsChanges(t *testing.T) {
 }
 
 // A snapshot of any image restores the same image, including uninterpreted records.
-func TestSnapshotRoundTrip(t *testing.T) {
+func TestSnapshotRestoresSameImage(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		k := NewTracker(Empty())

@@ -317,7 +317,7 @@ func TestQuorumGrowsToThreeAndFiveVoters(t *testing.T) {
 }
 
 // A failed leader is replaced, and rejoins as a follower when it is back.
-func TestLeaderFailover(t *testing.T) {
+func TestFailedLeaderIsReplacedAndRejoins(t *testing.T) {
 	f := func(n int, die func(*clusterNode), maxOutage time.Duration) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
@@ -488,7 +488,7 @@ func TestFollowerStopsOnDiskFailure(t *testing.T) {
 		if err := <-m.ended; !errors.Is(err, syscall.EIO) {
 			t.Error(err)
 		}
-		m.ended <- nil // For shutDown.
+		m.ended <- nil // shutDown waits for this value.
 	})
 }
 

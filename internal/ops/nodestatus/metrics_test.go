@@ -21,7 +21,7 @@ process_open_fds 1.2e+02
 	}
 }
 
-func TestMetricsURL(t *testing.T) {
+func TestMetricsURLIsDerivedFromListenAddress(t *testing.T) {
 	f := func(listen, address, want string) {
 		t.Helper()
 		if got, err := metricsURL(listen, address); got != want || (err == nil) != (want != "") {
@@ -39,7 +39,7 @@ func TestMetricsURL(t *testing.T) {
 }
 
 // A broker keeps a reserve on each disk, so only a metric shows that the disk is full.
-func TestFullDirectoryFromMetrics(t *testing.T) {
+func TestFullDirectoryIsDetectedFromMetrics(t *testing.T) {
 	m, err := parseMetrics(strings.NewReader("barnabas_datadir_used_ratio{dir=\"/a\"} 0.87\nbarnabas_datadir_full{dir=\"/a\"} 1\nbarnabas_datadir_full{dir=\"/b\"} 0\n"))
 	if err != nil {
 		t.Fatal(err)

@@ -11,7 +11,7 @@ import (
 // A replica that is catching up fetches at full speed while no appends are awaited, and otherwise in small pieces
 // with pauses. However busy the producers are, it catches up before they have written as much as it initially
 // lacked.
-func TestCatchUpPacing(t *testing.T) {
+func TestCatchUpYieldsToAwaitedAppends(t *testing.T) {
 	for seed := range seeds.Each(t, 500) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		var p catchUpPacer
@@ -39,7 +39,7 @@ func TestCatchUpPacing(t *testing.T) {
 			took := time.Duration(pieceMillis) * time.Millisecond
 			fetched, more := min(lacks, perMilli*int64(pieceMillis)), rate*int64((took+rested).Milliseconds())
 			if fetched == lacks {
-				break // It has reached the log end offset.
+				break // The follower has reached the log end offset.
 			}
 			p.recordProgress(fetched, more)
 			now, lacks, written = now.Add(took), lacks-fetched+more, written+more

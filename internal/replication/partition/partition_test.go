@@ -153,7 +153,7 @@ func TestFetchWakesAtMinBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendValues(t, p, "a") // Not in this sync.
+	appendValues(t, p, "a") // The sync in progress does not cover this record.
 	p.FinishSync(s, s.Flush())
 	if b.wasWoken() {
 		t.Error("woken for two batches of three")
@@ -287,7 +287,7 @@ func TestRetentionDoesNotBlockAppends(t *testing.T) {
 }
 
 // Each kind of write error is reported correctly, and only disk failures take the partition offline for good.
-func TestWriteErrors(t *testing.T) {
+func TestOnlyDiskFailuresTakePartitionOffline(t *testing.T) {
 	f := func(name string, kind vfs.OpKind, failure, want error, usable bool) {
 		t.Helper()
 		failing := false
@@ -387,7 +387,7 @@ func (h signalingDisk) NeedsSync(*Partition) { h.work.Wake() }
 
 // Every waiter is woken while producers, a flusher, readers and changes of durability and assignment run
 // concurrently.
-func TestNoLostWakeups(t *testing.T) {
+func TestEveryWaiterIsWoken(t *testing.T) {
 	for seed := range uint64(8) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		work := newChanWaker()

@@ -44,7 +44,7 @@ func endTransaction(t testing.TB, p *Partition, m Marker) Appended {
 }
 
 // read_committed fetches wait while a transaction is open, and are woken when its marker is committed.
-func TestLastStableOffset(t *testing.T) {
+func TestReadCommittedWaitsForOpenTransaction(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t))
 	stable := awaitData(t, p, 1, ReadCommitted)
 	appendInTransaction(t, p, record.Producer{ID: 7}, "t")
@@ -84,7 +84,7 @@ func TestAbortedTransactionsAreIndexed(t *testing.T) {
 
 // The first write of a transaction needs verification by the coordinator, and a marker invalidates that
 // verification.
-func TestTransactionVerification(t *testing.T) {
+func TestFirstTransactionalWriteNeedsVerification(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	pr := record.Producer{ID: 7}
 	try := func(g producerstate.Guard) error {
@@ -124,7 +124,7 @@ func TestTransactionVerification(t *testing.T) {
 	}
 }
 
-func TestMarkerValidation(t *testing.T) {
+func TestInvalidMarkersAreRejected(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	f := func(m Marker, want error) {
 		t.Helper()
@@ -150,7 +150,7 @@ func TestMarkerValidation(t *testing.T) {
 }
 
 // The oldest open transaction is reported, and the last stable offset is never below the log start offset.
-func TestOldestTransaction(t *testing.T) {
+func TestOldestOpenTransactionIsReported(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
 	if _, ok := p.OldestTransaction(); ok || p.Stats().OldestTxn != 0 {
 		t.Error("nothing is open")
@@ -194,7 +194,7 @@ func TestTransactionsSurviveRestart(t *testing.T) {
 }
 
 // A coordinator can append only in its own leader epoch, and replays uncommitted records too.
-func TestCoordinatorAppendAndReplay(t *testing.T) {
+func TestCoordinatorAppendsOnlyInOwnEpoch(t *testing.T) {
 	p := open(t, vfs.NewMem(), topicConfig(t, "cleanup.policy", "compact"))
 	in := func(e model.Epoch, b record.Batch) error {
 		_, err := p.AppendInEpoch(e, b, now)

@@ -112,7 +112,7 @@ func TestPolicyChangeStopsCompactionPass(t *testing.T) {
 }
 
 // Unthrottled moves copy in large steps, and raising a very low rate takes effect at once.
-func TestMoveStepSize(t *testing.T) {
+func TestMoveStepSizeFollowsThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, vfs.NewMem())
 		w.paths = []string{"/a", "/b"}
@@ -190,7 +190,7 @@ func TestCompactionAtDiskUsageLimit(t *testing.T) {
 
 // Running out of file descriptors is not a disk failure: partitions stay online, and those that could not be
 // created are created later.
-func TestOutOfFileDescriptors(t *testing.T) {
+func TestRunningOutOfDescriptorsKeepsPartitionsOnline(t *testing.T) {
 	var out atomic.Bool
 	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
 		switch o.Kind {
@@ -264,7 +264,7 @@ func TestMoveToDiskAtUsageLimit(t *testing.T) {
 		w, mems := trimmerFixture(t, 1, "/a", "/b")
 		w.withController()
 		w.start()
-		w.create("x", 2, smallSegments) // One on each.
+		w.create("x", 2, smallSegments) // One partition on each disk.
 		for i := range int32(2) {
 			w.mustAppend("x", i, 90_000, 60)
 		}

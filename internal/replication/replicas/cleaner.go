@@ -44,8 +44,8 @@ type compactionPass struct {
 
 // cleanerBackoff is a log's backoff and its cause.
 type cleanerBackoff struct {
-	until time.Time
-	err   error // Already logged.
+	retryAt time.Time
+	err     error // The error that has already been logged.
 }
 
 func newCleaner(r *Replicas) *cleaner {
@@ -237,7 +237,7 @@ func (c *cleaner) isEligible(x *replica, now time.Time) bool {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mu.busy[x.Partition] == nil && c.mu.uncleanable[x.Partition] == nil && !now.Before(c.mu.backoffs[x.Partition].until)
+	return c.mu.busy[x.Partition] == nil && c.mu.uncleanable[x.Partition] == nil && !now.Before(c.mu.backoffs[x.Partition].retryAt)
 }
 
 // dropRemoved drops partitions that are no longer on this node.
@@ -274,7 +274,7 @@ func (c *cleaner) handleOutcome(x dirtyLog, done commitlog.CleanResult, err erro
 			log.Warn("records without keys removed by compaction", "records", done.Keyless)
 		}
 		c.retry(x.Partition)
-	case errors.Is(err, context.Canceled): // By a move, a configuration change or shutdown.
+	case errors.Is(err, context.Canceled): // A move, a configuration change or shutdown cancelled the pass.
 	case isInterruption(err) || x.Err() != nil:
 		c.backOff(x, nil) // Something else changed the log, or took it offline.
 	case isShortage(err):

@@ -107,7 +107,7 @@ func (w *fixture) records(topic string) (n int) {
 	return n
 }
 
-func TestCompaction(t *testing.T) {
+func TestCleanerCompactsOnlyCompactedTopics(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)
 	w.start()
@@ -206,7 +206,7 @@ func TestCompactionSettings(t *testing.T) {
 }
 
 // An append after max.compaction.lag.ms rolls the segment, so that the older records can be compacted.
-func TestMaxCompactionLag(t *testing.T) {
+func TestMaxCompactionLagRollsSegment(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, append(slices.Clone(compacted), "max.compaction.lag.ms=5000", "min.cleanable.dirty.ratio=1")...)
@@ -243,7 +243,7 @@ func TestRecoveryPointIsTakenEarlyForCompaction(t *testing.T) {
 	f("x", 3, false)
 }
 
-func TestDeleteRetention(t *testing.T) {
+func TestTombstonesStayForDeleteRetention(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, append(slices.Clone(compacted), "delete.retention.ms=60000", "min.cleanable.dirty.ratio=0")...)
@@ -268,7 +268,7 @@ func TestDeleteRetention(t *testing.T) {
 }
 
 // Compaction starts and stops with cleanup.policy, and can be combined with deletion.
-func TestCleanupPolicyChanges(t *testing.T) {
+func TestCompactionFollowsCleanupPolicy(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=1000", "durability=os")
@@ -383,7 +383,7 @@ func TestUncleanableLogIsSkipped(t *testing.T) {
 }
 
 // Without disk space, compaction is postponed and logged once. An I/O error fails the log directory.
-func TestCompactionWithoutDiskSpace(t *testing.T) {
+func TestCompactionIsPostponedWithoutDiskSpace(t *testing.T) {
 	mem := vfs.NewMem()
 	var failure error
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
@@ -475,7 +475,7 @@ func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
 }
 
 // A move between log directories stops the current compaction pass and prevents new ones.
-func TestNoCompactionDuringMove(t *testing.T) {
+func TestMoveSuspendsCompaction(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}
 	w.start()
@@ -487,7 +487,7 @@ func TestNoCompactionDuringMove(t *testing.T) {
 	began, moved := make(chan struct{}), make(chan struct{})
 	tools.Pace = func(ctx context.Context, _ int) error {
 		once.Do(func() { close(began) })
-		<-ctx.Done() // Until the move stops it.
+		<-ctx.Done() // Block until the move cancels the pass.
 		return ctx.Err()
 	}
 	go func() {
@@ -696,7 +696,7 @@ func TestCleanerSettings(t *testing.T) {
 		if sleep(time.Second); busy(w) != 2 {
 			t.Errorf("%d logs at a time with two threads", busy(w))
 		}
-		w.remove("y") // Ends its pass.
+		w.remove("y") // Deleting the topic ends its compaction pass.
 		if sleep(time.Second); busy(w) != 1 {
 			t.Errorf("%d logs at a time when one is deleted", busy(w))
 		}
@@ -704,7 +704,7 @@ func TestCleanerSettings(t *testing.T) {
 }
 
 // The offset map and the buffers have the configured sizes, divided among the threads.
-func TestCleanerMemory(t *testing.T) {
+func TestCleanerMemoryIsDividedAmongThreads(t *testing.T) {
 	reads := 0
 	mem := vfs.NewMem()
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {

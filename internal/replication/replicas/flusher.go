@@ -20,7 +20,7 @@ type flusher struct {
 		awaited chan struct{} // See nextFlush; nil if there are no waiters.
 	}
 	wake      chan struct{}
-	heartbeat chan struct{} // See LoopProbe.
+	heartbeat chan struct{} // Offers a value while the loop waits for work; see LoopProbe.
 	choice    datadir.SyncStrategy
 	// Reused for the next group.
 	group []*partition.Partition
@@ -28,8 +28,8 @@ type flusher struct {
 }
 
 type pendingSync struct {
-	p *partition.Partition
-	s partition.Syncing
+	partition *partition.Partition
+	syncing   partition.Syncing
 }
 
 func newFlusher(d *disk) *flusher {
@@ -101,7 +101,7 @@ func (f *flusher) flush() {
 		s, err := p.BeginSyncOn(f.disk)
 		switch {
 		case errors.Is(err, commitlog.ErrClosed), errors.Is(err, partition.ErrMoved):
-			continue // Its topic was deleted, or it moved to another disk.
+			continue // The partition was deleted, or moved to another disk.
 		case err != nil:
 			p.Fail(err)
 			continue
@@ -131,9 +131,9 @@ func (f *flusher) syncFiles(some []pendingSync) {
 	for i := range some {
 		x := &some[i]
 		if !together {
-			err = x.s.Flush()
+			err = x.syncing.Flush()
 		}
-		x.p.FinishSync(x.s, err)
+		x.partition.FinishSync(x.syncing, err)
 	}
 	f.choice.Observe(together, len(some), f.disk.owner.opts.Now().Sub(began))
 }

@@ -67,7 +67,7 @@ func partitionX0() model.Partition { return model.Partition{Topic: "x"} }
 
 // A move keeps the partition's records, log start offset and waiting requests, and the partition is usable
 // throughout.
-func TestMoveBetweenLogDirs(t *testing.T) {
+func TestPartitionStaysUsableDuringLogDirMove(t *testing.T) {
 	w := newFixture(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.paths = []string{"/a", "/b"}
 	w.withController()
@@ -191,7 +191,7 @@ func TestInvalidMovesAreRejected(t *testing.T) {
 	if p := w.mustPartition("later", 1); p.Disk() != w.disks[1] {
 		t.Error("the requested log directory was not used")
 	}
-	if len(w.mu.preferred) != 1 { // x-7.
+	if len(w.mu.preferred) != 1 { // The one entry is for partition x-7.
 		t.Error(w.mu.preferred)
 	}
 	for i := range int32(maxPreferred + 10) {
@@ -341,7 +341,7 @@ func TestFutureReplicaIsKeptWhenLogFails(t *testing.T) {
 }
 
 // All moves share replica.alter.log.dirs.io.max.bytes.per.second, and a rate of 0 halts them.
-func TestMoveThrottled(t *testing.T) {
+func TestMovesShareOneThrottle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newFixture(t, vfs.NewMem(), "replica.alter.log.dirs.io.max.bytes.per.second=100000")
 		w.paths = []string{"/a", "/b"}

@@ -46,7 +46,7 @@ func (w *fixture) stop() {
 
 // Offline compaction is durable and visible to the broker, after a clean shutdown, after a kill, and in a directory
 // that has only Kafka's checkpoints.
-func TestCompactOffline(t *testing.T) {
+func TestOfflineCompactionIsDurable(t *testing.T) {
 	f := func(name string, end func(w *fixture)) {
 		t.Helper()
 		mem := vfs.NewMem()
@@ -116,7 +116,7 @@ func TestCompactOfflineStopsAtHighWatermark(t *testing.T) {
 }
 
 // An interrupted compaction leaves a valid log, and the next run completes it.
-func TestCompactOfflineInterrupted(t *testing.T) {
+func TestInterruptedOfflineCompactionLeavesValidLog(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, compacted...)
@@ -152,7 +152,7 @@ func TestCompactOfflineInterrupted(t *testing.T) {
 }
 
 // The offline tools reject a directory that is not a log, a log without keys, and a log that a broker has locked.
-func TestOfflineToolErrors(t *testing.T) {
+func TestOfflineToolsRejectUnusableLogs(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "durability=os")
@@ -183,7 +183,7 @@ func TestOfflineToolErrors(t *testing.T) {
 }
 
 // Reindexing restores corrupt indexes, including the transaction index, and the broker then starts normally.
-func TestReindexOffline(t *testing.T) {
+func TestOfflineReindexRestoresCorruptIndexes(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.start()
 	w.create("x", 1, "internal.segment.bytes=1000", "durability=os", "index.interval.bytes=100")
@@ -250,7 +250,7 @@ func TestReindexOffline(t *testing.T) {
 }
 
 // If reindexing is interrupted, no recovery point vouches for a partly replaced index.
-func TestReindexInterrupted(t *testing.T) {
+func TestInterruptedReindexLeavesNoStaleRecoveryPoint(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)
 	w.start()

@@ -115,7 +115,7 @@ type replica struct {
 	err  error // Set instead of Partition.
 
 	lastRecoveryPoint atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
-	offlineLogged     bool         // Its going offline has been logged. Owned by the maintenance loop.
+	offlineLogged     bool         // The replica has been logged as offline. Owned by the maintenance loop.
 }
 
 // Open opens the replicas that the image assigns to this node.
@@ -356,9 +356,9 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 
 // newPartition is a partition to create on a disk.
 type newPartition struct {
-	disk *disk
-	p    model.Partition
-	id   model.TopicID
+	disk      *disk
+	partition model.Partition
+	id        model.TopicID
 }
 
 // applyTopicChange applies the changes of one topic and returns the partitions to create.
@@ -408,17 +408,17 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 		for _, m := range some {
 			err := d.failure()
 			if err == nil {
-				err = d.prepareNew(m.p)
+				err = d.prepareNew(m.partition)
 			}
 			if err == nil {
-				err = d.dir.CreateLog(m.p, m.id, each)
+				err = d.dir.CreateLog(m.partition, m.id, each)
 			}
 			if err != nil {
-				r.creationFailed(d, m.p, m.id, err)
+				r.creationFailed(d, m.partition, m.id, err)
 				continue
 			}
-			r.open(image, d, m.p, m.id, false)
-			if r.assignedDirOf(m.p) != d.id() {
+			r.open(image, d, m.partition, m.id, false)
+			if r.assignedDirOf(m.partition) != d.id() {
 				r.wakeDirReporter()
 			}
 		}
@@ -509,7 +509,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	y.lastRecoveryPoint.Store(r.opts.Now().UnixNano())
 	r.put(p, y)
 	d.retention.schedule(x)
-	d.trimmer.segmentRolled(p) // It may have segments that the trimmer can delete.
+	d.trimmer.segmentRolled(p) // The partition may have segments that the trimmer can delete.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
 		if x.HasLossOrConflict() {
 			r.logLoss(y, t.Partitions[p.Index])

@@ -362,7 +362,7 @@ func TestFullDiskRejectsAppendsButServesReads(t *testing.T) {
 }
 
 // Retention by size and by time deletes old segments, and removes their files after file.delete.delay.ms.
-func TestRetention(t *testing.T) {
+func TestRetentionDeletesSegmentsBySizeAndTime(t *testing.T) {
 	w := newFixture(t, vfs.NewMem(), "log.segment.bytes=1048576", "log.segment.delete.delay.ms=60000")
 	w.start()
 	w.create("bytes", 1, "retention.bytes=2000000")
@@ -411,7 +411,7 @@ func TestRetention(t *testing.T) {
 
 // A deleted topic's directory is renamed at once and removed after the delay;
 // the name can be used again at once.
-func TestTopicDeletion(t *testing.T) {
+func TestDeletedTopicIsRenamedThenRemoved(t *testing.T) {
 	w := newFixture(t, vfs.NewMem(), "log.segment.delete.delay.ms=60000")
 	w.start()
 	w.create("x", 2)
@@ -516,7 +516,7 @@ func TestOneDiskFails(t *testing.T) {
 	}))
 	w.paths = []string{"/a", "/b"}
 	w.start()
-	w.create("x", 2) // One on each.
+	w.create("x", 2) // One partition on each disk.
 	for i := range int32(2) {
 		w.mustAppend("x", i, 10, 1)
 		w.flush()
@@ -531,7 +531,7 @@ func TestOneDiskFails(t *testing.T) {
 	if err := w.append("x", 1, 10); !errors.Is(err, partition.ErrOffline) {
 		t.Errorf("failed disk: %v", err)
 	}
-	w.flush() // It is never retried, even if it would work now.
+	w.flush() // A failed sync is never retried, even if it would work now.
 	if err := w.append("x", 1, 10); !errors.Is(err, partition.ErrOffline) {
 		t.Errorf("failed disk, later: %v", err)
 	}
@@ -708,7 +708,7 @@ func TestRecoveredRecordsAreSynced(t *testing.T) {
 
 // Directories that were created but not synced before a kill are made durable before the node records them as
 // created.
-func TestKilledWhileCreatingPartitions(t *testing.T) {
+func TestUnsyncedDirectoriesAreSyncedAfterKill(t *testing.T) {
 	mem := vfs.NewMem()
 	var killed *vfs.Mem
 	w := newFixture(t, vfs.NewFaulty(mem, func(o vfs.Op) error {

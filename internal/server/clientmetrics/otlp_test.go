@@ -67,7 +67,7 @@ func read(t *testing.T, b []byte) []Point {
 	return all
 }
 
-func TestReadMetrics(t *testing.T) {
+func TestOTLPMetricsAreDecoded(t *testing.T) {
 	f := func(name string, want []Point, m ...[]byte) {
 		t.Helper()
 		if d := cmp.Diff(want, read(t, metrics(concat(m...)))); d != "" {
@@ -144,7 +144,7 @@ func FuzzReadMetrics(f *testing.F) {
 }
 
 // Random metrics are read as they were written.
-func TestReadAnyMetrics(t *testing.T) {
+func TestRandomMetricsSurviveRoundTrip(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 2))
 		var want []Point

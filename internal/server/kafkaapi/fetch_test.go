@@ -38,14 +38,14 @@ func TestFetchWaitsForMinBytes(t *testing.T) {
 		f("only what is missing", fetch("t", 7), 0, 0, false)
 		f("one record", fetch("t", 0, 1), 1, 100*time.Millisecond, true)
 		more := fetch("t", 0)
-		more.MinBytes, more.Topics[0].Partitions[0].FetchOffset = 200, 1 // A batch takes about 70.
+		more.MinBytes, more.Topics[0].Partitions[0].FetchOffset = 200, 1 // A batch takes about 70 bytes.
 		f("several records", more, 3, 300*time.Millisecond, true)
 	})
 }
 
 // Partitions are served in request order. The first with records returns a whole batch however small the limits
 // are, and the others only what fits (KIP-74).
-func TestFetchSizeLimits(t *testing.T) {
+func TestFetchReturnsFirstBatchBeyondSizeLimits(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 3)
 	c := n.dial()

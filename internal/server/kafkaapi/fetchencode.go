@@ -8,7 +8,7 @@ import (
 )
 
 // The Fetch response is encoded by hand, because its records are not in memory: they are file sections inserted
-// between the bytes. TestFetchEncoding compares it with the generated encoder in every version.
+// between the bytes. TestFetchEncoderMatchesGeneratedCode compares it with the generated encoder in every version.
 
 // encode appends the whole frame but for the records, and places their views.
 func (f *fetchOp) encode(out []byte) []byte {
@@ -172,7 +172,7 @@ const firstFetchStorageError = 6
 
 func (f *fetchOp) encodeAborted(out []byte, p *fetchPart, flexible bool) []byte {
 	switch {
-	case p.missing: // Never null there, in Kafka.
+	case p.missing: // Kafka never sends null for a missing partition.
 		return appendLen(out, 0, flexible)
 	case f.isolation != partition.ReadCommitted || p.err != nil:
 		return appendLen(out, -1, flexible)

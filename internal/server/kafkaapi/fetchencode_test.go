@@ -19,7 +19,7 @@ import (
 
 // The hand-written encoder produces the same bytes as the generated one in every version, for any response without
 // records: with and without sessions, errors, aborted transactions and diverging epochs.
-func TestFetchEncoding(t *testing.T) {
+func TestFetchEncoderMatchesGeneratedCode(t *testing.T) {
 	s := &session{API: &API{opts: Options{Log: slog.New(slog.DiscardHandler)}, logLimit: newLogLimit(time.Now)}}
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -130,7 +130,7 @@ func generatedPart(f *fetchOp, p *fetchPart, y *wire.FetchResponsePartitionData)
 
 // With records, which are inserted between the encoded bytes, the frame decodes and matches the generated encoder's
 // output.
-func TestFetchEncodingRecords(t *testing.T) {
+func TestFetchWithRecordsMatchesGeneratedEncoder(t *testing.T) {
 	n := newNode(t, "durability=os")
 	id := n.topic("t", 3).ID
 	c := n.dial()

@@ -34,7 +34,7 @@ type modelSession struct {
 	removeWhenIdle bool
 	created        time.Time
 	lastUsed       time.Time
-	size           int // As the cache counts it.
+	size           int // The size that the cache counts for the session.
 	parts          []modelPart
 }
 
@@ -52,7 +52,7 @@ const modelSlots = 4
 
 // The fetch session cache is compared with a model: which fetches get a session or an error, which session is
 // evicted, and which partitions each session holds in which order (KIP-227).
-func TestFetchSessions(t *testing.T) {
+func TestFetchSessionCacheMatchesModel(t *testing.T) {
 	for seed := range uint64(60) {
 		w := &sessionSimulation{t: t, r: rand.New(rand.NewPCG(seed, 7)), now: time.Unix(1_700_000_000, 0)}
 		w.cache = newFetchSessionCache(modelSlots, func() time.Time { return w.now })
@@ -306,7 +306,7 @@ func (w *sessionSimulation) check(where string) {
 
 // An incremental response has only the changed partitions, and repeats errors. A partition that returned records
 // moves to the end.
-func TestIncrementalFetchResponses(t *testing.T) {
+func TestIncrementalFetchReturnsOnlyChanges(t *testing.T) {
 	n := newNode(t, "durability=os")
 	n.topic("t", 3)
 	c := n.dial()

@@ -47,7 +47,7 @@ func TestProduceQuota(t *testing.T) {
 		n.topic("t", 1)
 		q := produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v"))
 		size := frameBytes(t, q, 9)
-		n.limit(quota.Produce, size/10) // Over ten seconds, one request.
+		n.limit(quota.Produce, size/10) // The quota allows one request per ten seconds.
 		c := n.dial()
 		f := func(wait time.Duration) {
 			t.Helper()
@@ -92,7 +92,7 @@ func TestProduceQuotaWithoutAcks(t *testing.T) {
 }
 
 // A fetch that would exceed the quota gets an empty response at once, and all records after the throttle time.
-func TestFetchQuota(t *testing.T) {
+func TestFetchOverQuotaGetsEmptyResponse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
@@ -127,7 +127,7 @@ func TestFetchQuota(t *testing.T) {
 
 // A throttled response does not create a fetch session. An existing session continues, and the withheld records are
 // sent later.
-func TestFetchQuotaInSessions(t *testing.T) {
+func TestThrottledFetchKeepsButCreatesNoSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 2)
@@ -184,7 +184,7 @@ func TestFetchQuotaLimitsResponseSize(t *testing.T) {
 }
 
 // The processing time of any request counts toward the quota, and the throttle time is at most one second.
-func TestRequestQuota(t *testing.T) {
+func TestRequestTimeCountsTowardQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
@@ -332,10 +332,10 @@ func deleteTopics(names ...string) *wire.DeleteTopicsRequest {
 }
 
 // Newer API versions reject changes above the quota. Older ones apply them and throttle the client afterwards.
-func TestMutationQuota(t *testing.T) {
+func TestMutationQuotaRejectsOrThrottlesByVersion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
-		n.limit(quota.Mutation, 1) // A bucket of eleven.
+		n.limit(quota.Mutation, 1) // The token bucket holds eleven mutations.
 		c := n.dial()
 		create := func(version int16, partitions int32, name string, want wire.ErrorCode, wait time.Duration) {
 			t.Helper()
@@ -348,7 +348,7 @@ func TestMutationQuota(t *testing.T) {
 			}
 		}
 		create(6, 10, "ten", wire.None, 0)
-		create(6, 5, "five", wire.None, 0) // Overdraws.
+		create(6, 5, "five", wire.None, 0) // This request overdraws the quota.
 		create(6, 1, "one", wire.ThrottlingQuotaExceeded, 4*time.Second)
 		took := elapsed(func() { create(5, 1, "old", wire.None, time.Second) })
 		if took != 4*time.Second {

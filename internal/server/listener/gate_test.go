@@ -45,7 +45,7 @@ func (c *client) isServed() bool {
 }
 
 // A connection beyond the limit waits until there is room, and later ones queue behind it.
-func TestMaxConnections(t *testing.T) {
+func TestConnectionsBeyondLimitWait(t *testing.T) {
 	withGate(t, func(l *Limits) { l.Connections = 2 }, func(t *testing.T, w *fixture, _ *Gate) {
 		a, b, c := w.dial(), w.dialFrom("10.0.0.2"), w.dialFrom("10.0.0.3")
 		if !a.isServed() || !b.isServed() || c.isServed() || c.closed() {
@@ -62,7 +62,7 @@ func TestMaxConnections(t *testing.T) {
 }
 
 // A listener has its own limit.
-func TestListenerMaxConnections(t *testing.T) {
+func TestListenerHasOwnConnectionLimit(t *testing.T) {
 	limit := func(l *Limits) {
 		l.Listeners = map[string]ListenerLimits{"PLAINTEXT": {1, Unlimited}, "OTHER": {0, Unlimited}}
 	}
@@ -128,7 +128,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 
 // Connections that exceed the rate of the node or the listener are accepted later, each delayed by at most one
 // sample.
-func TestConnectionRate(t *testing.T) {
+func TestConnectionsAboveRateAreDelayed(t *testing.T) {
 	f := func(change func(*Limits)) {
 		t.Helper()
 		withGate(t, change, func(t *testing.T, w *fixture, _ *Gate) {
@@ -156,7 +156,7 @@ func TestConnectionRate(t *testing.T) {
 }
 
 // An address that connects too fast is rejected after a delay, and other addresses are unaffected.
-func TestConnectionRatePerAddress(t *testing.T) {
+func TestAddressAboveConnectionRateIsRejected(t *testing.T) {
 	limit := func(l *Limits) {
 		l.Addresses = quota.Addresses(map[quota.Part]float64{quota.Default(): 1, quota.Named("10.0.0.9"): 100})
 		l.Rate = 3

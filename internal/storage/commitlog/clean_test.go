@@ -68,7 +68,7 @@ func TestOffsetMap(t *testing.T) {
 }
 
 // The offset map stays within its memory limit, however many keys are expected.
-func TestOffsetMapMemory(t *testing.T) {
+func TestOffsetMapStaysWithinMemoryLimit(t *testing.T) {
 	m, err := NewOffsetMap(1<<20, 0.9)
 	if err != nil {
 		t.Fatal(err)
@@ -259,10 +259,10 @@ func TestCompactionRemovesAbortedRecords(t *testing.T) {
 	txn := func(id model.ProducerID) record.BuilderOptions {
 		return record.BuilderOptions{Producer: &record.Producer{ID: id}, Transactional: true}
 	}
-	mustAppend(t, l, keyedBatch(t, txn(1), 1000, "a=1", "b=1"), 0)         // 0, 1
-	mustAppend(t, l, keyedBatch(t, txn(2), 1000, "a=2", "c=1"), 0)         // 2, 3
-	mustAppend(t, l, record.EndTxnMarker(2, 0, 0, record.Commit, 1000), 0) // 4
-	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1000), 0)  // 5
+	mustAppend(t, l, keyedBatch(t, txn(1), 1000, "a=1", "b=1"), 0)         // Offsets 0 and 1.
+	mustAppend(t, l, keyedBatch(t, txn(2), 1000, "a=2", "c=1"), 0)         // Offsets 2 and 3.
+	mustAppend(t, l, record.EndTxnMarker(2, 0, 0, record.Commit, 1000), 0) // Offset 4.
+	mustAppend(t, l, record.EndTxnMarker(1, 0, 0, record.Abort, 1000), 0)  // Offset 5.
 	if err := l.AppendAborted(AbortedTxn{ProducerID: 1, First: 0, Last: 5, LastStable: 6}); err != nil {
 		t.Fatal(err)
 	}
@@ -332,7 +332,7 @@ func TestInfiniteRetentionSetsNoDeleteHorizon(t *testing.T) {
 }
 
 // With an offset map that holds few keys, compaction reaches the end in several passes.
-func TestCleanSmallMap(t *testing.T) {
+func TestSmallOffsetMapCompactsInSeveralPasses(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{SegmentBytes: 600})
 	for i := range 60 {
 		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 1000, fmt.Sprintf("k%d=1", i%20), fmt.Sprintf("k%d=2", (i*7)%20)), 0)

@@ -58,8 +58,8 @@ type crashSim struct {
 	snapshotLost  bool          // A producer snapshot was lost.
 	// pending is what a crashed operation may have done to the end or start.
 	pending struct {
-		truncate model.Offset // -1: none.
-		restart  model.Offset // -1: none.
+		truncate model.Offset // The offset of a truncation in progress, or -1.
+		restart  model.Offset // The offset of a restart in progress, or -1.
 		start    model.Offset // If retention was interrupted, the highest possible log start offset.
 	}
 }
@@ -307,7 +307,7 @@ func (w *crashSim) splitSync() {
 	}
 	// The step, which may have reopened the log, may have invalidated the sync.
 	ferr := s.Flush()
-	if w.clone == nil && ferr == nil && s.l == w.l {
+	if w.clone == nil && ferr == nil && s.log == w.l {
 		w.succeeded(w.l.FinishSync(s, nil), "finish sync")
 		w.synced = max(w.synced, w.l.SyncedEnd())
 	}

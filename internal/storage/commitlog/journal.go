@@ -23,7 +23,7 @@ type JournalEntry struct {
 // files. Sealed segments must be synced because recovery may continue past a gap between segments, which no journal
 // entry could fill.
 func (s *PendingSync) JournalEntry(buf []byte, maxBytes int) (JournalEntry, bool) {
-	l := s.l
+	l := s.log
 	v, err := l.Read(s.from, s.end, maxBytes, false)
 	if err != nil {
 		return JournalEntry{}, false
@@ -71,7 +71,7 @@ func (l *Log) dependsOnJournal(below model.Offset) bool {
 // this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded
 // the truncation. The caller must keep the entries until the next sync.
 func (l *Log) Restore(entries []JournalEntry) (bytes int, err error) {
-	var chain []JournalEntry // One batch each.
+	var chain []JournalEntry // Each entry holds one batch.
 	for _, t := range entries {
 		// An entry that overlaps earlier ones was taken after a truncation.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {

@@ -55,7 +55,7 @@ func read(t *testing.T, fs vfs.FS, name string) []byte {
 }
 
 // Indexes rebuilt from Kafka's segments equal Kafka's own, byte for byte.
-func TestKafkaIndexes(t *testing.T) {
+func TestRebuiltIndexesEqualKafkas(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		fs := loadKafka(t, name)
 		before := map[string][]byte{}
@@ -83,7 +83,7 @@ func TestKafkaIndexes(t *testing.T) {
 
 // Kafka's directories open after a clean shutdown, and after a kill that leaves preallocated indexes with trailing
 // zeros.
-func TestOpenKafkaDirectories(t *testing.T) {
+func TestDirectoriesWrittenByKafkaOpen(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		for _, clean := range []bool{true, false} {
 			fs := loadKafka(t, name)
@@ -125,7 +125,7 @@ func atEnd(l *Log, b record.Batch) record.Batch {
 }
 
 // Each record is found by its timestamp. The twelve batches begin a second apart, and their records are 10 ms apart.
-func TestKafkaTimestampLookup(t *testing.T) {
+func TestRecordsWrittenByKafkaAreFoundByTimestamp(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		if name == "txn-0" {
 			return // Its timestamps are not unique.
@@ -205,7 +205,7 @@ func TestKafkaTransactionIndexIsRead(t *testing.T) {
 	}
 }
 
-func TestEpochFile(t *testing.T) {
+func TestEpochFileRoundTripsAndRejectsMalformed(t *testing.T) {
 	b := read(t, loadKafka(t, "txn-0"), "/d/"+EpochFile)
 	list, err := ParseEpochs(b)
 	if err != nil || !bytes.Equal(FormatEpochs(list), b) {

@@ -52,7 +52,7 @@ func legacyRecords(t *testing.T, l *Log, from model.Offset) string {
 
 // Legacy messages are served by offset and by timestamp, after both a clean shutdown and a kill, and the file is not
 // modified.
-func TestLegacyMessages(t *testing.T) {
+func TestLegacyMessagesAreServedUnmodified(t *testing.T) {
 	for _, o := range []Options{{Clean: true}, {}, {KafkaRecoveryPoint: 39}} {
 		o.WrittenByKafka, o.IndexInterval = true, 100
 		fs := loadKafka(t, "old-0")
@@ -98,7 +98,7 @@ func TestLegacyMessages(t *testing.T) {
 // Wherever a power failure tears a legacy log, only the torn part is truncated.
 func TestLegacyMessagesTornTail(t *testing.T) {
 	whole := read(t, loadKafka(t, "old-0"), legacyLog)
-	var ends []int64 // Of the batches.
+	var ends []int64 // The end position of each batch.
 	if err := EachBatch(loadKafka(t, "old-0"), legacyLog, func(pos, size int64, _ record.Batch) error {
 		ends = append(ends, pos+size)
 		return nil

@@ -18,7 +18,7 @@ const (
 	snapshotVersion    = 1
 	snapshotHeaderSize = 2 + 4 + 4 // version, checksum, count
 	snapshotCRC        = 2         // position of the checksum
-	snapshotBody       = 6         // what the checksum covers begins here
+	snapshotBody       = 6         // the position at which the checksummed bytes begin
 	entrySize          = 8 + 2 + 4 + 8 + 4 + 8 + 4 + 8
 )
 
@@ -76,7 +76,7 @@ func (s *State) Load(snapshot []byte) error {
 	}
 	for p := loaded.oldest; p != nil; p = p.newer {
 		if p.txnFirst != model.NoOffset {
-			loaded.open = insert(loaded.open, txn{producer: p.id, first: p.txnFirst, since: p.lastTimestamp})
+			loaded.open = insert(loaded.open, txn{producer: p.id, first: p.txnFirst, firstTimestamp: p.lastTimestamp})
 		}
 	}
 	loaded.guards = s.guards // Guards must never be reused.

@@ -216,7 +216,7 @@ func (c *Cluster) expectNoMetadataLogForClients(t *testing.T) {
 
 // Two voters in Kafka's settings stay two voters. The third node has only the listener that clients use, and replicates
 // over theirs.
-func TestTwoVoters(t *testing.T) {
+func TestTwoConfiguredVotersStayTwo(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		for _, roles := range []string{"broker,controller", "broker,controller", "broker"} {
 			listeners := "listeners=PLAINTEXT://kafka-{N}:9092,CONTROLLER://kafka-{N}:9093"
@@ -236,7 +236,7 @@ func TestTwoVoters(t *testing.T) {
 }
 
 // Vonnegut's example: a chain of two replicas, found by an SRV record.
-func TestChainOfTwoReplicas(t *testing.T) {
+func TestVonnegutChainOfTwoReplicasWorks(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		for range 2 {
 			prepare(c.nodeListener("PLAINTEXT", "inter.broker.listener.name=NODES")...).environ = []string{"CHAIN_NAME=chain1", "REPLICAS=2", "DISCOVERY_DOMAIN=nodes"}

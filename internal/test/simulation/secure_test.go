@@ -128,7 +128,7 @@ func keyOption(key []byte) string { return "cluster.key=" + base64.StdEncoding.E
 
 // An eavesdropper can read records until the cluster is secured, and never sees the key. From then on a node needs
 // the key. Reverting discards it.
-func TestSecure(t *testing.T) {
+func TestSecuringClusterStopsEavesdropping(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		observed := c.eavesdrop()
 		must(t, c.add(t, "", nil), c.add(t, "10.0.0.1:9092", nil), c.add(t, "10.0.0.1:9092", nil), c.AddWriter(1), c.Settle())
@@ -184,7 +184,7 @@ func TestSecure(t *testing.T) {
 }
 
 // An isolated node shuts down without waiting for the TLS close of each connection.
-func TestSecuredNodeStops(t *testing.T) {
+func TestIsolatedSecuredNodeStopsPromptly(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		err := errors.Join(c.secure(c.seeds[0], clustertls.RejectPlain), w.produce(0), w.commit(0))
 		c.net.cut(link{c.nodes[1].name, ""})
@@ -198,7 +198,7 @@ func TestSecuredNodeStops(t *testing.T) {
 
 // The cluster is repeatedly secured and reverted while nodes crash and links are cut. No node is locked out, and no
 // record is lost.
-func TestSecureUnderRandomFaults(t *testing.T) {
+func TestSecuringSurvivesRandomFaults(t *testing.T) {
 	for seed := range seeds.Each(t, 2) {
 		synctest.Test(t, func(t *testing.T) {
 			c, err := NewCluster(seed, 3, clusterLog(t))

@@ -62,7 +62,7 @@ func transactUnderFaults(c *Cluster) error {
 }
 
 // An isolated transaction coordinator does not fence a producer that has continued with the other nodes.
-func TestIsolatedTransactionCoordinator(t *testing.T) {
+func TestIsolatedCoordinatorDoesNotFenceProducer(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		x := &transactor{writer: w}
 		var old *node
@@ -73,7 +73,7 @@ func TestIsolatedTransactionCoordinator(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second) // Its markers are written.
+		time.Sleep(time.Second) // Wait until the transaction's markers are written.
 		w.seeds = nil
 		for _, n := range c.nodes {
 			if n != old {
