@@ -180,7 +180,6 @@ func (p *Properties) Settings() (*Settings, error) {
 		}
 		s.Brokers = append(s.Brokers, address)
 	}
-	p.readRegistry(s)
 	protocol := strings.ToUpper(p.get("security.protocol"))
 	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
 		return nil, cmp.Or(p.err, fmt.Errorf("security.protocol %s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", quoteWord(protocol)))
@@ -197,6 +196,7 @@ func (p *Properties) Settings() (*Settings, error) {
 	} else if strings.HasPrefix(protocol, "SASL") {
 		p.readSASL(s, "GSSAPI") // Kafka's default, which is rejected by name.
 	}
+	p.readRegistry(s)
 	s.resolvePaths(p.locate)
 	return s, p.err
 }

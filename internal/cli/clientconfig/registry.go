@@ -9,19 +9,23 @@ import (
 	"strings"
 )
 
-// readRegistry reads the properties of Confluent's serializers.
+// readRegistry reads the properties of Confluent's serializers. They may inherit the SASL credentials in s.
 func (p *Properties) readRegistry(s *Settings) {
 	addresses := strings.Split(p.get("schema.registry.url"), ",")
 	if addresses[0] == "" {
 		return
 	}
-	if user, password, ok := strings.Cut(p.get("schema.registry.basic.auth.user.info"), ":"); ok {
+	user, password, ok := strings.Cut(p.get("schema.registry.basic.auth.user.info"), ":")
+	if strings.EqualFold(p.registryAuth("basic.auth.credentials.source"), "SASL_INHERIT") {
+		user, password, ok = s.User, s.Password, s.User != ""
+	}
+	if ok {
 		for i, address := range addresses {
 			addresses[i] = strings.Replace(address, "://", "://"+url.UserPassword(user, password).String()+"@", 1)
 		}
 	}
 	get := func(key string) string { return p.get("schema.registry." + key) }
-	s.Registry, s.RegistryToken = strings.Join(addresses, ","), cmp.Or(get("bearer.auth.token"), p.get("bearer.auth.token"))
+	s.Registry, s.RegistryBearer = strings.Join(addresses, ","), p.readRegistryBearer(s)
 	files := &Settings{
 		CA: cmp.Or(get("ssl.truststore.location"), get("ssl.ca.location")), CAText: get("ssl.truststore.certificates"), CAPassword: get("ssl.truststore.password"),
 		Cert: cmp.Or(get("ssl.keystore.location"), get("ssl.certificate.location")), StorePassword: get("ssl.keystore.password"), KeyPassword: get("ssl.key.password"),
@@ -45,18 +49,13 @@ func (s *Settings) RegistryTransport() (_ http.RoundTripper, err error) {
 			return nil, fmt.Errorf("schema.registry.ssl: %w", err)
 		}
 	}
-	return bearerTransport{transport, s.RegistryToken}, nil
-}
-
-type bearerTransport struct {
-	http.RoundTripper
-	token string
-}
-
-func (t bearerTransport) RoundTrip(q *http.Request) (*http.Response, error) {
-	if t.token != "" && q.Response == nil { // A redirect may lead to another host.
-		q = q.Clone(q.Context())
-		q.Header.Set("Authorization", "Bearer "+t.token)
+	if s.RegistryBearer == nil {
+		return transport, nil
 	}
-	return t.RoundTripper.RoundTrip(q)
+	return &bearerTransport{next: transport, bearer: s.RegistryBearer, tokens: tokenCache{oauth: &s.RegistryBearer.OAuth}}, nil
+}
+
+// registryAuth returns an authentication property, which the serializers accept with or without their prefix.
+func (p *Properties) registryAuth(key string) string {
+	return cmp.Or(p.get("schema.registry."+key), p.get(key))
 }

@@ -42,9 +42,9 @@ type Settings struct {
 
 	// Registry is the address of the cluster's schema registry, with its own user and password.
 	Registry string `yaml:"registry"`
-	// RegistryTLS holds the certificate files for that registry, or is nil. RegistryToken is its bearer token.
-	RegistryTLS   *Settings `yaml:"-"`
-	RegistryToken string    `yaml:"-"`
+	// RegistryTLS holds the certificate files for that registry, or is nil.
+	RegistryTLS    *Settings       `yaml:"-"`
+	RegistryBearer *RegistryBearer `yaml:"-"`
 	// Acks, Compression and Isolation are defaults for the flags of those names. Group is group.id.
 	Acks, Compression, Isolation, Group string `yaml:"-"`
 }
@@ -56,7 +56,7 @@ func (s *Settings) Over(base *Settings) *Settings {
 		merged.Password, merged.Token, merged.Delegated = "", "", false
 	}
 	if s.Registry != "" && s.Registry != base.Registry {
-		merged.RegistryToken = ""
+		merged.RegistryBearer = nil
 	}
 	from, to := reflect.ValueOf(s).Elem(), reflect.ValueOf(&merged).Elem()
 	for i := range from.NumField() {
