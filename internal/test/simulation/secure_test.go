@@ -167,7 +167,7 @@ func TestSecuringClusterStopsEavesdropping(t *testing.T) {
 		}
 		last := c.nodes[3]
 		must(t, last.stop())
-		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: it is down") {
+		if err := c.secure(c.seeds[0], clustertls.Plain); err == nil || !strings.Contains(err.Error(), "node 4: the node is down") {
 			t.Errorf("reverting while a node is down: %v", err)
 		}
 		last.options = nil
