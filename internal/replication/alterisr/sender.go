@@ -47,7 +47,8 @@ type Sender struct {
 	mu   struct {
 		lockorder.Mutex[lockorder.ISRChanges]
 		started bool
-		// leaders are the replicated partitions that this broker leads. notified are those with an ISR change to propose.
+		// leaders are the replicated partitions that this broker leads. notified are the leaders that have an ISR change to
+		// propose.
 		leaders  map[*partition.Partition]model.TopicID
 		notified map[*partition.Partition]struct{}
 	}
@@ -116,8 +117,8 @@ type pendingChange struct {
 	*partition.Partition
 	topic model.TopicID
 	isr.Change
-	// maybeDelivered means that an abandoned request may still reach the controller, so a rejection counts only when it is
-	// repeated.
+	// maybeDelivered is set after a failed request, which may still reach the controller. The next rejection is then not
+	// final: the change is sent once more.
 	maybeDelivered bool
 }
 
@@ -162,7 +163,7 @@ func (s *Sender) takeNotified() map[*partition.Partition]model.TopicID {
 	return notified
 }
 
-// collect collects the partitions' ISR changes. Each has at most one in flight.
+// collect returns the ISR changes that the given partitions propose. A partition has at most one change in flight.
 func (s *Sender) collect(of map[*partition.Partition]model.TopicID) (all []pendingChange) {
 	now := s.opts.Now()
 	for p, topic := range of {
@@ -187,7 +188,7 @@ func (s *Sender) submit(ctx context.Context, batch []pendingChange) (retry []pen
 			retry = append(retry, x)
 		case !ok, code == wire.OperationNotAttempted, code == wire.NotController:
 			retry = append(retry, x)
-		case code != wire.IneligibleReplica && code != wire.InvalidRequest: // Accepted or outdated.
+		case code != wire.IneligibleReplica && code != wire.InvalidRequest: // The change was accepted, or is outdated.
 			x.CompleteISRChange(x.Change, false)
 		case x.maybeDelivered:
 			x.maybeDelivered = false

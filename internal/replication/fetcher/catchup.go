@@ -7,21 +7,22 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A new replica has gigabytes to fetch, and producers share its disks, CPUs and network. Partitions that are
+// A new replica has gigabytes to fetch, and competes with producers for disks, CPUs and network. Partitions that are
 // catching up therefore use a separate replica fetcher and connection, so that in-sync partitions never wait behind
-// a large response. That fetcher yields while appends are awaited on this broker or on the source.
+// a large response. The catch-up fetcher yields while producers are waiting for appends on this broker or on the
+// source broker.
 
 const (
-	// yieldFetchBytes is the fetch size while yielding. Producers compete for the CPU that copies, and this size takes
-	// 0.1 to 0.2 ms: about as long as a produce request, and longer under CPU contention. Smaller sizes cost more
-	// and gain nothing.
+	// yieldFetchBytes is the fetch size while the fetcher yields to producers, which compete with it for the CPU.
+	// Copying this many bytes takes 0.1 to 0.2 ms, about as long as a produce request, and longer under CPU contention.
+	// Smaller sizes cost more and gain nothing.
 	yieldFetchBytes = 256 << 10
 	// yieldPauseFactor is the pause after a fetch as a multiple of its duration, and maxYieldPause is the longest pause.
 	// Under constant produce load a replica still gets a few megabytes a second.
 	yieldPauseFactor = 3
 	maxYieldPause    = 50 * time.Millisecond
-	// urgentFetchBytes is the fetch size when the replica must gain on the leader, or when each fetch is synced. In the
-	// latter case producers wait for the disk, and a smaller sync takes nearly as long.
+	// urgentFetchBytes is the fetch size when the replica must reduce its lag, or when each fetch is synced. If each
+	// fetch is synced, producers wait for the disk, and a smaller sync would take nearly as long.
 	urgentFetchBytes = 1 << 20
 	// catchUpRatio is how many records must be fetched per newly produced record, regardless of pauses. Otherwise
 	// the replica would never catch up.
@@ -30,7 +31,7 @@ const (
 
 // catchUpPacer decides how a catch-up fetcher yields. It is a state machine without a clock.
 type catchUpPacer struct {
-	until   time.Time // Appends are expected to be awaited until then.
+	until   time.Time // Until this time, producers are expected to be waiting for appends.
 	deficit int64     // Records to fetch before the next pause.
 	synced  bool      // The last response had to be synced.
 }
@@ -51,7 +52,8 @@ func (p *catchUpPacer) recordProgress(fetched, written int64) {
 	p.deficit = max(0, p.deficit+catchUpRatio*written-fetched)
 }
 
-// pauseAfter returns the pause after a fetch that lasted took, given that appends are awaited for another busy.
+// pauseAfter returns how long to pause after a fetch. took is the duration of the fetch, and busy is how much longer
+// to yield to producers.
 func (p *catchUpPacer) pauseAfter(now time.Time, took, busy time.Duration) time.Duration {
 	p.until = now.Add(busy)
 	if busy <= 0 || p.deficit > 0 {
@@ -70,8 +72,9 @@ func (f *fetcher) recordProgress(x *partitionState, committed model.Offset) {
 	f.pacer.recordProgress(int64(x.Log().End()-x.position.End), int64(written))
 }
 
-// yieldToProducers pauses after a fetch that was sent at the given time, if appends are awaited on this broker or on the source.
-// there is the busy time from the source's response. An assignment change ends the pause.
+// yieldToProducers pauses after a fetch if producers are waiting for appends on this broker or on the source broker.
+// sent is when the fetch was sent, and sourceBusy is the busy time from the source's response. An assignment change
+// ends the pause.
 func (f *fetcher) yieldToProducers(ctx context.Context, sent time.Time, sourceBusy time.Duration) {
 	now := time.Now()
 	rest := f.pacer.pauseAfter(now, now.Sub(sent), max(sourceBusy, f.manager.replicas.YieldTime()))

@@ -12,7 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// reportInterval is how soon an unchanged position is reported again, to learn whether it has been committed.
+// reportInterval is how soon a follower reports an unchanged position again, to learn whether its records have been
+// committed.
 const reportInterval = 5 * time.Millisecond
 
 // chainReporter sends one leader the offsets of partitions replicated through a chain. The responses carry the high
@@ -64,7 +65,8 @@ func (r *chainReporter) queue(x *partitionState) {
 	}
 }
 
-// run reports until nothing is left: new positions at once, and uncommitted ones periodically.
+// run sends reports until no partition is left to report. It reports new positions at once, and repeats uncommitted
+// positions periodically.
 func (r *chainReporter) run(ctx context.Context) {
 	open := map[partitionID]*partitionState{}
 	for ctx.Err() == nil {
@@ -95,8 +97,8 @@ func (r *chainReporter) run(ctx context.Context) {
 	}
 }
 
-// sendReport reports partitions and drops those that are fully committed or are fetched from the leader again. It returns
-// whether to wait before reporting the rest again.
+// sendReport sends the positions of the partitions in open. It removes from open the partitions that are fully
+// committed or are fetched from the leader again. It returns whether to wait before reporting the rest again.
 func (r *chainReporter) sendReport(ctx context.Context, open map[partitionID]*partitionState) (wait bool) {
 	q := wire.NewFetchRequest()
 	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(r.manager.opts.Self), r.manager.opts.BrokerEpoch()
@@ -137,7 +139,7 @@ func (r *chainReporter) sendReport(ctx context.Context, open map[partitionID]*pa
 // handlePartition applies the leader's response for one partition and reports whether it still has uncommitted records.
 func (r *chainReporter) handlePartition(x *partitionState, at partition.Position, p *wire.FetchResponsePartitionData) bool {
 	if p.ErrorCode != 0 || p.DivergingEpoch.EndOffset >= 0 {
-		x.link.lastDelivery.Store(nil) // The fetcher for the leader handles the problem.
+		x.link.lastDelivery.Store(nil) // Fall back to fetching from the leader; that fetcher handles the problem.
 		return false
 	}
 	leader := partition.LeaderProgress{HighWatermark: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}

@@ -24,8 +24,8 @@ func (f *fetcher) checkTombstones(x *partitionState, p *wire.FetchResponsePartit
 	return !emptied && err == nil, err
 }
 
-// reportCorruption has the source of a fetch verify its log if the response was corrupt. A repair
-// fetch for the same range does that.
+// reportCorruption asks the source broker to verify its log if a fetch response was corrupt. It does so by sending a
+// repair fetch for the same range.
 func (f *fetcher) reportCorruption(x *partitionState, err error) {
 	if !errors.Is(err, record.ErrCorrupt) && !errors.Is(err, record.ErrMagic) {
 		return
@@ -36,7 +36,7 @@ func (f *fetcher) reportCorruption(x *partitionState, err error) {
 			"offset", from, "peer", peer, "err", err)
 	}
 	m.opts.Go(func(ctx context.Context) {
-		// The fetcher retries, and asks again, until it gets intact records.
+		// A failure does no harm: the fetcher retries and repeats this request until it gets intact records.
 		m.replicas.RequestVerification(ctx, peer, id.topic, id.index, from)
 	})
 }

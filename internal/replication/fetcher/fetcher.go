@@ -37,8 +37,8 @@ type fetcher struct {
 	wake    chan struct{}
 	// interrupting is set while interruptLongPoll runs.
 	interrupting atomic.Bool
-	// updates are pending changes: partitions that are added, have a new epoch or, if the Partition is nil, are
-	// removed. It is guarded by the Manager's lock.
+	// updates are the pending partition changes: an added partition, a new epoch, or a removal (Partition is nil). The
+	// Manager's lock guards the map.
 	updates map[partitionID]assignment
 
 	// The remaining fields belong to the fetcher's goroutine.
@@ -48,9 +48,9 @@ type fetcher struct {
 	backingOff    []*partitionState
 	outOfRange    []*partitionState // Partitions that got OFFSET_OUT_OF_RANGE and await resetOutOfRange.
 	toReport      []*partitionState // Partitions to report to their leaders; see chainReporter.
-	// forgotten are the partitions to remove from the session, and sessionSize counts the others in it. A partition must
-	// be removed before it is listed again; otherwise the leader would omit the high watermark, which it assumes
-	// the follower knows.
+	// forgotten are the partitions to remove from the fetch session, and sessionSize counts the partitions that remain
+	// in it. A partition must be removed from the session before it is added again. Otherwise the leader would assume
+	// that the follower knows the high watermark, and omit it.
 	forgotten    map[partitionID]struct{}
 	sessionSize  int
 	sessionID    int32
@@ -187,7 +187,7 @@ func (f *fetcher) applyUpdates() bool {
 			f.schedule(f.partitions[id])
 		case f.catchUp && n.IsInSync():
 			f.handOver(x)
-		default: // The epoch changed, which may have resolved its errors.
+		default: // The leader epoch changed, which may have resolved the partition's errors.
 			x.failures, x.retryAt = 0, time.Time{}
 			f.schedule(x)
 		}
@@ -406,7 +406,8 @@ func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartit
 	case p.DivergingEpoch.EndOffset >= 0:
 		end := partition.EpochEnd{Epoch: model.Epoch(p.DivergingEpoch.Epoch), End: model.Offset(p.DivergingEpoch.EndOffset)}
 		err = f.manager.replicas.Truncate(x.Partition, func() error { return x.TruncateDiverged(x.position, end) })
-		// The session takes this response's log start offset as known, and the follower needs it to join the ISR.
+		// The follower has not applied this response's log start offset, and needs it to join the ISR. The leader would not
+		// send it again while the partition stays in the session.
 		f.removeFromSession(x)
 	default:
 		leader := partition.LeaderProgress{HighWatermark: model.Offset(p.HighWatermark), Start: model.Offset(p.LogStartOffset)}
@@ -423,8 +424,8 @@ func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartit
 	f.finishPartition(x, err, moved)
 }
 
-// handleChainPartition applies records from the predecessor in a chain. Its errors and divergence never cause a truncation,
-// because only the leader's log is authoritative.
+// handleChainPartition applies records from the predecessor in a chain. An error or a diverging epoch from the
+// predecessor never causes a truncation, because only the leader's log is authoritative.
 func (f *fetcher) handleChainPartition(x *partitionState, p *wire.FetchResponsePartitionData) error {
 	switch {
 	case p.ErrorCode != 0:

@@ -8,8 +8,7 @@ import "time"
 // logStartPollInterval is the shortest time that a fetch waits while a log start offset is being written.
 const logStartPollInterval = 5 * time.Millisecond
 
-// schedulePendingStarts has the next request look again at the partitions whose log start offset is being
-// written.
+// schedulePendingStarts makes the next request recheck the partitions whose log start offset is being written.
 func (f *fetcher) schedulePendingStarts() {
 	if len(f.pendingStarts) == 0 {
 		f.startWait = 0

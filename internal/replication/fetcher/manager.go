@@ -20,7 +20,8 @@ type Replicas interface {
 	// NextSync returns a channel that is closed when the partition's disk has synced what was appended so far, or has
 	// failed to. It returns nil if nothing syncs the partition.
 	NextSync(p *partition.Partition) <-chan struct{}
-	// Truncate runs do, which truncates the partition's log, deals with the consequences and returns the error of do.
+	// Truncate calls do, which must truncate the partition's log. It then handles the consequences of the truncation and
+	// returns the error from do.
 	Truncate(p *partition.Partition, do func() error) error
 	// RequestVerification asks a broker to verify its replica of a partition from an offset on. It may fail silently.
 	RequestVerification(ctx context.Context, broker model.NodeID, topic model.TopicID, index int32, from model.Offset)
@@ -154,8 +155,8 @@ func (m *Manager) queueChange(x leaderChange) {
 	}
 }
 
-// Apply passes the queued changes to the fetchers all at once, because a fetcher that has sent a request for
-// some partitions waits for it before adding others.
+// Apply passes all queued changes to the fetchers at once. Passing them one by one would delay the later ones,
+// because a fetcher waits for the response to its current request before it adds partitions.
 func (m *Manager) Apply() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -29,17 +29,18 @@ type Change struct {
 type followerState struct {
 	Follower
 	inISR   bool // The follower is in the ISR.
-	joining bool // The in-flight ISR change adds it.
-	// end and synced are its log end offset and synced offset, or model.NoOffset until it reports them in this
-	// epoch.
+	joining bool // The in-flight ISR change adds this follower.
+	// end and synced are the follower's log end offset and synced offset. They are model.NoOffset until the follower
+	// reports them in this epoch.
 	end, synced model.Offset
 	start       model.Offset // Its durable log start offset; 0 until reported.
 	lastReport  time.Time    // Time of its last report.
-	// lastCaughtUp is the latest time at which the leader's log held only records that the peer now has. It is zero if
-	// there was no such time in this epoch.
+	// lastCaughtUp is the latest time at which the leader's log held only records that the follower now has. It is zero
+	// if there was no such time in this epoch.
 	lastCaughtUp time.Time
-	// lastCaughtUp advances to goalSetAt when the follower reaches goalOffset. The goal stays fixed until it is reached: if it moved
-	// with each report, a follower that is always half a second behind a busy leader would never reach it.
+	// lastCaughtUp advances to goalSetAt when the follower reaches goalOffset. The goal stays fixed until it is reached.
+	// If the goal moved with each fetch, a follower that is always half a second behind a busy leader would never count
+	// as caught up.
 	goalOffset model.Offset
 	goalSetAt  time.Time
 	// rejectedAt is when the controller last rejected adding the peer to the ISR.
@@ -125,9 +126,9 @@ func (r *Replica) isAboutToJoin(p *followerState) bool {
 	return !p.inISR && !p.lastCaughtUp.Before(last) && !p.lastReport.Before(last) && p.rejectedAt.Before(last)
 }
 
-// canJoin reports whether a replica may be added to the ISR. It must have reached the high watermark and, because a
-// new leader does not know the previous one, the log end offset at the start of the epoch. It must also have
-// dropped what DeleteRecords has deleted.
+// canJoin reports whether a replica may be added to the ISR. The replica must have reached the high watermark. It
+// must also have reached the log end offset at the start of the epoch, because a new leader does not know the
+// previous leader's high watermark. Finally, it must have dropped the records that DeleteRecords deleted.
 func (r *Replica) canJoin(p *followerState) bool {
 	return r.isAboutToJoin(p) && r.replicatedEnd(p.end, p.synced) >= max(r.highWatermark, r.epochStartOffset) && p.start >= r.minLogStart
 }
@@ -140,8 +141,9 @@ func (r *Replica) isLagging(p *followerState) bool {
 	return r.replicatedEnd(p.end, p.synced) < r.end && r.now.Sub(p.lastCaughtUp) > r.settings.MaxLag
 }
 
-// PreferredReadReplica returns the in-sync follower with the highest log end offset among those that near accepts and that have
-// reached from. It returns model.NoNode if there is none or this replica is not the leader.
+// PreferredReadReplica returns the in-sync follower with the highest log end offset. It considers only followers for
+// which near returns true and that have reached offset from. It returns model.NoNode if there is none or this
+// replica is not the leader.
 func (r *Replica) PreferredReadReplica(from model.Offset, near func(model.NodeID) bool) model.NodeID {
 	best, most := model.NoNode, from-1
 	for i := range r.followers {
@@ -171,7 +173,7 @@ func (r *Replica) ProposeChange() (Change, bool) {
 	if !r.IsLeader() || !r.inISR || r.changePending {
 		return Change{}, false
 	}
-	var joining *followerState // Add one at a time, so that a rejection does not affect the others.
+	var joining *followerState // Add one follower at a time, so that a rejection of one does not affect the others.
 	lag := false
 	for i := range r.followers {
 		switch p := &r.followers[i]; {
@@ -200,8 +202,8 @@ func (r *Replica) ProposeChange() (Change, bool) {
 	return r.pendingChange, true
 }
 
-// CompleteChange records the controller's response to an ISR change and reports whether the high watermark rose. refused
-// means that the change can no longer be applied. Accepted and outdated changes are resolved by the next
+// CompleteChange records the controller's response to an ISR change and reports whether the high watermark rose.
+// rejected means that the change can no longer be applied. Accepted and outdated changes are resolved by the next
 // assignment.
 func (r *Replica) CompleteChange(w Change, rejected bool) bool {
 	if !rejected || !r.changePending || w.sequence != r.pendingChange.sequence {

@@ -2,15 +2,16 @@ package isr
 
 import "github.com/barnabas-log/barnabas/model"
 
-// Deleted records must not reappear after a failover. Two rules ensure it: DeleteRecords is
-// acknowledged only when every follower that could be elected has stored the new log start
-// offset, and no other follower joins the ISR until it has.
+// Deleted records must not reappear after a failover. Two rules ensure this. First, DeleteRecords is acknowledged
+// only when every follower that could be elected has stored the new log start offset. Second, any other follower
+// must store that offset before it joins the ISR.
 
-// RequireLogStart sets the log start offset that a follower needs to join the ISR. The leader calls it
-// after DeleteRecords, and in each new epoch for the deletions of its predecessors.
+// RequireLogStart sets the log start offset that a follower needs to join the ISR. The leader calls it after
+// DeleteRecords, and in each new epoch to cover the deletions of earlier leaders.
 func (r *Replica) RequireLogStart(start model.Offset) { r.minLogStart = start }
 
-// RecordLogStart records a follower's durable log start offset. It comes before the follower's [FollowerFetched].
+// RecordLogStart records a follower's durable log start offset. Call it before passing the follower's
+// [FollowerFetched] to Handle.
 func (r *Replica) RecordLogStart(f Follower, start model.Offset) {
 	for i := range r.followers {
 		if p := &r.followers[i]; p.ID == f.ID && (f.Epoch < 0 || f.Epoch >= p.Epoch) {

@@ -95,8 +95,8 @@ type Replica struct {
 	// The remaining fields are used by the leader only.
 
 	epochStartOffset model.Offset // Log end offset at the start of the epoch.
-	// electionOffset is where the log ended when this replica became the leader. Unlike epochStartOffset, it stays
-	// when the same leader continues in the next epoch.
+	// electionOffset is the log end offset at the time this replica became the leader. Unlike epochStartOffset, it does
+	// not change when the same leader continues in the next epoch.
 	electionOffset model.Offset
 	// minLogStart is the log start offset that a follower needs to join the ISR.
 	minLogStart   model.Offset
@@ -142,9 +142,10 @@ func (r *Replica) advanceClock(now time.Time) {
 	}
 }
 
-// updateHighWatermark raises the high watermark to the lowest end among the replicas that are in the ISR or may join it before
-// this leader learns of it. Below min.insync.replicas the high watermark does not advance, so the replicas that
-// last had all committed records stay eligible for election.
+// updateHighWatermark raises the high watermark to the lowest replicatedEnd among the ISR members. It includes
+// replicas that the controller may add to the ISR before this leader learns of it. While the ISR is below
+// min.insync.replicas the high watermark does not advance, so the replicas that last had all committed records stay
+// eligible for election.
 func (r *Replica) updateHighWatermark() bool {
 	if !r.IsLeader() || !r.inISR || r.UnderMinISR() {
 		return false
@@ -165,7 +166,8 @@ func (r *Replica) raiseHighWatermark(to model.Offset) bool {
 	return rose
 }
 
-// replicatedEnd returns the offset up to which a replica counts as having the log under the durability setting.
+// replicatedEnd returns the offset up to which a replica's records count as replicated: synced with
+// durability=fsync, and end otherwise.
 func (r *Replica) replicatedEnd(end, synced model.Offset) model.Offset {
 	if r.settings.Fsync {
 		return min(end, synced)
@@ -173,8 +175,8 @@ func (r *Replica) replicatedEnd(end, synced model.Offset) model.Offset {
 	return end
 }
 
-// HasRecordsBefore reports whether this replica has everything before end, under the durability setting. Other replicas may
-// not.
+// HasRecordsBefore reports whether this replica has all records before end. With durability=fsync they must be
+// synced. It says nothing about other replicas.
 func (r *Replica) HasRecordsBefore(end model.Offset) bool {
 	return r.replicatedEnd(r.end, r.synced) >= end
 }
@@ -184,7 +186,7 @@ func (r *Replica) IsLeader() bool {
 	return r.assigned.Leader == r.self && r.assigned.Epoch != model.NoEpoch
 }
 
-// ISR reports whether this replica is in sync.
+// InSync reports whether this replica is in the ISR.
 func (r *Replica) InSync() bool { return r.inISR }
 
 // Epoch returns the leader epoch of the assignment.

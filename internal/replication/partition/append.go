@@ -205,8 +205,9 @@ func (p *Partition) appendFailedLocked(err error, w *wakeList) error {
 
 func offlineError(err error) error { return fmt.Errorf("%w: %w", ErrOffline, err) }
 
-// highWatermarkRoseLocked notifies waiters that the high watermark has risen. It may land inside the data of one append, so
-// at least one byte is reported, which wakes fetches that accept any amount.
+// highWatermarkRoseLocked notifies waiters that the high watermark has risen. The new high watermark may lie in the
+// middle of an append, so waiters are credited with at least one byte. That wakes the fetches that accept any amount
+// of data.
 func (p *Partition) highWatermarkRoseLocked(w *wakeList) {
 	to := p.mu.replica.HighWatermark()
 	p.mu.producers.SetHighWatermark(to)
@@ -217,9 +218,9 @@ func (p *Partition) highWatermarkRoseLocked(w *wakeList) {
 	}
 }
 
-// updateLastStableLocked updates the last stable offset after the high watermark rose, and returns what read_committed
-// fetches gain. With no open transaction they gain the same bytes as other fetches. If one is open or has just
-// ended, the amount is unknown and they must read again.
+// updateLastStableLocked updates the last stable offset after the high watermark rose, and returns how much more
+// read_committed fetches can read. With no open transaction they gain the same bytes as other fetches. If a
+// transaction is open or has just ended, the amount is unknown and those fetches must read again.
 func (p *Partition) updateLastStableLocked(to model.Offset) stableGain {
 	was, heldBack := p.mu.stable, p.mu.heldBack
 	p.mu.stable = p.mu.producers.LastStable(to)
@@ -294,7 +295,7 @@ func (p *Partition) FinishSync(s Syncing, err error) {
 	}
 	var w wakeList
 	p.mu.Lock()
-	if p.mu.replica.Handle(isr.Synced{End: s.Log.SyncedEnd()}) { // Less than s.End after a truncation.
+	if p.mu.replica.Handle(isr.Synced{End: s.Log.SyncedEnd()}) { // SyncedEnd is below s.End if the log was truncated meanwhile.
 		p.highWatermarkRoseLocked(&w)
 	}
 	p.mu.Unlock()

@@ -20,7 +20,7 @@ import (
 // this epoch yet.
 var ErrNotAligned = errors.New("partition: the log has not been checked against the leader's yet")
 
-// checkAlignedLocked reports whether this follower may take part in a chain in an epoch.
+// checkAlignedLocked returns nil if this follower may take part in chain replication in the given leader epoch.
 func (p *Partition) checkAlignedLocked(epoch model.Epoch) error {
 	err := p.checkFollowerLocked(epoch)
 	if err == nil && p.mu.alignedEpoch != epoch {
@@ -56,8 +56,9 @@ func (p *Partition) ReportablePosition() (Position, error) {
 	return at, err
 }
 
-// ReplicateFromPredecessor applies another follower's response to a fetch sent at position at, with that follower's high watermark.
-// It skips batches that no longer start at the log end offset, because the leader may have sent them too.
+// ReplicateFromPredecessor applies another follower's response to a fetch sent at position at. committed is that
+// follower's high watermark. Batches that no longer start at the log end offset are skipped, because the leader may
+// have sent them too.
 //
 // The errors are those of [Partition.Replicate].
 func (p *Partition) ReplicateFromPredecessor(at Position, batches []byte, committed model.Offset, now time.Time) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Dirt is how much of a partition's log waits for compaction.
+// Dirt describes the dirty (uncompacted) part of a partition's log.
 type Dirt struct {
 	commitlog.CleanStats
 	// Delay is how far the oldest uncompacted record is past max.compaction.lag.ms, or 0.
@@ -23,8 +23,9 @@ type Dirt struct {
 // Due reports whether the log is to be compacted now.
 func (d Dirt) Due() bool { return d.Delay > 0 && d.Dirty > 0 || d.Ratio() > d.MinRatio }
 
-// Dirt measures the uncompacted part of the log. cleaned is where the last pass ended, or model.NoOffset; mark is
-// the last durable recovery point. ok is false if the topic is not compacted or the partition cannot be read.
+// Dirt measures the uncompacted part of the log. cleaned is where the last pass ended, or model.NoOffset.
+// recoveryPoint is the last durable recovery point. ok is false if the topic is not compacted or the partition
+// cannot be read.
 func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint commitlog.RecoveryPoint) (d Dirt, ok bool, err error) {
 	cfg := p.config.Load()
 	log, scope, _, ok := p.cleanScope(cleaned, recoveryPoint)
@@ -32,7 +33,7 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 		return d, false, nil
 	}
 	d.MinRatio = cfg.MinCleanableRatio
-	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // With a larger maximum lag, no record can be old enough.
+	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // If max.compaction.lag.ms reaches back before 1970, no record can be overdue.
 	d.CleanStats, err = log.CleanStats(scope, now, cfg.MinCompactionLag, lagging)
 	if lagging && d.Oldest >= 0 {
 		d.Delay = max(0, now.Add(-max(cfg.MaxCompactionLag, 0)).Sub(time.UnixMilli(d.Oldest)))

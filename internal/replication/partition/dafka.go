@@ -10,13 +10,13 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrWrongProducerType means that the producer type does not match the topic. Only a Dafka producer, whose sequence numbers
-// are the offsets, can append to its partition, and it cannot append to other topics.
+// ErrWrongProducerType means that the producer type does not match the topic. A Dafka topic accepts only Dafka
+// producers, whose sequence numbers are the offsets. Other topics reject Dafka producers.
 var ErrWrongProducerType = errors.New("partition: Dafka producers and Kafka producers cannot write to the same topic")
 
-// AppendNumbered appends a batch that already has offsets. It starts at the log end offset, or above it if the
-// records in between are permanently lost; an empty log then starts at the batch. Otherwise it behaves like
-// AppendWith.
+// AppendNumbered appends a batch that already has offsets. The batch must start at the log end offset, or above it
+// if the records in between are permanently lost. In that case an empty log restarts at the batch's base offset. In
+// other respects AppendNumbered behaves like AppendWith.
 //
 // In addition to the errors of Append, it returns [commitlog.ErrNotNext] for offsets that the log already has.
 func (p *Partition) AppendNumbered(b record.Batch, now time.Time) (Appended, error) {

@@ -13,17 +13,17 @@ var ErrMoved = errors.New("partition: moved to another data directory")
 // Disk is the owner of the log directory that holds a partition. Partitions call it concurrently. Only Full and
 // OutOfSpace are called under a partition's lock, and only BeginAppend may block.
 type Disk interface {
-	// NeedsSync reports that there is data to sync. It is called once until the next BeginSyncOn.
+	// NeedsSync reports that the partition has data to sync. It is not called again until after the next BeginSyncOn.
 	NeedsSync(*Partition)
-	// LogGrew reports that records were appended. It is called once until the next BeginRecoveryPointOn.
+	// LogGrew reports that records were appended. It is not called again until after the next BeginRecoveryPointOn.
 	LogGrew(*Partition)
 	// Full is called before each append, under the partition's lock. While it returns true, appends are rejected
 	// because the remaining space is reserved.
 	Full() bool
 	// OutOfSpace reports, under the partition's lock, that an append failed for lack of space.
 	OutOfSpace()
-	// BeginAppend announces an append of the given size. awaited is whether a producer waits for it, which is false for a
-	// replica that is catching up. BeginAppend may block briefly to free disk space.
+	// BeginAppend announces an append of the given size. awaited is true if a producer is waiting for the append, and
+	// false for a replica that is catching up. BeginAppend may block briefly to free disk space.
 	BeginAppend(cfg *config.Topic, bytes int, awaited bool)
 	// EndAppend reports the end of an append announced by BeginAppend, whether or not it succeeded.
 	EndAppend(bytes int)

@@ -81,14 +81,15 @@ func (p *Partition) checkFollowerLocked(epoch model.Epoch) error {
 // [record.ErrCorrupt] mean that not everything was appended.
 func (p *Partition) Replicate(at Position, batches []byte, leader LeaderProgress, now time.Time) error {
 	return p.applyFetched(at, batches, now, p.checkFollowerLocked, func(w *wakeList) error {
-		p.mu.alignedEpoch = at.Epoch // Otherwise the leader would have reported divergence.
+		p.mu.alignedEpoch = at.Epoch // The leader reported no divergence, so this log is a prefix of the leader's.
 		p.mu.integrity.set(p.mu.integrity.lost, model.NoEpoch)
 		return p.applyProgressLocked(leader, w)
 	})
 }
 
-// applyFetched appends batches fetched at position at, if the log still ends there, and then calls learn. may decides
-// whether the response is still valid. Both callbacks run under the lock.
+// applyFetched appends batches that were fetched at position at, if the log still ends there, and then calls the
+// callback learn. The callback may returns an error if the response is no longer valid. Both callbacks run under the
+// partition's lock.
 func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may func(model.Epoch) error, learn func(*wakeList) error) error {
 	batches, newest, err := verifyBatches(batches)
 	if err != nil {
@@ -111,7 +112,7 @@ func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may
 		dirty, grown = p.markDirtyLocked(), !p.mu.grown
 		p.mu.grown = true
 	}
-	if err == nil || errors.Is(err, ErrDiskFull) { // A full follower still has to learn of deletions.
+	if err == nil || errors.Is(err, ErrDiskFull) { // A follower with a full disk must still apply the leader's log start offset.
 		err = cmp.Or(learn(&w), err)
 	}
 	p.mu.Unlock()
@@ -183,9 +184,9 @@ func (p *Partition) applyProgressLocked(leader LeaderProgress, w *wakeList) erro
 	return p.advanceLogStartLocked(min(leader.Start, p.mu.replica.HighWatermark()), w)
 }
 
-// TruncateDiverged truncates the log after the leader reported divergence for a fetch at position at. leader is the
-// leader's highest epoch that is not above this log's last epoch, with its end offset. The follower then fetches
-// again and may have to truncate further.
+// TruncateDiverged truncates the log after the leader reported divergence for a fetch at position at. The argument
+// leader is the diverging epoch from the response: the leader's highest epoch that is not above this log's last
+// epoch, and its end offset. The follower then fetches again and may have to truncate further.
 //
 // It fails with ErrFencedEpoch, ErrNotFollower, ErrOffline or ErrLeaderLacksCommitted.
 func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
@@ -194,8 +195,8 @@ func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
 		if err != nil || to >= log.End() {
 			return err
 		}
-		// A leader that replicated a compacted log knows no epoch whose records were all removed. It lacks
-		// nothing as long as its next epoch begins above the committed records.
+		// If the leader replicated a compacted log, it does not know the epochs whose records were all removed. That is not
+		// data loss, as long as the leader's next epoch begins above the committed records.
 		differs := to
 		if p.Config().Compact {
 			differs = max(to, leader.End)
@@ -249,15 +250,15 @@ func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) e
 	return nil
 }
 
-// commonPrefixEnd returns the highest offset up to which log can match another log, given the end of the other's latest
-// epoch that log may share. Records with the same offset and epoch are identical, because one leader writes each
-// epoch once.
+// commonPrefixEnd returns the highest offset up to which log can match another log. other is the latest epoch that
+// the two logs may share, with its end offset in the other log. Records with the same offset and epoch are
+// identical, because each epoch has one leader, which writes each offset once.
 func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 	if other.Epoch == model.NoEpoch || other.End == model.NoOffset {
 		return log.Start(), nil
 	}
 	_, end, err := log.EpochEnd(other.Epoch)
-	if end == model.NoOffset { // All epochs here are older.
+	if end == model.NoOffset { // All epochs in this log are older than other.Epoch.
 		end = log.End()
 	}
 	return max(log.Start(), min(end, other.End)), err
@@ -280,8 +281,8 @@ func (p *Partition) afterTruncationLocked() error {
 	return nil
 }
 
-// rebuildProducers rebuilds the producer state of a log that was recovered at open and truncated since. Its snapshots and
-// transaction index are therefore valid.
+// rebuildProducers rebuilds the producer state after a truncation. The log was already recovered when it was opened,
+// so its snapshots and transaction index are valid.
 func rebuildProducers(log *commitlog.Log) (*producerstate.State, error) {
 	state, from := producerstate.New(producerstate.Options{}), log.Start()
 	for below := log.End(); ; {

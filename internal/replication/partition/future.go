@@ -78,7 +78,7 @@ func (f *Future) truncateToCommonPrefix() (cut bool, err error) {
 		if err != nil {
 			return cut, err
 		}
-		if epoch == model.NoEpoch { // The partition lost the epoch as a whole.
+		if epoch == model.NoEpoch { // The partition's log no longer has any record of that epoch.
 			epoch, end = last-1, f.log.End()
 		}
 		to, err := commonPrefixEnd(f.log, EpochEnd{epoch, end})
@@ -95,7 +95,7 @@ func (f *Future) truncateToCommonPrefix() (cut bool, err error) {
 // End returns the log end offset of the future replica.
 func (f *Future) End() model.Offset { return f.log.End() }
 
-// Size is the bytes of the copy's segments.
+// Size returns the total size of the future replica's segments in bytes.
 func (f *Future) Size() int64 { return f.log.Size() }
 
 // Copy copies up to atMost bytes, but at least one batch, and returns the number of bytes copied. It returns 0 when
@@ -113,7 +113,7 @@ func (f *Future) Copy(atMost int) (int, error) {
 
 func (f *Future) copy(atMost int) (int, error) {
 	from := f.partition.Log()
-	// Retention may have overtaken the copy, or it has not begun.
+	// Start no lower than the log start offset: the future replica may be new, or retention may have overtaken it.
 	at, end := max(f.log.End(), from.Start()), from.End()
 	v, err := from.ReadChecked(at, end, atMost, true)
 	if errors.Is(err, commitlog.ErrOutOfRange) && at < from.Start() {
@@ -145,11 +145,11 @@ func (f *Future) copy(atMost int) (int, error) {
 	return v.Size(), f.append()
 }
 
-// copyOffsetGap advances the future replica over an empty range at the end of the log. Such a range remains if
-// compaction removed its records and a power failure lost all later ones. It appends an empty batch, as compaction
-// does, so that no offset is assigned twice.
+// copyOffsetGap advances the future replica over an offset range without records at the end of the log. Such a range
+// remains if compaction removed its records and a power failure lost all later records. copyOffsetGap appends an
+// empty batch, as compaction does, so that no offset is assigned twice.
 func (f *Future) copyOffsetGap(at, end model.Offset) (int, error) {
-	end = min(end, at+math.MaxInt32) // More does not fit into a batch.
+	end = min(end, at+math.MaxInt32) // One batch cannot span more offsets.
 	b := record.NewBuilder(record.BuilderOptions{BaseOffset: at})
 	if err := b.AddAt(record.Record{Offset: end - 1, Timestamp: record.NoTimestamp}); err != nil {
 		return 0, err
@@ -182,7 +182,7 @@ func (f *Future) append() error {
 	return appendReplicated(f.log, f.producers, f.partition.config.Load(), f.buf)
 }
 
-// applyConfig gives the copy the topic's configuration, which may have changed.
+// applyConfig applies the topic's current configuration to the future replica.
 func (f *Future) applyConfig() {
 	f.log.Reconfigure(withTopicConfig(commitlog.Options{}, f.partition.config.Load()))
 }
@@ -210,9 +210,9 @@ func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, renam
 	return nil
 }
 
-// Promote replaces the partition's log with the future replica if at most atMost bytes are missing, which it copies
-// under the partition's lock. It returns the old log. The caller must sync the partition before removing the old
-// log, which until then may be the only complete one on disk.
+// Promote replaces the partition's log with the future replica, if the future replica is at most atMost bytes
+// behind. It copies those bytes under the partition's lock and returns the old log. The caller must sync the
+// partition before removing the old log, which until then may be the only complete log on disk.
 func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	p := f.partition
 	var w wakeList

@@ -11,9 +11,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Two checks keep a damaged replica from spreading its loss, whatever the controller decides: a replica
-// that knows of a loss does not lead, and a follower does not truncate committed records. A recorded
-// unclean election lifts both.
+// Two checks keep a damaged replica from spreading its data loss, whatever the controller decides. A replica that
+// knows it lost records does not act as leader, and a follower does not truncate committed records. An unclean
+// election recorded in the metadata overrides both checks.
 
 // ErrLeaderLacksCommitted says that following the leader would truncate committed records.
 var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed records")
@@ -21,13 +21,14 @@ var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed 
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
 	lost     bool // The log has lost durable records; see [commitlog.Log.DetectLoss].
-	verified bool // The log cannot have lost its end unnoticed; see [LogReport.Verified].
+	verified bool // The log cannot have lost its last records without detection; see [LogReport.Verified].
 	// conflict is the first leader epoch in which this follower refused to truncate, or NoEpoch.
 	conflict model.Epoch
 	// unclean and partitionEpoch are those of the latest assignment.
 	unclean        model.Epoch
 	partitionEpoch int32
-	// hasLoss is lost || conflict != NoEpoch. It is read without the lock, which a hung disk can block.
+	// hasLoss caches lost || conflict != NoEpoch. It is read without the partition's lock, because a hung disk can block
+	// the lock's holder.
 	hasLoss atomic.Bool
 }
 
@@ -60,8 +61,8 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 	return a, resolved
 }
 
-// protectedOffsetLocked returns the high watermark, or the log start offset if an unclean election may have
-// voided it.
+// protectedOffsetLocked returns the offset below which records must not be truncated. That is the high watermark, or
+// the log start offset if an unclean election may have invalidated the high watermark.
 func (p *Partition) protectedOffsetLocked() (model.Offset, error) {
 	log, committed := p.Log(), p.mu.replica.HighWatermark()
 	if committed <= log.Start() {
@@ -103,14 +104,14 @@ type LogReport struct {
 	Epochs []commitlog.EpochStart
 	// Lost says that the log lacks records that it once held durably.
 	Lost bool
-	// Verified says that the log cannot have lost its end unnoticed: the broker was shut down cleanly, or the
-	// replica has been in the ISR since the broker started.
+	// Verified says that the log cannot have lost its last records without detection. That holds if the broker was shut
+	// down cleanly, or the replica has been in the ISR since the broker started.
 	Verified bool
 	// Conflict is the first leader epoch in which the replica returned ErrLeaderLacksCommitted, or NoEpoch.
 	Conflict model.Epoch
 }
 
-// reportedEpochs bounds a report. Replicas differ only in their last few epochs.
+// reportedEpochs limits the leader epochs in a LogReport. Replicas differ only in their last few epochs.
 const reportedEpochs = 32
 
 // LogReport describes this replica's log.

@@ -8,8 +8,8 @@ import (
 
 // logStart tracks the durability of the log start offset, which moves in memory first.
 type logStart struct {
-	durable model.Offset // A restart finds the log starting here or later.
-	wanted  model.Offset // The highest start that this follower has taken from a leader.
+	durable model.Offset // After a restart, the log start offset is at least this.
+	wanted  model.Offset // The highest log start offset that this follower has received from a leader.
 }
 
 // LogStartPersisted records that a log start offset has become durable.
@@ -19,10 +19,10 @@ func (p *Partition) LogStartPersisted(start model.Offset) {
 	p.mu.start.durable = max(p.mu.start.durable, min(start, p.Log().Start()))
 }
 
-// LogStartReplicated reports whether the followers that could be elected have durably moved their log
-// start offset to start or beyond.
+// LogStartReplicated reports whether the followers that could be elected have durably moved their log start offset
+// to start or beyond.
 //
-// ErrNotLeader, ErrOffline.
+// It fails with ErrNotLeader or ErrOffline.
 func (p *Partition) LogStartReplicated(start model.Offset) (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -32,7 +32,7 @@ func (p *Partition) LogStartReplicated(start model.Offset) (bool, error) {
 	return p.mu.replica.LogStartReplicated(start), nil
 }
 
-// advanceLogStartLocked moves a follower's log start offset up, and has it made durable.
+// advanceLogStartLocked raises a follower's log start offset and asks the Disk to make it durable.
 func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error {
 	if log := p.Log(); start > log.Start() {
 		if err := log.SetStart(start); err != nil {
@@ -43,7 +43,7 @@ func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error
 	}
 	if s := &p.mu.start; start > max(s.wanted, s.durable) {
 		s.wanted = start
-		if w.afterUnlock == nil { // Otherwise the partition has just failed.
+		if w.afterUnlock == nil { // If it is already set, the partition has just failed.
 			w.afterUnlock = func() { p.Disk().LogStartMoved(p) }
 		}
 	}
@@ -57,9 +57,9 @@ func (p *Partition) truncatedStartLocked() {
 	s.wanted = s.durable
 }
 
-// rewindToBatchLocked prepares an empty follower for the first batch of a leader whose log starts
-// inside that batch. Batches are stored whole, so the log restarts at the batch's base offset; the
-// caller restores the start after the append.
+// rewindToBatchLocked prepares an empty follower for the leader's first batch, if the leader's log start offset lies
+// inside that batch. Batches are stored whole, so the follower's log restarts at the batch's base offset. The caller
+// restores the log start offset after the append.
 func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error) {
 	log := p.Log()
 	first, _, err := record.Next(batches)
@@ -72,7 +72,8 @@ func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error
 	return true, p.afterTruncationLocked()
 }
 
-// restoreStartLocked hides the deleted records of the batch that rewindToBatchLocked made room for.
+// restoreStartLocked restores the log start offset after rewindToBatchLocked, which hides the deleted records of the
+// first batch.
 func (p *Partition) restoreStartLocked(start model.Offset, w *wakeList) error {
 	if p.Log().End() < start { // The append failed; the next fetch starts over.
 		return nil

@@ -97,11 +97,11 @@ type Partition struct {
 		integrity integrity
 		waiters   waiters
 		start     logStart
-		dirty     bool  // NeedsSync was called and BeginSync not yet.
-		grown     bool  // LogGrew was called and BeginRecoveryPoint not yet.
+		dirty     bool  // NeedsSync has been called since the last BeginSync.
+		grown     bool  // LogGrew has been called since the last BeginRecoveryPoint.
 		failed    error // Why the partition is offline.
 		closed    bool
-		// Bytes ever appended since open, and how many of those the newest sync covers.
+		// appended counts the bytes appended since Open, and syncing is the part of them that the latest sync covers.
 		appended, syncing int64
 		uncommitted       appendSizes // Bytes appended above the high watermark.
 		followerReads     bool        // A copy of State.FollowerReads.
@@ -202,9 +202,9 @@ func (p *Partition) Assign(a isr.Assignment) {
 	w.wake()
 }
 
-// ledSinceLocked reports whether the records that this replica appended as leader in epoch are still in the log. That
-// holds if it has not been a follower since, which could have truncated them. Another leader in an epoch that this
-// replica never saw does no harm.
+// ledSinceLocked reports whether the records that this replica appended as leader in epoch are still in the log.
+// They are unless the replica has been a follower since, because only a follower truncates. It does not matter if
+// another broker led in an epoch that this replica never saw.
 func (p *Partition) ledSinceLocked(epoch model.Epoch) bool {
 	return p.mu.since <= epoch && epoch <= p.mu.replica.Epoch()
 }

@@ -29,17 +29,17 @@ type State struct {
 	End           model.Offset // Log end offset.
 	Epoch         model.Epoch
 	// FollowerReads means that consumers were redirected to followers in this epoch, so followers need each new high
-	// watermark at once. Otherwise they learn it with the next records or when their fetch times out, which saves
-	// each follower one request per append.
+	// watermark at once. If it is false, followers learn the high watermark with the next records or when their fetch
+	// times out, which saves each follower one request per append.
 	FollowerReads bool
 	// NewLeader says that the high watermark may still be below one that an earlier leader exposed.
 	NewLeader bool
-	// Replicated says that the ISR has other members, UnderMinISR that it has too few for the high
-	// watermark to rise.
+	// Replicated says that the ISR has other members. UnderMinISR says that the ISR is too small for the high watermark
+	// to rise.
 	Replicated, UnderMinISR bool
 }
 
-// Readable is how far a reader of that isolation may read.
+// Readable returns the offset up to which a fetch with isolation level i may read.
 func (s State) Readable(i Isolation) model.Offset {
 	switch i {
 	case ReadCommitted:
@@ -126,7 +126,7 @@ type ReadRequest struct {
 	MaxBytes     int
 	Isolation    Isolation
 	CurrentEpoch model.Epoch // The leader epoch the reader knows, or NoEpoch.
-	LastEpoch    model.Epoch // The epoch of the last record it has, or NoEpoch.
+	LastEpoch    model.Epoch // The leader epoch of the reader's last record, or NoEpoch.
 	MinOneBatch  bool        // Return one whole batch even if it exceeds MaxBytes.
 	// AllowFollower lets a follower serve the fetch, up to its own high watermark (KIP-392).
 	AllowFollower bool
@@ -151,7 +151,7 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 	case err != nil:
 		return r, err
 	case !leads && w.Isolation == ReadToLogEnd && w.From >= s.End:
-		return r, nil // The fetching follower is level with this one, or ahead.
+		return r, nil // The fetching follower already has all of this replica's records.
 	}
 	if w.LastEpoch > model.NoEpoch {
 		end, err := p.epochEnd(s, w.LastEpoch)
@@ -166,7 +166,7 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 			return r, nil
 		}
 	}
-	// Any offset in the log is valid. Above its isolation limit, the reader waits.
+	// Any offset in the log is valid. If the offset is above the limit of the isolation level, the reader waits.
 	if w.From < s.Start || w.From > s.End {
 		return r, ErrOutOfRange
 	}
@@ -224,7 +224,7 @@ func (p *Partition) Aborted(from, upTo model.Offset) ([]commitlog.AbortedTxn, er
 }
 
 // Acknowledged reports whether an append is committed up to end. It returns an error if another replica is the
-// leader, or has been since the epoch of the append.
+// leader now, or has been the leader since the epoch of the append.
 func (p *Partition) Acknowledged(end model.Offset, epoch model.Epoch) (done bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -249,8 +249,8 @@ func (p *Partition) HasRecordsBefore(end model.Offset) bool {
 	return p.mu.replica.HasRecordsBefore(end)
 }
 
-// AwaitCommitted registers waker to be woken when the high watermark reaches end or no longer can. It reports false,
-// and registers nothing, if there is nothing to wait for.
+// AwaitCommitted registers waker to be woken when the high watermark reaches end, or when that has become
+// impossible. It reports false, and registers nothing, if there is nothing to wait for.
 func (p *Partition) AwaitCommitted(end model.Offset, epoch model.Epoch, waker Waker) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -278,8 +278,8 @@ func (p *Partition) CancelAwaitCommitted(waker Waker) {
 	p.mu.Unlock()
 }
 
-// AwaitData registers a fetch that found too little data in state seen. If the state has changed since, it
-// registers nothing and reports false, and the fetch should read again.
+// AwaitData registers a fetch that found too little data. seen is the partition state at the time of that read. If
+// the state has changed since, AwaitData registers nothing and reports false, and the fetch should read again.
 func (p *Partition) AwaitData(seen State, n *FetchWait) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -305,12 +305,12 @@ func (p *Partition) Start() model.Offset { return p.Log().Start() }
 // End returns this replica's log end offset.
 func (p *Partition) End() model.Offset { return p.Log().End() }
 
-// OffsetForTime is [commitlog.Log.OffsetForTime]. What it finds may not be committed.
+// OffsetForTime calls [commitlog.Log.OffsetForTime]. The record that it finds may be uncommitted.
 func (p *Partition) OffsetForTime(timestamp int64) (commitlog.TimePoint, error) {
 	return p.Log().OffsetForTime(timestamp)
 }
 
-// MaxTimestamp is [commitlog.Log.MaxTimestamp]. What it finds may not be committed.
+// MaxTimestamp calls [commitlog.Log.MaxTimestamp]. The record that it finds may be uncommitted.
 func (p *Partition) MaxTimestamp() (commitlog.TimePoint, error) { return p.Log().MaxTimestamp() }
 
 // EpochAt returns the leader epoch of the record at an offset. Kafka records an epoch at election, whereas Barnabas

@@ -7,9 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ReadForRepair returns verified batches for another replica whose own are damaged, and this
-// log's [commitlog.Log.RemovedEnd]. Leaders and followers serve it, up to the log end offset:
-// the caller compares leader epochs, which identify a record on every replica.
+// ReadForRepair returns verified batches to replace another replica's damaged ones, and this log's
+// [commitlog.Log.RemovedEnd]. Both leaders and followers serve it, up to the log end offset. That is safe because
+// the caller compares leader epochs, and an offset and epoch identify the same record on every replica.
 //
 // It fails with [commitlog.ErrDamaged], ErrOutOfRange, ErrNotLeader or ErrOffline.
 func (p *Partition) ReadForRepair(from model.Offset, maxBytes int) (r commitlog.Replacement, removedEnd model.Offset, err error) {

@@ -39,7 +39,7 @@ func appendReplicated(log *commitlog.Log, state *producerstate.State, cfg *confi
 func appendChunk(log *commitlog.Log, state *producerstate.State, cfg *config.Topic, b []byte) error {
 	_, err := log.AppendAt(b)
 	if errors.Is(err, commitlog.ErrTooLarge) {
-		// Segments were larger when this batch was written.
+		// The batch was written when segment.bytes was larger. Raise the limit for this append.
 		larger := withTopicConfig(commitlog.Options{}, cfg)
 		larger.SegmentBytes = int64(len(b))
 		log.Reconfigure(larger)

@@ -11,22 +11,23 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Compaction removes a tombstone or transaction marker after delete.retention.ms. A replica
-// that has the deleted record and has not fetched the tombstone by then never will, and would
-// serve that record as leader. So each log stores the offset below which it may lack
-// tombstones (commitlog.Log.RemovedEnd) and sends it with every fetch from below. A follower
-// that may have missed one discards its log and replicates from the start. That needs no
-// coordination and no clock, and a replica that is down does not hold up compaction.
+// Compaction removes a tombstone or transaction marker after delete.retention.ms. A replica that has not fetched the
+// tombstone by then never will. It would keep the deleted record, and serve it if it became the leader.
+//
+// Each log therefore stores its "removed end" (commitlog.Log.RemovedEnd): the offset below which it may lack
+// tombstones. The response to every fetch from a lower offset carries the removed end. A follower that may have
+// missed a tombstone discards its log and replicates from the start. This needs no coordination and no clock, and a
+// replica that is down does not hold up compaction.
 
 // ErrMissedTombstones reports that the source of a fetch has removed tombstones or transaction
 // markers that this replica never received, so that it cannot continue from there.
 var ErrMissedTombstones = errors.New("partition: tombstones were removed before this replica fetched them")
 
-// checkSourceTombstones decides whether a log can continue with batches from a source that may lack
-// tombstones below sourceEnd, and adjusts the log's own removed end.
+// checkSourceTombstones decides whether a log can continue with batches from a source that may lack tombstones below
+// sourceEnd. It also adjusts the log's own removed end.
 //
-// A log that was filled from such a source has none of the records that those tombstones
-// deleted, so it only becomes stale if the source has removed more since.
+// A log that was filled from such a source never received the records that those tombstones deleted. That log
+// becomes stale only if the source has removed more tombstones since.
 func checkSourceTombstones(log *commitlog.Log, sourceEnd model.Offset) (ok bool, err error) {
 	own, err := log.RemovedEnd()
 	end := log.End()
@@ -46,7 +47,7 @@ func checkSourceTombstones(log *commitlog.Log, sourceEnd model.Offset) (ok bool,
 func (p *Partition) CheckLeaderTombstones(at Position, removedEnd, leaderStart model.Offset) (emptied bool, err error) {
 	log := p.Log()
 	if at.End != log.End() {
-		return false, nil // Replicate ignores the batches.
+		return false, nil // The response is stale, so Replicate will ignore its batches.
 	}
 	if ok, err := checkSourceTombstones(log, removedEnd); ok || err != nil {
 		return false, err
@@ -67,7 +68,7 @@ func (p *Partition) CheckPredecessorTombstones(at Position, removedEnd model.Off
 	return err
 }
 
-// restartIfStale applies the same rule to a move between data directories, which may have
+// restartIfStale restarts a future replica that may have missed tombstones. A move between log directories may have
 // been interrupted for a long time.
 func (f *Future) restartIfStale(from *commitlog.Log) (restarted bool, err error) {
 	removedEnd, err := from.RemovedEnd()
@@ -81,9 +82,9 @@ func (f *Future) restartIfStale(from *commitlog.Log) (restarted bool, err error)
 	return true, f.log.TruncateFullyAndStartAt(from.Start())
 }
 
-// removedEndFor returns the removed end if it concerns a follower at an offset, or 0. While
-// this log is damaged, such a follower gets an error instead: the log that it would discard
-// may hold the last intact copy.
+// removedEndFor returns the removed end if a follower's fetch offset is below it, and 0 otherwise. While this log is
+// damaged, such a follower gets an error instead, because the log that the follower would discard may hold the last
+// intact copy.
 func (p *Partition) removedEndFor(from model.Offset) (model.Offset, error) {
 	log := p.Log()
 	end, err := log.RemovedEnd()
@@ -120,9 +121,9 @@ func (p *Partition) recordCatchUp(w *ReadRequest, s State) {
 	}
 }
 
-// tombstoneRemovalLimit returns the offset from which the cleaner keeps tombstones for followers that
-// are catching up. Otherwise a follower that needs longer than one compaction pass would start
-// over forever. One that has not advanced for replica.lag.time.max.ms is not waited for.
+// tombstoneRemovalLimit returns the offset from which the cleaner keeps tombstones for followers that are catching
+// up. Without this limit, a follower that needs longer than one compaction pass would start over forever. A follower
+// that has not advanced for replica.lag.time.max.ms is ignored.
 func (p *Partition) tombstoneRemovalLimit(now time.Time) model.Offset {
 	p.mu.Lock()
 	defer p.mu.Unlock()

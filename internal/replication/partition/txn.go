@@ -14,9 +14,10 @@ func (p *Partition) SetUnverified(v bool) { p.unverified.Store(v) }
 
 // VerifyTransaction is called before appending a transactional batch; pr holds the batch's first sequence. If it
 // returns producerstate.NoGuard, no verification is needed. Otherwise the caller must confirm with the transaction
-// coordinator that this partition is in the transaction, and then append with the guard. startAtZero is for
-// transaction version 2 clients, for which the broker itself adds the partition, so the coordinator is contacted
-// even if verification is disabled.
+// coordinator that this partition is in the transaction, and then append with the guard.
+//
+// startAtZero is set for clients that use transaction version 2. For them the broker itself adds the partition to
+// the transaction, so it contacts the coordinator even if verification is disabled.
 //
 // It fails with ErrNotLeader, ErrOffline or [producerstate.ErrInvalidEpoch].
 func (p *Partition) VerifyTransaction(pr record.Producer, startAtZero bool, now time.Time) (producerstate.Guard, error) {

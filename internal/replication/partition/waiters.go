@@ -116,7 +116,7 @@ type stableGain int8
 
 const (
 	gainNone    stableGain = iota
-	gainSame               // The same bytes.
+	gainSame               // The same bytes as other fetches.
 	gainUnknown            // An unknown amount.
 )
 

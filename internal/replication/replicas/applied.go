@@ -13,9 +13,9 @@ const appliedFile = "barnabas-applied"
 // appliedKey is the key of the only entry in appliedFile.
 func appliedKey() model.Partition { return model.Partition{Topic: metadata.LogTopic} }
 
-// AppliedOffset returns the metadata offset up to which the node has created its partitions in d, which implies that the
-// metadata log was synced that far. It returns 0 if unknown, and for a copied directory, whose files date from
-// different moments.
+// AppliedOffset returns the metadata offset up to which the node has created its partitions in d. The metadata log
+// was synced at least that far. AppliedOffset returns 0 if the offset is unknown, or if d is a copy, whose files may
+// have been copied at different times.
 func AppliedOffset(d *datadir.Dir) model.Offset {
 	end, copied := readApplied(d)
 	if copied {
@@ -48,9 +48,9 @@ func readApplied(d *datadir.Dir) (end model.Offset, copied bool) {
 	return offsets[appliedKey()], !known
 }
 
-// shouldExist reports whether a partition created at a metadata offset should already have a directory here. Partitions
-// from a snapshot count as old. In a directory taken over from Kafka nothing is known, so missing partitions are
-// created, as Kafka does.
+// shouldExist reports whether a partition that was created at the given metadata offset should already have a
+// directory on this disk. A partition from a metadata snapshot should. A log directory taken over from Kafka has no
+// applied offset, so its missing partitions are created, as Kafka does.
 func (d *disk) shouldExist(created model.Offset) bool {
 	return d.appliedOffset > 0 && (created == model.NoOffset || created < d.appliedOffset)
 }

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// produceActivity tracks until when background work yields to awaited appends.
+// produceActivity tracks how long background work must yield to awaited appends, that is, appends that a producer is
+// waiting for.
 type produceActivity struct {
 	seen  atomic.Int64 // Total awaited bytes at the last check.
 	until atomic.Pointer[time.Time]

@@ -20,16 +20,17 @@ type checkpoints struct {
 	logStarts datadir.Offsets
 	mu        struct {
 		lockorder.Mutex[lockorder.StaleWatermarks]
-		// stale are the partitions whose checkpointed high watermark may be stale, in addition to those that
-		// have grown.
+		// stale are the partitions whose checkpointed high watermark may be out of date. Partitions that have grown are
+		// rechecked too, without being listed here.
 		stale map[model.Partition]struct{}
 	}
 }
 
 func (c *checkpoints) init(d *disk) { c.disk, c.mu.stale = d, map[model.Partition]struct{}{} }
 
-// prepareNew prepares a partition that is created now. The high watermark of a deleted one with the same name must
-// be gone from the file, or a start after a crash would apply it to the new log.
+// prepareNew must be called before a partition is created. It removes from the file the high watermark of any
+// deleted partition with the same name. Otherwise, startup after a crash would apply that high watermark to the new
+// log.
 func (c *checkpoints) prepareNew(p model.Partition) error {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -40,7 +41,8 @@ func (c *checkpoints) prepareNew(p model.Partition) error {
 	if _, listed := file[p]; !listed && !c.unwritten {
 		return nil
 	}
-	// Dropping all deleted partitions at once keeps a re-created topic at one write.
+	// Remove every deleted partition now, so that re-creating a topic rewrites the file once rather than once per
+	// partition.
 	maps.DeleteFunc(file, func(q model.Partition, _ model.Offset) bool { return q == p || !c.disk.owner.has(q) })
 	err := c.disk.dir.WriteCheckpoint(datadir.HighWatermarkFile, file)
 	c.unwritten = err != nil
@@ -61,8 +63,8 @@ func (c *checkpoints) markStale(p model.Partition) {
 	c.mu.Unlock()
 }
 
-// writeHighWatermarks writes the high watermark checkpoint. It examines only partitions that may have changed, which
-// with 100,000 partitions is rarely all.
+// writeHighWatermarks writes the high watermark checkpoint. It examines only the partitions that may have changed,
+// because a broker with 100,000 partitions rarely writes to all of them.
 func (c *checkpoints) writeHighWatermarks() error {
 	c.writing.Lock()
 	defer c.writing.Unlock()

@@ -30,7 +30,7 @@ type cleaner struct {
 	mu       struct {
 		lockorder.Mutex[lockorder.Cleaner]
 		busy map[*partition.Partition]*compactionPass
-		// uncleanable are uncleanable logs; resting are logs in backoff.
+		// uncleanable holds the error of each uncleanable log. backoffs holds the logs that are in backoff.
 		uncleanable map[*partition.Partition]error
 		backoffs    map[*partition.Partition]cleanerBackoff
 	}
@@ -148,7 +148,7 @@ type dirtyLog struct {
 	recoveryPoint commitlog.RecoveryPoint
 }
 
-// cleanOne cleans the dirtiest log; false if there is none.
+// cleanOne compacts the dirtiest log. It returns false if no log is due.
 func (c *cleaner) cleanOne(ctx context.Context, tools partition.CleanResources) bool {
 	next, ctx, ok := c.reserveNext(ctx)
 	if !ok {
@@ -184,7 +184,7 @@ func (c *cleaner) reserveNext(ctx context.Context) (dirtyLog, context.Context, b
 	c.mu.Lock()
 	c.mu.busy[next.Partition] = &compactionPass{stop, make(chan struct{})}
 	c.mu.Unlock()
-	// A move that starts from now on stops this pass. If one has already completed, the recovery point belongs to a
+	// A move that starts from now on stops this pass. If a move has already completed, the recovery point belongs to a
 	// log that the partition no longer uses.
 	if c.owner.activeMove(next.ID) != nil || c.owner.lookupOpen(next.ID) != next.replica {
 		c.release(next)
@@ -229,8 +229,8 @@ func (c *cleaner) dirtiest() (best dirtyLog, found bool) {
 	return best, found
 }
 
-// isEligible reports whether a log may be compacted now. It may not during a move to another log directory: the future
-// replica could get a key's value and miss the later tombstone.
+// isEligible reports whether a log may be compacted now. A log that is moving to another log directory may not be,
+// because the future replica could copy a key's value and miss the later tombstone.
 func (c *cleaner) isEligible(x *replica, now time.Time) bool {
 	if x.disk.failure() != nil || c.owner.activeMove(x.ID) != nil {
 		return false
@@ -322,9 +322,9 @@ func isShortage(err error) bool {
 // compactionFreeBytes is the disk space that compaction leaves free for other writers.
 const compactionFreeBytes = 64 << 20
 
-// hasSpaceToCompact reports whether there is space for a new segment next to those it will replace. If producers keep
-// the disk at log.retention.disk.percent, the trimmer frees some. Otherwise compacted topics would grow until they
-// had displaced all topics with cleanup.policy=delete.
+// hasSpaceToCompact reports whether the disk can hold a new segment in addition to the segments it will replace. If
+// producers keep the disk at log.retention.disk.percent, the trimmer frees space for it. Without that, compacted
+// topics would grow until they had displaced all topics with cleanup.policy=delete.
 func (d *disk) hasSpaceToCompact(ctx context.Context, bytes int64) bool {
 	free, _, err := d.dir.Free()
 	if err != nil || d.dir.ReserveSpent() || free-bytes < compactionFreeBytes {

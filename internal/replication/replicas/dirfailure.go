@@ -35,7 +35,7 @@ func (d *disk) fail(err error) {
 	d.owner.diskFailed(d)
 }
 
-// failure reports whether the disk is not to be used.
+// failure returns why the disk has failed, or nil if it is usable.
 func (d *disk) failure() error {
 	if why := d.failed.Load(); why != nil {
 		return *why

@@ -59,7 +59,7 @@ func (r *Replicas) reportFailedDirs(ctx context.Context) {
 	late, cancel := context.WithTimeoutCause(ctx, r.config.Load().LogDirFailureTimeout, errFailureNotReported)
 	defer cancel()
 	err := r.sendOfflineDirs(late, failed)
-	for err != nil && late.Err() == nil { // There may be another controller soon.
+	for err != nil && late.Err() == nil { // Retry, because a new controller may be elected soon.
 		backoff.Sleep(late, reportBackoff)
 		err = r.sendOfflineDirs(late, failed)
 	}
@@ -162,7 +162,7 @@ func (r *Replicas) changedDirAssignments() (moved []controller.Placement) {
 // actualDir returns the log directory that the metadata should record for the local replica. A failed log on a healthy
 // disk is reported as lost if the ISR has other members.
 func (r *Replicas) actualDir(x *replica, p *metadata.Partition) model.UUID {
-	running := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // ErrNotLeader means that it was just deleted.
+	running := x.err == nil && (x.Err() == nil || errors.Is(x.Err(), partition.ErrNotLeader)) // ErrNotLeader means that the partition was just deleted.
 	isOther := func(n model.NodeID) bool { return n != r.opts.Self }
 	switch {
 	case running:

@@ -24,7 +24,7 @@ type disk struct {
 	awaitedBytes    atomic.Int64 // Total bytes of awaited appends.
 	partitionCount  atomic.Int64 // Number of partitions here.
 	planned         int64        // Partitions assigned here but not created yet; guarded by the partition table's lock.
-	needsSync       atomic.Bool  // Load found directories that may not be durable.
+	needsSync       atomic.Bool  // Startup found partition directories that may not be durable.
 	reassignedLogs  atomic.Int64 // Logs that load renamed to -stray because their partitions were reassigned.
 	failureReported atomic.Bool  // The failure has been reported to the controller.
 	loggedFull      bool         // The maintenance loop has logged that the disk is full.
@@ -45,7 +45,7 @@ type disk struct {
 		retryable map[model.Partition]bool
 	}
 	wake              chan struct{} // Wakes the maintenance loop.
-	heartbeat         chan struct{} // Offers a value while the loop waits for work; see LoopProbe.
+	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	recoveryPoints    recoveryPoints
 	journal           journal
 	retention         retention
@@ -169,8 +169,8 @@ func (d *disk) logEventHandler(p model.Partition) func(commitlog.Event) {
 	}
 }
 
-// failUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory. Those are only logged,
-// because the operation is retried.
+// failUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory. Such errors are only
+// logged, because the operation is retried.
 func (d *disk) failUnlessTransient(what string, err error) {
 	switch {
 	case err == nil:

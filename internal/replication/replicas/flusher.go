@@ -20,7 +20,7 @@ type flusher struct {
 		awaited chan struct{} // See nextFlush; nil if there are no waiters.
 	}
 	wake      chan struct{}
-	heartbeat chan struct{} // Offers a value while the loop waits for work; see LoopProbe.
+	heartbeat chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	choice    datadir.SyncStrategy
 	// Reused for the next group.
 	group []*partition.Partition
@@ -53,7 +53,7 @@ func (f *flusher) nextFlush() <-chan struct{} {
 	}
 	awaited := f.mu.awaited
 	f.mu.Unlock()
-	f.signal() // The last flush may be in progress with nothing dirty left to trigger another.
+	f.signal() // A flush may be in progress with no dirty partition left to trigger the next one.
 	return awaited
 }
 

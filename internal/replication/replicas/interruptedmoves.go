@@ -72,7 +72,7 @@ func (r *Replicas) chooseLog(p model.Partition, t *metadata.Topic, fs []foundLog
 	if len(r.disks)+len(r.opts.Unusable) == 1 {
 		return fs
 	}
-	// loadOne later handles directories that are unreadable or belong to another topic with the same name.
+	// Leave it to loadOne to handle directories that are unreadable or belong to another topic with the same name.
 	same, others := fs, []foundLog(nil)
 	if len(fs) > 1 {
 		same = slices.DeleteFunc(slices.Clone(fs), func(f foundLog) bool {
@@ -90,8 +90,8 @@ func (r *Replicas) chooseLog(p model.Partition, t *metadata.Topic, fs []foundLog
 	return append(same, others...)
 }
 
-// mayServe reports whether the only directory found for a partition is current. It may not be if the metadata
-// places the partition in another log directory that cannot be read.
+// mayServe reports whether the only directory found for a partition is up to date. The directory may be stale if the
+// metadata places the partition in another log directory that cannot be read.
 func (r *Replicas) mayServe(p model.Partition, t *metadata.Topic, f foundLog) bool {
 	from, moved, err := f.disk.dir.MovedFrom(p)
 	if err != nil {
@@ -123,8 +123,8 @@ func (r *Replicas) diskByID(id model.UUID) *disk {
 	return r.disks[i]
 }
 
-// chooseLongest picks among several directories of one partition, left by an interrupted move or a manual copy. The
-// highest log end offset wins; on a tie, the directory in the metadata does.
+// chooseLongest picks among several directories of one partition, left by an interrupted move or a manual copy. It
+// picks the one with the highest log end offset or, on a tie, the one that the metadata assigns.
 func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foundLog) []foundLog {
 	assignedDir := r.assignedDir(t.Partitions[p.Index])
 	ends := map[foundLog]model.Offset{}
@@ -134,7 +134,8 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 		if err != nil {
 			r.opts.Log.Error("cannot read one of the duplicate directories of a partition", "dir", f.path(), "err", err)
 			if _, moved, err := f.disk.dir.MovedFrom(p); moved || err != nil || f.disk.journal.hasUnrestoredEntries(p, t.ID) {
-				// It replaced another log that lacks the later records, or it was being written until the crash.
+				// The unreadable log may have the latest records: it replaced another log in a move, or was being written until the
+				// crash.
 				r.opts.Log.Error("partition offline until its unreadable directory can be read", "topic", p.Topic, "partition", p.Index)
 				return nil
 			}
@@ -152,7 +153,8 @@ func (r *Replicas) chooseLongest(p model.Partition, t *metadata.Topic, fs []foun
 		}
 		return cmp.Or(cmp.Compare(ends[a], ends[b]), preference(a)-preference(b))
 	})
-	// Sync first: the others may hold the only durable copy of what this one has in the page cache.
+	// Sync the chosen log first. Some of its records may be only in the page cache, and durable only in the other
+	// directories.
 	if ends[best] != model.NoOffset {
 		if err := best.disk.syncLog(best); err != nil {
 			best.disk.failUnlessTransient("sync", err)

@@ -15,22 +15,22 @@ const (
 	// journalMinLogs is the number of logs in one group from which the journal is used. Fewer are synced just as
 	// quickly one by one.
 	journalMinLogs = 8
-	// maxJournalEntry is the most that one log writes to the journal per group. Writing more twice costs as much as a
-	// separate sync.
+	// maxJournalEntry is the most bytes that one log writes to the journal per group. Journaled bytes are written twice,
+	// and above this size that costs as much as a separate sync.
 	maxJournalEntry = 16 << 10
 	// maxFrame limits the memory of one group. It allows 100 bytes for each of 40,000 logs.
 	maxFrame = 4 << 20
 	// rotateInterval and rotateBytes determine when the logs that rely on the journal get recovery points. For thousands
-	// of logs that takes a second of disk and CPU time, and saves reading a few pages of each at startup.
+	// of logs, taking them costs a second of disk and CPU time, and saves reading a few pages per log at startup.
 	rotateInterval = time.Minute
 	rotateBytes    = datadir.MaxJournalBytes / 4
 )
 
 // journal makes small appends to many logs durable with one write and one sync. Syncing the logs themselves would
-// write a page and an inode for each; that follows within a minute.
+// write a page and an inode per log, so that is deferred for up to a minute.
 //
-// The journal has two halves. The flusher writes to one. The maintenance loop switches to the other, takes recovery points
-// for the logs, and empties the first.
+// The journal has two halves. The flusher writes to one half. The maintenance loop switches the flusher to the other
+// half, takes recovery points for the logs, and empties the first half.
 type journal struct {
 	disk *disk
 	mu   struct {
@@ -52,7 +52,7 @@ type journal struct {
 type journalHalf struct {
 	file       *datadir.JournalFile
 	endOffsets map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
-	writing    bool                            // Guarded by the journal's lock, as is used.
+	writing    bool                            // The journal's lock guards writing and used.
 	used       bool
 }
 
@@ -98,9 +98,9 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 	return group[taken:]
 }
 
-// begin returns the half to write to, or nil if the group should bypass the journal. While logs rely on the journal
-// it takes small groups too, because a file system sync would write out everything those logs have in the page
-// cache.
+// begin returns the half to write to, or nil if the group should bypass the journal. While any logs rely on the
+// journal, small groups use it too. Otherwise a file system sync would write out everything that those logs have in
+// the page cache.
 func (j *journal) begin(group []pendingSync) *journalHalf {
 	small := 0
 	for i := range group {
@@ -157,8 +157,9 @@ func (j *journal) rotate() error {
 	return errors.Join(err, j.release(old))
 }
 
-// release syncs the logs that still rely on a half and empties it. If one of them is offline, the half is kept and
-// the other fills up. On a failed disk both are kept, because a sync after a failed one may falsely report success.
+// release syncs the logs that still rely on a half, and then empties the half. If one of those logs is offline, the
+// half is kept and the other half fills up. On a failed disk both halves are kept, because a sync that follows a
+// failed sync may falsely report success.
 func (j *journal) release(h *journalHalf) error {
 	forget := func() {
 		for l, end := range h.endOffsets {

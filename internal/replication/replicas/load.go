@@ -56,8 +56,8 @@ func parallelFor(workers, n int, do func(i int)) {
 	all.Wait()
 }
 
-// loadOne opens a log, or renames it to -stray or -delete. t is the topic with its name, or nil if the partition is
-// not assigned here.
+// loadOne opens a log, or renames it to -stray or -delete. t is the topic that has the directory's topic name, or
+// nil if the partition is not assigned to this broker.
 func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDir) {
 	log := d.owner.opts.Log
 	id, known, err := d.dir.TopicID(l.Name)
@@ -69,7 +69,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 	}
 	switch {
 	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created):
-		// The power failed during its creation, so it never held a record.
+		// The power failed while the directory was being created, so it never held a record.
 		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if name, err := d.dir.RenameLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
 			d.retention.removeLater(name)

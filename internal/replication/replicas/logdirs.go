@@ -65,7 +65,8 @@ func (d *disk) describe(wanted map[model.Partition]bool) LogDir {
 	return l
 }
 
-// eachWanted is like each, but its cost depends on the number of wanted partitions, unless wanted is nil.
+// eachWanted is like each, but visits only the wanted partitions and does not scan the others. If wanted is nil, it
+// visits all.
 func (d *disk) eachWanted(wanted map[model.Partition]bool, do func(*replica)) {
 	if wanted == nil {
 		d.each(do)

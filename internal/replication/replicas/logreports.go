@@ -69,7 +69,7 @@ func (r *Replicas) isOnlyReplica(p *metadata.Partition) bool {
 	return !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool { return n != r.opts.Self && image.Broker(n) != nil })
 }
 
-// logLoss explains what follows from a log that was opened without records it once had.
+// logLoss logs the consequences when a log is found at open to have lost records.
 func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
 	message := "replica lost records at the end of its log, it cannot lead until it has fetched them from another replica"
 	if r.isOnlyReplica(p) {
@@ -78,7 +78,8 @@ func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
 	r.opts.Log.Error(message, "topic", x.ID.Topic, "partition", x.ID.Index, "offset", x.End())
 }
 
-// truncate runs a follower's truncation, and logs it if it drops committed records or is refused for that reason.
+// truncate runs a follower's truncation. It logs a message if the truncation drops committed records, or is rejected
+// because it would.
 func (r *Replicas) truncate(p *partition.Partition, do func() error) error {
 	committed, end, hadConflict := p.HighWatermark(), p.End(), p.HasLossOrConflict()
 	err := do()

@@ -6,9 +6,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// An acknowledged log start offset must never move back, even after a crash. In Kafka it can, by the minute between
-// two checkpoints. So a recovery point and Kafka's checkpoint are written before the response. Concurrent requests
-// share the next write.
+// An acknowledged log start offset must never move back, even after a crash. In Kafka it can, because the checkpoint
+// is written only once a minute. Barnabas therefore writes a recovery point and Kafka's checkpoint before it
+// responds. Concurrent requests share the next write.
 
 // pendingLogStarts are the partitions whose new log start offset is not yet durable.
 type pendingLogStarts map[model.Partition]*replica
@@ -63,7 +63,7 @@ func (d *disk) persistLogStarts(moved []*replica, failed map[model.Partition]err
 	errs := d.writeLogStarts(todo)
 	d.recoveryPoints.mu.Lock()
 	for i, x := range todo {
-		if errs[i] == nil && x.Start() == kept[i] { // Otherwise it has moved again, and stays pending.
+		if errs[i] == nil && x.Start() == kept[i] { // If the log start offset has moved again, it stays pending.
 			delete(d.recoveryPoints.mu.starts, x.ID)
 		}
 	}
@@ -99,7 +99,7 @@ func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
 }
 
 // writeLogStarts takes and writes recovery points. It returns an error or nil for each replica. The caller holds
-// keeping.
+// recoveryPoints.taking.
 func (d *disk) writeLogStarts(moved []*replica) []error {
 	err := d.failure()
 	errs := make([]error, len(moved))

@@ -113,7 +113,7 @@ func (d *disk) logOfflinePartitions() error {
 		return nil
 	}
 	d.each(func(x *replica) {
-		if err := x.Err(); err != nil && !x.offlineLogged && !errors.Is(err, partition.ErrNotLeader) { // ErrNotLeader means that it was just deleted.
+		if err := x.Err(); err != nil && !x.offlineLogged && !errors.Is(err, partition.ErrNotLeader) { // ErrNotLeader means that the partition was just deleted.
 			x.offlineLogged = true
 			d.owner.opts.Log.Error("partition offline", "topic", x.ID.Topic, "partition", x.ID.Index, "err", err)
 		}

@@ -190,7 +190,7 @@ func (r *Replicas) activeMove(p model.Partition) *move {
 }
 
 // awaitFinished waits until the partition's previous move has disposed of its old log. If that move was abandoned,
-// it finishes it.
+// awaitFinished completes the move itself.
 func (r *Replicas) awaitFinished(ctx context.Context, m *move, x *replica) error {
 	for {
 		r.moves.Lock()
@@ -456,8 +456,8 @@ func (r *Replicas) promoteFuture(ctx context.Context, m *move, x *replica, f *pa
 	return nil
 }
 
-// swapLogs replaces the log with the future replica. Appends block while the remainder is copied. If producers outpace
-// the copying, the allowed remainder doubles.
+// swapLogs replaces the log with the future replica. Appends block while the remaining records are copied. If
+// producers outpace the copying, the number of bytes that may be copied this way doubles.
 func (r *Replicas) swapLogs(m *move, f *partition.Future, point commitlog.RecoveryPoint) (left *commitlog.Log, err error) {
 	m.to.recoveryPoints.set(m.partition, point)
 	err = m.to.recoveryPoints.write(false)

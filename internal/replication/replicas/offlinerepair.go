@@ -24,7 +24,7 @@ func (o *OfflineLog) Repair(ctx context.Context, fetch func(context.Context, mod
 	if err != nil {
 		return err
 	}
-	// A round restores at most one lost segment per gap, so there may be many.
+	// Each round restores at most one lost segment per gap, so many rounds may be needed.
 	for before := ""; len(log.Damaged()) > 0; {
 		state := fmt.Sprint(log.Damaged(), log.Segments())
 		if state == before {
@@ -51,7 +51,7 @@ func (o *OfflineLog) cleanedEnd(p model.Partition) model.Offset {
 	if o.data == nil {
 		return 0
 	}
-	cleaned, _ := o.data.Checkpoint(datadir.CleanerFile) // The cleaner does without a damaged one, too.
+	cleaned, _ := o.data.Checkpoint(datadir.CleanerFile) // Ignore a damaged checkpoint, as the cleaner does.
 	return cleaned[p]
 }
 
@@ -87,7 +87,7 @@ func (o *OfflineLog) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir stri
 	})
 }
 
-// sameTopic checks that two directories belong to the same partition, as far as they tell.
+// sameTopic checks that two directories belong to the same partition, as far as their names and contents show.
 func sameTopic(fsys vfs.FS, dir, backup string) error {
 	assigned, _ := datadir.ParseLogDir(filepath.Base(dir))
 	if theirs, listed := datadir.ParseLogDir(filepath.Base(backup)); !listed || theirs.Partition != assigned.Partition {

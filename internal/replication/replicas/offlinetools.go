@@ -35,8 +35,8 @@ func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*OfflineLog, error) 
 	return openOffline(fsys, dir, c, false)
 }
 
-// OpenForRepair is OpenOffline, but a log that has no recovery point, such as a copy outside
-// its data directory, is taken as it is. Recovery would cut it off at the first damaged batch.
+// OpenForRepair is like OpenOffline, but skips recovery for a log that has no recovery point, such as a copy outside
+// its data directory. Recovery would truncate that log at the first damaged batch.
 func OpenForRepair(fsys vfs.FS, dir string, c *config.Topic) (*OfflineLog, error) {
 	return openOffline(fsys, dir, c, true)
 }
@@ -194,7 +194,8 @@ func (o *OfflineLog) Reindex(ctx context.Context, progress func(bytes int)) (com
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}
-	// Until the next recovery point, nothing may vouch for the last segment, whose index is about to change.
+	// The last segment's index is about to change, so the stored recovery point must not cover that segment until a new
+	// one is taken.
 	weak := commitlog.RecoveryPoint{
 		Offset: point.Segment, Segment: point.Segment, Start: point.Start, MaxTimestamp: record.NoTimestamp,
 		Producers: true, Generation: point.Generation,

@@ -9,7 +9,7 @@ import (
 )
 
 // maxPreferred limits the directory preferences remembered for partitions that do not exist; Kafka has no limit.
-// Beyond it a preference is dropped and the partition goes to the directory with the fewest partitions.
+// Beyond the limit a preference is dropped, and its partition goes to the directory with the fewest partitions.
 const maxPreferred = 10_000
 
 // Place chooses the log directory for a new partition: the requested one, or else the one with the fewest
@@ -22,8 +22,8 @@ func (r *Replicas) Place(p model.Partition) model.UUID {
 	return model.UUID{}
 }
 
-// chooseDisk is Place by disk, or nil. The choice counts at once: all partitions of a topic are
-// assigned before the first one is created, and would otherwise all see the same emptiest disk.
+// chooseDisk is like Place but returns the disk, or nil. The partition counts toward the disk's load immediately.
+// All partitions of a topic are assigned before the first is created, so they would otherwise all get the same disk.
 func (r *Replicas) chooseDisk(p model.Partition) *disk {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -43,13 +43,13 @@ type plannedPlacement struct {
 	plannedAt time.Time
 }
 
-// placementTTL is how long a plan lasts without its partition appearing in an image. After that the creation is assumed
-// to have been rejected.
+// placementTTL is how long a plannedPlacement is kept if its partition does not appear in a metadata image. After
+// that the creation is assumed to have been rejected.
 const placementTTL = time.Minute
 
 func (r *Replicas) planLocked(p model.Partition, d *disk) {
 	r.unplanLocked(p)
-	if len(r.mu.plans) >= maxPreferred { // They were spread evenly, so dropping them keeps the balance.
+	if len(r.mu.plans) >= maxPreferred { // The planned partitions are spread evenly, so dropping all plans keeps the disks balanced.
 		clear(r.mu.plans)
 		for _, d := range r.disks {
 			d.planned = 0
@@ -76,7 +76,8 @@ func (r *Replicas) emptiest() *disk {
 	return r.emptiestLocked()
 }
 
-// emptiestLocked is nil if every disk has failed or is cordoned. A full disk is the last resort.
+// emptiestLocked returns the disk with the fewest partitions, or nil if every disk has failed or is cordoned. It
+// returns a full disk only as a last resort.
 func (r *Replicas) emptiestLocked() *disk {
 	var best *disk
 	for _, d := range r.disks {

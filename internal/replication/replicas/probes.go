@@ -38,7 +38,7 @@ func lockProbe(of string, l sync.Locker) Probe {
 	}}
 }
 
-// LoopProbe returns the probe for a loop that offers a value on beat whenever it waits for work.
+// LoopProbe returns the probe for a loop that sends on beat whenever it is idle.
 func LoopProbe(loop string, beat <-chan struct{}) Probe {
 	return Probe{Name: "loop: " + loop, Disk: true, Run: func(ctx context.Context) {
 		select {

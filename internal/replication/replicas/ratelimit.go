@@ -8,23 +8,23 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 )
 
-// maxBurst is how far the cleaner may run ahead of its rate. Less would cost a timer per read; more would be
-// noticeable.
+// maxBurst is how far the cleaner may run ahead of its rate limit. A smaller value would cost a timer per read, and
+// a larger one would cause noticeable bursts.
 const maxBurst = 50 * time.Millisecond
 
 // maxWait is a practically infinite duration in nanoseconds that can still be added to a time.
 const maxWait = 1 << 60
 
-// yieldDuration is how long background work keeps yielding after an append. A producer that sends a few records a
-// second expects the same latency as any other.
+// yieldDuration is how long background work keeps yielding after an append. It is this long because a producer that
+// sends only a few records a second expects the same latency as a busy one.
 const yieldDuration = time.Second
 
 // workerPauseFactor is a worker's pause as a multiple of the time it worked.
 const workerPauseFactor = 3
 
-// compactionLeadRatio is how many bytes a worker reads and writes per byte appended to compacted logs, regardless of
-// pauses. A log compacted at dirty ratio r needs 2/r. If compaction were slower than the writes, the log would grow
-// without bound.
+// compactionLeadRatio is how many bytes a cleaner worker must read and write per byte appended to compacted logs,
+// regardless of pauses. Keeping a log at dirty ratio r takes a ratio of 2/r. If compaction were slower than the
+// appends, the log would grow without bound.
 const compactionLeadRatio = 8
 
 // producerYielder makes a cleaner worker yield to producers. While records are being appended it pauses after each piece of
@@ -63,7 +63,7 @@ type rateLimiter struct {
 	mu struct {
 		lockorder.Mutex[lockorder.Throttle]
 		rate float64
-		// free is when all bytes so far are paid for at the current rate.
+		// free is the time at which the rate allows all bytes charged so far.
 		free time.Time
 	}
 }

@@ -14,8 +14,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// recoveryPoints holds the recovery points of a disk's logs: the offsets below which startup need not read them. A log that
-// has grown gets a new one in two steps: it is taken, and then all are written together.
+// recoveryPoints holds the recovery points of a disk's logs: the offsets below which startup need not read the logs.
+// A log that has grown gets a new recovery point in two steps: take computes it, and write stores those of all logs
+// together.
 type recoveryPoints struct {
 	disk    *disk
 	taking  lockorder.Mutex[lockorder.RecoveryPointRound] // Held while taking recovery points, so that a log has only one in progress.
@@ -43,9 +44,9 @@ func (m *recoveryPoints) load(d *disk, found datadir.RecoveryPoints) {
 	m.mu.forgotten, m.mu.grown, m.mu.starts = map[model.Partition]struct{}{}, map[*partition.Partition]struct{}{}, pendingLogStarts{}
 }
 
-// adoptLogs takes recovery points for all logs in a directory that is new or has no valid ones from Barnabas. From then
-// on, a log without a recovery point was created by Barnabas, so recovery need not allow for the offset gaps that
-// Kafka's cleaner leaves and does not accept them.
+// adoptLogs takes recovery points for all logs in a directory that is new or has no valid Barnabas recovery points.
+// From then on, any log without a recovery point is known to have been created by Barnabas. Recovery therefore
+// rejects, in such a log, the offset gaps that Kafka's cleaner would leave.
 func (m *recoveryPoints) adoptLogs() error {
 	if m.disk.recovery.HasPoints {
 		return nil
@@ -137,7 +138,8 @@ func (m *recoveryPoints) cleanerWaits(x *replica) bool {
 // batch.
 const recoveryPointBatch = 256
 
-// take takes recovery points for logs, in batches of together. write makes them durable.
+// take takes recovery points for logs. together is the batch size. The recovery points become durable with the next
+// write.
 func (m *recoveryPoints) take(logs []*replica, together int) error {
 	var errs []error
 	for some := range slices.Chunk(logs, max(together, 1)) {
@@ -148,7 +150,7 @@ func (m *recoveryPoints) take(logs []*replica, together int) error {
 	return errors.Join(errs...)
 }
 
-// takeBatch returns an error or nil for each log. Caller holds taking.
+// takeBatch takes recovery points for logs and returns an error or nil for each. The caller holds m.taking.
 func (m *recoveryPoints) takeBatch(logs []*replica) []error {
 	errs := make([]error, len(logs))
 	var begun []int // Indexes into logs.
@@ -185,8 +187,8 @@ func (m *recoveryPoints) retryLater(x *replica, err error) error {
 	return err
 }
 
-// record records a recovery point unless the partition was deleted meanwhile, because a new one with the same name
-// may already exist.
+// record stores a recovery point in memory. It does nothing if the partition was deleted meanwhile, because a new
+// partition with the same name may already exist.
 func (m *recoveryPoints) record(x *replica, point commitlog.RecoveryPoint) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -258,8 +260,8 @@ func (m *recoveryPoints) forget(p model.Partition) {
 	}
 }
 
-// prepareNew prepares for a new partition. It removes any recovery point left by an earlier one with the same name,
-// which would otherwise vouch for the new log's data.
+// prepareNew must be called before a partition is created. It removes any recovery point left by an earlier
+// partition with the same name, which would make recovery trust the new log's data.
 func (m *recoveryPoints) prepareNew(p model.Partition) error {
 	m.forget(p)
 	m.mu.Lock()

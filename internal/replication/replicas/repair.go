@@ -15,8 +15,8 @@ import (
 const (
 	// maxRepairRounds bounds one attempt. A round restores at most one lost segment per gap.
 	maxRepairRounds = 8
-	// reportRepairAfter is after how many failed attempts a repair is logged as stuck. The
-	// first ones are expected to fail while the other nodes start.
+	// reportRepairAfter is the number of failed attempts after which a repair is logged as stuck. The first attempts are
+	// expected to fail while the other nodes start.
 	reportRepairAfter = 5
 )
 
@@ -109,7 +109,7 @@ func (s *scrubber) repair(ctx context.Context, x *replica, pace func(context.Con
 	r := s.owner
 	ctx, release := r.cleaner.pauseFor(ctx, x)
 	defer release()
-	defer x.disk.retention.scheduleFileRemoval(x.Partition) // The files that a rewrite has replaced.
+	defer x.disk.retention.scheduleFileRemoval(x.Partition) // Remove the files that a segment rewrite replaces.
 	source := newRepairSource(r, x)
 	attempt := func() error {
 		o := commitlog.RepairOptions{RecoveryPoint: x.disk.recoveryPoints.written(x.ID), Compacted: source.compacted, Pace: pace, Now: r.opts.Now()}
@@ -142,8 +142,8 @@ func (d *disk) seal(x *replica) error {
 	return d.recoveryPoints.write(false)
 }
 
-// pauseFor ends the compaction pass over a replica, if there is one, and lets none begin until
-// release is called. Whatever would end a pass, such as a move, cancels the returned context.
+// pauseFor cancels any compaction pass over a replica, and prevents new passes until release is called. Any event
+// that would cancel a pass, such as a move, cancels the returned context.
 func (c *cleaner) pauseFor(ctx context.Context, x *replica) (_ context.Context, release func()) {
 	ctx, stop := context.WithCancel(ctx)
 	for taken := false; !taken; {

@@ -19,8 +19,8 @@ const repairBytes = 1 << 20
 
 // compaction is how far a replica has compacted its log.
 type compaction struct {
-	// removedEnd is [commitlog.Log.RemovedEnd]. Below cleanedEnd, which is never lower, no
-	// record is left that a later record below cleanedEnd has replaced or deleted.
+	// removedEnd is [commitlog.Log.RemovedEnd]. cleanedEnd is the offset up to which the log is fully compacted: below
+	// it, no record remains that a later record below it replaced or deleted. cleanedEnd is never below removedEnd.
 	removedEnd, cleanedEnd model.Offset
 }
 
@@ -34,16 +34,16 @@ func (r *Replicas) CleanedEnd(p model.Partition) model.Offset {
 
 // repairSource fetches the replacement for damaged records from the other replicas.
 //
-// Replicas compact independently, so a range from one log does not always fit another. It
-// must not lack a tombstone for a record that we still have, and it must not bring back a record
-// whose tombstone we have removed. Either takes one cleaner to be delete.retention.ms ahead of the
-// other. If every replica is that far apart, resync replaces a larger part of the log.
+// Replicas compact independently, so a range from one log does not always fit another. The fetched range must not
+// lack a tombstone for a record that this replica still has. Nor may it bring back a record whose tombstone this
+// replica has removed. Either can happen only if one replica's cleaner is delete.retention.ms ahead of the other's.
+// If every other replica is that far apart, resync replaces a larger part of the log.
 type repairSource struct {
 	owner     *Replicas
 	replica   *replica
 	replicas  []model.NodeID
 	compacted bool
-	// diverged is set if a replica has a damaged range but is compacted too differently.
+	// diverged is set if another replica has the needed range, but its compaction state differs too much to use it.
 	diverged *divergence
 }
 
@@ -55,7 +55,7 @@ type divergence struct {
 }
 
 func newRepairSource(r *Replicas, x *replica) *repairSource {
-	removedEnd, _ := x.Log().RemovedEnd() // A fetch reports the error.
+	removedEnd, _ := x.Log().RemovedEnd() // fetch reports this error later.
 	return &repairSource{
 		owner: r, replica: x, replicas: r.otherReplicas(x),
 		compacted: x.Config().Compact || removedEnd > 0 || r.CleanedEnd(x.ID) > 0,
@@ -101,7 +101,7 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
 	}
 	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() {
-		// Retention has deleted these records on every other replica, so they go here as well.
+		// Retention has deleted these records on every other replica, so delete them here too.
 		s.replica.disk.recoveryPoints.markGrown(s.replica.Partition)
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}
@@ -113,14 +113,14 @@ type deletedError struct{ logStart model.Offset }
 
 func (e deletedError) Error() string { return fmt.Sprintf("its log start offset is %d", e.logStart) }
 
-// lacksTombstones reports whether log a may have removed a tombstone in an offset range while
-// log b still has the record that it deleted.
+// lacksTombstones reports whether log a may have removed a tombstone in [from, to) while log b still has the record
+// that the tombstone deleted.
 func lacksTombstones(a, b compaction, from, to model.Offset) bool {
 	return a.removedEnd > from && b.cleanedEnd < min(to, a.removedEnd)
 }
 
-// adopt durably adjusts our compaction state before records of another log enter ours: the
-// cleaner has to look at them again, and they may lack tombstones.
+// adopt durably adjusts this replica's compaction state before it takes records from another replica. The cleaner
+// must examine those records again, and they may lack tombstones.
 func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
 	own, err := s.own()
 	if cleaned := max(from, theirs.cleanedEnd); err == nil && cleaned < s.owner.CleanedEnd(s.replica.ID) {
@@ -132,9 +132,9 @@ func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
 	return err
 }
 
-// resync replaces the damaged range together with all records that the removed tombstones
-// concern. The order keeps the log correct if it is interrupted: deleted records go before
-// their tombstones do, and tombstones come back before the records that they delete.
+// resync replaces the damaged range, and all records that the removed tombstones affect. Its order keeps the log
+// correct after an interruption: deleted records are removed before their tombstones, and tombstones are restored
+// before the records that they delete.
 func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) error {
 	d, log := s.diverged, s.replica.Log()
 	own, err := s.own()
@@ -160,8 +160,8 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 	return log.SetRemovedEnd(max(d.from, d.removedEnd))
 }
 
-// fetchFrom fetches from one replica. Kafka and earlier releases treat the request as that of
-// a consumer: they neither verify the batches nor report how far they have compacted.
+// fetchFrom sends a repair fetch to one replica. Kafka and earlier Barnabas releases treat it as a consumer fetch:
+// they neither verify the batches nor report how far they have compacted.
 func (s *repairSource) fetchFrom(ctx context.Context, node model.NodeID, from model.Offset) (got commitlog.Replacement, theirs compaction, err error) {
 	p, err := s.owner.fetchForRepair(ctx, node, s.replica.id, s.replica.ID.Index, from, repairBytes)
 	if err != nil {

@@ -63,7 +63,8 @@ type Options struct {
 	SendToController func(context.Context, wire.Request) (wire.Response, error)
 	// BrokerEpoch returns this node's current broker epoch.
 	BrokerEpoch func() int64
-	// Heartbeat, if not nil, asks for a heartbeat soon, because [Replicas.LogReports] has news. It must not block.
+	// Heartbeat, if not nil, asks for a heartbeat soon, because [Replicas.LogReports] has something new to report. It
+	// must not block.
 	Heartbeat func()
 	// Fatal is called with an error that must stop the node.
 	Fatal  func(error)
@@ -107,12 +108,12 @@ type Replicas struct {
 	}
 }
 
-// replica is one partition, or why it cannot be served.
+// replica holds a partition, or the error that explains why the partition cannot be served.
 type replica struct {
 	*partition.Partition
 	id   model.TopicID
 	disk *disk // Nil if it is not known where the directory is.
-	err  error // Set instead of Partition.
+	err  error // If set, Partition is nil.
 
 	lastRecoveryPoint atomic.Int64 // Time of the last recovery point, in Unix nanoseconds.
 	offlineLogged     bool         // The replica has been logged as offline. Owned by the maintenance loop.
@@ -123,7 +124,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r := &Replicas{opts: o, reportWake: make(chan struct{}, 1)}
 	r.config.Store(o.Config)
 	r.image.Store(image)
-	r.hasReports.Store(true) // Missing logs are never assigned.
+	r.hasReports.Store(true) // A missing log gets no assignment that would trigger its report.
 	r.mu.parts, r.mu.deferred = map[model.Partition]*replica{}, map[model.Partition]*deferredLog{}
 	r.mu.preferred, r.mu.plans = map[model.Partition]*disk{}, map[model.Partition]plannedPlacement{}
 	r.moves.copying, r.moves.finishing = map[model.Partition]*move{}, map[model.Partition]*move{}
@@ -226,9 +227,10 @@ func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *me
 	r.create(image, d, p, t.ID)
 }
 
-// mayStartEmpty reports whether the local replica may start with an empty log: another broker leads, and this one is
-// in neither the ISR nor the ELR. It then replicates the records and cannot become a leader that makes others
-// truncate. It may not while a log directory is unusable, because the records could be there.
+// mayStartEmpty reports whether the local replica may start with an empty log. It may if another broker leads and
+// this broker is in neither the ISR nor the ELR (eligible leader replicas). The replica then fetches the records,
+// and cannot become a leader that makes others truncate. The answer is always false while a log directory is
+// unusable, because the records could be there.
 func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
 	return len(r.opts.Unusable) == 0 && p.Leader != model.NoNode && p.Leader != r.opts.Self &&
 		!slices.Contains(p.ISR, r.opts.Self) && !slices.Contains(p.ELR, r.opts.Self)
@@ -491,7 +493,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		err = d.journal.restoreRemaining(p)
 	}
 	if err == nil {
-		err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes.
+		err = d.dir.WithReserve(func() (err error) { // Recovery writes indexes, which must succeed on a full disk.
 			x, err = partition.Open(options)
 			return err
 		})
@@ -564,7 +566,7 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
 		x.Retire()
 		err = x.disk.retire(x)
 	} else {
-		err = x.disk.renameForDeletion(p) // Offline; its directory may be there.
+		err = x.disk.renameForDeletion(p) // The partition is offline, but its directory may exist.
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)

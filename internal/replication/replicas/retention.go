@@ -47,8 +47,8 @@ func (r *retention) init(d *disk) {
 	r.mu.deleting = map[*partition.Partition]struct{}{}
 }
 
-// retentionBatch is the number of partitions checked in one batch. After startup each is checked once, which may read
-// an index; recovery points and checkpoints are written between batches.
+// retentionBatch is the number of partitions checked in one batch. After startup every partition is checked once,
+// which may read an index. Batching lets recovery points and checkpoints be written in between.
 const retentionBatch = 500
 
 // schedule includes a partition in the next retention check.
@@ -149,10 +149,11 @@ func (r *retention) checkPartition(x *replica, now time.Time) error {
 		r.mu.Unlock()
 	}
 	if s, _ := x.State(model.NoEpoch); s.HighWatermark < s.End {
-		r.schedule(x.Partition) // Uncommitted records could not be deleted.
+		r.schedule(x.Partition) // Check again later: uncommitted records cannot be deleted yet.
 	}
 	if x.IdleTime(now) >= idleAfter {
-		// Close the files that the check opened. Idle closes those unused since its previous call, hence two calls.
+		// Close the files that the check opened. Idle closes only files that were unused since its previous call, so call it
+		// twice.
 		x.Log().Idle()
 		x.Log().Idle()
 	}

@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// unverifiedAppendAge is how long, at least, appended records are served without verification.
-	// It covers followers and consumers at the end of a log, who read from the page cache.
+	// unverifiedAppendAge is the minimum time for which newly appended records are served without checksum verification.
+	// It covers followers and consumers at the end of a log, which read from the page cache.
 	unverifiedAppendAge = time.Minute
 	// scrubPoll is how often the scrubber looks at its settings between two passes.
 	scrubPoll = 5 * time.Second
-	// scrubLogCost is what opening the files of one log counts for against the rate limit.
+	// scrubLogCost is the number of bytes charged to the rate limit for opening the files of one log.
 	scrubLogCost = 32 << 10
 	// A failed repair is retried after repairRetry, which doubles up to maxRepairRetry.
 	repairRetry    = 250 * time.Millisecond
 	maxRepairRetry = 8 * time.Second
 )
 
-// scrubber finds damage in the logs of this node and has it repaired. One goroutine reads all
-// logs periodically, at a limited rate. Another one verifies the segments on which a read has
-// failed and runs the repairs; clients wait for it, so it has no rate limit.
+// scrubber finds and repairs damage in the logs of this node. One goroutine reads all logs periodically, at a
+// limited rate. A second goroutine verifies the segments on which a read has failed, and runs the repairs. The
+// second has no rate limit, because clients are waiting for it.
 type scrubber struct {
 	owner   *Replicas
 	stats   ScrubStats
@@ -56,9 +56,9 @@ type repairAttempt struct {
 
 // ScrubStats counts the work of the scrubber.
 type ScrubStats struct {
-	// Bytes were read by periodic passes, of which Passes were completed.
+	// Bytes counts the bytes that periodic passes have read. Passes counts the completed passes.
 	Bytes, Passes atomic.Uint64
-	// Found counts damaged ranges, Repaired the partitions that became whole again.
+	// Found counts damaged ranges. Repaired counts the partitions that were fully repaired.
 	Found, Repaired atomic.Uint64
 	// Rebuilt counts the replicas that were discarded because they had missed tombstones.
 	Rebuilt atomic.Uint64
@@ -111,7 +111,7 @@ func (s *scrubber) run(ctx context.Context) {
 	all.Wait()
 }
 
-// schedule has a partition verified and repaired. It does not block.
+// schedule queues a partition for verification and repair. It does not block.
 func (s *scrubber) schedule(p model.Partition) {
 	s.mu.Lock()
 	s.mu.pending[p] = repairAttempt{failures: s.mu.pending[p].failures}
@@ -122,8 +122,8 @@ func (s *scrubber) schedule(p model.Partition) {
 	}
 }
 
-// scrubPeriodically starts a pass soon after the node, because the disk may have changed
-// while the node was down, and then one every log.scrub.interval.ms.
+// scrubPeriodically starts a pass soon after startup, because the disk may have changed while the node was down. It
+// then starts a pass every log.scrub.interval.ms.
 func (s *scrubber) scrubPeriodically(ctx context.Context) {
 	var began time.Time
 	for backoff.Sleep(ctx, min(scrubPoll, s.owner.config.Load().FirstTask)); ctx.Err() == nil; {
@@ -180,8 +180,8 @@ func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
 	return true
 }
 
-// yield returns a function to call after each piece of work. It enforces a rate limit, if
-// given one, and while producers are active it rests as the cleaner does.
+// yield returns a function to call after each piece of work. That function enforces the rate limit passed to it, if
+// any, and pauses like the cleaner while producers are active.
 func (s *scrubber) yield() func(ctx context.Context, bytes int, limit *rateLimiter) error {
 	m := producerYielder{busy: s.owner.YieldTime, appended: func() int64 { return 0 }}
 	m.begin()

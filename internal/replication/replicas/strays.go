@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A log that belongs to no topic is renamed to TOPIC-N.HEX-stray and kept. If a later startup knows its topic,
-// because the earlier one used the wrong metadata log, the log is restored to its partition.
+// A log that belongs to no known topic is renamed to TOPIC-N.HEX-stray and kept. That can happen because a startup
+// used the wrong metadata log. If a later startup knows the topic, it restores the log to its partition.
 
 // errStrays means that almost none of the logs on disk belong to a known topic.
 var errStrays = errors.New("the metadata log does not know the topics")
@@ -29,8 +29,8 @@ type strayClaim struct {
 	err       error
 }
 
-// restoreStrays restores stray logs to their partitions and reports whether it found any. It fails a startup that would
-// make nearly all logs stray, because then the metadata log is at fault.
+// restoreStrays restores stray logs to their partitions and reports whether it found any. It returns an error if
+// this startup would make nearly all logs stray, because that suggests a wrong metadata log.
 func (r *Replicas) restoreStrays(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, all []foundLog) (bool, error) {
 	claims := r.findClaims(assigned, all)
 	if err := r.checkStrays(image, assigned, all, len(claims)); err != nil || len(claims) == 0 {
@@ -54,8 +54,8 @@ func (r *Replicas) restoreStrays(image *metadata.Image, assigned map[model.Parti
 
 func (r *Replicas) checkStrays(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, all []foundLog, known int) error {
 	if len(image.Nodes()) > 1 {
-		// The metadata log is the quorum's, so it is the right one. A node that was down for long
-		// may have nothing but logs of deleted topics and of replicas that were replaced.
+		// In a multi-node cluster the metadata log comes from the quorum, so it is correct. A node that was down for a long
+		// time may hold only logs of deleted topics and of reassigned replicas.
 		return nil
 	}
 	unknown, example := 0, foundLog{}
@@ -113,7 +113,7 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 	return claims
 }
 
-// mayHoldRecords reports whether a live directory has records of a topic, or may have.
+// mayHoldRecords reports whether a live directory has, or may have, records of a topic.
 func (f foundLog) mayHoldRecords(topic model.TopicID) bool {
 	id, known, err := f.disk.dir.TopicID(f.Name)
 	if err != nil || known && id != topic {
@@ -144,8 +144,8 @@ func (r *Replicas) readClaims(image *metadata.Image, claims []*strayClaim) {
 	workers.Wait()
 }
 
-// readClaim takes a recovery point for a stray log. Without one it would be treated as newly created, and so as
-// free of compaction gaps.
+// readClaim takes a recovery point for a stray log. Without one, recovery would treat the log as newly created, and
+// would not accept the offset gaps that compaction left.
 func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	cfg, err := r.topicConfig(image, c.partition.Topic)
 	if err != nil {

@@ -88,7 +88,7 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 				r.fetchers.Follow(x.Partition, x.id, t.Partitions[i])
 			}
 			if !cfg.Compact {
-				r.cleaner.stop(x.Partition) // The records that the pass would remove must now be kept.
+				r.cleaner.stop(x.Partition) // The topic is not compacted, so a running pass must not remove any more records.
 			}
 			x.SetProducerExpiry(r.config.Load().ProducerExpiration)
 			x.SetUnverified(!r.config.Load().Coordinators.Txn.Verify)

@@ -31,9 +31,9 @@ const (
 	// trimWaitTimeout is how long an append waits when usage exceeds the limit by more than half a segment. Deleting
 	// takes milliseconds, and a short wait is better for a producer than a rejection on a full disk.
 	trimWaitTimeout = time.Second
-	// heldFileGrace is how long the largest removed file that is still being read counts as free space. Without it one
-	// slow reader would cause the next segment to be deleted too. Counting all such files would let many readers
-	// fill the disk.
+	// heldFileGrace is how long the largest removed file that is still being read counts as free space. Without this
+	// grace period, one slow reader would cause the next segment to be deleted too. Only the largest file counts,
+	// because counting all of them would let many readers fill the disk.
 	heldFileGrace = 10 * time.Second
 	// trimRetryBytes is how many bytes may be appended before the trimmer retries after finding nothing to delete.
 	trimRetryBytes = 16 << 20
@@ -49,15 +49,15 @@ const (
 type trimmer struct {
 	disk    *disk
 	percent atomic.Int64 // The disk usage limit; 0 disables it.
-	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the
-	// disk reaches its limit. Appends completed before a usage check are included in its result; all others are
-	// counted on top, so none is missed.
+	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the disk
+	// reaches its usage limit. A disk usage check already includes the appends that completed before it. All other
+	// appends are added to its result, so none is missed.
 	begun, done, limit   atomic.Int64
 	compactedAppendBytes atomic.Int64 // The part of begun that went to compacted logs, for the cleaner.
 	wake                 chan struct{}
 	mu                   struct {
 		lockorder.Mutex[lockorder.Trimmer]
-		// round is closed when space was freed or none can be.
+		// round is closed when the trimmer has freed space or found nothing to delete.
 		round chan struct{}
 		// rolled are partitions that recently rolled a segment. holders are those whose removed files may still be
 		// read.
@@ -66,11 +66,11 @@ type trimmer struct {
 	}
 	dropped struct{ segments, bytes atomic.Int64 }
 	stuck   atomic.Bool // Above the limit, and nothing to delete.
-	// wanted is how many bytes below the limit the cleaner waits for.
+	// wanted is the free space, in bytes below the limit, that the cleaner is waiting for.
 	wanted atomic.Int64
 
-	// Owned by the trimmer's goroutine: the partitions with a deletable segment, ordered by its timestamp and valid
-	// once queueValid is set, and the totals at the last warning.
+	// Only the trimmer's goroutine uses these fields. oldest holds the partitions with a deletable segment, ordered by
+	// that segment's timestamp, and is valid once queueValid is set. The rest are the totals at the last warning.
 	oldest      partitionQueue
 	queueValid  bool
 	lastWarning struct {
@@ -124,8 +124,9 @@ func (r *Replicas) compactedAppendBytes() (sum int64) {
 	return sum
 }
 
-// beginAppend announces an append. It wakes the trimmer at the limit, and waits for it if the limit is exceeded by more
-// than half a segment. Topics without cleanup.policy=delete never wait, because the trimmer frees nothing in them.
+// beginAppend announces an append. It wakes the trimmer when usage reaches the limit, and waits for the trimmer if
+// usage exceeds the limit by more than half a segment. Appends to topics without cleanup.policy=delete never wait,
+// because the trimmer frees nothing in those topics.
 func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
 	if cfg.Compact {
 		t.compactedAppendBytes.Add(int64(bytes))
@@ -312,7 +313,7 @@ func (t *trimmer) freeSpace(maySeal bool) (freed, pending bool) {
 	return t.rollLargest(), false
 }
 
-// removeWaiting removes what was deleted and waits for file.delete.delay.ms.
+// removeWaiting removes the deleted files that are still waiting for file.delete.delay.ms.
 func (t *trimmer) removeWaiting() bool {
 	deleting, waiting := t.disk.retention.pendingRemovals()
 	for _, p := range deleting {
@@ -340,8 +341,8 @@ func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
 	return x.DeletableSegment()
 }
 
-// refreshQueue updates the queue: from all partitions the first time the limit is exceeded, and later from those that
-// rolled a segment.
+// refreshQueue updates t.oldest. The first time the limit is exceeded it scans all partitions. After that it scans
+// only those that rolled a segment.
 func (t *trimmer) refreshQueue() {
 	t.mu.Lock()
 	rolled := t.mu.rolled
