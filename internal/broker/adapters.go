@@ -58,7 +58,9 @@ func (c clusterAdapter) Secure(ctx context.Context, to clustertls.Step, dryRun b
 	return c.b.controller.Secure(ctx, to, dryRun)
 }
 
-// Serve forwards registrations to the controller, because a joining node may know the address of any node.
+// Serve routes an inter-broker request: an envelope to serveEnvelope, a metadata quorum request to the quorum, a
+// probe to the inter-broker client, and any other request to the local controller. If this node is not the active
+// controller, it first tries to forward a broker registration there, because a joining node may contact any node.
 func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Response {
 	b := c.b
 	if envelope, ok := req.(*wire.EnvelopeRequest); ok {
@@ -89,10 +91,10 @@ func (c clusterAdapter) serveEnvelope(req *wire.EnvelopeRequest) wire.Response {
 	return c.b.member.ServeStatus(req)
 }
 
-// replicasAdapter adapts the replicas for the API.
+// replicasAdapter implements [kafkaapi.Replicas].
 type replicasAdapter struct{ *replicas.Replicas }
 
-// Partition returns this node's replica, with errors that the API knows.
+// Partition returns this node's replica of p, and translates errors to those that package kafkaapi expects.
 func (r replicasAdapter) Partition(p model.Partition) (*partition.Partition, error) {
 	x, err := r.Replicas.Partition(p)
 	switch {
@@ -112,7 +114,7 @@ func (b *Broker) rules() controller.Rules {
 			if r := b.replicas.Load(); r != nil {
 				return r.Place(p)
 			}
-			return model.UUID{} // The node reports the directory later.
+			return model.UUID{} // The replicas are not open yet. The node reports the directory later.
 		},
 		Cordoned: func() bool {
 			r := b.replicas.Load()
@@ -128,8 +130,8 @@ func (b *Broker) allLogsCreated() bool {
 	return r != nil && r.AllCreated()
 }
 
-// logDirReport is the active controller's latest description of a broker's directories. Its own is
-// made on demand, because a single node sends no heartbeats.
+// logDirReport returns the active controller's latest report of a broker's log directories. The report for this node
+// is built on demand, because a single node sends no heartbeats.
 func (b *Broker) logDirReport(id model.NodeID) []byte {
 	if id == b.NodeID() {
 		return health.EncodeLogDirs(b.diskMonitor.Load().Report(b.replicas.Load()))

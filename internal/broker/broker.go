@@ -76,7 +76,7 @@ type Broker struct {
 	quorum         *quorum.Quorum
 	configs        *kafkaapi.Configs
 	logReports     *controller.LogReports
-	diskReports    active.Disks // What brokers have reported to this node as the active controller.
+	diskReports    active.Disks // The disk reports that brokers have sent to this node while it was the active controller.
 	controller     *active.Controller
 	member         *lifecycle.Member
 	budget         *listener.Budget
@@ -91,10 +91,10 @@ type Broker struct {
 	// partitions may take minutes, during which new images arrive.
 	publishing  sync.Mutex
 	latestImage *metadata.Image
-	subscribers []subscriber      // Called in order; each is added once it has started.
-	chainRoles  map[string]string // By chain name: see logChainRoles.
+	subscribers []subscriber      // Called in order. A component subscribes once it has started.
+	chainRoles  map[string]string // This node's role in each replication chain, by chain name. See logChainRoles.
 
-	serving chan struct{} // Closed once clients are served.
+	serving chan struct{} // Closed when the node starts to serve clients.
 	ready   atomic.Bool
 	fatal   chan error
 	cancel  context.CancelFunc
@@ -138,7 +138,7 @@ func (b *Broker) Fatal() <-chan error { return b.fatal }
 func (b *Broker) Stop() error {
 	b.ready.Store(false)
 	b.stopGateway()
-	b.member.Shutdown() // Only waits for other nodes, so it runs outside the stall watchdog.
+	b.member.Shutdown() // Shutdown waits only for other nodes, so it runs outside the stall watchdog.
 	return b.watchdog.AwaitStop(b.stop)
 }
 
@@ -149,7 +149,7 @@ func (b *Broker) stop() error {
 	stopping.Go(func() { b.listeners.stop(drain) })
 	stopping.Go(func() { b.stopBridge(drain) })
 	b.replicas.Load().Resign()
-	b.coordinators.Close() // Members waiting in a rebalance would outlast the shutdown timeout.
+	b.coordinators.Close() // Otherwise group members waiting in a rebalance would outlast the shutdown timeout.
 	stopping.Wait()
 	if b.http != nil {
 		b.http.Shutdown(drain)

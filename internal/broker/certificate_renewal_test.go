@@ -21,8 +21,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// shortLivedCertificate creates a key and a certificate that is valid from now on, and also returns both as PEM.
-// Without a signer it is a CA certificate.
+// shortLivedCertificate creates a key and a certificate that is valid from now on, and also returns both as PEM. If
+// signer is nil, it creates a CA certificate.
 func shortLivedCertificate(t testing.TB, name string, lifetime time.Duration, signer *tls.Certificate) (tls.Certificate, []byte) {
 	t.Helper()
 	public, key, _ := ed25519.GenerateKey(nil) // The system's randomness does not fail.
@@ -114,7 +114,8 @@ func TestCertificatesExpire(t *testing.T) {
 	})
 }
 
-// bufferedPipe lets both ends of a pipe write at once, as on a socket. They do that when a handshake fails.
+// bufferedPipe lets both ends of a pipe write at the same time, as on a socket. Both ends write when a TLS handshake
+// fails.
 func bufferedPipe(c net.Conn) net.Conn {
 	near, far := net.Pipe()
 	go func() { _, _ = io.Copy(c, far); c.Close() }()

@@ -19,7 +19,7 @@ import (
 type connectionLimits struct {
 	broker *Broker
 	gate   *listener.Gate
-	ctx    context.Context // Ends with the broker.
+	ctx    context.Context // Canceled when the broker stops.
 
 	mu      sync.Mutex // Held while the gate is given new limits.
 	servers []*listener.Server
@@ -27,7 +27,7 @@ type connectionLimits struct {
 	end     model.Offset // End offset of the latest image applied.
 }
 
-// newConnectionLimits makes the gate, with the limits of an image.
+// newConnectionLimits creates the gate that admits connections, with the limits in image.
 func newConnectionLimits(ctx context.Context, b *Broker, image *metadata.Image) *connectionLimits {
 	w := quota.Window{Samples: b.config.QuotaSamples, Length: b.config.QuotaSample}
 	l := &connectionLimits{broker: b, ctx: ctx, gate: listener.NewGate(w, listener.NoLimits()), hosts: map[string][]netip.Addr{}}
@@ -68,7 +68,7 @@ func (l *connectionLimits) addServer(s *listener.Server) {
 	l.servers = append(l.servers, s)
 }
 
-// removeServer undoes watch.
+// removeServer undoes addServer.
 func (l *connectionLimits) removeServer(s *listener.Server) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

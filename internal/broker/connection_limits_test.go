@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Lowering max.connections closes the excess connections, and raising it accepts those that wait.
+// Lowering max.connections closes the excess connections, and raising it accepts the waiting ones.
 func TestConnectionLimitsChange(t *testing.T) {
 	withBroker(t, nil, func(w *fixture) {
 		w.mainClient()
@@ -21,7 +21,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 		if n := w.b.listeners.mu.open[0].server.Stats().Open.Load(); n != 2 {
 			t.Errorf("%d connections are open, at most 2", n)
 		}
-		w.client = nil // It may be one of those that were closed.
+		w.client = nil // The shared connection may be among those that were closed.
 		waiting := make(chan bool)
 		c := w.dial()
 		go func() { waiting <- c.isAlive() }()
@@ -36,7 +36,7 @@ func TestConnectionLimitsChange(t *testing.T) {
 	})
 }
 
-// propose appends a metadata record without the validation of the API.
+// propose appends a metadata record directly, bypassing the API's validation.
 func (w *fixture) propose(m wire.MetadataRecord) {
 	w.t.Helper()
 	err := w.b.quorum.Propose(w.t.Context(), func(*metadata.Image) ([]metadata.Record, error) { return []metadata.Record{{Message: m}}, nil })

@@ -85,7 +85,7 @@ func TestTransactionOverDeletedTopic(t *testing.T) {
 	}
 	f(commits, "CompleteCommit", false)
 	f(commits, "CompleteCommit", true)
-	f(func(*fixture, record.Producer) {}, "CompleteAbort", false) // It times out.
+	f(func(*fixture, record.Producer) {}, "CompleteAbort", false) // The transaction times out.
 }
 
 // Group and transactional ids of the maximum string length work, also after a restart.
@@ -187,7 +187,8 @@ func TestListTransactionsByPattern(t *testing.T) {
 	})
 }
 
-// A waiting JoinGroup request retains only its decoded fields, not its frame with any unknown tagged fields.
+// A waiting JoinGroup request retains only its decoded fields. It does not retain the request buffer, which may hold
+// large unknown tagged fields.
 func TestWaitingJoinsHoldNoFrames(t *testing.T) {
 	const joins, junk = 20, 4 << 20
 	withBroker(t, nil, func(w *fixture) {

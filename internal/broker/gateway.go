@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/httpbackend"
 )
 
-// httpGateway holds the REST proxy, the schema registry and the console. They are created by the first request, so
-// that a node that does not use them pays nothing.
+// httpGateway holds the REST proxy, the schema registry and the console. The first request creates them, so they
+// cost nothing on a node that does not use them.
 type httpGateway struct {
 	mu      sync.Mutex
 	ctx     context.Context // Set when the node starts to serve clients.
@@ -59,7 +59,7 @@ func (b *Broker) Gateway() (*gateway.Gateway, error) {
 	return h.gateway, nil
 }
 
-// ownHostNames returns the names under which the node expects to be reached.
+// ownHostNames returns the host names that HTTP clients are expected to use for this node.
 func (b *Broker) ownHostNames() []string {
 	names := slices.Clone(b.config.HTTPAPI.Hosts)
 	if name, err := os.Hostname(); err == nil {
@@ -71,8 +71,8 @@ func (b *Broker) ownHostNames() []string {
 	return names
 }
 
-// serveForwardedHTTP serves a request that another node has authenticated. That node's settings have admitted it, so
-// it is served even if this node has no HTTP listener.
+// serveForwardedHTTP serves an HTTP request that another node has authenticated. The forwarding node's settings
+// already allowed the request, so it is served even if this node has no HTTP listener.
 func (b *Broker) serveForwardedHTTP(ctx context.Context, client acl.Client, request []byte) []byte {
 	g, err := b.Gateway()
 	if err != nil {

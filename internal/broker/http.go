@@ -76,8 +76,8 @@ func (b nodeStatus) FullDirs() (paths []string) {
 	return paths
 }
 
-// StallReason returns why the node is not live, or "". It waits for twice the stall timeout, because a restart
-// costs more than moving leadership does.
+// StallReason returns why the node fails the liveness check, or "". A stall is reported only after twice the stall
+// timeout, because a restart costs more than moving leadership does.
 func (b nodeStatus) StallReason() string {
 	if dir := b.diskMonitor.Load().BlockedDir(2); dir != "" {
 		return stalledMessage(dir)
@@ -92,7 +92,7 @@ func stalledMessage(dir string) string {
 // NotReadyReason returns why the node is not ready, or "" if it is serving and has no offline partitions.
 func (b nodeStatus) NotReadyReason() string {
 	if reason := b.StallReason(); reason != "" {
-		return reason // The checks below would block.
+		return reason // On a stalled node, the checks below would block.
 	}
 	if dir := b.diskMonitor.Load().BlockedDir(1); dir != "" {
 		return stalledMessage(dir)

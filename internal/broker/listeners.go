@@ -47,7 +47,7 @@ type openListener struct {
 	cancelRequests func()             // Cancels waiting requests.
 }
 
-// BoundListener is a listener and the address it got.
+// BoundListener is a listener and the address that it is bound to.
 type BoundListener struct {
 	Name string
 	Addr net.Addr
@@ -67,8 +67,9 @@ func (b *Broker) Bound() (all []BoundListener) {
 func (l *listeners) init(b *Broker) { l.b, l.changed = b, make(chan struct{}, 1) }
 
 // openAll opens the configured listeners at startup. A dynamic setting must not prevent startup, because it could
-// then never be reverted. If such a listener fails to open, the static listener of that name is opened instead, and
-// must succeed. If the static listener is less secure, it stays closed.
+// then never be reverted. So if a dynamically configured listener fails to open, the static listener of that name is
+// opened instead, and a failure of that one is fatal. If the static listener is less secure than the dynamic one,
+// neither is opened.
 func (l *listeners) openAll(wanted *config.Broker) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -166,7 +167,7 @@ func (l *listeners) advertisedAddress(d *openListener) kafkaapi.Address {
 	host, port := l.b.config.AdvertisedAddress(d.Listener)
 	if l.listedAddress != "" && d.Name == l.b.config.InterBrokerListener().Name {
 		var portText string
-		host, portText, _ = net.SplitHostPort(l.listedAddress) // The configuration has validated it.
+		host, portText, _ = net.SplitHostPort(l.listedAddress) // The address was validated with the configuration.
 		port, _ = strconv.Atoi(portText)
 	}
 	if tcp, ok := d.socket.Addr().(*net.TCPAddr); ok {
@@ -243,7 +244,7 @@ func (l *listeners) reconfigure(wanted *config.Broker) {
 	}
 }
 
-// reconcile opens, closes and changesBrokerConfig listeners to match the desired configuration.
+// reconcile opens, closes and reconfigures listeners to match the desired configuration.
 func (l *listeners) reconcile(ctx context.Context, limits *connectionLimits) {
 	l.mu.Lock()
 	c := l.mu.wanted
@@ -355,8 +356,8 @@ func (l *listeners) Endpoints() (all []metadata.Endpoint) {
 	return all
 }
 
-// boundHost returns the host of a listener without an advertised address: its bound address or, for a wildcard, an
-// address of this machine.
+// boundHost returns the host to use for a listener that has no advertised address. That is the listener's bound
+// address or, if it is bound to a wildcard, an address of this machine.
 func (l *listeners) boundHost(name string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

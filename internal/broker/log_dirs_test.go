@@ -186,8 +186,8 @@ func TestUnusableDirectoryErrorsGiveAdvice(t *testing.T) {
 	})
 }
 
-// If log.dirs is reordered or incomplete, the node would start a new metadata log beside its partitions. It fails to
-// start instead, and changes nothing.
+// If log.dirs is reordered or incomplete, the node could start a new, empty metadata log next to its existing
+// partitions. Instead it must fail to start and change nothing.
 func TestReorderedLogDirsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Levels are changed and described as Kafka's tools do it (KIP-412).
+// Log levels can be changed and described with the requests that Kafka's tools send (KIP-412).
 func TestAlterAndDescribeBrokerLoggers(t *testing.T) {
 	withBroker(t, []string{"log.level=warn,quorum=error"}, func(w *fixture) {
 		described := func(name string) (level string) {

@@ -48,7 +48,7 @@ func TestGroupLag(t *testing.T) {
 	})
 }
 
-// Clients can create any number of groups, so /metrics has only those with the most lag.
+// Clients can create any number of groups, so /metrics reports only the groups with the most lag.
 func TestGroupLagIsBounded(t *testing.T) {
 	withBroker(t, []string{"offsets.topic.num.partitions=1"}, func(w *fixture) {
 		w.createTopic("t")

@@ -211,7 +211,7 @@ func TestSlowScrapesTimeOut(t *testing.T) {
 	})
 }
 
-// A directory that holds only the metadata log can fill up too, so it has the same metrics.
+// A directory that holds only the metadata log can fill up too, so it has the same metrics as a log directory.
 func TestMetadataDirectoryHasMetrics(t *testing.T) {
 	withBroker(t, []string{"log.dirs=/a", "metadata.log.dir=/m"}, func(w *fixture) {
 		_, page := httpGet(t, w.b, "/metrics")

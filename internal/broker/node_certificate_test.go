@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// On a listener that nodes share with clients, a local client with a valid certificate is not a node. One with this
-// node's own principal is.
+// On a listener shared by nodes and clients, a valid certificate does not make a local client a node. A certificate
+// with this node's own principal does.
 func TestCertificateIdentifiesNodes(t *testing.T) {
 	for _, authorizer := range [][]string{nil, {"authorizer.class.name=" + config.StandardAuthorizer, "allow.everyone.if.no.acl.found=true"}} {
 		trusted := ""

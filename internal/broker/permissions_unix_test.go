@@ -15,7 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// The metadata log holds SCRAM credentials and passwords. The second start finds the modes of an earlier release.
+// The metadata log holds SCRAM credentials and passwords, so it must not be world-readable. The second startup
+// begins with the file modes that an earlier release used.
 func TestMetadataLogIsNotWorldReadable(t *testing.T) {
 	dir := t.TempDir()
 	cfg, _, err := config.Load(config.Sources{Listen: "127.0.0.1:0", Flags: map[string]string{"log.dirs": dir, "http.listen": ""}})

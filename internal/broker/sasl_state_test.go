@@ -8,7 +8,7 @@ import (
 )
 
 // Kafka 4.4.0 responds to one ApiVersions request before the SASL handshake, to none during authentication, and to
-// any number after it.
+// any number after authentication.
 func TestApiVersionsDuringSASL(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,SASL_PLAINTEXT://127.0.0.1:9093", "sasl.enabled.mechanisms=PLAIN",

@@ -20,7 +20,7 @@ type schemaRegistry struct {
 	registry *registry.Registry
 }
 
-// schemas returns the schema registry. The node must serve clients.
+// schemas returns the schema registry. Call it only once the node serves clients.
 func (b *Broker) schemas() *schemaRegistry {
 	s := &b.schemaRegistry
 	s.once.Do(func() {

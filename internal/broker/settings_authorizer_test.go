@@ -45,7 +45,7 @@ func TestAuthorizerSettings(t *testing.T) {
 	}
 }
 
-// With an authorizer, no listener makes an unauthenticated client a node.
+// With an authorizer, an unauthenticated client is not treated as a node on any listener.
 func TestUnauthenticatedClientIsNotANode(t *testing.T) {
 	options := []string{
 		"listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093", "controller.listener.names=CONTROLLER",

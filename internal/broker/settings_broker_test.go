@@ -13,8 +13,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// checkBrokerSetting checks that f returns unset without a key=value broker setting and set with it, both as a
-// static setting and, if Kafka allows that, as a dynamic one.
+// checkBrokerSetting checks the effect of option, a key=value broker setting. f must return the value unset without
+// the option, and the value set with it. The option is tested as a static setting and, if Kafka allows that, as a
+// dynamic one.
 func checkBrokerSetting[T comparable](t *testing.T, option string, unset, set T, f func(w *fixture) T, with ...string) {
 	t.Helper()
 	name, _, _ := strings.Cut(option, "=")
@@ -74,8 +75,8 @@ func TestRequestSettings(t *testing.T) {
 	})
 	checkBrokerSetting(t, "queued.max.request.bytes=1000000", true, false, func(w *fixture) bool {
 		w.createTopic("t")
-		for range 2 { // One request may exceed the limit, because otherwise all could wait for each other.
-			w.dial().sendPartialFrame(600_000, 500_000) // The rest is never sent.
+		for range 2 { // One request may exceed the limit, because otherwise all requests could wait for each other.
+			w.dial().sendPartialFrame(600_000, 500_000) // The rest of the frame is never sent.
 		}
 		b := w.batch(record.BuilderOptions{}, strings.Repeat("x", 600_000))
 		responded := make(chan bool)
@@ -169,7 +170,7 @@ func TestCheckpointSettings(t *testing.T) {
 	}, "log.retention.check.interval.ms=70000")
 }
 
-// A dynamic change of a setting that is read at startup applies at the next startup.
+// If a setting is read only at startup, a dynamic change to it applies at the next startup.
 func TestRecoverySettings(t *testing.T) {
 	checkBrokerSetting(t, "num.recovery.threads.per.data.dir=4", 2, 4, func(w *fixture) int64 {
 		w.createPartitionedTopic("t", 8)

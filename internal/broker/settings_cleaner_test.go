@@ -31,7 +31,7 @@ func TestCleanerMemorySettings(t *testing.T) {
 		compacted(w)
 		return int(w.b.replicas.Load().CleanerStats().Passes.Load())
 	}
-	const tiny, low = "log.cleaner.dedupe.buffer.size=1100000", "log.cleaner.io.buffer.load.factor=0.03" // Together 1375 keys.
+	const tiny, low = "log.cleaner.dedupe.buffer.size=1100000", "log.cleaner.io.buffer.load.factor=0.03" // These two settings give room for 1375 keys.
 	checkBrokerSetting(t, tiny, 1, 2, passes, low)
 	checkBrokerSetting(t, low, 1, 2, passes, tiny)
 	checkBrokerSetting(t, "log.cleaner.io.buffer.size=4096", true, false, func(w *fixture) bool {

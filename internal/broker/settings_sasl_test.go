@@ -81,7 +81,7 @@ func TestSASLSettings(t *testing.T) {
 		f(users(), sasl.Plain("klamm", "x"), "Invalid username or password")
 		f(scram(), sasl.Plain("olga", `ca"stle`), "UNSUPPORTED_SASL_MECHANISM")
 
-		// Before authentication, any request that it does not need closes the connection.
+		// Before authentication, any request that is not needed to authenticate closes the connection.
 		for _, op := range []wire.Request{
 			wire.NewMetadataRequest(), wire.NewProduceRequest(), wire.NewFetchRequest(), wire.NewCreateTopicsRequest(), wire.NewEnvelopeRequest(),
 			wire.NewAlterUserScramCredentialsRequest(), wire.NewBrokerHeartbeatRequest(), wire.NewVoteRequest(), wire.NewDescribeConfigsRequest(),

@@ -82,7 +82,7 @@ func TestSocketSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		clientEnd := <-conns
-		// The sizes are set after the connection was accepted, and doubled by Linux.
+		// The broker sets the buffer sizes after it accepts the connection, and Linux doubles them.
 		var got int
 		for range 1000 {
 			got = readSocketOption(t, clientEnd.(*net.TCPConn), func(fd int) (int, error) { return unix.GetsockoptInt(fd, unix.SOL_SOCKET, option) })

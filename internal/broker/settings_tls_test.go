@@ -42,7 +42,7 @@ func TestTLSSettings(t *testing.T) {
 		"listeners=CLIENTS://127.0.0.1:9093,PROVEN://127.0.0.1:9094,OLD://127.0.0.1:9095,TEXT://127.0.0.1:9096,PLAINTEXT://127.0.0.1:9092",
 		"listener.security.protocol.map=CLIENTS:SSL,PROVEN:SSL,OLD:SSL,TEXT:SSL,PLAINTEXT:PLAINTEXT",
 		"ssl.keystore.location=" + testCertificates + "server.jks", "ssl.keystore.password=castle1", "ssl.key.password=village2",
-		"ssl.keystore.type=PEM", "listener.name.proven.ssl.truststore.type=JKS", // The types are wrong on purpose: they are detected from the files.
+		"ssl.keystore.type=PEM", "listener.name.proven.ssl.truststore.type=JKS", // The store types are wrong on purpose: the broker detects the type from the file.
 		"listener.name.proven.ssl.client.auth=required",
 		"listener.name.proven.ssl.truststore.location=" + testCertificates + "trust.p12", "listener.name.proven.ssl.truststore.password=castle1",
 		"listener.name.old.ssl.enabled.protocols=TLSv1.2", "listener.name.old.ssl.cipher.suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384",
@@ -139,8 +139,8 @@ func TestDynamicKeystoreSettings(t *testing.T) {
 	f(other, "", "olga", "ssl.allow.dn.changes=true", "ssl.allow.san.changes=true")
 }
 
-// If the truststore is lost, a listener that requires client certificates stays closed instead of opening without
-// them.
+// If the truststore is lost, a listener that requires client certificates stays closed. It does not open with client
+// authentication off.
 func TestLostTruststoreKeepsListenerClosed(t *testing.T) {
 	text, err := os.ReadFile(testCertificates + "client.crt")
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// topicSetting is a key=value topic config, and the broker settings that give its default the same value.
+// topicSetting is a key=value topic config, plus the broker settings that make the same value the default.
 type topicSetting struct {
 	topic          string
 	brokerDefaults []string
@@ -21,9 +21,10 @@ type topicSetting struct {
 	brokerOptions, topicConfigs []string
 }
 
-// checkTopicSetting checks that f returns unset without a setting and set with it, however the topic gets it: as its
-// own config at creation or later, as a static broker default, or as a dynamic default for one or all brokers if
-// Kafka allows that. It also checks that a deleted setting no longer applies.
+// checkTopicSetting checks the effect of a topic setting. f must return the value unset without the setting, and the
+// value set with it. The setting is tested as a topic config given at creation or later, as a static broker default,
+// and, if Kafka allows that, as a dynamic default for one or all brokers. It also checks that a deleted setting no
+// longer applies.
 func checkTopicSetting[T comparable](t *testing.T, s topicSetting, unset, set T, f func(w *fixture) T) {
 	t.Helper()
 	run := func(how string, options, configs []string, change func(w *fixture), want T) {
@@ -73,7 +74,7 @@ const (
 )
 
 func TestRetentionSettings(t *testing.T) {
-	// Virtual time is not free, because the node's periodic tasks run through it. So only the settings whose unit is
+	// Advancing virtual time is slow, because the node's periodic tasks still run. So only the settings whose unit is
 	// hours are tested with hours.
 	often := []string{"log.retention.check.interval.ms=10000"}
 	deletedAfter := func(retention time.Duration) func(w *fixture) string {
@@ -184,7 +185,8 @@ func TestSegmentSettings(t *testing.T) {
 	}
 	checkTopicSetting(t, topicSetting{topic: "segment.ms=60000", brokerDefaults: []string{"log.roll.ms=60000"}}, 1, 2, rolledAfter(time.Minute))
 	checkTopicSetting(t, topicSetting{brokerDefaults: []string{"log.roll.hours=1"}}, 1, 2, rolledAfter(time.Hour))
-	// With jitter, it is practically impossible that all segments reach segment.ms, at which the jitter is capped.
+	// The jitter is capped at segment.ms. With jitter, it is practically impossible that every segment stays open for
+	// the full segment.ms.
 	checkTopicSetting(t, topicSetting{
 		topic: "segment.jitter.ms=3600000", brokerDefaults: []string{"log.roll.jitter.ms=3600000", "log.roll.jitter.hours=1"}, topicConfigs: []string{"segment.ms=6000"},
 	}, true, false, func(w *fixture) bool {
@@ -225,7 +227,7 @@ func TestFlushSettings(t *testing.T) {
 		return func(w *fixture) bool {
 			time.Sleep(time.Minute)
 			w.produceValues("t", "first")
-			time.Sleep(7 * time.Second) // Wait until its recovery point is written, which happens rarely.
+			time.Sleep(7 * time.Second) // Wait until the partition's recovery point is written, which happens rarely.
 			w.resetDiskOps()
 			w.produceValues("t", "a", "b", "c")
 			time.Sleep(d)

@@ -29,7 +29,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Start starts a node. It serves when Start returns, until Stop.
+// Start starts a node. The node is serving when Start returns, and serves until Stop is called.
 func Start(o Options) (*Broker, error) {
 	if o.Listen == nil {
 		o.Listen = net.Listen
@@ -190,7 +190,8 @@ func (b *Broker) openQuorum() error {
 	return controller.CheckLevel(q.Image())
 }
 
-// isConfiguredQuorumSize reports whether Kafka's settings list this many voters, including this node.
+// isConfiguredQuorumSize reports whether the Kafka quorum settings list the given number of voters, including this
+// node.
 func (b *Broker) isConfiguredQuorumSize(voters int) bool {
 	c := &b.config.Cluster
 	return voters == len(c.QuorumAddresses) && (voters == c.BootstrapExpect || b.listeners.listedAddress != "")
@@ -292,7 +293,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	b.running.Go(func() { b.api.PrefetchIssuerKeys(ctx) })
 	b.enableGateway(ctx)
 	close(b.serving)
-	if l := b.limits.Load(); l != nil { // The listeners already accept other nodes, with the limits of an older image.
+	if l := b.limits.Load(); l != nil { // The listeners already accept connections from other nodes, using the limits of an older image.
 		l.apply(image)
 		b.listeners.reconfigure(b.configFor(image))
 		return

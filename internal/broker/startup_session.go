@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A node in a multi-node cluster must serve other nodes before it can serve clients. They need its vote to elect a
-// controller, and it needs the controller to learn its partitions.
+// A node in a multi-node cluster must serve other nodes before it can serve clients. The other nodes need its vote
+// to elect a controller, and it needs the controller to learn which partitions it hosts.
 
 // startupWaitTimeout is how long a client waits during startup before it is disconnected and has to retry.
 const startupWaitTimeout = 10 * time.Second
@@ -76,7 +76,7 @@ func (e *startupSession) Handle(frame []byte, a *listener.Response) {
 		case <-e.ctx.Done():
 			a.Hangup()
 			return
-		case <-time.After(startupWaitTimeout): // Only a read would detect a disconnected client.
+		case <-time.After(startupWaitTimeout): // The wait needs a timeout, because only a read would detect that the client has disconnected.
 			a.Hangup()
 			return
 		}

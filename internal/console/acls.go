@@ -35,7 +35,7 @@ func describeBinding(b acl.Binding) string {
 		phrase.If(b.Pattern == acl.Prefixed, "names that start with "), b.Name, b.Host)
 }
 
-// aclChoices are the options of the forms.
+// aclChoices supplies the options for the ACL forms.
 type aclChoices struct{}
 
 func (aclChoices) Types() []acl.ResourceType {

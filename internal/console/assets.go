@@ -53,7 +53,7 @@ func (a *assets) serveStatic(w http.ResponseWriter, q *http.Request) {
 		return
 	}
 	setSecurityHeaders(w)
-	if "/console/static/"+q.PathValue("version") == a.staticPath() { // During a rolling upgrade, the page may be another node's.
+	if "/console/static/"+q.PathValue("version") == a.staticPath() { // During a rolling upgrade, the page may have come from another node with different static files.
 		w.Header().Set("Cache-Control", "max-age=31536000, immutable")
 	}
 	http.ServeFileFS(w, q, files, path)

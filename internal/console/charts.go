@@ -24,8 +24,8 @@ type Traffic struct {
 	ProducedBytes uint64 `json:"producedBytes"`
 	FetchedBytes  uint64 `json:"fetchedBytes"`
 	Records       uint64 `json:"records"`
-	// LatencyCounts are the numbers of Produce requests that took at most each of LatencyBounds, in seconds. One more
-	// count is that of all requests.
+	// LatencyCounts[i] is the number of Produce requests that took at most LatencyBounds[i] seconds. An extra last
+	// element counts all requests.
 	LatencyBounds []float64 `json:"latencyBounds"`
 	LatencyCounts []uint64  `json:"latencyCounts"`
 }
@@ -44,7 +44,8 @@ func (t *Traffic) SetProduceLatency(c histogram.Counts) {
 // nothing and costs nothing while no page is open.
 type sample struct {
 	Time int64 `json:"time"` // In Unix milliseconds.
-	// Scope changes with the set of nodes or partitions that were added up. No rate is computed across a change.
+	// Scope identifies the set of nodes or partitions that Values sums over. The browser computes no rate between
+	// samples with different scopes.
 	Scope         string           `json:"scope"`
 	Values        map[string]int64 `json:"values"`
 	LatencyBounds []float64        `json:"latencyBounds,omitempty"`
@@ -64,7 +65,7 @@ func (r *request) requireTraffic() error {
 	return r.requireOnCluster(acl.Describe)
 }
 
-// sampleNodeTraffic sends the counters of the node in the query, or of this one.
+// sampleNodeTraffic sends the counters of the node named in the query string, or of this node by default.
 func (r *request) sampleNodeTraffic() error {
 	node, err := r.number("node", int64(r.opts.Node), math.MaxInt32)
 	if err = cmp.Or(r.requireTraffic(), err); err != nil {
@@ -122,7 +123,8 @@ func fetchTraffic(ctx context.Context, client *http.Client, id model.NodeID) (t 
 	return t, err
 }
 
-// sampleEndOffsets sends the sum of all end offsets, whose rate is the only measure of traffic in Kafka's protocol.
+// sampleEndOffsets sends the sum of all log end offsets. Its rate of change is the only measure of traffic that the
+// Kafka protocol offers.
 func (r *request) sampleEndOffsets() error {
 	topics, err := r.allTopics()
 	if err != nil {

@@ -1,6 +1,7 @@
-// Package console is the web console: pages rendered on the server, with htmx for partial updates and uPlot for charts.
-// It reaches the cluster only through the caller's Kafka client, so it works with any Kafka cluster and needs no
-// authorization of its own, except for what [Options] supplies and for the progress of its background jobs.
+// Package console is the web console: pages rendered on the server, with htmx for partial updates and uPlot for
+// charts. It reaches the cluster only through the caller's Kafka client, so it works with any Kafka cluster and the
+// brokers authorize each action. The console itself authorizes access only to the data that [Options] supplies and
+// to the progress of its background jobs.
 package console
 
 import (
@@ -19,12 +20,12 @@ import (
 type Options struct {
 	// ReadOnly rejects all changes, and hides their controls.
 	ReadOnly bool
-	// Registry returns a client of the schema registry for one request. It is nil without one.
+	// Registry returns a schema registry client for one request. It is nil if there is no schema registry.
 	Registry func(*gateway.Caller) *serde.Registry
 	// Traffic returns the counters of Node, which hosts the console. It is nil outside a broker.
 	Traffic func() Traffic
 	Node    model.NodeID
-	// Dafka describes the bridge of Node. It is nil without one.
+	// Dafka describes the Dafka bridge of Node. It is nil if there is no bridge.
 	Dafka func() Dafka
 }
 
@@ -42,7 +43,7 @@ type Console struct {
 	assets  *assets
 	jobs    jobRunner
 	plans   planStore
-	// stopping ends the running requests.
+	// stopping is canceled by Stop, which ends the running requests.
 	stopping context.Context
 	stop     context.CancelFunc
 }
@@ -70,8 +71,8 @@ func (c *Console) Stop(context.Context) {
 	c.jobs.cancel()
 }
 
-// routes returns the routes that need authentication. GET never changes anything, and POST always may. The names of groups
-// and subjects are query parameters, because they can be any text, such as "..".
+// routes returns the routes that need authentication. A GET route never changes anything, and any POST route may.
+// Group and subject names are passed as query parameters, because they can be any text, such as "..".
 func routes() map[string]func(*request) error {
 	return map[string]func(*request) error{
 		"GET /console":              (*request).showOverview,

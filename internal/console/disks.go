@@ -36,7 +36,7 @@ func (d disk) UsedPercent() int64 {
 // given partitions, which keeps a page fast in a large cluster. It returns nothing if the caller lacks the permission.
 func (r *request) disks(partitions []model.Partition) map[model.NodeID][]disk {
 	q := wire.NewDescribeLogDirsRequest()
-	q.Topics = []wire.DescribeLogDirsRequestDescribableLogDirTopic{} // Nil would select all.
+	q.Topics = []wire.DescribeLogDirsRequestDescribableLogDirTopic{} // A nil list would select all partitions.
 	for topic, indexes := range lookup.IndexesByTopic(partitions) {
 		t := wire.Extend(&q.Topics)
 		t.Topic, t.Partitions = topic, indexes

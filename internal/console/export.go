@@ -52,16 +52,16 @@ func (r *request) exportRecords() error {
 		return write(exportOf(q.decoder, x))
 	})
 	if err == nil {
-		_, _ = download.Write(nil) // An empty export is a file too.
+		_, _ = download.Write(nil) // Send the headers even if no record matched, so that the browser saves an empty file.
 		err = out.Flush()
 	}
 	if err != nil && download.started {
-		panic(http.ErrAbortHandler) // Only a broken connection tells the browser that the file is incomplete.
+		panic(http.ErrAbortHandler) // Abort the connection, which is the only way to tell the browser that the file is incomplete.
 	}
 	return err
 }
 
-// download sends its headers with the first write, so that an earlier error can still be a page.
+// download delays its HTTP headers until the first write, so that an earlier error can still be shown as a page.
 type download struct {
 	*request
 	name, contentType string
@@ -75,7 +75,7 @@ func (d *download) Write(p []byte) (int, error) {
 	}
 	connection := http.NewResponseController(d.w)
 	_ = connection.SetWriteDeadline(time.Now().Add(exportWriteTimeout))
-	defer connection.SetWriteDeadline(time.Time{}) // A search may take long to find the next match.
+	defer connection.SetWriteDeadline(time.Time{}) // Clear the deadline afterwards, because a search may take long to find the next match.
 	return d.w.Write(p)
 }
 
@@ -115,8 +115,8 @@ func jsonLineWriter(out io.Writer) func(exportedRecord) error {
 	return func(e exportedRecord) error { return encoder.Encode(e) }
 }
 
-// csvWriter quotes every text, which encoding/csv cannot. A spreadsheet that splits at semicolons or tabs would otherwise
-// start a new cell, and so a formula, in the middle of a value.
+// csvWriter quotes every text field, which encoding/csv cannot do. Without quotes, a spreadsheet that splits at
+// semicolons or tabs could start a new cell in the middle of a value, and evaluate that cell as a formula.
 func csvWriter(out *bufio.Writer) func(exportedRecord) error {
 	out.WriteString("partition,offset,timestamp,key,keyEncoding,value,valueEncoding,headers\r\n")
 	return func(e exportedRecord) error {

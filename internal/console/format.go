@@ -16,7 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// unknown stands for a figure that could not be determined, which is negative in Go.
+// unknown is shown for a number that could not be determined. The Go code represents such a number as a negative
+// value.
 const unknown = "–"
 
 func templateFuncs() template.FuncMap {
@@ -125,8 +126,8 @@ func topicURL(topic string, below ...any) string {
 
 func groupURL(group string) string { return withQuery("/console/group", "id", group) }
 
-// postAttributes makes a form post to one of the console's URLs. With JavaScript, a question or error opens in the dialog,
-// so that the form keeps its input.
+// postAttributes returns the HTML attributes that make a form post to a console URL. With JavaScript, a confirmation
+// or error opens in the dialog, so that the form keeps its input.
 func postAttributes(target string) template.HTMLAttr {
 	return template.HTMLAttr(fmt.Sprintf(`method="post" action="%s" hx-post="%[1]s" hx-target="#dialog"`, template.HTMLEscapeString(target)))
 }

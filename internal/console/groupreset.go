@@ -24,10 +24,11 @@ type resetPage struct {
 
 type resetPreview struct {
 	Rows listing[resetRow]
-	// Replayed and Skipped count the offsets that the group will consume again, or never.
+	// Replayed counts the offsets that the group will consume again, and Skipped counts the offsets that it will never
+	// consume.
 	Replayed, Skipped int64
-	// Offsets has a line TOPIC PARTITION OFFSET for each row. The form posts it, so that what is committed is what was
-	// shown, although "latest" or "-1h" has moved since.
+	// Offsets has a line TOPIC PARTITION OFFSET for each row. The form posts these lines, so that the previewed offsets
+	// are committed even if "latest" or "-1h" has moved since.
 	Offsets string
 }
 

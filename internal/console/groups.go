@@ -15,7 +15,7 @@ import (
 
 type groupRow struct {
 	admin.ListedGroup
-	// Topics and Partitions are those with a committed offset. Lag is -1 if it is unknown.
+	// Topics and Partitions cover only the partitions with a committed offset. Lag is -1 if it is unknown.
 	Topics     []string
 	Partitions int
 	Lag        int64
@@ -34,7 +34,7 @@ func (r *request) groupRows() ([]*groupRow, error) {
 	return rows, nil
 }
 
-// addLag fills in the lag of groups in one topic, or in all if that is "".
+// addLag fills in each group's lag in topic, or in all topics if topic is "".
 func (r *request) addLag(rows []*groupRow, topic string) {
 	var listed []admin.ListedGroup
 	for _, g := range rows {
@@ -97,7 +97,8 @@ type offsetRow struct {
 	Owner          string
 }
 
-// groupOffsets returns a group's positions in the partitions that it has committed or that are given.
+// groupOffsets returns a group's positions in the assigned partitions and in all partitions for which it has
+// committed an offset.
 func (r *request) groupOffsets(group string, assigned ...model.Partition) ([]offsetRow, error) {
 	commits, err := r.reader().Committed(r.ctx, group, false)
 	if err != nil {

@@ -73,9 +73,10 @@ func (j *jobRunner) cancel() {
 }
 
 const (
-	// maxPlans allows for a few operators at once. A plan of a large cluster takes megabytes.
+	// maxPlans is the number of stored plans, enough for a few operators at once. A plan for a large cluster takes
+	// megabytes.
 	maxPlans = 4
-	// planLifetime is how long the cluster can be assumed to be as the plan saw it.
+	// planLifetime is how long a plan is assumed to match the state of the cluster.
 	planLifetime = 10 * time.Minute
 )
 
@@ -112,7 +113,7 @@ func (s *planStore) get(id string) *reassign.RebalancePlan {
 	return nil
 }
 
-// clear forgets all plans, which a job is about to outdate.
+// clear drops all plans. It is called when a job is about to make them outdated.
 func (s *planStore) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,13 +9,14 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// pageSize bounds what a page renders and what it asks the cluster for.
+// pageSize is the number of rows per page. It bounds both the rendering and the requests to the cluster.
 const pageSize = 50
 
 // listing is one page of a table.
 type listing[T any] struct {
 	Rows []T
-	// First and Last are the positions of the rows among Total, counted from 1.
+	// First and Last are the 1-based positions of this page's first and last row. Total is the number of rows on all
+	// pages.
 	First, Last, Total int
 	// Previous and Next are page numbers, or 0.
 	Previous, Next int

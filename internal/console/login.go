@@ -53,7 +53,8 @@ func (c *Console) logout(w http.ResponseWriter, q *http.Request) {
 	redirect(w, q, "/console/login")
 }
 
-// loginURL returns the login page, which afterwards leads to the page that the user was on or has asked for.
+// loginURL returns the URL of the login page. After login, that page redirects to the page that the user was on or
+// had requested.
 func loginURL(q *http.Request) string {
 	next := q.URL.RequestURI()
 	if isPartial(q) || q.Method != http.MethodGet {

@@ -70,7 +70,7 @@ func (r *request) clusterStatus() (*clusterStatus, error) {
 type overviewPage struct {
 	*clusterStatus
 	Sentence, Tone string
-	// HasTraffic selects the charts of the brokers' counters over the one that end offsets give.
+	// HasTraffic selects the charts based on the brokers' counters instead of the chart based on log end offsets.
 	HasTraffic bool
 }
 

@@ -17,7 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
-// maxFailedSchemas stops the lookups in a topic whose values merely start with a zero byte, as numbers do.
+// maxFailedSchemas is the number of failed schema lookups after which a decoder stops trying. Values may start with
+// a zero byte without having a schema, as binary numbers do.
 const maxFailedSchemas = 16
 
 // decoder decodes the keys and values of one request by their schemas.
@@ -37,9 +38,9 @@ func (r *request) newDecoder() *decoder {
 
 // payload is a key, a value or the value of a header.
 type payload struct {
-	// bytes are JSON if isDecoded is set, and otherwise as stored.
+	// bytes holds JSON if isDecoded is set, and otherwise the stored bytes.
 	bytes     []byte
-	size      int // As stored.
+	size      int // The size of the stored bytes.
 	isDecoded bool
 	// err is why a payload that seems to have a schema was not decoded.
 	err error
@@ -90,7 +91,7 @@ func (p payload) isText() bool {
 	return utf8.Valid(p.bytes) && !bytes.ContainsFunc(p.bytes, func(c rune) bool { return unicode.IsControl(c) && !unicode.IsSpace(c) })
 }
 
-// text returns at most limit bytes as text, or fewer in hexadecimal.
+// text formats at most limit bytes as text. Binary data is shown in hexadecimal, so fewer bytes fit.
 func (p payload) text(limit int) payloadText {
 	t := payloadText{Kind: "text", Size: p.size, Err: p.err}
 	start := payload{bytes: clip(p.bytes, limit)}

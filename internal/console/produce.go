@@ -53,7 +53,7 @@ func (r *request) showProduce() error {
 	return r.showForm("produce", t.Name+": produce", topicPage[produceTab]{t, tab})
 }
 
-// fieldOf picks a format in which the form returns the same payload.
+// fieldOf returns p as a form field, in a format that yields the same payload when the form is submitted.
 func fieldOf(p payload) payloadField {
 	switch {
 	case p.bytes == nil:
@@ -146,7 +146,7 @@ func (r *request) resendRecord() error {
 
 // send produces a record, and redirects to it.
 func (r *request) send(x cluster.Record) error {
-	topics, err := r.reader().Topics(r.ctx, x.Topic) // The producer would wait for a missing topic.
+	topics, err := r.reader().Topics(r.ctx, x.Topic) // Check that the topic exists, because the producer would wait for a missing topic.
 	if err != nil {
 		return err
 	}

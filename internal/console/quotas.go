@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
-// quotaEntityTypes are also the names of the form's fields.
+// quotaEntityTypes are the quota entity types, which are also the names of the form's fields.
 var quotaEntityTypes = []string{"user", "client-id", "ip"}
 
 var quotaKeys = []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}

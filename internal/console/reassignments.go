@@ -21,7 +21,7 @@ import (
 
 const (
 	reassignmentsURL = "/console/cluster/reassignments"
-	// trafficWindow is the default of barnabas cluster rebalance.
+	// trafficWindow is the same as the default in the barnabas cluster rebalance command.
 	trafficWindow = 15 * time.Minute
 )
 
@@ -114,7 +114,7 @@ func (r *request) startRebalance() error {
 	if stored == nil {
 		return gateway.Errorf(409, "the plan has expired: reload the page for a new one")
 	}
-	plan := *stored // Rebalance writes to it, while a page may still show the original.
+	plan := *stored // Copy the plan, because Rebalance modifies it while a page may still show the original.
 	question := confirmation{Title: "Rebalance the cluster", Button: "Start rebalance", Effects: []string{fmt.Sprintf(
 		"This creates %s with %s, and changes the leader of %s.",
 		phrase.Count(plan.NewReplicas, "replica"), formatBytes(plan.Bytes), phrase.Count(plan.NewLeaders, "partition"))}}
@@ -130,10 +130,11 @@ type drainPage struct {
 	Problem error
 }
 
-// dropReplicasOption is how to drain a node whose replicas have no other place. The console does not offer that.
+// dropReplicasOption is the command that drains a node whose replicas cannot be placed elsewhere. The console does
+// not offer this option.
 const dropReplicasOption = "barnabas cluster drain --fewer-copies"
 
-// existingNode returns the broker that the path names, if the caller has a permission on the cluster.
+// existingNode returns the broker that the URL path names, if the caller may perform operation o on the cluster.
 func (r *request) existingNode(o acl.Operation) (model.NodeID, error) {
 	id, err := r.nodeID()
 	if err = cmp.Or(err, r.requireOnCluster(o)); err != nil {
@@ -193,7 +194,8 @@ func (r *request) endDrain() error {
 	return r.done("/console/cluster", "saved")
 }
 
-// startJob asks, and then runs an operation in the background as the caller. The question's title names the job.
+// startJob asks the user for confirmation, and then calls run in the background with the caller's permissions. The
+// title of question becomes the name of the job.
 func (r *request) startJob(question confirmation, run func(context.Context, *admin.Client, reassign.Options) error) error {
 	throttle, err := units.ParseBytes(cmp.Or(r.field("throttle"), "0"))
 	if err != nil || throttle < 0 || throttle > math.MaxInt64/2 || r.field("throttle") != "" && throttle < 1 {

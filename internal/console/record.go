@@ -102,7 +102,7 @@ func (r *request) downloadRecord() error {
 		content = x.Key
 	}
 	r.startDownload("application/octet-stream", fmt.Sprintf("%s-%d-%d.%s.bin", x.Topic, x.Partition, x.Offset, part))
-	_, _ = r.w.Write(content) // It fails only if the browser has left.
+	_, _ = r.w.Write(content) // The write fails only if the browser has disconnected.
 	return nil
 }
 

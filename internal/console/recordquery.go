@@ -24,7 +24,7 @@ type recordQuery struct {
 	// from is newest, oldest, offset, time or live.
 	from    string
 	decoder *decoder
-	// match is nil without a search text.
+	// match is nil if there is no search text.
 	match func(*cluster.Record) bool
 }
 
@@ -66,7 +66,7 @@ func (r *request) endOffsets(q *recordQuery) map[model.Partition]model.Offset {
 	return r.offsetsFor(admin.OffsetQuery{Timestamp: admin.LatestTimestamp, ReadCommitted: q.Isolation == consume.ReadCommitted}, q.partitions)
 }
 
-// ranges returns what a query selects of each partition that is online.
+// ranges returns the offset range that q selects in each online partition.
 func (r *request) ranges(q *recordQuery) (ranges []browse.Range, err error) {
 	timestamp, offset := int64(admin.EarliestTimestamp), int64(0)
 	switch q.from {

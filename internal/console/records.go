@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// firstPageBudget shows the page quickly. The browser continues a longer search in steps of searchBudget, so a
-	// search stops when the browser leaves.
+	// firstPageBudget limits the first step of a search, so that the page appears quickly. The browser requests the rest
+	// in steps of searchBudget, so a search stops when the user leaves the page.
 	firstPageBudget = 100 * time.Millisecond
 	searchBudget    = time.Second
 	// previewBytes is how much of a key or value a row shows.
@@ -35,7 +35,7 @@ type recordsTab struct {
 	Position string
 	// Wanted is how many matches the page still lacks. If it is not 0, the browser continues at once.
 	Wanted int
-	// Scanned counts the records that all steps of a search have examined, and Left the offsets that remain.
+	// Scanned counts the records examined in all steps of a search so far. Left counts the offsets that remain.
 	Scanned, Left int64
 	// Skipped counts the offsets that the live tail has passed over to keep up.
 	Skipped int64
@@ -85,8 +85,8 @@ func (r *request) showRecordPage(block string, budget time.Duration) error {
 	return r.showBlock("records", block, q.Topic, topicPage[recordsTab]{q.topic, tab})
 }
 
-// showNewRecords is one step of the live tail, which the browser polls. Unlike a stream, each step is authenticated
-// anew, and holds neither memory nor one of the browser's six connections in between.
+// showNewRecords serves one poll of the live tail. Unlike a stream, polling authenticates every request, and between
+// requests it holds neither memory nor one of the browser's six connections.
 func (r *request) showNewRecords() error {
 	q, err := r.recordQuery()
 	if err != nil {

@@ -28,7 +28,7 @@ type view struct {
 	Title string
 	// Data is specific to the template.
 	Data any
-	// URL is that of the page, and Query its parameters.
+	// URL is the page's URL, and Query holds its query parameters.
 	URL   *url.URL
 	Query url.Values
 	// Static is the path of the static files.
@@ -75,11 +75,12 @@ func (c *Console) render(w http.ResponseWriter, status int, name, block string, 
 	setSecurityHeaders(w)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = out.WriteTo(w) // It fails only if the browser has left.
+	_, _ = out.WriteTo(w) // The write fails only if the browser has disconnected.
 	return nil
 }
 
-// blockFor selects the whole page, except for the reply to a form that htmx has posted, which goes into a dialog.
+// blockFor returns the template block to render. That is the whole page, except that the response to a form posted
+// by htmx goes into a dialog.
 func blockFor(q *http.Request) string {
 	if isPartial(q) && q.Method == http.MethodPost {
 		return "content"
@@ -92,7 +93,7 @@ func (r *request) show(name, title string, data any) error {
 	return r.showBlock(name, blockFor(r.http), title, data)
 }
 
-// showForm sends a page whose only purpose is a change.
+// showForm sends a page that only has a form for making a change. It fails if the console is read-only.
 func (r *request) showForm(name, title string, data any) error {
 	if r.opts.ReadOnly {
 		return errReadOnly

@@ -28,9 +28,10 @@ type request struct {
 	w      http.ResponseWriter
 	http   *http.Request
 	caller *gateway.Caller
-	// ctx has the request timeout. The context of http ends only when the browser leaves or the console stops.
+	// ctx expires after requestTimeout. In contrast, r.http.Context() has no timeout: it ends only when the browser
+	// disconnects or the console stops.
 	ctx context.Context
-	// form holds the query parameters and the posted fields, and posted only the latter.
+	// form holds the query parameters and the posted fields. posted holds only the posted fields.
 	form, posted url.Values
 	// warnings say what is missing from a page, and why.
 	warnings []string
@@ -163,7 +164,8 @@ func (r *request) done(to, key string) error {
 	return nil
 }
 
-// doneMessages are fixed, so that a link cannot make the console say something else.
+// doneMessages are the success messages by key. A URL carries only the key, so a crafted link cannot make the
+// console show arbitrary text.
 var doneMessages = map[string]string{
 	"created": "Created.", "deleted": "Deleted.", "saved": "Saved.", "sent": "The record was sent.", "reset": "The offsets were reset.",
 	"aborted": "The transaction was aborted.", "started": "Started.", "canceled": "The reassignments were canceled.",

@@ -30,7 +30,7 @@ type topicSummary struct {
 func summarize(t cluster.Topic) *topicSummary {
 	s := &topicSummary{Topic: t, Records: -1, Bytes: -1}
 	for _, p := range t.Partitions {
-		if s.ReplicationFactor == 0 || len(p.Replicas) < s.ReplicationFactor { // A reassignment adds replicas for a while.
+		if s.ReplicationFactor == 0 || len(p.Replicas) < s.ReplicationFactor { // Use the smallest replica count, because a reassignment adds replicas temporarily.
 			s.ReplicationFactor = len(p.Replicas)
 		}
 		if p.Leader < 0 {
@@ -65,7 +65,8 @@ func (r *request) topic() (*topicSummary, error) {
 	return summarize(topics[0]), nil
 }
 
-// offsets returns the offsets of those partitions that have a leader, and notes the others on the page.
+// offsets returns the offsets of the partitions that have a leader, and adds a warning to the page about the other
+// partitions.
 func (r *request) offsets(timestamp int64, partitions []model.Partition) map[model.Partition]model.Offset {
 	return r.offsetsFor(admin.OffsetQuery{Timestamp: timestamp}, partitions)
 }
@@ -148,7 +149,8 @@ func (r *request) addSizes(rows []*topicSummary) {
 	})
 }
 
-// addRecordCounts counts offsets, which include compacted records and transaction markers.
+// addRecordCounts estimates record counts from offsets, so the counts include compacted records and transaction
+// markers.
 func (r *request) addRecordCounts(rows []*topicSummary) {
 	byName, partitions := indexTopics(rows)
 	starts := r.offsets(admin.EarliestTimestamp, partitions)

@@ -24,7 +24,7 @@ type topicPage[T any] struct {
 type partitionRow struct {
 	cluster.Partition
 	Start, End model.Offset
-	Bytes      int64 // Of the largest replica.
+	Bytes      int64 // The size of the largest replica.
 }
 
 func (r *request) showPartitions() error {
@@ -97,7 +97,7 @@ type settingRow struct {
 	IsOwn, IsReadOnly, IsSecret bool
 }
 
-// settings returns a resource's settings, with those first that are set for it.
+// settings returns a resource's settings. Those that are set on the resource itself come first.
 func (r *request) settings(resource dynconfig.Resource) (rows []settingRow, err error) {
 	settings, err := dynconfig.Describe(r.ctx, r.reader(), resource, dynconfig.DescribeOptions{Docs: true})
 	for _, s := range settings {

@@ -54,7 +54,8 @@ type hangingRow struct {
 	admin.ActiveProducer
 }
 
-// showHangingTransactions searches only on request, because that asks for the producers of every partition.
+// showHangingTransactions searches only when the user asks for it, because a search queries the producers of every
+// partition.
 func (r *request) showHangingTransactions() error {
 	page := hangingPage{Idle: cmp.Or(r.field("idle"), defaultHangingIdle), HasSearched: r.form.Has("idle")}
 	if page.HasSearched {

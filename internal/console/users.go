@@ -32,7 +32,8 @@ func (r *request) showUsers() error {
 	return r.show("users", "Users", paginate(r, filter(r, rows, func(u userRow) string { return u.Name })))
 }
 
-// setPassword sets both mechanisms, so that an old password does not stay valid in one of them.
+// setPassword sets the password for both SCRAM mechanisms, so that an old password does not stay valid in one of
+// them.
 func (r *request) setPassword() error {
 	user, password := r.field("user"), r.form.Get("password")
 	if user == "" || password == "" {
@@ -42,7 +43,7 @@ func (r *request) setPassword() error {
 	if err != nil {
 		return err
 	}
-	if exists := users[user] != nil; exists && !r.form.Has("replace") { // A confirmation form would contain the password.
+	if exists := users[user] != nil; exists && !r.form.Has("replace") { // Do not use a confirmation form, because it would contain the password.
 		return gateway.Errorf(409, "the user %q exists: to change its password, select \"Replace the password\"", user)
 	}
 	for _, m := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} {

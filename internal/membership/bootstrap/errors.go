@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// MissingNodesError is an error that lists the nodes whose response or promise is outstanding.
+// MissingNodesError lists the nodes that have not yet responded or promised.
 type MissingNodesError struct {
 	Promised  string // The cluster ID, or "" if there is no promise yet.
 	Addresses []string
@@ -37,7 +37,8 @@ func (e awaitingProposalError) Error() string {
 	return fmt.Sprintf("%s has not yet proposed the new cluster's id and voters", string(e))
 }
 
-// errJoining is the failure of a node that takes no part in bootstrapping.
+// errJoining is the error recorded for a node that is waiting to join a cluster and so takes no part in
+// bootstrapping.
 var errJoining = errors.New("it is waiting to join a cluster: check that it is listed in its own controller.quorum.* settings, and was not formatted with --no-initial-controllers")
 
 // duplicateAddressError reports another node that advertises this node's address.

@@ -14,7 +14,7 @@ type Member struct {
 	Listener  string       `json:"listener"`
 	Address   string       `json:"address"` // HOST:PORT at which other nodes reach it.
 	Node      model.NodeID `json:"node"`
-	Directory string       `json:"directory"` // The directory ID assigned to its disk.
+	Directory string       `json:"directory"` // The directory ID assigned to the member's disk.
 }
 
 // Promise is a node's commitment to bootstrap one specific cluster and no other.
@@ -22,7 +22,8 @@ type Promise struct {
 	Cluster string   `json:"cluster"`
 	Members []Member `json:"members"` // The first member is the proposer.
 	Self    int      `json:"me"`      // Index of the member that made this promise.
-	// Formatted means that Cluster was chosen when the disks were formatted, so other promises may have the same.
+	// Formatted means that Cluster was chosen when the disks were formatted, so other proposals may have the same
+	// cluster ID.
 	Formatted bool `json:"formatted,omitempty"`
 }
 
@@ -39,13 +40,13 @@ type Status struct {
 	Address     string       `json:"address"`
 	Node        model.NodeID `json:"node"`              // model.NoNode if any ID is acceptable.
 	Size        int          `json:"founders"`          // Expected number of initial nodes.
-	Promise     *Promise     `json:"promise,omitempty"` // The promise on its disk.
+	Promise     *Promise     `json:"promise,omitempty"` // The promise stored on the node's disk.
 	Cluster     string       `json:"cluster,omitempty"` // Set if the node belongs to a cluster.
-	Known       []string     `json:"known,omitempty"`   // Addresses of other nodes that respond to it.
+	Known       []string     `json:"known,omitempty"`   // Addresses of the other nodes that respond to this node.
 	// Formatted is the cluster ID with which the node's disk was formatted, if any.
 	Formatted string `json:"formatted,omitempty"`
-	// Joining means that the node is neither a candidate nor evidence that a cluster exists. A formatted broker that
-	// is waiting for its controllers is such a node, although it has a cluster ID.
+	// Joining means that the node does not take part in bootstrapping, and does not prove that a cluster exists either.
+	// An example is a formatted broker that is waiting for its controllers, even though it has a cluster ID.
 	Joining bool `json:"joining,omitempty"`
 	// NowMillis is the clock of a node that belongs to a cluster, in Unix milliseconds, or 0 if not reported.
 	NowMillis int64 `json:"now,omitempty"`
@@ -57,7 +58,7 @@ const maxPeers = 100
 // peer is what is known of the node at an address.
 type peer struct {
 	Status
-	fresh     bool  // Status is from the most recent request.
+	fresh     bool  // Whether Status is the response to the most recent request.
 	lastErr   error // Error of the last failed request.
 	firstSeen int   // Value of clock when this incarnation was first seen.
 }
@@ -140,8 +141,8 @@ func (m *Machine) NextRequest() (request int) {
 	return m.clock
 }
 
-// HandleResponse records a response from address. The status is accepted only if it came from the node's advertised address,
-// where the node must be reachable later.
+// HandleResponse records a response from address. The status is accepted only if address is the responding node's
+// advertised address, because the node must be reachable there later.
 func (m *Machine) HandleResponse(request int, address string, s Status) {
 	m.clearDuplicate(address)
 	switch {
@@ -186,7 +187,7 @@ func (m *Machine) Promised(p *Promise) { m.self.Promise = p }
 
 // Outcome is what a node does next.
 type Outcome struct {
-	Promise    *Promise // Write it to disk, then call Promised.
+	Promise    *Promise // The caller writes this promise to disk, then calls Promised.
 	Bootstrap  bool     // Bootstrap the promised cluster.
 	Join       string   // Join the existing cluster of the node at this address.
 	WaitingFor error    // What the node is waiting for.
@@ -232,21 +233,21 @@ func (m *Machine) checkPromises(p *Promise) Outcome {
 	}
 	for _, o := range m.responding() {
 		if o.Cluster == p.Cluster {
-			return Outcome{Join: o.Address} // It may have come from another proposal.
+			return Outcome{Join: o.Address} // A cluster with this ID exists, but a different bootstrap proposal may have created it.
 		}
 	}
 	return Outcome{WaitingFor: &MissingNodesError{Promised: p.Cluster, Addresses: missing}}
 }
 
-// isProvenBy reports whether a node proves that all members have promised, by belonging to the cluster. A formatted
-// cluster ID does not identify the proposal, so the node must then be one of its members. A node that belongs to a
-// cluster reports its directory ID as its incarnation.
+// isProvenBy reports whether o belongs to the promised cluster, which proves that all members have promised. If the
+// cluster ID came from formatting, it does not identify the proposal, so o must also be listed in p.Members. The
+// check uses o.Incarnation, because a node that belongs to a cluster reports its directory ID there.
 func (p *Promise) isProvenBy(o *peer) bool {
 	return o.Cluster == p.Cluster && (!p.Formatted || slices.ContainsFunc(p.Members, func(x Member) bool { return x.Directory == o.Incarnation }))
 }
 
-// memberNode returns the node that fills a member's slot in a promise: one that made the same promise or, if the
-// promise was lost, the node at that member's address.
+// memberNode returns the node that represents p.Members[member]. That is the node that made the same promise as that
+// member or, if the promise was lost, the node at the member's address.
 func (m *Machine) memberNode(p *Promise, member int) *peer {
 	for _, o := range m.responding() {
 		if o.Promise != nil && o.Promise.isSameProposal(p) && o.Promise.Self == member {
@@ -260,9 +261,8 @@ func (m *Machine) memberNode(p *Promise, member int) *peer {
 	return o
 }
 
-// adoptPromise returns another node's promise adapted for this node, or nil if it must not be adopted. Only the
-// proposer's promise is accepted, unless the proposer was an earlier incarnation of this node; then any member's
-// is.
+// adoptPromise returns o's promise adapted for this node, or nil if it must not be adopted. Normally o must be the
+// proposer. If the proposer was an earlier incarnation of this node, o may be any member.
 func (m *Machine) adoptPromise(o *peer) *Promise {
 	if o.Promise == nil || m.self.Formatted != "" && m.self.Formatted != o.Promise.Cluster {
 		return nil

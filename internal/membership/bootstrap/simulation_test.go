@@ -35,7 +35,7 @@ type node struct {
 	cluster      string             // The cluster that it bootstrapped or joined.
 	bootstrapped bool
 	machine      *bootstrap.Machine // Nil while it is down, or in a cluster.
-	hasInput     bool               // The machine has received something since its last step.
+	hasInput     bool               // Whether the state machine has received a message since its last step.
 }
 
 // message is a status request or its response.
@@ -237,7 +237,7 @@ func (w *simulation) deliver(l message) {
 	w.send(l)
 }
 
-// check fails if there are two clusters. One that has lost a majority of its disks does not count.
+// check fails if there are two clusters. A cluster that has lost a majority of its disks is ignored.
 func (w *simulation) check() error {
 	clusters := map[string]bool{}
 	for _, n := range w.nodes {

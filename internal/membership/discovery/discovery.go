@@ -123,8 +123,8 @@ func (f *Finder) NamesOf(address string) []string { return f.last.Load().names[a
 // resolved is an IP address with its port, and the host name that it came from, if any.
 type resolved struct{ address, name string }
 
-// resolveAll resolves its inputs concurrently, so that a name whose DNS server is silent does not use up the time of
-// the others. The results keep the order of the inputs.
+// resolveAll resolves its inputs concurrently, so that one unresponsive DNS server does not use up the timeout for
+// the other names. The results keep the order of the inputs.
 func resolveAll[T any](inputs []T, resolve func(T) ([]resolved, error)) ([]resolved, error) {
 	results, errs := make([][]resolved, len(inputs)), make([]error, len(inputs))
 	var resolving sync.WaitGroup
@@ -145,7 +145,7 @@ func (f *Finder) resolveSeed(ctx context.Context, seed string) ([]resolved, erro
 		return f.resolveHost(ctx, host, port)
 	}
 	_, records, err := f.opts.Resolver.LookupSRV(ctx, "", "", name)
-	if err != nil && len(records) == 0 { // Malformed records yield an error beside the valid ones.
+	if err != nil && len(records) == 0 { // If some records are malformed, the resolver returns an error along with the valid records.
 		return nil, lookupError(name, err)
 	}
 	// A target keeps its trailing dot. Without it, the resolver would try the search domains first.

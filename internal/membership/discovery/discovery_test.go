@@ -106,7 +106,7 @@ func TestLookupsAreRateLimited(t *testing.T) {
 	})
 }
 
-// A name whose DNS server never responds hides neither the seeds nor the SRV targets after it.
+// A name whose DNS server never responds does not prevent the seeds and SRV targets listed after it from resolving.
 func TestSilentNameStarvesNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		z := &fakeDNS{

@@ -25,26 +25,27 @@ const (
 	leaveTimeout = 200 * time.Millisecond
 	// maxMembers limits the remembered members. It exceeds the size of any one cluster.
 	maxMembers = 200
-	// rejoinInterval is how often a node contacts configured peers that are not gossip members. search replaces it while
-	// the node knows no members.
+	// rejoinInterval is how often a node contacts configured peers that are not gossip members. searchInterval is used
+	// instead while the node knows no members.
 	rejoinInterval, searchInterval = 5 * time.Second, 300 * time.Millisecond
 )
 
 // Tags are the metadata that a node gossips, at most memberlist.MetaMaxSize bytes.
 type Tags struct {
 	Address string       `json:"a"`           // HOST:PORT at which other nodes reach it.
-	Node    model.NodeID `json:"n"`           // model.NoNode while it has no id.
-	Cluster string       `json:"c,omitempty"` // "" while it belongs to none.
+	Node    model.NodeID `json:"n"`           // model.NoNode until the node has an id.
+	Cluster string       `json:"c,omitempty"` // Empty until the node belongs to a cluster.
 }
 
 // GossipOptions configure gossip.
 type GossipOptions struct {
 	Listen string // HOST:PORT, for both UDP and TCP.
-	// Advertise is the HOST:PORT at which others reach Listen. If it is "", that is Listen or, for a wildcard, an address
-	// from LocalAddress.
+	// Advertise is the HOST:PORT at which other nodes reach Listen. It defaults to Listen or, if Listen is a wildcard
+	// address, to an address from LocalAddress.
 	Advertise    string
 	LocalAddress *LocalAddress
-	// Keys are AES keys of 16, 24 or 32 bytes. The first encrypts, and all decrypt. Nil disables encryption.
+	// Keys are AES keys of 16, 24 or 32 bytes. The first key is used to encrypt, and any of them can decrypt. Nil
+	// disables encryption.
 	Keys  [][]byte
 	Peers *Finder
 	Name  string // Unique to this process, and never reused.
@@ -54,8 +55,8 @@ type GossipOptions struct {
 	Transport memberlist.Transport
 }
 
-// Gossip learns the addresses of all nodes from any one of them, and announces this node's. The addresses are only
-// hints: the node reached there identifies itself.
+// Gossip learns the addresses of all nodes from any one of them, and announces this node's address. The addresses
+// are only hints: a node still has to identify itself when it is contacted.
 type Gossip struct {
 	opts             GossipOptions
 	list             *memberlist.Memberlist
@@ -92,8 +93,8 @@ func NewGossip(o GossipOptions) (*Gossip, error) {
 	return g, nil
 }
 
-// setAddresses sets the IP addresses and ports that memberlist needs. By itself it would treat a host name as all
-// interfaces, and would advertise only a private IPv4 address.
+// setAddresses sets the IP addresses and ports that memberlist needs. Otherwise memberlist would bind to all
+// interfaces when given a host name, and would advertise only a private IPv4 address.
 func (o *GossipOptions) setAddresses(c *memberlist.Config) error {
 	bind, err := net.ResolveTCPAddr("tcp", o.Listen)
 	if err != nil {
@@ -102,7 +103,7 @@ func (o *GossipOptions) setAddresses(c *memberlist.Config) error {
 	advertise := *bind
 	c.BindAddr, c.BindPort = bind.IP.String(), bind.Port
 	if len(bind.IP) == 0 || bind.IP.IsUnspecified() {
-		c.BindAddr = "0.0.0.0" // In Go this includes IPv6.
+		c.BindAddr = "0.0.0.0" // In Go, this wildcard also listens on IPv6.
 		advertise.IP = nil
 	}
 	switch {
@@ -156,7 +157,7 @@ func (g *Gossip) Run(ctx context.Context) {
 			t.Stop()
 		}
 	}
-	_ = g.list.Leave(leaveTimeout) // Nodes that miss this detect the departure themselves.
+	_ = g.list.Leave(leaveTimeout) // Nodes that miss the leave message detect the departure themselves.
 	_ = g.list.Shutdown()
 }
 
@@ -176,8 +177,8 @@ func (g *Gossip) join(ctx context.Context) {
 	}
 }
 
-// Addresses returns the addresses of a cluster's other nodes, or of all nodes if cluster is "". In that case it
-// returns nil if several clusters are visible, because the intended one is unknown.
+// Addresses returns the addresses of the other nodes in a cluster. If cluster is "", it returns the addresses of all
+// nodes, or nil if several clusters are visible, because the intended one is then unknown.
 func (g *Gossip) Addresses(cluster string) (all []string) {
 	var clusters []string
 	for _, t := range *g.members.all.Load() {
@@ -215,15 +216,15 @@ func (g *Gossip) Address(cluster string, id model.NodeID) string {
 type Member struct {
 	GossipAddress string       `json:"gossipAddress"`
 	Address       string       `json:"address"` // The address of the member's inter-broker listener.
-	Node          model.NodeID `json:"node"`    // -1 while it has no id.
-	Cluster       string       `json:"cluster"` // "" while it belongs to none.
+	Node          model.NodeID `json:"node"`    // -1 until the member has an id.
+	Cluster       string       `json:"cluster"` // Empty until the member belongs to a cluster.
 	Self          bool         `json:"self"`
 }
 
 // Members returns the live members, including this node, sorted by gossip address.
 func (g *Gossip) Members() []Member {
 	var own Tags
-	_ = json.Unmarshal(*g.tags.Load(), &own) // setTags has encoded them.
+	_ = json.Unmarshal(*g.tags.Load(), &own) // Cannot fail, because setTags encoded the tags.
 	all := []Member{{g.advertised, own.Address, own.Node, own.Cluster, true}}
 	for _, m := range *g.members.all.Load() {
 		all = append(all, Member{m.gossipAddress, m.Address, m.Node, m.Cluster, false})

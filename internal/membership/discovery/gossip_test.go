@@ -194,7 +194,8 @@ func TestGossipKeyRotation(t *testing.T) {
 	}
 }
 
-// A node that listens on all interfaces advertises what is configured, or else a private address, or else any.
+// A node that listens on all interfaces advertises the configured address. Without one it advertises a private
+// address, or else any address.
 func TestGossipAdvertisedAddress(t *testing.T) {
 	f := func(listen, advertise, want string, interfaces ...string) {
 		synctest.Test(t, func(t *testing.T) {

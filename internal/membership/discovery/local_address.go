@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// Loopback is the address of a machine that has no other.
+// Loopback is the address used when the machine has no other address.
 const Loopback = "127.0.0.1"
 
 // LocalAddress caches an address at which other nodes can reach this machine. The cache is cleared when inter-broker
@@ -75,7 +75,7 @@ func (l *LocalAddress) routable() (ips []net.IP, err error) {
 	return ips, nil
 }
 
-// HostOf returns the host at which others reach a bound address.
+// HostOf returns the host at which other nodes reach a listener bound to the given address.
 func (l *LocalAddress) HostOf(listening net.Addr) string {
 	tcp, ok := listening.(*net.TCPAddr)
 	switch {

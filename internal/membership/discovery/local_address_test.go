@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The interfaces are listed again only after Forget, or while the machine cidr only loopback.
+// The interfaces are listed again only after Forget, or while the machine has only a loopback address.
 func TestLocalAddressIsCached(t *testing.T) {
 	lookups, cidr := 0, "127.0.0.1/8"
 	m := LocalAddress{Interfaces: func() ([]net.Addr, error) {

@@ -28,12 +28,13 @@ type Client struct {
 	self   model.NodeID
 	config *config.Broker
 	dialer *Dialer
-	// control carries everything except replica fetches. Those long-poll and responses are ordered, so they use
-	// fetch. Replicas that are catching up use catchUp, so that their large fetches delay no others.
+	// control carries everything except replica fetches. Replica fetches use the fetch pool, because they long-poll and
+	// would delay the responses behind them. Replicas that are catching up use catchUp, so that their large fetches do
+	// not delay other fetches.
 	control, fetch, catchUp *peers.Peers
 	// monitoring carries lag queries, so that a slow one delays no other request.
 	monitoring *peers.Peers
-	// spare holds idle pools of SendAlone.
+	// spare holds the idle connection pools that SendAlone reuses.
 	spare       chan *peers.Peers
 	peerOptions peers.Options
 	epoch       atomic.Int64
@@ -61,8 +62,8 @@ func NewClient(self model.NodeID, cfg *config.Broker, dialer *Dialer) *Client {
 // ControlPool returns the connections that the metadata quorum shares with the Client.
 func (c *Client) ControlPool() *peers.Peers { return c.control }
 
-// Attach completes the Client with the quorum, which is EnvelopePayload with ControlPool. serveLocally handles requests for the
-// controller while that is this node.
+// Attach gives the Client its quorum. This is a separate step because the quorum is created with ControlPool.
+// serveLocally handles requests for the controller while this node is the active controller.
 func (c *Client) Attach(mq *quorum.Quorum, serveLocally func(context.Context, wire.Request) wire.Response) {
 	c.quorum, c.serveLocally = mq, serveLocally
 	c.dialer.quorum.Store(mq)
@@ -176,8 +177,9 @@ func (c *Client) address(id model.NodeID) (string, error) {
 	return NodeAddress(c.quorum.Image(), id, c.config.Cluster.NodeListenerNames())
 }
 
-// ForgetRestarted cancels requests to nodes that have re-registered, possibly at another address. The old incarnation may
-// have died silently, and a replica fetcher would wait for it while the new one leads.
+// ForgetRestarted cancels requests to nodes that have re-registered, possibly at another address. The old
+// incarnation may have died without closing its connections. A replica fetcher would then keep waiting for it while
+// the new incarnation is the leader.
 func (c *Client) ForgetRestarted(before, after *metadata.Image) {
 	listeners := c.config.Cluster.NodeListenerNames()
 	for _, old := range before.Brokers() {
@@ -194,7 +196,7 @@ func (c *Client) ForgetRestarted(before, after *metadata.Image) {
 	}
 }
 
-// NodeAddress returns a node's address on the first of the given listeners that it has.
+// NodeAddress returns a node's address on the first listener in listeners that the node has.
 func NodeAddress(image *metadata.Image, id model.NodeID, listeners []string) (string, error) {
 	if b := image.Node(id); b != nil {
 		if e, ok := FirstEndpoint(b.Endpoints, listeners); ok {

@@ -18,9 +18,9 @@ import (
 // maxHandshakeResponse bounds the responses of the handshake, which are small.
 const maxHandshakeResponse = 1 << 20
 
-// DialAndHandOver connects to a node, authenticates as this node, and sends an envelope that gives the connection to a
-// client. It returns the connection only if the node has accepted that. The handshake is done here and not by package
-// conn, which would keep the connection and redial without the envelope.
+// DialAndHandOver connects to a node, authenticates as this node, and sends an envelope that hands the connection
+// over to a client. It returns the connection only if the node accepts the envelope. It performs the handshake
+// itself, because package conn would keep the connection and would redial without sending the envelope.
 func (c *Client) DialAndHandOver(ctx context.Context, id model.NodeID, handOver *wire.EnvelopeRequest) (net.Conn, error) {
 	address, err := c.address(id)
 	if err != nil {
@@ -43,13 +43,13 @@ func (c *Client) DialAndHandOver(ctx context.Context, id model.NodeID, handOver 
 	}
 	if err != nil {
 		nc.Close()
-		return nil, fmt.Errorf("cannot connect to node %d on behalf of an HTTP client: %v", id, err) // The codes are not about the client's request.
+		return nil, fmt.Errorf("cannot connect to node %d on behalf of an HTTP client: %v", id, err) // Do not wrap err: its Kafka error code is not about the client's request.
 	}
 	return nc, nil
 }
 
-// DelegationError returns why a node has rejected an envelope of an HTTP client, or nil. A node without the HTTP API
-// takes the envelope for a malformed request to the controller.
+// DelegationError returns why a node rejected an envelope sent on behalf of an HTTP client, or nil. A node without
+// the HTTP API treats the envelope as a malformed request to the controller.
 func DelegationError(response *wire.EnvelopeResponse) error {
 	switch code := wire.ErrorCode(response.ErrorCode); code {
 	case wire.None:
@@ -61,7 +61,7 @@ func DelegationError(response *wire.EnvelopeResponse) error {
 	}
 }
 
-// identifyAsNode reports the software name of a node, and authenticates if mechanism is not nil.
+// identifyAsNode sends the client software name that identifies a node, and authenticates if mechanism is not nil.
 func identifyAsNode(ctx context.Context, nc net.Conn, mechanism sasl.Mechanism) error {
 	versions := wire.NewApiVersionsRequest()
 	versions.ClientSoftwareName, versions.ClientSoftwareVersion = peers.SoftwareName, "1"
@@ -119,7 +119,7 @@ func exchange(nc net.Conn, request wire.Request, version int16, response wire.Re
 	return err
 }
 
-// SendAlone sends a request that may take long on a connection of its own, so that it delays no other.
+// SendAlone sends a potentially slow request on a dedicated connection, so that it does not delay other requests.
 func (c *Client) SendAlone(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
 	var pool *peers.Peers
 	select {
@@ -130,7 +130,7 @@ func (c *Client) SendAlone(ctx context.Context, id model.NodeID, req wire.Reques
 		pool = peers.New(o)
 	}
 	response, err := c.send(ctx, pool, id, req)
-	if err != nil { // The node may still be serving the request, and the next one on the connection would wait for that.
+	if err != nil { // The node may still be serving the failed request, and the next request on this connection would have to wait for it.
 		pool.Close()
 		return nil, err
 	}

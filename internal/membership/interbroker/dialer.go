@@ -83,7 +83,7 @@ func (d *poolDialer) keystoreFor(name string) (*keystore.Reloader, error) {
 	if k != nil {
 		return k, k.SetIfChanged(settings)
 	}
-	k, err := keystore.OpenInterBroker(settings, func(error) {}) // The listener reports errors for the same files.
+	k, err := keystore.OpenInterBroker(settings, func(error) {}) // Reload errors are ignored here, because the listener loads the same files and reports them.
 	if err == nil {
 		d.mu.keystores[name] = k
 	}
@@ -95,8 +95,8 @@ func (d *Dialer) mechanismFor(address string) sasl.Mechanism {
 	return d.opts.Mechanism(d.listenerAt(address).Name)
 }
 
-// listenerAt returns the local listener with the same name as the one at an address. An unknown address is assumed to
-// be the controller listener or else the inter-broker listener.
+// listenerAt returns the local listener that has the same name as the remote listener at address. An unknown address
+// is assumed to be the controller listener, or else the inter-broker listener.
 func (d *Dialer) listenerAt(address string) config.Listener {
 	listeners, name := d.opts.Config.AllListeners(), d.listenerNameAt(address)
 	if i := slices.IndexFunc(listeners, func(l config.Listener) bool { return l.Name == name }); i >= 0 {
@@ -108,7 +108,8 @@ func (d *Dialer) listenerAt(address string) config.Listener {
 	return d.opts.Config.InterBrokerListener()
 }
 
-// listenerNameAt returns the name of the listener at an address, or "". Voters are known before the metadata is.
+// listenerNameAt returns the name of the listener at an address, or "". The voters' addresses are available before
+// the metadata is loaded.
 func (d *Dialer) listenerNameAt(address string) string {
 	q := d.quorum.Load()
 	if q == nil {

@@ -72,8 +72,9 @@ func (c *Client) AcceptsPlaintext(ctx context.Context, id model.NodeID) (bool, e
 	return err == nil, err
 }
 
-// CheckAccepted checks whether an address accepts a caller with these options as a cluster node, and returns
-// [conn.ErrUnsupported] if not. Every node rejects the empty envelope, but only other nodes get that response.
+// CheckAccepted checks whether the node at address treats a caller with these options as a cluster node, and returns
+// [conn.ErrUnsupported] if not. It sends an empty envelope. Every node rejects that envelope, but sends the error
+// response only to other nodes.
 func CheckAccepted(ctx context.Context, o peers.Options, address string) error {
 	p := peers.New(o)
 	defer p.Close()

@@ -31,7 +31,7 @@ import (
 // metadata log exists.
 const promiseFile = "barnabas-founding"
 
-// maxPromiseBytes is far above what five members take.
+// maxPromiseBytes is far more than a promise with five members needs.
 const maxPromiseBytes = 1 << 16
 
 // candidate is this node while it bootstraps a cluster with others. The state machine decides; candidate does the
@@ -41,7 +41,8 @@ type candidate struct {
 	dir          string
 	listenerName string
 	peers        *peers.Peers
-	// fallbackPeers carries requests to nodes that have failed a status query, which peers backs off from.
+	// fallbackPeers carries requests to nodes that have failed a status query, because the peers pool is backing off
+	// from them.
 	fallbackPeers *peers.Peers
 	mu            sync.Mutex // Guards machine.
 	machine       *bootstrap.Machine
@@ -187,7 +188,8 @@ func exchangeStatus(ctx context.Context, p *peers.Peers, address string, self bo
 }
 
 // next advances the state machine. It returns the address of an existing cluster, or why this node is waiting.
-// Failing to persist a promise is fatal, because only the next startup can tell whether it is on disk.
+// Failing to persist a promise is fatal, because only the next startup can tell whether the promise reached the
+// disk.
 func (c *candidate) next() (cluster string, reason, failed error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

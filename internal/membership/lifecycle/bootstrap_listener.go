@@ -75,7 +75,7 @@ func (c *candidate) usersFor(ctx context.Context, listener string) *authn.Users 
 type candidateSession struct {
 	*candidate
 	conn    *listener.Conn
-	logOnce *sync.Once // Logs one token rejection across all connections.
+	logOnce *sync.Once // Limits the logging of rejected tokens to one line across all connections.
 
 	// Nil if nodes do not use SASL.
 	sasl     *config.NodeCredentials
@@ -163,7 +163,7 @@ func (s *candidateSession) respond(req wire.Request) wire.Response {
 	switch q := req.(type) {
 	case *wire.ApiVersionsRequest:
 		if q.ClientSoftwareName != peers.SoftwareName {
-			return nil // A disconnected client retries, but would give up on a response without the APIs it needs.
+			return nil // Close the connection. A disconnected client retries, but it would give up if a response lacked the APIs that it needs.
 		}
 		r := wire.NewApiVersionsResponse()
 		for _, k := range []wire.Key{wire.SaslHandshakeKey, wire.ApiVersionsKey, wire.SaslAuthenticateKey, wire.EnvelopeKey} {

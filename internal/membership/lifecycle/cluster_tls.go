@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ApplyTLSStep applies the cluster's inter-broker TLS step. It ignores images from before this incarnation's
-// registration, which startup replays and which would roll the step back.
+// ApplyTLSStep applies the cluster's current step in the switch to inter-broker TLS. It ignores images from before
+// this incarnation's registration: startup replays them, and they would roll the step back.
 func (m *Member) ApplyTLSStep(image *metadata.Image) error {
 	if epoch := m.Client.BrokerEpoch(); epoch < 0 || int64(image.End()) <= epoch {
 		return nil
@@ -20,8 +20,8 @@ func (m *Member) ApplyTLSStep(image *metadata.Image) error {
 	return m.Auth.Trust.Apply(clustertls.Step(image.Feature(clustertls.Feature)), image.End())
 }
 
-// persistClusterKey persists the effect of cluster.key in the metadata, and so on every node. A cluster that started with
-// the setting must not fall back to plaintext if it is later missing.
+// persistClusterKey records the effect of cluster.key in the metadata, so that every node stores it. A cluster that
+// started with cluster.key must not fall back to plaintext if the setting is later removed.
 func (m *Member) persistClusterKey(ctx context.Context) {
 	for ; ctx.Err() == nil && m.Quorum.Image().Feature(clustertls.Feature) < int16(clustertls.RejectPlain); backoff.Sleep(ctx, time.Second) {
 		if !m.Client.IsController() {
@@ -33,8 +33,8 @@ func (m *Member) persistClusterKey(ctx context.Context) {
 	}
 }
 
-// HandleTLSRequest responds to the controller. It first retries a step that could not be persisted, and reports any
-// error.
+// HandleTLSRequest responds to the controller's request about inter-broker TLS. It first retries a TLS step that
+// could not be persisted, and reports any error.
 func (m *Member) HandleTLSRequest(request []byte) []byte {
 	if err := m.ApplyTLSStep(m.Quorum.Image()); err != nil {
 		return clustertls.ErrorResponse(err)

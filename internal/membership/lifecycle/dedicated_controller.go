@@ -43,11 +43,11 @@ func (m *Member) registerController(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case resp.ErrorCode == int16(wire.InvalidRegistration): // The node was assigned replicas after the check.
+		case resp.ErrorCode == int16(wire.InvalidRegistration): // The node was assigned replicas after checkController ran.
 			return hasReplicasError(m.self)
 		case resp.ErrorCode != 0:
 			return registrationError(wire.ErrorCode(resp.ErrorCode), m.self)
-		case m.Client.IsController(): // The response precedes the image, so wait for that.
+		case m.Client.IsController(): // The response arrives before the image is updated, so wait for the image.
 			return m.Quorum.Propose(ctx, func(*metadata.Image) ([]metadata.Record, error) { return nil, nil })
 		}
 		return m.Client.CatchUp(ctx)
@@ -58,8 +58,8 @@ func (m *Member) registerController(ctx context.Context) error {
 	return err
 }
 
-// checkController returns an error if this node would displace another, abandon replicas, or join a cluster whose
-// active controller may not support dedicated controllers.
+// checkController returns an error if registering would displace another node or abandon this node's replicas, or if
+// the active controller may not support dedicated controllers.
 func (m *Member) checkController(ctx context.Context, image *metadata.Image) error {
 	isMine := func(id model.UUID) bool {
 		return slices.ContainsFunc(m.Dirs.Logs, func(d *datadir.Dir) bool { return d.Meta().Directory == id })
@@ -79,10 +79,10 @@ func (m *Member) checkController(ctx context.Context, image *metadata.Image) err
 		if s, err := m.queryStatus(ctx, address); err == nil && s.Incarnation == registered.Incarnation.String() {
 			return fmt.Errorf("%w: another node with node.id %d runs at %s: start with another id and an empty data directory, or stop that one", errRejected, m.self, address)
 		}
-		return nil // Its disk was replaced.
+		return nil // This node's disk was replaced.
 	}
 	leader, _ := m.Quorum.Leader()
-	voters := []model.NodeID{leader} // The log does not list a voter that has always been the only one.
+	voters := []model.NodeID{leader} // If the quorum has only ever had one voter, the metadata log does not list it.
 	for _, v := range m.Quorum.Voters() {
 		voters = append(voters, v.ID)
 	}
@@ -99,8 +99,8 @@ func hasReplicasError(self model.NodeID) error {
 		"(barnabas cluster drain %[2]d), and then change its roles", errRejected, self)
 }
 
-// keepControllerRegistered registers again if this node is unregistered while it runs. It may become a voter again, and must
-// then receive the cluster key.
+// keepControllerRegistered registers this node again if it is unregistered while running. The node may become a
+// voter again, and must then receive the cluster key.
 func (m *Member) keepControllerRegistered(ctx context.Context) {
 	for backoff.Sleep(ctx, waitLogInterval); ctx.Err() == nil; backoff.Sleep(ctx, waitLogInterval) {
 		if m.Quorum.Image().Controller(m.self) != nil {
@@ -115,7 +115,7 @@ func (m *Member) keepControllerRegistered(ctx context.Context) {
 }
 
 // MayVote implements [quorum.Options.MayVote]. A dedicated controller asks to become a voter only after it has
-// registered, because a rejection would leave the quorum with a dead voter.
+// registered. Otherwise a rejected registration would leave the quorum with a dead voter.
 func (m *Member) MayVote(id model.NodeID) bool {
 	if id == m.self {
 		return !m.Config.Cluster.ControllerOnly || m.Client.BrokerEpoch() >= 0
@@ -144,7 +144,7 @@ func highestController(ctx context.Context, p *peers.Peers, seed string) (highes
 	req.EndpointType = 2
 	r, err := peers.As[*wire.DescribeClusterResponse](p.Send(ctx, seed, req))
 	if err != nil {
-		return 0 // The id of a registered controller is still rejected.
+		return 0 // Safe, because the cluster still rejects the id of a registered controller.
 	}
 	for _, c := range r.Brokers {
 		highest = max(highest, model.NodeID(c.BrokerID))

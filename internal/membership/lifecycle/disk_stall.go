@@ -31,8 +31,8 @@ func (m *Member) WatchDisks(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		// If no controller responds to a node without space, no leadership has moved, and the
-		// node keeps serving reads. That is the case when the disks of all nodes are full.
+		// If the node is out of space and no controller responds, no leadership has moved, so the node keeps serving reads.
+		// This happens when the disks of all nodes are full.
 		if (m.Disks.BlockedDir(1) != "" || m.Quorum.OutOfSpace() && m.heartbeatVoters(ctx)) && m.sendsHeartbeats() {
 			m.waitOutStall(ctx)
 		}
@@ -57,9 +57,9 @@ func (m *Member) waitOutStall(ctx context.Context) {
 	_ = m.Client.CatchUp(shortCtx) // Without a controller, the rules for an isolated node apply.
 }
 
-// heartbeatVoters sends a heartbeat to every other voter; all but the active controller reject it.
-// A node whose metadata log is stalled does not learn of elections, and may even still consider
-// itself the active controller. It reports whether a controller accepted the heartbeat.
+// heartbeatVoters sends a heartbeat to every other voter, and reports whether a controller accepted it. Only the
+// active controller does. All voters are tried because a node whose metadata log is stalled does not learn of
+// elections, and may even still consider itself the active controller.
 func (m *Member) heartbeatVoters(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, 2*stalledHeartbeatInterval)
 	defer cancel()

@@ -19,12 +19,14 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// controller.quorum.bootstrap.servers lists addresses without node ids, and the settings may not show which one is this
-// node's: it listens on all interfaces, or on an IP address while the list has names, or behind a forwarded port. So the
-// node listens, connects to each entry, and sees whether it has reached itself.
+// controller.quorum.bootstrap.servers lists addresses without node ids, and the settings may not show which entry is
+// this node. For example, the node may listen on all interfaces, on an IP address while the list has host names, or
+// behind a forwarded port. So the node starts listening, connects to each entry, and checks whether it has reached
+// itself.
 
-// findSelf waits until an entry of the quorum's addresses leads to this node or to a running cluster. It returns the
-// number of initial voters, or 0 if the node is to join. If an entry is this node's, it sets ListedAddress.
+// findSelf waits until an entry of controller.quorum.bootstrap.servers leads to this node or to a running cluster.
+// It returns the number of initial voters, or 0 if the node should join an existing cluster. If an entry leads to
+// this node, findSelf stores it in ListedAddress.
 func (n *node) findSelf(ctx context.Context, dir string) (voters int, err error) {
 	c, stop, err := n.startCandidate(dir, bootstrap.Status{Joining: true})
 	if err != nil {
@@ -56,8 +58,8 @@ func (n *node) findSelf(ctx context.Context, dir string) (voters int, err error)
 	return len(entries), nil
 }
 
-// probeEntries returns the entry that leads to this node, if any, and whether another leads to a running cluster. The
-// error says what is at the others.
+// probeEntries returns the entry that leads to this node, if any, and whether another entry leads to a running
+// cluster. The error describes what was found at the remaining entries.
 func (c *candidate) probeEntries(ctx context.Context, entries []string) (own string, clusterExists bool, err error) {
 	c.mu.Lock()
 	self := c.machine.Status()
@@ -66,7 +68,7 @@ func (c *candidate) probeEntries(ctx context.Context, entries []string) (own str
 	err = forEach(entries, func(entry string) error {
 		s, err := exchangeStatus(ctx, c.peers, entry, self)
 		exists := err == nil && s.Cluster != "" && !s.Joining
-		if err != nil { // Kafka does not know the status request.
+		if err != nil { // An Apache Kafka node does not support the status request.
 			_, _, describeErr := describeCluster(ctx, c.fallbackPeers, entry)
 			exists = describeErr == nil
 		}
@@ -91,14 +93,14 @@ func (n *node) checkOwnEntry(entry string) error {
 	case len(cluster.QuorumAddresses) > config.MaxVoters:
 		return fmt.Errorf("%s is this node, but the quorum has at most %d voters: list fewer in controller.quorum.bootstrap.servers", entry, config.MaxVoters)
 	case len(cluster.QuorumAddresses) == 1 && !namesOneMachine(entry):
-		// If this were a name for all nodes, each of them could start a cluster of its own.
+		// If the entry were a DNS name shared by all nodes, each node could start a cluster of its own.
 		return fmt.Errorf("%s leads to this node, but may be a name for several: if this is the only controller, add %s://%[1]s to advertised.listeners; "+
 			"otherwise set cluster.bootstrap.expect", entry, n.Config.InterBrokerListener().Name)
 	}
 	return nil
 }
 
-// namesOneMachine reports whether an address has an IP address or this machine's host name.
+// namesOneMachine reports whether the host in address is an IP address or this machine's host name.
 func namesOneMachine(address string) bool {
 	firstLabel := func(name string) string {
 		label, _, _ := strings.Cut(name, ".")
@@ -109,8 +111,9 @@ func namesOneMachine(address string) bool {
 	return net.ParseIP(host) != nil || err == nil && strings.EqualFold(firstLabel(host), firstLabel(own))
 }
 
-// ListedAddress returns the entry of the quorum's addresses under which earlier incarnations of this node were known,
-// or "". The node keeps it, because its certificate may not name any other.
+// ListedAddress returns the entry of controller.quorum.bootstrap.servers that earlier incarnations of this node used
+// as their address, or "". The node keeps using that address, because its certificate may not be valid for any
+// other.
 func ListedAddress(c *config.Broker, q *quorum.Quorum) string {
 	self, name := model.NodeID(c.NodeID), c.InterBrokerListener().Name
 	var known []string
@@ -125,8 +128,8 @@ func ListedAddress(c *config.Broker, q *quorum.Quorum) string {
 	return listedAmong(c, known...)
 }
 
-// listedAmong returns the first of the addresses that is an entry of the quorum's. It returns "" if the settings
-// determine this node's address.
+// listedAmong returns the first of addresses that is listed in controller.quorum.bootstrap.servers. It returns "" if
+// the settings already determine this node's address.
 func listedAmong(c *config.Broker, addresses ...string) string {
 	if host, _ := c.AdvertisedAddress(c.InterBrokerListener()); host != "" || !c.Cluster.MayBeListed || c.Cluster.StaticVoters {
 		return ""

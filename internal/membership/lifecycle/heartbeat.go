@@ -41,8 +41,8 @@ func (m *Member) StartHeartbeats(ctx context.Context) {
 	}
 }
 
-// sendsHeartbeats reports whether this node is a broker that must send heartbeats. An observer's controllers may be
-// Kafka's, which the image does not list as nodes.
+// sendsHeartbeats reports whether this node is a broker that must send heartbeats. An observer sends them,
+// because it may run under Apache Kafka controllers, which the image does not list as nodes.
 func (m *Member) sendsHeartbeats() bool {
 	c := &m.Config.Cluster
 	return !c.ControllerOnly && (c.Observer && !m.Client.IsController() || interbroker.HasOtherNodes(m.Quorum.Image()))
@@ -59,7 +59,7 @@ func (m *Member) runHeartbeats(ctx context.Context, onUnfenced func()) {
 		onUnfenced()
 		select {
 		case <-m.otherNodes:
-			m.LocalAddress.Forget() // The cached address has gone untested while the node was alone.
+			m.LocalAddress.Forget() // The cached address was never tested while the node was alone, so look it up again.
 		case <-ctx.Done():
 		}
 	}

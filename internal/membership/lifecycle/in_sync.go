@@ -13,9 +13,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A rolling update may restart the next node only when this one is as useful to the cluster as it was before its own
-// restart. That is a question about the startup, so the answer never changes back: if a replica that falls behind under
-// load made its node unready, a load spike could take all nodes out of service at once.
+// A rolling restart may move on to the next node only when this node is as useful to the cluster as it was before
+// its own restart. The check covers only the startup: once the node is in sync, it is never reported as out of sync
+// again. If a replica that falls behind under load made its node unready, a load spike could take all nodes out of
+// service at once.
 
 // inSyncCheckInterval is how often a node that has started checks whether it is back in sync.
 const inSyncCheckInterval = 250 * time.Millisecond
@@ -49,8 +50,8 @@ func (m *Member) trackInSync(ctx context.Context) {
 	}
 }
 
-// catchUpUnfenced catches up with the metadata log, and fails if that shows this broker as fenced. The ISRs of an
-// older image may be those from before the restart.
+// catchUpUnfenced catches up with the metadata log, and fails if the resulting image shows this broker as fenced. An
+// older image may still have the ISRs from before the restart.
 func (m *Member) catchUpUnfenced(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -65,22 +66,23 @@ func (m *Member) catchUpUnfenced(ctx context.Context) error {
 	return nil
 }
 
-// hasStaleVoter reports whether this node's vote is still assigned to a disk that it no longer has. The quorum is one
-// voter short until then, although all nodes are up.
+// hasStaleVoter reports whether this node's vote is still assigned to a disk that the node no longer has. While it
+// is, the quorum is one voter short, although all nodes are up.
 func (m *Member) hasStaleVoter() bool {
 	return !m.Config.Cluster.Observer && slices.ContainsFunc(m.Quorum.Voters(), func(v raft.Voter) bool {
 		return v.ID == m.self && !v.Directory.IsZero() && v.Directory != m.Dirs.Metadata.Meta().Directory
 	})
 }
 
-// replicaKey identifies a partition across the deletion of its topic.
+// replicaKey identifies a partition by topic ID, so a re-created topic has different keys.
 type replicaKey struct {
 	topic model.TopicID
 	index int
 }
 
-// pendingReplicas are the replicas that have not been in their ISR since the startup. Each has to get there once, not
-// all at the same moment, which might never happen on a node with thousands of busy partitions.
+// pendingReplicas are the replicas that have not been in their ISR since startup. Each replica has to join its ISR
+// once. They need not all be in sync at the same moment, which might never happen on a node with thousands of busy
+// partitions.
 type pendingReplicas map[replicaKey]struct{}
 
 // replicasOf returns a node's replicas, except those that a reassignment is adding: they were not in the ISR before the
@@ -98,8 +100,9 @@ func replicasOf(image *metadata.Image, node model.NodeID) pendingReplicas {
 	return all
 }
 
-// update drops the replicas that are in their ISR or no longer assigned to the node, and returns how many of the others
-// can catch up. A replica of an offline partition cannot, and the update that it would block may be the repair.
+// update drops the replicas that are in their ISR or no longer assigned to the node, and returns how many of the
+// rest can catch up. Replicas of offline partitions are not counted: they cannot catch up, and they would block a
+// rolling update that may be the fix.
 func (pending pendingReplicas) update(image *metadata.Image, node model.NodeID) (behind int) {
 	for key := range pending {
 		t := image.TopicByID(key.topic)

@@ -18,7 +18,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// joinsRunningCluster reports whether a seed accepts this node, as it does if a node with a replaced disk returns.
+// joinsRunningCluster reports whether a seed accepts this node. That happens when a node returns to its cluster with
+// a replaced disk.
 func (n *node) joinsRunningCluster(ctx context.Context) bool {
 	seeds, _ := n.Discovery.finder.Lookup(ctx)
 	ctx, cancel := context.WithTimeout(ctx, firstWaitLog)
@@ -28,10 +29,11 @@ func (n *node) joinsRunningCluster(ctx context.Context) bool {
 	})
 }
 
-// join obtains a unique node id from an existing cluster. It never bootstraps one, but waits until a seed responds.
+// join obtains a unique node id from an existing cluster. It never bootstraps a cluster, but waits until a seed
+// responds.
 //
-// The id is registered for the directory before anything is written, so nodes that join concurrently get different
-// ids. A crash in between leaves an unused registration.
+// The id is registered for the directory before anything is written to disk, so nodes that join concurrently get
+// different ids. A crash between the two steps leaves an unused registration.
 func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identity, error) {
 	directory, err := model.NewUUID(rand.Reader)
 	if err != nil {
@@ -59,7 +61,7 @@ func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identit
 		if err != nil {
 			return errors.Join(explainNotAccepted(err, seed), lookupErr)
 		}
-		if n.Config.Cluster.ControllerOnly { // It has a configured id, and registers once it has the metadata.
+		if n.Config.Cluster.ControllerOnly { // A dedicated controller has a configured id, and registers once it has the metadata.
 			want.Cluster = cluster
 			return nil
 		}
@@ -96,7 +98,7 @@ func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identit
 	return want, err
 }
 
-// explainNotAccepted adds advice to the error from a node that treats this one as a client.
+// explainNotAccepted adds advice to the error if the node at address treats this node as a client.
 func explainNotAccepted(err error, address string) error {
 	if errors.Is(err, conn.ErrUnsupported) {
 		return fmt.Errorf("%s did not accept this node as a cluster member: a secured cluster requires its cluster.key; with authentication or an "+
@@ -130,8 +132,8 @@ func describeCluster(ctx context.Context, p *peers.Peers, seed string) (cluster 
 	return r.ClusterID, highest, nil
 }
 
-// warnOfForeignSeeds warns if the seeds belong to another cluster and checkCluster could not detect it, because they started
-// later or run Kafka. A serving node is not stopped for this.
+// warnOfForeignSeeds warns if the seeds belong to another cluster. checkCluster misses that if the seeds start after
+// this node or run Apache Kafka. This is only a warning, because the node is already serving.
 func (m *Member) warnOfForeignSeeds(ctx context.Context) {
 	for ; ctx.Err() == nil; backoff.Sleep(ctx, waitLogInterval) {
 		m.Discovery.finder.Cached()

@@ -148,8 +148,8 @@ func (m *Member) AnnounceByGossip() error {
 	return m.Discovery.gossip.Announce(discovery.Tags{Address: m.status().Address, Node: m.self, Cluster: m.clusterID})
 }
 
-// Seeds returns the possible addresses of other nodes. It filters out this node, to which a shared DNS name also
-// resolves.
+// Seeds returns the possible addresses of other nodes. It filters out this node's own address, which a shared DNS
+// name also resolves to.
 func (m *Member) Seeds() []string {
 	_, host, port := m.interBrokerEndpoint()
 	self := net.JoinHostPort(host, strconv.Itoa(int(port)))

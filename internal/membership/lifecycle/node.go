@@ -1,9 +1,9 @@
-// Package lifecycle makes a node a member of its cluster and keeps it one, like Kafka's BrokerLifecycleManager. It does
-// not serve clients or decide anything for the controller.
+// Package lifecycle joins a node to its cluster and maintains its membership, like Kafka's BrokerLifecycleManager.
+// It does not serve clients or decide anything for the controller.
 //
 // A node with an empty data directory first obtains an identity, by bootstrapping a cluster or joining one: see
-// [Identify]. A broker in a multi-node cluster then registers with the active controller and starts out fenced. It is
-// unfenced once its heartbeats show that it has applied its registration. At shutdown it waits until it leads no
+// [Identify]. A broker in a multi-node cluster then registers with the active controller and starts out fenced. It
+// is unfenced once its heartbeats show that it has applied its registration. At shutdown it waits until it leads no
 // partitions. A single node does all of this locally.
 package lifecycle
 
@@ -39,8 +39,8 @@ type Options struct {
 	// Closing Abort ends a startup that is waiting for other nodes. It may be nil.
 	Abort <-chan struct{}
 
-	// ListedAddress is this node's entry in controller.quorum.bootstrap.servers, if its settings do not show it: see
-	// [Identity] and [ListedAddress].
+	// ListedAddress is this node's entry in controller.quorum.bootstrap.servers. It is set only if the node's settings
+	// do not show which entry that is: see [Identity] and [ListedAddress].
 	ListedAddress string
 
 	LocalAddress *discovery.LocalAddress
@@ -58,7 +58,7 @@ const (
 	// firstWaitLog is the delay before startup first logs that it is waiting for other nodes, and waitLogInterval is
 	// the interval after that.
 	firstWaitLog, waitLogInterval = 2 * time.Second, 10 * time.Second
-	// slowAttemptLog is the delay before that log line if the first attempt has not ended yet.
+	// slowAttemptLog is the delay before startup logs that it is waiting, if the first attempt is still running.
 	slowAttemptLog = firstWaitLog + 2*statusTimeout
 )
 
@@ -85,15 +85,17 @@ func (n *node) abortable(ctx context.Context) (context.Context, context.CancelFu
 // retryUntilDone retries until try succeeds, is rejected permanently, or ctx ends. It periodically logs what it is
 // waiting for.
 func (n *node) retryUntilDone(ctx context.Context, what string, try func(context.Context) error) error {
-	var inUseSince time.Time // Since when the controller has been saying that the node id is in use.
-	// A first attempt at a silent address takes its whole timeout, and the operator should not have to wait for that.
+	var inUseSince time.Time // When the controller began to report that the node id is in use.
+	// An attempt to reach an unresponsive address takes the whole timeout. Log earlier, so that the operator does not
+	// have to wait that long.
 	slow := time.AfterFunc(slowAttemptLog, func() { n.Log.Warn("waiting for "+what, "err", "no response yet") })
 	for logged := n.Now().Add(firstWaitLog - waitLogInterval); ; {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		err := try(attempt)
 		cancel()
 		slow.Stop()
-		// A new controller gives the old incarnation a whole session, so time spent waiting for one does not count.
+		// A new controller gives the old incarnation a full session timeout, so time spent waiting for a controller is not
+		// counted.
 		if !errors.Is(err, errIDInUse) {
 			inUseSince = time.Time{}
 		} else if inUseSince.IsZero() {
@@ -132,8 +134,8 @@ func (n *node) ownAddress() string {
 	return advertisedAddress(n.Config, n.LocalAddress, n.Config.InterBrokerListener())
 }
 
-// queryAs sends a status to the node at an address and returns that node's. It uses its own connection, because a
-// failed one backs off before it reconnects.
+// queryAs sends self to the node at address and returns that node's status. It uses a new connection, because a
+// pooled connection backs off after a failure.
 func (n *node) queryAs(ctx context.Context, address string, self bootstrap.Status) (bootstrap.Status, error) {
 	o := n.Dialer.PeerOptions("inquiring")
 	o.ConnectTimeout, o.RequestTimeout = statusTimeout, statusTimeout
@@ -142,7 +144,7 @@ func (n *node) queryAs(ctx context.Context, address string, self bootstrap.Statu
 	return exchangeStatus(ctx, p, address, self)
 }
 
-// forEach calls f concurrently for each address, and returns an error of one line that names those that failed.
+// forEach calls f concurrently for each address, and returns a one-line error that names the addresses that failed.
 func forEach(addresses []string, f func(address string) error) error {
 	failures := make([]string, len(addresses))
 	var running sync.WaitGroup

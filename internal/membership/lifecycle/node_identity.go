@@ -31,7 +31,7 @@ func Identify(ctx context.Context, o Options, dir string) (id Identity, err erro
 		id.Node = model.NodeID(o.Config.NodeID)
 	}
 	switch contents, inspectErr := datadir.Inspect(o.FS, dir); {
-	case inspectErr != nil: // It is reported when the directory is opened.
+	case inspectErr != nil: // The error is reported when the directory is opened.
 	case contents.Meta.Cluster == "":
 		id.Identity, err = n.bootstrapOrJoin(ctx, dir, id.Identity)
 		id.NewCluster = id.Cluster == ""
@@ -86,8 +86,9 @@ func (n *node) bootstrapIfVoter(ctx context.Context, dir string, self bootstrap.
 
 // startFormatted prepares the first start of a formatted directory.
 //
-// With initial voters in its snapshot, the quorum can start by itself. Static voters (controller.quorum.voters) know only
-// each other's node ids, so they agree on directory ids as empty nodes do. Any other node waits to join.
+// If the directory's snapshot lists the initial voters, the quorum can start by itself. Static voters
+// (controller.quorum.voters) know only each other's node ids, so they agree on directory ids in the same way as
+// nodes with empty disks. Any other node waits to join.
 func (n *node) startFormatted(ctx context.Context, dir string, meta datadir.Meta) error {
 	formatted, voters, err := quorum.InspectFormat(n.FS, dir)
 	cluster := &n.Config.Cluster
@@ -114,12 +115,12 @@ func (n *node) startFormatted(ctx context.Context, dir string, meta datadir.Meta
 	return datadir.WriteMeta(n.FS, dir, meta) // Nothing refers to the formatted directory id yet.
 }
 
-// checkStandalone fails if the cluster that a directory was formatted to start exists already. That happens when a
-// start script formats a replaced disk, and the node would be a second controller under the same cluster id.
+// checkStandalone fails if the directory was formatted to start a cluster that already exists. That happens when a
+// start script formats a replaced disk. The node would then be a second controller with the same cluster id.
 func (n *node) checkStandalone(ctx context.Context, meta datadir.Meta) error {
 	shortCtx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	seeds, _ := n.Discovery.finder.Lookup(shortCtx) // Names that DNS does not know prove nothing.
+	seeds, _ := n.Discovery.finder.Lookup(shortCtx) // Ignore the error: a seed that does not resolve says nothing about the cluster.
 	if len(seeds) == 0 {
 		return nil
 	}
@@ -136,8 +137,8 @@ func (n *node) checkStandalone(ctx context.Context, meta datadir.Meta) error {
 	return nil
 }
 
-// warnOfUnusedFormat warns, at the first start, of formatted users that the cluster does not have. Only the records of
-// the first active controller take effect.
+// warnOfUnusedFormat warns, at the first start, about users that were added when the directory was formatted but
+// that the cluster does not have. Only the formatted records of the first active controller take effect.
 func (m *Member) warnOfUnusedFormat() {
 	for _, r := range m.Quorum.FormattedRecords() {
 		if u, ok := r.Message.(*wire.UserScramCredentialRecord); ok && m.Quorum.Image().ScramKeys(u.Name, u.Mechanism) == nil {

@@ -193,8 +193,8 @@ func (m *Member) registerBroker(ctx context.Context) error {
 // errRejected is a permanent rejection of a registration.
 var errRejected = errors.New("the cluster rejected this node")
 
-// errIDInUse means that another node has the id. If that is this node's previous incarnation on a replaced disk, its
-// session will expire.
+// errIDInUse means that another node has the id. That node may be this node's previous incarnation from before a
+// disk replacement, in which case its session will expire.
 var errIDInUse = fmt.Errorf("%w yet", errRejected)
 
 // registrationError converts a registration error code to an error with advice.
@@ -214,8 +214,8 @@ func registrationError(e wire.ErrorCode, self model.NodeID) error {
 	return e
 }
 
-// isRegistered reports whether the image has this incarnation. While it does, a response that says otherwise is
-// ignored: it may come from another cluster's node at the controller's address.
+// isRegistered reports whether the image has this incarnation's registration. While it does, a response that reports
+// the node as unregistered is ignored, because a node of another cluster may now be at the controller's address.
 func (m *Member) isRegistered() bool {
 	self := m.Quorum.Image().Broker(m.self)
 	return self != nil && self.Epoch == m.Client.BrokerEpoch()

@@ -14,7 +14,7 @@ import (
 
 // Registration cannot detect three problems that make a node unfit for its cluster: a data directory copied from a
 // live node, a data directory of another cluster, and a clock that is far ahead. The node detects them by querying
-// the status of other nodes. A node that does not respond proves nothing and does not block startup.
+// the status of other nodes. Nodes that do not respond are ignored and do not block startup.
 
 const (
 	// statusTimeout is the timeout for a status query. It is short because startup waits for it and the machine
@@ -25,8 +25,9 @@ const (
 	maxClockSkew = 24 * time.Hour
 )
 
-// CheckIdentity returns an error if the data directory is a copy of a live node's or belongs to another cluster than
-// the seeds. It must run before this node votes, and before it could respond to its own status query.
+// CheckIdentity returns an error if the data directory was copied from a live node, or belongs to a different
+// cluster than the seeds. It must run before this node votes, and before this node could respond to its own status
+// query.
 func (m *Member) CheckIdentity(ctx context.Context) error {
 	if err := m.checkDuplicateProcess(ctx, m.Quorum.HintImage()); err != nil {
 		return err
@@ -41,7 +42,7 @@ func (m *Member) queryStatus(ctx context.Context, address string) (bootstrap.Sta
 	return m.queryAs(ctx, address, self)
 }
 
-// verdict is what the status of another node says about this one.
+// verdict is the result of comparing another node's status with this node's.
 type verdict int
 
 const (
@@ -50,8 +51,8 @@ const (
 	object
 )
 
-// majorityObjection queries all addresses concurrently. If a majority objects and none agrees, it returns the status of one
-// that objects.
+// majorityObjection queries all addresses concurrently and passes each status to judge. If a majority of the nodes
+// object and none agrees, it returns the status of one objecting node.
 func (m *Member) majorityObjection(ctx context.Context, addresses []string, judge func(bootstrap.Status) verdict) *bootstrap.Status {
 	queryCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -78,9 +79,9 @@ func (m *Member) majorityObjection(ctx context.Context, addresses []string, judg
 	return new(<-objections)
 }
 
-// checkDuplicateProcess returns an error if another process with this node's data directory, or a copy of it, runs at the
-// node's registered address. The two would keep replacing each other's registration and would share one vote. A
-// single node may be copied, which is how backups are tested.
+// checkDuplicateProcess returns an error if another process runs at this node's registered address with this node's
+// data directory or a copy of it. The two processes would keep replacing each other's registration and would share
+// one vote. Copying a single-node cluster is allowed, because that is how backups are tested.
 func (m *Member) checkDuplicateProcess(ctx context.Context, image *metadata.Image) error {
 	address, err := interbroker.NodeAddress(image, m.self, m.Config.Cluster.NodeListenerNames())
 	if err != nil || !interbroker.HasOtherNodes(image) || address == m.Config.InterBrokerListener().Address() { // Two processes cannot listen on the same address.
@@ -94,13 +95,13 @@ func (m *Member) checkDuplicateProcess(ctx context.Context, image *metadata.Imag
 		"directory and --join; to move the node, stop it there first", errRejected, m.self, address)
 }
 
-// checkCluster returns an error if the seeds belong to a different cluster than the data directory. Seeds that the
-// image lists as this cluster's nodes are ignored: such a node has lost its disk, or is still in the cluster from
-// before a recovery.
+// checkCluster returns an error if the seeds belong to a different cluster than the data directory. It ignores seeds
+// that the image lists as nodes of this cluster. Such a seed has lost its disk, or still belongs to the cluster as
+// it was before a recovery.
 func (m *Member) checkCluster(ctx context.Context, image *metadata.Image) error {
 	shortCtx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	seeds, _ := m.Discovery.finder.Lookup(shortCtx) // Names that DNS does not know prove nothing.
+	seeds, _ := m.Discovery.finder.Lookup(shortCtx) // Ignore the error: a seed that does not resolve says nothing about the cluster.
 	own, others := m.ownAddress(), append(m.otherBrokerAddresses(image), controllerAddresses(image)...)
 	seeds = slices.DeleteFunc(seeds, func(address string) bool { return address == own })
 	s := m.majorityObjection(ctx, seeds, func(s bootstrap.Status) verdict {
@@ -120,8 +121,9 @@ func (m *Member) checkCluster(ctx context.Context, image *metadata.Image) error 
 		"controller.quorum.*", errRejected, m.clusterID, s.Address, s.Cluster)
 }
 
-// checkClock returns an error if this node's clock is far ahead of a majority of the others, and none agrees with
-// it. Retention would delete all its records, and on every replica those of the partitions that it leads.
+// checkClock returns an error if this node's clock is far ahead of a majority of the other nodes, and no node agrees
+// with it. With such a clock, retention would delete all of this node's records. For the partitions that it leads,
+// the records would be deleted on every replica.
 func (m *Member) checkClock(ctx context.Context) error {
 	queriedAt := m.Now()
 	s := m.majorityObjection(ctx, m.otherBrokerAddresses(m.Quorum.Image()), func(s bootstrap.Status) verdict {

@@ -13,16 +13,16 @@ import (
 )
 
 // The first node of a cluster is often configured without seeds. If its disk is replaced, it bootstraps a new
-// cluster at the old address, and records that clients produce there never reach the real cluster. It cannot detect
-// this at startup, but the other nodes contact it immediately.
+// cluster at the old address, and records that clients produce there never reach the real cluster. The node cannot
+// detect this at startup, but it can as soon as the other nodes contact it, which they do immediately.
 
-// wipedFile records why the node stopped. It is needed because the directory is no longer new when systemd restarts
-// the node two seconds later.
+// wipedFile is a file with the reason the node stopped. Without it, the node would run when systemd restarts it two
+// seconds later, because its directory is no longer new.
 const wipedFile = "barnabas-wiped"
 
-// detectWipedDisk stops a single node that bootstrapped its cluster in this incarnation, if a request shows that
-// another cluster has a voter at its address. It does not stop a node with pre-existing data, or one on an
-// ephemeral port, where the match is a coincidence.
+// detectWipedDisk stops this node if a request shows that another cluster has a voter at this node's address. It
+// applies only to a single node that bootstrapped its cluster in this incarnation. It does not stop a node with
+// pre-existing data, or a node on an ephemeral port, where a matching address is a coincidence.
 func (m *Member) detectWipedDisk(req wire.Request) {
 	var cluster *string
 	switch q := req.(type) {
@@ -37,9 +37,9 @@ func (m *Member) detectWipedDisk(req wire.Request) {
 	m.stopPermanently(fmt.Sprintf("cluster %q has a node at this address, whose data directory was empty, so it bootstrapped a separate cluster", *cluster))
 }
 
-// detectRestoredBackup stops a node that has only ever been a sole voter, if a node of its own cluster addresses it as a
-// voter by its directory id. The directory was restored from a backup, and the node would act as a second
-// controller under the same cluster id.
+// detectRestoredBackup stops a node that has only ever been a sole voter, if another node of the same cluster
+// addresses it as a voter by its directory id. Such a request shows that the directory was restored from a backup.
+// The node would otherwise act as a second controller with the same cluster id.
 func (m *Member) detectRestoredBackup(req wire.Request, resp wire.Response) {
 	var directory model.UUID
 	switch a := resp.(type) {

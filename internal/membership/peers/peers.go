@@ -85,7 +85,7 @@ type Peers struct {
 		lockorder.Mutex[lockorder.Peers]
 		closed bool
 		peers  map[string]*peer
-		// retired are peers that have requests in flight but get no new ones, with their addresses.
+		// retired maps peers to their addresses. These peers still have requests in flight but get no new ones.
 		retired map[*peer]string
 	}
 	closing sync.WaitGroup // Connections that are being closed.
@@ -119,9 +119,9 @@ func New(o Options) *Peers {
 	return p
 }
 
-// Send sends a request and returns the response. After an error the peer may or may not have acted, except after
-// ErrBackoff, when nothing was sent. A peer responds in order, so requests that may block there use separate
-// connections; see laneOf.
+// Send sends a request and returns the response. After an error the peer may or may not have executed the request,
+// except that ErrBackoff means nothing was sent. A peer responds in order, so requests that may block on the peer
+// use separate connections; see laneOf.
 func (p *Peers) Send(ctx context.Context, address string, req wire.Request) (wire.Response, error) {
 	l := laneOf(req)
 	requestCtx, abort := context.WithCancelCause(ctx)
@@ -213,7 +213,7 @@ const (
 func laneOf(req wire.Request) lane {
 	switch req.Key() {
 	case wire.FetchKey:
-		// A fetch without topics must follow the waiting fetch on its connection, to end that wait.
+		// A fetch without topics must use the same connection as the waiting fetch, because it is sent to end that wait.
 		if f, ok := req.(*wire.FetchRequest); ok && f.MaxWaitMs <= 0 && f.SessionEpoch < 0 && len(f.Topics) > 0 {
 			return reportLane
 		}
