@@ -22,10 +22,10 @@ func actionAsSubcommand(root *cobra.Command, args []string) []string {
 		return args
 	}
 	if found, _, _ := root.Find(args[:at]); found.Parent() != root {
-		return args // There is a subcommand already, and the flag is its own.
+		return args // The command line already has a subcommand, and the flag belongs to that subcommand.
 	}
 	rewritten := slices.Concat([]string{args[0], actions[args[at]]}, args[1:at], args[at+1:])
-	if args[at] == "--reset-offsets" && !slices.Contains(args, "--execute") { // Kafka's tool changes nothing without that flag.
+	if args[at] == "--reset-offsets" && !slices.Contains(args, "--execute") { // kafka-consumer-groups does a dry run unless --execute is given.
 		rewritten = append(rewritten, "--dry-run")
 	}
 	return rewritten

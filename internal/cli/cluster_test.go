@@ -44,7 +44,7 @@ func TestSpreadAddsReplicas(t *testing.T) {
 		t.Errorf("spread again: %+v", spread)
 	}
 	var h health.Cluster
-	lagUnknown := func(n *health.Node) bool { return n.Lag == nil } // Until a new voter's first fetch.
+	lagUnknown := func(n *health.Node) bool { return n.Lag == nil } // A new voter's lag is unknown until its first fetch.
 	for end := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
 		f(&h, "cluster", "status", "--wait", "1m")
 		if !slices.ContainsFunc(h.Nodes, lagUnknown) || time.Now().After(end) {
@@ -67,8 +67,8 @@ func TestSpreadAddsReplicas(t *testing.T) {
 	}
 }
 
-// Two of three voters are lost. The third bootstraps a new cluster and a fourth node joins it. One of those two was last
-// in the ISR, so no record is lost.
+// Two of three voters are lost. The third bootstraps a new cluster and a fourth node joins it. One of these two
+// nodes was the last ISR member, so no record is lost.
 func TestClusterRecover(t *testing.T) {
 	t.Parallel()
 	f := func(want int, args ...string) string {

@@ -89,7 +89,7 @@ func TestMovePartitionAndChangeReplicationFactor(t *testing.T) {
 	mustRun(t, at, "consume letters -o :end", "one\n")
 }
 
-// The new controller does not list the fourth node as an observer until that has fetched from it.
+// The new controller does not list the fourth node as an observer until that node has fetched from it.
 func TestRemoveFormerControllerKeepsQuorumSize(t *testing.T) {
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 4)
@@ -154,7 +154,7 @@ func TestMovesIgnoreDeletedTopic(t *testing.T) {
 	proxy := barnabastest.Scripted(t, func(req wire.Request) (wire.Response, error) {
 		if req.Key() == wire.AlterPartitionReassignmentsKey {
 			ready.Wait()
-			_, _ = runAt(t, direct, "topic delete doomed") // A later request finds it already deleted.
+			_, _ = runAt(t, direct, "topic delete doomed") // Ignore the error: on later requests the topic is already deleted.
 		}
 		return nil, nil
 	})

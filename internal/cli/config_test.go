@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
-// A script that lowers the limit gets a warning and is not asked. Raising it prints none.
+// A script that lowers the limit gets a warning but no prompt. Raising the limit prints no warning.
 func TestDiskPercentWarning(t *testing.T) {
 	t.Parallel()
 	address := serveProcess(t, t.Cleanup, t.TempDir())

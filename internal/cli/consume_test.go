@@ -137,7 +137,7 @@ func TestGroupMembersSharePartitions(t *testing.T) {
 			case <-time.After(200 * time.Millisecond):
 			}
 		}
-		for _, p := range []*runningCommand{second, first} { // The first takes over what is left.
+		for _, p := range []*runningCommand{second, first} { // Stop the second member first, so that the first takes over the remaining partitions.
 			if err := p.Process.Signal(os.Interrupt); err != nil {
 				t.Error(err)
 			}

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A broker whose data directories are listed in another order does not bootstrap a new cluster: it names the right order
-// and changes nothing. It also restores the logs that an earlier release renamed in that case.
+// If its data directories are listed in a different order, a broker does not bootstrap a new cluster. It reports the
+// right order and changes nothing. It also restores the logs that an earlier release renamed in that situation.
 func TestServeRejectsReorderedDataDirectories(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

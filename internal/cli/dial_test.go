@@ -29,8 +29,8 @@ func closedAddress(t *testing.T) string {
 	return fmt.Sprintf("127.0.0.1:%d", name.(*syscall.SockaddrInet4).Port)
 }
 
-// If the bootstrap address is unreachable, the advice is to start a broker. If an advertised address is, the advice names
-// advertised.listeners.
+// If the bootstrap address is unreachable, the advice is to start a broker. If an advertised address is unreachable,
+// the advice names advertised.listeners.
 func TestAdviceForUnreachableBroker(t *testing.T) {
 	t.Parallel()
 	f := func(want string, args ...string) {

@@ -19,7 +19,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// What the Kafka protocol does not report comes from Barnabas's settings and metrics.
+// "node status" uses Barnabas's settings and metrics for the data that the Kafka protocol does not report.
 func TestNodeStatusUsesSettingsAndMetrics(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

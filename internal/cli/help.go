@@ -46,7 +46,7 @@ const (
 	minDescriptionWidth = 25
 )
 
-// FoldHelp breaks help into lines of a width. Examples stay as they are, to be copied.
+// FoldHelp wraps help text to width. Examples are not wrapped, so that users can copy them.
 func FoldHelp(text string, width int) string {
 	var lines []string
 	continues := false // Whether this line continues the previous one.

@@ -69,7 +69,7 @@ func TestLogDumpDamage(t *testing.T) {
 	if strings.Count(out, "valid=false") != 1 || !strings.Contains(out, "# "+filepath.Join(dir, "partition.metadata")) {
 		t.Errorf("a bad checksum: %s", out)
 	}
-	flipBit(t, dir, "00000000000000000003.log", 8) // A length.
+	flipBit(t, dir, "00000000000000000003.log", 8) // Corrupt the length of a batch.
 	out, err = runLog(t, "dump", "--json", dir)
 	if err == nil || !strings.Contains(out, `"kind":"damage"`) || !strings.Contains(out, `"kind":"partition.metadata"`) {
 		t.Errorf("a bad length: %v\n%s", err, out)

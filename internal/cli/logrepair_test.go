@@ -44,7 +44,7 @@ func TestLogRepair(t *testing.T) {
 	run("baseOffset=5 lastOffset=5 count=0", "", "dump", dir)
 }
 
-// A power cut may leave a producer snapshot empty or zero-filled. A broker does without it.
+// A power failure may leave a producer snapshot empty or zero-filled. A broker can recover without the snapshot.
 func TestVerifyUnwrittenSnapshot(t *testing.T) {
 	for _, size := range []int{0, 56} {
 		dir := copyLog(t, "txn-0")

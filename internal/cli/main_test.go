@@ -36,7 +36,7 @@ func (m isolated) Run() int {
 		}
 	}
 	os.Setenv("XDG_CONFIG_HOME", filepath.Join(os.TempDir(), "barnabas-no-such-directory")) // Hides the caller's clusters file.
-	os.Setenv("GOGC", "400")                                                                // Most of the thousand child processes then exit before their first collection.
+	os.Setenv("GOGC", "400")                                                                // Most of the thousand child processes then exit before their first garbage collection.
 	// These tests mostly wait for timeouts and heartbeats, so the default of one per CPU is too few. -parallel overrides this.
 	if err := flag.Set("test.parallel", "12"); err != nil {
 		panic(err)
@@ -73,8 +73,8 @@ func scriptBroker(env *testscript.Env) string {
 	return serveProcess(env.T().(testing.TB), env.Defer, env.WorkDir, flags...)
 }
 
-// serveProcess starts "barnabas serve" with its data under dir, and returns its address. It passes the function that stops
-// the broker to after.
+// serveProcess starts "barnabas serve" with its data under dir, and returns its address. It calls after to register
+// the function that stops the broker.
 func serveProcess(t testing.TB, after func(func()), dir string, flags ...string) string {
 	path, err := exec.LookPath("barnabas")
 	if err != nil {

@@ -104,7 +104,7 @@ func addCommands(root *cobra.Command) {
 		root.AddCommand(commands...)
 	}
 	topic := topiccmd.New()
-	topic.AddCommand(recordcmd.NewProduce(), recordcmd.NewTopicConsume()) // This is where rpk has them.
+	topic.AddCommand(recordcmd.NewProduce(), recordcmd.NewTopicConsume()) // rpk has produce and consume under "topic".
 	section("Server", servecmd.New(), servecmd.NewFormat(), servecmd.NewDev(), dafkacmd.New())
 	section("Record", recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), shellcmd.New(NewRoot))
 	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta(), schemacmd.New())
@@ -117,7 +117,7 @@ func addCommands(root *cobra.Command) {
 	root.SetCompletionCommandGroupID("Other")
 }
 
-// hideEmptyDefaults keeps "(default [])" out of help, which cobra shows of lists of numbers.
+// hideEmptyDefaults removes "(default [])" from help. Cobra prints that for flags that are lists of numbers.
 func hideEmptyDefaults(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Value.Type() == "int32Slice" && f.DefValue == "[]" {

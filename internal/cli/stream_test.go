@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// fakeBroker responds with a function of the test.
+// fakeBroker responds by calling a function that the test provides.
 type fakeBroker struct {
 	respond func(wire.Request) wire.Response
 }
@@ -31,7 +31,7 @@ func (b *fakeBroker) Do(_ context.Context, req wire.Request) (wire.Response, err
 
 func (b *fakeBroker) Close() error { return nil }
 
-// fakeCluster is a cluster of one such broker.
+// fakeCluster returns a client for a cluster of one fakeBroker.
 func fakeCluster(resp func(wire.Request) wire.Response) *cluster.Map {
 	return cluster.New([]string{"k:1"}, func(string) cluster.Conn { return &fakeBroker{resp} })
 }

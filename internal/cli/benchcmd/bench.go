@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/bench"
 )
 
-// benchFlags say what to measure.
+// benchFlags are the flags of the bench commands.
 type benchFlags struct {
 	connect.Flags
 	options bench.Options

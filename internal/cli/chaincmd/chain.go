@@ -40,7 +40,7 @@ however long the chain is. Internal topics and topics outside all ranges are spr
 	return cmd
 }
 
-// rangeText says which topics a chain has.
+// rangeText describes the range of topics that a chain hosts.
 func rangeText(c *config.Chain) string {
 	switch {
 	case c.From == "" && c.To == "":
@@ -65,10 +65,10 @@ type chainEdit struct {
 
 func (e *chainEdit) addNodes(cmd *cobra.Command, what string) {
 	cmd.Flags().Int32SliceVar(&e.nodes, "nodes", nil, what)
-	_ = cmd.MarkFlagRequired("nodes") // The flag exists.
+	_ = cmd.MarkFlagRequired("nodes") // Cannot fail: the flag exists.
 }
 
-// command has cmd carry out the change to the chain that is its only argument.
+// command sets up cmd to apply the edit to the chain that its only argument names.
 func (e *chainEdit) command(cmd *cobra.Command) *cobra.Command {
 	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
 	cmd.ValidArgsFunction = completeChains(e.Flags)
@@ -95,7 +95,7 @@ func (e *chainEdit) run(cmd *cobra.Command) error {
 	}
 	report := struct {
 		Chain   string `json:"chain"`
-		Moved   int    `json:"moved"`             // Partitions.
+		Moved   int    `json:"moved"`             // The number of partitions moved.
 		Lowered int    `json:"lowered,omitempty"` // Moved partitions that now have fewer replicas.
 	}{e.name, len(c.Plan.Moves), len(reassign.ShrinkingMoves(c.Plan.Moves))}
 	if c.New == nil {
@@ -105,8 +105,8 @@ func (e *chainEdit) run(cmd *cobra.Command) error {
 		phrase.Count(report.Moved, "partition"), phrase.If(report.Lowered > 0, "; replication factor lowered for "+phrase.Count(report.Lowered, "partition")))
 }
 
-// confirmedChange plans the change. The user may sit at the prompt for a long time, so the plan is made again until it has
-// no unconfirmed effects.
+// confirmedChange plans the change and asks for confirmation. The cluster may change while the user is at the
+// prompt, so it plans again until the user has confirmed every effect.
 func (e *chainEdit) confirmedChange(cmd *cobra.Command) (*chains.Change, error) {
 	for confirmed := []string(nil); ; {
 		c, err := connect.Query(cmd.Context(), e.Flags, func(ctx context.Context, a *admin.Client) (*chains.Change, error) {
@@ -145,7 +145,7 @@ func noChain(name string) error {
 	return fmt.Errorf("there is no chain %s: barnabas chain list shows them", name)
 }
 
-// existing returns the chain that a change needs.
+// existing returns current, or an error if the chain does not exist.
 func (e *chainEdit) existing(current *config.Chain) (*config.Chain, error) {
 	if current == nil {
 		return nil, noChain(e.name)

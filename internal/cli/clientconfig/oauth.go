@@ -29,7 +29,7 @@ import (
 type OAuth struct {
 	// Grant has the token endpoint, the client credentials and the SASL extensions (KIP-768).
 	Grant config.Grant
-	// URLEncode encodes the client credentials as RFC 6749 requires. Kafka does so only on request.
+	// URLEncode encodes the client credentials as RFC 6749 requires. Kafka does so only if configured to.
 	URLEncode bool
 	// Assertion is a signed JWT that takes the place of the client secret. With JWTBearer it is the grant itself
 	// (KIP-1139).
@@ -49,7 +49,7 @@ type Assertion struct {
 	IncludeID                 bool
 }
 
-// useJAAS fills in what the properties have left unset from the options of a login module: Kafka's, or Strimzi's.
+// useJAAS fills in unset fields from the options of Kafka's or Strimzi's login module.
 func (o *OAuth) useJAAS(options map[string]string) {
 	g := &o.Grant
 	g.URL = cmp.Or(g.URL, options["oauth.token.endpoint.uri"])
@@ -196,7 +196,7 @@ func (a *Assertion) create(now time.Time) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", a.KeyFile, err)
 	}
-	delete(template.Header, "alg") // It follows from the key.
+	delete(template.Header, "alg") // The algorithm is derived from the key.
 	signer, err := jose.NewSigner(key, (&jose.SignerOptions{ExtraHeaders: template.Header}).WithType("JWT"))
 	if err != nil {
 		return "", err

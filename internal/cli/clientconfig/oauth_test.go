@@ -21,7 +21,8 @@ import (
 
 const oauthProperties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=OAUTHBEARER\n"
 
-// startIssuer serves a token endpoint whose tokens are made by a function. It returns the property that names it.
+// startIssuer serves a token endpoint that gets its tokens from token. It returns the client property with the
+// endpoint's URL.
 func startIssuer(t *testing.T, token func(*http.Request) string) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(map[string]any{"access_token": token(r), "expires_in": 3600}) // The client reports a failure.

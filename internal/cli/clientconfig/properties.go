@@ -62,7 +62,8 @@ func ParseProperties(text []byte) (_ *Properties, err error) {
 	return p, err
 }
 
-// The two formats differ in that a backslash is an escape only in Java's. These keys tell which one a file has.
+// Java properties treat a backslash as an escape, and kcat's format does not. These keys identify the format of a
+// file.
 var (
 	librdkafkaKey = regexp.MustCompile(`^(metadata\.broker\.list|sasl\.(username|password|mechanisms|oauthbearer\.(method|config|client\.(id|secret)))|ssl\.(ca|certificate|key)\.location|enable\.ssl\..*)$`)
 	javaKey       = regexp.MustCompile(`^(sasl\.jaas\.config|ssl\.truststore\..*|config\.providers)$`)
@@ -102,7 +103,7 @@ func (p *Properties) Set(key, value string) {
 // IsUsed reports whether [Properties.Settings] has read a property.
 func (p *Properties) IsUsed(key string) bool { return p.used[key] }
 
-// synonyms lists the names of the properties that have several. The code uses the first.
+// synonyms lists the properties that have several names. The code uses the first name in each list.
 var synonyms = [][]string{
 	{"bootstrap.servers", "metadata.broker.list", "brokers", "bootstrap.controllers"},
 	{"sasl.mechanism", "sasl.mechanisms"},
@@ -184,7 +185,7 @@ func (p *Properties) Settings() (*Settings, error) {
 	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
 		return nil, cmp.Or(p.err, fmt.Errorf("security.protocol %s: want PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", quoteWord(protocol)))
 	}
-	// rpk has no security.protocol: its properties take effect by being set.
+	// rpk has no security.protocol. Setting one of its TLS or SASL properties enables that feature.
 	rpk := func(keys ...string) bool {
 		return protocol == "" && slices.ContainsFunc(keys, func(key string) bool { return p.values[key] != "" })
 	}
@@ -194,14 +195,15 @@ func (p *Properties) Settings() (*Settings, error) {
 	if rpk("user") {
 		p.readSASL(s, "SCRAM-SHA-256")
 	} else if strings.HasPrefix(protocol, "SASL") {
-		p.readSASL(s, "GSSAPI") // Kafka's default, which is rejected by name.
+		p.readSASL(s, "GSSAPI") // GSSAPI is Kafka's default mechanism. The error for it names the mechanism.
 	}
 	p.readRegistry(s)
 	s.resolvePaths(p.locate)
 	return s, p.err
 }
 
-// locate finds a relative path in the working directory, as Kafka's tools do, and otherwise beside the file.
+// locate resolves a relative path against the working directory, as Kafka's tools do. If nothing is there, it tries
+// the directory of the properties file.
 func (p *Properties) locate(path string) string {
 	beside := filepath.Join(p.dir, path)
 	if _, err := os.Stat(path); err != nil {
@@ -223,7 +225,7 @@ func (p *Properties) readTLS(s *Settings) {
 	s.Cert, s.Key = p.get("ssl.keystore.location"), p.get("ssl.key.location")
 	s.StorePassword, s.KeyPassword = p.get("ssl.keystore.password"), p.get("ssl.key.password")
 	s.KeyText = strings.TrimSpace(p.get("ssl.keystore.key") + "\n" + p.get("ssl.keystore.certificate.chain"))
-	if s.Key == "" && s.KeyText == "" { // Kafka has both in one file.
+	if s.Key == "" && s.KeyText == "" { // Kafka keeps the key and the certificate in one file.
 		s.Key = s.Cert
 	}
 	const hostCheck = "ssl.endpoint.identification.algorithm"
@@ -234,7 +236,7 @@ func (p *Properties) readTLS(s *Settings) {
 	if s.Protocols == nil && p.is("ssl.protocol", "TLSv1.2") {
 		s.Protocols = []string{"TLSv1.2"}
 	}
-	if suites := p.list("ssl.cipher.suites"); len(suites) > 0 && strings.HasPrefix(suites[0], "TLS_") { // librdkafka has OpenSSL's syntax.
+	if suites := p.list("ssl.cipher.suites"); len(suites) > 0 && strings.HasPrefix(suites[0], "TLS_") { // Ignore librdkafka's values, which use OpenSSL's syntax.
 		s.CipherSuites = suites
 	}
 }

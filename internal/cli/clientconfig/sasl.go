@@ -25,7 +25,7 @@ func (s *Settings) mechanism(prompt func(user string) (string, error)) (sasl.Mec
 	if name == "" && s.Token != "" {
 		name = "OAUTHBEARER"
 	}
-	switch name { // Check before prompting.
+	switch name { // Validate the mechanism before prompting for a password.
 	case "OAUTHBEARER":
 		return s.oauthMechanism()
 	case "", "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512":

@@ -49,7 +49,8 @@ type Settings struct {
 	Acks, Compression, Isolation, Group string `yaml:"-"`
 }
 
-// Over returns base with the fields replaced that are set in s. Credentials are dropped if s names another user or registry.
+// Over returns a copy of base, overridden by the fields that are set in s. It drops the credentials of base if s
+// names another user or registry.
 func (s *Settings) Over(base *Settings) *Settings {
 	merged := *base
 	if s.User != "" && s.User != base.User {

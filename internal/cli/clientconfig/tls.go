@@ -18,7 +18,8 @@ import (
 )
 
 func (s *Settings) tlsConfig() (_ *tls.Config, err error) {
-	// The standard verification is replaced, because it cannot skip only the host name and does not accept one in the CN.
+	// Replace Go's standard verification, which cannot skip only the host name check and does not accept a host name in
+	// the CN.
 	v := &verifier{anyHost: s.AnyHost}
 	c := &tls.Config{MinVersion: tls.VersionTLS12, InsecureSkipVerify: true}
 	if c.RootCAs, err = s.roots(); err != nil {
@@ -63,7 +64,7 @@ func readFileOrDirectory(path string) ([]byte, error) {
 	}
 	var all []byte
 	for _, e := range entries {
-		text, _ := os.ReadFile(filepath.Join(path, e.Name())) // Subdirectories and dangling links are common there.
+		text, _ := os.ReadFile(filepath.Join(path, e.Name())) // Ignore errors: certificate directories often contain subdirectories and dangling links.
 		all = append(append(all, text...), '\n')
 	}
 	return all, nil
@@ -123,7 +124,7 @@ func decryptLegacyPEM(text []byte, password string) (plain []byte, err error) {
 	return plain, nil
 }
 
-// restrict applies the lists of protocols and cipher suites. Like Java's, they may name some that are not available.
+// restrict applies the lists of protocols and cipher suites. As in Java, the lists may include unavailable entries.
 func (s *Settings) restrict(c *tls.Config) error {
 	has12, has13 := slices.Contains(s.Protocols, "TLSv1.2"), slices.Contains(s.Protocols, "TLSv1.3")
 	if len(s.Protocols) == 0 {

@@ -44,7 +44,7 @@ func setMaintenance(cmd *cobra.Command, f *connect.Flags, id model.NodeID, durat
 	}
 	report := struct {
 		Node  model.NodeID `json:"node"`
-		Until *time.Time   `json:"until"` // nil if it is over
+		Until *time.Time   `json:"until"` // Nil if maintenance has ended.
 	}{id, until}
 	if duration == 0 {
 		return f.Printf(cmd, report, "node %d is no longer in maintenance\n", id)

@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/reassign"
 )
 
-// rebalanceFlags are those of cluster rebalance.
+// rebalanceFlags are the flags of "cluster rebalance".
 type rebalanceFlags struct {
 	*connect.Flags
 	yes, dryRun, cancel bool

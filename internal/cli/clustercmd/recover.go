@@ -131,7 +131,8 @@ func (r *recovery) bootstrap(cmd *cobra.Command, dirs []*datadir.Dir) error {
 	return r.adopt(dirs, id.String())
 }
 
-// adopt is the last step, and updates the metadata directory last. Until then the node belongs to the old cluster.
+// adopt moves the directories to the new cluster, as the last step of recovery. It updates the metadata directory
+// last, because the node belongs to the old cluster until that directory changes.
 func (r *recovery) adopt(dirs []*datadir.Dir, cluster string) error {
 	r.Cluster = cluster
 	for i := len(dirs) - 1; i >= 0; i-- {

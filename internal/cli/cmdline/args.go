@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
-// didYouMean suggests what a mistyped word may have been, "" if nothing is near.
+// didYouMean formats the suggestions for a mistyped word. It returns "" if there are none.
 func didYouMean(near []string) string {
 	if len(near) == 0 {
 		return ""
@@ -22,7 +22,7 @@ func didYouMean(near []string) string {
 	return fmt.Sprintf(" (did you mean %s?)", strings.Join(near, " or "))
 }
 
-// commandsLike are the commands below cmd that a word may have been.
+// commandsLike returns the subcommands of cmd whose names are similar to word.
 func commandsLike(cmd *cobra.Command, word string) []string {
 	cmd.SuggestionsMinimumDistance = maxTypos(word)
 	near := cmd.SuggestionsFor(word)
@@ -37,7 +37,7 @@ func commandsLike(cmd *cobra.Command, word string) []string {
 	return near
 }
 
-// flagsLike are the flags of cmd that a name may have been.
+// flagsLike returns the flags of cmd whose names are similar to name.
 func flagsLike(cmd *cobra.Command, name string) []string {
 	flags := &cobra.Command{} // Cobra only computes suggestions for commands.
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
@@ -47,7 +47,8 @@ func flagsLike(cmd *cobra.Command, name string) []string {
 	return commandsLike(flags, "--"+name)
 }
 
-// maxTypos returns the edit distance allowed for a word. For a short word, two would match almost anything.
+// maxTypos returns the edit distance allowed for a word. For a short word, a distance of two would match almost
+// anything.
 func maxTypos(word string) int {
 	if len(strings.TrimLeft(word, "-")) < 5 {
 		return 1
@@ -58,8 +59,8 @@ func maxTypos(word string) int {
 // parserNoise matches the boilerplate in strconv errors.
 var parserNoise = regexp.MustCompile(`strconv\.\w+: parsing ".*": `)
 
-// FlagError converts a flag error to a usage error. After an unknown command, the command is the error, not the
-// flag.
+// FlagError converts a flag error to a usage error. If the flag follows an unknown command, it reports the command
+// instead.
 func FlagError(cmd *cobra.Command, err error) error {
 	if mistyped := cmd.ValidateArgs(cmd.Flags().Args()); cmd.HasSubCommands() && mistyped != nil {
 		return mistyped

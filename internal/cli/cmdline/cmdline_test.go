@@ -42,7 +42,7 @@ func TestSettingUnits(t *testing.T) {
 	f("log.dirs", "7d", "7d")
 	f("retention.ms", "nonsense", "nonsense") // The broker reports the error.
 
-	f("log.retention.hours", "90m", "") // No whole number of hours.
+	f("log.retention.hours", "90m", "") // Not a whole number of hours.
 	f("segment.bytes", "1.5B", "")
 	f("retention.ms", "64MiB", "")
 	f("segment.bytes", "7d", "")

@@ -15,16 +15,17 @@ import (
 // errNotConfirmed is returned when the user declines a confirmation prompt.
 var errNotConfirmed = errors.New("canceled: not confirmed")
 
-// AddYesFlag adds --yes to a command that calls confirm or ConfirmDestructive.
+// AddYesFlag adds --yes to a command that calls [Confirm] or [ConfirmDestructive].
 func AddYesFlag(cmd *cobra.Command, yes *bool) {
 	cmd.Flags().BoolVarP(yes, "yes", "y", false, "do not ask for confirmation")
 }
 
-// ConfirmDestructive must be called before a command deletes data or lowers redundancy. It always prints the effects on
-// stderr as warnings, so that they also show in a script's log, and then asks as confirm does. Without effects it does nothing.
+// ConfirmDestructive must be called before a command deletes data or lowers redundancy. It always prints the effects
+// on stderr as warnings, so that they also show in a script's log, and then asks as [Confirm] does. Without effects
+// it does nothing.
 //
-// An effect starts in lower case, for example "this deletes topic letters and all its records".
-// The time at the prompt must not count against a request timeout, so do not call this inside Flags.with.
+// An effect starts in lower case, for example "this deletes topic letters and all its records". The time at the
+// prompt must not count against a request timeout, so do not call this inside Flags.WithAdmin or Flags.WithCluster.
 func ConfirmDestructive(cmd *cobra.Command, yes bool, effects ...string) error {
 	stderr := cmd.ErrOrStderr()
 	for _, effect := range effects {
@@ -51,7 +52,7 @@ func Confirm(cmd *cobra.Command, yes bool, question string) error {
 	}
 }
 
-// WillAsk reports whether confirm waits for an answer.
+// WillAsk reports whether [Confirm] would prompt the user.
 func WillAsk(cmd *cobra.Command, yes bool) bool { return !yes && output.IsTerminal(cmd.InOrStdin()) }
 
 func askYes(in io.Reader, out io.Writer, question string) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
-// durationFlag is a flag for a time: 90s, 12h, 7d.
+// durationFlag is a flag for a duration, such as 90s, 12h or 7d.
 type durationFlag time.Duration
 
 // DurationVar defines a duration flag that also accepts days: 90s, 12h, 7d.
@@ -23,7 +23,7 @@ func (*durationFlag) Type() string { return "duration" }
 
 func (f *durationFlag) String() string {
 	if *f == 0 {
-		return "0" // Help shows no such default.
+		return "0" // Help omits a default of "0".
 	}
 	return time.Duration(*f).String()
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// OpenInput is the file, or standard input if there is none.
+// OpenInput opens the named file, or returns standard input if name is empty.
 func OpenInput(cmd *cobra.Command, name string) (io.ReadCloser, error) {
 	if name == "" {
 		return io.NopCloser(cmd.InOrStdin()), nil

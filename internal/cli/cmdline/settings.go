@@ -53,7 +53,7 @@ func CompleteBrokerOption(_ *cobra.Command, _ []string, typed string) ([]string,
 	return w, NoFiles | cobra.ShellCompDirectiveNoSpace
 }
 
-// CompleteTopicConfig completes -c key=value of a topic that may not be there.
+// CompleteTopicConfig completes -c key=value for a topic that may not exist yet.
 func CompleteTopicConfig(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 	if key, _, ok := strings.Cut(typed, "="); ok {
 		var w []string
@@ -69,7 +69,7 @@ func CompleteTopicConfig(_ *cobra.Command, _ []string, typed string) ([]string, 
 	return w, NoFiles | cobra.ShellCompDirectiveNoSpace
 }
 
-// SettingValues are the values that a setting may have, where they can be counted.
+// SettingValues returns the valid values of a setting, if it has a fixed set of them.
 func SettingValues(k dynconfig.Kind, key string) []string {
 	if k == dynconfig.Logger {
 		return []string{"DEBUG", "INFO", "WARN", "ERROR", "FATAL", "TRACE"}

@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 )
 
-// These bounds identify the unit of a numeric time. A number between the first two is in seconds and one between
-// the last two is in milliseconds; both cover 1973 to 5138. Any other number may be a mistake, such as an age or
-// nanoseconds.
+// These bounds identify the unit of a numeric time. A number between the first two bounds is in seconds, and a
+// number between the last two is in milliseconds. Both ranges cover the years 1973 to 5138. Any other number may be
+// a mistake, such as an age or nanoseconds.
 const (
 	minSeconds = 1e8
 	minMillis  = 1e11

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
-// completeTarget completes TYPE and NAME; found is false when both are there.
+// completeTarget completes TYPE and NAME. found is false if both have already been typed.
 func (f *configFlags) completeTarget(have []string) (w []string, d cobra.ShellCompDirective, r dynconfig.Resource, found bool) {
 	if len(have) == 0 {
 		for _, k := range dynconfig.Kinds() {
@@ -72,8 +72,8 @@ func (f *configFlags) completeQuotas(have, quotas []string) (w []string, d cobra
 	return w, d, true
 }
 
-// completePairs completes TYPE NAME KEY=VALUE…: the keys, and then values where
-// there are only some.
+// completePairs completes TYPE NAME KEY=VALUE…. It offers the keys, and the values of keys that have a fixed set
+// of them.
 func (f *configFlags) completePairs(_ *cobra.Command, have []string, typed string) ([]string, cobra.ShellCompDirective) {
 	if w, d, ok := f.completeQuotas(have, quotaPairs()); ok {
 		return w, d | cobra.ShellCompDirectiveNoSpace
@@ -101,14 +101,14 @@ func completePairsOf(f *connect.Flags, r dynconfig.Resource, typed string) ([]st
 // CompleteKeys offers the keys of a resource, each followed by suffix. With a suffix it omits read-only ones.
 func CompleteKeys(f *connect.Flags, r dynconfig.Resource, suffix string) ([]string, cobra.ShellCompDirective) {
 	return f.CompleteFrom(func(ctx context.Context, client *admin.Client) (keys []string, err error) {
-		// What is not there yet (a subscription, a group) has the keys of any.
+		// A subscription or group that does not exist yet has the same keys as any other.
 		list, err := dynconfig.Describe(ctx, client, r, dynconfig.DescribeOptions{Docs: true})
 		for _, s := range list {
 			if suffix == "" || !s.ReadOnly {
 				keys = append(keys, s.Key+suffix+"\t"+s.Doc)
 			}
 		}
-		if r.Kind == dynconfig.Broker && r.Name == "" { // A broker shows only those that are set.
+		if r.Kind == dynconfig.Broker && r.Name == "" { // For the cluster-wide default, a broker lists only the keys that are set.
 			for _, k := range config.BrokerKeys() {
 				if !k.ReadOnly() {
 					keys = append(keys, k.Name+suffix+"\t"+k.Doc)

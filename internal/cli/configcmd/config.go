@@ -46,7 +46,7 @@ also 'quota'.`,
 	return cmd
 }
 
-// configFlags are those of one config command.
+// configFlags are the flags of one config command.
 type configFlags struct {
 	*connect.Flags
 	defaults bool
@@ -111,7 +111,7 @@ cluster-wide default; static for the broker's configuration file or command line
 	return cmd
 }
 
-// resourceSettings are the settings of one thing.
+// resourceSettings are the settings of one resource.
 type resourceSettings struct {
 	resource dynconfig.Resource
 	Type     string              `json:"type"`
@@ -229,7 +229,7 @@ func formatValue(v *string, sensitive bool) string {
 	return phrase.Printable(*v)
 }
 
-// changeFlags are those of commands that change settings.
+// changeFlags are the flags of the commands that change settings.
 type changeFlags struct {
 	configFlags
 	appended, subtracted []string
@@ -428,7 +428,7 @@ func printNothingSet(out io.Writer, of string) error {
 	return err
 }
 
-// overriddenKeys are the settings that were made for r itself.
+// overriddenKeys returns the keys that are set on r itself, not inherited.
 func (f *changeFlags) overriddenKeys(ctx context.Context, r dynconfig.Resource) (keys []string, err error) {
 	err = f.WithAdmin(ctx, func(ctx context.Context, client *admin.Client) error {
 		list, err := dynconfig.Describe(ctx, client, r, dynconfig.DescribeOptions{})

@@ -19,7 +19,8 @@ import (
 // quotaWords are the TYPEs that have quotas.
 func quotaWords() []string { return []string{"client", "user", "ip"} }
 
-// quotaTarget is the quota entity of a config command: a named one, the default, or, without a NAME, all of a type.
+// quotaTarget is the quota entity of a config command: a named entity, the default entity or, without a NAME, all
+// entities of a type.
 type quotaTarget struct {
 	word, kind string
 	name       *string
@@ -48,7 +49,7 @@ func (f *configFlags) quotaTarget(a []string) (q quotaTarget, rest []string, ok 
 	return q, rest, true
 }
 
-// describeQuotas shows the quotas of one, or of all of a kind.
+// describeQuotas prints the quotas of one entity, or of all entities of a type.
 func (f *describeFlags) describeQuotas(cmd *cobra.Command, q quotaTarget, keys []string) error {
 	var list []quotaLine
 	err := f.WithAdmin(cmd.Context(), func(ctx context.Context, a *admin.Client) (err error) {

@@ -32,7 +32,7 @@ const (
 	entityIP     = "ip"
 )
 
-// quotaKeys are the quotas of Kafka and what each limits.
+// quotaKeys returns Kafka's quota keys, each with a description.
 func quotaKeys() []string {
 	return []string{
 		"producer_byte_rate\tbytes written per second, such as 1MiB",
@@ -108,7 +108,7 @@ func (f *quotaFlags) entity() (admin.Entity, error) {
 	return e, nil
 }
 
-// oneEntity is entity for commands that change something.
+// oneEntity is like entity, for commands that change quotas.
 func (f *quotaFlags) oneEntity() (admin.Entity, error) {
 	e, err := f.entity()
 	if err == nil && len(e) == 0 {
@@ -117,7 +117,7 @@ func (f *quotaFlags) oneEntity() (admin.Entity, error) {
 	return e, err
 }
 
-// formatEntity is an entity as people read it.
+// formatEntity formats a quota entity for display.
 func formatEntity(e admin.Entity) string {
 	var words []string
 	for _, kind := range []string{entityUser, entityClient, entityIP} {
@@ -253,7 +253,7 @@ func (f *quotaFlags) unset(cmd *cobra.Command, e admin.Entity, keys []string, dr
 	for _, k := range keys {
 		_, isSet := set[k]
 		switch {
-		case !isSet && !isQuota(k): // Kafka would silently accept it.
+		case !isSet && !isQuota(k): // Kafka would silently accept an unknown key.
 			return usage.Errorf("there is no quota %q: want %s", k, strings.Join(quotaNames(), ", "))
 		case !isSet:
 			fmt.Fprintf(cmd.ErrOrStderr(), "note: %s was not set for %s\n", k, formatEntity(e))
@@ -332,7 +332,7 @@ func (c *quotaChange) show(out io.Writer, e admin.Entity) error {
 	return err
 }
 
-// formatQuota shows a quota in the unit of its name.
+// formatQuota formats a quota value in the unit that its key implies.
 func formatQuota(key string, value float64) string {
 	plain := strconv.FormatFloat(value, 'f', -1, 64)
 	switch {

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// TopicCommand makes cmd a command about one topic, its only argument.
+// TopicCommand sets up cmd to take one topic as its only argument.
 func (f *Flags) TopicCommand(cmd *cobra.Command, run func(cmd *cobra.Command, topic string) error) *cobra.Command {
 	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
 	cmd.ValidArgsFunction = f.CompleteTopics
@@ -26,7 +26,7 @@ func (f *Flags) TopicCommand(cmd *cobra.Command, run func(cmd *cobra.Command, to
 	return cmd
 }
 
-// TopicsCommand makes cmd a command about the topics that are its arguments.
+// TopicsCommand sets up cmd to take topics as its arguments.
 func (f *Flags) TopicsCommand(cmd *cobra.Command, run func(cmd *cobra.Command, topics []string) error) *cobra.Command {
 	cmd.Args = cmdline.Args(cobra.MinimumNArgs(1))
 	cmd.ValidArgsFunction = func(cmd *cobra.Command, _ []string, word string) ([]string, cobra.ShellCompDirective) {
@@ -37,7 +37,7 @@ func (f *Flags) TopicsCommand(cmd *cobra.Command, run func(cmd *cobra.Command, t
 	return cmd
 }
 
-// NodeCommand makes cmd a command about one node, its only argument.
+// NodeCommand sets up cmd to take one node ID as its only argument.
 func (f *Flags) NodeCommand(cmd *cobra.Command, run func(cmd *cobra.Command, id model.NodeID) error) *cobra.Command {
 	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
 	cmd.ValidArgsFunction = func(_ *cobra.Command, have []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -56,7 +56,7 @@ func (f *Flags) NodeCommand(cmd *cobra.Command, run func(cmd *cobra.Command, id 
 	return cmd
 }
 
-// GroupCommand makes cmd a command about one group, its only argument.
+// GroupCommand sets up cmd to take one group as its only argument.
 func (f *Flags) GroupCommand(cmd *cobra.Command, run func(cmd *cobra.Command, group string) error) *cobra.Command {
 	cmd.Args = cmdline.Args(cobra.ExactArgs(1))
 	cmd.ValidArgsFunction = f.CompleteGroups

@@ -28,7 +28,7 @@ type dialer struct {
 	mu        struct {
 		sync.Mutex
 		connected bool                   // Some address has been reached.
-		failing   map[string]*time.Timer // since the first attempt, until one succeeds
+		failing   map[string]*time.Timer // Keyed by address. A timer runs from the first attempt until an attempt succeeds.
 		notified  map[string]bool
 	}
 }
@@ -63,7 +63,8 @@ func (d *dialer) dial(ctx context.Context, address string) (net.Conn, error) {
 func (d *dialer) advise(address string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	// One bootstrap address is enough: the others are there because any node may be down.
+	// Skip an unreachable bootstrap address once a connection has succeeded. Users list several because any node may be
+	// down.
 	if d.mu.notified[address] || d.mu.connected && len(d.bootstrap) > 1 && slices.Contains(d.bootstrap, address) {
 		return
 	}
@@ -75,7 +76,7 @@ func (d *dialer) advise(address string) {
 	fmt.Fprintf(d.notes, "barnabas: %s does not answer; a broker advertises this address (advertised.listeners): see \"barnabas doctor -b %s\"\n", address, d.bootstrap[0])
 }
 
-// unreachableError is a failure to connect. Advise tells the user what to do about it.
+// unreachableError is a failure to connect. PrintAdvice tells the user what to do about it.
 type unreachableError struct {
 	error
 	advise func()

@@ -29,7 +29,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
-// Flags are those of every command that talks to a cluster.
+// Flags are the flags of every command that connects to a cluster.
 type Flags struct {
 	Brokers []string
 	// BrokersGiven is false if Brokers is only the default address.
@@ -119,7 +119,7 @@ func (f *Flags) resolveSettings() (err error) {
 	}
 	f.BrokersGiven = brokersGiven || len(s.Brokers) > 0
 	if key := f.Settings.Key; f.KeyWithoutCert != nil && key != "" && f.Settings.Cert+s.Cert+s.KeyText == "" {
-		if _, err := os.Stat(key); err != nil { // A file name means that --cert was forgotten.
+		if _, err := os.Stat(key); err != nil { // If the value names a file, the user forgot --cert.
 			f.KeyWithoutCert(key)
 			f.Settings.Key = ""
 		}
@@ -142,7 +142,7 @@ func (f *Flags) readProperties() (*clientconfig.Settings, error) {
 	for _, pair := range f.overrides {
 		key, value, ok := strings.Cut(pair, "=")
 		if !ok {
-			return nil, usage.Errorf("-X: want key=value") // The text may be a password.
+			return nil, usage.Errorf("-X: want key=value") // Do not quote the text, which may be a password.
 		}
 		p.Set(key, value)
 		keys = append(keys, key)
@@ -286,7 +286,7 @@ func (f *Flags) Print(out io.Writer, v any, show func(io.Writer) error) error {
 		return show(out)
 	}
 	if list := reflect.ValueOf(v); list.Kind() == reflect.Slice && list.Len() == 0 {
-		v = []struct{}{} // Nothing is an empty list, not null.
+		v = []struct{}{} // Print an empty list as [], not null.
 	}
 	enc := json.NewEncoder(out)
 	enc.SetEscapeHTML(false)

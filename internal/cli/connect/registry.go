@@ -42,7 +42,7 @@ func (f *Flags) OpenRegistry(ctx context.Context, m *cluster.Map) (*serde.Regist
 	}
 	ctx, cancel := f.WithTimeout(ctx)
 	defer cancel()
-	if _, err := m.Nodes(ctx); err != nil { // This reports a failed connection or authentication as such.
+	if _, err := m.Nodes(ctx); err != nil { // Connect first, so that a connection or authentication failure is not reported as a missing registry.
 		return nil, err
 	}
 	transport, err := tunnel.Open(ctx, m)

@@ -21,7 +21,7 @@ const failedLoginDelay = 100 * time.Millisecond
 // backend is a [gateway.Backend] whose callers all use the command line's connection settings.
 type backend struct {
 	open  func() *cluster.Map
-	login string // NAME:PASSWORD, or "" if visitors need none.
+	login string // The console's NAME:PASSWORD, or "" if it requires no authentication.
 }
 
 func (b *backend) Authenticate(ctx context.Context, c gateway.Credentials) (user string, until time.Time, err error) {

@@ -94,7 +94,7 @@ func (f *flags) run(cmd *cobra.Command) error {
 	return nil
 }
 
-// checkExposure rejects an address that would lend the command's credentials to the whole network.
+// checkExposure rejects a listen address that would let anyone on the network use the command's credentials.
 func checkExposure(listen, login string) error {
 	host, _, err := net.SplitHostPort(listen)
 	name, password, _ := strings.Cut(login, ":")

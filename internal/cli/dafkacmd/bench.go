@@ -114,7 +114,7 @@ func (f *dafkaBenchFlags) startAlone(cmd *cobra.Command, c *dafka.Config) (end f
 
 const benchTopic = "$BENCH"
 
-// publish publishes all records, once the mesh is there.
+// publish publishes all records once the producer's peers are connected.
 func (f *dafkaBenchFlags) publish(ctx context.Context, p *dafka.Producer) error {
 	content := make([]byte, f.size) // Shared and never modified.
 	for i := range content {
@@ -128,7 +128,7 @@ func (f *dafkaBenchFlags) publish(ctx context.Context, p *dafka.Producer) error 
 	return nil
 }
 
-// awaitPeers waits until the others are connected.
+// awaitPeers waits until want peers are connected.
 func (f *dafkaBenchFlags) awaitPeers(ctx context.Context, peers func() dafka.Stats, want int) error {
 	for peers().Peers < want {
 		if ctx.Err() != nil {
@@ -136,7 +136,7 @@ func (f *dafkaBenchFlags) awaitPeers(ctx context.Context, peers func() dafka.Sta
 		}
 		backoff.Sleep(ctx, 10*time.Millisecond)
 	}
-	backoff.Sleep(ctx, 500*time.Millisecond) // Connections, and what they subscribe to.
+	backoff.Sleep(ctx, 500*time.Millisecond) // Let the connections and their subscriptions settle.
 	return ctx.Err()
 }
 
@@ -186,8 +186,8 @@ func (f *dafkaBenchFlags) benchLive(ctx context.Context, c *dafka.Config) (took 
 	})
 }
 
-// consume reads all records of a producer while something is done, and measures
-// from the first to the last.
+// consume reads all records of a producer while meanwhile runs. It measures the time from the first record to the
+// last.
 func (f *dafkaBenchFlags) consume(
 	ctx context.Context, c *dafka.Config, producer string, meanwhile func(peers func() dafka.Stats) error,
 ) (took time.Duration, err error) {

@@ -114,8 +114,7 @@ func (f *dafkaConsumeFlags) print(ctx context.Context, c *dafka.Consumer, to io.
 	return nil
 }
 
-// jsonRecord is a record as JSON: content that is not UTF-8 stands in
-// content_base64.
+// jsonRecord is the JSON form of a record. Content that is not UTF-8 goes in content_base64.
 type jsonRecord struct {
 	Topic         string  `json:"topic"`
 	Producer      string  `json:"producer"`

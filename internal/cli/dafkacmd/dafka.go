@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 )
 
-// dafkaFlags are common to all nodes of a mesh. The C tools have the first four.
+// dafkaFlags are common to all nodes of a mesh. Dafka's C tools also have the first four flags.
 type dafkaFlags struct {
 	configFile, pub, sub string
 	verbose              bool

@@ -92,7 +92,7 @@ func (f *dafkaProduceFlags) run(cmd *cobra.Command, topic string) error {
 	defer cancel()
 	closed := p.Close(ctx)
 	if errors.Is(closed, dafka.ErrUnacked) {
-		return closed // Also after an interrupt, because records were lost.
+		return closed // Return this error even after an interrupt, because records were lost.
 	}
 	if err = errors.Join(err, closed); err != nil {
 		return simplifyCancel(cmd.Context(), err)

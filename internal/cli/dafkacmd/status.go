@@ -70,7 +70,7 @@ func (f *dafkaStatusFlags) run(cmd *cobra.Command) error {
 	return showMesh(cmd.OutOrStdout(), nodes, partitions)
 }
 
-// emptyIfNil is [] as JSON, and not null, if there is nothing.
+// emptyIfNil replaces a nil list with an empty one, so that JSON shows [] instead of null.
 func emptyIfNil[T any](list []T) []T {
 	if list == nil {
 		return []T{}

@@ -10,7 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 )
 
-// NewCoord returns the coord command, which is known from kpax.
+// NewCoord returns the coord command, which mirrors the kpax command of that name.
 func NewCoord() *cobra.Command {
 	f := new(connect.Flags)
 	cmd := f.GroupCommand(&cobra.Command{

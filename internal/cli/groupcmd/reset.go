@@ -25,7 +25,7 @@ type resetFlags struct {
 	earliest, latest   bool
 	offset, shift      int64
 	time, file         string
-	sourceGroup        string // Its offsets are copied.
+	sourceGroup        string // The group whose offsets are copied.
 	dryRun, yes        bool
 	offsetSet, shifted bool
 }
@@ -59,7 +59,7 @@ of the partition.`,
 	cmdline.HiddenSwitch(flags, "execute", func() { f.yes = true })
 	cmdline.Hidden(flags, "to-datetime", func(text string) error {
 		if _, err := time.Parse("2006-01-02T15:04:05", text); err == nil {
-			text += "Z" // Kafka assumes UTC, and --to-time the local zone.
+			text += "Z" // Kafka assumes UTC, whereas --to-time assumes the local time zone.
 		}
 		return flags.Set("to-time", text)
 	})
@@ -191,7 +191,8 @@ func (f *resetFlags) readFile(cmd *cobra.Command, group string) ([]groups.Offset
 	return offsets, nil
 }
 
-// NewRollback returns the rollback command, which is known from kpax. It is reset-offsets to a time, for one topic.
+// NewRollback returns the rollback command, which mirrors the kpax command of that name. It resets a group's offsets
+// for one topic to a time.
 func NewRollback() *cobra.Command {
 	f := &resetFlags{Flags: new(connect.Flags)}
 	var group string

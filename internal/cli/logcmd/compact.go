@@ -75,7 +75,7 @@ func (f *compactFlags) run(cmd *cobra.Command, dirs []string) error {
 	case err != nil:
 	case f.options.DropKeyless:
 		err = cmdline.ConfirmDestructive(cmd, f.yes, "this deletes all records without a key, and all but the latest record of each key, in "+phrase.List(dirs))
-	default: // A script that runs compaction expects superseded records to go, and the report counts them.
+	default: // A script that runs compaction expects superseded records to be removed, and the report counts them.
 		err = cmdline.Confirm(cmd, f.yes, "Delete all but the latest record of each key in "+phrase.List(dirs)+"?")
 	}
 	if err != nil {
@@ -138,7 +138,8 @@ func printResult(cmd *cobra.Command, asJSON bool, result any, format string, arg
 // progressInterval is how often a terminal shows progress.
 const progressInterval = 200 * time.Millisecond
 
-// showProgress returns a function that adds up bytes and shows the total on a terminal, and one that clears the line.
+// showProgress returns two functions. add accumulates bytes and shows the total on a terminal, and done clears the
+// line.
 func showProgress(out io.Writer, action, dir string) (add func(bytes int), done func()) {
 	status, began := output.StatusLine(out), time.Now()
 	var total float64

@@ -28,7 +28,8 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	cmdline.AddYesFlag(cmd, &f.Yes)
 }
 
-// Run makes a plan, asks if it lowers a replication factor, executes it and prints its moves.
+// Run makes a plan, executes it and prints its moves. It asks for confirmation first if the plan lowers a
+// replication factor.
 func (f *Flags) Run(cmd *cobra.Command, connection *connect.Flags, makePlan func(context.Context, *admin.Client) (reassign.Plan, error)) error {
 	plan, err := connect.Query(cmd.Context(), connection, makePlan)
 	if err == nil {

@@ -126,7 +126,7 @@ func printNode(out io.Writer, n *nodestatus.Node) error {
 	return w.Flush()
 }
 
-// diskColumns is DISK, FREE, USED and RETENTION of a directory.
+// diskColumns returns the DISK, FREE, USED and RETENTION cells of a directory.
 func diskColumns(d *nodestatus.Directory) string {
 	disk := "-\t-\t-"
 	if used, ok := d.Usage(); ok {

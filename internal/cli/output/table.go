@@ -57,7 +57,7 @@ func widest(text string) (n int) {
 	return n
 }
 
-// vertical has a line for each cell, with its column's name before it, and an empty one between rows.
+// vertical formats the table with one line per cell, prefixed with the column name. An empty line separates rows.
 func (c *Table) vertical() string {
 	rows := strings.Split(strings.TrimSuffix(c.rows.String(), "\n"), "\n")
 	names := strings.Split(rows[0], "\t")

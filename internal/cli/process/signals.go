@@ -22,15 +22,16 @@ func StopSignals() []os.Signal {
 // away, which a supervisor treats as a clean exit.
 func IgnoreSIGPIPE() { signal.Ignore(syscall.SIGPIPE) }
 
-// DelaySIGPIPE makes writes to a closed pipe fail instead of killing the process, for commands that must clean
-// up first. The returned function takes such an error, or nil, and ends the process as SIGPIPE would have.
+// DelaySIGPIPE makes writes to a closed pipe fail instead of killing the process, for commands that must clean up
+// first. Call the returned function after the cleanup, with the write error or nil. If the pipe was closed, it ends
+// the process as SIGPIPE would have.
 func DelaySIGPIPE() func(error) {
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGPIPE)
 	return func(err error) {
 		signal.Stop(c)
 		if errors.Is(err, syscall.EPIPE) {
-			_, _ = os.Stdout.WriteString("\n") // Go raises the signal for this one.
+			_, _ = os.Stdout.WriteString("\n") // Go raises SIGPIPE for this write.
 		}
 	}
 }

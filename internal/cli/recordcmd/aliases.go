@@ -30,8 +30,9 @@ func (f *consumeFlags) addAliases(flags *pflag.FlagSet) {
 	}
 }
 
-// takeFormatArgument moves the format of "-f FORMAT" from the arguments to --format. Here -f means --follow, which is
-// what kcat and rpk do by default, and no topic name can contain a percent sign.
+// takeFormatArgument supports "-f FORMAT" as in kcat and rpk, by moving FORMAT from the arguments to --format. Here
+// -f means --follow, which those tools do by default. FORMAT is recognized by its percent sign, which no topic name
+// can contain.
 func (f *consumeFlags) takeFormatArgument(args []string) (topics []string) {
 	if i := slices.IndexFunc(args, isPercentFormat); i >= 0 && f.follow && f.format == "" {
 		f.format = args[i]

@@ -25,7 +25,7 @@ type consumeFlags struct {
 	follow         bool
 	exitAtEnd      bool
 	endOffset      *model.Offset // Exclusive; nil if there is none.
-	stored         bool          // The start position is the group's.
+	stored         bool          // Start at the group's committed offsets.
 	idleTimeout    time.Duration
 	quiet          bool
 	formatter      consoleProperties

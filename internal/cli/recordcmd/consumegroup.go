@@ -21,8 +21,8 @@ type groupMember struct {
 	reader   *stream.Reader
 	group    string
 	writeErr error // The error from the last write of output.
-	// The consumer reports partitions without a committed offset one at a time. Their start offsets are looked up
-	// together on the first report and cached until it reports something else.
+	// The consumer reports partitions without a committed offset one at a time. At the first report, the start offsets
+	// of all of them are looked up together. They stay cached until the consumer returns something else.
 	lookedUp map[model.Partition]bool
 	choose   startChooser
 }
@@ -30,7 +30,7 @@ type groupMember struct {
 // runGroup consumes as a group member until ctx ends, the record limit is reached or, without --follow, all
 // existing records are read.
 func (f *consumeFlags) runGroup(d *session) error {
-	end := process.DelaySIGPIPE() // A member that dies without leaving blocks its partitions.
+	end := process.DelaySIGPIPE() // A member that dies without leaving the group blocks its partitions.
 	o := consume.Options{Group: f.group, Topics: d.topics, Isolation: consume.Isolation(f.level), Start: consume.Fail, CommitEvery: -1}
 	g := &groupMember{session: d, group: f.group, reader: &stream.Reader{Consumer: consume.New(d.m, o)}}
 	err := g.read()
@@ -75,7 +75,7 @@ func (g *groupMember) read() error {
 			return g.reader.CommitRecords(g.ctx, records...)
 		}
 		left -= len(records)
-		if err := g.reader.Commit(g.ctx); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // The new owner reads them again.
+		if err := g.reader.Commit(g.ctx); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // If the partitions were reassigned, their new owner reads the records again.
 			return err
 		}
 		_, _, belongs := g.reader.Membership()

@@ -58,11 +58,11 @@ func (e *encoding) add(cmd *cobra.Command, help string, more ...string) {
 // detect guesses the encoding of a value.
 func detect(value []byte) encoding {
 	switch {
-	case json.Valid(value) && strings.ContainsRune("{[", rune(bytes.TrimSpace(value)[0])): // A number or null alone may as well be text.
+	case json.Valid(value) && strings.ContainsRune("{[", rune(bytes.TrimSpace(value)[0])): // A bare number or null could just as well be text.
 		return jsonEncoding
 	case isQuery(value):
 		return urlEncoding
-	case utf8.Valid(value) && bytes.IndexByte(value, 0) < 0: // Small numbers are UTF-8, too.
+	case utf8.Valid(value) && bytes.IndexByte(value, 0) < 0: // Small binary numbers are valid UTF-8 too, but contain zero bytes.
 		return stringEncoding
 	case isMsgPack(value):
 		return msgPackEncoding
@@ -175,7 +175,7 @@ func decodeBinary(valueOf valueReader) valueReader {
 	}
 }
 
-// queryToJSON makes an object of a=1&b=2, with a list for a name that comes more than once.
+// queryToJSON converts a=1&b=2 to a JSON object. A name that occurs more than once gets a list of values.
 func queryToJSON(text string) ([]byte, error) {
 	values, err := parseQuery(text)
 	if err != nil {
@@ -217,7 +217,7 @@ func queryFromJSON(text []byte) ([]byte, error) {
 	return []byte(query.Encode()), nil
 }
 
-// marshal makes JSON in which <, > and & stay what they are.
+// marshal encodes v as JSON without escaping <, > and &.
 func marshal(v any) ([]byte, error) {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)

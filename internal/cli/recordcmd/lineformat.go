@@ -18,7 +18,7 @@ type lineFormat struct {
 
 type lineField struct {
 	letter byte
-	until  []byte // empty for the last field of a line that ends with it
+	until  []byte // The text that ends the field. Empty if the field runs to the end of the line.
 }
 
 // parseLineFormat reads --format.
@@ -56,7 +56,7 @@ func parseLineFormat(s string) (lineFormat, error) {
 	return f, nil
 }
 
-// read parses a line into a record, which aliases parts of the line.
+// read parses a line into r. The fields of r point into line.
 func (f lineFormat) read(line []byte, r *record.Record) error {
 	rest, ok := bytes.CutPrefix(line, f.before)
 	if !ok {

@@ -20,7 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
 
-// maxNesting is how deep maps and arrays may be in each other, as in encoding/json.
+// maxNesting limits the nesting depth of maps and arrays, as encoding/json does.
 const maxNesting = 10_000
 
 // isMsgPack reports whether a value is exactly one MessagePack map or array that JSON can represent.
@@ -82,7 +82,7 @@ func appendMsgPack(out, in []byte, depth int) (_, rest []byte, err error) {
 	return append(out, ']'), in, nil
 }
 
-// appendName appends the key of a map, which in JSON is text.
+// appendName appends a map key as a JSON string.
 func appendName(out, in []byte) (_, rest []byte, err error) {
 	if t := msgp.NextType(in); t == msgp.MapType || t == msgp.ArrayType {
 		return nil, nil, errors.New("the key of a map is a map or a list")
@@ -114,8 +114,8 @@ func readScalar(in []byte) (_ any, rest []byte, err error) {
 	return jsonScalar(scalar), rest, err
 }
 
-// timeOf reads the three forms of a time: seconds; nanoseconds in 30 bits, then seconds in 34;
-// nanoseconds in 32, then seconds in 64.
+// timeOf decodes the three forms of a MessagePack timestamp: seconds only; 30 bits of nanoseconds and 34 bits of
+// seconds; or 32 bits of nanoseconds and 64 bits of seconds.
 func timeOf(e msgp.RawExtension) (at time.Time, ok bool) {
 	if e.Type != msgp.MsgTimeExtension {
 		return at, false

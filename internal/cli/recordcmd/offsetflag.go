@@ -53,7 +53,8 @@ func (f *consumeFlags) setOffset(value string) error {
 	return nil
 }
 
-// setTimeRange parses TIME, TIME:TIME or TIME:end. A time may itself contain colons, so each one is tried.
+// setTimeRange parses TIME, TIME:TIME or TIME:end. A time may itself contain colons, so each colon is tried as the
+// separator.
 func (f *consumeFlags) setTimeRange(times string) error {
 	isTime := func(text string) bool {
 		_, err := cmdline.ParseTime(text, time.Now())

@@ -16,12 +16,13 @@ import (
 // percentField appends one field of a record.
 type percentField func(out []byte, r *cluster.Record) []byte
 
-// isPercentFormat tells the format strings of kcat and rpk from Go templates.
+// isPercentFormat reports whether format is a kcat or rpk format string rather than a Go template.
 func isPercentFormat(format string) bool {
 	return strings.Contains(format, "%") && !strings.Contains(format, "{{")
 }
 
-// percentPrinter prints records in a format of kcat or rpk. A format that ends with a field gets a newline, unless it has one.
+// percentPrinter prints records in a kcat or rpk format. If the format ends with a field and contains no newline, a
+// newline is appended.
 func percentPrinter(out io.Writer, format string, valueOf valueReader) (func(cluster.Record) error, error) {
 	fields, err := parsePercentFormat(format)
 	if err != nil {

@@ -63,7 +63,7 @@ type templateRecord struct {
 	Time      time.Time
 	Key       string
 	Value     string
-	Headers   map[string]string // of several with one key, the last
+	Headers   map[string]string // If a key is repeated, the last value applies.
 }
 
 func templatePrinter(out io.Writer, format string, valueOf valueReader) (func(cluster.Record) error, error) {
@@ -101,7 +101,7 @@ func templateRecordOf(r cluster.Record) templateRecord {
 	return s
 }
 
-// millis is a record's time as Kafka has it: -1 is none.
+// millis converts a record's time to a Kafka timestamp. The zero time becomes -1.
 func millis(t time.Time) int64 {
 	if t.IsZero() {
 		return record.NoTimestamp
@@ -109,8 +109,7 @@ func millis(t time.Time) int64 {
 	return t.UnixMilli()
 }
 
-// jsonRecord is one line of --json. Bytes that are not UTF-8 stand in the
-// fields with Base64 in their name instead.
+// jsonRecord is one line of --json output. Bytes that are not UTF-8 go in the corresponding Base64 field.
 type jsonRecord struct {
 	Topic       string       `json:"topic"`
 	Partition   int32        `json:"partition"`
@@ -118,7 +117,7 @@ type jsonRecord struct {
 	Timestamp   int64        `json:"timestamp"`
 	Key         *string      `json:"key"`
 	KeyBase64   string       `json:"keyBase64,omitempty"`
-	Value       any          `json:"value"` // text, or JSON that --encoding made
+	Value       any          `json:"value"` // Text, or the JSON that --encoding decoded.
 	ValueBase64 string       `json:"valueBase64,omitempty"`
 	Headers     []jsonHeader `json:"headers,omitempty"`
 }

@@ -150,7 +150,8 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 		defer file.Close()
 		in = file
 	}
-	// A named registry is asked first, so that a missing subject creates no topic. The built-in one needs a broker.
+	// Query an explicitly configured registry before creating the topic, so that a missing subject leaves no topic
+	// behind. The built-in registry is queried later, because it needs a broker.
 	encoder := sync.OnceValues(func() (recordEncoder, error) { return schemas.newEncoder(topic, f.encoding) })
 	if f.Registry != "" {
 		if _, err := encoder(); err != nil {
@@ -196,8 +197,8 @@ func (f *produceFlags) awaitTopic(ctx context.Context, m *cluster.Map, name stri
 	if err := connect.CheckHandshake(ctx, m); err != nil {
 		return cluster.Topic{}, err
 	}
-	// A broker that auto-creates topics reports an unknown topic once or twice first. One that does not would
-	// report it forever.
+	// A broker that auto-creates topics first reports an unknown topic once or twice. Without auto-creation it would
+	// report that forever.
 	creating, done := context.WithTimeout(ctx, 5*time.Second)
 	defer done()
 	var t cluster.Topic

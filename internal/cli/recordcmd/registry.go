@@ -51,8 +51,8 @@ func (s *schemas) isNamedByFlag() bool {
 	return s.flags.Settings.Registry != "" && s.flags.Registry != connect.NoRegistry
 }
 
-// decode returns a key or a value as JSON, or nil if it has no schema. Unless strict is set, that includes data that
-// only looks as if it had one, such as a number.
+// decode returns a key or a value as JSON, or nil if it has no schema. Unless strict is set, it also returns nil for
+// data that only appears to start with a schema ID, such as a number.
 func (s *schemas) decode(r cluster.Record, isKey, strict bool) ([]byte, error) {
 	p := serde.Payload{Topic: r.Topic, IsKey: isKey, Data: r.Value, Headers: r.Headers}
 	if isKey {
@@ -78,14 +78,15 @@ func (s *schemas) decode(r cluster.Record, isKey, strict bool) ([]byte, error) {
 	return nil, fmt.Errorf("%s-%d at %d: %w", r.Topic, r.Partition, r.Offset, err)
 }
 
-// isNotForCaller reports whether a registry has nothing that the caller could use, as opposed to being unavailable.
+// isNotForCaller reports whether err means that the registry has nothing that this client could use. It is false if
+// the registry is merely unavailable.
 func isNotForCaller(err error) bool {
 	const unsuitableTopic = 50001
 	failure, ok := errors.AsType[*serde.ResponseError](err)
 	return ok && (failure.Status == http.StatusNotFound || failure.Status == http.StatusForbidden || failure.Code == unsuitableTopic)
 }
 
-// newValueReader reads values by their schemas where they name one, and others as the encoding says.
+// newValueReader returns a reader that decodes a value with its schema if it has a schema ID, and otherwise with e.
 func (s *schemas) newValueReader(e encoding) (valueReader, error) {
 	if !e.allowsSchemas() {
 		return e.decodeRecord, nil
@@ -127,7 +128,7 @@ func (s *schemas) withKeys(print func(cluster.Record) error) func(cluster.Record
 	}
 }
 
-// checkWritable rejects the combinations of flags that produce cannot follow.
+// checkWritable rejects the combinations of flags that produce does not support.
 func (s *schemas) checkWritable(e encoding) error {
 	switch {
 	case e != noEncoding && e != schemaEncoding && s.isNamedByFlag():
@@ -154,8 +155,8 @@ func (e recordEncoder) after(parse func(line []byte) (record.Record, error)) fun
 	}
 }
 
-// newEncoder returns the encoder for the records of a topic. The built-in registry applies if it has a subject for the
-// topic. One that a file names applies only with --encoding schema.
+// newEncoder returns the encoder for the records of a topic. It uses the built-in registry if that has a subject for
+// the topic. It uses a registry from a configuration file only with --encoding schema.
 func (s *schemas) newEncoder(topic string, e encoding) (out recordEncoder, err error) {
 	out.key, out.value = noEncoding.encode, func(text []byte) ([]byte, error) {
 		data, err := e.encode(text)
@@ -191,7 +192,7 @@ func (s *schemas) newEncoder(topic string, e encoding) (out recordEncoder, err e
 	return out, nil
 }
 
-// keyEncoder also takes a string without its quotes, as in -k Olga.
+// keyEncoder wraps encode to also accept a string without quotes, as in -k Olga.
 func keyEncoder(encode encoder) encoder {
 	return func(text []byte) ([]byte, error) {
 		data, err := encode(text)

@@ -30,10 +30,10 @@ type session struct {
 	flags *consumeFlags
 	ctx   context.Context
 	m     *cluster.Map
-	// topics are those that are read, parts their partitions, both in their order.
+	// topics are the topics to read, and parts their partitions. Both are in order.
 	topics []string
 	parts  []model.Partition
-	// awaited holds topics created during the wait, all of whose records are new.
+	// awaited holds the topics that were created while the command waited for them. All their records are new.
 	awaited map[string]bool
 	out     *bufio.Writer
 	notes   io.Writer // for messages other than records and errors
@@ -48,7 +48,7 @@ func (d *session) show(r cluster.Record) error {
 	return d.print(r)
 }
 
-// flush writes the printed records. It returns errLimitReached if there have been none for the idle timeout.
+// flush writes the buffered output. It returns errLimitReached if no record has been printed for the idle timeout.
 func (d *session) flush() error {
 	if d.lastRecord.IsZero() {
 		d.lastRecord = time.Now()
@@ -112,7 +112,7 @@ func (d *session) note(format string, args ...any) {
 	fmt.Fprintf(d.notes, "barnabas: "+format+"\n", args...)
 }
 
-// read gives the records from the offsets next up to ends to each: see [reader.run].
+// read calls each for every record from the offsets in next up to those in ends. See [stream.Reader.Run].
 func (d *session) read(next, ends lookup.Offsets, each func(cluster.Record) error, pause func() error) error {
 	r, err := stream.NewReader(d.m, consume.Isolation(d.flags.level), next, ends)
 	if err != nil {
@@ -172,7 +172,7 @@ func (d *session) offsetsAt(ctx context.Context, timestamp int64) (lookup.Offset
 	return lookup.OffsetsAt(ctx, admin.New(d.m), d.parts, timestamp, consume.Isolation(d.flags.level))
 }
 
-// starts are the offsets to begin with.
+// starts returns the offsets at which reading starts.
 func (d *session) starts() (lookup.Offsets, error) {
 	choose, err := d.lookUpStarts()
 	if err != nil {
@@ -182,7 +182,7 @@ func (d *session) starts() (lookup.Offsets, error) {
 }
 
 // startChooser returns the start offsets for a subset of the looked-up partitions, without further requests. It
-// reports errors only for that subset, because in a group the others may have committed offsets.
+// reports errors only for that subset, because in a group the other partitions may have committed offsets.
 type startChooser func([]model.Partition) (lookup.Offsets, error)
 
 // lookUpStarts asks the brokers about all partitions together.
@@ -221,7 +221,7 @@ func (d *session) lookUpStarts() (startChooser, error) {
 }
 
 // startsAt returns the start offsets for --offset, either absolute or relative to each partition's end. An offset
-// below the log start offset becomes the log start offset. One past the end is reported.
+// below the log start offset becomes the log start offset. An offset beyond the end is reported to the user.
 func (d *session) startsAt(parts []model.Partition, firsts, ends lookup.Offsets, offset model.Offset, fromEnd bool) (lookup.Offsets, error) {
 	starts := make(lookup.Offsets, len(parts))
 	var past []string

@@ -54,9 +54,9 @@ func (f *consumeFlags) tail(cmd *cobra.Command, topic string) error {
 	return errors.Join(d.read(ends, nil, d.show, d.out.Flush), d.out.Flush())
 }
 
-// newest are the last records below ends, over all partitions. Offsets may have
-// holes (compaction, markers), so partitions are read from further and
-// further back until each gives enough or there is no more.
+// newest returns the last records before ends, across all partitions. Compaction and transaction markers leave gaps
+// in the offsets. It therefore reads each partition from ever earlier offsets, until it has enough records or
+// reaches the log start offset.
 func (d *session) newest(ends lookup.Offsets) ([]cluster.Record, error) {
 	number := d.flags.number
 	first, err := d.offsetsAt(d.ctx, lookup.Earliest)

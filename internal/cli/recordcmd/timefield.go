@@ -25,7 +25,7 @@ type timeFieldFilter struct {
 	from, to    int64 // milliseconds since 1970
 	valueOf     valueReader
 	matched     int
-	withoutTime int // records that have no such time
+	withoutTime int // The number of records without a time in the field.
 }
 
 func (p *timeFieldFilter) add(flags *pflag.FlagSet) {
@@ -60,7 +60,7 @@ func (p *timeFieldFilter) check(now time.Time) error {
 	return nil
 }
 
-// matches reports whether a record is wanted. It fails if the schema registry does.
+// matches reports whether a record passes the filter. It returns an error if the schema registry fails.
 func (p *timeFieldFilter) matches(r cluster.Record) (bool, error) {
 	if p.field == "" {
 		return true, nil

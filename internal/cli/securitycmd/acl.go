@@ -109,7 +109,7 @@ func flagSpelling(name fmt.Stringer) string {
 	return strings.ReplaceAll(strings.ToLower(name.String()), "_", "-")
 }
 
-// completeACL offers operations, types and no more.
+// completeACL completes only the operation and the resource type.
 func completeACL(_ *cobra.Command, have []string, _ string) (out []string, d cobra.ShellCompDirective) {
 	switch len(have) {
 	case 1:

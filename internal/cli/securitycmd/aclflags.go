@@ -36,7 +36,8 @@ func (f *aclFlags) add(cmd *cobra.Command, connection *connect.Flags) {
 	flags.StringVar(&f.pattern, "resource-pattern-type", "literal", "literal, or prefixed for all names that start with the given ones")
 	flags.BoolVar(&f.producer, "producer", false, "the operations of a producer: write, describe and create on the topics")
 	flags.BoolVar(&f.consumer, "consumer", false, "the operations of a consumer: read and describe on the topics, read on the groups")
-	// This flag hides the one that names a cluster, which stays available in the form --cluster=NAME.
+	// This flag shadows the --cluster flag that selects an entry of the clusters file. That one stays available as
+	// --cluster=NAME.
 	flags.BoolFunc("cluster", "the cluster as a resource; to choose a cluster from the clusters file, use --cluster=NAME", func(value string) error {
 		if value == "true" {
 			f.cluster = true

@@ -171,7 +171,8 @@ func applyUsers(ctx context.Context, a *admin.Client, users []*userEntry) (chang
 	return changes, nil
 }
 
-// apply adds ACLs before it removes any, so that a client is never denied what both the old and the new ACLs allow.
+// apply adds ACLs before it removes any, so that an operation that both the old and the new ACLs allow is never
+// denied.
 func (u *userEntry) apply(ctx context.Context, a *admin.Client, existing []acl.Binding) (change userChange, err error) {
 	missing := slices.DeleteFunc(slices.Clone(u.bindings), func(b acl.Binding) bool { return slices.Contains(existing, b) })
 	stale := slices.DeleteFunc(slices.Clone(existing), func(b acl.Binding) bool {

@@ -40,7 +40,7 @@ func NewDev() *cobra.Command {
 	return cmd
 }
 
-// devFlags are those of dev cluster.
+// devFlags are the flags of "dev cluster".
 type devFlags struct {
 	nodes           int
 	dataDir, listen string

@@ -21,7 +21,7 @@ import (
 
 // formatFlags are the flags of format, as given.
 type formatFlags struct {
-	node                                                        Flags // Those that locate the configuration.
+	node                                                        Flags // The flags that locate the configuration.
 	clusterID, initialControllers                               string
 	users, features                                             []string
 	standalone, noInitialControllers, ignoreFormatted, randomID bool

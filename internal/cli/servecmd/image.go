@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// prepareAsKafkaImage formats the data directories as the start script of a Kafka image does, and marks the first, so
-// that the image's variables apply at the next start too.
+// prepareAsKafkaImage formats the data directories as the start script of a Kafka image does. It writes a marker
+// file to the first directory, so that the image's environment variables also apply at the next start.
 func prepareAsKafkaImage(cfg *config.Broker) error {
 	fsys, dir := vfs.OS{}, cfg.LogDirs[0]
 	if o := (format.Options{ClusterID: cfg.Image.ClusterID, IgnoreFormatted: true}); o.ClusterID != "" || len(cfg.Image.Users) > 0 {

@@ -227,7 +227,7 @@ func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Durat
 		addrs = append(addrs, l.Addr.String())
 	}
 	try := fmt.Sprintf(`echo "hello, K." | %s produce letters%s`, os.Args[0], brokersFlag(addrs[0]))
-	if cfg.Cluster.ControllerOnly { // It takes no records.
+	if cfg.Cluster.ControllerOnly { // A controller-only node accepts no records.
 		try = os.Args[0] + " cluster status" + brokersFlag(addrs[0])
 	}
 	if b.Bound()[0].TLS {
@@ -260,9 +260,9 @@ func effectiveSettings(cfg *config.Broker) string {
 	return strings.Join(s, " ")
 }
 
-// limitMemory sets the garbage collector's memory limit unless GOMEMLIMIT is set. It allows for in-flight requests
-// and as much again for everything else. A fifth of the available memory is left for kernel use, mainly sockets,
-// because a process that reaches its cgroup limit is killed.
+// limitMemory sets the garbage collector's memory limit unless GOMEMLIMIT is set. The limit covers the memory for
+// in-flight requests, plus the same amount for everything else. A fifth of the available memory is left for the
+// kernel, mainly for sockets, because a process that reaches its cgroup limit is killed.
 func limitMemory(log *slog.Logger, cfg *config.Broker) {
 	usable, known := config.SystemMemory()
 	if os.Getenv("GOMEMLIMIT") == "" {
@@ -275,7 +275,7 @@ func limitMemory(log *slog.Logger, cfg *config.Broker) {
 	log.Debug("memory", "usable", usable, "requests", cfg.InFlightBytes, "coordinators", cfg.Coordinators.MemoryBytes, "heap", debug.SetMemoryLimit(-1))
 }
 
-// warnUnreachable warns where the broker cannot know how clients reach it.
+// warnUnreachable logs a warning if the broker cannot know the address at which clients reach it.
 func warnUnreachable(log *slog.Logger, cfg *config.Broker) {
 	for _, l := range cfg.Listeners {
 		if (l.Host == "" || l.Host == "0.0.0.0" || l.Host == "::") && len(cfg.Advertised) == 0 {

@@ -74,7 +74,7 @@ func (e *editor) complete(line string, pos int, key rune) (string, int, bool) {
 		added += " "
 	}
 	if added == "" {
-		_, _ = e.t.Write([]byte(strings.Join(candidates, "  ") + "\n")) // To the screen.
+		_, _ = e.t.Write([]byte(strings.Join(candidates, "  ") + "\n"))
 	}
 	return before + added + line[pos:], pos + len(added), true
 }
@@ -111,7 +111,7 @@ func (s *shell) completions(before, prefix string) []string {
 			return names
 		}
 	}
-	// What a shell would be offered for the commands.
+	// Use the shell completions of the barnabas commands.
 	var out bytes.Buffer
 	root := s.newRoot()
 	root.SetArgs(append(append([]string{"__complete"}, words...), prefix))

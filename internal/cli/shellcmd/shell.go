@@ -64,12 +64,12 @@ type shell struct {
 	flags       *connect.Flags
 	m           *cluster.Map
 	out         io.Writer
-	interactive bool     // interactive
-	topic       string   // to produce to
-	topics      []string // to consume from
+	interactive bool
+	topic       string   // The topic to produce to.
+	topics      []string // The topics to consume from.
 	group       string   // "" for none
 	producer    *produce.Producer
-	consumer    *consume.Consumer // nil until the first poll, and after a change
+	consumer    *consume.Consumer // Nil until the first poll, and again after the consumer's settings change.
 }
 
 // builtin is a built-in command of the shell.
@@ -187,7 +187,7 @@ func (s *shell) runCommand(ctx context.Context, words []string) error {
 	}
 	args := slices.Clone(words[:len(words)-len(rest)])
 	s.flags.FlagSet.VisitAll(func(f *pflag.Flag) {
-		if !f.Changed || f.Hidden || cmd.Flag(f.Name) == nil || f.Name == "json" { // An alias has set its target too.
+		if !f.Changed || f.Hidden || cmd.Flag(f.Name) == nil || f.Name == "json" { // Skip hidden aliases, which have also set their target flag.
 			return
 		}
 		values := []string{f.Value.String()}
@@ -224,7 +224,7 @@ func (s *shell) close() {
 	defer cancel()
 	_ = s.closeConsumer(ctx)
 	if s.producer != nil {
-		_ = s.producer.Close(ctx) // Each record was waited for.
+		_ = s.producer.Close(ctx) // Nothing is pending, because each send waited for its acknowledgement.
 	}
 	s.m.Close()
 }
@@ -355,7 +355,7 @@ func (s *shell) leave(ctx context.Context, _ string) error {
 const (
 	// firstRecordTimeout is how long a poll waits for the first record, and for the group.
 	firstRecordTimeout = 3 * time.Second
-	// nextRecordTimeout is how long it waits for another one.
+	// nextRecordTimeout is how long a poll waits for each further record.
 	nextRecordTimeout = 200 * time.Millisecond
 )
 

@@ -20,15 +20,15 @@ import (
 const (
 	// IdleInterval is how long without records counts as a pause.
 	IdleInterval = 500 * time.Millisecond
-	// unknownTopicTimeout is how long a topic may be unknown before it counts as deleted. Brokers briefly report that
-	// during startup or an election.
+	// unknownTopicTimeout is how long a topic may be unknown before it counts as deleted. Brokers briefly report an
+	// unknown topic during startup or a leader election.
 	unknownTopicTimeout = 5 * time.Second
 )
 
 // errTopicDeleted is returned when a topic is deleted while it is being read.
 var errTopicDeleted = errors.New("deleted while it was read")
 
-// Reader reads partitions from the offsets next up to ends, nil for no end.
+// Reader reads partitions from their start offsets up to optional end offsets.
 type Reader struct {
 	*consume.Consumer
 	unknownSince time.Time // when a topic became unknown; zero if all are known
@@ -49,8 +49,8 @@ func NewReader(m *cluster.Map, level consume.Isolation, next, ends lookup.Offset
 	return r, err
 }
 
-// Run calls each for every record, in partition order, until all end offsets are reached, each fails or ctx ends.
-// It calls pause before waiting for more records.
+// Run passes every record to the callback each, in partition order. It returns when all end offsets are reached, the
+// callback fails or ctx ends. It calls pause before waiting for more records.
 func (r *Reader) Run(ctx context.Context, each func(cluster.Record) error, pause func() error) error {
 	defer r.Close(context.WithoutCancel(ctx)) //nolint:errcheck // It has nothing to commit.
 	for {

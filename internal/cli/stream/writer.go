@@ -21,7 +21,7 @@ type WriterOptions struct {
 	Timeout   time.Duration // Limits the delivery of one record.
 	Codec     record.Codec
 	Acks      produce.Acks
-	Partition int32 // or -1
+	Partition int32 // The partition to produce to, or -1 for any.
 	Notes     io.Writer
 }
 
@@ -38,7 +38,7 @@ type Writer struct {
 	producer      *produce.Producer
 	retryingSince time.Time // time of the first retriable error, or zero
 	notified      bool
-	// Records and bytes are those acknowledged; bytes are of keys and values.
+	// Records and Bytes count the acknowledged records, and the size of their keys and values.
 	Records, Bytes atomic.Int64
 	mu             struct {
 		sync.Mutex
@@ -58,7 +58,7 @@ func NewWriter(ctx context.Context, m *cluster.Map, topic string, o WriterOption
 	return w
 }
 
-// Write enqueues a copy of a record. It returns false if the writer has failed, in which case close returns the
+// Write enqueues a copy of a record. It returns false if the writer has failed, in which case Close returns the
 // error.
 func (w *Writer) Write(r record.Record) bool {
 	size := int64(len(r.Key) + len(r.Value))
@@ -108,7 +108,7 @@ func (w *Writer) reportRetry(at model.Partition, err error) {
 	if w.retryingSince.IsZero() {
 		w.retryingSince = time.Now()
 	}
-	// A storage error rarely passes in a moment, so it is reported at once.
+	// A storage error rarely clears quickly, so it is reported at once.
 	if w.notified || time.Since(w.retryingSince) < retryNoticeDelay && !errors.Is(err, wire.KafkaStorageError) {
 		return
 	}

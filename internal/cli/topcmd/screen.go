@@ -88,7 +88,7 @@ func sendKeys(ctx context.Context, in io.Reader, keys chan<- string) {
 	}
 }
 
-// handleKey changes the view, the order or the scroll position. The next render keeps that position in range.
+// handleKey changes the view, the sort order or the scroll position. The next render clamps the scroll position.
 func (t *top) handleKey(key string) {
 	switch strings.Replace(key, "\x1bO", "\x1b[", 1) { // Terminals have two forms of the cursor keys.
 	case "s":
@@ -165,8 +165,9 @@ const (
 	minTextWidth = 12
 )
 
-// fitColumns returns the width of each column, or 0 for a hidden one. A figure is never cut, because that would show
-// another number. Instead, names are shortened, and then columns are hidden from the right, the sort column last.
+// fitColumns returns the width of each column, or 0 for a hidden one. Numbers are never truncated, because that
+// would show a wrong value. Instead, names are shortened first. Then columns are hidden from the right, and the sort
+// column is hidden last.
 func fitColumns(header []any, rows [][]any, sortColumn, screenWidth int) []int {
 	widths, minimums := make([]int, len(header)), make([]int, len(header))
 	for _, row := range append([][]any{header}, rows...) {

@@ -86,7 +86,7 @@ type top struct {
 	view    *topView
 	before  *sample // the previous sample, nil at first
 	now     *sample
-	sort    int // column
+	sort    int // The index of the sort column.
 	reverse bool
 	// firstRow is the index of the first visible row, and pageRows the number of rows that fit the screen.
 	firstRow, pageRows int
@@ -137,7 +137,7 @@ func (t *top) accept(f sampleResult) {
 	}
 }
 
-// rows are those of the view, in the order that the user wants.
+// rows returns the rows of the current view in the selected sort order.
 func (t *top) rows() [][]any {
 	rows := t.view.rows(t.now, t.before)
 	slices.SortStableFunc(rows, func(a, b []any) int {
@@ -150,7 +150,7 @@ func (t *top) rows() [][]any {
 	return rows
 }
 
-// table is the view as text.
+// table returns the current view as text.
 func (t *top) table() (string, error) {
 	var b bytes.Buffer
 	err := output.WriteTable(&b, strings.Join(t.view.header, "\t"), func(out io.Writer) {
@@ -201,7 +201,7 @@ func (t *top) once(ctx context.Context, flags *connect.Flags, out io.Writer) err
 	}))
 }
 
-// jsonView is the view for JSON.
+// jsonView returns the current view in the form for JSON output.
 func (t *top) jsonView() map[string]any {
 	rows := []map[string]any{}
 	for _, cells := range t.rows() {

@@ -27,7 +27,7 @@ type sample struct {
 	dirs      map[model.NodeID][]admin.LogDir
 }
 
-// topView is one of the tables. Rows are cells, of which numbers are sorted as such.
+// topView is one of the tables that top can show. Each row is a slice of cells, and numeric cells sort numerically.
 type topView struct {
 	name   string
 	key    byte
@@ -76,7 +76,8 @@ func sampleTopics(ctx context.Context, a *admin.Client, s *sample) (err error) {
 	for i := range names {
 		names[i] = s.topics[i].Name
 	}
-	// Run concurrently, because a leaderless partition uses up the whole timeout. The end offset lookup reports it.
+	// Look up the start and end offsets concurrently, because a leaderless partition uses up the whole timeout. Only the
+	// end offset lookup reports the error.
 	var both sync.WaitGroup
 	both.Go(func() { s.starts, _ = a.Starts(ctx, names...) })
 	s.ends, err = a.Ends(ctx, names...)

@@ -43,7 +43,7 @@ func newTopicCreateCmd(f *connect.Flags) *cobra.Command {
 				settings[c.Key] = c.Value
 			}
 			topics := make([]admin.NewTopic, len(names))
-			for i, name := range names { // Admin treats 0 as the broker default, so an explicit 0 is sent as -2, which is rejected likewise.
+			for i, name := range names { // The admin client treats 0 as the broker's default. An explicit 0 is therefore sent as -2, which the broker rejects as it would reject 0.
 				topics[i] = admin.NewTopic{Name: name, Partitions: cmp.Or(partitions, -2), Replicas: cmp.Or(replicas, -2), Config: settings}
 			}
 			return createTopics(cmd, f, topics, ifNotExists)

@@ -9,8 +9,8 @@ import (
 // dafkaProducersKey is the setting that names the Dafka producer of each partition.
 const dafkaProducersKey = config.DafkaProducers
 
-// dafkaProducers returns a function that gives the Dafka producer that writes a partition, or the address under which it
-// is published, or "".
+// dafkaProducers returns a function that maps a partition to a Dafka address. That is the producer that writes the
+// partition, or the address under which the partition is published, or "" if there is neither.
 func dafkaProducers(topic model.TopicID, configs map[string]string) func(partition int32) string {
 	producers := config.ProducersOf(configs)
 	return func(partition int32) string {

@@ -15,7 +15,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// NewOffset returns the offset command, which is known from kpax.
+// NewOffset returns the offset command, which mirrors the kpax command of that name.
 func NewOffset() *cobra.Command {
 	f := new(connect.Flags)
 	var group string
@@ -58,7 +58,7 @@ func NewOffset() *cobra.Command {
 			for _, p := range t.Partitions {
 				o, ok := at[model.Partition{Topic: topic, Index: p.Index}]
 				if !ok {
-					continue // The group has committed none.
+					continue // The group has no committed offset for this partition.
 				}
 				found[p.Index] = o
 				if !f.JSON {
@@ -79,7 +79,7 @@ func NewOffset() *cobra.Command {
 	return cmd
 }
 
-// NewMeta returns the meta command, which is known from kpax.
+// NewMeta returns the meta command, which mirrors the kpax command of that name.
 func NewMeta() *cobra.Command {
 	f := new(connect.Flags)
 	cmd := &cobra.Command{
@@ -91,7 +91,7 @@ func NewMeta() *cobra.Command {
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			return f.WithCluster(cmd.Context(), func(ctx context.Context, m *cluster.Map) error {
 				if len(topics) == 0 {
-					topics = nil // All of them.
+					topics = nil // Nil selects all topics.
 				}
 				resp, err := m.Metadata(ctx, topics, false)
 				if err != nil {

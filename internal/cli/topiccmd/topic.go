@@ -195,7 +195,7 @@ func (d *topicDescription) print(out io.Writer) error {
 	}
 	slices.Sort(keys)
 	for _, k := range keys {
-		if k != dafkaProducersKey { // It is shown with the partitions.
+		if k != dafkaProducersKey { // This setting is shown in the partition table instead.
 			fmt.Fprintf(out, "config %s=%s\n", k, phrase.Printable(d.Configs[k]))
 		}
 	}
@@ -228,7 +228,7 @@ func (d *topicDescription) print(out io.Writer) error {
 	return nil
 }
 
-// overrides are the settings that were made for r itself.
+// overrides returns the settings that are set on r itself, not inherited.
 func overrides(r dynconfig.Resource, all []dynconfig.Setting) map[string]string {
 	out := make(map[string]string)
 	for _, s := range all {

@@ -98,7 +98,7 @@ func (f *trimFlags) run(cmd *cobra.Command, topic string) error {
 	return errors.Join(shown, err)
 }
 
-// trimOffsets are the offsets before which each partition is to be trimmed.
+// trimOffsets returns, for each partition, the offset before which records are to be deleted.
 func (f *trimFlags) trimOffsets(ctx context.Context, a *admin.Client, topic string) (map[int32]model.Offset, error) {
 	t, err := a.Cluster().Topic(ctx, topic)
 	if err != nil {

@@ -83,7 +83,7 @@ func newTxnListCmd(f *connect.Flags) *cobra.Command {
 	return cmd
 }
 
-// txnView is a transactional id in full.
+// txnView is the detailed description of a transactional id.
 type txnView struct {
 	ID         string             `json:"transactional_id"`
 	State      string             `json:"state"`

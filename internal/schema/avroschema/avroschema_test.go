@@ -70,7 +70,7 @@ func appendRandom(b []byte, s *Schema, random *rand.Rand) []byte {
 		return append(appendRandom(append(b, 2, 2, 'k'), s.element, random), 0)
 	case "union":
 		i := random.IntN(len(s.branches))
-		if len(b) > 200 && s.branches[0].kind == "null" { // This ends a recursive value.
+		if len(b) > 200 && s.branches[0].kind == "null" { // Choose the null branch, so that a recursive value does not grow forever.
 			i = 0
 		}
 		return appendRandom(binary.AppendVarint(b, int64(i)), s.branches[i], random)

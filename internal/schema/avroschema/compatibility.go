@@ -19,15 +19,16 @@ func Incompatibilities(reader, writer *Schema) []string {
 	return reasons
 }
 
-// problem is one reason. Its kind is the name that Apache Avro gives it.
+// problem is one reason for an incompatibility. kind is Apache Avro's name for that reason.
 type problem struct{ kind, path, text string }
 
 type pair struct{ reader, writer *Schema }
 
 type resolver struct {
-	// results has no problems for a pair of records that is still being compared, which ends the recursion.
+	// results caches the problems of each pair of records. A pair that is still being compared has an entry without
+	// problems, which ends the recursion.
 	results map[pair][]problem
-	matched []pair // The pairs without problems, in the order in which they were started.
+	matched []pair // The pairs without problems, in the order in which their comparisons started.
 }
 
 func (r *resolver) resolve(reader, writer *Schema) (problems []problem) {
@@ -69,7 +70,7 @@ func namesMatch(reader, writer *Schema) bool {
 }
 
 func (r *resolver) resolveBranch(union, writer *Schema) []problem {
-	var closest []problem // Those of a branch that was meant to match say more than that none does.
+	var closest []problem // The problems of a branch that was meant to match are more useful than "no branch matches".
 	for _, branch := range union.branches {
 		problems := r.resolve(branch, writer)
 		if len(problems) == 0 {
@@ -104,7 +105,7 @@ func (r *resolver) resolveRecord(reader, writer *Schema) []problem {
 	}
 	r.results[key], r.matched = nil, append(r.matched, key)
 	problems := r.resolveFields(reader, writer)
-	if len(problems) > 0 { // The matches since then may have relied on this one.
+	if len(problems) > 0 { // Pairs that matched during this comparison may have assumed that this pair matches.
 		for _, assumed := range r.matched[first:] {
 			delete(r.results, assumed)
 		}

@@ -25,7 +25,7 @@ type Schema struct {
 	symbols    []string
 	fallback   *string // The default symbol of an enum.
 	size       int
-	element    *Schema // Of an array or map.
+	element    *Schema // The element type of an array, or the value type of a map.
 	branches   []*Schema
 	properties jsontree.Object
 	referenced bool // The type is defined by a referenced schema.
@@ -77,14 +77,15 @@ const maxNamespaceBytes = 1024
 
 type parser struct {
 	named      map[name]*Schema
-	defined    map[name]bool // By the text that is being parsed.
+	defined    map[name]bool // The names that the text being parsed has defined.
 	referenced bool
 	checkNames bool
 }
 
-// Parse parses a schema. Each reference must come after those that it uses itself. checkNames rejects type, field and
-// symbol names that Apache Avro rejects. Namespaces may have any characters, because connectors derive them from host and
-// database names. Defaults are not checked, because many schemas in use get them wrong.
+// Parse parses a schema. Each schema in references must come after the schemas that it references. If checkNames is
+// set, Parse rejects the type, field and symbol names that Apache Avro rejects. Namespaces may have any characters,
+// because connectors derive them from host and database names. Defaults are not checked, because many schemas in use
+// have invalid ones.
 func Parse(text string, references []string, checkNames bool) (*Schema, error) {
 	p := &parser{named: map[name]*Schema{}, referenced: true}
 	for _, reference := range references {

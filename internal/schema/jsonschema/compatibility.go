@@ -16,8 +16,9 @@ const (
 	maxProblems = 20
 )
 
-// Incompatibilities returns the reasons why reader may reject a value that writer accepts. What it cannot prove to be
-// compatible is reported too. If lenient is set, it assumes that values have no properties that writer does not declare.
+// Incompatibilities returns the reasons why reader may reject a value that writer accepts. It also reports anything
+// that it cannot prove to be compatible. If lenient is set, it assumes that values have only the properties that
+// writer declares.
 func Incompatibilities(reader, writer *Schema, lenient bool) []string {
 	c := &comparison{lenient: lenient, numbers: map[*node]uint64{}, results: map[string][]problem{}}
 	problems := c.child("", reader.root, valuesOf(writer.root))
@@ -41,9 +42,10 @@ type comparison struct {
 	lenient      bool
 	steps, depth int
 	numbers      map[*node]uint64
-	// results has no problems for a pair that is still being compared, which ends the recursion.
+	// results caches the problems of each pair. A pair that is still being compared has an entry without problems, which
+	// ends the recursion.
 	results map[string][]problem
-	matched []string // The pairs without problems, in the order in which they were started.
+	matched []string // The pairs without problems, in the order in which their comparisons started.
 }
 
 // child compares the schemas of a property or an item.
@@ -52,7 +54,7 @@ func (c *comparison) child(step string, r *node, w valueSet) []problem {
 	problems, known := c.results[key]
 	if !known {
 		c.results[key], c.matched = nil, append(c.matched, key)
-		if problems = c.covers(r, w); len(problems) > 0 { // The matches since then may have relied on this one.
+		if problems = c.covers(r, w); len(problems) > 0 { // Pairs that matched during this comparison may have assumed that this pair matches.
 			for _, assumed := range c.matched[first:] {
 				delete(c.results, assumed)
 			}
@@ -81,7 +83,7 @@ func (c *comparison) key(r *node, w valueSet) string {
 // includes reports whether a accepts everything that b does.
 func (c *comparison) includes(a, b *node) bool { return len(c.child("", a, valuesOf(b))) == 0 }
 
-// covers returns the reasons why r may reject one of the values.
+// covers returns the reasons why r may reject a value in w.
 func (c *comparison) covers(r *node, w valueSet) (problems []problem) {
 	if r == nil || w.types == 0 {
 		return nil
@@ -106,8 +108,8 @@ func (c *comparison) covers(r *node, w valueSet) (problems []problem) {
 	return problems[:min(len(problems), maxProblems)]
 }
 
-// inEveryCase applies a check to the values as a whole. If that fails, it divides them by the branches of a choice, by
-// type or into the values of an enum, and checks each part.
+// inEveryCase applies check to w as a whole. If that fails, it splits w by the branches of an anyOf or oneOf, by
+// type, or by enum value, and checks each part.
 func (c *comparison) inEveryCase(w valueSet, check func(valueSet) []problem) []problem {
 	if c.steps++; w.types == 0 {
 		return nil
@@ -124,14 +126,14 @@ func (c *comparison) inEveryCase(w valueSet, check func(valueSet) []problem) []p
 		if len(failed) == 0 {
 			return nil
 		}
-		if i < len(w.choices) { // The branch shows what is wrong. The whole only lacks the branch's keywords.
+		if i < len(w.choices) { // Report the branch's problems. The whole set fails only because it lacks the branch's keywords.
 			problems = failed
 		}
 	}
 	return problems
 }
 
-// divisions returns ways to divide the set into smaller ones, those by its choices first.
+// divisions returns the ways to split s into smaller sets. Splits by anyOf or oneOf come first.
 func (s valueSet) divisions() (all [][]valueSet) {
 	for _, c := range s.choices {
 		parts := make([]valueSet, len(c.branches))
@@ -182,8 +184,9 @@ func (c *comparison) someBranch(alternatives choice, w valueSet) []problem {
 	return problems
 }
 
-// requiresUndeclared reports whether n requires a property that the writer's objects do not declare. Adding such an
-// alternative is how a topic gets another event type, so it is allowed although an open object could match both.
+// requiresUndeclared reports whether n requires a property that the writer's objects do not declare. Users add an
+// event type to a topic by adding such a oneOf branch. The change is therefore allowed, although an object with
+// additional properties could match both the old and the new branch.
 func requiresUndeclared(n *node, w valueSet) bool {
 	other := valuesOf(n)
 	return other.types&w.types == objectType && len(w.declared()) > 0 && other.has(func(n *node) bool {
@@ -191,7 +194,7 @@ func requiresUndeclared(n *node, w valueSet) bool {
 	})
 }
 
-// excludes reports whether n certainly accepts none of the values.
+// excludes reports whether n is certain to reject every value in w.
 func (c *comparison) excludes(n *node, w valueSet) bool {
 	return c.isEmpty(w.and(n), 0) || slices.ContainsFunc(w.excluded, func(excluded *node) bool { return c.includes(excluded, n) })
 }

@@ -123,7 +123,7 @@ func (c *comparison) arrays(r *node, w valueSet, limits *node) []problem {
 	for _, n := range w.nodes {
 		prefix = max(prefix, len(n.prefixItems))
 	}
-	for i := 0; i <= prefix && i < limits.itemCount.max; i++ { // The last index stands for all later ones.
+	for i := 0; i <= prefix && i < limits.itemCount.max; i++ { // The last index represents all items after the prefix.
 		step := "/items"
 		if i < prefix {
 			step += "/" + strconv.Itoa(i)
@@ -175,7 +175,8 @@ func (c *comparison) properties(r *node, w valueSet) (problems []problem) {
 	return problems
 }
 
-// hasSamePatterns reports whether the writer n restricts properties by each pattern of r, at least as much.
+// hasSamePatterns reports whether, for each of r's patternProperties, the writer's node n has the same pattern with
+// a schema that is at least as strict.
 func (c *comparison) hasSamePatterns(r, n *node) bool {
 	return !slices.ContainsFunc(r.patternProperties, func(p patternProperty) bool {
 		return n.withPattern(p.text) == nil || !c.includes(p.schema, n.withPattern(p.text))
@@ -193,8 +194,8 @@ func (n *node) withPattern(text string) *node {
 
 // otherProperties compares the properties that neither schema declares.
 func (c *comparison) otherProperties(r *node, w valueSet) (problems []problem) {
-	// holds reports whether one of the writer's nodes keeps such properties within a schema. Those that match a
-	// pattern which skip selects do not count.
+	// holds reports whether one of the writer's nodes limits undeclared properties to values that schema accepts. It
+	// ignores properties that match a pattern for which skip returns true.
 	holds := func(schema *node, skip func(patternProperty) bool) bool {
 		return c.includes(schema, nil) || w.has(func(n *node) bool {
 			return (c.lenient && n.additionalProperties == nil || c.includes(schema, n.additionalProperties)) &&

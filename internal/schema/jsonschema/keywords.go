@@ -185,7 +185,7 @@ func (k keywords) readObjects(n *node) {
 			}
 		}
 	}
-	if _, isDraft3 := k.values["required"].(bool); !isDraft3 { // Generators still emit that form, and validators ignore it.
+	if _, isDraft3 := k.values["required"].(bool); !isDraft3 { // Draft 3 has "required" as a boolean. Generators still emit that form, and validators ignore it.
 		n.required = k.texts("required")
 	}
 	n.additionalProperties, n.propertyNames, n.propertyCount = k.schema("additionalProperties"), k.schema("propertyNames"), k.span("Properties", n.propertyCount)

@@ -31,7 +31,7 @@ func Parse(text string, references map[string]string) (*Schema, error) {
 		return nil, err
 	}
 	s := &Schema{tree: tree, root: p.node(root)}
-	for len(p.unresolved) > 0 && p.err == nil { // A loop, so that a chain of references does not deepen the stack.
+	for len(p.unresolved) > 0 && p.err == nil { // Resolve references in a loop instead of recursively, so that a long chain does not deepen the stack.
 		next := p.unresolved[0]
 		p.unresolved = p.unresolved[1:]
 		next()
@@ -41,8 +41,8 @@ func Parse(text string, references map[string]string) (*Schema, error) {
 
 type parser struct {
 	references map[string]string
-	located    map[string]location // By the absolute URI that $id, $anchor or the name of a reference gives it.
-	nodes      map[string]*node    // By location.path.
+	located    map[string]location // Keyed by absolute URI, which comes from $id, $anchor or the name of a reference.
+	nodes      map[string]*node    // Keyed by location.path.
 	unresolved []func()
 	expanded   int   // The bytes that count against maxExpandedBytes.
 	err        error // The first error.

@@ -79,7 +79,7 @@ type node struct {
 	enum  []any // Nil if any value is allowed.
 	ref   *node
 
-	lower, upper bound // upper is negated, so that for both a greater bound is a stricter one.
+	lower, upper bound // upper is stored negated, so that a greater value is stricter for both bounds.
 	multipleOf   float64
 	length       span
 	pattern      *pattern

@@ -11,7 +11,8 @@ import (
 // Validator returns a function that checks JSON text against the schema. It does not check formats, or patterns with
 // syntax that Go lacks. The function is safe for concurrent use.
 func (s *Schema) Validator() (func(text []byte) error, error) {
-	// The library knows only drafts 7 and 2020-12, so it gets the parsed form, with all references in $defs.
+	// The library supports only drafts 7 and 2020-12. Give it a translation of the parsed schema, with all referenced
+	// schemas in $defs.
 	t := &translator{names: map[*node]string{}}
 	root, definitions := t.translate(s.root), map[string]*library.Schema{}
 	for i := 0; i < len(t.targets); i++ {
@@ -65,7 +66,7 @@ func (t *translator) translate(n *node) *library.Schema {
 	for _, p := range n.patternProperties {
 		if p.compiled != nil {
 			s.PatternProperties[p.text] = t.translate(p.schema)
-		} else { // Any property may be one that the pattern allows.
+		} else { // Go cannot evaluate the pattern, so any property might match it.
 			s.AdditionalProperties, s.UnevaluatedProperties = nil, nil
 		}
 	}

@@ -7,12 +7,13 @@ import (
 	"unicode/utf8"
 )
 
-// valueSet describes the values that a writer can write, or a superset of them: those that all of its nodes accept.
+// valueSet is the set of JSON values that every schema in nodes accepts. It contains all values that a writer can
+// write, and possibly more.
 type valueSet struct {
 	types    typeSet
 	nodes    []*node
-	choices  []choice // The anyOf and oneOf of the nodes whose branches have not been looked at.
-	excluded []*node  // No value is valid against any of these.
+	choices  []choice // The nodes' anyOf and oneOf keywords whose branches have not been examined yet.
+	excluded []*node  // Schemas that reject every value in the set.
 	// isLiteral means that the set was made from one value of an enum.
 	isLiteral bool
 }
@@ -100,7 +101,7 @@ func keysOf(values []any) map[string]bool {
 	return keys
 }
 
-// literal returns a node that accepts one value, and says so with every keyword that applies.
+// literal returns a node that accepts only value. It sets every keyword that applies to the value's type.
 func literal(value any) *node {
 	n := newNode(typeOf(value))
 	n.enum = []any{value}
@@ -160,8 +161,8 @@ func (s valueSet) property(name string) valueSet {
 	return valuesOf(nodes...)
 }
 
-// schemasOf returns the schemas that apply to a property, and those that may, depending on a pattern that Go cannot
-// evaluate.
+// schemasOf returns the schemas that certainly apply to a property, and those that possibly apply because Go cannot
+// evaluate their pattern.
 func (n *node) schemasOf(name string) (certain, possible []*node) {
 	if declared := n.properties[name]; declared != nil {
 		certain = append(certain, declared)

@@ -120,13 +120,13 @@ func (c *comparison) field(reader, writer protoreflect.FieldDescriptor) {
 	case r != nil && r.FullName() != w.FullName() && !(r.IsMapEntry() && w.IsMapEntry()):
 		c.report("FIELD_NAMED_TYPE_CHANGED", reader, "%s cannot be read as %s", w.FullName(), r.FullName())
 	case r != nil:
-		c.message(r, w) // The type may come from an import, which has changed too.
+		c.message(r, w) // The message type may be defined in an import that has also changed.
 	case group != protoreflect.BytesKind && isRepeated(reader) != isRepeated(writer):
 		c.report("FIELD_NUMERIC_LABEL_CHANGED", reader, "a numeric field is repeated in only one of the schemas")
 	}
 }
 
-// encodingGroup returns one kind for all kinds whose values can be read as each other.
+// encodingGroup maps all kinds that are wire-compatible with each other to the same kind.
 func encodingGroup(k protoreflect.Kind) protoreflect.Kind {
 	switch k {
 	case protoreflect.Int32Kind, protoreflect.Uint32Kind, protoreflect.Uint64Kind, protoreflect.BoolKind, protoreflect.EnumKind:

@@ -28,12 +28,13 @@ const fileName = "default"
 // Schema is a compiled Protobuf file. It is immutable.
 type Schema struct {
 	File protoreflect.FileDescriptor
-	// Types has the types of the file, its imports and the program, for extensions and google.protobuf.Any.
+	// Types resolves extensions and google.protobuf.Any. It has the types of the file, of its imports and of this
+	// program.
 	Types *dynamicpb.Types
 }
 
-// Compile compiles a schema. It and its imports, which are keyed by path, are source text or a FileDescriptorProto in
-// base64. The files under google/protobuf, google/type and confluent need not be among the imports.
+// Compile compiles a schema. text and each value of imports is either source text or a FileDescriptorProto in
+// base64. imports is keyed by path, and may omit the files under google/protobuf, google/type and confluent.
 func Compile(text string, imports map[string]string) (*Schema, error) {
 	resolver := protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
 		if path == fileName {
@@ -54,7 +55,7 @@ func Compile(text string, imports map[string]string) (*Schema, error) {
 	}
 	all := new(protoregistry.Files)
 	register(all, compiled[0])
-	if _, isDescriptor := decodeDescriptor(text); isDescriptor { // The compiler validates only what it has parsed.
+	if _, isDescriptor := decodeDescriptor(text); isDescriptor { // The compiler validates source text but not descriptors.
 		if _, err := protodesc.NewFile(protoutil.ProtoFromFileDescriptor(compiled[0]), importsOf(compiled[0])); err != nil {
 			return nil, err
 		}

@@ -89,8 +89,8 @@ func (p *printer) imports(f *descriptorpb.FileDescriptorProto) {
 	}
 }
 
-// scope holds the messages of a file or of a message. Map and group fields declare messages too, so the others must be
-// printed between those fields to keep their positions.
+// scope holds the messages of a file or of a message. Map and group fields implicitly declare messages too. To keep
+// every message at its index, the explicit messages must be printed between those fields.
 type scope struct {
 	name     string
 	messages []*messageProto
@@ -116,7 +116,7 @@ func newScope(name string, messages []*messageProto, fields []*fieldProto) *scop
 
 func (s *scope) fullName(m *messageProto) string { return s.name + "." + m.GetName() }
 
-// messagesBefore prints the explicit messages below a position.
+// messagesBefore prints the remaining explicit messages whose position is less than end.
 func (p *printer) messagesBefore(s *scope, end int) {
 	for ; s.next < end; s.next++ {
 		if m := s.messages[s.next]; s.implicit[s.fullName(m)] == nil {
@@ -125,7 +125,7 @@ func (p *printer) messagesBefore(s *scope, end int) {
 	}
 }
 
-// reservePositions prints the messages that come before those which the fields declare.
+// reservePositions prints the explicit messages that precede the messages which fields declare implicitly.
 func (p *printer) reservePositions(s *scope, fields []*fieldProto) {
 	for _, f := range fields {
 		if s.implicit[f.GetTypeName()] != nil {
@@ -190,7 +190,7 @@ func (p *printer) field(s *scope, f *fieldProto) {
 	case f.DefaultValue == nil:
 	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_STRING:
 		options = append(options, "default = "+quote(f.GetDefaultValue()))
-	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_BYTES: // A descriptor holds it escaped.
+	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_BYTES: // A descriptor already holds a bytes default in escaped form.
 		options = append(options, `default = "`+f.GetDefaultValue()+`"`)
 	default:
 		options = append(options, "default = "+f.GetDefaultValue())

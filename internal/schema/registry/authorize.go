@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
 )
 
-// authorize checks an operation on a subject against the ACLs of its topic, and one on a context or the whole registry
-// against those of the cluster.
+// authorize checks an operation on scope. A subject uses the ACLs of its topic. A context or the whole registry uses
+// the ACLs of the cluster.
 func (q *request) authorize(o acl.Operation, scope string) error {
 	resource, name := acl.Topic, topicOf(scope)
 	if name == "" {
@@ -28,8 +28,8 @@ func (q *request) visible(versions []*version) []*version {
 	return slices.DeleteFunc(versions, func(v *version) bool { return !q.maySee(v) })
 }
 
-// mayFollowReferenceTo reports whether the caller may see a schema that references v, directly or not. A consumer needs
-// those schemas too, and should not need an ACL for each.
+// mayFollowReferenceTo reports whether the caller may see a schema that references v, directly or indirectly. A
+// consumer needs the referenced schemas too, and should not need an ACL for each.
 func (q *request) mayFollowReferenceTo(s *state, v *version) bool {
 	seen := map[*version]bool{}
 	for pending := []*version{v}; len(pending) > 0; pending = pending[1:] {
@@ -56,8 +56,9 @@ func (q *request) authorizeVersion(s *state, subject string, number int32) error
 	return q.authorize(acl.Describe, subject)
 }
 
-// authorizeSubmission checks an operation on the request's subject, and returns the subject that it stands for. The
-// caller must be able to read the references, or else it could reference a schema in order to read it.
+// authorizeSubmission checks an operation on the request's subject, and returns that subject with any alias
+// resolved. The caller must also be allowed to read the references. Otherwise it could read any schema by
+// referencing it.
 func (q *request) authorizeSubmission(s *state, o acl.Operation, references []reference) (subject string, err error) {
 	subject = s.resolveAlias(q.subject)
 	if err := q.authorize(o, subject); err != nil {

@@ -18,7 +18,7 @@ const (
 	protobufType = "PROTOBUF"
 )
 
-// content is everything that an ID stands for.
+// content is everything that a schema ID identifies.
 type content struct {
 	Type       string      `json:"schemaType,omitempty"`
 	References []reference `json:"references,omitempty"`
@@ -45,7 +45,7 @@ type ruleSet map[string]any
 
 func (c *content) typeName() string { return cmp.Or(c.Type, avroType) }
 
-// tidy removes the differences between the ways in which clients spell an absent value.
+// tidy normalizes absent values, which clients encode in different ways.
 func (c *content) tidy() {
 	if c.Type == avroType {
 		c.Type = ""
@@ -53,7 +53,7 @@ func (c *content) tidy() {
 	c.Metadata, c.RuleSet = mergeMetadata(c.Metadata), mergeRuleSets(c.RuleSet)
 }
 
-// mergeMetadata returns the union of its arguments, of which later ones take precedence, or nil if it is empty.
+// mergeMetadata returns the union of layers, or nil if the union is empty. Later layers take precedence.
 func mergeMetadata(layers ...*metadata) *metadata {
 	merged := &metadata{Tags: map[string][]string{}, Properties: map[string]string{}}
 	for _, m := range layers {
@@ -115,7 +115,7 @@ func (c *content) hasSameAnnotations(other *content) bool {
 	return !c.hasAnnotations() && !other.hasAnnotations() || c.annotations() == other.annotations()
 }
 
-// guid returns the ID that does not depend on a context. It is an MD5 digest only to match Confluent's.
+// guid returns the schema's GUID, which is the same in every context. It uses MD5 only to match Confluent's GUIDs.
 func (c *content) guid() string {
 	digest := md5.New()
 	_, _ = io.WriteString(digest, c.Text)

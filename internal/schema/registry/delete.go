@@ -46,8 +46,8 @@ func (s *state) deleteSubject(subject string, permanent bool) (change, error) {
 	return change{append(s.removeSettings(subject), hide), numbersOf(live)}, s.checkDeletable(live, false)
 }
 
-// checkDeletable protects referenced versions. The ID of a soft-deleted schema still resolves, so what it references
-// may be hidden but not removed.
+// checkDeletable rejects the deletion of referenced versions. A soft-deleted schema can still be fetched by ID, so
+// the versions that it references may be soft-deleted but not permanently deleted.
 func (s *state) checkDeletable(versions []*version, permanent bool) error {
 	for _, v := range versions {
 		for _, referrer := range s.referrers(v) {
@@ -59,8 +59,8 @@ func (s *state) checkDeletable(versions []*version, permanent bool) error {
 	return s.checkWritable(versions[0].Subject)
 }
 
-// purge returns the records that remove versions of one subject. Compaction then erases their IDs, so the highest ID is
-// recorded in the same batch.
+// purge returns the records that permanently delete versions of one subject. Compaction later erases the IDs of
+// those versions, so purge also returns a record with the highest ID, for the same batch.
 func (s *state) purge(versions []*version) []record.Record {
 	context := contextOf(versions[0].Subject)
 	k := newKey(noopKey, context, 0)

@@ -28,7 +28,7 @@ const (
 	codeUnavailable       = 50003
 )
 
-// errNoSubject has the text that some clients look for instead of the code.
+// errNoSubject returns the error for an unknown subject. Some clients match its text instead of its code.
 func errNoSubject(subject string) error {
 	return gateway.Errorf(codeNoSubject, "Subject '%s' not found.", subject)
 }

@@ -45,7 +45,7 @@ func (d *dependencies) add(s *state, context string, c *content) error {
 	for _, r := range c.References {
 		v, err := s.find(qualify(context, r.Subject), r.Version, true)
 		if err != nil {
-			return fmt.Errorf("the reference %q: %s", r.Name, err.Error()) // Not wrapped, because it is no 404.
+			return fmt.Errorf("the reference %q: %s", r.Name, err.Error()) // Do not wrap err, because a missing reference must not become a 404 response.
 		}
 		if v.Type != c.Type {
 			return fmt.Errorf("the reference %q has the type %s, not %s", r.Name, v.typeName(), c.typeName())
@@ -64,7 +64,8 @@ func (d *dependencies) add(s *state, context string, c *content) error {
 	return nil
 }
 
-// parse parses a schema with its references. isNew applies checks that a schema from another registry may not pass.
+// parse parses a schema with its references. isNew enables checks that a schema stored by another registry might
+// fail.
 func (s *state) parse(context string, c *content, isNew bool) (parsed, error) {
 	if strings.TrimSpace(c.Text) == "" {
 		return nil, errors.New(`"schema" is empty`)
@@ -107,7 +108,8 @@ func incompatibilities(reader, writer parsed, lenient bool) []string {
 	return jsonschema.Incompatibilities(reader.(*jsonschema.Schema), writer.(*jsonschema.Schema), lenient)
 }
 
-// formatted returns a version with its text as the parameter format asks. A format for another type has no effect.
+// formatted returns v with its text in the format that the "format" query parameter requests. A format for another
+// schema type has no effect.
 func (s *state) formatted(v *version, format string) (*version, error) {
 	if !(format == "serialized" && v.Type == protobufType || format == "resolved" && v.typeName() == avroType) {
 		return v, nil
@@ -134,8 +136,8 @@ type derived struct {
 
 type digests struct{ canonical, normalized [sha256.Size]byte }
 
-// digestsOf returns the identity of a stored text. Another registry may have printed it differently, so it is parsed
-// and printed again.
+// digestsOf returns the digests that identify v's schema. Another registry may have formatted the stored text
+// differently, so the text is parsed and printed again first.
 func (s *state) digestsOf(v *version) *digests {
 	d := v.derived.digests.Load()
 	if d == nil {

@@ -10,16 +10,17 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// reader is a node's position in the topic. It keeps its progress if a request times out.
+// reader is a node's position in _schemas. The position survives the timeout of a request.
 type reader struct {
 	state      *state
 	topic      model.TopicID
 	next       model.Offset
-	removedEnd model.Offset // As the leader last reported it.
+	removedEnd model.Offset // Chunk.RemovedEnd from the leader's last response.
 	succeeded  uint64       // The number of the last attempt to catch up that succeeded.
 }
 
-// catchUp applies everything that the leader had committed when it was called, and publishes the state.
+// catchUp applies all records that the leader had committed at the time of the call, and publishes the resulting
+// state.
 func (r *Registry) catchUp(ctx context.Context) error {
 	started := r.catchUps.Load()
 	if err := r.reading.take(ctx); err != nil {
@@ -34,7 +35,7 @@ func (r *Registry) catchUp(ctx context.Context) error {
 		brief, cancel := context.WithTimeout(ctx, readTimeout)
 		chunk, err := r.opts.Topic.Read(brief, r.reader.next)
 		cancel()
-		if err != nil && !errors.Is(err, schemalog.ErrNoTopic) { // Without a topic, the empty chunk empties the state.
+		if err != nil && !errors.Is(err, schemalog.ErrNoTopic) { // If _schemas does not exist, chunk is empty and applyChunk resets the state.
 			return err
 		}
 		if done, err = r.applyChunk(chunk); err != nil {
@@ -46,7 +47,8 @@ func (r *Registry) catchUp(ctx context.Context) error {
 	return nil
 }
 
-// applyChunk reports whether the reader has reached the high watermark.
+// applyChunk applies the records of c, or resets the reader if it must start over. It reports whether the reader has
+// reached the high watermark.
 func (r *Registry) applyChunk(c schemalog.Chunk) (done bool, err error) {
 	at := &r.reader
 	missedTombstones := c.RemovedEnd > at.next && c.RemovedEnd != at.removedEnd

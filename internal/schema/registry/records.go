@@ -53,8 +53,8 @@ type deleteSubjectValue struct {
 	Version int32  `json:"version"`
 }
 
-// highestIDValue preserves the highest ID of a context when its schema is deleted permanently. It has the key type
-// NOOP, which other registries ignore.
+// highestIDValue preserves the highest ID of a context when the schema with that ID is permanently deleted. Its
+// record has the key type NOOP, which other registries ignore.
 type highestIDValue struct {
 	HighestID int32 `json:"highestId"`
 }
@@ -72,8 +72,9 @@ func put(k key, value any) record.Record {
 	return record.Record{Key: marshal(k), Value: marshal(value)}
 }
 
-// remove returns the tombstones for a key, in every spelling that the topic has. Otherwise compaction would keep the
-// record of another registry and drop the tombstone, and the entry would come back.
+// remove returns a tombstone for each encoding of k that occurs in _schemas. Another registry may have encoded the
+// key differently. Without a matching tombstone, compaction would keep that registry's record, and the deleted entry
+// would reappear.
 func (s *state) remove(k key) []record.Record {
 	own := marshal(k)
 	records := []record.Record{{Key: own}}

@@ -20,7 +20,7 @@ type submission struct {
 	normalize bool
 }
 
-// pinReferences replaces references to the latest version by its number.
+// pinReferences replaces each reference to the latest version with that version's number.
 func (s *state) pinReferences(subject string, c content) (content, error) {
 	c.References = slices.Clone(c.References)
 	for i, r := range c.References {
@@ -35,8 +35,8 @@ func (s *state) pinReferences(subject string, c content) (content, error) {
 	return c, nil
 }
 
-// identify returns the one of the versions that has the submitted schema, or else the parsed submission. A serializer
-// knows nothing of metadata and rules, so a submission without them matches a version that has some.
+// identify returns the version that has the submitted schema. If there is none, it returns the parsed submission.
+// Serializers do not send metadata or rules, so a submission without them also matches a version that has them.
 func (s *state) identify(subject string, q submission, versions []*version) (found *version, c *candidate, err error) {
 	if q.content, err = s.pinReferences(subject, q.content); err != nil {
 		return nil, nil, err
@@ -57,8 +57,8 @@ func (s *state) identify(subject string, q submission, versions []*version) (fou
 	return s.match(c, versions), c, nil
 }
 
-// annotate completes the metadata and rules of a new version. Unless it has its own, it inherits those of the latest
-// version, so that a serializer that registers a new schema does not drop a rule to encrypt a field.
+// annotate fills in the metadata and rules of a new version. A version that has none inherits those of the latest
+// version. Otherwise a serializer that registers a new schema could drop a rule that encrypts a field.
 func (s *state) annotate(subject string, c content) content {
 	if latest, err := s.find(subject, latestVersion, false); err == nil {
 		if c.Metadata == nil {
@@ -126,14 +126,14 @@ func (s *state) register(subject string, q submission) (change, error) {
 		return change{}, err
 	}
 	v.content, v.GUID = c.content, c.guid()
-	if same := inContext(s.versionsWithID(v.ID), contextOf(subject)); len(same) > 0 { // One ID has one text.
+	if same := inContext(s.versionsWithID(v.ID), contextOf(subject)); len(same) > 0 { // An ID must always map to the same schema text.
 		v.content, v.GUID = same[0].content, same[0].GUID
 	}
 	return change{[]record.Record{put(newKey(schemaKey, subject, v.Version), v)}, v}, nil
 }
 
-// withSameContent returns a version whose ID the candidate can share. A normalized candidate does not share that of an
-// unnormalized schema, because the ID would not return the text that was registered.
+// withSameContent returns a version whose ID the candidate can share. A normalized candidate does not share the ID
+// of an unnormalized schema, because a lookup by that ID would not return the registered text.
 func (s *state) withSameContent(c *candidate, versions []*version) *version {
 	exact := *c
 	exact.normalize = false
@@ -188,8 +188,8 @@ func (s *state) comparedVersions(subject string, c *candidate) []*version {
 	return versions[max(len(versions)-1, 0):]
 }
 
-// checkCompatibility returns the reasons why the subject's level does not allow c after the newest of the versions
-// that it is incompatible with.
+// checkCompatibility checks c against versions at the subject's compatibility level. It returns the reasons for the
+// newest version that c is incompatible with.
 func (s *state) checkCompatibility(subject string, c *candidate, versions []*version) (reasons []string) {
 	settings := s.configFor(subject)
 	direction, lenient := strings.TrimSuffix(settings.Level, "_TRANSITIVE"), settings.Policy == lenientPolicy

@@ -19,16 +19,16 @@ import (
 const (
 	// requestTimeout outlasts the election of a new leader, and ends before the HTTP server's write timeout.
 	requestTimeout = 12 * time.Second
-	// staleAfter is how long a read waits for the leader before it settles for what this node has.
+	// staleAfter is how long a read waits for the leader before it uses this node's possibly stale state.
 	staleAfter = time.Second
 	// readTimeout bounds one read, so that a request moves on to the next leader if a machine dies silently.
 	readTimeout = 3 * time.Second
-	// recheckInterval is how long a node may serve an ID that has been deleted permanently through another node.
+	// recheckInterval is how long a node may keep serving a schema ID after another node has permanently deleted it.
 	recheckInterval = time.Second
 	retryPause      = 20 * time.Millisecond
 )
 
-// Log is the topic. Its methods are those of [schemalog.Log].
+// Log gives access to _schemas. See [schemalog.Log] for its methods.
 type Log interface {
 	Leader() (leader model.NodeID, isSelf bool, err error)
 	RefreshMetadata(ctx context.Context) error
@@ -40,8 +40,8 @@ type Log interface {
 // Options configure a Registry.
 type Options struct {
 	Topic Log
-	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log, so it
-	// serves to filter listings.
+	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log entry,
+	// so it is used to filter listings.
 	MayDescribe func(client gateway.Identity, topic string) bool
 	Now         func() time.Time
 	Log         *slog.Logger
@@ -65,7 +65,7 @@ func New(o Options) *Registry {
 	return &Registry{opts: o, reading: make(turn, 1), writing: make(turn, 1), reader: reader{state: newState()}}
 }
 
-// turn is a lock that may be held during I/O, because waiting for it ends with a context.
+// turn is a lock that may be held during I/O, because a waiter gives up when its context ends.
 type turn chan struct{}
 
 func (t turn) take(ctx context.Context) error {
@@ -99,8 +99,8 @@ func unavailable(err error) error {
 	return gateway.Errorf(codeUnavailable, "the schema registry is not available: %v", err)
 }
 
-// query runs f on a state that has every write that was acknowledged before the call. While the leader cannot be
-// reached, f may succeed on an older state, but it never fails on one.
+// query runs f on a state that includes every write acknowledged before the call. If the leader is unreachable,
+// query may return a successful result from a stale state, but never an error that f returned for a stale state.
 func query[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
 	if r.current.Load() != nil && r.knowsTopic() {
 		brief, cancel := context.WithTimeout(ctx, staleAfter)
@@ -118,8 +118,9 @@ func (r *Registry) knowsTopic() bool {
 	return !errors.Is(err, schemalog.ErrNoTopic)
 }
 
-// queryLatest also asks the controller who the leader is, because a node that has not heard of an election yet would
-// miss the writes of the new leader. If expectsTopic is set, only the controller can confirm that there is no topic.
+// queryLatest is like query, but first refreshes the metadata from the controller. A node that has not learned of a
+// leader election would otherwise miss the new leader's writes. If expectsTopic is set, _schemas counts as missing
+// only if the controller confirms it.
 func queryLatest[T any](ctx context.Context, r *Registry, expectsTopic bool, f func(*state) (T, error)) (result T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -138,14 +139,14 @@ func queryLatest[T any](ctx context.Context, r *Registry, expectsTopic bool, f f
 	return f(r.current.Load())
 }
 
-// queryImmutable is query for results that only a permanent deletion changes. It asks the leader if f fails, and
-// otherwise once per recheckInterval.
+// queryImmutable is like query, for results that only a permanent deletion can change. It catches up with the leader
+// if f fails, and otherwise once per recheckInterval.
 func queryImmutable[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
 	if r.current.Load() != nil {
 		now := r.opts.Now()
 		if last := r.checkedAt.Load(); (last == nil || now.Sub(*last) > recheckInterval) && r.checkedAt.CompareAndSwap(last, new(now)) {
 			brief, cancel := context.WithTimeout(ctx, staleAfter)
-			_ = r.catchUp(brief) // The state that this node has is good enough.
+			_ = r.catchUp(brief) // If this fails, the local state is good enough.
 			cancel()
 		}
 		if result, err := f(r.current.Load()); err == nil {
@@ -161,7 +162,7 @@ type change struct {
 	response any
 }
 
-// findLeader returns the leader of the topic, which it creates if necessary.
+// findLeader returns the leader of _schemas, and creates the topic if necessary.
 func (r *Registry) findLeader(ctx context.Context) (leader model.NodeID, isSelf bool, err error) {
 	err = retry(ctx, func() (err error) {
 		if _, _, err = r.opts.Topic.Leader(); errors.Is(err, schemalog.ErrNoTopic) {
@@ -175,14 +176,14 @@ func (r *Registry) findLeader(ctx context.Context) (leader model.NodeID, isSelf 
 	return leader, isSelf, err
 }
 
-// commit decides on a change and appends it. This node must be the leader.
+// commit calls decide and appends the resulting records. This node must be the leader.
 func (r *Registry) commit(ctx context.Context, decide func(*state) (change, error)) (response any, err error) {
 	if err := r.writing.take(ctx); err != nil {
 		return nil, unavailable(err)
 	}
 	defer r.writing.release()
-	// An earlier leader, or a write that timed out, may have left records that are not committed yet. They have
-	// taken IDs and versions, so the decision has to wait for them.
+	// An earlier leader, or a write that timed out, may have left uncommitted records. Those records already use IDs and
+	// version numbers, so wait until they are committed before calling decide.
 	var s *state
 	if err := retry(ctx, func() error {
 		if err := r.catchUp(ctx); err != nil {
@@ -203,7 +204,7 @@ func (r *Registry) commit(ctx context.Context, decide func(*state) (change, erro
 	if err != nil {
 		return nil, err
 	}
-	// The epoch is that of the state, so the append fails if another node has been the leader since.
+	// Pass the leader epoch at which s was read, so that the append fails if another node has been the leader since.
 	err = r.opts.Topic.Append(ctx, s.epoch, batch)
 	if rejected, ok := errors.AsType[*record.Error](err); ok && rejected.Kind == record.TooLarge {
 		return nil, gateway.Errorf(codeTooLarge, "the change has %d bytes, more than max.message.bytes of the topic _schemas", len(batch))

@@ -22,7 +22,8 @@ type request struct {
 	caller *gateway.Caller
 	params url.Values
 	body   []byte
-	// context is the one that the path starts with, and subject the qualified subject of the path, or else the context.
+	// context is the schema context at the start of the URL path. subject is the qualified subject in the path, or the
+	// context if the path has no subject.
 	context, subject string
 }
 
@@ -88,8 +89,8 @@ func (q *request) read(f func(*state) (any, error)) (any, error) {
 	return query(q.http.Context(), q.Registry, f)
 }
 
-// write has the leader make a change. It is tried on this node's state first, so that rejected requests and schemas
-// that are registered already neither create the topic nor need a writable one.
+// write makes a change on the leader. It first tries decide on this node's state. A rejected request or an already
+// registered schema therefore does not create _schemas, and does not need the topic to be writable.
 func (q *request) write(decide func(*state) (change, error)) (any, error) {
 	if !q.caller.Forwarded {
 		if c, err := query(q.http.Context(), q.Registry, decide); err != nil || len(c.records) == 0 {
@@ -99,7 +100,7 @@ func (q *request) write(decide func(*state) (change, error)) (any, error) {
 	ctx, cancel := context.WithTimeout(q.http.Context(), requestTimeout)
 	defer cancel()
 	if _, isSelf, _ := q.opts.Topic.Leader(); q.caller.Forwarded && !isSelf {
-		_ = q.opts.Topic.RefreshMetadata(ctx) // The sender may have heard of an election first.
+		_ = q.opts.Topic.RefreshMetadata(ctx) // The forwarding node may have learned of a leader election before this node.
 	}
 	leader, isSelf, err := q.findLeader(ctx)
 	switch {

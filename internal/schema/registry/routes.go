@@ -50,7 +50,8 @@ func (r *Registry) Register(g *gateway.Gateway) {
 	g.Handle("GET /contexts", r.serve((*request).listContexts))
 }
 
-// handle adds a route also below /contexts/NAME, which clients use as their base URL to work in one context.
+// handle adds a route, both at the root and below /contexts/NAME. Clients use the latter as their base URL to work
+// in one context.
 func (r *Registry) handle(g *gateway.Gateway, pattern string, h handler) {
 	g.Handle(pattern, r.serve(h))
 	g.Handle(strings.Replace(pattern, " ", " /contexts/{context}", 1), r.serve(h))

@@ -12,7 +12,8 @@ import (
 
 func (*request) listTypes() (any, error) { return []string{jsonType, protobufType, avroType}, nil }
 
-// listAssociations lets Confluent's serializers, which ask this first, fall back to the subject TOPIC-value.
+// listAssociations returns an empty list. Confluent's serializers request it first, and then fall back to the
+// subject TOPIC-value.
 func (*request) listAssociations() (any, error) { return []any{}, nil }
 
 func (q *request) listSchemas() (any, error) {
@@ -42,7 +43,7 @@ func (q *request) findByID(s *state) ([]*version, error) {
 	}
 	first := versions[0]
 	if versions = q.visible(versions); len(versions) == 0 {
-		_ = q.authorize(acl.Describe, first.Subject) // This audits the denial. Its message would reveal the subject.
+		_ = q.authorize(acl.Describe, first.Subject) // Write the denial to the audit log, but drop the error, because its message would reveal the subject.
 		return nil, gateway.Errorf(codeForbidden, "access to schema %s needs the ACL DESCRIBE on the topic of one of its subjects", text)
 	}
 	return versions, nil

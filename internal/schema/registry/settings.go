@@ -66,7 +66,7 @@ func (s *state) modeFor(scope string) (effective string) {
 	return cmp.Or(effective, readWriteMode)
 }
 
-// resolveAlias returns the subject that a subject stands for, which is usually itself.
+// resolveAlias returns the target if subject is an alias, and otherwise subject itself.
 func (s *state) resolveAlias(subject string) string {
 	if c, _ := s.configs.Get(subject); c.Alias != "" && subject != contextOf(subject) {
 		return qualify(contextOf(subject), c.Alias)
@@ -91,7 +91,7 @@ func describeScope(scope string) string {
 	return "the subject " + scope
 }
 
-// configUpdate is the body of PUT /config, which has another name for the level than GET.
+// configUpdate is the body of PUT /config. PUT and GET use different field names for the compatibility level.
 type configUpdate struct {
 	scopeConfig
 	Compatibility string `json:"compatibility,omitempty"`
@@ -123,7 +123,8 @@ func (s *state) setConfig(scope string, u configUpdate) (change, error) {
 	return change{[]record.Record{put(newKey(configKey, scope, 0), configValue{scope, updated})}, u}, s.checkWritable(scope)
 }
 
-// ownConfig returns what is set for a scope. The registry always has a level.
+// ownConfig returns the settings of a scope without inherited values. The registry-wide scope always has a
+// compatibility level.
 func (s *state) ownConfig(scope string) (scopeConfig, error) {
 	own, ok := s.configs.Get(scope)
 	switch {

@@ -15,7 +15,7 @@ import (
 // latestVersion stands for the highest version of a subject.
 const latestVersion = -1
 
-// version is one version of a subject, in the form of both its record and the API. It is immutable.
+// version is one version of a subject. It is both the value of the record and the API response. It is immutable.
 type version struct {
 	Subject string `json:"subject"`
 	Version int32  `json:"version"`
@@ -33,18 +33,19 @@ func (v *version) asDeleted() *version {
 	return &deleted
 }
 
-// state is the content of the topic. Its trees are copied on write, so a snapshot is cheap and needs no lock.
+// state is the content of _schemas. Its trees are copy-on-write, so a snapshot is cheap and needs no lock.
 type state struct {
 	bySubject, byID, byGUID *btree.BTreeG[*version]
 	// configs and modes are keyed by subject, by context, or by "" for the whole registry.
 	configs    *btree.Map[string, scopeConfig]
 	modes      *btree.Map[string, string]
-	highestIDs *btree.Map[string, int32] // By context.
-	// spellings lists, for a key as this registry writes it, the equivalent keys that other registries have written.
+	highestIDs *btree.Map[string, int32] // Keyed by context.
+	// spellings maps a record key, as this registry encodes it, to the equivalent keys that other registries have
+	// written.
 	spellings *btree.Map[string, []string]
 
-	epoch       model.Epoch // Of the leader that was read last.
-	hasWholeLog bool        // That leader had no uncommitted records.
+	epoch       model.Epoch // The leader epoch at the last read.
+	hasWholeLog bool        // The leader had no uncommitted records at the last read.
 }
 
 func newState() *state {
@@ -150,9 +151,9 @@ func inContext(versions []*version, context string) []*version {
 	return slices.DeleteFunc(versions, func(v *version) bool { return contextOf(v.Subject) != context })
 }
 
-// resolveID returns the versions that share the schema which a client means by an ID. hint is the subject that the
-// client expects, a context, or empty. A consumer knows its topic but not the producer's context, so a subject without
-// a context is also looked for in the others.
+// resolveID returns the versions that have the schema which a client means by id. hint is the subject that the
+// client expects, a context, or empty. A consumer knows its topic but not the producer's context, so a subject
+// without a context is looked up in all contexts.
 func (s *state) resolveID(id int32, hint string) []*version {
 	all := s.versionsWithID(id)
 	context, name := splitSubject(hint)

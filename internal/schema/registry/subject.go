@@ -8,7 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
 )
 
-// A context is written as the prefix of its subjects, such as ":.sales:". That of the default context is empty.
+// A context is represented by the prefix of its subjects, such as ":.sales:". The default context has the empty
+// prefix.
 const (
 	// anyContext is the prefix with which a listing covers all contexts.
 	anyContext = ":*:"
@@ -36,7 +37,7 @@ func contextOf(subject string) string {
 	return context
 }
 
-// qualify returns the stored form of a subject, which belongs to context unless it names its own.
+// qualify returns the stored form of a subject. A subject without a context prefix belongs to context.
 func qualify(context, subject string) string {
 	if strings.HasPrefix(subject, ":.") {
 		context, subject = splitSubject(subject)
@@ -60,7 +61,7 @@ func checkScope(scope string) error {
 	if len(scope) > maxSubjectBytes || !utf8.ValidString(scope) || strings.ContainsFunc(scope, unicode.IsControl) || strings.HasPrefix(scope, anyContext) {
 		return gateway.Errorf(codeInvalidSubject, "the subject %.80q is invalid: want at most %d bytes of UTF-8 without control characters or a wildcard", scope, maxSubjectBytes)
 	}
-	if qualify("", scope) != scope { // The reader of the topic would apply the record to another subject than was checked.
+	if qualify("", scope) != scope { // On replay, the record would apply to a different subject than the one that was checked.
 		return gateway.Errorf(codeInvalidSubject, "the subject %.80q is invalid: it repeats the prefix of the default context", scope)
 	}
 	return nil

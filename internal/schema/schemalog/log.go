@@ -1,6 +1,6 @@
-// Package schemalog gives the schema registry of every node access to the topic _schemas. It uses the leader's replica
-// directly, and inter-broker requests to reach the leader, so it needs no user and no ACL. It does not know what the
-// records mean.
+// Package schemalog gives each node's schema registry access to the topic _schemas. On the leader it uses the
+// replica directly, and other nodes send inter-broker requests to the leader, so it needs no user and no ACL. It
+// does not interpret the records.
 package schemalog
 
 import (
@@ -28,11 +28,12 @@ var (
 	ErrUnsuitable = errors.New("the topic _schemas must have one partition and cleanup.policy=compact")
 )
 
-// Options are what a Log needs of its node.
+// Options are the dependencies that the node provides to a Log.
 type Options struct {
 	Self  model.NodeID
 	Image func() *metadata.Image
-	// Replica returns this node's replica of a partition, unless the node is isolated and may have been replaced as its leader.
+	// Replica returns this node's replica of a partition. It fails if the node is isolated, because another node may
+	// have become the leader.
 	Replica func(model.Partition) (*partition.Partition, error)
 	// Propose changes the metadata. It is called only on the active controller.
 	Propose func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error
@@ -75,7 +76,8 @@ func (l *Log) Leader() (leader model.NodeID, isSelf bool, err error) {
 	}
 }
 
-// RefreshMetadata waits until this node knows the topic and its leader as the controller does now.
+// RefreshMetadata waits until this node's metadata, including the leader of _schemas, has caught up with the
+// controller.
 func (l *Log) RefreshMetadata(ctx context.Context) error { return l.opts.Nodes.CatchUp(ctx) }
 
 // Create creates the topic unless it exists.

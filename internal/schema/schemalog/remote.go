@@ -29,7 +29,7 @@ type reply struct {
 }
 
 func (l *Log) envelope(q request) *wire.EnvelopeRequest {
-	data, _ := json.Marshal(q) // It has only plain fields.
+	data, _ := json.Marshal(q) // Cannot fail: q has only plain fields.
 	return l.opts.Envelope(data)
 }
 
@@ -50,7 +50,7 @@ func (l *Log) Serve(ctx context.Context, data []byte) []byte {
 	if err != nil {
 		r = reply{Error: fmt.Sprintf("node %d: %v", l.opts.Self, err)}
 	}
-	head, _ := json.Marshal(r) // It has only plain fields.
+	head, _ := json.Marshal(r) // Cannot fail: r has only plain fields.
 	return append(append(head, '\n'), r.Batches...)
 }
 

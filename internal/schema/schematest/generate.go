@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// generator derives each choice from the seed and from its place in the schema. The two schemas of a pair therefore
-// agree everywhere except at the few places that their side changes.
+// generator derives each random choice from the seed and from the choice's place in the schema. The two schemas of a
+// pair are therefore equal, except at the few places where one side changes a choice.
 type generator struct {
 	seed uint64
 	side string
@@ -135,7 +135,7 @@ func (g *generator) message(syntax, name string) string {
 			oneof += kind + field
 		case label == "repeated " && g.number(place+"map", 3) == 0:
 			body += "map<string, " + kind + ">" + field + "message N" + number + " {}"
-		case label == "required " && len(kind) == 1: // A message that requires itself has no value.
+		case label == "required " && len(kind) == 1: // A message with a required field of its own type has no finite value.
 			body += "optional " + kind + field
 		default:
 			body += label + kind + field
@@ -162,7 +162,7 @@ func (g *generator) json(place string, depth int) string {
 		}
 	}
 	inner := func(step string) string {
-		if step[0] == '/' && g.number(place+step+"recursive", 8) == 0 { // Only a part of the value may refer to the root.
+		if step[0] == '/' && g.number(place+step+"recursive", 8) == 0 { // Only the schema of a property or an item may refer to the root.
 			return `{"$ref":"#"}`
 		}
 		return g.json(place+step, depth-1)

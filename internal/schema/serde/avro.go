@@ -13,14 +13,14 @@ import (
 // sorted alphabetically.
 type avroCodec struct {
 	schema *avro.Schema
-	// isRaw means that the schema is "bytes", whose values Confluent's serializers write without their length.
+	// isRaw means that the schema is "bytes". Confluent's serializers write such values without a length prefix.
 	isRaw bool
 }
 
-// newAvro compiles a schema. Each of its references must come after the references that it uses itself.
+// newAvro compiles a schema. Each schema in references must come after the schemas that it references.
 func newAvro(text string, references []string) (codec, error) {
 	schema, err := compileAvro(text, references, true)
-	if err != nil { // Some serializers register invalid defaults, and decoding needs none.
+	if err != nil { // Some serializers register invalid defaults, and decoding does not need defaults.
 		schema, err = compileAvro(text, references, false)
 	}
 	if err != nil {
@@ -96,7 +96,7 @@ func (a avroCodec) toJSON(data []byte) ([]byte, error) {
 		return nil, err
 	}
 	var line bytes.Buffer
-	enc := json.NewEncoder(&line) // It sorts the fields.
+	enc := json.NewEncoder(&line) // The encoder sorts the fields.
 	enc.SetEscapeHTML(false)
 	err = enc.Encode(tree)
 	return bytes.TrimSuffix(line.Bytes(), []byte("\n")), err

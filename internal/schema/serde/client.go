@@ -20,8 +20,8 @@ import (
 const (
 	// maxResponseBytes limits the size of a registry response.
 	maxResponseBytes = 16 << 20
-	// maxAttempts, firstRetryDelay and maxRetryDelay apply while a registry is overloaded. The delay doubles, unless the
-	// registry names one.
+	// maxAttempts, firstRetryDelay and maxRetryDelay apply while a registry is overloaded. The delay doubles with each
+	// attempt, unless the response specifies a delay.
 	maxAttempts     = 6
 	firstRetryDelay = 250 * time.Millisecond
 	maxRetryDelay   = 20 * time.Second
@@ -53,12 +53,12 @@ func (e *ResponseError) Error() string {
 // Is matches [ErrUnknown].
 func (e *ResponseError) Is(target error) bool { return target == ErrUnknown && e.Code == codeNoSchema }
 
-// parseAddresses parses URLs that are separated by commas. A comma in a password does not separate.
+// parseAddresses parses a comma-separated list of URLs. A comma in a password is not a separator.
 func parseAddresses(list string) (bases []*url.URL, err error) {
 	for _, address := range strings.Split(strings.ReplaceAll(strings.ReplaceAll(list, ", http", ",http"), ",http", "\nhttp"), "\n") {
 		base, err := url.Parse(strings.TrimRight(address, "/") + "/")
 		if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-			return nil, errors.New("want http://HOST:PORT or https://HOST, and %23, %25 and %2F for #, % and / in a password") // The error of url.Parse shows the password.
+			return nil, errors.New("want http://HOST:PORT or https://HOST, and %23, %25 and %2F for #, % and / in a password") // Do not wrap the error of url.Parse, because it shows the password.
 		}
 		bases = append(bases, base)
 	}
@@ -69,16 +69,16 @@ func parseAddresses(list string) (bases []*url.URL, err error) {
 func Path(segments ...string) string {
 	escaped := make([]string, len(segments))
 	for i, segment := range segments {
-		if escaped[i] = url.PathEscape(segment); segment == "." || segment == ".." { // These would address a parent.
+		if escaped[i] = url.PathEscape(segment); segment == "." || segment == ".." { // Unescaped, "." and ".." would be resolved as relative path segments.
 			escaped[i] = strings.Repeat("%2E", len(segment))
 		}
 	}
 	return strings.Join(escaped, "/")
 }
 
-// Do sends a request with a JSON body, unless that is nil, and decodes the response into result. path is relative to the
-// registry's URL and may have a query. Do retries while the registry is overloaded, and tries its other URLs if one cannot
-// be reached.
+// Do sends a request, with body as JSON unless body is nil, and decodes the response into result. path is relative
+// to the registry's URL and may have a query. Do retries while the registry is overloaded. If one URL is
+// unreachable, it tries the others.
 func (r *Registry) Do(ctx context.Context, method, path string, body, result any) (err error) {
 	var encoded []byte
 	if body != nil {

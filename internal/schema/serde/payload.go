@@ -18,7 +18,7 @@ const (
 // Framed reports whether a value starts with a schema ID.
 func Framed(value []byte) bool { return len(value) >= frame && value[0] == 0 }
 
-// Payload is the key or the value of a record, with what else is needed to find its schema.
+// Payload is the key or the value of a record, with the other data needed to find its schema.
 type Payload struct {
 	// Topic tells the registry in which context to look for the schema ID. It may be empty.
 	Topic   string
@@ -27,7 +27,7 @@ type Payload struct {
 	Headers []record.Header
 }
 
-// SchemaID identifies a schema by its GUID, or if that is empty by its number.
+// SchemaID identifies a schema by GUID, or by Number if GUID is empty.
 type SchemaID struct {
 	Number uint32
 	GUID   string
@@ -62,8 +62,8 @@ func (p Payload) HasSchema() bool {
 	return ok
 }
 
-// Split returns the ID of the payload's schema, and the data that follows it. For Protobuf, that data starts with the
-// message indexes, also if they came from a header.
+// Split returns the ID of the payload's schema, and the data that follows the ID. For Protobuf, data starts with the
+// message indexes, even if they came from a record header.
 func (p Payload) Split() (id SchemaID, data []byte, ok bool) {
 	name, source, tail := "__value_schema_id", p.Data, []byte(nil)
 	if p.IsKey {

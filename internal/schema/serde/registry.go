@@ -18,7 +18,8 @@ import (
 const (
 	// maxReferences limits the number of schemas that one schema may reference.
 	maxReferences = 1000
-	// maxCached bounds the cache, which values that only look as if they had a schema ID would fill.
+	// maxCached bounds the cache. Without a bound, values that merely look like they start with a schema ID would make
+	// it grow forever.
 	maxCached = 10_000
 )
 
@@ -62,8 +63,8 @@ func NewAt(address string, client *http.Client) (*Registry, error) {
 	return r, nil
 }
 
-// NewWithClient returns a client for a registry that client reaches whatever the host of a URL is, such as the
-// built-in registry in process.
+// NewWithClient returns a Registry for an HTTP client that ignores the host in URLs, such as the in-process client
+// of the built-in registry.
 func NewWithClient(client *http.Client) *Registry {
 	return &Registry{bases: []*url.URL{{Scheme: "http", Host: "localhost", Path: "/"}}, http: client, codecs: map[cacheKey]codec{}}
 }
@@ -178,7 +179,7 @@ func (r *Registry) fetch(ctx context.Context, key cacheKey) (*Schema, error) {
 		hint := "?subject=" + url.QueryEscape(key.subject)
 		err := r.Do(ctx, http.MethodGet, path+hint, nil, s)
 		if err == nil {
-			// References are relative to the schema's context, which older registries reveal only here.
+			// References are relative to the schema's context. Older registries reveal the context only in the list of subjects.
 			var subjects []string
 			if s.Subject == "" && len(s.References) > 0 && r.Do(ctx, http.MethodGet, path+"/subjects"+hint, nil, &subjects) == nil && len(subjects) > 0 {
 				s.Subject = subjects[0]
@@ -218,7 +219,7 @@ func (r *Registry) collect(ctx context.Context, s *Schema, into *Source) error {
 			name, _, _ := strings.Cut(rest, ":")
 			other.Subject = ":." + name + ":" + ref.Subject
 		}
-		// Records outlive the soft deletion of their schema and of what it references.
+		// Records may still use a schema after it or its references have been soft-deleted.
 		if err := r.Do(ctx, http.MethodGet, Path("subjects", other.Subject, "versions", fmt.Sprint(ref.Version))+"?deleted=true", nil, other); err != nil {
 			return fmt.Errorf("%s, to which it refers: %w", ref.Name, err)
 		}

@@ -27,12 +27,12 @@ package letters;
 import "google/protobuf/timestamp.proto";
 message Envelope { string from = 1; message Seal { int64 wax = 1; } }
 message Letter { string to = 1; Envelope envelope = 2; google.protobuf.Timestamp created_at = 3; repeated Envelope.Seal seals = 4; }`
-	// The same file as Confluent's client for Python registers it.
+	// The same file, in the form in which Confluent's Python client registers it.
 	letterDescriptor = "CgxjYXN0bGUucHJvdG8SB2xldHRlcnMaH2dvb2dsZS9wcm90b2J1Zi90aW1lc3RhbXAucHJvdG8iLQoIRW52ZWxvcGUSDAoEZnJvbRgBIAEoCRoTCgRTZWFsEgsKA3dheBgBIAEoAyKQAQoGTGV0" +
 		"dGVyEgoKAnRvGAEgASgJEiMKCGVudmVsb3BlGAIgASgLMhEubGV0dGVycy5FbnZlbG9wZRIuCgpjcmVhdGVkX2F0GAMgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIlCgVzZWFscxgEIAMoCzIWLmxldHRlcnMuRW52ZWxvcGUuU2VhbGIGcHJvdG8z"
 )
 
-// fromPython are values as Confluent's serializers 2.16 for Python wrote them, with the schemas 1 to 4.
+// fromPython holds values that Confluent's Python serializers 2.16 wrote with the schema IDs 1 to 4.
 var fromPython = []struct{ value, text string }{
 	{"0000000001044b2e02084f6c67618098d2dfbf680204000000000000f83f000000000000004000", `{"created_at":1795262400000,"from":{"string":"Olga"},"to":"K.","wax":"BLACK","weights":[1.5,2]}`},
 	{"00000000027b22746f223a224b2e227d", `{"to":"K."}`},
@@ -43,7 +43,7 @@ var fromPython = []struct{ value, text string }{
 // missing counts how often a registry was asked for a schema that it does not have.
 var missing int
 
-// registry serves schemas: first those of fromPython, then others by their subjects.
+// registry starts a fake registry. It serves the schemas of fromPython first, and then further schemas by subject.
 func registry(t testing.TB) *Registry {
 	type reference struct {
 		Name    string `json:"name"`
@@ -128,7 +128,7 @@ func TestDecode(t *testing.T) {
 		if text, err := r.Decode(t.Context(), value); err != nil || string(text) != x.text {
 			t.Errorf("%s, %v; want %s", text, err, x.text)
 		}
-		// No damage does worse than an error.
+		// A corrupt value may return an error, but must not panic.
 		random := rand.New(rand.NewPCG(1, 0))
 		for range 2000 {
 			bad := append([]byte{}, value...)
@@ -191,7 +191,7 @@ func TestEncoder(t *testing.T) {
 	f("nobody", `{}`, "Subject not found")
 }
 
-// A damaged value that says how many items it has must not cost the memory for them.
+// A corrupt value that claims a huge number of items must not make the decoder allocate memory for them.
 func TestManyItems(t *testing.T) {
 	c, err := newAvro(`{"type":"array","items":"long"}`, nil)
 	if err != nil {
@@ -205,7 +205,7 @@ func TestManyItems(t *testing.T) {
 	}
 }
 
-// Some writers leave out the key of a map's entry if it is 0 or empty. A damaged entry has one more, which is a number.
+// Some writers omit the key of a map entry if it is 0 or empty. A corrupt entry has a second key, which is a number.
 func TestKeysOfMaps(t *testing.T) {
 	c, err := newProtobuf(`syntax = "proto3"; message A { map<string, int32> m = 1; }`, nil)
 	if err != nil {
@@ -219,7 +219,7 @@ func TestKeysOfMaps(t *testing.T) {
 	}
 }
 
-// What a registry does not have is asked for once, and known from what it cannot say now.
+// An unknown schema ID is requested only once. Other failures, such as missing credentials, do not match ErrUnknown.
 func TestNoSchema(t *testing.T) {
 	r := registry(t)
 	missing = 0
@@ -250,7 +250,8 @@ func TestSlowRegistry(t *testing.T) {
 	}
 }
 
-// To read JSON, no schema is needed: many are in old drafts, or have expressions that Go does not.
+// Decoding JSON does not need the schema. Many schemas use old drafts, or regular expressions that Go does not
+// support.
 func TestOldJSONSchema(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"schemaType":"JSON","schema":"{\"minimum\":0,\"exclusiveMinimum\":true,\"pattern\":\"^(?!x)\"}"}`)
@@ -278,7 +279,7 @@ func TestAddresses(t *testing.T) {
 	}
 }
 
-// No value does worse than an error.
+// For any value, Decode returns valid JSON or an error. It never panics.
 func FuzzDecode(f *testing.F) {
 	r := registry(f)
 	for i, x := range fromPython {

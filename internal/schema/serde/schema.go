@@ -30,7 +30,7 @@ type RuleSet struct {
 	EncodingRules []Rule `json:"encodingRules,omitempty"`
 }
 
-// Rule is what this package needs to know of a rule. It runs none.
+// Rule has the fields of a rule that this package needs. The package does not run rules.
 type Rule struct {
 	Name     string `json:"name"`
 	Type     string `json:"type"`
@@ -52,7 +52,8 @@ func (s *Schema) checkNoEncryption() error {
 // Source is the text of a schema and of all that it references.
 type Source struct {
 	Type, Text string
-	// Ordered has each referenced text after those that it references itself. ByName has them by their reference names.
+	// Ordered lists the referenced schema texts, each after the schemas that it references. ByName has the same texts,
+	// keyed by reference name.
 	Ordered []string
 	ByName  map[string]string
 }

@@ -1,10 +1,10 @@
-// Package tunnel carries the HTTP requests of the schema registry over a Kafka connection. The command line uses it to
-// reach the built-in registry with the address and the credentials that it has, so that no password goes to another
-// port and no URL has to be configured.
+// Package tunnel carries the HTTP requests of the schema registry over a Kafka connection. The command line uses it
+// to reach the built-in registry with its existing broker address and credentials. No password is then sent to
+// another port, and no URL has to be configured.
 //
-// A client first sends DescribeCluster with [EndpointType], which other brokers reject without logging an error. It then
-// sends DescribeConfigs requests for the resource type [ResourceType], whose config names are the serialized HTTP request.
-// The config names of the response are the serialized HTTP response.
+// A client first sends DescribeCluster with [EndpointType], which other brokers reject without logging an error. It
+// then sends DescribeConfigs requests for the resource type [ResourceType], whose config names are the serialized
+// HTTP request. The config names of the response are the serialized HTTP response.
 package tunnel
 
 import (
