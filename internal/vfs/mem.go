@@ -41,8 +41,8 @@ type node struct {
 	data, synced []byte
 	dirty        map[int]struct{}
 	modTime      int64
-	// blank means that the file was preallocated and never written. data and synced then point into zeros, so that
-	// creating, syncing and cloning a large reserve file copies nothing.
+	// blank means that the file was preallocated and never written. data and synced then point into the shared zeros
+	// buffer, so creating, syncing and cloning a large reserve file copies nothing.
 	blank bool
 
 	// names is what readers see, and durable is what survives every crash. Applying pending to durable yields
@@ -51,8 +51,8 @@ type node struct {
 	pending        []dirOp
 }
 
-// dirOp is one change of a directory. A rename within a directory is one
-// operation with two changes, a rename between directories one in each.
+// dirOp is one change of a directory. A rename within a directory is one dirOp with two entries. A rename between
+// directories is one dirOp in each directory.
 type dirOp []struct {
 	name string
 	to   *node // nil removes the name.
@@ -424,8 +424,8 @@ func (m *Mem) CrashClone(rng *rand.Rand) *Mem {
 	defer m.mu.Unlock()
 	c := NewMem()
 	c.mu.now, c.mu.plain = m.mu.now, m.mu.plain
-	// Vary the survival probability per crash. With a fixed one, crashes that keep or lose nearly everything would
-	// never be tested.
+	// Vary the survival probability per crash. With a fixed probability, crashes that keep or lose nearly everything
+	// would never be tested.
 	keep := [...]float64{0, 0.1, 0.5, 0.9, 1}[rng.IntN(5)]
 	c.mu.root = m.mu.root.crash(rng, keep, map[*node]*node{})
 	c.mu.capacity = m.mu.capacity
@@ -454,8 +454,8 @@ func (n *node) crash(rng *rand.Rand, keep float64, seen map[*node]*node) *node {
 	return c
 }
 
-// crashNames applies the surviving pending operations to the durable names. If one is lost, so are all later ones
-// that touch any of its names.
+// crashNames applies the pending operations that survive the crash to the durable names. If an operation is lost, so
+// are all later operations on any of the same names.
 func (n *node) crashNames(rng *rand.Rand, keep float64) map[string]*node {
 	names := maps.Clone(n.durable)
 	lost := map[string]bool{}
@@ -511,7 +511,7 @@ func (n *node) crashFile(rng *rand.Rand, keep float64) *node {
 	return c
 }
 
-// keep copies what readers see of [from, to) into dst, as far as dst reaches.
+// keep copies the range [from, to) of the file's current data into dst, up to the length of dst.
 func (n *node) keep(dst []byte, from, to int) {
 	to = min(to, len(dst))
 	if from >= to || n.blank {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// RestrictDir removes the permissions of other users from a directory and its files. Those of the owner and the
-// group stay. It does nothing on a file system without descriptors.
+// RestrictDir removes all permissions for other users from a directory and its files. Owner and group permissions
+// are unchanged. It does nothing on a file system without file descriptors.
 func RestrictDir(fsys FS, dir string) error {
 	infos, err := fsys.ReadDir(dir)
 	if err != nil {

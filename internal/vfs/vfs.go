@@ -45,7 +45,7 @@ type FS interface {
 	SyncsFS(name string) bool
 	// Lock takes an exclusive advisory lock on a file, creating the file if necessary. The lock excludes other
 	// processes, including a Kafka broker, until it is closed. Lock returns ErrLocked instead of waiting. If the
-	// result has its own SyncFS method, prefer it, because it misses no write error.
+	// returned Closer has its own SyncFS method, prefer that to FS.SyncFS, because it misses no write error.
 	Lock(name string) (io.Closer, error)
 	// DiskUsage returns the usage of the file system that holds name.
 	DiskUsage(name string) (Usage, error)
@@ -75,8 +75,7 @@ type File interface {
 	// Reserve preallocates disk space for the first n bytes without changing the file size. Truncate frees the
 	// space past the end. It does nothing where it is unsupported.
 	Reserve(n int64) error
-	// Fd is the descriptor for sendfile, valid until Close; false if there is
-	// none.
+	// Fd returns the file descriptor for sendfile, which is valid until Close. It reports false if the file has none.
 	Fd() (uintptr, bool)
 }
 
@@ -178,7 +177,7 @@ const tempSuffix = ".tmp"
 // SecretSuffix is the suffix of files that are created readable by their owner only.
 const SecretSuffix = ".key"
 
-// RestrictedDir is the name of the directory whose files other users may not read, from when they are created.
+// RestrictedDir is the name of the directory whose files are created without read permission for other users.
 const RestrictedDir = "__cluster_metadata-0"
 
 // modeOf returns the permissions of a new file.
@@ -186,7 +185,7 @@ func modeOf(name string) fs.FileMode {
 	if strings.HasSuffix(strings.TrimSuffix(name, tempSuffix), SecretSuffix) {
 		return 0o600
 	}
-	if filepath.Base(filepath.Dir(name)) == RestrictedDir || strings.HasPrefix(filepath.Base(name), "bootstrap.checkpoint") { // Both hold SCRAM credentials.
+	if filepath.Base(filepath.Dir(name)) == RestrictedDir || strings.HasPrefix(filepath.Base(name), "bootstrap.checkpoint") { // The metadata log and bootstrap.checkpoint hold SCRAM credentials.
 		return 0o640
 	}
 	return 0o644

@@ -24,7 +24,7 @@ func (w *Watched) Unwatched() FS { return w.fs }
 
 // Calls returns the numbers of completed calls and of calls in progress.
 func (w *Watched) Calls() (ended, inProgress uint64) {
-	ended = w.calls.ended.Load() // Load this first, or it could exceed begun.
+	ended = w.calls.ended.Load() // Load ended before begun, or ended could exceed it.
 	return ended, w.calls.begun.Load() - ended
 }
 

@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 )
 
-// A replica that is catching up fetches at full speed while no appends are awaited, and otherwise in small pieces
-// with pauses. However busy the producers are, it catches up before they have written as much as it initially
-// lacked.
+// A replica that is catching up fetches at full speed while no producer is waiting for an append. Otherwise it
+// fetches in small pieces with pauses. However busy the producers are, the replica catches up before they have
+// written as many records as its initial lag.
 func TestCatchUpYieldsToAwaitedAppends(t *testing.T) {
 	for seed := range seeds.Each(t, 500) {
 		random := rand.New(rand.NewPCG(seed, 0))

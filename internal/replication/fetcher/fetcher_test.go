@@ -92,8 +92,8 @@ func TestOfflinePartitionIsDropped(t *testing.T) {
 	}
 }
 
-// A response from an earlier leader epoch is discarded along with its high watermark. The leader sends that again
-// only if the partition has been removed from the fetch session in between.
+// A response from an earlier leader epoch is discarded along with its high watermark. The leader resends the high
+// watermark only if the partition has been removed from the fetch session in between.
 func TestPartitionLeavesSessionAfterStaleResponse(t *testing.T) {
 	w := newFixture(t)
 	w.follow("x")

@@ -13,7 +13,7 @@ var (
 	start = time.UnixMilli(1_700_000_000_000)
 )
 
-// replicaTester applies inputs, and checks after each the high watermark and whether it rose.
+// replicaTester applies inputs. After each input it checks the high watermark and whether it rose.
 type replicaTester struct {
 	*testing.T
 	*Replica
@@ -117,7 +117,8 @@ func TestLeaderHighWatermarkAndISRChanges(t *testing.T) {
 		t.Error("proposes adding a replica that has never fetched")
 	}
 
-	// The third replica gets close. The high watermark waits for it, and it joins once it has all committed records.
+	// The third replica has nearly caught up. The high watermark waits for it, and it joins the ISR once it has all
+	// committed records.
 	r.fetch(3, 10, 0, 10, false)
 	if r.CanExpandISR() {
 		t.Error("proposes adding a replica that has never caught up")
@@ -132,7 +133,7 @@ func TestLeaderHighWatermarkAndISRChanges(t *testing.T) {
 	w := r.expectProposal(1, 2, 3)
 	r.expectProposal()
 	r.advance(time.Minute)
-	r.expect(Tick{r.now}, 12, false) // The controller may have added it, so the high watermark still waits for it.
+	r.expect(Tick{r.now}, 12, false) // The high watermark still waits for the replica, which may be in the ISR by now.
 	if r.CompleteChange(Change{}, true) || r.HighWatermark() != 12 {
 		t.Error("accepts the response to a different ISR change")
 	}
@@ -209,7 +210,7 @@ func TestFsyncUsesSyncedOffsetsOfFollowers(t *testing.T) {
 	r.expect(fsync, 10, false)
 	r.advance(time.Minute)
 	r.expect(Tick{r.now}, 10, false)
-	r.expectProposal() // It was in sync when the epoch began, so its lag timer starts now.
+	r.expectProposal() // The follower was in sync when the epoch began, so its lag timer starts now.
 	r.advance(time.Minute)
 	r.fetch(2, 10, 6, 10, false)
 	r.expectProposal(1) // A follower with a hung disk is removed from the ISR.

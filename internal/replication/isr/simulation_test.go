@@ -61,7 +61,7 @@ func TestSimulation(t *testing.T) {
 // because random runs rarely reach the failure.
 func TestEachSafetyRuleIsNeeded(t *testing.T) {
 	scenarios := map[safetyRule]func(*simulation){ruleEpochStart: joinsTooEarly, ruleBrokerEpoch: joinsWithNewBrokerEpoch}
-	from := map[safetyRule]uint64{ruleLeaderEpoch: 46_000, ruleResetFollowers: 22_000} // Rare failures were found shortly after these seeds.
+	from := map[safetyRule]uint64{ruleLeaderEpoch: 46_000, ruleResetFollowers: 22_000} // Start at these seeds, because the rare failures were found shortly after them.
 	for without := noRule + 1; without < ruleCount; without++ {
 		if scenario := scenarios[without]; scenario != nil {
 			w, intact := newScenario(without), newScenario(noRule)
@@ -104,7 +104,7 @@ func newScenario(without safetyRule) *simulation {
 // joinsTooEarly has a replica join while the new leader does not know the high watermark yet.
 func joinsTooEarly(w *simulation) {
 	two, three := w.nodes[1], w.nodes[2]
-	two.r.highWatermark = 0 // The old leader had not sent it a higher one.
+	two.r.highWatermark = 0 // The old leader had not sent this node a higher high watermark.
 	w.fence(1)
 	w.applyNextAssignment(two)
 	w.applyNextAssignment(three)
@@ -157,7 +157,7 @@ type node struct {
 	checked         int  // The number of committed records that were verified.
 	lost            bool // The node lost records in its last crash.
 	r               *Replica
-	lastFollowers   []followerState // Its follower state from when it was last the leader.
+	lastFollowers   []followerState // The node's view of its followers when it was last the leader.
 }
 
 func (n *node) end() model.Offset { return model.Offset(len(n.log)) }
@@ -342,7 +342,7 @@ func (w *simulation) sync(n *node) {
 	}
 }
 
-// handle applies an input to a node, and checks that it agrees with all others on the committed records.
+// handle applies an input to a node, and checks that the node agrees with all others on the committed records.
 func (w *simulation) handle(n *node, in Input) {
 	n.r.Handle(in)
 	w.check(n)
@@ -524,8 +524,6 @@ func (w *simulation) applyNextAssignment(n *node) {
 }
 
 // The remaining methods model Kafka's controller, with eligible leader replicas (KIP-966).
-//
-// decide publishes the next assignment.
 
 // publishAssignment puts the next assignment in force.
 func (w *simulation) publishAssignment(members []model.NodeID, leader model.NodeID) {
@@ -637,8 +635,8 @@ func (w *simulation) crash(n *node) {
 	w.stop(n, keep)
 }
 
-// stop stops a node and keeps at least keep records. It keeps all if a loss would exceed what min.insync.replicas
-// tolerates.
+// stop stops a node, which keeps at least keep records. The node keeps all its records if losing some would exceed
+// what min.insync.replicas tolerates.
 func (w *simulation) stop(n *node, keep int) {
 	n.up = false
 	covered := w.settings.Fsync && keep >= n.synced

@@ -10,8 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// A follower serves and fetches in a chain only after the leader of the current epoch has verified its log. Its
-// records from an older epoch may have diverged, and another replica's high watermark says nothing about them.
+// A follower serves and fetches in a chain only after the leader of the current epoch has verified its log. The
+// follower's records from an older epoch may have diverged, and another replica's high watermark says nothing about
+// them.
 func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 	p := newReplicaPair(t, "durability", "os")
 	p.nodes = append(p.nodes, open(t, vfs.NewMem(), topicConfig(t, "durability", "os"), func(o *Options) { o.Self = 3 }))
@@ -61,7 +62,7 @@ func TestChainRequiresLogVerifiedByLeader(t *testing.T) {
 	if fetchErr, serveErr := ask(); !errors.Is(fetchErr, ErrNotAligned) || serveErr != nil {
 		t.Errorf("before the leader compared the log of the tail: %v, %v", fetchErr, serveErr)
 	}
-	p.fetch(3) // Its log is truncated.
+	p.fetch(3) // Node 3 truncates its log.
 	if fetchErr, _ := ask(); !errors.Is(fetchErr, ErrNotAligned) {
 		t.Errorf("after truncation: %v", fetchErr)
 	}

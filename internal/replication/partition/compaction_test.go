@@ -115,7 +115,7 @@ func TestCompactionStopsAtOpenTransaction(t *testing.T) {
 	if done := compactAll(t, p); done.End != 7 {
 		t.Errorf("compacted up to %d", done.End)
 	}
-	// The aborted records are gone; their last batch stays, empty, to keep the producer's sequence.
+	// The aborted records are gone. Their last batch stays, empty, to keep the producer's sequence number.
 	if got := dumpLog(t, p); got != "1:a=2 [2,4) 5:c=2 6:marker" {
 		t.Error(got)
 	}

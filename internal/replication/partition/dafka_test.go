@@ -39,7 +39,7 @@ func TestDafkaRecordsKeepTheirOffsets(t *testing.T) {
 	f(at(9, "j"), nil, 7, 10)
 	f(at(9, "j"), commitlog.ErrNotNext, 7, 10)
 	f(at(8, "i", "j", "k"), commitlog.ErrNotNext, 7, 10)
-	f(at(12, "m"), nil, 7, 13) // 10 and 11 are gone for good.
+	f(at(12, "m"), nil, 7, 13) // Offsets 10 and 11 are permanently lost.
 
 	if _, err := p.Append(batch(t, record.BuilderOptions{}, "x"), true, now); !errors.Is(err, ErrWrongProducerType) {
 		t.Errorf("a Kafka producer: %v", err)

@@ -153,7 +153,7 @@ func TestFollowerRestartsAtLeaderLogStart(t *testing.T) {
 	p.fetch(2)
 	p.fetch(2)
 	appendValues(t, p.nodes[1], "b", "c")
-	p.nodes[1].Assign(soleLeader(2)) // As the only ISR member it commits on its own.
+	p.nodes[1].Assign(soleLeader(2)) // As the only ISR member, node 1 commits on its own.
 	if _, err := p.nodes[1].DeleteRecords(ToHighWatermark); err != nil {
 		t.Fatal(err)
 	}

@@ -120,7 +120,7 @@ func TestFutureReplicaKeepsOffsetGapAtLogEnd(t *testing.T) {
 	l.Close()
 }
 
-// When retention overtakes a future replica, it does not appear to have caught up.
+// A future replica that retention has overtaken must not appear to have caught up.
 func TestFutureReplicaOvertakenByRetention(t *testing.T) {
 	mem := vfs.NewMem()
 	p := open(t, mem, topicConfig(t, "durability", "os"))

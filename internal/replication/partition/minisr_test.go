@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// acks=all is rejected below min.insync.replicas, at whichever level that is set, but never merely because the
-// replication factor is lower.
+// acks=all is rejected if the ISR is below min.insync.replicas, at whichever level that setting is configured. It is
+// never rejected merely because the replication factor is below the setting.
 func TestMinInSyncReplicasSetting(t *testing.T) {
 	two := map[string]string{"min.insync.replicas": "2"}
 	f := func(what string, replicas []model.NodeID, options []string, all, topic map[string]string, want error) {

@@ -171,8 +171,8 @@ func TestFetchWakesAtMinBytes(t *testing.T) {
 	}
 }
 
-// An append is acknowledged, in any later epoch, only if the replica has been the leader throughout. As a follower
-// it may have truncated the append.
+// An append is acknowledged in a later epoch only if the replica has been the leader throughout. If it was a
+// follower in between, it may have truncated the append.
 func TestAcknowledgementRequiresUnbrokenLeadership(t *testing.T) {
 	f := func(want error, then ...isr.Assignment) {
 		t.Helper()
@@ -359,7 +359,7 @@ func TestFullDiskRejectsAppends(t *testing.T) {
 		t.Error(a, err)
 	}
 	next := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 1}}
-	behind := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 2}} // Pipelined after next, so it must not be reported as out of order.
+	behind := record.BuilderOptions{Producer: &record.Producer{ID: 7, Sequence: 2}} // This batch is pipelined after next, so it must not be reported as out of order.
 	for _, o := range []record.BuilderOptions{{}, next, behind} {
 		if _, err := p.Append(batch(t, o, "x"), true, now); !errors.Is(err, ErrDiskFull) {
 			t.Error(err)

@@ -226,7 +226,7 @@ func (w *simulation) sync(m *simNode) {
 func (w *simulation) maintainLog(m *simNode) {
 	if s, err := m.p.State(model.NoEpoch); err == nil {
 		to := s.HighWatermark
-		for _, x := range w.producers { // A producer whose marker remains without its records would be out of sequence.
+		for _, x := range w.producers { // If a producer's marker remained without its records, the producer would be out of sequence.
 			to = min(to, x.last)
 		}
 		if to > s.Start {

@@ -34,7 +34,7 @@ func TestRetryOfTruncatedBatchIsNotDuplicate(t *testing.T) {
 	if _, err := m.Finish(); err != nil {
 		t.Fatal(err)
 	}
-	p.fetch(1) // Has b, c and not d.
+	p.fetch(1) // Node 1 now has b and c, but not d.
 	p.fetch(1)
 	// Node 2 appends a record that node 1 fetches but that is not committed. Another leader change truncates node 1 a
 	// second time, above the snapshot.

@@ -68,8 +68,8 @@ func TestReplicasFollowReassignments(t *testing.T) {
 	}
 }
 
-// A replica whose directory is missing stays offline while the controller may assume that it has the records. After
-// that it is re-replicated.
+// A replica whose directory is missing stays offline while the controller may assume that it has the records. Once
+// it is in neither the ISR nor the ELR, it is re-replicated.
 func TestMissingReplicaIsRebuiltOnlyOutsideISRAndELR(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)

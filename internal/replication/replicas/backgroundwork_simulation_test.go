@@ -36,8 +36,8 @@ var backgroundWorkTopics = map[string][]string{
 	"y": {"cleanup.policy=compact,delete", "retention.bytes=20000"},
 }
 
-// Each key keeps its last record, or none if it was deleted, and never only an earlier one. Committed records
-// survive, and nothing stalls.
+// Compaction keeps each key's last record, or no record if the key was deleted. It never leaves only an earlier
+// record. Committed records survive, and nothing stalls.
 func TestBackgroundWorkSimulation(t *testing.T) {
 	eachSeed(t, func(t *testing.T, seed uint64) {
 		if !seeds.Single() && seed%4 != 1 {
@@ -177,7 +177,7 @@ func (m *backgroundWorkModel) setLimit(d *disk) {
 	mem.SetCapacity(max(100*(u.Used+int64(m.rng.IntN(20_000))-8_000), 2*compactionFreeBytes))
 }
 
-// put reports false if the node has crashed.
+// put appends a record to p. It reports false if the node has crashed.
 func (m *backgroundWorkModel) put(p model.Partition) bool {
 	m.tick++
 	kv := keyValue{fmt.Sprintf("k%d", m.rng.IntN(9)), fmt.Sprintf("%d %0*d", m.tick, 1+m.rng.IntN(300), 0)}

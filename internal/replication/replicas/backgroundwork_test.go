@@ -144,8 +144,8 @@ func TestMoveStepSizeFollowsThrottle(t *testing.T) {
 	})
 }
 
-// Compaction continues on a disk that producers keep at the usage limit. The trimmer frees just as much space as it
-// needs.
+// Compaction continues on a disk that producers keep at the usage limit. The trimmer frees just as much space as
+// compaction needs.
 func TestCompactionAtDiskUsageLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, mems := trimmerFixture(t, 1, "/a")

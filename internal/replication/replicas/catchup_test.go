@@ -22,7 +22,7 @@ func TestCatchUpUsesSeparateFetcher(t *testing.T) {
 				c.awaitConvergence("x", 10*time.Second)
 				c.kill(3, false)
 				c.node(3).fs = vfs.NewMem()
-				time.Sleep(20 * time.Second) // Wait for its broker session to expire.
+				time.Sleep(20 * time.Second) // Wait for the node's broker session to expire.
 				before := c.catchUpRequests.Load()
 				c.start(3)
 				inSync := func() bool {

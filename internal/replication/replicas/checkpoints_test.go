@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// The high watermark checkpoint examines only some partitions, and must have the same result as if it had examined
-// all.
+// The high watermark checkpoint examines only some partitions. The file must be the same as if all had been
+// examined.
 func TestIncrementalHighWatermarkCheckpointEqualsFull(t *testing.T) {
 	w := newFixture(t, vfs.NewMem())
 	w.paths = []string{"/a", "/b"}

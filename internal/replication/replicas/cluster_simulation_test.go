@@ -108,7 +108,7 @@ func (w *clusterSimulation) step() {
 	id := model.NodeID(w.random.IntN(w.size) + 1)
 	switch n := w.random.IntN(100); {
 	case n < 70:
-		for range 5 { // Some of these reach the leader.
+		for range 5 { // Some of these appends reach the leader.
 			w.send(model.NodeID(w.random.IntN(w.size)+1), int32(w.random.IntN(w.parts)))
 		}
 	case n < 76:
@@ -148,7 +148,7 @@ func (w *clusterSimulation) step() {
 // replaceDisk replaces a node's disk if the other nodes have all its data.
 func (w *clusterSimulation) replaceDisk(id model.NodeID) {
 	w.setNetworkFault(nil)
-	time.Sleep(10 * time.Second) // Afterwards no broker session is about to expire.
+	time.Sleep(10 * time.Second) // Wait, so that no broker session is about to expire.
 	for id := range model.NodeID(w.size) {
 		if !w.node(id + 1).alive.Load() {
 			return
@@ -159,7 +159,7 @@ func (w *clusterSimulation) replaceDisk(id model.NodeID) {
 	}
 	w.kill(id, false)
 	w.node(id).fs = vfs.NewMem()
-	time.Sleep(20 * time.Second) // Wait for its broker session to expire.
+	time.Sleep(20 * time.Second) // Wait for the node's broker session to expire.
 	w.start(id)
 }
 
@@ -172,7 +172,7 @@ func (w *clusterSimulation) reassign(part int32) {
 	_ = w.reassignTo("x", part, to...) // This fails if a node is down.
 }
 
-// send appends on a node if it considers itself the leader, which may be out of date.
+// send appends on a node if that node considers itself the leader. The node's view may be out of date.
 func (w *clusterSimulation) send(id model.NodeID, part int32) {
 	at := w.node(id)
 	if !at.alive.Load() {

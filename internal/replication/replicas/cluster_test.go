@@ -157,7 +157,7 @@ func (c *testCluster) start(id model.NodeID) {
 	}
 	x.Replicas, err = Open(Options{
 		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: random,
-		JournalMinLogs: int(id) % 3, // One node in three keeps the default, for which it has too few logs.
+		JournalMinLogs: int(id) % 3, // One node in three gets 0, the default, and has too few logs to use the journal.
 		SendToBroker: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
 			return c.callBroker(ctx, x, to, q)
 		},
@@ -182,8 +182,8 @@ func (c *testCluster) start(id model.NodeID) {
 	x.all.Go(func() { c.sendHeartbeats(ctx, x) })
 }
 
-// diskHook injects write errors and delays the flusher's syncs, so that concurrent appends stay unsynced. Other syncs
-// run under locks, where the fake clock could not advance.
+// diskHook injects write errors and delays the flusher's syncs, so that concurrent appends stay unsynced. It does
+// not delay other syncs, because they run under locks, where the fake clock could not advance.
 func (c *testCluster) diskHook(id model.NodeID, o vfs.Op) error {
 	if path, ok := c.brokenDir.Load().(string); ok && id == 1 && o.Kind == vfs.OpWrite && strings.HasPrefix(o.Path, path+"/") {
 		return errors.New("a damaged file")
@@ -624,7 +624,7 @@ func (c *testCluster) difference(name string) string {
 	return ""
 }
 
-// differs describes how a partition has not converged, or returns "".
+// differs describes how a partition's replicas differ, or returns "" if they have converged.
 func (c *testCluster) differs(name model.Partition, p *metadata.Partition) string {
 	if p.Leader == model.NoNode || len(p.Adding)+len(p.Removing) > 0 {
 		return "no leader, or a reassignment is in progress"

@@ -66,8 +66,8 @@ func (b *dirFault) hook(o vfs.Op) error {
 	return nil
 }
 
-// However a log directory fails, exactly its own partitions go offline, the controller is notified, and new
-// partitions go to other directories.
+// Whatever the cause of a log directory failure, only that directory's partitions go offline, the controller is
+// notified, and new partitions go to other directories.
 func TestFailedLogDirTakesOnlyItsPartitionsOffline(t *testing.T) {
 	f := func(what string, kind vfs.OpKind, err error, use func(w *fixture)) {
 		t.Helper()
@@ -78,7 +78,7 @@ func TestFailedLogDirTakesOnlyItsPartitionsOffline(t *testing.T) {
 		w.optionHooks = append(w.optionHooks, func(o *Options) { o.Fatal, o.MetadataDir = func(err error) { fatal = err }, "/a" })
 		w.withController()
 		w.start()
-		w.create("x", 4) // 1 and 3 are on b.
+		w.create("x", 4) // Partitions 1 and 3 are in /b.
 		for i := range int32(4) {
 			w.mustAppend("x", i, 100, 3)
 		}

@@ -211,7 +211,7 @@ func (m *diskModel) appendSome() {
 	}
 }
 
-// appendOne reports false if the node has crashed.
+// appendOne appends one record to p. It reports false if the node has crashed.
 func (m *diskModel) appendOne(p model.Partition, at time.Time, bytes int) bool {
 	b := record.NewBuilder(record.BuilderOptions{})
 	m.ok(b.Add(record.Record{Timestamp: at.UnixMilli(), Value: make([]byte, bytes)}))
@@ -239,7 +239,7 @@ func (m *diskModel) recordDurableEnds() {
 		}
 	})
 	if m.crashed() {
-		return // Some of it may have been committed after the crash.
+		return // Some records may have been committed after the crash.
 	}
 	for p, o := range now {
 		m.durableEnd[p] = o

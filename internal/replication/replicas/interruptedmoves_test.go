@@ -39,7 +39,7 @@ func killedDuringMove(t *testing.T, seed uint64) (m *diskModel, p model.Partitio
 			m.recordDurableEnds()
 		case renamed && o.Kind == vfs.OpSync && filepath.Ext(o.Path) == ".log":
 			m.beforeOp = nil
-			m.appendOne(p, m.now, 100) // Now it has more than the old log.
+			m.appendOne(p, m.now, 100) // The future replica now has more records than the old log.
 			m.crashAfter(1)
 		}
 		return nil

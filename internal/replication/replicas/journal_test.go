@@ -202,8 +202,8 @@ func TestLogsAreSyncedIfJournalHasNoSpace(t *testing.T) {
 	w.expectRecords(0, 3)
 }
 
-// A log whose journal entries cannot be restored stays offline until they can be, in the same run or after a
-// restart.
+// A log whose journal entries cannot be restored stays offline until the restore succeeds, in the same run or after
+// a restart.
 func TestJournalIsKeptUntilRestored(t *testing.T) {
 	for _, cause := range []error{syscall.EMFILE, syscall.EACCES} {
 		w := newJournalFixture(t)

@@ -35,7 +35,7 @@ type fixture struct {
 	tracker *metadata.Tracker
 	// proposing is held while the metadata is changed.
 	proposing sync.Mutex
-	ids       map[string]byte // How often each topic name was created.
+	ids       map[string]byte // How many times each topic name was created.
 	dirs      []*datadir.Dir
 	random    *rand.ChaCha8
 
@@ -61,7 +61,7 @@ func newFixture(t testing.TB, fs vfs.FS, options ...string) *fixture {
 	return w
 }
 
-// start opens the replica manager; drop abandons it, as a kill does.
+// start opens the replica manager.
 func (w *fixture) start() {
 	w.t.Helper()
 	w.ok(w.tryStart())
@@ -296,7 +296,7 @@ func TestTopicDeletedDuringRecoveryPoint(t *testing.T) {
 	w.ok(err)
 	closed := make(chan struct{})
 	go func() { w.remove("x"); close(closed) }()
-	for x.Log().Err() == nil { // Until the log is closing.
+	for x.Log().Err() == nil { // Wait until the log is closing.
 	}
 	select {
 	case <-closed:
@@ -484,7 +484,7 @@ func TestMissingDirectoryTakesPartitionOffline(t *testing.T) {
 		t.Error(err)
 	}
 	w.remove("x")
-	w.create("x", 2) // Nothing stands in the way of a new one.
+	w.create("x", 2) // A new topic with the same name can be created.
 	w.mustAppend("x", 0, 10, 1)
 }
 
@@ -548,8 +548,8 @@ func TestOneDiskFails(t *testing.T) {
 	}
 }
 
-// Only logs that have grown get a recovery point: soon if their appends are synced, and rarely if it costs a sync.
-// Shutdown skips logs whose recovery point is current.
+// Only logs that have grown get a recovery point. They get one soon if their appends are already synced, and rarely
+// if it would cost a sync. Shutdown skips logs whose recovery point is current.
 func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 	syncs := map[string]int{}
 	w := newFixture(t, vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
@@ -762,8 +762,8 @@ func TestCreationOnFullDiskIsRetriedAtStartup(t *testing.T) {
 	}
 }
 
-// Barnabas owns a log directory from its first startup. Data that a power failure removes from the middle of a log
-// is then a loss that ends the log, not a compaction gap.
+// Barnabas owns a log directory from its first startup. If a power failure then removes data from the middle of a
+// log, recovery ends the log there and does not take the gap for the result of compaction.
 func TestRecoveryRejectsOffsetGapsInOwnLogs(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)

@@ -112,7 +112,7 @@ func TestReplacedDiskIsReplicatedAgain(t *testing.T) {
 		c.awaitConvergence("x", 10*time.Second)
 		c.kill(2, false)
 		c.node(2).fs = vfs.NewMem()
-		time.Sleep(20 * time.Second) // Wait for its broker session to expire.
+		time.Sleep(20 * time.Second) // Wait for the node's broker session to expire.
 		c.start(2)
 		c.awaitConvergence("x", 10*time.Second)
 		if got := len(contents(t, c.mustPartition(2, "x", 1))); got != 10 {

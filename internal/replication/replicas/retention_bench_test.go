@@ -10,9 +10,9 @@ import (
 )
 
 // BenchmarkRetention measures retention with 100,000 segments in 10,000 partitions, over two hours of checks five
-// minutes apart. core-% is the share of one core, and first-ms the duration of the first check, which examines
-// every partition. In the first case each partition loses a segment a day; in the second all are written between
-// any two checks.
+// minutes apart. The metric core-% is the share of one core used. The metric first-ms is the duration of the first
+// check, which examines every partition. In the first case each partition loses a segment a day. In the second,
+// every partition is written to between any two checks.
 func BenchmarkRetention(b *testing.B) {
 	for _, shape := range []struct {
 		name    string

@@ -17,8 +17,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// strayFixture returns a node with logs on two disks, one with compaction gaps, and both its own metadata and
-// metadata that knows none of the logs.
+// strayFixture returns a node with logs on two disks; one log has compaction gaps. It also returns the node's own
+// metadata (right), and metadata that knows none of the logs (wrong).
 func strayFixture(t *testing.T, mem *vfs.Mem) (w *fixture, check func(*fixture), right, wrong *metadata.Tracker) {
 	w = newFixture(t, mem)
 	w.paths = []string{"/a", "/b"}
@@ -72,8 +72,8 @@ func TestStartupFailsIfNearlyAllLogsAreStray(t *testing.T) {
 	check(w)
 }
 
-// Logs that were renamed to -stray under the wrong metadata log are restored under the right one, wherever a power
-// failure interrupts that startup.
+// Logs that were renamed to -stray under the wrong metadata log are restored by a startup with the right one. That
+// holds even if a power failure interrupts the startup at any point.
 func TestStrayLogsAreRestored(t *testing.T) {
 	mem := vfs.NewMem()
 	w, check, right, wrong := strayFixture(t, mem)

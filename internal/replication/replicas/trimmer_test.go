@@ -199,8 +199,8 @@ func TestFileHeldByReaderCountsAsFree(t *testing.T) {
 	w.ok(err)
 	u, err := mems["/a"].DiskUsage("/")
 	w.ok(err)
-	// The in-memory file system frees a removed file at once, whereas a disk keeps it while it is read. The limit is
-	// set as a disk would need it.
+	// The in-memory file system frees a removed file at once, whereas a real disk keeps it while it is being read. Set
+	// the limit as it would be on a real disk.
 	w.disks[0].trimmer.percent.Store(50)
 	mems["/a"].SetCapacity(2 * (u.Used - 10_000))
 	w.runTrimmers()
@@ -478,7 +478,7 @@ func (m *trimmerModel) next(all map[model.Partition][]modelSegment) (first model
 	if c.end > 0 {
 		return first, c
 	}
-	for p, list := range all { // None is sealed: the largest active one.
+	for p, list := range all { // No segment is sealed, so pick the largest active one.
 		if list[0].bytes > c.bytes {
 			first, c = p, list[0]
 		}

@@ -16,14 +16,15 @@ import (
 // CleanScope bounds the part of a log that may be compacted.
 type CleanScope struct {
 	// From is the first dirty offset: the End of the last pass, or model.NoOffset if unknown. Records below the log
-	// start offset are included while they are on disk, because a crash may lower the log start offset, and a value
-	// must not reappear after its tombstone is gone.
+	// start offset are compacted too while they are on disk. A crash may lower the log start offset, and a value must
+	// not reappear after its tombstone is gone.
 	From model.Offset
 	// Limit is the last stable offset. The segment that holds it, all later segments and the active segment are
 	// left unchanged.
 	Limit model.Offset
-	// RecoveryPoint is the last recovery point that the caller stored. It refers to file positions, so its segment and all
-	// later ones are left unchanged. If a truncation has invalidated it, nothing may be compacted.
+	// RecoveryPoint is the last recovery point that the caller stored. It refers to file positions, so the segment that
+	// it points into and all later segments are left unchanged. If a truncation has invalidated the recovery point,
+	// nothing may be compacted.
 	RecoveryPoint RecoveryPoint
 }
 
@@ -67,7 +68,7 @@ type LastBatch struct {
 type CleanResult struct {
 	// End is the new first dirty offset, or From if the pass was interrupted.
 	End model.Offset
-	// BytesIndexed were read to fill the offset map. BytesRead and BytesWritten count the rewrite; unchanged
+	// BytesIndexed counts the bytes read to fill the offset map. BytesRead and BytesWritten count the rewrite; unchanged
 	// segments are not written.
 	BytesIndexed, BytesRead, BytesWritten int64
 	// RecordsRead and RecordsKept exclude aborted records. Keyless counts the records that were removed for lack of
@@ -158,8 +159,8 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
 	return p.result, l.wrap("clean", err)
 }
 
-// translateError translates an error that was only caused by a concurrent change to the log, or by the log closing
-// or going offline.
+// translateError replaces err with the real cause if the pass failed only because the log was changed concurrently,
+// was closed or went offline.
 func (p *cleanPass) translateError(err error) error {
 	l := p.l
 	l.mu.Lock()
@@ -200,7 +201,7 @@ type cleanPass struct {
 
 	reader cleanReader
 	sieve  record.Sieve
-	// out is the write buffer, and sifted is the buffer for one filtered batch.
+	// out is the write buffer, and filtered is the buffer for one filtered batch.
 	out, filtered []byte
 	txns          *cleanTxns
 	producers     map[model.ProducerID]LastBatch
@@ -212,7 +213,7 @@ type cleanPass struct {
 	// keepFrom is the current RemovalLimit; removedEnd is one past the last tombstone or
 	// marker that this pass removed.
 	keepFrom, removedEnd model.Offset
-	// records are not yet stored in the compaction state.
+	// records are the segment records that are not yet stored in the compaction state.
 	records []segmentRecord
 }
 
@@ -303,7 +304,7 @@ func (p *cleanPass) endOf(s *segment) model.Offset {
 
 // fillMap records the latest offset of every key in the dirty section, until the map is full.
 func (p *cleanPass) fillMap(ctx context.Context) error {
-	// No log has more keys than offsets.
+	// The range cannot hold more keys than offsets.
 	p.o.Map.Reset(int64(p.o.Limit - p.o.From))
 	p.latest = p.o.From - 1
 	aborted, err := p.l.Aborted(p.o.From, p.o.Limit)
@@ -315,7 +316,7 @@ func (p *cleanPass) fillMap(ctx context.Context) error {
 	for _, s := range p.segmentsBetween(p.o.From, p.o.Limit) {
 		full, err := p.fillFrom(ctx, s, txns)
 		if errors.Is(err, errGone) && len(p.surviving([]*segment{s})) == 0 {
-			err = nil // All earlier segments are gone too, so its keys supersede nothing.
+			err = nil // Retention deleted s and all earlier segments, so the keys in s supersede nothing.
 		}
 		if full || err != nil {
 			return err
@@ -443,9 +444,9 @@ func (p *cleanPass) indexSizes(s *segment) (offsets, times int) {
 	return s.offsets.bytes(), s.times.bytes()
 }
 
-// clean replaces a group with one segment. If retention deletes part of the group, and hence everything before it,
-// clean starts over with the rest. Otherwise a log that deletes segments more often than a pass takes would never
-// be compacted.
+// clean replaces a group of segments with one segment. If retention deletes part of the group, and hence everything
+// before it, clean starts over with the rest of the group. Without that retry, a log whose segments expire faster
+// than a pass runs would never be compacted.
 func (p *cleanPass) clean(ctx context.Context, group []*segment) error {
 	for {
 		left := p.surviving(group)

@@ -59,16 +59,16 @@ type compactionSim struct {
 	start, synced, end model.Offset
 	epoch              model.Epoch
 	recoveryPoint      RecoveryPoint
-	// cleaned is the first dirty offset that the caller stored. covered is the end of the last pass whose result was
-	// observed.
+	// cleaned is the first dirty offset that the caller stored. covered is the end offset of the last pass whose result
+	// the test observed.
 	cleaned, covered model.Offset
-	// horizons holds the observed delete horizons of tombstones. hidden is the highest log start offset, below which
-	// none was observed.
+	// horizons holds the observed delete horizons of tombstones. hidden is the highest log start offset so far; horizons
+	// below it could not be observed.
 	horizons  map[model.Offset]int64
 	hidden    model.Offset
 	retention time.Duration
-	// forgotten holds the producers whose last batch was lost in a crash. The batch before it may already have been
-	// compacted away, and the recovery point's snapshot has its sequence.
+	// forgotten holds the producers whose last batch was lost in a crash. Such a producer's previous batch may already
+	// have been compacted away, and the recovery point's snapshot has that batch's sequence number.
 	forgotten map[model.ProducerID]bool
 }
 

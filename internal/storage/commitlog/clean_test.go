@@ -295,7 +295,7 @@ func TestCompactionRemovesAbortedRecords(t *testing.T) {
 	expectContents(t, l, "4:marker 6:a=3 7:c=2")
 	mustClean(t, l, at(testNow.Add(3*time.Hour)))
 	expectContents(t, l, "6:a=3 7:c=2")
-	// A marker with the last epoch of a producer that has no batch stays.
+	// A marker stays if it holds the last epoch of a producer that has no batch.
 	mustAppend(t, l, record.EndTxnMarker(9, 4, 0, record.Commit, 1000), 0)
 	put(t, l, "x=1")
 	epoch := func(o *CleanOptions) {
@@ -432,7 +432,7 @@ func TestDirtyRatioIsMeasuredAsInKafka(t *testing.T) {
 	f(-1, 7, 1000, 0, CleanStats{0, 6, 0, sizes[2], 100})
 	f(0, 7, 1000, 0, CleanStats{0, 6, 0, sizes[2], 100})
 	f(2, 7, 1000, 0, CleanStats{2, 6, sizes[0], sizes[2] - sizes[0], 200})
-	f(3, 7, 1000, 0, CleanStats{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The segment in the middle counts for both.
+	f(3, 7, 1000, 0, CleanStats{3, 6, sizes[1], sizes[2] - sizes[0], 200}) // The middle segment counts as both clean and dirty.
 	f(0, 5, 1000, 0, CleanStats{0, 4, 0, sizes[1], 100})
 	f(6, 7, 1000, 0, CleanStats{6, 6, sizes[2], 0, -1})
 	f(0, 7, 1000, 800*time.Millisecond, CleanStats{0, 4, 0, sizes[1], 100})
@@ -446,8 +446,8 @@ func TestDirtyRatioIsMeasuredAsInKafka(t *testing.T) {
 	}
 }
 
-// Open handles the directories that a killed cleaner, Kafka's or Barnabas's, may leave, with the same result as
-// LogLoader in Kafka 4.4.0.
+// Open recovers the directories that a killed Kafka or Barnabas cleaner may leave, with the same result as LogLoader
+// in Kafka 4.4.0.
 func TestOpenRecoversInterruptedCompaction(t *testing.T) {
 	old := map[model.Offset]string{0: "a=1 b=1", 2: "a=2 c=1", 4: "b=2"}
 	f := func(name string, files []string, want string) {
@@ -462,7 +462,7 @@ func TestOpenRecoversInterruptedCompaction(t *testing.T) {
 			if strings.HasPrefix(suffix, logSuffix) {
 				b = segmentBytes(t, base, old[base])
 				if last := filepath.Ext(suffix); last == swapSuffix || last == cleanedSuffix {
-					b = segmentBytes(t, base, "", "", "a=2 c=1") // Its batch at 2.
+					b = segmentBytes(t, base, "", "", "a=2 c=1") // The segment's only batch is at offset base+2.
 				}
 			}
 			writeFile(t, mem, file, b)

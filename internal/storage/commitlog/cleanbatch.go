@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// filterBatch filters a batch by the rules of Kafka's Cleaner. It returns nothing, the unchanged batch (same), or a new
-// batch, of at most atMost bytes if possible.
+// filterBatch filters a batch by the rules of Kafka's Cleaner. It returns nothing, the unchanged batch (with same
+// set), or a new batch. It keeps a new batch within atMost bytes if possible.
 func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch, same bool, err error) {
 	obsolete, err := p.isObsolete(b)
 	if err != nil {
@@ -32,8 +32,8 @@ func (p *cleanPass) filterBatch(b record.Batch, atMost int64) (out record.Batch,
 	o := record.SiftOptions{Horizon: p.deleteHorizon(), Marker: obsolete && b.IsControl()}
 	filtered, r, err := p.sieve.Sift(p.filtered[:0], b, o, keep)
 	if err == nil && int64(len(filtered)) > atMost {
-		// Delete horizons make batches larger, and a segment of maximum size has no space for that. A later pass
-		// sets them.
+		// Delete horizons make batches larger, and a segment of maximum size has no space for that. A later pass sets the
+		// horizons.
 		o.Horizon = record.NoTimestamp
 		filtered, r, err = p.sieve.Sift(filtered[:0], b, o, keep)
 	}
@@ -61,8 +61,9 @@ func (p *cleanPass) isObsolete(b record.Batch) (bool, error) {
 	return p.txns.data(b), nil
 }
 
-// mustKeep reports whether a batch is retained even when empty. A producer's last batch holds its sequence number,
-// or as a marker its epoch. The batch at the high watermark shows how far the log extends.
+// mustKeep reports whether a batch is retained even when it is empty. A producer's last batch is, because it holds
+// the producer's sequence number or, if it is a marker, the producer's epoch. So is the batch that ends at the high
+// watermark, because it shows how far the log extends.
 func (p *cleanPass) mustKeep(b record.Batch) bool {
 	if last, ok := p.producers[b.ProducerID()]; ok {
 		if last.Offset >= 0 && b.LastOffset() == last.Offset || last.Offset < 0 && b.IsControl() && b.ProducerEpoch() == last.Epoch {
@@ -72,8 +73,8 @@ func (p *cleanPass) mustKeep(b record.Batch) bool {
 	return b.End() == p.o.HighWatermark
 }
 
-// keepRecord reports whether a record is retained. set and due tell whether its batch has a delete horizon and
-// whether that has passed.
+// keepRecord reports whether a record is retained. set means that the record's batch has a delete horizon, and due
+// that the horizon has passed.
 func (p *cleanPass) keepRecord(i record.Item, set, due bool) bool {
 	if i.Offset > p.latest {
 		return true

@@ -22,8 +22,8 @@ type cleanReader struct {
 
 	file        *handle
 	name        string
-	base, next  model.Offset // The segment's base offset; the lowest offset allowed for the next batch.
-	pos, end    int64        // The position of the next batch; the end of the segment.
+	base, next  model.Offset // base is the segment's base offset, and next is the lowest offset allowed for the next batch.
+	pos, end    int64        // pos is the position of the next batch, and end is the end of the segment.
 	bufPosition int64        // The file position of buf.
 	filled      int
 	// unpaced is how many bytes were read from the file since the last call of throttle.

@@ -72,7 +72,7 @@ func TestCompactionToleratesConcurrentRetention(t *testing.T) {
 }
 
 // A segment at the maximum size that its index can address has no space for delete horizons, but is still compacted.
-// Removed records make space for them.
+// Removing records makes space for the horizons.
 func TestMaximumSizeSegmentIsCompacted(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	for range 3 {

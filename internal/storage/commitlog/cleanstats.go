@@ -11,7 +11,7 @@ import (
 type CleanStats struct {
 	// From is the first dirty offset. Limit is the first uncleanable offset, which is a segment's base offset.
 	From, Limit model.Offset
-	// Clean is the size of the segments that begin before From. Dirty is the size of those that hold offsets from
+	// Clean is the size of the segments that begin before From. Dirty is the size of the segments that hold offsets from
 	// From to Limit. A segment may count toward both.
 	Clean, Dirty int64
 	// Oldest is the earliest first timestamp among the dirty segments, cleanable or not. It is record.NoTimestamp
@@ -35,8 +35,8 @@ func (l *Log) ActiveBase() model.Offset {
 }
 
 // CleanStats measures how much of the log may be compacted. It excludes the first segment with a record younger than
-// minLag (min.compaction.lag.ms) and all later ones. oldest requests CleanStats.Oldest, which may cost one read per
-// segment.
+// minLag (min.compaction.lag.ms), and all later segments. If oldest is set, it also fills in CleanStats.Oldest,
+// which may cost one read per segment.
 func (l *Log) CleanStats(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (CleanStats, error) {
 	d, err := retryIfReplaced(l, func() (CleanStats, error) { return l.cleanStats(scope, now, minLag, oldest) })
 	return d, l.wrap("dirt", err)
@@ -97,7 +97,7 @@ func (l *Log) firstTimes(segments []*segment) (int64, error) {
 	return least, nil
 }
 
-// firstTimeOf is loadFirstTime for a sealed segment and callers without a lock.
+// firstTimeOf is like loadFirstTime, but for a sealed segment. The caller holds no lock.
 func (l *Log) firstTimeOf(s *segment) (int64, error) {
 	l.mu.Lock()
 	known, ts, empty := s.firstKnown, s.firstTime, s.size == 0

@@ -13,10 +13,11 @@ import (
 type cleanTxns struct {
 	// aborted holds the upcoming aborted transactions, sorted by first offset. It may contain duplicates.
 	aborted []AbortedTxn
-	// aborting holds the ongoing aborted transactions, and committing the producers of other ongoing transactions.
+	// aborting holds the ongoing transactions that will abort. committing holds the producers of all other ongoing
+	// transactions.
 	aborting   map[model.ProducerID]*abortingTxn
 	committing map[model.ProducerID]bool
-	// retained holds the aborted transactions whose marker was read and that still had a batch.
+	// retained holds the aborted transactions whose marker has been read and that still have a batch in the log.
 	retained []AbortedTxn
 }
 

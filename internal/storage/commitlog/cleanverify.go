@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// checkKnownDamage stops a pass over a log that waits for a repair. A new segment would hide
-// the damage, and the repair relies on the cleaner checkpoint standing still.
+// checkKnownDamage stops a pass if the log is waiting for a repair. A compacted segment would hide the damage, and
+// the repair needs the cleaner checkpoint to stay unchanged.
 func (p *cleanPass) checkKnownDamage() error {
 	if all := p.l.Damaged(); len(all) > 0 {
 		return errors.Join(ErrDamaged, &Damage{all[0].File(), all[0].Position, all[0].Err})
@@ -16,8 +16,8 @@ func (p *cleanPass) checkKnownDamage() error {
 	return nil
 }
 
-// checkSegment runs after the cleaner has read a whole segment. It looks for the damage that
-// no checksum shows, which would pass for the cleaner's own work afterwards.
+// checkSegment runs after the cleaner has read a whole segment. It looks for damage that no checksum reveals. After
+// compaction, such damage would be indistinguishable from the gaps that the cleaner leaves.
 func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 	next := p.endOf(s)
 	_, missing, err := p.l.missingTail(s, s.size, m, next, p.cleanedTo)
@@ -45,7 +45,7 @@ func (w *cleanWriter) record(next model.Offset) segmentRecord {
 	return segmentRecord{w.base, w.segment.size, next, w.summary.offsetSum}
 }
 
-// storeRecords makes the records and removals of the pass durable. The caller holds removal.
+// storeRecords durably stores the pass's segment records and removed end. The caller holds l.removal.
 func (p *cleanPass) storeRecords() error {
 	if len(p.records) == 0 {
 		return nil
@@ -55,7 +55,7 @@ func (p *cleanPass) storeRecords() error {
 	return err
 }
 
-// storeLastRecords stores the records of the unchanged segments after the last swap.
+// storeLastRecords stores the segment records of the unchanged segments that follow the last swap.
 func (p *cleanPass) storeLastRecords() error {
 	l := p.l
 	l.removal.Lock()
@@ -77,7 +77,8 @@ func (p *cleanPass) removalLimit() model.Offset {
 	return p.o.RemovalLimit()
 }
 
-// mayRemove decides on a tombstone or marker whose delete horizon has passed, and notes its removal.
+// mayRemove reports whether a tombstone or marker whose delete horizon has passed may be removed. If so, it raises
+// the pass's removedEnd.
 func (p *cleanPass) mayRemove(at model.Offset) bool {
 	if at >= p.keepFrom {
 		return false

@@ -12,9 +12,9 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// writebackChunk is how many bytes of a new segment are submitted for writeback at a time. At most twice that is
-// outstanding, because a producer's fsync waits for all earlier writeback and for whatever the file system flushes
-// along with it.
+// writebackChunk is how many bytes of a new segment are submitted for writeback at a time. At most two chunks are
+// outstanding. The limit matters because a producer's fsync waits for all earlier writeback, and for whatever the
+// file system flushes along with it.
 const writebackChunk = 1 << 20
 
 // errSegmentOverflow reports that a compacted segment would overflow the 32-bit positions of its index. Only
@@ -28,8 +28,8 @@ type cleanWriter struct {
 	// segment is the new segment. Both of its indexes stay in memory.
 	segment *segment
 	base    model.Offset
-	// source is the file of the segment being replaced, if there is only one. Its unchanged prefix is copied at the
-	// first difference.
+	// source is the file of the segment being replaced, if there is only one. When the first batch differs, the
+	// unchanged prefix of source is copied to the new file.
 	source *handle
 	file   vfs.File
 	// buf holds the bytes not yet written to the file. Writeback has started for the bytes before writebackStarted and
@@ -170,7 +170,7 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 		return false, err
 	}
 	info, err := w.pass.l.fs.Stat(w.pass.l.path(old[len(old)-1].base, logSuffix))
-	if errors.Is(err, fs.ErrNotExist) { // A repair replaces a deleted file.
+	if errors.Is(err, fs.ErrNotExist) { // The old file may be missing if this is a repair.
 		info, err = w.pass.l.fs.Stat(w.path(logSuffix))
 	}
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 // compactionFile records what compaction removed from a log. Kafka ignores it.
 const compactionFile = "barnabas-compaction"
 
-// maxCompactionFile bounds what is read of it: enough for a million segments.
+// maxCompactionFile limits how many bytes of compactionFile are read. It is enough for a million segments.
 const maxCompactionFile = 64 << 20
 
 // compactionState is the content of compactionFile. It is immutable; a change replaces it
@@ -27,9 +27,9 @@ type compactionState struct {
 	segments   []segmentRecord
 }
 
-// segmentRecord describes a segment that the cleaner or a repair has verified or written.
-// Offset gaps are normal in such a segment, so only this record can tell a gap from a lost
-// segment or from a flipped bit in a base offset. It applies to a file of exactly this size.
+// segmentRecord describes a segment that the cleaner or a repair has verified or written. Offset gaps are normal in
+// such a segment. Only this record can distinguish a normal gap from a lost segment or from a flipped bit in a base
+// offset. The record applies only to a file of exactly the recorded size.
 type segmentRecord struct {
 	base model.Offset
 	size int64
@@ -56,7 +56,7 @@ func (c *compactionState) format() []byte {
 	return fmt.Appendf(b, "%d\n", crc32.Checksum(b, castagnoli))
 }
 
-// parseCompactionState reports false if the file is damaged.
+// parseCompactionState parses compactionFile. It reports false if the file is damaged.
 func parseCompactionState(b []byte) (*compactionState, bool) {
 	in, c := bytes.NewReader(b), &compactionState{}
 	var n int
@@ -73,8 +73,8 @@ func parseCompactionState(b []byte) (*compactionState, bool) {
 	return c, bytes.Equal(c.format(), b)
 }
 
-// loadCompactionState reads the file on first use. If it is damaged, every tombstone below
-// the cleaner checkpoint counts as removed, which at worst rebuilds a lagging replica.
+// loadCompactionState reads compactionFile on first use. If the file is damaged, every tombstone below the cleaner
+// checkpoint counts as removed. At worst that causes a lagging replica to be rebuilt.
 func (l *Log) loadCompactionState() (*compactionState, error) {
 	if c := l.compaction.Load(); c != nil {
 		return c, nil
@@ -111,9 +111,9 @@ func (l *Log) updateCompactionState(change func(*compactionState)) error {
 	return nil
 }
 
-// recordSegments adds records and raises the removed end. It runs before a swap, so it keeps
-// the records of the segments that are about to be replaced: a crash may leave those in
-// place. The caller holds removal.
+// recordSegments adds segment records and raises the removed end. It runs before a swap, and keeps the records of
+// the segments that are about to be replaced, because a crash may leave those segments in place. The caller holds
+// l.removal.
 func (l *Log) recordSegments(add []segmentRecord, removedEnd model.Offset) error {
 	l.mu.Lock()
 	sizes := make(map[model.Offset]int64, len(l.mu.segments))
@@ -143,12 +143,12 @@ func (l *Log) dropSegmentRecords(end model.Offset) error {
 	})
 }
 
-// RemovedEnd returns the offset below which the log may lack tombstones and transaction
-// markers because compaction removed them, here or on the replica it was fetched from. The
-// records that those tombstones deleted are gone as well. It is 0 if none was removed.
+// RemovedEnd returns the offset below which the log may lack tombstones and transaction markers. Compaction removed
+// them, either here or on the replica that this log was fetched from. The records that those tombstones deleted are
+// gone as well. RemovedEnd returns 0 if no tombstone or marker was removed.
 //
-// It is raised durably before a removal becomes visible, so a value that is read after
-// [Log.Read] covers everything that the view lacks.
+// The offset is raised durably before a removal becomes visible. A value that is read after [Log.Read] therefore
+// covers everything that the returned view lacks.
 func (l *Log) RemovedEnd() (model.Offset, error) {
 	c, err := l.loadCompactionState()
 	if err != nil {

@@ -56,7 +56,7 @@ type crashSim struct {
 	recoveryPoint RecoveryPoint // The recovery point that the caller stored.
 	storedStart   model.Offset  // The log start offset that the caller stored.
 	snapshotLost  bool          // A producer snapshot was lost.
-	// pending is what a crashed operation may have done to the end or start.
+	// pending is what a crashed operation may have done to the log end offset or log start offset.
 	pending struct {
 		truncate model.Offset // The offset of a truncation in progress, or -1.
 		restart  model.Offset // The offset of a restart in progress, or -1.
@@ -434,7 +434,7 @@ func (w *crashSim) retain() {
 	w.pending.start = -1
 	w.start = w.l.Start()
 	if n > 0 {
-		w.storedStart = max(w.storedStart, w.l.mu.segments[0].base) // The first segment's name persists it.
+		w.storedStart = max(w.storedStart, w.l.mu.segments[0].base) // The first segment's file name persists the log start offset.
 		w.logf("retained: start %d", w.start)
 	}
 	_, err = w.l.DeleteExpired(time.UnixMilli(w.now), 0)

@@ -49,7 +49,7 @@ type segmentHealth struct {
 	suspect bool
 	// damage is sorted by position and is never modified in place.
 	damage []DamagedRange
-	// repairs counts the repairs of the segment, each of which voids a scrub under way.
+	// repairs counts the repairs of the segment. A repair invalidates the result of any scrub in progress.
 	repairs int64
 	// aborted is the correct transaction index if the file was found to be wrong.
 	aborted []AbortedTxn
@@ -57,8 +57,8 @@ type segmentHealth struct {
 	scrubbedTo model.Offset
 	// tailAccepted is set once a gap before the next segment is known to be legitimate.
 	tailAccepted bool
-	// epochsDiffer is set if the batches are right and the leader epoch checkpoint is not,
-	// epochsConfirmed if another replica has confirmed that.
+	// epochsDiffer is set if the batches have the right leader epochs and the leader epoch checkpoint is wrong.
+	// epochsConfirmed is set once another replica has confirmed that.
 	epochsDiffer, epochsConfirmed bool
 }
 
@@ -92,8 +92,8 @@ func isMalformed(err error) bool {
 		errors.Is(err, errInvalidHeader) || errors.Is(err, io.ErrUnexpectedEOF) || errors.As(err, new(*Damage)))
 }
 
-// unlessMalformed drops the error of a header scan whose partial result is good enough.
-// Damage must not stop appends or a start, or the log could never be repaired.
+// unlessMalformed returns err, or nil if err reports malformed data. It is for header scans whose partial result is
+// good enough. Damage must not prevent appends or startup, or the log could never be repaired.
 func unlessMalformed(err error) error {
 	if isMalformed(err) {
 		return nil
@@ -116,12 +116,12 @@ func (m *segmentSummary) add(b record.Batch) {
 	m.end = b.End()
 }
 
-// missingTail decides whether records are missing between the intact batches of a sealed
-// segment and the next segment, and returns the first missing offset.
+// missingTail decides whether records are missing between the intact batches of a sealed segment and the next
+// segment, and returns the first missing offset.
 //
-// Only the cleaner leaves a gap there, and it records each one. Kafka's cleaner and earlier
-// releases do not, so an unrecorded gap is accepted in a segment that was evidently
-// compacted, unless its indexes still refer to the missing batches.
+// Only the cleaner leaves a gap there, and it stores a segment record for each gap. Kafka's cleaner and earlier
+// Barnabas releases store none. An unrecorded gap is therefore accepted in a segment that was evidently compacted,
+// unless the segment's indexes still refer to the missing batches.
 func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleanedTo model.Offset) (from model.Offset, missing bool, err error) {
 	if m.end >= next || next <= l.Start() || next-s.base > maxRelative {
 		return 0, false, nil
@@ -130,7 +130,7 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	if err != nil {
 		return 0, false, err
 	}
-	// A crash during a swap may leave some of the originals whose records were all removed.
+	// A crash during a swap may leave behind original segments whose records were all removed.
 	if slices.ContainsFunc(state.segments, func(r segmentRecord) bool { return r.base < s.base && r.next >= next }) {
 		return 0, false, nil
 	}
@@ -178,7 +178,8 @@ func (l *Log) readIndexes(s *segment) ([]IndexEntry, []TimeEntry, error) {
 // epochHistory is a snapshot of the leader epoch checkpoint.
 type epochHistory []EpochStart
 
-// epochHistory returns no entries if the checkpoint cannot be read; its other users report that.
+// epochHistory returns the log's leader epochs. If the checkpoint cannot be read it returns none, and leaves
+// reporting the error to the checkpoint's other users.
 func (l *Log) epochHistory() epochHistory {
 	list, _ := l.viewEpochs()
 	return list

@@ -124,8 +124,8 @@ func (l *Log) viewEpochs() ([]EpochStart, error) {
 	return epochsBetween(l.epochs.mu.list, l.Start(), l.End()), nil
 }
 
-// assignEpoch adds an epoch. It drops entries with the same or a later epoch or start offset, which never had a
-// record.
+// assignEpoch adds an epoch to list. It first drops the entries with the same or a later epoch or start offset,
+// because those epochs never had a record.
 func assignEpoch(list []EpochStart, e EpochStart) []EpochStart {
 	keep := slices.IndexFunc(list, func(x EpochStart) bool { return x.Epoch >= e.Epoch || x.Start >= e.Start })
 	if keep >= 0 {
@@ -291,9 +291,9 @@ func (l *Log) assignBatchEpochs(b []byte, in appendInfo) error {
 	return l.assignEpochs(add...)
 }
 
-// lastEpochBefore returns the latest epoch before a batch of epoch next is appended. If the latest epoch is newer
-// than next and a truncation removed all its records, it is dropped first, because the leader's log has a different
-// epoch there.
+// lastEpochBefore returns the log's latest epoch, and is called before a batch of epoch next is appended. If the
+// latest epoch is newer than next and a truncation removed all its records, that epoch is dropped first, because the
+// leader's log has a different epoch at that offset.
 func (l *Log) lastEpochBefore(next model.Epoch) (model.Epoch, error) {
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// If retention deletes all records, the log continues at its old end offset wherever the power fails, so no offset
-// is assigned twice.
+// If retention deletes all records, the log continues at its old end offset no matter when the power fails, so no
+// offset is assigned twice.
 func TestExpiredLogKeepsEndOffsetAfterCrash(t *testing.T) {
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -16,7 +16,7 @@ var scanBuffers = sync.Pool{New: func() any { b := make([]byte, scanBlock); retu
 // records of batches that are larger than a block.
 type scanner struct {
 	source   io.ReaderAt
-	pos, end int64 // The position of the current batch; the end of the range to scan.
+	pos, end int64 // pos is the position of the current batch, and end is the end of the range to scan.
 	header   record.Batch
 	size     int64 // The size of the current batch.
 	err      error

@@ -61,8 +61,8 @@ func (x *sparseIndex) count() int { return x.inFile + len(x.tail)/x.width }
 
 func (x *sparseIndex) bytes() int { return x.count() * x.width }
 
-// reset discards all entries except the first n in the file. It assumes that the file needs trimming, and that an
-// earlier owner's writes to it are not durable.
+// reset discards all entries except the first n in the file. It assumes that the file needs trimming, and that the
+// previous process did not sync its writes to the file.
 func (x *sparseIndex) reset(n int) {
 	x.inFile, x.unknown, x.untrimmed, x.dirty = n, false, true, true
 	x.tail, x.cached = nil, nil
@@ -143,9 +143,8 @@ func (x *sparseIndex) countValidEntries(f vfs.File, n int, ok func(entry, before
 	return lo, nil
 }
 
-// flush writes the tail to the file and gives the file its exact length. The
-// caller holds append; mu, which guards what readers see, is taken only to
-// publish the result.
+// flush writes the tail to the file and trims the file to its exact length. The caller holds the log's append lock.
+// flush takes mu, which guards what readers see, only to publish the result.
 func (x *sparseIndex) flush(fsys vfs.FS, mu sync.Locker) error {
 	if len(x.tail) == 0 && !x.untrimmed {
 		return nil
@@ -161,7 +160,7 @@ func (x *sparseIndex) flush(fsys vfs.FS, mu sync.Locker) error {
 		x.floor, _ = entryTime(x.tail[n-timeWidth:])
 		x.floorKnown = true
 	}
-	x.tail = nil // Not reused: readers may hold it.
+	x.tail = nil // Do not reuse the slice, because readers may hold it.
 	return nil
 }
 
@@ -185,8 +184,8 @@ func (x *sparseIndex) write(fsys vfs.FS) error {
 	return nil
 }
 
-// search returns how many entries come before the first one for which after is
-// true, as sort.Search does, and copies the one before that into floor.
+// search returns the number of entries before the first entry for which after is true, as sort.Search does. It
+// copies the last of those entries into floor.
 func (x *sparseIndex) search(fsys vfs.FS, floor *[timeWidth]byte, after func(entry []byte) bool) (int, error) {
 	inTail := len(x.tail) / x.width
 	if inTail > 0 && !after(x.tail[:x.width]) {
@@ -265,7 +264,7 @@ func searchBlock(b []byte, width int, after func([]byte) bool) int {
 	return lo
 }
 
-// last reads the newest entry into e; false if there is none.
+// last reads the newest entry into e. It reports false if there is none.
 func (x *sparseIndex) last(fsys vfs.FS, e *[timeWidth]byte) (bool, error) {
 	n, err := x.search(fsys, e, func([]byte) bool { return false })
 	return n > 0, err

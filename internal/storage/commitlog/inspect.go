@@ -16,8 +16,7 @@ import (
 // The functions in this file read a directory without opening it as a log. They change nothing, so they may be used
 // on a directory that another process owns.
 
-// maxIndexFile bounds what is read of an index: positions have 31 bits, and
-// Kafka allows no larger index than that.
+// maxIndexFile limits how many bytes of an index are read. Positions have 31 bits, and Kafka allows no larger index.
 const maxIndexFile = 1<<31 - 1
 
 // Damage reports the position at which a file is corrupt.
@@ -313,7 +312,7 @@ func (v *verifier) epoch(pos int64, b record.Batch) {
 	}
 	switch {
 	case i < 0 || b.LeaderEpoch() == model.NoEpoch || b.LeaderEpoch() == v.epochs[i].Epoch:
-	case i == len(v.epochs)-1 && b.LeaderEpoch() > v.epochs[i].Epoch: // The next recovery point would add it to the checkpoint.
+	case i == len(v.epochs)-1 && b.LeaderEpoch() > v.epochs[i].Epoch: // A newer epoch is valid: the next recovery point would add it to the checkpoint.
 		v.epochs = append(v.epochs, EpochStart{b.LeaderEpoch(), b.BaseOffset()})
 	default:
 		v.report.problem(v.log, pos, "batch at offset %d has epoch %d, where %s and the batches before have %d",

@@ -18,10 +18,10 @@ type JournalEntry struct {
 	Batches []byte
 }
 
-// JournalEntry appends the batches that this sync covers to buf and returns the result as Batches. It reports false
-// if they exceed maxBytes or cannot be read, or if a sealed segment is not yet synced. The caller must then sync the
-// files. Sealed segments must be synced because recovery may continue past a gap between segments, which no journal
-// entry could fill.
+// JournalEntry appends to buf the batches that this sync covers, and returns an entry whose Batches field is the
+// result. It reports false if the batches exceed maxBytes or cannot be read, or if a sealed segment is not yet
+// synced. The caller must then sync the files. Sealed segments must be synced because recovery may continue past a
+// gap between segments, and no journal entry could fill that gap.
 func (s *PendingSync) JournalEntry(buf []byte, maxBytes int) (JournalEntry, bool) {
 	l := s.log
 	v, err := l.Read(s.from, s.end, maxBytes, false)
@@ -57,9 +57,9 @@ func (l *Log) IsSyncedBelow(end model.Offset) bool {
 	return l.mu.synced >= min(end, l.mu.end)
 }
 
-// dependsOnJournal reports whether any record below an offset is durable only in the journal. Its segment must not
-// be deleted yet, because syncs would then skip it. A power failure could bring the segment back without its tail,
-// and recovery would drop everything after it.
+// dependsOnJournal reports whether any record below an offset is durable only in the journal. The segment of such a
+// record must not be deleted yet, because syncs skip deleted segments. A power failure could then bring the segment
+// back without its tail, and recovery would drop all later segments.
 func (l *Log) dependsOnJournal(below model.Offset) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,9 +67,9 @@ func (l *Log) dependsOnJournal(below model.Offset) bool {
 }
 
 // Restore appends the batches of the journal entries that lie past the log end offset, and returns their size in
-// bytes. The entries must be in the order in which they were taken and may be of any age; those that do not continue
-// this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had preceded
-// the truncation. The caller must keep the entries until the next sync.
+// bytes. The entries must be in the order in which they were taken, and may be of any age. Entries that do not
+// continue this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had
+// preceded the truncation. The caller must keep the entries until the next sync.
 func (l *Log) Restore(entries []JournalEntry) (bytes int, err error) {
 	var chain []JournalEntry // Each entry holds one batch.
 	for _, t := range entries {

@@ -29,8 +29,8 @@ type journalSim struct {
 	during      func() // Called once, before the next rename.
 }
 
-// After any appends, syncs, truncations and deletions and then a power failure, the log and its journal hold
-// everything that was reported durable, and each batch follows the batch that it was appended after.
+// The test runs random appends, syncs, truncations and deletions, and then cuts the power. The log and its journal
+// must hold everything that was reported durable, and each batch must follow the batch that it was appended after.
 func TestJournalSimulation(t *testing.T) {
 	for seed := range seeds.Each(t, 300) {
 		w := &journalSim{t: t, rng: rand.New(rand.NewPCG(seed, 1)), mem: vfs.NewMem(), predecessor: map[int64]int64{}}
@@ -187,8 +187,8 @@ func durableDir(t *testing.T) *vfs.Mem {
 	return mem
 }
 
-// The first sync after a roll must sync the files. Without a recovery point, recovery takes a gap between segments
-// for the result of compaction and continues past it, and no journal entry could fill it.
+// The first sync after a roll must sync the files. Without a recovery point, recovery assumes that a gap between
+// segments comes from compaction and continues past it. No journal entry could then fill the gap.
 func TestFirstSyncAfterRollBypassesJournal(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})
@@ -296,8 +296,8 @@ func (f cleanFile) ReadAt(b []byte, at int64) (int, error) {
 	return bytes.NewReader(f.cache).ReadAt(b, at)
 }
 
-// After a failed sync the process restarts on the same page cache, so the log only appears to have what the journal
-// has.
+// After a failed sync the process restarts with the same page cache. The log then appears to have the journaled
+// records, although they are not on disk.
 func TestJournalIsRestoredAfterFailedSync(t *testing.T) {
 	mem := durableDir(t)
 	l := mustOpen(t, mem, Options{})

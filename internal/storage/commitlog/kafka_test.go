@@ -128,7 +128,7 @@ func atEnd(l *Log, b record.Batch) record.Batch {
 func TestRecordsWrittenByKafkaAreFoundByTimestamp(t *testing.T) {
 	kafkaDirs(t, func(t *testing.T, name string) {
 		if name == "txn-0" {
-			return // Its timestamps are not unique.
+			return // The timestamps in this log are not unique.
 		}
 		l := mustOpen(t, loadKafka(t, name), Options{Clean: true, WrittenByKafka: true})
 		const base = 1_700_000_000_000

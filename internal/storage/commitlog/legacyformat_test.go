@@ -57,7 +57,7 @@ func TestLegacyMessagesAreServedUnmodified(t *testing.T) {
 		o.WrittenByKafka, o.IndexInterval = true, 100
 		fs := loadKafka(t, "old-0")
 		was, consumed := read(t, fs, legacyLog), string(read(t, fs, "/d/consumed.txt"))
-		for range 2 { // The second time from a recovery point.
+		for range 2 { // The second iteration opens the log from a recovery point.
 			l := mustOpen(t, fs, o)
 			if got := legacyRecords(t, l, 0); got != consumed || l.End() != 39 {
 				t.Fatalf("%+v: end %d\n%s", o, l.End(), got)

@@ -41,10 +41,10 @@ type Log struct {
 		// segments is sorted by base offset and is never empty. The last one is active.
 		segments   []*segment
 		start, end model.Offset
-		// synced is the offset up to which the log's files are durable, and journaled the offset up to which the
-		// journal is; see JournalEntry.
+		// synced is the offset up to which the log's own files are durable. journaled is the offset up to which the records
+		// are durable in the journal; see JournalEntry.
 		synced, journaled model.Offset
-		// dirChanges counts created files, and dirSynced those whose directory entries are durable.
+		// dirChanges counts the files created. dirSynced counts those whose directory entries are durable.
 		dirChanges, dirSynced int64
 		// generation counts truncations. Cached positions and syncs from an older generation are invalid.
 		generation int64
@@ -57,7 +57,7 @@ type Log struct {
 		endAtLastAging model.Offset
 	}
 
-	// recentFrom is the offset from which ReadChecked trusts the log. It is written under mu.
+	// recentFrom is the offset from which ReadChecked skips verification. It is written under mu.
 	recentFrom atomic.Int64
 	// compaction is nil until it is first needed.
 	compaction atomic.Pointer[compactionState]
@@ -85,7 +85,7 @@ type Log struct {
 
 type deletedSegment struct {
 	base model.Offset
-	at   time.Time // When it was deleted or, if it is held, removed.
+	at   time.Time // When the segment was deleted or, for an entry of held, when its file was removed.
 	file *handle   // Nil if it was not open.
 	size int64
 }
@@ -238,7 +238,7 @@ func validateOffsets(b []byte, end model.Offset) (appendInfo, error) {
 	return in, nil
 }
 
-// appendBatches writes stamped batches. Caller holds append.
+// appendBatches writes batches that already have their offsets and leader epochs. The caller holds l.append.
 func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	if err := l.Err(); err != nil {
 		return err
@@ -268,8 +268,8 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	return nil
 }
 
-// undoWrite durably truncates a partial write. Otherwise, after a crash, its batches could reappear after a later
-// append. If that succeeds and the disk was merely full, the log stays online.
+// undoWrite durably truncates a partial write. Otherwise a crash could make the write's batches reappear behind a
+// later append. If the truncation succeeds and the write failed only for lack of space, the log stays online.
 func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 	if n > 0 {
 		terr := h.Truncate(s.size)
@@ -336,7 +336,7 @@ func (l *Log) segmentFor(n int64, in appendInfo) (*segment, error) {
 		return nil, err
 	}
 	if in.end-1-in.first > maxRelative {
-		return nil, errInvalidHeader // One append spans more than a segment can.
+		return nil, errInvalidHeader // The append spans more offsets than one segment can hold.
 	}
 	far := in.end-1-s.base > maxRelative
 	if !far && (s.size == 0 || !l.mustRoll(s, n, in.maxTime)) {
@@ -434,8 +434,8 @@ func (l *Log) rollTo(base model.Offset) error {
 	l.mu.Lock()
 	old.indexMaxTime() // As in Kafka, the last entry of a sealed time index holds the largest timestamp.
 	if old.base == l.recoveryPoint.Segment && old.size == l.recoveryPoint.Position {
-		// Open trusted this segment. But an earlier startup may have truncated it to this size and been killed
-		// before syncing. Include it in the next sync, or a power failure could bring the torn tail back in the
+		// Open did not recover this segment. However, an earlier startup may have truncated it to this size and been killed
+		// before syncing. Include the segment in the next sync, or a power failure could bring the torn tail back in the
 		// middle of the log.
 		old.synced = 0
 	}
@@ -443,7 +443,7 @@ func (l *Log) rollTo(base model.Offset) error {
 	if err := l.flushIndexes(old); err != nil {
 		return err
 	}
-	if err := l.flushEpochs(); err != nil { // Kafka does not read sealed segments again.
+	if err := l.flushEpochs(); err != nil { // Kafka does not recover epochs from sealed segments.
 		return err
 	}
 	l.releasePreallocation(old)
@@ -474,8 +474,8 @@ func (l *Log) rollTo(base model.Offset) error {
 	return nil
 }
 
-// snapshotRolled writes the producer snapshot at the end of a segment that is being sealed. It does not overwrite a
-// recovery point's snapshot, which is durable whereas this one would not be.
+// snapshotRolled writes the producer snapshot at the end of a segment that is being sealed. If a recovery point
+// already has a snapshot at that offset, that snapshot is kept, because it is durable and the new one would not be.
 func (l *Log) snapshotRolled(old *segment) error {
 	if l.opts.Snapshot == nil || old.size == 0 || l.snapshotOffset == l.End() {
 		return nil

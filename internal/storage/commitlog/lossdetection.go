@@ -35,7 +35,7 @@ func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 }
 
 // invalidateAfterLoss records the loss as a truncation. Otherwise, after a crash before the next recovery point, the
-// old one would wrongly cover whatever the log has fetched since.
+// old recovery point would wrongly cover the records that the log has fetched since.
 func (l *Log) invalidateAfterLoss() error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -50,8 +50,8 @@ func (l *Log) invalidateAfterLoss() error {
 	return nil
 }
 
-// hasCheckpointedIndexes reports whether the indexes of the recovery point's segment have the entries that it
-// counts.
+// hasCheckpointedIndexes reports whether the index files of the recovery point's segment have as many entries as the
+// recovery point says.
 func (l *Log) hasCheckpointedIndexes() bool {
 	for suffix, size := range map[string]int64{
 		indexSuffix: int64(l.recoveryPoint.IndexEntries) * offsetWidth, timeSuffix: int64(l.recoveryPoint.TimeEntries) * timeWidth,

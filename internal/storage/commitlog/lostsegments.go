@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// maxBatchSpan is how many offsets before the log start offset its batch is assumed to begin.
+// maxBatchSpan is the assumed maximum distance, in offsets, from the log start offset back to the base offset of the
+// batch that holds it.
 const maxBatchSpan = 1 << 20
 
-// handleLostFirstSegments handles a log whose first segment begins above the stored log start
-// offset. Taking that for retention would make the followers of this replica delete the same
-// records. Instead an empty segment stands in for the missing ones and counts as damaged,
-// until a repair fills it or finds that the other replicas have deleted those records too.
-// retired is the result of hasDeletedSegments.
+// handleLostFirstSegments handles a log whose first segment begins above the stored log start offset. If that were
+// treated as the result of retention, this replica's followers would delete the same records. Instead, an empty
+// placeholder segment replaces the missing segments. It counts as damaged until a repair fills it or finds that the
+// other replicas have deleted those records too. retired is the result of hasDeletedSegments.
 func (l *Log) handleLostFirstSegments(retired bool) error {
 	if !l.opts.Replicated || len(l.mu.segments) == 0 {
 		return nil
@@ -37,8 +37,8 @@ func (l *Log) handleLostFirstSegments(retired bool) error {
 	return l.fs.SyncDir(l.dir)
 }
 
-// isPlaceholder reports whether a segment stands in for lost ones. The gap after it is for a repair to fill, so
-// recovery keeps the segments that follow.
+// isPlaceholder reports whether a segment is the placeholder for lost segments. A repair will fill the gap after a
+// placeholder, so recovery keeps the segments that follow.
 func (l *Log) isPlaceholder(s *segment) bool {
 	if s != l.mu.segments[0] || s.size > 0 {
 		return false

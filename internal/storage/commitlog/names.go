@@ -39,8 +39,8 @@ func FileName(base model.Offset, suffix string) string {
 	return fmt.Sprintf("%020d%s", int64(base), suffix)
 }
 
-// ParseFileName splits a name like 00000000000000000042.log into offset and
-// suffix, all suffixes together (".log.deleted").
+// ParseFileName splits a name like 00000000000000000042.log into offset and suffix. Several suffixes are returned as
+// one, such as ".log.deleted".
 func ParseFileName(name string) (base model.Offset, suffix string, ok bool) {
 	digits, _, found := strings.Cut(name, ".")
 	if !found || len(digits) != 20 {

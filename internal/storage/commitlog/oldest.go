@@ -7,8 +7,8 @@ import (
 
 // Oldest describes the segment that retention would delete next.
 type Oldest struct {
-	// Time is the greatest timestamp in the segment, in milliseconds since 1970,
-	// or when its file was last changed if no record has one.
+	// Time is the greatest timestamp in the segment, in milliseconds since 1970. If no record has a timestamp, it is the
+	// file's modification time.
 	Time int64
 	// Bytes is its size.
 	Bytes int64

@@ -213,12 +213,12 @@ func (l *Log) recover(ls dirListing) error {
 	return l.findEnd(next, read)
 }
 
-// isRedundant reports whether a segment holds nothing past end, the end offset of the previous segment. This happens if
-// compaction merged the two while the directory was being copied, so that the copy has both the merged and the old
-// segment.
+// isRedundant reports whether a segment holds nothing past end, the end offset of the previous segment. This happens
+// if compaction merged the two segments while the directory was being copied. The copy then has both the merged
+// segment and the old one.
 func (l *Log) isRedundant(s *segment, end model.Offset) (bool, error) {
 	if s.size == 0 {
-		return false, nil // This was the active segment then, so what follows is lost.
+		return false, nil // This segment was active when it was copied, so the records after it are lost.
 	}
 	h, err := l.openFile(s)
 	if err != nil {
@@ -260,7 +260,7 @@ func (l *Log) recoveryStart(i int, ls dirListing) int64 {
 		case s.base > l.recoveryPoint.Segment:
 			return 0
 		case !ls.indexed(s):
-			return 0 // Retention was about to delete it.
+			return 0 // Retention was about to delete this segment.
 		case s.size >= l.recoveryPoint.Position && !l.hasCheckpointedIndexes():
 			return 0
 		case s.size == l.recoveryPoint.Position:
@@ -280,9 +280,9 @@ func (l *Log) recoveryStart(i int, ls dirListing) int64 {
 	return 0
 }
 
-// isGapAllowed reports whether a segment may be kept although it does not begin where its predecessor ends. A gap means
-// data loss, unless Kafka's cleaner may have left it, or the offsets were too far apart for one segment, in which
-// case the predecessor was synced first.
+// isGapAllowed reports whether a segment may be kept although it does not begin where its predecessor ends. A gap
+// means data loss, with two exceptions. Kafka's cleaner may have left the gap. Or the offsets were too far apart for
+// one segment, in which case the predecessor was synced before the roll.
 func (l *Log) isGapAllowed(before, s *segment, from int64, end model.Offset) bool {
 	if s.base < end {
 		return false
@@ -290,8 +290,8 @@ func (l *Log) isGapAllowed(before, s *segment, from int64, end model.Offset) boo
 	return l.opts.WrittenByKafka || from < 0 || s.base-before.base > maxRelative || l.isPlaceholder(before)
 }
 
-// acceptSegment accepts a segment without recovery and returns its end offset, if known. As in Kafka, it rebuilds
-// missing indexes, without which reads would work but be slow.
+// acceptSegment accepts a segment without recovery and returns its end offset, if known. As Kafka does, it rebuilds
+// missing indexes, because reads would be slow without them.
 func (l *Log) acceptSegment(s *segment, ls dirListing) (model.Offset, error) {
 	if s.base == l.recoveryPoint.Segment && !l.recoveryPoint.IsZero() {
 		l.adoptRecoveryPoint(s)

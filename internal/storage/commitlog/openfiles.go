@@ -99,8 +99,8 @@ func (f *Files) close(h *handle) {
 	h.File.Close() // The error is ignored: durability depends on Sync, not on Close.
 }
 
-// freeDescriptors closes a quarter of the files and reports whether a retry may succeed. That is so if it closed any,
-// another goroutine is closing some, or f.freed no longer equals freed.
+// freeDescriptors closes a quarter of the files and reports whether a retry may succeed. It may if this or another
+// goroutine is closing files, or if files were closed since the caller read freed from f.freed.
 func (f *Files) freeDescriptors(freed uint64) bool {
 	f.mu.Lock()
 	evicted := f.evictLocked(f.mu.open.Len()/4 + 1)

@@ -31,7 +31,8 @@ type Options struct {
 	// SegmentBytes is the size at which a segment is rolled (segment.bytes);
 	// 0 means 1 GiB.
 	SegmentBytes int64
-	// RollBytes rolls segments at a smaller size, which a single append may exceed; 0 means SegmentBytes.
+	// RollBytes, if below SegmentBytes, is the size at which a segment is rolled instead. Unlike SegmentBytes, it does
+	// not limit the size of an append: a larger append is still accepted. 0 means SegmentBytes.
 	RollBytes int64
 	// SegmentAge is how far the timestamps in one segment may lie apart
 	// (segment.ms); 0 means 7 days.
@@ -50,9 +51,9 @@ type Options struct {
 
 	// RecoveryPoint is the last recovery point that the caller stored for this directory.
 	RecoveryPoint RecoveryPoint
-	// Start is the entry in Kafka's log-start-offset-checkpoint. It applies only if RecoveryPoint is zero, because a
-	// RecoveryPoint holds the log start offset and accounts for truncations. The log starts there or at its first
-	// segment, whichever is later.
+	// Start is the entry in Kafka's log-start-offset-checkpoint. The log starts at this offset or at its first segment,
+	// whichever is later. Start applies only if RecoveryPoint is zero, because a RecoveryPoint holds the log start
+	// offset and accounts for truncations.
 	Start model.Offset
 	// Clean is set if the previous owner shut down cleanly. It applies only if RecoveryPoint is zero.
 	Clean bool
@@ -71,9 +72,8 @@ type Options struct {
 	// NextEpoch, if not zero, is the first leader epoch that the controller has not assigned yet.
 	NextEpoch model.Epoch
 
-	// Snapshot returns the encoded producer state at the end of the log, nil if
-	// it is empty. Called when a segment is rolled, within an append, before
-	// anything of that append is written.
+	// Snapshot returns the encoded producer state at the log end offset, or nil if the state is empty. The log calls it
+	// when an append rolls a segment, before any of that append is written.
 	Snapshot func() []byte
 	// Events receives the log's events. It may be called with locks held, so it must not call the log.
 	Events func(Event)
@@ -118,16 +118,16 @@ func (l *Log) Reconfigure(o Options) {
 type RecoveryPoint struct {
 	// Offset is the log end offset at the recovery point.
 	Offset model.Offset
-	// Segment is the base of the segment that was active, Position its size.
+	// Segment is the base offset of the segment that was active, and Position is that segment's size.
 	Segment  model.Offset
 	Position int64
 	// Start is the log start offset at the recovery point.
 	Start model.Offset
-	// MaxTimestamp is the greatest timestamp in that segment, -1 if none, in
-	// the batch that ends with MaxTimestampOffset.
+	// MaxTimestamp is the greatest timestamp in that segment, or -1 if there is none. MaxTimestampOffset is the last
+	// offset of the batch that has it.
 	MaxTimestamp       int64
 	MaxTimestampOffset model.Offset
-	// IndexEntries and TimeEntries count the entries of its indexes.
+	// IndexEntries and TimeEntries count the entries in that segment's offset index and time index.
 	IndexEntries, TimeEntries int32
 	// Producers is set if there was producer state, which is then in a snapshot at Offset.
 	Producers bool

@@ -87,7 +87,7 @@ func (l *Log) captureReadState(at, from, limit model.Offset) (r readState, ok bo
 	return r, err == nil, err
 }
 
-// segmentIndexLocked returns the segment in whose range an offset lies.
+// segmentIndexLocked returns the index of the segment whose range contains an offset.
 func (l *Log) segmentIndexLocked(o model.Offset) int {
 	i, found := slices.BinarySearchFunc(l.mu.segments, o, func(s *segment, o model.Offset) int {
 		return int(max(-1, min(1, int64(s.base-o))))
@@ -186,8 +186,8 @@ func relative(base, o model.Offset) uint32 {
 	return uint32(max(0, min(o-base, maxRelative+1)))
 }
 
-// lookup returns the position in the last index entry for which after is false. An unreadable or wrong index costs
-// time, not correctness: the scan then begins at the start of the segment.
+// lookup returns the position in the last index entry for which after is false. If the index is unreadable or wrong,
+// the scan begins at the start of the segment, which is slower but correct.
 func (l *Log) lookup(r *readState, after func(e []byte) bool) int64 {
 	if r.offsets.unknown {
 		if err := l.loadIndex(&r.segment.offsets, isValidOffsetEntry); err != nil {

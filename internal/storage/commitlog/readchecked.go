@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ReadChecked is [Log.Read] for records that leave the broker. Recently appended records
-// were verified on their way in and are returned unread, so that consumers at the end of the
-// log and followers keep the zero-copy path. Older records go through [Log.ReadVerified].
+// ReadChecked is [Log.Read] for records that leave the broker. Recently appended records were verified when they
+// were appended, and are returned without being read. That preserves zero-copy for followers and for consumers at
+// the end of the log. Older records go through [Log.ReadVerified].
 func (l *Log) ReadChecked(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	if int64(from) >= l.recentFrom.Load() {
 		if v, err := l.Read(from, limit, maxBytes, minOneBatch); !isMalformed(err) && !errors.Is(err, fs.ErrNotExist) {
@@ -20,8 +20,8 @@ func (l *Log) ReadChecked(from, limit model.Offset, maxBytes int, minOneBatch bo
 	return l.ReadVerified(from, limit, maxBytes, minOneBatch)
 }
 
-// AgeAppends ends the trust of [Log.ReadChecked] in the records that were appended before
-// the previous call. The owner calls it at a fixed interval.
+// AgeAppends makes [Log.ReadChecked] verify the records that were appended before the previous call of AgeAppends.
+// The log's owner calls it at a fixed interval.
 func (l *Log) AgeAppends() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -71,12 +71,12 @@ func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch b
 type intactPart struct {
 	position, end int64
 	from, to      model.Offset
-	// cut is set if damage follows; indexed, if position comes from the offset index.
+	// cut is set if damage follows this part. indexed is set if position comes from the offset index.
 	cut, indexed bool
 }
 
-// intactPartAt finds where to read an offset. The part starts before the batch that holds
-// the offset, because a wrong base offset only shows next to the neighbouring batches.
+// intactPartAt returns the intact part in which to read an offset. The part starts before the batch that holds the
+// offset, because a wrong base offset can be detected only by comparing neighbouring batches.
 func (l *Log) intactPartAt(r *readState, from model.Offset, damage []DamagedRange) (intactPart, error) {
 	p := intactPart{position: l.positionBefore(r, from-1), end: r.size, from: r.base, to: r.end}
 	p.indexed = p.position > 0
@@ -101,7 +101,7 @@ func damagedAt(d DamagedRange) error {
 	return fmt.Errorf("%w: offsets %d to %d in %s", ErrDamaged, d.From, d.To-1, d.File())
 }
 
-// readVerified cuts a verified view out of one segment.
+// readVerified returns a verified view of one segment.
 func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	l.mu.Lock()
 	health := r.segment.health
@@ -155,7 +155,7 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 	if sc.err != nil {
 		return v, sc.err
 	}
-	if skipped >= 0 { // The offset seems to lie in a gap, but the batch before may hold it after all.
+	if skipped >= 0 { // The offset seems to lie in a gap. Verify the preceding batch, which may hold it if its header is corrupt.
 		if err := c.verify(skipped); err != nil {
 			return v, err
 		}

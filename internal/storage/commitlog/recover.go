@@ -147,9 +147,9 @@ func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
 	return crc, nil
 }
 
-// recoverSegment verifies a segment from a position up to which the recovery point covers it. It durably truncates
-// the file at the first invalid batch and rebuilds the indexes of the verified part. It returns the segment's end
-// offset.
+// recoverSegment verifies a segment from position from on; the recovery point covers the bytes before that. It
+// durably truncates the file at the first invalid batch and rebuilds the indexes of the verified part. It returns
+// the segment's end offset.
 func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool, err error) {
 	if s.size == 0 {
 		s.setEmpty()
@@ -199,10 +199,11 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 	return c.next, cut, err
 }
 
-// foundEpoch collects the epochs of recovered batches until the end is known.
+// foundEpoch collects the leader epochs of recovered batches until the log end offset is known.
 //
-// The checksum does not cover the leader epoch. One that was never assigned is corrupt, and is left for the scrubber to
-// repair, unless a second batch confirms it or the log is a copy: then it is the metadata that is outdated.
+// The checksum does not cover the leader epoch. An epoch that the controller has not assigned yet is therefore
+// treated as corrupt: it is skipped, and left for the scrubber to repair. There are two exceptions, in which the
+// metadata is assumed to be outdated instead: the next batch has the same epoch, or the log is a copy.
 func (l *Log) foundEpoch(e model.Epoch, start model.Offset) {
 	previous := l.previous
 	l.previous = EpochStart{e, start}

@@ -14,8 +14,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ErrNotSealed reports that a repair has to rewrite a segment that is still active or that the recovery point still
-// refers to. The caller rolls the log, stores a new recovery point and retries.
+// ErrNotSealed reports that a repair must rewrite a segment that is still active, or that the recovery point still
+// refers to. The caller should roll the log, store a new recovery point and retry.
 var ErrNotSealed = errors.New("commitlog: segment to rewrite is not below the recovery point")
 
 // maxOverwrite is the largest range that is repaired by overwriting it, which needs the
@@ -27,11 +27,11 @@ type Replacement struct {
 	// Batches are all that the replica has from the requested offset up to End.
 	Batches []byte
 	End     model.Offset
-	// Aborted are the aborted transactions that overlap them. Only ProducerID and First are used.
+	// Aborted are the aborted transactions that overlap Batches. Only ProducerID and First are used.
 	Aborted []AbortedTxn
 }
 
-// ReadReplacement returns verified batches from an offset on, at least one if there is any.
+// ReadReplacement returns verified batches starting at an offset. It returns at least one batch, if there is any.
 func (l *Log) ReadReplacement(from model.Offset, maxBytes int) (r Replacement, err error) {
 	v, err := l.ReadVerified(from, l.End(), maxBytes, true)
 	if err != nil {
@@ -68,10 +68,10 @@ var ErrNoReplica = errors.New("commitlog: no other replica")
 
 // Repair replaces the ranges that [Log.Damaged] returns, and nothing else. It never truncates.
 //
-// If the replacement has the size of the damaged bytes, it overwrites them; a crash during that
-// write can only leave damage where there was damage. Otherwise the segment is rewritten and
-// swapped in as the cleaner does it. Repair continues after a range that it cannot repair and
-// returns all errors. It cannot run while [Log.Clean] does.
+// If the replacement has the same size as the damaged bytes, Repair overwrites them in place. A crash during that
+// write can affect only bytes that were already damaged. Otherwise Repair rewrites the segment and swaps it in, as
+// the cleaner does. If a range cannot be repaired, Repair continues with the next and returns all errors. It cannot
+// run concurrently with [Log.Clean].
 func (l *Log) Repair(ctx context.Context, o RepairOptions) error {
 	ctx, end, err := l.cleaning.begin(ctx)
 	if err != nil {
@@ -158,8 +158,8 @@ func (r *repair) segment(ctx context.Context, s *segment) error {
 	return r.rewriteSegment(ctx, s, rest)
 }
 
-// overwrite repairs a range in the segment file itself. It reports false if the replacement
-// is not what was there originally, so that the indexes would no longer fit.
+// overwrite repairs a range in place in the segment file. It reports false if the replacement differs from the
+// original batches, because the indexes would then no longer match.
 func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (done bool, err error) {
 	size := d.End - d.Position
 	if size == 0 || size > maxOverwrite || d.From == d.To || errors.Is(d.Err, errFileMissing) {
@@ -199,8 +199,8 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 	return true, r.write(s, h, d, fetched)
 }
 
-// write overwrites a damaged range durably and makes it readable. If b is nil, another
-// replica has confirmed the bytes that are there.
+// write durably overwrites a damaged range with b and makes the range readable. If b is nil, nothing is written,
+// because another replica has confirmed the existing bytes.
 func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
 	l := r.l
 	l.removal.Lock()
@@ -234,9 +234,9 @@ func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
 	return nil
 }
 
-// fetch passes the verified replacement of a range to take, batch by batch, together with the
-// aborted transaction that the batch belongs to, if any. It returns the offset that it reached.
-// Records below the log start offset are deleted and need no replacement.
+// fetch calls take with each verified replacement batch for a range, and with the aborted transaction that the batch
+// belongs to, if any. It returns the offset that it reached. Records below the log start offset are deleted and need
+// no replacement.
 func (r *repair) fetch(ctx context.Context, d DamagedRange, take func(record.Batch, *AbortedTxn) (more bool, err error)) (model.Offset, error) {
 	next := d.From
 	for from := max(d.From, r.l.Start()); from < d.To; {
@@ -273,7 +273,8 @@ func (r *repair) fetch(ctx context.Context, d DamagedRange, take func(record.Bat
 	return d.To, nil
 }
 
-// abortedOf returns the aborted transaction of a batch or of its marker, as a consumer finds it.
+// abortedOf returns the aborted transaction that a data batch or marker belongs to, using the same rule as a
+// consumer.
 func abortedOf(txns *cleanTxns, b record.Batch) *AbortedTxn {
 	txns.upTo(b.LastOffset())
 	txn := txns.aborting[b.ProducerID()]

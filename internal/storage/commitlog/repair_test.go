@@ -81,7 +81,7 @@ func plainLog(t *testing.T) storedLog {
 	return store(t, fs, l)
 }
 
-// fetchFrom serves a repair from the first of some logs that has the offset intact.
+// fetchFrom returns a repair source that reads from the first of logs that has the requested offset intact.
 func fetchFrom(logs ...*Log) func(context.Context, model.Offset, model.Offset) (Replacement, error) {
 	return func(_ context.Context, from, _ model.Offset) (r Replacement, err error) {
 		for _, l := range logs {
@@ -118,8 +118,8 @@ func mustScrub(t *testing.T, l *Log) []DamagedRange {
 	return l.Damaged()
 }
 
-// mustBeUndamaged fails if the scrubber or a verified read raises a false alarm. txns says
-// that the test maintains the transaction indexes as a partition does.
+// mustBeUndamaged fails the test if the scrubber or a verified read reports damage. txns says that the test
+// maintains the transaction indexes, as a partition does.
 func mustBeUndamaged(t testing.TB, l *Log, txns bool) {
 	t.Helper()
 	l.mu.Lock()
@@ -182,7 +182,7 @@ func TestRepairAnyFlippedBit(t *testing.T) {
 	}{{8, 0}, {8, 2}, {8, 3}, {24, 0}, {24, 3}} {
 		for bit := range batchBytes * 8 {
 			if bit >= crcFrom*8 && bit%11 != 0 {
-				continue // The checksum treats these alike.
+				continue // The checksum protects all these bits equally, so test only a sample.
 			}
 			t.Run(fmt.Sprint(at, bit), func(t *testing.T) {
 				s := good.clone()
@@ -207,7 +207,7 @@ func TestRepairAnyFlippedBit(t *testing.T) {
 	}
 }
 
-// Replicas whose lengths are damaged in neighbouring batches still repair each other.
+// Replicas can repair each other even if they have damaged length fields in neighbouring batches.
 func TestDamagedReplicasRepairEachOther(t *testing.T) {
 	good := plainLog(t)
 	want, _ := consume(good.clone().open(t), 1<<20)
@@ -245,8 +245,8 @@ func fileDamage() map[string]func(*testing.T, storedLog) {
 	}
 }
 
-// Lost parts of a log are never skipped or compacted away, and a power cut at any point of
-// their repair loses nothing more.
+// Lost parts of a log are never skipped or compacted away. A power failure at any point of their repair loses no
+// further records.
 func TestRepairLostSegments(t *testing.T) {
 	good := plainLog(t)
 	peer := good.clone().open(t)
@@ -376,8 +376,8 @@ func TestRepairFindsLossesInCompactedLog(t *testing.T) {
 	}
 }
 
-// Without another replica, a wrong leader epoch is restored from the checkpoint, and damaged
-// records can be given up or deleted.
+// Without another replica, a wrong leader epoch is restored from the checkpoint, and damaged records can be replaced
+// with a placeholder or deleted.
 func TestSoleReplicaIsRepairedOrDiscardsDamage(t *testing.T) {
 	good := plainLog(t)
 	want, _ := consume(good.clone().open(t), 1<<20)
@@ -456,7 +456,7 @@ func TestSnapshotsBelowRecoveryPointAreDurable(t *testing.T) {
 	}
 }
 
-// A truncation during a scrub voids the result for a segment, but does not make the scrub skip it.
+// A truncation during a scrub invalidates the result for a segment, but does not make the scrub skip that segment.
 func TestTruncationDoesNotMakeScrubSkipSegment(t *testing.T) {
 	s := plainLog(t)
 	s.flip(t, FileName(0, logSuffix), 70*8)

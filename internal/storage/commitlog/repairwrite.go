@@ -19,8 +19,8 @@ type segmentRewrite struct {
 	aborted []AbortedTxn
 }
 
-// rewriteSegment replaces a sealed segment. If only records after its last batch are missing,
-// they get a segment of their own instead.
+// rewriteSegment replaces a sealed segment. If the only damage is missing records after the segment's last batch, it
+// writes those records to a new segment instead.
 func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []DamagedRange) error {
 	first := damage[0]
 	insert := errors.Is(first.Err, errMissing) && first.From > s.base
@@ -69,8 +69,8 @@ func (r *repair) abortedIn(s *segment) []AbortedTxn {
 	return slices.Concat(correct, slices.DeleteFunc(slices.Clone(s.aborted), func(t AbortedTxn) bool { return t.Last < s.health.scrubbedTo }))
 }
 
-// fill writes the new file and returns the offset up to which it is complete. That is the
-// base offset of the next segment, unless more is missing than fits one segment.
+// fill writes the new file and returns the offset up to which the file is complete. That is the base offset of the
+// next segment, unless the missing records do not fit in one segment.
 func (x *segmentRewrite) fill(ctx context.Context, s *segment, damage []DamagedRange, insert bool) (model.Offset, error) {
 	pos, end := int64(0), x.endOf(s)
 	if insert {
@@ -119,8 +119,8 @@ func (x *segmentRewrite) addFetched(ctx context.Context, b record.Batch, txn *Ab
 		return fmt.Errorf("replacement at offset %d: %w", b.BaseOffset(), errLeaderEpoch)
 	}
 	if x.opts.Compacted && txn != nil && !b.IsControl() {
-		// Our cleaner may have removed these records and their index entry already, and then
-		// nothing would hide them from consumers.
+		// The local cleaner may already have removed these aborted records and their transaction index entry. Restoring the
+		// records would then expose them to consumers.
 		b = record.AppendEmptied(nil, b)
 	}
 	return x.add(ctx, b, txn)
@@ -140,8 +140,8 @@ func (x *segmentRewrite) add(ctx context.Context, b record.Batch, txn *AbortedTx
 	return x.writer.addBatch(ctx, b, 0, false)
 }
 
-// insertAfter adds a segment after s. The files take the same steps as in a swap, so that a
-// start after a crash finds all of them or none.
+// insertAfter adds a segment after s. Its files go through the same renames as in a swap, so that startup after a
+// crash finds all of them or none.
 func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	l := r.l
 	l.removal.Lock()
@@ -163,7 +163,7 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	l.mu.segments = slices.Concat(l.mu.segments[:i], []*segment{added}, l.mu.segments[i:])
 	l.mu.positions.reset()
 	s.health.repairs++
-	s.health.damage, s.health.suspect = nil, true // Its indexes may refer to the lost batches.
+	s.health.damage, s.health.suspect = nil, true // The indexes of s may refer to the lost batches.
 	l.mu.Unlock()
 	l.append.Unlock()
 	if err := l.completeSwap(nil, added, suffixes); err != nil {
@@ -172,8 +172,8 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	return nil
 }
 
-// Placeholder is a [RepairOptions.Fetch] that gives up the damaged records. It covers their
-// offsets with an empty batch, so that consumers and followers move past them.
+// Placeholder is a [RepairOptions.Fetch] that discards the damaged records. It covers their offsets with an empty
+// batch, so that consumers and followers move past them.
 func (l *Log) Placeholder(_ context.Context, from, to model.Offset) (Replacement, error) {
 	to = min(to, from+maxRelative)
 	builder := record.NewBuilder(record.BuilderOptions{BaseOffset: from})

@@ -14,8 +14,8 @@ type Retention struct {
 	// Age deletes segments whose greatest timestamp is older (retention.ms);
 	// ignored if not positive.
 	Age time.Duration
-	// Bytes deletes the oldest segments while the others hold at least as many
-	// (retention.bytes); ignored if not positive.
+	// Bytes deletes the oldest segments as long as the remaining segments hold at least this many bytes
+	// (retention.bytes). It is ignored if not positive.
 	Bytes int64
 	// All deletes every segment, regardless of Age and Bytes.
 	All bool
@@ -123,16 +123,16 @@ func (l *Log) deletableCount(now time.Time, r Retention) (int, error) {
 	return sealed, nil
 }
 
-// olderThan compares t with the segment's largest timestamp or, if no record has one, with the file's modification
-// time.
+// olderThan reports whether the segment's largest timestamp is before t. If no record has a timestamp, it uses the
+// file's modification time.
 func (l *Log) olderThan(s *segment, t time.Time) (bool, error) {
 	ts, err := l.timeOf(s)
 	return ts < t.UnixMilli(), err
 }
 
 // renameToDeleted renames segment files to .deleted, oldest first. Renaming the .log file is what deletes a segment.
-// That rename is made durable before the indexes and the next segment follow, so a crash leaves neither a gap nor a
-// segment without its transaction index.
+// That rename is made durable before the indexes and the next segment are renamed, so a crash leaves neither a gap
+// nor a segment without its transaction index.
 func (l *Log) renameToDeleted(dropped []*segment) error {
 	if err := l.syncDirEntries(); err != nil {
 		return err
@@ -187,7 +187,7 @@ func (l *Log) DeleteExpired(now time.Time, delay time.Duration) (waiting int, er
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	if err := l.Err(); errors.Is(err, ErrClosed) {
-		return 0, err // The directory may have a new owner.
+		return 0, err // Another log may now own the directory.
 	}
 	l.mu.Lock()
 	due := 0

@@ -11,11 +11,11 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// scrubBlock is how much a scrub reads at once, and between two calls of Pace.
+// scrubBlock is how many bytes a scrub reads at once. Pace is called after each block.
 const scrubBlock = 64 << 10
 
-// maxScrubRetries is how often a segment is read again because it changed during its scrub.
-// The limit keeps a log that is compacted all the time from holding up the others.
+// maxScrubRetries is how many times a segment is read again if it changes during its scrub. The limit keeps a
+// constantly compacted log from delaying the scrub of other logs.
 const maxScrubRetries = 2
 
 // errFileMissing reports a segment whose file was deleted while the log was open.
@@ -75,7 +75,7 @@ type segmentScrub struct {
 
 	segment    *segment
 	size       int64
-	end        model.Offset // Of the log or, if the segment is sealed, the next base offset.
+	end        model.Offset // The log end offset or, if the segment is sealed, the next segment's base offset.
 	sealed     bool
 	generation int64
 	repairs    int64
@@ -114,8 +114,8 @@ func (l *Log) nextScrub(from model.Offset, suspectOnly bool) (*segmentScrub, err
 	return nil, nil
 }
 
-// publish stores the result. It reports false if the segment changed during the scrub, which
-// makes the result void.
+// publish stores the result of the scrub. If the segment changed during the scrub, the result is invalid and publish
+// reports false.
 func (x *segmentScrub) publish(err error) (current bool) {
 	l := x.log
 	l.mu.Lock()
@@ -167,15 +167,15 @@ func (x *segmentScrub) run() error {
 // scrubbed is a batch that passed verification.
 type scrubbed struct {
 	position int64
-	// after is the end offset of the batch before it, offsets the number of offsets it spans.
+	// after is the end offset of the previous batch. offsets is the number of offsets that this batch spans.
 	after, offsets model.Offset
 	epoch          model.Epoch
-	// gap is set if nothing proves that its base offset is not too high.
+	// gap is set if the batch's base offset may be too high, because nothing confirms it.
 	gap bool
 }
 
-// walk verifies all batches. After a damaged one it continues with the next intact batch, so
-// that the ranges are as small as possible: another replica may be damaged right next to them.
+// walk verifies all batches. After a damaged batch it continues with the next intact one. That keeps the damaged
+// ranges as small as possible, which matters because another replica may be damaged right next to them.
 func (x *segmentScrub) walk() error {
 	previous := scrubbed{position: -1, epoch: model.NoEpoch}
 	for pos := int64(0); pos < x.size; {
@@ -188,8 +188,8 @@ func (x *segmentScrub) walk() error {
 		case bad != nil:
 			x.addDamage(pos, next, bad)
 		case b.BaseOffset() < next && previous.gap:
-			// Either base offset may be the wrong one, unless the previous batch fills its
-			// gap exactly and this one fits what follows it.
+			// This batch overlaps the previous one, and either base offset may be wrong. Only the previous batch is damaged if
+			// it would exactly fill the gap before this batch, and this batch ends where the next begins.
 			x.addDamage(previous.position, previous.after, errInvalidHeader)
 			if previous.after+previous.offsets == b.BaseOffset() && x.baseAt(pos+size) == b.End() {
 				previous.gap = false
@@ -219,8 +219,8 @@ func (x *segmentScrub) walk() error {
 	return nil
 }
 
-// batchAt verifies the batch at a position by itself. A sector that cannot be read is damage
-// like any other: writing it again lets the disk replace it.
+// batchAt verifies the batch at a position, without regard to its neighbours. An unreadable sector counts as
+// ordinary damage, because rewriting it lets the disk remap it.
 func (x *segmentScrub) batchAt(pos int64) (size int64, bad, err error) {
 	c := &x.checker
 	c.pos, c.next = pos, x.segment.base
@@ -255,8 +255,8 @@ func (x *segmentScrub) paceTo(pos int64) error {
 	return x.ctx.Err()
 }
 
-// epochIsPlausible checks the leader epoch of the batch that was verified last. If a
-// neighbour disagrees with the checkpoint in the same way, the checkpoint is what is wrong.
+// epochIsPlausible checks the leader epoch of the batch that was verified last. If a neighbouring batch disagrees
+// with the leader epoch checkpoint in the same way, the checkpoint is wrong and not the batch.
 func (x *segmentScrub) epochIsPlausible(following int64, previous model.Epoch) bool {
 	b := x.checker.header
 	if x.epochs.matches(b) || x.epochsDiffer && b.LeaderEpoch() == previous {

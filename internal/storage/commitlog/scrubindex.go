@@ -20,10 +20,10 @@ type indexScrub struct {
 	// offsets and times are the entries that no batch has matched yet.
 	offsets []IndexEntry
 	times   []TimeEntry
-	// last is the previous offset entry, lastTime the timestamp of the previous time entry.
+	// last is the previous offset index entry. lastTime is the timestamp of the previous time index entry.
 	last              IndexEntry
 	lastTime, maxTime int64
-	// maxTimeBeforeLast is the greatest timestamp before the batch of last.
+	// maxTimeBeforeLast is the greatest timestamp before the batch that last points to.
 	maxTimeBeforeLast int64
 	// wrong is the suffix of a file with a wrong entry.
 	wrong string
@@ -37,7 +37,7 @@ func (i *indexScrub) load(x *segmentScrub) (err error) {
 
 func (i *indexScrub) batch(pos int64, b record.Batch) {
 	for ; len(i.offsets) > 0 && i.offsets[0].Position <= pos; i.offsets = i.offsets[1:] {
-		// Kafka indexes several batches of one append by the last offset of them all.
+		// If one append has several batches, Kafka's index entry has the last offset of the whole append.
 		e := i.offsets[0]
 		if e.Position < pos || e.Offset < b.LastOffset() || i.last.Offset >= b.BaseOffset() {
 			i.wrong = indexSuffix
@@ -79,9 +79,10 @@ func (i *indexScrub) finish(x *segmentScrub) error {
 // abort markers with the transaction indexes. A nil *txnScrub checks nothing.
 type txnScrub struct {
 	start model.Offset // The log start offset when the scrub began.
-	// open maps a producer to the first offset of its open transaction, ended to its last marker.
+	// open maps each producer to the first offset of its open transaction. ended maps each producer to the offset of its
+	// last marker.
 	open, ended map[model.ProducerID]model.Offset
-	// segments have been read; markers are the abort markers of the current one.
+	// segments are the segments read so far. markers are the abort markers of the current segment.
 	segments []*segment
 	markers  []abortMarker
 }
@@ -134,7 +135,8 @@ func isAbortMarker(b record.Batch) bool {
 	return err == nil && c.Type == record.Abort
 }
 
-// finish returns the correct entries, never nil, if the segment's transaction index is wrong.
+// finish returns the correct entries if the segment's transaction index is wrong. In that case the result is never
+// nil.
 func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 	if t == nil {
 		return nil, nil
@@ -173,7 +175,7 @@ func (m abortMarker) allows(e AbortedTxn) bool {
 		(m.First == model.NoOffset || e.First <= m.First)
 }
 
-// isCurrent reports whether the batches that were followed are still those of the log.
+// isCurrent reports whether the batches that t has seen are still in the log unchanged.
 func (t *txnScrub) isCurrent(x *segmentScrub) bool {
 	l := x.log
 	l.mu.Lock()

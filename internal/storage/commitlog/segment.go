@@ -38,12 +38,12 @@ type segment struct {
 	// sinceIndex is how many bytes were written since the last index entry.
 	sinceIndex int64
 
-	// maxTime is the greatest timestamp, -1 if there is none, and maxTimeOffset
-	// the last offset of the first batch that has it, once timesKnown.
+	// maxTime is the greatest timestamp, or -1 if there is none. maxTimeOffset is the last offset of the first batch
+	// with that timestamp. Both are valid once timesKnown is set.
 	timesKnown    bool
 	maxTime       int64
 	maxTimeOffset model.Offset
-	// firstTime is the max timestamp of the first batch, once firstKnown.
+	// firstTime is the max timestamp of the first batch. It is valid once firstKnown is set.
 	firstKnown bool
 	firstTime  int64
 	// created is the time at which this process first appended to the segment. Guarded by append.
@@ -79,7 +79,7 @@ func (l *Log) newHandle(f vfs.File) *handle {
 	return h
 }
 
-// acquire returns nil if the file was closed.
+// acquire takes a reference and returns h, or returns nil if the file was closed.
 func (h *handle) acquire() *handle {
 	for n := h.refs.Load(); n > 0; n = h.refs.Load() {
 		if h.refs.CompareAndSwap(n, n+1) {
@@ -203,8 +203,7 @@ func (s *segment) lastIndexedTime() int64 {
 	return s.times.floor
 }
 
-// loadIndexes makes the indexes of a segment that was not written by this
-// process usable. Caller holds append.
+// loadIndexes prepares for use the indexes of a segment that this process did not write. The caller holds l.append.
 func (l *Log) loadIndexes(s *segment) error {
 	if err := l.loadIndex(&s.offsets, isValidOffsetEntry); err != nil {
 		return err
@@ -215,8 +214,8 @@ func (l *Log) loadIndexes(s *segment) error {
 	return s.times.loadFloor(l.fs)
 }
 
-// loadTimes finds the greatest timestamp of a segment. Callers need not hold a
-// lock, but the segment must not grow meanwhile unless timesKnown.
+// loadTimes finds the greatest timestamp of a segment. Callers need not hold a lock, but unless timesKnown is set,
+// the segment must not grow during the call.
 func (l *Log) loadTimes(s *segment) error {
 	l.mu.Lock()
 	known, size, times, offsets := s.timesKnown, s.size, &s.times, &s.offsets

@@ -8,9 +8,9 @@ import (
 )
 
 // FinishAll is [PendingRecoveryPoint.Finish] for many logs on one file system, and returns an error or nil for each.
-// sync syncs the whole file system. It is called once for file contents and once more for renames, whereas Finish
-// syncs several files per log. If sync is nil, because it is unavailable or not worthwhile, each log is finished
-// separately.
+// The sync argument syncs the whole file system. FinishAll calls it once for file contents and once more for
+// renames, whereas Finish syncs several files per log. If sync is nil, because it is unavailable or not worthwhile,
+// each log is finished separately.
 func FinishAll(pendingPoints []*PendingRecoveryPoint, sync func() error) (points []RecoveryPoint, errs []error) {
 	points, errs = make([]RecoveryPoint, len(pendingPoints)), make([]error, len(pendingPoints))
 	var err error
@@ -105,8 +105,8 @@ func (m *PendingRecoveryPoint) renameSnapshotHeld() error {
 	return vfs.PlaceTemporary(l.fs, m.snapshotFile())
 }
 
-// stagedEpochsLocked reports whether the staged leader epoch checkpoint is still usable. Any version written since
-// is newer.
+// stagedEpochsLocked reports whether the staged leader epoch checkpoint is still usable. It is not if the checkpoint
+// has been written since staging, because that version is newer.
 func (m *PendingRecoveryPoint) stagedEpochsLocked() bool {
 	return m.staged.epochs != nil && m.staged.stored == m.log.epochs.mu.stored
 }

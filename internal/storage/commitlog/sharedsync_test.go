@@ -51,7 +51,7 @@ func TestBulkRecoveryPointsSurviveCrash(t *testing.T) {
 	if err := errors.Join(errs...); err != nil || syncs != 2 {
 		t.Fatal(syncs, err)
 	}
-	if alone != 2 { // The first log's epoch checkpoint and its directory entry.
+	if alone != 2 { // The two syncs are for the first log's epoch checkpoint and its directory entry.
 		t.Errorf("%d files were synced individually", alone)
 	}
 	if !second.epochs.mu.unflushed {

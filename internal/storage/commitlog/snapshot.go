@@ -9,8 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// maxSnapshot bounds what is read of a snapshot: 66 bytes for each entry of each
-// producer.
+// maxSnapshot limits how many bytes of a snapshot are read. Each entry of each producer takes 66 bytes.
 const maxSnapshot = 1 << 30
 
 // WriteSnapshot writes the producer snapshot for an offset. It is not durable until the next recovery point; its
@@ -129,13 +128,14 @@ func (l *Log) removeSnapshots(above model.Offset) error {
 	return nil
 }
 
-// RecoveryPointStored tells the log that the caller has durably stored a recovery point, so the snapshots that only
-// earlier ones need can be deleted. Until then, a restart may find any recovery point since the last stored one.
+// RecoveryPointStored tells the log that the caller has durably stored a recovery point. The log can then delete the
+// snapshots that only earlier recovery points need. Until this call, a restart may find any recovery point taken
+// since the last stored one.
 func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	if l.Err() != nil {
-		return // The directory may have a new owner.
+		return // Another log may now own the directory.
 	}
 	list, err := l.snapshots()
 	if err != nil {

@@ -103,7 +103,7 @@ func (s *PendingSync) flushSegment(x *segment) error {
 	return h.Sync()
 }
 
-// open returns nil if there is nothing to sync any more.
+// open returns a handle for the segment's file, or nil if the segment no longer needs a sync.
 func (s *PendingSync) open(x *segment) (*handle, error) {
 	l := s.log
 	l.mu.Lock()

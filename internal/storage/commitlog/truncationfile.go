@@ -14,8 +14,8 @@ import (
 )
 
 // After a truncation below a stored recovery point, that recovery point would wrongly cover newly appended data.
-// Each truncation is therefore first recorded in a file, along with the generation that it begins. Recovery points
-// of earlier generations are valid only up to the truncation.
+// Each truncation therefore begins a new generation, and is recorded in truncationFile before it happens. Recovery
+// points of earlier generations are valid only up to the truncation.
 
 // truncation is one line of that file.
 type truncation struct {
@@ -23,8 +23,8 @@ type truncation struct {
 	// offset is the log end offset after the truncation, and segment is the base offset of the segment that
 	// contains it.
 	offset, segment model.Offset
-	// restart is set if the log was emptied and restarted at offset. pending is set while that may be incomplete.
-	// The next startup then completes it, because a partial restart would leave a log without its beginning.
+	// restart is set if the log was emptied and restarted at offset. pending is set while the restart may be incomplete.
+	// The next startup then completes it, because a partial restart would leave a log without its first segments.
 	restart, pending bool
 }
 

@@ -24,8 +24,8 @@ type AbortedTxn struct {
 
 const (
 	txnWidth = 34
-	// maxTxnIndex bounds what is read of a transaction index: the markers that
-	// fit into a segment.
+	// maxTxnIndex limits how many bytes of a transaction index are read. It allows for all markers that fit into a
+	// segment.
 	maxTxnIndex = 1 << 30
 )
 
@@ -111,7 +111,7 @@ func (l *Log) loadAborted(s *segment) error {
 	}
 	b, err := vfs.ReadFile(l.fs, l.path(s.base, txnSuffix), maxTxnIndex)
 	if l.isGone(s) {
-		return errGone // What was read may belong to another segment.
+		return errGone // The file that was read may belong to a replacement segment.
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -194,8 +194,8 @@ func (l *Log) truncateTxns(s *segment, end model.Offset) error {
 	return l.truncateTxnFile(s, n)
 }
 
-// truncateTxnFile durably truncates the transaction index to n entries. Another marker may reuse a removed entry's
-// offset, and must not be mistaken for an abort after a crash.
+// truncateTxnFile durably truncates the transaction index to n entries. It must be durable because another marker
+// may reuse a removed entry's offset, and after a crash that marker must not be mistaken for an abort.
 func (l *Log) truncateTxnFile(s *segment, n int) error {
 	f, err := l.fs.OpenWrite(l.path(s.base, txnSuffix))
 	if errors.Is(err, fs.ErrNotExist) {

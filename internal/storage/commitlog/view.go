@@ -16,7 +16,7 @@ type View struct {
 	size int
 	from model.Offset
 	end  model.Offset
-	past bool // Internal: nothing at or after from in this segment.
+	past bool // Internal: the segment holds nothing at or after from.
 }
 
 // Size is the length in bytes.

@@ -79,7 +79,7 @@ func (d *Dir) checkOwner(store bool) error {
 		return fmt.Errorf("%w: %s is the directory of a Dafka store", ErrIdentity, d.path)
 	case used && store && !isStore:
 		return fmt.Errorf("%w: %s has no %s, so it is the data directory of a broker", ErrIdentity, d.path, StoreLog)
-	case store && !isStore: // Create it before meta.properties, so that a crash in between does not leave a broker directory.
+	case store && !isStore: // Create StoreLog before meta.properties, so that a crash in between does not leave what looks like a broker's directory.
 		return errors.Join(d.fs.MkdirAll(log), d.SyncEntries())
 	}
 	return nil
@@ -117,8 +117,8 @@ func OpenAsIs(fs vfs.FS, path string) (*Dir, error) {
 
 // MakeDir creates a directory and syncs all its ancestors, so that a power failure cannot make durable data
 // unreachable. It syncs them even if the directory exists, because an earlier startup may have been killed between
-// creating and syncing. It ignores sync errors for entries that already existed: if it may not sync a parent,
-// someone else created the entry.
+// creating and syncing. It ignores sync errors for entries that already existed: if this process has no permission
+// to sync the parent, it did not create the entry.
 func MakeDir(fs vfs.FS, path string) error {
 	var missing []string
 	for p := path; ; p = filepath.Dir(p) {
@@ -333,8 +333,8 @@ var ErrTopicID = errors.New("datadir: the partition directory has a different to
 func (d *Dir) TopicID(name string) (id model.TopicID, ok bool, err error) {
 	b, err := d.readText(filepath.Join(name, PartitionMetaFile))
 	if err != nil || len(b) == 0 {
-		// The file is empty if it was created in bulk and a crash came before its sync. The log had no records
-		// then.
+		// The file is empty if the partition was created in a batch and a crash preceded the sync. The log had no records at
+		// that point.
 		return id, false, err
 	}
 	if id, err = ParseTopicID(b); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// MovedFile marks a log that was moved from another data directory, for as long as the old log may still exist. It
-// holds the id of that data directory.
+// MovedFile marks a log that was moved from another data directory, for as long as the old log may still exist. The
+// file holds the id of the source data directory.
 const MovedFile = "barnabas-moved"
 
 // CreateFuture durably creates the directory of a future replica, which will replace a log in another data

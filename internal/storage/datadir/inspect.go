@@ -34,7 +34,7 @@ func Inspect(fsys vfs.FS, path string) (Contents, error) {
 		return slices.ContainsFunc(infos, func(i vfs.Info) bool { return i.Name == name })
 	}
 	c.HasMetadata = has(MetadataLog)
-	// Both files are written only once a metadata log exists.
+	// RecoveryPointFile and MarksFile are written only once a metadata log exists.
 	c.Used = !has(StoreLog) && (has(RecoveryPointFile) || has(MarksFile) || slices.ContainsFunc(infos, isPartition))
 	if !has(MetaFile) {
 		return c, nil

@@ -16,8 +16,8 @@ import (
 )
 
 // The journal temporarily holds the new batches of many logs, so that one sync makes them all durable; see
-// docs/formats/data-directory.md. It alternates between two files: one is written while the logs that the other
-// covers are synced.
+// docs/formats/data-directory.md. It alternates between two files. While one file is being written, the logs that
+// rely on the other file are synced.
 
 const (
 	journalFile    = "barnabas-journal-"

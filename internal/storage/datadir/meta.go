@@ -103,8 +103,8 @@ func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) error {
 	return WriteMeta(d.fs, d.path, d.meta)
 }
 
-// checkNew rejects a directory that has a metadata log but no meta.properties. That file was lost, and with a new
-// cluster id clients would see a different cluster.
+// checkNew rejects a directory that has a metadata log but no meta.properties. Such a directory has lost its
+// meta.properties. Writing a new one would change the cluster id, and clients would see a different cluster.
 func (d *Dir) checkNew() error {
 	used, err := exists(d.fs, d.LogPath(MetadataLog))
 	switch {

@@ -58,7 +58,7 @@ func ParseLogDir(name string) (LogDir, bool) {
 		if rest, ok := strings.CutSuffix(name, suffix); ok {
 			dot := strings.LastIndexByte(rest, '.')
 			if dot < 0 {
-				continue // A topic may be named "x-delete": then a number follows.
+				continue // A topic may be named "x-delete", but its directory name then ends with the partition number.
 			}
 			d.Kind, plain = kind, rest[:dot]
 		}

@@ -10,8 +10,8 @@ import (
 // probeFile exists only while a Probe tests whether space can be allocated.
 const probeFile = "barnabas-probe"
 
-// recoveryRounds is how many consecutive rounds must find free space before a full directory
-// counts as writable again. It bounds how often a nearly full disk can leave and join the ISR.
+// recoveryRounds is how many consecutive probe rounds must find free space before a full directory counts as
+// writable again. It limits how often the replicas on a nearly full disk can leave and rejoin the ISR.
 const recoveryRounds = 3
 
 // space tracks whether records can be written to a directory.
@@ -25,8 +25,8 @@ type space struct {
 // this: a quota may be exhausted, or the batch may be larger than what is left.
 func (d *Dir) NoteNoSpace() { d.space.rejected.Store(true) }
 
-// OutOfSpace reports whether the Probe considers the directory full. Unlike Refuses it does no I/O,
-// and it stays set for a few rounds after space was freed.
+// OutOfSpace reports whether the Probe considers the directory full. Unlike RejectsAppends it does no I/O, and it
+// keeps returning true for a few probe rounds after space was freed.
 func (d *Dir) OutOfSpace() bool { return d.space.exhausted.Load() }
 
 // Probe checks a directory with operations so small that even a heavily loaded disk completes
@@ -45,8 +45,8 @@ func (d *Dir) NewProbe(fs vfs.FS) *Probe { return &Probe{dir: d, fs: fs} }
 // Progress counts the completed steps of all rounds. Any goroutine may call it.
 func (p *Probe) Progress() uint64 { return p.progress.Load() }
 
-// Round probes the directory once and blocks for as long as the disk does. Without write it
-// changes nothing on disk, so that an idle disk stays idle.
+// Round probes the directory once, and blocks for as long as the disk does. If write is false it changes nothing on
+// disk, so that an idle disk stays idle.
 func (p *Probe) Round(write bool) {
 	// Removing a file blocks on a frozen file system, even if the file does not exist.
 	_ = p.fs.Remove(p.path(probeFile))
@@ -95,9 +95,9 @@ func (p *Probe) canAllocate() bool {
 	return !vfs.IsNoSpace(err)
 }
 
-// writeThrough makes the device write one block. It overwrites the reserve, because that needs
-// no allocation and so does not wait for the file system's journal. When space is low it leaves
-// the reserve alone: an open descriptor would keep Spend from freeing it.
+// writeThrough makes the device write one block. It overwrites part of the reserve file, because that needs no
+// allocation and so does not wait for the file system's journal. When space is low it does not touch the reserve,
+// because an open descriptor would keep freeReserve from freeing the space.
 func (p *Probe) writeThrough(low bool) {
 	if !low {
 		if f, err := p.fs.OpenWrite(p.path(ReserveFile)); err == nil {

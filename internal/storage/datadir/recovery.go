@@ -15,18 +15,18 @@ type Recovery struct {
 	// Clean and BrokerEpoch come from the clean shutdown file.
 	Clean       bool
 	BrokerEpoch int64
-	// HasPoints is set if the marks file is valid for this directory.
+	// HasPoints is set if MarksFile, which holds the recovery points, is valid for this directory.
 	HasPoints bool
 	Points    RecoveryPoints
 	// KafkaRecoveryPoints, LogStarts and HighWatermarks are Kafka's checkpoints.
 	KafkaRecoveryPoints, LogStarts, HighWatermarks Offsets
-	// Damaged holds the errors of corrupt checkpoints that startup does not need. The next checkpoints replace
-	// them.
+	// Damaged holds the errors of corrupt checkpoint files that startup does not need. The next checkpoint replaces
+	// those files.
 	Damaged []error
 }
 
-// TakeRecovery reads the marks file and the checkpoints, and removes the clean shutdown file. A corrupt checkpoint
-// is not an error if the marks file supersedes it or if losing it only costs time.
+// TakeRecovery reads the recovery points (MarksFile) and Kafka's checkpoints, and removes the clean shutdown file. A
+// corrupt checkpoint is not an error if MarksFile supersedes it or if losing it only costs time.
 func (d *Dir) TakeRecovery() (Recovery, error) {
 	r, err := d.readRecovery(func(r *Recovery, file string) bool { return r.HasPoints || file != LogStartFile })
 	if errors.Is(err, ErrDamaged) {

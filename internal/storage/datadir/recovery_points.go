@@ -25,14 +25,15 @@ var errDamagedPoints = errors.New("datadir: the recovery point file is damaged")
 // which costs a full recovery.
 const pointsFileHeader = "barnabas-marks 2"
 
-// fingerprint detects whether the marks file still describes the directory that it is in.
+// fingerprint detects whether the recovery points in MarksFile still describe the directory that holds the file.
 type fingerprint struct {
-	// checksums holds two CRC-32C checksums of recovery-point-offset-checkpoint: its content when the marks were
-	// written, and the content about to replace it. If the file matches neither, Kafka has run on the directory
-	// since. The marks are then invalid, because Kafka may have truncated, appended to or compacted the logs.
+	// checksums holds two CRC-32C checksums of recovery-point-offset-checkpoint: one of its content when MarksFile was
+	// written, and one of the content that was about to replace it. If the checkpoint matches neither, Kafka has run on
+	// the directory since. The recovery points are then invalid, because Kafka may have truncated, appended to or
+	// compacted the logs.
 	checksums [2]uint32
-	// birth identifies the directory (vfs.FS.Birth). The marks are invalid in a copy: if it was taken while a
-	// broker ran, they may be older or newer than the logs and cover data that the copy lacks.
+	// birth identifies the directory (vfs.FS.Birth). The recovery points are invalid in a copy of the directory. If the
+	// copy was taken while a broker ran, they may be older or newer than the logs, and cover data that the copy lacks.
 	birth uint64
 }
 
@@ -152,9 +153,9 @@ func (d *Dir) ReadRecoveryPoints() (m RecoveryPoints, known bool, err error) {
 	return m, true, nil
 }
 
-// WriteRecoveryPoints durably replaces the marks file. With recoveryPoints it also writes recovery-point-offset-checkpoint.
-// That matters only if Kafka takes over the directory, so callers request it at a clean shutdown and occasionally
-// in between.
+// WriteRecoveryPoints durably replaces MarksFile. If recoveryPoints is set, it also writes Kafka's
+// recovery-point-offset-checkpoint. That file matters only if Kafka takes over the directory, so callers request it
+// at a clean shutdown and occasionally in between.
 func (d *Dir) WriteRecoveryPoints(m RecoveryPoints, recoveryPoints bool) error {
 	d.recoveryPointsMu.Lock()
 	defer d.recoveryPointsMu.Unlock()

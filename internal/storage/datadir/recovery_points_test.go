@@ -11,7 +11,7 @@ import (
 )
 
 // Recovery points stay valid if the directory is renamed. In a copy they are invalid, because they may cover data
-// that it lacks.
+// that the copy lacks.
 func TestRecoveryPointsAreInvalidInACopy(t *testing.T) {
 	at := filepath.Join(t.TempDir(), "data")
 	known := func(path string, want bool) {

@@ -86,8 +86,8 @@ func copyFile(fs vfs.FS, from, to string) error {
 	return fs.SetModTime(to, info.ModTime) // Compaction and retention use the modification time.
 }
 
-// removeLogDir removes a partition directory. It removes the topic id last, so that the remains after a power
-// failure cannot be mistaken for the log of another topic of that name.
+// removeLogDir removes a partition directory. It removes the topic id last, so that files left by a power failure
+// cannot be mistaken for the log of another topic with the same name.
 func (d *Dir) removeLogDir(name string) error {
 	files, err := d.fs.ReadDir(d.LogPath(name))
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// If the file system cannot rename a log's directory (overlayfs, for directories of the image), no data is lost at
-// any crash point.
+// If the file system cannot rename a log's directory, no data is lost at any crash point. That happens on overlayfs,
+// for directories that are part of the container image.
 func TestRenameFallsBackToCopy(t *testing.T) {
 	p, id := model.Partition{Topic: "x"}, model.TopicID{7}
 	content := bytes.Repeat([]byte("x"), 300_000)

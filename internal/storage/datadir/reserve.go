@@ -55,7 +55,7 @@ func (d *Dir) WithReserve(f func() error) error {
 	return f()
 }
 
-// freeReserve frees the reserve; false if there is none to free.
+// freeReserve deletes the reserve file. It reports false if there is none.
 func (d *Dir) freeReserve() bool {
 	d.reserve.Lock()
 	defer d.reserve.Unlock()
@@ -95,7 +95,7 @@ func (d *Dir) RestoreReserve() bool {
 	if !d.ReserveSpent() {
 		return true
 	}
-	// With less, the next appends would fill the disk again at once.
+	// With less free space, the next appends would fill the disk again at once.
 	if free, _, err := d.Free(); err != nil || free < 2*reserveBytes {
 		return false
 	}

@@ -36,8 +36,8 @@ func (d *Dir) SyncFor(n int) func() error {
 	return d.SyncAll
 }
 
-// SyncAhead prepares for syncing n logs individually. If n is large, it runs one syncfs first, which leaves the
-// individual syncs nothing to do.
+// SyncAhead prepares for syncing n logs individually. If n is large, it runs one syncfs first, so that the
+// individual syncs have nothing left to write.
 func (d *Dir) SyncAhead(n int) error {
 	if sync := d.SyncFor(n); sync != nil {
 		return sync()

@@ -19,8 +19,8 @@ const (
 	// seconds, so it is retried rarely.
 	retryPerFileAfter = 64
 	retrySyncFSAfter  = 512
-	// maxTrialGroup is the largest group that is synced file by file just to measure the cost. Thousands of files take
-	// seconds, during which all producers wait. A larger group is tried only if a syncfs takes longer than
+	// maxTrialGroup is the largest group that is synced file by file just to measure the cost. Syncing thousands of
+	// files takes seconds, during which all producers wait. A larger group is tried only if a syncfs takes longer than
 	// typicalFileSync per file.
 	maxTrialGroup   = 32
 	typicalFileSync = time.Millisecond
@@ -53,7 +53,7 @@ func (c *SyncStrategy) Observe(together bool, n int, d time.Duration) {
 }
 
 // movingAverage updates an exponential moving average with a weight of one quarter. A sample below an eighth of the
-// average suggests a different disk and replaces it at once.
+// average suggests that the disk has changed, so it replaces the average.
 func movingAverage(old, d time.Duration) time.Duration {
 	d = max(d, 1)
 	if old == 0 || d < old/8 {

@@ -82,7 +82,8 @@ func (s *Set) openLogDir(path string, want datadir.Identity) error {
 	return nil
 }
 
-// checkDuplicateID rejects a directory with the same directory.id as another. It is a copy, with the same partitions.
+// checkDuplicateID rejects a directory that has the same directory.id as another. Such a directory is a copy, and
+// holds the same partitions.
 func (s *Set) checkDuplicateID(d *datadir.Dir) error {
 	for _, o := range append([]*datadir.Dir{s.Metadata}, s.Logs...) {
 		if o != d && o.Meta().Directory == d.Meta().Directory {

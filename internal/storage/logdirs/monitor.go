@@ -17,10 +17,10 @@ const tickInterval = time.Second
 
 // Monitor detects log directories that are full or stalled.
 //
-// The latency of real I/O cannot tell a hung disk from a busy one: syncing a large segment takes
-// many seconds on a healthy disk. A directory is therefore stalled only if one tiny operation of
-// its probe does not return within the timeout. Like the watchdog, the monitor counts ticks and not
-// time, so a suspended process does not blame its disk.
+// The latency of real I/O cannot distinguish a hung disk from a busy one, because syncing a large segment takes many
+// seconds on a healthy disk. A directory therefore counts as stalled only if one tiny operation of its probe does
+// not return within the timeout. Like the watchdog, the monitor counts ticks rather than elapsed time, so suspending
+// the process does not make a disk look stalled.
 type Monitor struct {
 	set     *Set
 	dirs    []*monitoredDir
@@ -37,7 +37,7 @@ type monitoredDir struct {
 	rounds chan bool // Starts a round, which writes if the value is true.
 	busy   atomic.Bool
 
-	// blocked is for how many ticks the probe has been in the same operation.
+	// blocked is the number of ticks for which the probe has been in the same operation.
 	blocked atomic.Int64
 	// stalled is set when blocked reaches the timeout. It is cleared only after the probe has been
 	// fast for another timeout, so a disk at the threshold does not flap.
@@ -79,8 +79,8 @@ func (m *Monitor) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		// A hung device still accepts writes into the page cache, so only a sync exposes it. That
-		// costs I/O, and is done only while the broker seems to be waiting for a disk.
+		// A hung device still accepts writes into the page cache, so only a sync reveals the hang. A sync costs I/O, so the
+		// probe does one only while the broker seems to be waiting for a disk.
 		_, inProgress := m.calls.Calls()
 		suspect := inProgress > 0 && wasWaiting
 		wasWaiting = inProgress > 0

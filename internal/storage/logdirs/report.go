@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Report describes the directories for cluster status; r is nil until the replicas are open. It is called for every
-// heartbeat, so it must not wait for a disk or for a partition's lock.
+// Report describes the directories for the cluster status. r is nil until the replicas are open. Report is called
+// for every heartbeat, so it must not wait for a disk or for a partition's lock.
 func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 	for _, d := range m.dirs {
 		dir := health.LogDir{Path: d.Path(), State: health.DirOnline}

@@ -290,7 +290,7 @@ func BenchmarkCheckApply(b *testing.B) {
 func millis(ms int64) time.Time { return time.UnixMilli(ms) }
 
 // A guard from an earlier State, for example from before the log moved to another directory, is invalid even if this
-// State has a pending verification. The coordinator's response for it may be just as stale.
+// State has a pending verification. The coordinator's response that came with the old guard may be stale too.
 func TestGuardFromEarlierStateIsRejected(t *testing.T) {
 	p := record.Producer{ID: 1, Sequence: 0}
 	before, now := New(Options{}), New(Options{})

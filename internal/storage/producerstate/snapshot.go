@@ -24,10 +24,10 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Snapshot appends the state in the format of Kafka's .snapshot files. Kafka writes one entry per producer, so a
-// restart forgets all but the last batch. Barnabas writes one entry per cached batch, oldest first, of which Kafka
-// uses the last. Only that entry names the open transaction, because Kafka would open another transaction for each
-// mention.
+// Snapshot appends the state to dst in the format of Kafka's .snapshot files. Kafka writes one entry per producer,
+// so after a restart it remembers only each producer's last batch. Barnabas writes one entry per cached batch,
+// oldest first; if Kafka loads the file, it uses the last entry. Only that last entry names the open transaction,
+// because Kafka would open a separate transaction for each entry that names one.
 func (s *State) Snapshot(dst []byte) []byte {
 	at := len(dst)
 	dst = binary.BigEndian.AppendUint16(dst, snapshotVersion)

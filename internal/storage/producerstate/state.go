@@ -26,9 +26,9 @@ var (
 // (max.in.flight.requests.per.connection).
 const maxCachedBatches = 5
 
-// DefaultMaxProducers limits the producers of one partition, each of which costs about 250 bytes. Beyond it the
-// least recently active one is evicted, as if its records had been deleted. This keeps a client that uses a new
-// producer id for each record from exhausting the broker's memory.
+// DefaultMaxProducers limits the producers of one partition, each of which costs about 250 bytes. Beyond the limit
+// the least recently active producer is evicted, as if its records had been deleted. This keeps a client that uses a
+// new producer id for each record from exhausting the broker's memory.
 const DefaultMaxProducers = 100_000
 
 // Options configure a State. The zero value is usable.
@@ -64,9 +64,9 @@ type CheckOptions struct {
 
 // Verdict is the result of Check for a batch that was not rejected.
 type Verdict struct {
-	// Duplicate is set if the batch is already in the log and must not be appended. Once the original is committed,
-	// the leader responds with the fields below: its offsets and its largest timestamp, which Kafka returns as the
-	// append time.
+	// Duplicate is set if the batch is already in the log and must not be appended. The fields below then hold the
+	// original batch's offsets and largest timestamp, which Kafka returns as the append time. The leader responds with
+	// them once the original is committed.
 	Duplicate  bool
 	BaseOffset model.Offset
 	LastOffset model.Offset
@@ -124,7 +124,8 @@ func (p *producer) add(w batchMetadata) {
 	p.count++
 }
 
-// setEpoch switches to an epoch. Batches of another epoch are not duplicates, so it drops them.
+// setEpoch switches the producer to an epoch. If the epoch changes it drops the cached batches, because a batch of
+// another epoch is never a duplicate.
 func (p *producer) setEpoch(epoch int16) {
 	if p.epoch != epoch {
 		p.epoch, p.count = epoch, 0
@@ -215,8 +216,8 @@ func errUnverified() error {
 // inTxn reports whether a transaction of this epoch is open.
 func (p *producer) inTxn(epoch int16) bool { return p.txnFirst != model.NoOffset && p.epoch == epoch }
 
-// checkSequence also considers the producer's batches that await verification. At the start of a transaction they
-// wait for the coordinator, and must not overtake each other.
+// checkSequence validates a batch's sequence number. It also considers the producer's batches that await
+// verification: at the start of a transaction, batches wait for the coordinator and must not overtake each other.
 func (s *State) checkSequence(p *producer, b record.Batch) error {
 	if v := s.verifying[b.ProducerID()]; v != nil {
 		first := b.BaseSequence()

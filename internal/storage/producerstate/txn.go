@@ -104,8 +104,8 @@ func (s *State) LastStable(hw model.Offset) model.Offset {
 type OpenTxn struct {
 	ProducerID model.ProducerID
 	First      model.Offset
-	// Since is the timestamp of its first batch in Unix milliseconds. If the state was loaded from a snapshot, it
-	// is that of its last batch before the snapshot.
+	// Since is the timestamp of the transaction's first batch in Unix milliseconds. If the state was loaded from a
+	// snapshot, it is the timestamp of the transaction's last batch before the snapshot.
 	Since int64
 }
 

@@ -7,17 +7,17 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Guard is a verification guard (KIP-890). The leader takes it before asking the coordinator whether the partition
-// is part of the transaction, and presents it with the transaction's first batch. An intervening marker invalidates
-// it, because a late batch would otherwise open a hanging transaction.
+// Guard is a verification guard (KIP-890). The leader takes a guard before asking the coordinator whether the
+// partition is part of the transaction, and presents it with the transaction's first batch. A marker written in
+// between invalidates the guard, because a late batch would otherwise open a hanging transaction.
 type Guard uint64
 
 // NoGuard is what [State.Verify] returns if no verification is needed.
 const NoGuard Guard = 0
 
-// maxVerifying limits the pending verifications of one partition. Each takes about 100 bytes until its batch
-// arrives or its producer expires. Beyond the limit the oldest is dropped, its batch is rejected, and the client
-// aborts.
+// maxVerifying limits the pending verifications of one partition. Each takes about 100 bytes until its batch arrives
+// or its producer expires. Beyond the limit the oldest verification is dropped, its batch is rejected, and the
+// client aborts the transaction.
 const maxVerifying = 10_000
 
 // verification is the pending verification of one producer's transaction.
@@ -93,8 +93,9 @@ func (s *State) dropOldestVerification() {
 	}
 }
 
-// Confirm records that the coordinator has verified that this partition is part of the transaction. Client batches
-// present their guard, but batches that a coordinator appends on a client's behalf have none and rely on this.
+// Confirm records that the coordinator has verified that this partition is part of the transaction. It is needed for
+// batches that a coordinator appends on a client's behalf, because unlike client batches they have no guard to
+// present.
 func (s *State) Confirm(id model.ProducerID, epoch int16, g Guard) {
 	if v := s.verifying[id]; v != nil && v.guard == g && g != NoGuard {
 		v.confirmed = max(v.confirmed, epoch)
