@@ -41,15 +41,15 @@ type Machine interface {
 
 // Origin says where a record comes from.
 type Origin struct {
-	// Timestamp is the record's, in milliseconds since 1970.
+	// Timestamp is the record's timestamp in Unix milliseconds.
 	Timestamp int64
-	// Producer is that of a transactional batch or marker; nil otherwise.
+	// Producer is set for a transactional batch or marker, and nil otherwise.
 	Producer *record.Producer
-	// CoordinatorEpoch is a marker's.
+	// CoordinatorEpoch is set only for a marker.
 	CoordinatorEpoch int32
 }
 
-// Sized is an input that takes memory while it waits for its shard.
+// Sized is an input that reports how much memory it holds while it is queued for its shard.
 type Sized interface{ HeldBytes() int }
 
 // Effects is the result of handling an input.
@@ -67,7 +67,7 @@ type Effects struct {
 // Batch is a group of records that are written atomically, or a transaction marker.
 type Batch struct {
 	Records []Record
-	// Producer makes the records part of its transaction.
+	// If Producer is set, the records are part of that producer's transaction.
 	Producer *record.Producer
 	// Marker ends Producer's transaction in this partition; there are no
 	// records then.
@@ -78,8 +78,8 @@ type Batch struct {
 type Marker struct {
 	Committed        bool
 	CoordinatorEpoch int32
-	// TransactionVersion is that of the coordinator that decided: an [Admitter]
-	// may be stricter about later ones.
+	// TransactionVersion is the version used by the transaction coordinator that ended the transaction. An [Admitter]
+	// may validate markers of later versions more strictly.
 	TransactionVersion int16
 }
 
@@ -92,27 +92,26 @@ type Reply struct {
 	Response any
 }
 
-// Log is what a shard needs of its partition.
+// Log is the interface through which a shard reads and writes its partition.
 type Log interface {
 	// Append writes a batch and returns the offset after it. It fails with [ErrNotCoordinator] unless this node is
 	// still the leader in epoch.
 	Append(epoch model.Epoch, b record.Batch) (end model.Offset, err error)
-	// Acknowledged reports whether all below end is committed. It fails with
-	// ErrNotCoordinator when the epoch is over.
+	// Acknowledged reports whether all records below end are committed. It fails with ErrNotCoordinator if the leader
+	// epoch has ended.
 	Acknowledged(end model.Offset, epoch model.Epoch) (bool, error)
 	// AwaitCommitted calls Wake once, when end is committed or the epoch ends. If that has already happened, it
 	// returns false and does not call Wake.
 	AwaitCommitted(end model.Offset, epoch model.Epoch, w Waker) bool
-	// Replay calls each with all batches from the log's start on, and returns
-	// the log's end.
+	// Replay calls each for every batch from the log start offset on, and returns the log end offset.
 	Replay(each func(record.Batch) error) (end model.Offset, err error)
 }
 
 // Admitter is a [Log] that validates producer state, as Kafka's partitions do.
 type Admitter interface {
-	// Admit returns the error with which Append would reject a batch or marker because of its producer. In that
-	// case none of the [Effects] apply and their replies get the error. It affects only those requests, so the
-	// shard is not reloaded.
+	// Admit returns the producer state error, if any, with which Append would reject a batch or marker. On an error, the
+	// shard discards the [Effects] and fails their replies with it. Other requests are unaffected, so the shard is not
+	// reloaded.
 	Admit(b Batch) error
 }
 

@@ -19,7 +19,8 @@ type Memory struct {
 // minQueueBytes is the minimum budget for queued inputs, enough for a few large requests.
 const minQueueBytes = 16 << 20
 
-// enqueue reports whether an input may be queued. A sole input, or one of size zero, always may.
+// enqueue reports whether an input fits the budget for queued inputs. An input is always accepted if its size is
+// zero or nothing else is queued.
 func (m *Memory) enqueue(bytes int) bool {
 	n := int64(bytes)
 	if all := m.queued.Add(n); n > 0 && all > n && m.limit > 0 && all > max(m.limit/4, minQueueBytes) {
@@ -46,8 +47,8 @@ func (m *Memory) Rejections() uint64 { return m.rejections.Load() }
 // Share returns a share for one shard.
 func (m *Memory) Share() *Share { return &Share{budget: m} }
 
-// Share is what one shard holds. Its goroutine alone uses it. A nil Share counts
-// nothing, and has no limit.
+// Share tracks one shard's use of the memory budget. Only the shard's goroutine may use it. A nil Share counts
+// nothing and has no limit.
 type Share struct {
 	budget *Memory
 	held   int64
@@ -61,8 +62,8 @@ func (s *Share) Add(bytes int) {
 	}
 }
 
-// Fits reports whether bytes more fit the budget, for an existing (known) or a new entry. Shards check
-// concurrently, so the total may exceed the limit by one request per shard.
+// Fits reports whether the budget has room for another bytes bytes. known is true if an existing entry grows, and
+// false for a new entry. Shards check concurrently, so the total may exceed the limit by one request per shard.
 func (s *Share) Fits(bytes int, known bool) bool {
 	if s == nil || bytes <= 0 || s.budget.limit <= 0 {
 		return true

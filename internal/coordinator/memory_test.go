@@ -67,7 +67,7 @@ func TestQueuedBytesAreBounded(t *testing.T) {
 			t.Fatalf("%+v: %v, want %v", in, err, want)
 		}
 	}
-	f(one, largeInput{300 << 20}, nil) // A sole input is always accepted.
+	f(one, largeInput{300 << 20}, nil) // An input is always accepted if nothing else is queued.
 	f(two, largeInput{1}, ErrUnavailable)
 	f(two, readInput{"k"}, nil)
 	if err := one.processQueue(); err != nil {

@@ -18,7 +18,7 @@ const (
 // Pattern is a compiled regular expression from a client.
 type Pattern struct {
 	*regexp.Regexp
-	Cost int // About how many steps it takes for each byte.
+	Cost int // The approximate number of matching steps per input byte.
 }
 
 // CompilePattern compiles an expression that must match a whole name. It estimates the size first, because a few

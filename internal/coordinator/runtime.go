@@ -14,21 +14,20 @@ import (
 
 // Options are what the shards of one coordinator share.
 type Options struct {
-	// Name is for the log: group or transaction.
+	// Name identifies the coordinator in log messages: "group" or "transaction".
 	Name string
 	// New creates an empty machine for a partition. The machine charges its memory to share.
 	New func(partition int32, share *Share) Machine
 	// Memory is the budget shared by all shards, including those of other runtimes. Nil means no limit.
 	Memory *Memory
-	// Send takes what a machine sends. It is called by the shard's goroutine and
-	// must not block.
+	// Send receives each of a machine's [Effects.Sends]. It is called on the shard's goroutine and must not block.
 	Send func(partition int32, epoch model.Epoch, send any)
 	Now  func() time.Time
 	Log  *slog.Logger
 	// CommitTimeout is how long a reply waits for the log to be committed before it fails with ErrUnavailable. 0 means
 	// no timeout.
 	CommitTimeout time.Duration
-	// MaxBatch is the most bytes that a batch of the log may have.
+	// MaxBatch is the maximum size of a record batch in bytes.
 	MaxBatch int
 	// Codec compresses the batches.
 	Codec record.Codec
@@ -51,7 +50,7 @@ type Runtime struct {
 type Stats struct {
 	// Counts of handled inputs, appended batches and records, shard loads, and rejected or failed inputs.
 	Inputs, Batches, Records, Loads, Failed atomic.Uint64
-	// LoadNanos is the time that all loads took.
+	// LoadNanos is the total time spent loading shards.
 	LoadNanos atomic.Int64
 }
 
@@ -69,8 +68,8 @@ func NewRuntime(o Options) *Runtime {
 // Stats returns the counters.
 func (r *Runtime) Stats() *Stats { return &r.stats }
 
-// Lead makes this node the coordinator of a partition in a leader epoch: a
-// shard is loaded from its log. A shard of an older epoch ends.
+// Lead makes this node the coordinator of a partition in a leader epoch. It stops any shard of an older epoch, and
+// loads a new shard from log.
 func (r *Runtime) Lead(partition int32, epoch model.Epoch, log Log) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,7 +85,7 @@ func (r *Runtime) Lead(partition int32, epoch model.Epoch, log Log) {
 	r.running.Go(s.run)
 }
 
-// Resign ends a partition's shard, if there is one: another node leads.
+// Resign stops a partition's shard, if there is one. It is called when this node no longer leads the partition.
 func (r *Runtime) Resign(partition int32) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

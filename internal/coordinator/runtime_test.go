@@ -292,7 +292,7 @@ func TestReplyFailsAfterCommitTimeout(t *testing.T) {
 		b.wantNone(t)
 		s.log.commit()
 		synctest.Wait()
-		a.want(t, nil, ErrUnavailable) // It gets no second reply.
+		a.want(t, nil, ErrUnavailable) // The request gets no second reply.
 		b.want(t, 5, nil)
 		if len(s.sends) != 1 {
 			t.Fatalf("sends are %v", s.sends)
@@ -351,7 +351,7 @@ func TestFailedAppendReloadsShard(t *testing.T) {
 		waiting := s.submitAndWait(t, waitInput{time.Hour})
 		s.log.set(func() { s.log.mu.appendErr = errors.New("disk full") })
 		s.submitAndWait(t, addInput{"a", 1, nil}).want(t, nil, ErrUnavailable)
-		waiting.want(t, nil, ErrUnavailable) // The machine that held it was discarded.
+		waiting.want(t, nil, ErrUnavailable) // The machine that held the waiting request was discarded.
 		s.submitAndWait(t, readInput{"a"}).want(t, nil, ErrLoading)
 		s.log.set(func() { s.log.mu.appendErr = nil })
 		time.Sleep(reloadPause)

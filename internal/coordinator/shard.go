@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// maxQueue limits the inputs queued for a shard. A shard handles a few hundred thousand a second; one that is this
-// far behind would respond after its clients have timed out.
+// maxQueue limits the inputs queued for a shard. A shard handles a few hundred thousand inputs a second. If its
+// queue is this long, it would respond only after its clients have timed out.
 const maxQueue = 16 << 10
 
 // reloadPause is the delay before a shard reloads after a failure, so that a full disk does not cause a replay for
@@ -262,7 +262,7 @@ func (s *shard) serve() error {
 	}
 }
 
-// deadline is when there is something to do, or zero.
+// deadline returns when the shard next has timed work to do, or zero if it has none.
 func (s *shard) deadline() time.Time {
 	at := s.machine.Deadline()
 	if timeout := s.runtime.opts.CommitTimeout; timeout > 0 && s.timedOut < len(s.parked) {
@@ -316,7 +316,8 @@ func (s *shard) handle(in input) error {
 	return s.applyEffects(s.machine.Handle(s.runtime.opts.Now(), to, in.in))
 }
 
-// applyEffects applies effects, collects their records, and parks the rest.
+// applyEffects applies the records in e and collects them for the next append. It parks the replies and sends until
+// those records are committed.
 func (s *shard) applyEffects(e Effects) error {
 	if err := s.admit(e.Batches); err != nil {
 		for _, r := range e.Replies {
@@ -335,7 +336,7 @@ func (s *shard) applyEffects(e Effects) error {
 	if len(e.Replies)+len(e.Sends) == 0 {
 		return nil
 	}
-	// The end that these wait for is known when the batch is appended.
+	// The offset that these replies and sends wait for is not known until the batch is appended.
 	if n := len(s.parked); n > 0 && s.parked[n-1].end == unknownEnd {
 		p := &s.parked[n-1]
 		p.replies, p.sends = append(p.replies, e.Replies...), append(p.sends, e.Sends...)
@@ -374,8 +375,7 @@ func (s *shard) applyBatch(b Batch) error {
 	for _, r := range b.Records {
 		size += len(r.Key) + len(r.Value) + maxRecordOverhead
 	}
-	// A transaction's records are a batch of their own: its producer is in the
-	// header.
+	// A transaction's records need a batch of their own, because the producer ID is in the batch header.
 	if b.Producer != nil || s.batch.Size()+size > s.runtime.opts.MaxBatch {
 		if err := s.flush(); err != nil {
 			return err
@@ -395,8 +395,8 @@ func (s *shard) applyBatch(b Batch) error {
 	return s.append(record.BuilderOptions{Codec: s.runtime.opts.Codec, Producer: b.Producer, Transactional: true})
 }
 
-// maxRecordOverhead is the most that a record takes beyond key and value:
-// lengths, attributes, deltas, number of headers.
+// maxRecordOverhead is the maximum size of a record excluding its key and value: the lengths, attributes, deltas and
+// header count.
 const maxRecordOverhead = 32
 
 func (s *shard) applyMarker(b Batch, o Origin) error {
@@ -436,7 +436,7 @@ func (s *shard) append(o record.BuilderOptions) error {
 	s.runtime.stats.Records.Add(uint64(s.batch.Count()))
 	s.batch.Reset(record.BuilderOptions{})
 	err = s.write(batch)
-	if len(out) > maxReusedBuffer { // There may be a hundred shards.
+	if len(out) > maxReusedBuffer { // Do not keep a large buffer: a node may run a hundred shards.
 		s.built, s.batch = nil, record.NewBuilder(record.BuilderOptions{})
 	}
 	return err

@@ -226,7 +226,7 @@ func (c *classicActor) failed(w *simulation, code wire.ErrorCode) {
 	case wire.UnknownMemberID:
 		c.id = ""
 	case wire.FencedInstanceID:
-		c.reset() // Another incarnation of this instance has fenced it.
+		c.reset() // Another incarnation with the same instance ID has fenced this member.
 	case wire.RebalanceInProgress, wire.IllegalGeneration:
 	default:
 		w.checkRejection(code, fmt.Errorf("%s: %v", c.clientName, code))
@@ -252,7 +252,7 @@ func (c *classicActor) sendHeartbeat(w *simulation) {
 // stale reports whether the topics have changed since the leader's assignment.
 func (c *classicActor) stale(w *simulation) bool { return c.assignedTopics != c.topicSummary(w) }
 
-// topicSummary summarizes the subscribed topics.
+// topicSummary returns a summary of the subscribed topics, which stale uses to detect changes.
 func (c *classicActor) topicSummary(w *simulation) (sum string) {
 	for _, topic := range []string{"t", "u"} {
 		wanted := slices.ContainsFunc(c.members, func(m wire.JoinGroupResponseMember) bool {
@@ -412,7 +412,7 @@ func (c *consumerActor) sendHeartbeat(w *simulation) {
 	r.GroupID, r.MemberID, r.MemberEpoch, r.InstanceID = c.group, c.id, c.epoch, c.instance
 	hasOutput := c.reportedOwned && !c.full && c.epoch != 0
 	if c.epoch == 0 || c.full {
-		// An assignment that it has not adopted may be outdated; the response brings the current one.
+		// An assignment that the member has not adopted yet may be outdated. The response brings the current one.
 		c.target = nil
 		r.RebalanceTimeoutMs, r.SubscribedTopicNames, r.SubscribedTopicRegex = 5000, slices.Clone(c.topics), c.regex
 		if r.SubscribedTopicNames == nil && c.regex == nil {

@@ -40,8 +40,8 @@ func (l *benchLog) Replay(each func(record.Batch) error) (model.Offset, error) {
 	return l.end, nil
 }
 
-// offsetsLog has committed offsets of 100 groups: each partition's is there ten
-// times, as in a log that is due for compaction.
+// offsetsLog returns a log with the committed offsets of 100 groups. Each partition's offset appears ten times, as
+// in a log that is due for compaction.
 func offsetsLog(b *testing.B, records int) *benchLog {
 	var l benchLog
 	var s recordWriter
@@ -136,7 +136,7 @@ func BenchmarkCommit(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "commits/s")
 }
 
-// run is Handle and Apply, without a log.
+// run calls Handle and applies the resulting records, without a log.
 func run(b *testing.B, m *Machine, now time.Time, in any) coordinator.Effects {
 	e := m.Handle(now, 1, in)
 	for _, x := range e.Batches {

@@ -7,8 +7,7 @@ import (
 // deadState is the state reported for a group that is unknown or not classic.
 const deadState = "Dead"
 
-// notFoundVersion is the version of DescribeGroups from which a group that is
-// not known is an error.
+// notFoundVersion is the first DescribeGroups version that returns an error for an unknown group.
 const notFoundVersion = 6
 
 // describe handles DescribeGroups.

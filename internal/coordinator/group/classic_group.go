@@ -21,7 +21,7 @@ const (
 	preparing
 	// completing groups wait for the leader's assignment.
 	completing
-	// classicStable groups have an assignment. The name stable belongs to a member state.
+	// classicStable groups have an assignment. The prefix avoids a clash with the memberState constant stable.
 	classicStable
 )
 
@@ -38,11 +38,11 @@ type classicGroup struct {
 	group          *group
 	state          classicState
 	previousState  classicState
-	stateEnteredAt int64 // When it entered its state, in milliseconds since 1970.
+	stateEnteredAt int64 // When the group entered its current state, in Unix milliseconds.
 	protocolType   string
 	protocol       *string
 	generation     int32
-	leader         string // "" if there is none.
+	leader         string // The leader's member ID, or "".
 	members        map[string]*classicMember
 	static         map[string]string // Maps an instance ID to its member ID.
 	pending        map[string]*timer // Members that were given an ID and have not joined yet.
@@ -50,12 +50,12 @@ type classicGroup struct {
 	supported      map[string]int    // How many members support a protocol.
 	joining        int               // How many members await a JoinGroup response.
 	bytes          int               // The members' size in the group's record.
-	protocolBytes  int               // The memory of all their protocols.
+	protocolBytes  int               // The memory used by all members' protocols.
 	shard          *shard            // Nil while the group is tentative, and after it has ended.
 	chargedBytes   int               // Total memory in bytes: see memory.go.
 
-	// topics are those that the members subscribe to, if that is known: the
-	// protocol is that of consumers, and could be read.
+	// topics are the topics that the members subscribe to. topicsKnown is true only if the protocol type is "consumer"
+	// and the subscriptions could be decoded.
 	topics      map[string]bool
 	topicsKnown bool
 
@@ -140,7 +140,7 @@ func (m *classicManager) resume(g *group) {
 		m.restartSession(c.members[id])
 	}
 	if len(c.members) > m.settings.MaxSize {
-		m.prepareRebalance(c) // Let members commit before the excess ones are removed.
+		m.prepareRebalance(c) // Rebalance, so that members can commit offsets before those over the size limit are removed.
 	}
 }
 
@@ -183,11 +183,10 @@ func (c *classicGroup) countProtocols(member *classicMember, by int) {
 	c.charge(by * member.bytes())
 }
 
-// protocolBytes is about what a member's protocols take in memory.
+// protocolBytes estimates the memory used by the member's protocols.
 func (member *classicMember) protocolBytes() int { return protocolBytes(member.protocols) }
 
-// recordSize is about what a member takes in the group's record, in the protocol that
-// takes most.
+// recordSize estimates the member's size in the group's record, assuming that its largest protocol is chosen.
 func (member *classicMember) recordSize() int {
 	most := 0
 	for _, p := range member.protocols {
@@ -223,7 +222,7 @@ func (m *classicManager) remove(c *classicGroup, id string) {
 	delete(c.unsynced, id)
 }
 
-// addPending records that a member was given an ID. unpend records that it has joined or never will.
+// addPending records that a member was given an ID but has not joined with it yet.
 func (m *classicManager) addPending(c *classicGroup, id string, session int32) {
 	t := &timer{kind: pendingTimeout, group: c.group.id, member: id}
 	c.pending[id] = t
@@ -249,7 +248,7 @@ func (m *classicManager) clearPending(c *classicGroup) {
 // allJoined reports whether every member has joined and none is pending.
 func (c *classicGroup) allJoined() bool { return c.joining == len(c.members) && len(c.pending) == 0 }
 
-// rebalanceTimeout is the longest of the members', in milliseconds.
+// rebalanceTimeout returns the longest rebalance timeout of any member, in milliseconds.
 func (c *classicGroup) rebalanceTimeout() (longest int32) {
 	for _, member := range c.members {
 		longest = max(longest, member.rebalanceTimeout)
@@ -355,8 +354,8 @@ func (c *classicGroup) updateSubscribedTopics() {
 	c.topicsKnown = c.setTopics(topics)
 }
 
-// setTopics stores the subscribed topics if memory allows, since members can name many in few bytes. While the
-// subscriptions are unknown, no offsets expire.
+// setTopics stores the subscribed topics if they fit the memory budget. The check is needed because a small request
+// can name many topics. While the subscriptions are unknown, no offsets expire.
 func (c *classicGroup) setTopics(topics map[string]bool) bool {
 	more := topicBytes * (len(topics) - len(c.topics))
 	if c.shard != nil && !c.shard.hasMemory(c.group, more) {
@@ -367,8 +366,8 @@ func (c *classicGroup) setTopics(topics map[string]bool) bool {
 	return true
 }
 
-// addSubscribedTopics adds the topics of a subscription. Later versions begin as the
-// first does.
+// addSubscribedTopics adds the topics of an encoded subscription to topics. It works for any version, because all
+// versions start with the fields of version 0.
 func addSubscribedTopics(metadata []byte, topics map[string]bool) bool {
 	if len(metadata) < 2 {
 		return false
@@ -394,7 +393,7 @@ func readSubscription(metadata []byte) (*wire.ConsumerProtocolSubscription, bool
 	return s, true
 }
 
-// readAssignment reads an assignment likewise.
+// readAssignment decodes an assignment. It treats versions as readSubscription does.
 func readAssignment(assignment []byte) (*wire.ConsumerProtocolAssignment, bool) {
 	a := new(wire.ConsumerProtocolAssignment)
 	version, body, ok := consumerVersion(assignment)
@@ -415,8 +414,8 @@ func consumerVersion(b []byte) (version int16, body []byte, ok bool) {
 	return min(version, lastConsumerVersion), b[2:], version >= 0
 }
 
-// isSubscribed reports whether members subscribe to a topic. If the subscriptions are unknown, it assumes that
-// consumers do.
+// isSubscribed reports whether any member subscribes to a topic. If the subscriptions are unknown, a group with the
+// "consumer" protocol type is assumed to subscribe to every topic.
 func (c *classicGroup) isSubscribed(topic string) bool {
 	if c.topicsKnown {
 		return c.topics[topic]

@@ -8,9 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Versions of JoinGroup from which a member is given its id before it joins
-// (KIP-394), may be without protocol (KIP-559) and may be told to skip the
-// assignment (KIP-814).
+// The first JoinGroup versions in which a member gets its ID before it joins (KIP-394), the protocol may be null
+// (KIP-559), and the leader may be told to skip the assignment (KIP-814).
 const (
 	knownIDVersion        = 4
 	nullProtocolVersion   = 7
@@ -21,8 +20,9 @@ const (
 // die meanwhile. The value is Kafka's.
 const newMemberTimeout = 5 * 60_000
 
-// maxProtocols limits the total protocol metadata of a group to this many records' worth. Clients have one or two
-// protocols. The record stores only the chosen one, but memory holds all.
+// maxProtocols limits the total size of a group's protocol metadata to this multiple of the maximum record size.
+// Clients usually offer one or two protocols. The record stores only the chosen protocol, but all of them stay in
+// memory.
 const maxProtocols = 8
 
 // maxMembers and maxPending limit a group regardless of group.max.size. A few hundred members are usual, and a
@@ -121,7 +121,7 @@ func (m *classicManager) cleanUpAfterJoin(g *group, c *classicGroup) {
 	}
 }
 
-// accepts reports whether the group takes one member more.
+// accepts reports whether the group's size limit allows the member to join.
 func (m *classicManager) accepts(c *classicGroup, id string) bool {
 	member := c.members[id]
 	switch c.state {
@@ -133,8 +133,7 @@ func (m *classicManager) accepts(c *classicGroup, id string) bool {
 	return member != nil || len(c.members) < m.settings.MaxSize
 }
 
-// hasSpace reports whether a member fits the memory and record size limits, either as an addition or in place of
-// instead.
+// hasSpace reports whether member fits the memory and record size limits. If instead is not nil, member replaces it.
 func (m *classicManager) hasSpace(c *classicGroup, member, instead *classicMember) bool {
 	bytes, held, more, members := c.bytes+member.recordSize(), c.protocolBytes+member.protocolBytes(), member.bytes(), len(c.members)
 	if instead != nil {
@@ -180,7 +179,7 @@ func (m *classicManager) joinNew(c *classicGroup, p pendingJoin, q *Request, bod
 func (m *classicManager) joinAgain(c *classicGroup, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	if c.pending[body.MemberID] != nil {
 		if body.GroupInstanceID != nil {
-			m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.UnknownMemberID)) // Such an id was never given to a static member.
+			m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.UnknownMemberID)) // Static members are never given a pending member ID.
 			return
 		}
 		m.addMember(c, p, q, body, body.MemberID)
@@ -236,7 +235,8 @@ func (m *classicManager) addMember(c *classicGroup, p pendingJoin, q *Request, b
 	m.rebalanceOrComplete(c)
 }
 
-// cloneProtocols copies a member's protocols. The originals alias the request's frame and would keep all of it alive.
+// cloneProtocols copies a member's protocols. The originals point into the request buffer and would keep all of it
+// from being garbage collected.
 func cloneProtocols(protocols []wire.JoinGroupRequestProtocol) []wire.JoinGroupRequestProtocol {
 	out := make([]wire.JoinGroupRequestProtocol, len(protocols))
 	for i, p := range protocols {

@@ -11,7 +11,7 @@ import (
 type classicManager struct {
 	*shard
 	unrecorded      []*group // Groups without any record, oldest first.
-	firstUnrecorded uint64   // The number of the first of these.
+	firstUnrecorded uint64   // The sequence number of unrecorded[0].
 }
 
 func newClassicManager(s *shard) *classicManager {
@@ -44,7 +44,7 @@ func (m *classicManager) applyClassic(value []byte) error {
 	m.charge(recordBytes(v) - recordBytes(g.record))
 	g.record = v
 	if g.classic != nil && g.classic.isIdle() {
-		g.clearClassic() // The record holds all of its state.
+		g.clearClassic() // The record contains the group's entire state.
 	}
 	m.dropIfDeleted(g)
 	return nil
@@ -59,7 +59,7 @@ func (m *classicManager) listing(g *group) wire.ListGroupsResponseListedGroup {
 
 func (m *classicManager) writeTombstones(g *group) {
 	if g.record == nil {
-		m.dropIfUnused(g) // No tombstone will be applied that would drop it.
+		m.dropIfUnused(g) // No tombstone will follow to drop the group, so drop it here.
 		return
 	}
 	m.writer.deleteClassic(g.id)
@@ -158,8 +158,8 @@ func (m *classicManager) retentionStart(g *group) (since int64, ok bool) {
 	return g.record.CurrentStateTimestamp, true // Retention counts from when the group became empty.
 }
 
-// maxUnrecorded limits the groups that clients can create without a record. A client that is given a member ID
-// rejoins within milliseconds; if the ID was evicted by then, it gets a new one.
+// maxUnrecorded limits the number of groups that have no record in the log yet. A client that is given a member ID
+// rejoins within milliseconds. If its group was evicted by then, the client gets a new ID.
 const maxUnrecorded = 10_000
 
 // noteUnrecorded tracks a group that has no records, only pending members or members joining for the first time.

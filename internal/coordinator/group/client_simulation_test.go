@@ -65,7 +65,7 @@ func runClientSimulation(seed uint64) error {
 type memberActor struct {
 	clientName   string
 	o            clients.Options
-	m            *clients.Member // Nil while it is dead.
+	m            *clients.Member // Nil while the member is stopped.
 	incarnations int
 	topics       []string
 	read         []clients.Partition // The partitions that the application consumes.
@@ -98,14 +98,14 @@ func (c *memberActor) settled(*simulation) error {
 	return nil
 }
 
-// member reports whether the coordinator considers it a current member.
+// member reports whether the coordinator considers this actor a current group member.
 func (c *memberActor) member(w *simulation) bool {
 	g := w.groups["members"]
 	if c.m == nil || g == nil {
 		return false
 	}
 	id, epoch, ok := c.m.Identity()
-	change := c.m.Change() // As package consume does after each step.
+	change := c.m.Change() // Check for an assignment change, as package consume does after each step.
 	switch {
 	case !ok, len(change.Lost) > 0: // The program is told as soon as it polls.
 		return false

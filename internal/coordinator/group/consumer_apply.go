@@ -92,7 +92,7 @@ func (m *consumerManager) applyMemberMetadata(value []byte) error {
 	return nil
 }
 
-// copyOf returns a member like the one with that id.
+// copyOf returns a copy of the member with the given ID, or a new member if there is none.
 func (c *consumerGroup) copyOf(id string) *member {
 	old := c.members[id]
 	if old == nil {
@@ -102,7 +102,7 @@ func (c *consumerGroup) copyOf(id string) *member {
 	return &member
 }
 
-// sortedUnique sorts names and leaves each once.
+// sortedUnique sorts names and removes duplicates.
 func sortedUnique(names []string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
@@ -157,7 +157,8 @@ func sortedUniquePartitions(list []int32) []int32 {
 	return slices.Compact(list)
 }
 
-// normalizeAssignment puts topics in order, each once, and leaves out empty ones.
+// normalizeAssignment sorts an assignment by topic ID, so that each topic appears once, and removes topics without
+// partitions.
 func normalizeAssignment(a assign.Assignment) assign.Assignment {
 	slices.SortStableFunc(a, func(x, y assign.Topic) int { return assign.Compare(x.ID, y.ID) })
 	a = slices.CompactFunc(a, func(x, y assign.Topic) bool { return x.ID == y.ID })

@@ -52,8 +52,8 @@ func (m *consumerManager) tryJoinConsumer(g *group, p pendingJoin, q *Request, b
 	return m.applyClassicJoin(g, s, p, q, body, subscription)
 }
 
-// joiningMember finds the member that sent a JoinGroup. A new member may use an ID that it was given earlier, which was
-// not recorded.
+// joiningMember finds the member that sent a JoinGroup. A new member may join with an ID that the coordinator gave
+// it earlier but did not record.
 func (m *consumerManager) joiningMember(s *memberUpdate, body *wire.JoinGroupRequest, unknown bool) (*member, *rejection) {
 	known := s.c.members[body.MemberID]
 	if body.GroupInstanceID == nil {
@@ -199,7 +199,7 @@ func (m *consumerManager) syncConsumer(g *group, body *wire.SyncGroupRequest) *w
 	return r
 }
 
-// protocol is the one that the member speaks: its first.
+// protocol returns the protocol that the member uses, which is the first that it listed.
 func (c *classicMetadata) protocol() string {
 	if len(c.protocols) == 0 {
 		return ""

@@ -7,8 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// consumerGroup is the durable state of a consumer group (KIP-848). Only Apply mutates it, except for code that builds a
-// tentative group of its own.
+// consumerGroup is the durable state of a consumer group (KIP-848). Only Apply modifies it. The exception is a
+// tentative group, which a handler builds for itself before the records are applied.
 type consumerGroup struct {
 	epoch           int32
 	hash            int64 // The hash of the subscribed topics.
@@ -25,9 +25,9 @@ type consumerGroup struct {
 	// Indexes derived from members and regexes.
 	static           map[string]string // Maps an instance ID to its member ID.
 	subscribers      map[string]subscribers
-	regexSubscribers map[string]int // How many members want an expression.
-	assignors        map[string]int // How many members want an assignor.
-	protocols        map[string]int // How many classic members speak a protocol.
+	regexSubscribers map[string]int // The number of members that subscribe with each regular expression.
+	assignors        map[string]int // The number of members that request each assignor.
+	protocols        map[string]int // The number of classic members that support each protocol.
 	classicMembers   int            // How many classic members there are.
 	owners           map[model.TopicID]map[int32]int32
 }
@@ -35,14 +35,14 @@ type consumerGroup struct {
 // subscribers counts the members that subscribe to a topic by name, and the regular expressions that match it.
 type subscribers struct{ names, regexes int }
 
-// resolvedRegex are the topics that a regular expression matches.
+// resolvedRegex holds the topics that a regular expression matches.
 type resolvedRegex struct {
 	topics     []string // The matching topics, sorted.
-	version    int64    // The last offset of the cluster's metadata that was looked at.
+	version    int64    // The last offset of the metadata image that the regex was resolved against.
 	resolvedAt int64    // When the regex was resolved, in Unix milliseconds.
 }
 
-// firstEpoch is the epoch of a group of which nothing was recorded.
+// firstEpoch is the epoch of a new group that has no records yet.
 const firstEpoch = 1
 
 func newConsumerGroup() *consumerGroup {
@@ -141,7 +141,7 @@ func (c *consumerGroup) isOwned(id model.TopicID, partition int32) bool {
 	return c.owners[id][partition] > 0
 }
 
-// setRegex says what a regular expression matches; nil forgets it.
+// setRegex stores the topics that a regular expression matches. A nil r removes the expression.
 func (c *consumerGroup) setRegex(regex string, r *resolvedRegex) {
 	if old := c.regexes[regex]; old != nil {
 		for _, topic := range old.topics {
@@ -160,7 +160,7 @@ func (c *consumerGroup) setRegex(regex string, r *resolvedRegex) {
 	}
 }
 
-// staticMember is the member of an instance, or nil.
+// staticMember returns the member with the given instance ID, or nil.
 func (c *consumerGroup) staticMember(instance *string) *member {
 	if instance == nil {
 		return nil
@@ -249,10 +249,10 @@ func (c *consumerGroup) supports(names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return c.protocols[name] == c.classicMembers })
 }
 
-// ids are the members' ids in order.
+// ids returns the sorted member IDs.
 func (c *consumerGroup) ids() []string { return sortedKeys(c.members) }
 
-// same reports whether the same topics were found before.
+// same reports whether r matches the same topics as old.
 func (r *resolvedRegex) same(old *resolvedRegex) bool {
 	if old == nil {
 		return len(r.topics) == 0

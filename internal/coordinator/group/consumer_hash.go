@@ -12,7 +12,7 @@ import (
 // With a consumer group's epoch, Kafka stores a hash of the subscribed topics: IDs, partitions and racks. Barnabas
 // computes the same hash, so that a group does not rebalance when Barnabas takes over from Kafka.
 
-// topicHash is a topic's part of it, as Kafka's Utils.computeTopicHash.
+// topicHash computes one topic's contribution to the group's hash, like Kafka's Utils.computeTopicHash.
 func topicHash(dst []byte, image *metadata.Image, t *metadata.Topic) ([]byte, uint64) {
 	b := append(dst[:0], 0) // The version of the hash.
 	b = binary.LittleEndian.AppendUint64(b, binary.BigEndian.Uint64(t.ID[:8]))
@@ -65,7 +65,7 @@ func javaLength(s string) (n int) {
 	return n
 }
 
-// groupHash puts the hashes of topics, in the order of their names, together.
+// groupHash combines topic hashes, which must be ordered by topic name.
 func groupHash(topics []uint64) int64 {
 	if len(topics) == 0 {
 		return 0

@@ -16,8 +16,8 @@ const (
 	leaveStaticEpoch = -2 // A static member leaves temporarily.
 )
 
-// clientMemberIDVersion is the version of ConsumerGroupHeartbeat from which members bring
-// an id of their own (KIP-1082).
+// clientMemberIDVersion is the first ConsumerGroupHeartbeat version in which the client generates its member ID
+// (KIP-1082).
 const clientMemberIDVersion = 1
 
 // ConsumerProtocolEnabled reports whether the consumer group protocol (KIP-848) is enabled by a broker's settings and the
@@ -104,8 +104,8 @@ type memberUpdate struct {
 	// upgraded means that the group is being converted from a classic group.
 	upgraded bool
 	replaced string // The static member that next replaces.
-	// subscribers and regexSubscribers are those of the group with next in the place of
-	// member; nil while they are c's.
+	// subscribers and regexSubscribers are the group's subscription counts after next replaces member. They are nil if
+	// the counts in c still apply.
 	subscribers      map[string]subscribers
 	regexSubscribers map[string]int
 }
@@ -198,7 +198,8 @@ func assignmentResponse(h ownedPartitions) *wire.ConsumerGroupHeartbeatResponseA
 	return a
 }
 
-// findOrCreateGroup finds the consumer group of a step. A joining member may create it, or convert a classic group.
+// findOrCreateGroup finds the consumer group for a memberUpdate. A joining member may create the group, or convert a
+// classic group.
 func (m *consumerManager) findOrCreateGroup(g *group, s *memberUpdate, joins bool) *rejection {
 	switch {
 	case g == nil && !joins:
@@ -333,8 +334,7 @@ func (m *consumerManager) writeMemberMetadata(s *memberUpdate, q *Request) (rege
 	return m.changeRegex(s)
 }
 
-// assignorsWith counts the assignors that are wanted with next in the place of
-// member.
+// assignorsWith returns how many members request each assignor after next replaces member.
 func (c *consumerGroup) assignorsWith(member, next *member) map[string]int {
 	if sameText(member.assignor, next.assignor) && c.members[member.id] != nil {
 		return c.assignors
@@ -376,7 +376,7 @@ func (m *consumerManager) maybeBumpEpoch(s *memberUpdate, g *group, bump bool) {
 	}
 }
 
-// subscribersWith counts subscribers with next in the place of member.
+// subscribersWith returns the subscriber counts per topic after next replaces member.
 func (c *consumerGroup) subscribersWith(member, next *member) map[string]subscribers {
 	if slices.Equal(member.topics, next.topics) && member.regex == next.regex {
 		return c.subscribers
@@ -416,7 +416,7 @@ func (c *consumerGroup) regexSubscribersWith(member, next *member) map[string]in
 	return counts
 }
 
-// hashOf is the hash of topics that are subscribed to and exist.
+// hashOf returns the combined hash of the subscribed topics, skipping those that do not exist.
 func (m *consumerManager) hashOf(topics map[string]subscribers) int64 {
 	hashes := make([]uint64, 0, len(topics))
 	for _, name := range sortedKeys(topics) {
@@ -438,8 +438,7 @@ func (m *consumerManager) hashOf(topics map[string]subscribers) int64 {
 	return groupHash(hashes)
 }
 
-// maxHashes bounds the hashes of topics that are remembered: they can be
-// computed again.
+// maxHashes limits the cache of topic hashes. An evicted hash is recomputed when needed.
 const maxHashes = 10_000
 
 // updateVolatile updates the group's volatile state to match the records being written.
@@ -490,8 +489,8 @@ func (m *consumerManager) handleLeaveHeartbeat(body *wire.ConsumerGroupHeartbeat
 	return nil
 }
 
-// checkMemory checks that a step fits the memory budget. If not, a new member or a metadata change is rejected. An
-// unchanged member keeps its assignment and gets a retriable error.
+// checkMemory checks that a memberUpdate fits the memory budget. If it does not, a new member or a metadata change
+// is rejected. An unchanged member keeps its assignment and gets a retriable error.
 func (m *consumerManager) checkMemory(g *group, s *memberUpdate) *rejection {
 	if len(m.writer.records) == 0 || m.hasMemory(g, s.grownBy(g)) {
 		return nil

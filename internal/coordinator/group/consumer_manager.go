@@ -14,13 +14,13 @@ type consumerManager struct {
 	classic *classicManager
 
 	jobs map[string]*regexJob // Regular expression resolutions in progress, by group.
-	// newTopics is the metadata version in which a topic was last created.
+	// newTopics is the metadata version of the most recent topic creation.
 	newTopics  int64
 	hashes     map[string]cachedHash
 	hashBuffer []byte
 }
 
-// cachedHash is the hash of a topic as it was.
+// cachedHash is a topic's hash, with the topic metadata that it was computed from.
 type cachedHash struct {
 	topic *metadata.Topic
 	hash  uint64
@@ -91,8 +91,8 @@ func (c *consumerGroup) checkCommit(sender *committer) (staleCommitter, wire.Err
 	return staleCommitter{member}, wire.None
 }
 
-// staleCommitter is a member of a consumer group whose commit is of an older epoch.
-// It may commit for the partitions that it had then and still has (KIP-1251).
+// staleCommitter is a consumer group member that commits offsets with an old member epoch. It may commit for
+// partitions that it owned in that epoch and still owns (KIP-1251).
 type staleCommitter struct{ member *member }
 
 func (l staleCommitter) check(id model.TopicID, partition, epoch int32) wire.ErrorCode {

@@ -21,7 +21,7 @@ const (
 	unreleased memberState = 2
 )
 
-// ownedTopic are partitions of one topic that a member has, in ascending order.
+// ownedTopic holds the partitions of one topic that a member owns, in ascending order.
 type ownedTopic struct {
 	id         model.TopicID
 	partitions []ownedPartition
@@ -40,7 +40,7 @@ func (h ownedPartitions) of(id model.TopicID) []ownedPartition {
 	return nil
 }
 
-// epoch is that in which the member got a partition.
+// epoch returns the epoch in which a partition was assigned to the member.
 func (h ownedPartitions) epoch(id model.TopicID, partition int32) (int32, bool) {
 	return epochOf(h.of(id), partition)
 }
@@ -69,7 +69,7 @@ func (h ownedPartitions) withEpoch(epoch int32) ownedPartitions {
 	return out
 }
 
-// ownedFromAssignment is an assignment, got in an epoch.
+// ownedFromAssignment converts an assignment to ownedPartitions, giving every partition the same assignment epoch.
 func ownedFromAssignment(a assign.Assignment, epoch int32) ownedPartitions {
 	var h ownedPartitions
 	for _, t := range a {
@@ -114,7 +114,7 @@ type member struct {
 	revoking             ownedPartitions
 }
 
-// newMember is a member of which nothing is known.
+// newMember returns a member with only its ID set.
 func newMember(id string) *member { return &member{id: id, previousEpoch: -1, rebalanceTimeout: -1} }
 
 // sameMetadata reports whether two members have the same metadata.
@@ -129,7 +129,7 @@ func (m *member) sameAssignment(o *member) bool {
 	return m.epoch == o.epoch && m.previousEpoch == o.previousEpoch && m.state == o.state && m.assigned.equal(o.assigned) && m.revoking.equal(o.revoking)
 }
 
-// reconciled reports whether the member has what the target of an epoch says.
+// reconciled reports whether the member owns its full target assignment for the given epoch.
 func (m *member) reconciled(epoch int32) bool { return m.state == stable && m.epoch == epoch }
 
 func sameText(a, b *string) bool {
@@ -145,7 +145,7 @@ func sameProtocols(a, b []wire.JoinGroupRequestProtocol) bool {
 	})
 }
 
-// textOf is the text that p points to, "" if there is none.
+// textOf returns *p, or "" if p is nil.
 func textOf(p *string) string {
 	if p == nil {
 		return ""

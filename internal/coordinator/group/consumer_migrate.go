@@ -12,7 +12,7 @@ import (
 // member joins with the consumer protocol, and downgraded when the last such member leaves. In between, classic
 // members are served from the consumer group's state: see consumer_classicmembers.go.
 
-// mayUpgrade and mayDowngrade are the group.consumer.migration.policy.
+// mayUpgrade and mayDowngrade report what group.consumer.migration.policy allows.
 func (m *consumerManager) mayUpgrade() bool { return m.policyIs("bidirectional", "upgrade") }
 
 func (m *consumerManager) mayDowngrade() bool { return m.policyIs("bidirectional", "downgrade") }
@@ -35,7 +35,7 @@ func (m *consumerManager) upgrade(g *group) (*consumerGroup, *rejection) {
 	case len(c.members) > m.settings.ConsumerMaxSize:
 		return nil, rejected("the group size exceeds the consumer group maximum size")
 	case c.protocol == nil:
-		// It never had a generation; its members get one in a moment.
+		// The group has no generation yet. Its first rebalance is about to complete, so the client should retry.
 		return nil, rejectWithCode(wire.CoordinatorLoadInProgress)
 	}
 	next := newConsumerGroup()
@@ -56,7 +56,7 @@ func (m *consumerManager) upgrade(g *group) (*consumerGroup, *rejection) {
 	return next, nil
 }
 
-// writeConsumer writes a consumer group whole.
+// writeConsumer writes all records of a consumer group.
 func (m *consumerManager) writeConsumer(id string, c *consumerGroup) {
 	ids := c.ids()
 	for _, member := range ids {
@@ -111,7 +111,7 @@ func (m *member) setSubscription(s *wire.ConsumerProtocolSubscription) {
 	}
 }
 
-// assignmentOf is a member's partitions without its epochs.
+// assignmentOf returns a member's partitions without their assignment epochs.
 func assignmentOf(h ownedPartitions) (a assign.Assignment) {
 	for _, t := range h {
 		list := make([]int32, len(t.partitions))
@@ -172,8 +172,8 @@ func (m *consumerManager) canDowngradeWithout(c *consumerGroup, without []*membe
 	return classics == all && all > 0 && m.mayDowngrade() && all <= m.settings.MaxSize
 }
 
-// downgrade converts a consumer group to a classic group, omitting the members in without and optionally replacing
-// one with joins. It reports whether it succeeded.
+// downgrade converts a consumer group to a classic group and reports whether it succeeded. The members in without
+// are left out. If joins is not nil, it takes the place of the member whose ID is replaced.
 func (m *consumerManager) downgrade(g *group, without []*member, joins *member, replaced string, rebalance bool) bool {
 	c := g.consumer
 	next := newClassicGroup(g, m.millis)
@@ -232,8 +232,8 @@ func (m *consumerManager) downgradeMember(group string, old *member) *classicMem
 	}
 }
 
-// encodeAssignment writes an assignment as the leader of a classic group would, in
-// the version that the member speaks.
+// encodeAssignment encodes an assignment as the leader of a classic group would, in the version of the member's
+// subscription.
 func (m *consumerManager) encodeAssignment(a assign.Assignment, metadata []byte) ([]byte, bool) {
 	version, _, ok := consumerVersion(metadata)
 	if !ok {

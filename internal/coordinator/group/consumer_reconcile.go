@@ -60,7 +60,7 @@ func (s *memberUpdate) predecessor(id string) string {
 	return id
 }
 
-// memberOf returns the member with that ID as it will be after the step.
+// memberOf returns the member with the given ID as it will be after the update.
 func (s *memberUpdate) memberOf(id string) *member {
 	if id == s.next.id {
 		return s.next
@@ -85,7 +85,7 @@ func (m *consumerManager) assignees(s *memberUpdate) []assign.Member {
 	return list
 }
 
-// isHomogeneous reports whether all members want the same topics.
+// isHomogeneous reports whether all members subscribe to the same topics.
 func (s *memberUpdate) isHomogeneous(members int) bool {
 	topics, regexes := s.c.subscribers, s.c.regexSubscribers
 	if s.subscribers != nil {
@@ -112,7 +112,7 @@ func (s *memberUpdate) isHomogeneous(members int) bool {
 	return true
 }
 
-// fillSubscriptions fills in which topics the members want.
+// fillSubscriptions sets the subscribed topics of each member of g.
 func (m *consumerManager) fillSubscriptions(s *memberUpdate, g *assign.Group) {
 	for i := range g.Members {
 		if i > 0 && g.Homogeneous {
@@ -123,7 +123,7 @@ func (m *consumerManager) fillSubscriptions(s *memberUpdate, g *assign.Group) {
 	}
 }
 
-// topicIDs are the topics that a member wants and that exist, in order.
+// topicIDs returns the sorted IDs of the existing topics that a member subscribes to.
 func (m *consumerManager) topicIDs(c *consumerGroup, member *member) []model.TopicID {
 	var ids []model.TopicID
 	collect := func(names []string) {
@@ -160,7 +160,7 @@ func (m *consumerManager) reconcile(s *memberUpdate, epoch int32, target assign.
 	return nil
 }
 
-// reconciler brings one member nearer to its target.
+// reconciler moves one member toward its target assignment.
 type reconciler struct {
 	manager *consumerManager
 	c       *consumerGroup
@@ -192,14 +192,15 @@ func (r *reconciler) run() (*member, *rejection) {
 	case unreleased:
 		return r.advance(r.member.epoch), nil
 	}
-	// A state that a newer version wrote.
+	// The member state is unknown: a newer version wrote it.
 	if r.owned == nil || len(r.owned) > 0 {
 		return nil, reject(wire.FencedMemberEpoch, "The consumer group member is in a unknown state. The member must abandon all its partitions and rejoin.")
 	}
 	return r.advance(r.epoch), nil
 }
 
-// owns reports whether the member still owns any of h. If it did not report its partitions, it is assumed to.
+// owns reports whether the member still owns any partition in h. If the member did not report its partitions, owns
+// returns true.
 func (r *reconciler) owns(h ownedPartitions) bool {
 	if r.owned == nil {
 		return true
@@ -237,7 +238,7 @@ func (r *reconciler) revokeUnsubscribed() *member {
 	return &next
 }
 
-// mergeOwned puts two sets of partitions together.
+// mergeOwned returns the union of two sets of partitions.
 func mergeOwned(a, b ownedPartitions) ownedPartitions {
 	all := append(slices.Clone(a), b...)
 	slices.SortStableFunc(all, func(x, y ownedTopic) int { return assign.Compare(x.id, y.id) })
@@ -304,7 +305,7 @@ func (h ownedPartitions) with(id model.TopicID, list []ownedPartition) ownedPart
 	return append(h, ownedTopic{id, list})
 }
 
-// zipTopics goes over the topics of a target and a member's partitions, in order.
+// zipTopics calls visit, in topic ID order, for each topic in a target assignment or in a member's owned partitions.
 func zipTopics(target assign.Assignment, has ownedPartitions, visit func(id model.TopicID, target []int32, has []ownedPartition)) {
 	for len(target) > 0 || len(has) > 0 {
 		order := 0

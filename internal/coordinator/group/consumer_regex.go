@@ -16,25 +16,26 @@ const (
 	// maxRegexes and maxPrograms limit a group's expressions and their total compiled instructions.
 	maxRegexes  = 250
 	maxPrograms = 10 * coordinator.MaxProgram
-	// maxWork is how many steps are done in one go, some milliseconds' work.
+	// maxWork is the number of matching steps that one call to regexJob.step performs. That takes a few milliseconds.
 	maxWork = 1 << 20
 	// refreshPause is the minimum interval in milliseconds between resolutions, even if there are new topics. The
 	// value is Kafka's.
 	refreshPause = 10_000
 )
 
-// regexChange is what a member's request does to the expressions of its group.
+// regexChange describes how a member's request changes the group's regular expressions.
 type regexChange uint8
 
 const (
 	regexSame regexChange = iota
-	// regexChanged is an expression whose topics are not known yet.
+	// regexChanged means that the member uses a new expression that has not been resolved to topics yet.
 	regexChanged
-	// regexResolved is an expression whose topics are known, or the removal of an expression.
+	// regexResolved means that the member switched to an expression that is already resolved, or stopped using one.
 	regexResolved
 )
 
-// changeRegex writes what follows from a member's new expression.
+// changeRegex handles a change of a member's regular expression. It writes a tombstone for the old expression if no
+// other member uses it, and validates the new one if the group does not have it yet.
 func (m *consumerManager) changeRegex(s *memberUpdate) (regexChange, *rejection) {
 	old, next := s.member.regex, s.next.regex
 	if old == next {
@@ -79,8 +80,8 @@ func (w *consumerLiveState) hasSpaceFor(c *consumerGroup, regex string) error {
 	return nil
 }
 
-// cost is about how many steps an expression takes for each byte; 0 if it cannot
-// be used.
+// cost estimates the matching steps that an expression needs per byte of topic name. It returns 0 for an invalid
+// expression.
 func (w *consumerLiveState) cost(regex string) int {
 	if cost, ok := w.costs[regex]; ok {
 		return cost
@@ -92,14 +93,14 @@ func (w *consumerLiveState) cost(regex string) int {
 	return e.Cost
 }
 
-// regexJob is the work of resolving the expressions of one group.
+// regexJob tracks the resolution of one group's regular expressions to topics.
 type regexJob struct {
 	image        *metadata.Image
 	version      int64
-	startedAt    int64 // When it began, in milliseconds since 1970.
+	startedAt    int64 // When the job began, in Unix milliseconds.
 	canDescribe  func(topic string) bool
 	names        []string               // The expressions, in order.
-	expressions  []*coordinator.Pattern // Nil where one cannot be used.
+	expressions  []*coordinator.Pattern // Nil for an expression that does not compile.
 	found        [][]string
 	next         string // The next topic to examine.
 	timer        timer
@@ -137,8 +138,8 @@ func (m *consumerManager) maybeResolveRegexes(g *group, s *memberUpdate, q *Requ
 	}
 }
 
-// chargeJob updates a job's memory charge. It returns false if the increase, plus beside bytes about to be applied, does
-// not fit.
+// chargeJob updates a job's memory charge. It returns false if the increase plus alsoPending, the bytes about to be
+// applied, exceeds the budget.
 func (m *consumerManager) chargeJob(g *group, j *regexJob, alsoPending int) bool {
 	bytes := 0
 	for i, e := range j.expressions {
@@ -180,7 +181,7 @@ func (m *consumerManager) continueJob(g *group) {
 	}
 }
 
-// step looks at some topics, and reports whether these were the last.
+// step matches the next topics against the expressions, and reports whether all topics have been examined.
 func (j *regexJob) step() (done bool) {
 	work := 0
 	done = true
@@ -245,5 +246,5 @@ func (m *consumerManager) writeMatches(g *group, j *regexJob) {
 		m.writer.rewind(before) // The matches do not fit a record or the memory budget. Resolution is retried later.
 		return
 	}
-	m.liveStateOf(g).lastRegexAttempt = 0 // The records hold the time for as long as there are expressions.
+	m.liveStateOf(g).lastRegexAttempt = 0 // The regex records store the resolution time for as long as the group has expressions.
 }

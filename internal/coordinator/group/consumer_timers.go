@@ -10,8 +10,8 @@ import (
 
 // consumerLiveState is the volatile state of a consumer group.
 type consumerLiveState struct {
-	// hashCurrent says that the hash of the group's topics is that of the cluster as it
-	// is now, or will be when the records are applied.
+	// hashCurrent means that the group's topic hash matches the current cluster metadata, or will once the written
+	// records are applied.
 	hashCurrent bool
 	// lastRegexAttempt is the time of the last regex resolution that recorded no result, in milliseconds since 1970, or 0.
 	lastRegexAttempt int64
@@ -155,7 +155,7 @@ func (m *consumerManager) expireSession(g *group, id string) {
 	}
 }
 
-// own returns a per-group config, clamped to the broker's bounds, or usual if it is not set.
+// groupConfig returns a per-group config, clamped to the broker's bounds, or fallback if it is not set.
 
 func (m *consumerManager) groupConfig(group, key string, fallback, low, high time.Duration) time.Duration {
 	text, ok := m.image.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group})[key]

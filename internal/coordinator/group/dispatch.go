@@ -105,8 +105,7 @@ func (m *Machine) heartbeat(body *wire.HeartbeatRequest) *wire.HeartbeatResponse
 	return r
 }
 
-// membersVersion is the version of LeaveGroup from which several may leave at
-// once (KIP-345).
+// membersVersion is the first LeaveGroup version that can remove several members at once (KIP-345).
 const membersVersion = 3
 
 // leave handles LeaveGroup.

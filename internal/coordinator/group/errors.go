@@ -12,14 +12,14 @@ type rejection struct {
 	message string
 }
 
-// reject returns a refusal with a formatted message. The message may contain client-supplied names, so it is
+// reject returns a rejection with a formatted message. The message may contain client-supplied names, so it is
 // truncated to the maximum string length.
 func reject(code wire.ErrorCode, format string, args ...any) *rejection {
 	message := fmt.Sprintf(format, args...)
 	return &rejection{code, message[:min(len(message), maxText)]}
 }
 
-// rejectWithCode returns a refusal with Kafka's default message.
+// rejectWithCode returns a rejection with Kafka's default message.
 func rejectWithCode(code wire.ErrorCode) *rejection { return &rejection{code, code.Message()} }
 
 func notFound(id string) *rejection { return reject(wire.GroupIDNotFound, "Group %s not found.", id) }

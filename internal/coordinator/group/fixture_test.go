@@ -397,10 +397,10 @@ func (m *Machine) checkSingleOwners() error {
 	return nil
 }
 
-// topicNumbers holds the short numbers of topics whose IDs do not end in them.
+// topicNumbers maps topic IDs to the short numbers used in output, for IDs that do not end in their number.
 var topicNumbers = map[model.UUID]byte{}
 
-// show writes a message with the fields that are not zero.
+// show formats a message, omitting zero fields.
 func show(v any) string {
 	var b strings.Builder
 	showValue(&b, reflect.ValueOf(v))
@@ -494,7 +494,7 @@ func showEmbedded(name string, data []byte) (string, bool) {
 	return "", false
 }
 
-// showRecord writes a record of the log.
+// showRecord formats a log record.
 func showRecord(r coordinator.Record) string {
 	key, err := wire.ReadCoordinatorKey(r.Key, wire.NewGroupKey)
 	if err != nil {

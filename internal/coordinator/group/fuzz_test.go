@@ -185,7 +185,7 @@ const (
 	eventKinds
 )
 
-// groupAPIs are the requests that a machine knows.
+// groupAPIs are the APIs that Machine handles.
 var groupAPIs = []wire.Key{
 	wire.JoinGroupKey, wire.SyncGroupKey, wire.HeartbeatKey, wire.LeaveGroupKey, wire.OffsetCommitKey, wire.OffsetFetchKey, wire.OffsetDeleteKey,
 	wire.ListGroupsKey, wire.DescribeGroupsKey, wire.DeleteGroupsKey, wire.ConsumerGroupHeartbeatKey, wire.ConsumerGroupDescribeKey, wire.TxnOffsetCommitKey,

@@ -24,14 +24,14 @@ type Request struct {
 	Body wire.Request
 	// Version is the API version of the request and the response.
 	Version int16
-	// ClientID is the request header's, "" for null. ClientHost is as Kafka
-	// writes it: "/" and the address, without a port.
+	// ClientID is the client ID from the request header, or "" if it is null. ClientHost is in Kafka's format: "/"
+	// followed by the address, without a port.
 	ClientID, ClientHost string
 	// CanDescribe reports whether the client may describe a topic; nil allows all. It filters regular expression
 	// subscriptions and may be retained as long as the group has the expression, so it must always use the current
 	// ACLs.
 	CanDescribe func(topic string) bool
-	// Bytes is what Body takes in memory, roughly.
+	// Bytes is the approximate memory size of Body.
 	Bytes int
 }
 
@@ -45,8 +45,8 @@ type Marker struct {
 	Producer         record.Producer
 	Committed        bool
 	CoordinatorEpoch int32
-	// TransactionVersion is the coordinator's: from 2 on a marker's epoch is
-	// above that of the transaction (KIP-890).
+	// TransactionVersion is the transaction version that the transaction coordinator used. From version 2 on, a marker's
+	// producer epoch is higher than the transaction's (KIP-890).
 	TransactionVersion int16
 }
 
@@ -56,7 +56,7 @@ type MetadataUpdate struct {
 	// Delta is the change that produced Image. If it is nil or does not start from the machine's image, the machine
 	// compares the images.
 	Delta *metadata.Delta
-	// Settings are the broker's, where they changed; else nil.
+	// Settings are the broker's new group settings, or nil if they are unchanged.
 	Settings *config.Groups
 }
 
@@ -64,7 +64,7 @@ type MetadataUpdate struct {
 type Options struct {
 	// Shard is the partition of __consumer_offsets.
 	Shard int32
-	// Settings are the broker's. Per-group configs are in Image.
+	// Settings are the broker's group settings. Per-group configs are in Image.
 	Settings config.Groups
 	Image    *metadata.Image
 	// Rand generates member IDs. It must not be shared.

@@ -287,7 +287,7 @@ func (k *kafkaPeer) collect(p *player) {
 	}
 }
 
-// logOfBatch is a batch as it was written.
+// logOfBatch converts a record batch to a loggedBatch.
 func logOfBatch(t testing.TB, b record.Batch) loggedBatch {
 	l := loggedBatch{at: b.MaxTimestamp()}
 	if b.IsTransactional() {

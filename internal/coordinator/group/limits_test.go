@@ -149,7 +149,7 @@ func TestProtocolsAreBounded(t *testing.T) {
 	if code := join(second, 60); code != wire.GroupMaxSizeReached {
 		t.Errorf("it grows: %v", code)
 	}
-	s.wait(time.Minute) // Their sessions expire.
+	s.wait(time.Minute) // Let the members' sessions expire.
 	if c := s.groups["g"].classic; c != nil && c.protocolBytes != 0 {
 		t.Errorf("%d bytes are still accounted without members", c.protocolBytes)
 	}
@@ -177,7 +177,7 @@ func TestMembersOfAllGroupsAreBounded(t *testing.T) {
 	if r := s.joinGroup(last); r != nil {
 		t.Errorf("an existing member: %s", show(r))
 	}
-	s.wait(10 * time.Minute) // Their sessions expire.
+	s.wait(10 * time.Minute) // Let the members' sessions expire.
 	if s.bytes != 0 {
 		t.Errorf("%d bytes are still accounted without members", s.bytes)
 	}

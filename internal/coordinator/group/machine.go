@@ -23,13 +23,13 @@ type Machine struct {
 	// protocols are the managers of all group types.
 	protocols []protocol
 
-	wroteThisTick map[string]bool // Groups for which the timers of the current input have written records.
+	wroteThisTick map[string]bool // Groups for which a timer has already written records during the current input.
 	sweepTimer    timer
 	sweeping      []string // Groups that are still to be swept.
 }
 
-// protocol manages the groups of one type. A new type implements it, joins Machine.protocols and protocolOf, and
-// adds its APIs to request.
+// protocol manages the groups of one type. To add a group type, implement protocol, register it in Machine.protocols
+// and protocolOf, and add its APIs to Machine.request.
 type protocol interface {
 	offsetPolicy
 
@@ -113,7 +113,7 @@ func (m *Machine) ApplyMarker(o coordinator.Origin, commit bool) error {
 	return m.offsets.applyMarker(o, commit)
 }
 
-// Loaded implements [coordinator.Machine]. Sessions begin now.
+// Loaded implements [coordinator.Machine]. It starts the members' session timers.
 func (m *Machine) Loaded(now time.Time) {
 	m.setTime(now)
 	m.timers.start(&m.sweepTimer, m.now+m.settings.OffsetsCheck)
@@ -157,7 +157,7 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 
 func (m *Machine) begin(now time.Time) {
 	m.setTime(now)
-	if cap(m.writer.buffer) > maxReusedBuffer { // There may be a hundred shards.
+	if cap(m.writer.buffer) > maxReusedBuffer { // Do not keep a large buffer: a node may run a hundred shards.
 		m.writer, m.offsets.scratch, m.batches = recordWriter{}, applyScratch{}, nil
 		m.reader.Reset(nil)
 	}
@@ -181,8 +181,8 @@ func withDefaults(s config.Groups) config.Groups {
 	return s
 }
 
-// fireTimers fires the timers that are due. It fires at most one that writes records per group, because the next must see
-// those records applied.
+// fireTimers fires the timers that are due. Once a timer has written records for a group, that group's other timers
+// wait for the next call, because they must see those records applied.
 func (m *Machine) fireTimers() {
 	clear(m.wroteThisTick)
 	for m.writer.bytes < m.opts.MaxBatch {

@@ -46,8 +46,8 @@ func (g *group) bytes() int { return groupBytes + len(g.id) }
 
 func (c *committedOffset) bytes() int { return offsetBytes + max(0, len(c.metadata)-metadataAllowance) }
 
-// recordBytes returns the memory of a classic group's record. Members account for their own share, except for their
-// assignments.
+// recordBytes returns the memory used by a classic group's record. It includes the members' assignments. The rest of
+// each member is charged by classicMember.bytes.
 func recordBytes(r *wire.GroupMetadataRecordValue) int {
 	if r == nil {
 		return 0
@@ -59,7 +59,7 @@ func recordBytes(r *wire.GroupMetadataRecordValue) int {
 	return n
 }
 
-// bytes is what a member takes here, and in its group's record.
+// bytes returns the memory that a member uses, both as live state and in its group's record.
 func (member *classicMember) bytes() int {
 	n := classicMemberBytes + 4*len(member.id) + 2*(len(member.clientID)+len(member.clientHost)+2*len(textOf(member.instance)))
 	for _, p := range member.protocols {
@@ -68,7 +68,7 @@ func (member *classicMember) bytes() int {
 	return n
 }
 
-// protocolBytes is what protocols take that a member of a classic group speaks.
+// protocolBytes returns the memory used by a classic member's protocols.
 func protocolBytes(protocols []wire.JoinGroupRequestProtocol) (n int) {
 	for _, p := range protocols {
 		n += 64 + len(p.Name) + len(p.Metadata)
@@ -98,7 +98,7 @@ func (g *group) clearClassic() {
 	g.classic = nil
 }
 
-// bytes is what a member of a consumer group takes.
+// bytes returns the memory used by a consumer group member.
 func (m *member) bytes() int {
 	n := consumerMemberBytes + 4*len(m.id) + 2*len(textOf(m.instance)) + len(textOf(m.rack)) + len(m.clientID) + len(m.clientHost) + 2*len(m.regex)
 	for _, topic := range m.topics {
@@ -117,7 +117,7 @@ func (h ownedPartitions) bytes() (n int) {
 	return n
 }
 
-// bytesOfTarget is what a member's target takes.
+// bytesOfTarget returns the memory used by a member's target assignment.
 func bytesOfTarget(id string, a assign.Assignment) int {
 	n := targetBytes + len(id)
 	for i := range a {
@@ -126,7 +126,7 @@ func bytesOfTarget(id string, a assign.Assignment) int {
 	return n
 }
 
-// bytesOf is what an expression and its topics take.
+// bytesOf returns the memory used by an expression and its matching topics.
 func (r *resolvedRegex) bytesOf(regex string) int {
 	if r == nil {
 		return 0
@@ -160,7 +160,7 @@ func (c *consumerGroup) deleteTarget(id string) {
 	}
 }
 
-// grownBy is how much more a group will take after a step.
+// grownBy returns the additional memory that the group will use after the update.
 func (s *memberUpdate) grownBy(g *group) int {
 	n := s.targetGrowth + s.next.bytes()
 	if old := s.c.members[s.replacedOr(s.next.id)]; old != nil {
@@ -178,10 +178,10 @@ func (s *memberUpdate) grownBy(g *group) int {
 	return n
 }
 
-// commitGrowth is how much more a group takes after a commit.
+// commitGrowth tracks the additional memory that an offset commit needs.
 type commitGrowth struct {
 	shard   *shard
-	group   *group // Nil if it is new.
+	group   *group // Nil if the group is new.
 	txn     bool
 	offsets offsets // The offsets that the commit changes.
 	base    int     // The fixed cost of having any offsets.
@@ -198,7 +198,7 @@ func (x *commitGrowth) accept(topic string, c *committedOffset) bool {
 	return true
 }
 
-// totalWith is how much more the group takes if the offsets take so many bytes.
+// totalWith returns the group's total memory growth if its offsets grow by bytes.
 func (x *commitGrowth) totalWith(bytes int) int {
 	switch {
 	case !x.txn:

@@ -365,7 +365,7 @@ func recordProducer(i int) (p record.Producer) {
 	return p
 }
 
-// An expression whose matches do not fit in memory matches nothing until they do.
+// If an expression's matches do not fit the memory budget, it matches no topics until memory is available.
 func TestRegexesWaitForMemory(t *testing.T) {
 	s, memory := newLimitedFixture(t, 15_000)
 	for i := range 200 {

@@ -45,7 +45,7 @@ func (m *Machine) updateMetadata(in MetadataUpdate) {
 	}
 }
 
-// compareDelta looks at the topics that a delta names.
+// compareDelta calls visit with the old and new metadata of the topics listed in a delta.
 func (m *Machine) compareDelta(old *metadata.Image, ids []model.TopicID, visit func(was, is *metadata.Topic)) {
 	seen := map[model.TopicID]bool{}
 	for _, id := range ids {
@@ -56,7 +56,7 @@ func (m *Machine) compareDelta(old *metadata.Image, ids []model.TopicID, visit f
 	}
 }
 
-// compareAll looks at all topics of two images.
+// compareAll compares all topics of two images, calling visit with the old and new metadata.
 func compareAll(old, image *metadata.Image, visit func(was, is *metadata.Topic)) {
 	old.Topics("", func(was *metadata.Topic) bool {
 		visit(was, image.Topic(was.Name))

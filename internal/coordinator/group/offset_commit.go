@@ -25,7 +25,7 @@ type committer struct {
 	producer      model.ProducerID // The producer of a transactional commit.
 }
 
-// topicOf finds a topic that is named, from some version on, by its id.
+// topicOf looks up a topic by ID if byID is set, and by name otherwise.
 func (m *offsetManager) topicOf(byID bool, name string, id model.TopicID) (*metadata.Topic, wire.ErrorCode) {
 	if byID {
 		if t := m.image.TopicByID(id); t != nil {
@@ -41,8 +41,8 @@ func (m *offsetManager) topicOf(byID bool, name string, id model.TopicID) (*meta
 
 func hasPartition(t *metadata.Topic, n int32) bool { return n >= 0 && int(n) < len(t.Partitions) }
 
-// metadataTooLarge reports whether offset metadata exceeds the limit. Kafka counts UTF-16 code units, of which
-// there are never more than bytes.
+// metadataTooLarge reports whether offset metadata exceeds the limit. Kafka measures it in UTF-16 code units. A
+// string never has more code units than bytes.
 func (m *offsetManager) metadataTooLarge(s *string) bool {
 	limit := m.settings.MetadataMaxBytes
 	return s != nil && len(*s) > limit && javaLength(*s) > limit

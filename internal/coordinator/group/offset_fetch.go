@@ -4,14 +4,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// groupsVersion is the version of OffsetFetch from which it names several groups.
+// groupsVersion is the first OffsetFetch version that can request several groups.
 const groupsVersion = 8
 
-// topErrorVersion is the version of OffsetFetch from which a group has an error
-// of its own.
+// topErrorVersion is the first OffsetFetch version with a group-level error code.
 const topErrorVersion = 2
 
-// noOffset is what a partition without a committed offset is said to have.
+// noOffset is the offset returned for a partition without a committed offset.
 const noOffset = -1
 
 // fetch handles OffsetFetch for one or several groups.
@@ -114,7 +113,7 @@ func offsetResult(c *committedOffset, held bool, id wire.UUID) wire.OffsetFetchR
 	return wire.OffsetFetchResponsePartitions{CommittedOffset: c.offset, CommittedLeaderEpoch: c.leaderEpoch, Metadata: &metadata}
 }
 
-// fetchAll is all that a group has committed.
+// fetchAll returns all of a group's committed offsets.
 func (m *offsetManager) fetchAll(version int16, g *group, held pendingIndex) (list []wire.OffsetFetchResponseTopics) {
 	for _, name := range g.offsets.topics() {
 		out := wire.OffsetFetchResponseTopics{Name: name}

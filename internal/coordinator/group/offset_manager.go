@@ -31,8 +31,8 @@ type offsetPolicy interface {
 	validateOffsetDelete(g *group) wire.ErrorCode
 	// isSubscribed reports whether the group has members that may consume a topic.
 	isSubscribed(g *group, topic string) bool
-	// retentionStart returns when the retention period of the offsets starts, in milliseconds since 1970; 0 means at
-	// each commit. It returns false if members may still need the offsets.
+	// retentionStart returns when the retention period of the group's offsets starts, in Unix milliseconds. 0 means that
+	// each offset's period starts when it is committed. It returns false if members may still need the offsets.
 	retentionStart(g *group) (since int64, ok bool)
 }
 
@@ -56,8 +56,7 @@ type applyScratch struct {
 }
 
 func (m *offsetManager) applyOffset(o coordinator.Origin, value []byte) error {
-	// Both kinds have the same keys, and the values of the older kind are the
-	// first version of the newer one's.
+	// Legacy and current offset records have the same key format. A legacy value is version 0 of the current value.
 	k, v := &m.scratch.offset, &m.scratch.offsetValue
 	if err := m.readKey(k); err != nil {
 		return err
@@ -145,7 +144,7 @@ func (m *offsetManager) applyMarker(o coordinator.Origin, commit bool) error {
 	for id, held := range txn {
 		g := m.groups[id]
 		if g == nil {
-			continue // Its tombstones would have taken the offsets along.
+			continue // The group was deleted, and its tombstones also deleted these offsets.
 		}
 		m.chargePending(g, -transactionBytes-2*held.bytes())
 		for topic, list := range held {
@@ -158,8 +157,8 @@ func (m *offsetManager) applyMarker(o coordinator.Origin, commit bool) error {
 	return nil
 }
 
-// endPending commits or discards one pending transactional offset. A later commit takes precedence, because
-// compaction would keep only that one.
+// endPending commits or discards one pending transactional offset. If the partition has an offset that was written
+// later in the log, that offset wins, because compaction would keep only the later record.
 func (m *offsetManager) endPending(g *group, topic string, c *committedOffset, id model.ProducerID, commit bool) {
 	g.pendingOffsets.remove(topic, c.partition, id)
 	if !commit {
@@ -179,8 +178,8 @@ func (m *offsetManager) endTransaction(to coordinator.Token, in Marker) {
 	m.reply(to, wire.None)
 }
 
-// chargePending tracks a group's pending transactional offsets. The peak stays charged, so that a group that could run
-// a transaction can run another.
+// chargePending tracks the memory of a group's pending transactional offsets. The peak stays charged, so that a
+// group that has run one transaction still has memory for the next.
 func (m *offsetManager) chargePending(g *group, bytes int) {
 	g.pendingBytes += bytes
 	if more := g.pendingBytes - g.peakPendingBytes; more > 0 {

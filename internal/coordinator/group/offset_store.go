@@ -19,14 +19,14 @@ type committedOffset struct {
 	// one's transaction commits afterwards.
 	order    uint64
 	metadata string
-	topicID  model.TopicID // Zero where it is not known.
+	topicID  model.TopicID // Zero if the topic ID is unknown.
 }
 
 // topicOffsets are the committed offsets in one topic.
 type topicOffsets struct {
 	name string
 	list []committedOffset
-	// index is the place of a partition in list. It is nil while the list is short.
+	// index maps a partition to its position in list. It is nil while the list is short.
 	index map[int32]int32
 }
 
@@ -58,7 +58,7 @@ func (t *topicOffsets) get(partition int32) *committedOffset {
 	return nil
 }
 
-// put keeps c, and returns how many bytes more that takes.
+// put stores c and returns the additional bytes used.
 func (t *topicOffsets) put(c committedOffset) int {
 	if i := t.indexOf(c.partition); i >= 0 {
 		before := t.list[i].bytes()
@@ -103,14 +103,14 @@ func (t *topicOffsets) remove(partition int32) int {
 	return bytes
 }
 
-// sorted are the offsets in the order of partitions.
+// sorted returns the offsets sorted by partition.
 func (t *topicOffsets) sorted() []committedOffset {
 	list := slices.Clone(t.list)
 	slices.SortFunc(list, func(a, b committedOffset) int { return cmp.Compare(a.partition, b.partition) })
 	return list
 }
 
-// offsets are those of one group, by topic.
+// offsets holds one group's committed offsets, by topic.
 type offsets map[string]*topicOffsets
 
 func (o offsets) get(topic string, partition int32) *committedOffset { return o[topic].get(partition) }
@@ -127,7 +127,7 @@ func (o offsets) put(topic string, c committedOffset) (bytes int) {
 	return bytes + t.put(c)
 }
 
-// overhead is what a topic takes beside its offsets.
+// overhead returns the memory used by a topic, excluding its offsets.
 func (t *topicOffsets) overhead() int { return committedTopicBytes + len(t.name) }
 
 // remove deletes an offset and returns the bytes freed.
@@ -144,7 +144,7 @@ func (o offsets) remove(topic string, partition int32) int {
 	return bytes
 }
 
-// extraBytes is how many bytes more it would take to put c.
+// extraBytes returns the additional memory that storing c would use.
 func (o offsets) extraBytes(topic string, c *committedOffset) int {
 	t := o[topic]
 	switch old := t.get(c.partition); {
@@ -167,7 +167,7 @@ func (o offsets) bytes() (n int) {
 	return n
 }
 
-// topics are the names in order.
+// topics returns the sorted topic names.
 func (o offsets) topics() []string { return sortedKeys(o) }
 
 func sortedKeys[V any](m map[string]V) []string {
@@ -188,11 +188,10 @@ func sortedPartitions[V any](m map[int32]V) []int32 {
 	return list
 }
 
-// producers are those whose transactions hold an offset of a partition.
+// producers lists the producers whose open transactions have a pending offset for a partition.
 type producers []model.ProducerID
 
-// pendingIndex says which offsets of a group are held by transactions, by topic and
-// partition.
+// pendingIndex maps each topic and partition of a group to the producers that have a pending offset for it.
 type pendingIndex map[string]map[int32]producers
 
 func (o pendingIndex) has(topic string, partition int32) bool { return len(o[topic][partition]) > 0 }
@@ -226,5 +225,5 @@ func (o pendingIndex) clear(topic string, partition int32) {
 	}
 }
 
-// transaction is what a producer's open transaction will commit, by group.
+// transaction holds the pending offsets of a producer's open transaction, by group.
 type transaction map[string]offsets

@@ -6,15 +6,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Versions in which Kafka 4.4 writes values. All others are of version 0.
+// The versions in which Kafka 4.4 writes record values. Record types not listed here use version 0.
 const (
 	classicVersion       = 3
 	offsetVersion        = 4
-	offsetExpiresVersion = 1 // The only one that has a time of expiry.
+	offsetExpiresVersion = 1 // The only version with an expiry timestamp.
 )
 
-// recordWriter collects the records that follow from an input. Keys and values live
-// in its memory, until the next input.
+// recordWriter collects the records produced by one input. Keys and values point into its buffer and are valid until
+// the next input.
 type recordWriter struct {
 	records []coordinator.Record
 	buffer  []byte
@@ -22,7 +22,7 @@ type recordWriter struct {
 	largest int // The size of the largest record.
 }
 
-// recordOverhead is the most that a record takes in a batch beyond key and value.
+// recordOverhead is the maximum size of a record in a batch, excluding its key and value.
 const recordOverhead = 32
 
 func (s *recordWriter) reset() { *s = recordWriter{records: s.records[:0], buffer: s.buffer[:0]} }
@@ -42,7 +42,7 @@ func (s *recordWriter) write(key wire.CoordinatorKey, value wire.Message, versio
 	at := len(s.buffer)
 	var err error
 	if s.buffer, err = wire.AppendCoordinatorKey(s.buffer, key); err != nil {
-		panic("group: encode a key: " + err.Error()) // All its names came from messages.
+		panic("group: encode a key: " + err.Error()) // Unreachable: every string in the key was decoded from a message, so it can be encoded.
 	}
 	r := coordinator.Record{Key: s.buffer[at:len(s.buffer):len(s.buffer)]}
 	if value != nil {

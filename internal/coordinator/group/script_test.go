@@ -448,7 +448,7 @@ func (p *player) owned(text string) (list []wire.ConsumerProtocolSubscriptionTop
 	return list
 }
 
-// partitionsOf reads t-0+t-1+u-0.
+// partitionsOf parses a partition list such as t-0+t-1+u-0.
 func partitionsOf(text string) map[string][]int32 {
 	m := map[string][]int32{}
 	if text == "" {
@@ -522,7 +522,7 @@ func (p *player) heartbeatOf(c *client, a args) *wire.ConsumerGroupHeartbeatRequ
 	return r
 }
 
-// offsetsOf reads t-0:5+t-1:6 with an optional metadata, as t-0:5:note.
+// offsetsOf parses an offset list such as t-0:5+t-1:6. An entry may have metadata, as in t-0:5:note.
 func (p *player) offsetsOf(text string, each func(topic string, id model.TopicID, n int32, offset int64, metadata *string)) {
 	for _, w := range strings.Split(text, "+") {
 		parts := strings.SplitN(w, ":", 3)

@@ -33,7 +33,7 @@ type shard struct {
 	expiryMillis int64         // The time used for offset expiry, in milliseconds since 1970.
 	timers       timers
 
-	// The output of the current input, and its memory.
+	// The output of the current input, and the buffers behind it.
 	writer   recordWriter
 	producer *record.Producer
 	marker   *coordinator.Marker
@@ -57,8 +57,8 @@ type group struct {
 	// Volatile state.
 	classic      *classicGroup
 	consumerLive *consumerLiveState // Set only for a consumer group.
-	unrecorded   uint64             // Its number among the unrecorded groups, or 0.
-	deleting     bool               // The group is dropped with its last record.
+	unrecorded   uint64             // The group's sequence number in classicManager.unrecorded, or 0.
+	deleting     bool               // Drop the group once its last record is deleted.
 }
 
 // hasDurableState reports whether the group has durable state.
@@ -93,7 +93,7 @@ func (m *shard) dropIfDeleted(g *group) {
 	}
 }
 
-// dropIfUnused forgets a group of which nothing is left.
+// dropIfUnused removes a group that has neither durable nor live state.
 func (m *shard) dropIfUnused(g *group) {
 	if !g.hasDurableState() && g.classic == nil && g.consumerLive == nil {
 		m.onDrop(g)
@@ -148,8 +148,8 @@ func (m *shard) finish() coordinator.Effects {
 // fitsOneBatch reports whether what was written is small enough for one batch.
 func (m *shard) fitsOneBatch() bool { return m.writer.bytes+record.HeaderSize <= m.opts.MaxBatch }
 
-// eachRecordFits reports whether each written record fits a batch. If not, it sends TooLarge to the node, because the
-// client's error gives no reason.
+// eachRecordFits reports whether each written record fits in a batch. If one does not, it sends TooLarge so that the
+// node can log the cause, which the client's error code does not reveal.
 func (m *shard) eachRecordFits(group string) bool {
 	if m.writer.largest+record.HeaderSize <= m.opts.MaxBatch {
 		return true
@@ -159,7 +159,7 @@ func (m *shard) eachRecordFits(group string) bool {
 }
 
 // TooLarge is sent when a group's record exceeds the batch size and is not written. A member's assignment is one
-// record, which holds about 35,000 partitions of as many topics.
+// record, which can hold about 35,000 single-partition topics.
 type TooLarge struct {
 	Group        string
 	Bytes, Limit int
@@ -185,7 +185,7 @@ func (m *shard) reply(to coordinator.Token, resp any) {
 	}
 }
 
-// randomBytes fills the id of a new member.
+// randomBytes returns random bytes for a new member ID.
 func (m *shard) randomBytes() (b [16]byte) {
 	for i := 0; i < len(b); i += 8 {
 		v := m.opts.Rand.Uint64()
@@ -196,7 +196,7 @@ func (m *shard) randomBytes() (b [16]byte) {
 	return b
 }
 
-// maxText is the most bytes that a string may have on the wire.
+// maxText is the maximum length in bytes of a string in the Kafka protocol.
 const maxText = 1<<15 - 1
 
 // Types of groups, as Kafka names them.

@@ -270,8 +270,9 @@ func (w *simulation) step() error {
 	return w.verify()
 }
 
-// checkMemoryLimit checks the accounted memory against the limit. A loaded log may exceed the limit but must not grow
-// further. A transaction that commits new offsets may add up to half of what it held.
+// checkMemoryLimit checks the accounted memory against the limit. The state loaded from a log may exceed the limit,
+// but must not grow further. Committing a transaction can also exceed the limit, so each group is allowed half of
+// its peakPendingBytes on top.
 func (w *simulation) checkMemoryLimit() error {
 	m := w.memory
 	if m == nil {
@@ -505,7 +506,7 @@ func (w *simulation) checkOwners() error {
 	return nil
 }
 
-// admin changes the cluster and asks about groups.
+// admin is an actor that changes the cluster metadata and queries groups.
 type admin struct{}
 
 func (*admin) settled(*simulation) error { return nil }
@@ -555,7 +556,7 @@ func (w *simulation) publish(d *metadata.Delta) {
 // simpleCommitter commits offsets without group membership, and fetches them.
 type simpleCommitter struct {
 	partition   int32
-	sent, acked int64 // The last of each; acked is 0 before the first.
+	sent, acked int64 // The last offset sent and the last acknowledged. acked is 0 until the first acknowledgement.
 	busy        bool
 }
 
@@ -604,13 +605,13 @@ func (c *simpleCommitter) act(w *simulation) {
 	})
 }
 
-// txnActor commits offsets in transactions, and reads what is stable.
+// txnActor commits offsets in transactions, and fetches stable offsets.
 type txnActor struct {
 	pid       model.ProducerID
 	partition int32
 	sent      int64
 	inTxn     []int64 // The offsets that this transaction may have written.
-	sure      bool    // The last of them was acknowledged.
+	sure      bool    // The last offset in inTxn was acknowledged.
 	decided   int     // 1 means commit, 2 means abort.
 	possible  []int64 // The possible committed offsets; nil means none.
 	busy      bool

@@ -9,24 +9,23 @@ import (
 type timerKind uint8
 
 const (
-	// joinTimeout ends the time that members have for joining again, or one step
-	// of the delay before a group's first generation.
+	// joinTimeout is the deadline for members to rejoin. It also ends each step of a group's initial rebalance delay.
 	joinTimeout timerKind = iota
-	// syncTimeout ends the time for SyncGroup of a classic group.
+	// syncTimeout is the deadline for the members of a classic group to send SyncGroup.
 	syncTimeout
 	// pendingTimeout expires a pending member.
 	pendingTimeout
 	// sessionTimeout ends a member's session.
 	sessionTimeout
-	// revokeTimeout ends the time for revoking partitions (KIP-848).
+	// revokeTimeout is the deadline for a member to revoke partitions (KIP-848).
 	revokeTimeout
-	// rejoinTimeout and resyncTimeout end the time that a classic member of a
-	// consumer group has for JoinGroup and SyncGroup.
+	// rejoinTimeout and resyncTimeout are the deadlines for a classic member of a consumer group to send JoinGroup and
+	// SyncGroup.
 	rejoinTimeout
 	resyncTimeout
-	// regexStep calls for a step of resolving regular expressions.
+	// regexStep triggers the next step of regular expression resolution.
 	regexStep
-	// sweepStep calls for a step of looking for what has expired.
+	// sweepStep triggers the next step of the scan for expired offsets and groups.
 	sweepStep
 )
 
@@ -44,7 +43,7 @@ type timer struct {
 	order     uint64        // Breaks ties in queueing order.
 }
 
-// timers are those that are queued, the earliest first.
+// timers is a heap of queued timers, earliest first.
 type timers struct {
 	heap  []*timer
 	count uint64
@@ -75,7 +74,7 @@ func (s *timers) stop(t *timer) {
 	}
 }
 
-// due takes out the first timer whose time has come, nil if there is none.
+// due removes and returns the earliest expired timer, or nil if there is none.
 func (s *timers) due(now time.Duration) *timer {
 	for len(s.heap) > 0 && s.heap[0].queued <= now {
 		t := s.heap[0]
@@ -91,7 +90,7 @@ func (s *timers) due(now time.Duration) *timer {
 	return nil
 }
 
-// next is when due should be asked again.
+// next returns when due should next be called.
 func (s *timers) next() (time.Duration, bool) {
 	if len(s.heap) == 0 {
 		return 0, false
@@ -99,7 +98,7 @@ func (s *timers) next() (time.Duration, bool) {
 	return s.heap[0].queued, true
 }
 
-// Len, Less, Swap, Push and Pop are the heap's.
+// Len, Less, Swap, Push and Pop implement heap.Interface.
 func (s *timers) Len() int { return len(s.heap) }
 
 func (s *timers) Less(i, j int) bool {

@@ -27,12 +27,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxBatchBytes is the most bytes of a batch in a coordinator's topic: the
-// default of max.message.bytes, which those topics keep.
+// maxBatchBytes is the maximum batch size in a coordinator's topic. It is the default of max.message.bytes, which
+// those topics do not override.
 const maxBatchBytes = 1 << 20
 
-// maxIDRequests bounds the transaction shards waiting for producer ids. All of the default 50 wait at startup. A shard
-// beyond the limit retries after a second.
+// maxIDRequests limits how many transaction shards can wait for producer IDs at once. At startup all shards wait, 50
+// by default. A shard beyond the limit retries after a second.
 const maxIDRequests = 1000
 
 // Options configure a Host.
@@ -51,7 +51,7 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// API is event the transaction coordinator needs from this node's request handlers.
+// API is what the transaction coordinator needs from this node's request handlers.
 type API interface {
 	// WriteMarker writes a marker to a partition that this node leads, and calls done when it is committed or has failed.
 	WriteMarker(p model.Partition, m partition.Marker, done func(error))
@@ -65,7 +65,7 @@ type Host struct {
 	Memory               *coordinator.Memory // Shared by both coordinators.
 
 	opts       Options
-	api        API // Set by Start, like remote.
+	api        API // api and remote are set by Start.
 	remote     *markers.RemoteWriter
 	markers    *markers.Sender
 	idRequests chan int32 // Shards that need producer ids.
@@ -114,7 +114,8 @@ func (h *Host) newTxnMachine(_ int32, share *coordinator.Share) coordinator.Mach
 	})
 }
 
-// Start loads the shards that this node leads. The API is created after the Host, because it serves requests from it.
+// Start loads the shards that this node leads. api is passed here rather than to New because the request handlers
+// depend on the Host and are created after it.
 func (h *Host) Start(ctx context.Context, api API, image *metadata.Image) {
 	h.api, h.remote = api, markers.NewRemoteWriter(ctx, h.opts.SendToNode, h.opts.Go)
 	h.opts.Go(func() { h.run(ctx) })
@@ -201,7 +202,7 @@ func (h *Host) runTxnAction(shard int32, epoch model.Epoch, event any) {
 	case txn.NeedProducerIDs:
 		select {
 		case h.idRequests <- shard:
-		default: // Shards that get none ask again.
+		default: // The queue is full. A shard that gets no producer IDs asks again.
 		}
 	case txn.TimedOut:
 		h.opts.Log.Info("transaction timed out, aborting", "txn", event.TransactionalID, "producer", event.ProducerID, "epoch", event.Epoch, "after", event.OpenFor)
@@ -230,7 +231,7 @@ func (h *Host) mayWarn() bool {
 	return true
 }
 
-// idsPerShard is how many producer ids a shard of transactions gets at a time.
+// idsPerShard is how many producer IDs a transaction shard gets at a time.
 const idsPerShard = 100
 
 // warningInterval is the minimum interval between warnings about the memory limit or oversized records.

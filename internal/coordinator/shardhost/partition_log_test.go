@@ -122,7 +122,8 @@ func initProducer() *wire.InitProducerIDRequest {
 	return req
 }
 
-// On a real log, neither a response nor a marker precedes the commit, and markers are requested again after a crash.
+// On a real log, no response or marker is sent before its records are committed. After a crash, the markers are
+// requested again.
 func TestTransactionSurvivesCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &testShard{t: t, fs: vfs.NewMem()}

@@ -17,8 +17,8 @@ type addRequest struct {
 	version int16
 }
 
-// addPartitions puts partitions into a transaction, or tells a broker whether
-// they are in it.
+// addPartitions handles AddPartitionsToTxn. It adds partitions to a transaction, or verifies for a broker that they
+// are already in it.
 func (m *Machine) addPartitions(now time.Time, q *wire.AddPartitionsToTxnRequest, version int16) wire.Response {
 	r := wire.NewAddPartitionsToTxnResponse()
 	if version < firstBrokerAddVersion {
@@ -111,7 +111,7 @@ func (e *entry) checkProducer(p producerIdentity) wire.ErrorCode {
 	return wire.None
 }
 
-// add puts partitions into the transaction, and begins it if need be.
+// add adds partitions to the transaction, starting the transaction if necessary.
 func (m *Machine) add(now time.Time, a *addRequest) wire.ErrorCode {
 	e, code := m.find(a.id)
 	switch {

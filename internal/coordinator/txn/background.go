@@ -55,7 +55,7 @@ func (m *Machine) Deadline() time.Time {
 	return at
 }
 
-// earlier is the earlier time; zero is never.
+// earlier returns the earlier of two times. The zero time means never.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -83,7 +83,7 @@ func (m *Machine) runBackgroundWork(now time.Time) {
 	}
 }
 
-// resendMarkers sends the markers of transactions that were found prepared.
+// resendMarkers requests markers for transactions that were in a Prepare state when the shard was loaded.
 func (m *Machine) resendMarkers(now time.Time) {
 	some := m.resend[:min(maxAtOnce, len(m.resend))]
 	for _, id := range some {
@@ -115,7 +115,7 @@ func (m *Machine) abortTimedOut(now time.Time) {
 			return
 		}
 		send := TimedOut{e.id, e.producer, e.epoch, m.openFor(e)}
-		if m.fence(now, e) { // Otherwise no producer ID is available, and the next check retries.
+		if m.fence(now, e) { // fence fails if it needs a producer ID and none is available. The next check then retries.
 			m.out.Sends = append(m.out.Sends, send)
 		}
 	}
@@ -124,7 +124,7 @@ func (m *Machine) abortTimedOut(now time.Time) {
 // openFor is how long a transaction has been ongoing.
 func (m *Machine) openFor(e *entry) time.Duration { return m.wall.Elapsed() - e.begun }
 
-// expire forgets transactional ids that have not been used for long.
+// expire removes transactional IDs that have been idle for longer than transactional.id.expiration.ms.
 func (m *Machine) expire(now time.Time) {
 	var old []string
 	limit := m.wall.ExpiryTime(now).Add(-m.opts.Settings.Expiration).UnixMilli()
@@ -195,8 +195,8 @@ func (e *entry) unmarked() []model.Partition {
 	return list
 }
 
-// addProducerIDs takes a block of producer ids. What was left of the last one is given
-// up: ids are plenty.
+// addProducerIDs stores a new block of producer IDs. Any IDs left in the previous block are discarded, since IDs are
+// plentiful.
 func (m *Machine) addProducerIDs(in ProducerIDs) {
 	m.idsRequestedAt = time.Time{}
 	if in.First >= 0 && in.First < in.End {
@@ -204,8 +204,8 @@ func (m *Machine) addProducerIDs(in ProducerIDs) {
 	}
 }
 
-// lowIDThreshold is the threshold for requesting more producer IDs, which leaves some for the meantime. idRequestTimeout is the
-// timeout for that request.
+// More producer IDs are requested when the free ones drop to about lowIDThreshold, so that some remain while the
+// request is in flight. idRequestTimeout is the timeout for that request.
 const (
 	lowIDThreshold   = 10
 	idRequestTimeout = time.Second

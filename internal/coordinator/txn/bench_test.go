@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// run is Handle and Apply, without a log.
+// run calls Handle and applies the resulting records, without a log.
 func run(b *testing.B, m *Machine, now time.Time, to coordinator.Token, in any) coordinator.Effects {
 	e := m.Handle(now, to, in)
 	for _, x := range e.Batches {

@@ -43,7 +43,7 @@ func (e *entry) describe(x *wire.DescribeTransactionsResponseTransactionState) {
 	}
 }
 
-// list names the transactional ids that pass a filter.
+// list handles ListTransactions.
 func (m *Machine) list(now time.Time, q *wire.ListTransactionsRequest) wire.Response {
 	r := wire.NewListTransactionsResponse()
 	f, err := newFilter(now, q)
@@ -70,7 +70,7 @@ type filter struct {
 	states      uint16 // A bit mask of transaction states.
 	unknown     []string
 	producers   []int64
-	minDuration int64 // Open for longer than so many milliseconds, or negative.
+	minDuration int64 // List only transactions open for longer than this many milliseconds. Negative disables the filter.
 	matches     func(id string) bool
 }
 

@@ -119,7 +119,7 @@ func (m *Machine) complete(now time.Time, id string, t transaction) {
 	m.write(id, &t)
 }
 
-// completed is what a prepared transaction becomes.
+// completed returns the state of a prepared transaction after all its markers are written.
 func completed(now time.Time, t transaction) transaction {
 	t.previous = t.producer
 	if t.version >= transactionV2 && t.next != model.NoProducer {

@@ -122,8 +122,8 @@ func (m *Machine) bumpEpoch(now time.Time, e *entry, timeout int32, was producer
 	return producerIdentity{t.producer, t.epoch}, wire.None
 }
 
-// fence aborts an ongoing transaction with an epoch that its producer does not
-// have. It reports false if that needs a producer id and there is none.
+// fence aborts an ongoing transaction with a bumped epoch, which fences its producer. It returns false if that
+// requires a new producer ID and none is available.
 func (m *Machine) fence(now time.Time, e *entry) bool {
 	if m.version >= transactionV2 {
 		_, ok := m.prepareEnd(now, e, false, transactionV2, e.started)

@@ -25,9 +25,9 @@ type Request struct {
 	Body wire.Request
 	// Version is the API version of the request and the response.
 	Version int16
-	// Partition is where AddOffsetsToTxn's group keeps its offsets.
+	// Partition is, for AddOffsetsToTxn, the group's partition of __consumer_offsets.
 	Partition model.Partition
-	// Bytes is what Body takes in memory, roughly.
+	// Bytes is the approximate memory size of Body.
 	Bytes int
 }
 
@@ -43,8 +43,8 @@ type MarkersWritten struct {
 	Partitions []model.Partition
 }
 
-// ProducerIDs is an input with unused producer IDs in [First, End). Every [NeedProducerIDs] gets one; an empty
-// block means that none are available now. Its reply, if any, is nil.
+// ProducerIDs is an input with unused producer IDs in [First, End). One is submitted for every [NeedProducerIDs]. An
+// empty block means that no IDs are available now. Its reply, if any, is nil.
 type ProducerIDs struct{ First, End model.ProducerID }
 
 // ConfigUpdate is an input with changed settings or features. Its reply, if any, is nil.
@@ -65,12 +65,12 @@ type WriteMarkers struct {
 	TransactionalID string
 	Attempt         uint64
 	ProducerID      model.ProducerID
-	// Epoch is the markers' producer epoch. From transaction version 2 on it is above that of the transaction's
-	// records.
+	// Epoch is the markers' producer epoch. From transaction version 2 on, it is higher than the epoch of the
+	// transaction's records.
 	Epoch     int16
 	Committed bool
-	// TransactionVersion is that of the transaction that ends: partitions are
-	// stricter about markers of version 2 (KIP-890).
+	// TransactionVersion is the version of the transaction being ended. Partitions validate version 2 markers more
+	// strictly (KIP-890).
 	TransactionVersion int16
 	Partitions         []model.Partition
 }
@@ -78,8 +78,8 @@ type WriteMarkers struct {
 // NeedProducerIDs is sent when producer IDs run low. The machine needs at least about ten, preferably a hundred.
 type NeedProducerIDs struct{}
 
-// TimedOut is sent, for the log and the metrics, when a transaction was open for
-// longer than its producer allowed, and is being aborted.
+// TimedOut is sent when a transaction has exceeded its transaction.timeout.ms and is being aborted. It is used for
+// logging and metrics.
 type TimedOut struct {
 	TransactionalID string
 	ProducerID      model.ProducerID

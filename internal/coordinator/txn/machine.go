@@ -26,11 +26,11 @@ type Machine struct {
 	attempts       uint64            // The number of the latest attempt to write markers.
 	abortAt        time.Time         // The next check for timed-out transactions.
 	expireAt       time.Time         // The next check for expired IDs.
-	nextWork       time.Time         // When there is something left to do, or zero.
+	nextWork       time.Time         // When unfinished background work continues, or zero.
 	freeIDs        ProducerIDs       // Unassigned producer IDs.
-	idsRequestedAt time.Time         // When more were asked for, or zero.
+	idsRequestedAt time.Time         // When more producer IDs were requested, or zero.
 
-	// What Handle returns, and its memory.
+	// The result of Handle, and the buffers behind it.
 	out     coordinator.Effects
 	records []coordinator.Record
 	buffer  []byte
@@ -43,11 +43,11 @@ type Machine struct {
 type entry struct {
 	id string
 	transaction
-	// lastEpoch is the one before the last bump that the producer asked for, or
-	// noEpoch: a repeated request names it.
+	// lastEpoch is the producer epoch before the last bump that the producer requested, or noEpoch. A retry of that
+	// request carries this epoch.
 	lastEpoch int16
-	// peakBytes is the peak memory of topics, or its allowance. It stays charged, so that a producer that could run a
-	// transaction can run another.
+	// peakBytes is the peak memory used by topics, and at least transactionAllowance. It stays charged, so that a
+	// producer that has run one transaction still has memory for the next.
 	peakBytes int
 	// begun is when the transaction became ongoing, in elapsed time, so that clock changes do not affect its
 	// timeout.

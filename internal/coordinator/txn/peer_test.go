@@ -18,14 +18,14 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// settings are Kafka's defaults, but for time-outs that a test can wait for.
+// settings returns Kafka's defaults, except that timeouts are short enough for a test.
 func settings() config.Txn {
 	return config.Txn{
 		MaxTimeout: 15 * time.Minute, Expiration: 7 * 24 * time.Hour, AbortCheck: time.Second, ExpireCheck: time.Hour, Verify: true,
 	}
 }
 
-// machinePeer is a machine over a log in memory, where all is committed at once.
+// machinePeer is a machine with an in-memory log that commits immediately.
 type machinePeer struct {
 	t             *testing.T
 	opts          Options
@@ -113,7 +113,7 @@ func (p *machinePeer) applyEffects(send any) {
 	}
 }
 
-// due handles deadlines that have come.
+// due handles all expired deadlines.
 func (p *machinePeer) due() {
 	for i := 0; !p.m.Deadline().IsZero() && !p.m.Deadline().After(p.now); i++ {
 		if i > 1000 {
@@ -153,7 +153,7 @@ func (p *machinePeer) records(id string) (out []value) {
 	return out
 }
 
-// decode reads a record with the codec alone, into memory of its own.
+// decode decodes a record into new memory, without using the machine.
 func decode(t *testing.T, key, val []byte) (id string, v value) {
 	k, err := wire.ReadCoordinatorKey(slices.Clone(key), wire.NewTransactionKey)
 	if err != nil {
@@ -169,7 +169,7 @@ func decode(t *testing.T, key, val []byte) (id string, v value) {
 	return k.(*wire.TransactionLogRecordKey).TransactionalID, v
 }
 
-// play is for commands that only a machine understands.
+// play runs the commands that work only with the machine, not with Kafka.
 func (p *machinePeer) play(command string, a args) string {
 	p.events = nil
 	switch command {
@@ -331,7 +331,7 @@ func (p *kafkaPeer) settled() bool {
 func (p *kafkaPeer) settle() {
 	for {
 		if p.settled() {
-			// The completion is in the log before it is in the cache: once more.
+			// Kafka writes the completion to its log before it updates its cache, so check again.
 			time.Sleep(20 * time.Millisecond)
 			if p.settled() {
 				return

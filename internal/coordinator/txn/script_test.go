@@ -75,8 +75,7 @@ type value struct {
 	*wire.TransactionLogRecordValue
 }
 
-// player plays one script. Producer ids have names: p0 is the first that was
-// seen.
+// player plays one script. It names producer IDs p0, p1 and so on, in order of appearance.
 type player struct {
 	t *testing.T
 	peer
@@ -152,7 +151,7 @@ func (p *player) parse(words []string) (a args) {
 	return a
 }
 
-// id is a transactional id in full; "-" stands for an empty one.
+// id returns the full transactional ID for a name in a script. "-" stands for the empty ID.
 func (p *player) id(name string) string {
 	if name == "-" {
 		return ""
@@ -174,7 +173,7 @@ func (a args) num(key string, otherwise int64) int64 {
 
 func (a args) has(word string) bool { return slices.Contains(a.words, word) }
 
-// producer is the number of a named producer id: -1 if none is given.
+// producer returns the producer ID named by the pid argument, or -1 if there is none.
 func (p *player) producer(a args) int64 {
 	name, ok := a.values["pid"]
 	if !ok {

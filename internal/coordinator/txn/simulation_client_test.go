@@ -43,7 +43,7 @@ type client struct {
 	txn      *attempt
 	ending   bool
 	commits  bool
-	abort    bool         // Something went wrong: it can only abort.
+	abort    bool         // After an error, the client can only abort the transaction.
 	retry    record.Batch // A batch that was sent but not acknowledged.
 	at       int          // The partition to which the retry batch was sent.
 	// waits means that a batch is in flight. batchCount counts the batches, so that responses to abandoned ones are
@@ -56,7 +56,7 @@ func (w *simulation) newClient(id string) *client {
 	return &client{w: w, id: id, usesV2: w.opts.TransactionVersion >= transactionV2 && w.rng.IntN(4) > 0}
 }
 
-// act does the next thing.
+// act performs the client's next action.
 func (c *client) act() {
 	switch {
 	case c.waits && c.w.faultOneIn(60): // The request may still be in flight.
@@ -151,7 +151,7 @@ func (c *client) setIdentity(id int64, epoch int16) {
 	c.identity = identity
 }
 
-// fail reacts to an error; it reports false if there was none.
+// fail handles an error code. It returns false if code is not an error.
 func (c *client) fail(code wire.ErrorCode) bool {
 	switch code {
 	case wire.None:
@@ -224,7 +224,7 @@ func (c *client) produce() {
 	})
 }
 
-// sent is a batch that a client waits for, unless it has given up.
+// sent identifies a batch whose response the client awaits, unless the client has abandoned it.
 type sent struct {
 	*attempt
 	batchCount int
@@ -312,11 +312,11 @@ func (c *client) end() {
 			return // Retry.
 		}
 		switch {
-		case code != wire.None: // Aborted by its time-out, most likely: a new epoch helps.
+		case code != wire.None: // The transaction most likely timed out and was aborted. The client recovers with a new epoch.
 			c.hasEpoch = false
 		case c.usesV2:
 			c.setIdentity(x.ProducerID, x.ProducerEpoch)
-		case c.abort: // The outcome of its last sequence number is unknown, so it needs a new epoch.
+		case c.abort: // The client does not know whether its last batch was written, so it needs a new epoch.
 			c.hasEpoch = false
 		}
 		c.txn, c.ending = nil, false

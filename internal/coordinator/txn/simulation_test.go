@@ -100,7 +100,7 @@ type pendingEffect struct {
 
 type message struct {
 	lane    string
-	due     int // The step from which on it may arrive.
+	due     int // The first step in which the message may arrive.
 	deliver func()
 }
 
@@ -181,7 +181,7 @@ func (w *simulation) injectFault() {
 	}
 }
 
-// timeoutMillis is after how long transactions are aborted.
+// timeoutMillis is the transaction timeout.
 const timeoutMillis = 20_000
 
 // load makes a machine from the log.
@@ -212,8 +212,8 @@ func durableState(m *Machine) map[string]string {
 	return out
 }
 
-// sameAfterReplay compares the machine with one that has read the log, and one
-// that has read what compaction may leave of it.
+// sameAfterReplay compares the machine with two others: one that replayed the full log, and one that replayed a
+// compacted copy.
 func (w *simulation) sameAfterReplay() {
 	w.t.Helper()
 	for _, log := range [][]coordinator.Record{w.log, compacted(w.log)} {
@@ -360,8 +360,8 @@ func (w *simulation) writeMarker(s WriteMarkers, epoch int32, p *simPartition) {
 	})
 }
 
-// report tells the shard that a marker is written, if it is still the one that
-// has asked for it.
+// report notifies the shard that a marker is written, unless the shard has failed over since it requested the
+// marker.
 func (w *simulation) report(s WriteMarkers, epoch int32, p *simPartition) {
 	w.post("", func() {
 		if epoch == w.epoch {

@@ -34,17 +34,18 @@ func (s status) String() string { return statusNames[s] }
 // prepared reports whether the outcome is decided but markers are outstanding.
 func (s status) prepared() bool { return s == prepareCommit || s == prepareAbort }
 
-// completed says that a transaction has ended, and none has begun since.
+// completed reports whether the last transaction has ended and no new one has begun.
 func (s status) completed() bool { return s == completeCommit || s == completeAbort }
 
-// idle says that nothing is under way: the id may expire.
+// idle reports whether no transaction is in progress. Only idle transactional IDs can expire.
 func (s status) idle() bool { return s == empty || s.completed() }
 
-// transactionV2 is the transaction version from which on each transaction's end
-// bumps the epoch (KIP-890 part 2).
+// transactionV2 is the first transaction version that bumps the producer epoch at the end of every transaction
+// (KIP-890 part 2).
 const transactionV2 = 2
 
-// lastUsableEpoch is the epoch at which a producer gets a new ID. The next one is reserved for the markers that fence it.
+// lastUsableEpoch is the epoch at which a producer gets a new producer ID. The epoch above it is reserved for the
+// markers that fence the producer.
 const lastUsableEpoch = math.MaxInt16 - 1
 
 // noTime stands for no timestamp, noEpoch for no epoch.
@@ -57,17 +58,17 @@ const (
 // (KIP-939).
 const noTimeout = math.MaxInt32
 
-// topicPartitions are partitions, sorted by topic and partition, none of them twice.
+// topicPartitions is a set of partitions, sorted by topic and partition.
 type topicPartitions []wire.TransactionLogRecordValuePartitionsSchema
 
-// transaction is all that the log says about one transactional id.
+// transaction is the durable state of one transactional ID.
 type transaction struct {
 	producer model.ProducerID
-	previous model.ProducerID // The producer before the last change.
-	next     model.ProducerID // The producer after this transaction, if its epochs are used up.
+	previous model.ProducerID // The producer ID before the last change.
+	next     model.ProducerID // The producer ID to use after this transaction, if the epochs are exhausted.
 	started  int64            // The start time in Unix milliseconds, or noTime.
 	updated  int64            // The time of the last change, in Unix milliseconds.
-	timeout  int32            // Milliseconds, or forever.
+	timeout  int32            // In milliseconds, or noTimeout.
 	epoch    int16
 	version  int16 // The transaction version of the client, as far as known.
 	status   status
@@ -164,7 +165,7 @@ func sameTopic(a, b wire.TransactionLogRecordValuePartitionsSchema) bool {
 	return a.Topic == b.Topic && slices.Equal(a.PartitionIDs, b.PartitionIDs)
 }
 
-// internName returns a topic's name in memory that may be kept.
+// internName returns a copy of a topic name that is safe to retain, reusing the one in t if there is one.
 func (t topicPartitions) internName(topic string) string {
 	if i, ok := t.find(topic); ok {
 		return t[i].Topic
@@ -198,7 +199,7 @@ func (t topicPartitions) sorted() topicPartitions {
 	return out
 }
 
-// has reports whether a partition is among them.
+// has reports whether t contains a partition.
 func (t topicPartitions) has(topic string, partition int32) bool {
 	i, known := t.find(topic)
 	if !known {
@@ -208,7 +209,7 @@ func (t topicPartitions) has(topic string, partition int32) bool {
 	return ok
 }
 
-// all lists them one by one, in order.
+// all returns the partitions as a flat, sorted list.
 func (t topicPartitions) all() []model.Partition {
 	n := 0
 	for i := range t {
@@ -223,7 +224,8 @@ func (t topicPartitions) all() []model.Partition {
 	return list
 }
 
-// Approximate memory of an entry and a topic, excluding names, and of a partition, including its marker in flight.
+// Approximate memory sizes in bytes. Entries and topics exclude their names. A partition includes its marker in
+// flight.
 const (
 	entryBytes           = 360
 	transactionAllowance = 500 // The allowance for every transaction.
@@ -237,7 +239,7 @@ func (m *Machine) chargeMemory(bytes int) {
 	m.opts.Memory.Add(bytes)
 }
 
-// cost is the memory that an entry takes, roughly.
+// cost estimates the memory used by an entry.
 func (e *entry) cost() int { return entryBytes + len(e.id) + e.peakBytes }
 
 func (t topicPartitions) cost() int {
@@ -262,7 +264,7 @@ func (m *Machine) write(id string, t *transaction) {
 		TransactionLastUpdateTimestampMs: t.updated, TransactionStartTimestampMs: t.started, ClientTransactionVersion: t.version,
 	}
 	if t.status != empty && v.TransactionPartitions == nil {
-		v.TransactionPartitions = topicPartitions{} // Null is for the empty state alone.
+		v.TransactionPartitions = topicPartitions{} // The partition list may be null only in the Empty state.
 	}
 	version := int16(1)
 	if m.version < 1 && t.version < transactionV2 {
@@ -273,7 +275,7 @@ func (m *Machine) write(id string, t *transaction) {
 	at := len(m.buffer)
 	memory, err := wire.AppendCoordinatorValue(m.buffer, v, version)
 	if err != nil {
-		panic("txn: encode " + id + ": " + err.Error()) // All its names came from messages.
+		panic("txn: encode " + id + ": " + err.Error()) // Unreachable: every string in the record was decoded from a message, so it can be encoded.
 	}
 	m.buffer = memory
 	m.emit(key, m.buffer[at:len(m.buffer):len(m.buffer)])
@@ -294,15 +296,16 @@ func (m *Machine) emit(key, value []byte) {
 	m.out.Batches = append(m.out.Batches, coordinator.Batch{Records: m.records[n-1 : n : n]})
 }
 
-// The maximum size of a record in a batch, excluding its ID and topics but including what ending the transaction
-// adds; and the size of a topic, excluding its name.
+// recordBytes is the maximum size of a record in a batch, excluding the transactional ID and the topics. It includes
+// the fields added when the transaction ends. topicOverhead is the size of a topic, excluding its name and
+// partitions.
 const (
 	recordBytes   = 256
 	topicOverhead = 10
 )
 
-// fits reports whether a record of these topics, and those of the same
-// transaction's end, are small enough for the log.
+// fits reports whether a transaction with these partitions fits in one log record. The estimate also covers the
+// records written later, when the transaction commits or aborts.
 func (m *Machine) fits(id string, t topicPartitions) bool {
 	n := recordBytes + len(id)
 	for i := range t {
@@ -311,6 +314,5 @@ func (m *Machine) fits(id string, t topicPartitions) bool {
 	return n <= min(m.opts.MaxBatch, maxRecord)
 }
 
-// maxRecord keeps every list in a record below the million elements that codecs
-// take.
+// maxRecord limits the size of a record, so that no list in it exceeds the codec's limit of a million elements.
 const maxRecord = 3 << 20

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Topic is some partitions of a topic, in ascending order.
+// Topic is a subset of one topic's partitions, in ascending order.
 type Topic struct {
 	ID         model.TopicID
 	Partitions []int32
@@ -23,7 +23,7 @@ type Assignment []Topic
 // Member is a group member and its previous assignment.
 type Member struct {
 	ID string
-	// Instance is the id of a static member, "" of a dynamic one.
+	// Instance is the group.instance.id of a static member, or "" for a dynamic member.
 	Instance string
 	// Topics are the subscribed topics, sorted and unique. Members with the same subscription may share the slice.
 	Topics   []model.TopicID
@@ -64,7 +64,7 @@ func (a Assignment) Equal(b Assignment) bool {
 	return slices.EqualFunc(a, b, func(x, y Topic) bool { return x.ID == y.ID && slices.Equal(x.Partitions, y.Partitions) })
 }
 
-// partition is one partition of the topic with that index.
+// partition identifies a partition by its topic's index in the ownerTable and its partition number.
 type partition struct {
 	topic int
 	n     int32

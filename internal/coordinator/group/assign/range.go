@@ -28,10 +28,11 @@ func Range(g Group) []Assignment {
 	return out
 }
 
-// rangeSplit is how a topic is cut into ranges.
+// rangeSplit tracks the division of one topic's partitions into ranges.
 type rangeSplit struct{ partitions, members, next, taken int }
 
-// nextRange returns the next range. The first members each get one of the remainder.
+// nextRange returns the next member's range. If the partitions do not divide evenly, the first members each get one
+// extra.
 func (s *rangeSplit) nextRange() []int32 {
 	n := s.partitions / s.members
 	if s.taken < s.partitions%s.members {

@@ -39,7 +39,8 @@ func (t *ownerTable) assignHomogeneous() {
 				t.assign(p, i)
 			}
 		})
-		// Extra partitions go to members that already have one, as long as enough members remain to take the rest.
+		// Prefer members that already own more than the quota for the extra partitions, as long as enough members remain to
+		// take the rest.
 		if most > quota {
 			if t.sizes[i] < most && members-i > extra {
 				most--
@@ -56,7 +57,7 @@ func (t *ownerTable) assignHomogeneous() {
 	}
 }
 
-// maxRounds bounds how often assignHeterogeneous goes over all topics. It is Kafka's number.
+// maxRounds limits the number of passes that assignHeterogeneous makes over all topics. Kafka uses the same limit.
 const maxRounds = 16
 
 // assignHeterogeneous handles heterogeneous subscriptions. Unassigned partitions go to the least loaded members. Then, topic by

@@ -17,7 +17,7 @@ type RemoteWriter struct {
 	start func(func())
 	mu    struct {
 		sync.Mutex
-		queues map[model.NodeID][]pendingMarker // Queues; a node has one while its sender runs.
+		queues map[model.NodeID][]pendingMarker // The queued markers per node. A node has an entry only while drain runs for it.
 	}
 }
 
@@ -31,7 +31,8 @@ type pendingMarker struct {
 // maxMarkersPerRequest is the maximum number of markers per request.
 const maxMarkersPerRequest = 1000
 
-// NewRemoteWriter returns a RemoteWriter that sends requests until ctx ends, on goroutines that start creates.
+// NewRemoteWriter returns a RemoteWriter that sends requests until ctx ends. It calls start to launch its
+// goroutines.
 func NewRemoteWriter(ctx context.Context, send func(context.Context, model.NodeID, wire.Request) (wire.Response, error), start func(func())) *RemoteWriter {
 	w := &RemoteWriter{ctx: ctx, send: send, start: start}
 	w.mu.queues = map[model.NodeID][]pendingMarker{}

@@ -35,8 +35,8 @@ type Options struct {
 // Sender writes transaction markers, and retries until each partition has its marker or is deleted.
 type Sender struct {
 	opts Options
-	// order is held while markers are submitted, so that those of a superseded attempt cannot follow its
-	// successor's.
+	// order is held while markers are submitted, so that the markers of a superseded attempt cannot be written after
+	// those of the newer attempt.
 	order sync.Mutex
 
 	mu struct {
