@@ -22,7 +22,8 @@ const (
 )
 
 // admission assigns partitions to producers. An inlet that sees new producers stops reading until the assignment is
-// decided. If their first records were dropped and refetched, C producers would respond with wrong contents.
+// decided. Dropping their first records and fetching them later is unsafe, because producers built on the C
+// implementation answer fetches with the wrong contents.
 type admission struct {
 	bridge   *Bridge
 	requests chan admissionRequest
@@ -80,8 +81,8 @@ func (a *admission) run(ctx context.Context) {
 	}
 }
 
-// admit proposes the producers to the controller, grouped by topic. If a group is rejected, each producer is
-// retried alone, so that one does not cause another's rejection.
+// admit proposes the producers to the controller, grouped by topic. If a topic's group is rejected, its producers
+// are retried one by one, so that one bad producer does not get the others rejected.
 func (a *admission) admit(ctx context.Context, newProducers []rfc46.Partition) {
 	at := map[string]int{}
 	var all, alone []controller.DafkaTopic

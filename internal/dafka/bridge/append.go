@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	// batchBytes and batchRecords limit a batch, unless a single record is larger.
+	// batchBytes and batchRecords limit the size of a batch. A single record larger than batchBytes gets a batch of its
+	// own.
 	batchBytes   = 128 << 10
 	batchRecords = 1 << 14
 	// maxRetainedBuffer is the largest buffer retained between batches.
@@ -88,8 +89,8 @@ func (k *appender) appendRuns(ctx context.Context, t *table, runs []rfc46.Run) [
 	return k.out
 }
 
-// append appends a run in batches. It skips records already in the log, which were appended but not committed
-// before a restart.
+// append appends a run in batches. It skips records that are already in the log, which happens if they were appended
+// but not committed before a restart.
 func (k *appender) append(p *meshPartition, r *rfc46.Run) (w pendingCommit, err error) {
 	next, rest := model.Offset(r.First), r.Contents
 	w.epoch, _ = p.replica.Epoch()
@@ -131,7 +132,7 @@ func (k *appender) batch(base model.Offset, contents [][]byte) (record.Batch, er
 	now := k.bridge.opts.Now().UnixMilli()
 	for _, c := range contents {
 		if c == nil {
-			c = []byte{} // Null would be a tombstone.
+			c = []byte{} // A null value would be a tombstone.
 		}
 		if err := k.builder.Add(record.Record{Timestamp: now, Value: c}); err != nil {
 			return nil, err
@@ -173,7 +174,7 @@ func (k *appender) logRejection(o *outcome, r *rfc46.Run) {
 	}
 }
 
-// await blocks until the appended records are committed or can no longer be.
+// await blocks until the appended records are committed, or until committing them has become impossible.
 func (k *appender) await(ctx context.Context, p *meshPartition, w pendingCommit) error {
 	for {
 		done, err := p.replica.Acknowledged(w.end, w.epoch)
@@ -181,7 +182,7 @@ func (k *appender) await(ctx context.Context, p *meshPartition, w pendingCommit)
 			return err
 		}
 		if !p.replica.AwaitCommitted(w.end, w.epoch, k.committed) {
-			continue // Resolved in the meantime.
+			continue // The wait was resolved between the two calls.
 		}
 		select {
 		case <-k.committed:

@@ -20,15 +20,15 @@ import (
 
 // Options holds a bridge's configuration and dependencies.
 type Options struct {
-	Config *dafka.Config // Mesh settings; of store/… only high_watermark applies.
+	Config *dafka.Config // Mesh settings. Of the store/… settings, only high_watermark applies.
 	Self   model.NodeID
 	// Address is the writer's mesh address. It must be stable across restarts, so that producers that require
 	// several acknowledgements do not count this store twice.
 	Address string
 	// Partition returns this node's replica, as of the node's current metadata image.
 	Partition func(model.TopicID, model.Partition) (*partition.Partition, error)
-	// Propose commits a metadata change; see [quorum.Quorum.Propose]. Publish has been called with the change by
-	// the time it returns.
+	// Propose commits a metadata change; see [quorum.Quorum.Propose]. By the time Propose returns, [Bridge.Publish] has
+	// been called with the change.
 	Propose       func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error
 	Rules         controller.Rules
 	MaxPartitions int // Limit on partitions assigned to Dafka producers.
@@ -101,7 +101,7 @@ const (
 	peerQueueBytes = 8 << 20
 )
 
-// Publish applies a metadata image, which this node's replicas must already have applied.
+// Publish applies a metadata image. The caller must apply the image to this node's replicas first.
 func (b *Bridge) Publish(d *metadata.Delta, image *metadata.Image) {
 	if d != nil && !affectsMesh(d) {
 		return

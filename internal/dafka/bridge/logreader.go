@@ -13,7 +13,7 @@ import (
 // readBytes is how much of a log is read at once.
 const readBytes = 512 << 10
 
-// logReader reads partitions as the mesh sees them. One goroutine uses it.
+// logReader reads partitions in the form that is sent to the mesh. It is not safe for concurrent use.
 type logReader struct{ buf []byte }
 
 // logRead is the state of one log read.
@@ -27,9 +27,9 @@ type logRead struct {
 	gapEnd model.Offset
 }
 
-// read passes records in [first, end) to each, in order and without gaps, until each returns false. It may stop
-// before end. Contents are valid until the next read, or indefinitely if one is too long for the socket to copy. If
-// the log has a permanent gap at first, hole is the offset at which it resumes.
+// read calls each for the records in [first, end), in order and without gaps, until each returns false. It may stop
+// before end. Contents are valid until the next read, except that those too long for the socket to copy stay valid
+// indefinitely. If the log has a permanent gap at first, gapEnd is the offset at which the log resumes.
 //
 // It returns [partition.ErrOutOfRange] if first is below the log start offset.
 func (s *logReader) read(p *meshPartition, first, end uint64, each func(uint64, []byte) bool) (gapEnd uint64, err error) {
@@ -90,7 +90,8 @@ func (g *logRead) batches(rest []byte) (err error) {
 	return nil
 }
 
-// visible reports whether a batch has records for a client.
+// visible reports whether a batch is visible to consumers: it is neither a control batch nor part of an aborted
+// transaction.
 func (g *logRead) visible(b record.Batch) bool {
 	return !b.IsControl() && !(b.IsTransactional() && slices.ContainsFunc(g.aborted, func(t commitlog.AbortedTxn) bool {
 		return t.ProducerID == b.ProducerID() && t.First <= b.BaseOffset() && b.LastOffset() < t.Last

@@ -54,7 +54,7 @@ func (p *published) end(id model.ProducerID, committed bool) {
 	p.want = append(p.want, "")
 }
 
-// read reads from one sequence up to another.
+// read returns the records with sequence numbers from from up to to.
 func (p *published) read(s *logReader, from, to int) (got []string) {
 	p.Helper()
 	for from < to {

@@ -25,7 +25,7 @@ type publisher struct {
 	dueFeeds []*feed // Feeds that need a check.
 }
 
-// feed is a partition that is published.
+// feed is the publishing state of one partition.
 type feed struct {
 	publisher *publisher
 	part      *meshPartition
@@ -39,8 +39,8 @@ func newPublisher(b *Bridge) *publisher {
 	return &publisher{bridge: b, wake: mesh.NewSignal(), feeds: map[*meshPartition]*feed{}}
 }
 
-// applyTable applies a new table. A new partition is published from its current end; its head announces the earlier
-// records.
+// applyTable applies a new table. Publishing of a new partition starts at its current end. Consumers learn of the
+// earlier records from its HEAD messages.
 func (l *publisher) applyTable(t *table) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -136,7 +136,7 @@ func (l *publisher) publish(f *feed) {
 	end := uint64(seen.LastStable)
 	f.next = max(f.next, uint64(seen.Start))
 	if l.bridge.reader.Node.Stats().Peers == 0 {
-		f.next = end // There are no peers; later ones catch up through heads.
+		f.next = end // There are no peers. Peers that join later learn of these records from HEAD messages.
 	}
 	if f.next < end {
 		l.publishRecords(f, end)
@@ -160,7 +160,7 @@ func (l *publisher) hasEnded(f *feed) bool {
 	return f.ended
 }
 
-// awaitLocked reports whether the feed will be woken.
+// awaitLocked registers a wait for new data, and reports whether the feed will be woken.
 func (l *publisher) awaitLocked(f *feed, seen partition.State) bool {
 	if f.wait != nil {
 		f.part.replica.CancelAwaitData(f.wait)

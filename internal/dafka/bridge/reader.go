@@ -54,8 +54,9 @@ func (r *reader) updateRange(p *meshPartition) {
 	r.updateRangeLocked(p)
 }
 
-// updateRangeLocked passes a partition's offset range to the state machine. A log that starts above 0 has lost its
-// first records, here or at all other stores, and requesters of those records are told so.
+// updateRangeLocked passes a partition's offset range to the state machine. If a log starts above 0, its first
+// records were deleted here, or were already gone from all other stores. Peers that fetch those records are told
+// that they are gone.
 func (r *reader) updateRangeLocked(p *meshPartition) {
 	place, known := r.indexes[p]
 	if !known || p.replica == nil {

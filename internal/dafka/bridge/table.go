@@ -15,14 +15,14 @@ import (
 // meshPartition maps a mesh partition to a local topic partition.
 type meshPartition struct {
 	rfc46.Partition
-	replica *partition.Partition // Nil while it cannot be served.
+	replica *partition.Partition // Nil while the replica is unavailable.
 	topic   model.TopicID
 	index   int32
 	// published is set if Kafka producers write the partition and the bridge publishes it. Otherwise a Dafka
 	// producer writes it.
 	published bool
 
-	subject, address []byte // The names, for messages.
+	subject, address []byte // The partition's topic and producer address as bytes, for use in messages.
 }
 
 // same reports whether p and q are the same mapping.
@@ -78,7 +78,7 @@ func newTable(was *table, image *metadata.Image, self model.NodeID, find func(mo
 	return was.next(wanted, order)
 }
 
-// next returns t's successor, which holds the wanted parts.
+// next returns the table that replaces t and contains the partitions in wanted.
 func (t *table) next(wanted map[rfc46.Partition]*meshPartition, order []*meshPartition) *table {
 	n := &table{byPartition: wanted}
 	for _, p := range t.parts {

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// maxBacklogBytes limits the bytes of messages waiting to be stored. The same amount again may be in the process of
-// being stored.
+// maxBacklogBytes limits the total size of the messages waiting to be stored. Up to the same amount may also be in
+// the append that is in progress.
 const maxBacklogBytes = 32 << 20
 
 // writer is the node that collects records. Its inlets feed them to the state machine; run stores them and sends
@@ -36,7 +36,7 @@ type writer struct {
 	work           rfc46.Work
 	storing        []*zmtp.Batch
 	workTable      *table // The table that work.Runs belong to.
-	workGeneration int    // The value of generation when they were drained.
+	workGeneration int    // The value of generation when work.Runs were drained.
 	appender       appender
 }
 
@@ -54,7 +54,7 @@ func (w *writer) join(o mesh.Options) (err error) {
 		{Prefixes: rfc46.WriterPrefixes(o.Address), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, true) }},
 		{Prefixes: rfc46.PublishedPrefixes(), HighWater: o.HighWater, Receive: func(b *zmtp.Batch, from string) { w.receive(b, from, false) }},
 	}
-	w.mu.Lock() // The first received batch must wait until node is set.
+	w.mu.Lock() // Hold the lock so that no received batch is handled before node is set.
 	defer w.mu.Unlock()
 	w.node, err = mesh.Join(o)
 	return err
@@ -85,7 +85,7 @@ func (w *writer) applyTable(t *table) {
 	w.wake.Notify()
 }
 
-// stores reports whether records of a partition of the mesh are stored.
+// stores reports whether the writer stores the records of p.
 func (w *writer) stores(p *meshPartition) bool { return !p.published && p.replica != nil }
 
 // receive handles records, heads and messages from other stores. It blocks while the backlog is full and until the
@@ -157,7 +157,7 @@ func refersToPartition(k rfc46.Kind) bool {
 	return false
 }
 
-// knownLocked is the partition of a message, or nil.
+// knownLocked returns the partition that a message refers to, or nil if it is unknown.
 func (w *writer) knownLocked(m *rfc46.Message) *meshPartition {
 	if p := w.last; p != nil && string(m.Address) == p.Address && string(m.Subject) == p.Subject {
 		return p
@@ -217,8 +217,8 @@ func (w *writer) run(ctx context.Context) {
 	}
 }
 
-// turn sends the state machine's messages, stores its runs and reports the outcomes to it. It returns true if there
-// were any runs, since there are then more messages to send.
+// turn sends the state machine's messages, stores its runs, and reports the outcomes back to the state machine. It
+// returns true if there were any runs, because storing them produces more messages to send.
 func (w *writer) turn(ctx context.Context) bool {
 	w.drainEffects()
 	w.node.Publish(w.work.Sends)
@@ -229,7 +229,8 @@ func (w *writer) turn(ctx context.Context) bool {
 	return len(outcomes) > 0
 }
 
-// drainEffects copies the state machine's effects, because it keeps running while they are carried out.
+// drainEffects copies the state machine's effects into w.work. The copy lets the state machine keep running while
+// the effects are carried out.
 func (w *writer) drainEffects() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -6,14 +6,14 @@ import (
 	"github.com/barnabas-log/barnabas/internal/dafka/zmtp"
 )
 
-// Backlog holds the batches that a store has received but not yet stored, whose contents its [rfc46.Writer] still
-// references. Callers must hold the state machine's lock.
+// Backlog holds the batches that a store has received but not yet stored. The store's [rfc46.Writer] still
+// references their contents. Callers must hold the state machine's lock.
 type Backlog struct {
 	Limit  int           // Limit on Bytes; the last batch may exceed it.
 	held   []*zmtp.Batch // Batches that the state machine references.
 	bytes  int           // Total size of held.
 	space  sync.Cond     // Signaled when held is emptied, urgent drops or the backlog closes.
-	urgent int           // Waiting fetch responses, which take priority over published records.
+	urgent int           // The number of fetch responses waiting for space. They take priority over published records.
 	closed bool
 }
 

@@ -48,8 +48,8 @@ func (w *tower) bind(s *zmtp.Socket, endpoint string) string {
 	return endpoint
 }
 
-// Peers reply only to the first beacon that they receive, so a node does not send it before it can receive the
-// replies.
+// Peers reply only to the first beacon that they receive from a node, so the node delays that beacon until it can
+// receive the replies.
 func TestFirstBeaconWaitsForTower(t *testing.T) {
 	for _, speaksFirst := range []bool{false, true} {
 		w := newTower(t)

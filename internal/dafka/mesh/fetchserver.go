@@ -44,7 +44,7 @@ func NewFetchServer(m *rfc46.Reader) *FetchServer {
 func (d *FetchServer) Join(address string, o Options) (err error) {
 	o.Address, o.Publisher, o.Subscribed = address, zmtp.XPub, d.subscribed
 	o.Inlets = []Inlet{{Prefixes: rfc46.ReaderPrefixes(address), HighWater: o.HighWater, Receive: d.receive}}
-	d.Lock() // The first received batch must wait until Node is set.
+	d.Lock() // Hold the lock so that no received batch is handled before Node is set.
 	defer d.Unlock()
 	d.Node, err = Join(o)
 	return err
@@ -86,7 +86,7 @@ type Response struct {
 	Read          rfc46.Read
 	Next          uint64 // One past the last record that was sent.
 	Blocked       bool   // The requester is not reading.
-	StartAdvanced bool   // The log start offset is past the one the state machine knows.
+	StartAdvanced bool   // The log start offset has advanced past the value that the state machine has.
 	Gap           uint64 // If nonzero, the log has a gap at Read.First and resumes here.
 
 	server *FetchServer

@@ -24,8 +24,8 @@ import (
 type Inlet struct {
 	Prefixes  [][]byte // Initial subscriptions.
 	HighWater int      // Messages queued for Receive before reading stops.
-	// Receive handles a batch. from is the sender's address according to its beacon. Receive owns the batch and
-	// must release it.
+	// Receive handles a batch. from is the sending node's address, as announced in its beacon. Receive owns the batch
+	// and must release it.
 	Receive func(b *zmtp.Batch, from string)
 }
 
@@ -35,14 +35,14 @@ type Options struct {
 	Publisher zmtp.Kind // Pub, or XPub to be notified of subscriptions.
 	Inlets    []Inlet
 
-	// Bind is the publisher's listen endpoint; tcp://*:* picks a free port. Host is the advertised host. If it is
-	// empty, towers derive it, unless Bind is a loopback address.
+	// Bind is the publisher's listen endpoint; tcp://*:* picks a free port. Host is the advertised host. If Host is
+	// empty, a loopback address in Bind is advertised as is, and otherwise the towers derive the host.
 	Bind, Host string
 	// ToTowers and FromTowers are the endpoints on which towers receive and publish beacons.
 	ToTowers, FromTowers []string
 	Interval, Timeout    time.Duration // Beacon interval and peer timeout.
 	HighWater            int           // Send queue limit per peer, in messages.
-	HighWaterBytes       int           // The same in bytes; 0 uses the socket's default.
+	HighWaterBytes       int           // Send queue limit per peer, in bytes; 0 uses the socket's default.
 	// Linger is how long Close waits for published messages to be sent.
 	Linger   time.Duration
 	Security *Security
@@ -112,8 +112,8 @@ func Join(o Options) (*Node, error) {
 	return n, nil
 }
 
-// loopback returns the endpoint's host if it is a loopback address, and otherwise "". Without it, a tower could
-// advertise another address, on which the node does not listen.
+// loopback returns the endpoint's host if it is a loopback address, and otherwise "". A node must advertise such a
+// host explicitly, or a tower could advertise an address on which the node does not listen.
 func loopback(endpoint string) string {
 	host, _, err := net.SplitHostPort(strings.TrimPrefix(endpoint, "tcp://"))
 	if ip := net.ParseIP(host); err != nil || !ip.IsLoopback() {
@@ -251,12 +251,12 @@ func (n *Node) PublishWait(ctx context.Context, sends []rfc46.Send) (done int, e
 	return done, nil
 }
 
-// encodeChunk is the number of messages encoded at a time. It is small enough that the buffer is still in the CPU
-// cache when it is copied, and can be retained.
+// encodeChunk is the number of messages encoded at a time. It is small so that the buffer is still in the CPU cache
+// when the socket copies it, and is cheap to keep for reuse.
 const encodeChunk = 512
 
-// encodeLocked packs first frames into one reused buffer, because the socket copies them. A frame too long to be
-// copied gets its own allocation.
+// encodeLocked encodes the first frame of each message into one reused buffer, which is safe because the socket
+// copies short frames. A frame too long to be copied gets its own allocation.
 func (n *Node) encodeLocked(sends []rfc46.Send) []zmtp.Message {
 	x := &n.send
 	x.frames, x.messages, x.pairs = x.frames[:0], x.messages[:0], x.pairs[:0]

@@ -77,8 +77,9 @@ func (n *Node) awaitTowers(ctx context.Context, listening chan<- struct{}) {
 	}
 }
 
-// runDiscovery drives the peer state machine. Peers reply to the first beacon they receive, and C peers to no later
-// one, so it is sent once the node and the tower are subscribed to each other.
+// runDiscovery drives the peer state machine. It delays the first beacon until the node and the tower are subscribed
+// to each other. Peers reply to a node's first beacon, and C peers never reply to a later one, so the node must not
+// miss the replies.
 func (n *Node) runDiscovery(ctx context.Context, announcements <-chan rfc46.Peer, listening, welcome <-chan struct{}) {
 	timer := time.NewTimer(n.opts.Interval) // Fallback for a tower that sends no welcome.
 	defer timer.Stop()
@@ -147,8 +148,8 @@ func (n *Node) update(change func()) {
 	}
 }
 
-// connectTo connects to a peer. A beacon from a disconnected endpoint means that the peer is back or another node
-// has its port, so it is redialed immediately.
+// connectTo connects to a peer. If the endpoint is in reconnect backoff, it is redialed immediately, because a
+// beacon shows that the peer is back or that another node now has its port.
 func (n *Node) connectTo(p rfc46.Peer) {
 	for _, s := range n.inlets {
 		if err := s.Connect(p.Endpoint); err != nil {

@@ -12,7 +12,7 @@ import (
 // (CURVE, RFC 26). All nodes and towers of a mesh share the pair.
 type Security struct{ Public, Secret zmtp.Key }
 
-// server returns the CURVE settings for listening sockets, and client those for dialing sockets.
+// server returns the CURVE settings for listening sockets.
 func (s *Security) server() *zmtp.Curve {
 	if s == nil {
 		return nil
@@ -35,7 +35,7 @@ func (s *Security) client() *zmtp.Curve {
 // Listening adds the CURVE server settings to o. Towers and other non-node sockets use it too.
 func (s *Security) Listening(o zmtp.Options) zmtp.Options { o.Curve = s.server(); return o }
 
-// Dialling is the counterpart of Listening.
+// Dialling adds the CURVE client settings to o.
 func (s *Security) Dialling(o zmtp.Options) zmtp.Options { o.Curve = s.client(); return o }
 
 // ErrKeys reports invalid mesh keys.

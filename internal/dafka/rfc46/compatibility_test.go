@@ -8,12 +8,12 @@ import (
 
 // cConsumer mimics the C implementation's consumer with the earliest policy, including its bugs.
 type cConsumer struct {
-	last     uint64             // The last that was delivered; math.MaxUint64 for none.
+	last     uint64             // The last sequence number delivered, or math.MaxUint64 if there is none.
 	asked    map[[2]uint64]bool // The chunk and second of each fetch sent.
 	received int
 }
 
-// handle takes a message and returns the FETCH that C would send, if any.
+// handle processes a message and returns the FETCH that the C consumer would send, if any.
 func (c *cConsumer) handle(now time.Time, m *Message) *Message {
 	switch m.Kind {
 	case Record, DirectRecord:
@@ -40,8 +40,8 @@ func (c *cConsumer) handle(now time.Time, m *Message) *Message {
 	return fetch("P", "C", "t", first, uint32((part+1)*chunkSize-first))
 }
 
-// A C consumer gets all records of a partition whose producer is gone, where a C store stops after 100,001. The
-// consumer fetches more only after a head.
+// A C consumer gets all records of a partition whose producer is gone. With a C store it would stop after 100,001
+// records, because it fetches more only after it receives a head.
 func TestCConsumerCatchesUp(t *testing.T) {
 	const all = 250_000
 	r := NewReader(ReaderOptions{Address: "R", Writer: "W"})

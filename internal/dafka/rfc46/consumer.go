@@ -24,8 +24,8 @@ const (
 type ConsumerOptions struct {
 	Address string // The consumer's address, new for each incarnation.
 	Reset   Reset
-	// Siblings delivers records of all topics that start with a subscribed one,
-	// as C does.
+	// Siblings also delivers records of topics whose names start with a subscribed topic's name, as the C implementation
+	// does.
 	Siblings bool
 	// Positions holds the next sequence number per partition, saved by an earlier incarnation. Each is at most
 	// MaxSequence+1.
@@ -107,8 +107,8 @@ func NewConsumer(o ConsumerOptions) *Consumer {
 }
 
 // needsHeads reports whether the consumer needs the stores' heads, either to start from the earliest record or to
-// continue from a position. The C implementation asks only in the first case, so with the latest policy it misses
-// the tail of a partition whose producer fails before the tail is fetched.
+// continue from a position. The C implementation asks only in the first case. With the latest policy, a C consumer
+// therefore misses the last records of a partition if the producer fails before they are fetched.
 func (c *Consumer) needsHeads() bool { return c.opts.Reset == Earliest || len(c.all) > 0 }
 
 // Subscribe adds a topic, which must pass [CheckName]. The empty topic matches all topics. The caller must
@@ -171,7 +171,7 @@ func (c *Consumer) Subscribed(prefix []byte) {
 	}
 }
 
-// sendHello tells a store's reader which heads are wanted.
+// sendHello sends a CONSUMER-HELLO, which asks a store's reader for the heads of the subscribed topics.
 func (c *Consumer) sendHello(reader []byte) {
 	hello := Message{Kind: ConsumerHello, Topic: slices.Clone(reader), Address: c.self}
 	if c.needsHeads() {
@@ -180,8 +180,8 @@ func (c *Consumer) sendHello(reader []byte) {
 	c.sends = append(c.sends, Send{Message: hello})
 }
 
-// Handle processes a received message and its content, if any. from is the sender's address according to the
-// endpoint's beacon, if known.
+// Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
+// that connection's endpoint, or "" if unknown. content is the record's payload, if the message has one.
 func (c *Consumer) Handle(now time.Time, m *Message, content []byte, from string) {
 	switch m.Kind {
 	case Record:
@@ -223,8 +223,9 @@ func (c *Consumer) head(now time.Time, m *Message) {
 	}
 }
 
-// directHead handles a head from a store, or one that a producer sends where a C consumer would stop fetching. If a
-// producer reports records as gone, that only means that stores have them.
+// directHead handles a DIRECT-HEAD. Stores send these, and so does a producer at the point where a C consumer would
+// stop fetching. If a producer reports records as gone, they are not lost: it released them because stores have
+// them.
 func (c *Consumer) directHead(now time.Time, m *Message, from string) {
 	f := c.find(m)
 	if f == nil {

@@ -66,8 +66,8 @@ func TestResetPolicyChoosesFirstFetch(t *testing.T) {
 	}
 }
 
-// A consumer with the latest policy that misses the tail of a partition, whose producer is gone, learns of it from
-// the stores. The simulation found this case (seed 3923).
+// A consumer with the latest policy misses the last records of a partition whose producer is gone. It learns of them
+// from the stores. The simulation found this case (seed 3923).
 func TestLatestPolicyFetchesTailFromStores(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{HeadRequestInterval: time.Minute})
 	c.Subscribe(startTime, "t")
@@ -129,8 +129,8 @@ func TestUnsubscribeStopsDelivery(t *testing.T) {
 	}
 }
 
-// An unanswered fetch is retried with growing backoff, which a store's head resets. A fetch that makes slow progress
-// is not repeated.
+// An unanswered fetch is retried with growing backoff. A head from a store resets the backoff. A fetch that makes
+// slow progress is not repeated.
 func TestUnansweredFetchIsRetried(t *testing.T) {
 	c := newConsumerTest(t, ConsumerOptions{Reset: Earliest, HeadRequestInterval: time.Hour})
 	c.Subscribe(startTime, "t")
@@ -252,7 +252,7 @@ func TestDeletedRecordsAreSkipped(t *testing.T) {
 	c.Tick(c.Deadline())
 	c.expectEffects(`F P from C t 500 +99500`, `skip t/P 0 to 500`)
 
-	// A producer that no longer has the records says nothing about the stores.
+	// If the producer no longer has the records, the stores may still have them.
 	c = start(ConsumerOptions{})
 	c.Handle(startTime, gone(500, 999), nil, "P")
 	for range 10 {

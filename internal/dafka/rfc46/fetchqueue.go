@@ -50,7 +50,7 @@ func (q *fetchQueue) pick() *fetchRequest {
 	return q.ring[q.turn]
 }
 
-// advance advances to the following request.
+// advance moves the round-robin position to the next request.
 func (q *fetchQueue) advance() { q.turn++ }
 
 // drop removes a request.

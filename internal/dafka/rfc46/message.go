@@ -15,8 +15,8 @@ type Kind byte
 // The nine messages. P is a producer, C a consumer, W a store's writer and R its
 // reader.
 const (
-	Record        Kind = 'M' // P → C, W; has a content.
-	DirectRecord  Kind = 'D' // P or R → requester; has a content.
+	Record        Kind = 'M' // P → C, W; has a content frame.
+	DirectRecord  Kind = 'D' // P or R → requester; has a content frame.
 	Fetch         Kind = 'F' // C or W → P and all R.
 	Ack           Kind = 'K' // From a store's writer to a producer.
 	Head          Kind = 'H' // From a producer to consumers and store writers.
@@ -77,7 +77,7 @@ type Message struct {
 	Topics Topics
 }
 
-// shape says which fields a kind has, besides its topic.
+// shape lists the fields that a message kind has in addition to its topic.
 type shape struct{ known, address, subject, sequence, count, first, topics bool }
 
 func (k Kind) shape() shape {
@@ -205,7 +205,7 @@ func (m *Message) parseFields(rest []byte, s shape) (err error) {
 	return err
 }
 
-// ParseFrames reads a whole message, and returns the content if it has one.
+// ParseFrames parses a complete message, and returns its content frame if it has one.
 func (m *Message) ParseFrames(frames [][]byte) (content []byte, err error) {
 	if len(frames) == 0 {
 		return nil, ErrFrames

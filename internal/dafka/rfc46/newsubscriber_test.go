@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A new subscriber to heads gets a HEAD for the earlier records, after the producer has had time to connect to it.
-// Subscribers that arrive close together share one HEAD.
+// When a node subscribes to a producer's HEAD messages, the producer sends a HEAD so that the node learns of earlier
+// records. The HEAD is delayed to give the producer time to connect to that node. Nodes that subscribe at about the
+// same time share one HEAD.
 func TestNewSubscribersGetHead(t *testing.T) {
 	begin := time.Unix(1000, 0)
 	p := NewProducer(begin, ProducerOptions{Address: "A", Topic: "letters"})
@@ -55,7 +56,8 @@ func TestNewSubscribersGetHead(t *testing.T) {
 	}
 }
 
-// A new subscriber to fetches has missed the latest ones, so they are resent once. Fetches for other nodes are not.
+// A node that has just subscribed to FETCH messages has missed those in flight, so they are resent once. Fetches
+// addressed to other nodes are not resent.
 func TestFetchIsResentForNewSubscribers(t *testing.T) {
 	now := time.Unix(1000, 0)
 	c := NewConsumer(ConsumerOptions{Address: "C", Reset: Earliest})

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Partition is what one producer publishes on one topic.
+// Partition identifies the records that one producer publishes on one topic.
 type Partition struct {
 	Subject string // The topic.
 	Address string // The producer.
@@ -36,10 +36,10 @@ type cursor struct {
 	Partition
 	subject, address []byte // Partition's fields as bytes, for messages.
 
-	next uint64 // The sequence that is wanted next.
-	end  uint64 // One past the last that is known to exist.
+	next uint64 // The next sequence number to deliver or store.
+	end  uint64 // One past the last sequence number that is known to exist.
 
-	// The in-flight fetch, if until is nonzero.
+	// The in-flight fetch, if fetchEnd is nonzero.
 	fetchFrom uint64    // First sequence, or the position at the last check.
 	fetchEnd  uint64    // One past the last sequence requested.
 	tries     int       // Unanswered attempts, plus the current one.
@@ -73,16 +73,17 @@ type fetcher struct {
 	skipTimeout time.Duration
 	chunk       uint64
 
-	heap  []*cursor // Fetching cursors, as a min-heap by due.
+	heap  []*cursor // The cursors with a fetch in flight, as a min-heap by nextCheck.
 	sends []Send
 }
 
-// chunkSize matches the C implementation. A fetch ends at a multiple of it.
+// chunkSize is the maximum number of records per fetch, as in the C implementation. A fetch ends at a multiple of
+// chunkSize.
 const chunkSize = 100_000
 
-// maxTries is the number of unanswered attempts after which a fetch is abandoned, which takes over a minute with
-// the default backoff. A new head or record restarts the fetch. The limit covers records lost when a producer
-// failed before any store had them.
+// maxTries is the number of unanswered attempts after which a fetch is abandoned. That takes over a minute with the
+// default backoff. A new head or record restarts the fetch. The limit is needed because records are lost if a
+// producer fails before any store has them.
 const maxTries = 12
 
 func newFetcher(self string, retry, maxRetry, skipTimeout time.Duration, chunk int) fetcher {
@@ -176,15 +177,15 @@ func (f *fetcher) stopFetch(c *cursor) {
 	}
 }
 
-// resetBackoff handles a store's report that it has c.next by shortening c's backoff to the initial value.
+// resetBackoff resets c's backoff to its initial value. It is called when a store reports that it has c.next.
 func (f *fetcher) resetBackoff(c *cursor) {
 	if c.fetchEnd != 0 {
 		f.rescheduleEarlier(c, c.sent.Add(f.retry))
 	}
 }
 
-// resendForSubscriber handles a subscription to prefix on the publisher. A newly connected subscriber to fetches has
-// missed those just sent, so they are resent once.
+// resendForSubscriber handles a subscription to prefix on the publisher. A node that has just subscribed to FETCH
+// messages has missed those in flight, so they are resent once.
 func (f *fetcher) resendForSubscriber(prefix []byte) {
 	if len(prefix) == 0 || Kind(prefix[0]) != Fetch || len(f.heap) > maxResentFetches {
 		return
@@ -248,9 +249,9 @@ func (f *fetcher) tick(now time.Time, skip func(c *cursor, to uint64)) {
 	}
 }
 
-// shouldSkip reports whether c.next has been unavailable for the whole timeout and the latest fetch was also answered
-// with a report of its deletion. One early report is not enough: its sender may have been misidentified or may have
-// left.
+// shouldSkip reports whether to give up on c.next. The record must have been unavailable for the whole skip timeout,
+// and the latest fetch must also have been answered with a report of its deletion. One early report is not enough,
+// because its sender may have been misidentified or may have left.
 func (f *fetcher) shouldSkip(now time.Time, c *cursor) bool {
 	return c.gone > c.next && !now.Before(c.goneSince.Add(f.skipTimeout)) && !c.goneAt.Before(c.sent)
 }
@@ -289,7 +290,7 @@ func (f *fetcher) swap(i, j int) {
 	h[i].heapIndex, h[j].heapIndex = i, j
 }
 
-// earlier is the earlier of two deadlines, where zero means never.
+// earlier returns the earlier of two deadlines. The zero time means never.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b

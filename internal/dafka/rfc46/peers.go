@@ -57,8 +57,8 @@ func NewPeers(now time.Time, o PeersOptions) *Peers {
 	return &Peers{opts: o, known: map[string]*peerState{}, beaconAt: now, sweepAt: now.Add(sweepInterval)}
 }
 
-// Handle processes a tower's announcement. A new peer triggers an immediate beacon, so that it discovers this node
-// without waiting for the next interval.
+// Handle processes a tower's announcement. If the peer is new, this node sends a beacon immediately, so that the
+// peer discovers it without waiting for the next interval.
 func (p *Peers) Handle(now time.Time, peer Peer) {
 	if peer.Address == p.opts.Address {
 		return

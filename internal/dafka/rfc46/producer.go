@@ -19,7 +19,8 @@ var (
 	ErrTerminated = errors.New("rfc46: producer is terminated")
 )
 
-// NoAcks is the MinAcks of a producer that needs no store. It keeps the newest records to serve fetches.
+// NoAcks is the MinAcks value for a producer that does not wait for any store. Such a producer keeps its newest
+// records to serve fetches.
 const NoAcks = -1
 
 // ProducerOptions configures a [Producer]. Zero values select the defaults.
@@ -82,7 +83,7 @@ type storeAck struct {
 // maxStores is the number of distinct stores tracked. Further stores' acknowledgements are ignored.
 const maxStores = 256
 
-// NewProducer returns a producer that has published nothing, or resumes.
+// NewProducer returns a new producer, or one that continues from o.Resume.
 func NewProducer(now time.Time, o ProducerOptions) *Producer {
 	if o.HeadInterval <= 0 {
 		o.HeadInterval = time.Second
@@ -143,7 +144,8 @@ func (p *Producer) record(kind Kind, topic []byte, sequence uint64) Send {
 	}
 }
 
-// Handle processes a received message. from is the sender's address according to the endpoint's beacon, if known.
+// Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
+// that connection's endpoint, or "" if unknown.
 func (p *Producer) Handle(m *Message, from string) {
 	switch {
 	case string(m.Topic) != p.opts.Address:
@@ -188,8 +190,9 @@ func (p *Producer) StoreLeft(store string) {
 	p.acks = slices.DeleteFunc(p.acks, func(a storeAck) bool { return a.store == store })
 }
 
-// fetch queues a fetch request. Stores serve acknowledged records, so for those the producer only reports its first
-// buffered sequence. A store that joins after all others are gone can start there.
+// fetch queues a fetch request. If the requested records were acknowledged and released, stores serve them, and the
+// producer only reports its first buffered sequence number. A store that joins after all other stores are gone can
+// start from that number.
 func (p *Producer) fetch(m *Message) {
 	switch {
 	case m.Sequence < p.unacked.first:
@@ -269,8 +272,8 @@ func (p *Producer) Tick(now time.Time) {
 	p.lastHeadAt, p.headAt, p.headPending = now, now.Add(p.opts.HeadInterval), false
 }
 
-// newSubscriberHeadDelay is the delay between a subscription to heads and the HEAD sent for it. It gives the
-// producer time to connect to the subscriber, because a C consumer fetches only once per HEAD.
+// newSubscriberHeadDelay is how long the producer waits before it sends a HEAD for a new subscriber. The producer
+// must be connected to the subscriber by then to receive its FETCH, because a C consumer fetches only once per HEAD.
 const newSubscriberHeadDelay = 100 * time.Millisecond
 
 // Subscribed handles a subscription to prefix on the producer's publisher. A new subscriber to heads has missed

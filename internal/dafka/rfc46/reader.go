@@ -60,8 +60,8 @@ type storedRange struct {
 	begin, start, end uint64
 }
 
-// gone returns the start offset to report to requesters of earlier records. It returns 0 if retention deleted
-// nothing, because other stores may have those records.
+// gone returns the log start offset to report to peers that fetch earlier records. It returns 0 if retention has
+// deleted nothing: this store never had the earlier records, and other stores may have them.
 func (h *storedRange) gone() uint64 {
 	if h.start > h.begin {
 		return h.start
@@ -85,8 +85,8 @@ func NewReader(o ReaderOptions) *Reader {
 	return &Reader{opts: o, self: []byte(o.Address), known: map[Partition]int{}, fetches: newFetchQueue(o.MaxRequesters)}
 }
 
-// SetRange records that the log with the given writer's number holds [start, end). The log originally started at
-// begin; retention has deleted [begin, start).
+// SetRange records that a partition's log holds [start, end). number is the writer's partition number. The log
+// originally started at begin; retention has deleted [begin, start).
 func (r *Reader) SetRange(number int, p Partition, begin, start, end uint64) {
 	for len(r.parts) <= number {
 		r.parts = append(r.parts, storedRange{})
@@ -184,8 +184,8 @@ func (r *Reader) Next(limit int) (Read, bool) {
 	}
 }
 
-// Served reports the progress of a response. next is one past the last record published, or read.First if there was
-// none. In that case the log has a gap or is unreadable, and the request is dropped.
+// Served reports the progress of a response. next is one past the last record published. If next equals read.First,
+// nothing was published because the log has a gap or is unreadable, and the request is dropped.
 func (r *Reader) Served(read Read, next uint64) {
 	q := r.fetches.known[requestKey{string(read.requester), read.Number}]
 	if q == nil || q.next != read.First {
@@ -228,7 +228,8 @@ func (r *Reader) Gap(read Read, to uint64) {
 	}})
 }
 
-// ServeHeads serves head requests, doing roughly the work of limit heads, and reports whether work remains.
+// ServeHeads serves pending head requests and reports whether any remain. limit is roughly the number of heads to
+// process.
 func (r *Reader) ServeHeads(limit int) bool {
 	for limit > 0 && len(r.heads) > 0 {
 		q := &r.heads[0]

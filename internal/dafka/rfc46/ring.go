@@ -11,7 +11,7 @@ type ring struct {
 func (r *ring) len() int    { return r.length }
 func (r *ring) end() uint64 { return r.first + uint64(r.length) }
 
-// at is the content of a sequence between first and end.
+// at returns the content of a record, which must be in the ring.
 func (r *ring) at(sequence uint64) []byte { return r.slots[r.slot(sequence)] }
 
 func (r *ring) slot(sequence uint64) uint64 { return sequence & uint64(len(r.slots)-1) }

@@ -357,7 +357,7 @@ func TestRecordsAreKeptUntilMinAcks(t *testing.T) {
 	f("S2", 99, 6)
 	f("S2", 7, 6)
 	p.StoreLeft("S2")
-	f("S4", 6, 6) // S1 has 5, S4 has 6.
+	f("S4", 6, 6) // S1 has acknowledged 5, and S4 has acknowledged 6.
 	f("S2", 6, 7)
 	p.Terminate()
 	if p.Done() {

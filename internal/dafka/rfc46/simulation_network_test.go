@@ -59,7 +59,7 @@ type node struct {
 	gone       func(address string)
 }
 
-// connection links the subscriber to with the publisher from at an endpoint.
+// connection links a subscriber (to) with the publisher (from) at an endpoint.
 type connection struct {
 	to       *node
 	endpoint string

@@ -331,7 +331,7 @@ func (s *store) verify() {
 		if end == 0 {
 			continue
 		}
-		// Another may have had more, deleted it, and lost its disk.
+		// Another store may have had more records, deleted them, and then lost its disk.
 		if it := s.writer.known[p]; it == nil || it.next < end || it.next > max(end, w.trimmed[p]) {
 			w.fatalf("store %s has %v up to %+v, another up to %d", s.id, p, it, end)
 		}

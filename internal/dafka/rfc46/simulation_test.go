@@ -199,7 +199,7 @@ func (w *simulation) verify() {
 	}
 }
 
-// stored is one past the last record of a partition that any store has.
+// stored returns one past the highest sequence number of p in any store.
 func (w *simulation) stored(p Partition) (end uint64) {
 	for _, s := range w.stores {
 		if d := s.disk[p]; d != nil {

@@ -164,14 +164,14 @@ func TestStoresArePreferred(t *testing.T) {
 	w.expectEffects(`F P from W t 3 +99997`, `append to 0 t/P 3 [3]`)
 }
 
-// A store that missed records which no node has any more starts after them.
+// If a store has missed records that no node has any more, it continues after them.
 func TestWriterSkipsLostRecords(t *testing.T) {
 	w := newWriterTest(t, WriterOptions{HeadRequestInterval: time.Hour}, nil, nil)
 	w.receive(0, record(Head, "t", "P", "t", 20), "P")
 	w.expectEffects(`F P from W t 0 +100000`)
 	m := record(DirectHead, "W", "P", "t", 20)
 	m.First = 10
-	w.receive(0, m, "P") // The producer has no earlier ones; stores may.
+	w.receive(0, m, "P") // The producer has no earlier records, but stores may have them.
 	for w.Deadline().Before(after(30 * time.Second)) {
 		now := w.Deadline()
 		w.Tick(now)

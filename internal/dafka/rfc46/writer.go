@@ -26,7 +26,7 @@ type WriterOptions struct {
 	chunk int // For tests; 0 means chunkSize.
 }
 
-// Run is consecutive records to append to the log of a partition.
+// Run is a sequence of consecutive records to append to a partition's log.
 type Run struct {
 	Partition
 	// Number is the writer's partition number. Numbers start at 0 and are never reused.
@@ -38,7 +38,7 @@ type Run struct {
 	Contents [][]byte
 }
 
-// End is one past the last sequence.
+// End returns one past the run's last sequence number.
 func (r *Run) End() uint64 { return r.First + uint64(len(r.Contents)) }
 
 // WriterEffects holds the actions that a writer requests of its driver. Each list is ordered. The driver appends
@@ -95,7 +95,7 @@ type Writer struct {
 	pendingAcks   []*writerPartition // Partitions to acknowledge.
 	runs          []Run              // Spare capacity holds memory for reuse.
 	skips         []Skip
-	// Totals over runs.
+	// The total number and size of the records in runs.
 	records, bytes int
 	overLimit      uint64
 }
@@ -107,7 +107,7 @@ type writerPartition struct {
 	number     int
 	stored     uint64 // The log end offset.
 	ackPending bool   // The partition is in Writer.pendingAcks.
-	run        int    // Its open run in Writer.runs, or -1.
+	run        int    // The index of the partition's open run in Writer.runs, or -1.
 	// otherStoreEnd is the highest log end offset reported by another store.
 	otherStoreEnd uint64
 	// trustsProducer is set if the producer's responses are accepted because no store responded.
@@ -153,8 +153,8 @@ func (w *Writer) sendHello(reader []byte) {
 	}
 }
 
-// Handle processes a received message and its content, if any. from is the sender's address according to the
-// endpoint's beacon, if known.
+// Handle processes a received message. from is the address of the node that sent it, as announced in the beacon for
+// that connection's endpoint, or "" if unknown. content is the record's payload, if the message has one.
 func (w *Writer) Handle(now time.Time, m *Message, content []byte, from string) {
 	switch m.Kind {
 	case Record:
@@ -192,7 +192,7 @@ func (w *Writer) record(now time.Time, p *writerPartition, sequence uint64, cont
 	}
 }
 
-// addToRun puts the content of p.next into p's run.
+// addToRun appends content, the record with sequence number p.next, to p's run.
 func (w *Writer) addToRun(p *writerPartition, content []byte) {
 	if p.run < 0 {
 		p.run = len(w.runs)
@@ -212,8 +212,8 @@ func (w *Writer) open(r Run) {
 	w.runs = append(w.runs, r)
 }
 
-// directRecord handles a fetch response. C producers respond with wrong contents, so the writer waits for a store's
-// response if a store has the record.
+// directRecord handles a fetch response. C producers answer fetches with the wrong contents, so if another store has
+// the record, the writer waits for that store's response.
 func (w *Writer) directRecord(now time.Time, m *Message, content []byte, from string) {
 	p := w.find(m)
 	if p == nil {
@@ -272,7 +272,7 @@ func (w *Writer) find(m *Message) *writerPartition {
 	return p
 }
 
-// Stored reports that a partition's log holds everything before end, as durably as an acknowledgement promises.
+// Stored reports that a partition's log holds all records before end, durably enough to acknowledge them.
 func (w *Writer) Stored(number int, end uint64) {
 	if p := w.parts[number]; end > p.stored {
 		p.stored = end
@@ -351,7 +351,7 @@ func (w *Writer) Drain() WriterEffects {
 	return out
 }
 
-// nonEmptyRuns returns the non-empty runs. Refused leaves empty ones behind.
+// nonEmptyRuns returns the runs that contain records. AppendFailed can leave empty runs behind.
 func (w *Writer) nonEmptyRuns() []Run {
 	full := 0
 	for i := range w.runs {

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// batchBytes and batchRecords limit a batch, unless a single record is larger. A fetch of one record reads its
-	// whole batch.
+	// batchBytes and batchRecords limit the size of a batch, because fetching one record reads its whole batch. A single
+	// record larger than batchBytes gets a batch of its own.
 	batchBytes   = 128 << 10
 	batchRecords = 1 << 14
 	// writeBytes is the target size of one write, capped by the segment size.
@@ -56,8 +56,8 @@ type Outcome struct {
 var errFull = fmt.Errorf("storelog: the disk is full except for the reserve: %w", syscall.ENOSPC)
 
 // Append appends runs to their partitions and, with Options.Sync, makes them durable. Runs of one partition must be
-// in order; if one is rejected, so are the later ones. Run numbers are only passed through. The outcomes, one per
-// run, are valid until the next call.
+// in order; if one is rejected, so are the later ones. Run.Number is only copied to the outcome. The outcomes, one
+// per run, are valid until the next call.
 func (l *Logs) Append(runs []rfc46.Run) []Outcome {
 	a := &l.appender
 	a.out, a.touched, a.createdDir = a.out[:0], a.touched[:0], false
@@ -184,7 +184,7 @@ func (l *Logs) encode(buf []byte, base model.Offset, now int64, contents [][]byt
 	b.Reset(record.BuilderOptions{BaseOffset: base, LeaderEpoch: model.NoEpoch})
 	for _, c := range contents {
 		if c == nil {
-			c = []byte{} // Null would be a tombstone.
+			c = []byte{} // A null value would be a tombstone.
 		}
 		if err := b.Add(record.Record{Timestamp: now, Value: c}); err != nil {
 			return buf, err
@@ -266,7 +266,7 @@ func (l *Logs) failureCause(p *Partition, lost error) error {
 	return commitlog.ErrOffline
 }
 
-// publish raises the stored end of a partition.
+// publish advances a partition's stored end offset.
 func (l *Logs) publish(p *Partition, lost error) {
 	log := p.log.Load()
 	end := log.End()

@@ -116,7 +116,7 @@ func crash(t *testing.T, seed uint64) {
 	}
 }
 
-// dropReserve makes clones cheap: it is most of the disk.
+// dropReserve removes the reserve file, which takes up most of the disk, so that cloning the disk is cheap.
 func (h *harness) dropReserve() { _ = h.mem.Remove("/store/" + datadir.ReserveFile) }
 
 func (h *harness) crashAgain(rng *rand.Rand) *harness {

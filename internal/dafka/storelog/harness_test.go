@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// harness is a directory in memory with a clock of its own.
+// harness is an in-memory data directory with a fake clock.
 type harness struct {
 	testing.TB
 	mem  *vfs.Mem

@@ -24,7 +24,7 @@ import (
 // Options configures storage. With the zero value, everything is retained, and a record counts as stored once it
 // would survive a process crash.
 type Options struct {
-	FS vfs.FS // Nil: the operating system's.
+	FS vfs.FS // Nil means the operating system's file system.
 	// Sync makes records durable before they count as stored: then they survive a
 	// power failure.
 	Sync bool
@@ -73,7 +73,7 @@ type Logs struct {
 	stat        struct{ records, bytes, syncs, rejected, dropped atomic.Uint64 }
 }
 
-// Partition is the log of what one producer published on one topic.
+// Partition is the log of the records that one producer published on one topic.
 type Partition struct {
 	rfc46.Partition
 	// Number permanently identifies the partition in this directory.
@@ -94,7 +94,7 @@ func (p *Partition) Start() uint64 {
 	return 0
 }
 
-// End is one past the last sequence that is stored.
+// End returns one past the last stored sequence number.
 func (p *Partition) End() uint64 { return uint64(p.stored.Load()) }
 
 // Bytes returns the total size of the partition's segments.
@@ -176,8 +176,8 @@ func (l *Logs) openAll(r *datadir.Recovery) error {
 	return nil
 }
 
-// reopen opens a partition's log if it exists. It may never have been created, or have been lost before any of its
-// records counted as stored.
+// reopen opens a partition's log if it exists. A missing log is not an error: it may never have been created, or may
+// have been lost before any of its records counted as stored.
 func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 	dir := l.dir.LogPath(p.name.String())
 	if _, err := l.opts.FS.Stat(dir); isMissing(err) {
@@ -190,7 +190,7 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 		return err
 	}
 	log.Idle()
-	log.Idle() // Files used since the previous call stay open, so call twice.
+	log.Idle() // Idle keeps files open that were used since the previous call, so call it twice.
 	p.log.Store(log)
 	p.stored.Store(int64(log.End()))
 	return nil
@@ -217,7 +217,7 @@ func (l *Logs) logEvent(e commitlog.Event) {
 	l.opts.Log.Log(context.Background(), level, string(e.Kind), "dir", filepath.Base(e.Dir), "offset", e.Offset, "bytes", e.Bytes, "err", e.Err)
 }
 
-// syncRecovered makes durable what an earlier process wrote and did not sync.
+// syncRecovered syncs data that an earlier process wrote but did not sync.
 func (l *Logs) syncRecovered() error {
 	if !l.opts.Sync {
 		return nil

@@ -141,7 +141,7 @@ func TestSegmentsStayWithinSizeLimit(t *testing.T) {
 	f(1<<19+1, 9)
 }
 
-// A directory has one owner, and a store and a broker cannot open each other's.
+// Only one process can open a directory. A store cannot open a broker's directory, nor a broker a store's.
 func TestDirectoryHasOneOwner(t *testing.T) {
 	h := newHarness(t, Options{})
 	if _, err := Open("/store", h.o); !errors.Is(err, vfs.ErrLocked) {

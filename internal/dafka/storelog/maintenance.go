@@ -16,8 +16,9 @@ import (
 const (
 	// tickInterval is how often maintenance checks disk usage and runs due work.
 	tickInterval = time.Second
-	// checkpointInterval is the interval between recovery point checkpoints, which bounds what recovery must read. It is
-	// added again for every partitionsPerInterval partitions, because all recovery points share one file.
+	// checkpointInterval is the interval between recovery point checkpoints, which limits how much recovery must read.
+	// All recovery points share one file, so the interval grows by checkpointInterval for every partitionsPerInterval
+	// partitions.
 	checkpointInterval    = 5 * time.Second
 	partitionsPerInterval = 20_000
 	// maxOpen is the approximate limit on partitions with open files.

@@ -78,7 +78,8 @@ func (l *Logs) addLocked(p rfc46.Partition) *Partition {
 	return it
 }
 
-// maxTopicInDirName is the number of topic bytes used in a directory name. Kafka allows 249, and a number follows.
+// maxTopicInDirName is the maximum number of bytes of a topic name used in a directory name. It is below Kafka's
+// limit of 249 to leave room for the partition number.
 const maxTopicInDirName = 200
 
 // legalName converts a topic for use in a directory name, replacing characters that Kafka does not allow with
@@ -120,8 +121,8 @@ func (l *Logs) assignNumbers(fresh []rfc46.Partition) error {
 	if _, err := l.manifest.AppendAt(batch); err != nil {
 		return err
 	}
-	// An error takes the manifest offline, so this process assigns no more numbers. The next process may or may not
-	// find the appended ones.
+	// An error takes the manifest offline, so this process assigns no more numbers. After a restart, the numbers just
+	// appended may or may not be in the manifest.
 	if err := l.manifest.Sync(); err != nil {
 		return err
 	}

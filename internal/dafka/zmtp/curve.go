@@ -11,8 +11,7 @@ import (
 	"golang.org/x/crypto/nacl/secretbox"
 )
 
-// Key is a public or secret key of Curve25519, in bytes. As text keys are
-// written in Z85 (RFC 32); see [Key.String] and [ParseKey].
+// Key is a Curve25519 public or secret key. Its text form is Z85 (RFC 32); see [Key.String] and [ParseKey].
 type Key [32]byte
 
 // Curve makes a socket require the CURVE mechanism. The server role is independent of which side binds.
@@ -21,12 +20,12 @@ type Curve struct {
 	Secret    Key // This socket's secret key; see GenerateKey.
 	ServerKey Key // For a client, the public key that authenticates the server.
 
-	// Authenticate is called by a server, on the connection's goroutine, to authorize a client. An error rejects
-	// the client. If it is nil, any client that knows the server's public key is accepted.
+	// Authenticate is called by a server, on the connection's goroutine, to authorize a client. Returning an error
+	// rejects the client. If Authenticate is nil, any client that knows the server's public key is accepted.
 	Authenticate func(client Key, remote net.Addr) error
 }
 
-// GenerateKey makes a pair of keys.
+// GenerateKey generates a key pair.
 func GenerateKey() (public, secret Key) {
 	p, s, err := box.GenerateKey(rand.Reader)
 	if err != nil {
@@ -69,7 +68,7 @@ const (
 	initiateSize = cookieSize + shortNonce + 32 + vouchSize + box.Overhead // Excludes the metadata that follows.
 )
 
-// counterNonce is a nonce that ends in a counter.
+// counterNonce returns a nonce that consists of prefix and the counter n.
 func counterNonce(prefix string, n uint64) *[24]byte {
 	var nonce [24]byte
 	copy(nonce[:16], prefix)
@@ -85,7 +84,7 @@ func randomNonce(prefix string) *[24]byte {
 	return &nonce
 }
 
-// peerNonce is a nonce whose 16 bytes came from the peer.
+// peerNonce returns a nonce that consists of prefix and 16 bytes received from the peer.
 func peerNonce(prefix string, b []byte) *[24]byte {
 	var nonce [24]byte
 	copy(nonce[:8], prefix)
@@ -137,8 +136,8 @@ func (c *curveClient) handle(name string, rest []byte) ([]byte, *handshakeResult
 	return nil, nil, errStep(name, len(rest))
 }
 
-// initiate opens a WELCOME, and proves with a vouch that the permanent key is
-// this connection's.
+// initiate decrypts a WELCOME and returns the INITIATE command. Its vouch proves that the holder of the client's
+// permanent key opened this connection.
 func (c *curveClient) initiate(welcome []byte) ([]byte, error) {
 	nonce := peerNonce(nonceWelcome, welcome[:longNonce])
 	plain, ok := box.Open(nil, welcome[longNonce:], nonce, (*[32]byte)(&c.curve.ServerKey), (*[32]byte)(&c.secret))
@@ -176,9 +175,9 @@ func (c *curveClient) ready(rest []byte) (*handshakeResult, error) {
 	return &handshakeResult{socketType: socketType, key: &c.curve.ServerKey, cipher: session}, nil
 }
 
-// curveServer is the server side of the handshake, which sends WELCOME and then READY. The protocol only requires
-// it to keep the cookie key between the two. It keeps all state, because the connection exists anyway and the
-// handshake has a timeout.
+// curveServer is the server side of the handshake, which sends WELCOME and then READY. Between the two, the protocol
+// requires a server to keep only the cookie key. This server keeps all its state, because the connection exists
+// anyway and the handshake has a timeout.
 type curveServer struct {
 	curve          *Curve
 	metadata       []byte
@@ -202,7 +201,7 @@ func (s *curveServer) handle(name string, rest []byte) ([]byte, *handshakeResult
 	return nil, nil, errStep(name, len(rest))
 }
 
-// welcome opens a HELLO and answers it.
+// welcome decrypts a HELLO and returns the WELCOME command.
 func (s *curveServer) welcome(hello []byte) ([]byte, error) {
 	if hello[0] != 1 {
 		return nil, fmt.Errorf("%w: CURVE version %d", ErrMalformed, hello[0])
@@ -272,9 +271,8 @@ func (s *curveServer) checkVouch(client Key, vouch []byte) error {
 	return nil
 }
 
-// curveSession encrypts frames after the handshake: each is a MESSAGE in a frame of
-// its own. The queue's lock guards what concerns sending, the reader's goroutine
-// owns the rest.
+// curveSession encrypts frames after the handshake. Each frame is sent as one MESSAGE command. The queue's lock
+// guards the fields used for sending, and the reader goroutine owns the rest.
 type curveSession struct {
 	shared                [32]byte
 	sent, got             uint64   // Counters of the last nonces.

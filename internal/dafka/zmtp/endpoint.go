@@ -104,7 +104,7 @@ func (s *Socket) isClosed() bool {
 	return s.closed
 }
 
-// connector is one endpoint that the socket is to be connected to.
+// connector keeps the socket connected to one endpoint.
 type connector struct {
 	cancel context.CancelFunc
 	redial chan struct{} // Signaled to redial immediately.

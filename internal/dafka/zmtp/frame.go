@@ -19,7 +19,7 @@ const (
 	maxHeader  = 1 + 8
 )
 
-// frame is a received frame. Unless it is owned, its body is valid only until the reader's next frame.
+// frame is a received frame. Unless owned is set, its body is valid only until the next frame is read.
 type frame struct {
 	flags byte
 	body  []byte

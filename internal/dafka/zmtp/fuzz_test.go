@@ -34,8 +34,8 @@ func FuzzGreeting(f *testing.F) {
 	})
 }
 
-// FuzzFrames checks that a stream yields the same frames however it is split into reads, and no more bytes than it
-// has.
+// FuzzFrames checks that a stream yields the same frames however it is split into reads, and that the frames are
+// never larger in total than the stream.
 func FuzzFrames(f *testing.F) {
 	f.Add([]byte{}, 3)
 	f.Add(bytes.Join([][]byte{message(1, "a"), message(0, ""), command("PING", "\x00\x00"), {2, 0, 0, 0, 0, 0, 0, 1, 0}, make([]byte, 256)}, nil), 5)
@@ -111,7 +111,7 @@ func FuzzCommand(f *testing.F) {
 // FuzzSubscriber and FuzzPublisher check that no input after the handshake crashes or blocks a socket.
 func FuzzSubscriber(f *testing.F) { fuzzPeer(f, Sub, "PUB") }
 
-// FuzzPublisher is described above.
+// FuzzPublisher is the publisher's counterpart of FuzzSubscriber.
 func FuzzPublisher(f *testing.F) { fuzzPeer(f, XPub, "SUB") }
 
 func fuzzPeer(f *testing.F, kind Kind, other string) {

@@ -61,7 +61,7 @@ func checkSignature(b []byte) error {
 	return nil
 }
 
-// parseGreeting reads what follows the signature.
+// parseGreeting parses the part of a greeting after the signature.
 func parseGreeting(b []byte) (minor byte, mechanism string, err error) {
 	major, minor := b[0], b[1]
 	if major < versionMajor {
@@ -74,7 +74,7 @@ func parseGreeting(b []byte) (minor byte, mechanism string, err error) {
 	return minor, string(bytes.TrimRight(name, "\x00")), nil
 }
 
-// mechanism is one side of a handshake. Commands are those of its RFC.
+// mechanism is one side of a security handshake. Each mechanism's RFC defines its commands.
 type mechanism interface {
 	// first returns this side's opening command, or nil if the peer starts.
 	first() []byte
@@ -93,7 +93,7 @@ type handshakeResult struct {
 // cipher is one connection's encryption, in both directions.
 type cipher interface {
 	sealer
-	// open returns the frame that is sealed in a frame's body.
+	// open decrypts a frame's body and returns the frame inside.
 	open(body []byte) (frame, error)
 }
 
@@ -110,12 +110,11 @@ func (n null) handle(name string, rest []byte) ([]byte, *handshakeResult, error)
 	return nil, &handshakeResult{socketType: socketType}, err
 }
 
-// maxHandshakeCommand is more than any command of a handshake needs: INITIATE has
-// 257 bytes and metadata.
+// maxHandshakeCommand limits the size of a handshake command. It is generous: INITIATE has 257 bytes plus metadata.
 const maxHandshakeCommand = 8 << 10
 
-// sendGreeting queues the greeting. All 64 bytes are sent at once, because some peers send theirs only after
-// receiving it.
+// sendGreeting queues the greeting. All 64 bytes are sent at once, because some peers send their own greeting only
+// after they have received this one.
 func (p *Peer) sendGreeting() {
 	name, server := "NULL", false
 	if c := p.socket.options.Curve; c != nil {

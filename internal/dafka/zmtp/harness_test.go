@@ -61,8 +61,8 @@ func subscribe(t testing.TB, s *Socket, prefixes ...string) {
 	}
 }
 
-// expectEvents receives subscriptions until there are as many as wanted, and
-// compares them. An event is written +PREFIX or -PREFIX, and its count.
+// expectEvents receives len(want) subscription events and compares them with want. An event is written as +PREFIX or
+// -PREFIX, followed by its count.
 func expectEvents(t testing.TB, s *Socket, want ...string) (from *Peer) {
 	t.Helper()
 	var got []string
@@ -86,8 +86,7 @@ func expectEvents(t testing.TB, s *Socket, want ...string) (from *Peer) {
 	return from
 }
 
-// expectMessages receives as many messages as wanted, and compares them. Frames
-// are written with | between them.
+// expectMessages receives len(want) messages and compares them with want. Frames are separated by |.
 func expectMessages(t testing.TB, s *Socket, want ...string) (from *Peer) {
 	t.Helper()
 	var got []string

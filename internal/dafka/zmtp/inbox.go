@@ -34,8 +34,7 @@ func batchCost(b *Batch) (messages, bytes int) {
 	return n, b.bytes + 64*n
 }
 
-// put waits for space and adds b. It returns false if the connection is cut or the
-// inbox closed before that.
+// put waits for space and adds b. It returns false if cut is set or the inbox is closed first.
 func (i *inbox) put(b *Batch, cut *atomic.Bool) bool {
 	messages, bytes := batchCost(b)
 	i.mu.Lock()
@@ -52,7 +51,7 @@ func (i *inbox) put(b *Batch, cut *atomic.Bool) bool {
 	i.bytes += bytes
 	i.filled.Signal()
 	if i.messages < i.maxMessages {
-		i.emptied.Signal() // There may be space for the next one, too.
+		i.emptied.Signal() // There may be space for another reader's batch too.
 	}
 	return true
 }

@@ -5,8 +5,7 @@ import (
 	"sync"
 )
 
-// Message is one message: its frames, of which there is at least one. The first
-// is what prefixes are compared with.
+// Message is a list of one or more frames. Subscription prefixes are matched against the first frame.
 type Message [][]byte
 
 // Subscription is a subscription event on an XPUB. Every SUBSCRIBE and CANCEL of every connection is reported, in
@@ -23,8 +22,8 @@ const (
 	maxBatchBytes    = 64 << 10
 )
 
-// A frame up to maxCopiedFrame bytes is copied into its batch; a larger one gets memory
-// of its own, into which it is read.
+// A frame of up to maxCopiedFrame bytes is copied into its batch. A larger frame is read directly into its own
+// allocation.
 const maxCopiedFrame = 8 << 10
 
 // Batch holds up to 256 messages, or XPUB subscriptions, received together from one peer. The receiver owns it and
@@ -44,7 +43,7 @@ type Batch struct {
 
 var batches = sync.Pool{New: func() any { return new(Batch) }}
 
-// Release gives the batch's memory back. Nothing of it may be used afterwards.
+// Release returns the batch's memory for reuse. The batch and its frames must not be used afterwards.
 func (b *Batch) Release() {
 	clear(b.Messages)
 	clear(b.Subscriptions)
@@ -83,10 +82,10 @@ func (b *Batch) copyIn(p []byte) []byte {
 	return b.arena[start:len(b.arena):len(b.arena)]
 }
 
-// partial is the number of frames of the message that is not yet complete.
+// partial returns the number of frames received for the incomplete message.
 func (b *Batch) partial() int { return len(b.frames) - b.open }
 
-// drop forgets the message that is not yet complete.
+// drop discards the incomplete message.
 func (b *Batch) drop() {
 	for _, f := range b.frames[b.open:] {
 		b.bytes -= len(f)
@@ -101,8 +100,7 @@ func (b *Batch) full() bool {
 
 func (b *Batch) empty() bool { return len(b.Messages)+len(b.Subscriptions) == 0 }
 
-// splitIncomplete moves the message that is not yet complete to a batch of its own, so that
-// b can be handed over.
+// splitIncomplete moves the incomplete message to a new batch, so that b can be delivered.
 func (b *Batch) splitIncomplete() *Batch {
 	next := batches.Get().(*Batch)
 	for _, f := range b.frames[b.open:] {

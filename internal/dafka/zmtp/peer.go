@@ -27,27 +27,27 @@ type Peer struct {
 	size          int    // Size of the incomplete message.
 	pending       bool   // More frames of the message follow.
 
-	key *Key // Set before ready.
+	key *Key // The peer's CURVE public key, or nil. Written during the handshake.
 
 	// Guarded by Socket.mu.
 	ready              bool           // The handshake is over.
 	sent               uint64         // Number of the last message that matched this peer.
-	touched            bool           // Its queue is locked; see Socket.touched.
+	touched            bool           // The peer's queue is locked; see Socket.touched.
 	subscriptionCounts map[string]int // Subscription count per prefix.
 	wantsSize          int
 	deadline           *time.Timer // Closes the connection after Disconnect.
 }
 
-// Endpoint is what Connect was called with, or empty for an accepted connection.
+// Endpoint returns the endpoint passed to Connect, or "" for an accepted connection.
 func (p *Peer) Endpoint() string { return p.endpoint }
 
-// Remote is the address at the other end.
+// Remote returns the peer's network address.
 func (p *Peer) Remote() net.Addr { return p.remote }
 
 // Key returns the peer's CURVE-authenticated public key, or nil without CURVE.
 func (p *Peer) Key() *Key { return p.key }
 
-// Queued is how many messages wait for this peer, or are being written.
+// Queued returns the number of messages that are queued for this peer or being written.
 func (p *Peer) Queued() int { return p.queue.queued() }
 
 func (p *Peer) String() string {
@@ -108,7 +108,7 @@ func (s *Socket) admit(conn net.Conn, endpoint string) *Peer {
 	return p
 }
 
-// removePeer forgets a peer and what it subscribed to.
+// removePeer removes a peer and its subscriptions.
 func (s *Socket) removePeer(p *Peer) (ready bool) {
 	s.mu.Lock()
 	delete(s.peers, p)
@@ -131,7 +131,8 @@ func (p *Peer) write() {
 		_ = p.conn.Close()
 		return
 	}
-	// Everything is written. Half-close so that the peer reads to the end; its own close then stops the reader.
+	// Everything is written. Half-close the connection so that the peer reads to the end. The reader goroutine stops
+	// when the peer closes its side.
 	if half, ok := p.conn.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 		_ = p.conn.Close()
 	}
@@ -223,8 +224,8 @@ func (p *Peer) handleCommand(body []byte) error {
 	return nil // Ignore PONG and unknown commands.
 }
 
-// pong responds to a PING. rest holds a TTL in tenths of a second, after which a silent peer is disconnected,
-// followed by a context.
+// pong responds to a PING. rest holds a TTL in tenths of a second, followed by a context. If the peer is then silent
+// for the TTL, it is disconnected.
 func (p *Peer) pong(rest []byte) error {
 	if len(rest) < 2 {
 		return fmt.Errorf("%w: a PING of %d bytes", ErrMalformed, len(rest))

@@ -8,11 +8,10 @@ import (
 )
 
 const (
-	// maxRequest is the longest SUBSCRIBE or CANCEL, and any frame, that a
-	// publisher reads.
+	// maxRequest is the maximum size of a frame that a publisher reads, including SUBSCRIBE and CANCEL commands.
 	maxRequest = 64 << 10
-	// Limits on subscription bytes per connection and per socket. Each prefix also costs subscriptionEntries, so a
-	// connection can have about fifty thousand of typical length.
+	// Limits on the subscription bytes per connection and per socket. Each prefix is charged its length plus
+	// subscriptionEntries, so a connection can have about fifty thousand prefixes of typical length.
 	maxSubscriptions    = 16 << 20
 	maxAllSubscriptions = 512 << 20
 	subscriptionEntries = 256
@@ -20,8 +19,8 @@ const (
 	// sendChunk is the number of messages queued before the locks are released for writers and other senders.
 	sendChunk = 256
 
-	// cancelChunk is the number of a closed connection's prefixes cancelled per lock acquisition, so that senders do
-	// not wait for all of them.
+	// cancelChunk is how many subscriptions of a closed connection are cancelled before the lock is released, so that
+	// senders do not wait for all of them.
 	cancelChunk = 512
 )
 
@@ -80,7 +79,7 @@ func (s *Socket) SendWait(ctx context.Context, messages []Message) (done int, er
 	return done, nil
 }
 
-// sendFitting sends messages up to the first that some peer has no space for.
+// sendFitting sends messages in order, and stops at the first one that does not fit a matching peer's queue.
 func (s *Socket) sendFitting(messages []Message) (done int, full *Peer, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -130,8 +129,8 @@ func sizeOf(m Message) (size int) {
 	return size
 }
 
-// matchLocked finds the peers that want a message, and locks their queues until
-// finishSendLocked. The result lasts until the next call.
+// matchLocked returns the peers that subscribe to a message, and keeps their queues locked until finishSendLocked.
+// The result is valid until the next call.
 func (s *Socket) matchLocked(m Message) []*Peer {
 	s.matched = s.matched[:0]
 	if len(m) == 0 {
@@ -189,8 +188,8 @@ func (s *Socket) attach(p *Peer) error {
 	return nil
 }
 
-// handleRequest handles a message frame received by a publisher. Older peers, and some newer ones, subscribe with
-// messages. Other messages are ignored.
+// handleRequest handles a message frame received by a publisher. Older peers, and some newer ones, send
+// subscriptions as messages instead of commands. All other messages are ignored.
 func (p *Peer) handleRequest(f frame) error {
 	whole := !p.pending && !f.more()
 	p.pending = f.more()

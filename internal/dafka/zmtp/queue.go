@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// MaxCopied is the longest frame, in bytes, that Send copies: its memory may be
-// used again at once. A longer one is queued as it is.
+// MaxCopied is the maximum size in bytes of a frame that Send copies. The caller may reuse such a frame's memory
+// immediately. A longer frame is queued without copying.
 const MaxCopied = 4 << 10
 
 const (
-	// Small frames are gathered in chunks: one write takes many messages.
+	// Small frames are packed into chunks, so that one write sends many messages.
 	chunkBytes = 32 << 10
-	// maxWrite is the target size of one write. Bytes being written still count as queued, so a larger write would
-	// keep senders from space that is about to be free.
+	// maxWrite is the target size of one write. Bytes count against the queue limit until their write completes, so
+	// larger writes would make senders wait longer for space.
 	maxWrite = 256 << 10
 	// Subscriptions bypass the high-water mark, by up to maxControl bytes.
 	maxControl = 16 << 20
@@ -22,14 +22,14 @@ const (
 
 var chunks = sync.Pool{New: func() any { return new([chunkBytes]byte) }}
 
-// piece is a run of bytes in the order of the wire: a chunk, or one large frame.
+// piece is a contiguous part of the outgoing byte stream: a chunk of small frames, or one large frame.
 type piece struct {
 	data     []byte
 	messages int // Number of messages that end in this piece.
 	chunk    bool
 }
 
-// queue is what waits to be written to one peer.
+// queue holds the data waiting to be written to one peer.
 type queue struct {
 	mu       sync.Mutex
 	filled   sync.Cond // Wakes the writer when a message is queued.
@@ -97,8 +97,8 @@ func (q *queue) control(flags byte, body []byte) bool {
 	return true
 }
 
-// heartbeat queues a PING or PONG unless enough is already queued to show liveness once the peer reads. A peer that
-// does not read therefore costs no more memory.
+// heartbeat queues a PING or PONG, unless enough data is already queued to show the peer that the connection is
+// alive. Heartbeats therefore do not pile up for a peer that does not read.
 func (q *queue) heartbeat(body []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -108,7 +108,7 @@ func (q *queue) heartbeat(body []byte) {
 	}
 }
 
-// encrypt seals all that is queued from now on.
+// encrypt enables encryption for all frames queued from now on.
 func (q *queue) encrypt(s sealer) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -160,8 +160,8 @@ func (q *queue) spaceLocked(size int) *piece {
 	return &q.pieces[len(q.pieces)-1]
 }
 
-// take waits for something to write and appends the oldest pieces to dst. It
-// returns none when there is nothing more to do.
+// take waits for data to write and appends the oldest pieces to dst. It returns no pieces when the writer should
+// exit.
 func (q *queue) take(dst []piece) []piece {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -248,14 +248,14 @@ func (q *queue) await(ctx context.Context, ready func() bool) error {
 	}
 }
 
-// queued is how many messages wait, or are being written.
+// queued returns the number of messages that are queued or being written.
 func (q *queue) queued() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.messages
 }
 
-// write sends what the queue holds until it ends, and all of it if it can.
+// write writes queued data to conn until the queue has ended and is drained, the queue is aborted, or a write fails.
 func (q *queue) write(conn net.Conn) error {
 	var pieces []piece
 	var vector net.Buffers

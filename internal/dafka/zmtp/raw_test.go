@@ -42,7 +42,7 @@ func (r rawPeer) write(parts ...[]byte) {
 	}
 }
 
-// expect reads as many bytes as there are, and compares them.
+// expect reads as many bytes as parts contain, and compares them with parts.
 func (r rawPeer) expect(parts ...[]byte) {
 	r.t.Helper()
 	want := bytes.Join(parts, nil)

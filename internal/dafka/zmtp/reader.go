@@ -19,7 +19,7 @@ type reader struct {
 	r, w   int           // buf[r:w] is not parsed yet.
 	limit  int           // Maximum frame size.
 	idle   time.Duration // Read timeout; 0 means none.
-	before func()        // Called before a read, which may take long.
+	before func()        // Called before each read, since a read may block for a long time.
 }
 
 // next returns the next frame.

@@ -69,14 +69,14 @@ type Options struct {
 	ReceiveHighWater      int
 	ReceiveHighWaterBytes int
 
-	MaxMessage int    // Bytes of all frames of a received message (64 MiB). More closes the connection.
-	MaxPeers   int    // Accepted connections at a time (4096). Others are closed at once.
-	Welcome    []byte // XPub: a message of one frame that every subscriber gets first, whatever it subscribes to.
+	MaxMessage int    // Maximum total size of a received message's frames (default 64 MiB). A larger message closes the connection.
+	MaxPeers   int    // Maximum number of accepted connections (default 4096). Further connections are closed at once.
+	Welcome    []byte // For XPub: a single-frame message that every subscriber receives first, regardless of its subscriptions.
 
 	HandshakeTimeout time.Duration // The default is 30 s.
 	ReconnectMin     time.Duration // Initial reconnect backoff (100 ms), doubled after each failure.
 	ReconnectMax     time.Duration // Maximum backoff (5 s). Jitter adds up to half.
-	Linger           time.Duration // How long Close and Disconnect let queues be sent (1 s; negative: not at all).
+	Linger           time.Duration // How long Close and Disconnect wait for queued messages to be sent (default 1 s; negative: no wait).
 	Heartbeat        Heartbeat
 
 	Curve *Curve // Nil selects NULL: no authentication or encryption.
@@ -85,12 +85,12 @@ type Options struct {
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Listen func(network, address string) (net.Listener, error)
 
-	Log *slog.Logger // Nil: nothing is logged. What peers can provoke is logged at Debug.
+	Log *slog.Logger // Nil disables logging. Events that a peer can cause are logged at Debug level.
 }
 
 // Heartbeat configures PINGs that detect dead peers (RFC 37).
 type Heartbeat struct {
-	Interval time.Duration // Between two PINGs; 0: none are sent.
+	Interval time.Duration // Time between PINGs; 0 disables them.
 	Timeout  time.Duration // A peer silent for Interval plus Timeout is disconnected (default Interval).
 	TTL      time.Duration // Silence after which the peer should disconnect; 0: never. At most 6553.5 s.
 }
@@ -151,9 +151,9 @@ type Socket struct {
 	listeners     map[string]net.Listener
 	connectors    map[string]*connector
 	peers         map[*Peer]struct{} // All connections, including those still in the handshake.
-	accepted      int                // How many of them were accepted.
+	accepted      int                // The number of peers that were accepted rather than dialed.
 	subscriptions trie[[]*Peer]      // In a publisher, the subscribed peers by prefix.
-	wantsSize     int                // Bytes of subscriptions, of all peers.
+	wantsSize     int                // Total size of all peers' subscriptions in bytes.
 	send          uint64             // Number of the message that is being sent; see Peer.sent.
 	matched       []*Peer            // Peers that match that message.
 	touched       []*Peer            // Peers whose queues are locked during the send.
@@ -220,9 +220,8 @@ func (s *Socket) Peers() []*Peer {
 // [ErrClosed] or the context's cause. A PUB receives nothing.
 func (s *Socket) Receive(ctx context.Context) (*Batch, error) { return s.inbox.get(ctx) }
 
-// Flush waits until everything that was sent so far, or while it waits, is
-// written to the kernel or lost with its connection. The error is the context's
-// cause.
+// Flush waits until every queued message, including any queued during the wait, is written to the kernel or lost
+// with its connection. The error is the context's cause.
 func (s *Socket) Flush(ctx context.Context) error {
 	for _, p := range s.Peers() {
 		empty := func() bool { return p.queue.bytes == 0 }
@@ -276,7 +275,7 @@ func (s *Socket) beginClose() {
 	}
 }
 
-// closeAllNow ends all connections and returns how many messages waited for them.
+// closeAllNow closes all connections immediately and returns the number of messages that were still queued.
 func (s *Socket) closeAllNow() (unsent int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -2,8 +2,7 @@ package zmtp
 
 import "fmt"
 
-// maxFrames is how many frames a received message may have: each costs a
-// descriptor, also an empty one.
+// maxFrames limits the number of frames in a received message, because even an empty frame costs a slice header.
 const maxFrames = 4096
 
 // Subscribe requests messages whose first frame starts with prefix from all current and future publishers. The
@@ -28,7 +27,8 @@ func (s *Socket) Subscribe(prefix []byte) error {
 	return nil
 }
 
-// maxPrefix leaves space for the command's name in a frame that publishers take.
+// maxPrefix is the maximum length of a prefix. It leaves room for the command name within maxRequest, the largest
+// frame that a publisher accepts.
 const maxPrefix = maxRequest - 64
 
 // Unsubscribe undoes one Subscribe, and fails if there is none. Messages already received are still delivered.
@@ -50,8 +50,8 @@ func (s *Socket) Unsubscribe(prefix []byte) error {
 	return nil
 }
 
-// requestLocked sends a subscribe or cancel to all publishers. One with too much queued is disconnected; if it was
-// dialed, it gets all subscriptions again on reconnect.
+// requestLocked sends a subscribe or cancel to all publishers. A publisher whose queue is too full is disconnected.
+// If this socket dialed that publisher, it resends all subscriptions after reconnecting.
 func (s *Socket) requestLocked(prefix string, on bool) {
 	for p := range s.peers {
 		if !p.ready {
@@ -64,7 +64,7 @@ func (s *Socket) requestLocked(prefix string, on bool) {
 	}
 }
 
-// request subscribes or cancels at a publisher, in the form that it understands.
+// request sends a subscribe or cancel to a publisher, in the form that the publisher's ZMTP version supports.
 func (p *Peer) request(prefix string, on bool) error {
 	var ok bool
 	switch {
@@ -83,7 +83,7 @@ func (p *Peer) request(prefix string, on bool) error {
 	return nil
 }
 
-// handleMessage takes a frame of a message that came to a subscriber.
+// handleMessage handles a message frame received by a subscriber.
 func (p *Peer) handleMessage(f frame) error {
 	if p.batch == nil {
 		p.batch = newBatch(p)
@@ -129,8 +129,8 @@ func (p *Peer) deliver() {
 	s.counts.received.Add(uint64(n))
 }
 
-// filterBatch removes messages that match no subscription. Publishers can send these while a CANCEL is in flight, and
-// always send the welcome message.
+// filterBatch removes messages that match no subscription. A publisher can send such messages while a CANCEL is in
+// flight, and it always sends its welcome message.
 func (s *Socket) filterBatch(b *Batch) {
 	s.filter.RLock()
 	defer s.filter.RUnlock()

@@ -11,15 +11,15 @@ import (
 type trie[T any] struct{ root node[T] }
 
 type node[T any] struct {
-	label    string // The bytes between the parent and here; empty for the root.
+	label    string // The bytes on the edge from the parent to this node; empty for the root.
 	firsts   []byte // The first byte of each child's label.
 	children []*node[T]
 	used     bool // This exact prefix is in the trie.
 	value    T
 }
 
-// step goes one node down towards topic, of which rest remains: nil if no prefix
-// goes on like that. The walk over all prefixes of a topic is
+// step descends one node toward a topic whose unmatched remainder is rest. It returns nil if no child matches. To
+// visit all prefixes of a topic:
 //
 //	for n, rest := &t.root, topic; n != nil; n, rest = n.step(rest) {
 func (n *node[T]) step(rest []byte) (*node[T], []byte) {
@@ -40,7 +40,7 @@ func (n *node[T]) child(first byte) *node[T] {
 	return nil
 }
 
-// matches reports whether any prefix in use begins topic.
+// matches reports whether the trie contains a prefix of topic.
 func (t *trie[T]) matches(topic []byte) bool {
 	for n, rest := &t.root, topic; n != nil; n, rest = n.step(rest) {
 		if n.used {

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// indent is one level.
+// indent is the indentation of one nesting level.
 const indent = "    "
 
 // Section is a name with an optional value and children. The root has neither name nor value.

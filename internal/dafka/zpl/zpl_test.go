@@ -123,7 +123,7 @@ new
 	f("/a", "1")
 }
 
-// What was read can be written, and reads the same.
+// Any document that parses can be written out and parsed again with the same result.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(example))
 	f.Add([]byte("a = '\"'\n    b\n        c = \"#'\"\n"))
