@@ -437,7 +437,7 @@ func (r *runner) describe(topic string) (*wire.MetadataResponseTopic, error) {
 // checkAvailable returns an error if a topic is not available yet.
 func (r *runner) checkAvailable(t *wire.MetadataResponseTopic) error {
 	if t.ErrorCode != 0 || len(t.Partitions) == 0 {
-		return fmt.Errorf("Metadata response: %w, %d partitions", wire.ErrorCode(t.ErrorCode), len(t.Partitions))
+		return fmt.Errorf("the Metadata response has %w, %d partitions", wire.ErrorCode(t.ErrorCode), len(t.Partitions))
 	}
 	req := wire.NewListOffsetsRequest()
 	req.ReplicaID = -1
