@@ -159,7 +159,8 @@ func TestCompatibleReaderAcceptsTheWritersValues(t *testing.T) {
 }
 
 func FuzzParse(f *testing.F) {
-	f.Add(schematest.JSONPair(1))
+	reader, writer := schematest.JSONPair(1)
+	f.Add(reader, writer)
 	f.Fuzz(func(_ *testing.T, reader, writer string) {
 		r, readerErr := Parse(reader, nil)
 		w, writerErr := Parse(writer, nil)
