@@ -16,7 +16,7 @@ import (
 // ConfigOp is an IncrementalAlterConfigs operation (KIP-339).
 type ConfigOp int8
 
-// The operations, by Kafka's numbers.
+// The operations, numbered as in Kafka.
 const (
 	SetConfig      ConfigOp = 0
 	DeleteConfig   ConfigOp = 1
@@ -44,8 +44,8 @@ type ConfigChange struct {
 const (
 	// maxRecords is the most records that one request may produce, which is Kafka's limit for an atomic batch.
 	maxRecords = 10_000
-	// maxValueLength is the longest value that fits in a record, in bytes. Kafka checks the same limit in UTF-16
-	// units, and fails on values that exceed it only in bytes.
+	// maxValueLength is the longest value that fits in a record, in bytes. Kafka checks the same limit in UTF-16 code
+	// units, so a value that exceeds it only in bytes passes Kafka's check and fails later.
 	maxValueLength = 1<<15 - 1
 )
 
@@ -192,7 +192,7 @@ func (op ConfigOp) String() string {
 	return "ConfigOp(" + strconv.Itoa(int(op)) + ")"
 }
 
-// lookupSetting finds a topic or broker setting. Only those support APPEND and SUBTRACT.
+// lookupSetting finds a topic or broker setting. Only these two resource types support APPEND and SUBTRACT.
 func lookupSetting(of metadata.ResourceType, name string) (config.Key, bool) {
 	switch of {
 	case metadata.ResourceTopic:
@@ -235,8 +235,8 @@ func (r Rules) ConfigAfter(image *metadata.Image, c *ConfigChange) *config.Broke
 	return Effective(r.Config, own, image.Config(allBrokers))
 }
 
-// checkForwarded revalidates a forwarded change, as far as possible without the forwarding node's configuration. An
-// older release or another implementation may validate too little.
+// checkForwarded revalidates a forwarded change, as far as that is possible without the forwarding node's
+// configuration. The forwarding node may run an older release or another implementation that skips some checks.
 func (Rules) checkForwarded(image *metadata.Image, c *ConfigChange) error {
 	if c.Resource.Type != metadata.ResourceBroker {
 		return nil
@@ -361,8 +361,8 @@ const minISR = "min.insync.replicas"
 // isELREnabled reports whether eligible leader replicas are on (KIP-966).
 func isELREnabled(image *metadata.Image) bool { return image.Feature(ELRVersion) > 0 }
 
-// clearELR clears the ELR of partitions whose min.insync.replicas changes. Offline partitions keep theirs: they
-// commit nothing meanwhile, and could not elect a leader without it.
+// clearELR clears the ELR of partitions whose min.insync.replicas changes. Offline partitions keep their ELR,
+// because they commit nothing while offline and need it to elect a leader.
 func clearELR(image *metadata.Image, changes []metadata.Record) []metadata.Record {
 	var records []metadata.Record
 	for _, c := range changes {

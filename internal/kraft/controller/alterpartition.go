@@ -80,7 +80,7 @@ func requestedISR(q *wire.AlterPartitionRequestPartitionData) []wire.AlterPartit
 	return out
 }
 
-// anyEpoch means that the leader does not know a member's broker epoch.
+// anyEpoch is the broker epoch that a leader sends for an ISR member whose epoch it does not know.
 const anyEpoch = -1
 
 // validateISRChange returns the error that rejects an ISR change, or None.
@@ -96,7 +96,7 @@ func (r Rules) validateISRChange(
 	p := t.Partitions[q.PartitionIndex]
 	switch {
 	case q.LeaderEpoch > int32(p.LeaderEpoch) || q.PartitionEpoch > p.PartitionEpoch:
-		return wire.NotController // The leader has newer metadata, so another controller is active.
+		return wire.NotController // The partition leader has newer metadata than this node, so another controller must be active.
 	case q.LeaderEpoch < int32(p.LeaderEpoch):
 		return wire.FencedLeaderEpoch
 	case from != p.Leader:
@@ -120,7 +120,7 @@ func (r Rules) validateISRChange(
 	return wire.None
 }
 
-// areReplicas reports whether all members are replicas, and none comes twice.
+// areReplicas reports whether every member of isr is a replica of p and appears only once.
 func areReplicas(p *metadata.Partition, isr []wire.AlterPartitionRequestBrokerState) bool {
 	seen := make([]bool, len(p.Replicas))
 	for _, m := range isr {

@@ -79,8 +79,8 @@ func (a directoryAssigner) assign(self model.NodeID, topic model.TopicID, index 
 	return v.build(), wire.None
 }
 
-// partitionSet is the set of partitions seen in a request. Each is evaluated against the image from before the
-// request, so none may appear twice.
+// partitionSet is the set of partitions seen in a request. A partition may appear only once, because each is
+// evaluated against the image from before the request.
 type partitionSet map[partitionKey]struct{}
 
 type partitionKey struct {
@@ -88,7 +88,7 @@ type partitionKey struct {
 	index int32
 }
 
-// addIfAbsent reports whether a partition is named for the first time.
+// addIfAbsent adds a partition to the set, and reports whether it was absent.
 func (o partitionSet) addIfAbsent(topic model.TopicID, index int32) bool {
 	k := partitionKey{topic, index}
 	_, exists := o[k]

@@ -76,10 +76,10 @@ func (r Rules) partitionChanges(image *metadata.Image, lost func(*metadata.Topic
 	return records
 }
 
-// dropSilentISR empties a shrinking ISR whose remaining members are probably all down, as after a
-// power failure. If they left one at a time, the first would not become eligible, although the others
-// never committed a record without it. Leaving together puts every member into the ELR. A member that
-// is up after all is elected again with its next heartbeat.
+// dropSilentISR empties a shrinking ISR if all its remaining members are probably down, as after a power failure.
+// Removing them together puts every member into the ELR. If they left one at a time, the first would not enter the
+// ELR, although no record was committed without it. A member that turns out to be up is elected again at its next
+// heartbeat.
 func (r Rules) dropSilentISR(v *partitionUpdate) {
 	if r.Silent == nil || !v.elr || len(v.ISR) == len(v.original.ISR) || !v.allReportLogs() {
 		return

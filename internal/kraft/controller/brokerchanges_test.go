@@ -91,8 +91,8 @@ func (l *sessionCluster) alter(leader model.NodeID, p *metadata.Partition, isr .
 	return resp.Topics[0].Partitions[0]
 }
 
-// Nothing is committed below min.insync.replicas, so a replica that leaves the ISR then stays eligible (KIP-966),
-// unless it may have lost records.
+// Nothing is committed while the ISR is below min.insync.replicas. A replica that leaves the ISR in that state
+// therefore stays eligible (KIP-966), unless it may have lost records.
 func TestReplicaLeavingISRBelowMinimumStaysEligible(t *testing.T) {
 	l := threeReplicas(t)
 	l.expectLeadership("new", leadership{Leader: 2, ISR: ids(2, 3, 1)})
@@ -302,8 +302,8 @@ func TestFollowerFailureBumpsEpochWithFollowerFetching(t *testing.T) {
 	f(1, "replication.mode", "chain")
 }
 
-// Disabling chain replication bumps the leader epoch, so that consumers return from the tail to the leader. They
-// would not notice a later failure of the tail.
+// Disabling chain replication bumps the leader epoch, so that consumers stop fetching from the chain's tail and
+// return to the leader. Otherwise they would not notice a later failure of the tail.
 func TestDisablingChainModeBumpsEpoch(t *testing.T) {
 	l := threeReplicas(t, "replication.mode", "chain")
 	all := metadata.Resource{Type: metadata.ResourceBroker}

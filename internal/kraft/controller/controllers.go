@@ -9,9 +9,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ControllerRegistration registers a controller (KIP-919): either a Kafka controller, which retries until it
-// succeeds, or a dedicated Barnabas controller, which is then unregistered as a broker. Other Barnabas nodes
-// provide the same information when they register as brokers.
+// ControllerRegistration registers a controller (KIP-919). The sender is either a Kafka controller, which retries
+// until it succeeds, or a dedicated Barnabas controller, whose broker registration is then removed. Other Barnabas
+// nodes do not send this request, because their broker registration has the same information.
 func (r Rules) ControllerRegistration(image *metadata.Image, q *wire.ControllerRegistrationRequest) ([]metadata.Record, *wire.ControllerRegistrationResponse) {
 	m := wire.NewRegisterControllerRecord()
 	m.ControllerID, m.IncarnationID, m.ZkMigrationReady = q.ControllerID, q.IncarnationID, q.ZkMigrationReady
@@ -85,8 +85,8 @@ func unregisteredController(id model.NodeID) metadata.Record {
 	return metadata.Record{Message: m}
 }
 
-// UnfenceLegacySoleBroker unfences a cluster's only broker if it sends no heartbeats because it believes it is
-// alone: see [PredatesDedicatedControllers]. No other broker could lead in its place.
+// UnfenceLegacySoleBroker unfences a cluster's only broker if its release sends no heartbeats when it is the only
+// broker: see [PredatesDedicatedControllers]. This is safe because no other broker could lead its partitions.
 func (r Rules) UnfenceLegacySoleBroker(image *metadata.Image) []metadata.Record {
 	all := image.Brokers()
 	if len(all) != 1 || !PredatesDedicatedControllers(all[0]) {
@@ -98,8 +98,8 @@ func (r Rules) UnfenceLegacySoleBroker(image *metadata.Image) []metadata.Record 
 }
 
 // PredatesDedicatedControllers reports whether a broker runs a Barnabas release that is unaware of dedicated
-// controllers. As the only broker it sends no heartbeats. As the active controller it would secure the cluster
-// without giving dedicated controllers the key.
+// controllers. Such a broker sends no heartbeats if it is the only broker. If it is the active controller, it would
+// enable inter-node TLS without giving dedicated controllers the cluster key.
 func PredatesDedicatedControllers(b *metadata.Broker) bool {
 	return b != nil && !b.Supports(metadata.ControllerVersion) &&
 		slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })

@@ -8,7 +8,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// registerController registers a controller with the features of new clusters, and more.
+// registerController registers a controller that supports the default features and those in more.
 func (c *testCluster) registerController(id byte, more ...string) wire.ErrorCode {
 	c.t.Helper()
 	q := wire.NewControllerRegistrationRequest()

@@ -9,10 +9,12 @@ import (
 )
 
 // CordonedVersion is a Barnabas feature that a broker registers if its configuration file cordons all of its log
-// directories. The controller sees dynamic settings in the image, but no other node's file.
+// directories. The feature is needed because the controller can see a broker's dynamic settings, but not its
+// configuration file.
 const CordonedVersion = "barnabas.cordoned.version"
 
-// isCordoned reports whether none of a broker's log directories takes new replicas (KIP-1066).
+// isCordoned reports whether all of a broker's log directories are cordoned, so that it accepts no new replicas
+// (KIP-1066).
 func (r Rules) isCordoned(image *metadata.Image, b *metadata.Broker) bool {
 	if b.ID == model.NodeID(r.Config.NodeID) && r.Cordoned != nil {
 		return r.Cordoned()

@@ -8,16 +8,16 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// DafkaTopic names producers of a Dafka mesh that publish on a topic.
+// DafkaTopic lists the Dafka producers that publish on a topic.
 type DafkaTopic struct {
 	Name      string
 	Producers []string // The producers' addresses, without duplicates.
 }
 
 // DafkaProducers permanently assigns each new producer the next partition of its topic, creating the topic if
-// needed. It also completes work that an earlier incarnation left unfinished. It rejects topics of Kafka producers,
-// and producers beyond a total of limit Dafka partitions. Each topic changes atomically, and the errors are parallel
-// to topics.
+// needed. It also completes work that an earlier incarnation left unfinished. It rejects topics that Kafka producers
+// write to, and producers that would raise the total number of Dafka partitions above limit. Each topic changes
+// atomically, and the errors are parallel to topics.
 func (r Rules) DafkaProducers(image *metadata.Image, topics []DafkaTopic, limit int) ([]metadata.Record, []error) {
 	remaining := limit - dafkaPartitions(image)
 	var records []metadata.Record
@@ -32,7 +32,7 @@ func (r Rules) DafkaProducers(image *metadata.Image, topics []DafkaTopic, limit 
 	return records, errs
 }
 
-// dafkaPartitions is how many partitions Dafka producers have.
+// dafkaPartitions returns the number of partitions assigned to Dafka producers.
 func dafkaPartitions(image *metadata.Image) (n int) {
 	image.Configs(metadata.ResourceTopic, func(_ string, values map[string]string) bool {
 		n += len(config.ProducersOf(values))

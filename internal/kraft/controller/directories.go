@@ -8,8 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// partitionChangeVersion has directories (KIP-858) and eligible leaders
-// (KIP-966), brokerChangeVersion the broker's directories.
+// partitionChangeVersion is the PartitionChangeRecord version with directories (KIP-858) and eligible leader
+// replicas (KIP-966). brokerChangeVersion is the BrokerRegistrationChangeRecord version with the broker's
+// directories.
 const (
 	partitionChangeVersion = 2
 	brokerChangeVersion    = 2
@@ -19,9 +20,9 @@ const (
 // brokers also use it when a single log has failed.
 var LostDirectory = model.UUID{15: 1}
 
-// Restart re-elects this broker for the partitions of which it has the only replica. The leader epoch is bumped
-// even if the broker led before: unsynced records may be lost, and consumers detect that by the epoch (KIP-320).
-// Partitions in an offline directory get no leader.
+// Restart re-elects this broker for the partitions whose only replica it holds. The leader epoch is bumped even if
+// the broker was already the leader, because unsynced records may be lost and consumers use the epoch to detect that
+// (KIP-320). Partitions in an offline directory get no leader.
 func Restart(image *metadata.Image, self model.NodeID, online []model.UUID) []metadata.Record {
 	var records []metadata.Record
 	forEachSoleReplica(image, self, func(t *metadata.Topic, index int32, p *metadata.Partition) {
@@ -32,14 +33,14 @@ func Restart(image *metadata.Image, self model.NodeID, online []model.UUID) []me
 			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 		case p.Leader != model.NoNode:
 			m := leaderlessChange(t, index, self)
-			m.EligibleLeaderReplicas = []int32{} // The log's contents are unknown, so it is not eligible.
+			m.EligibleLeaderReplicas = []int32{} // The log's contents are unknown, so the replica does not enter the ELR.
 			records = append(records, metadata.Record{Message: m, Version: partitionChangeVersion})
 		}
 	})
 	return records
 }
 
-// Placement is where a broker keeps its replica of a partition.
+// Placement is the log directory of a broker's replica of a partition.
 type Placement struct {
 	Topic     model.TopicID
 	Partition int32
@@ -80,7 +81,7 @@ func setSoleLeader(m *wire.PartitionChangeRecord, p *metadata.Partition, self mo
 	}
 }
 
-// leaderlessChange takes the leader from a partition that has no other replica.
+// leaderlessChange returns the record that leaves a single-replica partition without a leader.
 func leaderlessChange(t *metadata.Topic, index int32, self model.NodeID) *wire.PartitionChangeRecord {
 	m := newPartitionChange(t, index)
 	m.Leader, m.Isr = int32(model.NoNode), []int32{}

@@ -9,7 +9,7 @@ import (
 // Election is a leader election type.
 type Election int8
 
-// The elections, by Kafka's numbers.
+// The election types, numbered as in Kafka.
 const (
 	// Preferred gives the leadership to the first replica.
 	Preferred Election = 0
@@ -99,7 +99,7 @@ func (r Rules) ElectOffline(image *metadata.Image) []metadata.Record {
 	return records
 }
 
-// recovering marks a partition that was elected uncleanly (KIP-704).
+// recovering is the leader recovery state of a partition after an unclean election (KIP-704).
 const recovering = 1
 
 func isLive(image *metadata.Image, n model.NodeID) bool {

@@ -72,7 +72,7 @@ func TestElectLeadersChoosesLeaderOrReportsError(t *testing.T) {
 	}
 }
 
-// partitionState is what reassignments change.
+// partitionState holds the fields of a partition that a reassignment changes.
 type partitionState struct {
 	Replicas, ISR, Adding, Removing []model.NodeID
 	Leader                          model.NodeID

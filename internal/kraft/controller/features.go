@@ -20,8 +20,8 @@ const minLevel = 7
 // ELRVersion is the feature of eligible leader replicas (KIP-966).
 const ELRVersion = "eligible.leader.replicas.version"
 
-// GroupVersion is the feature of the consumer protocol (KIP-848), and
-// TransactionVersion that of stronger transactions (KIP-890).
+// GroupVersion is the feature that enables the consumer protocol (KIP-848). TransactionVersion enables server-side
+// transaction defenses (KIP-890).
 const (
 	GroupVersion       = "group.version"
 	TransactionVersion = "transaction.version"
@@ -50,12 +50,12 @@ func Features() []Feature {
 // metadata records.
 const kraftVersion = "kraft.version"
 
-// KRaft returns that feature as quorum voters advertise it.
+// KRaft returns the kraft.version feature as quorum voters advertise it.
 func KRaft() Feature { return Feature{kraftVersion, 0, 1, 0} }
 
-// unimplementedFeatures returns the features whose level may be set although Barnabas does not implement them. An
-// upgrade to a Kafka release version sets all of its features atomically. The share and streams group levels are
-// stored for a future release; kraft.version stays 0 with a single voter.
+// unimplementedFeatures returns the features whose level may be set although Barnabas does not implement them. They
+// must be accepted because an upgrade to a Kafka release version sets all of that release's features atomically. The
+// share and streams group levels are stored for a future release; kraft.version stays 0 with a single voter.
 func unimplementedFeatures() []Feature {
 	return []Feature{KRaft(), {"share.version", 0, 2, 0}, {"streams.version", 0, 1, 0}}
 }
@@ -96,7 +96,7 @@ func CheckLevel(image *metadata.Image) error {
 // UpgradeType says in which direction a feature may change (KIP-584).
 type UpgradeType int8
 
-// The upgrade types, by Kafka's numbers.
+// The upgrade types, numbered as in Kafka.
 const (
 	Upgrade         UpgradeType = 1
 	SafeDowngrade   UpgradeType = 2

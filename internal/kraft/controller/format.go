@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// CompleteFormat returns the first records of a cluster whose directories were formatted with the given ones. Like
-// [Bootstrap], it adds the cluster-wide min.insync.replicas that eligible leader replicas need.
+// CompleteFormat returns the first records of a cluster, given the records that its directories were formatted with.
+// Like [Bootstrap], it adds the cluster-wide min.insync.replicas that eligible leader replicas need.
 func CompleteFormat(formatted []metadata.Record, minInSync int) ([]metadata.Record, error) {
 	image, err := metadata.FromSnapshot(0, formatted)
 	if err != nil {
@@ -79,8 +79,8 @@ func FormatRecords(levels map[string]int16, users *wire.AlterUserScramCredential
 	return append(records, credentials...), err
 }
 
-// formatCredentials validates each credential by itself, because one request may not alter a user twice, and yet a user
-// may have both mechanisms.
+// formatCredentials validates each credential separately. A user may have a credential for both mechanisms, but a
+// single AlterUserScramCredentials request may not alter a user twice.
 func formatCredentials(image *metadata.Image, users *wire.AlterUserScramCredentialsRequest) (records []metadata.Record, err error) {
 	for i, u := range users.Upsertions {
 		some, results := AlterScram(image, &wire.AlterUserScramCredentialsRequest{Upsertions: users.Upsertions[i : i+1]})

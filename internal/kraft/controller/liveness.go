@@ -33,7 +33,8 @@ type session struct {
 	epoch          int64     // The broker epoch.
 	expiresAt      time.Time // Expiry time.
 	metadataOffset model.Offset
-	// handoffOffset is the metadata log end offset when a broker in controlled shutdown first led no partitions, or 0.
+	// handoffOffset is the metadata log end offset at the time when a broker in controlled shutdown had handed off its
+	// last leadership, or 0.
 	handoffOffset model.Offset
 	hasHeartbeat  bool // A heartbeat has arrived in this term.
 	direct        bool // The broker is reachable without a proxy; see [DirectVersion].
@@ -51,7 +52,7 @@ func NewLiveness(r Rules, image *metadata.Image, self model.NodeID, timeout time
 	return l
 }
 
-// sessionOf returns the session of a broker, a new one for a new incarnation.
+// sessionOf returns a broker's session. It starts a new session for a new incarnation.
 func (l *Liveness) sessionOf(b *metadata.Broker, now time.Time) *session {
 	s := l.sessions[b.ID]
 	if s == nil || s.epoch != b.Epoch {
@@ -107,9 +108,9 @@ func (l *Liveness) Heartbeat(image *metadata.Image, q *wire.BrokerHeartbeatReque
 	return l.rules.changeBrokers(image, &next), resp
 }
 
-// isNeededForMinISR reports whether a partition would drop below min.insync.replicas without a broker while another
-// replica is back and catching up. Deferring the shutdown makes a rolling restart safe without manual pacing. If all
-// brokers stop together, none waits.
+// isNeededForMinISR reports whether stopping b would take a partition below min.insync.replicas while another of its
+// replicas is online and still catching up. Deferring the shutdown in that case makes a rolling restart safe without
+// manual pacing. If all brokers stop together, none waits.
 func (l *Liveness) isNeededForMinISR(image *metadata.Image, b *metadata.Broker) (needed bool) {
 	policies := l.rules.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
@@ -173,14 +174,15 @@ func (l *Liveness) Expire(image *metadata.Image, now time.Time) []metadata.Recor
 		case late > l.timeout/2: // The check is late: this node was paused.
 			s.expiresAt = now.Add(l.timeout)
 		default:
-			s.expiresAt = now.Add(l.timeout / 8) // Check again then, unless it has been fenced.
+			s.expiresAt = now.Add(l.timeout / 8) // Check again shortly, in case the fencing records are not committed.
 			next := *b
 			next.Fenced = true
 			silent = append(silent, &next)
 		}
 	}
 	rules := l.rules
-	// Right after a controller failover, healthy brokers have not been heard either.
+	// Count a missing connection only after a heartbeat in this term. Right after a controller failover, healthy brokers
+	// have not connected yet either.
 	rules.Silent = func(id model.NodeID) bool {
 		s := l.sessions[id]
 		return s != nil && (s.hasHeartbeat && s.disconnected || l.isOverdue(s, now))
@@ -198,7 +200,7 @@ func (l *Liveness) isOverdue(s *session, now time.Time) bool {
 	return s.expiresAt.Sub(now) < l.timeout/2
 }
 
-// Deadline is when to call Expire; the zero time is never.
+// Deadline returns when Expire must next be called, or the zero time if never.
 func (l *Liveness) Deadline() (first time.Time) {
 	for id, s := range l.sessions {
 		if id != l.self && (first.IsZero() || s.expiresAt.Before(first)) {

@@ -135,8 +135,8 @@ func TestFencingIsRetried(t *testing.T) {
 	}
 }
 
-// A new controller has received no heartbeats, and neither has one that was paused. Both wait for a full session
-// timeout.
+// A new controller has received no heartbeats, and neither has one that was paused. Both wait a full session timeout
+// before they fence a broker.
 func TestNewControllerWaitsFullSession(t *testing.T) {
 	l := newSessionCluster(t, 1, 2)
 	l.now = l.now.Add(time.Hour)

@@ -26,8 +26,8 @@ func (v *partitionUpdate) readLogReports() {
 			v.lost = append(v.lost, l.broker)
 			v.ISR = without(v.ISR, []model.NodeID{l.broker})
 		}
-		// A follower has committed records that the leader lacks. Taking the partition offline makes all
-		// replicas report. This happens once, in the epoch in which the follower first noticed.
+		// A follower has committed records that the leader lacks. Take the partition offline, so that all replicas report
+		// their logs. This happens only once, in the leader epoch in which the follower first noticed the conflict.
 		if l.ConflictEpoch == int32(v.original.LeaderEpoch) && v.original.Leader != model.NoNode && v.elr && v.allReportLogs() {
 			v.ISR = nil
 		}
@@ -39,8 +39,8 @@ func (v *partitionUpdate) reportsLoss(n model.NodeID) bool {
 	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n && l.LostRecords })
 }
 
-// lacksCommitted reports whether another replica has committed records that a log lacks. If each lacks
-// committed records of the other, neither is preferred, and the ELR decides.
+// lacksCommitted reports whether another replica has committed records that l lacks. If each of two logs lacks
+// committed records that the other has, neither is preferred, and the ELR decides.
 func (v *partitionUpdate) lacksCommitted(l replicaLog) bool {
 	return slices.ContainsFunc(v.logs, func(other replicaLog) bool {
 		return !l.containsPrefix(&other, other.HighWatermark) && other.containsPrefix(&l, l.HighWatermark)
@@ -52,7 +52,8 @@ func (v *partitionUpdate) registeredReplicas() []model.NodeID {
 	return slices.DeleteFunc(slices.Clone(v.Replicas), func(n model.NodeID) bool { return v.image.Broker(n) == nil })
 }
 
-// allReportLogs reports whether there are logs to compare. Kafka's brokers and earlier releases send none.
+// allReportLogs reports whether there are logs to compare: the partition has several replicas, and all their brokers
+// send log reports. Kafka brokers and earlier Barnabas releases do not.
 func (v *partitionUpdate) allReportLogs() bool {
 	replicas := v.registeredReplicas()
 	return v.reports != nil && len(replicas) > 1 &&
@@ -77,8 +78,8 @@ func (v *partitionUpdate) electByLogs() (leader model.NodeID, clean bool) {
 		slices.ContainsFunc(v.logs, func(l replicaLog) bool { return v.reports.now.Sub(l.firstReportedAt) >= v.reports.wait })
 
 	if best, ok := v.bestLog(func(l replicaLog) bool { return slices.Contains(eligible, l.broker) }); ok {
-		// After a crash, a log that lost its last records looks like one with a torn write. Only the other
-		// replicas can tell, so they get time to return.
+		// After a crash, a log that lost committed records at its end looks the same as one with a torn write. Only a
+		// comparison with the other replicas shows the difference, so wait for them to return.
 		verified := slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.Verified && slices.Contains(eligible, l.broker) })
 		if !waited && (!verified || !liveReported) {
 			return model.NoNode, true
@@ -96,7 +97,7 @@ func (v *partitionUpdate) electByLogs() (leader model.NodeID, clean bool) {
 		}
 	case len(eligible) > 0 || !v.canLead(best.broker):
 	case len(absent) == 0, // No better log exists anywhere.
-		!v.synced && slices.ContainsFunc(v.LastKnownELR, v.hasReported): // The last leader is back, which is all that Kafka waits for.
+		!v.synced && slices.ContainsFunc(v.LastKnownELR, v.hasReported): // The last known leader is back. Kafka waits for no other replica either.
 		return best.broker, false
 	}
 	return model.NoNode, true
@@ -106,7 +107,7 @@ func (v *partitionUpdate) hasReported(n model.NodeID) bool {
 	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n })
 }
 
-// bestLog returns the most complete of the logs that pass a test. The first replica wins a tie.
+// bestLog returns the most complete log for which test returns true. The first replica wins a tie.
 func (v *partitionUpdate) bestLog(test func(replicaLog) bool) (replicaLog, bool) {
 	logs := slices.DeleteFunc(slices.Clone(v.logs), func(l replicaLog) bool { return l.isMissing() || !test(l) })
 	if len(logs) == 0 {
@@ -118,12 +119,12 @@ func (v *partitionUpdate) bestLog(test func(replicaLog) bool) (replicaLog, bool)
 	return slices.MaxFunc(logs, compareLogs), true
 }
 
-// longestExtension returns the live replica with the longest log that contains an eligible replica's log.
-// Such a replica has every committed record, even if it is not in the ELR.
+// longestExtension returns the live replica with the longest log that contains base, an eligible replica's log. Such
+// a replica has every committed record, even if it is not in the ELR.
 func (v *partitionUpdate) longestExtension(base replicaLog, eligible []model.NodeID) model.NodeID {
 	best, ok := v.bestLog(func(l replicaLog) bool {
-		// An equal log outside the ELR is no better, unless the eligible replica cannot lead. One that starts
-		// earlier may have missed a DeleteRecords request.
+		// A replica outside the ISR and ELR qualifies only if its log is longer than base, or if base's replica cannot lead.
+		// Its log must not start earlier than base, because it may then have missed a DeleteRecords request.
 		gains := slices.Contains(eligible, l.broker) ||
 			l.LogStartOffset >= base.LogStartOffset && (l.LogEndOffset > base.LogEndOffset || !v.canLead(base.broker))
 		return gains && v.canLead(l.broker) && !l.LostRecords && l.containsPrefix(&base, base.LogEndOffset)

@@ -12,13 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// LogReportsVersion is the feature of a broker whose heartbeats describe the logs of its offline
-// partitions and of replicas that lost records.
+// LogReportsVersion is a feature that a broker registers if its heartbeats include log reports. These describe its
+// replicas of offline partitions, and its replicas that lost records.
 const LogReportsVersion = "barnabas.logreports.version"
 
-// LogReports holds the logs that each broker described in its last heartbeat. A report names the broker
-// epoch and leader epoch it is valid for, so an outdated one is ignored. Only the goroutine on which
-// the quorum decides may use it.
+// LogReports holds the logs that each broker described in its last heartbeat. Each report carries a broker epoch and
+// a leader epoch, and is ignored once either is outdated. Only the quorum's event loop may use a LogReports.
 type LogReports struct {
 	wait    time.Duration
 	now     time.Time
@@ -30,7 +29,8 @@ type brokerLogs struct {
 	logs  map[partitionKey]replicaLog
 }
 
-// NewLogReports returns an empty set. An election waits at most wait for replicas that are down.
+// NewLogReports returns an empty LogReports. wait is the maximum time that an election waits for replicas that are
+// down.
 func NewLogReports(wait time.Duration) *LogReports {
 	return &LogReports{wait: wait, brokers: map[model.NodeID]brokerLogs{}}
 }
@@ -108,9 +108,9 @@ func (r Rules) ActOnLogReports(image *metadata.Image, now time.Time) (records []
 	return records
 }
 
-// skipUsedEpochs raises the leader epoch of an offline partition to the newest epoch in its logs. A log
-// is ahead of the metadata if the metadata was restored from an older backup, and two leaders must never
-// write under one epoch. A change record can add only one to the epoch.
+// skipUsedEpochs raises the leader epoch of an offline partition to the newest epoch in its replicas' logs, so that
+// two leaders never write in the same epoch. The logs can be ahead if the metadata was restored from an older
+// backup. Each change record raises the epoch by only one, so several may be needed.
 func (v *partitionUpdate) skipUsedEpochs(limit int) (records []metadata.Record) {
 	if v.Leader != model.NoNode {
 		return nil
@@ -148,9 +148,9 @@ func (l *replicaLog) epochAt(offset int64) model.Epoch {
 
 func (l *replicaLog) lastEpoch() model.Epoch { return l.epochAt(l.LogEndOffset - 1) }
 
-// containsPrefix reports whether this log has the other log's records below an offset. Only one leader writes in an
-// epoch, so two logs that have the same epoch at an offset are equal up to there. If either epoch is unknown,
-// the record is older than what the replicas could disagree about.
+// containsPrefix reports whether l contains all of other's records below end. Only one leader writes in an epoch, so
+// two logs with the same epoch at an offset are identical up to that offset. If either epoch is unknown, the record
+// is too old for the replicas to disagree about it.
 func (l *replicaLog) containsPrefix(other *replicaLog, end int64) bool {
 	if l.LogEndOffset < end {
 		return false

@@ -7,8 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// The levels of metadata.version from which an operation is allowed. Below them, some node may not understand its
-// record.
+// The minimum metadata.version for each operation. Below it, some node may not understand the operation's record.
 const (
 	scramLevel                = 11 // 3.5-IV2
 	tokenLevel                = 14 // 3.6-IV2

@@ -29,8 +29,8 @@ func ClusterMinISR(image *metadata.Image) int {
 	return n
 }
 
-// MinISRNeedsRepair reports whether a cluster-wide 1 that no administrator is known to have set hides a higher value
-// in this node's configuration.
+// MinISRNeedsRepair reports whether a cluster-wide min.insync.replicas of 1 overrides a higher value in this node's
+// configuration, and no administrator is known to have set it.
 func (r Rules) MinISRNeedsRepair(image *metadata.Image) bool {
 	return r.Config.Topic.MinISR > 1 && ClusterMinISR(image) == 1 && image.Config(minISRMarkerResource)[minISRMarkerKey] == ""
 }
@@ -45,7 +45,8 @@ func (r Rules) RepairMinISR(image *metadata.Image) []metadata.Record {
 }
 
 // IsExplicitMinISROne reports whether a batch of the metadata log is an administrator's request for a cluster-wide
-// min.insync.replicas of 1. A controller that writes the value by itself does so together with a feature level.
+// min.insync.replicas of 1. When the controller writes that value on its own, the same batch also sets a feature
+// level.
 func IsExplicitMinISROne(batch []metadata.Record) bool {
 	setsOne := func(r metadata.Record) bool {
 		m, ok := r.Message.(*wire.ConfigRecord)

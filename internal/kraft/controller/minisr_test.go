@@ -7,7 +7,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// An administrator's value is recognized in the log, and by its marker once only a snapshot is left.
+// A min.insync.replicas set by an administrator is recognized from the metadata log, or from its marker record once
+// a snapshot has replaced that part of the log.
 func TestExplicitMinISRIsNotRepaired(t *testing.T) {
 	c := newCluster(t, 1)
 	var err error

@@ -20,14 +20,13 @@ type partitionUpdate struct {
 	image    *metadata.Image
 
 	electionPolicy
-	// canLead reports whether a replica may lead: its broker is live, its directory
-	// online.
+	// canLead reports whether a replica may lead: its broker is live and its directory is online.
 	canLead func(model.NodeID) bool
-	// lost are brokers that may lack records which they once had.
+	// lost lists the brokers that may have lost records of this partition.
 	lost []model.NodeID
 	// logs are the replicas' current reports, in the order of Replicas.
 	logs []replicaLog
-	// requested says that an administrator asked for this election, so it waits for no report.
+	// requested is set if an administrator asked for this election, which then does not wait for log reports.
 	requested bool
 	// preferred elects the preferred replica if it is in sync.
 	preferred bool
@@ -122,14 +121,14 @@ func (v *partitionUpdate) completeReassignment() {
 	}
 }
 
-// updateELR maintains the ELR: the replicas that left an ISR below min.insync.replicas. Nothing is committed
-// from then on, so they have every committed record.
+// updateELR maintains the ELR. A replica enters the ELR if it leaves the ISR and the remaining ISR is below
+// min.insync.replicas. Nothing is committed in that state, so the replica has every committed record.
 func (v *partitionUpdate) updateELR() {
 	switch {
 	case !v.elr:
 		v.ELR, v.LastKnownELR = nil, nil
 		if len(v.ISR) == 0 {
-			v.ISR = v.original.ISR // Without ELR, the last ISR records who has every committed record.
+			v.ISR = v.original.ISR // Without ELR, keep the last ISR, which lists the replicas that have every committed record.
 		}
 	case len(v.ISR) >= min(v.minISR, v.ReplicationFactor()):
 		v.ELR = nil
@@ -154,7 +153,7 @@ func (v *partitionUpdate) updateLeader() {
 	case !slices.Contains(v.ISR, leader):
 		v.ISR, v.ELR, v.LastKnownELR = []model.NodeID{leader}, without(v.ELR, []model.NodeID{leader}), nil
 		if min(v.minISR, v.ReplicationFactor()) <= 1 {
-			v.ELR = nil // The leader commits alone, so the others fall behind.
+			v.ELR = nil // The leader can commit alone, so the other replicas will miss committed records.
 		}
 	default:
 		v.LastKnownELR = nil

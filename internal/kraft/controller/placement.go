@@ -22,7 +22,7 @@ type placer struct {
 	round   int // The round of the last shuffle.
 }
 
-// rack has the brokers of one rack. Those without a rack are in one together.
+// rack holds the brokers of one rack. All brokers without a rack are treated as one rack.
 type rack struct{ live, fenced []model.NodeID }
 
 // newPlacer returns a placer over the eligible brokers, at least one of which must be unfenced. ordinal is the

@@ -9,7 +9,7 @@ import (
 // producerIDBlock is how many producer ids a broker is given at once.
 const producerIDBlock = 1000
 
-// ProducerIDs gives a broker a block of producer ids, [addIfAbsent, end).
+// ProducerIDs allocates a block of producer IDs, [first, end), to a broker.
 func (r Rules) ProducerIDs(image *metadata.Image, self model.NodeID) (records []metadata.Record, first, end model.ProducerID) {
 	first = image.NextProducerID()
 	end = first + producerIDBlock

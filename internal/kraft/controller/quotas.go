@@ -28,12 +28,12 @@ type QuotaChange struct {
 	Ops    []QuotaOp
 }
 
-// maxQuotaRecords is how many records fit one atomic batch of Kafka's.
+// maxQuotaRecords is Kafka's limit on the records in one atomic batch.
 const maxQuotaRecords = 10_000
 
 // AlterQuotas alters the quotas of several entities. The error slice is parallel to changes; the final error fails
-// the whole request. As in Kafka, if an entity is repeated, its first change is applied and all get the error of
-// the last. isHost validates the name of an IP entity.
+// the whole request. As in Kafka, if an entity is repeated, its first change is applied, and all its changes get the
+// error of the last one. isHost validates the name of an IP entity.
 func AlterQuotas(image *metadata.Image, changes []QuotaChange, isHost func(string) bool) ([]metadata.Record, []error, error) {
 	var records []metadata.Record
 	result := map[string]error{} // Keyed by quota entity.
@@ -68,7 +68,7 @@ func hasDuplicateKey(ops []QuotaOp) bool {
 	return false
 }
 
-// Sorted returns the entity's components in Kafka's order, which is that of its hash table.
+// Sorted returns the entity's components in the iteration order of Kafka's hash table.
 func (c QuotaChange) Sorted() []QuotaName {
 	order := func(n QuotaName) int { return slices.Index(metadata.QuotaTypes(), n.Type) }
 	return slices.SortedStableFunc(slices.Values(c.Entity), func(a, b QuotaName) int { return order(a) - order(b) })

@@ -14,8 +14,8 @@ type Reassignment struct {
 	Replicas  []model.NodeID
 }
 
-// Reassign reassigns several partitions independently. The errors are parallel to reassignments. sameCount rejects a
-// change of replication factor.
+// Reassign reassigns several partitions independently. The errors are parallel to reassignments. If sameCount is
+// set, a reassignment that changes the replication factor is rejected.
 func (r Rules) Reassign(image *metadata.Image, reassignments []Reassignment, sameCount bool) ([]metadata.Record, []error) {
 	var records []metadata.Record
 	errs := make([]error, len(reassignments))
@@ -73,7 +73,7 @@ func (v *partitionUpdate) cancelReassignment(id model.Partition) ([]metadata.Rec
 	return v.build(), nil
 }
 
-// without returns a list without the elements of another, in its order.
+// without returns a copy of list without the elements in excluded, preserving order.
 func without(list, excluded []model.NodeID) []model.NodeID {
 	return slices.DeleteFunc(slices.Clone(list), func(n model.NodeID) bool { return slices.Contains(excluded, n) })
 }

@@ -99,9 +99,11 @@ func keptAckedRecords(image *metadata.Image, q *wire.BrokerRegistrationRequest, 
 		slices.ContainsFunc(q.Features, func(f wire.BrokerRegistrationRequestFeature) bool { return f.Name == SyncedVersion })
 }
 
-// isRestored reports whether directories that lack the last incarnation's clean shutdown marker may come from a
-// backup: they have an earlier marker, or that incarnation was in controlled shutdown. A backup is synced but may
-// be incomplete. A broker that crashed during startup or shutdown looks the same, which only costs it leadership. A
+// isRestored reports whether a broker's directories may have been restored from a backup. It is called when they
+// lack the last incarnation's clean shutdown marker. It returns true if they have an older marker, or if that
+// incarnation was in controlled shutdown. A backup is synced but may be incomplete.
+//
+// A broker that crashed during startup or shutdown looks the same, but the mistake only costs it leadership. A
 // broker that gained or lost a directory never reports a marker.
 func isRestored(q *wire.BrokerRegistrationRequest, old *metadata.Broker) bool {
 	return q.PreviousBrokerEpoch >= 0 || old.Stopping && len(q.LogDirs) == len(old.Directories) &&
@@ -157,8 +159,8 @@ func hasDuplicates(list []model.UUID) bool {
 	return false
 }
 
-// shareDirectory reports whether the lists share a directory. One is enough, because a process locks its
-// directories.
+// shareDirectory reports whether the lists have a directory in common. One shared directory proves that the old
+// process is gone, because a process locks its directories.
 func shareDirectory(a, b []model.UUID) bool {
 	return slices.ContainsFunc(a, func(d model.UUID) bool { return slices.Contains(b, d) })
 }

@@ -54,9 +54,10 @@ func remainsReplica(p *metadata.Partition, id model.NodeID) bool {
 // maxConcurrentReplacements is how many partitions get new replicas at the same time.
 const maxConcurrentReplacements = 16
 
-// ReplaceBroker starts reassigning a failed broker's replicas, a few partitions at a time, preferring a rack without a
-// replica and then the least loaded broker. It is called until nothing is left to do; replicas with no target stay.
-// A reassignment that waits for the failed broker is retargeted. A broker in maintenance mode is not replaced.
+// ReplaceBroker starts reassigning a failed broker's replicas, a few partitions at a time. The caller repeats it
+// until it returns no records. It prefers a broker in a rack without a replica, and then the least loaded broker. A
+// replica stays in place if no broker can take it. A reassignment that waits for the failed broker is retargeted. A
+// broker in maintenance mode is not replaced.
 func (r Rules) ReplaceBroker(image *metadata.Image, failed model.NodeID, now time.Time) []metadata.Record {
 	if now.Before(r.effective(image).Cluster.Maintenance[int32(failed)]) {
 		return nil
@@ -88,7 +89,7 @@ func (r Rules) ReplaceBroker(image *metadata.Image, failed model.NodeID, now tim
 			v := newPartitionUpdate(image, policies(t), t, int32(i))
 			replicas := without(p.Replicas, p.Removing)
 			replicas[slices.Index(replicas, failed)] = to
-			if slices.Contains(p.Adding, failed) && !slices.Contains(p.ISR, failed) { // It never caught up, so a cancellation must not revert to it.
+			if slices.Contains(p.Adding, failed) && !slices.Contains(p.ISR, failed) { // The failed replica never caught up, so cancelling the reassignment must not revert to it.
 				v.Replicas = without(v.Replicas, []model.NodeID{failed})
 			}
 			v.startReassignment(replicas)

@@ -122,8 +122,8 @@ func TestReassignmentToFailedBrokerIsRetargeted(t *testing.T) {
 	}
 }
 
-// An adding replica that is in sync while its reassignment waits for another one stays a replica until the
-// reassignment completes.
+// A reassignment adds two replicas, and the broker of the one that is already in sync is replaced. That replica
+// stays in the replica list, marked as removing, until the reassignment completes.
 func TestReplaceInSyncReassignmentTarget(t *testing.T) {
 	l := newSessionCluster(t, 1, 2, 3, 4, 5)
 	l.create(TopicSpec{Name: "t", Partitions: -1, Replication: -1, Assignment: []ReplicaAssignment{{0, ids(1, 2)}}})

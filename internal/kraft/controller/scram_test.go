@@ -13,7 +13,7 @@ func TestAlterScramReturnsKafkasErrors(t *testing.T) {
 	type change struct {
 		user       string
 		mechanism  int8
-		iterations int32 // 0 deletes
+		iterations int32 // 0 deletes the credential.
 	}
 	f := func(want map[string]string, changes ...change) {
 		t.Helper()

@@ -85,8 +85,8 @@ const (
 	ruleMinISRChangeClearsELR
 	// ruleELRKeptWhileOffline: the ELR is kept as long as the partition has no leader.
 	ruleELRKeptWhileOffline
-	// ruleShrinkAwaitsMetadata: a leader commits without removed ISR members only once its own metadata shows the
-	// removal. Otherwise it might not know yet that min.insync.replicas was raised.
+	// ruleShrinkAwaitsMetadata: after an ISR shrink, a leader stops waiting for the removed members only once its own
+	// metadata shows the removal. Otherwise it might not know yet that min.insync.replicas was raised.
 	ruleShrinkAwaitsMetadata
 	// ruleStartAwaitsRegistration: a starting broker ignores all partitions until its metadata has its registration.
 	// Otherwise it would continue to lead with a truncated log.
@@ -151,8 +151,8 @@ type simulation struct {
 	committed []int // The committed values.
 	// joining holds the replicas that the current AlterPartition request adds to the ISR.
 	joining []model.NodeID
-	// uncleanEpoch is the epoch of the last unclean election. The first leader from then on determines which records
-	// survive.
+	// uncleanEpoch is the epoch of the last unclean election. The first leader in that epoch or a later one determines
+	// which records survive.
 	uncleanEpoch model.Epoch
 	left         bool
 	violation    error
@@ -464,8 +464,7 @@ func (w *simulation) heartbeat(n *simBroker, stop bool) *wire.BrokerHeartbeatRes
 	return resp
 }
 
-// view is the partition as a broker sees it, or nil before it has seen its own
-// registration.
+// view returns the partition as a broker sees it, or nil if the broker has not seen its own registration yet.
 func (w *simulation) view(n *simBroker) *metadata.Partition {
 	if !n.up || n.seen == 0 {
 		return nil

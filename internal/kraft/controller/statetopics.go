@@ -19,8 +19,9 @@ const (
 // platform it is not an internal topic, so that it can be mirrored from another cluster.
 const SchemasTopic = "_schemas"
 
-// StateTopic returns the records that create a coordinator's internal topic on first use. Kafka insists on the
-// configured replication factor, which leaves a small cluster without coordinators; Barnabas lowers it.
+// StateTopic returns the records that create a coordinator's internal topic on first use. If the cluster has too few
+// brokers for the configured replication factor, Barnabas lowers it. Kafka does not, which leaves a small cluster
+// without coordinators.
 func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record, error) {
 	if image.Topic(name) != nil {
 		return nil, nil
@@ -32,7 +33,8 @@ func (r Rules) StateTopic(image *metadata.Image, name string) ([]metadata.Record
 	return records, created[0].Err
 }
 
-// StateTopicSpec describes a coordinator's topic as this node's configuration and the current brokers allow it.
+// StateTopicSpec returns the spec for creating a coordinator's topic, based on this node's configuration and the
+// available brokers.
 func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
 	spec := r.stateTopic(name)
 	spec.Replication = r.stateReplicationFactor(image, spec.Replication)
@@ -61,7 +63,7 @@ func (r Rules) stateTopic(name string) TopicSpec {
 }
 
 // stateReplicationFactor returns the achievable replication factor. With fewer than three brokers it falls back to
-// 1, which can later grow to 3. With 2, losing either replica would stop the groups.
+// 1, which can later grow to 3. It avoids 2, because losing either replica would then make the groups unavailable.
 func (r Rules) stateReplicationFactor(image *metadata.Image, configured int16) int16 {
 	have := int16(len(r.unfencedBrokers(image)))
 	if r.canReplicateByDefault(image) {
@@ -97,8 +99,9 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	return records
 }
 
-// keptSmallFeature returns the feature with which a broker that has separate controllers registers if its configuration
-// asks for fewer than three replicas of a coordinator's topic. As in Kafka, that is the broker's decision.
+// keptSmallFeature returns the name of the feature that keeps a coordinator's topic below three replicas. In a
+// cluster with dedicated controllers, a broker registers this feature if its configuration asks for fewer than three
+// replicas. As in Kafka, the broker's configuration decides, not the controller's.
 func keptSmallFeature(topic string) string {
 	if topic == TransactionsTopic {
 		return "barnabas.small.transactions.version"
@@ -106,7 +109,7 @@ func keptSmallFeature(topic string) string {
 	return "barnabas.small.offsets.version"
 }
 
-// keptSmallFeatures returns those features for a node's configuration.
+// keptSmallFeatures returns the features from keptSmallFeature that apply to a node's configuration.
 func keptSmallFeatures(b *config.Broker) (features []metadata.Feature) {
 	for _, topic := range []string{OffsetsTopic, TransactionsTopic} {
 		if b.Cluster.Observer && (Rules{Config: b}).stateTopic(topic).Replication < minBrokersForReplication {

@@ -7,22 +7,22 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Storage is what a broker's last heartbeat said about its disks. The zero value is healthy.
+// Storage is the disk state that a broker reported in its last heartbeat. The zero value is healthy.
 //
-// Kafka's metadata records cannot express a directory that recovers, so this state lives only in
-// the active controller's memory. Its effects are ordinary partition changes.
+// Kafka's metadata records cannot express a directory that recovers, so this state lives only in the active
+// controller's memory. Its effects are ordinary partition changes.
 type Storage struct {
 	// Full are the log directories that have no space for records.
 	Full []model.UUID
-	// Stalled says that a disk hangs. That impairs the replicas on all of the broker's disks,
-	// because they share its replica fetchers and the goroutine that applies metadata.
+	// Stalled is set if a disk hangs. This impairs the replicas on all of the broker's disks, because they share the
+	// broker's replica fetchers and the goroutine that applies metadata.
 	Stalled bool
 }
 
 // Impaired reports whether any replica of the broker may be unable to append.
 func (s Storage) Impaired() bool { return s.Stalled || len(s.Full) > 0 }
 
-// impairment ranks replicas by what their disks still allow; lower is better.
+// impairment ranks how badly a replica's disk is impaired; lower is healthier.
 type impairment int
 
 const (
@@ -38,8 +38,8 @@ func (r Rules) storage(id model.NodeID) Storage {
 	return r.Storage(id)
 }
 
-// impairmentIn ranks a replica in a directory of a broker. If dir is zero, the broker has yet to
-// choose, and it chooses a directory with free space if it has one.
+// impairmentIn returns the impairment of a replica in one of a broker's directories. A zero dir means that the
+// broker has not chosen a directory yet. It will choose one with free space if it has any.
 func (r Rules) impairmentIn(b *metadata.Broker, dir model.UUID) impairment {
 	if b == nil {
 		return writable
@@ -71,9 +71,9 @@ func (r Rules) impairmentOf(image *metadata.Image, p *metadata.Partition, id mod
 	return r.impairmentIn(image.Broker(id), dir)
 }
 
-// hasHealthierISRMember reports whether a live ISR member has a healthier disk than the replica on a broker.
-// Only then does the replica stay out of the ISR: if every disk is full, or there is no other
-// replica, the partition keeps its leader and consumers can still read.
+// hasHealthierISRMember reports whether a live ISR member has a healthier disk than the given broker's replica. An
+// impaired replica is kept out of the ISR only in that case. So if every disk is full, or there is no other replica,
+// the partition keeps its leader and consumers can still read.
 func (r Rules) hasHealthierISRMember(image *metadata.Image, p *metadata.Partition, id model.NodeID) bool {
 	own := r.impairmentOf(image, p, id)
 	return own != writable && slices.ContainsFunc(p.ISR, func(other model.NodeID) bool {
@@ -81,8 +81,8 @@ func (r Rules) hasHealthierISRMember(image *metadata.Image, p *metadata.Partitio
 	})
 }
 
-// RemoveImpaired takes a broker's outranked replicas out of their ISRs, which also moves their
-// leadership. They rejoin through AlterPartition once the broker reports a healthy disk.
+// RemoveImpaired removes a broker's replica from each ISR that has a member with a healthier disk, which also moves
+// the leadership. The replicas rejoin through AlterPartition once the broker reports a healthy disk.
 func (r Rules) RemoveImpaired(image *metadata.Image, id model.NodeID) []metadata.Record {
 	if !r.storage(id).Impaired() {
 		return nil
@@ -102,9 +102,9 @@ func (r Rules) RemoveImpaired(image *metadata.Image, id model.NodeID) []metadata
 	return records
 }
 
-// preferWritable narrows the brokers that get new replicas to those that can write. If these are
-// too few for the replication factor, the others are used like fenced brokers: last, and never as
-// leaders. If no live broker can write, there is nothing to prefer.
+// preferWritable restricts the candidates for new replicas to brokers with writable disks. If there are too few for
+// the replication factor, the other brokers are treated like fenced ones: they are used last, and never as leaders.
+// If no live broker can write, all brokers remain candidates.
 func (r Rules) preferWritable(brokers []*metadata.Broker, replicationFactor int) []*metadata.Broker {
 	healthy := slices.DeleteFunc(slices.Clone(brokers), r.isUnwritable)
 	if !slices.ContainsFunc(healthy, func(b *metadata.Broker) bool { return !b.Fenced }) {

@@ -41,7 +41,8 @@ func CreateToken(image *metadata.Image, owner, requester string, renewers []stri
 	return append(ExpiredTokens(image, now), metadata.Record{Message: t}), t, nil
 }
 
-// ExpiredTokens returns the records that remove expired tokens, as many as fit into one batch with another record.
+// ExpiredTokens returns the records that remove expired tokens. It returns at most as many as fit in one batch,
+// leaving room for one more record.
 func ExpiredTokens(image *metadata.Image, now time.Time) (records []metadata.Record) {
 	image.Tokens(func(t *wire.DelegationTokenRecord) bool {
 		if t.ExpirationTimestamp < now.UnixMilli() {

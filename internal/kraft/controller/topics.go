@@ -20,15 +20,15 @@ type Rules struct {
 	Effective func(*metadata.Image) *config.Broker
 	// Place returns this broker's log directory for a new partition.
 	Place func(model.Partition) model.UUID
-	// Cordoned, if not nil, reports that no directory takes new partitions.
+	// Cordoned, if not nil, reports whether all of this broker's log directories are cordoned.
 	Cordoned func() bool
 	// Storage returns the state of a broker's disks; nil means that all are healthy.
 	Storage func(model.NodeID) Storage
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
-	// Silent, if not nil, reports an unfenced broker that is probably down. See [Rules.partitionChanges].
+	// Silent, if not nil, reports whether an unfenced broker is probably down. See [Rules.partitionChanges].
 	Silent func(model.NodeID) bool
-	// Random is where topic ids come from.
+	// Random is the source of topic IDs.
 	Random io.Reader
 	// ChargeQuota is called once per topic with the number of partitions to be created or deleted. An error rejects the
 	// change (KIP-599). It may be nil.
@@ -76,8 +76,8 @@ type TopicCreated struct {
 	Err         error
 }
 
-// CreateTopics creates several topics independently, so two names in one request may collide, as in Kafka.
-// Duplicate names are rejected.
+// CreateTopics creates several topics independently. As in Kafka, names in the same request are not checked against
+// each other for '.' and '_' collisions. Exact duplicates are rejected.
 func (r Rules) CreateTopics(image *metadata.Image, specs []TopicSpec) ([]metadata.Record, []TopicCreated, error) {
 	if len(specs) > maxPartitionsPerCreate || r.countPartitions(specs) > maxPartitionsPerCreate {
 		return nil, nil, reject(ErrPolicy, "Excessively large number of partitions per request.")

@@ -83,8 +83,8 @@ func TestTopicNameValidation(t *testing.T) {
 	f(strings.Repeat("x", 250), false)
 }
 
-// Names that differ only in '.' and '_' collide, whichever came first. Names in one request do not, because Kafka
-// checks against the state before the request.
+// Names that differ only in '.' and '_' collide, whichever was created first. Two names in the same request do not
+// collide, because Kafka checks against the state before the request.
 func TestTopicNamesCollideOnDotAndUnderscore(t *testing.T) {
 	f := func(existing, name, want string) {
 		t.Helper()

@@ -26,15 +26,15 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Mode says who the first voters of the cluster are.
+// Mode selects how the cluster's initial voters are chosen.
 type Mode int
 
 const (
-	// Automatic leaves that to the configuration, as for a node that is not formatted.
+	// Automatic lets the configuration determine the voters, as on a node that was not formatted.
 	Automatic Mode = iota
-	// Standalone makes this node the only one.
+	// Standalone makes this node the only voter.
 	Standalone
-	// InitialControllers takes them from Options.Voters.
+	// InitialControllers takes the voters from Options.Voters.
 	InitialControllers
 	// NoInitialControllers makes this node join a quorum that other nodes start.
 	NoInitialControllers
@@ -46,7 +46,7 @@ type Options struct {
 	// when it starts.
 	ClusterID string
 	Mode      Mode
-	Voters    []raft.Voter // ParseVoters parses these from text.
+	Voters    []raft.Voter // The initial voters; see ParseVoters.
 	Users     []User
 	Features  map[string]int16 // Levels that differ from the defaults.
 	// IgnoreFormatted skips directories that are already formatted, which is otherwise an error.
@@ -56,8 +56,8 @@ type Options struct {
 // ErrFormatted means that a directory is already formatted or in use.
 var ErrFormatted = errors.New("already formatted")
 
-// automaticFile, in the metadata log's directory, tells Automatic from NoInitialControllers. Their files are otherwise
-// the same.
+// automaticFile is a marker file in the metadata log's directory. It distinguishes a directory formatted in
+// Automatic mode from one formatted with NoInitialControllers, whose files are otherwise the same.
 const automaticFile = "bootstrap.automatic"
 
 // IsAutomatic reports whether a metadata directory was formatted in Automatic mode.
@@ -200,7 +200,7 @@ func (o *Options) format(fsys vfs.FS, c *config.Broker, dir string, isMetadata b
 func (o *Options) voters(c *config.Broker, meta datadir.Meta) (voters []raft.Voter) {
 	l := c.InterBrokerListener()
 	switch o.Mode {
-	case Standalone: // The node updates its endpoint once it has others to tell.
+	case Standalone: // The node updates its endpoint once other nodes have joined.
 		host, port := c.AdvertisedAddress(l)
 		endpoint := raft.Endpoint{Listener: l.Name, Host: cmp.Or(host, l.Host, "localhost"), Port: uint16(cmp.Or(port, l.Port))}
 		return []raft.Voter{{Replica: raft.Replica{ID: meta.Node, Directory: meta.Directory}, Endpoints: []raft.Endpoint{endpoint}}}

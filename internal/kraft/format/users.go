@@ -30,7 +30,8 @@ type User struct {
 
 const (
 	defaultIterations = 4096
-	// maxIterations keeps a typo from hashing for hours. The controller's rules have the exact bounds.
+	// maxIterations rejects a mistyped iteration count that would hash for hours. Package controller enforces the exact
+	// bounds.
 	maxIterations = 1 << 20
 )
 
@@ -59,7 +60,7 @@ func (u User) credential() (c wire.AlterUserScramCredentialsRequestScramCredenti
 	return c, err
 }
 
-// errUserSyntax quotes nothing, because any part of a malformed value may be a part of the password.
+// errUserSyntax does not quote the input, because any part of a malformed value may belong to the password.
 var errUserSyntax = errors.New(`want SCRAM-SHA-512=[name=NAME,password=PASSWORD], with a value in "double quotes" if it has a comma; ` +
 	"the other keys are iterations, salt and saltedpassword, the last two in base64")
 

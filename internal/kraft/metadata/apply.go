@@ -41,7 +41,8 @@ func newBuilder(from *Image) *builder {
 // so it must not reference it.
 type ownerToken struct{ _ byte }
 
-// apply applies one record to the image. Message strings alias their frame, so retained strings are cloned.
+// apply applies one record to the image. The record's strings point into the buffer that it was decoded from, so
+// apply clones those that it keeps.
 func (b *builder) apply(offset model.Offset, r Record, created model.Offset) error {
 	b.end = offset + 1
 	switch m := r.Message.(type) {
@@ -192,16 +193,16 @@ func (b *builder) changePartition(m *wire.PartitionChangeRecord) error {
 	return nil
 }
 
-// noteUncleanElection remembers the epoch of a leader that is recovering. The recovery state itself
-// is cleared as soon as one follower joins the ISR, which is too early for a follower that is down.
+// noteUncleanElection records the epoch of an uncleanly elected leader in UncleanEpoch. Recovery is not enough for
+// this: it is cleared as soon as one follower joins the ISR, before a follower that is down has seen it.
 func (p *Partition) noteUncleanElection() {
 	if p.Recovery != 0 && p.Leader != model.NoNode {
 		p.UncleanEpoch = p.LeaderEpoch
 	}
 }
 
-// movedDirectories keeps the directories of the replicas that stay; those of new
-// ones are not assigned yet (KIP-858).
+// movedDirectories returns the directories for a new replica list. Remaining replicas keep their directory, and new
+// replicas have none assigned yet (KIP-858).
 func movedDirectories(from []model.NodeID, dirs []model.UUID, to []model.NodeID) []model.UUID {
 	if len(dirs) == 0 {
 		return nil
@@ -215,8 +216,8 @@ func movedDirectories(from []model.NodeID, dirs []model.UUID, to []model.NodeID)
 	return out
 }
 
-// noLeaderChange is Kafka's "the leader stays" in a PartitionChangeRecord; -1
-// is "there is no leader now".
+// noLeaderChange in a PartitionChangeRecord means that the leader is unchanged. In contrast, -1 means that there is
+// no leader.
 const noLeaderChange = -2
 
 func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
@@ -365,8 +366,8 @@ func (b *builder) editBroker(id model.NodeID, edit func(*Broker)) error {
 	return nil
 }
 
-// retainRecord retains an uninterpreted record for the next snapshot. The message is re-encoded and decoded so that it
-// does not pin its frame.
+// retainRecord keeps an uninterpreted record for the next snapshot. The message is encoded and decoded again, so
+// that it does not keep the original buffer alive.
 func (b *builder) retainRecord(r Record) {
 	raw, err := wire.AppendMetadataRecord(nil, r.Message, r.Version)
 	if err != nil {

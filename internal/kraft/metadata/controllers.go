@@ -11,8 +11,8 @@ import (
 )
 
 // ControllerVersion is a Barnabas feature, registered by nodes that support dedicated controllers
-// (process.roles=controller). It distinguishes them from Kafka's controllers, which register regardless of their
-// other roles and stay registered after they leave.
+// (process.roles=controller). It distinguishes a dedicated Barnabas controller from a Kafka controller, which
+// registers even if it is also a broker, and stays registered after it leaves.
 const ControllerVersion = "barnabas.controller.version"
 
 // Controller returns a dedicated Barnabas controller, or nil. It is not a broker, but uses the Broker type for ID,

@@ -18,8 +18,8 @@ type Delta struct {
 }
 
 func (d *Delta) addTopic(id model.TopicID) {
-	// This runs once when a topic is created, first edited or removed, so only a topic that is created or edited
-	// and then removed can be listed twice.
+	// This runs once when a topic is created or first edited, and once when it is removed. A topic can therefore be
+	// listed twice only if it is created or edited and then removed.
 	if n := len(d.Topics); n == 0 || d.Topics[n-1] != id {
 		d.Topics = append(d.Topics, id)
 	}

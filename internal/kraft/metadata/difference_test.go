@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// The difference lists what only one image has or what differs between them, and nothing that they share.
+// Difference lists what exists in only one of the two images or differs between them, and nothing else.
 func TestImageDifferenceListsOnlyChanges(t *testing.T) {
 	topic := func(name string) Record {
 		m := wire.NewTopicRecord()

@@ -16,7 +16,7 @@ import (
 // LogTopic is the topic name of the metadata log in requests.
 const LogTopic = "__cluster_metadata"
 
-// LogTopicID is the id that Kafka reserves for it.
+// LogTopicID returns the topic ID that Kafka reserves for the metadata log.
 func LogTopicID() model.TopicID { return model.TopicID{15: 1} }
 
 // ResourceType is the type of a config resource, numbered as in Kafka.
@@ -50,9 +50,9 @@ type Partition struct {
 	LastKnownELR   []model.NodeID
 	Recovery       int8         // 0 recovered, 1 recovering from an unclean election (KIP-704).
 	Directories    []model.UUID // Parallel to Replicas (KIP-858).
-	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none. Only
-	// records of earlier epochs may be truncated after they were committed. Snapshots keep it in a
-	// tagged field, so it is lost in a snapshot that Kafka wrote.
+	// UncleanEpoch is the leader epoch of the latest unclean election, or 0 if there was none. A committed record may be
+	// truncated only if its epoch is lower. Snapshots store the value in a tagged field, so a snapshot written by Kafka
+	// loses it.
 	UncleanEpoch model.Epoch
 	// Created is the offset of the record that created the partition, or NoOffset if it came from a snapshot. For a
 	// snapshot fetched from the leader, package quorum fills in what it knows.
@@ -127,7 +127,7 @@ type Image struct {
 	// otherRecords holds records that are scanned linearly (such as SCRAM credentials) or not interpreted. They are
 	// retained in order so that snapshots preserve them.
 	otherRecords []Record
-	// controllers holds the dedicated Barnabas controllers. Their records are in others.
+	// controllers holds the dedicated Barnabas controllers. Their records are in otherRecords.
 	controllers map[model.NodeID]*Broker
 }
 
@@ -145,7 +145,7 @@ func lessConfigs(a, b *configs) bool {
 	return cmp.Or(cmp.Compare(a.resource.Type, b.resource.Type), strings.Compare(a.resource.Name, b.resource.Name)) < 0
 }
 
-// Empty returns the image of a cluster that holds nothing.
+// Empty returns an empty image.
 func Empty() *Image {
 	return &Image{
 		byName:   newTree(lessName),
@@ -159,7 +159,7 @@ func Empty() *Image {
 	}
 }
 
-// End is one past the last record that the image contains.
+// End returns the offset after the last record in the image.
 func (i *Image) End() model.Offset { return i.end }
 
 // Topic returns the topic of that name, or nil.
@@ -174,8 +174,7 @@ func (i *Image) TopicByID(id model.TopicID) *Topic {
 	return t
 }
 
-// Topics calls each for every topic from the name from on, in the order of
-// names, until it returns false.
+// Topics calls each for every topic in name order, starting at the name from, until each returns false.
 func (i *Image) Topics(from string, each func(*Topic) bool) {
 	i.byName.Ascend(&Topic{Name: from}, func(t *Topic) bool { return each(t) })
 }
@@ -186,7 +185,7 @@ func (i *Image) TopicCount() int { return i.byName.Len() }
 // PartitionCount is the number of partitions of all topics.
 func (i *Image) PartitionCount() int { return i.partitionCount }
 
-// Config returns what was set for r, by key. The map must not be changed.
+// Config returns the dynamic configs set for r, by key. The map must not be changed.
 func (i *Image) Config(r Resource) map[string]string {
 	if c, ok := i.configs.Get(&configs{resource: r}); ok {
 		return c.values
@@ -194,8 +193,8 @@ func (i *Image) Config(r Resource) map[string]string {
 	return nil
 }
 
-// Configs calls each for every resource of a type that has something set, in
-// the order of names, until it returns false. The maps must not be changed.
+// Configs calls each, in name order, for every resource of type t that has dynamic configs, until each returns
+// false. The maps must not be changed.
 func (i *Image) Configs(t ResourceType, each func(name string, values map[string]string) bool) {
 	i.configs.Ascend(&configs{resource: Resource{Type: t}}, func(c *configs) bool {
 		return c.resource.Type == t && each(c.resource.Name, c.values)

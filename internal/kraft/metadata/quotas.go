@@ -23,7 +23,7 @@ func (i *Image) Quotas(each func(*Quota) bool) {
 	i.quotas.Scan(func(q *Quota) bool { return each(q) })
 }
 
-// Quota returns what is set for an entity, or nil.
+// Quota returns the quotas set for an entity, or nil.
 func (i *Image) Quota(e quota.Entity) map[string]float64 {
 	if q, ok := i.quotas.Get(&Quota{Entity: e}); ok {
 		return q.Values
@@ -31,7 +31,7 @@ func (i *Image) Quota(e quota.Entity) map[string]float64 {
 	return nil
 }
 
-// Limits returns the limits of users and clients of one kind, for a meter.
+// Limits returns the user and client quotas of one kind, in the form that a quota meter uses.
 func (i *Image) Limits(k quota.Kind) quota.Limits {
 	bounds := map[quota.Entity]float64{}
 	i.Quotas(func(q *Quota) bool {

@@ -11,8 +11,7 @@ import (
 // MetadataVersion is the name of the feature that versions the records.
 const MetadataVersion = "metadata.version"
 
-// Snapshot returns records that describe the image whole, in an order that
-// FromSnapshot and Kafka can apply.
+// Snapshot returns records that describe the entire image, in an order that FromSnapshot and Kafka can apply.
 func (i *Image) Snapshot() []Record {
 	var out []Record
 	add := func(m wire.MetadataRecord, version int16) { out = append(out, Record{m, version}) }
@@ -48,8 +47,8 @@ func (i *Image) Snapshot() []Record {
 	return out
 }
 
-// snapshotFeatures puts metadata.version first: readers want to know the
-// format before the rest.
+// snapshotFeatures adds the feature levels. metadata.version comes first, because it tells readers the format of the
+// other records.
 func (i *Image) snapshotFeatures(add func(wire.MetadataRecord, int16)) {
 	if level := i.features[MetadataVersion]; level != 0 {
 		add(FeatureRecord(MetadataVersion, level), 0)

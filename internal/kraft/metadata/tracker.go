@@ -25,9 +25,8 @@ func (t *Tracker) Open() bool { return t.open != nil }
 // Abort throws away the records of an open transaction.
 func (t *Tracker) Abort() { t.open = nil }
 
-// Apply takes the records of one batch, the first of which has offset base.
-// It returns the delta of what it published, or nil while a transaction is
-// open.
+// Apply applies the records of one batch, the first of which has offset base. It returns the delta to the newly
+// published image, or nil while a transaction is open.
 func (t *Tracker) Apply(base model.Offset, records []Record) (*Delta, error) {
 	b := t.open
 	if b == nil {
@@ -67,8 +66,8 @@ func (t *Tracker) Apply(base model.Offset, records []Record) (*Delta, error) {
 	return &b.delta, nil
 }
 
-// Skip moves the image over offsets that hold no metadata records, such as the
-// control batch that begins an epoch.
+// Skip advances the image past offsets that hold no metadata records, such as the control batch that begins an
+// epoch.
 func (t *Tracker) Skip(end model.Offset) {
 	if t.open != nil {
 		t.open.end = end

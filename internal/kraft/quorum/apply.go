@@ -18,8 +18,8 @@ type pendingChange struct {
 	end       model.Offset
 	delta     *metadata.Delta
 	image     *metadata.Image // Nil if nothing changes.
-	bytesRead int64           // Bytes of the log that led to the image, since Open.
-	time      int64           // Timestamp of the newest batch in it.
+	bytesRead int64           // The log bytes applied since Open, up to this image.
+	time      int64           // Timestamp of the newest batch in the image.
 	epoch     model.Epoch     // The leader epoch of the last batch applied.
 	voters    []raft.Voter    // The voter set at end, if the log stores one.
 	proposal  *proposal       // The waiting proposal, or nil.
@@ -41,7 +41,7 @@ func (q *Quorum) trackBatch(b record.Batch) {
 	q.time, q.epoch = b.MaxTimestamp(), b.LeaderEpoch()
 }
 
-// skipBatch moves the tracker over a batch that holds no metadata records.
+// skipBatch advances the tracker past a batch that holds no metadata records.
 func (q *Quorum) skipBatch(b record.Batch) {
 	from := q.tracker.Image()
 	q.tracker.Skip(b.End())
@@ -49,7 +49,7 @@ func (q *Quorum) skipBatch(b record.Batch) {
 	q.pending = append(q.pending, q.newChange(&metadata.Delta{From: from}))
 }
 
-// errStopScan stops the log scan at the high watermark, or until the publisher has space.
+// errStopScan stops the log scan when it reaches the high watermark or the publisher's queue is full.
 var errStopScan = errors.New("stop scanning")
 
 // apply hands committed changes to the publisher, whether this node proposed or replicated them.

@@ -9,17 +9,17 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// A snapshot does not record when a partition was created, so startup treats a partition that is in the snapshot
-// but not on disk as lost. Local snapshots wait until all logs exist. A snapshot from the leader may contain
-// partitions created while this node was down, so the node stores the creation offsets of its recent partitions
-// next to it.
+// A snapshot does not record when a partition was created, so at startup a partition that is in the snapshot but has
+// no log on disk is treated as lost. For local snapshots this is correct, because they are written only once all
+// logs exist. A snapshot from the leader, however, may contain partitions that were created while this node was
+// down. The node therefore stores the creation offsets of its recent partitions in a file next to that snapshot.
 
-// creationOffsetsFile is the checkpoint file with those offsets. Its entry for the metadata log is the snapshot's end
-// offset.
+// creationOffsetsFile is the checkpoint file with the partitions' creation offsets. Its entry for the metadata log
+// holds the snapshot's end offset.
 const creationOffsetsFile = "barnabas-created"
 
-// saveCreationOffsets sets and persists the creation offsets of this node's partitions in a snapshot from the leader
-// that is not published yet.
+// saveCreationOffsets sets and persists the creation offsets of this node's partitions in s. s is a snapshot from
+// the leader that has not been published yet.
 func (q *Quorum) saveCreationOffsets(s snapshot) error {
 	created := datadir.Offsets{{Topic: metadata.LogTopic}: s.Offset}
 	s.image.Topics("", func(t *metadata.Topic) bool {
@@ -49,8 +49,9 @@ func (q *Quorum) createdAt(topic model.TopicID, index int, latest model.Offset) 
 	return latest
 }
 
-// loadCreationOffsets restores the creation offsets in the snapshot loaded at startup. After a crash between the two
-// writes, the snapshot may be older than the file. A newer snapshot is a local one.
+// loadCreationOffsets restores the creation offsets in the snapshot loaded at startup. The snapshot may be older
+// than creationOffsetsFile, if the node crashed between writing the two. A snapshot that is newer than the file was
+// written locally, and the file does not apply to it.
 func (q *Quorum) loadCreationOffsets(s snapshot) error {
 	created, err := q.opts.Dir.Checkpoint(creationOffsetsFile)
 	if errors.Is(err, datadir.ErrDamaged) {

@@ -10,9 +10,10 @@ import (
 // isExhausted reports whether no election can follow an epoch. A negative epoch has overflowed.
 func isExhausted(epoch model.Epoch) bool { return epoch >= raft.LastEpoch-1 || epoch < model.NoEpoch }
 
-// usableState replaces a stored epoch after which no election is possible. Earlier releases stored any epoch that a
-// Vote request named. If the log has no record of that epoch, nothing depends on it, and the node continues far enough
-// past its last record that it cannot have voted there before.
+// usableState returns the stored quorum state, replacing its epoch if that is too high for another election. Earlier
+// releases stored any epoch that a Vote request named. If the log has no record with such an epoch, nothing depends
+// on it. The node then continues recoveryGap epochs after its last record, far enough that it cannot have voted in
+// that epoch before.
 func (q *Quorum) usableState(stored raft.PersistentState, s snapshot) (raft.PersistentState, error) {
 	if !isExhausted(stored.Epoch) {
 		return stored, nil
@@ -32,7 +33,8 @@ func (q *Quorum) usableState(stored raft.PersistentState, s snapshot) (raft.Pers
 const exhaustedAdvice = "stop all nodes, run `barnabas cluster recover --lost` with an unused node id on the last active controller, " +
 	"and `barnabas cluster recover --join` on the others"
 
-// recoveredEpoch is the first epoch of a recovered cluster. It has a new cluster id, so it may start over.
+// recoveredEpoch returns the first epoch of a recovered cluster. If the epochs are nearly exhausted, they start
+// over, which is safe because the cluster gets a new cluster ID.
 func recoveredEpoch(last model.Epoch) (epoch model.Epoch, startsOver bool) {
 	if last >= raft.LastEpoch-2*recoveryGap {
 		return recoveryGap, true

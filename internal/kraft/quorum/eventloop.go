@@ -18,8 +18,8 @@ import (
 // maxProposals bounds the proposal queue. Further callers block in Propose.
 const maxProposals = 256
 
-// proposal is a pending change. Run and a proposer that gives up race to claim it, and decide is called only if Run
-// wins.
+// proposal is a pending change. Both Run and a proposer that gives up try to claim it. decide is called only if Run
+// claims it first.
 type proposal struct {
 	decide          func(*metadata.Image) ([]metadata.Record, error)
 	skipPublishWait bool // Reply once committed, without waiting for the image; set by Decide.
@@ -46,7 +46,7 @@ func (q *Quorum) Decide(ctx context.Context, decide func(*metadata.Image) ([]met
 }
 
 func (q *Quorum) propose(ctx context.Context, p *proposal) error {
-	if err := ctx.Err(); err != nil { // Otherwise select would decide at random whether an expired request runs.
+	if err := ctx.Err(); err != nil { // Check first, or select could pick at random and run a request whose context has expired.
 		return err
 	}
 	p.decided, p.done = make(chan struct{}), make(chan error, 1)
@@ -67,8 +67,8 @@ func (q *Quorum) propose(ctx context.Context, p *proposal) error {
 	}
 }
 
-// abandon ends the wait for a proposal. It either prevents the call to decide or waits for it, and returns the
-// result if that is already available.
+// abandon stops waiting for a proposal. If decide has not started, abandon prevents the call; otherwise it waits for
+// decide to return. It returns the proposal's result if that is already available.
 func (p *proposal) abandon(why error) error {
 	if p.claimed.CompareAndSwap(false, true) {
 		return why
@@ -126,7 +126,7 @@ func (q *Quorum) runOnLoop(ctx context.Context, do func() error) bool {
 	return <-c.done
 }
 
-// eventLoop is the event loop.
+// eventLoop drives the Raft state machine and processes proposals.
 func (q *Quorum) eventLoop(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -243,7 +243,7 @@ func (q *Quorum) activate() (bool, error) {
 		if err := q.appendChange(q.bootstrapRecords, nil); err != nil {
 			return false, err
 		}
-		// Observers read the log, and have no snapshot that names the voters.
+		// Also write the voter set to the log, because observers have no initial snapshot that lists the voters.
 		if voters := q.raft.Voters(); len(voters) > 1 {
 			if err := q.changeVoters(voters); err != nil {
 				return false, err
@@ -272,7 +272,7 @@ func (q *Quorum) discardUncommitted() {
 	q.tracker, q.next = metadata.NewTracker(q.lastQueued), q.lastQueued.End()
 }
 
-// sync makes the log durable, which is this voter's part of committing it.
+// sync makes the local log durable, so that this voter counts toward the majority that commits it.
 func (q *Quorum) sync() error {
 	// Sync also reports an earlier log failure, which invalidates the appends.
 	if err := q.log.Sync(); err != nil {

@@ -19,12 +19,13 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Formatting, by kafka-storage format or barnabas format, leaves the first records of a cluster in the data directory:
-// its feature levels and SCRAM users. Kafka 4.4 puts them into the snapshot at offset 0, next to the initial voters, and
-// earlier releases into a file of their own.
+// Formatting, by kafka-storage format or barnabas format, leaves a cluster's bootstrap records in the data
+// directory: its feature levels and SCRAM users. Kafka 4.4 puts them into the snapshot at offset 0, next to the
+// initial voters. Earlier releases put them into a separate file.
 //
-// They are not state. Each node has its own copy, with its own salts, and brokers have none. The first active controller
-// appends its copy to the log, from which all nodes then get the same records.
+// The bootstrap records are not replicated state. Each formatted node has its own copy, with its own salts, and
+// brokers have none. The first active controller appends its copy to the log, from which all nodes then get the same
+// records.
 
 // BootstrapFile is the name of the file with the bootstrap records, in the data directory.
 const BootstrapFile = "bootstrap.checkpoint"
@@ -110,7 +111,7 @@ func (q *Quorum) createState() error {
 	return err
 }
 
-// adoptFormat takes the bootstrap records out of the snapshot at offset 0 or the bootstrap file, for the case that this
+// adoptFormat loads the bootstrap records from the snapshot at offset 0 or from the bootstrap file, in case this
 // node becomes the first active controller. The log must be open.
 func (q *Quorum) adoptFormat(s *snapshot) error {
 	first, err := q.firstRecords()
@@ -118,7 +119,7 @@ func (q *Quorum) adoptFormat(s *snapshot) error {
 		return err
 	}
 	if first != nil && !slices.ContainsFunc(first, setsMetadataVersion) {
-		return nil // An earlier release took the snapshot for state, and the log builds on it.
+		return nil // An earlier release treated the snapshot's records as committed state, and the log depends on them.
 	}
 	s.image = metadata.Empty()
 	if s.voters != nil && q.log.End() == 0 { // The format command writes no quorum-state.

@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// Earlier releases took the formatted snapshot for state, so their logs have no metadata.version of their own. Such a
-// directory keeps the snapshot's records, and they are not appended again.
+// Earlier releases treated the formatted snapshot's records as committed state, so their logs contain no
+// metadata.version. Such a directory keeps the snapshot's records, and they are not appended again.
 func TestLogThatBuildsOnFormattedSnapshot(t *testing.T) {
 	dir, err := datadir.Open(vfs.NewMem(), "/data", datadir.Identity{Node: 1}, rand.Reader)
 	if err != nil {
@@ -32,7 +32,7 @@ func TestLogThatBuildsOnFormattedSnapshot(t *testing.T) {
 		defer q.Close()
 		return q.Image()
 	}
-	openAndClose(Options{}, metadata.Record{Message: metadata.FeatureRecord("group.version", 0)}) // Writes such a log.
+	openAndClose(Options{}, metadata.Record{Message: metadata.FeatureRecord("group.version", 0)}) // Write a log without a metadata.version record.
 	image := openAndClose(Options{CompleteFormat: func(r []metadata.Record) ([]metadata.Record, error) { return r, nil }})
 	if level, group := image.Feature(metadata.MetadataVersion), image.Feature("group.version"); level != 30 || group != 0 {
 		t.Errorf("metadata.version %d and group.version %d, want 30 and 0", level, group)

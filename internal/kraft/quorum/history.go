@@ -8,7 +8,8 @@ import (
 )
 
 // History calls each with the records of every batch that the log still holds, oldest first. It reports whether
-// that was the whole history of the cluster: segments below a snapshot are deleted. Any goroutine may call it.
+// those batches are the cluster's whole history, which is not the case once segments below a snapshot have been
+// deleted. Any goroutine may call it.
 func (q *Quorum) History(each func([]metadata.Record)) (complete bool, err error) {
 	start := q.log.Start()
 	err = q.log.Scan(start, func(b record.Batch) error {

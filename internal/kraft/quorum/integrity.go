@@ -15,8 +15,8 @@ import (
 // synced data, that would drop the topics created after that point and rename their logs to -stray. The log is
 // therefore checked before it is modified.
 
-// checkIntegrity rejects a log that is corrupt below the known synced offset. A restored backup has no such offset, so
-// there valid batches after an invalid one indicate corruption.
+// checkIntegrity rejects a log that is corrupt below the known synced offset. For a log restored from a backup, that
+// offset is unknown. Such a log counts as corrupt if valid batches follow an invalid one.
 func (q *Quorum) checkIntegrity(snapshot model.Offset) error {
 	if !q.opts.FromBackup && q.opts.Synced <= snapshot {
 		return nil
@@ -36,7 +36,7 @@ func (q *Quorum) checkIntegrity(snapshot model.Offset) error {
 type scanResult struct {
 	end           model.Offset // All earlier batches are present, valid and in order.
 	location      string       // The file position of end.
-	validAfterGap bool         // In a backup: valid batches that the snapshot does not cover follow an invalid one.
+	validAfterGap bool         // Set for a backup in which an invalid batch is followed by valid batches that the snapshot does not cover.
 }
 
 // errScanDone ends a scan early.

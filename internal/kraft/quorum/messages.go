@@ -76,8 +76,8 @@ type peerResponse struct {
 	records []byte
 }
 
-// decodeResponse decodes a Kafka response. A response that does not cover the metadata log becomes an error with an
-// epoch that has no effect.
+// decodeResponse decodes a Kafka response. If the response has no entry for the metadata log, the result is an error
+// whose epoch does not affect the state machine.
 func (q *Quorum) decodeResponse(response wire.Response) peerResponse {
 	a := peerResponse{Response: raft.Response{Error: wire.UnknownServerError, Epoch: model.NoEpoch, Leader: model.NoNode}}
 	setResult := func(code int16, leader, epoch int32) {

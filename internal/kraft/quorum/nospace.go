@@ -11,12 +11,12 @@ import (
 // noSpaceRetryInterval is how often a write is retried while the disk is full and the reserve is used up.
 const noSpaceRetryInterval = 500 * time.Millisecond
 
-// writeWithSpaceRetry runs a write of the metadata log or the quorum state, which must be safe to repeat.
+// writeWithSpaceRetry runs f, a write of the metadata log or the quorum state, which must be safe to repeat.
 //
-// If there is no space even in the reserve and other nodes vote, write blocks until there is, and
-// the node drops out of the quorum as if its disk hung. A leader that kept answering fetches would
-// stay the active controller without being able to decide anything, and a follower that cannot
-// store a new epoch would have to exit. A sole voter gets the error, because nobody can take over.
+// If the disk is full even after the reserve is released, and there are other voters, it blocks until there is
+// space. The node then drops out of the quorum as if its disk hung. Returning an error would be worse: a leader
+// would keep answering fetches and stay the active controller without being able to write, and a follower that
+// cannot store a new epoch would have to exit. A sole voter gets the error, because no other node can take over.
 func (q *Quorum) writeWithSpaceRetry(f func() error) error {
 	isOther := func(v raft.Voter) bool { return v.ID != q.opts.Self }
 	for {

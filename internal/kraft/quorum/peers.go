@@ -28,7 +28,7 @@ type Peers interface {
 	Send(ctx context.Context, address string, q wire.Request) (wire.Response, error)
 }
 
-// address is where a node is.
+// address is a node's network address.
 type address struct {
 	id   model.NodeID
 	host string
@@ -49,7 +49,7 @@ type view struct {
 	epoch         model.Epoch
 	isActive      bool // This node is the active controller.
 	highWatermark model.Offset
-	readableEnd   model.Offset // The fetch limit, if this node is the leader.
+	readableEnd   model.Offset // If this node is the leader, the offset up to which followers may fetch.
 	voters        []raft.Voter
 	catchUpOffset model.Offset  // The offset that AwaitCaughtUp waits for; model.NoOffset while unknown.
 	changed       chan struct{} // Closed when the view is replaced.
@@ -100,7 +100,7 @@ func (q *Quorum) publishView() {
 	}
 }
 
-// addressOf is where a node is, as far as that is known.
+// addressOf returns a replica's address, if it is known.
 func (q *Quorum) addressOf(r raft.Replica) address {
 	if r.ID == q.opts.Self {
 		if e := q.endpoints(); len(e) > 0 {
@@ -162,9 +162,9 @@ func (q *Quorum) Voters() []raft.Voter { return q.view.Load().voters }
 // IsSoleVoter reports whether no other node has a vote.
 func (q *Quorum) IsSoleVoter() bool { return len(q.view.Load().voters) == 1 }
 
-// Ask sends a request to the quorum leader, but never to this node, so callers check Leads first. It returns
-// ErrNoLeader if there is no leader. It returns ErrLeadershipLost if the leader changes before responding, because a
-// partitioned leader would never respond.
+// Ask sends a request to the quorum leader. It never sends to this node, so callers must check Leads first. It
+// returns ErrNoLeader if there is no leader. It returns ErrLeadershipLost if the leader changes before responding,
+// because a partitioned leader would never respond.
 func (q *Quorum) Ask(ctx context.Context, r wire.Request) (wire.Response, error) {
 	v := q.view.Load()
 	at := v.leaderAddress.String()

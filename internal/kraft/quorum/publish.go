@@ -6,8 +6,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
-// snapshotCheckInterval is how often an idle node checks whether a snapshot is due, either for the log read at
-// startup or because the snapshot interval has passed.
+// snapshotCheckInterval is how often an idle node checks whether a snapshot is due. One can be due without new
+// records if the node read a long log at startup, or if the snapshot interval has passed.
 const snapshotCheckInterval = 10 * time.Second
 
 // maxUnpublished bounds the images waiting to be published. Proposals wait while it is reached.

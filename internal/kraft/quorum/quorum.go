@@ -32,14 +32,13 @@ type Options struct {
 	// Publish applies a new image to the node before requests see it. One goroutine calls it, in order. It may be
 	// slow: proposals continue meanwhile.
 	Publish func(*metadata.Delta, *metadata.Image)
-	// AllLogsCreated reports whether the data directories match the published images; nil means always. Snapshots wait for
-	// it, because only the log records when a partition was created and which topics were deleted. A startup from
-	// the snapshot would treat a log that was never created as lost.
+	// AllLogsCreated reports whether the data directories match the published images; nil means always. No snapshot is
+	// written until it returns true, because a snapshot does not record when a partition was created or which topics
+	// were deleted. A node that started from the snapshot would treat a log that was never created as lost.
 	AllLogsCreated func() bool
-	// SnapshotBytes is the amount of log that triggers a snapshot
-	// (metadata.log.max.record.bytes.between.snapshots). SnapshotInterval is the time after which any new record
-	// does (metadata.log.max.snapshot.interval.ms), or 0 for never. Both are checked after each change and
-	// periodically.
+	// SnapshotBytes is the amount of log that triggers a snapshot (metadata.log.max.record.bytes.between.snapshots).
+	// After SnapshotInterval (metadata.log.max.snapshot.interval.ms), any new record triggers one; 0 disables that. Both
+	// are checked after each change and periodically.
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
 	// SegmentBytes and SegmentAge limit the log's segments; 0 means Kafka's default.
@@ -61,14 +60,14 @@ type Options struct {
 	// Join prevents this node from bootstrapping a cluster. With an empty log it waits to join one through the
 	// seeds.
 	Join bool
-	// InitialVoters are the initial voters, including this node, if it bootstraps a cluster by agreement.
-	// Otherwise it is nil.
+	// InitialVoters lists the initial voters, including this node, if several nodes have agreed to bootstrap the cluster
+	// together. Otherwise it is nil.
 	InitialVoters []raft.Voter
 	// CompleteFormat validates the records of a formatted directory and returns the first records of the cluster, which
 	// replace those given to Open. If it is nil, formatted records are ignored.
 	CompleteFormat func([]metadata.Record) ([]metadata.Record, error)
-	// IsConfiguredSize reports whether an even number of voters is what the administrator asked for, so that the
-	// quorum must not shrink by itself. It may be nil.
+	// IsConfiguredSize reports whether the administrator configured this even number of voters. If so, the quorum does
+	// not shrink to an odd size automatically. It may be nil.
 	IsConfiguredSize func(voters int) bool
 	// Observer prevents this node from becoming a voter.
 	Observer bool
@@ -133,13 +132,13 @@ type Quorum struct {
 	stored            raft.PersistentState // The state as last written to disk.
 	staticQuorum      bool                 // The log has no voter set, so this node is the sole voter.
 	bootstrapRecords  []metadata.Record
-	isActive          bool              // Active controller: tracker has the whole log.
-	tracker           *metadata.Tracker // Ahead of lastQueued while it leads.
+	isActive          bool              // This node is the active controller, so tracker has applied the whole log.
+	tracker           *metadata.Tracker // Ahead of lastQueued while this node is the leader.
 	next              model.Offset      // The next offset for tracker to apply.
 	lastQueued        *metadata.Image   // The latest committed image handed to the publisher.
 	pending           []pendingChange   // Changes that are not yet committed or handed to the publisher.
 	bytesRead         int64             // Bytes of the log that tracker has seen since Open.
-	time              int64             // Timestamp of the newest batch in it.
+	time              int64             // Timestamp of the newest batch applied.
 	epoch             model.Epoch       // The leader epoch of the last batch applied.
 	builder           *record.Builder
 	leaderAddress     address // The leader's address.
@@ -157,7 +156,7 @@ type Quorum struct {
 	// Owned by the publisher.
 	lastPublished       pendingChange // The latest change with an image.
 	snapshotted         model.Offset  // End of the newest snapshot.
-	snapshotAt          time.Time     // When it was written, or this node started.
+	snapshotAt          time.Time     // When the newest snapshot was written, or when this node started.
 	bytesReadAtSnapshot int64         // The value of lastPublished.bytesRead at that time.
 	trimmed             atomic.Pointer[raft.Position]
 }
@@ -203,7 +202,7 @@ func (q *Quorum) open() error {
 	if err := q.checkIntegrity(s.Offset); err != nil {
 		return err
 	}
-	// Recovery writes indexes: a full disk must not keep the node down.
+	// Log recovery writes indexes. Use the disk reserve, so that a full disk does not prevent startup.
 	err = q.opts.Dir.WithReserve(func() (err error) {
 		q.log, err = commitlog.Open(q.fs, q.dir, commitlog.Options{
 			Start: s.Offset, SegmentBytes: q.opts.SegmentBytes, SegmentAge: q.opts.SegmentAge,
@@ -297,9 +296,9 @@ func (q *Quorum) startMachine(s snapshot) error {
 	return nil
 }
 
-// TakeRemoved returns and clears the topics deleted since the latest snapshot. A deletion reaches the disks before
-// a snapshot that includes it is written, so a topic that is in neither the image nor this set was not deleted by
-// this cluster.
+// TakeRemoved returns and clears the set of topics deleted since the latest snapshot. A topic's logs are deleted
+// from disk before a snapshot that includes the deletion is written. So if a topic on disk is in neither the image
+// nor this set, this cluster did not delete it.
 func (q *Quorum) TakeRemoved() map[model.TopicID]struct{} {
 	q.removed.Lock()
 	defer q.removed.Unlock()
@@ -339,5 +338,5 @@ func (q *Quorum) Close() error { return q.log.Close() }
 // Size is the length of the log in bytes.
 func (q *Quorum) Size() int64 { return q.log.Size() }
 
-// path is the path of a file beside the log.
+// path returns the path of a file in the metadata log's directory.
 func (q *Quorum) path(name string) string { return filepath.Join(q.dir, name) }

@@ -220,7 +220,7 @@ func TestRestartRestoresImageFromSnapshot(t *testing.T) {
 // A torn tail is truncated, and the acknowledged changes before it survive.
 func TestTornTailIsTruncated(t *testing.T) {
 	mem := vfs.NewMem()
-	mem.SetCapacity(8 << 20) // No space for a reserve, which costs time to clone.
+	mem.SetCapacity(8 << 20) // Leave no space for the reserve file, which is slow to clone.
 	n := mustStart(t, mem)
 	n.mustCreate(t, "a", 3)
 	size := n.log.Size()
@@ -306,7 +306,7 @@ func TestOpenTransactionOfAnEarlierLeader(t *testing.T) {
 // A record from a newer Kafka is rejected with its type and offset, in the log and in a snapshot, and nothing is
 // modified.
 func TestUnknownRecordsAreRejected(t *testing.T) {
-	unknown := []byte{1, 0xa8, 0x7f, 0, 0} // Frame 1, an API key far above all.
+	unknown := []byte{1, 0xa8, 0x7f, 0, 0} // Frame version 1, followed by an unknown record type.
 	mem := vfs.NewMem()
 	n := mustStart(t, mem)
 	n.stop()
@@ -590,7 +590,7 @@ var errPowerFailure = errors.New("power cut")
 func runCrashSimulation(seed uint64) error {
 	rng := rand.New(rand.NewPCG(seed, 3))
 	disk := vfs.NewMem()
-	disk.SetCapacity(8 << 20) // No space for a reserve, which costs time to clone.
+	disk.SetCapacity(8 << 20) // Leave no space for the reserve file, which is slow to clone.
 	expected := expectedTopics{map[string]int{}, map[string]int{}}
 	created := 0
 	for range 4 {

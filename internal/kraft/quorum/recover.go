@@ -16,7 +16,7 @@ import (
 )
 
 // recoveryGap is how far recovery advances epochs and offsets. Lost nodes, and nodes that join later, may have seen
-// newer ones than this node, and theirs must compare as stale.
+// higher values than this node. The gap makes those values compare as stale.
 const recoveryGap = 1_000_000
 
 // ErrMajoritySurvives means that a majority of voters survives, so starting them restores the quorum.
@@ -57,8 +57,9 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 	return image, q.writeSnapshot()
 }
 
-// recoveredRecords returns a snapshot's records with epochs and producer ids that were never used. This node leads the
-// partitions for which it is in the ISR or ELR. The others stay offline until such a replica returns.
+// recoveredRecords returns a snapshot's records, with epochs and producer IDs advanced to values that were never
+// used. This node becomes the leader of each partition whose ISR or ELR contains it. Other partitions stay offline
+// until an ISR or ELR member returns.
 func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID) (out []metadata.Record) {
 	isLost := func(id int32) bool { return slices.Contains(lost, model.NodeID(id)) }
 	for _, r := range records {
@@ -74,7 +75,7 @@ func recoveredRecords(records []metadata.Record, self int32, lost []model.NodeID
 			}
 		case *wire.PartitionRecord:
 			m.LeaderEpoch += recoveryGap
-			m.UncleanEpoch = m.LeaderEpoch // The ISR may be outdated, and nodes that join later have to follow.
+			m.UncleanEpoch = m.LeaderEpoch // The ISR may be outdated, so replicas that join later must be allowed to truncate.
 			m.PartitionEpoch += recoveryGap
 			m.Leader = int32(model.NoNode)
 			removeLostReplicas(m, isLost)

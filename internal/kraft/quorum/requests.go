@@ -27,8 +27,8 @@ const (
 	voterCheckInterval = 3 * time.Second
 )
 
-// send sends a request on its own goroutine. The number is bounded: there is one fetch at a time, and vote and
-// epoch requests to each voter expire after ElectionTimeout.
+// send sends a request on its own goroutine. The number of goroutines is bounded: there is one fetch at a time, and
+// vote and epoch requests to each voter expire after ElectionTimeout.
 func (q *Quorum) send(ctx context.Context, r raft.Request) {
 	addresses := slices.DeleteFunc(q.destinations(r), func(at string) bool { return at == "" })
 	if len(addresses) == 0 || q.opts.Peers == nil {
@@ -121,7 +121,7 @@ func (q *Quorum) resign() error {
 			q.inFlight.Go(func() {
 				ctx, cancel := context.WithTimeout(context.Background(), q.opts.ElectionTimeout/2)
 				defer cancel()
-				_, _ = q.opts.Peers.Send(ctx, at, q.encodeRequest(r)) // A voter that misses this times out instead.
+				_, _ = q.opts.Peers.Send(ctx, at, q.encodeRequest(r)) // A voter that misses this request starts an election after its timeout.
 			})
 		}
 	}
@@ -169,7 +169,8 @@ func (q *Quorum) handleResponse(ctx context.Context, r raft.Request, from string
 	return nil
 }
 
-// isGone reports whether a fetch was refused a connection or reached a node of another cluster.
+// isGone reports whether a fetch failed because the connection was refused, or because it reached a node of another
+// cluster.
 func isGone(response wire.Response, err error) bool {
 	if err != nil {
 		return errors.Is(err, syscall.ECONNREFUSED)

@@ -10,8 +10,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Kafka's followers set only MaxBytes in a fetch of the metadata log. They get as many batches as
-// fit, not one per round trip.
+// Kafka's followers set only MaxBytes, not PartitionMaxBytes, when they fetch the metadata log. They still get as
+// many batches as fit, rather than one per round trip.
 func TestFetchWithoutPartitionMaxBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

@@ -42,7 +42,7 @@ func (q *Quorum) prepareDir() error {
 	if err := vfs.RestrictDir(q.fs, q.dir); err != nil {
 		q.opts.Log.Warn("cannot remove other users' access to the metadata log, which holds credentials", "dir", q.dir, "err", err)
 	}
-	// An earlier start may have been killed before it synced the name.
+	// An earlier process may have been killed before it synced the directory entry.
 	return q.fs.SyncDir(q.opts.Dir.Path())
 }
 
@@ -90,9 +90,9 @@ type snapshot struct {
 	bootstrapRecords []metadata.Record
 }
 
-// loadSnapshot returns the newest complete snapshot. An incomplete one was being written when the node stopped, and
-// the log still has its records. A complete one that cannot be parsed is an error, because the log that it covers
-// is deleted or has the same records.
+// loadSnapshot returns the newest complete snapshot. An incomplete snapshot is skipped: it was being written when
+// the node stopped, and the log still has its records. A complete snapshot that cannot be parsed is an error,
+// because the log that it covers either was deleted or contains the same unparsable records.
 func (q *Quorum) loadSnapshot() (snapshot, error) {
 	names, err := q.snapshots()
 	if err != nil {
@@ -245,8 +245,7 @@ func encodeSnapshot(state []metadata.Record, voters []raft.Voter, epoch model.Ep
 	return out, nil
 }
 
-// trim removes the snapshots before the newest, and segments that lie wholly
-// below it.
+// trim deletes all snapshots but the newest, and the segments that the newest snapshot fully covers.
 func (q *Quorum) trim() error {
 	names, err := q.snapshots()
 	if err != nil {

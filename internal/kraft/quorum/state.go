@@ -14,7 +14,7 @@ import (
 
 const (
 	stateFile = "quorum-state"
-	// maxStateBytes is far above what a quorum-state of many voters takes.
+	// maxStateBytes limits the size of the quorum-state file. It is far more than even a large voter set needs.
 	maxStateBytes = 1 << 20
 )
 

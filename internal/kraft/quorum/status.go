@@ -14,7 +14,7 @@ import (
 type Status struct {
 	Leader        model.NodeID // model.NoNode if unknown.
 	Epoch         model.Epoch
-	HighWatermark model.Offset // Kafka's high watermark.
+	HighWatermark model.Offset // The high watermark of the metadata log.
 	Voters        []Member
 	Observers     []Member
 }

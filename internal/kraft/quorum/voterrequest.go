@@ -6,7 +6,7 @@ import (
 )
 
 // RequestToBecomeVoter makes this node ask to become a voter now, rather than at the next periodic check. A node
-// calls it once the cluster has accepted it, which shortens the time in which a new cluster depends on its first
+// calls it once it has joined the cluster. This shortens the time during which a new cluster depends on its first
 // node alone.
 func (q *Quorum) RequestToBecomeVoter(ctx context.Context) {
 	q.runOnLoop(ctx, func() error {

@@ -93,7 +93,7 @@ func (q *Quorum) changeVoters(to []raft.Voter) error {
 const (
 	// voterRequestTTL is how long a request to become a voter stays valid.
 	voterRequestTTL = time.Minute
-	// maxVoterRequests bounds those requests. It is ample for choosing a few voters.
+	// maxVoterRequests limits the number of stored requests to become a voter. It is ample for choosing a few voters.
 	maxVoterRequests = 100
 	// voterDeadTimeout is how long a voter must stop fetching before it may be replaced.
 	voterDeadTimeout = time.Minute
@@ -148,7 +148,7 @@ func (q *Quorum) adjustVoters() error {
 			newest[r.ID] = m.LastFetch
 		}
 	})
-	// A node that fetches with a new directory id has lost the voter's disk.
+	// If a voter's node fetches with a new directory ID, it has lost its disk, and the old voter is dead.
 	alive := func(v raft.Voter) bool {
 		at := lastFetch[v.Replica]
 		return now.Sub(at) < voterDeadTimeout && !at.Before(newest[v.ID]) && v.Replica != q.voterToRemove
@@ -180,9 +180,9 @@ func (q *Quorum) adjustVoters() error {
 // maxVoters is the largest quorum. More voters would add latency for little safety.
 const maxVoters = 5
 
-// nextVoters returns the voter set after the next change, or nil if none is due. An even-sized quorum tolerates no more
-// failures than one with a voter less, so it is only transitional. A sole voter gains two voters at once, because a
-// quorum of two tolerates no failure.
+// nextVoters returns the voter set after the next change, or nil if none is due. An even number of voters is only
+// transitional, because it tolerates no more failures than one voter fewer. A sole voter gains two voters at once,
+// because a quorum of two tolerates no failure.
 func nextVoters(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.Voter {
 	dead := slices.IndexFunc(voters, func(v raft.Voter) bool { return !alive(v) })
 	odd := len(voters)%2 == 1
@@ -199,9 +199,9 @@ func nextVoters(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []
 	return nil
 }
 
-// shrinkVoters returns the next voter set of a shrinking cluster, or nil if no change is due. A departing voter is
-// removed without a replacement, and then one more, because an even-sized quorum tolerates no more failures than one
-// with a voter less. keepEven prevents that second step.
+// shrinkVoters returns the next voter set of a shrinking cluster, or nil if no change is due. It first removes a
+// departing voter without a replacement. If that leaves an even number, it then removes another voter, because the
+// extra voter adds no fault tolerance. keepEven prevents that second step.
 func shrinkVoters(voters []raft.Voter, leaves func(raft.Voter) bool, leader raft.Replica, keepEven bool) []raft.Voter {
 	at := slices.IndexFunc(voters, leaves)
 	if at < 0 && len(voters)%2 == 0 && !keepEven {

@@ -16,7 +16,7 @@ func (m *Machine) logEnd() Position {
 	return Position{m.epochs[len(m.epochs)-1].epoch, m.end}
 }
 
-// endOfEpoch is the end of the newest epoch in the log that is not after e.
+// endOfEpoch returns the end position of the newest epoch in the log that is at most e.
 func (m *Machine) endOfEpoch(e model.Epoch) Position {
 	end := m.end
 	for _, x := range slices.Backward(m.epochs) {
@@ -119,8 +119,8 @@ var ErrVoterChangePending = errors.New("raft: the voters cannot change now")
 var ErrTooManyVoterChanges = errors.New("raft: voters must change one at a time")
 
 // CheckVoterChange checks whether the leader may append a new voter set, which takes effect as soon as it is
-// appended. Old and new majorities overlap if the sets differ by one voter. A sole voter may add several, because it
-// is its own majority and has the record first.
+// appended. The sets may differ by only one voter, so that old and new majorities overlap. A sole voter may add
+// several at once, because it alone is a majority and it stores the record before any other replica.
 func (m *Machine) CheckVoterChange(to []Voter) error {
 	if !m.IsActiveLeader() && m.disabledRule != ruleChangeEpoch || m.voterSets[len(m.voterSets)-1].end > m.highWatermark && m.disabledRule != ruleOneChange {
 		return ErrVoterChangePending

@@ -30,8 +30,7 @@ type Endpoint struct {
 	Port           uint16
 }
 
-// Position is the end of a log, or of a part of it: one past the last offset, and
-// the epoch of the record there.
+// Position is the end of a log or of a log prefix: the offset after the last record, and that record's epoch.
 type Position struct {
 	Epoch  model.Epoch
 	Offset model.Offset
@@ -83,7 +82,7 @@ type Machine struct {
 	outbox   []Request
 
 	votes           map[Replica]bool    // Vote responses, while Prospective or Candidate.
-	preVoteRequests map[Replica]Request // The last pre-vote request of each voter, while this replica counts as restored.
+	preVoteRequests map[Replica]Request // The last pre-vote request from each voter; kept only while isRestored is true.
 	grantingVoters  []model.NodeID      // The voters that elected this leader.
 	fetchSequence   int                 // The sequence number of the newest fetch.
 	fetching        bool
@@ -96,7 +95,7 @@ type Machine struct {
 	epochs        []epochStart // Epochs in the log after the snapshot.
 	end           model.Offset
 	synced        model.Offset
-	highWatermark model.Offset // Kafka's high watermark.
+	highWatermark model.Offset // The offset below which records are committed.
 	voterSets     []voterSet   // Voter sets, oldest first.
 
 	disabledRule safetyRule // Tests disable one safety rule to show that it is needed.
@@ -113,7 +112,7 @@ type voterSet struct {
 	voters []Voter
 }
 
-// Member is what the leader knows of a replica that fetches.
+// Member is the leader's state for a replica that fetches from it.
 type Member struct {
 	End                     model.Offset // The replica has synced everything before this offset.
 	LastFetch, LastCaughtUp time.Time
@@ -160,7 +159,8 @@ func (m *Machine) Elected() (granting []model.NodeID, ok bool) {
 	return m.grantingVoters, m.role == Leader && m.end == m.epochStartOffset
 }
 
-// VotersBefore returns the voter set in effect at an offset, or a newer one if that is committed.
+// VotersBefore returns the voter set in effect at an offset. If a newer voter set is already committed, it returns
+// that one instead.
 func (m *Machine) VotersBefore(end model.Offset) []Voter {
 	i := len(m.voterSets) - 1
 	for i > 0 && m.voterSets[i].end > end {
@@ -181,8 +181,9 @@ func (m *Machine) inVoterSet(voters []Voter, r Replica) bool {
 	})
 }
 
-// mayLead reports whether this replica is a voter or its removal is not known to be committed. In that case it may
-// be the only replica with the removal record.
+// mayLead reports whether this replica may become leader: it is a voter, or its removal is not known to be
+// committed. A removed voter must still be able to lead, because it may be the only replica that has the removal
+// record.
 func (m *Machine) mayLead() bool {
 	return slices.ContainsFunc(m.voterSets, func(c voterSet) bool { return m.inVoterSet(c.voters, m.opts.Self) })
 }

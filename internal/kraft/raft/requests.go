@@ -23,7 +23,7 @@ const (
 // Request is a request from one replica to another.
 type Request struct {
 	Kind     Kind
-	From, To Replica // To is NoReplica if any node will do.
+	From, To Replica // To is NoReplica if the request may go to any node.
 	Epoch    model.Epoch
 	// Last is the sender's log end, in vote and fetch requests.
 	Last Position
@@ -74,7 +74,7 @@ func (m *Machine) requestVotes(now time.Time) {
 		kind = Vote
 	}
 	m.forEachOtherVoter(func(r Replica) {
-		// A voter that rejected a PreVote may have noticed since that the leader is gone.
+		// Ask again after a rejected PreVote, because the voter may since have noticed that the leader is gone.
 		if granted, responded := m.votes[r]; !responded || !granted && kind == PreVote {
 			m.outbox = append(m.outbox, Request{Kind: kind, From: m.opts.Self, To: r, Epoch: m.state.Epoch, Last: m.logEnd()})
 		}

@@ -2,15 +2,17 @@ package raft
 
 import "time"
 
-// A voter that was restored from a backup has forgotten votes that it cast and records that it acknowledged, so a
-// majority that includes it proves nothing. Until it has found a leader, or until Options.UnanimousUntil, it takes part
-// in an election only if every other voter is heard too. The deadline keeps a cluster available that has lost a voter.
+// isRestored reports whether the restrictions for a voter restored from a backup apply. Such a voter has forgotten
+// votes that it cast and records that it acknowledged, so a majority that includes it proves nothing. It takes part
+// in an election only if it has heard from every other voter. The restriction ends when it finds a leader, or at
+// Options.UnanimousUntil, so that a cluster that has lost a voter becomes available again.
 
 func (m *Machine) isRestored(now time.Time) bool { return now.Before(m.opts.UnanimousUntil) }
 
-// mayGrantAfterRestore reports whether a restored voter may consider a request for its vote. Without a leader every
-// voter asks for pre-votes, which shows its epoch and log. The candidate needs the newest log, and an epoch in which
-// none has voted.
+// mayGrantAfterRestore reports whether a restored voter may consider a request for its vote. When there is no
+// leader, every voter sends pre-vote requests, which reveal its epoch and log end. The candidate's log must be at
+// least as new as every other voter's. For a real vote, the candidate's epoch must also be higher than theirs, so
+// that none of them has voted in it.
 func (m *Machine) mayGrantAfterRestore(now time.Time, r Request) bool {
 	if !m.isRestored(now) {
 		return true

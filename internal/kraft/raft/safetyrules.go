@@ -7,12 +7,12 @@ type safetyRule uint8
 const (
 	allRules           safetyRule = iota
 	ruleOneVote                   // A replica votes at most once per epoch.
-	ruleUpToDate                  // No vote for a log that is behind.
+	ruleUpToDate                  // A replica does not vote for a candidate whose log is behind its own.
 	ruleOwnEpoch                  // Only a record of the leader's epoch advances the high watermark.
-	ruleSyncedLeader              // A leader counts itself when it has synced.
+	ruleSyncedLeader              // A leader counts toward the majority only for records that it has synced.
 	ruleSyncedFollower            // A follower syncs before its next fetch.
 	ruleDiverging                 // A diverging log is truncated before it grows.
-	ruleDirectory                 // A wiped disk is another voter.
+	ruleDirectory                 // A node with a wiped disk is a different voter.
 	ruleOneChange                 // A voter change waits until the previous one is committed.
 	ruleChangeEpoch               // A voter change needs a commit in the leader's epoch.
 	ruleOneVoter                  // Voters change one at a time.

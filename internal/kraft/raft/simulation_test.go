@@ -208,7 +208,7 @@ func (n *node) append(e entry) {
 	n.m.Appended(e.epoch, n.end(), e.voters)
 }
 
-// processEffects performs the caller's duties from the package comment.
+// processEffects performs the steps that the package comment requires of a Machine's caller.
 func (n *node) processEffects() {
 	w := n.w
 	if n.m.PersistentState() != n.state {
@@ -412,7 +412,7 @@ func (w *simulation) propose(change bool) {
 		if n.m == nil || !n.m.IsActiveLeader() {
 			continue
 		}
-		for range w.rng.IntN(6) { // Sometimes more than one fetch returns.
+		for range w.rng.IntN(6) { // Sometimes append more entries than one fetch can return.
 			n.append(entry{epoch: n.state.Epoch, value: w.nextValue()})
 		}
 		e := entry{epoch: n.state.Epoch, value: w.nextValue()}

@@ -44,8 +44,8 @@ type Options struct {
 	// ReplacementDelay is how long a broker may be down before its replicas are rebuilt elsewhere. A negative value
 	// disables rebuilding.
 	ReplacementDelay time.Duration
-	// Probe probes node at with a connection from node by, which may be this node. ECONNREFUSED means that nothing
-	// is listening.
+	// Probe tests whether the node at accepts a connection from the node by, which may be this node. ECONNREFUSED means
+	// that nothing is listening.
 	Probe func(ctx context.Context, by, at model.NodeID) error
 	// AcceptsPlaintext reports whether a node accepts this one as a cluster member without the cluster key.
 	AcceptsPlaintext func(ctx context.Context, id model.NodeID) (bool, error)
@@ -59,8 +59,8 @@ type Options struct {
 // Controller serves other nodes while this node leads the quorum.
 type Controller struct {
 	opts         Options
-	imageChanged chan struct{} // The cluster has changed.
-	probeTrigger chan struct{} // A broker may have crashed.
+	imageChanged chan struct{} // Signaled when the metadata image has changed.
+	probeTrigger chan struct{} // Signaled when a broker may have crashed.
 	securing     chan struct{} // Holds a token while Secure is running.
 	// deadline is the earliest session expiry in Unix nanoseconds, or 0 if there is none.
 	deadline atomic.Int64
@@ -68,7 +68,7 @@ type Controller struct {
 	// Owned by the quorum's event loop, which runs one proposal at a time.
 	term           model.Epoch
 	liveness       *controller.Liveness
-	registeredAt   map[model.NodeID]time.Time // When a broker registered in this term.
+	registeredAt   map[model.NodeID]time.Time // When each broker registered, for those that did so in this term.
 	heartbeatConns map[model.NodeID]heartbeatConn
 }
 
@@ -158,8 +158,8 @@ func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationR
 	return records, resp
 }
 
-// decide proposes the records that compute returns for the latest image. It first initializes the state for a new
-// term.
+// decide proposes the records that compute returns for the latest image. If a new term has begun, it first
+// initializes the per-term state.
 func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) []metadata.Record) error {
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
 		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
@@ -177,7 +177,8 @@ func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) [
 	})
 }
 
-// errorResponse returns the error response for a failed request. The sender finds the controller and retries.
+// errorResponse returns the error response for a failed request. The sending node then looks up the controller again
+// and retries.
 func errorResponse(q wire.Request, err error) wire.Response {
 	code := int16(wire.NotController)
 	if errors.Is(err, context.DeadlineExceeded) {

@@ -46,7 +46,7 @@ type testCluster struct {
 type broker struct {
 	id        model.NodeID
 	epoch     int64
-	closed    bool // Its listener is closed.
+	closed    bool // The broker's listener is closed.
 	dead      bool
 	conn      context.Context // The connection that carries its heartbeats.
 	closeConn context.CancelFunc

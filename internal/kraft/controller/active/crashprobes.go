@@ -16,11 +16,11 @@ import (
 // probe and evaluates the results: see [controller.Liveness.ProbeRefused].
 
 const (
-	// minProbeInterval is the minimum interval between probes, longer than a listener takes to reopen. The interval
-	// backs off to maxProbeInterval.
+	// minProbeInterval is the minimum interval between probes. It is longer than a live broker takes to reopen its
+	// listener. The interval backs off to maxProbeInterval.
 	minProbeInterval = 50 * time.Millisecond
 	maxProbeInterval = time.Second
-	// probeTimeout is the probe timeout. A refusal is immediate.
+	// probeTimeout is the timeout of one probe. It can be short, because a refused connection fails immediately.
 	probeTimeout = 300 * time.Millisecond
 )
 
@@ -97,7 +97,8 @@ func (c *Controller) suspects(ctx context.Context) (suspects []*metadata.Broker)
 	return suspects
 }
 
-// probeBroker probes a broker from this node and one other, and fences it if that completes the evidence of a crash.
+// probeBroker probes a broker from this node and from one other node. It fences the broker if the results show that
+// it has crashed; see [controller.Liveness.ProbeRefused].
 func (c *Controller) probeBroker(ctx context.Context, b *metadata.Broker) {
 	witnesses := []model.NodeID{c.opts.Self}
 	err := c.probe(ctx, c.opts.Self, b.ID)

@@ -28,14 +28,14 @@ func (d *Disks) of(id model.NodeID) diskReport {
 	return report
 }
 
-// Storage is the state of a broker's disks; see [controller.Rules.Storage].
+// Storage returns the state of a broker's disks; see [controller.Rules.Storage].
 func (d *Disks) Storage(id model.NodeID) controller.Storage { return d.of(id).Storage }
 
-// LogDirReport is a broker's last description of its log directories, or nil.
+// LogDirReport returns a broker's latest report on its log directories, or nil.
 func (d *Disks) LogDirReport(id model.NodeID) []byte { return d.of(id).logDirs }
 
-// recordDiskState stores the disk state of a heartbeat. A heartbeat without a report says nothing about
-// disks: it comes from Kafka or an earlier release, or only announces an offline directory.
+// recordDiskState stores the disk state reported in a heartbeat. A heartbeat without a report leaves the state
+// unchanged. Such a heartbeat comes from Kafka or an earlier release, or only announces an offline directory.
 func (c *Controller) recordDiskState(q *wire.BrokerHeartbeatRequest) {
 	if len(q.LogDirReport) == 0 {
 		return
@@ -51,9 +51,9 @@ func (c *Controller) recordDiskState(q *wire.BrokerHeartbeatRequest) {
 	c.opts.Disks.reports.Store(id, diskReport{now, bytes.Clone(q.LogDirReport)})
 }
 
-// afterHeartbeat adds the consequences of a heartbeat's disk state and log reports to its records. If the
-// heartbeat already changes the broker's registration, they wait for the next one: a partition
-// must not be revised twice from the same image.
+// afterHeartbeat returns the records to write for a heartbeat, including partition changes caused by its disk state
+// and log reports. If the heartbeat already produced records, those partition changes wait for the next heartbeat,
+// because a partition must not be changed twice from the same image.
 func (c *Controller) afterHeartbeat(image *metadata.Image, q *wire.BrokerHeartbeatRequest, records []metadata.Record) []metadata.Record {
 	c.recordDiskState(q)
 	if len(records) > 0 {

@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	// secureTimeout is the timeout for all steps. It is shorter than that of a node that forwarded the request.
+	// secureTimeout limits the total time for all steps of Secure. It is shorter than the timeout of a node that
+	// forwards the request.
 	secureTimeout = 20 * time.Second
 	// confirmRetryInterval is the retry interval for a node that has not confirmed.
 	confirmRetryInterval = 50 * time.Millisecond
@@ -46,7 +47,7 @@ func (c *Controller) Secure(ctx context.Context, to clustertls.Step, dryRun bool
 	epoch, _ := c.opts.Quorum.Leads()
 	w := &tlsTransition{Controller: c, epoch: epoch, targetStep: to, key: c.opts.NewKey()}
 	for {
-		var image *metadata.Image // The latest image: the last step may be committed but not yet published here.
+		var image *metadata.Image // Use the latest image, because the last step may be committed but not yet published on this node.
 		if err := c.decide(ctx, func(i *metadata.Image) []metadata.Record { image = i; return nil }); err != nil {
 			return err
 		}
@@ -68,7 +69,7 @@ func stepOf(image *metadata.Image) clustertls.Step {
 	return clustertls.Step(image.Feature(clustertls.Feature))
 }
 
-// confirm returns when all nodes have taken the step of an image.
+// confirm waits until every node has confirmed the TLS step recorded in image.
 func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) error {
 	return w.forEachNode(ctx, image, func(b *metadata.Broker, l clustertls.Sender) error {
 		switch {
@@ -90,8 +91,8 @@ func (w *tlsTransition) confirm(ctx context.Context, image *metadata.Image) erro
 	})
 }
 
-// checkPlaintextWorks rolls back if the nodes can recognize each other only by the key. One step further, no
-// controller could undo the change.
+// checkPlaintextWorks starts a rollback if any node needs the cluster key to recognize the other nodes. The check
+// must come now: after the next step, no controller could undo the change.
 func (w *tlsTransition) checkPlaintextWorks(ctx context.Context, image *metadata.Image) error {
 	return w.forEachNode(ctx, image, func(b *metadata.Broker, _ clustertls.Sender) error {
 		accepts, err := w.opts.AcceptsPlaintext(ctx, b.ID)
@@ -107,7 +108,7 @@ func (w *tlsTransition) checkPlaintextWorks(ctx context.Context, image *metadata
 func (w *tlsTransition) step(ctx context.Context, confirmed *metadata.Image) error {
 	at := stepOf(confirmed)
 	next := at + clustertls.Step(cmp.Compare(w.targetStep, at))
-	if next > at && next <= clustertls.DialTLS { // Repeat before the second step, because nodes can join without the key until then.
+	if next > at && next <= clustertls.DialTLS { // Send the key before both the first and the second step, because nodes can join without it until the second.
 		if err := w.forEachNode(ctx, confirmed, func(_ *metadata.Broker, l clustertls.Sender) error { return l.SendKey(w.epoch, w.key) }); err != nil {
 			return err
 		}

@@ -11,7 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 )
 
-// Tasks holds what the background tasks need. Every node runs them, and they act while it is the active controller.
+// Tasks holds the dependencies of the background tasks. Every node runs the tasks, but they act only while it is the
+// active controller.
 type Tasks struct {
 	Config *config.Broker
 	Quorum *quorum.Quorum

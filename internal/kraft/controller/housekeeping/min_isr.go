@@ -9,10 +9,10 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 )
 
-// firstRepairTimeout is how long startup waits for the repair.
+// firstRepairTimeout is how long startup waits for the repair of min.insync.replicas.
 const firstRepairTimeout = 10 * time.Second
 
-// minISRCheckInterval is how often a node checks whether it has become the controller that can repair the
+// minISRCheckInterval is how often a node checks whether it has become the active controller, and so can repair the
 // cluster-wide min.insync.replicas.
 const minISRCheckInterval = time.Second
 
@@ -41,7 +41,7 @@ func (t *Tasks) repairMinISR(ctx context.Context) {
 	if !t.isController() || !rules.MinISRNeedsRepair(t.Quorum.Image()) {
 		return
 	}
-	// Earlier releases wrote no marker for an administrator's value, so the log is the only evidence.
+	// Earlier releases wrote no marker when an administrator set the value, so only the metadata log shows who set it.
 	explicit := false
 	complete, err := t.Quorum.History(func(batch []metadata.Record) { explicit = explicit || controller.IsExplicitMinISROne(batch) })
 	if err != nil {
