@@ -27,7 +27,7 @@ const (
 	maxClients = 16384
 	// minIdle is the minimum time an idle instance stays cached. Otherwise it expires after three push intervals.
 	minIdle = time.Minute
-	// codecs are Kafka's compression types, none included.
+	// codecs is the number of Kafka compression types, including "none".
 	codecs = 5
 )
 
@@ -45,7 +45,7 @@ type Clients struct {
 type client struct {
 	id           model.UUID
 	identity     Identity
-	version      int // The version of the subscriptions that wanted was computed from.
+	version      int // The version of the subscriptions that requested was computed from.
 	requested    mergedSubscription
 	subscription int32
 
@@ -61,7 +61,7 @@ func NewClients(maxBytes int) *Clients {
 	return &Clients{MaxBytes: maxBytes, byID: map[model.UUID]*list.Element{}}
 }
 
-// Len is how many instances are remembered.
+// Len returns the number of cached client instances.
 func (c *Clients) Len() int { return c.order.Len() }
 
 // SetSubscriptions replaces the subscriptions. Each client sees the change at its next request.
@@ -70,14 +70,14 @@ func (c *Clients) SetSubscriptions(all []*Subscription) {
 	c.version++
 }
 
-// Requested is what a client is told to push.
+// Requested describes the metrics that a client is asked to push.
 type Requested struct {
 	Subscription int32
 	Metrics      []string
 	Interval     time.Duration
 }
 
-// Known reports whether an instance is remembered.
+// Known reports whether a client instance is cached.
 func (c *Clients) Known(id model.UUID) bool { return c.byID[id] != nil }
 
 // Get returns the metrics that a client should push. A repeated request within the push interval is throttled,
@@ -98,7 +98,7 @@ func (c *Clients) Get(now time.Time, id model.UUID, identity Identity) (Requeste
 	return Requested{x.subscription, x.requested.metrics, x.requested.interval}, nil
 }
 
-// Push is what a client wants to push.
+// Push describes a client's PushTelemetry request.
 type Push struct {
 	Subscription int32
 	Codec        int8
@@ -181,8 +181,7 @@ func (c *Clients) newInstance(id model.UUID, identity Identity) client {
 // castagnoli is the polynomial of CRC-32C.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// subscriptionID is a number that changes with what is wanted, made as Kafka
-// makes it.
+// subscriptionID returns a number that changes whenever the merged subscription does. It is computed as in Kafka.
 func subscriptionID(id model.UUID, w *mergedSubscription) int32 {
 	text := fmt.Sprintf("[%s]%d", strings.Join(w.metrics, ", "), w.interval.Milliseconds())
 	sum := crc32.Checksum([]byte(text), castagnoli)
@@ -203,7 +202,7 @@ func (c *Clients) expire(now time.Time) {
 	}
 }
 
-// Forget forgets an instance whose connection has ended.
+// Forget evicts a client instance whose connection has ended.
 func (c *Clients) Forget(id model.UUID) {
 	if e := c.byID[id]; e != nil {
 		c.remove(e)

@@ -10,10 +10,10 @@ import (
 // ErrMalformed says that a push is not OpenTelemetry metrics in protobuf.
 var ErrMalformed = errors.New("telemetry: malformed metrics")
 
-// Kind is how the values of a metric are to be added up.
+// Kind determines how the values of a metric are aggregated.
 type Kind int8
 
-// The kinds of points, as far as adding them up is concerned.
+// The kinds of data points, by how they are aggregated.
 const (
 	// Value is an instantaneous value: a gauge, a cumulative sum or a non-monotonic sum.
 	Value Kind = iota
@@ -31,8 +31,8 @@ type Point struct {
 	Count uint64  // The number of samples in a distribution.
 }
 
-// The fields that are read, by OpenTelemetry's numbers (opentelemetry-proto,
-// metrics/v1/metrics.proto). All others are skipped.
+// The OpenTelemetry field numbers that are decoded (opentelemetry-proto, metrics/v1/metrics.proto). All other fields
+// are skipped.
 const (
 	dataResources = 1
 
@@ -59,8 +59,8 @@ const (
 	distributionSum   = 5
 )
 
-// ReadMetrics calls each for every point of a message MetricsData. It holds on
-// to nothing and makes nothing larger than its input.
+// ReadMetrics calls each for every data point in a MetricsData message. It retains nothing and allocates nothing
+// larger than its input.
 func ReadMetrics(b []byte, each func(Point)) error {
 	return eachMessage(b, dataResources, func(b []byte) error {
 		return eachMessage(b, resourceScopes, func(b []byte) error {
@@ -184,8 +184,7 @@ type field struct {
 	bytes  []byte
 }
 
-// eachMessage calls each for every field of that number, which has to be a
-// message.
+// eachMessage calls each for every field with the given number. Each such field must be a message.
 func eachMessage(b []byte, number protowire.Number, each func([]byte) error) error {
 	return eachField(b, func(f field) error {
 		if f.number != number {
@@ -225,7 +224,7 @@ func readField(b []byte) (f field, rest []byte, err error) {
 	case protowire.Fixed64Type:
 		f.value, n = protowire.ConsumeFixed64(b)
 	case protowire.Fixed32Type:
-		_, n = protowire.ConsumeFixed32(b) // No field that is read has this type.
+		_, n = protowire.ConsumeFixed32(b) // None of the decoded fields has this wire type, so skip the value.
 	case protowire.BytesType:
 		f.bytes, n = protowire.ConsumeBytes(b)
 	default:

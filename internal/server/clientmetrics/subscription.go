@@ -17,7 +17,7 @@ const (
 	matchKey    = "match"
 )
 
-// DefaultInterval is how often clients push when no subscription says it.
+// DefaultInterval is the push interval if no subscription sets one.
 const DefaultInterval = 5 * time.Minute
 
 // allMetrics asks for everything.
@@ -31,18 +31,18 @@ type Subscription struct {
 	match    []selector
 }
 
-// selector is one condition: all have to hold.
+// selector is one match condition of a subscription. A client must satisfy all of them.
 type selector struct {
 	valueOf func(*Identity) string
 	pattern *regexp.Regexp
 }
 
-// Identity is what is known of a client, for selectors.
+// Identity holds the client attributes that selectors match against.
 type Identity struct {
 	Instance, ClientID, Software, Version, Address, Port string
 }
 
-// attribute finds what a selector's name stands for.
+// attribute returns the getter for the Identity field that a selector names.
 func attribute(name string) (func(*Identity) string, bool) {
 	switch name {
 	case "client_instance_id":
@@ -111,9 +111,9 @@ func (s *Subscription) matches(i *Identity) bool {
 	return true
 }
 
-// mergedSubscription are the metrics that a client is asked for, and how often.
+// mergedSubscription holds the metrics that a client is asked for, and the push interval.
 type mergedSubscription struct {
-	metrics  []string // Sorted, none twice; only "*" if one of them is.
+	metrics  []string // Sorted and without duplicates. Just "*" if any subscription asks for "*".
 	interval time.Duration
 }
 

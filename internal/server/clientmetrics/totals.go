@@ -30,11 +30,11 @@ type Totals struct {
 	series   map[seriesKey]*series
 	software map[software]time.Time // When each client software was last seen.
 	lastScan time.Time              // The time of the last scan for idle entries.
-	// Dropped counts points that were invalid or did not fit. Unasked counts points that no subscription requested.
+	// Dropped counts points that were invalid or did not fit. Unrequested counts points that no subscription requested.
 	Dropped, Unrequested uint64
 }
 
-// software is what a client says it runs.
+// software is the software name and version that a client reports.
 type software struct{ name, version string }
 
 // seriesKey identifies a series. Values and distributions with the same name share one, because both are a sum and
@@ -50,7 +50,7 @@ type series struct {
 	sum      float64
 	count    uint64
 	max      [2]float64 // The maximum in the current window and in the previous one.
-	windowOf time.Time  // Zero if there were distributions only.
+	windowOf time.Time  // Zero if the series has received only distributions.
 }
 
 // NewTotals returns empty totals.
@@ -95,7 +95,7 @@ func (s *series) kind(delta bool) Kind {
 	return Value
 }
 
-// recentMax is the greatest value lately.
+// recentMax returns the maximum value in the current and the previous window.
 func (s *series) recentMax(now time.Time) float64 {
 	if now.Sub(s.windowOf) >= maxWindow {
 		return s.max[0]

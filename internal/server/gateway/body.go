@@ -21,7 +21,7 @@ type Claim interface {
 const bodyTimeout = 30 * time.Second
 
 // Claim returns the request's claim on the memory budget, which is released when the handler returns. A handler that
-// reads a stream instead of calling ReadBody charges its buffers to it.
+// reads a stream instead of calling ReadBody must charge its buffers to this claim.
 func (c *Caller) Claim() Claim {
 	if c.claim == nil {
 		c.claim = unlimited{}
@@ -49,7 +49,7 @@ func (c *Caller) ReadBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 	if r.ContentLength > c.MaxBodyBytes() {
 		return nil, tooLarge()
 	}
-	if r.Body == http.NoBody { // It must not queue for memory behind large bodies.
+	if r.Body == http.NoBody { // A request without a body must not wait for memory behind large bodies.
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), bodyTimeout)
@@ -61,12 +61,12 @@ func (c *Caller) ReadBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 		if len(body) == cap(body) {
 			more := int(min(int64(max(3*len(body), 4<<10)), c.MaxBodyBytes()+1-int64(len(body))))
 			if left := r.ContentLength - int64(len(body)); left >= 0 {
-				more = int(min(int64(more), left+1)) // One byte more lets the next read report the end.
+				more = int(min(int64(more), left+1)) // Allow one extra byte, so that the next read can report the end of the body.
 			}
 			if !c.Claim().Grow(ctx, more) {
 				return nil, Errorf(50302, "the memory for request bodies is exhausted: retry later")
 			}
-			body = append(make([]byte, 0, len(body)+more), body...) // slices.Grow would take more than was charged.
+			body = append(make([]byte, 0, len(body)+more), body...) // slices.Grow would allocate more than was charged.
 		}
 		n, err := r.Body.Read(body[len(body):cap(body)])
 		switch body = body[:len(body)+n]; {

@@ -18,7 +18,7 @@ import (
 // concurrent use.
 type Caller struct {
 	Identity
-	// Until is when the credentials expire, or zero. A stream must end then.
+	// Until is when the credentials expire, or zero if they do not. A streaming response must end at that time.
 	Until time.Time
 	// Forwarded means that another node received the request, so it must not be forwarded again.
 	Forwarded bool
@@ -30,8 +30,8 @@ type Caller struct {
 	claim   Claim
 }
 
-// Cluster returns a client that acts as the caller. The caller's other requests share its connections, so it must not
-// be closed, and long polls belong on connections of their own.
+// Cluster returns a client that acts as the caller. The client is shared with the caller's other requests, so do not
+// close it, and use Connect for long polls.
 func (c *Caller) Cluster() *cluster.Map {
 	if c.client == nil {
 		c.client = c.gateway.clients.get(c.Identity)
@@ -89,8 +89,9 @@ func credentialsOf(r *http.Request) (c Credentials) {
 	return c
 }
 
-// servesHost guards against DNS rebinding, in which a web page points its own name at this node to become its
-// origin. That gains nothing where credentials are required, because browsers keep them per origin.
+// servesHost guards against DNS rebinding, in which a web page points its own host name at this node so that the
+// browser treats the node as the page's origin. That attack gains nothing if credentials are required, because
+// browsers keep credentials per origin.
 func (g *Gateway) servesHost(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
@@ -102,8 +103,8 @@ func (g *Gateway) servesHost(host string) bool {
 	return slices.ContainsFunc(g.opts.Hosts, func(allowed string) bool { return allowed == "*" || strings.EqualFold(allowed, host) })
 }
 
-// checkOrigin rejects requests that a browser sends for a page of another origin. Unlike the standard library it also
-// rejects GET, which advances a REST consumer, unless the user follows a link to the console.
+// checkOrigin rejects cross-origin requests from browsers. Unlike the standard library, it also rejects GET, because
+// a GET advances a REST consumer. The exception is a user following a link to the console.
 func checkOrigin(r *http.Request) error {
 	site := r.Header.Get("Sec-Fetch-Site")
 	first, _, _ := strings.Cut(strings.TrimPrefix(path.Clean(r.URL.Path), "/"), "/")

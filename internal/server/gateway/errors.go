@@ -77,7 +77,7 @@ func WriteJSON(w http.ResponseWriter, status int, contentType string, v any) {
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(v) // It fails only if the client has disconnected.
+	_ = e.Encode(v) // Encoding fails only if the client has disconnected.
 }
 
 // writeRoutingError sends the router's 404 or 405 as JSON.

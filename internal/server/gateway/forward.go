@@ -46,7 +46,7 @@ func (c *Caller) Forward(w http.ResponseWriter, r *http.Request, body []byte, to
 	}
 	maps.Copy(w.Header(), response.Header)
 	w.WriteHeader(response.StatusCode)
-	_, _ = io.Copy(w, response.Body) // It fails only if the client has disconnected.
+	_, _ = io.Copy(w, response.Body) // The copy fails only if the client has disconnected.
 	return nil
 }
 
@@ -62,8 +62,8 @@ func (g *Gateway) ServeForwarded(ctx context.Context, id Identity, request []byt
 	return w.serialize()
 }
 
-// ServeTunneled serves a serialized request of a client that a Kafka listener has authenticated, if its path has one of
-// the prefixes.
+// ServeTunneled serves a serialized HTTP request from a client that a Kafka listener has authenticated. The
+// request's path must start with one of prefixes.
 func (g *Gateway) ServeTunneled(ctx context.Context, id Identity, request []byte, prefixes ...string) (response []byte) {
 	defer g.recoverAsError(&response)
 	w := newBufferedResponse()
@@ -78,7 +78,8 @@ func (g *Gateway) ServeTunneled(ctx context.Context, id Identity, request []byte
 	return w.serialize()
 }
 
-// recoverAsError confines a handler's panic to its request, as net/http does. On a Kafka connection it would end the node.
+// recoverAsError confines a handler's panic to its request, as net/http does. On a Kafka connection, an unrecovered
+// panic would crash the node.
 func (g *Gateway) recoverAsError(response *[]byte) {
 	if cause := recover(); cause != nil {
 		g.opts.Log.Error("forwarded HTTP request failed", "err", cause, "stack", string(debug.Stack()))
@@ -99,7 +100,7 @@ func (b *bufferedResponse) serialize() []byte {
 		ContentLength: int64(b.body.Len()), Body: io.NopCloser(&b.body),
 	}
 	var reply bytes.Buffer
-	_ = response.Write(&reply) // Both ends are in memory.
+	_ = response.Write(&reply) // Cannot fail, because the source and the destination are both in memory.
 	return reply.Bytes()
 }
 

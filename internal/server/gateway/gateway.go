@@ -1,6 +1,6 @@
-// Package gateway is the front of the REST proxy, the schema registry and the console. It authenticates each HTTP
-// request as a Kafka principal, and gives the route a Kafka client that acts as that principal, so that ACLs, quotas
-// and the audit log have one implementation. It knows nothing of what the routes do.
+// Package gateway is the HTTP front end of the REST proxy, the schema registry and the console. It authenticates
+// each HTTP request as a Kafka principal, and gives the route a Kafka client that acts as that principal. ACLs,
+// quotas and the audit log therefore need only one implementation. The package does not know what the routes do.
 package gateway
 
 import (
@@ -39,8 +39,9 @@ var ErrUnauthenticated = errors.New("authentication failed")
 
 // Backend is the cluster behind a gateway.
 type Backend interface {
-	// Authenticate returns the user that credentials prove, or [Anonymous] if none are required, and when they
-	// expire, or zero. The error wraps [ErrUnauthenticated], or else means that the backend is not available.
+	// Authenticate returns the user that the credentials identify, or [Anonymous] if no credentials are required. until
+	// is when the credentials expire, or zero if they do not. An error that does not wrap [ErrUnauthenticated] means
+	// that the backend is unavailable.
 	Authenticate(ctx context.Context, c Credentials) (user string, until time.Time, err error)
 	// Connect returns a client whose requests are made as id. The caller closes it.
 	Connect(id Identity) *cluster.Map
@@ -54,7 +55,8 @@ type Backend interface {
 // Options configure a Gateway.
 type Options struct {
 	Backend Backend
-	// Hosts are the names, besides localhost and IP addresses, under which anonymous requests are served. "*" is any.
+	// Hosts are the host names under which anonymous requests are served, in addition to localhost and IP addresses. "*"
+	// allows any name.
 	Hosts []string
 	// MaxBodyBytes limits a request body that is read whole.
 	MaxBodyBytes int64

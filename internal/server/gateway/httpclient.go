@@ -9,8 +9,9 @@ import (
 )
 
 // HTTPClient returns a client whose requests this gateway serves in process, as the caller. The scheme and host of a
-// URL are ignored. Responses are buffered, so it cannot read streams. The client may outlive the request, and is safe
-// for concurrent use. Its bodies are not charged to the budget: the outer request would hold memory while it waits.
+// URL are ignored. Responses are buffered, so the client cannot read streams. It may outlive the request, and is
+// safe for concurrent use. Its request bodies are not charged to the memory budget, because the outer request would
+// then hold memory while waiting for more.
 func (c *Caller) HTTPClient() *http.Client {
 	return &http.Client{Transport: inProcessTransport{c.gateway, Caller{Identity: c.Identity, Until: c.Until, claim: unlimited{}}}}
 }

@@ -10,7 +10,7 @@ import (
 const (
 	// clientIdleTimeout keeps a client's connections and metadata between the requests of a script or a browser.
 	clientIdleTimeout = time.Minute
-	// maxPooledClients bounds the idle connections. Further identities connect for each request.
+	// maxPooledClients bounds the idle connections. Beyond it, other identities get a new client for each request.
 	maxPooledClients = 256
 )
 

@@ -65,8 +65,8 @@ func (g *Gateway) EndSession(w http.ResponseWriter, r *http.Request) {
 	http.SetCookie(w, cookie)
 }
 
-// authenticateSession presents a session's credentials to the backend again at each request. That is what ends the
-// session when its password changes, its user is deleted or its token expires.
+// authenticateSession checks a session's credentials with the backend again on every request. The session therefore
+// ends when the password changes, the user is deleted or the token expires.
 func (g *Gateway) authenticateSession(r *http.Request) (*Caller, error) {
 	secret := sessionSecret(r)
 	credentials, expires, ok := g.sessions.get(secret, time.Now())
@@ -86,8 +86,9 @@ func (g *Gateway) authenticateSession(r *http.Request) (*Caller, error) {
 	return c, nil
 }
 
-// sessionCookie names the cookie after the port, because browsers share cookies among the ports of a host, and several
-// nodes may run on one. SameSite=Lax lets a link in an alert open a page; checkOrigin rejects all other foreign requests.
+// sessionCookie puts the port in the cookie's name, because browsers share cookies among the ports of a host, and
+// several nodes may run on one host. SameSite=Lax lets a link in an alert open a page. checkOrigin rejects all other
+// cross-origin requests.
 func sessionCookie(r *http.Request, secret string) *http.Cookie {
 	_, port, _ := net.SplitHostPort(r.Host)
 	return &http.Cookie{
@@ -123,7 +124,7 @@ func idOfSession(secret string) sessionID { return sha256.Sum256([]byte("id " + 
 
 func cipherOfSession(secret string) cipher.AEAD {
 	key := sha256.Sum256([]byte("key " + secret))
-	block, _ := aes.NewCipher(key[:]) // Both fail only for other key and block sizes.
+	block, _ := aes.NewCipher(key[:]) // These two calls fail only for invalid key or block sizes.
 	aead, _ := cipher.NewGCMWithRandomNonce(block)
 	return aead
 }

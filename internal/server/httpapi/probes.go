@@ -43,7 +43,7 @@ func inSyncHandler(node Node) http.HandlerFunc {
 	}
 }
 
-// isProbe reports whether a path is that of a health probe. Those need no credentials, which a kubelet does not have.
+// isProbe reports whether a path is a health probe. Probes need no credentials, because a kubelet has none.
 func isProbe(path string) bool {
 	return path == "/live" || path == "/ready" || path == "/ready/in-sync"
 }

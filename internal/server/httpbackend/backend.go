@@ -37,7 +37,7 @@ const localAddress = "this-node:0"
 type Options struct {
 	Self   model.NodeID
 	Config *config.Broker
-	// Listener names the client listener whose view of the cluster HTTP clients get.
+	// Listener names the client listener that HTTP clients appear to use, which determines their view of the cluster.
 	Listener string
 	API      *kafkaapi.API
 	Image    func() *metadata.Image
@@ -63,8 +63,8 @@ func New(ctx context.Context, o Options) *Backend {
 // Stop closes the in-process connections.
 func (b *Backend) Stop(ctx context.Context) { b.local.Stop(ctx) }
 
-// Authenticate implements [gateway.Backend]. Where Kafka clients need no credentials, HTTP clients need only
-// http.login, if that is set.
+// Authenticate implements [gateway.Backend]. If Kafka clients need no credentials, HTTP clients need none either,
+// unless http.login is set.
 func (b *Backend) Authenticate(ctx context.Context, c gateway.Credentials) (user string, until time.Time, err error) {
 	api := b.opts.API
 	switch required := api.RequiresAuthentication(); {
@@ -112,8 +112,8 @@ func (b *Backend) Connect(id gateway.Identity) *cluster.Map {
 	})
 }
 
-// dial connects to the broker that advertises an address. It never uses that address itself, which the node may not
-// be able to reach and where it would need the client's credentials.
+// dial connects to the broker that advertises address. It uses the address only to identify the broker. This node
+// may be unable to reach that address, and would need the client's credentials there.
 func (b *Backend) dial(ctx context.Context, id gateway.Identity, address string) (net.Conn, error) {
 	node, ok := b.nodeAt(address)
 	switch {

@@ -80,7 +80,7 @@ func addResults(topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic, 
 	return out
 }
 
-// addForBrokers adds to, or verifies, several transactions.
+// addForBrokers handles a broker's request, which adds partitions to several transactions or verifies them.
 func (s *session) addForBrokers(c *call, q *wire.AddPartitionsToTxnRequest) {
 	if !s.actsForCluster(c) && !s.authorizeCluster(c, acl.ClusterAction) {
 		r := wire.NewAddPartitionsToTxnResponse()

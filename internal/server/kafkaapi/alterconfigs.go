@@ -19,7 +19,7 @@ type configChange struct {
 	kind int8 // As received, because unknown resource types also get a result.
 	name string
 	keys []controller.KeyChange
-	// nulls are the keys whose value is null and must not be.
+	// nulls are the keys that have a null value where none is allowed.
 	nulls []string
 	err   error
 	done  bool // Handled without the controller.
@@ -65,7 +65,7 @@ func (s *session) incrementalAlterConfigs(c *call, q *wire.IncrementalAlterConfi
 	return r
 }
 
-// add notes one key. What it keeps does not alias the frame.
+// add records a change to one key. It copies the strings out of the request buffer.
 func (a *configChange) add(op controller.ConfigOp, name string, value *string) {
 	k := controller.KeyChange{Name: strings.Clone(name), Op: op}
 	switch {
@@ -77,14 +77,14 @@ func (a *configChange) add(op controller.ConfigOp, name string, value *string) {
 	a.keys = append(a.keys, k)
 }
 
-// changeConfigs applies all valid changes in one write to the metadata log. Log levels are changed locally, and a
-// broker validates its own configuration first because no other node can. Only what remains goes to the active
-// controller.
+// changeConfigs applies all valid changes in one write to the metadata log. Log levels are changed locally. A broker
+// first validates changes to its own configuration, because no other node can. The remaining changes go to the
+// active controller.
 func (s *session) changeConfigs(c *call, requested []configChange, replace, validateOnly bool) {
 	rejectDuplicates(requested)
 	var (
 		changes []controller.ConfigChange
-		at      []int // The index in asks of each change.
+		at      []int // at[i] is the index of changes[i] in requested.
 	)
 	for i := range requested {
 		a := &requested[i]
@@ -135,8 +135,8 @@ func (s *session) changeConfigs(c *call, requested []configChange, replace, vali
 	}
 }
 
-// altersOtherNode reports whether a client on a controller listener names another node (KIP-919). That node does not
-// see the change first, so it is checked like a forwarded one.
+// altersOtherNode reports whether a client on a controller listener is changing another node's configuration
+// (KIP-919). That node has not validated the change, so the change is checked like a forwarded one.
 func (s *session) altersOtherNode(a *configChange) bool {
 	id, err := parseNode(a.name)
 	return metadata.ResourceType(a.kind) == metadata.ResourceBroker && err == nil && id != s.opts.Self &&
@@ -181,7 +181,7 @@ func (s *session) preprocess(a *configChange, replace, validateOnly bool) error 
 	return invalidRequest("Unknown resource type %d", a.kind)
 }
 
-// changeLoggers sets levels of loggers, all or none (KIP-412).
+// changeLoggers sets the levels of loggers atomically (KIP-412).
 func (s *session) changeLoggers(a *configChange, validateOnly bool) error {
 	if err := s.checkNode(a.name); err != nil {
 		return err

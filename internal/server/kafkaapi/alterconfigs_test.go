@@ -26,7 +26,7 @@ func incremental(key, value string, names ...string) *wire.IncrementalAlterConfi
 }
 
 // Each occurrence of a duplicate resource is rejected, and the other resources are changed. Kafka never responds to
-// such an AlterConfigs.
+// an AlterConfigs request with duplicates.
 func TestAlterConfigsRejectsDuplicateResources(t *testing.T) {
 	n := newNode(t)
 	n.topic("t", 1)

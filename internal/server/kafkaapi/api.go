@@ -33,8 +33,8 @@ import (
 
 // Replicas is how requests reach the partitions of this node.
 type Replicas interface {
-	// Partition returns this node's replica, or an error: ErrNoReplica when the
-	// node has none, or why it is offline.
+	// Partition returns this node's replica. The error is ErrNoReplica if the node has none, or else the reason why the
+	// replica is offline.
 	Partition(p model.Partition) (*partition.Partition, error)
 	// CleanedEnd returns the offset up to which this node has compacted a partition, or 0.
 	CleanedEnd(p model.Partition) model.Offset
@@ -59,7 +59,7 @@ type Options struct {
 	Self      model.NodeID
 	ClusterID string
 	Config    *config.Broker // The static configuration.
-	Configs   *Configs       // Nil if the API need not share it.
+	Configs   *Configs       // If nil, the API creates its own cache.
 	Metadata  Metadata
 	Replicas  Replicas
 	// YieldTime returns how much longer this node prioritizes producers; nil means never. Followers that are catching up
@@ -91,7 +91,8 @@ type Options struct {
 	ServeSchemaLog func(ctx context.Context, request []byte) []byte
 	// ServeRegistry serves a Kafka client's serialized HTTP request to the schema registry. It is nil during startup.
 	ServeRegistry func(ctx context.Context, client acl.Client, request []byte) []byte
-	// ValidateSchemas checks a batch against the schema registry. It is called only for topics that ask for it.
+	// ValidateSchemas checks a batch against the schema registry. It is called only for topics that enable schema
+	// validation.
 	ValidateSchemas func(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error
 	// IsHost reports whether a name resolves to a host. If it is nil, only IP addresses are accepted.
 	IsHost func(ctx context.Context, name string) bool
@@ -182,8 +183,8 @@ func (a *API) SessionFactory(ctx context.Context, by config.Listener, at Address
 	}
 }
 
-// InternalSessionFactory is SessionFactory for the node's own in-process requests. They skip authentication and run as a super user.
-// Responses are those that clients of listener by would get.
+// InternalSessionFactory is SessionFactory for the node's own in-process requests. They skip authentication and run
+// as a super user. They get the same responses as clients of the listener named by.
 func (a *API) InternalSessionFactory(ctx context.Context, by string, at Address) func(*listener.Conn) listener.Session {
 	open := a.SessionFactory(ctx, config.Listener{Name: by}, at)
 	return func(c *listener.Conn) listener.Session {
@@ -195,8 +196,8 @@ func (a *API) InternalSessionFactory(ctx context.Context, by string, at Address)
 	}
 }
 
-// Lanes for requests that are handled while earlier responses of the same API are pending. These responses report
-// only the request's outcome, and no state that a client could see go backwards.
+// Lanes for requests that may be handled while earlier responses of the same API are pending. That is safe because
+// these responses report only the request's outcome, so a client cannot see any state go backwards.
 const (
 	produceLane listener.Lane = 1 + iota
 	commitLane
@@ -227,10 +228,10 @@ type session struct {
 	interBrokerUser *authn.InterBrokerUser   // The SASL identity of nodes; nil if nodes do not authenticate here.
 	tlsUndecided    bool                     // The client may be using cluster TLS and has sent no request yet.
 	clusterCert     *x509.Certificate        // The client's certificate, if it uses cluster TLS.
-	names           keystore.PrincipalMapper // Maps a certificate to a principal; nil once that is done.
+	names           keystore.PrincipalMapper // Maps the client certificate to a principal. Nil once the principal is known.
 	user            string                   // The client's principal. Written before any response is parked.
 	byToken         bool                     // The client authenticated with a delegation token.
-	delegated       bool                     // A node uses the connection for an HTTP client, and has only that client's rights.
+	delegated       bool                     // Another node uses this connection on behalf of an HTTP client, so it has only that client's permissions.
 	host            netip.Addr               // The client's address.
 	advertised      Address                  // This node's address as advertised to the client.
 	ctx             context.Context          // Ends with the connection.
@@ -240,10 +241,9 @@ type session struct {
 	// Used by Handle only.
 	client   string     // The last client ID that quotaClientID copied.
 	software software   // The client's reported software name and version.
-	instance model.UUID // The client instance that came with the connection (KIP-714).
+	instance model.UUID // The client metrics instance that was created on this connection (KIP-714).
 
-	// Used by Handle only, and empty between requests: what they hold aliases a
-	// frame.
+	// Used by Handle only. These fields point into the request buffer, so they are cleared between requests.
 	frame   []byte
 	reader  wire.Reader
 	call    call
@@ -279,7 +279,7 @@ type call struct {
 	began          time.Time
 	bytes          int           // The size of the request.
 	processingTime time.Duration // Processing time until the request was parked.
-	idle           time.Duration // Time since began that was spent waiting, such as for the metadata log.
+	idle           time.Duration // The time spent waiting since c.began, for example for the metadata log.
 	throttleTime   time.Duration // The throttle time.
 	parked         bool
 	// amend modifies the response just before it is sent, for example to add authorization errors.
@@ -302,7 +302,7 @@ func (c *call) processing(now time.Time) time.Duration {
 	return now.Sub(c.began) - c.idle
 }
 
-// operation is one API that we serve.
+// operation is one API that the broker serves.
 type operation struct {
 	key      wire.Key
 	min, max int16
@@ -314,7 +314,7 @@ type operation struct {
 	needs acl.Operation
 }
 
-// operations are all APIs that we serve, and so advertise.
+// operations returns all APIs that the broker serves and advertises.
 func operations() []operation {
 	op := func(k wire.Key, serve func(*session, *call)) operation {
 		api, _ := wire.LookupAPI(k)
@@ -543,7 +543,7 @@ func (s *session) replyIn(c *call, version int16, r wire.Response) {
 	c.response.Send(out)
 }
 
-// address is where this client finds a broker.
+// address returns the address at which this client reaches a broker.
 func (s *session) address(b *metadata.Broker) (Address, bool) {
 	if s.delegated {
 		return DelegatedAddress(b, s.listener), true

@@ -58,7 +58,7 @@ func (s *session) apiVersions(c *call, q *wire.ApiVersionsRequest) wire.Response
 		v := wire.Extend(&r.ApiKeys)
 		v.ApiKey, v.MinVersion, v.MaxVersion = int16(op.key), op.min, op.max
 		if op.key == wire.ProduceKey {
-			// Not supported, but librdkafka disables compression unless it is advertised (KAFKA-18659).
+			// Version 0 is not supported, but librdkafka disables compression unless it is advertised (KAFKA-18659).
 			v.MinVersion = 0
 		}
 	}
@@ -85,7 +85,7 @@ func (s *session) checkClientSoftware(c *call, q *wire.ApiVersionsRequest) wire.
 	return s.checkExpectedBroker(q)
 }
 
-// checkExpectedBroker checks which broker the client believes to have reached (KIP-1242).
+// checkExpectedBroker checks that this is the broker that the client expects to have reached (KIP-1242).
 func (s *session) checkExpectedBroker(q *wire.ApiVersionsRequest) wire.ErrorCode {
 	switch {
 	case q.ClusterID == nil && q.NodeID == -1:
@@ -116,7 +116,7 @@ func (s *session) features(c *call, r *wire.ApiVersionsResponse) {
 		if f.Name == clustertls.Feature { // Report the effective level: cluster.key takes precedence over the metadata.
 			level = int16(step)
 		}
-		if f.Name == kraft.Name && s.hasVoters() { // Its level is in the quorum's control records, not in the image.
+		if f.Name == kraft.Name && s.hasVoters() { // The level of kraft.version is in the quorum's control records, not in the image.
 			level = kraft.Max
 		}
 		if level > 0 {

@@ -55,7 +55,8 @@ func (s *session) authorizeCluster(c *call, o acl.Operation) bool {
 	return s.authorize(c, o, acl.Cluster, acl.ClusterName)
 }
 
-// isVisible reports whether a resource appears in listings. The client did not name it, so nothing is audited.
+// isVisible reports whether a resource appears in the caller's listings. The client did not ask for the resource by
+// name, so nothing is audited.
 func (s *session) isVisible(c *call, t acl.ResourceType, name string) bool {
 	return s.evaluateACLs(c, acl.Describe, t, name).Allowed
 }
@@ -125,8 +126,8 @@ func (s *session) clusterOperations(c *call) int32 {
 	return s.authorizedOperations(c, acl.Cluster, acl.ClusterName)
 }
 
-// evaluateACLs evaluates the ACLs for the functions above. Without an authorizer everything is allowed, as it is for a
-// node with the cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
+// evaluateACLs evaluates the ACLs for the functions above. Everything is allowed if there is no authorizer, or if
+// the caller is a node with the cluster key. Other nodes skip the ACLs only for the APIs that nodes need.
 func (s *session) evaluateACLs(c *call, o acl.Operation, t acl.ResourceType, name string) acl.Decision {
 	j := s.authorizer()
 	if j == nil || c.envelope == nil && (s.opts.ClusterTLS.IsNodeCertificate(s.clusterCert) || isSentByNodes(c.Key, name) && s.isNode()) {

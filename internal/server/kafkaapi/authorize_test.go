@@ -43,8 +43,8 @@ func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^call (\w+) \S+ by=\* `).FindAllSubmatch(text, -1) {
 		requested[string(m[1])] = true
 	}
-	// The first three are needed to authenticate, and the next two concern the client's own metrics. Delegation tokens
-	// belong to their owner; tokens.txt covers access to those of others.
+	// The first three APIs are needed to authenticate, and the next two concern the client's own metrics. Delegation
+	// tokens belong to their owner; tokens.txt covers access to other users' tokens.
 	open := []wire.Key{
 		wire.ApiVersionsKey, wire.SaslHandshakeKey, wire.SaslAuthenticateKey, wire.GetTelemetrySubscriptionsKey, wire.PushTelemetryKey,
 		wire.CreateDelegationTokenKey, wire.RenewDelegationTokenKey, wire.ExpireDelegationTokenKey, wire.DescribeDelegationTokenKey,
@@ -88,7 +88,7 @@ func TestFetchSessionAuthorizesTopicCreatedLater(t *testing.T) {
 	}
 }
 
-// A link-local address carries an interface name, which no ACL has, and must match regardless.
+// A link-local address includes an interface name, which ACL hosts never have. The address must still match.
 func TestACLsMatchLinkLocalAddresses(t *testing.T) {
 	t.Parallel()
 	binding := func(p acl.Permission, host string) acl.Binding {

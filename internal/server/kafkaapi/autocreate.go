@@ -48,13 +48,13 @@ func (s *session) autoCreate(c *call, q *wire.MetadataRequest) {
 }
 
 func (s *session) autoCreateHere(c *call, specs []controller.TopicSpec) error {
-	changes := s.mutations(c, 0) // Always strict, like the request version that Kafka sends to its controller.
+	changes := s.mutations(c, 0) // The mutation quota is always strict here, as it is for the request version that Kafka sends to its controller.
 	var rejected error
 	err := s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
 		records, created, err := changes.rules().CreateTopics(image, specs)
 		rejected = nil
 		for _, t := range created {
-			// Another request may have created the topic since this one looked, which is just as good.
+			// Another request may have created the topic in the meantime, which counts as success.
 			if t.Err != nil && rejected == nil && image.Topic(t.Name) == nil {
 				rejected = fmt.Errorf("%s: %w", t.Name, t.Err)
 			}

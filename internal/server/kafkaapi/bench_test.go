@@ -52,8 +52,7 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkFetch reads what is at the end of some partitions: nothing but one
-// batch of the first.
+// BenchmarkFetch fetches from the end of several partitions. Only the first partition returns a batch.
 func BenchmarkFetch(b *testing.B) {
 	for _, parts := range []int{1, 16} {
 		b.Run(fmt.Sprintf("partitions=%d", parts), func(b *testing.B) {

@@ -13,8 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// describeClientQuotas shows the quotas of the entities that a filter names
-// (KIP-546).
+// describeClientQuotas returns the quotas of the entities that match a filter (KIP-546).
 func (s *session) describeClientQuotas(c *call, q *wire.DescribeClientQuotasRequest) wire.Response {
 	r := wire.NewDescribeClientQuotasResponse()
 	filter := controller.QuotaFilter{Strict: q.Strict}
@@ -61,11 +60,10 @@ func describeQuota(q *metadata.Quota, out *wire.DescribeClientQuotasResponseEntr
 	}
 }
 
-// alterQuotasMillis is how long AlterClientQuotas waits: the request does not
-// say.
+// alterQuotasMillis is the timeout for AlterClientQuotas, because the request carries none.
 const alterQuotasMillis = 30_000
 
-// alterClientQuotas changes quotas, or only says whether it would.
+// alterClientQuotas changes quotas, or only validates the request.
 func (s *session) alterClientQuotas(c *call, q *wire.AlterClientQuotasRequest) wire.Response {
 	r := wire.NewAlterClientQuotasResponse()
 	changes := make([]controller.QuotaChange, len(q.Entries))

@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// clientMetrics is what clients push about themselves (KIP-714).
+// clientMetrics is the state for the metrics that clients push (KIP-714).
 type clientMetrics struct {
 	stats ClientMetricsStats
 
@@ -32,10 +32,10 @@ type clientMetrics struct {
 	}
 }
 
-// ClientMetricsStats counts what came of pushes.
+// ClientMetricsStats counts pushes by outcome.
 type ClientMetricsStats struct {
 	Pushes, Bytes, Malformed, Throttled, UnknownSubscription atomic.Uint64
-	// Reads is how long it took to read and add up a push.
+	// Reads is the time taken to decode and aggregate each push.
 	Reads histogram.Durations
 }
 
@@ -67,7 +67,7 @@ func (a *API) subscribe(image *metadata.Image) {
 	m.clients.SetSubscriptions(all)
 }
 
-// identity is what selectors see of a session's client.
+// identity returns the client attributes that subscription selectors match against.
 func (s *session) identity(c *call, id model.UUID) clientmetrics.Identity {
 	waker := clientmetrics.Identity{Instance: id.String(), ClientID: c.client, Software: s.software.name, Version: s.software.version}
 	if tcp, ok := s.conn.RemoteAddr().(*net.TCPAddr); ok {
@@ -88,7 +88,7 @@ func (s *session) setSoftware(q *wire.ApiVersionsRequest) {
 	}
 }
 
-// getTelemetrySubscriptions tells a client which of its metrics we want.
+// getTelemetrySubscriptions tells a client which metrics to push.
 func (s *session) getTelemetrySubscriptions(c *call, q *wire.GetTelemetrySubscriptionsRequest) wire.Response {
 	r := wire.NewGetTelemetrySubscriptionsResponse()
 	m := &s.metrics
@@ -114,14 +114,14 @@ func (s *session) getTelemetrySubscriptions(c *call, q *wire.GetTelemetrySubscri
 	return r
 }
 
-// bindInstance makes the instance end with the connection, if it is new.
+// bindInstance ties a new client instance to this connection, so that it is evicted when the connection ends.
 func (s *session) bindInstance(id model.UUID) {
 	if !s.metrics.clients.Known(id) {
 		s.instance = id
 	}
 }
 
-// forgetInstance forgets the client instance that came with the connection.
+// forgetInstance evicts the client instance that was created on this connection.
 func (s *session) forgetInstance() {
 	if s.instance.IsZero() {
 		return
@@ -131,7 +131,7 @@ func (s *session) forgetInstance() {
 	s.metrics.clients.Unlock()
 }
 
-// pushTelemetry takes a client's metrics.
+// pushTelemetry receives a client's metrics.
 func (s *session) pushTelemetry(c *call, q *wire.PushTelemetryRequest) wire.Response {
 	r := wire.NewPushTelemetryResponse()
 	m := &s.metrics
@@ -190,7 +190,7 @@ func (s *session) addMetrics(q *wire.PushTelemetryRequest, waker *clientmetrics.
 	return nil
 }
 
-// rejectTelemetry counts a refusal and returns its code.
+// rejectTelemetry counts a rejected request and returns its error code.
 func (s *session) rejectTelemetry(err error, c *call) int16 {
 	switch {
 	case errors.Is(err, clientmetrics.ErrThrottled):
@@ -206,7 +206,7 @@ func (s *session) rejectTelemetry(err error, c *call) int16 {
 // ClientMetricsStats returns the counters of pushes.
 func (a *API) ClientMetricsStats() *ClientMetricsStats { return &a.metrics.stats }
 
-// ClientInstances is how many client instances asked for subscriptions lately.
+// ClientInstances returns the number of client instances that recently requested subscriptions.
 func (a *API) ClientInstances() int {
 	a.metrics.clients.Lock()
 	defer a.metrics.clients.Unlock()

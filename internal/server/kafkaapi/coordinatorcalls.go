@@ -30,8 +30,8 @@ type coordinatorCall struct {
 	build   func() wire.Response
 }
 
-// newCoordinatorCall prepares to wait for a coordinator. What it keeps of the call
-// does not alias the frame.
+// newCoordinatorCall prepares to wait for a coordinator. Its copy of the call does not point into the request
+// buffer.
 func (s *session) newCoordinatorCall(c *call) *coordinatorCall {
 	p := &coordinatorCall{session: s, call: *c}
 	p.call.client, p.call.ClientID = s.quotaClientID(c.client), nil
@@ -95,7 +95,7 @@ type shardInput struct {
 }
 
 // submitAll submits inputs to shards and responds when all have finished. whole builds the response; got[i] and
-// errs[i] are the result of questions[i].
+// errs[i] are the result of inputs[i].
 func (s *session) submitAll(c *call, of Coordinator, inputs []shardInput, whole func(got []any, errs []error) wire.Response) {
 	p := s.newCoordinatorCall(c)
 	got, errs := make([]any, len(inputs)), make([]error, len(inputs))
@@ -121,7 +121,7 @@ func (s *session) submitAll(c *call, of Coordinator, inputs []shardInput, whole 
 	p.park()
 }
 
-// splitMemoryCharge divides the request's memory charge among its questions.
+// splitMemoryCharge divides the request's memory charge among inputs.
 func splitMemoryCharge(inputs []shardInput) {
 	for i := range inputs {
 		switch in := inputs[i].in.(type) {

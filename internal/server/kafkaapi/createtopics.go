@@ -35,7 +35,7 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 	defer changes.end(c)
 	rules := changes.rules()
 	if len(specs) == 1 && controller.IsInternalTopic(specs[0].Name) && c.envelope == nil && s.isNode() {
-		rules = s.opts.Rules // A quota would mute the connection that carries the node's heartbeats.
+		rules = s.opts.Rules // Skip the quota, which could mute the connection that carries the requesting node's heartbeats.
 	}
 	err := s.propose(q.TimeoutMs, func(image *metadata.Image) (records []metadata.Record, err error) {
 		records, created, err = rules.CreateTopics(image, specs)
@@ -57,8 +57,7 @@ func (s *session) createTopics(c *call, q *wire.CreateTopicsRequest) wire.Respon
 	return r
 }
 
-// The first versions of requests that change topics whose clients know
-// THROTTLING_QUOTA_EXCEEDED (KIP-599).
+// The first versions of the topic-changing APIs in which clients understand THROTTLING_QUOTA_EXCEEDED (KIP-599).
 const (
 	strictCreate           = 6
 	strictDelete           = 5
@@ -104,7 +103,7 @@ func (s *session) topicCreated(c *call, t *controller.TopicCreated, out *wire.Cr
 		x := wire.Extend(&out.Configs)
 		x.Name, x.Value, x.ReadOnly, x.IsSensitive, x.ConfigSource = e.Name, e.Value, e.ReadOnly, e.Sensitive, int8(e.Source)
 		if text, ok := t.Configs[e.Name]; ok {
-			x.Value = &text // As written; DescribeConfigs normalizes it.
+			x.Value = &text // Return the value as the client wrote it. Only DescribeConfigs normalizes it.
 		}
 	}
 }

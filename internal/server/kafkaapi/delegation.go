@@ -12,17 +12,18 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// These prefixes mark the envelopes with which a node acts for an HTTP client. No request header starts like them,
-// so an older node or a Kafka broker rejects the envelope instead of serving the client with the node's rights.
+// These prefixes mark the envelopes that a node sends on behalf of an HTTP client. No valid request header starts
+// with these bytes. An older node or a Kafka broker therefore rejects the envelope, instead of serving the client
+// with the sending node's permissions.
 const (
-	// actAsPrefix is followed by a listener name. The connection becomes that of the envelope's principal on that
-	// listener, for good.
+	// actAsPrefix is followed by a listener name. From then on, the connection permanently acts as the envelope's
+	// principal on that listener.
 	actAsPrefix = "\xffbarnabas act as 1\n"
 	// httpPrefix is followed by an HTTP request of the envelope's principal.
 	httpPrefix = "\xffbarnabas http 1\n"
 )
 
-// ActAsEnvelope returns the request that turns an inter-broker connection into a client's.
+// ActAsEnvelope returns the request that turns an inter-broker connection into a client connection.
 func ActAsEnvelope(client acl.Client, listenerName string) *wire.EnvelopeRequest {
 	return clientEnvelope(client, []byte(actAsPrefix+listenerName))
 }
@@ -38,7 +39,7 @@ func clientEnvelope(client acl.Client, data []byte) *wire.EnvelopeRequest {
 	return q
 }
 
-// serveClientEnvelope handles an envelope of ActAsEnvelope or HTTPEnvelope, and reports whether q is one.
+// serveClientEnvelope handles q if ActAsEnvelope or HTTPEnvelope built it, and reports whether it did.
 func (s *session) serveClientEnvelope(c *call, q *wire.EnvelopeRequest) bool {
 	head := string(q.RequestData[:min(len(q.RequestData), len(actAsPrefix))])
 	if head != actAsPrefix && !strings.HasPrefix(head, httpPrefix) {
@@ -49,7 +50,7 @@ func (s *session) serveClientEnvelope(c *call, q *wire.EnvelopeRequest) bool {
 	r := wire.NewEnvelopeResponse()
 	c.quotaExempt = true
 	switch {
-	case s.opts.ServeHTTP == nil: // A session from startup is replaced later, which would restore the node's rights.
+	case s.opts.ServeHTTP == nil: // The node is still starting. Its startup session is replaced later, which would give the connection a node's permissions again.
 		r.ErrorCode = int16(wire.BrokerNotAvailable)
 	case !ok:
 		r.ErrorCode = int16(wire.PrincipalDeserializationFailure)
@@ -62,7 +63,7 @@ func (s *session) serveClientEnvelope(c *call, q *wire.EnvelopeRequest) bool {
 	return true
 }
 
-// actAs drops everything that identifies the connection as a node's.
+// actAs makes the session act as client, and drops everything that identifies the peer as a node.
 func (s *session) actAs(client acl.Client, listenerName string) {
 	s.user, s.host, s.listener, s.delegated = client.User, client.Host, listenerName, true
 	s.sasl, s.interBrokerUser, s.clusterCert, s.names, s.tlsUndecided = nil, nil, nil, nil, false
@@ -90,7 +91,7 @@ func DelegatedAddress(b *metadata.Broker, listenerName string) Address {
 	return Address{fmt.Sprint("node-", b.ID), 0}
 }
 
-// Authorize evaluates and audits the ACLs for an HTTP request that is not made of Kafka requests.
+// Authorize evaluates and audits the ACLs for an HTTP request that does not translate to Kafka requests.
 func (a *API) Authorize(user string, host netip.Addr, o acl.Operation, t acl.ResourceType, name string) bool {
 	s := &session{API: a, delegated: true}
 	return s.authorize(&call{RequestHeader: wire.RequestHeader{Key: wire.EnvelopeKey}, user: user, host: host}, o, t, name)

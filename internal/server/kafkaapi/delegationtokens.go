@@ -20,8 +20,8 @@ func (a *API) tokenSecret(id string) []byte {
 	return m.Sum(nil)
 }
 
-// checkTokenRequest returns the error for a token request from a client that is anonymous or itself authenticated with a
-// token, or if tokens are disabled.
+// checkTokenRequest returns an error if delegation tokens are disabled, or if the client is anonymous or has itself
+// authenticated with a token.
 func (s *session) checkTokenRequest(c *call) wire.ErrorCode {
 	switch {
 	case c.user == anonymous || c.byToken:

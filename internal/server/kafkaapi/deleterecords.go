@@ -21,7 +21,7 @@ type recordDeletion struct {
 	topic     int // The index of its topic.
 	to        model.Offset
 	start     model.Offset
-	replica   *partition.Partition // Set once it is trimmed.
+	replica   *partition.Partition // Set once the replica's log start offset has been advanced.
 	err       error
 }
 
@@ -84,8 +84,7 @@ func recordDeletionsOf(q *wire.DeleteRecordsRequest) (deletions []recordDeletion
 	return deletions, names.n
 }
 
-// uncommittedDeletions lists the partitions where more is to be deleted than is
-// committed.
+// uncommittedDeletions lists the partitions in which the requested offset is beyond the high watermark.
 func (s *session) uncommittedDeletions(image *metadata.Image, deletions []recordDeletion) (all []uncommitted) {
 	for i := range deletions {
 		t := &deletions[i]

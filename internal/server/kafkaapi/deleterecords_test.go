@@ -22,8 +22,8 @@ func deleteRecords(offset int64, topics ...string) *wire.DeleteRecordsRequest {
 	return q
 }
 
-// DeleteRecords does not disturb a fetch that waits at the log end for long, and a fetch below the new start is
-// rejected. Records of internal topics cannot be deleted.
+// DeleteRecords does not disturb a long-polling fetch at the log end offset, and a fetch below the new log start
+// offset is rejected. Records of internal topics cannot be deleted.
 func TestDeleteRecordsMovesLogStartForFetches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")

@@ -16,8 +16,8 @@ type deletion struct {
 	name   *string
 	id     model.TopicID
 	err    error
-	byName bool // The id was looked up.
-	merged bool // Its result is reported under its name.
+	byName bool // The request named the topic, and id was looked up from the name.
+	merged bool // The request also lists this topic by name, and the result is reported there.
 }
 
 // deleteTopics deletes topics by name or, from version 6 on, by ID. All valid deletions are one metadata change.

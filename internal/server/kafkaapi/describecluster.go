@@ -79,8 +79,8 @@ func (s *session) describeControllers(c *call, q *wire.DescribeClusterRequest) w
 	return r
 }
 
-// controllerAddress is where a controller has the listener that this client uses. The quorum knows only the
-// listener that nodes use; the others are in the controller's registration.
+// controllerAddress returns a controller's address on the listener that this client uses. The quorum knows only the
+// listener that nodes use; the other listeners are in the controller's registration.
 func (s *session) controllerAddress(m quorum.Member) (Address, bool) {
 	if n := s.opts.Metadata.Image().Node(m.ID); n != nil {
 		if i := slices.IndexFunc(n.Endpoints, func(e metadata.Endpoint) bool { return e.Listener == s.listener }); i >= 0 {

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxDescribed limits the configs in one response to those of about 15,000 topics. Each costs a client a few bytes
-// to request and the broker about 200 to return, without documentation.
+// maxDescribed limits the configs in one response to those of about 15,000 topics. Each config costs a client a few
+// bytes to request, but costs the broker about 200 bytes to return, not counting documentation.
 const maxDescribed = 1 << 19
 
 // describeConfigs returns configs with their sources.
@@ -83,7 +83,7 @@ func filterByKeys(entries []config.Entry, keys []string) []config.Entry {
 	if len(keys) == 0 {
 		return entries
 	}
-	at := make(map[string]int, len(entries)) // Index the broker's names, not the client's unbounded list.
+	at := make(map[string]int, len(entries)) // Build the index from the broker's config names, because the client's list is unbounded.
 	for i := range entries {
 		at[entries[i].Name] = i
 	}

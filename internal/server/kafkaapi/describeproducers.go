@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// maxProducersDescribed limits the producers in one response, to about 50 MB. A client names a partition in four
-// bytes, and it may have a hundred thousand producers.
+// maxProducersDescribed limits the producers in one response, to about 50 MB. A client needs only four bytes to name
+// a partition, and one partition may have a hundred thousand producers.
 const maxProducersDescribed = 1 << 20
 
 // describeProducers returns the active producers of partitions (KIP-664).

@@ -99,8 +99,8 @@ func (s *session) describeVoters(c *call, out *wire.DescribeQuorumResponsePartit
 	v.ReplicaID, v.LogEndOffset, v.LastFetchTimestamp, v.LastCaughtUpTimestamp = int32(s.opts.Self), end, now, now
 }
 
-// isAlone reports whether the quorum is a single node. Kafka, too, then reports neither listeners nor a directory
-// ID.
+// isAlone reports whether the quorum is a single node. In that case no listeners or directory ID are reported, as in
+// Kafka.
 func isAlone(s quorum.Status) bool { return len(s.Voters)+len(s.Observers) == 1 }
 
 func replicaStates(members []quorum.Member, named bool) (out []wire.DescribeQuorumResponseReplicaState) {
@@ -115,7 +115,7 @@ func replicaStates(members []quorum.Member, named bool) (out []wire.DescribeQuor
 	return out
 }
 
-// millisOf is a time as Kafka writes it: -1 is none.
+// millisOf converts t to Unix milliseconds, or to -1 if t is zero.
 func millisOf(t time.Time) int64 {
 	if t.IsZero() {
 		return -1

@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// describeTransactions asks the shard of each transactional id.
+// describeTransactions queries the coordinator shard of each transactional id.
 func (s *session) describeTransactions(c *call, q *wire.DescribeTransactionsRequest) {
 	q.TransactionalIDs = unique(q.TransactionalIDs)
 	r := wire.NewDescribeTransactionsResponse()

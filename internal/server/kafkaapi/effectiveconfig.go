@@ -18,7 +18,7 @@ type Configs struct {
 	last   atomic.Pointer[cachedConfig]
 }
 
-// cachedConfig is a configuration and what it was made of.
+// cachedConfig is an effective configuration and the inputs that it was computed from.
 type cachedConfig struct {
 	broker   *config.Broker
 	own, all map[string]string

@@ -77,7 +77,7 @@ func electionErrors(c *call, q *wire.ElectLeadersRequest, code int16) wire.Respo
 	return r
 }
 
-// electionParts are the partitions that are named, or all.
+// electionParts returns the partitions that the request names, or all partitions if the list is null.
 func electionParts(q *wire.ElectLeadersRequest, image *metadata.Image) []model.Partition {
 	if q.TopicPartitions == nil {
 		return everyPartition(image)

@@ -49,8 +49,8 @@ func (s *session) serveEnvelope(c *call) {
 	s.run(op, c)
 }
 
-// LagQueryPrefix marks an envelope in which a group coordinator asks a leader for the figures behind consumer lag. No request
-// header starts like this, so an older node rejects it.
+// LagQueryPrefix marks an envelope in which a group coordinator asks a partition leader for the data needed to
+// compute consumer lag. No valid request header starts with these bytes, so an older node rejects the envelope.
 const LagQueryPrefix = "\xffbarnabas lag 1\n"
 
 // IsLagQuery reports whether the data of an envelope is a lag query.

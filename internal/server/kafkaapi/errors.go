@@ -106,7 +106,7 @@ func kindCode(k record.Kind) wire.ErrorCode {
 
 // code returns Kafka's code for an error.
 func code(err error) wire.ErrorCode {
-	if err == nil { // Before anything escapes to the heap.
+	if err == nil { // Return early, before anything escapes to the heap.
 		return wire.None
 	}
 	var (

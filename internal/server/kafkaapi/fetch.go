@@ -84,7 +84,7 @@ type fetchOp struct {
 	isolation partition.Isolation
 	follower  isr.Follower // The fetching replica. Its ID is model.NoNode for a consumer.
 
-	// durableStart says that the follower reports each change of its log start offset, once it is durable.
+	// durableStart means that the follower reports each change of its log start offset as soon as the change is durable.
 	durableStart bool
 
 	// The fetch session, if any, and whether the response is incremental.
@@ -110,7 +110,7 @@ type fetchOp struct {
 	endpoints []wire.FetchResponseNodeEndpoint // The endpoints of the leaders named in the response.
 }
 
-// fetchPart is one partition of a fetch. Its names never alias a frame.
+// fetchPart is one partition of a fetch. Its topic name never points into the request buffer.
 type fetchPart struct {
 	topic            string
 	id               model.TopicID
@@ -123,7 +123,7 @@ type fetchPart struct {
 	err              error
 	missing          bool         // There is no such partition.
 	inSync           bool         // The fetching follower is in the ISR, according to the image.
-	throttled        bool         // Its bytes count toward leader.replication.throttled.rate.
+	throttled        bool         // The partition's bytes count toward leader.replication.throttled.rate.
 	preferredReplica model.NodeID // The preferred read replica, or NoNode.
 	leader           wire.FetchResponseLeaderIDAndEpoch
 }
@@ -284,7 +284,7 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 	case f.maxBytes < 0 || p.request.MaxBytes < 0: // Kafka fails on negative limits too.
 		p.err = wire.UnknownServerError
 		return
-	case f.follower.ID != model.NoNode && f.isolation != partition.ReadToLogEnd: // A replica ID from a client that is not a node.
+	case f.follower.ID != model.NoNode && f.isolation != partition.ReadToLogEnd: // The request has a replica ID, but its sender is not a node.
 		p.err = wire.NotLeaderOrFollower
 		return
 	}
@@ -300,8 +300,8 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 	}
 	want.Follower, want.Synced, want.Now = f.follower, model.NoOffset, f.session.opts.Now()
 	if !f.durableStart && p.cached != nil && p.cached.known {
-		// Earlier releases report a new log start offset only with their next records, but they have
-		// applied the previous response when they fetch again.
+		// A follower on an earlier release reports a new log start offset only with its next records. But when it fetches
+		// again, it has applied the log start offset from the previous response.
 		want.Start = max(want.Start, min(p.cached.logStart, want.From))
 	}
 	want.AllowFollower = f.call.Version >= firstFetchWithRack && f.isolation != partition.ReadToLogEnd
@@ -350,7 +350,7 @@ func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 
 // isSatisfied reports whether the response can be sent now.
 func (f *fetchOp) isSatisfied() bool {
-	nothing := f.exist == 0 && f.watch() == nil // A follower would fetch again at once.
+	nothing := f.exist == 0 && f.watch() == nil // A follower waits even if none of its partitions exist, because it would otherwise fetch in a tight loop.
 	return f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent
 }
 
@@ -391,7 +391,8 @@ func (f *fetchOp) setTimer(now time.Time) {
 	f.timer.set(wait, f.call.response)
 }
 
-// await registers for new data at all partitions, and holds no records while waiting.
+// await registers for a wakeup on new data in any partition. It releases the records read so far, so that none are
+// held during the wait.
 func (f *fetchOp) await() {
 	if w := f.watch(); w != nil {
 		late := w.setWaker(f.call.response)
@@ -443,7 +444,7 @@ func (f *fetchOp) Poll(a *listener.Response) {
 	f.await()
 }
 
-// Cancel forgets the waits of a connection that has ended.
+// Cancel cancels the waits when the connection has ended.
 func (f *fetchOp) Cancel() {
 	f.session.stats.unanswered(f.call.Key)
 	f.timer.stop()
@@ -470,7 +471,8 @@ func (f *fetchOp) reject(e wire.ErrorCode) {
 	f.free()
 }
 
-// rejectAll sets an error on every partition and at the top level, as Kafka does when a request throws.
+// rejectAll sets an error on every partition and at the top level, as Kafka does when handling a request throws an
+// exception.
 func (f *fetchOp) rejectAll(q *wire.FetchRequest) {
 	f.addAll(q)
 	f.failed = wire.UnknownServerError
@@ -480,7 +482,7 @@ func (f *fetchOp) rejectAll(q *wire.FetchRequest) {
 	f.send()
 }
 
-// send sends the response. The listener's Answer takes ownership of the views.
+// send sends the response. The [listener.Response] takes ownership of the views.
 func (f *fetchOp) send() {
 	s, a := f.session, f.call.response
 	now := s.opts.Now()

@@ -10,7 +10,7 @@ import (
 // The Fetch response is encoded by hand, because its records are not in memory: they are file sections inserted
 // between the bytes. TestFetchEncoderMatchesGeneratedCode compares it with the generated encoder in every version.
 
-// encode appends the whole frame but for the records, and places their views.
+// encode appends the whole frame except for the records, which it inserts as views.
 func (f *fetchOp) encode(out []byte) []byte {
 	v, a := f.call.Version, f.call.response
 	flexible := v >= fetchDiverging
@@ -79,7 +79,8 @@ func (f *fetchOp) encodePart(out []byte, p *fetchPart, flexible bool) []byte {
 	return f.encodeTags(out, p)
 }
 
-// encodeTags appends what few partitions have: the diverging epoch, the leader, the removed end offset.
+// encodeTags appends a partition's tagged fields, which are rarely set: the diverging epoch, the current leader and
+// the removed end offset.
 func (f *fetchOp) encodeTags(out []byte, p *fetchPart) []byte {
 	diverged := p.read.Diverged
 	named := f.call.Version >= fetchNamesLeaders && p.leader.LeaderEpoch >= 0
@@ -110,7 +111,8 @@ func (f *fetchOp) encodeTags(out []byte, p *fetchPart) []byte {
 	return out
 }
 
-// encodeResponseTags appends the endpoints of the named leaders and, for a follower, how long this node is busy.
+// encodeResponseTags appends the response's tagged fields: the endpoints of the named leaders and, for a follower,
+// how long it should pause between fetches.
 func (f *fetchOp) encodeResponseTags(out []byte) []byte {
 	busy := int32(f.yield.Milliseconds())
 	tags := uint32(0)
@@ -166,8 +168,8 @@ func (f *fetchOp) partCode(p *fetchPart) int16 {
 	return code
 }
 
-// firstFetchStorageError is the first version whose clients know
-// KAFKA_STORAGE_ERROR; others look for another leader, as they should.
+// firstFetchStorageError is the first Fetch version whose clients understand KAFKA_STORAGE_ERROR. Older clients get
+// an error that makes them look for another leader.
 const firstFetchStorageError = 6
 
 func (f *fetchOp) encodeAborted(out []byte, p *fetchPart, flexible bool) []byte {

@@ -9,7 +9,7 @@ import (
 // firstFetchWithRack is the first Fetch version with a client rack and a preferred read replica (KIP-392).
 const firstFetchWithRack = 11
 
-// rackOf is the rack of a client that may read from followers, or "".
+// rackOf returns the client's rack if the client may fetch from followers, and otherwise "".
 func (f *fetchOp) rackOf(rack string) string {
 	if f.call.Version < firstFetchWithRack || f.isolation == partition.ReadToLogEnd {
 		return ""

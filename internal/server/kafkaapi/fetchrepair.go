@@ -29,8 +29,8 @@ func (s *session) readForRepair(topic model.TopicID, in *wire.FetchRequestFetchP
 		return err
 	}
 	out.LogStartOffset = int64(replica.Start())
-	// The cleaned end is read before the batches and the removed end after them, so that
-	// both hold for the batches even if the cleaner runs meanwhile.
+	// Read cleanedEnd before the batches and removedEnd after them, so that both offsets are valid for the batches even
+	// if the log cleaner runs meanwhile.
 	cleanedEnd := s.opts.Replicas.CleanedEnd(replica.ID)
 	got, removedEnd, err := replica.ReadForRepair(model.Offset(in.FetchOffset), int(min(in.PartitionMaxBytes, int32(s.opts.Config.FetchMaxBytes))))
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Session epochs with a meaning of their own (KIP-227).
+// Fetch session epochs with a special meaning (KIP-227).
 const (
 	initialEpoch = 0
 	finalEpoch   = -1
@@ -21,8 +21,8 @@ const (
 // evictAfter is how long a fetch session is protected from eviction.
 const evictAfter = 2 * time.Minute
 
-// maxCachedParts limits the partitions of all fetch sessions to 64 MiB, at about 250 bytes each, because a client
-// can name any number. Beyond it fetches get no session, which every client handles.
+// maxCachedParts limits the partitions in all fetch sessions, because a client can name any number. At about 250
+// bytes each, they take 64 MiB. Beyond the limit, fetches get no session, which every client handles.
 const maxCachedParts = 1 << 18
 
 // fetchSessionCache is the fetch session cache, which lets fetchers send only changes.
@@ -55,7 +55,7 @@ type fetchSession struct {
 	id      int32
 	owner   *fetchSessionCache
 	element *list.Element
-	byID    bool // Names or ids: a session does not mix them.
+	byID    bool // Whether topics are identified by ID. A session never mixes IDs and names.
 	created time.Time
 	size    int // len(parts), as last counted by the cache.
 
@@ -115,7 +115,7 @@ func (s *fetchSessionCache) create(f *fetchOp) *fetchSession {
 		return nil
 	}
 	for x.id == 0 || s.mu.byID[x.id] != nil {
-		x.id = rand.Int32N(1<<31-1) + 1 // Unguessable enough; KIP-227 asks for no more.
+		x.id = rand.Int32N(1<<31-1) + 1 // This is random enough for KIP-227.
 	}
 	s.mu.byID[x.id] = x
 	x.size = len(x.parts)
@@ -162,7 +162,7 @@ func (s *fetchSessionCache) makeRoomLocked(x *fetchSession, now time.Time) bool 
 	return true
 }
 
-// remove ends a session; 0 is none.
+// remove closes a session. An id of 0 means no session.
 func (s *fetchSessionCache) remove(id int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -189,7 +189,7 @@ func (s *fetchSessionCache) removeLocked(x *fetchSession) {
 	}
 }
 
-// resume continues a session with what a request adds, changes and forgets.
+// resume continues a session, applying the partitions that the request adds, changes and forgets.
 func (s *fetchSessionCache) resume(f *fetchOp, q *wire.FetchRequest) wire.ErrorCode {
 	s.mu.Lock()
 	x := s.mu.byID[q.SessionID]
@@ -214,7 +214,7 @@ func (s *fetchSessionCache) resume(f *fetchOp, q *wire.FetchRequest) wire.ErrorC
 	s.mu.Lock()
 	s.mu.parts += len(x.parts) - x.size
 	x.size = len(x.parts)
-	if x.size == 0 { // Kafka ends a session that has nothing left.
+	if x.size == 0 { // As in Kafka, a session with no partitions left is closed.
 		s.removeLocked(x)
 	}
 	s.mu.Unlock()
@@ -250,7 +250,7 @@ func nextSessionEpoch(e int32) int32 {
 	return e + 1
 }
 
-// update takes a request's changes.
+// update applies a request's changes to the session.
 func (x *fetchSession) update(f *fetchOp, q *wire.FetchRequest) {
 	f.addAll(q)
 	x.put(f.parts)
@@ -276,7 +276,7 @@ func (x *fetchSession) update(f *fetchOp, q *wire.FetchRequest) {
 	}
 }
 
-// put adds partitions, or changes what is wanted of those that are there.
+// put adds partitions to the session, or updates the fetch parameters of those already in it.
 func (x *fetchSession) put(parts []fetchPart) {
 	for i := range parts {
 		p := &parts[i]

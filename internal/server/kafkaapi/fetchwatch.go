@@ -9,12 +9,12 @@ import (
 
 // A follower fetches all its partitions on a leader, perhaps thousands, in one session, hundreds of times a second.
 // Each fetch therefore reads only the partitions that it names and those that changed. Between fetches, a watch
-// stays registered at the partitions.
+// stays registered with the partitions.
 //
 // Some updates are not urgent and trigger no wakeup: the leader must hear from an out-of-sync follower, and the
-// follower must learn the leader's position. The session therefore periodically rechecks its "open" partitions. A
-// partition with nothing left to report is idle until it changes. Idle partitions are rechecked too, a few at a
-// time, so that a missed wakeup only delays an update.
+// follower must learn the leader's position. A partition that may have such an update is called "open", and the
+// session rechecks the open partitions periodically. A partition with nothing left to report is idle until it
+// changes. Idle partitions are rechecked too, a few at a time, so that a missed wakeup only delays an update.
 const (
 	// recheckInterval is the interval for rechecking open partitions.
 	recheckInterval = 500 * time.Millisecond
@@ -22,7 +22,7 @@ const (
 	fullRecheckInterval = 15 * time.Second
 )
 
-// sessionWatch is what wakes the session of a follower.
+// sessionWatch tracks which partitions of a follower's fetch session have changed, and wakes the waiting fetch.
 type sessionWatch struct {
 	// The fetch in progress owns the following fields.
 
@@ -41,10 +41,10 @@ type sessionWatch struct {
 type watchState struct {
 	// Owned by the fetch in progress.
 
-	open       bool      // It is in the watch's list.
-	quietSince time.Time // Since when the partition has had nothing to report; zero if it has.
+	open       bool      // The partition is in sessionWatch.open.
+	quietSince time.Time // Since when the partition has had nothing to report. Zero while it has something to report.
 
-	// The lock of the watch guards the rest.
+	// sessionWatch.mu guards the remaining fields.
 
 	due          bool
 	forgotten    bool
@@ -97,7 +97,7 @@ func (w *sessionWatch) setWaker(waker partition.Waker) (late bool) {
 	return len(w.mu.due) > 0
 }
 
-// take returns the partitions to look at, of all that the session has.
+// take returns the partitions that the next fetch must read. all is the session's full list of partitions.
 func (w *sessionWatch) take(all []*cachedPart, now time.Time) []*cachedPart {
 	due, passed := w.takeDue(), now.Sub(w.lastCheck)
 	if passed < recheckInterval {
@@ -123,7 +123,7 @@ func (w *sessionWatch) take(all []*cachedPart, now time.Time) []*cachedPart {
 	return list
 }
 
-// takeDue returns what is due, and forgets that it is.
+// takeDue returns the partitions that are due, and clears their due flags.
 func (w *sessionWatch) takeDue() []*cachedPart {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -145,8 +145,9 @@ func (w *sessionWatch) nextRoundRobin(all []*cachedPart, passed time.Duration) [
 	return all[from:w.cursor]
 }
 
-// rewatch keeps watching the partitions that were read. Those on which the follower is behind become due again, with
-// those that returned records last so that no other starves. It reports whether any changed meanwhile.
+// rewatch resumes watching the partitions that were read. Partitions in which the follower is behind become due
+// again. Those that just returned records go last, so that the others do not starve. It reports whether any
+// partition has changed since it was read.
 func (w *sessionWatch) rewatch(parts []fetchPart, now time.Time) (changed bool) {
 	for _, gave := range []bool{false, true} {
 		for i := range parts {
@@ -187,7 +188,7 @@ func (w *sessionWatch) keepOpen(p *fetchPart, served bool, now time.Time) {
 	}
 }
 
-// rewatchPartition watches one partition; false if it has changed since it was read.
+// rewatchPartition resumes watching one partition. It returns false if the partition has changed since it was read.
 func (w *sessionWatch) rewatchPartition(p *fetchPart) bool {
 	c := &p.cached.watched
 	w.mu.Lock()
@@ -214,7 +215,7 @@ func (w *sessionWatch) rewatchPartition(p *fetchPart) bool {
 	return false
 }
 
-// unwatch ends the watch at a partition that is not in the session any more.
+// unwatch stops watching a partition that has left the session.
 func (w *sessionWatch) unwatch(c *cachedPart) {
 	w.mu.Lock()
 	s := c.watched.registration

@@ -26,7 +26,8 @@ type Cluster interface {
 	// CatchUp waits until this node has applied everything that the active controller had committed at the time of
 	// the call.
 	CatchUp(ctx context.Context) error
-	// Everywhere waits until all live nodes have applied what this node has committed as the controller.
+	// Everywhere waits until all live nodes have applied the metadata that this node has committed as the active
+	// controller.
 	Everywhere(ctx context.Context) error
 	// Secure, on the controller, moves all nodes to a cluster TLS step. With dry it only checks that they are
 	// ready.
@@ -41,7 +42,7 @@ type Cluster interface {
 	MetadataLoaded() bool
 	// LocalImage is the newest image in the local metadata log. While the node starts it may be stale or uncommitted.
 	LocalImage() *metadata.Image
-	// CertificatePrincipal is the user that this node is at other nodes on a listener without SASL.
+	// CertificatePrincipal returns the principal that other nodes see for this node on a listener without SASL.
 	CertificatePrincipal(listener string) string
 }
 
@@ -55,7 +56,8 @@ func onController[Q wire.Request](serve func(*session, *call, Q) wire.Response) 
 	return onControllerUnless(func(*session, *call, Q) wire.Response { return nil }, serve)
 }
 
-// onControllerUnless is onController with a check, refuse, that only the receiving node can make.
+// onControllerUnless is like onController, but first calls reject, a check that only the receiving node can make. If
+// reject returns a response, that response is sent.
 func onControllerUnless[Q wire.Request](reject, serve func(*session, *call, Q) wire.Response) func(*session, *call) {
 	return func(s *session, c *call) {
 		api, _ := wire.LookupAPI(c.Key)
@@ -90,7 +92,7 @@ func (s *session) forward(c *call) bool {
 		return false
 	}
 	if r, ok := decodeForwardedResponse(c.RequestHeader, resp); ok {
-		c.mute(throttleTimeOf(r)) // The controller tracks the quota, but this node has the connection.
+		c.mute(throttleTimeOf(r)) // The controller tracks the quota, but only this node can mute the client's connection.
 	}
 	out, start := wire.BeginFrame(c.response.Buffer())
 	out = wire.EndFrame(append(out, resp...), start)
@@ -99,8 +101,8 @@ func (s *session) forward(c *call) bool {
 	return true
 }
 
-// runOnController runs a client's request on the active controller and returns the response. Neither has a size prefix.
-// It returns false if there is no controller.
+// runOnController runs a client's request on the active controller and returns the response. Neither the request nor
+// the response has a size prefix. It returns false if there is no controller.
 func (s *session) runOnController(request []byte, timeout time.Duration) (resp []byte, ok bool) {
 	q := wire.NewEnvelopeRequest()
 	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = request, principal(s.user, s.byToken), encodeHost(s.conn.RemoteAddr())
@@ -128,7 +130,7 @@ func (s *session) forwardOwn(h wire.RequestHeader, q wire.Request, timeout time.
 	return decodeForwardedResponse(h, resp)
 }
 
-// decodeForwardedResponse reads what came back in an envelope.
+// decodeForwardedResponse decodes the response that the controller returned in an envelope.
 func decodeForwardedResponse(to wire.RequestHeader, resp []byte) (wire.Response, bool) {
 	api, _ := wire.LookupAPI(to.Key)
 	r, a := wire.NewReader(resp), api.NewRequest().NewResponse()
@@ -152,7 +154,7 @@ func (s *session) sendToController(q wire.Request, timeout time.Duration) (wire.
 	return resp, nil
 }
 
-// encodeHost is an address as four or sixteen bytes.
+// encodeHost encodes an IP address as four or sixteen bytes.
 func encodeHost(a net.Addr) []byte {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		if v4 := tcp.IP.To4(); v4 != nil {

@@ -28,7 +28,7 @@ func (s *session) forwardConfigs(c *call, changes []controller.ConfigChange, val
 	return errs, len(errs) == len(changes)
 }
 
-// configsRequest asks for changes.
+// configsRequest builds the request that applies changes.
 func configsRequest(changes []controller.ConfigChange, validateOnly bool) wire.Request {
 	if changes[0].Replace {
 		q := wire.NewAlterConfigsRequest()

@@ -9,7 +9,7 @@ type freeList[T any] struct {
 	free []*T
 }
 
-// maxFree is how many are kept: idempotent producers have five in flight.
+// maxFree is the number of objects kept for reuse. An idempotent producer has five requests in flight.
 const maxFree = 8
 
 // get returns a used T, or nil.

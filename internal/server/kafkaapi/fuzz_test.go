@@ -28,7 +28,7 @@ func FuzzHandle(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0, 0, 0xff, 0xff, 0, 0, 0, 1, 0xff, 0xff, 0xff, 0xff, 0x0f}) // Produce of a billion topics.
 	f.Add([]byte{0, 3, 0, 1, 0, 0, 0, 1, 0xff, 0xff, 0x7f, 0xff, 0xff, 0xff})                                     // Metadata for two billion topics.
 	f.Add([]byte{0, 18, 0, 9, 0, 0, 0, 1, 0xff, 0xff, 0})                                                         // ApiVersions with a future version.
-	f.Add([]byte{0, 18, 0xff, 0xff, 0, 0, 0, 1, 0xff, 0xff})                                                      // And with a negative version.
+	f.Add([]byte{0, 18, 0xff, 0xff, 0, 0, 0, 1, 0xff, 0xff})                                                      // ApiVersions with a negative version.
 	f.Add([]byte{0, 75, 0, 0, 0, 0, 0, 1, 0xff, 0xff, 0, 1, 0, 0, 0, 0, 1, 1, 'a', 0xff, 0xff, 0xff, 0xff})
 	n := newNode(f, "durability=os", "num.partitions=2")
 	n.maxPartitions = 100

@@ -67,7 +67,7 @@ func (s *session) hideOffsets(c *call, q *wire.OffsetFetchRequest) {
 	if len(denied) == 0 {
 		return
 	}
-	q.Topics = append([]wire.OffsetFetchRequestTopic{}, allowed...) // Nil would be all.
+	q.Topics = append([]wire.OffsetFetchRequestTopic{}, allowed...) // A nil list would select all topics.
 	c.amend = func(r wire.Response) {
 		of := r.(*wire.OffsetFetchResponse)
 		if of.ErrorCode != 0 {

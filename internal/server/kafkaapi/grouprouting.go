@@ -14,7 +14,7 @@ func (s *session) groupInput(c *call, body wire.Request) group.Request {
 	return group.Request{Body: body, Version: c.Version, ClientID: c.client, ClientHost: clientHost(s.conn.RemoteAddr()), Bytes: readBytes * c.bytes, CanDescribe: s.topicFilter(c)}
 }
 
-// clientHost is an address as Kafka shows it.
+// clientHost formats a client's address as Kafka does.
 func clientHost(a net.Addr) string {
 	if tcp, ok := a.(*net.TCPAddr); ok {
 		return "/" + tcp.IP.String()
@@ -41,15 +41,15 @@ func (s *session) submitToGroup(c *call, id string, body wire.Request, rejected 
 	s.submit(c, s.opts.Groups, shard, s.groupInput(c, body), rejected)
 }
 
-// shardPart is the share of one shard in a request of several groups.
+// shardPart is one shard's part of a request for several groups.
 type shardPart struct {
 	shard        int32
 	groupIndexes []int // The indexes of this shard's groups in the request.
 	in           any
 }
 
-// byShard partitions a request's groups by shard. It leaves out unauthorized groups, whose error it sets, and all
-// groups if the offsets topic does not exist.
+// byShard splits a request's groups by shard. It sets an error for each unauthorized group and leaves that group
+// out. If the offsets topic does not exist, it leaves out all groups.
 func (s *session) byShard(c *call, o acl.Operation, n int, group func(i int) (id string, e *int16)) (parts []shardPart) {
 	var seen keyIndex[int32]
 	for i := range n {

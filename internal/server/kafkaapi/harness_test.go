@@ -42,7 +42,7 @@ type node struct {
 	slow, slowLog atomic.Int64
 	// lookups counts how often a partition was looked for.
 	lookups atomic.Int64
-	// behind, if set, is an older image that the node has applied.
+	// appliedImage, if set, is an older image that the node has applied.
 	appliedImage atomic.Pointer[metadata.Image]
 
 	mu      sync.Mutex
@@ -222,7 +222,7 @@ func (n *node) Move(p model.Partition, path string) error {
 	return nil
 }
 
-// topic makes a topic.
+// topic creates a topic.
 func (n *node) topic(name string, partitions int32, configs ...config.Override) *metadata.Topic {
 	n.t.Helper()
 	n.change(func(i *metadata.Image) ([]metadata.Record, error) {

@@ -24,8 +24,9 @@ func (a *API) RequiresAuthentication() bool {
 	return slices.ContainsFunc(listeners, c.AuthenticatesClients)
 }
 
-// AcceptsCertificates reports whether a client certificate alone authenticates an HTTP client. An inherited
-// ssl.client.auth is not enough where all Kafka clients must log in with SASL, or HTTP would be the easier way in.
+// AcceptsCertificates reports whether a client certificate alone authenticates an HTTP client. If all Kafka clients
+// must authenticate with SASL, an inherited ssl.client.auth is not enough, because HTTP would then be a way around
+// SASL.
 func (a *API) AcceptsCertificates() bool {
 	c, listeners := a.clientListeners()
 	return c.HasOwnClientAuth(config.HTTPListener) ||
@@ -86,7 +87,7 @@ func (a *API) CheckToken(ctx context.Context, token string) (user string, until 
 // CertificateUser returns the user of a client certificate that the HTTP listener has verified.
 func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
 	settings := a.opts.Config.TLS(config.HTTPListener)
-	if settings.Truststore == "" && settings.Trusted == "" { // Any public CA could then issue a principal.
+	if settings.Truststore == "" && settings.Trusted == "" { // Without a truststore, a certificate from any public CA could claim a principal.
 		return "", errors.New("client certificates need a truststore: set listener.name.http.ssl.truststore.location")
 	}
 	names, err := keystore.ParsePrincipalRules(settings.PrincipalRules)

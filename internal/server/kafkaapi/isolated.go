@@ -13,11 +13,11 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// A node is isolated when no controller has acknowledged it for a session timeout. It then cannot know
-// the state of its partitions. If all other in-sync replicas still fetch from it, no other leader can exist.
-// Otherwise they may have a new leader or be down, and the node cannot tell which. It then rejects writes, which
-// would be lost or never acknowledged. It still serves committed records, which remain committed, and sends
-// consumers that have read them all to look for another leader.
+// A node is isolated when no controller has acknowledged it for a session timeout. It then cannot know the state of
+// its partitions. If all other in-sync replicas of a partition still fetch from the node, no other leader can exist.
+// Otherwise those replicas may have a new leader or may be down, and the node cannot tell which. It then rejects
+// writes, which would be lost or never acknowledged. It still serves committed records, which remain committed. A
+// consumer that has read all of them is told to look for another leader.
 
 // followerActivity tracks when each follower last fetched from this node.
 type followerActivity struct {
@@ -66,9 +66,9 @@ func (a *API) lacksFollower(p *metadata.Partition, silence time.Duration) bool {
 	return false
 }
 
-// leaseGuard is a Coordinator that rejects requests for shards that may have another leader. With stale state it
-// could fatally fence a producer that continued on the new coordinator, or rewind a consumer to old committed
-// offsets.
+// leaseGuard is a Coordinator that rejects requests for shards that may have another leader. A coordinator with
+// stale state could fatally fence a producer that has moved to the new coordinator, or rewind a consumer to old
+// committed offsets.
 type leaseGuard struct {
 	Coordinator
 	api   *API
@@ -95,16 +95,16 @@ func (d leaseGuard) mayBeLedElsewhere(shard int32) bool {
 	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.lacksFollower(t.Partitions[shard], d.followerTimeout())
 }
 
-// followerTimeout is how long a follower may be silent: two fetch waits, but at least a second. It is shorter than the
-// limit for records, because followers keep fetching until there is a new leader, and any response after that is
-// wrong.
+// followerTimeout is how long a follower may go without fetching: two fetch waits, but at least a second. It is
+// shorter than the timeout used for records. Followers keep fetching until there is a new leader, and any
+// coordinator response after that point is wrong.
 func (d leaseGuard) followerTimeout() time.Duration {
 	c := &d.api.opts.Config.Cluster
 	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
 }
 
-// confirmLeadership delays a response until the followers have fetched again, which proves that none had another leader
-// when it was built. Writes do not need this, because they wait for the followers anyway.
+// confirmLeadership delays a response until the followers have fetched again. That proves that no follower had
+// another leader when the response was built. Writes do not need this, because they wait for the followers anyway.
 func (d leaseGuard) confirmLeadership(shard int32, done coordinator.Done) coordinator.Done {
 	return func(resp any, err error) {
 		if err != nil {

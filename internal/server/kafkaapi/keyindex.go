@@ -8,7 +8,7 @@ type keyIndex[K comparable] struct {
 	n    int
 }
 
-// maxLinearKeys is about where a map becomes faster than looking at all.
+// maxLinearKeys is roughly the size at which a map becomes faster than a linear search.
 const maxLinearKeys = 16
 
 // at returns the index of k in order of first appearance, and whether k is new.
@@ -37,7 +37,7 @@ func (p *keyIndex[K]) at(k K) (place int, isNew bool) {
 	return p.n - 1, true
 }
 
-// reset forgets all keys: they may alias a frame.
+// reset clears all keys, because they may point into the request buffer.
 func (p *keyIndex[K]) reset() {
 	clear(p.few)
 	p.few, p.many, p.n = p.few[:0], nil, 0

@@ -26,7 +26,7 @@ func (s *session) checkKeystores(c *controller.ConfigChange) error {
 		if !l.Encrypted() || reflect.DeepEqual(open[l.Name], next) {
 			continue
 		}
-		started := s.opts.Config.TLS(l.Name) // A change cannot relax its own validation.
+		started := s.opts.Config.TLS(l.Name) // Take these flags from the static configuration, so that a change cannot relax its own validation.
 		next.AllowDNChanges, next.AllowSANChanges = started.AllowDNChanges, started.AllowSANChanges
 		if err := keystore.CheckChange(open[l.Name], next); err != nil {
 			return config.NotDynamic(fmt.Errorf("listener %s: %w", l.Name, err))

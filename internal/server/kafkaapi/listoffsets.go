@@ -16,17 +16,16 @@ const (
 	maxTimestampOffset    = -3 // KIP-734.
 	earliestLocalOffset   = -4 // KIP-405.
 	latestTieredOffset    = -5 // KIP-1005.
-	earliestPendingOffset = -6 // KIP-1023: the first not yet in remote storage.
+	earliestPendingOffset = -6 // KIP-1023: the first offset that is not yet in remote storage.
 )
 
-// Replica ids of ListOffsets. Any other is that of a follower.
+// Special replica ids of ListOffsets. Any other id identifies a follower.
 const (
 	consumerReplica  = -1
 	debuggingReplica = -2 // May ask any replica, not only the leader.
 )
 
-// replicaOf finds this node's replica of a partition of a topic, which is nil
-// if there is none.
+// replicaOf returns this node's replica of a partition of t. t is nil if the topic does not exist.
 func (s *session) replicaOf(t *metadata.Topic, index int32) (*partition.Partition, error) {
 	if t == nil || index < 0 || int(index) >= len(t.Partitions) {
 		return nil, wire.UnknownTopicOrPartition
@@ -153,7 +152,7 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 	if err != nil {
 		return err
 	}
-	// A new leader must not return less than its predecessor may have (KIP-207).
+	// A new leader must not return a lower offset than the previous leader may have returned (KIP-207).
 	if state.NewLeader && q.ReplicaID == consumerReplica && dependsOnEnd(in.Timestamp) && (in.Timestamp == latestOffset || at.offset == model.NoOffset) {
 		return endUnknown(c.Version)
 	}
@@ -164,7 +163,8 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 	return nil
 }
 
-// endUnknown returns an error for an end offset that is not known yet, which clients of that version retry.
+// endUnknown returns the error for an end offset that is not known yet. It picks an error that clients retry in the
+// given version.
 func endUnknown(version int16) error {
 	if version < 5 {
 		return wire.LeaderNotAvailable
@@ -172,14 +172,13 @@ func endUnknown(version int16) error {
 	return wire.OffsetNotAvailable
 }
 
-// isolationOf reads an isolation level. Kafka fails on one that it does not
-// know.
+// isolationOf converts an isolation level. It returns false for an unknown level, which Kafka also rejects.
 func isolationOf(level int8) (i partition.Isolation, ok bool) {
 	i = partition.Isolation(level)
 	return i, i == partition.ReadUncommitted || i == partition.ReadCommitted
 }
 
-// timestampAllowed tells whether a version has a special timestamp.
+// timestampAllowed reports whether a ListOffsets version supports the special timestamp t.
 func timestampAllowed(t int64, version int16) bool {
 	switch t {
 	case maxTimestampOffset:

@@ -50,7 +50,7 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 	return r
 }
 
-// firstMetadataByID is the first version that may ask by id (KIP-516).
+// firstMetadataByID is the first Metadata version that can request topics by id (KIP-516).
 const firstMetadataByID = 12
 
 // validateMetadataRequest returns the error with which Kafka rejects the whole request, if any.
@@ -179,7 +179,7 @@ func (s *session) brokenHere(t *metadata.Topic, index int) bool {
 	return err != nil || replica.Err() != nil
 }
 
-// offline are the replicas that cannot serve.
+// offline returns a partition's offline replicas.
 func (s *session) offline(t *metadata.Topic, index int) []int32 {
 	image := s.opts.Metadata.Image()
 	var out []int32

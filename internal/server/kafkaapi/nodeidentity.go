@@ -14,9 +14,9 @@ import (
 
 // authorizesAsNode reports whether the authorizer lets this connection send node requests.
 //
-// Nodes must reach each other before they can load the ACLs, so this goes by the ACLs in the local metadata log. A
-// super user or an ALLOW ACL for CLUSTER_ACTION is enough. allow.everyone.if.no.acl.found is not: it would hand the
-// metadata log to every client.
+// Nodes must reach each other before they can load the current ACLs, so this check uses the ACLs in the local
+// metadata log. Being a super user or having an ALLOW ACL for CLUSTER_ACTION is enough.
+// allow.everyone.if.no.acl.found alone is not enough, because it would expose the metadata log to every client.
 func (s *session) authorizesAsNode(a *config.Authorizer) bool {
 	image, loaded := s.opts.Cluster.LocalImage(), s.opts.Cluster.MetadataLoaded()
 	allows := func(user string, open bool) bool {
@@ -32,13 +32,14 @@ func (s *session) authorizesAsNode(a *config.Authorizer) bool {
 	case s.hasOwnPrincipal(), dedicated && loaded:
 		return true
 	case s.sasl != nil || allows(s.opts.Cluster.CertificatePrincipal(s.listener), false):
-		return false // Nodes can be told from clients here, and this is a client.
+		return false // On this listener, credentials distinguish nodes from clients, and this is a client.
 	}
-	// Nodes themselves get in only because the authorizer is open.
+	// Even the nodes are authorized only through allow.everyone.if.no.acl.found, so decide by the listener.
 	return dedicated || SharesListenerWithNodes(s.opts.Config, image, s.opts.Self)
 }
 
-// isNodeByAddress decides for a listener without SASL on a node without an authorizer.
+// isNodeByAddress reports whether the peer counts as a node. It is used for a listener without SASL, on a node
+// without an authorizer.
 func (s *session) isNodeByAddress(isWay bool) bool {
 	c := &s.opts.Config.Cluster
 	switch {
@@ -72,10 +73,12 @@ func (s *session) restrictsAccess() bool {
 
 var errForControllersOnly = errors.New("api: without node credentials, quorum requests and registrations must be sent to a controller listener")
 
-// isForControllersOnly reports whether this node rejects a node request that the peer should send to a controller.
+// isForControllersOnly reports whether this node rejects a node request because the peer should send it to a
+// controller.
 //
-// In Kafka's layouts, a broker may have to replicate with peers that have no credentials. Those peers reach the
-// controller listeners directly, so it need not accept their quorum requests, or forward their registrations in its own name.
+// In Kafka's usual listener layouts, a broker may have to replicate with peers that have no credentials. Those peers
+// reach the controller listeners directly. So the broker need not accept their quorum requests, or forward their
+// registrations with its own credentials.
 func (s *session) isForControllersOnly(k wire.Key) bool {
 	c := s.opts.Config
 	switch {
@@ -102,9 +105,10 @@ func (s *session) hasOwnPrincipal() bool {
 	return s.user != anonymous && s.user == s.opts.Cluster.CertificatePrincipal(s.listener)
 }
 
-// SharesListenerWithNodes reports whether a registered node can reach this one only by a listener that clients use
-// too. Unless nodes have credentials there, such a cluster has to treat clients as nodes or fall apart. It stays
-// available, and the broker logs an error. A node that is alone never starts such a cluster.
+// SharesListenerWithNodes reports whether some registered node can reach this node only through a listener that
+// clients use too. Unless nodes have credentials on that listener, the cluster must either treat clients as nodes or
+// lose its inter-broker connections. It treats them as nodes to stay available, and the broker logs an error. A
+// single node never lets a cluster form this way.
 func SharesListenerWithNodes(c *config.Broker, image *metadata.Image, self model.NodeID) bool {
 	return !c.Cluster.IsForNodes(c.Cluster.Listener) && needsInterBrokerListener(c, image, self)
 }
@@ -120,8 +124,8 @@ func needsInterBrokerListener(c *config.Broker, image *metadata.Image, self mode
 	})
 }
 
-// isSentByNodes reports whether nodes send each other a request of a client API about a resource. Kafka would demand
-// more than CLUSTER_ACTION for these.
+// isSentByNodes reports whether nodes send each other requests of the client API k for this resource. Kafka would
+// require more than CLUSTER_ACTION for these requests.
 func isSentByNodes(k wire.Key, resource string) bool {
 	switch k {
 	case wire.ListOffsetsKey, wire.DescribeQuorumKey, wire.AddRaftVoterKey:

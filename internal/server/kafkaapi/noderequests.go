@@ -17,8 +17,9 @@ import (
 // IsNode reports whether a connection without authentication may send node requests. It must arrive on a listener
 // reserved for nodes or, if nodes share their listener with clients, come from this machine.
 //
-// A broker with separate controllers accepts other machines too, as in Kafka, whose sample configuration has a single
-// listener. They get no more than a client of that listener has: see isForControllersOnly.
+// A broker with separate controllers also accepts connections from other machines, as in Kafka, whose sample
+// configuration has a single listener. Those connections get no more access than any client of that listener: see
+// isForControllersOnly.
 func IsNode(c *config.Cluster, conn *listener.Conn, name string) bool {
 	return c.IsForNodes(name) || !c.OwnListener && (isLocal(conn.RemoteAddr(), conn.LocalAddr()) || c.Observer && name == c.Listener)
 }
@@ -54,9 +55,9 @@ func (s *session) claimsNode() bool {
 
 var errClusterKeyRequired = errors.New("api: the cluster is secured, and its nodes have the cluster.key")
 
-// lacksClusterKey reports whether the cluster requires its key, and a client without it identifies itself as a node or
-// uses the nodes' own listener. Other listeners configured for nodes are exempt, because clients may share them and
-// nodes do not use them.
+// lacksClusterKey reports whether the client must present the cluster key but has not. That applies if the cluster
+// requires the key, and the client identifies itself as a node or uses the listener that nodes use. Other listeners
+// configured for nodes are exempt, because clients may share them and nodes do not use them.
 func (s *session) lacksClusterKey() bool {
 	return s.opts.ClusterTLS.Step() == clustertls.RejectPlain && !s.isPeer() && !s.delegated &&
 		(s.software.name == peers.SoftwareName || s.listener == s.interBrokerListener.Name && s.claimsNode())
@@ -72,8 +73,8 @@ func isLocal(remote, local net.Addr) bool {
 	return r.IP.IsLoopback() || ok && r.IP.Equal(l.IP)
 }
 
-// isAdvertised reports whether ApiVersions lists an API on this connection. Node APIs would confuse clients. A node
-// sees them before it authenticates.
+// isAdvertised reports whether ApiVersions lists an API on this connection. Node APIs are hidden from clients, which
+// they would confuse. A node sees them even before it authenticates.
 func (s *session) isAdvertised(op *operation) bool {
 	if s.lacksClusterKey() {
 		return op.key == wire.ApiVersionsKey

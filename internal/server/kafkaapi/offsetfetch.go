@@ -7,7 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// firstBatchedFetch is the first OffsetFetch of several groups.
+// firstBatchedFetch is the first OffsetFetch version that can query several groups.
 const firstBatchedFetch = 8
 
 func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
@@ -27,7 +27,7 @@ func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
 		if version >= 2 {
 			return r
 		}
-		for i := range q.Topics { // There is no other place for the error.
+		for i := range q.Topics { // Before version 2 there is no top-level error code, so set the error on every partition.
 			x := wire.Extend(&r.Topics)
 			x.Name = q.Topics[i].Name
 			for _, p := range q.Topics[i].PartitionIndexes {
@@ -45,7 +45,7 @@ func (s *session) offsetFetch(c *call, q *wire.OffsetFetchRequest) {
 	s.submitToGroup(c, q.GroupID, q, rejected)
 }
 
-// offsetKey is a partition of which an offset is wanted.
+// offsetKey identifies a partition in an OffsetFetch request.
 type offsetKey struct {
 	topic string
 	id    wire.UUID
@@ -79,7 +79,7 @@ func dedupeGroups(groups []wire.OffsetFetchRequestGroup) []wire.OffsetFetchReque
 	return groups
 }
 
-// offsetFetches asks the shard of each group.
+// offsetFetches queries the coordinator shard of each group.
 func (s *session) offsetFetches(c *call, q *wire.OffsetFetchRequest) {
 	q.Groups = dedupeGroups(q.Groups)
 	r := wire.NewOffsetFetchResponse()

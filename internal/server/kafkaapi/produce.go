@@ -59,7 +59,7 @@ func (s *session) serveProduce(c *call) {
 	}
 }
 
-// produceScratch is a request while it is handled.
+// produceScratch holds the working state of a Produce request while it is handled.
 type produceScratch struct {
 	request wire.ProduceRequest
 	batches []requestedBatch
@@ -154,12 +154,13 @@ type produceWait struct {
 func (p *produceOp) begin(c *call, q *wire.ProduceRequest) {
 	p.call, p.acks, p.failed = *c, q.Acks, false
 	p.call.client = p.session.quotaClientID(c.client)
-	p.call.ClientID = nil // Both aliased the frame.
+	p.call.ClientID = nil // Both client and ClientID pointed into the request buffer.
 	p.response.Reset()
 	p.waits, p.count = p.waits[:0], 0
 }
 
-// partition appends one batch. Names in the response must not alias the frame, because it may be parked.
+// partition appends one batch. Names in the response must not point into the request buffer, because the response
+// may be parked and outlive the buffer.
 func (p *produceOp) partition(c *call, x *produceScratch, w *requestedBatch) {
 	at, isNew := x.topics.at(topicKey{w.topic.Name, w.topic.TopicID})
 	if isNew {
@@ -353,7 +354,7 @@ func (p *produceOp) park(timeoutMs int32) {
 	}
 }
 
-// Poll looks which of the waits have ended. See [listener.Pending].
+// Poll checks which waits have ended. See [listener.Pending].
 func (p *produceOp) Poll(*listener.Response) {
 	now := p.session.opts.Now()
 	overdue, ends := !now.Before(p.deadline), !now.Before(p.diskDeadline)
@@ -385,7 +386,7 @@ func (p *produceOp) Poll(*listener.Response) {
 	}
 }
 
-// Cancel forgets the waits of a connection that has ended.
+// Cancel cancels the waits when the connection has ended.
 func (p *produceOp) Cancel() {
 	p.session.stats.unanswered(p.call.Key)
 	p.timer.stop()

@@ -128,7 +128,7 @@ func TestProduceMergesDuplicates(t *testing.T) {
 	n.topic("t", 40)
 	c := n.dial()
 	q := produce("t", 0, -1, batch(t, record.BuilderOptions{}, "first"))
-	for i := range int32(40) { // More than are searched one by one.
+	for i := range int32(40) { // More partitions than keyIndex searches linearly.
 		q.TopicData = append(q.TopicData, produce("t", i, -1, batch(t, record.BuilderOptions{}, "second")).TopicData...)
 	}
 	r := roundTrip[*wire.ProduceResponse](c, q, 9)

@@ -16,7 +16,7 @@ type producerIDs struct {
 	next, end model.ProducerID
 }
 
-// take hands one out, if there is one left.
+// take returns the next producer ID, or false if the block is used up.
 func (p *producerIDs) take() (model.ProducerID, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -38,8 +38,7 @@ func (p *producerIDs) more(first model.ProducerID, n int) (end model.ProducerID)
 	return p.next
 }
 
-// refill takes over a new block. What may be left of the old one is given up:
-// ids are plenty.
+// refill switches to a new block. Any IDs left in the old block are discarded, since IDs are plentiful.
 func (p *producerIDs) refill(first, end model.ProducerID) {
 	p.mu.Lock()
 	p.next, p.end = first, end

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Produce versions of KIP-890. From the first, clients understand TRANSACTION_ABORTABLE. From the second, a write
-// adds its partition to the transaction without AddPartitionsToTxn.
+// Produce versions of KIP-890. From the first version on, clients understand TRANSACTION_ABORTABLE. From the second
+// version on, a write adds its partition to the transaction without AddPartitionsToTxn.
 const (
 	firstAbortableProduce = 11
 	firstImplicitProduce  = 12
@@ -73,7 +73,7 @@ func (p *produceOp) verify(c *call, x *produceScratch) verdicts {
 		return out
 	}
 	codes := s.addWithRetries(addPartitionsInput(*x.request.TransactionalID, int64(changes.ID), changes.Epoch, by, ask), *x.request.TransactionalID, by)
-	p.call.idle = c.idle // The wait was the coordinator's.
+	p.call.idle = c.idle // Waiting for the coordinator does not count as processing time.
 	for i, at := range ask {
 		e := codes[min(i, len(codes)-1)]
 		if e != wire.None {
@@ -83,8 +83,8 @@ func (p *produceOp) verify(c *call, x *produceScratch) verdicts {
 	return out
 }
 
-// transactionalPartition is where a batch of the request goes, if it is
-// transactional and its topic exists.
+// transactionalPartition returns the partition for a batch of the request, if the batch is transactional and its
+// topic exists.
 func (p *produceOp) transactionalPartition(c *call, w *requestedBatch) (model.Partition, record.Batch, bool) {
 	image := p.session.opts.Metadata.Image()
 	t := image.Topic(w.topic.Name)
@@ -107,9 +107,9 @@ func (s *session) verification(at model.Partition, of record.Producer, by txnCli
 	return verdict{guard, err}
 }
 
-// addWithRetries is addAndWait with retries while the previous transaction is still completing. Only clients whose
-// writes add partitions need that: they continue as soon as EndTxn returns, before the markers are written. The
-// backoff starts at a millisecond, within which most transactions complete.
+// addWithRetries is addAndWait with retries while the previous transaction is still completing. Only clients that
+// add partitions implicitly need retries, because they continue as soon as EndTxn returns, before the markers are
+// written. The backoff starts at a millisecond, which is enough for most transactions to complete.
 func (s *session) addWithRetries(input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
 	codes := s.addAndWait(input, id, by)
 	if by != addsImplicitly {
@@ -140,7 +140,7 @@ func (s *session) pause(d time.Duration) bool {
 	}
 }
 
-// addAndWait asks the coordinator of a transaction, and waits.
+// addAndWait sends input to the transaction's coordinator and waits for the result.
 func (s *session) addAndWait(input txn.Request, id string, by txnClientSupport) []wire.ErrorCode {
 	shard := s.txnShard(id)
 	if shard < 0 {

@@ -19,8 +19,8 @@ func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metad
 }
 
 // controllerImage returns the controller's latest image, for reads before a proposal or response. The applied image
-// will not do: a new controller may still be opening logs for older changes, and would contradict what its
-// predecessor told clients.
+// may be too old: a new controller may still be opening logs for earlier changes, and would then contradict what the
+// previous controller told clients.
 func (s *session) controllerImage(timeoutMs int32) (image *metadata.Image, err error) {
 	err = s.propose(timeoutMs, func(newest *metadata.Image) ([]metadata.Record, error) {
 		image = newest

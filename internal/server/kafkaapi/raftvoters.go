@@ -12,8 +12,8 @@ import (
 const controllerListener = "CONTROLLER"
 
 // addRaftVoter and removeRaftVoter change the voters of the metadata quorum (KIP-853). They need kraft.version 1; a
-// standalone node has 0. As in Kafka, an invalid request is reported first. Caught-up nodes ask to become voters on
-// their own, and a node added here takes precedence over them.
+// standalone node has 0. As in Kafka, an invalid request is reported before an unsupported kraft.version. Nodes that
+// have caught up ask to become voters on their own, but a node added by this request takes precedence over them.
 func (s *session) addRaftVoter(c *call, q *wire.AddRaftVoterRequest) wire.Response {
 	r := wire.NewAddRaftVoterResponse()
 	code, text := s.checkVoter("Add", q.ClusterID, q.VoterID, q.VoterDirectoryID)
@@ -55,7 +55,7 @@ func (s *session) submitToQuorum(c *call, q wire.Request) wire.Response {
 	return nil
 }
 
-// checkVoter looks whether a request is for this cluster, and names a voter.
+// checkVoter checks that a request is for this cluster and identifies a voter.
 func (s *session) checkVoter(what string, cluster *string, id int32, directory model.UUID) (wire.ErrorCode, string) {
 	switch {
 	case cluster != nil && *cluster != s.opts.ClusterID:
@@ -66,7 +66,7 @@ func (s *session) checkVoter(what string, cluster *string, id int32, directory m
 	return wire.None, ""
 }
 
-// checkVoterListeners looks whether controllers could reach a voter.
+// checkVoterListeners checks that the controllers could reach a voter at the given listeners.
 func checkVoterListeners(list []wire.AddRaftVoterRequestListener) (wire.ErrorCode, string) {
 	var endpoints []string
 	for _, l := range list {

@@ -9,8 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// alterPartitionReassignments moves partitions to other brokers, or cancels
-// that (KIP-455).
+// alterPartitionReassignments starts or cancels partition reassignments (KIP-455).
 func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewAlterPartitionReassignmentsResponse()
 	if len(q.Topics) == 0 {
@@ -49,7 +48,7 @@ func (s *session) alterPartitionReassignments(c *call, q *wire.AlterPartitionRea
 	return r
 }
 
-// listPartitionReassignments tells which partitions are being moved.
+// listPartitionReassignments lists the reassignments in progress.
 func (s *session) listPartitionReassignments(c *call, q *wire.ListPartitionReassignmentsRequest) wire.Response {
 	r := wire.NewListPartitionReassignmentsResponse()
 	image, err := s.controllerImage(max(q.TimeoutMs, 1000)) // A request without a timeout should normally succeed too.

@@ -143,7 +143,7 @@ func (s *session) saslHandshake(c *call, q *wire.SaslHandshakeRequest) wire.Resp
 		r.ErrorCode = int16(wire.IllegalSaslState)
 		return r
 	}
-	if l.exchange != nil { // Restarting would let a client try many tokens without the failure delay.
+	if l.exchange != nil { // Allowing a new handshake during an exchange would let a client try many tokens without the failure delay.
 		l.failed, r.ErrorCode = true, int16(wire.IllegalSaslState)
 		return r
 	}
@@ -204,7 +204,7 @@ func (s *session) saslAuthenticate(c *call, q *wire.SaslAuthenticateRequest) wir
 		return r
 	}
 	r.AuthBytes = append(r.AuthBytes, resp...)
-	if cause := l.exchange.FailureCause(); cause != nil && s.logLimit.allow() { // Log now: the client gets less detail and may not reply.
+	if cause := l.exchange.FailureCause(); cause != nil && s.logLimit.allow() { // Log the cause now, because the client gets less detail and may never send another message.
 		s.opts.Log.Warn("OAUTHBEARER token rejected", "peer", s.conn.RemoteAddr(), "err", cause)
 	}
 	if !done {
@@ -247,7 +247,7 @@ func (a *API) principalMappingOf(by config.Listener) func() keystore.PrincipalMa
 			return p.names
 		}
 		names, err := keystore.ParsePrincipalRules(now.TLS(by.Name).PrincipalRules)
-		if err != nil { // In that case the listener uses the static configuration.
+		if err != nil { // If the dynamic rules are invalid, the listener uses the static configuration.
 			names, _ = keystore.ParsePrincipalRules(a.opts.Config.TLS(by.Name).PrincipalRules)
 		}
 		last.Store(&parsed{now, names})
@@ -291,7 +291,7 @@ func (s *session) failAuthentication(err error, r *wire.SaslAuthenticateResponse
 	r.ErrorCode, r.ErrorMessage = int16(wire.SaslAuthenticationFailed), truncateMessage(err.Error())
 }
 
-// maxUser is how long a name may be, in bytes.
+// maxUser is the maximum length of a user name in bytes.
 const maxUser = 4096
 
 // checkUser rejects user names that could not be forwarded between nodes.

@@ -13,8 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// schemaLogPrefix marks an envelope in which the schema registry of another node reads or creates its topic. No request
-// header starts like this, so an older node rejects it.
+// schemaLogPrefix marks an Envelope request that another node's schema registry sends to read or create the _schemas
+// topic. No valid request header starts with these bytes, so a node on an older release rejects the envelope.
 const schemaLogPrefix = "\xffbarnabas schemas 1\n"
 
 // SchemaLogEnvelope returns the request that passes data to Options.ServeSchemaLog on another node.
@@ -24,7 +24,7 @@ func SchemaLogEnvelope(data []byte) *wire.EnvelopeRequest {
 	return q
 }
 
-// serveSchemaLogEnvelope handles an envelope of SchemaLogEnvelope, and reports whether q is one.
+// serveSchemaLogEnvelope handles q if SchemaLogEnvelope built it, and reports whether it did.
 func (s *session) serveSchemaLogEnvelope(c *call, q *wire.EnvelopeRequest) bool {
 	data, ok := bytes.CutPrefix(q.RequestData, []byte(schemaLogPrefix))
 	switch {
@@ -61,7 +61,7 @@ func (s *session) validateSchemas(replica *partition.Partition, rules config.Sch
 	if _, err := replica.State(model.NoEpoch); err != nil {
 		return err
 	}
-	if batch.CRC() != batch.ComputeCRC() { // The append reports it, with an error that the producer retries.
+	if batch.CRC() != batch.ComputeCRC() { // The append will report the bad CRC, with an error that the producer retries.
 		return nil
 	}
 	err := s.opts.ValidateSchemas(s.ctx, replica.ID.Topic, rules, batch)
@@ -71,9 +71,9 @@ func (s *session) validateSchemas(replica *partition.Partition, rules config.Sch
 	return err
 }
 
-// offersRegistry reports whether the client may reach the schema registry through package tunnel. That must open no more
-// than the HTTP listener does: a registry that is on by default serves only its own machine, and one behind http.login
-// serves no anonymous client.
+// offersRegistry reports whether the client may reach the schema registry through package tunnel. The tunnel must
+// not allow more access than the HTTP listener does. So a registry that is only enabled by default serves only
+// clients on this machine, and a registry behind http.login serves no anonymous client.
 func (s *session) offersRegistry(c *call) bool {
 	cfg := s.opts.Config
 	return s.opts.ServeRegistry != nil && !cfg.Cluster.ControllerOnly && cfg.HTTPAPI.Enabled && (cfg.HTTPAPI.Explicit || c.host.IsLoopback()) &&

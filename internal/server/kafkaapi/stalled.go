@@ -6,10 +6,10 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// While a disk hangs, the node cannot apply metadata: the metadata log is on that disk, or a
-// blocked append holds a partition's lock. The controller moves its leaderships, but the node does
-// not learn of that. It therefore sends clients to other nodes, and keeps serving only the
-// partitions that have no other in-sync replica.
+// While a disk hangs, the node cannot apply metadata: either the metadata log is on that disk, or a blocked append
+// holds a partition's lock. The controller moves leadership away from the node, but the node does not learn of that.
+// It therefore sends clients to other nodes, and keeps serving only the partitions that have no other in-sync
+// replica.
 
 func (a *API) isStalled() bool { return a.opts.Stalled != nil && a.opts.Stalled() }
 

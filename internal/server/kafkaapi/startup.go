@@ -19,7 +19,7 @@ func IsServedDuringStartup(of listener.Session, frame []byte) bool {
 		return true
 	case key == wire.SaslHandshakeKey, key == wire.SaslAuthenticateKey:
 		return s.claimsNode()
-	case s.sasl != nil && !s.isPeer(): // A peer first identifies itself; see Introduce.
+	case s.sasl != nil && !s.isPeer(): // A peer must identify itself first; see TransferIdentity.
 		return false
 	case s.awaitsACLs() && !s.actsForCluster(&call{user: s.user}):
 		// A client waits for the ACLs: it would not retry after an authorization error. Node requests are rejected at once.
@@ -30,8 +30,9 @@ func IsServedDuringStartup(of listener.Session, frame []byte) bool {
 	return int(k) >= len(s.operations) || s.operations[k] == nil || s.operations[k].nodesOnly || s.operations[k].onController
 }
 
-// TransferIdentity passes the client's identity from a connection's startup session to its regular one. Only a node's
-// authentication carries over, because it was checked against old metadata that may have included deleted users.
+// TransferIdentity copies the client's identity from a connection's startup session to its regular session.
+// Authentication carries over only for nodes, because the startup session checked it against old metadata that may
+// still have included deleted users.
 func TransferIdentity(to, from listener.Session) {
 	s, before := to.(*session), from.(*session)
 	s.software = before.software

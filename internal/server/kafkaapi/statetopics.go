@@ -26,8 +26,9 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 	return nil, errNoCoordinator // The topic exists, but this node has not applied it yet.
 }
 
-// createStateTopic creates the topic of a coordinator. As in Kafka, the settings of the broker that needs it apply. If
-// that broker has none, the controller's do: it creates the topic when it is asked where a coordinator is.
+// createStateTopic creates a coordinator's internal topic. As in Kafka, the settings of the broker that needs the
+// topic apply. If that broker sets none, the controller's settings apply: the controller creates the topic when it
+// receives FindCoordinator.
 func (s *session) createStateTopic(name string) error {
 	prefix := "offsets.topic."
 	if name == controller.TransactionsTopic {
@@ -50,7 +51,8 @@ func (s *session) createStateTopic(name string) error {
 	})
 }
 
-// requestStateTopic asks the controller, in this node's name, for a coordinator's topic with this node's settings.
+// requestStateTopic asks the controller to create a coordinator's internal topic. The request uses this node's
+// identity and settings.
 func (s *session) requestStateTopic(name string) error {
 	spec := s.opts.Rules.StateTopicSpec(s.opts.Metadata.Image(), name)
 	q := wire.NewCreateTopicsRequest()

@@ -25,10 +25,10 @@ type Stats struct {
 	errors [apiSlots][maxCode]atomic.Uint64
 }
 
-// apiSlots is more than Kafka has APIs.
+// apiSlots exceeds the number of Kafka APIs.
 const apiSlots = 128
 
-// apiSlot is where an API is counted.
+// apiSlot returns the index of an API's counters.
 func apiSlot(k wire.Key) int {
 	if k < 0 || k >= apiSlots {
 		return apiSlots - 1
@@ -36,20 +36,19 @@ func apiSlot(k wire.Key) int {
 	return int(k)
 }
 
-// maxCode is one more than the greatest error code that is counted, which
-// leaves Kafka some to add.
+// maxCode is one more than the highest error code that is counted. It leaves room for future Kafka error codes.
 const maxCode = 160
 
 // apiStats holds the counters of one API. Most responses are immediate. For delayed ones, waiting and processing
 // time are tracked separately.
 type apiStats struct {
 	received, requestBytes, responseBytes atomic.Uint64
-	unanswered                            atomic.Uint64       // acks=0, and those whose connection ended first.
+	unanswered                            atomic.Uint64       // Requests with acks=0, and requests whose connection ended before the response.
 	direct                                histogram.Durations // Total time of immediate responses.
 	total, processing, waited             histogram.Durations // Times of delayed responses.
 }
 
-// received counts a request of so many bytes.
+// received counts a request of the given size.
 func (s *Stats) received(k wire.Key, bytes int) {
 	a := &s.apis[apiSlot(k)]
 	a.received.Add(1)
@@ -108,8 +107,9 @@ func (s *Stats) APIs(each func(k wire.Key, a *APIStats)) {
 	}
 }
 
-// Errors calls each for every API and error code that has been returned. For supported APIs it also reports grave
-// codes at zero, because monitoring cannot see an increase in a counter that first appears with its first event.
+// Errors calls each for every API and error code that has been returned. For supported APIs it also reports the
+// isCritical codes while they are still zero, because monitoring cannot see an increase in a counter that first
+// appears with its first event.
 func (s *Stats) Errors(each func(k wire.Key, e wire.ErrorCode, n uint64)) {
 	var served [len(s.errors)]bool
 	for _, op := range operations() {
@@ -128,7 +128,7 @@ func (s *Stats) Errors(each func(k wire.Key, e wire.ErrorCode, n uint64)) {
 	}
 }
 
-// isCritical reports errors of which a single one is worth an alert.
+// isCritical reports whether a single occurrence of e warrants an alert.
 func isCritical(e wire.ErrorCode) bool {
 	return e == wire.UnknownServerError || e == wire.KafkaStorageError
 }
@@ -137,7 +137,7 @@ func isCritical(e wire.ErrorCode) bool {
 type logLimit struct {
 	now func() time.Time
 	mu  sync.Mutex
-	// left lines until the window ends.
+	// left is the number of lines still allowed in the current window.
 	left  int
 	until time.Time
 }

@@ -88,7 +88,7 @@ func (m *meter) charge(now time.Time, user, client string, v float64) time.Durat
 	return wait
 }
 
-// refund takes back what was charged and then not given.
+// refund reverses a charge for something that the client did not receive.
 func (m *meter) refund(now time.Time, user, client string, v float64) {
 	m.mu.Lock()
 	m.rates.Record(now, user, client, -v)
@@ -114,7 +114,7 @@ func (m *meter) clients() int {
 	return m.rates.Clients()
 }
 
-// mutationMeter is the same for mutations.
+// mutationMeter is like meter, for the controller mutation quota.
 type mutationMeter struct {
 	enabled atomic.Bool
 	mu      sync.Mutex
@@ -172,7 +172,7 @@ func (s *session) chargeTime(c *call, now time.Time) {
 	}
 }
 
-// percent is how much of a second of one core it was, in percent (KIP-124).
+// percent converts d to a percentage of one second on one core (KIP-124).
 func percent(d time.Duration) float64 { return 100 * d.Seconds() }
 
 // setThrottleTime sets the throttle time in a response. Only throttled responses pay for the reflection.

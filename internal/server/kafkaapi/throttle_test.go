@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// limit sets a quota of the client id that test clients have.
+// limit sets a quota for the client id that the test clients use.
 func (n *node) limit(kind quota.Kind, v float64) {
 	n.t.Helper()
 	n.change(func(*metadata.Image) ([]metadata.Record, error) {
@@ -188,7 +188,7 @@ func TestRequestTimeCountsTowardQuota(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNode(t, "durability=os")
 		n.topic("t", 1)
-		n.limit(quota.Request, 1) // Percent: a tenth of a second in ten.
+		n.limit(quota.Request, 1) // 1 percent, which is 100 ms in ten seconds.
 		c := n.dial()
 		q := produce("t", 0, -1, batch(t, record.BuilderOptions{}, "v"))
 		f := func(slow, want time.Duration) {

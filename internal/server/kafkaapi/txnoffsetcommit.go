@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// TxnOffsetCommit versions of KIP-890. From the first, clients understand TRANSACTION_ABORTABLE. From the second, a
-// commit adds its group to the transaction without AddOffsetsToTxn.
+// TxnOffsetCommit versions of KIP-890. From the first version on, clients understand TRANSACTION_ABORTABLE. From the
+// second version on, a commit adds its group to the transaction without AddOffsetsToTxn.
 const (
 	firstAbortableOffsets = 4
 	firstImplicitOffsets  = 5

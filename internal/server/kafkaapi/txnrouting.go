@@ -20,7 +20,7 @@ func (s *session) submitAsProducer(c *call, id string, in txn.Request, rejected 
 	s.submitToTxn(c, id, in, rejected)
 }
 
-// submitToTxn gives a request to the shard of a transactional id.
+// submitToTxn submits a request to the coordinator shard of a transactional id.
 func (s *session) submitToTxn(c *call, id string, in txn.Request, rejected func(wire.ErrorCode) wire.Response) {
 	shard := s.txnShard(id)
 	if shard < 0 {

@@ -15,7 +15,7 @@ type txnClientSupport uint8
 
 const (
 	oldErrors         txnClientSupport = iota
-	supportsAbortable                  // It understands TRANSACTION_ABORTABLE.
+	supportsAbortable                  // The client understands TRANSACTION_ABORTABLE.
 	addsImplicitly                     // The producer's writes add partitions to the transaction implicitly.
 )
 
@@ -47,8 +47,7 @@ func addPartitionsInput(id string, producer int64, epoch int16, by txnClientSupp
 	return txn.Request{Body: q, Version: brokerAddVersion}
 }
 
-// submitAdd gives an addPartitionsInput to the shard of a transaction, on whichever node that
-// is.
+// submitAdd submits an addPartitionsInput to a transaction's coordinator shard, which may be on another node.
 func (s *session) submitAdd(shard int32, input txn.Request, done coordinator.Done) error {
 	leader := s.opts.Self
 	if t := s.opts.Metadata.Image().Topic(controller.TransactionsTopic); t != nil {

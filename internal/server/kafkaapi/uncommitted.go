@@ -10,13 +10,13 @@ import (
 // minCommitWait is how long a request waits for the leader's own disk to commit earlier records.
 const minCommitWait = 5 * time.Second
 
-// followerGrace is how long a request waits for followers to replicate what the leader had when
-// it came. It covers a healthy round of replication; after it the high watermark is used as it
-// is, which is what Kafka does at once.
+// followerGrace is how long a request waits for followers to replicate the records that the leader had when the
+// request arrived. It covers a healthy round of replication. After that, the current high watermark is used. Kafka
+// uses it without waiting.
 const followerGrace = 200 * time.Millisecond
 
-// uncommitted is a partition with uncommitted records below an offset when a request about them arrives. An acks=1
-// producer may already have its acknowledgement, so the request must see those records.
+// uncommitted is a partition that still has uncommitted records below some offset when a request about those records
+// arrives. An acks=1 producer may already have its acknowledgement, so the request must see the records.
 type uncommitted struct {
 	replica *partition.Partition
 	end     model.Offset
@@ -52,8 +52,8 @@ func (b chanWaker) Wake() {
 	}
 }
 
-// awaitCommitted waits until all that was there is committed, and returns the
-// partitions whose own disk takes too long. Slow followers do not make a partition late.
+// awaitCommitted waits until the records that existed when the request arrived are committed. It returns the
+// partitions that are late because the leader's own disk is too slow. Slow followers do not make a partition late.
 func (s *session) awaitCommitted(all []uncommitted, timeout time.Duration) (late map[*partition.Partition]bool) {
 	var local, replicated []uncommitted
 	for _, u := range all {

@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// unregisterBroker forgets a broker that will not come back (KIP-500).
+// unregisterBroker removes the registration of a decommissioned broker (KIP-500).
 func (s *session) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wire.Response {
 	r := wire.NewUnregisterBrokerResponse()
 	id := model.NodeID(q.BrokerID)

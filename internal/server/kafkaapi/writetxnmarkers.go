@@ -51,15 +51,15 @@ func (a *API) writeOffsetMarker(shard int32, m partition.Marker, done func(error
 	}
 }
 
-// commitWait calls done once what was appended is committed, or never will be.
+// commitWait calls done once the appended marker is committed, or can no longer be committed.
 type commitWait struct {
 	replica  *partition.Partition
 	appended partition.Appended
 	mu       sync.Mutex
-	done     func(error) // Nil once it was called.
+	done     func(error) // Nil once it has been called.
 }
 
-// Wake looks at the partition. See [partition.Waker].
+// Wake checks whether the marker is committed. See [partition.Waker].
 func (w *commitWait) Wake() {
 	for {
 		ok, err := w.replica.Acknowledged(w.appended.End, w.appended.Epoch)

@@ -27,8 +27,8 @@ func (s *Stats) beginAcceptWait() (end func()) {
 	}
 }
 
-// AcceptWait returns how long accepting has waited for the gate, including a wait that is still going on. Without that, the
-// total would stand still exactly while the listener accepts no connection at all.
+// AcceptWait returns the total time that accepting has waited for the gate, including a wait in progress. Without
+// the wait in progress, the total would stop growing just when the listener accepts no connections at all.
 func (s *Stats) AcceptWait() time.Duration {
 	s.waits.Lock()
 	defer s.waits.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 )
 
-// smallFrame is the largest frame that is charged to the reserve. Queries and heartbeats fit; record data seldom
-// does.
+// smallFrame is the largest frame that is charged to the budget's reserve for small frames. Queries and heartbeats
+// fit; record data seldom does.
 const smallFrame = 16 << 10
 
 // maxUnauthenticatedBytes limits the total frame memory of unauthenticated clients. It allows thousands of long tokens a
@@ -20,17 +20,17 @@ const maxUnauthenticatedBytes = 8 << 20
 // Budget bounds the bytes of all frames in flight.
 type Budget struct {
 	large, small pool
-	// unauthenticated is separate from the total, so that authenticated clients never wait for unauthenticated ones.
+	// unauthenticated is not part of the total, so that authenticated clients never wait for unauthenticated ones.
 	unauthenticated pool
-	// bodies is the share for HTTP request bodies. It is a pool of its own, because a body is held while the Produce
-	// request made of it waits for memory.
+	// bodies is the pool for HTTP request bodies. It is separate because a body stays in memory while the Produce
+	// request built from it waits for memory.
 	bodies pool
-	// Waits is how often and how long a frame had to wait for its turn.
+	// Waits records how often and how long frames waited for memory.
 	Waits histogram.Durations
 }
 
-// NewBudget returns a budget of total bytes; a sixteenth of it, but at least
-// space for sixteen small frames, is the reserve for small frames.
+// NewBudget returns a budget of total bytes. A sixteenth of it is reserved for small frames, and the reserve holds
+// at least sixteen of them.
 func NewBudget(total int64) *Budget {
 	reserve := max(total/16, 16*smallFrame)
 	b := &Budget{}
@@ -44,7 +44,7 @@ func NewBudget(total int64) *Budget {
 // InUse returns the bytes charged now.
 func (b *Budget) InUse() int64 { return b.large.inUse() + b.small.inUse() + b.bodies.inUse() }
 
-// Total returns what may be charged at most.
+// Total returns the size of the budget in bytes.
 func (b *Budget) Total() int64 { return b.large.total + b.small.total }
 
 // BodyClaim is the memory that an HTTP request body holds.
@@ -72,8 +72,7 @@ func (b *Budget) claim(n int) claim {
 	return claim{pool: &b.large}
 }
 
-// acquire charges n bytes more to a claim, after waiting for its turn, or reports
-// false when stop is closed first.
+// acquire waits for its turn and then charges n more bytes to a claim. It returns false if stop is closed first.
 func (b *Budget) acquire(c *claim, n int, stop <-chan struct{}) bool {
 	began := time.Now()
 	defer func() { b.Waits.Observe(time.Since(began)) }()
@@ -121,7 +120,7 @@ func (c *claim) acquire(n int, stop <-chan struct{}) bool {
 	return true // The grant raced with the stop; the caller owns the memory.
 }
 
-// release gives back what the claim has.
+// release returns the claim's memory to the pool.
 func (c *claim) release() {
 	p := c.pool
 	p.mu.Lock()
@@ -162,7 +161,7 @@ func (p *pool) inUse() int64 {
 	return p.mu.used
 }
 
-// queueLocked is where a claim waits.
+// queueLocked returns the queue in which c waits.
 func (p *pool) queueLocked(c *claim) *[]*budgetWaiter {
 	if c.held > 0 {
 		return &p.mu.growing

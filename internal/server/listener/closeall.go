@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// CloseAll closes every open connection, also those whose handler is blocked, and keeps accepting
-// new ones. Options.Dropped receives why.
+// CloseAll closes every open connection, even one whose handler is blocked, and keeps accepting new ones. cause is
+// passed to Options.Dropped.
 func (s *Server) CloseAll(cause error) {
 	s.mu.Lock()
 	conns := slices.Collect(maps.Keys(s.mu.conns))

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// Limits of what one connection may have outstanding. A client that sends
-// requests without reading responses is not read further.
+// Limits on what one connection may have outstanding. At a limit, the server stops reading from a client that sends
+// requests without reading the responses.
 const (
 	maxQueued      = 256     // Queued responses. Java clients have five requests in flight, kcat up to a few hundred.
 	maxQueuedBytes = 4 << 20 // Bytes of responses that are built but not yet sent.
@@ -22,8 +22,8 @@ const (
 
 // Session is the per-connection state of the layer above. One goroutine calls Handle, in request order.
 type Session interface {
-	// Handle takes one request, without its size prefix. The frame is valid
-	// until Handle returns. Handle must complete or park a.
+	// Handle handles one request, without its size prefix. The frame is valid until Handle returns. Handle must complete
+	// or park the response a.
 	Handle(frame []byte, a *Response)
 	// Close is called once, after the last Handle and the last Poll.
 	Close()
@@ -32,12 +32,12 @@ type Session interface {
 // Conn is one client's connection.
 type Conn struct {
 	socket           net.Conn
-	net              net.Conn                 // The socket, or TLS over it: that is settled before the first request.
+	net              net.Conn                 // The socket, or TLS over it. The choice is made before the first request.
 	tlsConn          atomic.Pointer[tls.Conn] // Nil without TLS.
 	server           *Server
 	session          Session
 	frames           frameReader
-	wake             chan struct{} // Holds a token when the writer has something to look at.
+	wake             chan struct{} // Holds a token when the writer has work to do.
 	closedCh         chan struct{} // Closed when the connection closes.
 	serverStop       chan struct{} // Closed when the server stops.
 	muted            mute
@@ -59,23 +59,23 @@ type Conn struct {
 	coalesced []byte        // Small responses, coalesced into one write.
 	cork      func(on bool) // Toggles TCP_CORK.
 	closeOnce sync.Once
-	closeErr  error // Why the connection was closed. Set once, in ends.
+	closeErr  error // Why the connection was closed. Set once, by close.
 
-	writeDeadline time.Time // Guarded by being in flush.
+	writeDeadline time.Time // Used only by the goroutine that is in flush.
 
-	stopping  atomic.Bool // The server stops: no further request is read.
+	stopping  atomic.Bool // The server is stopping, so no further request is read.
 	hangingUp atomic.Bool // A response is a Hangup: no further request is read.
 }
 
 // RemoteAddr is the client's address.
 func (c *Conn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 
-// LocalAddr is the address that the client reached us by.
+// LocalAddr is the local address that the client connected to.
 func (c *Conn) LocalAddr() net.Addr { return c.socket.LocalAddr() }
 
-// LimitUnauthenticated restricts an unauthenticated client until it is called again with zeros. Requests are limited to frame
-// bytes and use a separate memory pool, and the connection closes after timeout regardless of activity. Call it
-// only while creating the session or from Handle.
+// LimitUnauthenticated restricts an unauthenticated client, until it is called again with zero arguments. Each
+// request is limited to frame bytes and uses a separate memory pool, and the connection closes after timeout
+// regardless of activity. Call it only while creating the session or from Handle.
 func (c *Conn) LimitUnauthenticated(frame int, timeout time.Duration) {
 	c.frames.max, c.frames.unauthenticated = c.server.opts.MaxFrame, frame > 0 || timeout > 0
 	if frame > 0 {
@@ -251,8 +251,7 @@ func (c *Conn) flush() {
 	c.mu.Unlock()
 }
 
-// readyLocked counts the responses at the head of the queue that can go now; a
-// hangup is the last of its run.
+// readyLocked counts the responses at the head of the queue that can be sent now. It stops counting after a hangup.
 func (c *Conn) readyLocked() int {
 	for i, a := range c.mu.queue {
 		switch a.state {
@@ -366,8 +365,7 @@ func (c *Conn) sendCoalesced() error {
 	return err
 }
 
-// sendLarge writes what was joined so far and then a response that has views or
-// is too long to copy.
+// sendLarge writes the coalesced bytes, and then a response that has views or is too long to copy.
 func (c *Conn) sendLarge(a *Response) error {
 	at := 0
 	for _, p := range a.views {
@@ -393,8 +391,7 @@ func (c *Conn) sendLarge(a *Response) error {
 	return c.sendPiece(a.out[at:])
 }
 
-// sendPiece joins a small piece and writes a large one, with what was joined
-// before it.
+// sendPiece coalesces b if it is small. Otherwise it writes the coalesced bytes and then b.
 func (c *Conn) sendPiece(b []byte) error {
 	if len(b) <= maxCoalescedResponse {
 		return c.coalesce(b)
@@ -468,7 +465,7 @@ func (c *Conn) close(cause error) {
 
 // releaseUnsent releases the resources of unsent responses. The reader and writer have exited.
 func (c *Conn) releaseUnsent() {
-	c.mu.Lock() // Shed may look at it still.
+	c.mu.Lock() // Shed may still be inspecting the connection.
 	queue := c.mu.queue
 	c.mu.queue = nil
 	c.mu.Unlock()

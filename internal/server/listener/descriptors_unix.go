@@ -23,7 +23,7 @@ func descriptorLimit() uintptr {
 	return uintptr(min(most-min(most/8, reservedDescriptors), math.MaxInt))
 }
 
-// descriptorOf is the descriptor of a connection, 0 of one that has none.
+// descriptorOf returns a connection's file descriptor, or 0 if it has none.
 func descriptorOf(nc net.Conn) (fd uintptr) {
 	if tls, ok := nc.(interface{ NetConn() net.Conn }); ok {
 		nc = tls.NetConn()

@@ -34,7 +34,7 @@ func TestDescriptorsAreReservedForLogs(t *testing.T) {
 	if limit := descriptorLimit(); limit < files[0].Fd() {
 		t.Fatalf("limit %d", limit)
 	}
-	s.descriptors = files[0].Fd() + 10 // One of the client, one of the server.
+	s.descriptors = files[0].Fd() + 10 // Each connection takes two descriptors: the client's and the server's.
 	done := make(chan error, 1)
 	go func() { done <- s.Run(l) }()
 	dial := func() net.Conn {

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// Sizes of a connection's read buffer: an idle connection keeps the small one,
-// a busy one borrows the large one until it has drained what it was sent.
+// Sizes of a connection's read buffer. An idle connection keeps the small buffer. A busy connection borrows the
+// large one until it has read all pending data.
 const (
 	idleBuffer = 8 << 10
 	busyBuffer = 64 << 10
@@ -40,7 +40,7 @@ var (
 	errShed      = errors.New("listener: connection closed to enforce max.connections")
 )
 
-// frameReader cuts requests out of a connection. It is used by one goroutine.
+// frameReader splits a connection's byte stream into requests. It is used by one goroutine.
 type frameReader struct {
 	conn   net.Conn
 	budget *Budget
@@ -49,14 +49,14 @@ type frameReader struct {
 	body   time.Duration // How long bodyStep bytes of a request's body may take to arrive.
 	stop   <-chan struct{}
 	busy   func() bool // Reports whether responses are outstanding, in which case the connection is not idle.
-	flush  func()      // Sends what is ready: called before waiting for the budget.
+	flush  func()      // Sends the ready responses. Called before waiting for the budget.
 
 	unauthenticated bool // Frames are limited and use a separate pool; see [Conn.LimitUnauthenticated].
 
-	stopping     *atomic.Bool // Set before a deadline in the past ends the wait.
+	stopping     *atomic.Bool // Set by stopReading, which then interrupts the read with a deadline in the past.
 	muted        *mute
 	awaitUnmuted func() error // Blocks until the connection is no longer muted.
-	// awaitTurn waits until a request may be handled, by its first bytes.
+	// awaitTurn waits until the request that starts with head may be handled.
 	awaitTurn func(head []byte) error
 
 	small    []byte
@@ -68,7 +68,7 @@ type frameReader struct {
 
 	claim    claim   // The budget held by the current frame.
 	largest  int     // The largest complete body so far, capped at trustedBody.
-	heldBody *buffer // Where that frame is, if it did not fit buf.
+	heldBody *buffer // The buffer of the current frame, if the frame did not fit in buf.
 }
 
 // hasFrame reports whether a whole request is already in the buffer.
@@ -111,7 +111,7 @@ func (f *frameReader) next() (frame []byte, err error) {
 	if f.unauthenticated {
 		f.claim.pool = &f.budget.unauthenticated
 	}
-	if f.w-f.r >= 4+n { // All here: hand out the buffer itself.
+	if f.w-f.r >= 4+n { // The whole frame is in the buffer, so return it without copying.
 		if !f.unauthenticated && !f.charge(n) { // A typical SASL request fits the buffer, and so never waits for other clients.
 			return nil, errStopped
 		}
@@ -126,7 +126,7 @@ func (f *frameReader) next() (frame []byte, err error) {
 	f.heldBody = getBuffer(first)
 	have := copy(f.heldBody.b, f.buf[f.r+4:f.w]) // The buffer holds fewer than n bytes of the frame.
 	f.r, f.w = 0, 0
-	if n >= busyBuffer { // The next is likely as large: little of it should be read here and copied.
+	if n >= busyBuffer { // The next frame is probably large too, so little of it should be read into buf and then copied.
 		f.filled = false
 	}
 	if err := f.readBody(have, n); err != nil {
@@ -167,7 +167,7 @@ func (f *frameReader) begin(n int) error {
 	return nil
 }
 
-// charge takes n more bytes of the budget, after waiting if it must.
+// charge takes n more bytes from the budget, waiting if necessary.
 func (f *frameReader) charge(n int) bool {
 	if f.claim.try(n) {
 		return true
@@ -176,7 +176,7 @@ func (f *frameReader) charge(n int) bool {
 	return f.budget.acquire(&f.claim, n, f.stop)
 }
 
-// release gives back the frame that next returned.
+// release frees the frame that next returned.
 func (f *frameReader) release() {
 	f.claim.release()
 	if f.heldBody != nil {
@@ -240,7 +240,7 @@ func (f *frameReader) bodyError(err error) error {
 	return err
 }
 
-// shift moves what is unread to the front of the buffer.
+// shift moves the unread bytes to the front of the buffer.
 func (f *frameReader) shift() {
 	if f.r > 0 {
 		f.w = copy(f.buf, f.buf[f.r:f.w])
@@ -283,8 +283,8 @@ func (f *frameReader) fill() error {
 	}
 }
 
-// setIdleDeadline sets the idle deadline, but not forevery read: it is moved only when a
-// sixteenth of it has passed.
+// setIdleDeadline sets the idle deadline. To avoid doing that for every read, it moves the deadline only after a
+// sixteenth of the idle timeout has passed.
 func (f *frameReader) setIdleDeadline() {
 	if f.idle <= 0 {
 		if f.deadline.IsZero() {
@@ -300,7 +300,7 @@ func (f *frameReader) setIdleDeadline() {
 	}
 }
 
-// resize picks the buffer for what comes next; nothing is unread.
+// resize picks the buffer for the next read. The current buffer must have no unread bytes.
 func (f *frameReader) resize() {
 	f.filled = f.filled && !f.unauthenticated
 	switch {
@@ -329,8 +329,8 @@ func (f *frameReader) close() {
 // buffer is a pooled slice; the pointer keeps sync.Pool from allocating.
 type buffer struct{ b []byte }
 
-// Classes of pooled buffers: powers of two from 16 KiB to 128 MiB, each with
-// slack for the header that turns a round batch into a slightly larger frame.
+// Size classes of pooled buffers: powers of two from 16 KiB to 128 MiB. Each has some slack, because the request
+// header makes the frame slightly larger than a batch whose size is a power of two.
 const (
 	minClass = 14
 	maxClass = 27

@@ -16,11 +16,11 @@ const Unlimited = 1<<31 - 1
 type Limits struct {
 	// Connections limits the total number of connections, and PerAddress the number per IP address.
 	Connections, PerAddress int
-	// Overrides are the limits of addresses that have one of their own.
+	// Overrides replaces PerAddress for specific addresses.
 	Overrides map[netip.Addr]int
 	// Rate limits new connections per second.
 	Rate int
-	// Listeners bound the connections of one listener each, by its name.
+	// Listeners holds the limits of individual listeners, by name.
 	Listeners map[string]ListenerLimits
 	// Addresses limits new connections per second for each IP address.
 	Addresses quota.Limits
@@ -54,8 +54,8 @@ type Gate struct {
 	}
 }
 
-// NewGate returns a gate. Rates are measured, and waits for them are bounded,
-// by the window.
+// NewGate returns a gate. w is the window over which connection rates are measured, and it also bounds the throttle
+// time.
 func NewGate(w quota.Window, l Limits) *Gate {
 	g := &Gate{window: w, created: time.Now()}
 	g.mu.byListener, g.mu.byAddress, g.mu.rates = map[string]int{}, map[netip.Addr]int{}, map[string]*quota.Rate{}
@@ -106,8 +106,8 @@ func (g *Gate) enter(listener string, from netip.Addr, halt <-chan struct{}) adm
 	}
 }
 
-// recordConnection counts one more connection and returns how long to wait for the rates
-// to come down.
+// recordConnection counts a new connection and returns how long to wait until the connection rates are within their
+// limits.
 func (g *Gate) recordConnection(listener string) time.Duration {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -143,8 +143,7 @@ func (g *Gate) listenerLocked(name string) ListenerLimits {
 	return ListenerLimits{Unlimited, Unlimited}
 }
 
-// decide admits a connection or turns it away, or returns a channel to wait on
-// for space.
+// decide admits or rejects a connection. If there is no free slot, it returns a channel to wait on instead.
 func (g *Gate) decide(listener string, from netip.Addr) (admission, <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -186,7 +185,7 @@ func (g *Gate) perAddressLocked(from netip.Addr) int {
 	return g.mu.limits.PerAddress
 }
 
-// leave gives back the place of a connection that has ended.
+// leave frees the slot of a connection that has ended.
 func (g *Gate) leave(listener string, from netip.Addr) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -59,7 +59,7 @@ type fixture struct {
 	server  *Server
 	l       *memoryListener
 	budget  *Budget
-	hold    chan struct{} // Closed when opHold may go on.
+	hold    chan struct{} // Closed to let opHold continue.
 	handled atomic.Int64
 	views   counter // Counts opened and closed views.
 	parks   counter // Counts responses that were parked and that ended.
@@ -204,7 +204,7 @@ func (s *session) Handle(frame []byte, a *Response) {
 
 func (s *session) Close() { s.w.opens.ended.Add(1) }
 
-// sendInViews responses with every third byte in a view.
+// sendInViews responds with every third byte in a view.
 func (w *fixture) sendInViews(a *Response, b []byte) {
 	out := a.Buffer()
 	for i, c := range b {
@@ -254,7 +254,7 @@ type parkedResponse struct {
 	out   []byte
 	ready atomic.Bool
 	done  atomic.Bool
-	// hurried says that it was polled because another request waits.
+	// hurried means that the response was polled because another request is waiting for it.
 	hurried atomic.Bool
 }
 
@@ -284,8 +284,8 @@ func (p *parkedResponse) release() {
 	p.a.Wake()
 }
 
-// client is the far end of a connection. What the server sends is read by a
-// goroutine as it comes, so that pipes do not block, unless the client never reads.
+// client is the client end of a connection. A goroutine reads whatever the server sends, so that the pipe does not
+// block. dialWithoutReading omits that goroutine.
 type client struct {
 	net.Conn
 	t    *testing.T
@@ -337,7 +337,7 @@ func (c *client) send(b []byte) {
 	}
 }
 
-// responseIDs waits until everything is quiet and returns the ids answered so far.
+// responseIDs waits until all goroutines are blocked, and returns the ids of the responses so far.
 func (c *client) responseIDs() (ids []int) {
 	c.t.Helper()
 	synctest.Wait()
@@ -354,8 +354,7 @@ func (c *client) responseIDs() (ids []int) {
 	return ids
 }
 
-// closed waits until everything is quiet and reports whether the server has
-// closed the connection.
+// closed waits until all goroutines are blocked, and reports whether the server has closed the connection.
 func (c *client) closed() bool {
 	synctest.Wait()
 	c.mu.Lock()

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// Responses arrive in request order, whole and once, in whatever order they complete and however the bytes are
-// split.
+// Each response arrives once, complete and in request order, regardless of the order in which responses complete and
+// of how the bytes are split.
 func TestResponsesAreSentInRequestOrder(t *testing.T) {
 	for seed := range uint64(100) {
 		testOrder(t, Options{}, seed, false)
 	}
 }
 
-// The same with a client that disconnects midway: all resources are released.
+// If a client disconnects midway through the same workload, all resources are released.
 func TestDisconnectReleasesEverything(t *testing.T) {
 	for seed := range uint64(100) {
 		testOrder(t, Options{}, seed, true)
@@ -190,7 +190,7 @@ func TestSmallResponsesShareWrites(t *testing.T) {
 		if got := len(c.responseIDs()); got != 300 {
 			t.Errorf("%d responses", got)
 		}
-		if n := w.l.writes.Load(); n > 3 { // One, and one each time that maxQueued is full.
+		if n := w.l.writes.Load(); n > 3 { // One write, plus one each time the queue reaches maxQueued.
 			t.Errorf("%d writes for 300 small responses", n)
 		}
 	})
@@ -218,7 +218,7 @@ func TestClientThatDoesNotReadIsPaused(t *testing.T) {
 			if w.server.Stats().Open.Load() != 1 {
 				t.Errorf("%c: closed at once", op)
 			}
-			if op == opPark { // This client only has many pending requests, which is no reason to close.
+			if op == opPark { // This client merely has many pending requests, which is no reason to disconnect it.
 				time.Sleep(10 * time.Minute)
 				if w.server.Stats().Open.Load() != 1 {
 					t.Error("closed with responses due")
@@ -393,8 +393,8 @@ func TestBudgetIsFIFOAndExact(t *testing.T) {
 	})
 }
 
-// A size without a body costs nothing. A stalled body closes the connection after 30 seconds, whereas a slow one
-// does not.
+// Sending a frame size without a body takes no memory. A stalled body closes the connection after 30 seconds,
+// whereas a slow one does not.
 func TestStalledRequestBodyClosesConnection(t *testing.T) {
 	withServer(t, Options{Idle: time.Hour}, func(t *testing.T, w *fixture) {
 		c := w.dial()
@@ -498,7 +498,8 @@ func TestStopSendsResponsesThatCompleteInTime(t *testing.T) {
 	})
 }
 
-// A view that fails midway corrupts the stream, so the connection is closed and the reason is reported.
+// If a View (such as a section of a log file) fails partway through being written, the client has received an
+// incomplete response. The server must close the connection and report the error to Options.Dropped.
 func TestUnreadableViewClosesConnection(t *testing.T) {
 	torn := errors.New("torn")
 	f := func(viewErr, want error) {

@@ -8,7 +8,7 @@ import (
 // mute is the time until which a connection is not read. It throttles a client that exceeds its quota (KIP-219).
 // Responses are still sent.
 type mute struct {
-	until   atomic.Int64 // Nanoseconds after born; 0 is not muted.
+	until   atomic.Int64 // Nanoseconds after created, or 0 if the connection is not muted.
 	created time.Time
 }
 
@@ -23,10 +23,10 @@ func (m *mute) set(d time.Duration) {
 	}
 }
 
-// remaining is how long is left, at most 0 if nothing is.
+// remaining returns how much longer the connection is muted. The result is 0 or negative if it is not muted.
 func (m *mute) remaining() time.Duration {
 	until := m.until.Load()
-	if until == 0 { // The usual case looks at no clock.
+	if until == 0 { // Avoid reading the clock in the common case.
 		return 0
 	}
 	left := time.Duration(until) - time.Since(m.created)

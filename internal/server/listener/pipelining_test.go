@@ -64,7 +64,7 @@ func TestDisconnectEndsWaitForEarlierResponses(t *testing.T) {
 		gone, stays := w.dial(), w.dial()
 		for _, c := range []*client{gone, stays} {
 			c.send(slices.Concat(request(opPark, 0), request(opEcho, 1)))
-			synctest.Wait() // The first that is parked is that of gone.
+			synctest.Wait() // The first parked response belongs to the client named gone.
 		}
 		gone.Close()
 		w.take(0).release()
@@ -75,7 +75,7 @@ func TestDisconnectEndsWaitForEarlierResponses(t *testing.T) {
 	})
 }
 
-// halfOpen is a connection whose client can end its side alone.
+// halfOpen is a connection that the client can half-close.
 type halfOpen struct {
 	net.Conn
 	in net.Conn

@@ -5,14 +5,13 @@ import (
 	"sync/atomic"
 )
 
-// View is bytes that write themselves, such as a section of a file.
+// View is a part of a response that writes its own bytes, such as a section of a file.
 type View interface {
 	// Size is how many bytes WriteTo will write.
 	Size() int
-	// WriteTo writes them all, or returns an error: then the stream is torn and
-	// the connection is closed.
+	// WriteTo writes all the bytes. If it returns an error, the response is incomplete and the connection is closed.
 	WriteTo(w io.Writer) (int64, error)
-	// Close releases the bytes. It is called once, written or not.
+	// Close releases the bytes. It is called exactly once, whether or not they were written.
 	Close()
 }
 
@@ -61,8 +60,8 @@ func (a *Response) Buffer() []byte {
 	return a.buf.b[:0]
 }
 
-// Insert puts a view between the bytes: it will be written before out[at] of
-// what is sent. Insertions come in order. The response owns the view from now on.
+// Insert adds a view to the response, to be written just before out[at] of the slice passed to Send. Views must be
+// inserted in order. The response takes ownership of v.
 func (a *Response) Insert(at int, v View) {
 	a.views = append(a.views, insertedView{at, v})
 }

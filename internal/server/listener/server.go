@@ -23,14 +23,14 @@ type Options struct {
 	// Idle is how long a connection may be silent (connections.max.idle.ms); 0
 	// is forever.
 	Idle time.Duration
-	// Name is that of the listener, in the gate's limits.
+	// Name is the listener's name, which selects its limits in the gate.
 	Name string
 	// Gate enforces connection limits. Nil admits every connection.
 	Gate *Gate
 	// Lane classifies a request by its first bytes. A request may be handled while responses of the same lane are
 	// parked; otherwise it waits for all earlier responses (see [Conn.awaitEarlierResponses]). If Lane is nil, no request waits.
 	Lane func(head []byte) Lane
-	// TLS is for connections that are encrypted; nil for none.
+	// TLS is the configuration for encrypted connections, or nil for plaintext.
 	TLS *tls.Config
 	// OptionalTLS is called when a client starts a TLS handshake on a plaintext listener. If it is nil or returns
 	// nil, the client is rejected.
@@ -60,7 +60,7 @@ type Stats struct {
 	waits     acceptWaits
 	// Sends records the time taken to write responses, including waits for the client to read.
 	Sends histogram.Durations
-	// Mutes is how often a connection was muted; Muted is how many are now.
+	// Mutes counts how often connections were muted. Muted is the number of connections that are muted now.
 	Mutes atomic.Uint64
 	Muted atomic.Int64
 	Open  atomic.Int64
@@ -84,8 +84,8 @@ type Server struct {
 	descriptors uintptr
 }
 
-// errDescriptors says that a connection was turned away because the descriptors
-// that are left belong to the logs.
+// errDescriptors means that a connection was rejected because the remaining file descriptors are reserved for the
+// logs.
 var errDescriptors = errors.New("listener: too many open files to accept connections")
 
 // NewServer returns a server without listeners.
@@ -116,7 +116,7 @@ func (s *Server) Run(l net.Listener) error {
 		if errors.Is(err, net.ErrClosed) {
 			return nil
 		}
-		if err != nil { // Out of descriptors, most likely: others may close some.
+		if err != nil { // The process is probably out of file descriptors. Retry, because some may be closed soon.
 			delay = min(max(2*delay, 5*time.Millisecond), time.Second)
 			s.opts.Dropped(l.Addr(), err)
 			time.Sleep(delay)
@@ -192,8 +192,8 @@ func (s *Server) reject(nc net.Conn, wait time.Duration) {
 	})
 }
 
-// Shed closes up to n connections, idle ones first, and returns how many: what
-// Kafka does when max.connections is lowered.
+// Shed closes up to n connections, idle ones first, and returns how many it closed. Kafka does the same when
+// max.connections is lowered.
 func (s *Server) Shed(n int) int {
 	s.mu.Lock()
 	conns := slices.Collect(maps.Keys(s.mu.conns))
@@ -248,8 +248,7 @@ func (s *Server) Stop(ctx context.Context) {
 	}
 	s.mu.Unlock()
 	for _, c := range conns {
-		// The reader wakes with a deadline error and ends; busy connections go
-		// on until their responses are out.
+		// The reader wakes with a deadline error and exits. Busy connections stay open until their responses are sent.
 		c.stopReading()
 	}
 	done := make(chan struct{})

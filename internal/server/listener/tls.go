@@ -98,8 +98,8 @@ func (c *Conn) hangUp() {
 	c.server.running.Go(func() { t.Close() })
 }
 
-// tlsWriteBytes is how much is written at once: TLS writes each of its records, 16 KiB, by itself, and
-// the calls cost more than the encryption.
+// tlsWriteBytes is the size of one buffered write. Without buffering, TLS writes each 16 KiB record separately, and
+// the system calls cost more than the encryption.
 const tlsWriteBytes = 128 << 10
 
 var tlsWritePool = sync.Pool{New: func() any { b := make([]byte, 0, tlsWriteBytes); return &b }}
@@ -135,7 +135,7 @@ func (g *tlsWriteBuffer) Write(b []byte) (int, error) {
 func (g *tlsWriteBuffer) flushLocked() {
 	if g.err == nil && len(*g.buf) > 0 {
 		if _, g.err = g.Conn.Write(*g.buf); g.err != nil {
-			g.Conn.Close() // The sender assumes that the write succeeded, so the reader must notice the failure.
+			g.Conn.Close() // The sender has already been told that the write succeeded, so close the socket to make the reader notice the failure.
 		}
 	}
 	*g.buf = (*g.buf)[:0]

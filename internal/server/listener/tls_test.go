@@ -122,7 +122,7 @@ func TestOnePortServesTLSAndPlaintext(t *testing.T) {
 // A client that does not read its response is disconnected after the idle timeout, as without TLS.
 func TestTLSClientThatDoesNotReadTimesOut(t *testing.T) {
 	o := encryptedOptions(t)
-	o.Idle, o.TLS.SessionTicketsDisabled = time.Minute, true // Tickets would wait for the client, too.
+	o.Idle, o.TLS.SessionTicketsDisabled = time.Minute, true // Disable session tickets, because writing them would also block on this client.
 	for _, op := range []byte{opEcho, opViews, opLarge} {
 		withServer(t, o, func(t *testing.T, w *fixture) {
 			c := w.dialWithoutReading("10.0.0.1")

@@ -122,8 +122,8 @@ func (l *Registry) Levels() map[string]string {
 	return out
 }
 
-// Set changes the level of one logger; "" makes it follow the root, and the
-// root go back to INFO.
+// Set changes the level of one logger. An empty level makes a component inherit the root level, and resets the root
+// logger to INFO.
 func (l *Registry) Set(name, level string) error {
 	wanted, ok := parseLevel(level)
 	if !ok && level != "" {

@@ -124,8 +124,8 @@ func lagIn(group string, t *wire.OffsetFetchResponseTopics, ends map[lagProbe]la
 	return l, ok
 }
 
-// maxMarkers bounds the transaction markers skipped to find a record. A group that has read everything may still
-// have a few ahead of it.
+// maxMarkers bounds the transaction markers skipped to find a record. A group that has read every record may still
+// have a few markers ahead of it.
 const maxMarkers = 10
 
 // unreadSince returns the timestamp of the first unread record in Unix milliseconds, or 0 if there is none or it is

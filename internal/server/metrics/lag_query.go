@@ -27,7 +27,7 @@ type lagProbe struct {
 	Offset    model.Offset `json:"offset"`
 }
 
-// lagResult answers a lagProbe. The zero value means that the leader could not tell.
+// lagResult is the response to a lagProbe. The zero value means that the leader could not determine the result.
 type lagResult struct {
 	Known         bool         `json:"known"`
 	HighWatermark model.Offset `json:"highWatermark"`

@@ -66,7 +66,7 @@ type descriptor struct {
 	desc *prometheus.Desc
 }
 
-// sink sends metrics. Values of labels are in the order of the metric's table.
+// sink sends metrics. Label values must be in the order of the labels in the metric's definition.
 type sink struct {
 	out  chan<- prometheus.Metric
 	desc map[string]descriptor

@@ -9,11 +9,10 @@ import (
 // its name gets a fresh account regardless, so the limit only bounds memory: about 5 MB per quota type.
 const maxAccounts = 10_000
 
-// idleMillis is how long an account is kept unused, as long as Kafka keeps a
-// sensor.
+// idleMillis is how long an unused account is kept. It matches Kafka's sensor expiry time.
 const idleMillis = 3_600_000
 
-// accounts are the clients that were seen, the last used first.
+// accounts holds the state of each tracked client, most recently used first.
 type accounts[T any] struct {
 	byName map[account]*list.Element
 	order  list.List
@@ -25,7 +24,7 @@ type entry[T any] struct {
 	state   T
 }
 
-// get returns the state of an account, made when it is new.
+// get returns the state of an account, creating it if needed.
 func (a *accounts[T]) get(who account, now int64) *T {
 	a.expire(now)
 	if e, ok := a.byName[who]; ok {

@@ -21,7 +21,7 @@ func ParseAddress(text string) (netip.Addr, bool) {
 	return shortAddress(text)
 }
 
-// maxShortAddress is how long Kafka lets an IPv4 address be.
+// maxShortAddress is the maximum length of an IPv4 address that Kafka accepts.
 const maxShortAddress = len("255.255.255.255")
 
 func shortAddress(text string) (netip.Addr, bool) {
@@ -44,8 +44,8 @@ func shortAddress(text string) (netip.Addr, bool) {
 	return netip.AddrFrom4([4]byte{byte(all >> 24), byte(all >> 16), byte(all >> 8), byte(all)}), true
 }
 
-// Addresses returns the limits of some addresses, for a [Meter] of
-// connections: it charges them as clients without a user.
+// Addresses returns per-address limits for a connection [Meter]. The meter treats each address as a client ID
+// without a user.
 func Addresses(bounds map[Part]float64) Limits {
 	clients := make(map[Entity]float64, len(bounds))
 	for p, v := range bounds {

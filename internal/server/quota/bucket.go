@@ -2,10 +2,9 @@ package quota
 
 import "math"
 
-// Bucket is Kafka's token bucket (KIP-599): it fills at the rate of the quota,
-// up to what the window's samples hold, and may be overdrawn by one request.
-// Unlike a [Rate] it forgives a burst as time passes and not when its sample
-// ends. The zero Bucket is full.
+// Bucket is Kafka's token bucket (KIP-599). It refills at the quota's rate, up to the quota for a whole window, and
+// one request may overdraw it. A [Rate] counts a burst until its sample expires, whereas a Bucket recovers from it
+// gradually. The zero Bucket is full.
 type Bucket struct {
 	tokens float64
 	last   int64
@@ -24,8 +23,8 @@ func (b *Bucket) Tokens(w Window, bound float64, now int64) float64 {
 	return b.tokens
 }
 
-// inSeconds comes first in every product, as in Kafka: rounded otherwise, waits
-// would differ by a millisecond.
+// inSeconds converts milliseconds to seconds. Convert before multiplying, as Kafka does; otherwise rounding would
+// change throttle times by a millisecond.
 func inSeconds(ms int64) float64 { return float64(ms) / 1000 }
 
 // Take takes v tokens, which may overdraw the bucket.
@@ -33,7 +32,7 @@ func (b *Bucket) Take(w Window, bound, v float64, now int64) {
 	b.tokens = b.Tokens(w, bound, now) - v
 }
 
-// Wait returns how many milliseconds fill the bucket to zero.
+// Wait returns the milliseconds until an overdrawn bucket has refilled to zero.
 func (b *Bucket) Wait(w Window, bound float64, now int64) int64 {
 	if t := b.Tokens(w, bound, now); t < 0 {
 		return round(-t / bound * 1000)

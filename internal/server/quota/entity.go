@@ -38,7 +38,7 @@ func KindOf(key string) (Kind, bool) {
 // Entity is a quota entity: a user, a client ID, both, or an IP address.
 type Entity struct{ User, Client, IP Part }
 
-// Part is one side of an entity. The zero Part is absent.
+// Part is one component of an entity: the user, the client ID or the IP address. The zero Part is absent.
 type Part struct {
 	kind int8
 	name string
@@ -62,10 +62,10 @@ func (p Part) Absent() bool { return p.kind == absent }
 // Name returns the name, or false for an absent or default component.
 func (p Part) Name() (string, bool) { return p.name, p.kind == named }
 
-// clone returns a part that aliases no foreign memory.
+// clone returns a deep copy of p.
 func (p Part) clone() Part { return Part{p.kind, strings.Clone(p.name)} }
 
-// Clone returns an entity that aliases no foreign memory.
+// Clone returns a deep copy of e.
 func (e Entity) Clone() Entity { return Entity{e.User.clone(), e.Client.clone(), e.IP.clone()} }
 
 // Compare orders entities by user, client ID and address. In each, absent sorts first, then the default, then

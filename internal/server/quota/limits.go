@@ -25,7 +25,7 @@ func (l *Limits) None() bool { return len(l.bounds) == 0 }
 // applies (KIP-55).
 const levels = 8
 
-// atLevel is the entity of a level that a client belongs to.
+// atLevel returns the entity that a client belongs to at level i.
 func atLevel(i int, user, client string) Entity {
 	switch i {
 	case 0:

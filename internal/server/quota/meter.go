@@ -19,10 +19,10 @@ func NewMeter(kind Kind, w Window, now time.Time) *Meter {
 	return &Meter{kind: kind, window: w, start: now}
 }
 
-// millis is a clock that does not go back when the wall clock does.
+// millis returns the milliseconds from start to now. It is monotonic, even if the wall clock goes back.
 func millis(start, now time.Time) int64 { return now.Sub(start).Milliseconds() }
 
-// SetLimits replaces the limits. What clients have used stays counted.
+// SetLimits replaces the limits. The usage recorded so far is kept.
 func (m *Meter) SetLimits(l Limits) { m.limits = l }
 
 // Charge records v for a client and returns its throttle time, which is 0 if it is within its quota or has none.
@@ -64,7 +64,7 @@ func (m *Meter) MaxPerRequest(user, client string) (float64, bool) {
 	return bound * float64(m.window.Samples-1) * inSeconds(m.window.length()), true
 }
 
-// Rate returns what a client uses now; 0 for one that nothing limits.
+// Rate returns a client's current rate, or 0 if the client has no quota.
 func (m *Meter) Rate(now time.Time, user, client string) float64 {
 	if _, who, ok := m.limits.find(user, client); ok {
 		if r := m.rates.find(who); r != nil {
@@ -74,10 +74,10 @@ func (m *Meter) Rate(now time.Time, user, client string) float64 {
 	return 0
 }
 
-// Clients is how many clients are remembered.
+// Clients returns the number of tracked clients.
 func (m *Meter) Clients() int { return m.rates.len() }
 
-// Mutations is the meter of controller mutations, which counts in buckets.
+// Mutations is the meter for controller mutations. It uses token buckets.
 type Mutations struct {
 	window  Window
 	start   time.Time
@@ -88,7 +88,7 @@ type Mutations struct {
 // NewMutations returns a meter without quotas.
 func NewMutations(w Window, now time.Time) *Mutations { return &Mutations{window: w, start: now} }
 
-// SetLimits replaces the limits. What clients have used stays counted.
+// SetLimits replaces the limits. The usage recorded so far is kept.
 func (m *Mutations) SetLimits(l Limits) { m.limits = l }
 
 // Charge takes v tokens from a client's bucket and returns its throttle time. If strict is set and the bucket is
@@ -112,5 +112,5 @@ func (m *Mutations) Charge(now time.Time, user, client string, v float64, strict
 	return time.Duration(b.Wait(m.window, bound, at)) * time.Millisecond, false
 }
 
-// Clients is how many clients are remembered.
+// Clients returns the number of tracked clients.
 func (m *Mutations) Clients() int { return m.buckets.len() }

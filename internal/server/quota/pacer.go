@@ -2,11 +2,12 @@ package quota
 
 import "time"
 
-// Pacer limits the rate of work after the fact: a caller that is ahead waits until its work would have been due.
-// Changing the rate resets it, because work done at a low rate may not be due for days.
+// Pacer limits the rate of work after the work is done: a caller that is ahead of the rate waits until it is back on
+// schedule. Changing the rate resets the Pacer, because work done at a low rate could otherwise cause days of
+// waiting.
 type Pacer struct {
 	rate int64
-	due  time.Time // When the work done so far is paid for.
+	due  time.Time // When the work done so far would have finished at exactly the rate.
 }
 
 // longestWait caps a wait, because the rate may change meanwhile.
@@ -23,7 +24,7 @@ func (p *Pacer) Wait(rate int64, now time.Time) time.Duration {
 	return max(0, min(p.due.Sub(now), longestWait))
 }
 
-// Spend notes what was done.
+// Spend records n units of work.
 func (p *Pacer) Spend(n int, now time.Time) {
 	if p.due.Before(now) {
 		p.due = now

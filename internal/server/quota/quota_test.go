@@ -61,9 +61,9 @@ func TestEmptyClientIDGetsOnlyUserQuotas(t *testing.T) {
 	f(Entity{User: Named("other")}, false)
 }
 
-// A client that honors its throttle times gets its quota within a tenth, whatever it sends: the quota over the
-// elapsed time, plus one initial window and one request. Kafka's formula drops a sample that is still being paid
-// for, so a few percent more pass.
+// A client that honors its throttle times gets its quota to within 10%, whatever it sends. The expected total is the
+// quota over the elapsed time, plus one initial window and one request. A few percent more get through, because
+// Kafka's formula drops a sample while the client is still being throttled for it.
 func TestThrottledClientGetsItsQuota(t *testing.T) {
 	for seed := range seeds.Each(t, 50) {
 		runThrottledClient(t, rand.New(rand.NewPCG(seed, 0)), seed)
@@ -242,7 +242,7 @@ func TestEntities(t *testing.T) {
 	}
 }
 
-// A charge of a client that is known allocates nothing.
+// Charging a client that is already tracked allocates nothing.
 func BenchmarkCharge(b *testing.B) {
 	f := func(name string, l Limits) {
 		b.Run(name, func(b *testing.B) {

@@ -5,24 +5,23 @@ import (
 	"time"
 )
 
-// Window says how use is measured: in so many samples of a length (Kafka's
-// quota.window.num and quota.window.size.seconds).
+// Window is the number and length of the samples over which usage is measured (Kafka's quota.window.num and
+// quota.window.size.seconds).
 type Window struct {
 	Samples int
 	Length  time.Duration
 }
 
-// length is that of a sample in milliseconds, never 0.
+// length returns the length of a sample in milliseconds, at least 1.
 func (w Window) length() int64 { return max(w.Length.Milliseconds(), 1) }
 
-// span is how many milliseconds a sample counts after it was last added to.
+// span returns how many milliseconds after its last update a sample expires.
 func (w Window) span() int64 { return int64(w.Samples) * w.length() }
 
-// Rate is what is used per second, as Kafka's Rate over a WindowedSum measures
-// it. Times are milliseconds of any clock that does not go back. The zero Rate
-// has seen nothing.
+// Rate measures usage per second, like Kafka's Rate over a WindowedSum. Times are in milliseconds on any monotonic
+// clock. The zero Rate has no samples.
 type Rate struct {
-	samples []sample // At most one more than the window has: the oldest may overlap its edge.
+	samples []sample // At most Window.Samples+1, because the oldest sample may be partly outside the window.
 	current int
 }
 
@@ -31,7 +30,7 @@ type sample struct {
 	sum         float64
 }
 
-// Record adds what was used. A negative value takes back.
+// Record adds usage. A negative value refunds earlier usage.
 func (r *Rate) Record(w Window, v float64, now int64) {
 	s := r.at(now)
 	if now-s.start >= w.length() {
@@ -41,7 +40,7 @@ func (r *Rate) Record(w Window, v float64, now int64) {
 	s.last = now
 }
 
-// at is the sample that is being filled.
+// at returns the current sample.
 func (r *Rate) at(now int64) *sample {
 	if len(r.samples) == 0 {
 		r.samples = append(r.samples, sample{start: now, last: now})
@@ -49,8 +48,7 @@ func (r *Rate) at(now int64) *sample {
 	return &r.samples[r.current]
 }
 
-// advance begins the next sample, in the place of the oldest when there are
-// enough.
+// advance starts the next sample, replacing the oldest one if the window is full.
 func (r *Rate) advance(w Window, now int64) *sample {
 	r.current = (r.current + 1) % (w.Samples + 1)
 	if r.current == len(r.samples) {
@@ -70,8 +68,8 @@ func (r *Rate) Measure(w Window, now int64) float64 {
 	return sum / inSeconds(elapsed)
 }
 
-// elapsed returns the milliseconds that the samples span. A new rate is padded to all samples but one, or its first
-// request would look like a burst.
+// elapsed returns the milliseconds that the samples span. For a new Rate, the result is padded to the window's
+// length minus one sample. Otherwise the first request would look like a burst.
 func (r *Rate) elapsed(w Window, now int64) int64 {
 	r.at(now)
 	oldest := int64(math.MaxInt64)
@@ -89,8 +87,7 @@ func (r *Rate) elapsed(w Window, now int64) int64 {
 	return max(total, 1)
 }
 
-// Wait returns how many milliseconds without use bring the rate down to bound:
-// 0 if it is not above.
+// Wait returns how many idle milliseconds it takes for the rate to fall to bound, or 0 if the rate is within bound.
 func (r *Rate) Wait(w Window, bound float64, now int64) int64 {
 	rate := r.Measure(w, now)
 	if rate <= bound {

@@ -22,8 +22,9 @@ const (
 	// keepAliveInterval is how often an idle stream sends a comment, so that proxies keep it open, and how often a
 	// stream looks for new partitions.
 	keepAliveInterval = 15 * time.Second
-	// maxPartitionsForExactIDs is the largest topic whose events all have an id. An id lists every partition, so in
-	// larger topics only the last event of a write has one, and a client that resumes may see events again.
+	// maxPartitionsForExactIDs is the largest partition count at which every event has an id. An id lists every
+	// partition, so in larger topics only the last event of each write has one, and a client that resumes may see events
+	// again.
 	maxPartitionsForExactIDs = 100
 )
 
@@ -63,9 +64,9 @@ func (p *Proxy) streamEvents(q *request) error {
 	ctx, cancel := q.streamContext()
 	defer cancel()
 	q.w.Header().Set("Content-Type", mediaTypeEvents)
-	q.w.Header().Set("X-Accel-Buffering", "no") // nginx would hold the events back.
+	q.w.Header().Set("X-Accel-Buffering", "no") // Without this header, nginx would buffer the events.
 	q.w.WriteHeader(http.StatusOK)
-	s.writeID() // A client that reconnects before the first record must not start at a later end.
+	s.writeID() // Send an id at once, so that a client that reconnects before the first record does not skip to a later log end offset.
 	s.out.WriteByte('\n')
 	for refreshAt := time.Now().Add(keepAliveInterval); q.write(s.out.Bytes()) == nil && err == nil; {
 		s.out.Reset()
@@ -150,8 +151,9 @@ func (s *eventStream) appendEvents(ctx context.Context, timeout time.Duration) e
 	return cmp.Or(s.appendRecords(ctx, records), err)
 }
 
-// appendRecords makes a record that cannot be decoded an event of its own type, because a browser would reconnect to it
-// forever. After any other error the id stays before the record, so that the client gets it when it reconnects.
+// appendRecords appends an event for each record. A record that cannot be decoded becomes an event of a separate
+// type, because a browser would otherwise keep reconnecting and failing on it. After any other error, the event id
+// does not advance past the record, so the client gets the record when it reconnects.
 func (s *eventStream) appendRecords(ctx context.Context, records []cluster.Record) error {
 	for i := range records {
 		r := &records[i]

@@ -105,7 +105,7 @@ func decodeBase64(text []byte) (_ []byte, err error) {
 	if len(text)%4 != 0 {
 		encoding = base64.RawStdEncoding
 	}
-	n, err := encoding.Decode(text, text) // In place: the decoder writes behind what it has read.
+	n, err := encoding.Decode(text, text) // Decoding in place is safe, because the decoder only overwrites bytes that it has already read.
 	if err != nil {
 		return nil, errors.New("the binary format needs a base64 string; plain text needs the string or json format")
 	}

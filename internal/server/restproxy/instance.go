@@ -13,7 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// instanceKey includes the user, so that an instance does not exist for other principals.
+// instanceKey identifies a consumer instance. It includes the user, so that other principals cannot see the
+// instance.
 type instanceKey struct{ user, group, name string }
 
 func errNoInstance(k instanceKey) error {
@@ -31,7 +32,7 @@ type instance struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 
-	// These belong to the instanceTable's lock.
+	// Guarded by instanceTable.mu.
 	requests map[*request]struct{} // Running or waiting for their turn.
 	lastUse  time.Time
 	expiry   *time.Timer
@@ -43,7 +44,8 @@ type instance struct {
 	pollTimeout time.Duration
 	topics      []string
 	pattern     string
-	// lastPoll is the id and the first offsets of the last poll, in case the node that forwarded it cannot deliver it.
+	// lastPollID and lastPoll are the id and the first offsets of the last poll. They allow a rewind if the forwarding
+	// node cannot deliver the response.
 	lastPollID string
 	lastPoll   map[model.Partition]model.Offset
 }
@@ -67,7 +69,8 @@ func (in *instance) acquire(ctx context.Context) error {
 
 func (in *instance) release() { <-in.turn }
 
-// commitIfAutomatic commits the last poll too. The client has shown that it received it by making another request.
+// commitIfAutomatic commits offsets if auto-commit is on. That includes the last poll: by making another request,
+// the client has shown that it received those records.
 func (in *instance) commitIfAutomatic(ctx context.Context) error {
 	if in.consumer == nil || in.options.CommitEvery < 0 {
 		return nil
@@ -88,8 +91,8 @@ func (in *instance) unsubscribe(ctx context.Context) error {
 	return nil
 }
 
-// close must be called once, by whoever removed the instance from the table. Unless the client asked for it, the last
-// poll may never have arrived, and is not committed.
+// close must be called once, by the caller that removed the instance from the table. If requested is false, the last
+// poll is not committed, because the client may never have received it.
 func (in *instance) close(ctx context.Context, requested bool) (err error) {
 	in.cancel()
 	select {

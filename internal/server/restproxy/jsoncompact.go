@@ -9,8 +9,9 @@ import (
 // maxFastDepth bounds the recursion of the fast path. Deeper values go to encoding/json, which has its own limit.
 const maxFastDepth = 100
 
-// compactJSON validates a value and removes its whitespace. It returns text itself if that has none. encoding/json does
-// the same at a function call per byte, which was half the cost of producing JSON, so it only explains the errors.
+// compactJSON validates a value and removes its whitespace. It returns text itself if there is no whitespace.
+// encoding/json can do the same, but makes a function call per byte, which was half the cost of producing JSON. It
+// is therefore used only to explain errors.
 func compactJSON(text []byte) ([]byte, error) {
 	s := jsonScanner{rest: text}
 	if valid := s.value(0); !valid || len(s.rest) > 0 {

@@ -6,9 +6,9 @@ import (
 	"errors"
 )
 
-// The functions in this file split JSON into its values without copying or examining them. encoding/json visits
-// each byte twice, which alone takes longer than the rest of a produce request. They check the punctuation between
-// the values, and the caller must validate each value that it receives.
+// The functions in this file split JSON into its values without copying or examining them. encoding/json visits each
+// byte twice, which alone takes longer than the rest of a produce request. These functions check only the
+// punctuation between the values, so the caller must validate each value that it receives.
 
 var errMalformedJSON = errors.New("malformed JSON")
 
@@ -28,7 +28,7 @@ func eachMember(object []byte, visit func(name string, value []byte) error) erro
 	})
 }
 
-// memberName does not allocate for the names that each record has.
+// memberName unquotes a member name. It does not allocate for the names that occur in every record.
 func memberName(quoted []byte) (string, error) {
 	switch string(quoted) {
 	case `"key"`:

@@ -14,9 +14,10 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// An instance lives on the broker that ranks first for its key at its creation (rendezvous hashing), so all nodes
-// agree on where a name is taken and find it with one hop. It stays there when brokers join, so a node tries the
-// others in the order of their rank before it reports that an instance does not exist.
+// A consumer instance is created on the broker that ranks first for its key (rendezvous hashing). All nodes
+// therefore agree on which broker owns an instance name, and find the instance in one hop. An instance does not move
+// when brokers join, so a node tries the other brokers in rank order before it reports that the instance does not
+// exist.
 
 // These headers are only honoured in forwarded requests.
 const (
@@ -42,7 +43,8 @@ func (p *Proxy) rankBrokers(k instanceKey) []model.NodeID {
 	return brokers
 }
 
-// onInstance runs an endpoint on the node that has the instance in the path, with the instance's turn.
+// onInstance runs an endpoint on the node that hosts the instance named in the URL path, while holding the
+// instance's turn.
 func (p *Proxy) onInstance(e endpoint) endpoint {
 	serve := e.serve
 	e.serve = func(q *request) error {
@@ -106,7 +108,7 @@ func (p *Proxy) forwardToInstance(q *request, key instanceKey) error {
 		if err == nil && q.lifetime.Err() == nil && q.relay(response) == nil {
 			return nil
 		}
-		if q.Method == http.MethodGet { // It may have been a poll, whose records must not be lost.
+		if q.Method == http.MethodGet { // The request may have been a poll, whose records must not be lost.
 			ctx, cancel := context.WithTimeout(p.ctx, closeTimeout)
 			_, _ = q.forward(ctx, node, undeliveredHeader, id) // If the node is down, so is the instance.
 			cancel()
@@ -124,7 +126,8 @@ func (p *Proxy) forwardToInstance(q *request, key instanceKey) error {
 	return errNoInstance(key)
 }
 
-// takeBackPoll ends a forwarded poll, or returns to its records if it has already responded.
+// takeBackPoll aborts a forwarded poll. If the poll has already responded, it rewinds the consumer to that poll's
+// records.
 func (p *Proxy) takeBackPoll(q *request, id string) error {
 	in := q.instance
 	p.instances.abortForwarded(in, id)

@@ -15,18 +15,20 @@ import (
 )
 
 const (
-	// producerIdleTimeout keeps a producer between the requests of a client. A producer for each request would use a
-	// new producer id each time, and the partitions remember every id for a day.
+	// producerIdleTimeout is how long a producer is kept between a client's requests. Creating a producer for each
+	// request would use a new producer id each time, and partitions remember every id for a day.
 	producerIdleTimeout = 5 * time.Minute
 	// maxPooledProducers bounds the idle connections and batch buffers. The least recently used producer makes room.
 	maxPooledProducers = 256
-	// producerBufferBytes bounds what a stream can have in flight, which is no longer charged as a request body.
+	// producerBufferBytes bounds the records that a stream has in flight. That memory is no longer charged to the budget
+	// for request bodies.
 	producerBufferBytes = 8 << 20
 	// topicCreationTimeout is how long an automatically created topic may take to appear.
 	topicCreationTimeout = 5 * time.Second
 )
 
-// producerKey includes the topic's id and size, so that a producer never works with outdated partitions.
+// producerKey includes the topic's id and partition count, so that a producer never uses an outdated list of
+// partitions.
 type producerKey struct {
 	caller     gateway.Identity
 	topic      model.TopicID
@@ -44,7 +46,7 @@ type pooledProducer struct {
 	*produce.Producer
 	key     producerKey
 	cluster *cluster.Map
-	// references counts the requests that use the producer, and one more while it is in the pool.
+	// references counts the requests that use the producer, plus one while the producer is in the pool.
 	references int
 	lastUse    time.Time
 	expiry     *time.Timer

@@ -44,12 +44,12 @@ type reader struct {
 	keyFormat, valueFormat format
 	schemas                *serde.Registry
 	releaseSlot            func()
-	// leftOut is where the polled records begin that the last response had no room for. A seek would let auto-commit
-	// cover the records before them, so it waits for the client's next request.
+	// leftOut holds the first offsets of the polled records that did not fit in the last response. The seek back to them
+	// is deferred until the client's next request, because a seek would let auto-commit cover the records before them.
 	leftOut map[model.Partition]model.Offset
 }
 
-// newReader takes one of the node's consumer slots, which close returns.
+// newReader takes one of the node's consumer slots. close releases the slot.
 func (p *Proxy) newReader(c *gateway.Caller, keyFormat, valueFormat format) (*reader, error) {
 	select {
 	case p.consumerSlots <- struct{}{}:
@@ -85,8 +85,8 @@ func (r *reader) close(ctx context.Context) error {
 	return r.stop(ctx)
 }
 
-// poll returns no records and no error after the timeout. A first poll continues until it is known that there are
-// no records, so that an empty response means the same as it does later.
+// poll returns no records and no error when the timeout expires. The first poll keeps waiting until it is certain
+// that there are no records, so that an empty first response means the same as a later one.
 func (r *reader) poll(ctx context.Context, timeout time.Duration) ([]cluster.Record, error) {
 	starting, graceEnd := r.starting, time.Now().Add(timeout+startupGrace)
 	r.starting = false
@@ -123,7 +123,7 @@ func firstOffsets(records []cluster.Record) map[model.Partition]model.Offset {
 	return first
 }
 
-// rewind returns to records that the client has not received, so that they are neither skipped nor committed.
+// rewind seeks back to records that the client has not received, so that they are neither skipped nor committed.
 func (r *reader) rewind(to map[model.Partition]model.Offset) {
 	for p, offset := range to {
 		_ = r.consumer.Seek(p, offset) // The new owner of a revoked partition starts at the committed offset.
@@ -204,8 +204,9 @@ func (q *request) pollLimits(defaultTimeout time.Duration) (l pollLimits, err er
 	return l, err
 }
 
-// respond polls once and writes the records as a JSON array. It returns where those that it wrote begin.
-// A record that cannot be decoded ends the array, or is the error if it is the first.
+// respond polls once and writes the records as a JSON array. It returns the first offset that it wrote for each
+// partition. The array ends before a record that cannot be decoded. If that is the first record, respond returns the
+// decoding error.
 func (r *reader) respond(q *request, l pollLimits) (written map[model.Partition]model.Offset, err error) {
 	q.setTimeout(l.timeout + startupGrace + requestTimeout)
 	records, err := r.poll(q.ctx, l.timeout)

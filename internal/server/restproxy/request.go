@@ -185,7 +185,8 @@ func (q *request) authorize(o acl.Operation, t acl.ResourceType, name string) er
 	return nil
 }
 
-// rejectHead is for routes that consume records, which the router would also run for HEAD.
+// rejectHead rejects HEAD requests. Routes that consume records need it, because the router also runs GET handlers
+// for HEAD.
 func (q *request) rejectHead() error {
 	if q.Method == http.MethodHead {
 		q.w.Header().Set("Allow", http.MethodGet)

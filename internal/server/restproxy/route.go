@@ -14,7 +14,8 @@ const (
 	mediaTypeV2   = "application/vnd.kafka.v2+json"
 )
 
-// route is one operation. The router and the OpenAPI document are both made from it, so that they cannot disagree.
+// route is one REST operation. Both the router and the OpenAPI document are built from the routes, so they cannot
+// disagree.
 type route struct {
 	pattern string // For http.ServeMux.
 	summary string
@@ -25,7 +26,7 @@ type route struct {
 type endpoint struct {
 	in, out reflect.Type
 	serve   func(*request) error
-	status  int // Of a success, if it is neither 200 nor 204.
+	status  int // The HTTP status on success, if it is neither 200 nor 204.
 	query   []parameter
 	// requestTypes and responseTypes replace the default media type of the route's API version.
 	requestTypes, responseTypes []string
@@ -40,7 +41,7 @@ type parameter struct {
 // noContent is the result of a handler whose response has no body.
 type noContent struct{}
 
-// returns makes an endpoint of a handler that reads no body.
+// returns wraps a handler that reads no body as an endpoint.
 func returns[Out any](handle func(*request) (Out, error)) endpoint {
 	e := endpoint{out: reflect.TypeFor[Out]()}
 	hasBody := e.out != reflect.TypeFor[noContent]()
@@ -62,7 +63,7 @@ func returns[Out any](handle func(*request) (Out, error)) endpoint {
 	return e
 }
 
-// takes makes an endpoint of a handler with a JSON body.
+// takes wraps a handler that reads a JSON body as an endpoint.
 func takes[In, Out any](handle func(*request, In) (Out, error)) endpoint {
 	e := returns(func(q *request) (out Out, err error) {
 		var in In

@@ -25,7 +25,7 @@ type schemaChoice struct {
 // resolvedSchema is a registered schema with its encoder.
 type resolvedSchema struct {
 	format      format
-	id, version int32 // The version is 0 if the schema was not selected by it.
+	id, version int32 // version is 0 if the schema was not selected by version.
 	encode      encoder
 }
 
@@ -34,7 +34,7 @@ func resolveSchema(ctx context.Context, client *http.Client, c schemaChoice) (r 
 	registry, versions := serde.NewWithClient(client), serde.Path("subjects", c.subject, "versions")
 	s := serde.Schema{ID: uint32(c.id)}
 	switch {
-	case strings.HasPrefix(c.subject, ":."): // Each context has its own ids, and the encoder would use the default one.
+	case strings.HasPrefix(c.subject, ":."): // Each schema registry context has its own ids, and the encoder would use the default context.
 		return r, invalid("subjects in a schema context are not supported")
 	case c.text != "":
 		s = serde.Schema{Type: c.format.schemaType(), Text: c.text}
@@ -71,7 +71,8 @@ func resolveSchema(ctx context.Context, client *http.Client, c schemaChoice) (r 
 	return r, nil
 }
 
-// schemaError replaces the registry's codes, which mean other things here: its 40401 is not a missing topic.
+// schemaError translates the schema registry's error codes, which have other meanings in the REST proxy. For
+// example, 40401 from the registry does not mean a missing topic.
 func schemaError(err error) error {
 	response, ok := errors.AsType[*serde.ResponseError](err)
 	switch {

@@ -149,13 +149,13 @@ func (p *Proxy) createInstance(q *request) error {
 			in.key.name = "rest-consumer-" + strings.ToLower(rand.Text())
 		}
 	} else if !q.caller.Forwarded {
-		if q.instanceExists(in.key) { // It is not on the preferred host if brokers have joined since its creation.
+		if q.instanceExists(in.key) { // The instance may exist on another node than its preferred host, if brokers have joined since it was created.
 			return errInstanceExists(in.key)
 		}
 		if host := p.rankBrokers(in.key)[0]; host != p.opts.Self {
 			response, err := q.forward(q.ctx, host, forwardIDHeader, rand.Text())
 			if err == nil {
-				_ = q.relay(response) // It fails only if the client has disconnected.
+				_ = q.relay(response) // Relaying fails only if the client has disconnected.
 			}
 			return err
 		}
@@ -165,7 +165,7 @@ func (p *Proxy) createInstance(q *request) error {
 	}
 	in.ctx, in.cancel = context.WithCancel(context.Background())
 	if err := p.instances.add(in, p.opts.ConsumerIdleTimeout); err != nil {
-		_ = in.close(q.ctx, false) // It has no consumer yet.
+		_ = in.close(q.ctx, false) // The instance has no consumer yet.
 		return err
 	}
 	gateway.WriteJSON(q.w, q.status, q.mediaType, createdInstance{in.key.name, q.baseURL() + in.key.path()})
@@ -240,7 +240,8 @@ func (q *request) authorizeRead(topic string) error {
 	return q.authorize(acl.Read, acl.Topic, topic)
 }
 
-// getSubscription returns, for a pattern, the topics that the instance has partitions of.
+// getSubscription returns the subscribed topics. For a pattern subscription, it returns the topics in which the
+// instance has assigned partitions.
 func getSubscription(q *request) (subscription, error) {
 	in := q.instance
 	topics := append([]string{}, in.topics...)
@@ -323,7 +324,7 @@ func getAssignment(q *request) (partitionList, error) {
 	return partitionList{mapSlice(assigned, func(p model.Partition) topicPartition { return topicPartition{p.Topic, p.Index} })}, nil
 }
 
-// checkAssigned lets a seek fail before it has moved any partition.
+// checkAssigned checks that all partitions are assigned, so that a seek can fail before it has moved any of them.
 func (in *instance) checkAssigned(partitions []model.Partition) error {
 	if in.consumer == nil {
 		return errNotConsuming()

@@ -42,7 +42,7 @@ func (l offsetList) validate() error {
 	return nil
 }
 
-// commitOffsets takes the offsets of consumed records, and stores the offsets after them, as Confluent does.
+// commitOffsets takes the offsets of consumed records and commits each offset plus one, as Confluent's proxy does.
 func commitOffsets(q *request, list offsetList) (noContent, error) {
 	in := q.instance
 	if list.Offsets != nil {
@@ -69,7 +69,8 @@ func commitOffsets(q *request, list offsetList) (noContent, error) {
 	return noContent{}, err
 }
 
-// commit makes one attempt. Package consume cannot do it, because it only commits offsets that it has returned.
+// commit sends one OffsetCommit request, without retries. Package consume cannot be used, because it commits only
+// offsets that it has returned.
 func (in *instance) commit(ctx context.Context, next []partitionOffset) error {
 	q := wire.NewOffsetCommitRequest()
 	q.GroupID, q.GenerationIDOrMemberEpoch = in.key.group, -1
@@ -97,7 +98,7 @@ func (in *instance) commit(ctx context.Context, next []partitionOffset) error {
 		response.EachError(func(code wire.ErrorCode) { err = code })
 	}
 	switch {
-	case errors.Is(err, wire.UnknownTopicOrPartition): // Kafka calls it retriable, but the client's list is wrong.
+	case errors.Is(err, wire.UnknownTopicOrPartition): // Kafka treats this error as retriable, but here it means that the client's list is wrong.
 		return errUnknownPartitions()
 	case errors.Is(err, wire.StaleMemberEpoch): // The next heartbeat brings the new epoch.
 		return fmt.Errorf("%v: %w", err, wire.CoordinatorLoadInProgress)
@@ -111,7 +112,8 @@ func errUnknownPartitions() error {
 	return gateway.Errorf(40402, "the list has a topic or partition that does not exist; the other offsets were committed")
 }
 
-// getCommittedOffsets leaves out partitions without a commit. Without a list it returns those of the assignment.
+// getCommittedOffsets omits partitions without a committed offset. If the request lists no partitions, it returns
+// the offsets of the assigned partitions.
 func getCommittedOffsets(q *request, list partitionList) (offsetList, error) {
 	if list.Partitions == nil {
 		list, _ = getAssignment(q)

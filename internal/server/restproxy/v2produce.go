@@ -15,7 +15,8 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// maxRecordsPerRequest bounds the memory for records and results, which is many times that of a body of empty records.
+// maxRecordsPerRequest bounds the memory for records and results. For a body of empty records, that memory is many
+// times the size of the body.
 const maxRecordsPerRequest = 100_000
 
 func (p *Proxy) v2ProduceRoutes() []route {
@@ -42,7 +43,7 @@ type produceRecordV2 struct {
 	Headers   []headerV2      `json:"headers,omitempty"`
 }
 
-// headerV2 has the form that Strimzi's bridge gave to headers, which Confluent's v2 lacks.
+// headerV2 is a record header in the format of Strimzi's bridge. Confluent's v2 API has no headers.
 type headerV2 struct {
 	Key   string `json:"key"`
 	Value []byte `json:"value"`
@@ -61,7 +62,7 @@ type produceResultV2 struct {
 	Error     *string       `json:"error"`
 }
 
-// parseProduceRequest leaves the keys and values as parts of body, which their encoders validate.
+// parseProduceRequest returns the keys and values as unvalidated slices of body. Their encoders validate them.
 func parseProduceRequest(body []byte) (in produceRequestV2, err error) {
 	err = eachMember(body, func(name string, value []byte) error {
 		switch name {

@@ -33,7 +33,7 @@ func (p *Proxy) v3Routes() []route {
 
 func errNotFound(format string, args ...any) error { return gateway.Errorf(404, format, args...) }
 
-// resource is what all v3 objects begin with.
+// resource holds the fields that all v3 objects start with.
 type resource struct {
 	Kind     string `json:"kind"`
 	Metadata struct {
@@ -72,7 +72,7 @@ func (q *request) clusterLocation() location {
 	return location{id, q.baseURL() + "/v3/clusters/" + id, "crn:///kafka=" + id}
 }
 
-// child returns the location of an element of a collection. The resource name has the singular of the collection.
+// child returns the location of an element of a collection. The resource name uses the singular form of collection.
 func (l location) child(collection string, id any) location {
 	escaped := url.PathEscape(fmt.Sprint(id))
 	l.url += "/" + collection + "/" + escaped
@@ -145,7 +145,7 @@ type brokerData struct {
 func (q *request) toBrokerData(n cluster.Node) brokerData {
 	at := q.clusterLocation().child("brokers", n.ID)
 	colon := strings.LastIndexByte(n.Address, ':')
-	port, _ := strconv.Atoi(n.Address[colon+1:]) // The client has made the address of a host and a port.
+	port, _ := strconv.Atoi(n.Address[colon+1:]) // Cannot fail, because the Kafka client built the address from a host and a port.
 	return brokerData{
 		at.resource("KafkaBroker"), n.ID, strings.Trim(n.Address[:max(colon, 0)], "[]"), port, nullIfEmpty(n.Rack),
 		at.part("configs").link(), at.part("partition-replicas").link(),

@@ -36,7 +36,7 @@ func (q *request) groupLocation(group string) location {
 	return q.clusterLocation().child("consumer-groups", group)
 }
 
-// groupResource is what a group and the objects that belong to it begin with.
+// groupResource holds the fields common to a group and the objects that belong to it.
 type groupResource struct {
 	resource
 	ConsumerGroupID string `json:"consumer_group_id"`
@@ -53,7 +53,7 @@ type groupData struct {
 	LagSummary        link   `json:"lag_summary"`
 }
 
-// toGroupData calls a group simple if it only stores offsets, which leaves it without a protocol.
+// toGroupData converts a group. A group that only stores offsets has no protocol, and is reported as simple.
 func (q *request) toGroupData(g admin.Group, listed admin.ListedGroup) groupData {
 	at := q.groupLocation(g.Group)
 	return groupData{
@@ -77,7 +77,7 @@ func listGroups(q *request) (l list[groupData], err error) {
 		switch g, err := q.admin().Group(q.ctx, listed.Group); {
 		case err == nil:
 			data = append(data, q.toGroupData(g, listed))
-		case isGoneOrHidden(err): // It was deleted meanwhile, or the caller may only list it.
+		case isGoneOrHidden(err): // The group was deleted meanwhile, or the caller may list it but not describe it.
 		default:
 			return l, err
 		}

@@ -22,7 +22,7 @@ import (
 
 const (
 	// maxPendingResults bounds the records of a stream whose results have not been written. It is enough to fill
-	// batches, and makes a client that does not read stop itself.
+	// batches, and applies backpressure to a client that does not read its results.
 	maxPendingResults = 1024
 	// maxStreamSchemas bounds the schemas that a stream remembers.
 	maxStreamSchemas = 32
@@ -57,7 +57,8 @@ type typedData struct {
 	Data                json.RawMessage `json:"data,omitempty"`
 }
 
-// produceResultV3 has the error code 200 and no message, or else only an error code and a message.
+// produceResultV3 is the result for one record. A success has error code 200 and no message. A failure has only an
+// error code and a message.
 type produceResultV3 struct {
 	ErrorCode   int           `json:"error_code"`
 	Message     string        `json:"message,omitempty"`
@@ -105,7 +106,7 @@ func (p *Proxy) produceV3(q *request) error {
 	}
 	ctx, cancel := q.streamContext()
 	defer cancel()
-	_ = http.NewResponseController(q.w).EnableFullDuplex() // Only HTTP/1 needs it.
+	_ = http.NewResponseController(q.w).EnableFullDuplex() // Only HTTP/1 needs full duplex to be enabled.
 	body := newValueStream(ctx, q)
 	defer body.close()
 	text, err := body.next()
@@ -168,7 +169,7 @@ func (s *produceStream) writeResults() {
 	flush()
 }
 
-// send delivers to result unless it returns an error.
+// send produces one record. Unless it returns an error, the outcome is delivered to result.
 func (s *produceStream) send(text []byte, result chan<- produceResultV3) (err error) {
 	var in produceRequestV3
 	if err := decodeStrictly(text, &in); err != nil {

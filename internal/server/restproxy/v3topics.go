@@ -230,7 +230,7 @@ func deleteTopic(q *request) (noContent, error) {
 	return noContent{}, q.admin().DeleteTopics(q.ctx, q.PathValue("topic"))
 }
 
-// partitionResource is what the objects that belong to a partition begin with.
+// partitionResource holds the fields common to the objects that belong to a partition.
 type partitionResource struct {
 	resource
 	TopicName   string `json:"topic_name"`
@@ -335,7 +335,7 @@ type reassignmentData struct {
 	Replicas         link           `json:"replicas"`
 }
 
-// listReassignments lists those of the topic in the path, or all.
+// listReassignments lists the reassignments of the topic in the URL path, or of all topics.
 func listReassignments(q *request) (l list[reassignmentData], err error) {
 	topic := q.PathValue("topic")
 	if topic != "" {

@@ -31,7 +31,7 @@ type valueStream struct {
 	decoder *json.Decoder
 	// readAhead is what a replaced decoder had read past its last value.
 	readAhead []byte
-	// size is what has been read for the current value, which must be complete at deadline.
+	// size is the number of bytes read for the current value. The value must be complete by deadline.
 	size     int64
 	deadline time.Time
 	// separators counts the reads before the current value that had only a line break.
@@ -85,7 +85,7 @@ func (s *valueStream) Read(p []byte) (n int, err error) {
 	if s.size > s.q.caller.MaxBodyBytes() {
 		return 0, s.errTooLarge()
 	}
-	if s.setReadDeadline(s.deadline); s.ctx.Err() != nil { // In this order, so that the end of ctx is never overwritten.
+	if s.setReadDeadline(s.deadline); s.ctx.Err() != nil { // Check ctx after setting the deadline, so that a cancellation is never overwritten.
 		return 0, s.ctx.Err()
 	}
 	n, err = s.q.Body.Read(p[:min(len(p), streamReadBytes)])
@@ -94,7 +94,7 @@ func (s *valueStream) Read(p []byte) (n int, err error) {
 	}
 	if s.size == 0 {
 		if n <= len("\r\n") && len(bytes.TrimSpace(p[:n])) == 0 && s.separators < maxSeparators {
-			s.separators++ // A line break after a record must not start the time limit of the next.
+			s.separators++ // A line break after a record must not start the timeout for the next record.
 			return n, err
 		}
 		s.deadline = time.Now().Add(streamValueTimeout)
