@@ -30,8 +30,8 @@ type Schedule struct {
 	failures int
 }
 
-// Next returns when to retry: at the pending retry, unless the caller has failed less often and so deserves an
-// earlier one.
+// Next returns when to retry. That is the time of the retry already scheduled, unless the caller has failed fewer
+// times and so gets an earlier one.
 func (s *Schedule) Next(now time.Time, earlierFailures int) time.Time {
 	if !s.retryAt.After(now) || earlierFailures < s.failures {
 		s.retryAt, s.failures = now.Add(Delay(earlierFailures)), earlierFailures

@@ -18,7 +18,7 @@ func SoftwareVersion() string {
 	}, Read().Version), ".-")
 }
 
-// kafkaVersion is the release of Kafka whose protocol this is.
+// kafkaVersion is the Kafka release whose protocol this binary implements.
 const kafkaVersion = "4.4.0"
 
 // Info is the version of this binary, and of the Go release and Kafka protocol that it uses.
@@ -33,7 +33,7 @@ func (v Info) String() string {
 	return fmt.Sprintf("barnabas %s (commit %s, %s), speaks Kafka %s", v.Version, v.Commit, v.Go, v.Kafka)
 }
 
-// Read reads what the go command wrote into the binary.
+// Read returns the version information that the go command embedded in the binary.
 func Read() Info {
 	v := Info{Version: "dev", Commit: "unknown", Go: runtime.Version(), Kafka: kafkaVersion}
 	info, ok := debug.ReadBuildInfo()
@@ -43,7 +43,7 @@ func Read() Info {
 	if info.Main.Version != "" && info.Main.Version != "(devel)" {
 		v.Version = info.Main.Version
 	}
-	// "go install …@REVISION" has no clone to ask, but a version that ends with the commit.
+	// A binary built by "go install …@REVISION" has no VCS information, but its version ends with the commit.
 	if i := strings.LastIndexByte(v.Version, '-'); len(v.Version)-i == 13 {
 		v.Commit = v.Version[i+1:]
 	}

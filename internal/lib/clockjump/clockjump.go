@@ -9,8 +9,8 @@ import (
 
 // Clock tracks jumps of the wall clock. A jump of years would expire everything at once: retention would delete all
 // records, groups would lose their offsets, and open transactions would be aborted. After a jump, expiry therefore
-// follows the old clock for a while, so that nothing is lost if an operator corrects the clock. If the jump was
-// itself a correction, expiry is delayed by that period.
+// follows the old clock for DistrustPeriod, so that nothing is lost if an operator corrects the clock. If the jump
+// was itself a correction, expiry is delayed by that period.
 //
 // The zero Clock is ready to use. Its owner calls Observe whenever it needs the time, and no later than Due.
 type Clock struct {
@@ -23,7 +23,7 @@ const (
 	// MinJump is the smallest clock change that is treated as a jump. Most pauses of the process or machine are
 	// shorter, and mistaking one for a jump is harmless.
 	MinJump = time.Hour
-	// DistrustPeriod is how long a jump is distrusted, which gives an operator time to notice it.
+	// DistrustPeriod is how long expiry ignores a jump, which gives an operator time to notice it.
 	DistrustPeriod = time.Hour
 )
 

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// Must panics with the message if ok is false. Arguments are formatted only
-// then; on hot paths avoid arguments that allocate.
+// Must panics with the message if ok is false. The arguments are formatted only on failure, but avoid arguments that
+// allocate on hot paths.
 func Must(ok bool, format string, args ...any) {
 	if !ok {
 		panic("invariant broken: " + fmt.Sprintf(format, args...))

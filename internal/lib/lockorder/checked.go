@@ -64,7 +64,7 @@ type holders [64]struct {
 }
 
 // acquire records that this goroutine is acquiring a lock, and panics if that violates the order. It runs before the
-// acquisition, which might deadlock.
+// lock is taken, because taking it might deadlock.
 func (h *holders) acquire(rank reflect.Type) {
 	me := goid.Get()
 	shard := &h[me%int64(len(h))]

@@ -16,7 +16,7 @@ type locks struct {
 }
 
 func TestLockOrderViolationsPanic(t *testing.T) {
-	// f checks that do panics with a message containing the words, or does not panic if there are none.
+	// f checks that do panics with a message containing the given words. If no words are given, do must not panic.
 	f := func(name string, do func(*locks), words ...string) {
 		t.Helper()
 		t.Run(name, func(t *testing.T) { // Each case has its own goroutine, because some keep their locks.

@@ -12,7 +12,7 @@ type (
 	RecoveryPointRound [120]struct{}
 	// RecoveryPointWrite is held while a disk's recovery points are written.
 	RecoveryPointWrite [130]struct{}
-	// CleanerCheckpoint guards a disk's cleaner checkpoint, and is held while that is written.
+	// CleanerCheckpoint guards a disk's cleaner checkpoint, and is held while the checkpoint is written.
 	CleanerCheckpoint [140]struct{}
 	// Checkpoints is held while a disk's checkpoints are written.
 	Checkpoints [150]struct{}
@@ -59,8 +59,8 @@ type (
 	Append [410]struct{}
 	// Epochs guards a log's leader epoch cache, and is held while its file is read or written.
 	Epochs [420]struct{}
-	// Trimmer guards the state of a disk's trimmer. Logs notify it when they roll a segment, and it asks them which
-	// removed files are still being read.
+	// Trimmer guards the state of a disk's trimmer. Logs notify the trimmer when they roll a segment, and the trimmer
+	// asks the logs which removed files are still being read.
 	Trimmer [430]struct{}
 	// Log guards what the readers of a log see.
 	Log [440]struct{}
@@ -83,7 +83,7 @@ type (
 	// Reserve is held while a data directory's reserve file is created or removed.
 	Reserve [610]struct{}
 
-	// RemovedTopics guards which topics the metadata log has seen deleted.
+	// RemovedTopics guards the set of topics that the metadata log has recorded as deleted.
 	RemovedTopics [620]struct{}
 
 	// Files guards which segment files of all logs are open.

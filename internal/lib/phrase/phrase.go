@@ -37,7 +37,7 @@ func If(condition bool, text string) string {
 	return ""
 }
 
-// TextOrBase64 returns bytes as text if they are UTF-8, and otherwise in Base64. Null gives neither.
+// TextOrBase64 returns b as text if it is valid UTF-8, and otherwise as Base64. If b is nil, both results are empty.
 func TextOrBase64(b []byte) (*string, string) {
 	switch {
 	case b == nil:
@@ -63,7 +63,7 @@ func List(names []string) string {
 // Count returns a number and a noun whose plural ends in s, such as "3 partitions".
 func Count(n int, what string) string { return Plural(int64(n), what, what+"s") }
 
-// Plural is like [Count] for a noun with another plural.
+// Plural is like [Count] for a noun with an irregular plural.
 func Plural(n int64, one, many string) string {
 	if n == 1 {
 		return "1 " + one

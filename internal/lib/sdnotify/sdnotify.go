@@ -16,7 +16,7 @@ func Watchdog() func() {
 	return func() {
 		c, err := net.Dial("unixgram", socket)
 		if err != nil {
-			return // Systemd reports the missing ping.
+			return // Ignore the error, because systemd reports the missing ping.
 		}
 		defer c.Close()
 		c.Write([]byte("WATCHDOG=1"))

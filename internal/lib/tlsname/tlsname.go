@@ -6,8 +6,9 @@ import (
 	"crypto/tls"
 )
 
-// ForHost returns a copy of c for a connection to host, unless c has its own ServerName. VerifyConnection of the copy
-// always receives the name. Package tls would pass it none for an IP address, which is not sent as SNI.
+// ForHost returns a copy of c with ServerName set to host, unless c already has a ServerName. The copy's
+// VerifyConnection always receives that name. Package tls would pass an empty name for an IP address, which is not
+// sent as SNI.
 func ForHost(c *tls.Config, host string) *tls.Config {
 	c = c.Clone()
 	c.ServerName = cmp.Or(c.ServerName, host)

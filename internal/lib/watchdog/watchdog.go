@@ -1,9 +1,10 @@
-// Package watchdog detects a deadlocked broker, which serves no requests but looks idle. Once a second one goroutine
-// passes through the locks and loops that all work depends on, and another checks that the first makes progress.
+// Package watchdog detects a deadlocked broker, which serves no requests but looks idle. Once a second, a probe
+// goroutine passes through the locks and loops that all work depends on, and a second goroutine checks that the
+// probe makes progress.
 //
-// The watchdog counts ticks, not time, so a suspended machine or process does not count as stalled. On a busy machine
-// it waits for a core as long as the probing goroutine does. For steps that may wait for the disk, disk activity
-// counts as progress.
+// The watchdog counts ticks, not time, so a suspended machine or process does not count as stalled. On a busy
+// machine, the checking goroutine waits for a core as long as the probe does. For steps that may wait for the disk,
+// disk activity counts as progress.
 package watchdog
 
 import (
@@ -52,7 +53,7 @@ func New(disk *vfs.Watched, log *slog.Logger, alive func()) *Watchdog {
 	return &Watchdog{disk: disk, log: log, alive: alive}
 }
 
-// Probe passes all steps again and again until ctx ends.
+// Probe runs all steps repeatedly until ctx ends.
 func (w *Watchdog) Probe(ctx context.Context, steps []Step) {
 	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()

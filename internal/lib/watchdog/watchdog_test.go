@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// gate blocks pass while a test has filled it.
+// gate blocks pass while the test keeps the channel full.
 type gate chan struct{}
 
 func (g gate) pass(context.Context) { g <- struct{}{}; <-g }

@@ -72,7 +72,7 @@ const (
 	Allow
 )
 
-// Wildcard matches every name or host. After userType it matches every user.
+// Wildcard matches every resource name or host. The principal "User:*" matches every user.
 const Wildcard = "*"
 
 // userType is the prefix of user principals, the only principal type built into Kafka.

@@ -71,8 +71,8 @@ func (j *Authorizer) isSuper(user string) bool {
 }
 
 // AuthorizeAllTopics decides whether a client's permission on the cluster lets it create or delete any topic,
-// regardless of topic ACLs. Deleting requires an explicit ACL. In Kafka a cluster without ACLs suffices if
-// AllowIfNoACL is set, and then no topic ACL can prevent a deletion.
+// regardless of topic ACLs. Deleting requires an explicit cluster ACL. This differs from Kafka, where AllowIfNoACL
+// is enough if the cluster resource has no ACLs, so that no topic ACL can prevent a deletion.
 func (j *Authorizer) AuthorizeAllTopics(client Client, o Operation) Decision {
 	if v := j.Authorize(client, o, Cluster, ClusterName); o == Create || o == Delete && v.ACL != nil {
 		return v

@@ -74,7 +74,7 @@ func (l *List) entries() iter.Seq[*entry] {
 	}
 }
 
-// find returns where a resource is, or would be.
+// find returns the index at which a resource is or would be inserted, and whether it exists.
 func (l *List) find(t ResourceType, p Pattern, name string) (int, bool) {
 	low, high := 0, len(l.resources)
 	for low < high {

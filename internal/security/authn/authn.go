@@ -37,7 +37,8 @@ type Users struct {
 	// DelegationToken looks up a delegation token. Its secret, in base64, is the password; a nil secret means that the
 	// token does not exist.
 	DelegationToken func(id string) (secret []byte, owner string, until time.Time)
-	// ForEachScramUser calls each for every user of a mechanism. Unknown users are made to resemble one of them.
+	// ForEachScramUser calls each for every user of a mechanism. The fake credential for an unknown user is modeled on
+	// one of these users.
 	ForEachScramUser func(mechanism string, each func(user string, k Keys))
 	// Token validates an OAuth token and returns its user and expiry.
 	Token func(text string) (user string, until time.Time, err error)

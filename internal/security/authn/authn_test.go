@@ -142,7 +142,7 @@ func TestUnknownUserIsIndistinguishable(t *testing.T) {
 		t.Error("the salt of an unknown user is predictable")
 	}
 
-	// Neither comparing nodes nor timing the response reveals it.
+	// Neither comparing the responses of several nodes nor timing them reveals that the user is unknown.
 	walks := 0
 	u.ForEachScramUser = func(mechanism string, each func(string, Keys)) {
 		walks++

@@ -8,8 +8,8 @@ import (
 // interBrokerIterations is the SCRAM iteration count, the same as that of 'barnabas user add'.
 const interBrokerIterations = 8192
 
-// InterBrokerUser is the user for inter-broker authentication. Each node knows it from its own configuration,
-// because SCRAM users are in the metadata, which a node gets only after authenticating.
+// InterBrokerUser is the user for inter-broker authentication. Each node takes it from its own configuration. It
+// cannot be an ordinary SCRAM user, because those are in the metadata, which a node gets only after authenticating.
 type InterBrokerUser struct {
 	mechanism string
 	user      func() string
@@ -35,13 +35,13 @@ func InterBrokerTokenUser(user func() string) *InterBrokerUser {
 // Is reports whether user is the inter-broker user. A nil receiver matches no user.
 func (o *InterBrokerUser) Is(user string) bool { return o != nil && user != "" && o.user() == user }
 
-// AddTo lets the inter-broker user authenticate with SCRAM. It overrides a user of the same name in the metadata: a
-// different password there would disconnect the nodes, and it could not be changed back.
+// AddTo lets the inter-broker user authenticate with SCRAM. It overrides a user of the same name in the metadata.
+// Otherwise a different password in the metadata would disconnect the nodes, and could then not be changed back.
 func (o *InterBrokerUser) AddTo(u *Users) {
 	others := u.Scram
 	u.Scram = func(mechanism, user string) (k Keys, found bool) {
 		if others != nil {
-			k, found = others(mechanism, user) // Looked up for every user, so that timing does not reveal the name.
+			k, found = others(mechanism, user) // Do the lookup even for the inter-broker user, so that timing does not reveal its name.
 		}
 		if mechanism == o.mechanism && o.Is(user) {
 			return o.keys, true

@@ -17,18 +17,20 @@ const maxVerifiedPasswords = 4096
 // PasswordVerifier checks passwords that arrive in the clear, as in HTTP basic authentication. Each HTTP request
 // carries the password again, so it remembers the SCRAM derivations that succeeded. The zero value is ready to use.
 type PasswordVerifier struct {
-	// deriving lets one derivation run at a time. Unlike in SCRAM it is the server that pays for it, and
-	// unauthenticated clients must not be able to occupy all cores.
+	// deriving allows one key derivation at a time. Here the server does the derivation, whereas in SCRAM the client
+	// does, and unauthenticated clients must not be able to occupy all cores.
 	deriving sync.Mutex
 
 	mu     sync.Mutex
 	secret string
-	// verified holds keyed hashes of a stored credential with its password, so a changed password matches none.
+	// verified holds a keyed hash of each verified password together with its stored credential. After a password
+	// change, the old entry no longer matches.
 	verified map[[sha256.Size]byte]bool
 }
 
-// Knows is the part of Verify that needs no key derivation. A caller with several sets of users tries it on all of
-// them first, or else each request would pay for the sets that do not have its user.
+// Knows is the part of Verify that needs no key derivation. A caller with several sets of users should try Knows on
+// all of them before calling Verify. Otherwise each request would run a derivation for every set that does not have
+// its user.
 func (v *PasswordVerifier) Knows(users *Users, mechanisms []string, user, password string) bool {
 	if want, ok := users.Plain[user]; ok && password != "" && slices.Contains(mechanisms, Plain) {
 		got, want := sha256.Sum256([]byte(password)), sha256.Sum256([]byte(want))

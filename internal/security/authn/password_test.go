@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// A user with only the second mechanism must not pay for a derivation with the first at each request.
+// If a user has only the second mechanism, a verified password must not cause a derivation for the first mechanism
+// on every request.
 func TestVerifiedPasswordNeedsNoDerivation(t *testing.T) {
 	keys := Keys{Salt: []byte("salt"), Iterations: 4096}
 	salted, err := pbkdf2.Key(sha512.New, "letter", keys.Salt, keys.Iterations, sha512.Size)

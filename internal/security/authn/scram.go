@@ -29,8 +29,8 @@ type scram struct {
 	keys                Keys
 }
 
-// maxScramMessageBytes limits a message's size, because the first is held until the second arrives. It allows a 4
-// KiB name and any client's nonce.
+// maxScramMessageBytes limits a message's size, because the client's first message is kept until its second arrives.
+// The limit allows a 4 KiB name and any client's nonce.
 const maxScramMessageBytes = 5 << 10
 
 var errScram = errors.New("authn: invalid SCRAM message")
@@ -43,7 +43,7 @@ func newScram(mechanism string, find func(user string, isToken bool) Keys) *scra
 	return s
 }
 
-// next responds to a message. If the second one succeeds, the client is authenticated as s.user.
+// next responds to a client message. If the client's second message is valid, the client is authenticated as s.user.
 func (s *scram) next(message string) (response string, done bool, err error) {
 	if len(message) > maxScramMessageBytes {
 		return "", false, errScram

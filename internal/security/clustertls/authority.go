@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// nodeName is the name in every certificate, instead of addresses, which change. It proves only cluster
-	// membership.
+	// nodeName is the name in every node certificate. It proves only cluster membership. Certificates do not name
+	// addresses, because addresses change.
 	nodeName = "node.barnabas.invalid"
 	// renewalInterval is how long a node uses a certificate.
 	renewalInterval = 24 * time.Hour

@@ -67,14 +67,14 @@ type Manager struct {
 		sync.Mutex
 		stored Stored
 		end    model.Offset    // End offset of the newest image applied.
-		opener hpke.PrivateKey // Decrypts the next key that is handed over.
+		opener hpke.PrivateKey // Decrypts the next cluster key that the controller sends.
 	}
 }
 
 // activeState is the state that applies to connections.
 type activeState struct {
 	step      Step
-	authority *authority // Nil at Plain, and without a key.
+	authority *authority // Nil at step Plain, or if the node has no key.
 }
 
 // Open reads the node's stored step and key. It writes nothing.
@@ -119,8 +119,8 @@ func (k *Manager) storeLocked(s Stored) error {
 
 func sameKey(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 }
 
-// Apply applies the step from the image that ends at end, unless it has seen a newer image. On error the node's
-// step is unchanged.
+// Apply applies step, which comes from the image whose end offset is end. It does nothing if it has seen a newer
+// image. On error the node's step is unchanged.
 func (k *Manager) Apply(step Step, end model.Offset) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -142,7 +142,7 @@ func (k *Manager) Apply(step Step, end model.Offset) error {
 }
 
 // NewKey returns the key with which to secure a cluster: the configured one, or a new random one. It never reuses a
-// key that was handed over, because before the cluster is secured anyone could have sent one.
+// key received from another node, because anyone can send a key before the cluster is secured.
 func (k *Manager) NewKey() []byte {
 	if k.opts.Key != nil {
 		return k.opts.Key

@@ -16,8 +16,7 @@ const prefix = "trust "
 
 // request is a request for a node's status.
 type request struct {
-	// Epoch is the controller epoch. It keeps a deposed controller from handing over its key after its successor
-	// has.
+	// Epoch is the controller epoch. It keeps a deposed controller from overwriting the key that its successor has sent.
 	Epoch model.Epoch `json:"epoch"`
 	// Sealed is the encrypted cluster key, if the node is to store it.
 	Sealed []byte `json:"sealed,omitempty"`
@@ -27,7 +26,7 @@ type request struct {
 type Status struct {
 	// Step is the latest step from the metadata that the node has on disk.
 	Step Step `json:"step"`
-	// Pinned means that the key is in the node's configuration, so the node never steps back.
+	// Pinned means that the key is in the node's configuration, so the node never returns to an earlier step.
 	Pinned bool `json:"pinned"`
 	// PublicKey is a public key for HPKE (RFC 9180). It is valid only for the next request.
 	PublicKey []byte `json:"seal"`

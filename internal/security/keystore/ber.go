@@ -88,7 +88,7 @@ func cutContent(b []byte) (content, rest []byte, err error) {
 func joinOctets(der []byte) (joined []byte) {
 	for len(der) > 0 {
 		var chunk asn1.RawValue
-		der, _ = asn1.Unmarshal(der, &chunk) // After an error the rest is empty, and the short result is rejected later.
+		der, _ = asn1.Unmarshal(der, &chunk) // After an error der is empty, which ends the loop. The truncated result is rejected later.
 		joined = append(joined, chunk.Bytes...)
 	}
 	return joined

@@ -44,7 +44,7 @@ func namesIn(c *tls.Config) (subjects, hosts []string) {
 	for _, own := range c.Certificates {
 		leaf, err := x509.ParseCertificate(own.Certificate[0])
 		if err != nil {
-			continue // It would not have been loaded.
+			continue // Cannot happen: an invalid certificate would have failed to load.
 		}
 		subjects, hosts = append(subjects, leaf.Subject.String()), append(hosts, leaf.DNSNames...)
 		for _, ip := range leaf.IPAddresses {

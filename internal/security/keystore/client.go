@@ -63,7 +63,7 @@ func (k *Reloader) ClientHandshake(ctx context.Context, c net.Conn, address stri
 	hosts := append(slices.Clone(names), host)
 	secret := tls.Client(c, &tls.Config{
 		MinVersion: own.MinVersion, MaxVersion: maxVersion, CipherSuites: own.CipherSuites, DynamicRecordSizingDisabled: true,
-		ServerName: hosts[0], InsecureSkipVerify: true, // VerifyConnection verifies, with Java's rules for host names.
+		ServerName: hosts[0], InsecureSkipVerify: true, // VerifyConnection does the verification instead, with Java's rules for host names.
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own.Certificates[0], nil },
 		VerifyConnection:     func(s tls.ConnectionState) error { return verifyServer(s.PeerCertificates, roots, hosts, anyHost) },
 	})

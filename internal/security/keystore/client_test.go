@@ -17,7 +17,7 @@ func settings(t *testing.T, options ...string) *config.Broker {
 	return b
 }
 
-// A node connects to another whose certificate is for castle and 127.0.0.1.
+// A node connects to a peer whose certificate is valid for the host name "castle" and for 127.0.0.1.
 func TestCallSettings(t *testing.T) {
 	f := func(address string, good bool, options ...string) {
 		t.Helper()

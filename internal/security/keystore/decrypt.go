@@ -25,7 +25,7 @@ import (
 const (
 	oidPBES2  = "1.2.840.113549.1.5.13"
 	oidPBKDF2 = "1.2.840.113549.1.5.12"
-	oid3DES   = "1.2.840.113549.3.7" // A cipher of PBES2; the others are AES.
+	oid3DES   = "1.2.840.113549.3.7" // 3DES as a PBES2 cipher. The other PBES2 ciphers are AES.
 	// oidSHA13DES is PBE-SHA1-3DES, which is common with Kafka because Java long lacked PBES2 support.
 	oidSHA13DES = "1.2.840.113549.1.12.1.3"
 )
@@ -108,7 +108,7 @@ func pbes2Cipher(parameters []byte, password string, size int) (cipher.Block, []
 	if p.Cipher.Algorithm.String() == oid3DES {
 		blockSize = des.BlockSize
 	}
-	if len(iv) != blockSize || size == 0 || size%blockSize != 0 { // The ciphers panic on these.
+	if len(iv) != blockSize || size == 0 || size%blockSize != 0 { // The cipher would panic on a wrong IV length or a partial block.
 		return nil, nil, errCorrupt
 	}
 	keySize := map[string]int{"2.16.840.1.101.3.4.1.2": 16, "2.16.840.1.101.3.4.1.22": 24, "2.16.840.1.101.3.4.1.42": 32}[p.Cipher.Algorithm.String()]

@@ -18,8 +18,8 @@ func isDirectory(path string) bool {
 	return err == nil && info.IsDir()
 }
 
-// readStore returns the contents of a store. For a directory, that is the key followed by the certificates. If a renewal
-// falls between the two reads, they do not match, and the next reload succeeds.
+// readStore returns the contents of a store. For a directory, that is the key followed by the certificates. If the
+// files are renewed between the two reads, the key does not match the certificate, and the next reload fixes that.
 func readStore(path string) ([]byte, error) {
 	if !isDirectory(path) {
 		return os.ReadFile(path)

@@ -147,7 +147,7 @@ func (r *reader) keysOfJKS(text []byte, password, keyPassword string) (all []tls
 	return all, nil
 }
 
-// jksPassword encodes a password in Latin-1, because the library widens each byte to one of Java's characters.
+// jksPassword encodes a password in Latin-1, because the JKS library converts each byte to one Java character.
 func jksPassword(password string) []byte {
 	if latin1, err := charmap.ISO8859_1.NewEncoder().Bytes([]byte(password)); err == nil {
 		return latin1
@@ -160,7 +160,7 @@ func jksPassword(password string) []byte {
 func openJKS(text []byte, password string) (jks.KeyStore, error) {
 	store := jks.New(jks.WithOrderedAliases())
 	if at := len(text) - sha1.Size; password == "" && at > 0 {
-		proof := sha1.Sum(append([]byte("Mighty Aphrodite"), text[:at]...)) // The words are part of the format.
+		proof := sha1.Sum(append([]byte("Mighty Aphrodite"), text[:at]...)) // The JKS format includes this phrase in the digest.
 		text = append(text[:at:at], proof[:]...)
 	}
 	return store, store.Load(bytes.NewReader(text), jksPassword(password))
@@ -186,7 +186,7 @@ func blocks(text []byte) (all []pem.Block, err error) {
 	return all, nil
 }
 
-// keyOfPEM takes a key and its certificates in any order. A key may be encrypted.
+// keyOfPEM parses a key and its certificates, which may be in any order. The key may be encrypted.
 func keyOfPEM(text []byte, password string) (tls.Certificate, error) {
 	var c tls.Certificate
 	found, err := blocks(text)
@@ -273,7 +273,8 @@ func (r *reader) trusted(text []byte, password string) (all []*x509.Certificate,
 	return all, nil
 }
 
-// moveLeafFirst moves the certificate of the private key to the front of the chain. PEM files are concatenated in any order.
+// moveLeafFirst moves the private key's certificate to the front of the chain, because users concatenate PEM files
+// in any order.
 func moveLeafFirst(c *tls.Certificate) error {
 	if len(c.Certificate) == 0 {
 		return errors.New("the private key has no certificate")

@@ -48,8 +48,8 @@ func TestTruncatedEncryptedKeyIsRejected(t *testing.T) {
 	}
 }
 
-// One file may be keystore and truststore. signed.p12 has a key of castle that count has signed; both.p12 is the same
-// after keytool -importcert of count and olga.
+// One file may be both keystore and truststore. signed.p12 has the key for "castle", with a certificate signed by
+// "count". both.p12 is the same file after keytool -importcert of the certificates "count" and "olga".
 func TestKeystoreAsTruststore(t *testing.T) {
 	f := func(file string, want ...string) {
 		t.Helper()
@@ -68,7 +68,8 @@ func TestKeystoreAsTruststore(t *testing.T) {
 	f("both.p12", "castle", "count", "olga")
 }
 
-// FuzzStores reads JKS and PEM. It gives no password for a store, so that changes get past its checksum.
+// FuzzStores fuzzes the JKS and PEM readers. It passes no store password, so that mutations are not stopped by the
+// store's checksum.
 func FuzzStores(f *testing.F) {
 	for _, file := range []string{"server.jks", "trust.jks", "server.pem", "encrypted.pem", "encrypted-3des.pem"} {
 		f.Add([]byte(readText(f, "testdata/"+file)))

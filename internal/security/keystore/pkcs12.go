@@ -29,9 +29,9 @@ type pkcs12Store struct {
 	trusted      []*x509.Certificate // The certificates that are marked as trusted.
 }
 
-// openPKCS12 reads a PKCS12 file. The library verifies the password and reads the common layouts: one key with its
-// chain, or only trusted certificates. It rejects a file with several keys, a secret key, or one certificate that Go
-// cannot parse. Java loads all of those, so they are read bag by bag here.
+// openPKCS12 reads a PKCS12 file. The pkcs12 library verifies the password and reads the common layouts: one key
+// with its chain, or only trusted certificates. The library rejects a file that has several keys, a secret key, or
+// any certificate that Go cannot parse. Java loads all such files, so openPKCS12 reads them bag by bag.
 func (r *reader) openPKCS12(file []byte, password string) (*pkcs12Store, error) {
 	file, err := toDER(file)
 	if err != nil {
@@ -45,8 +45,8 @@ func (r *reader) openPKCS12(file []byte, password string) (*pkcs12Store, error) 
 	if err == nil {
 		return r.parseBags(bags, password), nil
 	}
-	// Only the library has RC2, with which Java 8 and OpenSSL 1 encrypt certificates. Keytool writes the key's
-	// chain first and the trusted certificates after it.
+	// Only the pkcs12 library supports RC2, which Java 8 and OpenSSL 1 use to encrypt certificates. Keytool writes the
+	// key's chain first and the trusted certificates after it.
 	key, own, rest, chainErr := pkcs12.DecodeChain(file, password)
 	if chainErr != nil {
 		return nil, fmt.Errorf("%w; %w", chainErr, err)
@@ -174,7 +174,7 @@ func (s *pkcs12Store) chains() (all []tls.Certificate) {
 	return all
 }
 
-// anchors returns the certificates that Java trusts: the marked ones, and that of each key.
+// anchors returns the certificates that Java trusts: those marked as trusted, and each key's own certificate.
 func (s *pkcs12Store) anchors() []*x509.Certificate {
 	all := slices.Clone(s.trusted)
 	for _, key := range s.keys {

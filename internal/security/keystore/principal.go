@@ -71,8 +71,8 @@ func parseRule(text string) (r rule, rest string, err error) {
 }
 
 // replacement translates a Java replacement string to Go syntax. As in Kafka, a backslash escapes the next
-// character, a group number takes as many digits as name an existing group, and a reference to no group stays
-// literal.
+// character, a group reference uses the longest run of digits that names an existing group, and a reference to a
+// nonexistent group stays literal.
 func replacement(java string, groups int) string {
 	return regexp.MustCompile(`\\(?s:.)|\$\d+`).ReplaceAllStringFunc(java, func(s string) string {
 		if s[0] == '\\' {
@@ -162,7 +162,7 @@ func subject(c *x509.Certificate) string {
 	return strings.Join(out, ",")
 }
 
-// escaped writes a value as Java does.
+// escaped escapes an attribute value as Java does.
 func escaped(text string) string {
 	var b strings.Builder
 	for i, r := range text {

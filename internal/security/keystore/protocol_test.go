@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// ssl.protocol limits the connections that a node opens, unless ssl.enabled.protocols leaves no such version.
+// ssl.protocol limits the TLS version of the connections that a node opens, unless ssl.enabled.protocols enables no
+// version within that limit.
 func TestProtocolSetting(t *testing.T) {
 	for want, options := range map[uint16][][]string{
 		tls.VersionTLS12: {{"ssl.protocol=TLSv1.2"}},

@@ -31,7 +31,8 @@ type Reloader struct {
 	lastCheck time.Time
 	files     [2]fileState // State of the keystore and truststore when they were last read.
 	failed    bool         // The last reload failed.
-	// outgoing means that the node also dials peers, which are verified against roots. Nil roots are the system's.
+	// outgoing means that the node also dials peers, which are verified against roots. If roots is nil, the system's CAs
+	// are used.
 	outgoing bool
 	roots    *x509.CertPool
 }
@@ -84,7 +85,7 @@ func (k *Reloader) currentConfig() *tls.Config {
 	k.lastCheck = time.Now()
 	files := [2]fileState{statFiles(k.settings.Keystore), statFiles(k.settings.Truststore)}
 	changed := files != k.files
-	if !changed && !k.failed { // Retry after a failure: fixing a file's owner or permissions does not change its state.
+	if !changed && !k.failed { // Retry after a failure, because fixing a file's owner or permissions does not change its fileState.
 		return k.current
 	}
 	err := k.loadLocked(k.settings)
@@ -109,7 +110,7 @@ func statFiles(file string) fileState {
 }
 
 func load(s *config.TLS) (*tls.Config, error) {
-	c := &tls.Config{DynamicRecordSizingDisabled: true} // Responses are large, and clients do not process their first bytes early.
+	c := &tls.Config{DynamicRecordSizingDisabled: true} // Small TLS records would not help: responses are large, and clients do not process a partial response.
 	var err error
 	if c.MinVersion, c.MaxVersion, err = versions(s.Protocols); err != nil {
 		return nil, err

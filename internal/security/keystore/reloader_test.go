@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 )
 
-// testdata was made by keytool of Java 17 and openssl 3: one key in each form.
+// The files in testdata hold the same key in each format. They were created with Java 17's keytool and OpenSSL 3.
 
 func TestKeystoresLoadInEveryFormat(t *testing.T) {
 	f := func(s config.TLS, want string) {
@@ -56,7 +56,7 @@ func TestKeystoresLoadInEveryFormat(t *testing.T) {
 
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.p12", TruststorePassword: "castle1"}, "")
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.jks", TruststorePassword: "castle1"}, "")
-	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.jks"}, "") // Nobody has to prove a password.
+	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.jks"}, "") // A JKS truststore can be read without its password.
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.jks", TruststorePassword: "x"}, "trust.jks")
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Trusted: readText(t, "testdata/client.crt")}, "")
 	f(config.TLS{Key: key, Chain: chain, ClientAuth: "required", Truststore: "testdata/trust.p12", TruststorePassword: "x"}, "trust.p12")
@@ -165,7 +165,7 @@ func TestFailedReloadIsRetried(t *testing.T) {
 	})
 }
 
-// Lists that were written for Java name suites that Go does not have.
+// Cipher suite lists that were written for Java may name suites that Go does not have.
 func TestJavaCipherSuiteNames(t *testing.T) {
 	const good, javas = "TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384", "TLS_DHE_RSA_WITH_AES_256_GCM_SHA384"
 	f := func(names, refused string, want ...uint16) {
@@ -178,6 +178,6 @@ func TestJavaCipherSuiteNames(t *testing.T) {
 	f(javas+" "+good+" TLS_RSA_WITH_RC4_128_SHA TLS_EMPTY_RENEGOTIATION_INFO_SCSV", "", tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384)
 	f("TLS_AES_256_GCM_SHA384", "", tls.TLS_AES_256_GCM_SHA384)
 	f(javas, javas)
-	f("TLS_AES_256_GCM_SHA384 "+javas, javas) // TLS 1.2 would be left without any.
+	f("TLS_AES_256_GCM_SHA384 "+javas, javas) // This list would leave TLS 1.2 without any cipher suite.
 	f(good+" ECDHE-RSA-AES128-GCM-SHA256", "ECDHE-RSA-AES128-GCM-SHA256")
 }

@@ -17,8 +17,8 @@ const (
 		"(inter.broker.listener.name, controller.listener.names)"
 )
 
-// lacksNodeCredentials reports whether access is restricted, and yet nodes have nothing that tells them from clients
-// on the inter-broker listener.
+// lacksNodeCredentials reports whether access is restricted, but nodes have no credentials that distinguish them
+// from clients on the inter-broker listener.
 func (a *Auth) lacksNodeCredentials(c *config.Broker) bool {
 	i := slices.IndexFunc(c.Listeners, func(l config.Listener) bool { return l.Name == c.Cluster.Listener })
 	if i < 0 || c.Listeners[i].Authenticated() || c.Cluster.IsForNodes(c.Cluster.Listener) || !c.RestrictsAccess() || a.Trust.Step() == clustertls.RejectPlain {
@@ -37,8 +37,9 @@ func (a *Auth) CheckBootstrap() error {
 		c.Cluster.Listener + ", which clients use too: " + nodeCredentialsAdvice}
 }
 
-// NewAuditor returns a function that examines each new image and logs, once each, the ways in which this node is more
-// open than its configuration suggests. configFor returns the effective configuration for an image.
+// NewAuditor returns a function that examines each new image and logs every way in which this node is more open than
+// its configuration suggests. Each finding is logged once. configFor returns the effective configuration for an
+// image.
 func (a *Auth) NewAuditor(self model.NodeID, current *metadata.Image, configFor func(*metadata.Image) *config.Broker) func(*metadata.Delta, *metadata.Image) {
 	a.reportAccessPlugins(configFor(current))
 	var reportedNodes, reportedSecrets bool

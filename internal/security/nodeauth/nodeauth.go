@@ -1,5 +1,5 @@
-// Package nodeauth holds the credentials with which a node authenticates to other nodes, and reports configurations in
-// which nodes cannot be told from clients. It opens no connections.
+// Package nodeauth holds the credentials with which a node authenticates to other nodes, and reports configurations
+// in which nodes cannot be distinguished from clients. It opens no connections.
 package nodeauth
 
 import (
@@ -23,7 +23,7 @@ import (
 type Options struct {
 	Config *config.Broker
 	FS     vfs.FS
-	// MetadataDir holds the state of the cluster's own TLS.
+	// MetadataDir is the directory in which package clustertls stores its state.
 	MetadataDir string
 	// Redial is called when connections to other nodes must be replaced, because they start or stop using TLS.
 	Redial func()
@@ -35,14 +35,15 @@ type Options struct {
 
 // Auth holds this node's credentials for inter-broker connections. Its fields do not change after Open.
 type Auth struct {
-	// Trust is the state of the cluster's own TLS (cluster.key, barnabas cluster secure).
+	// Trust is the state of the built-in inter-broker TLS (cluster.key, barnabas cluster secure).
 	Trust *clustertls.Manager
 	// Users has this node's own SASL user by listener.
 	Users map[string]*authn.InterBrokerUser
 
 	opts       Options
 	mechanisms map[string]sasl.Mechanism // Keyed by listener name.
-	// certificateUsers has the principal of this node's certificate on the listeners where that is what identifies it.
+	// certificateUsers holds the principal of this node's certificate, for each listener that identifies nodes by
+	// certificate.
 	certificateUsers map[string]string
 }
 
@@ -106,7 +107,7 @@ func (a *Auth) OptionalTLS(l config.Listener) func() *tls.Config {
 	return a.Trust.ServerConfig
 }
 
-// CertificatePrincipal returns the user that this node is at other nodes on a listener without SASL.
+// CertificatePrincipal returns the principal that other nodes see for this node on a listener without SASL.
 func (a *Auth) CertificatePrincipal(listener string) string {
 	if user, ok := a.certificateUsers[listener]; ok {
 		return user

@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// CheckPlugins fails the first start of a node whose configuration names an authentication or policy plugin.
-// A node that Barnabas has run before keeps starting, so that an upgrade does not take it down: see
+// CheckPlugins fails the first start of a node whose configuration names an authentication or policy plugin. If
+// Barnabas has run on the node before, startup continues, so that an upgrade does not take the node down: see
 // reportAccessPlugins.
 func CheckPlugins(c *config.Broker, fsys vfs.FS, metadataDir string) error {
 	plugins := c.AccessPlugins()
@@ -20,8 +20,8 @@ func CheckPlugins(c *config.Broker, fsys vfs.FS, metadataDir string) error {
 		": configure access with built-in settings (docs/operating/access.md) and remove these"}
 }
 
-// hasRunIn reports whether a data directory has files of Barnabas. One that is taken over from Kafka has none, and
-// there the plugins have been enforced until now.
+// hasRunIn reports whether a data directory has files that Barnabas wrote. A directory taken over from Kafka has
+// none, and Kafka has been enforcing the plugins until now.
 func hasRunIn(fsys vfs.FS, dir string) bool {
 	infos, _ := fsys.ReadDir(dir) // A directory that cannot be read is reported when it is opened.
 	return slices.ContainsFunc(infos, func(i vfs.Info) bool { return strings.HasPrefix(i.Name, "barnabas-") })

@@ -52,7 +52,7 @@ func doRequest(q *http.Request, trust *config.TLS) ([]byte, error) {
 	if r.StatusCode == http.StatusOK {
 		return text, err
 	}
-	var refusal struct{ Error string } // Only the error code (RFC 6749, 5.2); the rest may echo a secret.
+	var refusal struct{ Error string } // Report only the error code (RFC 6749, 5.2), because the rest of the response may echo a secret.
 	if json.Unmarshal(text, &refusal) == nil && refusal.Error != "" {
 		return nil, fmt.Errorf("%s: %s: %.40s", q.URL.Redacted(), r.Status, refusal.Error)
 	}

@@ -36,9 +36,9 @@ func parseKeys(text []byte) (keys *jose.JSONWebKeySet, dropped []string, err err
 	return keys, dropped, nil
 }
 
-// parseKey reads only the public key itself, as leniently as Kafka does. The library rejects a key for a malformed
-// certificate or thumbprint, which signatures do not need, and for numbers that are padded or encoded differently
-// than the RFC says.
+// parseKey reads only the public key itself, as leniently as Kafka does. The jose library alone would reject a key
+// that has a malformed certificate or thumbprint, although neither is needed to verify signatures. It would also
+// reject numbers that are padded or encoded differently than the RFC specifies.
 func parseKey(fields map[string]any) (key jose.JSONWebKey, err error) {
 	public := map[string]any{"kty": fields["kty"], "kid": fields["kid"], "crv": fields["crv"]}
 	for _, name := range []string{"n", "e", "x", "y"} {

@@ -24,12 +24,12 @@ func RequestToken(ctx context.Context, s *config.Grant, form url.Values) (token 
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.URL, strings.NewReader(form.Encode()))
 	if err != nil {
-		return "", 0, errors.New("the token endpoint is not a valid URL") // The parser's error would quote a password in it.
+		return "", 0, errors.New("the token endpoint is not a valid URL") // Do not include the parser's error, which would quote any password in the URL.
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	req.Header.Set("Accept", "application/json")
 	if s.Secret != "" {
-		req.SetBasicAuth(s.Client, s.Secret) // Not URL-encoded as the RFC requires, because Kafka sends them unencoded by default.
+		req.SetBasicAuth(s.Client, s.Secret) // The RFC requires URL-encoding these, but Kafka sends them unencoded by default, and so does this.
 	}
 	text, err := doRequest(req, &s.Trust)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// minRefreshInterval is the minimum refresh interval. It protects an issuer that returns the same token until it
-	// expires.
+	// minRefreshInterval is the minimum refresh interval. It avoids flooding an issuer that returns the same token until
+	// it expires.
 	minRefreshInterval = time.Second
 	// fileReloadInterval is the longest interval between reads of a token file.
 	fileReloadInterval = 10 * time.Second
@@ -32,7 +32,7 @@ type TokenSource struct {
 	current      atomic.Pointer[cachedToken]
 }
 
-// cachedToken is the latest token and the error of any failed refresh since.
+// cachedToken holds the latest token, and the error if a later refresh has failed.
 type cachedToken struct {
 	text, user string
 	until      time.Time

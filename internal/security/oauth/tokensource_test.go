@@ -55,8 +55,8 @@ func runTokenSource(t *testing.T, keys string, options ...string) (*TokenSource,
 	return h, New(b.SASL("SASL_PLAINTEXT").Tokens, time.Now, slog.New(slog.DiscardHandler)), failures
 }
 
-// A node requests a token from an issuer that only its login module trusts, configured by Kafka's settings or by the
-// module's options.
+// A node requests a token from an issuer whose certificate only the JAAS login module trusts. The request is
+// configured by Kafka's settings or by the module's options.
 func TestGrantSettings(t *testing.T) {
 	i := newIssuer(t)
 	answers := map[string]string{"letters all": i.tokenOf("node", time.Hour), "old": i.tokenOf("node", -time.Hour), "nameless": i.tokenOf("", time.Hour), "opaque": "klamm"}

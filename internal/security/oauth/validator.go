@@ -129,8 +129,8 @@ func (j *Validator) pick(id string) []jose.JSONWebKey {
 	return j.keys.Key(id)
 }
 
-// look returns the cached keys, whether the caller must reload them, and the channel of another caller's reload, if
-// any.
+// look returns the cached keys for id. mine means that the caller must reload the keys. others is the channel of
+// another caller's reload in progress, if any.
 func (j *Validator) look(id string) (found []jose.JSONWebKey, mine bool, others chan struct{}) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -143,8 +143,8 @@ func (j *Validator) look(id string) (found []jose.JSONWebKey, mine bool, others 
 	return found, false, j.loading
 }
 
-// take records the result of a reload. One that its caller abandoned says nothing about the issuer, so it does not
-// delay the next.
+// take records the result of a reload. An abandoned reload says nothing about the issuer, so it does not delay the
+// next reload.
 func (j *Validator) take(keys *jose.JSONWebKeySet, err error, abandoned bool) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
