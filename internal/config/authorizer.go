@@ -23,7 +23,7 @@ func (b *Broker) fillAuthorizer() {
 	b.Authorizer.Super = SuperUsers(super.text)
 }
 
-// SuperUsers reads a value of super.users.
+// SuperUsers parses a value of super.users.
 func SuperUsers(text string) (users []string) {
 	for _, user := range strings.Split(text, ";") {
 		if user = strings.TrimSpace(user); user != "" {

@@ -18,9 +18,9 @@ type Broker struct {
 	NodeID      int32
 	NodeIDGiven bool // set explicitly; otherwise the data directory's id takes precedence
 
-	Listeners           []Listener // those that clients may use
-	ControllerListeners []Listener // those of controller.listener.names, which only nodes use
-	Advertised          []Listener // by name; a listener without one advertises the address that the client connected to
+	Listeners           []Listener // the listeners that clients may use
+	ControllerListeners []Listener // the listeners in controller.listener.names, which only nodes use
+	Advertised          []Listener // matched by name; a listener without an entry advertises the address that the client connected to
 	// AdvertisedNodes are the advertised addresses of ControllerListeners.
 	AdvertisedNodes []Listener
 	LogDirs         []string
@@ -45,7 +45,7 @@ type Broker struct {
 	MaxConnections      int
 	MaxConnectionsPerIP int
 	PerIPOverrides      map[string]int // host → connections
-	MaxConnectionRate   int            // max.connection.creation.rate: new ones per second
+	MaxConnectionRate   int            // max.connection.creation.rate: new connections per second
 	ListenerLimits      map[string]ListenerLimits
 
 	QuotaSamples      int           // quota.window.num
@@ -84,7 +84,7 @@ type Broker struct {
 	HTTPListen      string // empty is off
 	HTTPListenGiven bool   // set explicitly; otherwise a port in use is not an error
 	HTTPTLS         bool
-	HTTPLogin       string // name:password, or none
+	HTTPLogin       string // name:password, or empty
 	HTTPPprof       bool
 	HTTPAPI         HTTPAPI
 
@@ -138,7 +138,7 @@ func (b *Broker) WithNodeID(id int32) (*Broker, error) {
 	return n, nil
 }
 
-// value is the effective value of a broker key; not ok for null.
+// value returns the effective value of a broker setting, or false if it is null.
 func (b *Broker) value(name string) (value, bool) {
 	key, known := LookupBrokerKey(name)
 	if !known {
@@ -262,7 +262,8 @@ func (b *Broker) fillNumbers() {
 	b.MaxDescribePartitions = int(b.int("max.request.partition.size.limit"))
 	b.RequestMaxBytes = b.int("socket.request.max.bytes")
 	if b.InFlightBytes = b.int("queued.max.request.bytes"); b.InFlightBytes <= 0 {
-		// A quarter: the rest is for the page cache, without which a log is slow. Never less than one request needs.
+		// Use a quarter of the memory and leave the rest to the page cache, which the logs need to be fast. Always allow at
+		// least one request of the maximum size.
 		b.InFlightBytes = max(b.memoryBytes/4, b.RequestMaxBytes)
 	}
 	b.FetchMaxBytes = b.int("fetch.max.bytes")
@@ -303,7 +304,7 @@ func (b *Broker) fillTimes() {
 // A requirement is a constraint across several settings.
 type requirement struct {
 	met     bool
-	message string // Kafka's
+	message string // Kafka's error message
 }
 
 // requirements returns the constraints that Kafka checks at startup and on every change, in Kafka's order.
@@ -322,7 +323,7 @@ func (b *Broker) requirements() []requirement {
 		{millis("segment.ms") >= 1, "log.roll.ms must be greater than or equal to 1"},
 		{millis("segment.jitter.ms") >= 0, "log.roll.jitter.ms must be greater than or equal to 0"},
 		{b.retentionMillis() != 0, "log.retention.ms must be unlimited (-1) or, greater than or equal to 1"},
-		{cleaners >= 1, "log.cleaner.threads must be at least 1"}, // Kafka divides by it.
+		{cleaners >= 1, "log.cleaner.threads must be at least 1"}, // Kafka divides by the number of threads.
 		{b.int("log.cleaner.dedupe.buffer.size")/max(cleaners, 1) > 1<<20, "log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread."},
 		{
 			wait <= b.int("replica.socket.timeout.ms"),
@@ -476,7 +477,7 @@ func (b *Broker) checkAdvertised() error {
 	return nil
 }
 
-// protocols reads listener.security.protocol.map.
+// protocols parses listener.security.protocol.map.
 func (b *Broker) protocols() (map[string]string, error) {
 	v, _ := b.value("listener.security.protocol.map")
 	m := make(map[string]string)
@@ -491,7 +492,7 @@ func (b *Broker) protocols() (map[string]string, error) {
 	return m, nil
 }
 
-// hostName is what Kafka takes for the name or address of a host.
+// hostName matches what Kafka accepts as a host name or address.
 var hostName = regexp.MustCompile(`^[0-9a-zA-Z\-%._:]*$`)
 
 var listenerForm = regexp.MustCompile(`^(.*)://\[?([0-9a-zA-Z\-%._:]*)\]?:([0-9]+)$`)

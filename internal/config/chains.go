@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// ChainsKey is the setting that keeps the chains of a cluster.
+// ChainsKey is the setting that stores a cluster's chains.
 const ChainsKey = "cluster.chains"
 
 // Chain is an ordered list of nodes that store a range of topic names with chain replication (cluster.chains).
@@ -27,7 +27,7 @@ func (c Chain) String() string {
 	return strings.Join([]string{c.Name, strings.Join(nodes, "-"), c.From, c.To}, ":")
 }
 
-// ParseChain reads what String writes. The error says what is wrong with it.
+// ParseChain parses the format of [Chain.String].
 func ParseChain(text string) (Chain, error) {
 	f := strings.Split(text, ":")
 	if len(f) != 4 {
@@ -45,7 +45,7 @@ func ParseChain(text string) (Chain, error) {
 		c.Nodes = append(c.Nodes, int32(id))
 	}
 	switch {
-	case strings.Contains(text, ","): // In the setting it would end the chain.
+	case strings.Contains(text, ","): // A comma separates chains in the setting.
 		return c, fmt.Errorf("chain %q has a comma", text)
 	case c.Name == "":
 		return c, fmt.Errorf("chain %q has no name", text)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// keyBytes is what one key costs in the cleaner's map.
+// keyBytes is the size of one entry in the cleaner's offset map.
 const keyBytes = 24
 
 // Cleaner holds the broker-level log compaction settings.
@@ -50,8 +50,8 @@ func (b *Broker) checkCleaner() error {
 	return nil
 }
 
-// rollAge is how far the timestamps in a segment may lie apart. A compacted topic rolls in time for max.compaction.lag.ms, since the
-// active segment is never compacted.
+// rollAge returns the maximum time span of the timestamps in a segment. A compacted topic rolls in time for
+// max.compaction.lag.ms, since the active segment is never compacted.
 func (t *Topic) rollAge() time.Duration {
 	if t.Compact && t.MaxCompactionLag > 0 {
 		return min(t.SegmentAge, t.MaxCompactionLag)

@@ -21,8 +21,8 @@ type Cluster struct {
 	// StaticVoters means that they come from controller.quorum.voters.
 	QuorumAddresses []string
 	StaticVoters    bool
-	// MayBeListed means that this node can be a controller, and that its settings do not show whether one of the
-	// QuorumAddresses is its own.
+	// MayBeListed means that this node can be a controller, but its settings do not show whether QuorumAddresses
+	// includes its own address.
 	MayBeListed bool
 	Gossip      Gossip
 	// Key is the key for built-in inter-broker TLS (cluster.key), or nil.
@@ -33,12 +33,13 @@ type Cluster struct {
 	ControllerOnly bool
 	// Listener is the name of the inter-broker listener (inter.broker.listener.name, or a default).
 	Listener string
-	// OwnListener means that clients have other listeners, so any peer on Listener is treated as a node.
+	// OwnListener means that Listener is reserved for nodes, because clients have other listeners. Any peer on it is
+	// treated as a node.
 	OwnListener bool
 	// Controllers are the controller listeners, which only nodes use (controller.listener.names).
 	Controllers []string
-	// Remote is a listener that this node connects to but does not have, or nil. For a broker it is the controller
-	// listener, as in Kafka; for a dedicated controller it is the inter-broker listener.
+	// Remote is a listener that this node connects to on other nodes but does not have itself, or nil. For a broker it
+	// is the controller listener, as in Kafka. For a dedicated controller it is the inter-broker listener.
 	Remote *Listener
 
 	SessionTimeout    time.Duration // broker.session.timeout.ms
@@ -77,7 +78,7 @@ type Gossip struct {
 	Listen    string   // cluster.gossip.listen
 	Join      []string // cluster.gossip.join
 	Advertise string   // cluster.gossip.advertise
-	Keys      [][]byte // cluster.gossip.key; the first one encrypts.
+	Keys      [][]byte // cluster.gossip.key; the first key is used to encrypt.
 }
 
 // Joins reports whether a node with a new directory waits for other nodes instead of bootstrapping a cluster alone.
@@ -89,7 +90,7 @@ func (c *Cluster) Joins() bool {
 type ReplicaFetch struct {
 	Wait          time.Duration // replica.fetch.wait.max.ms
 	MinBytes      int           // replica.fetch.min.bytes
-	MaxBytes      int           // replica.fetch.max.bytes, of one partition
+	MaxBytes      int           // replica.fetch.max.bytes, per partition
 	ResponseBytes int           // replica.fetch.response.max.bytes
 	Backoff       time.Duration // replica.fetch.backoff.ms
 	Timeout       time.Duration // replica.socket.timeout.ms
@@ -121,11 +122,11 @@ func (b *Broker) fillCluster() {
 	}
 	drained, _ := b.value("cluster.drained")
 	for _, n := range drained.list {
-		id, _ := strconv.ParseInt(n, 10, 32) // It was checked.
+		id, _ := strconv.ParseInt(n, 10, 32) // The value has been validated.
 		b.Cluster.Drained = append(b.Cluster.Drained, int32(id))
 	}
 	chains, _ := b.value(ChainsKey)
-	b.Cluster.Chains, _ = ParseChains(chains.list) // They were checked.
+	b.Cluster.Chains, _ = ParseChains(chains.list) // The value has been validated.
 	maintenance, _ := b.value("cluster.maintenance")
 	if len(maintenance.list) > 0 {
 		b.Cluster.Maintenance = map[int32]time.Time{}

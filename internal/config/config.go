@@ -48,7 +48,7 @@ type Status int8
 const (
 	Works         Status = iota // it does what Kafka's documentation says
 	Partial                     // some of its values or effects are missing
-	Later                       // it is accepted, shown and so far without effect
+	Later                       // it is accepted and shown, but has no effect yet
 	NotApplicable               // it is specific to the JVM, or to a part of Kafka that Barnabas implements differently
 )
 
@@ -76,7 +76,8 @@ func (u Update) String() string { return updateNames[u] }
 type Key struct {
 	Name string
 	Type Type
-	// Default is the value as DescribeConfigs prints it; it means something only if HasDefault, for many keys default to null.
+	// Default is the default value as DescribeConfigs prints it. It is valid only if HasDefault is set, because many
+	// settings default to null.
 	Default    string
 	HasDefault bool
 	Sensitive  bool // never shown or logged
@@ -93,8 +94,8 @@ type Key struct {
 // ReadOnly reports whether the key cannot be changed while the broker runs.
 func (k *Key) ReadOnly() bool { return k.Update == ReadOnly }
 
-// Synonym is a broker key that gives the default of a topic key. A value of the broker key times Scale is one of the
-// topic key: log.retention.hours × 3,600,000 is retention.ms.
+// Synonym is a broker setting that supplies the default of a topic setting. Scale converts the broker setting's unit
+// to the topic setting's: log.retention.hours × 3,600,000 is retention.ms.
 type Synonym struct {
 	Name  string
 	Scale int64
@@ -140,13 +141,13 @@ type row struct {
 type flags uint8
 
 const (
-	readOnly  flags = 1 << iota // else cluster-wide
+	readOnly  flags = 1 << iota // without this or perBroker, a setting can be changed cluster-wide
 	perBroker                   // may be changed for a single broker only
 	internal
 	ours
 )
 
-// null marks a setting without a default. It is not text that a file can hold, so it equals no real value.
+// null marks a setting without a default. No file can hold this text, so it never equals a real value.
 const null = "\x00null"
 
 // Short names, for the tables only.
@@ -170,7 +171,7 @@ func (t *table) lookup(name string) (Key, bool) {
 	return t.keys[i], true
 }
 
-// The tables are made once, at first use, and never change.
+// The tables are built once, at first use, and never change.
 var (
 	topicTable = sync.OnceValue(func() *table {
 		t := newTable(topicRows())

@@ -13,7 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// kafkaResponses is a recording of Apache Kafka 4.4.0: the properties it was started with, and what DescribeConfigs then said.
+// kafkaResponses is a recording of Apache Kafka 4.4.0: the properties it was started with, and its DescribeConfigs
+// responses.
 type kafkaResponses struct {
 	Properties map[string]string
 	Topics     []struct {
@@ -59,7 +60,8 @@ func testDescribeAsKafka(t *testing.T, file string) {
 	}
 }
 
-// brokerAsKafka starts from the same properties, with the one config that Kafka's format step sets for the whole cluster.
+// brokerAsKafka builds a Broker from the properties that Kafka was started with. It adds the one cluster-wide config
+// that Kafka's format step sets.
 func brokerAsKafka(t *testing.T, properties map[string]string) *Broker {
 	t.Helper()
 	var file bytes.Buffer
@@ -82,8 +84,8 @@ func brokerAsKafka(t *testing.T, properties map[string]string) *Broker {
 	return b
 }
 
-// compareEntries compares everything but the documentation. Order is compared only with default keys, because
-// Kafka's is that of a hash table, in which an extra key may land anywhere.
+// compareEntries compares everything but the documentation. It compares the order only if there are no extra keys.
+// Kafka lists keys in hash table order, so an extra key may appear anywhere.
 func compareEntries(t *testing.T, what string, got []Entry, want []kafkaEntry) {
 	t.Helper()
 	var ours []kafkaEntry
@@ -167,7 +169,7 @@ func TestBrokerValuesAreValidatedAsInKafka(t *testing.T) {
 		for _, value := range words[1:] {
 			setting := words[0] + "=" + strings.Trim(value, `"`)
 			_, _, err := Load(Sources{File: "server.properties", FileData: []byte(plain + setting + "\n"), MemoryBytes: 8 << 30})
-			// With these Kafka starts and compacts nothing.
+			// With these values Kafka starts, but never compacts.
 			refused := setting == "log.cleaner.io.buffer.load.factor=0" || setting == "log.cleaner.io.buffer.load.factor=-1"
 			if (err != nil) != refused {
 				t.Errorf("%s: %v", setting, err)

@@ -14,28 +14,28 @@ type Coordinators struct {
 type StateTopic struct {
 	Partitions   int32
 	Replication  int16
-	MinISR       int // 0 is the broker's
+	MinISR       int // 0 means the broker's min.insync.replicas
 	SegmentBytes int64
 }
 
 // Groups are the settings of the group coordinator.
 type Groups struct {
 	InitialDelay                           time.Duration // group.initial.rebalance.delay.ms
-	MinSessionTimeout, MaxSessionTimeout   time.Duration // of classic members
+	MinSessionTimeout, MaxSessionTimeout   time.Duration // for members of classic groups
 	MaxSize                                int           // group.max.size
 	MetadataMaxBytes                       int           // offset.metadata.max.bytes
 	OffsetsRetention, OffsetsCheck         time.Duration
 	CommitTimeout                          time.Duration // offsets.commit.timeout.ms: applies to every write for a group
-	OffsetsCodec                           int8          // offsets.topic.compression.codec, as a record batch numbers it
+	OffsetsCodec                           int8          // offsets.topic.compression.codec, as the codec number of a record batch
 	Protocols                              []string      // group.coordinator.rebalance.protocols
 	Assignors                              []string      // group.consumer.assignors; the first is the default
 	ConsumerMaxSize                        int           // group.consumer.max.size
 	MigrationPolicy                        string        // group.consumer.migration.policy
-	ConsumerSession, ConsumerHeartbeat     time.Duration // unless a group has its own
-	MinConsumerSession, MaxConsumerSession time.Duration // bounds of a group's own
+	ConsumerSession, ConsumerHeartbeat     time.Duration // defaults that a group can override
+	MinConsumerSession, MaxConsumerSession time.Duration // bounds for a group's override
 	MinHeartbeat, MaxHeartbeat             time.Duration
 	AssignmentInterval                     time.Duration // group.consumer.assignment.interval.ms
-	MinAssignment, MaxAssignment           time.Duration // bounds of a group's own interval
+	MinAssignment, MaxAssignment           time.Duration // bounds for a group's override
 	RegexRefresh                           time.Duration // group.consumer.regex.refresh.interval.ms
 }
 
@@ -87,7 +87,7 @@ func (b *Broker) fillCoordinators() {
 		MemoryBytes: b.int("coordinator.memory.max.bytes"),
 	}
 	if b.Coordinators.MemoryBytes <= 0 {
-		// An eighth of memory becomes a quarter with garbage collector overhead. Requests may use another quarter.
+		// With garbage collector overhead, an eighth of the memory grows to a quarter. Requests may use another quarter.
 		b.Coordinators.MemoryBytes = b.memoryBytes / 8
 	}
 }

@@ -24,7 +24,7 @@ const (
 // Entry is one entry of a DescribeConfigs response.
 type Entry struct {
 	Name      string
-	Value     *string // nil is null: no value, or a secret
+	Value     *string // nil if there is no value, or the value is a secret
 	Source    Source
 	Type      Type
 	ReadOnly  bool
@@ -45,8 +45,8 @@ type SynonymEntry struct {
 }
 
 // DescribeTopic returns a topic's DescribeConfigs entries in Kafka's order. Unknown overrides are shown without
-// their value, as in Kafka. If asked is not empty, other known settings are skipped, which matters with thousands
-// of topics.
+// their value, as in Kafka. If asked is not empty, known settings that it does not list are skipped, which saves
+// time with thousands of topics.
 func DescribeTopic(b *Broker, overrides map[string]string, asked ...string) []Entry {
 	var entries []Entry
 	if len(asked) == 0 {
@@ -75,8 +75,8 @@ func DescribeTopic(b *Broker, overrides map[string]string, asked ...string) []En
 	return entries
 }
 
-// describeTopics precomputes the entries of a topic without overrides, which most of possibly thousands of topics
-// share.
+// describeTopics precomputes the entries for a topic without overrides. There may be thousands of topics, and most
+// of them share these entries.
 func (b *Broker) describeTopics() {
 	b.topicEntries = make([]Entry, len(topicTable().keys))
 	for i, key := range topicTable().keys {
@@ -126,7 +126,8 @@ func (b *Broker) sets(name string) bool {
 	return false
 }
 
-// groupDefault is the value of a group key that the group does not set. Of the broker's assignors the first is the default.
+// groupDefault returns the value of a group setting that the group does not override. The default assignor is the
+// first in the broker's list.
 func (b *Broker) groupDefault(key *Key) value {
 	v, _ := b.topicDefault(key)
 	if key.Type == String && len(v.list) > 0 {
@@ -181,7 +182,7 @@ func (b *Broker) unknownEntry(name string) Entry {
 	e.Source = firstSource(e.Synonyms)
 	if key, ok := listenersKey(name); ok {
 		e.Type, e.Sensitive = key.Type, key.Sensitive
-		e.Value = e.Synonyms[0].Value // As it was written.
+		e.Value = e.Synonyms[0].Value // Show the value as it was written.
 	}
 	return e
 }
@@ -215,7 +216,7 @@ func DescribeClusterDefaults(b *Broker) []Entry {
 	return entries
 }
 
-// defaultEntry shows a key that is set for all brokers, with the value as it was written.
+// defaultEntry describes a cluster-wide default, with the value as it was written.
 func (b *Broker) defaultEntry(name string) Entry {
 	e := b.unknownEntry(name)
 	if key, ok := LookupBrokerKey(name); ok {
@@ -240,8 +241,8 @@ func (b *Broker) brokerEntry(key *Key) Entry {
 }
 
 // synonyms lists the sources of a broker setting's value by precedence, including equivalent settings. Like Kafka,
-// it drops the entries before the setting's own first one, so log.retention.ms shows none if only
-// log.retention.hours is set.
+// it drops all entries before the first one with the setting's own name. log.retention.ms therefore has no synonyms
+// if only log.retention.hours is set.
 func (b *Broker) synonyms(name string) []SynonymEntry {
 	var all []SynonymEntry
 	for _, source := range []Source{DynamicBroker, DynamicDefaultBroker, StaticBroker, Default} {
@@ -283,7 +284,8 @@ func (b *Broker) text(name string, source Source) (*string, bool) {
 	return &text, true
 }
 
-// replicationQuota reports keys that can be set for running brokers only: Kafka does not list their defaults.
+// replicationQuota reports whether name is a replication quota. These can only be set dynamically, and Kafka does
+// not list their defaults.
 func replicationQuota(name string) bool {
 	return strings.HasSuffix(name, ".replication.throttled.rate") || name == "replica.alter.log.dirs.io.max.bytes.per.second"
 }

@@ -7,8 +7,8 @@ import (
 
 // Disks holds the data directory settings other than LogDirs.
 type Disks struct {
-	// RetentionPercent is the file system usage, in percent as df shows it, above which a data directory's oldest
-	// segments are deleted; 0 is off (log.retention.disk.percent).
+	// RetentionPercent is the file system usage above which a data directory's oldest segments are deleted
+	// (log.retention.disk.percent). It is in percent, as df shows it. 0 disables the limit.
 	RetentionPercent int
 	// Cordoned lists the entries of LogDirs that accept no new replicas (cordoned.log.dirs).
 	Cordoned []string
@@ -20,7 +20,7 @@ type Disks struct {
 	Metadata string
 }
 
-// fillDisks comes after fillIdentity, which reads LogDirs.
+// fillDisks must run after fillIdentity, which sets LogDirs.
 func (b *Broker) fillDisks() {
 	b.Disks = Disks{
 		RetentionPercent: max(0, int(b.int("log.retention.disk.percent"))), MoveBytesPerSecond: b.int("replica.alter.log.dirs.io.max.bytes.per.second"),
@@ -35,7 +35,7 @@ func (b *Broker) fillDisks() {
 	b.Disks.Cordoned = b.cordoned()
 }
 
-// cordoned are the directories of cordoned.log.dirs, all of them for a star.
+// cordoned returns the directories in cordoned.log.dirs, or all directories for "*".
 func (b *Broker) cordoned() []string {
 	v, _ := b.value("cordoned.log.dirs")
 	if slices.Equal(v.list, []string{"*"}) {
@@ -50,7 +50,7 @@ func (b *Broker) unknownCordonedDirs() []string {
 	return slices.DeleteFunc(slices.Clone(b.cordoned()), func(dir string) bool { return slices.Contains(dirs, dir) })
 }
 
-// logDirs are the data directories as they are written.
+// logDirs returns the data directories as they are written in the configuration.
 func (b *Broker) logDirs() []string {
 	dirs, ok := b.value("log.dirs")
 	if !ok {

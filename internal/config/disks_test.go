@@ -74,7 +74,8 @@ func TestCordonedIsDynamic(t *testing.T) {
 	}
 }
 
-// A topic without configs is created whatever the defaults are, because Kafka does not validate them then.
+// A topic without configs can be created even if the broker's defaults conflict, because Kafka does not validate the
+// defaults in that case.
 func TestNewTopicWithoutConfigs(t *testing.T) {
 	b, _ := load(t, Sources{})
 	b, err := b.WithDynamic(nil, map[string]string{"log.cleaner.min.compaction.lag.ms": "9", "log.cleaner.max.compaction.lag.ms": "8"})

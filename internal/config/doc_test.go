@@ -114,7 +114,7 @@ func configurationPage() string {
 
 func hasEffect(k Key) bool { return k.Status == Works || k.Status == Partial }
 
-// resourceTable lists keys of topics and the like.
+// resourceTable writes the table of settings for a resource type, such as topics.
 func resourceTable(b *strings.Builder, keys []Key) {
 	b.WriteString("| Key | Type | Default | What it does | From the broker |\n|---|---|---|---|---|\n")
 	for _, k := range byName(keys) {
@@ -144,7 +144,7 @@ implemented but do not read these settings, such as replica fetchers, replicatio
 
 `
 
-// restPage has what an administrator seldom needs.
+// restPage returns the page of settings that an administrator rarely needs.
 func restPage() string {
 	var b strings.Builder
 	b.WriteString(restHead)

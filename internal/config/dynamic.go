@@ -10,10 +10,10 @@ import (
 	"unicode/utf16"
 )
 
-// listenerOverride is a key for one listener alone: listener.name.internal.max.connections.
+// listenerOverride matches a per-listener setting, such as listener.name.internal.max.connections.
 var listenerOverride = regexp.MustCompile(`^listener\.name\.[^.]*\.(.*)$`)
 
-// baseKey is the key that an override for one listener stands for.
+// baseKey strips the listener prefix from a setting's name, and reports whether there was one.
 func baseKey(name string) (base string, forListener bool) {
 	if m := listenerOverride.FindStringSubmatch(name); m != nil {
 		return m[1], true
@@ -21,8 +21,9 @@ func baseKey(name string) (base string, forListener bool) {
 	return name, false
 }
 
-// Readable returns the usable subset of the stored per-broker (named) or cluster-wide dynamic settings. It drops
-// settings that Kafka would reject and unparsable values, so that the rest still apply. The caller owns the map.
+// Readable returns the usable subset of stored dynamic settings. They are per-broker if named is set, and otherwise
+// cluster-wide. It drops unparsable values and settings that Kafka would reject, so that the rest still apply. The
+// caller owns the map.
 func Readable(stored map[string]string, named bool) map[string]string {
 	readable := make(map[string]string, len(stored))
 	for name, text := range stored {
@@ -50,7 +51,7 @@ func bareSecurity(name string) bool {
 	return known && !key.ReadOnly() && (strings.HasPrefix(name, "ssl.keystore.") || strings.HasPrefix(name, "ssl.truststore."))
 }
 
-// onlyPerBroker reports a key that may differ between brokers, and so cannot be set for all.
+// onlyPerBroker reports whether a setting may differ between brokers, and so cannot be set cluster-wide.
 func onlyPerBroker(name string) bool {
 	base, forListener := baseKey(name)
 	if forListener {
@@ -60,9 +61,9 @@ func onlyPerBroker(name string) bool {
 	return known && key.Update == PerBroker
 }
 
-// CheckDynamic validates configs as the complete set of per-broker (named) or cluster-wide dynamic settings. It
-// uses Kafka's messages and order of checks: names, individual values, cross-validation, and whether the running
-// broker can apply the change. Its error is a [*RequestError].
+// CheckDynamic validates configs as the complete set of dynamic settings. They are per-broker if named is set, and
+// otherwise cluster-wide. It uses Kafka's messages and order of checks: names, individual values, cross-validation,
+// and whether the running broker can apply the change. Its error is a [*RequestError].
 func (b *Broker) CheckDynamic(configs map[string]string, named bool) error {
 	if err := CheckDynamicKeys(configs, named); err != nil {
 		return err
@@ -153,13 +154,13 @@ func NotDynamic(err error) error {
 	return &RequestError{"Invalid value org.apache.kafka.common.config.ConfigException: " + err.Error() + " for configuration Invalid dynamic configuration"}
 }
 
-// validateDynamic is Validate for dynamic changes, where Kafka is stricter: it rejects duplicate list elements and
-// unknown classes.
+// validateDynamic is like Validate, for dynamic changes. Kafka is stricter there: it rejects duplicate list elements
+// and unknown classes.
 func (k *Key) validateDynamic(text string) error {
 	list := splitList(javaTrim(text))
 	v, err := k.parse(text)
 	switch {
-	case k.Type == List && repeats(list) && (err != nil || len(v.list) < len(list)): // Lists that allow it keep what is repeated.
+	case k.Type == List && repeats(list) && (err != nil || len(v.list) < len(list)): // A list that allows duplicates keeps them, so its length is unchanged.
 		return &InvalidError{"Configuration '" + k.Name + "' values must not be duplicated."}
 	case err == nil && k.Type == Class && !isBuiltInClass(v.text):
 		return invalid(k.Name, v.text, "Class "+v.text+" could not be found.")
@@ -176,8 +177,8 @@ func isBuiltInClass(class string) bool {
 	return class == "" || strings.HasPrefix(class, "org.apache.kafka.")
 }
 
-// checkChange rejects changes that a running broker cannot apply: conflicting values, and violations of Kafka's
-// thread count rules, which are kept because tools expect them.
+// checkChange rejects changes that a running broker cannot apply because the values conflict. It also enforces
+// Kafka's rules for thread counts, because tools expect them.
 func (b *Broker) checkChange(n *Broker) error {
 	if err := b.checkCleaners(n); err != nil {
 		return err
@@ -202,7 +203,7 @@ func (b *Broker) checkChange(n *Broker) error {
 	return b.checkNewListeners(n)
 }
 
-// checkReporters rejects new metric reporter plugins. Those in the static configuration only cause a warning.
+// checkReporters rejects new metric reporter plugins. Plugins in the static configuration only cause a warning.
 func (b *Broker) checkReporters(n *Broker) error {
 	had, _ := b.value("metric.reporters")
 	want, _ := n.value("metric.reporters")
@@ -271,7 +272,7 @@ const (
 	takesTotal = -2 // local retention equals total retention
 )
 
-// retentionMillis is log.retention in milliseconds, whichever of its keys was set.
+// retentionMillis returns the log retention time in milliseconds, whichever log.retention.* setting supplies it.
 func (b *Broker) retentionMillis() int64 {
 	key, _ := LookupTopicKey("retention.ms")
 	v, _ := b.topicDefault(&key)
@@ -303,8 +304,8 @@ func listenerNames(all []Listener) string {
 	return "Set(" + strings.Join(names, ", ") + ")"
 }
 
-// javaSet returns the matching names in java.util.HashSet order, which is by bucket in a power-of-two table,
-// because Kafka's messages print such sets.
+// javaSet returns the matching names in the order of a java.util.HashSet, because Kafka's messages print such sets.
+// That order is by bucket in a table whose size is a power of two.
 func javaSet(configs map[string]string, those func(string) bool) []string {
 	size := max(16, 1<<bits.Len(uint(max(0, len(configs)*4/3))))
 	place := func(s string) uint32 {

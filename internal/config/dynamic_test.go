@@ -84,7 +84,7 @@ func TestGroupSettingBounds(t *testing.T) {
 		"group.consumer.session.timeout.ms must be less than or equal to group.consumer.max.session.timeout.ms")
 }
 
-// A key of one listener is described as the key that it stands for.
+// A per-listener setting is described like its base setting.
 func TestDescribeListenerKeys(t *testing.T) {
 	b, _, err := Load(Sources{Options: []string{"max.connections=70"}})
 	if err != nil {

@@ -14,7 +14,7 @@ func EnvironName(key string) string {
 }
 
 // parseEnviron reads the BARNABAS_ variables. Empty ones are ignored, because compose and unit files often define
-// them.
+// variables without a value.
 func parseEnviron(environ []string, s *Sources, warnings *[]string) layer {
 	l := layer{"environment", make(map[string]string)}
 	for _, pair := range environ {
@@ -53,8 +53,8 @@ func isServiceLink(name, value string) bool {
 var serviceLink = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$`)
 
 // settingOfVariable converts a variable's name, without its prefix, to a setting's name. As in Kafka's images, one
-// underscore is a dot, two are an underscore and three are a dash. In a listener's or mechanism's name a single
-// underscore works too, because a dot cannot be meant there.
+// underscore is a dot, two are an underscore and three are a dash. In the name of a listener or mechanism, a single
+// underscore can also mean an underscore, because those names contain no dots.
 func settingOfVariable(name string) string {
 	key := strings.NewReplacer("___", "-", "__", "_", "_", ".").Replace(strings.ToLower(name))
 	rest, ok := strings.CutPrefix(key, listenerPrefix)

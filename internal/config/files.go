@@ -48,7 +48,8 @@ func decode(data []byte) string {
 
 const propertySpace = " \t\f"
 
-// logicalLine takes the first line and those it is continued by. Comments and blank lines give "", and never continue.
+// logicalLine returns the first line of text, joined with its continuation lines. A comment or a blank line gives
+// "", and is never continued.
 func logicalLine(text string) (logical, rest string, lines int) {
 	var joined strings.Builder
 	for rest = text; rest != ""; {
@@ -99,7 +100,7 @@ func splitProperty(line string) (key, value string) {
 	return line[:end], value
 }
 
-// unescape resolves backslashes. \uXXXX are UTF-16 units, so that two of them may be one character.
+// unescape resolves backslash escapes. Each \uXXXX is a UTF-16 code unit, so two of them may form one character.
 func unescape(s string) (string, error) {
 	if !strings.Contains(s, `\`) {
 		return s, nil
@@ -147,8 +148,8 @@ func plainEscape(r rune) rune {
 	return r
 }
 
-// parseYAML reads a flat mapping of Kafka's keys. A list is joined by commas; anything deeper is refused, because log: {dirs: …}
-// would be a second way to spell every key.
+// parseYAML parses a flat mapping of Kafka's keys. A list is joined with commas. Deeper nesting is rejected, because
+// log: {dirs: …} would be a second way to spell every key.
 func parseYAML(data []byte) (map[string]string, error) {
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	var document yaml.Node
@@ -231,7 +232,7 @@ func topicHint(name string) string {
 	return fmt.Sprintf(" (it is a topic setting; the broker-wide default is %s)", key.Synonyms[0].Name)
 }
 
-// distance returns the Levenshtein distance, or limit if the lengths alone rule out less.
+// distance returns the Levenshtein distance, or limit if the lengths differ by at least limit.
 func distance(a, b string, limit int) int {
 	if d := len(a) - len(b); d >= limit || -d >= limit {
 		return limit

@@ -9,13 +9,13 @@ import (
 
 // Grant configures how a node obtains OAUTHBEARER tokens (KIP-768).
 type Grant struct {
-	URL                   string // of the issuer, or of a file with a token
+	URL                   string // the issuer's URL, or the URL of a file with a token
 	Client, Secret, Scope string
 	Trust                 TLS               // truststore for the issuer's certificate
 	UserClaim             string            // the claim that holds the principal
 	Extensions            map[string]string // SASL extensions (KIP-342)
 	RefreshFactor         float64           // fraction of a token's lifetime after which it is refreshed
-	Backoff, MaxBackoff   time.Duration     // after an attempt that failed
+	Backoff, MaxBackoff   time.Duration     // the wait after a failed attempt
 }
 
 // grantKeys returns the token settings, which may have a listener and mechanism prefix.
@@ -32,7 +32,7 @@ func isUnusedGrantKey(values map[string]string, name string) bool {
 		slices.ContainsFunc(grantKeys(), func(k string) bool { return strings.HasSuffix(name, k) })
 }
 
-// grant returns a listener's Grant, or the settings that are missing. Settings take precedence over JAAS options
+// grant returns a listener's Grant, or the names of the missing settings. Settings take precedence over JAAS options
 // (KIP-1139).
 func (b *Broker) grant(listener string) (g *Grant, missing string) {
 	of := func(key string) value { return b.mechanismValue(listener, bearerMechanism, "sasl."+key) }

@@ -138,7 +138,8 @@ func groupSynonyms() map[string]string {
 	return m
 }
 
-// durations are what java.time.Duration parses and Kafka allows: ISO 8601 with days, hours, minutes and seconds, not below zero.
+// durations matches the values of java.time.Duration that Kafka allows: non-negative ISO 8601 durations with days,
+// hours, minutes and seconds.
 var durations = regexp.MustCompile(`^(?i)\+?P(?:([+]?[0-9]+)D)?(T(?:([+]?[0-9]+)H)?(?:([+]?[0-9]+)M)?(?:([+]?[0-9]+)(?:[.,]([0-9]{0,9}))?S)?)?$`)
 
 func offsetReset(name string, v value) (value, error) {
@@ -181,7 +182,7 @@ func CheckGroup(b *Broker, configs map[string]string) error {
 
 const tagsKey = "streams.rack.aware.assignment.tags"
 
-// A groupRange bounds a group key by two keys of the broker; an empty name is no bound.
+// A groupRange names the two broker settings that bound a group setting. An empty name means no bound.
 type groupRange struct{ key, minKey, maxKey string }
 
 func groupRanges() []groupRange {

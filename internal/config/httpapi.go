@@ -17,8 +17,8 @@ type HTTPAPI struct {
 	ConsoleReadOnly     bool          // http.console.read.only
 }
 
-// fillHTTPAPI needs HTTPListen. The API is off by default beyond loopback, because an HTTP listener that was opened
-// for Prometheus must not start to serve records after an upgrade.
+// fillHTTPAPI must run after HTTPListen is set. The API is off by default on a non-loopback address, because an HTTP
+// listener that was opened for Prometheus must not start to serve records after an upgrade.
 func (b *Broker) fillHTTPAPI() {
 	enable, _ := b.value("http.api.enable")
 	hosts, _ := b.value("http.api.hosts")

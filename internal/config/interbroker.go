@@ -21,7 +21,7 @@ func (b *Broker) InterBrokerListener() Listener {
 // NodeCredentials holds a node's SASL credentials for inter-broker connections.
 type NodeCredentials struct {
 	Mechanism, User, Password string
-	Grant                     *Grant // Of OAUTHBEARER, in place of user and password.
+	Grant                     *Grant // For OAUTHBEARER, instead of User and Password.
 }
 
 // NodeCredentials returns the credentials for a listener, or nil if nodes do not use SASL on it.
@@ -30,7 +30,7 @@ func (b *Broker) NodeCredentials(l Listener) *NodeCredentials {
 	if !l.Authenticated() || !isRemote && !slices.Contains(b.Cluster.NodeListenerNames(), l.Name) {
 		return nil
 	}
-	login, _ := b.nodeCredentials(l) // It was checked where it is needed.
+	login, _ := b.nodeCredentials(l) // The credentials have been validated if they are required.
 	return login
 }
 
@@ -86,7 +86,7 @@ func (b *Broker) checkOutgoing(l Listener) error {
 	return err
 }
 
-// clusterKey takes what barnabas cluster key prints.
+// clusterKey accepts a key in the format that "barnabas cluster key" prints.
 func clusterKey(name string, v value) (value, error) {
 	if key, err := base64.StdEncoding.DecodeString(v.text); err != nil || len(key) != 32 {
 		return v, invalid(name, "[hidden]", "it must be 32 bytes in base64, as barnabas cluster key and openssl rand -base64 32 print")
@@ -102,6 +102,6 @@ func (b *Broker) fillClusterKey() error {
 	if door := b.InterBrokerListener(); !door.Plain() {
 		return invalid("cluster.key", "[hidden]", "the inter-broker listener is "+door.Name+", which uses "+door.Protocol+": the key requires a PLAINTEXT listener")
 	}
-	b.Cluster.Key, _ = base64.StdEncoding.DecodeString(key.text) // See clusterKey.
+	b.Cluster.Key, _ = base64.StdEncoding.DecodeString(key.text) // clusterKey has validated it.
 	return nil
 }

@@ -26,8 +26,8 @@ func JAASFilePath(environ []string) string {
 // SystemProperty returns the value of a -Dname=value option in KAFKA_OPTS, or "".
 func SystemProperty(environ []string, name string) string { return systemProperties(environ)[name] }
 
-// systemProperties returns the -Dname=value options of KAFKA_OPTS. Quotes that a compose file's list syntax left
-// around them are removed.
+// systemProperties returns the -Dname=value options of KAFKA_OPTS. It removes surrounding quotes, which the list
+// syntax of a compose file leaves in the value.
 func systemProperties(environ []string) map[string]string {
 	properties := map[string]string{}
 	for option := range strings.FieldsSeq(variables(environ)["KAFKA_OPTS"]) {

@@ -37,7 +37,7 @@ func TestJAASFileSuppliesListenersWithoutInlineUsers(t *testing.T) {
 	for listener, want := range map[string]map[string]string{
 		"IN":     {"admin": "klamm", "olga": `a;b}c//d"e`, "hans": "school"},
 		"OUT":    {"amalia": "letter"},
-		"INLINE": {"frieda": "x${a:b}y"}, // Without a provider named a, this is the password, as in Kafka.
+		"INLINE": {"frieda": "x${a:b}y"}, // No config provider is named "a", so the text is the literal password, as in Kafka.
 	} {
 		if diff := cmp.Diff(want, b.SASL(listener).Plain); diff != "" {
 			t.Errorf("%s: %s", listener, diff)

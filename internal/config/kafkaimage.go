@@ -21,14 +21,15 @@ type ImageSetup struct {
 // ScramUser is a SCRAM credential that a new cluster starts with.
 type ScramUser struct{ Mechanism, Name, Password string }
 
-// KafkaVariablesMarker is a file in the first log directory of a node that is configured by the variables of a
-// Kafka image. It tells that directory from one that Barnabas has used while ignoring such variables.
+// KafkaVariablesMarker is a file in the first log directory of a node that is configured by the variables of a Kafka
+// image. It distinguishes that directory from one that Barnabas has used while ignoring such variables.
 const KafkaVariablesMarker = "barnabas-kafka-variables"
 
-// kafkaVariablesSwitch is the variable that forces the decision: apply or ignore.
+// kafkaVariablesSwitch is the variable that forces Kafka's variables to be applied or ignored. Its value is "apply"
+// or "ignore".
 const kafkaVariablesSwitch = "BARNABAS_KAFKA_VARIABLES"
 
-// kafkaImage translates what the apache/kafka, Confluent and Bitnami images read into settings.
+// kafkaImage translates the variables and files of the apache/kafka, Confluent and Bitnami images into settings.
 type kafkaImage struct {
 	root     string
 	env      map[string]string // The variables that have not been consumed yet.
@@ -37,8 +38,9 @@ type kafkaImage struct {
 	errs     []error
 }
 
-// applyKafkaImage adds the settings of a Kafka container image to static, below those that it already has. It
-// returns nil if the environment is not that of a Kafka broker, or if the node has a configuration of its own.
+// applyKafkaImage adds the settings of a Kafka container image to static. Settings that are already in static take
+// precedence. It returns nil if the environment is not that of a Kafka broker, or if the node has its own
+// configuration.
 func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (*ImageSetup, error) {
 	all := variables(s.Environ)
 	mode := all[kafkaVariablesSwitch]
@@ -60,7 +62,7 @@ func applyKafkaImage(static map[string]string, s *Sources, warnings *[]string) (
 		return nil, nil
 	}
 	if reason := ownConfiguration(static, s); mode == "" && reason != "" {
-		// Without the variables, such a node would lose its authentication or its data directory.
+		// A node that has run with the variables would lose its authentication or its data directory without them.
 		if dir := image.markedDir(static); dir != "" {
 			return nil, fmt.Errorf("%w: the variables of a Kafka image have configured the node in %s so far, but now %s: set %s to apply or ignore",
 				ErrSource, dir, reason, kafkaVariablesSwitch)
@@ -126,8 +128,8 @@ func (k *kafkaImage) firstExisting(paths ...string) string {
 	return ""
 }
 
-// ownConfiguration returns the reason why a node is a Barnabas deployment that Kafka's variables must not change,
-// or "".
+// ownConfiguration returns the reason why a node counts as a native Barnabas deployment, which ignores Kafka's
+// variables. It returns "" if there is no such reason.
 func ownConfiguration(static map[string]string, s *Sources) string {
 	if s.File != "" || s.FileData != nil {
 		return "a configuration file is given"
@@ -169,8 +171,8 @@ func inspectDir(dir string) (used, marked bool) {
 	return used, marked
 }
 
-// markedDir returns the directory in which this node has run with Kafka's variables, or "". A node that has data of
-// its own is not the one that ran in the image's directory.
+// markedDir returns the directory in which this node has run with Kafka's variables, or "". If the node has data in
+// its own directory, the image's directory belongs to another node.
 func (k *kafkaImage) markedDir(static map[string]string) string {
 	imageDir := cmp.Or(k.env["KAFKA_CFG_LOG_DIRS"], k.env["KAFKA_LOG_DIRS"], k.env["KAFKA_CFG_LOG_DIR"], k.env["KAFKA_LOG_DIR"], k.defaultDataDir())
 	for _, dir := range []string{ownDataDir(static), firstDir(imageDir)} {
@@ -188,7 +190,7 @@ func (k *kafkaImage) translate(file layer) error {
 	bitnamiFile := strings.HasPrefix(file.from, k.root+bitnamiVolume)
 	bitnami := bitnamiFile || k.hasBitnamiVariables()
 	switch {
-	case bitnamiFile: // Bitnami's image then ignores the settings in variables.
+	case bitnamiFile: // With a mounted file, Bitnami's image ignores the settings in variables.
 	case bitnami:
 		k.addBitnamiPrefix()
 		k.takeSettings(bitnamiPrefix)
@@ -226,11 +228,12 @@ func (k *kafkaImage) takeSettings(prefix string) {
 			continue
 		}
 		value := strings.TrimSpace(k.take(name))
-		// The images write the value into a properties file, so its escapes and line continuations are those of one.
+		// The images write the value into a properties file, so the escapes and line continuations of that format apply.
 		if parsed, err := ParseProperties([]byte("value=" + value)); err == nil && len(parsed) == 1 && strings.Contains(value, `\`) {
 			value = parsed["value"]
 		}
-		// An empty algorithm turns hostname verification off. Other empty variables are unset ones of a compose file.
+		// An empty algorithm turns hostname verification off. Any other empty variable counts as unset, as is common in
+		// compose files.
 		if value != "" || strings.HasSuffix(key, "ssl.endpoint.identification.algorithm") {
 			k.settings[key] = value
 		}
@@ -258,13 +261,14 @@ func (k *kafkaImage) translateSecretFiles() {
 func (k *kafkaImage) readSecret(variable, path string) string {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		// The path is left out, because a variable that should name a file is easily given the password itself.
+		// Omit the path, because users easily set such a variable to the password itself instead of a file name.
 		k.fail("cannot read the file that %s names: %w", variable, cmp.Or(errors.Unwrap(err), err))
 	}
 	return strings.TrimRight(string(text), "\r\n")
 }
 
-// rejectUnsupported fails on variables without which the node would not be the one that was asked for.
+// rejectUnsupported rejects the unsupported variables that cannot be ignored, because the node would then not behave
+// as configured.
 func (k *kafkaImage) rejectUnsupported() {
 	hasQuorum := k.settings["controller.quorum.voters"]+k.settings["controller.quorum.bootstrap.servers"] != ""
 	for _, name := range sortedKeys(k.env) {
@@ -279,7 +283,8 @@ func (k *kafkaImage) rejectUnsupported() {
 	}
 }
 
-// unusedVariables lists what is left after translate, except for KAFKA_OPTS with only a JAAS file.
+// unusedVariables lists the variables that translate did not consume. It omits KAFKA_OPTS if that only names a JAAS
+// file.
 func (k *kafkaImage) unusedVariables() []string {
 	return slices.DeleteFunc(sortedKeys(k.env), func(name string) bool {
 		value := k.env[name]
@@ -295,7 +300,7 @@ func (k *kafkaImage) defaultDataDir() string {
 			return k.root + dir
 		}
 	}
-	mounts, _ := os.ReadFile(k.root + "/proc/self/mountinfo") // Only Linux has it.
+	mounts, _ := os.ReadFile(k.root + "/proc/self/mountinfo") // Only Linux has this file.
 	for line := range strings.Lines(string(mounts)) {
 		fields := strings.Fields(line)
 		for _, dir := range defaults {

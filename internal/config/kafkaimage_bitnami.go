@@ -16,7 +16,8 @@ const (
 type credential struct{ user, password string }
 
 // hasBitnamiVariables reports whether the variables are written for Bitnami's image. Compose files for the other
-// images often have a leftover KAFKA_CFG_ variable, so the prefix of the listeners and roles decides first.
+// images often have a leftover KAFKA_CFG_ variable, so it first looks at the prefix of the variables for listeners
+// and roles.
 func (k *kafkaImage) hasBitnamiVariables() bool {
 	for _, prefix := range []string{bitnamiPrefix, "KAFKA_"} {
 		if k.env[prefix+"LISTENERS"]+k.env[prefix+"ADVERTISED_LISTENERS"]+k.env[prefix+"PROCESS_ROLES"] != "" {
@@ -26,8 +27,9 @@ func (k *kafkaImage) hasBitnamiVariables() bool {
 	return slices.ContainsFunc(k.brokerVariables(), func(name string) bool { return strings.HasPrefix(name, bitnamiPrefix) })
 }
 
-// addBitnamiPrefix renames broker variables such as KAFKA_BROKER_ID to their KAFKA_CFG_ form, unless that is set too.
-// Files for Bitnami's image often mix the two, and a node must not lose its id or its quorum for that.
+// addBitnamiPrefix renames broker variables such as KAFKA_BROKER_ID to their KAFKA_CFG_ form, unless that is set
+// too. Files for Bitnami's image often mix the two forms, and a node must not lose its id or its quorum because of
+// that.
 func (k *kafkaImage) addBitnamiPrefix() {
 	for _, name := range k.brokerVariables() {
 		if prefixed := bitnamiPrefix + strings.TrimPrefix(name, "KAFKA_"); !strings.HasPrefix(name, bitnamiPrefix) && k.env[prefixed] == "" {

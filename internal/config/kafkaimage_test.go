@@ -34,7 +34,7 @@ KAFKA_HEADLESS_PORT=tcp://10.0.0.8:9092
 BARNABAS_PORT=tcp://10.0.0.9:9092
 BARNABAS_SERVICE_HOST=10.0.0.9`
 
-// inContainer returns the sources of the image's default command, with files under a root of their own.
+// inContainer returns the Sources for the image's default command, with the files under a temporary root directory.
 func inContainer(t *testing.T, environment string, files map[string]string) Sources {
 	t.Helper()
 	root := t.TempDir()

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// ListenerLimits bound the connections of one listener (KIP-612). A limit that is not set is the largest number.
+// ListenerLimits bound the connections of one listener (KIP-612). An unset limit has the maximum value.
 type ListenerLimits struct {
 	MaxConnections    int
-	MaxConnectionRate int // new ones per second
+	MaxConnectionRate int // new connections per second
 }
 
-// listenerPrefix begins the keys that are about one listener: listener.name.internal.max.connections.
+// listenerPrefix starts the name of a per-listener setting, such as listener.name.internal.max.connections.
 const listenerPrefix = "listener.name."
 
 // listenerKeys returns the broker settings that Barnabas supports per listener.
@@ -20,7 +20,7 @@ func listenerKeys() []string {
 	return append(slices.Concat(tlsKeys(), saslKeys(), grantKeys()), "max.connections", "max.connection.creation.rate")
 }
 
-// splitListenerKey takes a key of one listener apart.
+// splitListenerKey splits a per-listener setting into the listener name and the base setting.
 func splitListenerKey(name string) (listener string, key Key, ok bool) {
 	rest, ok := strings.CutPrefix(name, listenerPrefix)
 	if !ok {
@@ -75,7 +75,7 @@ func (b *Broker) closed() bool {
 	return true
 }
 
-// unlimited is the default of limits of connections.
+// unlimited is the default of the connection limits.
 const unlimited = 1<<31 - 1
 
 func (b *Broker) listenerInt(listener string, key *Key) int {

@@ -76,6 +76,6 @@ func TestConnectionLimitsCannotLockOutAllClients(t *testing.T) {
 	f(true, true, map[string]string{"listener.name.a.max.connections": "0"})
 	f(false, true, map[string]string{"listener.name.a.max.connections": "0", "listener.name.b.max.connections": "0"})
 	f(true, true, map[string]string{"max.connections": "1"})
-	b, _ = load(t, Sources{Options: []string{"max.connections=0"}}) // The file is exempt, because it can be edited.
+	b, _ = load(t, Sources{Options: []string{"max.connections=0"}}) // The configuration file may set such a limit, because the file can be edited.
 	f(true, true, map[string]string{"log.cleaner.backoff.ms": "1"})
 }

@@ -22,12 +22,12 @@ type Sources struct {
 	// Secured reports whether a metadata directory belongs to a secured cluster, which suppresses some warnings. It
 	// may be nil.
 	Secured   func(dir string) bool
-	Flags     map[string]string // key → value, of flags that stand for a key (--data-dir is log.dirs)
-	Listen    string            // --listen, HOST:PORT; listeners win over it
-	Advertise string            // --advertise, HOST:PORT; advertised.listeners win over it
-	Options   []string          // -o, as key=value; of the same key the last
+	Flags     map[string]string // setting → value, for flags that correspond to a setting (--data-dir is log.dirs)
+	Listen    string            // --listen, HOST:PORT; the listeners setting takes precedence
+	Advertise string            // --advertise, HOST:PORT; advertised.listeners takes precedence
+	Options   []string          // -o, as key=value; if a key is repeated, the last value applies
 	Environ   []string          // as os.Environ gives it
-	File      string            // .yaml and .yml are YAML, all others Kafka's properties; may be empty
+	File      string            // YAML if it ends in .yaml or .yml, otherwise Kafka properties; may be empty
 	FileData  []byte            // the file's content; nil reads File
 
 	// MemoryBytes is the memory of the machine or cgroup; 0 detects it.
@@ -36,9 +36,9 @@ type Sources struct {
 	Root string
 }
 
-// What a bare `barnabas serve` uses.
+// The defaults of `barnabas serve` without any configuration.
 const (
-	DefaultListen  = "127.0.0.1:9092" // not all interfaces, as long as there is no authentication
+	DefaultListen  = "127.0.0.1:9092" // loopback only, because authentication is off by default
 	DefaultDataDir = "barnabas-data"
 )
 
@@ -67,8 +67,8 @@ func (l layer) plain() error {
 	return errors.Join(errs...)
 }
 
-// Load merges the sources and checks the result. Warnings are sentences for the log, one each, about keys without effect.
-// The error joins everything that is wrong, so that one run shows it all.
+// Load merges the sources and validates the result. It also returns warnings for the log, one sentence each, about
+// settings that have no effect. The error joins all problems, so that one run reports them all.
 func Load(s Sources) (*Broker, []string, error) {
 	var warnings []string
 	flags := layer{"flags", maps.Clone(s.Flags)}
@@ -87,7 +87,7 @@ func Load(s Sources) (*Broker, []string, error) {
 	if err := resolve(static, s.Environ); err != nil {
 		return nil, nil, err
 	}
-	jaasErr := applyJAASFile(static, s.Environ) // It is fatal only if the settings are incomplete without the file.
+	jaasErr := applyJAASFile(static, s.Environ) // This error is fatal only if the settings are incomplete without the JAAS file.
 	_, nodeIDGiven := static["node.id"]
 	if _, old := static["broker.id"]; old {
 		nodeIDGiven = true
@@ -194,7 +194,7 @@ func imply(static map[string]string, s Sources) error {
 		static["node.id"] = "1"
 	}
 	if !has("broker.id") {
-		static["broker.id"] = static["node.id"] // as Kafka does, so that both are described
+		static["broker.id"] = static["node.id"] // as in Kafka, so that DescribeConfigs shows both
 	}
 	if !has("listeners") {
 		listen := s.Listen
@@ -218,7 +218,7 @@ func imply(static map[string]string, s Sources) error {
 	return nil
 }
 
-// hostPort takes HOST:PORT, :PORT, and HOST with Kafka's usual port.
+// hostPort accepts HOST:PORT, :PORT, or HOST, which gets Kafka's default port.
 func hostPort(flag, text string) (string, error) {
 	host, port, err := net.SplitHostPort(text)
 	if err != nil {
@@ -341,11 +341,11 @@ func ineffectiveKeyWarnings(static map[string]string) []string {
 	return warnings
 }
 
-// Setting is a line of the configuration as it is logged at start.
+// Setting is one entry of the configuration that is logged at startup.
 type Setting struct{ Key, Value string }
 
-// Effective lists every explicit setting, and every other one that has an effect and a value. Secrets and unknown
-// settings are masked.
+// Effective lists every explicit setting, and every default that has an effect and is not null. The values of
+// secrets and unknown settings are masked.
 func (b *Broker) Effective() []Setting {
 	var settings []Setting
 	for _, e := range DescribeBroker(b) {

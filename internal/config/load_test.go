@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// load is the happy path, with a fixed memory.
+// load loads a valid configuration, with a fixed memory size.
 func load(t *testing.T, s Sources) (*Broker, []string) {
 	t.Helper()
 	s.MemoryBytes = 8 << 30
@@ -225,7 +225,7 @@ func TestContradictions(t *testing.T) {
 		"log.cleaner.min.compaction.lag.ms=9", "log.cleaner.max.compaction.lag.ms=8")
 }
 
-// TestProperties compares with what java.util.Properties makes of the same text.
+// TestProperties checks that text is parsed as java.util.Properties parses it.
 func TestProperties(t *testing.T) {
 	f := func(text string, want map[string]string) {
 		t.Helper()
@@ -412,7 +412,7 @@ func FuzzProperties(f *testing.F) {
 		for k, v := range values {
 			size += len(k) + len(v)
 		}
-		if size > 2*len(data)+8 { // Latin-1 doubles
+		if size > 2*len(data)+8 { // a Latin-1 character takes two bytes in UTF-8
 			t.Errorf("%d bytes became %d", len(data), size)
 		}
 	})
@@ -424,7 +424,7 @@ func FuzzLoad(f *testing.F) {
 	f.Add("x.yml", []byte("a: &x [*x]"), "log.cleanup.policy=,")
 	f.Fuzz(func(t *testing.T, name string, data []byte, option string) {
 		if data == nil {
-			data = []byte{} // never a file of the machine
+			data = []byte{} // nil would make Load read a real file
 		}
 		b, _, err := Load(Sources{File: filepath.Base(name), FileData: data, Options: []string{option}, MemoryBytes: 1})
 		if err != nil {

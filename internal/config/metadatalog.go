@@ -6,9 +6,9 @@ import "time"
 type MetadataLog struct {
 	SegmentBytes int64         // metadata.log.segment.bytes
 	SegmentAge   time.Duration // metadata.log.segment.ms
-	// SnapshotBytes is the amount of log that triggers a snapshot
-	// (metadata.log.max.record.bytes.between.snapshots). SnapshotInterval is the time after which any new record
-	// does (metadata.log.max.snapshot.interval.ms), or 0 for never.
+	// SnapshotBytes is the amount of log that triggers a snapshot (metadata.log.max.record.bytes.between.snapshots).
+	// SnapshotInterval is the time after which any new record triggers one (metadata.log.max.snapshot.interval.ms), or 0
+	// for never.
 	SnapshotBytes    int64
 	SnapshotInterval time.Duration
 }

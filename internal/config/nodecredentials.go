@@ -17,8 +17,8 @@ func (b *Broker) HasOwnClientAuth(listener string) bool {
 	return isSet
 }
 
-// RestrictsAccess reports whether an authorizer, or authentication on any listener, is configured. On such a node
-// an address or a software name does not make a client a node.
+// RestrictsAccess reports whether an authorizer, or authentication on any listener, is configured. If so, a peer is
+// not treated as a node just because of its address or its client software name.
 func (b *Broker) RestrictsAccess() bool {
 	return b.Authorizer != nil || slices.ContainsFunc(b.Listeners, b.AuthenticatesClients) || slices.ContainsFunc(b.ControllerListeners, b.AuthenticatesClients)
 }

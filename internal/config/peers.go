@@ -11,8 +11,9 @@ import (
 	"strings"
 )
 
-// fillPeers determines the seeds and roles. Barnabas's settings list other nodes. Kafka's list the controllers,
-// including this node if it is one; several nodes that list themselves bootstrap a cluster together.
+// fillPeers determines the seeds and roles. Barnabas's settings list other nodes. Kafka's settings list the
+// controllers, including this node if it is one. Several nodes that find themselves in that list bootstrap a cluster
+// together.
 func (b *Broker) fillPeers() error {
 	if err := b.fillGossip(); err != nil {
 		return err
@@ -57,7 +58,7 @@ func (b *Broker) fillGossip() error {
 	advertise, _ := b.value("cluster.gossip.advertise")
 	b.Cluster.Gossip = Gossip{Listen: listen.text, Join: join.list, Advertise: advertise.text}
 	for _, text := range splitList(key.text) {
-		decoded, _ := base64.StdEncoding.DecodeString(text) // See gossipKey.
+		decoded, _ := base64.StdEncoding.DecodeString(text) // gossipKey has validated it.
 		b.Cluster.Gossip.Keys = append(b.Cluster.Gossip.Keys, decoded)
 	}
 	advertisedHost, _, _ := net.SplitHostPort(advertise.text)
@@ -102,8 +103,9 @@ func bootstrapExpect(name string, v value) (value, error) {
 	return v, nil
 }
 
-// controllers returns the other controllers' addresses, and the number of controllers including this node, or 0 if
-// this node is not one. As in Kafka, controller.quorum.voters takes precedence over the bootstrap servers.
+// controllers returns the addresses of the other controllers. It also returns the number of controllers including
+// this node, or 0 if this node is not a controller. As in Kafka, controller.quorum.voters takes precedence over the
+// bootstrap servers.
 func (b *Broker) controllers() (others []string, founders int, err error) {
 	voters, _ := b.value("controller.quorum.voters")
 	servers, _ := b.value("controller.quorum.bootstrap.servers")
@@ -141,7 +143,7 @@ func (b *Broker) controllers() (others []string, founders int, err error) {
 // MaxVoters is the maximum number of voters.
 const MaxVoters = 5
 
-// isOwnAddress reports whether an address is one by which this node is reached, as far as its configuration says.
+// isOwnAddress reports whether the configuration shows that address leads to this node.
 func (b *Broker) isOwnAddress(address string) bool {
 	if slices.ContainsFunc(b.AdvertisedNodes, func(a Listener) bool { return strings.EqualFold(a.Address(), address) }) {
 		return true
@@ -208,7 +210,7 @@ func (b *Broker) outgoingProblem() string {
 	return ""
 }
 
-// AllListeners are all listeners: those of clients, then those that only nodes use.
+// AllListeners returns the client listeners, followed by the controller listeners.
 func (b *Broker) AllListeners() []Listener { return slices.Concat(b.Listeners, b.ControllerListeners) }
 
 // reachabilityWarning warns if only nodes on the same machine can replicate from this one. Without authentication, nodes

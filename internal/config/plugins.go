@@ -47,7 +47,7 @@ func AccessPlugins(settings map[string]string) (plugins []string) {
 	return plugins
 }
 
-// AccessPlugins is [AccessPlugins] of the static and dynamic settings in effect.
+// AccessPlugins applies the function [AccessPlugins] to the static and dynamic settings in effect.
 func (b *Broker) AccessPlugins() []string {
 	settings := maps.Clone(b.static)
 	maps.Copy(settings, b.clusterDefaults)

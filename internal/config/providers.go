@@ -32,7 +32,7 @@ func resolve(values map[string]string, environ []string) error {
 	}
 	for _, key := range sortedKeys(values) {
 		if k, ok := LookupBrokerKey(key); !isListenerKey(key) && (!ok || k.Status == Later || k.Status == NotApplicable) {
-			continue // It has no effect, and may be a secret.
+			continue // The setting has no effect, and its value may be a secret.
 		}
 		value, err := resolveValue(values[key], providers, IsSecret(key))
 		if err != nil && isUnusedGrantKey(values, key) {
@@ -69,9 +69,10 @@ func Resolver(values map[string]string, environ []string) (func(value string) (s
 	return func(value string) (string, error) { return resolveValue(value, providers, true) }, err
 }
 
-// resolveValue replaces the placeholders in one value. A secret may contain something that only looks like one,
-// which stays as it is, as in Kafka. The exception is a conventional provider name, which means that
-// config.providers was forgotten: the literal text would then be a password that anyone can read in the file.
+// resolveValue replaces the placeholders in one value. A secret may contain text that only looks like a placeholder,
+// and that text is kept, as in Kafka. The exception is a placeholder with a conventional provider name, which
+// suggests that config.providers was forgotten. Keeping it would make the literal text a password that anyone can
+// read in the file.
 func resolveValue(value string, providers map[string]provider, secret bool) (string, error) {
 	var failed error
 	value = placeholder.ReplaceAllStringFunc(value, func(whole string) string {
@@ -124,7 +125,7 @@ func within(allowed string, p provider) provider {
 	}
 }
 
-// fromFile finds a key of a file of properties.
+// fromFile looks up a key in a properties file.
 func fromFile(path, key string) (string, error) {
 	file, err := os.ReadFile(path)
 	if err != nil {
@@ -145,7 +146,7 @@ func fromFile(path, key string) (string, error) {
 	return value, nil
 }
 
-// fromDirectory finds the file that has the key's name, as secrets are mounted.
+// fromDirectory reads the file in path that is named after the key, which is how secrets are usually mounted.
 func fromDirectory(path, key string) (string, error) {
 	if !fs.ValidPath(key) || strings.Contains(key, "/") {
 		return "", fmt.Errorf("%q is not a file name", key)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestProviders: values come from where Kafka's providers find them.
+// Placeholders resolve to the same values as with Kafka's config providers.
 func TestProviders(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{

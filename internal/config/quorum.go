@@ -22,7 +22,7 @@ func (b *Broker) quorumAddresses() (all []string, static bool) {
 	return servers.list, false
 }
 
-// ownQuorumAddress returns this node's entry in Kafka's settings, or "" if they do not show one.
+// ownQuorumAddress returns this node's address in Kafka's quorum settings, or "" if they do not identify one.
 func (b *Broker) ownQuorumAddress() string {
 	voters, _ := b.value("controller.quorum.voters")
 	for i, address := range b.Cluster.QuorumAddresses {
@@ -33,8 +33,8 @@ func (b *Broker) ownQuorumAddress() string {
 	return ""
 }
 
-// AdvertisedAddress returns the address under which a listener is registered. The host is "" if it is to be an IP
-// address of the listener, and the port is 0 if it is the listener's.
+// AdvertisedAddress returns the address under which a listener is registered. An empty host means one of the
+// listener's IP addresses, and port 0 means the listener's port.
 func (b *Broker) AdvertisedAddress(l Listener) (host string, port int) {
 	for _, a := range slices.Concat(b.Advertised, b.AdvertisedNodes) {
 		if a.Name == l.Name {
@@ -47,13 +47,14 @@ func (b *Broker) AdvertisedAddress(l Listener) (host string, port int) {
 		}
 	}
 	if isName(l.Host) && l.Encrypted() && b.Cluster.Joins() && slices.Contains(b.Cluster.NodeListenerNames(), l.Name) {
-		return l.Host, 0 // Other nodes verify the certificate against what they connect to.
+		return l.Host, 0 // Other nodes verify the certificate against the host that they connect to.
 	}
 	return "", 0
 }
 
-// controllerAddress is AdvertisedAddress for a controller listener. Nodes connect to what is registered, so on the
-// listener that they use, a name applies only if the addresses of the quorum show that other nodes resolve it.
+// controllerAddress is AdvertisedAddress for a controller listener. Nodes connect to the registered address. For the
+// listener that they use, a host name is therefore registered only if the quorum addresses show that other nodes can
+// resolve it.
 func (b *Broker) controllerAddress(l Listener) (host string, port int) {
 	isListed := slices.Contains(b.Cluster.QuorumAddresses, l.Address()) || slices.Contains(b.Cluster.Join, l.Address())
 	if isName(l.Host) && (l != b.InterBrokerListener() || isLoopback(l.Host) || isListed) {
@@ -62,7 +63,7 @@ func (b *Broker) controllerAddress(l Listener) (host string, port int) {
 	host, portText, _ := net.SplitHostPort(b.ownQuorumAddress())
 	port, _ = strconv.Atoi(portText)
 	switch {
-	case isWildcard(host), isLoopback(host) && !b.isLocalQuorum(): // The entry means "this node", and is of no use to others.
+	case isWildcard(host), isLoopback(host) && !b.isLocalQuorum(): // Such an address only means "this node", so other nodes cannot use it.
 		return "", 0
 	case port == l.Port && (isName(host) || isWildcard(l.Host)):
 		return host, 0
@@ -95,8 +96,8 @@ func EvenQuorumWarning(voters int) string {
 	return ""
 }
 
-// misplacedControllerSettings warns of settings that only the active controller applies, on a node that is never one.
-// As in Kafka, they have no effect there.
+// misplacedControllerSettings warns about settings that only the active controller applies, if this node can never
+// be a controller. As in Kafka, they have no effect on such a node.
 func (b *Broker) misplacedControllerSettings() string {
 	names := slices.DeleteFunc([]string{
 		"auto.leader.rebalance.enable", "delete.topic.enable", "leader.imbalance.check.interval.seconds", "replica.replacement.delay.ms",

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// A controller listener without an advertised address is registered as other nodes are configured to reach it.
+// A controller listener without an advertised address is registered under the address that the quorum settings give
+// for it.
 func TestControllerAddress(t *testing.T) {
 	for _, c := range []struct{ listeners, quorum, listener, want string }{
 		{"CONTROLLER://kafka-1:9093", "voters=1@kafka-1:9093", "CONTROLLER", "kafka-1"},

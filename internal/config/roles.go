@@ -15,7 +15,7 @@ func (b *Broker) fillControllerListener() error {
 	}
 	name, _ := b.value("inter.broker.listener.name")
 	protocol, _ := b.value("security.inter.broker.protocol")
-	protocols, _ := b.protocols() // They were checked.
+	protocols, _ := b.protocols() // The protocols have been validated.
 	l := Listener{Name: cmp.Or(name.text, protocol.text)}
 	l.Protocol = protocols[l.Name]
 	b.Cluster.Listener = b.ControllerListeners[0].Name

@@ -13,7 +13,7 @@ import (
 type SASL struct {
 	Mechanisms []string          // sasl.enabled.mechanisms
 	Plain      map[string]string // passwords of PLAIN, by user
-	// SessionLifetime is the session lifetime by mechanism (connections.max.reauth.ms); 0 is unlimited.
+	// SessionLifetime holds connections.max.reauth.ms for each mechanism; 0 is unlimited.
 	SessionLifetime map[string]time.Duration
 	// MaxBytes bounds the requests of an unauthenticated client.
 	MaxBytes int
@@ -25,10 +25,10 @@ type SASL struct {
 
 // Tokens holds the sasl.oauthbearer.* settings for validating tokens.
 type Tokens struct {
-	KeysURL   string   // of the issuer's public keys: https://…, file://…
+	KeysURL   string   // the URL of the issuer's public keys: https://…, file://…
 	Trust     TLS      // truststore for KeysURL
-	Issuer    string   // "" is any
-	Audiences []string // of which a token has to name one; none is any
+	Issuer    string   // "" accepts any issuer
+	Audiences []string // a token must name one of these; empty accepts any audience
 	UserClaim string   // the claim that holds the principal
 	Skew      time.Duration
 	Refresh   time.Duration // how long keys are cached
@@ -83,7 +83,8 @@ func (b *Broker) SASL(listener string) *SASL {
 	return l
 }
 
-// mechanismValue is a key's value for one mechanism of a listener, or that for the listener.
+// mechanismValue returns a setting's value for one SASL mechanism of a listener, falling back to the listener's
+// value.
 func (b *Broker) mechanismValue(listener, mechanism, name string) value {
 	key, _ := LookupBrokerKey(name)
 	if v, ok := b.ofListener(listener+"."+mechanism, &key); ok {
@@ -96,12 +97,12 @@ func (b *Broker) mechanismValue(listener, mechanism, name string) value {
 // ignored.
 var jaasOption = regexp.MustCompile(`//[^\r\n]*|/\*(?s:.*?)(?:\*/|$)|(?:` + jaasQuoted + `|([^\s;"'=]+))\s*=\s*(?:` + jaasQuoted + `|([^\s;"']+))`)
 
-// jaasQuoted is a text in quotes of either kind.
+// jaasQuoted matches a string in single or double quotes.
 const jaasQuoted = `"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'`
 
 var jaasEscape = regexp.MustCompile(`\\([0-3][0-7]{2}|[0-7]{1,2}|.)`)
 
-// jaasText reads what stood in quotes, as Java's StreamTokenizer does.
+// jaasText resolves the escapes in a quoted string, as Java's StreamTokenizer does.
 func jaasText(quoted string) string {
 	return jaasEscape.ReplaceAllStringFunc(quoted, func(escape string) string {
 		if n, err := strconv.ParseUint(escape[1:], 8, 8); err == nil {
@@ -159,8 +160,8 @@ func (b *Broker) checkSASL(l Listener) error {
 	return nil
 }
 
-// checkTokens requires settings that verify a token's signature, issuer and audience, unless the last two are
-// waived. Otherwise a token issued for another service would be accepted.
+// checkTokens requires the settings that verify a token's signature, issuer and audience. The issuer and audience
+// checks can be waived explicitly. Without them, a token issued for another service would be accepted.
 func (b *Broker) checkTokens(l Listener, t *Tokens) error {
 	allows := func(what string) bool {
 		return b.mechanismValue(l.Name, bearerMechanism, "sasl.oauthbearer.allow.unverified."+what).bool

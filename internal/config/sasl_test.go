@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A mechanism's session lifetime takes precedence over the listener's, and that over the broker's.
+// A mechanism's session lifetime takes precedence over the listener's, and the listener's over the broker's.
 func TestSessionLifetime(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{
 		"listeners=SASL_PLAINTEXT://:9092,PLAINTEXT://:9093", "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512", "connections.max.reauth.ms=1000",
@@ -26,7 +26,7 @@ func FuzzPlainUsers(f *testing.F) {
 				t.Fatalf("%q has a user without a name", jaas)
 			}
 		}
-		// In quotes the same text is one password, whatever it looks like.
+		// When quoted, the same text is parsed as a single password, whatever it contains.
 		quoted := strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`).Replace(jaas)
 		if got := plainUsers(`M required user_a="` + quoted + `" user_b=c;`); len(got) != 2 || got["a"] != jaas || got["b"] != "c" {
 			t.Fatalf("the password %q makes %q", jaas, got)

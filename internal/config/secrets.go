@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// IsSecret reports whether the value of a broker setting is a password or a key, also if it is set for one listener.
+// IsSecret reports whether the value of a broker setting is a password or a key. name may have a listener prefix.
 func IsSecret(name string) bool {
 	key, ok := LookupBrokerKey(name)
 	if !ok {

@@ -17,7 +17,7 @@ func TestEveryKeyIsTested(t *testing.T) {
 		works := k.Status == Works || k.Status == Partial
 		switch {
 		case !works && test != "":
-			continue // A key of groups may work before the broker's of the same name, or the other way round.
+			continue // A group setting and the broker setting of the same name may have different statuses.
 		case works && test == "":
 			t.Errorf("%s works, says its status, but no test is named in settingtests_test.go", k.Name)
 		case works:

@@ -2,8 +2,9 @@ package config
 
 import "strings"
 
-// proofs names, for every working setting, a test that fails if the setting is ignored. Each entry maps a package (a
-// path below internal or the repository root) and a function to the settings. TestEveryKeyIsTested checks the table.
+// proofs names, for every working setting, a test that fails if the setting is ignored. Each key is a package (a
+// path below internal or the repository root) and a test function, and each value lists that test's settings.
+// TestEveryKeyIsTested checks the table.
 func proofs() map[string]string {
 	return map[string]string{
 		"broker.TestRetentionSettings": "retention.ms log.retention.ms log.retention.minutes log.retention.hours retention.bytes log.retention.bytes " +

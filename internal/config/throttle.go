@@ -9,7 +9,7 @@ import (
 // Throttle holds the replication quotas for followers that are catching up, in bytes per second (KIP-73).
 type Throttle struct{ Leader, Follower int64 }
 
-// Unlimited is the rate that bounds nothing.
+// Unlimited is the rate that disables throttling.
 const Unlimited = math.MaxInt64
 
 // IsThrottled reports whether a list of *.replication.throttled.replicas names a partition's replica on a node.

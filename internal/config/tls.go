@@ -11,10 +11,11 @@ const plaintext = "PLAINTEXT"
 
 // TLS holds a listener's ssl.* settings.
 type TLS struct {
-	// Keystore is the file with the private key and its certificates; Key and Chain are the same as text in PEM.
+	// Keystore is the file with the private key and its certificates. Key and Chain hold the same as inline PEM.
 	Keystore, Key, Chain          string
 	KeystorePassword, KeyPassword string
-	// Truststore is the file with the certificates that clients may be signed by; Trusted is the same as text in PEM.
+	// Truststore is the file with the CA certificates that are trusted to sign client certificates. Trusted holds the
+	// same as inline PEM.
 	Truststore, Trusted string
 	TruststorePassword  string
 	ClientAuth          string   // none, requested or required
@@ -60,7 +61,7 @@ func (b *Broker) TLS(listener string) *TLS {
 // Plain reports whether a listener uses PLAINTEXT.
 func (l Listener) Plain() bool { return l.Protocol == plaintext }
 
-// Encrypted reports whether clients have to speak TLS.
+// Encrypted reports whether the listener requires TLS.
 func (l Listener) Encrypted() bool { return strings.HasSuffix(l.Protocol, "SSL") }
 
 // listenerValue returns a listener's override of a setting, or the broker-wide value.
@@ -89,7 +90,7 @@ func (b *Broker) nodeListener() string {
 // HTTPListener is the listener name of the HTTP port in per-listener settings.
 const HTTPListener = "HTTP"
 
-// httpLogin takes a name and a password.
+// httpLogin accepts name:password.
 func httpLogin(name string, v value) (value, error) {
 	if user, password, ok := strings.Cut(v.text, ":"); !ok || user == "" || password == "" {
 		return v, invalid(name, "[hidden]", "want NAME:PASSWORD")

@@ -34,7 +34,7 @@ func TestInvalidListenerSecurityIsRejected(t *testing.T) {
 	f("the key requires a PLAINTEXT listener", "listeners=SSL://:9093", "ssl.keystore.location=x", "cluster.key="+strings.Repeat("A", 43)+"=")
 }
 
-// Options of a login module are written as Java's tokenizer reads them.
+// The options of a login module are parsed as Java's tokenizer parses them.
 func TestPlainUsers(t *testing.T) {
 	f := func(jaas, want string) {
 		t.Helper()
@@ -50,7 +50,7 @@ func TestPlainUsers(t *testing.T) {
 	f("", "")
 }
 
-// A listener's name in its keys may be written as in the list of listeners.
+// In a per-listener setting, the listener name may have the same case as in the listeners setting.
 func TestListenerNameInKeys(t *testing.T) {
 	b, _ := load(t, Sources{Options: []string{"listeners=Inner://:9093", "listener.security.protocol.map=INNER:SSL", "ssl.keystore.location=a", "listener.name.Inner.ssl.client.auth=required"}})
 	if auth := b.TLS("INNER").ClientAuth; auth != "required" {
@@ -71,7 +71,7 @@ func TestInterBrokerProtocol(t *testing.T) {
 	}
 	f("PLAINTEXT")
 	f("SSL", "security.inter.broker.protocol=SSL")
-	f("PLAINTEXT", "security.inter.broker.protocol=SASL_SSL") // No listener has it.
+	f("PLAINTEXT", "security.inter.broker.protocol=SASL_SSL") // No listener uses this protocol.
 }
 
 // As in Kafka, the broker-wide ssl.client.auth does not apply to SASL listeners.

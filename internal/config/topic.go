@@ -9,26 +9,26 @@ import (
 	"time"
 )
 
-// Topic is the effective configuration of a topic: its own configs over the broker's.
-// A negative duration or size where a limit is meant (Retention, RetentionBytes) is no limit; zero keeps nothing.
+// Topic is the effective configuration of a topic: its overrides applied to the broker's defaults. For a limit such
+// as Retention or RetentionBytes, a negative value means unlimited, and zero keeps nothing.
 type Topic struct {
 	Compact bool // cleanup.policy has compact
-	Delete  bool // cleanup.policy has delete; neither keeps all for ever
+	Delete  bool // cleanup.policy has delete; with neither policy, records are kept forever
 
 	Retention       time.Duration
 	RetentionBytes  int64
-	TopicBytes      int64 // retention.topic.bytes: of all partitions together; see Shared
+	TopicBytes      int64 // retention.topic.bytes: the total for all partitions; see Shared
 	SegmentBytes    int64
-	RollBytes       int64         // size at which a segment is closed already, or 0; one batch may exceed it
-	SegmentAge      time.Duration // segment.ms or, if the topic is compacted and that is less, max.compaction.lag.ms
-	SegmentJitter   time.Duration // most that is taken off SegmentAge, at random
+	RollBytes       int64         // size at which a segment is rolled early, or 0; one batch may exceed it
+	SegmentAge      time.Duration // segment.ms, or max.compaction.lag.ms if that is less and the topic is compacted
+	SegmentJitter   time.Duration // the maximum random amount subtracted from SegmentAge
 	IndexBytes      int64         // segment.index.bytes
 	IndexInterval   int64         // index.interval.bytes
 	FileDeleteDelay time.Duration
 	Preallocate     bool
 
-	MaxMessageBytes      int64 // of a batch, header included
-	MaxDecompressedBytes int64 // of a record of a compressed batch
+	MaxMessageBytes      int64 // per batch, including the header
+	MaxDecompressedBytes int64 // per record of a compressed batch
 	Compression          Compression
 	LogAppendTime        bool          // message.timestamp.type
 	TimestampBefore      time.Duration // message.timestamp.before.max.ms
@@ -38,7 +38,7 @@ type Topic struct {
 	UncleanElection      bool
 
 	MinCleanableRatio float64
-	DeleteRetention   time.Duration // of tombstones
+	DeleteRetention   time.Duration // how long tombstones are kept
 	MinCompactionLag  time.Duration
 	MaxCompactionLag  time.Duration
 
@@ -46,7 +46,7 @@ type Topic struct {
 	FlushInterval  time.Duration
 	FsyncAcks      bool // acks=all is acknowledged after a sync: durability is fsync, or SyncEach
 	SyncEach       bool // flush.messages is 1: acks=1 is also acknowledged after a sync
-	ValidateHeader bool // record.validation is header: records are not walked
+	ValidateHeader bool // record.validation is header: individual records are not validated
 
 	Schemas SchemaValidation
 
@@ -69,7 +69,8 @@ const ValidatePayload = "payload"
 // IsEnabled reports whether anything is checked.
 func (v *SchemaValidation) IsEnabled() bool { return v.Key != "" || v.Value != "" }
 
-// Compression says how batches are stored. Type is one of Kafka's words: producer, uncompressed, gzip, snappy, lz4, zstd.
+// Compression says how batches are stored. Type is a value of Kafka's compression.type: producer, uncompressed,
+// gzip, snappy, lz4 or zstd.
 type Compression struct {
 	Type      string
 	GzipLevel int // -1 is the library's default
@@ -133,11 +134,11 @@ func CheckTopicChange(b *Broker, was, will map[string]string) error {
 	return nil
 }
 
-// ResolveTopic gives the effective configuration of a topic that exists. Names it does not know are ignored, since another
-// version may have written them; a value it cannot read is an [*InvalidError].
+// ResolveTopic returns the effective configuration of an existing topic. It ignores unknown names, because another
+// version may have written them. It returns an [*InvalidError] for a value that it cannot parse.
 func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 	if len(overrides) == 0 && b.Topic != (Topic{}) {
-		return b.Topic, nil // most topics, and there may be thousands
+		return b.Topic, nil // fast path: there may be thousands of topics, and most have no overrides
 	}
 	v, err := topicValues(b, overrides)
 	if err != nil {
@@ -195,7 +196,7 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 
 		Dafka: len(v.list(DafkaProducers)) > 0,
 	}
-	if t.Dafka { // Its records have no keys: compaction would remove them.
+	if t.Dafka { // Dafka records have no keys, so compaction would remove them.
 		t.Compact, t.Delete = false, t.Delete || t.Compact
 	}
 	t.SegmentAge = t.rollAge()
@@ -277,7 +278,8 @@ func topicValues(b *Broker, overrides map[string]string) (values, error) {
 	return v, nil
 }
 
-// topicDefault is the value of a topic key that the topic does not set: the first of its broker keys that has one.
+// topicDefault returns the value of a topic setting that the topic does not override. That is the value of the first
+// broker synonym that has one.
 func (b *Broker) topicDefault(key *Key) (value, bool) {
 	for _, s := range key.Synonyms {
 		if v, ok := b.value(s.Name); ok {
@@ -291,7 +293,8 @@ func (b *Broker) topicDefault(key *Key) (value, bool) {
 	return v, err == nil
 }
 
-// scaled turns a broker's value into the topic key's type and unit. Retention below zero is -1, whatever its unit was.
+// scaled converts the value of a broker setting to the type and unit of a topic setting. A negative retention
+// becomes -1, whatever its unit.
 func scaled(key *Key, v value, scale int64) value {
 	v.typ = key.Type
 	if key.Name == "retention.ms" && v.int < 0 {
@@ -306,13 +309,13 @@ func scaled(key *Key, v value, scale int64) value {
 	return v
 }
 
-// ParseInt reads a whole number of an INT key as it is stored, which may have white space around it.
+// ParseInt parses the stored value of an INT setting, which may have surrounding white space.
 func ParseInt(text string) (int32, error) {
 	n, err := strconv.ParseInt(javaTrim(text), 10, 32)
 	return int32(n), err
 }
 
-// Millis turns Kafka's milliseconds into a duration; what does not fit is the longest there is, 292 years.
+// Millis converts milliseconds to a duration. On overflow it returns the maximum duration, about 292 years.
 func Millis(ms int64) time.Duration {
 	switch {
 	case ms > math.MaxInt64/int64(time.Millisecond):

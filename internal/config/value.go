@@ -33,7 +33,7 @@ func (k *Key) Validate(text string) error {
 	return err
 }
 
-// value is a parsed value: the field of its type is set.
+// value is a parsed value. Only the field for its type is set.
 type value struct {
 	typ  Type
 	bool bool
@@ -43,7 +43,8 @@ type value struct {
 	list []string
 }
 
-// parse reads a text as Kafka's ConfigDef does: trimmed as by Java, of the key's type, within the key's limits.
+// parse parses text as Kafka's ConfigDef does. It trims the text as Java does, converts it to the key's type and
+// checks the key's limits.
 func (k *Key) parse(text string) (value, error) {
 	v, err := k.parseType(javaTrim(text))
 	if err != nil || k.check == nil {
@@ -78,7 +79,7 @@ func (k *Key) parseType(text string) (value, error) {
 	return v, nil
 }
 
-// bits is the size of a whole number of this type.
+// bits returns the size in bits of an integer of this type.
 func (t Type) bits() int {
 	switch t {
 	case Short:
@@ -104,12 +105,12 @@ func (v value) String() string {
 	return v.text
 }
 
-// javaTrim cuts what String.trim of Java cuts: everything up to and including the space, and no other white space.
+// javaTrim trims like Java's String.trim. It removes characters up to U+0020, and no other white space.
 func javaTrim(s string) string {
 	return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' })
 }
 
-// comma is what Kafka splits lists at.
+// comma matches the separator of Kafka's lists.
 var comma = regexp.MustCompile(`\s*,\s*`)
 
 // splitList splits at commas. Empty elements are kept, as in Kafka, for the checks to reject where needed.
@@ -120,8 +121,8 @@ func splitList(text string) []string {
 	return comma.Split(text, -1)
 }
 
-// parseJavaDouble takes what Double.parseDouble takes: a trailing f or d, hexadecimals with an exponent, NaN and Infinity
-// spelled just so; but no underscores, which Go allows in hexadecimals.
+// parseJavaDouble accepts what Java's Double.parseDouble accepts: a trailing f or d, hexadecimals with an exponent,
+// and the exact spellings NaN and Infinity. It rejects underscores, which Go allows in hexadecimals.
 func parseJavaDouble(s string) (float64, bool) {
 	digits := strings.TrimLeft(s, "+-")
 	if digits != "NaN" && digits != "Infinity" && (digits == "" || !strings.ContainsRune("0123456789.", rune(digits[0]))) || strings.Contains(s, "_") {
@@ -131,11 +132,11 @@ func parseJavaDouble(s string) (float64, bool) {
 		s = s[:i]
 	}
 	n, err := strconv.ParseFloat(s, 64)
-	return n, err == nil || math.IsInf(n, 0) // too large is infinite in Java
+	return n, err == nil || math.IsInf(n, 0) // in Java, overflow gives infinity
 }
 
-// formatJavaDouble prints as Double.toString: plain between 0.001 and ten million, else with an exponent, always with a
-// digit behind the point.
+// formatJavaDouble formats n as Java's Double.toString does. It uses an exponent outside the range from 0.001 to ten
+// million, and always prints a digit after the decimal point.
 func formatJavaDouble(n float64) string {
 	switch a := math.Abs(n); {
 	case math.IsNaN(n):
@@ -229,7 +230,7 @@ func distinct(words ...string) check {
 	}
 }
 
-// someDistinct is distinct for lists that must have an element.
+// someDistinct is like distinct, but also rejects an empty list.
 func someDistinct(name string, v value) (value, error) {
 	if len(v.list) == 0 {
 		return v, &InvalidError{fmt.Sprintf("Configuration '%s' must not be empty. Valid values include: any non-empty value", name)}

@@ -10,8 +10,8 @@ import (
 
 // vonnegut maps the environment variables of a Vonnegut node to settings: CHAIN_NAME is the chain's name, REPLICAS
 // its number of nodes, and DISCOVERY_DOMAIN the SRV record that lists them. Other software may use these names, so
-// they apply only if CHAIN_NAME is set, and any other source takes precedence. A single node gets no chain, which
-// would keep new topics off nodes that join later.
+// they apply only if CHAIN_NAME is set, and any other source takes precedence. A single node gets no chain, because
+// a chain would keep new topics off nodes that join later.
 func vonnegut(static map[string]string, environ []string) (warnings []string, err error) {
 	get := func(name string) (value string) {
 		for _, pair := range environ { // The last one wins.

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// Vonnegut's variables configure a chain, if they name one and no other setting conflicts.
+// Vonnegut's variables configure a chain if they include a chain name and no other setting conflicts.
 func TestVonnegutVariables(t *testing.T) {
 	f := func(environ, chains, discover string, founders int) {
 		t.Helper()

@@ -1,4 +1,5 @@
-// Package adminerr turns the errors of package admin into messages for operators, who name the resource themselves.
+// Package adminerr turns the errors of package admin into messages for operators. Its callers often name the
+// resource themselves.
 package adminerr
 
 import (

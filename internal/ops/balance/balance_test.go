@@ -19,7 +19,7 @@ func randomCluster(r *rand.Rand) (nodes []Node, parts []Partition) {
 	if r.IntN(2) == 0 {
 		size = 1 << 30
 	}
-	few := 1 + r.IntN(len(nodes)) // The number of nodes that host all replicas.
+	few := 1 + r.IntN(len(nodes)) // All replicas start on this many nodes.
 	for i := range r.IntN(120) {
 		p := Partition{Partition: model.Partition{Topic: "a", Index: int32(i)}, Bytes: r.Int64N(size)}
 		for _, n := range r.Perm(few)[:1+r.IntN(min(few, 4))] {
@@ -68,8 +68,8 @@ func newReplicas(moves []Move) (n int) {
 	return n
 }
 
-// In any cluster, rack diversity never decreases, closed nodes gain nothing, and no node has two more replicas than a node
-// that it could give one to.
+// In any cluster, rack diversity never decreases and closed nodes gain no replicas. No node ends up with two more
+// replicas than another node to which it could move a replica.
 func TestRebalanceEvensOutReplicaCounts(t *testing.T) {
 	for seed := range uint64(3000) {
 		r := rand.New(rand.NewPCG(seed, 1))

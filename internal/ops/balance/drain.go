@@ -8,8 +8,9 @@ import (
 )
 
 // Drain plans moving all replicas off a node. They go to the least loaded nodes, preferring racks that have no
-// replica of the partition. If every other node already has one, the replica stays and only leadership moves; stay
-// counts these. With fewer set, such replicas are removed without replacement, except a partition's last one.
+// replica of the partition. If every other node already has a replica, the replica stays and only leadership moves.
+// The result stay counts those replicas. If dropReplicas is set, they are removed without replacement instead,
+// except for a partition's last replica.
 func Drain(nodes []Node, parts []Partition, id model.NodeID, dropReplicas bool) (moves []Move, stay int) {
 	w := newPlacement(nodes, parts)
 	drained := slices.IndexFunc(w.nodes, func(n Node) bool { return n.ID == id })
@@ -30,7 +31,8 @@ func Drain(nodes []Node, parts []Partition, id model.NodeID, dropReplicas bool) 
 	return w.moves(), stay
 }
 
-// replacementNode returns the node that should take over a node's replica, or -1 if every open node already has one.
+// replacementNode returns the node that should take over the replica of p on node from, or -1 if every open node
+// already has a replica of p.
 func (w *placement) replacementNode(p, from int) int {
 	best := -1
 	for n := range w.nodes {

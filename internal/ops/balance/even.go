@@ -34,7 +34,8 @@ func (w *placement) spreadOverRacks() {
 	}
 }
 
-// movable returns a partition whose replica may move between two nodes and that is not excluded by not, or -1.
+// movable returns a partition whose replica may move between the two nodes, or -1. It skips the partitions listed in
+// not.
 func (w *placement) movable(from, to int, not []int) int {
 	for _, p := range w.hosted[from] {
 		if w.mayMove(p, from, to) && !slices.Contains(not, p) {
@@ -47,12 +48,12 @@ func (w *placement) movable(from, to int, not []int) int {
 // step moves one replica or leadership between two nodes.
 type step struct{ part, from, to int }
 
-// even balances a load until no node has two more than a node it could give to, directly or through others. find
-// returns what could move between two nodes, and give moves it.
+// even balances load, until no node's load is two or more above that of a node to which it could move load, directly
+// or through other nodes. find returns a partition that could move between two nodes, and give moves it.
 func (w *placement) even(load []int, find func(from, to int, not []int) int, give func(p, from, to int)) {
 	for moved := true; moved; {
 		moved = false
-		settled := make([]bool, len(w.nodes)) // Nodes that have no node to give to.
+		settled := make([]bool, len(w.nodes)) // Nodes that cannot move load to any other node.
 		for from := w.mostLoaded(load, settled); from >= 0; from = w.mostLoaded(load, settled) {
 			path, reached := w.path(load, from, find)
 			for _, s := range path {
@@ -66,7 +67,7 @@ func (w *placement) even(load []int, find func(from, to int, not []int) int, giv
 	}
 }
 
-// mostLoaded returns the most loaded open node that is not content, or -1.
+// mostLoaded returns the most loaded open node that is not settled, or -1.
 func (w *placement) mostLoaded(load []int, settled []bool) int {
 	best := -1
 	for n := range w.nodes {
@@ -130,8 +131,8 @@ func (w *placement) evenLeaders() {
 	}, func(p, _, to int) { w.setPreferredLeader(p, to) })
 }
 
-// byteToleranceDivisor sets the tolerated byte difference between two nodes, as a divisor of the average. A closer balance would
-// not be worth the extra moves.
+// byteToleranceDivisor sets how much the bytes on two nodes may differ: the average per node, divided by this
+// number. A closer balance would not be worth the extra moves.
 const byteToleranceDivisor = 10
 
 // evenBytes balances disk usage by swapping large replicas for small ones.
@@ -142,8 +143,8 @@ func (w *placement) evenBytes() {
 	}
 }
 
-// swapBestPair makes the best swap between the fullest and emptiest nodes that have one. It returns false if no swap
-// helps.
+// swapBestPair makes the best swap between the fullest and the emptiest node for which a swap helps. It returns
+// false if no swap helps.
 func (w *placement) swapBestPair(open []int, slack int64) bool {
 	slices.SortStableFunc(open, func(a, b int) int { return cmp.Compare(w.bytes[b], w.bytes[a]) })
 	for _, from := range open {
@@ -166,9 +167,10 @@ func (w *placement) swapBestPair(open []int, slack int64) bool {
 	return false
 }
 
-// findByteSwap picks a replica to give and one to take in return to narrow the gap between two nodes. It prefers the
-// smallest one to take that closes at least half the gap, and otherwise the pair that closes the most. Moving less
-// than half the slack is not worthwhile. A node that has more replicas takes none back.
+// findByteSwap picks two replicas to swap, to narrow the gap in bytes between two nodes: give leaves node from, and
+// take leaves node to. It prefers the smallest take that closes at least half the gap, and otherwise the pair that
+// closes the most. Moving less than half the slack is not worthwhile. If from has more replicas than to, it takes no
+// replica in return.
 func (w *placement) findByteSwap(from, to int, gap, slack int64) (give, take int) {
 	bySize := func(a, b int) int { return cmp.Compare(w.parts[a].bytes, w.parts[b].bytes) }
 	offers, wants := w.movablePartitions(from, to), w.movablePartitions(to, from)
@@ -178,7 +180,7 @@ func (w *placement) findByteSwap(from, to int, gap, slack int64) (give, take int
 		wants = []int{-1}
 	}
 	give, take = -1, -1
-	left := gap - max(slack, 1) // The remaining gap that a swap must achieve.
+	left := gap - max(slack, 1) // A swap must leave a gap no larger than this.
 	for _, want := range wants {
 		size := int64(0)
 		if want >= 0 {

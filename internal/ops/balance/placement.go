@@ -42,7 +42,7 @@ type placement struct {
 	replicaCounts []int
 	bytes         []int64
 	leads         []int
-	// hosted lists each node's partitions. It may include ones that have moved away, so check before use.
+	// hosted lists each node's partitions. It may include partitions that have moved away, so check before use.
 	hosted [][]int
 }
 
@@ -52,7 +52,7 @@ type part struct {
 	bytes, traffic int64
 }
 
-// newPlacement builds a placement. A replica's node that is missing from nodes counts as closed.
+// newPlacement builds a placement. A node that hosts a replica but is missing from nodes counts as closed.
 func newPlacement(nodes []Node, parts []Partition) *placement {
 	w := &placement{nodes: slices.Clone(nodes), original: parts, parts: make([]part, len(parts))}
 	at := map[model.NodeID]int{}
@@ -100,7 +100,8 @@ func (w *placement) count(p, n, by int) {
 	}
 }
 
-// replicasInRack returns how many replicas of p are in node n's rack, not counting node without.
+// replicasInRack returns how many replicas of p are in node n's rack. It does not count the replica on the node
+// given as without.
 func (w *placement) replicasInRack(p, n, without int) (near int) {
 	for _, x := range w.parts[p].nodes {
 		if x != without && w.rack[x] == w.rack[n] {
@@ -131,7 +132,7 @@ func (w *placement) open() (open []int) {
 	return open
 }
 
-// mean is the average load of some nodes.
+// mean returns the average load of the given nodes.
 func mean(load []int64, nodes []int) (sum int64) {
 	for _, n := range nodes {
 		sum += load[n]

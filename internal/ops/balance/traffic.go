@@ -6,13 +6,14 @@ import (
 )
 
 // Traffic is balanced last and only by swaps, so each node keeps its replica and leader counts. A partition's write
-// rate counts for every replica. It counts separately for the leader, which sends all of it to followers and
-// consumers.
+// rate is added to the load of every replica. Leader traffic is balanced separately, because the leader also sends
+// all that data to followers and consumers.
 
 const (
-	// trafficToleranceDivisor is like [worth] but more tolerant, because traffic changes from hour to hour.
+	// trafficToleranceDivisor is like [byteToleranceDivisor] but more tolerant, because traffic changes from hour to
+	// hour.
 	trafficToleranceDivisor = 5
-	// negligibleTraffic is a difference in bytes per second that is always tolerated, because it is negligible.
+	// negligibleTraffic is a difference in bytes per second that is always tolerated.
 	negligibleTraffic = 100 << 10
 	// maxBusy is how many of a node's busiest partitions are tried against each partition of another node.
 	maxBusy = 32
@@ -22,7 +23,7 @@ const (
 type swapRules struct {
 	holders func(p part) []int
 	offers  func(from, to int) []int
-	// fits reports which swaps between two nodes do no other harm.
+	// fits returns a function that reports whether a swap between the two nodes keeps the other balance goals.
 	fits     func(from, to int) func(give, take int) bool
 	transfer func(p, from, to int)
 }
@@ -32,7 +33,7 @@ func (w *placement) evenReplicaTraffic() bool {
 	return w.evenTraffic(swapRules{holders: func(p part) []int { return p.nodes }, offers: w.movablePartitions, fits: w.keepsBytes, transfer: w.move})
 }
 
-// evenLeaderTraffic is evenReplicaTraffic for leaderships, which moves no data.
+// evenLeaderTraffic is like evenReplicaTraffic, but swaps leaderships, which moves no data.
 func (w *placement) evenLeaderTraffic() bool {
 	return w.evenTraffic(swapRules{
 		holders: func(p part) []int { return p.nodes[:min(1, len(p.nodes))] },
@@ -49,7 +50,7 @@ func (w *placement) evenLeaderTraffic() bool {
 func (w *placement) keepsBytes(from, to int) func(give, take int) bool {
 	open := w.open()
 	slack := mean(w.bytes, open) / byteToleranceDivisor
-	least := (w.bytes[from] + w.bytes[to]) / 2 // Their midpoint, which no swap changes.
+	least := (w.bytes[from] + w.bytes[to]) / 2 // The average of the two nodes, which a swap does not change.
 	most := least
 	for _, n := range open {
 		if n != from && n != to {
@@ -71,7 +72,7 @@ func (w *placement) evenTraffic(g swapRules) (changed bool) {
 	return changed
 }
 
-// swapRound lets each node, busiest first, make one swap with the quietest node that offers one.
+// swapRound lets each node, busiest first, make one swap with the quietest node for which a swap helps.
 func (w *placement) swapRound(g swapRules) (changed bool) {
 	load := make([]int64, len(w.nodes))
 	for _, p := range w.parts {
@@ -101,9 +102,9 @@ func (w *placement) swapRound(g swapRules) (changed bool) {
 	return changed
 }
 
-// findTrafficSwap finds the swap that closes most of the traffic gap between two nodes, or returns -1. It must close a
-// thousandth of the gap and a fifth of the busier partition's traffic, so that similar partitions do not trade
-// places in every plan.
+// findTrafficSwap finds the swap that most reduces the traffic gap between two nodes, or returns -1. The swap must
+// reduce the gap by more than 0.1%, and by more than a fifth of the busier partition's traffic. Otherwise similar
+// partitions would trade places in every plan.
 func (w *placement) findTrafficSwap(g swapRules, from, to int, gap int64) (give, take int) {
 	busiest := func(a, b int) int { return cmp.Or(cmp.Compare(w.parts[b].traffic, w.parts[a].traffic), a-b) }
 	offers := slices.Compact(slices.SortedFunc(slices.Values(g.offers(from, to)), busiest))

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 )
 
-// Options shape a measurement.
+// Options configure a measurement.
 type Options struct {
 	// Topic is the topic to use. If it is "", a temporary one is created with Partitions and Config, and deleted
 	// afterwards unless Keep is set.
@@ -19,7 +19,8 @@ type Options struct {
 	Partitions int
 	Config     []dynconfig.Pair
 	Keep       bool
-	// Size is the size of a record value, Batch that of all values in a batch, and Bytes the total to transfer.
+	// Size is the size of a record value, Batch the total size of the values in a batch, and Bytes the total to
+	// transfer.
 	Size, Batch, Bytes int
 	// Depth is the number of in-flight requests on each of Conns connections.
 	Conns, Depth int

@@ -77,8 +77,8 @@ func newLoad(ctx context.Context, a *admin.Client, f Options, what string) (*loa
 	return l, nil
 }
 
-// connectionShare is what one connection has to do: the of-th part, beginning with number, of the
-// partitions that one broker leads.
+// connectionShare is the work of one connection. The partitions that one broker leads are divided among total
+// connections, and number is the index of this connection.
 type connectionShare struct {
 	address       string
 	partitions    []int
@@ -86,7 +86,7 @@ type connectionShare struct {
 	tls           *tls.Config // nil if connections are not encrypted
 }
 
-// ownPartitions are the partitions that no other connection has.
+// ownPartitions returns the partitions that only this connection handles.
 func (s *connectionShare) ownPartitions() (own []int) {
 	for i := s.number; i < len(s.partitions); i += s.total {
 		own = append(own, s.partitions[i])
@@ -117,7 +117,7 @@ func (l *load) prepare(ctx context.Context) error {
 	})
 }
 
-// assignPartitions gives each connection its part. Each leader has at least one.
+// assignPartitions divides the partitions among the connections. Each leader gets at least one connection.
 func (l *load) assignPartitions(ctx context.Context) error {
 	var leaders []cluster.Broker
 	led := map[cluster.Broker][]int{}
@@ -145,7 +145,8 @@ func (l *load) assignPartitions(ctx context.Context) error {
 	return nil
 }
 
-// awaitLeader checks that a leader serves its partitions. A topic can appear in metadata before that.
+// awaitLeader checks that a leader serves its partitions. A topic can appear in metadata before its leaders are
+// ready.
 func (l *load) awaitLeader(ctx context.Context, leader cluster.Broker, partitions []int) error {
 	q := wire.NewListOffsetsRequest()
 	t := wire.Extend(&q.Topics)
@@ -326,8 +327,7 @@ func (l *load) readAcks(c *rawConn, slots <-chan struct{}) error {
 	return nil
 }
 
-// consume fetches what produce wrote, each connection its share of the
-// partitions.
+// consume fetches the records that produce wrote. Each connection reads its share of the partitions.
 func (l *load) consume(ctx context.Context) (Result, error) {
 	var records, bytes atomic.Int64
 	err := l.parallel(func(s *connectionShare) error { return l.consumeOn(ctx, s, &records, &bytes) })
@@ -388,7 +388,7 @@ func (l *load) fetchRequest(q *wire.FetchRequest, partitions []int, next []int64
 	t := wire.Extend(&q.Topics)
 	t.Topic = l.Topic
 	whole := int32(max(1, (1<<20)/len(l.batchBytes)) * len(l.batchBytes))
-	// Begin anywhere, so that the limit does not starve the last partitions.
+	// Start at a random partition, so that the response size limit does not starve the last partitions.
 	turn := rand.IntN(len(partitions))
 	for i := range partitions {
 		p := partitions[(i+turn)%len(partitions)]
@@ -434,7 +434,7 @@ func eachBatch(r *wire.FetchResponse, each func(partition int32, b record.Batch)
 	return nil
 }
 
-// latency sends one record per request at a steady rate, and reads them.
+// latency sends one record per request at a steady rate, and reads the records back.
 func (l *load) latency(ctx context.Context) (Result, error) {
 	total := int(l.Rate * l.Seconds)
 	if total < 10 {
@@ -480,7 +480,7 @@ func pace(total int, rate float64, send func(i int, due time.Time) error) error 
 }
 
 func (l *load) sendAtRate(ctx context.Context, total int) error {
-	s := &l.shares[0] // One broker is enough for what a record takes.
+	s := &l.shares[0] // One broker is enough to measure the latency of a record.
 	c, err := s.dial(ctx)
 	if err != nil {
 		return err

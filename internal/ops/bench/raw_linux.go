@@ -73,7 +73,7 @@ func threadCPU() float64 {
 	return float64(u.Utime.Sec+u.Stime.Sec) + float64(u.Utime.Usec+u.Stime.Usec)/1e6
 }
 
-// loopbackPair connects two ends through loopback.
+// loopbackPair returns both ends of a loopback TCP connection.
 func loopbackPair() (*net.TCPConn, *net.TCPConn, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -92,7 +92,7 @@ func loopbackPair() (*net.TCPConn, *net.TCPConn, error) {
 	return a.(*net.TCPConn), b.(*net.TCPConn), nil
 }
 
-// withSender runs a step on a connection into which all bytes are poured.
+// withSender runs a step on a connection whose other end sends all the bytes.
 func (r *rawBench) withSender(step func(c *net.TCPConn) error) error {
 	a, b, err := loopbackPair()
 	if err != nil {
@@ -110,7 +110,7 @@ func (r *rawBench) withSender(step func(c *net.TCPConn) error) error {
 	return step(b)
 }
 
-// withReceiver runs a step on a connection whose other end throws everything away.
+// withReceiver runs a step on a connection whose other end discards everything.
 func (r *rawBench) withReceiver(step func(c *net.TCPConn) error) error {
 	a, b, err := loopbackPair()
 	if err != nil {
@@ -151,8 +151,7 @@ func (r *rawBench) checksum() error {
 	})
 }
 
-// files opens the files to write, and returns a function that writes the next
-// batch to the next of them.
+// files opens the files to write. It also returns a function that writes each batch to the next file in turn.
 func (r *rawBench) files() (files []*os.File, next func(buf []byte) error, err error) {
 	for i := range r.Partitions {
 		f, err := os.Create(filepath.Join(r.dir, fmt.Sprintf("%d.log", i)))
@@ -279,7 +278,7 @@ func (r *rawBench) readAndSend() error {
 	})
 }
 
-// measureSynced writes a batch to every file and syncs, again and again.
+// measureSynced repeatedly writes a batch to every file and syncs.
 func (r *rawBench) measureSynced(what string, sync func(files []*os.File) error) error {
 	return r.withFiles(func(files []*os.File, next func([]byte) error) error {
 		return r.measure(what, r.total, func() error {

@@ -33,7 +33,7 @@ func (r *rawBench) relay() error {
 		relayed <- r.withFiles(func(files []*os.File, _ func([]byte) error) error {
 			return relayThroughFile(in.to, files[0], r.Fsync, out.from)
 		})
-		out.from.Close() // So that a reader does not wait for what is lost.
+		out.from.Close() // Unblock the reader if the relay has failed.
 	}()
 	began := time.Now()
 	err = pace(total, r.Rate, func(_ int, due time.Time) error {
@@ -93,7 +93,7 @@ func relayThroughFile(from io.Reader, through *os.File, durable bool, to io.Writ
 	}
 }
 
-// readRelayLatencies reads records that begin with the time when they were due.
+// readRelayLatencies reads records that start with their scheduled send time, and records their delays.
 func readRelayLatencies(from io.Reader, size, total int, delays *[]float64) error {
 	buf := make([]byte, size)
 	for range total {
@@ -105,10 +105,9 @@ func readRelayLatencies(from io.Reader, size, total int, delays *[]float64) erro
 	return nil
 }
 
-// sleepPrecisely sleeps to within some 50 microseconds. A timer of the runtime
-// may be a millisecond late in a process that has nothing else to do, which
-// would be all that is measured.
+// sleepPrecisely sleeps with an accuracy of about 50 microseconds. In an idle process, a Go timer may fire a
+// millisecond late, which would dominate the measured latency.
 func sleepPrecisely(d time.Duration) {
 	ts := unix.NsecToTimespec(int64(d))
-	_ = unix.Nanosleep(&ts, nil) // A signal may end it early: the caller asks the clock again.
+	_ = unix.Nanosleep(&ts, nil) // A signal may end the sleep early. The caller checks the clock again.
 }

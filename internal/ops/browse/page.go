@@ -16,36 +16,40 @@ type Query[T any] struct {
 	// NewestFirst reads each range from its end.
 	NewestFirst bool
 	Limit       int
-	// Budget is the time after which a page is returned although it is not full. At least one round is read.
+	// Budget is the time after which a page is returned even if it is not full. At least one round is read.
 	Budget time.Duration
 	// Match selects records; nil selects all.
 	Match func(*cluster.Record) bool
-	// Convert must copy what it keeps, and should keep little: it is called for more records than the page gets.
+	// Convert must copy any bytes that it keeps. It should keep little, because it is called for more records than end
+	// up on the page.
 	Convert func(*cluster.Record) T
 }
 
 // Page is the result of [Read].
 type Page[T any] struct {
 	Records []T
-	// Rest are the ranges for the next page. It is empty after the last one.
+	// Rest are the ranges for the next page. It is empty on the last page.
 	Rest []Range
 	// Scanned and ScannedBytes count the records that were examined, and their keys and values.
 	Scanned, ScannedBytes int64
 }
 
 const (
-	// roundBytes is how much one round aims to read. The budget is checked only between rounds, because a window that is
-	// read for NewestFirst is useless until it is complete.
+	// roundBytes is how much one round aims to read. The budget is checked only between rounds, because with NewestFirst
+	// a partly read window is useless.
 	roundBytes = 128 << 20
 	// windowGrowth is how fast the windows of a partition grow while they have no match.
 	windowGrowth = 4
 )
 
 // Read returns the first records of the ranges, merged by timestamp and in order within each partition. Following
-// Page.Rest yields each record exactly once. A page that runs out of its budget may precede records of an earlier time.
+// Page.Rest yields each record exactly once. If a page runs out of its budget, later pages may have records that are
+// out of time order.
 //
-// A log can only be read forward, so Read works in rounds: it reads a window at the near end of each partition that has
-// no match in hand, and then takes matches until another such partition could have an earlier one.
+// A log can only be read forward, so Read works in rounds. In each round it reads a window of offsets from each
+// partition that has no buffered match. The window is at the start of the unread range, or at its end for
+// NewestFirst. Read then moves matches to the page, until a partition without buffered matches could hold the next
+// record.
 func Read[T any](ctx context.Context, q Query[T]) (Page[T], error) {
 	r := reader[T]{Query: q, byIndex: map[int32]*cursor[T]{}}
 	for _, x := range q.Ranges {
@@ -80,8 +84,9 @@ type reader[T any] struct {
 type cursor[T any] struct {
 	unread  Range
 	window  int64      // The number of offsets to read next.
-	matches []match[T] // Those not yet taken, in the order of the page.
-	// frontier is the timestamp of the record next to the unread range, or zero if none has been read.
+	matches []match[T] // The matches that are not on the page yet, in page order.
+	// frontier is the timestamp of the already read record that borders the unread range, or zero if no record has been
+	// read.
 	frontier time.Time
 	// overflowed means that the last window had more matches than a page.
 	overflowed bool
@@ -95,7 +100,7 @@ type match[T any] struct {
 
 func (c *cursor[T]) needsWindow() bool { return len(c.matches) == 0 && c.unread.Len() > 0 }
 
-// rest returns the unread range, extended over the matches that were not taken.
+// rest returns the unread range, extended to include the matches that did not make it onto the page.
 func (c *cursor[T]) rest(newestFirst bool) Range {
 	rest := c.unread
 	switch {
@@ -123,7 +128,7 @@ func (r *reader[T]) readRound(ctx context.Context) error {
 // nextWindows returns what to read in a round, and the fetch size that suits it.
 func (r *reader[T]) nextWindows() (windows []Range, partitionBytes int) {
 	needy := slices.DeleteFunc(slices.Clone(r.cursors), func(c *cursor[T]) bool { return !c.needsWindow() })
-	const recordOverhead = 64 // It keeps rounds of tiny records as short as others.
+	const recordOverhead = 64 // Count a fixed cost per record, so that a round of tiny records takes no longer than other rounds.
 	recordBytes := r.page.ScannedBytes/max(r.page.Scanned, 1) + recordOverhead
 	largest := int64(0)
 	for _, c := range needy {
@@ -175,8 +180,8 @@ func (r *reader[T]) finishWindow(c *cursor[T], w Range) {
 	c.window *= windowGrowth
 }
 
-// take moves matches to the page, and reports whether it stopped because a partition must be read further. With force
-// it ignores such partitions.
+// take moves matches to the page, and reports whether it stopped because a partition must be read further. If force
+// is set, it does not stop for such partitions.
 func (r *reader[T]) take(force bool) (blocked bool) {
 	for len(r.page.Records) < r.Limit {
 		var next *cursor[T]

@@ -6,7 +6,7 @@ import (
 )
 
 func TestLowerASCIIChangesOnlyCapitals(t *testing.T) {
-	for shift := range 9 { // Each byte value gets each position in a word, and a place in the remainder.
+	for shift := range 9 { // Test each byte value at each position in an 8-byte word, and in the bytes after the last word.
 		all := make([]byte, 256+shift)
 		for i := range all {
 			all[i] = byte(i + shift)

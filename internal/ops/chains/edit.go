@@ -17,7 +17,8 @@ import (
 // replicationModeKey is the topic setting that selects the replication mode.
 const replicationModeKey = "replication.mode"
 
-// Edit derives a new chain from the current one. The current one is nil if it does not exist, and a nil result deletes it.
+// Edit derives a new chain from the current one. current is nil if the chain does not exist. A nil result deletes
+// the chain.
 type Edit func(current *config.Chain) (*config.Chain, error)
 
 // Change is a validated change of one chain.
@@ -61,7 +62,7 @@ func Prepare(ctx context.Context, a *admin.Client, name string, edit Edit) (*Cha
 	return c, nil
 }
 
-// replace puts next in the place of the chain at an index, which is -1 for a new one.
+// replace returns all with the chain at index at replaced by next. at is -1 for a new chain.
 func replace(all []config.Chain, at int, next *config.Chain) []config.Chain {
 	all = slices.Clone(all)
 	switch {
@@ -122,7 +123,7 @@ func (c *Change) store(ctx context.Context, a *admin.Client) error {
 	alter := func(change dynconfig.Alteration) error {
 		return dynconfig.Alter(ctx, a, dynconfig.BrokerDefaults(), &change)
 	}
-	if !c.layout.ChainsInMetadata && len(c.layout.Chains) > 0 { // From now on the nodes' configuration files no longer apply.
+	if !c.layout.ChainsInMetadata && len(c.layout.Chains) > 0 { // Once the metadata has any chain, the chains in the nodes' configuration files no longer apply.
 		if err := alter(dynconfig.Alteration{Append: entry(c.layout.Chains...)}); err != nil {
 			return err
 		}

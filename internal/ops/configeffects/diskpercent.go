@@ -14,7 +14,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// diskPercentEffects describes what a lower log.retention.disk.percent deletes, and on which brokers it does so at once.
+// diskPercentEffects describes what a lower log.retention.disk.percent deletes, and on which brokers deletion starts
+// at once.
 func diskPercentEffects(ctx context.Context, client *admin.Client, r dynconfig.Resource, a *dynconfig.Alteration) []string {
 	if r.Kind != dynconfig.Broker || !a.Touches(dynconfig.DiskPercentKey) {
 		return nil

@@ -101,7 +101,7 @@ func Describe(ctx context.Context, client *admin.Client, r dynconfig.Resource, a
 // fallback if the broker cannot describe the setting, because a user may be allowed to alter settings but not to describe them.
 func settingValues(ctx context.Context, client *admin.Client, r dynconfig.Resource, key, fallback string) (current, inherited string) {
 	described := r
-	if r.Name == "" { // The cluster-wide defaults do not list what they inherit, but any broker does.
+	if r.Name == "" { // Describing the cluster-wide defaults does not show inherited values, but describing any broker does.
 		if nodes, err := client.Cluster().Nodes(ctx); err == nil && len(nodes) > 0 {
 			described.Name = strconv.Itoa(int(nodes[0].ID))
 		}

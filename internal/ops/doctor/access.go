@@ -98,7 +98,7 @@ func protocolOf(name, protocols string) (protocol string) {
 	return strings.ToUpper(cmp.Or(protocol, name))
 }
 
-// splitList are the parts of a setting between commas.
+// splitList splits the value of a setting at commas.
 func splitList(value string) []string { return strings.Split(strings.ReplaceAll(value, " ", ""), ",") }
 
 // isExternal reports whether other machines can reach a listen address.

@@ -23,7 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// brokerNode is a broker as it looks from this machine.
+// brokerNode is a broker as seen from this machine.
 type brokerNode struct {
 	nodestatus.Node
 	cluster string
@@ -130,7 +130,7 @@ func (d *doctor) checkNodeDir(check string, x nodestatus.Directory) {
 	const advice = "delete topics or records, add space, or set log.retention.disk.percent"
 	used, known := x.Usage()
 	switch {
-	case x.Full: // It keeps a reserve, so there is less than nothing left.
+	case x.Full: // The broker's reserved space may hide a full disk from the usage figure.
 		d.change(check, advice, "directory %s: the disk is full, and records are rejected", x.Path)
 	case known && used >= changePercent:
 		d.change(check, advice, "directory %s: the disk is %.0f%% full", x.Path, used)
@@ -171,7 +171,7 @@ func (d *doctor) tryAddresses(ctx context.Context, n *brokerNode, check string, 
 	host, port, _ := net.SplitHostPort(n.Address)
 	o := d.Conn
 	o.ClientID, o.SoftwareVersion = "barnabas-doctor", buildinfo.SoftwareVersion()
-	if o.TLS != nil { // The certificate is for the name.
+	if o.TLS != nil { // Verify the certificate against the host name, not the resolved address.
 		o.TLS = o.TLS.Clone()
 		o.TLS.ServerName = host
 	}
@@ -211,7 +211,7 @@ func (d *doctor) bootstrapIsLocal() bool {
 	})
 }
 
-// requiredAPIs are the APIs without which commands of this binary fail.
+// requiredAPIs returns the APIs that this binary's commands need.
 func requiredAPIs() []wire.Key {
 	return []wire.Key{
 		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.MetadataKey, wire.CreateTopicsKey, wire.DeleteTopicsKey, wire.InitProducerIDKey,

@@ -107,7 +107,7 @@ func (d *doctor) checkIdentity(dir string) {
 	d.ok(check, "of node %d, cluster %s, %s", m.Node, m.Cluster, phrase.Count(countLogs(dir), "partition"))
 }
 
-// How full a file system may be, in percent.
+// Thresholds for file system usage, in percent.
 const (
 	notePercent   = 85
 	changePercent = 95
@@ -135,11 +135,11 @@ func (d *doctor) checkDiskSpace(dir, at string) {
 	}
 }
 
-// measurement is what a disk did in a few seconds.
+// measurement is the result of a disk test of a few seconds.
 type measurement struct {
 	syncs          int
 	median, p99    time.Duration // the latency of a 4 KiB write and its sync
-	bytesPerSecond float64       // written in one go and synced, 0 if not measured
+	bytesPerSecond float64       // throughput of one sequential write and its sync, or 0 if not measured
 	noReserve      bool          // space cannot be preallocated
 }
 
@@ -150,7 +150,7 @@ const (
 	syncsTime   = 2 * time.Second
 	streamBytes = 64 << 20
 	streamTime  = 3 * time.Second
-	streamSpace = 1 << 30 // left free on the disk, or the stream is not measured
+	streamSpace = 1 << 30 // the free space needed to measure throughput
 )
 
 // measureDisk writes to an unlinked file, which disappears however the process exits.
@@ -226,7 +226,7 @@ func (m *measurement) measureStream(f *os.File) error {
 	return nil
 }
 
-// These are fsync latency thresholds. A slow fsync delays every acks=all request by as much.
+// These are fsync latency thresholds. Every acks=all request waits for an fsync.
 const (
 	slowSync     = 20 * time.Millisecond
 	verySlowSync = 200 * time.Millisecond
@@ -262,14 +262,14 @@ type diskInfo struct {
 
 // These are the shortest plausible fsync times for each kind of disk.
 const (
-	// minRotatingSync: a platter turns at most 250 times a second, and a block comes
-	// by once a turn.
+	// minRotatingSync is the minimum for a rotating disk. A platter turns at most 250 times a second, and a block passes
+	// the head once per turn.
 	minRotatingSync = 2 * time.Millisecond
-	// minSync is less than a system call and a round trip to any device take.
+	// minSync is the minimum for any disk. A system call and a round trip to the device take longer than this.
 	minSync = 10 * time.Microsecond
 )
 
-// checkSyncDurability reports signs that fsync returns before the data is durable. It cannot prove that.
+// checkSyncDurability reports signs that fsync returns before the data is durable. It cannot prove that either way.
 func (d *doctor) checkSyncDurability(dir string, disk diskInfo, m measurement) {
 	check := "disk honesty " + dir
 	on := fmt.Sprintf("%s on %s", orUnknown(disk.fileSystem), orUnknown(disk.device))

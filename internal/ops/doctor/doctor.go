@@ -32,8 +32,8 @@ type Finding struct {
 
 // Options select what to check.
 type Options struct {
-	// Brokers are the bootstrap addresses. Unless BrokersGiven is set, they are a default, and it is no finding if
-	// nothing listens there.
+	// Brokers are the bootstrap addresses. Unless BrokersGiven is set, they are only a default, and it is not reported
+	// if nothing listens there.
 	Brokers      []string
 	BrokersGiven bool
 	// Conn is for connections to advertised addresses, and Timeout limits one request.
@@ -82,7 +82,7 @@ func (d *doctor) change(check, advice, format string, a ...any) {
 	d.findings = append(d.findings, Finding{check, Change, fmt.Sprintf(format, a...), advice})
 }
 
-// Directories returns the directories to check: those given, or else those of local brokers.
+// directories returns DataDirs if that is set, and otherwise the directories of the local brokers.
 func (d *doctor) directories(local []*brokerNode) []string {
 	if len(d.DataDirs) > 0 {
 		return d.DataDirs

@@ -88,7 +88,7 @@ func TestClockJumpIsReported(t *testing.T) {
 	if j := c.jump(later); j != 0 {
 		t.Errorf("a steady clock jumped by %v", j)
 	}
-	c.wall = c.wall.Add(-time.Hour) // As if it had been set forward since.
+	c.wall = c.wall.Add(-time.Hour) // Simulate a wall clock that has since been set forward.
 	if j := c.jump(later); j != time.Hour {
 		t.Errorf("jumped by %v", j)
 	}

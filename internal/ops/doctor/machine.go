@@ -30,7 +30,7 @@ const maxClockJump = 100 * time.Millisecond
 func (d *doctor) checkClock(began clockStart) {
 	const check = "clock"
 	now := time.Now()
-	// The bounds are the year of writing and an implausibly late one.
+	// The bounds are the year in which this code was written, and an implausibly late year.
 	if now.Year() < 2026 || now.Year() > 2100 {
 		d.change(check, "set the clock: it supplies the timestamp of records that have none, and retention depends on it", "it is %s", now.UTC().Format(time.RFC3339))
 		return
@@ -50,8 +50,8 @@ func (d *doctor) checkClock(began clockStart) {
 	}
 }
 
-// These are thresholds for the open file limit. An idle partition needs no descriptors. An active one needs its
-// segment, two indexes and occasionally one more.
+// These are thresholds for the open file limit. An idle partition needs no file descriptors. An active partition
+// needs one for its segment, two for its indexes and occasionally one more.
 const (
 	filesPerPartition = 4
 	baseFiles         = 10_000 // descriptors for connections and for readers of old segments
@@ -86,7 +86,7 @@ func (d *doctor) checkOpenFiles(local []*brokerNode) {
 	}
 }
 
-// These are memory thresholds. Below the first a broker barely runs. Below the second the page cache is small and
+// These are memory thresholds. Below the first, a broker barely runs. Below the second, the page cache is small and
 // consumers read from disk.
 const (
 	minMemory   = 256 << 20

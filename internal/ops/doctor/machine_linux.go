@@ -80,8 +80,8 @@ func mountOf(mounts []byte, number, dir string) (best diskInfo) {
 	return best
 }
 
-// readSysfs reads what /sys knows of a block device. A partition has its disk one
-// directory up.
+// readSysfs reads the properties of a block device from /sys. For a disk partition, they are in the parent
+// directory.
 func (i *diskInfo) readSysfs(sys string) {
 	if _, err := os.Stat(filepath.Join(sys, "partition")); err == nil {
 		sys = filepath.Dir(sys)
@@ -96,7 +96,7 @@ func (i *diskInfo) readSysfs(sys string) {
 	}
 }
 
-// readLine is the first line of a small file, empty if there is none.
+// readLine returns the first line of a small file, or "" if there is none.
 func readLine(file string) string {
 	b, err := os.ReadFile(file)
 	if err != nil {

@@ -86,8 +86,8 @@ func BrokerValuesWithSecrets(ctx context.Context, a *admin.Client, id model.Node
 // DiskPercentKey is the setting for the disk usage above which the oldest segments are deleted. Kafka lacks it.
 const DiskPercentKey = "log.retention.disk.percent"
 
-// BrokerValues returns a broker's settings, either all or the named keys. Kafka lacks the Barnabas-specific ones,
-// which only shortens the output.
+// BrokerValues returns a broker's settings, either all or the named keys. A Kafka broker lacks the Barnabas-specific
+// keys, which are then simply missing from the result.
 func BrokerValues(ctx context.Context, a *admin.Client, id model.NodeID, keys ...string) map[string]string {
 	out := map[string]string{}
 	list, err := Describe(ctx, a, OfBroker(id), DescribeOptions{Keys: keys})

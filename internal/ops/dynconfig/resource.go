@@ -48,7 +48,7 @@ func (r Resource) String() string {
 	return r.Word + " " + phrase.Printable(r.Name)
 }
 
-// Overrides reports whether a setting was made for r itself, and is not inherited.
+// Overrides reports whether a setting is set on r itself, and not inherited.
 func (r Resource) Overrides(s Setting) bool {
 	if r.Kind == Broker && r.Name == "" {
 		return s.Source == sourceName(admin.OfAllBrokers)
@@ -56,8 +56,8 @@ func (r Resource) Overrides(s Setting) bool {
 	return s.Source == r.Word
 }
 
-// Lacks reports whether key is invalid for r, given the keys that the cluster describes for it. For broker defaults
-// and individual listeners, the cluster describes only keys that are set.
+// Lacks reports whether key is invalid for r. shown holds the keys that the cluster describes for r. For broker
+// defaults and individual listeners, the cluster describes only keys that are set.
 func (r Resource) Lacks(key string, shown map[string]bool) bool {
 	return !shown[key] && (r.Kind != Broker || config.UnknownKey(key) != "")
 }

@@ -39,7 +39,7 @@ func ShiftBy(n int64) Target {
 	return Target{offset: func(o Offset, start, _ int64) int64 { return max(o.Offset, start) + n }}
 }
 
-// ToTime is the first record at or after a time, or the end of the partition if no record is that recent.
+// ToTime is the first record at or after a time, or the end of the partition if there is no such record.
 func ToTime(unixMillis int64) Target {
 	return Target{&unixMillis, func(o Offset, _, atTime int64) int64 {
 		if atTime < 0 {
@@ -49,8 +49,8 @@ func ToTime(unixMillis int64) Target {
 	}}
 }
 
-// Selection maps topics to some of their partitions, or to nil for all. An empty selection means the partitions that the
-// group has offsets for.
+// Selection maps each topic to the selected partitions, or to nil for all its partitions. An empty selection means
+// the partitions that the group has offsets for.
 type Selection map[string][]int32
 
 // PlanReset computes a group's new offsets for the selected partitions. They are

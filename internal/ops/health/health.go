@@ -138,8 +138,8 @@ func Examine(ctx context.Context, b cluster.Broker, now time.Time) (*Cluster, er
 	return h, nil
 }
 
-// Summarize is like [Examine] for a caller that has the metadata of all topics. It omits the chain roles, which take
-// the settings of every topic.
+// Summarize is like [Examine] for a caller that has the metadata of all topics. It omits the chain roles, which
+// would require the settings of every topic.
 func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataResponse, now time.Time) (h *Cluster, err error) {
 	h = &Cluster{Problems: []string{}}
 	if meta.ClusterID != nil {
@@ -161,7 +161,8 @@ func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataRespons
 	return h, nil
 }
 
-// FromMetadata returns what metadata alone says about a cluster, for a client that may not describe the cluster.
+// FromMetadata builds a report from a Metadata response alone, for a client that is not authorized to describe the
+// cluster.
 func FromMetadata(meta *wire.MetadataResponse) *Cluster {
 	h := &Cluster{Controller: model.NoNode, Problems: []string{}}
 	if meta.ClusterID != nil {
@@ -279,7 +280,7 @@ func (h *Cluster) readSecureStep(ctx context.Context, b cluster.Broker) error {
 // IsSecured reports whether every node must authenticate with the cluster key.
 func (h *Cluster) IsSecured() bool { return h.Secure == clustertls.RejectPlain.String() }
 
-// controllerTimeout is the timeout for the controller's responses. A failover, if one is possible, takes less.
+// controllerTimeout is the timeout for the controller's responses. It is longer than a controller failover takes.
 const controllerTimeout = 5 * time.Second
 
 // readControllerState fetches what only the active controller knows. A missing controller is not an error: the rest of

@@ -60,7 +60,8 @@ func EncodeLogDirs(dirs []LogDir) []byte {
 	return report
 }
 
-// attachLogDirs gives each broker its directories. The last report of a fenced broker is outdated.
+// attachLogDirs adds the reported log directories to each broker. It skips fenced brokers, whose last report is
+// outdated.
 func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirReport) {
 	for _, r := range reports {
 		var dirs []LogDir

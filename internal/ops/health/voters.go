@@ -13,8 +13,9 @@ import (
 // voterPollInterval is short because tests wait in AwaitVoters, and a new quorum forms within tens of milliseconds.
 const voterPollInterval = 10 * time.Millisecond
 
-// AwaitVoters waits until a cluster with the given number of nodes has its full metadata quorum: three voters with three or
-// four nodes, and five with more. Nodes join as observers, so before that the loss of the first node stops the cluster.
+// AwaitVoters waits until a cluster with the given number of nodes has its full metadata quorum: three voters with
+// three or four nodes, and five with more. Nodes join as observers, so until the quorum is complete, losing the
+// first node stops the cluster.
 func AwaitVoters(ctx context.Context, b cluster.Broker, nodes int) error {
 	if nodes < 3 {
 		return nil

@@ -61,7 +61,7 @@ func Dump(out io.Writer, paths []string, o DumpOptions) error {
 	return nil
 }
 
-// printItem prints one thing: its fields as JSON, or as "kind name=value …".
+// printItem prints the fields of one item as JSON, or as "kind name=value …".
 func (d *dumper) printItem(kind string, fields ...any) error {
 	if d.asJSON {
 		o := jsonObject(kind, fields)
@@ -116,8 +116,8 @@ func (d *dumper) dumpPath(path string) error {
 	return nil
 }
 
-// dumpEntry dumps what a directory holds, logs in a data directory included;
-// files that are not known are left out.
+// dumpEntry dumps a file or the contents of a directory, including the logs in a data directory. It skips unknown
+// files.
 func (d *dumper) dumpEntry(path string, info vfs.Info) error {
 	if info.Dir {
 		if _, ok := datadir.ParseLogDir(info.Name); ok || info.Name == datadir.MetadataLog {
@@ -149,7 +149,7 @@ func (d *dumper) dumpFile(path string) error {
 	return d.printItem("damage", "error", quotedText(err.Error()))
 }
 
-// dumpFuncFor finds out by its name what a file is.
+// dumpFuncFor returns the dump function for a file, based on its name.
 func (d *dumper) dumpFuncFor(name string) func(path string) error {
 	switch name {
 	case commitlog.EpochFile:

@@ -15,8 +15,8 @@ type RepairOptions struct {
 	Backup string
 	// Found is called with each damaged range before anything is repaired.
 	Found func(commitlog.DamagedRange)
-	// ConfirmDiscard is called with the damaged ranges that could not be restored. If it returns nil, their records
-	// are given up. If the function is nil, they stay damaged.
+	// ConfirmDiscard is called with the damaged ranges that could not be restored. If it returns nil, their records are
+	// discarded. If ConfirmDiscard itself is nil, they stay damaged.
 	ConfirmDiscard func([]commitlog.DamagedRange) error
 }
 
@@ -34,7 +34,7 @@ func Repair(ctx context.Context, dir string, o RepairOptions) error {
 		if err != nil && o.Backup != "" {
 			err = offline.RepairFromBackup(ctx, vfs.OS{}, o.Backup)
 		}
-		// A backup that cannot be used at all must not lead to discarding what it may hold.
+		// If the backup is unusable, do not discard anything, because the backup may still hold the records.
 		if err != nil && o.ConfirmDiscard != nil && !errors.Is(err, replicas.ErrBadBackup) {
 			if err = o.ConfirmDiscard(log.Damaged()); err == nil {
 				err = offline.Repair(ctx, log.Placeholder)

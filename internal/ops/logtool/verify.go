@@ -41,8 +41,8 @@ type VerifyTotals struct {
 	Batches, Records, Bytes     int64
 }
 
-// Verify checks log directories, or all logs and checkpoints of data directories, and calls each with every result.
-// Damage is part of the results, and not an error.
+// Verify checks log directories, or all logs and checkpoints of data directories. It passes every result to the
+// callback each. Damage is reported in the results, not as an error.
 func Verify(dirs []string, each func(Verified) error) (VerifyTotals, error) {
 	v := &verifier{fs: vfs.OS{}, onVerified: each}
 	for _, dir := range dirs {
@@ -147,8 +147,8 @@ func (v *verifier) verifyLog(dir string) error {
 	return v.report(out)
 }
 
-// verifySideFiles reads the files of a log directory that the log itself does not
-// understand: producer snapshots, snapshots of the metadata log, the topic id.
+// verifySideFiles checks the files in a log directory that package commitlog does not read: producer snapshots,
+// metadata snapshots and the topic id.
 func (v *verifier) verifySideFiles(dir string) (problems []string, err error) {
 	infos, err := v.fs.ReadDir(dir)
 	if err != nil {
@@ -185,13 +185,13 @@ func (v *verifier) verifySideFiles(dir string) (problems []string, err error) {
 	return problems, nil
 }
 
-// isUnwritten reports whether a producer snapshot never reached the disk before a power cut.
-// That is no damage: a broker ignores the file and replays the log from an earlier snapshot.
+// isUnwritten reports whether a producer snapshot never reached the disk before a power failure. That does not count
+// as damage, because a broker ignores the file and replays the log from an earlier snapshot.
 func isUnwritten(snapshot []byte) bool {
 	return !slices.ContainsFunc(snapshot, func(b byte) bool { return b != 0 })
 }
 
-// verifyChecksums reads a snapshot of the metadata log, which is batches like those of a log.
+// verifyChecksums checks a metadata snapshot, which consists of record batches like a log segment.
 func verifyChecksums(fsys vfs.FS, path string) error {
 	return commitlog.EachBatch(fsys, path, func(pos, _ int64, b record.Batch) error {
 		if b.CRC() != b.ComputeCRC() {

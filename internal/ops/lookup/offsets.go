@@ -48,7 +48,8 @@ func OffsetsAt(ctx context.Context, a *admin.Client, parts []model.Partition, ti
 	return all, nil
 }
 
-// OffsetsOrEnd is OffsetsAt, but returns the end offset where no record is that recent.
+// OffsetsOrEnd is like OffsetsAt, but returns the end offset for a partition that has no record at or after the
+// timestamp.
 func OffsetsOrEnd(ctx context.Context, a *admin.Client, parts []model.Partition, timestamp int64, level consume.Isolation) (Offsets, error) {
 	// Fetch the end offsets first, so that records appended in between are not skipped.
 	ends, err := OffsetsAt(ctx, a, parts, Latest, level)

@@ -16,13 +16,13 @@ import (
 // maxScrapeBytes bounds what is read of /metrics, in bytes.
 const maxScrapeBytes = 64 << 20
 
-// metrics are the samples of a Prometheus text.
+// metrics holds the samples of a page in Prometheus's text format.
 type metrics struct {
 	sums map[string]float64            // by name, added up over labels
 	dirs map[string]map[string]float64 // each data directory's metrics, by metric name
 }
 
-// scrape reads a /metrics page. It must not take long: nothing depends on it.
+// scrape reads a /metrics page. Its timeout is short, because the metrics are optional.
 func scrape(ctx context.Context, url string) (*metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -72,11 +72,11 @@ func IsLoopback(host string) bool {
 	return host == "localhost" || ip != nil && ip.IsLoopback()
 }
 
-// errMetricsLocalOnly says that metrics cannot be read from here.
+// errMetricsLocalOnly means that the metrics cannot be read from this machine.
 var errMetricsLocalOnly = errors.New("metrics are served to the broker's own machine only")
 
-// metricsURL is where to ask for a broker's metrics, given its http.listen and
-// the address by which it was reached.
+// metricsURL returns the URL of a broker's metrics, given its http.listen and the address at which the broker was
+// reached.
 func metricsURL(listen, address string) (string, error) {
 	host, port, err := net.SplitHostPort(listen)
 	if err != nil {

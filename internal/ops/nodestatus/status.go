@@ -56,8 +56,8 @@ type Directory struct {
 	Err              string   `json:"error,omitempty"`
 }
 
-// Usage returns the disk usage in percent. It is df's figure if the broker reports that, and otherwise the non-free
-// fraction, which includes blocks reserved for root.
+// Usage returns the disk usage in percent. It is df's figure if the broker reports that. Otherwise it is the
+// fraction that is not free, which includes blocks reserved for root.
 func (d *Directory) Usage() (percent float64, ok bool) {
 	if d.UsedPercent != nil {
 		return *d.UsedPercent, true
@@ -145,7 +145,7 @@ func (s *collector) describeNode(ctx context.Context, n *Node) error {
 		n.Directories, n.Bytes = append(n.Directories, d), n.Bytes+d.Bytes
 	}
 	slices.SortFunc(n.Directories, func(a, b Directory) int { return cmp.Compare(a.Path, b.Path) })
-	if m, err := scrapeNode(ctx, n, settings); err == nil { // Many operators hide the metrics.
+	if m, err := scrapeNode(ctx, n, settings); err == nil { // Ignore errors, because many operators do not expose the metrics.
 		n.applyMetrics(m)
 	}
 	return nil

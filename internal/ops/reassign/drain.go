@@ -20,7 +20,7 @@ import (
 // DrainReport is the outcome of draining a node.
 type DrainReport struct {
 	Node       model.NodeID `json:"node"`
-	Partitions int          `json:"partitions"` // Hosted by the node at the start.
+	Partitions int          `json:"partitions"` // The number of partitions on the node at the start.
 	Moved      int          `json:"moved"`      // Reassigned to other nodes.
 	Stay       int          `json:"stay"`       // No target node is available.
 	Leaderless int          `json:"leaderless"` // No leader to replicate from.
@@ -28,8 +28,8 @@ type DrainReport struct {
 	dropReplicas bool
 }
 
-// Incomplete returns an error that explains why the node still has replicas, or nil if it has none. dropOption names
-// the option that drops them.
+// Incomplete returns an error that explains why the node still has replicas, or nil if it has none. dropOption is
+// the name of the option that drops those replicas.
 func (r *DrainReport) Incomplete(dropOption string) error {
 	switch {
 	case r.Leaderless > 0:
@@ -44,7 +44,7 @@ func (r *DrainReport) Incomplete(dropOption string) error {
 	return nil
 }
 
-// DrainEffects describes the replication factors that [Drain] lowers if it may drop replicas.
+// DrainEffects describes the replication factors that [Drain] would lower with dropReplicas.
 func DrainEffects(ctx context.Context, a *admin.Client, id model.NodeID) ([]string, error) {
 	l, err := ReadLayout(ctx, a)
 	if err != nil {
@@ -54,8 +54,8 @@ func DrainEffects(ctx context.Context, a *admin.Client, id model.NodeID) ([]stri
 	return ReplicationEffects(plan.Moves), nil
 }
 
-// PlanDrain returns the moves that [Drain] would start with if it may not drop replicas, and its expected report. It does
-// not change the cluster.
+// PlanDrain returns the moves that [Drain] would start with if dropReplicas is false, and the expected report. It
+// does not change the cluster.
 func PlanDrain(ctx context.Context, a *admin.Client, id model.NodeID) (Plan, *DrainReport, error) {
 	l, err := ReadLayout(ctx, a)
 	if err == nil {
@@ -73,9 +73,9 @@ func PlanDrain(ctx context.Context, a *admin.Client, id model.NodeID) (Plan, *Dr
 	return plan, r, nil
 }
 
-// Drain reassigns all movable replicas off a node, including those of partitions created meanwhile, and keeps new
-// replicas off it until [EndDrain]. If none can move, nothing changes. With dropReplicas, a replica that no other node can
-// take is removed, unless it is the partition's last.
+// Drain reassigns all movable replicas off a node, including replicas of partitions created meanwhile. The node gets
+// no new replicas until [EndDrain]. If no replica can move, nothing changes. With dropReplicas, a replica that no
+// other node can take is removed, unless it is the partition's last.
 func Drain(ctx context.Context, a *admin.Client, id model.NodeID, dropReplicas bool, o Options) (*DrainReport, error) {
 	r := &DrainReport{Node: id, dropReplicas: dropReplicas}
 	for first := true; ; first = false {

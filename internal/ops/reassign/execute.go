@@ -38,7 +38,7 @@ type Progress struct {
 	Done, Total, InFlight int
 	// Interrupted means that the context has ended. The reassignments in flight continue.
 	Interrupted bool
-	// Leaderless and CatchingUp name the partitions that [Spread] waits for. It does not set the other fields.
+	// Leaderless and CatchingUp name the partitions that [Spread] waits for. Spread does not set the other fields.
 	Leaderless, CatchingUp []string
 }
 
@@ -163,8 +163,8 @@ func (e *executor) step(ctx context.Context, a *admin.Client) error {
 	return nil
 }
 
-// submit starts reassignments and returns the errors of single partitions. A topic that was deleted since the plan was made
-// has nothing left to move, which is not an error.
+// submit starts reassignments and returns the per-partition errors. It ignores a topic that was deleted after the
+// plan was made, because nothing is left to move.
 func submit(ctx context.Context, a *admin.Client, replicas map[model.Partition][]model.NodeID) (rejected []error, err error) {
 	if len(replicas) == 0 {
 		return nil, nil

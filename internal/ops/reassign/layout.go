@@ -45,7 +45,7 @@ type Layout struct {
 // ReadLayout fetches everything that a reassignment plan needs.
 func ReadLayout(ctx context.Context, a *admin.Client) (_ *Layout, err error) {
 	l := &Layout{fenced: map[model.NodeID]bool{}, leader: map[model.Partition]model.NodeID{}, inSync: map[model.Partition][]model.NodeID{}}
-	// List reassignments first, so that one that completes in between is not missed.
+	// List the reassignments first, so that one that completes between the two requests is not missed.
 	if l.Moving, err = a.Reassignments(ctx); err != nil {
 		return nil, adminerr.Cause(err)
 	}

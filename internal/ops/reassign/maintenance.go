@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// SetMaintenance puts a node in maintenance mode, during which its replicas are not rebuilt elsewhere, and returns when
-// the mode ends. A duration of zero ends it at once, and returns nil.
+// SetMaintenance puts a node in maintenance mode, during which its replicas are not rebuilt elsewhere. It returns
+// the time at which the mode will end. A duration of zero ends the mode at once, and the time is then nil.
 func SetMaintenance(ctx context.Context, a *admin.Client, id model.NodeID, d time.Duration) (until *time.Time, err error) {
 	now := time.Now()
 	nodes, err := health.Nodes(ctx, a.Cluster(), now)

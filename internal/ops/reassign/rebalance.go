@@ -41,7 +41,8 @@ type Load struct {
 	Replicas int   `json:"copies"`
 	Leaders  int   `json:"leads"`
 	Bytes    int64 `json:"bytes"`
-	// Traffic is in bytes per second, written to all of the node's replicas and to its leader replicas.
+	// Traffic is the bytes per second written to all of the node's replicas. LeaderTraffic counts only the replicas that
+	// the node leads.
 	Traffic       int64 `json:"traffic"`
 	LeaderTraffic int64 `json:"ledTraffic"`
 }
@@ -133,8 +134,9 @@ func Rebalance(ctx context.Context, a *admin.Client, r *RebalancePlan, o Options
 	return err
 }
 
-// estimateTraffic estimates the recent write traffic of each partition as its size times the fraction of its offsets
-// written in the window. Any broker can report this immediately. On error, some partitions count as idle.
+// estimateTraffic estimates each partition's recent write traffic as its size times the fraction of its offsets that
+// were written during window. Any broker can report those figures immediately. On error, some partitions count as
+// idle.
 func (l *Layout) estimateTraffic(ctx context.Context, a *admin.Client, window time.Duration) error {
 	nonEmpty := map[string]bool{}
 	for _, p := range l.Partitions {

@@ -34,15 +34,17 @@ type spreadRun struct {
 	admin  *admin.Client
 	named  []string // The topics that the caller named, or none for all.
 	factor int
-	// finished has the topics that still exist. It is nil before the first step.
+	// finished has an entry for each selected topic that still exists, which is true once the topic is done. It is nil
+	// before the first step.
 	finished   map[string]bool
 	reassigned map[model.Partition]bool
 	waiting    Progress // The partitions that the last step found with too few in-sync replicas.
 }
 
-// Spread increases the replication factor of the named topics, or of all non-internal topics, and waits until the new
-// replicas are in sync. It then sets min.insync.replicas=2 on topics that have three or more replicas and do not
-// override it. It fails if only leaderless partitions have been left for o.Timeout. It does not throttle.
+// Spread increases the replication factor of the named topics, or of all non-internal topics, and waits until the
+// new replicas are in sync. It then sets min.insync.replicas=2 on topics that have three or more replicas and do not
+// override that setting. It fails if, for o.Timeout, all remaining partitions have been leaderless. It does not
+// throttle replication.
 func Spread(ctx context.Context, a *admin.Client, topics []string, factor int, o Options) (*SpreadReport, error) {
 	r := &spreadRun{admin: a, named: topics, factor: factor, reassigned: map[model.Partition]bool{}}
 	reported, progressed, hadLeaderless := time.Now(), time.Now(), false
@@ -136,7 +138,7 @@ func (r *spreadRun) readTopics(ctx context.Context) (admin.Metadata, error) {
 	}
 	topics := map[string]bool{}
 	for _, t := range meta.Topics {
-		// The controller extends internal topics by itself.
+		// The controller adds replicas to internal topics by itself.
 		if finished, tracked := r.finished[t.Name]; tracked || first && (!t.Internal || slices.Contains(r.named, t.Name)) {
 			topics[t.Name] = finished
 		}

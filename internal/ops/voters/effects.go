@@ -40,8 +40,8 @@ func (q *Quorum) hasNotFetched(n *health.Node) bool {
 	return !slices.ContainsFunc(q.Members, func(m Member) bool { return m.Node == n.ID })
 }
 
-// removalEffects looks for a replacement among the registered nodes. The list of observers would not do: it is empty
-// after a controller failover, and it includes nodes that are down or can never vote.
+// removalEffects looks for a replacement voter among the registered nodes. It cannot use the list of observers,
+// which is empty after a controller failover, and includes nodes that are down or can never vote.
 func (q *Quorum) removalEffects(id model.NodeID, rolesOf func(model.NodeID) string) []string {
 	voters := q.voters()
 	votes := func(id model.NodeID) bool {

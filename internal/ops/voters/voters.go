@@ -97,8 +97,8 @@ func change(ctx context.Context, a *admin.Client, id model.NodeID, promote bool)
 	return remove(ctx, a, q.voterToReplace(q.Members[at].Rack))
 }
 
-// voterToReplace picks the voter to be replaced by a node in the given rack. It is in a rack with the most voters and
-// is not the active controller.
+// voterToReplace picks the voter that a node in the given rack should replace. The chosen voter is in a rack with
+// the most voters, and is not the active controller.
 func (q *Quorum) voterToReplace(rack string) Member {
 	perRack := map[string]int{rack: 1}
 	for _, v := range q.voters() {
@@ -110,10 +110,10 @@ func (q *Quorum) voterToReplace(rack string) Member {
 
 // nominate makes a node the next candidate for promotion to voter.
 func nominate(ctx context.Context, a *admin.Client, m Member) error {
-	listeners := map[string]string{"CONTROLLER": ":0"} // The request requires a listener. The node registers its own address.
+	listeners := map[string]string{"CONTROLLER": ":0"} // The request requires a listener, so send a placeholder. The node registers its real address itself.
 	return cluster.Retry(ctx, func() error {
 		err := a.AddVoter(ctx, m.Node, m.Directory, listeners)
-		if errors.Is(err, wire.RequestTimedOut) { // The promotion waits for a vacancy.
+		if errors.Is(err, wire.RequestTimedOut) { // A timeout is expected: the node is promoted only once another voter is removed.
 			return nil
 		}
 		return adminerr.Cause(err)

@@ -26,7 +26,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// The error for an unreachable advertised address names it, and the setting to change.
+// The error for an unreachable advertised address names the address and the setting to change.
 func TestUnreachableAdvertisedAddressIsNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const unreachable = "127.0.0.1:1"

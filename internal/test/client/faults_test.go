@@ -106,7 +106,8 @@ func TestClusterIDIsCheckedWithEveryBrokerVersion(t *testing.T) {
 	}
 }
 
-// olderConn closes the connection on an ApiVersions request above a version, which makes the client fall back to an older one.
+// olderConn closes the connection if an ApiVersions request exceeds a given version. The client then falls back to
+// an older version.
 type olderConn struct {
 	net.Conn
 	apiVersions int16
@@ -421,7 +422,7 @@ func TestCloseFlushesProducers(t *testing.T) {
 		}
 
 		p = cl.Producer(produce.Options{})
-		must(t, p.Produce(t.Context(), barnabas.Record{Topic: "letters"})) // Send then needs no metadata.
+		must(t, p.Produce(t.Context(), barnabas.Record{Topic: "letters"})) // Produce once, so that Send needs no metadata request.
 		must(t, b.Close())
 		must(t, p.Send(t.Context(), barnabas.Record{Topic: "letters"}, nil))
 		if err := cl.Close(); err == nil {

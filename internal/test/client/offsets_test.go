@@ -37,7 +37,7 @@ func TestConsumeFromOffsetOrTime(t *testing.T) {
 		for want, from := range map[model.Offset]barnabas.ConsumeOption{
 			3: barnabas.FromOffset(3),
 			2: barnabas.FromTime(began.Add(2 * time.Second)),
-			0: barnabas.From(3), // A plain number remains a time.
+			0: barnabas.From(3), // From still treats a plain number as a timestamp, not an offset.
 		} {
 			for r, err := range cl.Consume(t.Context(), "a", from) {
 				if err != nil || r.Offset != want {

@@ -95,8 +95,8 @@ func (p *pipeline) wantEachRecordOnce(sessions ...*barnabas.TransactSession) {
 	}
 }
 
-// TestSessionIsExactlyOnceAcrossRebalances stalls one member in the middle of a transaction, so that the group gives
-// its partitions to the other, and later takes it back.
+// TestSessionIsExactlyOnceAcrossRebalances stalls one member in the middle of a transaction. The group gives its
+// partitions to the other member, and the stalled member rejoins later.
 func TestSessionIsExactlyOnceAcrossRebalances(t *testing.T) {
 	for name, o := range map[string]consume.Options{
 		"consumer":    {Protocol: group.Consumer},

@@ -39,7 +39,7 @@ func TestBootstrapFromSRVRecord(t *testing.T) {
 	reachable.Store("a.example.test.:9092")
 	cl := dial(t, record, barnabas.Dialer(dialer))
 
-	// The broker moves to an address that only the changed record lists.
+	// The broker moves to an address that only the updated SRV record lists.
 	hosts.Store(&[]string{"b.example.test."})
 	reachable.Store("b.example.test.:9092")
 	open.Close()
@@ -52,6 +52,6 @@ func TestBootstrapFromSRVRecord(t *testing.T) {
 		t.Errorf("Any returned %v, %v", first, err)
 	}
 
-	reachable.Store("srv:9092") // This is a host named srv.
+	reachable.Store("srv:9092") // "srv:9092" means a host named srv, not an SRV lookup.
 	dial(t, "srv:9092", barnabas.Dialer(dialer))
 }

@@ -166,7 +166,8 @@ func TestTransactionV2AddsPartitionsImplicitly(t *testing.T) {
 	})
 }
 
-// A delayed abort request that was retried does not abort records of the next transaction.
+// An abort request is delayed and retried. When the delayed request arrives, it does not abort the records of the
+// next transaction.
 func TestDelayedAbortSparesNextTransaction(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *txnFixture, _ bool) {
 		c.begin("aborted")
@@ -179,7 +180,8 @@ func TestDelayedAbortSparesNextTransaction(t *testing.T) {
 	})
 }
 
-// Delayed offsets of an aborted transaction are not committed with the next one, which would skip records.
+// Delayed offsets of an aborted transaction are not committed with the next transaction. That would make the group
+// skip records.
 func TestDelayedOffsetsAreNotCommitted(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *txnFixture, _ bool) {
 		c.begin("aborted")
@@ -199,8 +201,8 @@ func TestDelayedOffsetsAreNotCommitted(t *testing.T) {
 	})
 }
 
-// A commit that timed out reaches the broker before or after the abort. Abort reports which, and the producer stays
-// usable.
+// A commit that timed out may reach the broker before or after the abort. Abort reports whether the transaction was
+// committed, and the producer stays usable.
 func TestAbortReportsDelayedCommit(t *testing.T) {
 	inBothVersions(t, func(t *testing.T, c *txnFixture, _ bool) {
 		giveUp := func(value string) {
@@ -256,7 +258,7 @@ func TestTransactionTimesOut(t *testing.T) {
 	}
 }
 
-// Offsets that await a retry when their transaction is aborted do not affect the next one.
+// An offset commit is waiting for a retry when its transaction is aborted. It does not affect the next transaction.
 func TestAbortOvertakesOffsets(t *testing.T) {
 	overtake := func(t *testing.T, c *txnFixture) {
 		c.begin("a")
@@ -283,8 +285,8 @@ func TestAbortOvertakesOffsets(t *testing.T) {
 
 func beforeKafka25() map[wire.Key]int16 { return map[wire.Key]int16{wire.InitProducerIDKey: 2} }
 
-// Before Kafka 2.5, requesting an epoch fences all other producers, so a broken connection must not cause a request
-// for one.
+// Before Kafka 2.5, requesting a new producer epoch fences all other producers. The producer therefore must not
+// request one just because a connection broke.
 func TestEpochIsKeptBeforeKafka25(t *testing.T) {
 	withTxnFixture(t, 2, beforeKafka25(), func(t *testing.T, c *txnFixture) {
 		c.begin("a")

@@ -11,7 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/ops/browse"
 )
 
-// Pages are in time order although one partition has most of the records. Without any budget they are still complete.
+// Pages are in time order although one partition has most of the records. With a time budget of zero, the pages
+// still contain every record.
 func TestBrowseMergesPartitionsByTime(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)

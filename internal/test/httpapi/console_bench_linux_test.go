@@ -47,8 +47,9 @@ func BenchmarkConsolePages(b *testing.B) {
 	}
 }
 
-// reportCPUMillis returns a function that reports the CPU time of the whole process since the call: the node, the
-// console and the HTTP client. Unlike the elapsed time, it does not depend on what else the machine does.
+// reportCPUMillis returns a function that reports the CPU time used since reportCPUMillis was called. That covers
+// the whole process: the node, the console and the HTTP client. Unlike elapsed time, it does not depend on other
+// load on the machine.
 func reportCPUMillis(b *testing.B) func() {
 	used := func() int64 {
 		var u syscall.Rusage
@@ -69,8 +70,8 @@ func orderRecords(n int, partitions int32) []cluster.Record {
 	return records
 }
 
-// BenchmarkConsoleSearch searches a topic for a text that it lacks, step by step as a browser does. With -cpu 1, the
-// broker and the console share one core.
+// BenchmarkConsoleSearch searches a topic for a text that no record contains, step by step as a browser does. With
+// -cpu 1, the broker and the console share one core.
 func BenchmarkConsoleSearch(b *testing.B) {
 	c := startCluster(b, 1)
 	records, size := orderRecords(200_000, 4), 0

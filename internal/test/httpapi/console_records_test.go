@@ -61,7 +61,7 @@ func TestConsoleBrowsesEveryRecordOnce(t *testing.T) {
 				want = append(want, string(x.Value))
 			}
 		}
-		got := n.browseAll("/topics/letters?" + query) // The order is left to package browse, because it depends on a time budget.
+		got := n.browseAll("/topics/letters?" + query) // Do not check the order, which depends on a time budget. See TestBrowseMergesPartitionsByTime.
 		if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
 			t.Errorf("%s: got %q\nwant %q", query, got, want)
 		}

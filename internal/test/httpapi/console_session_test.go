@@ -9,7 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 )
 
-// logIn submits the login form, and returns the cookie as a header and where the browser goes next.
+// logIn submits the login form. It returns the session cookie as a request header, and the redirect location.
 func (n *testNode) logIn(user, password, next string) (cookie, location string) {
 	n.t.Helper()
 	r := n.submit("", "/login?next="+url.QueryEscape(next), "user", user, "password", password)

@@ -80,7 +80,7 @@ func TestCallerHasItsOwnRightsOnEveryNode(t *testing.T) {
 		probe := fmt.Sprintf("GET /probe/%d/", id)
 		front.do("amalia:letter", probe+"acls", "").expect(t, 200, "")
 		front.do("olga", probe+"acls", "").expect(t, 403, "CLUSTER_AUTHORIZATION_FAILED")
-		front.do("admin", probe+"heartbeat", "").expect(t, 500, "BrokerHeartbeat") // Not even a super user gets the node's APIs.
+		front.do("admin", probe+"heartbeat", "").expect(t, 500, "BrokerHeartbeat") // Not even a super user may call inter-broker APIs.
 		if log := c.nodes[id-1].log.String(); !strings.Contains(log, `msg="access denied" room=api user=olga host=127.0.0.1`) {
 			t.Errorf("node %d has not audited the denial", id)
 		}

@@ -65,7 +65,7 @@ func TestBearerTokenIsAPrincipal(t *testing.T) {
 		n.do("", "GET /probe/1/acls", "", rejected).expect(t, 401, `"authentication failed: invalid credentials"`)
 	}
 
-	// A stream ends when its token expires, or else this request would time out.
+	// The stream must end when its token expires. Otherwise this request times out.
 	n.do("", "POST /topics/letters", `{"records":[{"value":1}]}`, jsonRecords, bearer(key, "olga", "letters", time.Hour)).expect(t, 200, "")
 	n.do("", "GET /topics/letters/events", "", bearer(key, "olga", "letters", 4*time.Second)).expect(t, 200, "id: 1")
 }
@@ -143,7 +143,8 @@ func TestQuotasApplyToHTTPCallers(t *testing.T) {
 	}
 }
 
-// A relay in front of node 2 changes the prefix of the envelopes, so that the node treats them as it did before it knew them.
+// Node 2 behaves like a release without the HTTP API. A relay in front of it changes the prefix of the envelopes, so
+// that the node does not recognize them.
 func TestNodeWithoutHTTPAPIIsAClearError(t *testing.T) {
 	t.Parallel()
 	relay, err := net.Listen("tcp", "127.0.0.1:0")
@@ -188,7 +189,8 @@ func (w prefixChanger) Write(p []byte) (int, error) {
 	return w.Writer.Write(p)
 }
 
-// TestEveryRouteChecksRights fails for a new route until it denies a user without ACLs, or is listed as open.
+// TestEveryRouteChecksRights fails for a new route unless the route denies a user without ACLs, or is listed as
+// open.
 func TestEveryRouteChecksRights(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1, secured...)
@@ -211,7 +213,7 @@ func TestEveryRouteChecksRights(t *testing.T) {
 	}
 	before := state()
 
-	// Kafka tells every user about brokers, and filters lists instead of denying them.
+	// Kafka shows the brokers to every user, and filters listings instead of denying the request.
 	open := []string{
 		"GET /brokers", "GET /topics", "GET /openapi.json", "GET /v3/clusters", "GET /v3/clusters/{cluster}", "GET /v3/clusters/{cluster}/brokers",
 		"GET /v3/clusters/{cluster}/brokers/{broker}", "GET /v3/clusters/{cluster}/brokers/{broker}/partition-replicas", "GET /v3/clusters/{cluster}/topics",

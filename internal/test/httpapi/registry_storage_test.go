@@ -13,7 +13,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// createSchemasTopic creates _schemas on node 1, so that it is compacted at once. Each line is a key, a space and a value.
+// createSchemasTopic creates _schemas on node 1, with settings that make compaction start at once. Each line is a
+// record: a key, a space and a value.
 func (c *testCluster) createSchemasTopic(lines ...string) {
 	settings := map[string]string{"cleanup.policy": "compact", "segment.ms": "1", "delete.retention.ms": "1", "min.cleanable.dirty.ratio": "0"}
 	must(c.t, c.kafka.Admin().CreateTopics(c.t.Context(), admin.NewTopic{Name: "_schemas", Placed: [][]model.NodeID{{1}}, Config: settings}))
@@ -89,14 +90,14 @@ func TestTopicThatExpiresRecordsIsNotWritten(t *testing.T) {
 	c.nodes[0].do("", "POST /subjects/a/versions", schemaBody(`"int"`)).expect(t, 500, "cleanup.policy=compact")
 }
 
-// deleteAndCompact has a node read a schema with the ID 7, then deletes it through node 1, and waits until compaction has
-// removed every trace of it. Its key is spelled as Redpanda does.
+// deleteAndCompact makes reader load a schema with the ID 7, deletes the schema through node 1, and waits until
+// compaction has removed every trace of it. The schema's record key is in Redpanda's format.
 func (c *testCluster) deleteAndCompact(reader *testNode) {
 	c.createSchemasTopic(`{"keytype":"SCHEMA","subject":"gone","version":1,"magic":1,"seq":0,"node":0} {"subject":"gone","version":1,"id":7,"schema":"\"int\"","deleted":true}`)
 	reader.do("", "GET /subjects/gone/versions?deleted=true", "").expect(c.t, 200, "[1]")
 	c.nodes[0].do("", "DELETE /subjects/gone?permanent=true", "").expect(c.t, 200, "[1]")
 	eventually(c.t, "the schema and its tombstones are compacted away", func() bool {
-		time.Sleep(250 * time.Millisecond) // Each pass of the cleaner waits for a recovery point, and each look adds a segment.
+		time.Sleep(250 * time.Millisecond) // Do not poll faster: each cleaner pass waits for a recovery point, and each poll adds a segment.
 		return !strings.Contains(strings.Join(c.schemasRecords(), "\n"), "gone")
 	})
 }

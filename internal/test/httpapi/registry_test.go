@@ -79,7 +79,7 @@ func TestSubjectsHaveTheACLsOfTheirTopics(t *testing.T) {
 	c.allow(admin.ACL{Resource: topic, Name: "letters", Principal: "User:olga", Host: "*", Operation: write})
 	c.allow(admin.ACL{Resource: topic, Name: "letters", Principal: "User:olga", Host: "*", Operation: alterConfigs})
 
-	// The first write creates the topic, although the user has no right to.
+	// The first write creates _schemas, although the user may not create topics.
 	for _, n := range c.nodes {
 		n.do("olga", "POST /subjects/letters-key/versions", recordSchema("Key")).expect(t, 200, `"id":1`)
 	}
@@ -118,7 +118,7 @@ func TestSubjectsHaveTheACLsOfTheirTopics(t *testing.T) {
 
 	c.allow(admin.ACL{Resource: topic, Name: "letters", Principal: "User:hans", Host: "*", Operation: read})
 	n.do("hans", "GET /schemas/ids/4", "").expect(t, 200, "Seal")
-	n.do("hans", "GET /subjects/seal/versions/1", "").expect(t, 200, "Seal") // The schema of his topic references it.
+	n.do("hans", "GET /subjects/seal/versions/1", "").expect(t, 200, "Seal") // hans may read this schema, because the schema of his topic references it.
 	n.do("hans", "GET /schemas/ids/3", "").expect(t, 403, "")
 	n.do("hans", "POST /subjects/letters-value/versions", sealed).expect(t, 403, "")
 }

@@ -117,7 +117,7 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	c.allow(admin.ACL{Resource: admin.ACLResourceGroup, Name: "castle", Principal: "User:*", Operation: admin.ACLOperationRead})
 	c.allow(admin.ACL{Resource: admin.ACLResourceTopic, Name: "letters", Principal: "User:olga", Operation: admin.ACLOperationAll})
 	turn := 0
-	do := func(request, body string, headers ...string) response { // A load balancer without affinity.
+	do := func(request, body string, headers ...string) response { // Simulate a load balancer without session affinity.
 		t.Helper()
 		turn++
 		return c.nodes[turn%3].do("olga", request, body, headers...)
@@ -163,7 +163,7 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	do("POST"+k+"/positions/end", partition).expect(t, 204, "")
 	do("GET"+k+"/records?timeout=1", "").expect(t, 200, "[]")
 
-	// A poll whose client has left must not swallow the next record, whichever node received it.
+	// A poll whose client has disconnected must not consume the next record, whichever node received the poll.
 	for i, n := range c.nodes {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		q, err := http.NewRequestWithContext(ctx, "GET", n.url()+k[1:]+"/records?timeout=50000", nil)
@@ -173,7 +173,7 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 			t.Error("the poll of an idle topic has returned")
 		}
 		cancel()
-		do("GET"+k+"/subscription", "").expect(t, 200, "") // It waits for the end of the poll.
+		do("GET"+k+"/subscription", "").expect(t, 200, "") // This request waits until the poll has ended.
 		do("POST /topics/letters", fmt.Sprintf(`{"records":[{"value":%d}]}`, i), jsonRecords).expect(t, 200, "")
 		do("GET"+k+"/records?timeout=50000", "").expectValues(t, fmt.Sprint(i))
 	}
@@ -186,7 +186,8 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	do("GET"+k+"/records?max_bytes=1", "").expectValues(t, "2")
 	do("DELETE"+k, "").expect(t, 204, "")
 
-	// An instance that ends with its node does not commit its last poll, which may not have arrived.
+	// If its node stops, a consumer instance does not commit its last poll, because the client may not have received the
+	// response.
 	var created struct {
 		ID string `json:"instance_id"`
 	}
@@ -240,7 +241,7 @@ func (n *testNode) openEvents(lastEventID, path string) *eventReader {
 	return &eventReader{r.StatusCode, bufio.NewScanner(r.Body), cancel}
 }
 
-// expect reads one event, whose lines are joined by "|", and checks how it begins.
+// expect reads one event, joins its lines with "|", and checks that the result starts with prefix.
 func (e *eventReader) expect(t testing.TB, prefix string) {
 	t.Helper()
 	var lines []string

@@ -20,7 +20,7 @@ import (
 type documentedAPI struct {
 	t          *testing.T
 	node       *testNode
-	operations map[string]documentedOperation // By pattern.
+	operations map[string]documentedOperation // Keyed by route pattern.
 	router     *http.ServeMux
 	schemas    json.RawMessage
 	succeeded  map[string]bool
@@ -141,7 +141,7 @@ func TestEveryOperationMatchesOpenAPI(t *testing.T) {
 	}
 	api.do("GET"+v3+"/topics/letters/partitions/-/reassignment", "", 200, `"data":[]`)
 
-	api.succeeded["GET /topics/{topic}/events"] = true // It never ends; see TestReadWithoutInstance.
+	api.succeeded["GET /topics/{topic}/events"] = true // This stream never ends, so TestReadWithoutInstance covers it instead.
 	g, err := n.Gateway()
 	must(t, err)
 	for _, pattern := range g.Patterns() {

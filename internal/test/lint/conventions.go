@@ -190,7 +190,7 @@ func checkPackageVariables(p *Package) (found []Finding) {
 				if id == nil || !declared[id.Name] {
 					continue
 				}
-				if id.Obj != nil && !atPackageLevel(id.Obj, specs) { // A local variable of that name.
+				if id.Obj != nil && !atPackageLevel(id.Obj, specs) { // Skip a local variable that shadows the package variable.
 					continue
 				}
 				found = append(found, Finding{"variable", f.Path + ":" + id.Name, f.line(n), "is a package variable and is written here"})
@@ -206,7 +206,7 @@ func atPackageLevel(o *ast.Object, specs map[*ast.ValueSpec]bool) bool {
 	return ok && specs[s]
 }
 
-// isPool accepts sync.Pool, arrays of it, and structs of nothing else.
+// isPool reports whether t is a sync.Pool, an array of pools, or a struct that contains only pools.
 func isPool(t ast.Expr) bool {
 	switch t := t.(type) {
 	case *ast.ArrayType:

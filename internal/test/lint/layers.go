@@ -39,10 +39,12 @@ func ParseLayers(text string) (Layers, error) {
 }
 
 // checkLayers rejects packages without a layer, and imports from the same or a higher layer. Tests may also import
-// their own layer: the package under test, and its siblings as fixtures. External tests under cmd and internal
-// may start a broker. Client tests that need one belong in
-// internal/test/client: go mod tidy downloads the test dependencies of every package that a program imports, so in
-// the client's own packages they would make each user download the broker's modules.
+// their own layer: the package under test, and its siblings as fixtures. External tests under cmd and internal may
+// start a broker.
+//
+// Client tests that need a broker belong in internal/test/client. go mod tidy downloads the test dependencies of
+// every package that a program imports, so a broker import in the client's own tests would make every user download
+// the broker's modules.
 func checkLayers(t *Tree, layers Layers) (found []Finding) {
 	for dir, p := range t.Packages {
 		self, ok := layers[dir]

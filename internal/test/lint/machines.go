@@ -20,7 +20,7 @@ var impureNames = map[string][]string{
 	"runtime": {"GC", "Gosched", "NumCPU", "NumGoroutine", "SetFinalizer"},
 }
 
-// randomTypes lists what a state machine may use from math/rand. Its generator must be passed in.
+// randomTypes lists what a state machine may use from math/rand. The caller must pass in the random generator.
 var randomTypes = []string{"Rand", "Source", "New", "NewPCG", "NewChaCha8", "NewZipf"}
 
 // checkMachines looks for clocks, goroutines, locks, I/O and global randomness in state machine packages. Their

@@ -77,9 +77,8 @@ func skipForeignDir(root, name string, d fs.DirEntry) error {
 	return nil
 }
 
-// Add parses one file; name is its slash-separated path from the root. Bodies
-// of generated files are not looked at by any rule, so only their imports are
-// parsed.
+// Add parses one file; name is its slash-separated path from the root. For a generated file it parses only the
+// imports, because no rule looks further.
 func (t *Tree) Add(name string, src []byte) error {
 	head, _, _ := strings.Cut(string(src), "\npackage ")
 	generated := strings.Contains(head, "// Code generated ") && strings.Contains(head, "DO NOT EDIT.")
@@ -104,7 +103,7 @@ func (t *Tree) Add(name string, src []byte) error {
 	return nil
 }
 
-// line is where n is in its file.
+// line returns the line number of n.
 func (f *File) line(n ast.Node) int { return f.set.Position(n.Pos()).Line }
 
 // imports returns the file's import paths.

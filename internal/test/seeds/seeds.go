@@ -18,7 +18,7 @@ import (
 // Single reports whether BARNABAS_SEED selects one seed. A test may then print a trace, and skips checks that need many seeds.
 func Single() bool { return os.Getenv("BARNABAS_SEED") != "" }
 
-// Count returns how many seeds [Each] yields for a test whose full number is n.
+// Count returns how many seeds [Each] yields for a test whose full run has n seeds.
 func Count(n int) int {
 	if Single() {
 		return 1
@@ -29,8 +29,8 @@ func Count(n int) int {
 	return max(n/10, min(n, 1))
 }
 
-// Each yields the seeds of a test whose full number is n, starting at 1. It stops after the first seed with which
-// the test fails, and logs the command that repeats it.
+// Each yields the seeds for a test whose full run has n seeds, starting at 1. It stops after the first seed that
+// fails the test, and logs the command that reproduces the failure.
 func Each(t testing.TB, n int) iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		seed, finished := first(t), false

@@ -136,8 +136,8 @@ func (n *node) restartLogging(t *testing.T) *logBuffer {
 	return m
 }
 
-// Every replica is damaged, each in other places and in every way. Consumers get every record,
-// also before the scrubber has run, and the replicas end up with the same bytes.
+// Every replica has every kind of damage, each at different offsets. Consumers get every record, even before the
+// scrubber has run, and the replicas end up with the same bytes.
 func TestEveryReplicaDamaged(t *testing.T) {
 	for _, mode := range []string{"isr", "chain"} {
 		t.Run(mode, func(t *testing.T) {
@@ -179,8 +179,8 @@ func TestEveryReplicaDamaged(t *testing.T) {
 	}
 }
 
-// A follower that fetches a corrupt batch makes the leader verify, log and repair it, and
-// then catches up. The batch is so recent that the leader serves it unread.
+// A follower that fetches a corrupt batch makes the leader verify the batch, log the damage and repair it. The
+// follower then catches up. The batch is so recent that the leader serves it without reading it first.
 func TestFollowerReportsCorruption(t *testing.T) {
 	withTopic(t, "isr", []string{scrubberOff}, func(t *testing.T, c *Cluster, w *writer) {
 		logs := []*logBuffer{c.nodes[0].restartLogging(t), c.nodes[1].restartLogging(t)}
@@ -206,8 +206,8 @@ func TestFollowerReportsCorruption(t *testing.T) {
 	})
 }
 
-// If the leader loses its first segment, it restores it, and does not make its followers
-// delete theirs. If retention has deleted it on all other replicas, it stays deleted.
+// A leader that loses its first segment restores the segment, and does not make its followers delete their copies.
+// If retention has deleted the segment on all other replicas, it stays deleted.
 func TestFirstSegmentLost(t *testing.T) {
 	for _, onAll := range []bool{false, true} {
 		withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
@@ -267,8 +267,8 @@ func TestScrubberSettings(t *testing.T) {
 	f(time.Minute, time.Hour, "log.scrub.interval.ms=1000", scrubberOff)
 }
 
-// Damage in the only replica shows in the log and in cluster status. The rest of the partition
-// stays available, and deleting the damaged records clears it.
+// Damage in the only replica is logged and shows in cluster status. The rest of the partition stays available, and
+// deleting the damaged records clears the report.
 func TestDamageWithoutOtherReplica(t *testing.T) {
 	withTopic(t, "isr", []string{"log.scrub.interval.ms=1000"}, func(t *testing.T, c *Cluster, w *writer) {
 		n := c.nodes[1]

@@ -84,8 +84,9 @@ func TestDNSDiscovery(t *testing.T) {
 	})
 }
 
-// Nodes with empty disks that know each other bootstrap a single cluster (cluster.bootstrap.expect) in which all are
-// voters, wherever their first start is interrupted. A node that starts later joins it.
+// Nodes with empty disks that know each other's addresses bootstrap a single cluster (cluster.bootstrap.expect) in
+// which all are voters. That holds no matter where a crash interrupts their first start. A node that starts later
+// joins the cluster.
 func TestBootstrapWithSeveralNodes(t *testing.T) {
 	for seed := range seeds.Each(t, 5) {
 		synctest.Test(t, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 )
 
 // Kafka's sample configuration names a client listener in inter.broker.listener.name. If every node has a controller
-// listener, nodes do not need that listener, and its clients are not nodes.
+// listener, nodes do not need the client listener, and connections to it are not treated as nodes.
 func TestInterBrokerListenerBesideControllerListener(t *testing.T) {
 	for name, x := range map[string]struct {
 		listener, port string
@@ -50,8 +50,8 @@ func TestInterBrokerListenerBesideControllerListener(t *testing.T) {
 	}
 }
 
-// Brokers with separate controllers replicate over their client listener even without credentials. They do not accept
-// quorum requests there, and do not forward a registration to the controller in their own name.
+// Brokers with separate controllers replicate over their client listener even without credentials. They reject
+// quorum requests on that listener, and do not use their own identity to forward a registration to the controller.
 func TestBrokersKeepClientsOutOfQuorum(t *testing.T) {
 	withDedicatedControllers(t, 3, 1, func(t *testing.T, c *Cluster) {
 		must(t, c.addPlainWriter(t, 1, nil).produce(0))

@@ -21,7 +21,7 @@ type Cluster struct {
 	net     *network
 	nodes   []*node
 	writers []*writer
-	seeds   []string // Addresses of the brokers, which are the first of nodes.
+	seeds   []string // Addresses of the brokers, which come first in nodes.
 	voters  int      // Expected number of voters; 0 means all nodes.
 }
 
@@ -155,8 +155,8 @@ func checkFullISR(m *wire.MetadataResponse, nodes, partitions int) error {
 	return nil
 }
 
-// Finish verifies a fault-free cluster against everything it acknowledged, stops it, and compares the replicas on
-// disk.
+// Finish checks that the cluster still has everything it acknowledged, stops it, and compares the replicas on disk.
+// All faults must have ended.
 func (c *Cluster) Finish() error {
 	for _, w := range c.writers {
 		for i := range w.parts {

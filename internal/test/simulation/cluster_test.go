@@ -46,7 +46,8 @@ func TestClusterForms(t *testing.T) {
 	})
 }
 
-// When a node fails, others take over soon after its session expires. It then returns and catches up.
+// When a node fails, other nodes take over soon after its session expires. The failed node then restarts and catches
+// up.
 func TestOtherNodesTakeOverFromFailedNode(t *testing.T) {
 	f := func(name string, how stopKind, find func(*Cluster) (*node, error)) {
 		t.Run(name, func(t *testing.T) {

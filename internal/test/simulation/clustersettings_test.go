@@ -16,8 +16,9 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// withBrokerSettings runs f against three combined nodes, and against three brokers whose separate controller has
-// none of their settings, as with Kafka's broker.properties. settings returns those of the broker at index i.
+// withBrokerSettings runs f twice: against three combined nodes, and against three brokers with a separate
+// controller. That controller does not get the brokers' settings, as with Kafka's broker.properties. settings
+// returns the settings of the broker at index i.
 func withBrokerSettings(t *testing.T, settings func(i int) []string, f func(t *testing.T, c *Cluster)) {
 	t.Helper()
 	t.Run("combined", func(t *testing.T) {
@@ -205,7 +206,7 @@ func TestLeaderRebalanceSettingInBothLayouts(t *testing.T) {
 	})
 }
 
-// Without controlled shutdown a stopping broker does not wait for a controller to move its leaders.
+// Without controlled shutdown, a stopping broker does not wait for the controller to move leadership away.
 func TestControlledShutdownSetting(t *testing.T) {
 	for _, enabled := range []bool{true, false} {
 		withBrokerSettings(t, onEveryBroker(fmt.Sprint("controlled.shutdown.enable=", enabled)), func(t *testing.T, c *Cluster) {
@@ -239,8 +240,8 @@ func TestFlushSettingsSurvivePowerFailure(t *testing.T) {
 	}
 }
 
-// Limits from the file hold on every leader, a cluster-wide default replaces them on all, and a batch that is larger
-// than replica.fetch.max.bytes is still replicated.
+// Size limits from the configuration file apply on every leader, and a cluster-wide default overrides them
+// everywhere. A batch that is larger than replica.fetch.max.bytes is still replicated.
 func TestMessageSizeSettingsOnBrokers(t *testing.T) {
 	withBrokerSettings(t, onEveryBroker("message.max.bytes=70", "replica.fetch.max.bytes=10"), func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 3, nil)
@@ -253,7 +254,7 @@ func TestMessageSizeSettingsOnBrokers(t *testing.T) {
 	})
 }
 
-// Retention from the brokers' files deletes old segments on every replica, and nothing before it is due.
+// Retention settings from the brokers' files delete old segments on every replica, and never too early.
 func TestRetentionSettingsOnBrokers(t *testing.T) {
 	withBrokerSettings(t, onEveryBroker("log.retention.ms=40000", "log.retention.check.interval.ms=1000", "log.segment.delete.delay.ms=0"), func(t *testing.T, c *Cluster) {
 		w := c.addPlainWriter(t, 1, nil)

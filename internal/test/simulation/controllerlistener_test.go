@@ -30,7 +30,7 @@ func TestControllerAltersBrokerSettings(t *testing.T) {
 	})
 }
 
-// Controllers are described by the listener that the client used.
+// The controllers are described with their addresses on the listener that the client connected to.
 func TestControllersAreDescribedByListener(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for i := range 3 {

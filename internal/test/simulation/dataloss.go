@@ -22,7 +22,7 @@ const (
 	deleteLastSegment
 	deleteFirstSegment
 	deletePartitionDirectory
-	restoreBackup    // A copy of the data directory is put in its place.
+	restoreBackup    // The data directory is replaced with a backup.
 	rollBackSnapshot // The partitions return to a file system snapshot, which looks like a crash.
 	wipeDisk
 	dataLosses
@@ -35,12 +35,12 @@ func (d dataLoss) String() string {
 	}[d]
 }
 
-// loseData applies a data loss to every partition of the writers' topics on a stopped node. earlier is its disk at
-// an earlier time.
+// loseData applies a data loss to every partition of the writers' topics on a stopped node. earlier is an older copy
+// of the node's disk.
 func (c *Cluster) loseData(n *node, how dataLoss, earlier *vfs.Mem) error {
 	switch how {
 	case restoreBackup:
-		// The recovery points are tied to the directory's inode, so they are void in a copy.
+		// The recovery points are tied to the directory's inode, so they are invalid in a copy.
 		n.disk = earlier
 		return n.disk.Remove("/data/barnabas-marks")
 	case rollBackSnapshot:
@@ -63,8 +63,8 @@ func (c *Cluster) loseData(n *node, how dataLoss, earlier *vfs.Mem) error {
 	return n.disk.SyncFS("/data")
 }
 
-// keepMetadata copies the metadata log into a snapshot, as if it had a disk of its own. Raft is not safe if a voter
-// forgets its votes without being able to tell.
+// keepMetadata copies the metadata log into a disk snapshot, as if the log were on a separate disk. Raft is unsafe
+// if a voter loses its votes and cannot detect the loss.
 func keepMetadata(from, to *vfs.Mem) error {
 	const dir = "/data/__cluster_metadata-0"
 	files, err := from.ReadDir(dir)
@@ -140,8 +140,8 @@ func (c *Cluster) startAll(pause time.Duration, nodes ...*node) error {
 	return errors.Join(errs...)
 }
 
-// InjectDataLoss runs the clients while one node after another loses synced data. Half of the time the whole cluster
-// goes down with it. The cluster has to repair each loss before the next.
+// InjectDataLoss runs the clients while one node after another loses synced data. In half of the cases, the whole
+// cluster goes down at the same time. The cluster must repair each loss before the next.
 func (c *Cluster) InjectDataLoss(losses int) error {
 	for i := range losses {
 		victim, how, end := c.nodes[c.rng.IntN(len(c.nodes))], dataLoss(c.rng.IntN(int(dataLosses))), stopKind(c.rng.IntN(int(stopKinds)))

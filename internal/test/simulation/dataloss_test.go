@@ -16,7 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// onlyVoter among the options of withReplicatedTopic keeps replicas off node 1, and makes it the only voter.
+// onlyVoter is an option for withReplicatedTopic. It keeps replicas off node 1, and makes that node the only voter.
 const onlyVoter = "cluster.drained=1"
 
 // withReplicatedTopic runs f on a cluster with one topic that has three replicas and small segments. It ends by
@@ -63,12 +63,12 @@ func without(nodes []*node, gone ...*node) []*node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(gone, n) })
 }
 
-// The whole cluster goes down, one node loses synced records, and that node returns first. Whichever node it is, the
-// others keep their records and it fetches what it lacks.
+// The whole cluster goes down, one node loses synced records, and that node restarts first. Whichever node it is,
+// the other nodes keep their records, and the damaged node fetches the missing ones.
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	for how := range dataLosses {
 		for _, end := range []stopKind{stop, kill} {
-			// The settings vary with the case instead of multiplying the cases.
+			// Derive the settings from the test case, instead of testing every combination.
 			configs := map[string]string{"min.insync.replicas": fmt.Sprint(1 + (int(how)+int(end))%2)}
 			if how%3 == 0 {
 				configs["replication.mode"] = "chain"
@@ -105,8 +105,8 @@ func withLastInSync(t *testing.T, configs map[string]string, options []string, f
 	})
 }
 
-// With min.insync.replicas=1 only the last leader is eligible. If it comes back from a backup, the intact replicas win,
-// whether they return before it or after it.
+// With min.insync.replicas=1, only the last leader is an eligible leader. If it is restored from a backup, an intact
+// replica is elected instead, whether the intact replicas restart before or after it.
 func TestRestoredBackupDoesNotLead(t *testing.T) {
 	for _, order := range [][]int{{1, 2, 0}, {0, 1, 2}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
@@ -118,8 +118,8 @@ func TestRestoredBackupDoesNotLead(t *testing.T) {
 	}
 }
 
-// A rolled back snapshot cannot be told from a crash, so the node leads when the others stay down for long. When they
-// return they refuse to truncate, and one of them takes over.
+// A node that was rolled back to a file system snapshot looks as if it had only crashed, so it becomes the leader if
+// the other replicas stay down for long. When those return, they refuse to truncate, and one of them takes over.
 func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, earlier *vfs.Mem) {
 		time.Sleep(10 * time.Second) // The followers learn the high watermark.
@@ -133,7 +133,7 @@ func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
 	})
 }
 
-// A loss is remembered over restarts, although each start writes a new recovery point.
+// A node remembers a data loss across restarts, although each start writes a new recovery point.
 func TestLossSurvivesRestarts(t *testing.T) {
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, replicas[2].stop(), replicas[1].stop(), replicas[0].stop(), c.loseData(replicas[0], shortenSegment, nil))
@@ -148,7 +148,7 @@ func TestLossSurvivesRestarts(t *testing.T) {
 	})
 }
 
-// The last live replica serves the committed records after a restart, although it cannot commit any.
+// The last live replica serves the committed records after a restart, although it cannot advance the high watermark.
 func TestHighWatermarkSurvivesRestart(t *testing.T) {
 	for _, end := range []stopKind{stop, powerCut} {
 		withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
@@ -175,8 +175,8 @@ func TestPartialReturnAfterPowerFailure(t *testing.T) {
 	}
 }
 
-// All nodes are restored from backups of different ages. The newest records and the newest metadata win, also when that
-// node starts last.
+// All nodes are restored from backups of different ages. The newest records and the newest metadata win, even if the
+// node that has them starts last.
 func TestClusterRestoredFromBackups(t *testing.T) {
 	withReplicatedTopic(t, 3, 3, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer) {
 		var backups []*vfs.Mem
@@ -241,7 +241,7 @@ func TestUncleanElectionSettings(t *testing.T) {
 	})
 }
 
-// A node starts although all it has are logs of a deleted topic and of replicas that were replaced.
+// A node starts even if it has only logs of a deleted topic and of replicas that were rebuilt elsewhere.
 func TestReplacedNodeReturnsAfterTopicDeletion(t *testing.T) {
 	options := []string{"replica.replacement.delay.ms=10000", "metadata.log.max.record.bytes.between.snapshots=1"}
 	withLastInSync(t, map[string]string{}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
@@ -253,7 +253,8 @@ func TestReplacedNodeReturnsAfterTopicDeletion(t *testing.T) {
 	})
 }
 
-// A node with a new disk waits for the others, however long they take, and then for the session of its old incarnation.
+// A node with a new disk waits for the other nodes, however long they take. It then waits for the session of its old
+// incarnation to expire.
 func TestWipedNodeStartsFirst(t *testing.T) {
 	withReplicatedTopic(t, 3, 1, map[string]string{}, nil, func(c *Cluster, w *writer) {
 		must(t, w.produceAll(2), stopAll(c.nodes, powerCut), c.loseData(c.nodes[2], wipeDisk, nil))

@@ -30,7 +30,8 @@ func (w *writer) deleteRecords(index, to int) error {
 		if err := errorOf(resp.(*wire.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode); err != nil {
 			return err
 		}
-		// Below min.insync.replicas, a replica that is down can be elected without the new start.
+		// If the ISR is below min.insync.replicas, a replica that is down and lacks the new log start offset can still be
+		// elected.
 		if m, err := w.describe(at); err == nil && slices.ContainsFunc(m.Topics[0].Partitions, func(p wire.MetadataResponsePartition) bool {
 			return p.PartitionIndex == int32(index) && p.LeaderEpoch == s.epoch && len(p.IsrNodes) > 1
 		}) {
@@ -52,8 +53,8 @@ func (s *stream) checkStart(start int64) error {
 	return nil
 }
 
-// withoutDeleted drops the leading batches of a replica's log that a writer has deleted: replicas
-// remove those at different times.
+// withoutDeleted drops the batches that a writer has deleted from the start of a replica's log. Replicas remove
+// those batches at different times.
 func (c *Cluster) withoutDeleted(name, log string) string {
 	for _, w := range c.writers {
 		for i, s := range w.parts {

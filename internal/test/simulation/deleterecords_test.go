@@ -23,7 +23,7 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 		must(t, w.produce(0))
 		leader, err := c.leader(w, 0)
 		must(t, err)
-		for _, n := range c.nodes { // A follower that knows the new start has not yet made it durable.
+		for _, n := range c.nodes { // A follower may know the new log start offset without having made it durable.
 			if n != leader {
 				n.fault.Store(new(func(op vfs.Op) error {
 					if op.Matches(vfs.OpRename, "barnabas-marks") {
@@ -52,14 +52,14 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 	})
 }
 
-// A follower that was down while records were deleted catches up, also if the leader's log now
-// starts inside a batch, and does not expose the deleted records when it leads.
+// A follower that was down while records were deleted catches up, even if the leader's log now starts inside a
+// batch. When that follower becomes the leader, it does not expose the deleted records.
 func TestFollowerCatchesUpFromInsideBatch(t *testing.T) {
 	inBothModes(t, nil, func(t *testing.T, c *Cluster, w *writer) {
 		absent, err := c.leader(w, 0)
 		must(t, cmp.Or(err, absent.stop()))
 		s := &w.parts[0]
-		for before := s.acked; s.acked-before < 2; { // Until the last batch has several records.
+		for before := s.acked; s.acked-before < 2; { // Produce until the last batch has several records.
 			before = s.acked
 			must(t, w.produce(0))
 		}
@@ -78,8 +78,8 @@ func TestFollowerCatchesUpFromInsideBatch(t *testing.T) {
 	})
 }
 
-// A follower with a full disk is outside the ISR. It does not delay DeleteRecords, and it applies
-// the deletion, which is how an operator frees its space.
+// A follower with a full disk is outside the ISR. It does not delay DeleteRecords, but still applies the deletion,
+// so that an operator can free its disk space.
 func TestDeleteRecordsReachesFullFollower(t *testing.T) {
 	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, w *writer) {
 		full, err := c.leader(w, 0)

@@ -12,8 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Earlier releases stored any epoch that a Vote request named, and then overflowed. Such a cluster recovers by a
-// restart.
+// Earlier releases stored any epoch from a Vote request, even the maximum, and the epoch then overflowed. A restart
+// recovers such a cluster.
 func TestStoredLastEpochIsDiscarded(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		must(t, w.produce(0))
@@ -32,7 +32,7 @@ func (n *node) storeQuorumEpoch(epoch int) error {
 	return vfs.WriteFile(n.disk, "/data/__cluster_metadata-0/quorum-state", []byte(state))
 }
 
-// If the metadata log itself has reached the last epoch, the node's error names the recovery command, and that
+// If the metadata log itself has reached the maximum epoch, the node's error names the recovery command, and that
 // command works.
 func TestExhaustedEpochsAreRecovered(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {

@@ -65,7 +65,7 @@ func TestSelectorSettings(t *testing.T) {
 				t.Fatal(err)
 			}
 			leader := m.Topics[0].Partitions[0].LeaderID
-			other := leader%3 + 1 // Both the node id and the rack.
+			other := leader%3 + 1 // This number is both the node id and the rack.
 			fetch := func(node int32) wire.FetchResponsePartitionData {
 				return w.fetchFrom(t, c.seeds[node-1], fmt.Sprint(other))
 			}

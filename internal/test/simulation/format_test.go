@@ -115,8 +115,8 @@ func TestDirectoriesFormattedByKafka(t *testing.T) {
 	}
 }
 
-// A node that is formatted with --standalone starts the cluster, and the others wait for it. If its disk is formatted
-// that way again, it does not start a second one.
+// A node that is formatted with --standalone starts the cluster, and the other nodes wait for it. If its disk is
+// formatted that way again, it does not start a second cluster.
 func TestStandaloneFormatStartsOneCluster(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		logs := new(logCapture)
@@ -145,8 +145,8 @@ func TestStandaloneFormatStartsOneCluster(t *testing.T) {
 	})
 }
 
-// Static voters form one cluster wherever their first start is interrupted. A formatted broker that starts before them
-// is not mistaken for that cluster, and a voter whose disk is formatted again rejoins it.
+// Static voters form one cluster no matter where a crash interrupts their first start. A formatted broker that
+// starts before them is not mistaken for that cluster. A voter whose disk is formatted again rejoins the cluster.
 func TestStaticVotersSurviveCrashes(t *testing.T) {
 	for seed := range seeds.Each(t, 10) {
 		withNetwork(t, func(t *testing.T, c *Cluster) {
@@ -182,7 +182,7 @@ func TestStaticVotersSurviveCrashes(t *testing.T) {
 	}
 }
 
-// Three nodes that barnabas format has prepared become one cluster in each of its modes.
+// In each mode of barnabas format, three formatted nodes become one cluster.
 func TestFormattedNodesBecomeOneCluster(t *testing.T) {
 	voters, err := format.ParseVoters("1@10.0.0.1:9093:TLifn49P4zWRKZAhwq7uEQ,2@10.0.0.2:9093:TLifn49P4zWRKZAhwq7uEg,3@10.0.0.3:9093:TLifn49P4zWRKZAhwq7uEw")
 	must(t, err)
@@ -211,8 +211,8 @@ func TestFormattedNodesBecomeOneCluster(t *testing.T) {
 	}
 }
 
-// The formatted records are applied once. They do not come back at a restart, and a node that brings other users to an
-// existing cluster says that they are missing.
+// The records written by format are applied once, and not again at a restart. A node that was formatted with other
+// users and joins an existing cluster reports that those users are missing.
 func TestFormattedUsersAreAppliedOnce(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		const quorum = "controller.quorum.voters=1@10.0.0.1:9093"
@@ -233,7 +233,7 @@ func TestFormattedUsersAreAppliedOnce(t *testing.T) {
 	})
 }
 
-// A cluster starts at the metadata.version of --release-version, with the features that that implies.
+// A cluster starts at the metadata.version of --release-version, with the feature levels of that version.
 func TestClusterStartsAtFormattedReleaseVersion(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		const quorum = "controller.quorum.voters=1@10.0.0.1:9093"

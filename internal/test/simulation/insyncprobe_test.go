@@ -54,7 +54,8 @@ func (c *Cluster) cutReplication() (heal func()) {
 	}
 }
 
-// A restarted node is in sync only when its replicas are back in their ISRs, and stays so if they fall behind later.
+// A restarted node reports in sync only when its replicas are back in their ISRs. It keeps reporting that if they
+// fall behind later.
 func TestInSyncProbeWaitsForReplicas(t *testing.T) {
 	withOneController(t, func(t *testing.T, c *Cluster) {
 		w, n := c.addPlainWriter(t, 3, nil), c.nodes[2]
@@ -89,7 +90,7 @@ func TestInSyncProbeIgnoresWhatARestartDidNotCause(t *testing.T) {
 		for topic, replicas := range map[string][]int32{"offline": {c.idOf(0), c.idOf(2)}, "moving": {c.idOf(1)}} {
 			x := wire.Extend(&create.Topics)
 			x.Name, x.NumPartitions, x.ReplicationFactor, wire.Extend(&x.Assignments).BrokerIDs = topic, -1, -1, replicas
-			minISR := wire.Extend(&x.Configs) // With 1, a follower that stops is not an eligible leader.
+			minISR := wire.Extend(&x.Configs) // With min.insync.replicas=1, a follower that stops is not an eligible leader.
 			minISR.Name, minISR.Value = "min.insync.replicas", new("1")
 		}
 		for _, x := range request[*wire.CreateTopicsResponse](t, c, 1, create).Topics {
@@ -114,7 +115,8 @@ func TestInSyncProbeIgnoresWhatARestartDidNotCause(t *testing.T) {
 	})
 }
 
-// A voter with a new disk is in sync only when the quorum has replaced its old vote. The next voter can then stop.
+// A voter with a new disk reports in sync only when the new directory has replaced the old one in the quorum. The
+// next voter can then be stopped.
 func TestInSyncProbeWaitsForTheVote(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for i := range 3 {

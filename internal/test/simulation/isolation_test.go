@@ -163,8 +163,8 @@ func TestLeadsWithoutQuorum(t *testing.T) {
 	})
 }
 
-// An isolated node has stale metadata. It must not report a topic as unknown, which a client that deletes it would
-// take for success, nor report that no reassignment is in progress.
+// An isolated node has stale metadata. It must not report a topic as unknown, because a client that is deleting the
+// topic would take that for success. Nor may it report that no reassignment is in progress.
 func TestIsolatedNodeRejectsAdminRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := NewCluster(1, 3, clusterLog(t))
@@ -216,8 +216,8 @@ func TestIsolatedNodeRejectsAdminRequests(t *testing.T) {
 	})
 }
 
-// withGroupOn runs f on three voters and two observers, 4 and 5, with a group that has committed an offset. Node 4
-// is its coordinator, and others returns the remaining replicas.
+// withGroupOn runs f on three voters and two observers (nodes 4 and 5), with a group that has committed an offset.
+// Node 4 is the group's coordinator. others returns the other replicas of the group's offsets partition.
 func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *Cluster, w *writer, controller *node)) {
 	t.Helper()
 	withNodes(t, nil, func(c *Cluster, w *writer) {
@@ -248,15 +248,16 @@ func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *
 	})
 }
 
-// A group coordinator that has lost the controller does not return its offsets once another coordinator has accepted
-// newer ones, because a consumer would read records twice. Its followers fetch from it until that moment.
+// A group coordinator is cut off from the controller, and a new coordinator accepts newer offsets. The old
+// coordinator must then stop returning offsets, or a consumer would read records twice. Its followers keep fetching
+// from it until the failover.
 func TestIsolatedCoordinatorReturnsNoStaleOffsets(t *testing.T) {
 	withGroupOn(t, func(controller int32) []int32 { return []int32{5, controller%3 + 1} }, func(c *Cluster, w *writer, controller *node) {
 		old := c.nodes[3]
 		between := link{old.name, controller.name}
 		c.net.cut(between)
 		defer c.net.heal(between)
-		err := w.withCoordinator(groupCoordinator, func(at string) error { // Only until another coordinator exists.
+		err := w.withCoordinator(groupCoordinator, func(at string) error { // Wait until another node is the coordinator.
 			if at == old.address() {
 				return wire.NotCoordinator
 			}
@@ -276,7 +277,7 @@ func TestIsolatedCoordinatorReturnsNoStaleOffsets(t *testing.T) {
 	})
 }
 
-// Without a controller quorum, a group stays available as long as its replicas are.
+// Without a controller quorum, a group stays available as long as the replicas of its offsets partition are up.
 func TestGroupStaysAvailableWithoutQuorum(t *testing.T) {
 	withGroupOn(t, func(int32) []int32 { return []int32{5} }, func(c *Cluster, w *writer, _ *node) {
 		if err := w.produce(0); err != nil {

@@ -29,7 +29,7 @@ const journalPartitions = 30
 // again during startup. No record is lost, no retried record is duplicated, and transactions, including open ones,
 // end as requested.
 func TestJournalsSurvivePowerFailures(t *testing.T) {
-	// Syncs take no time here: with a core of its own the flusher might never find many logs dirty.
+	// Use one core. Syncs take no time here, so a flusher with its own core might never find many dirty logs at once.
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	restored := &restoreCounter{}
 	for seed := range seeds.Each(t, *powerFailureSeeds) {

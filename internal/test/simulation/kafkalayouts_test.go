@@ -45,7 +45,7 @@ func withMachines(t *testing.T, f func(t *testing.T, c *Cluster, prepare func(op
 	})
 }
 
-// startWithin is startTogether, but fails the test if the nodes keep waiting.
+// startWithin is like startTogether, but fails the test if the nodes are still waiting after limit.
 func (c *Cluster) startWithin(t *testing.T, limit time.Duration) {
 	t.Helper()
 	for _, n := range c.nodes {
@@ -62,10 +62,10 @@ func (c *Cluster) startWithin(t *testing.T, limit time.Duration) {
 	}
 }
 
-// certificateAuthority returns a function that issues a certificate for a host, as settings. The certificate has the
-// host in its common name, and unless onlyCommonName is set also as a subject alternative name.
+// certificateAuthority returns a function that issues a certificate for a host and returns it as broker settings.
+// The host is the certificate's common name. Unless onlyCommonName is set, it is also a subject alternative name.
 func certificateAuthority(t *testing.T) func(host string, onlyCommonName bool) []string {
-	_, key, err := ed25519.GenerateKey(nil) // One key for all is enough here.
+	_, key, err := ed25519.GenerateKey(nil) // The CA and all hosts can share one key in this test.
 	must(t, err)
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	must(t, err)
@@ -97,8 +97,9 @@ const (
 	serversByName = "controller.quorum.bootstrap.servers=kafka-1:9093,kafka-2:9093,kafka-3:9093"
 )
 
-// Nodes whose certificates name only hosts bootstrap a cluster, restart, and admit a node with a new disk. With the
-// bootstrap servers, nothing in a node's settings says which of them it is.
+// The nodes' certificates contain host names but no IP addresses. The nodes can still bootstrap a cluster, restart,
+// and admit a node with a new disk. With controller.quorum.bootstrap.servers, a node's settings do not say which of
+// the listed addresses is its own.
 func TestCertificatesWithOnlyHostNames(t *testing.T) {
 	for name, settings := range map[string][]string{
 		"voters":            {votersByName, "listeners=PLAINTEXT://:9092,CONTROLLER://:9093"},
@@ -128,7 +129,7 @@ func TestCertificatesWithOnlyHostNames(t *testing.T) {
 	}
 }
 
-// A certificate for another host is still rejected, and the waiting nodes say so.
+// A certificate for another host is still rejected, and the waiting nodes log the reason.
 func TestCertificateForAnotherHostIsRejected(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		issue, logs := certificateAuthority(t), new(logCapture)
@@ -145,7 +146,8 @@ func TestCertificateForAnotherHostIsRejected(t *testing.T) {
 	})
 }
 
-// A node that cannot tell its place in the quorum's settings says within seconds what it waits for and what to change.
+// If a node cannot find its own address in the quorum settings, it logs within seconds what it is waiting for and
+// what to change.
 func TestWaitingNodeSaysWhatToChange(t *testing.T) {
 	f := func(want string, options ...string) {
 		withMachines(t, func(t *testing.T, _ *Cluster, prepare func(...string) *node) {
@@ -182,8 +184,8 @@ func TestSoleControllerRecognizesItself(t *testing.T) {
 	})
 }
 
-// Brokers on several machines replicate over their only listener, as in Kafka's broker.properties. Its clients still do
-// not get the metadata log.
+// Brokers on several machines replicate over their only listener, as in Kafka's broker.properties. Clients of that
+// listener still cannot fetch the metadata log.
 func TestBrokersWithOneListener(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		const voters = "controller.quorum.voters=4@kafka-4:9093"
@@ -195,7 +197,7 @@ func TestBrokersWithOneListener(t *testing.T) {
 		c.startWithin(t, time.Minute)
 		w := c.addPlainWriter(t, 3, nil)
 		must(t, w.produce(0), w.produce(1), w.produce(2))
-		time.Sleep(time.Minute) // Longer than a follower that does not fetch stays in the ISR.
+		time.Sleep(time.Minute) // Wait long enough for a follower that does not fetch to drop out of the ISR.
 		must(t, c.inSync())
 		c.expectNoMetadataLogForClients(t)
 	})
@@ -214,8 +216,8 @@ func (c *Cluster) expectNoMetadataLogForClients(t *testing.T) {
 	}
 }
 
-// Two voters in Kafka's settings stay two voters. The third node has only the listener that clients use, and replicates
-// over theirs.
+// If controller.quorum.voters lists two voters, the quorum stays at two. The third node has only a client listener,
+// and replicates over the client listeners of the other two.
 func TestTwoConfiguredVotersStayTwo(t *testing.T) {
 	withMachines(t, func(t *testing.T, c *Cluster, prepare func(...string) *node) {
 		for _, roles := range []string{"broker,controller", "broker,controller", "broker"} {
@@ -256,7 +258,8 @@ func TestVonnegutChainOfTwoReplicasWorks(t *testing.T) {
 	})
 }
 
-// A broker's offsets.topic.replication.factor of 1 stays in effect, although its separate controller would have 3.
+// A broker's offsets.topic.replication.factor of 1 stays in effect, although its separate controller has the default
+// of 3.
 func TestUnreplicatedOffsetsTopicSetting(t *testing.T) {
 	withBrokerSettings(t, onEveryBroker("offsets.topic.replication.factor=1"), func(t *testing.T, c *Cluster) {
 		request[*wire.FindCoordinatorResponse](t, c, 1, &wire.FindCoordinatorRequest{CoordinatorKeys: []string{"key"}})

@@ -56,7 +56,7 @@ func topicModel() porcupine.Model {
 			case output.(outcome) == outcomeUnknown:
 				return []any{exists, wanted}
 			case output.(outcome) == outcomeDone && exists == wanted:
-				return nil // Another client's command has already had this effect, and none has undone it.
+				return nil // Another client's command has already had this effect, and no later command has undone it.
 			case output.(outcome) == outcomeNoOp && exists != wanted:
 				return nil
 			}
@@ -145,7 +145,7 @@ func checkLinearizable(t *testing.T, c *Cluster) {
 				}
 				mu.Lock()
 				history = append(history, porcupine.Operation{ClientId: id, Input: in, Call: int64(call), Output: out, Return: int64(back)})
-				if failovers.Load() != failoversBefore { // A node that gets no response from the controller retries with the next one, as in Kafka.
+				if failovers.Load() != failoversBefore { // As in Kafka, a node that gets no response from the controller retries with the next controller.
 					history = append(history, porcupine.Operation{ClientId: id + 50, Input: in, Call: int64(call), Output: outcomeUnknown, Return: int64(back)})
 				}
 				mu.Unlock()

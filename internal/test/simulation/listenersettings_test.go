@@ -15,8 +15,8 @@ import (
 
 const testCertificates = "../../security/keystore/testdata/"
 
-// withSecondListener gives each broker a listener on port 9094 beside the PLAINTEXT one, once the cluster has formed.
-// It runs f for each broker's address there, in both layouts.
+// withSecondListener adds a listener on port 9094 to each broker once the cluster has formed, next to the PLAINTEXT
+// listener. It runs f for each broker's address on that listener, with both combined and separate controllers.
 func withSecondListener(t *testing.T, protocol string, settings func(*testing.T) []string, f func(t *testing.T, c *Cluster, address string)) {
 	t.Helper()
 	inBothLayouts(t, nil, func(t *testing.T, c *Cluster) {

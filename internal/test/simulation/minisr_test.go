@@ -131,8 +131,8 @@ func TestMinISRFromConfiguration(t *testing.T) {
 	})
 }
 
-// A cluster that was bootstrapped with the cluster-wide value 1 adopts the configured value, once. A value that an
-// administrator sets afterwards survives restarts.
+// A cluster that was bootstrapped with a cluster-wide min.insync.replicas of 1 adopts the configured value, once. A
+// value that an administrator sets afterwards survives restarts.
 func TestMinISRIsRepaired(t *testing.T) {
 	const key, repaired, overridden = "min.insync.replicas", "raised the cluster-wide min.insync.replicas", "is overridden by the cluster-wide value"
 	inBothLayouts(t, nil, func(t *testing.T, c *Cluster) {

@@ -22,8 +22,8 @@ type network struct {
 	}
 	// tap sees all bytes. It must be set before the first host is created.
 	tap func(link, []byte)
-	// names maps host names to machines. If it is not nil, connections also have TCP addresses; otherwise brokers take
-	// every connection for a local one. It must be set before the first host is created.
+	// names maps host names to machines. If it is not nil, connections also have TCP addresses. If it is nil, brokers
+	// treat every connection as local. It must be set before the first host is created.
 	names map[string]string
 }
 
@@ -78,7 +78,8 @@ func (n *network) traverse(w link, cancelled <-chan struct{}) bool {
 	}
 }
 
-// linkState returns a channel that is closed when the link heals or, if the link is not cut, its latency.
+// linkState returns, for a cut link, a channel that is closed when the link heals. For any other link it returns the
+// latency.
 func (n *network) linkState(w link) (cut chan struct{}, late time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -136,7 +137,7 @@ func (h *host) track(c interface{ Close() error }) bool {
 	return !h.mu.gone
 }
 
-// isSilent reports whether what the host has sent is lost.
+// isSilent reports whether the data that the host has sent is dropped.
 func (h *host) isSilent() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -50,7 +50,7 @@ func (c *Cluster) denyTopic(t *testing.T, user, topic string) {
 	must(t, errorOf(r.Results[0].ErrorCode))
 }
 
-// expectDenied checks that calling itself a node does not take a client past a DENY ACL.
+// expectDenied checks that a client cannot bypass a DENY ACL by claiming to be a node.
 func (c *Cluster) expectDenied(t *testing.T, topic string) {
 	t.Helper()
 	for _, at := range c.seeds {
@@ -85,7 +85,8 @@ func TestClientIsNotANode(t *testing.T) {
 	}
 }
 
-// Nodes that have a controller listener accept no node requests on the client listener, even from an open authorizer.
+// Nodes that have a controller listener reject inter-broker requests on the client listener, even if the authorizer
+// allows everyone.
 func TestClientListenerIsNotForNodes(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for range 3 {
@@ -171,7 +172,8 @@ func TestBootstrapNeedsNodeCredentials(t *testing.T) {
 	})
 }
 
-// Without authentication or an authorizer any client can fetch the metadata log, so storing a secret there warns.
+// Without authentication or an authorizer, any client can fetch the metadata log, so storing a secret there logs a
+// warning.
 func TestSecretsInOpenClusterWarn(t *testing.T) {
 	const warning = "the metadata log holds secrets"
 	withNodes(t, nil, func(c *Cluster, _ *writer) {

@@ -35,7 +35,7 @@ type node struct {
 	zombies sync.WaitGroup
 }
 
-// incarnation is one incarnation of a broker.
+// incarnation is one run of a broker, from its start until it stops or crashes.
 type incarnation struct {
 	host        *host
 	cancelStart chan struct{}
@@ -102,7 +102,7 @@ func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 	})
 }
 
-// await returns when the node serves.
+// await returns when the node is serving requests.
 func (n *node) await() error {
 	<-n.current.started
 	if n.current.err != nil {

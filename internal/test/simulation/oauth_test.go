@@ -91,8 +91,8 @@ func TestNodesAuthenticateWithOAuth(t *testing.T) {
 	})
 }
 
-// If nodes and clients present tokens on the same listener, only a token for the nodes' user from the same issuer
-// identifies a node.
+// If nodes and clients present tokens on the same listener, a token identifies a node only if it is for the nodes'
+// user and comes from the same issuer.
 func TestOAuthNodesOnClientListener(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		const shared = "listener.security.protocol.map=PLAINTEXT:SASL_PLAINTEXT"

@@ -94,7 +94,7 @@ func TestListOffsetsWhileDegraded(t *testing.T) {
 	}
 }
 
-// A new leader whose high watermark may be behind its predecessor's does not return it (KIP-207).
+// A new leader does not return its high watermark while that may be lower than the previous leader's (KIP-207).
 func TestListOffsetsAtNewLeader(t *testing.T) {
 	withTopic(t, "isr", nil, func(t *testing.T, c *Cluster, _ *writer) {
 		w := newWriter(c.net, 1, rand.New(rand.NewPCG(seeds.One(t)+1, 12)), c.seeds)
@@ -216,7 +216,7 @@ func (w *writer) electNextReplica(t *testing.T) {
 		must(t, err)
 		resp.EachError(func(e wire.ErrorCode) { must(t, errorOf(int16(e))) })
 	}
-	time.Sleep(3 * time.Second) // Until every node knows the new leader.
+	time.Sleep(3 * time.Second) // Wait until every node knows the new leader.
 }
 
 func (w *writer) endOfFirstEpoch(t *testing.T, at string, replica, epoch int32) string {

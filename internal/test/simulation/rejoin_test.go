@@ -8,9 +8,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// A replica that is rebuilt from a compacted log never learns of a leader epoch whose records were all replaced.
-// When it leads, a follower whose log ends in that epoch truncates and catches up, although its records were
-// committed.
+// Compaction has removed all records of a leader epoch, so a replica that is rebuilt from the compacted log never
+// learns of that epoch. When that replica becomes the leader, a follower whose log ends in the missing epoch
+// truncates and catches up, although its records were committed.
 func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
 	options := []string{"log.cleaner.backoff.ms=1000", "log.cleaner.dedupe.buffer.size=2000000", "auto.leader.rebalance.enable=false"}
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, options, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
@@ -28,8 +28,8 @@ func TestFollowerReturnsToCompactedEpoch(t *testing.T) {
 	})
 }
 
-// The checksum of a batch does not cover its leader epoch. If recovery finds one that the controller never assigned,
-// the partition still gets a leader, and the batch is repaired.
+// The checksum of a batch does not cover its leader epoch. If recovery finds an epoch that the controller never
+// assigned, the partition still gets a leader, and the batch is repaired.
 func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 	for _, at := range []int64{inLeaderEpoch - 2, inLeaderEpoch} {
 		t.Run(fmt.Sprint(at), func(t *testing.T) {
@@ -44,8 +44,9 @@ func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 	}
 }
 
-// A replica that was down during DeleteRecords is not elected for its longer log, which would bring the records back.
-// After truncating, it learns the new log start offset and joins the ISR, although no records arrive.
+// A replica that was down during DeleteRecords is not elected just because its log is longer. That would bring the
+// deleted records back. After truncating, the replica learns the new log start offset and joins the ISR, although no
+// records arrive.
 func TestLongerLogDoesNotUndoDeleteRecords(t *testing.T) {
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
 		must(t, stopAll(replicas[1:], kill))

@@ -184,7 +184,8 @@ func TestSoleBrokerWithDedicatedController(t *testing.T) {
 	})
 }
 
-// A broker whose only controller has lost its disk waits for it, and is not asked to wipe its own.
+// If the only controller has lost its disk, a broker waits for the controller, and does not tell the operator to
+// wipe the broker's disk.
 func TestOnlyControllerIsWiped(t *testing.T) {
 	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
 		broker, controller := c.nodes[0], c.nodes[1]
@@ -203,8 +204,8 @@ func TestOnlyControllerIsWiped(t *testing.T) {
 	})
 }
 
-// Crashes are detected long before the session expires: that of the active controller, and that of a broker, which
-// the controller has to probe on a listener that it does not have itself. No broker replaces a dead controller as a
+// A crash of the active controller or of a broker is detected long before the session expires. The controller has to
+// probe the broker on a listener that the controller does not have itself. No broker replaces a dead controller as a
 // voter.
 func TestDedicatedControllersDetectCrashesEarly(t *testing.T) {
 	withDedicatedControllers(t, 3, 3, func(t *testing.T, c *Cluster) {
@@ -232,7 +233,7 @@ func TestDedicatedControllersDetectCrashesEarly(t *testing.T) {
 		c.awaitStatus(t, "[1* 2* 3*] [4 5 6] []")
 		time.Sleep(10 * time.Second)
 		other := c.nodes[3+(slices.Index(c.nodes, n)+1)%3]
-		must(t, other.stop(), w.retry(func() error { _, err := w.quorum(); return err })) // This works only if the new disk is a voter.
+		must(t, other.stop(), w.retry(func() error { _, err := w.quorum(); return err })) // This succeeds only if the node with the new disk has become a voter.
 		other.start(1)
 		must(t, other.await(), c.Finish())
 	})
@@ -285,8 +286,8 @@ func TestNodeChangesRolesIfNoReplicaIsLost(t *testing.T) {
 	})
 }
 
-// A non-voting controller is listed. If it is unregistered while running, it registers again; if it is down, it
-// stays unregistered.
+// A non-voting controller is listed. If it is unregistered while running, it registers again. If it is unregistered
+// while down, it stays unregistered.
 func TestUnregisteredControllerReturnsOnlyIfRunning(t *testing.T) {
 	withDedicatedControllers(t, 1, 1, func(t *testing.T, c *Cluster) {
 		n := c.prepareController(t, 7, "cluster.join=10.0.0.2:9093")

@@ -126,8 +126,8 @@ func (n *node) key(t *testing.T) []byte {
 
 func keyOption(key []byte) string { return "cluster.key=" + base64.StdEncoding.EncodeToString(key) }
 
-// An eavesdropper can read records until the cluster is secured, and never sees the key. From then on a node needs
-// the key. Reverting discards it.
+// An eavesdropper can read records until the cluster is secured, and never sees the cluster key. From then on, a
+// node needs the key. Reverting to plaintext discards the key.
 func TestSecuringClusterStopsEavesdropping(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		observed := c.eavesdrop()
@@ -216,7 +216,7 @@ func (c *Cluster) secureUnderFaults(rng *rand.Rand) error {
 	over := make(chan error, 1)
 	go func() { over <- c.InjectFaults(5) }()
 	for len(over) == 0 {
-		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RejectPlain) // A fault may interrupt it at any step.
+		_ = c.secure(c.seeds[rng.IntN(len(c.seeds))], clustertls.Step(rng.IntN(2))*clustertls.RejectPlain) // A fault may interrupt the change at any step.
 		time.Sleep(randomDuration(rng, 4*time.Second))
 	}
 	if err := cmp.Or(<-over, c.Settle(), c.secure(c.seeds[0], clustertls.RejectPlain)); err != nil {
@@ -268,8 +268,8 @@ func TestKeySettings(t *testing.T) {
 	})
 }
 
-// cluster secure locks out neither its own client nor nodes that only the key identifies. A node that has lost the
-// key logs that.
+// "cluster secure" does not lock out its own client, or nodes that are identified only by the cluster key. A node
+// that has lost the key logs the problem.
 func TestSecureLocksNobodyOut(t *testing.T) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for range 3 {
@@ -326,7 +326,7 @@ func TestNodeLoginSettings(t *testing.T) {
 				c.prepare(t, append(threeNodeBootstrap(), options("castle")...))
 			}
 			must(t, c.startTogether())
-			q := wire.NewAlterUserScramCredentialsRequest() // A different password for their user in the metadata locks none of them out.
+			q := wire.NewAlterUserScramCredentialsRequest() // Storing a different password for the nodes' user in the metadata does not lock out any node.
 			u := wire.Extend(&q.Upsertions)
 			u.Name, u.Mechanism, u.Iterations, u.Salt, u.SaltedPassword = "node", 1, 4096, []byte("salt"), make([]byte, 32)
 			r, err := peers.As[*wire.AlterUserScramCredentialsResponse](c.requestOnce(c.seeds[0], conn.Options{}, q))

@@ -58,7 +58,7 @@ const (
 // Incarnations is the number of incarnations in a simulation.
 const Incarnations = 5
 
-// longRun and shortRun are limits on an incarnation's durable operations. A short one ends during startup or soon
+// longRun and shortRun are limits on an incarnation's durable operations. A short run ends during startup or soon
 // after.
 const longRun, shortRun = 500, 25
 
@@ -176,8 +176,8 @@ func (w *SingleBroker) runIncarnation(how stopKind) error {
 	return nil
 }
 
-// loseSnapshots deletes or empties each partition's newest producer snapshot. Losing one, to an operator or a disk
-// fault, must only cost recovery time.
+// loseSnapshots deletes or empties each partition's newest producer snapshot. If an operator or a disk fault removes
+// a snapshot, the only effect must be a slower recovery.
 func (w *SingleBroker) loseSnapshots() error {
 	for _, dir := range strings.Split(w.dirs, ",") {
 		logs, err := w.disk.ReadDir(dir)

@@ -43,7 +43,7 @@ type topic struct {
 type partitionState struct {
 	sequence int32
 	pending  []string
-	// Records before trimmed are deleted; those before trimming may be.
+	// Records before trimmed are deleted. Records before trimming may be deleted.
 	trimmed, trimming model.Offset
 }
 
@@ -61,8 +61,8 @@ func (p ackedState) clone() ackedState {
 	return c
 }
 
-// powerCut removes from the model the records that a power cut may lose. Producers of those topics cannot resume
-// their sequences.
+// powerCut removes from the model the records that a power cut may lose. Producers of the affected topics cannot
+// continue their sequence numbers.
 func (p ackedState) powerCut() {
 	for _, t := range p.topics {
 		if t.osDurability {
@@ -179,7 +179,7 @@ func (u *simClient) create(ctx context.Context) {
 func (u *simClient) delete(ctx context.Context, x *topic) {
 	w := u.sim
 	w.mu.Lock()
-	w.mu.acked.deleted[x.id] = false // Requested: the topic may or may not exist.
+	w.mu.acked.deleted[x.id] = false // The deletion is only requested, so the topic may or may not exist.
 	w.mu.Unlock()
 	q := wire.NewDeleteTopicsRequest()
 	wire.Extend(&q.Topics).TopicID = x.id

@@ -39,7 +39,7 @@ func checkHealthy(t *testing.T, c *Cluster, w *writer) {
 	}
 }
 
-// Neither a copy of a live node's disk nor its id lets a second node take its identity.
+// A second node cannot take a live node's identity, either with a copy of its disk or with its id.
 func TestDuplicateNodeIsRejected(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		for _, n := range c.nodes {
@@ -75,9 +75,9 @@ func TestOriginalReturnsAfterClonedNode(t *testing.T) {
 	})
 }
 
-// The first node, which has no cluster.join, does not bootstrap a second cluster at its address after losing its
-// disk. With cluster.join it regains its identity and data. A partition whose only replica it had does not get an
-// empty leader.
+// The first node has no cluster.join. After losing its disk, it does not bootstrap a second cluster at its address.
+// Once it is given cluster.join, it regains its identity and data. A partition whose only replica was on that disk
+// does not get an empty leader.
 func TestFirstNodeWithWipedDisk(t *testing.T) {
 	withNodes(t, nil, func(c *Cluster, w *writer) {
 		n := c.nodes[0]
@@ -133,8 +133,8 @@ func TestFirstNodeWithWipedDisk(t *testing.T) {
 	})
 }
 
-// A node does not start if its clock is years ahead. It starts with a wrong time zone, and a clock that is years
-// behind does not keep other nodes from starting.
+// A node does not start if its clock is years ahead. It does start with a wrong time zone. A node whose clock is
+// years behind does not keep other nodes from starting.
 func TestNodeWithClockYearsAheadDoesNotStart(t *testing.T) {
 	const years = 3 * 365 * 24 * time.Hour
 	withNodes(t, nil, func(c *Cluster, w *writer) {
@@ -164,7 +164,7 @@ func TestNodeWithClockYearsAheadDoesNotStart(t *testing.T) {
 	})
 }
 
-// The first node is restored from a backup of the time when it was standalone. It must not continue as a second
+// The first node is restored from a backup that was taken while it was standalone. It must not continue as a second
 // cluster with the same cluster id.
 func TestNodeRestoredFromStandaloneBackup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// withCompactedTopic runs f on a topic that is compacted every second and keeps tombstones for two.
+// withCompactedTopic runs f on a topic that is compacted every second and keeps tombstones for two seconds.
 func withCompactedTopic(t *testing.T, mode string, options []string, f func(t *testing.T, c *Cluster, w *writer)) {
 	options = append(options, "log.cleaner.backoff.ms=1000", "log.cleaner.dedupe.buffer.size=2000000", "replica.lag.time.max.ms=10000")
 	withTopic(t, mode, options, func(t *testing.T, c *Cluster, w *writer) {
@@ -108,14 +108,14 @@ func (c *Cluster) pickFollower(t *testing.T, w *writer) *node {
 	return c.nodes[i]
 }
 
-// However a replica misses a tombstone, it does not keep the deleted key, and its absence does
-// not keep the others from removing the tombstone.
+// A replica that misses a tombstone, for whatever reason, does not keep the deleted key. While it is absent, the
+// other replicas can still remove the tombstone.
 func TestMissedTombstones(t *testing.T) {
 	start := func(t *testing.T, n *node) {
 		n.start(2)
 		must(t, n.await())
 	}
-	// Each absence returns the function that ends it.
+	// Each entry makes a replica miss writes, and returns a function that brings the replica back.
 	absences := map[string]func(t *testing.T, c *Cluster, w *writer, n *node) func(){
 		"down": func(t *testing.T, _ *Cluster, _ *writer, n *node) func() {
 			must(t, n.stop())
@@ -212,8 +212,8 @@ func TestSlowRebuildFinishes(t *testing.T) {
 	})
 }
 
-// A repair from replicas that have compacted much more, or much less, brings no deleted key back
-// and loses no live one.
+// A replica is repaired from replicas that have compacted much more, or much less. No deleted key comes back, and no
+// live key is lost.
 func TestRepairFromDifferentlyCompactedReplicas(t *testing.T) {
 	for _, victimCompacts := range []bool{false, true} {
 		t.Run(fmt.Sprint(victimCompacts), func(t *testing.T) {

@@ -105,8 +105,8 @@ type transactor struct {
 	committed []string
 }
 
-// transactionErr is errorOf for a producer that may have to wait for its previous transaction to end, or has reached
-// a stale coordinator. A persistent rejection eventually becomes an error.
+// transactionErr is like errorOf, but allows for a producer that must wait for its previous transaction to end, or
+// has reached a stale coordinator. A persistent rejection eventually becomes an error.
 func transactionErr(code int16) error {
 	switch e := wire.ErrorCode(code); e {
 	case wire.ConcurrentTransactions, wire.ProducerFenced, wire.InvalidProducerEpoch, wire.InvalidTxnState, wire.TransactionAbortable:

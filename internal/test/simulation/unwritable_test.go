@@ -56,8 +56,8 @@ func (w *writer) produceToEach() error {
 	return nil
 }
 
-// createAssigned creates a topic at the node with that address, and describes it. Without an
-// assignment the controller places twelve partitions.
+// createAssigned creates a topic through the node with address at, and describes it. Without an assignment, the
+// controller places twelve partitions.
 func (w *writer) createAssigned(t *testing.T, at, name string, replicationFactor int16, replicas ...int32) *writer {
 	t.Helper()
 	q := wire.NewCreateTopicsRequest()
@@ -87,7 +87,7 @@ func (w *writer) partitionsAt(t *testing.T, at string) []wire.MetadataResponsePa
 // diskFault makes a node's disk unwritable and returns the function that repairs it.
 type diskFault func(*node) (repair func())
 
-// fillDisk leaves no free space, but the broker can still give up its reserve.
+// fillDisk leaves no free space, but the broker can still release its reserved space.
 func fillDisk(n *node) func() {
 	n.disk.SetCapacity(1 << 40)
 	u, _ := n.disk.DiskUsage("/data")
@@ -151,7 +151,7 @@ func TestUnwritableDisk(t *testing.T) {
 				if took := time.Since(began); took > within {
 					t.Errorf("acks=all stalled for %v, want at most %v", took, within)
 				}
-				for range 20 { // The broker must stay out, also while it is caught up or its session would expire.
+				for range 20 { // The broker must stay out of the ISR, even while it is caught up, and for longer than its session timeout.
 					for _, p := range w.partitionsAt(t, healthy) {
 						if p.LeaderID == id || slices.Contains(p.IsrNodes, id) || len(p.IsrNodes) != 2 {
 							t.Fatalf("partition %d has leader %d and ISR %v", p.PartitionIndex, p.LeaderID, p.IsrNodes)
@@ -224,8 +224,8 @@ func TestAllDisksFull(t *testing.T) {
 	})
 }
 
-// A disk stays in the ISR as long as one small sync takes less than log.dir.stall.timeout.ms. A
-// slower one leaves once, and does not return between two syncs.
+// A broker with a slow disk stays in the ISR as long as one small sync takes less than log.dir.stall.timeout.ms.
+// With a slower disk it leaves the ISR once, and does not rejoin between two syncs.
 func TestSlowDisk(t *testing.T) {
 	f := func(name string, slowAfter time.Duration, options []string, wantChanges int) {
 		t.Run(name, func(t *testing.T) {

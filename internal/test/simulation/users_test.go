@@ -132,7 +132,8 @@ func metadataRequest(topic string) wire.Request {
 	return q
 }
 
-// A forwarded request is authorized and audited as the client's, although the forwarding node is a super user.
+// A forwarded request is authorized and audited under the client's principal, although the forwarding node is a
+// super user.
 func TestForwardedRequestKeepsClientPrincipal(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *saslCluster) {
 		v.expect(wire.None, v.connect(3, nil), allowRequest("olga", acl.All, acl.Topic, "letters"))
@@ -190,8 +191,8 @@ func TestMutationQuotaOfForwardedRequests(t *testing.T) {
 	})
 }
 
-// Waiting does not count towards the request quota: neither the delay after a wrong password, which would throttle
-// all unauthenticated clients, nor the wait for an ACL to reach other nodes.
+// Time spent waiting does not count towards the request quota. That covers the delay after a wrong password, which
+// would otherwise throttle all unauthenticated clients, and the wait for an ACL to reach other nodes.
 func TestWaitingCostsNoQuota(t *testing.T) {
 	withUsers(t, func(t *testing.T, v *saslCluster) {
 		v.setQuota(nil, "request_percentage", 0.01)

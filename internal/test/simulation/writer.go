@@ -17,7 +17,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// writer is an idempotent producer of one topic in a cluster, which also reads it.
+// writer is an idempotent producer for one topic. It also consumes that topic.
 type writer struct {
 	host           *host
 	rng            *rand.Rand
@@ -38,8 +38,8 @@ type writer struct {
 type stream struct {
 	sent  []string
 	acked int // Number of records acknowledged or read.
-	// start is the highest offset before which the writer has asked to delete records, and deleted
-	// the highest before which they must never be served again.
+	// start is the highest offset that the writer has sent in DeleteRecords. Records before deleted must never be served
+	// again.
 	start, deleted int
 	// committed is the last offset committed for the writer's group.
 	committed int
@@ -124,7 +124,7 @@ func errorOf(code int16) error {
 	return nil
 }
 
-// invalidResponse is an invalid response, which is never retried.
+// invalidResponse is the error for an invalid response. It is never retried.
 type invalidResponse struct{ error }
 
 // isRetriable reports whether err is retriable.

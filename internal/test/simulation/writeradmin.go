@@ -41,7 +41,7 @@ func (w *writer) checkCommitted(index int) error {
 	return nil
 }
 
-// checkCommittedAt makes that check against one node, without retries.
+// checkCommittedAt is like checkCommitted, but asks one node and does not retry.
 func (w *writer) checkCommittedAt(at string, index int) error {
 	want := w.parts[index].committed
 	q := wire.NewOffsetFetchRequest()
@@ -119,7 +119,7 @@ func (w *writer) randomAdminOperation() error {
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
-	if tries == 1 && time.Since(began) < time.Second { // Otherwise a delayed request, the writer's or a forwarded one, could recreate the topic.
+	if tries == 1 && time.Since(began) < time.Second { // Otherwise a delayed request, sent by the writer or forwarded by a node, could recreate the topic.
 		w.removable = append(w.removable, name)
 	}
 	return nil

@@ -16,7 +16,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// failoverBroker is one of two fake brokers. The first live one is the controller, the coordinator and every leader.
+// failoverBroker is one of two fake brokers. The first live broker is the controller, the coordinator and the leader
+// of every partition.
 type failoverBroker struct {
 	id    int32
 	first *int32
@@ -61,8 +62,8 @@ func (h failoverBroker) Do(_ context.Context, req wire.Request) (wire.Response, 
 
 func (failoverBroker) Close() error { return nil }
 
-// After a broker fails, the client finds the new controller, coordinator or leader. A client without retries does so
-// for its next call.
+// After a broker fails, the client finds the new controller, coordinator or leader. A client with retries disabled
+// finds it on the next call.
 func TestCallsFollowFailover(t *testing.T) {
 	t.Parallel()
 	f := func(role string, call func(context.Context, *admin.Client) error) {
@@ -154,7 +155,7 @@ func TestTimeoutNamesRejectedPartition(t *testing.T) {
 	})
 }
 
-// A node fails during a request to all nodes. The others report what it had.
+// A node fails during a request to all nodes. The other nodes then report what the failed node hosted.
 func TestNodeFailsDuringRequest(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -55,7 +55,7 @@ func TestAssignStartsAtPosition(t *testing.T) {
 	}
 }
 
-// Consumption ends at the offsets passed to StopAt, even before markers and later records.
+// Consumption ends at the offsets passed to StopAt, even if transaction markers or more records follow.
 func TestConsumerEndsAtStopOffsets(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))

@@ -32,7 +32,7 @@ func (w sessionWatchingConn) Send(ctx context.Context, req wire.Request, done fu
 	return w.Conn.Send(ctx, req, done)
 }
 
-// A broker caches only a few fetch sessions, so a closed consumer must leave none.
+// A broker caches only a few fetch sessions, so a consumer must close all its sessions in Close.
 func TestCloseEndsSessions(t *testing.T) {
 	inVirtualTime(t, closeEndsSessions)
 }

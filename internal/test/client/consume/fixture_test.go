@@ -21,7 +21,8 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// bootstrap returns $BARNABAS_TEST_CLUSTER, the host:port of any Kafka, or else starts a broker for the test.
+// bootstrap returns $BARNABAS_TEST_CLUSTER, the host:port of any Kafka cluster. If that is unset, it starts a broker
+// for the test.
 func bootstrap(t testing.TB) string {
 	t.Helper()
 	if address := os.Getenv("BARNABAS_TEST_CLUSTER"); address != "" {

@@ -219,7 +219,7 @@ func TestOnRevokedCanCommit(t *testing.T) {
 		revoked := 0
 		first.OnRevoked = func(ctx context.Context, list []model.Partition) {
 			if revoked += len(list); revoked > 0 {
-				if err := c.Commit(context.WithoutCancel(ctx)); err != nil { // The contexts of Poll are short in this test.
+				if err := c.Commit(context.WithoutCancel(ctx)); err != nil { // The context comes from Poll, and has a short timeout in this test.
 					t.Error(err)
 				}
 			}

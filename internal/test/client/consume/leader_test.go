@@ -123,8 +123,8 @@ func (s *fakeCluster) set(do func()) {
 	do()
 }
 
-// The consumer detects a leader that lacks consumed records, however that shows, and continues where the logs
-// diverge.
+// The consumer detects that the leader lacks records that were already consumed, however the leader reveals it.
+// Consumption continues at the offset where the logs diverge.
 func TestTruncationIsDetected(t *testing.T) {
 	t.Parallel()
 	f := func(name string, start consume.Start, change func(*fakeCluster)) {
@@ -163,7 +163,7 @@ func TestTruncationIsDetected(t *testing.T) {
 	f("the same epoch", consume.Earliest, func(s *fakeCluster) { s.log, s.diverges = []model.Epoch{1, 1, 1, 2, 2, 2}, true })
 }
 
-// A recreated topic's leader epochs restart at 0. It is consumed even without topic ids.
+// A recreated topic's leader epochs restart at 0. The topic is still consumed, even without topic ids.
 func TestLeaderEpochRestartsWithoutTopicID(t *testing.T) {
 	t.Parallel()
 	s := &fakeCluster{log: []model.Epoch{3}, epoch: 3, readReplica: -1}

@@ -269,8 +269,8 @@ func TestPauseAndResumeSkipNoRecords(t *testing.T) {
 	}
 }
 
-// After a break from the Records loop, the remaining records are delivered later. The current record is not
-// processed unless the application commits it.
+// After a break from the Records loop, the remaining records are delivered later. The current record does not count
+// as processed unless the application commits it.
 func TestRecordsLoopResumesAfterBreak(t *testing.T) {
 	t.Parallel()
 	m := dial(t, bootstrap(t))
@@ -333,7 +333,7 @@ func unreachable(t *testing.T) {
 	}
 }
 
-// No record is skipped or repeated when a broker stops that led partitions and perhaps coordinated the group. The
+// A broker that leads partitions, and may coordinate the group, stops. No record is skipped or repeated, and the
 // committed offsets survive.
 func TestConsumerSurvivesBrokerFailure(t *testing.T) {
 	t.Parallel()

@@ -30,7 +30,7 @@ func TestManyPartitions(t *testing.T) {
 	r.readN(60)
 	produceValues(t, m, topic, 999, "last")
 	r.readN(1)
-	if n := awaitAtMost(t, 3, goroutines); n > 3 { // These are for position lookups, membership and auto-commit.
+	if n := awaitAtMost(t, 3, goroutines); n > 3 { // The three goroutines are for position lookups, group membership and auto-commit.
 		t.Errorf("the consumer has %d goroutines", n)
 	}
 	r.close()
@@ -39,8 +39,8 @@ func TestManyPartitions(t *testing.T) {
 	}
 }
 
-// awaitAtMost repeats count until it is at most the limit, because a goroutine lingers briefly after it has signaled its
-// end.
+// awaitAtMost calls count until it returns no more than most. A goroutine still runs briefly after it has signaled
+// its end.
 func awaitAtMost(t *testing.T, most int, count func() int) int {
 	for late := testContext(t); ; runtime.Gosched() {
 		if n := count(); n <= most || late.Err() != nil {
@@ -72,7 +72,7 @@ func TestManyPartitionsOfThreeNodes(t *testing.T) {
 		}
 	}
 	var open atomic.Int32
-	mine := pprof.Labels("side", t.Name()) // The consumer's goroutines inherit the label, and those of the nodes have none.
+	mine := pprof.Labels("side", t.Name()) // The consumer's goroutines inherit the label. The nodes' goroutines have no label.
 	pprof.Do(t.Context(), mine, func(context.Context) {
 		own := cluster.New([]string{nodes[0].Address()}, func(a string) cluster.Conn {
 			return conn.New(a, conn.Options{Dial: func(ctx context.Context, address string) (net.Conn, error) {
@@ -143,7 +143,7 @@ func TestSeekCostIgnoresPartitionCount(t *testing.T) {
 	}
 }
 
-// With few partitions each may fill a larger part of the response, unless PartitionBytes is set.
+// With few partitions, each partition may fill a larger part of the response, unless PartitionBytes is set.
 func TestFetchSizeWithFewPartitions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := privateBroker(t)

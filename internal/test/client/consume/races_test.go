@@ -135,7 +135,8 @@ func TestCommitPassesMarkers(t *testing.T) {
 	})
 }
 
-// Retention overtakes a slow consumer. It gets its buffered records before it continues after the gap.
+// Retention deletes records that a slow consumer has not read. The consumer returns its buffered records before it
+// continues after the gap.
 func TestBufferedRecordsSurviveRetention(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 )
 
 // More responses arrive while a slow program processes records, and some records are redelivered. With Reuse, the
-// records of the last Poll stay intact and memory is recycled. Without it, all records stay intact.
+// records of the last Poll stay intact and memory is recycled. Without Reuse, all records stay intact.
 func TestReusedRecordsStayValidUntilNextPoll(t *testing.T) {
 	for _, reuse := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {

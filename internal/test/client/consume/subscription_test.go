@@ -76,7 +76,7 @@ func TestSubscriptionChangesWhileConsuming(t *testing.T) {
 		r.pollUntilAssigned(0)
 
 		check(t, r.Subscribe(a))
-		if o.Group == "" { // Only a group has committed the position.
+		if o.Group == "" { // The position was committed only if the consumer is in a group.
 			clear(r.next)
 			r.wantValues("a0")
 		}
