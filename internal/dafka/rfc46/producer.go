@@ -55,7 +55,7 @@ type ProducerState struct {
 //	           Publish: RECORD                    all acknowledged
 //	empty ─────────────────────▶ unacknowledged ──────────────────▶ empty
 //	  │ Terminate                    │ Terminate                      │
-//	  ▼                              ▼  HEAD, fetchqueue.go on           │
+//	  ▼                              ▼  HEAD and fetches continue     │
 //	done ◀─────────────────────── ending ◀─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ─ ┘
 //
 // Outgoing messages accumulate until [Producer.Drain].

@@ -82,7 +82,7 @@ func (w *Work) Clear() {
 //	            the record at next            the log has it
 //	(missing) ─────────────────────▶ in a Run ───────────────▶ stored: ACK
 //	    │  ▲                             │                        │  ▲ HEAD or RECORD
-//	    └──┘ FETCH                       └─ Refused ─▶ (missing)  └──┘ of what is stored
+//	    └──┘ FETCH                       └─ failed ──▶ (missing)  └──┘ of what is stored
 //
 // Effects accumulate until [Writer.Drain].
 type Writer struct {
