@@ -54,10 +54,10 @@ func remainsReplica(p *metadata.Partition, id model.NodeID) bool {
 // maxConcurrentReplacements is how many partitions get new replicas at the same time.
 const maxConcurrentReplacements = 16
 
-// ReplaceBroker starts reassigning a failed broker's replicas, a few partitions at a time. The caller repeats it
-// until it returns no records. It prefers a broker in a rack without a replica, and then the least loaded broker. A
-// replica stays in place if no broker can take it. A reassignment that waits for the failed broker is retargeted. A
-// broker in maintenance mode is not replaced.
+// ReplaceBroker starts reassigning a failed broker's replicas, a few partitions at a time. The controller calls it
+// periodically, and it returns no records while maxConcurrentReplacements partitions are moving. It prefers a broker
+// in a rack without a replica, and then the least loaded broker. A replica stays in place if no broker can take it.
+// A reassignment that waits for the failed broker is retargeted. A broker in maintenance mode is not replaced.
 func (r Rules) ReplaceBroker(image *metadata.Image, failed model.NodeID, now time.Time) []metadata.Record {
 	if now.Before(r.effective(image).Cluster.Maintenance[int32(failed)]) {
 		return nil

@@ -6,7 +6,6 @@ import "time"
 // votes that it cast and records that it acknowledged, so a majority that includes it proves nothing. It takes part
 // in an election only if it has heard from every other voter. The restriction ends when it finds a leader, or at
 // Options.UnanimousUntil, so that a cluster that has lost a voter becomes available again.
-
 func (m *Machine) isRestored(now time.Time) bool { return now.Before(m.opts.UnanimousUntil) }
 
 // mayGrantAfterRestore reports whether a restored voter may consider a request for its vote. When there is no

@@ -226,7 +226,7 @@ func (m *measurement) measureStream(f *os.File) error {
 	return nil
 }
 
-// These are fsync latency thresholds. Every acks=all request waits for an fsync.
+// These are fsync latency thresholds. With durability=fsync, every acks=all request waits for an fsync.
 const (
 	slowSync     = 20 * time.Millisecond
 	verySlowSync = 200 * time.Millisecond

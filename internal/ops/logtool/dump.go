@@ -116,8 +116,7 @@ func (d *dumper) dumpPath(path string) error {
 	return nil
 }
 
-// dumpEntry dumps a file or the contents of a directory, including the logs in a data directory. It skips unknown
-// files.
+// dumpEntry dumps one entry of a directory: a known file, or the directory of a log. It skips other entries.
 func (d *dumper) dumpEntry(path string, info vfs.Info) error {
 	if info.Dir {
 		if _, ok := datadir.ParseLogDir(info.Name); ok || info.Name == datadir.MetadataLog {

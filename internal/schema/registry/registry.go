@@ -100,7 +100,7 @@ func unavailable(err error) error {
 }
 
 // query runs f on a state that includes every write acknowledged before the call. If the leader is unreachable,
-// query may return a successful result from a stale state, but never an error that f returned for a stale state.
+// query may return a successful result or an authorization error from a stale state, but no other error of f.
 func query[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
 	if r.current.Load() != nil && r.knowsTopic() {
 		brief, cancel := context.WithTimeout(ctx, staleAfter)

@@ -32,8 +32,8 @@ var (
 type Options struct {
 	Self  model.NodeID
 	Image func() *metadata.Image
-	// Replica returns this node's replica of a partition. It fails if the node is isolated, because another node may
-	// have become the leader.
+	// Replica returns this node's replica of a partition. It fails if the node is isolated and another node may
+	// have become the partition's leader.
 	Replica func(model.Partition) (*partition.Partition, error)
 	// Propose changes the metadata. It is called only on the active controller.
 	Propose func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error

@@ -100,7 +100,7 @@ type fetchOp struct {
 
 	isolated     bool          // No controller has acknowledged this node for a session timeout.
 	throttleRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
-	yield        time.Duration // How long an out-of-sync follower should pause between fetches.
+	yield        time.Duration // For how long an out-of-sync follower should keep yielding to producers.
 	throttledFor time.Duration // The time until throttled records may be sent; 0 if none are withheld.
 	rack         string        // The rack of a consumer that may fetch from followers.
 	parked       bool

@@ -112,7 +112,7 @@ func (f *fetchOp) encodeTags(out []byte, p *fetchPart) []byte {
 }
 
 // encodeResponseTags appends the response's tagged fields: the endpoints of the named leaders and, for a follower,
-// how long it should pause between fetches.
+// for how long it should keep yielding to producers (BusyMs).
 func (f *fetchOp) encodeResponseTags(out []byte) []byte {
 	busy := int32(f.yield.Milliseconds())
 	tags := uint32(0)

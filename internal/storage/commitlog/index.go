@@ -62,7 +62,7 @@ func (x *sparseIndex) count() int { return x.inFile + len(x.tail)/x.width }
 func (x *sparseIndex) bytes() int { return x.count() * x.width }
 
 // reset discards all entries except the first n in the file. It assumes that the file needs trimming, and that the
-// previous process did not sync its writes to the file.
+// writes made to it before this Log was opened are not durable.
 func (x *sparseIndex) reset(n int) {
 	x.inFile, x.unknown, x.untrimmed, x.dirty = n, false, true, true
 	x.tail, x.cached = nil, nil
