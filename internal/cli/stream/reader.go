@@ -49,8 +49,8 @@ func NewReader(m *cluster.Map, level consume.Isolation, next, ends lookup.Offset
 	return r, err
 }
 
-// Run passes every record to the callback each, in partition order. It returns when all end offsets are reached, the
-// callback fails or ctx ends. It calls pause before waiting for more records.
+// Run calls each for every record, in offset order within a partition, and calls pause after every poll. It returns
+// when all end offsets are reached, a fetch or a callback fails, or ctx ends.
 func (r *Reader) Run(ctx context.Context, each func(cluster.Record) error, pause func() error) error {
 	defer r.Close(context.WithoutCancel(ctx)) //nolint:errcheck // It has nothing to commit.
 	for {

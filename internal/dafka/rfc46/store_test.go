@@ -270,7 +270,7 @@ func TestReaderServesRequestedRecords(t *testing.T) {
 	r.Handle(fetch("Q", "C", "x", 0, 1))
 	r.expectEffects(100)
 
-	// Requesters are served in turn, and three requests fit.
+	// The reader serves requesters round-robin. MaxRequesters is 3, so the request from C4 is dropped.
 	r.Handle(fetch("P", "C1", "id", 0, 100))
 	r.Handle(fetch("P", "C2", "id", 0, 1))
 	r.Handle(fetch("P", "C3", "id", 4, 1))

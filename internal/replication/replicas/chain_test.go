@@ -15,7 +15,7 @@ func TestChainLeaderSendsEachRecordOnce(t *testing.T) {
 			t.Run(mode+" "+durability, func(t *testing.T) {
 				withCluster(t, 5, func(c *testCluster) {
 					c.create("x", 1, map[string]string{"durability": durability})
-					c.mustPartition(1, "x", 0) // The new setting must reach followers that are already fetching.
+					c.mustPartition(1, "x", 0) // Wait, so that replication.mode changes while followers are already fetching.
 					for id := range model.NodeID(5) {
 						b, err := c.node(id+1).cfg.WithDynamic(nil, map[string]string{"replication.mode": mode})
 						c.ok(err)

@@ -599,7 +599,8 @@ func (f *fetchOp) free() {
 // maxReusedParts is the most partitions that a request may have for its memory to be reused.
 const maxReusedParts = 256
 
-// byTopic calls each for every run of partitions of one topic.
+// byTopic splits f.parts into groups of consecutive partitions of the same topic, and returns the number of groups.
+// If the callback each is not nil, byTopic calls it once per group.
 func (f *fetchOp) byTopic(each func(parts []fetchPart)) (topics int) {
 	rest := f.parts
 	for len(rest) > 0 {

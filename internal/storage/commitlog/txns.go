@@ -218,8 +218,8 @@ func (l *Log) truncateTxnFile(s *segment, n int) error {
 	return f.Sync()
 }
 
-// recoverTxns keeps the valid entries below an offset. The caller's replay of the recovered range restores the
-// later ones.
+// recoverTxns truncates the segment's aborted transaction index at the first entry that is invalid or whose abort
+// marker is at or after trustedEnd. The caller restores the later entries by replaying the recovered batches.
 func (l *Log) recoverTxns(s *segment, trustedEnd model.Offset) error {
 	if !s.hasTxns {
 		return nil
