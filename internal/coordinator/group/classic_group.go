@@ -144,7 +144,8 @@ func (m *classicManager) resume(g *group) {
 	}
 }
 
-// isIdle reports whether the group has no state beyond its record.
+// isIdle reports whether the group is Empty and has neither members nor pending members. Its in-memory state then adds
+// nothing to the group metadata record in __consumer_offsets.
 func (c *classicGroup) isIdle() bool {
 	return c.state == empty && len(c.members) == 0 && len(c.pending) == 0
 }

@@ -239,9 +239,11 @@ func (m *Machine) checkPromises(p *Promise) Outcome {
 	return Outcome{WaitingFor: &MissingNodesError{Promised: p.Cluster, Addresses: missing}}
 }
 
-// isProvenBy reports whether o belongs to the promised cluster, which proves that all members have promised. If the
-// cluster ID came from formatting, it does not identify the proposal, so o must also be listed in p.Members. The
-// check uses o.Incarnation, because a node that belongs to a cluster reports its directory ID there.
+// isProvenBy reports whether peer o already belongs to the cluster that p proposes. That cluster can exist only if all
+// of p.Members have made this promise.
+//
+// A cluster ID that was set by formatting can appear in several proposals, so in that case o must also be one of
+// p.Members. Members are identified by directory ID, which a node reports in Incarnation once it belongs to a cluster.
 func (p *Promise) isProvenBy(o *peer) bool {
 	return o.Cluster == p.Cluster && (!p.Formatted || slices.ContainsFunc(p.Members, func(x Member) bool { return x.Directory == o.Incarnation }))
 }

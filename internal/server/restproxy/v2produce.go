@@ -179,7 +179,8 @@ func (p *Proxy) produceV2(q *request) (out produceResponseV2, err error) {
 	return out, nil
 }
 
-// convertRecords also stores the ids of the schemas in out.
+// convertRecords converts the records of a v2 produce request to Kafka records for topic t. It also sets
+// out.KeySchemaID and out.ValueSchemaID.
 func (q *request) convertRecords(t cluster.Topic, f format, in *produceRequestV2, out *produceResponseV2) ([]cluster.Record, error) {
 	var fixedPartition *int32
 	if index := q.PathValue("partition"); index != "" {

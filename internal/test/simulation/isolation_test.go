@@ -216,8 +216,9 @@ func TestIsolatedNodeRejectsAdminRequests(t *testing.T) {
 	})
 }
 
-// withGroupOn runs f on three voters and two observers (nodes 4 and 5), with a group that has committed an offset.
-// Node 4 is the group's coordinator. others returns the other replicas of the group's offsets partition.
+// withGroupOn runs f on a cluster of three voters and two observers (nodes 4 and 5), in which a consumer group has
+// committed an offset. It first reassigns __consumer_offsets so that node 4 is the leader, and thus the group's
+// coordinator. others receives the active controller's node ID and returns the IDs of that topic's followers.
 func withGroupOn(t *testing.T, others func(controller int32) []int32, f func(c *Cluster, w *writer, controller *node)) {
 	t.Helper()
 	withNodes(t, nil, func(c *Cluster, w *writer) {

@@ -35,7 +35,8 @@ func (c *delayingConn) Do(ctx context.Context, req wire.Request) (wire.Response,
 	return resp, err
 }
 
-// withDelayedResponse starts a broker in virtual time, with a topic of ten records.
+// withDelayedResponse starts a broker in virtual time and produces ten records to the partition at. After the caller
+// sets delayed to false, m's next response for the API key is delayed by one second, and delayed becomes true again.
 func withDelayedResponse(t *testing.T, key wire.Key) (m *cluster.Map, at model.Partition, delayed *atomic.Bool) {
 	s := privateBroker(t)
 	delayed = new(atomic.Bool)
