@@ -9,13 +9,13 @@ import (
 
 // InterBrokerListener is the listener by which other nodes reach this one.
 func (b *Broker) InterBrokerListener() Listener {
-	doors := b.AllListeners()
+	listeners := b.AllListeners()
 	for _, w := range b.Cluster.NodeListenerNames() {
-		if i := slices.IndexFunc(doors, func(l Listener) bool { return l.Name == w }); i >= 0 {
-			return doors[i]
+		if i := slices.IndexFunc(listeners, func(l Listener) bool { return l.Name == w }); i >= 0 {
+			return listeners[i]
 		}
 	}
-	return doors[0]
+	return listeners[0]
 }
 
 // NodeCredentials holds a node's SASL credentials for inter-broker connections.
@@ -99,8 +99,8 @@ func (b *Broker) fillClusterKey() error {
 	if key.text == "" {
 		return nil
 	}
-	if door := b.InterBrokerListener(); !door.Plain() {
-		return invalid("cluster.key", "[hidden]", "the inter-broker listener is "+door.Name+", which uses "+door.Protocol+": the key requires a PLAINTEXT listener")
+	if listener := b.InterBrokerListener(); !listener.Plain() {
+		return invalid("cluster.key", "[hidden]", "the inter-broker listener is "+listener.Name+", which uses "+listener.Protocol+": the key requires a PLAINTEXT listener")
 	}
 	b.Cluster.Key, _ = base64.StdEncoding.DecodeString(key.text) // clusterKey has validated it.
 	return nil
