@@ -155,6 +155,7 @@ func (b *Broker) stop() error {
 		b.http.Shutdown(drain)
 	}
 	b.cancel()
+	b.api.Close()
 	b.running.Wait()
 	b.client.Close()
 	return errors.Join(b.quorum.Close(), b.replicas.Load().Close(b.client.BrokerEpoch()), b.dirs.CloseMetadata())
@@ -172,6 +173,9 @@ func (b *Broker) abortStartup() {
 	b.stopBridge(expired)
 	if b.coordinators != nil {
 		b.coordinators.Close()
+	}
+	if b.api != nil {
+		b.api.Close()
 	}
 	b.running.Wait()
 	if b.client != nil {

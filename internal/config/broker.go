@@ -317,7 +317,7 @@ func (b *Broker) requirements() []requirement {
 	cleaners, wait, idle := b.int("log.cleaner.threads"), b.int("replica.fetch.wait.max.ms"), b.int("connections.max.idle.ms")
 	queued, delay := b.int("queued.max.request.bytes"), b.int("connection.failed.authentication.delay.ms")
 	overrides, _ := b.value("max.connections.per.ip.overrides")
-	codec := b.int("offsets.topic.compression.codec")
+	codec, shareCodec := b.int("offsets.topic.compression.codec"), b.int("share.coordinator.state.topic.compression.codec")
 	nowhere := b.unknownCordonedDirs()
 	return []requirement{
 		{millis("segment.ms") >= 1, "log.roll.ms must be greater than or equal to 1"},
@@ -344,6 +344,7 @@ func (b *Broker) requirements() []requirement {
 				" to prevent failed authentication responses from timing out", delay, idle),
 		},
 		{0 <= codec && codec <= 4, fmt.Sprintf("Unknown compression type id: %d", codec)},
+		{0 <= shareCodec && shareCodec <= 4, fmt.Sprintf("Unknown compression type id: %d", shareCodec)},
 		{
 			len(nowhere) == 0,
 			"All entries in cordoned.log.dirs must be present in log.dirs or log.dir. Missing entries : " + strings.Join(nowhere, ", "),

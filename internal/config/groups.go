@@ -31,27 +31,27 @@ func groupRows() []row {
 			"Heartbeat interval for members of a share group.",
 		},
 		{
-			"share.record.lock.duration.ms", Int, "30000", atLeast(1000), 0, later,
+			"share.record.lock.duration.ms", Int, "30000", atLeast(1000), 0, works,
 			"Duration of a record's acquisition lock in a share group.",
 		},
 		{
-			"share.delivery.count.limit", Int, "5", atLeast(2), 0, later,
+			"share.delivery.count.limit", Int, "5", atLeast(2), 0, works,
 			"Maximum delivery attempts of a record in a share group.",
 		},
 		{
-			"share.partition.max.record.locks", Int, "2000", atLeast(100), 0, later,
+			"share.partition.max.record.locks", Int, "2000", atLeast(100), 0, works,
 			"Maximum records of a share partition that are locked at a time.",
 		},
 		{
-			"share.auto.offset.reset", String, "latest", offsetReset, 0, later,
+			"share.auto.offset.reset", String, "latest", offsetReset, 0, works,
 			"Where a share group starts consuming a partition: earliest, latest, or by_duration: and an ISO 8601 duration back from now.",
 		},
 		{
-			"share.isolation.level", String, "read_uncommitted", oneOf("read_committed", "read_uncommitted"), 0, later,
+			"share.isolation.level", String, "read_uncommitted", oneOf("read_committed", "read_uncommitted"), 0, works,
 			"Whether a share group receives records of transactions that are open or were aborted.",
 		},
 		{
-			"share.renew.acknowledge.enable", Boolean, "true", nil, 0, later,
+			"share.renew.acknowledge.enable", Boolean, "true", nil, 0, works,
 			"Allows members of a share group to renew acquisition locks.",
 		},
 		{
@@ -87,11 +87,11 @@ func groupRows() []row {
 			"Assignor of a streams group; the default is the first of group.streams.assignors.",
 		},
 		{
-			"errors.deadletterqueue.topic.name", String, "", nil, 0, later,
+			"errors.deadletterqueue.topic.name", String, "", nil, 0, works,
 			"Dead-letter topic of a share group; empty for none.",
 		},
 		{
-			"errors.deadletterqueue.copy.record.enable", Boolean, "false", nil, 0, later,
+			"errors.deadletterqueue.copy.record.enable", Boolean, "false", nil, 0, works,
 			"Copies the record itself to the dead-letter topic, not only its origin.",
 		},
 		{

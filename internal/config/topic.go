@@ -54,6 +54,8 @@ type Topic struct {
 	// (*.replication.throttled.replicas).
 	ThrottledLeaders, ThrottledFollowers string
 
+	DeadLetters bool // errors.deadletterqueue.group.enable
+
 	Dafka bool // dafka.producers is not empty: only Dafka producers write to the topic
 }
 
@@ -185,6 +187,8 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 		FsyncAcks:      v.text("durability") == "fsync" || v.int("flush.messages") == 1,
 		SyncEach:       v.int("flush.messages") == 1,
 		ValidateHeader: v.text("record.validation") == "header",
+
+		DeadLetters: v.bool("errors.deadletterqueue.group.enable"),
 
 		Schemas: SchemaValidation{
 			Key: strings.TrimPrefix(v.text("key.schema.validation"), "none"), Value: strings.TrimPrefix(v.text("value.schema.validation"), "none"),

@@ -6,7 +6,7 @@ func topicRows() []row {
 	return []row{
 		{"compression.type", String, "producer", oneOf("uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"), 0, works,
 			"Compression codec of stored batches; producer keeps the producer's codec."},
-		{"errors.deadletterqueue.group.enable", Boolean, "false", nil, 0, later,
+		{"errors.deadletterqueue.group.enable", Boolean, "false", nil, 0, works,
 			"Allows share groups to use this topic as a dead-letter topic."},
 		{"remote.copy.lag.bytes", Long, "-1", atLeast(-1), 0, later,
 			"Bytes a closed segment may lag before it is copied to remote storage; -1 means retention."},

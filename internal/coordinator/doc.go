@@ -1,5 +1,5 @@
 // Package coordinator runs state machines over replicated logs. It is the
-// runtime of the group and transaction coordinators, but knows nothing of
+// runtime of the group, transaction and share coordinators, but knows nothing of
 // groups, transactions, requests or sockets.
 //
 // A coordinator's state is spread over the partitions of one topic. Each

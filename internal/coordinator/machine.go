@@ -41,6 +41,8 @@ type Machine interface {
 
 // Origin says where a record comes from.
 type Origin struct {
+	// Offset is the record's offset in the log. It is not set for a marker.
+	Offset model.Offset
 	// Timestamp is the record's timestamp in Unix milliseconds.
 	Timestamp int64
 	// Producer is set for a transactional batch or marker, and nil otherwise.

@@ -14,7 +14,7 @@ import (
 
 // Options are what the shards of one coordinator share.
 type Options struct {
-	// Name identifies the coordinator in log messages: "group" or "transaction".
+	// Name identifies the coordinator in log messages: "group", "transaction" or "share".
 	Name string
 	// New creates an empty machine for a partition. The machine charges its memory to share.
 	New func(partition int32, share *Share) Machine

@@ -217,7 +217,7 @@ func (s *shard) replay(b record.Batch) error {
 		if err != nil {
 			return fmt.Errorf("coordinator: read offset %d: %w", b.BaseOffset(), err)
 		}
-		o.Timestamp = r.Timestamp
+		o.Offset, o.Timestamp = r.Offset, r.Timestamp
 		if err := s.machine.Apply(o, r.Key, r.Value); err != nil {
 			return err
 		}
@@ -382,6 +382,7 @@ func (s *shard) applyBatch(b Batch) error {
 		}
 	}
 	for _, r := range b.Records {
+		o.Offset = s.end + model.Offset(s.batch.Count())
 		if err := s.machine.Apply(o, r.Key, r.Value); err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
-// Package shardhost runs the group and transaction coordinators on the partitions of their internal topics that this
-// node leads. It connects the state machines to logs, marker writes and producer ids, and makes none of their
+// Package shardhost runs the group, transaction and share coordinators on the partitions of their internal topics that
+// this node leads. It connects the state machines to logs, marker writes and producer ids, and makes none of their
 // decisions.
 package shardhost
 
@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn"
 	"github.com/barnabas-log/barnabas/internal/coordinator/txn/markers"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -59,19 +60,22 @@ type API interface {
 	ProducerIDs(ctx context.Context, n int) (first, end model.ProducerID)
 }
 
-// Host runs this node's shards of the group and transaction coordinators.
+// Host runs this node's shards of the group, transaction and share coordinators.
 type Host struct {
 	Groups, Transactions *coordinator.Runtime
-	Memory               *coordinator.Memory // Shared by both coordinators.
+	Memory               *coordinator.Memory // Shared by all coordinators.
+	Shares               *coordinator.Runtime
 
-	opts       Options
-	api        API // api and remote are set by Start.
-	remote     *markers.RemoteWriter
-	markers    *markers.Sender
-	idRequests chan int32 // Shards that need producer ids.
-	mu         struct {
+	opts        Options
+	api         API // api and remote are set by Start.
+	remote      *markers.RemoteWriter
+	markers     *markers.Sender
+	idRequests  chan int32    // Shards that need producer ids.
+	pruneWanted chan struct{} // Signals that mu.prune has entries.
+	mu          struct {
 		sync.Mutex
 		topics map[string]*metadata.Topic // The topics as last applied to the shards.
+		prune  map[int32]model.Offset     // For each share shard, the offset below which its log is to be deleted.
 		// nextWarning is the time until which warnings about oversized records are suppressed.
 		nextWarning time.Time
 	}
@@ -90,6 +94,7 @@ func New(o Options) *Host {
 	h.Transactions = coordinator.NewRuntime(coordinator.Options{
 		Name: "transaction", New: h.newTxnMachine, Now: o.Now, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory, Send: h.runTxnAction,
 	})
+	h.Shares = h.newShareRuntime()
 	return h
 }
 
@@ -158,6 +163,8 @@ func (h *Host) leaderOf(p model.Partition) model.NodeID {
 func (h *Host) Publish(d *metadata.Delta, i *metadata.Image) {
 	h.assignShards(h.Groups, controller.OffsetsTopic, i)
 	h.assignShards(h.Transactions, controller.TransactionsTopic, i)
+	h.assignShards(h.Shares, controller.ShareStateTopic, i)
+	h.Shares.Broadcast(share.MetadataUpdate{Image: i, Removed: d == nil || d.Removed})
 	settings := h.opts.ConfigFor(i).Coordinators
 	h.Groups.Broadcast(group.MetadataUpdate{Image: i, Delta: d, Settings: &settings.Groups})
 	h.Transactions.Broadcast(txn.ConfigUpdate{Settings: settings.Txn, TransactionVersion: i.Feature(controller.TransactionVersion)})
@@ -237,7 +244,7 @@ const idsPerShard = 100
 // warningInterval is the minimum interval between warnings about the memory limit or oversized records.
 const warningInterval = time.Minute
 
-// run allocates producer ids for the shards and logs memory limit rejections, until ctx ends.
+// run allocates producer ids for the shards, prunes the share state topic and logs memory limit rejections, until ctx ends.
 func (h *Host) run(ctx context.Context) {
 	tick := time.NewTicker(warningInterval)
 	defer tick.Stop()
@@ -250,6 +257,8 @@ func (h *Host) run(ctx context.Context) {
 					"held", h.Memory.Held(), "limit", h.Memory.Limit(), "refused", n-rejected)
 				rejected = n
 			}
+		case <-h.pruneWanted:
+			h.pruneShareState()
 		case shard := <-h.idRequests:
 			first, end := h.api.ProducerIDs(ctx, idsPerShard)
 			_ = h.Transactions.Submit(shard, txn.ProducerIDs{First: first, End: end}, nil) // The shard may have moved to another broker.
@@ -263,4 +272,5 @@ func (h *Host) run(ctx context.Context) {
 func (h *Host) Close() {
 	h.Groups.Close()
 	h.Transactions.Close()
+	h.Shares.Close()
 }

@@ -13,6 +13,7 @@ import (
 const (
 	OffsetsTopic      = "__consumer_offsets"
 	TransactionsTopic = "__transaction_state"
+	ShareStateTopic   = "__share_group_state"
 )
 
 // SchemasTopic holds the schema registry. It is created and replicated like __consumer_offsets, but as in Confluent's
@@ -42,6 +43,16 @@ func (r Rules) StateTopicSpec(image *metadata.Image, name string) TopicSpec {
 }
 
 func (r Rules) stateTopic(name string) TopicSpec {
+	if name == ShareStateTopic { // The share coordinator deletes what it no longer needs.
+		of := r.Config.ShareCoordinator().Topic
+		return TopicSpec{Name: name, Partitions: of.Partitions, Replication: of.Replication, Configs: []config.Override{
+			{Name: "cleanup.policy", Value: new("delete")},
+			{Name: "compression.type", Value: new("producer")},
+			{Name: "segment.bytes", Value: new(strconv.FormatInt(of.SegmentBytes, 10))},
+			{Name: "min.insync.replicas", Value: new(strconv.Itoa(of.MinISR))},
+			{Name: "retention.ms", Value: new("-1")},
+		}}
+	}
 	of, compression := r.Config.Coordinators.Offsets, "producer"
 	if name == TransactionsTopic {
 		of, compression = r.Config.Coordinators.Transactions, "uncompressed"
@@ -91,7 +102,7 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 	}
 	placer := newPlacer(live, 0)
 	var records []metadata.Record
-	for _, name := range []string{OffsetsTopic, TransactionsTopic, SchemasTopic} {
+	for _, name := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic, SchemasTopic} {
 		if t := image.Topic(name); t != nil && r.stateTopic(name).Replication >= minBrokersForReplication && !isKeptSmall(image, name) {
 			records = append(records, r.grow(image, t, placer)...)
 		}
@@ -103,15 +114,18 @@ func (r Rules) GrowStateTopics(image *metadata.Image) []metadata.Record {
 // cluster with dedicated controllers, a broker registers this feature if its configuration asks for fewer than three
 // replicas. As in Kafka, the broker's configuration decides, not the controller's.
 func keptSmallFeature(topic string) string {
-	if topic == TransactionsTopic {
+	switch topic {
+	case TransactionsTopic:
 		return "barnabas.small.transactions.version"
+	case ShareStateTopic:
+		return "barnabas.small.shares.version"
 	}
 	return "barnabas.small.offsets.version"
 }
 
 // keptSmallFeatures returns the features from keptSmallFeature that apply to a node's configuration.
 func keptSmallFeatures(b *config.Broker) (features []metadata.Feature) {
-	for _, topic := range []string{OffsetsTopic, TransactionsTopic} {
+	for _, topic := range []string{OffsetsTopic, TransactionsTopic, ShareStateTopic} {
 		if b.Cluster.Observer && (Rules{Config: b}).stateTopic(topic).Replication < minBrokersForReplication {
 			features = append(features, metadata.Feature{Name: keptSmallFeature(topic), Max: 1})
 		}
@@ -156,5 +170,5 @@ func (r Rules) grow(image *metadata.Image, t *metadata.Topic, placer *placer) []
 
 // IsInternalTopic reports whether name is one of Kafka's internal topics, which only coordinators write.
 func IsInternalTopic(name string) bool {
-	return name == OffsetsTopic || name == "__transaction_state" || name == "__share_group_state"
+	return name == OffsetsTopic || name == TransactionsTopic || name == ShareStateTopic
 }

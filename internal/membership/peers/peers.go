@@ -207,6 +207,8 @@ const (
 	forwardLane             // Requests made on behalf of clients.
 	markerLane              // Transaction markers, which wait until they are committed.
 	verifyLane              // Requests that wait for a transaction coordinator.
+	shareLane               // Requests that wait for a share coordinator.
+	produceLane             // Dead-letter records, which wait until they are committed.
 	laneCount
 )
 
@@ -226,6 +228,11 @@ func laneOf(req wire.Request) lane {
 		return markerLane
 	case wire.AddPartitionsToTxnKey:
 		return verifyLane
+	case wire.InitializeShareGroupStateKey, wire.ReadShareGroupStateKey, wire.WriteShareGroupStateKey, wire.DeleteShareGroupStateKey,
+		wire.ReadShareGroupStateSummaryKey:
+		return shareLane
+	case wire.ProduceKey:
+		return produceLane
 	}
 	return controlLane
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -62,6 +63,9 @@ func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic stri
 	c, err := config.ResolveTopic(broker, set)
 	if err != nil {
 		return nil, fmt.Errorf("config of topic %s: %w", topic, err)
+	}
+	if topic == controller.ShareStateTopic { // The broker's default size limits would delete state that is still needed.
+		c.RetentionBytes, c.TopicBytes = -1, -1
 	}
 	if t := image.Topic(topic); t != nil {
 		c = c.Shared(len(t.Partitions))

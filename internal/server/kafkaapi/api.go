@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
@@ -67,11 +68,11 @@ type Options struct {
 	YieldTime func() time.Duration
 	Disks     Disks
 	Rules     controller.Rules
-	// Groups and Transactions are this node's coordinators.
-	Groups, Transactions Coordinator
-	Now                  func() time.Time
-	Log                  *slog.Logger
-	Loggers              Loggers // Nil if there are no loggers to describe or alter.
+	// Groups, Transactions and Shares are this node's coordinators.
+	Groups, Transactions, Shares Coordinator
+	Now                          func() time.Time
+	Log                          *slog.Logger
+	Loggers                      Loggers // Nil if there are no loggers to describe or alter.
 	// Cluster reaches the other nodes; nil if there will never be any.
 	Cluster Cluster
 	// ClusterTLS authenticates nodes by the cluster key. It is nil if there is no key.
@@ -111,6 +112,7 @@ type API struct {
 	configs             *Configs
 	interBrokerListener config.Listener // The listener for inter-broker connections.
 	fetchSessions       *fetchSessionCache
+	shareState          *stateclient.Client
 	producers           producerIDs
 	throttle            throttle
 	replicationThrottle replicationThrottle
@@ -134,6 +136,8 @@ func New(o Options) *API {
 	a.opts.Replicas = stallGuard{o.Replicas, a}
 	a.opts.Groups = leaseGuard{o.Groups, a, controller.OffsetsTopic}
 	a.opts.Transactions = leaseGuard{o.Transactions, a, controller.TransactionsTopic}
+	a.opts.Shares = leaseGuard{o.Shares, a, controller.ShareStateTopic}
+	a.shareState = a.newShareStateClient()
 	a.fetchSessions = newFetchSessionCache(o.Config.FetchSessions, o.Now)
 	a.throttle.init(o.Config, o.Now())
 	a.metrics.init(o.Config.TelemetryMaxBytes)
@@ -152,6 +156,9 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 		a.subscribe(image)
 	}
 }
+
+// Close ends the work that outlives requests. Call it after the connections have closed.
+func (a *API) Close() { a.shareState.Close() }
 
 // Stats returns the counters.
 func (a *API) Stats() *Stats { return &a.stats }
@@ -201,10 +208,11 @@ func (a *API) InternalSessionFactory(ctx context.Context, by string, at Address)
 const (
 	produceLane listener.Lane = 1 + iota
 	commitLane
+	shareStateLane
 )
 
-// Lane classifies a request by its first bytes. Only Produce and OffsetCommit requests are pipelined, because
-// clients keep many of them waiting for the disk.
+// Lane classifies a request by its first bytes. Only Produce, OffsetCommit and WriteShareGroupState requests are
+// pipelined, because their senders keep many of them waiting for the disk.
 func Lane(head []byte) listener.Lane {
 	if len(head) < 2 {
 		return listener.NoPipelining
@@ -214,6 +222,8 @@ func Lane(head []byte) listener.Lane {
 		return produceLane
 	case wire.OffsetCommitKey:
 		return commitLane
+	case wire.WriteShareGroupStateKey:
+		return shareStateLane
 	}
 	return listener.NoPipelining
 }
@@ -359,6 +369,11 @@ func operations() []operation {
 		op(wire.WriteTxnMarkersKey, withOwnedRequest((*session).writeTxnMarkers)),
 		op(wire.ListTransactionsKey, withOwnedRequest((*session).listTransactions)),
 		op(wire.DescribeTransactionsKey, withOwnedRequest((*session).describeTransactions)),
+		op(wire.InitializeShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
+		op(wire.ReadShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
+		op(wire.WriteShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
+		op(wire.DeleteShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
+		op(wire.ReadShareGroupStateSummaryKey, withOwnedRequest((*session).serveShareState)),
 		op(wire.ApiVersionsKey, (*session).serveApiVersions),
 		controller(wire.CreateTopicsKey, onController((*session).createTopics)),
 		controller(wire.DeleteTopicsKey, onController((*session).deleteTopics)),

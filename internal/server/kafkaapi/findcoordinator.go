@@ -1,10 +1,8 @@
 package kafkaapi
 
 import (
-	"strconv"
-	"strings"
-
 	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
@@ -54,6 +52,7 @@ func noCoordinator(e wire.ErrorCode) coordinatorLocation {
 
 func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLocation {
 	topic := controller.OffsetsTopic
+	sharePartition, isShareKey := share.ParseKey(key)
 	switch {
 	case keyType < groupCoordinator || keyType > shareCoordinator:
 		return noCoordinator(wire.InvalidRequest)
@@ -63,10 +62,10 @@ func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLo
 		return noCoordinator(wire.TransactionalIDAuthorizationFailed)
 	case keyType == shareCoordinator && !s.authorizeCluster(c, acl.ClusterAction):
 		return noCoordinator(wire.ClusterAuthorizationFailed)
-	case keyType == shareCoordinator && (c.Version < 6 || !sharePartition(key)):
+	case keyType == shareCoordinator && (c.Version < 6 || !isShareKey):
 		return noCoordinator(wire.InvalidRequest)
 	case keyType == shareCoordinator:
-		return noCoordinator(wire.CoordinatorNotAvailable) // Share groups are not supported.
+		topic, key = controller.ShareStateTopic, sharePartition.String()
 	case keyType == txnCoordinator:
 		topic = controller.TransactionsTopic
 	}
@@ -83,15 +82,4 @@ func (s *session) coordinatorOf(c *call, keyType int8, key string) coordinatorLo
 		return noCoordinator(wire.CoordinatorNotAvailable)
 	}
 	return coordinatorLocation{node: leader, address: at}
-}
-
-// sharePartition reports whether a key is group:topic-id:partition (KIP-932).
-func sharePartition(key string) bool {
-	parts := strings.Split(key, ":")
-	if len(parts) != 3 || parts[0] == "" {
-		return false
-	}
-	_, err := model.ParseUUID(parts[1])
-	_, err2 := strconv.ParseInt(parts[2], 10, 32)
-	return err == nil && err2 == nil
 }

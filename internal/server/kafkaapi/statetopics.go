@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
@@ -30,19 +31,19 @@ func (s *session) stateTopic(name string) (*metadata.Topic, error) {
 // topic apply. If that broker sets none, the controller's settings apply: the controller creates the topic when it
 // receives FindCoordinator.
 func (s *session) createStateTopic(name string) error {
-	prefix := "offsets.topic."
-	if name == controller.TransactionsTopic {
-		prefix = "transaction.state.log."
+	prefix, keyType, key := "offsets.topic.", int8(groupCoordinator), ""
+	switch name {
+	case controller.TransactionsTopic:
+		prefix, keyType = "transaction.state.log.", txnCoordinator
+	case controller.ShareStateTopic:
+		prefix, keyType, key = "share.coordinator.state.topic.", shareCoordinator, share.Key{Group: "any"}.String()
 	}
 	if s.mustForward(&s.call) && s.opts.Config.SetsAny(prefix) {
 		return s.requestStateTopic(name)
 	}
 	if s.mustForward(&s.call) {
 		q := wire.NewFindCoordinatorRequest()
-		q.CoordinatorKeys = []string{""}
-		if name == controller.TransactionsTopic {
-			q.KeyType = txnCoordinator
-		}
+		q.KeyType, q.CoordinatorKeys = keyType, []string{key}
 		_, err := s.sendToController(q, autoCreateMillis*time.Millisecond)
 		return err
 	}
