@@ -37,6 +37,8 @@ type Groups struct {
 	AssignmentInterval                     time.Duration // group.consumer.assignment.interval.ms
 	MinAssignment, MaxAssignment           time.Duration // bounds for a group's override
 	RegexRefresh                           time.Duration // group.consumer.regex.refresh.interval.ms
+	ShareGroups                            ShareMembership
+	StreamsGroups                          StreamsMembership
 }
 
 // Txn are the settings of the transaction coordinator.
@@ -76,6 +78,7 @@ func (b *Broker) fillCoordinators() {
 			MinHeartbeat: b.millis("group.consumer.min.heartbeat.interval.ms"), MaxHeartbeat: b.millis("group.consumer.max.heartbeat.interval.ms"),
 			MinAssignment: b.millis("group.consumer.min.assignment.interval.ms"), MaxAssignment: b.millis("group.consumer.max.assignment.interval.ms"),
 			AssignmentInterval: b.millis("group.consumer.assignment.interval.ms"), RegexRefresh: b.millis("group.consumer.regex.refresh.interval.ms"),
+			ShareGroups: b.shareMembership(), StreamsGroups: b.streamsMembership(),
 		},
 		Txn: Txn{
 			MaxTimeout: b.millis("transaction.max.timeout.ms"), Expiration: b.millis("transactional.id.expiration.ms"),

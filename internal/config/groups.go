@@ -23,11 +23,11 @@ func groupRows() []row {
 			"Minimum time between two assignments of a consumer group.",
 		},
 		{
-			"share.session.timeout.ms", Int, "45000", atLeast(1), 0, later,
+			"share.session.timeout.ms", Int, "45000", atLeast(1), 0, works,
 			"Session timeout for members of a share group.",
 		},
 		{
-			"share.heartbeat.interval.ms", Int, "5000", atLeast(1), 0, later,
+			"share.heartbeat.interval.ms", Int, "5000", atLeast(1), 0, works,
 			"Heartbeat interval for members of a share group.",
 		},
 		{
@@ -55,36 +55,36 @@ func groupRows() []row {
 			"Allows members of a share group to renew acquisition locks.",
 		},
 		{
-			"share.assignment.interval.ms", Int, "1000", atLeast(0), 0, later,
+			"share.assignment.interval.ms", Int, "1000", atLeast(0), 0, works,
 			"Minimum time between two assignments of a share group.",
 		},
 		{
-			"streams.session.timeout.ms", Int, "45000", atLeast(1), 0, later,
+			"streams.session.timeout.ms", Int, "45000", atLeast(1), 0, works,
 			"Session timeout for members of a streams group.",
 		},
 		{
-			"streams.heartbeat.interval.ms", Int, "5000", atLeast(1), 0, later,
+			"streams.heartbeat.interval.ms", Int, "5000", atLeast(1), 0, works,
 			"Heartbeat interval for members of a streams group.",
 		},
 		{
-			"streams.num.standby.replicas", Int, "0", atLeast(0), 0, later,
+			"streams.num.standby.replicas", Int, "0", atLeast(0), 0, works,
 			"Standby replicas of each task of a streams group.",
 		},
 		{
-			"streams.initial.rebalance.delay.ms", Int, "3000", atLeast(0), 0, later,
+			"streams.initial.rebalance.delay.ms", Int, "3000", atLeast(0), 0, works,
 			"Time an empty streams group waits for more members before its first assignment.",
 		},
 		{
-			"streams.assignment.interval.ms", Int, "1000", atLeast(0), 0, later,
+			"streams.assignment.interval.ms", Int, "1000", atLeast(0), 0, works,
 			"Minimum time between two assignments of a streams group.",
 		},
 		{
-			"streams.rack.aware.assignment.tags", List, "", distinct(), 0, later,
-			"Client tags by which standby tasks of a streams group are spread.",
+			"streams.rack.aware.assignment.tags", List, "", distinct(), 0, works,
+			"Client tags that members of a streams group should send. As in Kafka 4.4, missing tags are reported to the member, and tags do not affect the assignment.",
 		},
 		{
-			"streams.assignor.name", String, null, nil, 0, later,
-			"Assignor of a streams group; the default is the first of group.streams.assignors.",
+			"streams.assignor.name", String, null, nil, 0, works,
+			"Assignor of a streams group; only sticky is supported.",
 		},
 		{
 			"errors.deadletterqueue.topic.name", String, "", nil, 0, works,
@@ -107,15 +107,15 @@ func groupRows() []row {
 			"Computes assignments of a streams group on other threads.",
 		},
 		{
-			"streams.task.offset.interval.ms", Int, "60000", atLeast(1), internal, later,
+			"streams.task.offset.interval.ms", Int, "60000", atLeast(1), internal, works,
 			"Interval between reports of task offsets.",
 		},
 		{
-			"streams.num.warmup.replicas", Int, "2", atLeast(0), internal, later,
+			"streams.num.warmup.replicas", Int, "2", atLeast(0), internal, notApplicable,
 			"Tasks of a streams group that may warm up at a time.",
 		},
 		{
-			"streams.acceptable.recovery.lag", Long, "10000", atLeast(0), internal, later,
+			"streams.acceptable.recovery.lag", Long, "10000", atLeast(0), internal, works,
 			"Lag up to which a task of a streams group counts as caught up.",
 		},
 	}

@@ -129,6 +129,7 @@ func Load(s Sources) (*Broker, []string, error) {
 	if _, plugins := b.consumerAssignors(); len(plugins) > 0 {
 		warnings = append(warnings, fmt.Sprintf("group.consumer.assignors: only uniform and range are supported, not %s", strings.Join(plugins, ", ")))
 	}
+	warnings = append(warnings, b.assignorWarnings()...)
 	for _, c := range b.contradictions() {
 		warnings = append(warnings, c+": Kafka would not start with these settings")
 	}

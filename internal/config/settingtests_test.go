@@ -110,6 +110,18 @@ func proofs() map[string]string {
 		"broker.TestCommitTimeoutSettings": "offsets.commit.timeout.ms",
 		"broker.TestOffsetSettings":        "offset.metadata.max.bytes offsets.retention.minutes offsets.retention.check.interval.ms offsets.topic.compression.codec",
 		"broker.TestClassicGroupSettings":  "group.initial.rebalance.delay.ms group.min.session.timeout.ms group.max.session.timeout.ms group.max.size",
+		"coordinator/group.TestShareGroupSettings": "group.share.session.timeout.ms group.share.heartbeat.interval.ms group.share.assignment.interval.ms group.share.min.session.timeout.ms " +
+			"group.share.min.heartbeat.interval.ms group.share.min.assignment.interval.ms group.share.max.session.timeout.ms " +
+			"group.share.max.heartbeat.interval.ms group.share.max.assignment.interval.ms group.share.max.size group.share.assignors " +
+			"group.share.initialize.retry.interval.ms share.session.timeout.ms share.heartbeat.interval.ms share.assignment.interval.ms",
+		"coordinator/group.TestStreamsGroupSettings": "group.streams.session.timeout.ms group.streams.heartbeat.interval.ms group.streams.assignment.interval.ms " +
+			"group.streams.min.session.timeout.ms group.streams.min.heartbeat.interval.ms group.streams.min.assignment.interval.ms " +
+			"group.streams.max.session.timeout.ms group.streams.max.heartbeat.interval.ms group.streams.max.assignment.interval.ms " +
+			"group.streams.max.size group.streams.assignors group.streams.num.standby.replicas group.streams.max.standby.replicas " +
+			"group.streams.initial.rebalance.delay.ms group.streams.rack.aware.assignment.tags group.streams.task.offset.interval.ms " +
+			"group.streams.min.task.offset.interval.ms group.streams.acceptable.recovery.lag streams.session.timeout.ms " +
+			"streams.heartbeat.interval.ms streams.assignment.interval.ms streams.num.standby.replicas streams.initial.rebalance.delay.ms " +
+			"streams.rack.aware.assignment.tags streams.assignor.name streams.task.offset.interval.ms streams.acceptable.recovery.lag",
 		"broker.TestConsumerGroupSettings": "group.coordinator.rebalance.protocols group.consumer.max.size group.consumer.assignors " +
 			"group.consumer.heartbeat.interval.ms group.consumer.min.heartbeat.interval.ms group.consumer.max.heartbeat.interval.ms " +
 			"group.consumer.session.timeout.ms group.consumer.min.session.timeout.ms group.consumer.max.session.timeout.ms " +
