@@ -229,6 +229,7 @@ func TestFeatureUpdatesAreValidated(t *testing.T) {
 	// Every registered broker must support the level.
 	old := registrationRequest(2)
 	old.Features[2].MaxSupportedVersion = 0
+	old.Features = old.Features[:4]
 	c.apply([]metadata.Record{{Message: registrationRecord(old), Version: metadata.RegisterBrokerVersion}})
 	f(GroupVersion, 1, Upgrade, "Broker 2 only supports versions 0-0")
 	f("share.version", 1, Upgrade, "Broker 2 does not support this feature.")

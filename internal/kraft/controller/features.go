@@ -35,14 +35,15 @@ type Feature struct {
 	New int16
 }
 
-// Features returns the supported features, which are advertised, finalised in new clusters and can be updated. The
-// [unimplementedFeatures] are omitted so that clients do not rely on them.
+// Features returns the supported features, which are advertised, finalised in new clusters and can be updated.
 func Features() []Feature {
 	return []Feature{
 		{metadata.MetadataVersion, minLevel, Level, Level},
 		{ELRVersion, 0, 1, 1},
 		{GroupVersion, 0, 1, 1},
 		{TransactionVersion, 0, 2, 2},
+		{metadata.ShareVersion, 0, 2, 2},
+		{metadata.StreamsVersion, 0, 1, 1},
 	}
 }
 
@@ -53,16 +54,10 @@ const kraftVersion = "kraft.version"
 // KRaft returns the kraft.version feature as quorum voters advertise it.
 func KRaft() Feature { return Feature{kraftVersion, 0, 1, 0} }
 
-// unimplementedFeatures returns the features whose level may be set although Barnabas does not implement them. They
-// must be accepted because an upgrade to a Kafka release version sets all of that release's features atomically. The
-// share and streams group levels are stored for a future release; kraft.version stays 0 with a single voter.
-func unimplementedFeatures() []Feature {
-	return []Feature{KRaft(), {"share.version", 0, 2, 0}, {"streams.version", 0, 1, 0}}
-}
-
-// lookupFeature finds a feature whose level may be set.
+// lookupFeature finds a feature whose level may be set. That includes kraft.version, although the cluster chooses its
+// level, because an upgrade to a Kafka release version sets all of that release's features atomically.
 func lookupFeature(name string) (f Feature, ok bool) {
-	all := append(Features(), unimplementedFeatures()...)
+	all := append(Features(), KRaft())
 	i := slices.IndexFunc(all, func(f Feature) bool { return f.Name == name })
 	if i < 0 {
 		return f, false
@@ -163,6 +158,8 @@ func (r Rules) updateFeature(image *metadata.Image, u FeatureUpdate) error {
 		return bad(fmt.Sprintf("Local controller %d only supports versions %d-%d", r.Config.NodeID, f.Min, f.Max))
 	case r.unsupportedByNode(image, u) != "":
 		return bad(r.unsupportedByNode(image, u))
+	case CheckRollingUpgrade(image, u) != nil:
+		return CheckRollingUpgrade(image, u)
 	case u.Level < now && u.Type == Upgrade:
 		return bad("Can't downgrade the version of this feature without setting the upgrade type to either safe or unsafe downgrade.")
 	case u.Level > now && u.Type != Upgrade:
@@ -189,6 +186,20 @@ func (r Rules) unsupportedByNode(image *metadata.Image, u FeatureUpdate) string 
 		}
 	}
 	return ""
+}
+
+// CheckRollingUpgrade rejects enabling share groups or streams groups while a node runs a release without them. Such a
+// node registers these features nonetheless: see [metadata.GroupTypesVersion].
+func CheckRollingUpgrade(image *metadata.Image, u FeatureUpdate) error {
+	if u.Level <= 0 || !metadata.NeedsGroupTypes(u.Name) {
+		return nil
+	}
+	for _, n := range image.Nodes() {
+		if n.PredatesGroupTypes() {
+			return reject(wire.InvalidUpdateVersion, "Invalid update version %d for feature %s. Broker %d does not support this feature. Upgrade or unregister it first.", u.Level, u.Name, n.ID)
+		}
+	}
+	return nil
 }
 
 // lossyDowngradeError returns the error for a metadata.version downgrade that could lose metadata.

@@ -19,15 +19,10 @@ func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Re
 	for i, u := range q.FeatureUpdates {
 		updates[i] = controller.FeatureUpdate{Name: strings.Clone(u.Feature), Level: u.MaxVersionLevel, Type: controller.UpgradeType(u.UpgradeType)}
 	}
-	err := s.changeFeatures(q, updates)
-	r := wire.NewUpdateFeaturesResponse()
-	if err != nil {
-		r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
-		if errors.Is(err, wire.InvalidUpdateVersion) {
-			r.ErrorMessage = truncateMessage("The update failed for all features since the following feature had an error: " + err.Error())
-		}
-		return r
+	if err := s.changeFeatures(q, updates); err != nil {
+		return s.featureUpdateFailed(c, err)
 	}
+	r := wire.NewUpdateFeaturesResponse()
 	if r.ErrorMessage = nil; c.Version > 1 {
 		return r
 	}
@@ -39,6 +34,29 @@ func (s *session) updateFeatures(c *call, q *wire.UpdateFeaturesRequest) wire.Re
 		}
 	}
 	return r
+}
+
+func (s *session) featureUpdateFailed(c *call, err error) wire.Response {
+	r := wire.NewUpdateFeaturesResponse()
+	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
+	if errors.Is(err, wire.InvalidUpdateVersion) {
+		r.ErrorMessage = truncateMessage("The update failed for all features since the following feature had an error: " + err.Error())
+	}
+	return r
+}
+
+// checkFeatureUpdates makes the checks that the receiving node cannot leave to the controller. During a rolling upgrade
+// the controller may run a release that accepts any level for share groups and streams groups.
+func (s *session) checkFeatureUpdates(c *call, q *wire.UpdateFeaturesRequest) wire.Response {
+	if s.mustForward(c) {
+		image := s.opts.Metadata.Image()
+		for _, u := range q.FeatureUpdates {
+			if err := controller.CheckRollingUpgrade(image, controller.FeatureUpdate{Name: u.Feature, Level: u.MaxVersionLevel}); err != nil {
+				return s.featureUpdateFailed(c, err)
+			}
+		}
+	}
+	return s.checkCallerKeepsAccess(c, q)
 }
 
 func (s *session) changeFeatures(q *wire.UpdateFeaturesRequest, updates []controller.FeatureUpdate) error {
