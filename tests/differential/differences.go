@@ -52,15 +52,10 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "ApiVersions", what: "the features of share and streams groups are neither supported nor finalized",
-			helps: "clients do not choose an unimplemented group protocol",
+			api: "ApiVersions", what: "kraft.version is finalized in every cluster of several nodes; in Kafka only with a dynamic quorum",
+			helps: "administrators can always replace a voter",
 			edit: func(a map[string]any) {
-				isOurs := func(f map[string]any) bool {
-					return f["Name"] != "share.version" && f["Name"] != "streams.version"
-				}
-				keep(a, "SupportedFeatures", isOurs)
-				// The reference clusters have static voters, and ours always has a dynamic quorum.
-				keep(a, "FinalizedFeatures", func(f map[string]any) bool { return isOurs(f) && f["Name"] != "kraft.version" })
+				keep(a, "FinalizedFeatures", func(f map[string]any) bool { return f["Name"] != "kraft.version" })
 			},
 		},
 		{
@@ -237,6 +232,7 @@ func isImplemented(key map[string]any) bool {
 		wire.DescribeClusterKey, wire.DescribeTopicPartitionsKey,
 		wire.OffsetCommitKey, wire.OffsetFetchKey, wire.JoinGroupKey, wire.HeartbeatKey, wire.LeaveGroupKey, wire.SyncGroupKey,
 		wire.DescribeGroupsKey, wire.ListGroupsKey, wire.DeleteGroupsKey, wire.OffsetDeleteKey, wire.ConsumerGroupHeartbeatKey,
+		wire.ShareGroupHeartbeatKey, wire.ShareGroupDescribeKey, wire.DescribeShareGroupOffsetsKey, wire.AlterShareGroupOffsetsKey, wire.DeleteShareGroupOffsetsKey,
 		wire.ConsumerGroupDescribeKey, wire.AddPartitionsToTxnKey, wire.AddOffsetsToTxnKey, wire.EndTxnKey, wire.TxnOffsetCommitKey,
 		wire.WriteTxnMarkersKey, wire.ListTransactionsKey, wire.DescribeTransactionsKey,
 		wire.DeleteRecordsKey, wire.DescribeLogDirsKey, wire.AlterReplicaLogDirsKey,

@@ -30,6 +30,8 @@
 //	coordinator group|transaction KEY  waits until a coordinator is there; of a transaction, begins with its producer
 //	ended ID                           waits until all partitions of a transaction have its marker
 //	group GROUP STATE                  waits until a group of the classic protocol is in that state
+//	initialized GROUP N                waits until a share group has N initialized partitions
+//	group-records label=TEXT           compares the records that partition 0 of __consumer_offsets has gained, decoded
 //	answered NAME                      reads the answer to a call with later=NAME
 //	stable TOPIC PARTITION OFFSET      waits for the last stable offset
 //	users NAME …                       the broker has an authorizer, and a listener where these users authenticate; before anything else

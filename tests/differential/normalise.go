@@ -171,6 +171,13 @@ func unordered(message, field string) bool {
 		"CreatePartitionsResponseResults", "ListConfigResourcesResponseConfigResources", "UpdateFeaturesResponseResults",
 		"DescribeClientQuotasResponseEntries", "DescribeClientQuotasResponseEntryDataValues", "AlterClientQuotasResponseEntries",
 		"DescribeQuorumResponseNodes", "DescribeQuorumResponsePartitionDataCurrentVoters",
+		"ShareGroupDescribeResponseGroups", "ShareGroupDescribeResponseDescribedGroupMembers", "ShareGroupDescribeResponseAssignmentTopicPartitions",
+		"ShareGroupHeartbeatResponseAssignmentTopicPartitions", "DescribeShareGroupOffsetsResponseGroupTopics",
+		"AlterShareGroupOffsetsResponseResponses", "DeleteShareGroupOffsetsResponseResponses",
+		"ShareGroupStatePartitionMetadataRecordValueInitializingTopics", "ShareGroupStatePartitionMetadataRecordValueInitializedTopics",
+		"ShareGroupStatePartitionMetadataRecordValueDeletingTopics", "ShareGroupTargetAssignmentMemberRecordValueTopicPartitions",
+		"ShareGroupCurrentMemberAssignmentRecordValueAssignedPartitions",
+		"StreamsGroupDescribeResponseGroups", "StreamsGroupDescribeResponseDescribedGroupMembers",
 		"DescribeProducersResponsePartitionResponseActiveProducers", "ElectLeadersResponseReplicaElectionResults":
 		return true
 	}
@@ -228,6 +235,8 @@ func (n *normalizer) number(name string, v int64) any {
 		if v > 0 {
 			return "<throttled>"
 		}
+	case "MetadataHash": // it depends on topic IDs
+		return n.id("hash", strconv.FormatInt(v, 10))
 	case "SubscriptionID": // it depends on the client's id
 		return n.id("subscription", strconv.FormatInt(v, 10))
 	case "Port":
@@ -239,7 +248,8 @@ func (n *normalizer) number(name string, v int64) any {
 			const about = 1_000_000 // The maximum duration of a test, in milliseconds.
 			return fmt.Sprintf("<now+%d>", (v-time.Now().UnixMilli()+about/2)/about*about)
 		}
-	case "LogAppendTimeMs", "TransactionStartTimeMs", "Timestamp", "BaseTimestamp", "MaxTimestamp", "LastTimestamp":
+	case "LogAppendTimeMs", "TransactionStartTimeMs", "Timestamp", "BaseTimestamp", "MaxTimestamp", "LastTimestamp",
+		"AssignmentTimestamp", "CommitTimestamp", "CurrentStateTimestamp":
 		if n.isNow(v) {
 			return "<now>"
 		}

@@ -52,6 +52,8 @@ type runner struct {
 	outcomes []outcome
 	others   map[string]*runner // further connections, by name
 	pending  *pendingRequest    // the request whose response has not been read
+
+	nextGroupRecord int64 // the offset in __consumer_offsets at which group-records continues
 }
 
 // waitTimeout bounds every wait for the broker. No comparison depends on it.
@@ -76,6 +78,10 @@ func (r *runner) step(s *step) error {
 		return r.readPending(s.args[0])
 	case "group":
 		return r.group(s)
+	case "group-records":
+		return r.groupRecords(s)
+	case "initialized":
+		return r.initialized(s)
 	case "topic":
 		return r.createTopic(s)
 	case "await":

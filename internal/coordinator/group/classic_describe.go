@@ -19,7 +19,7 @@ func (m *classicManager) describe(q *Request, body *wire.DescribeGroupsRequest) 
 		out.Reset()
 		out.GroupID = id
 		g := m.group(id)
-		if g != nil && g.consumer == nil {
+		if g != nil && g.isClassic() {
 			g.describeClassic(out)
 			continue
 		}

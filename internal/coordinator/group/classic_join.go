@@ -82,7 +82,7 @@ func (c *classicGroup) memberList() []wire.JoinGroupResponseMember {
 
 func (m *classicManager) joinClassic(g *group, p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	unknown := body.MemberID == ""
-	if !unknown && (g == nil || g.consumer != nil) {
+	if !unknown && (g == nil || !g.isClassic()) {
 		m.reply(p.replyToken, joinError(p.version, body.MemberID, wire.UnknownMemberID))
 		return
 	}

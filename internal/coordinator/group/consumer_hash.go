@@ -76,3 +76,34 @@ func groupHash(topics []uint64) int64 {
 	}
 	return int64(xxh3.Hash(b))
 }
+
+// cachedHash is a topic's hash, with the topic metadata that it was computed from.
+type cachedHash struct {
+	topic *metadata.Topic
+	hash  uint64
+}
+
+// hashOfTopics returns the combined hash of topics, which must be sorted. It skips those that do not exist.
+func (m *shard) hashOfTopics(topics []string) int64 {
+	hashes := make([]uint64, 0, len(topics))
+	for _, name := range topics {
+		t := m.image.Topic(name)
+		if t == nil {
+			continue
+		}
+		known, ok := m.hashes[name]
+		if !ok || known.topic != t {
+			known.topic = t
+			m.hashBuffer, known.hash = topicHash(m.hashBuffer, m.image, t)
+			if len(m.hashes) >= maxHashes {
+				clear(m.hashes)
+			}
+			m.hashes[name] = known
+		}
+		hashes = append(hashes, known.hash)
+	}
+	return groupHash(hashes)
+}
+
+// maxHashes limits the cache of topic hashes. An evicted hash is recomputed when needed.
+const maxHashes = 10_000

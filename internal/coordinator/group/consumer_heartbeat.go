@@ -49,10 +49,7 @@ func (m *consumerManager) consumerHeartbeat(q *Request, body *wire.ConsumerGroup
 	if rejected != nil {
 		m.writer.reset()
 		r.Reset()
-		r.ErrorCode = int16(rejected.code)
-		if rejected.code != wire.UnknownServerError {
-			r.ErrorMessage = &rejected.message
-		}
+		r.ErrorCode, r.ErrorMessage = rejected.fields()
 	}
 	return r
 }
@@ -64,28 +61,27 @@ func isBlank(p *string) bool {
 
 // validateHeartbeat validates a heartbeat without looking at the group.
 func (m *consumerManager) validateHeartbeat(q *Request, body *wire.ConsumerGroupHeartbeatRequest) *rejection {
-	bad := func(message string) *rejection { return &rejection{wire.InvalidRequest, message} }
 	switch known := q.Version >= clientMemberIDVersion || body.MemberEpoch > 0 || body.MemberEpoch == leaveEpoch; {
 	case known && isBlank(&body.MemberID):
-		return bad("MemberId can't be empty.")
+		return invalidRequest("MemberId can't be empty.")
 	case isBlank(&body.GroupID):
-		return bad("GroupId can't be empty.")
+		return invalidRequest("GroupId can't be empty.")
 	case isBlank(body.InstanceID):
-		return bad("InstanceId can't be empty.")
+		return invalidRequest("InstanceId can't be empty.")
 	case isBlank(body.RackID):
-		return bad("RackId can't be empty.")
+		return invalidRequest("RackId can't be empty.")
 	}
 	switch {
 	case body.MemberEpoch == joinEpoch && body.RebalanceTimeoutMs == -1:
-		return bad("RebalanceTimeoutMs must be provided in first request.")
+		return invalidRequest("RebalanceTimeoutMs must be provided in first request.")
 	case body.MemberEpoch == joinEpoch && (body.TopicPartitions == nil || len(body.TopicPartitions) > 0):
-		return bad("TopicPartitions must be empty when (re-)joining.")
+		return invalidRequest("TopicPartitions must be empty when (re-)joining.")
 	case body.MemberEpoch == joinEpoch && body.SubscribedTopicNames == nil && body.SubscribedTopicRegex == nil:
-		return bad("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
+		return invalidRequest("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
 	case body.MemberEpoch == leaveStaticEpoch && body.InstanceID == nil:
-		return bad("InstanceId can't be null.")
+		return invalidRequest("InstanceId can't be null.")
 	case body.MemberEpoch < leaveStaticEpoch:
-		return bad("MemberEpoch is invalid.")
+		return invalidRequest("MemberEpoch is invalid.")
 	}
 	if a := body.ServerAssignor; a != nil && !slices.Contains(m.settings.Assignors, *a) {
 		return reject(wire.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *a, strings.Join(m.settings.Assignors, ", "))
@@ -206,7 +202,7 @@ func (m *consumerManager) findOrCreateGroup(g *group, s *memberUpdate, joins boo
 		return reject(wire.GroupIDNotFound, "Consumer group %s not found.", s.id)
 	case g != nil && g.consumer != nil:
 		s.c = g.consumer
-	case g != nil && !joins:
+	case g != nil && (!joins || !g.isClassic()):
 		return notConsumer(s.id)
 	case g == nil || m.classic.isEmpty(g):
 		if g != nil && g.record != nil {
@@ -296,12 +292,8 @@ func (m *member) checkEpoch(body *wire.ConsumerGroupHeartbeatRequest) *rejection
 	switch e := body.MemberEpoch; {
 	case e == joinEpoch:
 		return nil
-	case e > m.epoch:
-		return reject(wire.FencedMemberEpoch,
-			"The consumer group member has a greater member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", e, m.epoch)
-	case e < m.epoch && (e != m.previousEpoch || !m.assigned.covers(body.TopicPartitions)):
-		return reject(wire.FencedMemberEpoch,
-			"The consumer group member has a smaller member epoch (%d) than the one known by the group coordinator (%d). The member must abandon all its partitions and rejoin.", e, m.epoch)
+	case e > m.epoch, e < m.epoch && (e != m.previousEpoch || !m.assigned.covers(body.TopicPartitions)):
+		return fencedEpoch(consumerType, e, m.epoch)
 	}
 	return nil
 }
@@ -366,7 +358,7 @@ func (m *consumerManager) maybeBumpEpoch(s *memberUpdate, g *group, bump bool) {
 		return
 	}
 	s.subscribers, s.regexSubscribers = s.c.subscribersWith(s.member, s.next), s.c.regexSubscribersWith(s.member, s.next)
-	hash := m.hashOf(s.subscribers)
+	hash := m.hashOfTopics(sortedKeys(s.subscribers))
 	if bump || hash != s.c.hash {
 		s.epoch++
 		m.writer.groupEpoch(s.id, s.epoch, hash)
@@ -415,31 +407,6 @@ func (c *consumerGroup) regexSubscribersWith(member, next *member) map[string]in
 	}
 	return counts
 }
-
-// hashOf returns the combined hash of the subscribed topics, skipping those that do not exist.
-func (m *consumerManager) hashOf(topics map[string]subscribers) int64 {
-	hashes := make([]uint64, 0, len(topics))
-	for _, name := range sortedKeys(topics) {
-		t := m.image.Topic(name)
-		if t == nil {
-			continue
-		}
-		known, ok := m.hashes[name]
-		if !ok || known.topic != t {
-			known.topic = t
-			m.hashBuffer, known.hash = topicHash(m.hashBuffer, m.image, t)
-			if len(m.hashes) >= maxHashes {
-				clear(m.hashes)
-			}
-			m.hashes[name] = known
-		}
-		hashes = append(hashes, known.hash)
-	}
-	return groupHash(hashes)
-}
-
-// maxHashes limits the cache of topic hashes. An evicted hash is recomputed when needed.
-const maxHashes = 10_000
 
 // updateVolatile updates the group's volatile state to match the records being written.
 func (m *consumerManager) updateVolatile(g *group, s *memberUpdate) *group {
@@ -496,8 +463,5 @@ func (m *consumerManager) checkMemory(g *group, s *memberUpdate) *rejection {
 		return nil
 	}
 	old := s.c.members[s.replacedOr(s.next.id)]
-	if old == nil || s.replaced == "" && !s.next.sameMetadata(old) {
-		return reject(wire.GroupMaxSizeReached, "The coordinator has no memory left for this.")
-	}
-	return rejectWithCode(wire.CoordinatorLoadInProgress)
+	return outOfMemory(old != nil && (s.replaced != "" || s.next.sameMetadata(old)))
 }

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -15,19 +14,11 @@ type consumerManager struct {
 
 	jobs map[string]*regexJob // Regular expression resolutions in progress, by group.
 	// newTopics is the metadata version of the most recent topic creation.
-	newTopics  int64
-	hashes     map[string]cachedHash
-	hashBuffer []byte
-}
-
-// cachedHash is a topic's hash, with the topic metadata that it was computed from.
-type cachedHash struct {
-	topic *metadata.Topic
-	hash  uint64
+	newTopics int64
 }
 
 func newConsumerManager(s *shard, classic *classicManager) *consumerManager {
-	return &consumerManager{shard: s, classic: classic, jobs: map[string]*regexJob{}, newTopics: s.metadataVersion(), hashes: map[string]cachedHash{}}
+	return &consumerManager{shard: s, classic: classic, jobs: map[string]*regexJob{}, newTopics: s.metadataVersion()}
 }
 
 func (m *consumerManager) applyRecord(recordType int16, value []byte) (bool, error) {

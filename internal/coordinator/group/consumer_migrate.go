@@ -48,7 +48,7 @@ func (m *consumerManager) upgrade(g *group) (*consumerGroup, *rejection) {
 		next.setMember(member)
 		next.setTarget(id, assignmentOf(member.assigned))
 	}
-	next.hash = m.hashOf(next.subscribers)
+	next.hash = m.hashOfTopics(sortedKeys(next.subscribers))
 	if g.record != nil {
 		m.writer.deleteClassic(g.id)
 	}
@@ -155,7 +155,7 @@ func (m *consumerManager) removeMembers(g *group, members ...*member) {
 			}
 		}
 	}
-	m.writer.groupEpoch(g.id, c.epoch+1, m.hashOf(counts))
+	m.writer.groupEpoch(g.id, c.epoch+1, m.hashOfTopics(sortedKeys(counts)))
 	if len(members) == len(c.members) {
 		m.writer.targetEpoch(g.id, c.epoch+1, 0)
 	}

@@ -13,7 +13,7 @@ import (
 // a new one, at most once per group.consumer.assignment.interval.ms so that members that join together are assigned
 // together.
 func (m *consumerManager) updateTarget(s *memberUpdate) (epoch int32, target assign.Assignment) {
-	if s.c.assignmentEpoch >= s.epoch || !m.mayAssign(s) {
+	if s.c.assignmentEpoch >= s.epoch || !m.isAssignmentDue(s.c.assignedAt, m.assignmentInterval(s.id)) {
 		return s.c.assignmentEpoch, s.c.target(s.next)
 	}
 	members := m.assignees(s)
@@ -38,11 +38,6 @@ func (m *consumerManager) updateTarget(s *memberUpdate) (epoch int32, target ass
 	}
 	m.writer.targetEpoch(s.id, s.epoch, m.millis)
 	return s.epoch, target
-}
-
-func (m *consumerManager) mayAssign(s *memberUpdate) bool {
-	at := s.c.assignedAt // A future time means that the clock has been set back.
-	return at == 0 || m.millis < at || m.millis >= at+m.assignmentInterval(s.id)
 }
 
 func (m *consumerManager) partitions(id model.TopicID) int {

@@ -2,10 +2,8 @@ package group
 
 import (
 	"slices"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 )
 
 // consumerLiveState is the volatile state of a consumer group.
@@ -155,34 +153,20 @@ func (m *consumerManager) expireSession(g *group, id string) {
 	}
 }
 
-// groupConfig returns a per-group config, clamped to the broker's bounds, or fallback if it is not set.
-
-func (m *consumerManager) groupConfig(group, key string, fallback, low, high time.Duration) time.Duration {
-	text, ok := m.image.Config(metadata.Resource{Type: metadata.ResourceGroup, Name: group})[key]
-	if !ok {
-		return fallback
-	}
-	millis, err := config.ParseInt(text)
-	if err != nil {
-		return fallback
-	}
-	return min(max(time.Duration(millis)*time.Millisecond, low), high)
-}
-
 // sessionTimeout returns a group's session timeout in milliseconds.
 func (m *consumerManager) sessionTimeout(group string) int32 {
 	s := &m.settings
-	return int32(m.groupConfig(group, "consumer.session.timeout.ms", s.ConsumerSession, s.MinConsumerSession, s.MaxConsumerSession).Milliseconds())
+	return m.groupMillis(group, "consumer.session.timeout.ms", config.Overridable{Default: s.ConsumerSession, Min: s.MinConsumerSession, Max: s.MaxConsumerSession})
 }
 
 // heartbeatInterval returns a group's heartbeat interval in milliseconds.
 func (m *consumerManager) heartbeatInterval(group string) int32 {
 	s := &m.settings
-	return int32(m.groupConfig(group, "consumer.heartbeat.interval.ms", s.ConsumerHeartbeat, s.MinHeartbeat, s.MaxHeartbeat).Milliseconds())
+	return m.groupMillis(group, "consumer.heartbeat.interval.ms", config.Overridable{Default: s.ConsumerHeartbeat, Min: s.MinHeartbeat, Max: s.MaxHeartbeat})
 }
 
 // assignmentInterval returns the minimum time between a group's assignments, in milliseconds.
-func (m *consumerManager) assignmentInterval(group string) int64 {
+func (m *consumerManager) assignmentInterval(group string) int32 {
 	s := &m.settings
-	return m.groupConfig(group, "consumer.assignment.interval.ms", s.AssignmentInterval, s.MinAssignment, s.MaxAssignment).Milliseconds()
+	return m.groupMillis(group, "consumer.assignment.interval.ms", config.Overridable{Default: s.AssignmentInterval, Min: s.MinAssignment, Max: s.MaxAssignment})
 }

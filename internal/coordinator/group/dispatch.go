@@ -38,9 +38,19 @@ func (m *Machine) request(to coordinator.Token, q *Request) {
 	case *wire.DescribeGroupsRequest:
 		m.reply(to, m.classic.describe(q, body))
 	case *wire.DeleteGroupsRequest:
-		m.reply(to, m.deleteGroups(body))
+		m.deleteGroups(to, body)
 	case *wire.ConsumerGroupDescribeRequest:
 		m.reply(to, m.consumer.consumerDescribe(body))
+	case *wire.ShareGroupHeartbeatRequest:
+		m.reply(to, m.share.heartbeat(q, body))
+	case *wire.ShareGroupDescribeRequest:
+		m.reply(to, m.share.describe(body))
+	case *wire.DescribeShareGroupOffsetsRequest:
+		m.reply(to, m.share.listPartitions(body))
+	case *wire.AlterShareGroupOffsetsRequest:
+		m.share.alterOffsets(to, body)
+	case *wire.DeleteShareGroupOffsetsRequest:
+		m.share.deleteOffsets(to, body)
 	default:
 		m.reply(to, wire.UnknownServerError)
 	}
@@ -60,12 +70,14 @@ func (m *Machine) join(p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	if p.version == 0 {
 		body.RebalanceTimeoutMs = body.SessionTimeoutMs
 	}
-	g := m.group(body.GroupID)
-	if g != nil && g.consumer != nil && len(g.consumer.members) > 0 {
+	switch g := m.group(body.GroupID); {
+	case g != nil && g.consumer != nil && len(g.consumer.members) > 0:
 		m.consumer.joinConsumer(g, p, q, body)
-		return
+	case g != nil && g.share != nil:
+		m.reply(p.replyToken, joinError(p.version, "", wire.InconsistentGroupProtocol))
+	default:
+		m.classic.joinClassic(g, p, q, body)
 	}
-	m.classic.joinClassic(g, p, q, body)
 }
 
 // protocolVersion is the first SyncGroup version with the protocol type and name (KIP-559).
@@ -153,29 +165,48 @@ func (m *Machine) list(body *wire.ListGroupsRequest) *wire.ListGroupsResponse {
 	return r
 }
 
-// deleteGroups handles DeleteGroups.
-func (m *Machine) deleteGroups(body *wire.DeleteGroupsRequest) *wire.DeleteGroupsResponse {
+// deleteGroups handles DeleteGroups. It responds when all groups are done, which for share groups takes a call to the
+// share coordinator.
+func (m *Machine) deleteGroups(to coordinator.Token, body *wire.DeleteGroupsRequest) {
 	r := wire.NewDeleteGroupsResponse()
 	seen := map[string]bool{}
 	for _, id := range body.GroupsNames {
-		if seen[id] {
-			continue // Kafka returns one result per group.
+		if !seen[id] { // Kafka returns one result per group.
+			seen[id] = true
+			r.Results = append(r.Results, wire.DeleteGroupsResponseDeletableGroupResult{GroupID: id})
 		}
-		seen[id] = true
-		r.Results = append(r.Results, wire.DeleteGroupsResponseDeletableGroupResult{GroupID: id, ErrorCode: int16(m.deleteGroup(id))})
 	}
-	return r
+	left := len(r.Results)
+	if left == 0 {
+		m.reply(to, r)
+	}
+	for i := range r.Results {
+		m.deleteGroup(r.Results[i].GroupID, func(code wire.ErrorCode) {
+			r.Results[i].ErrorCode = int16(code)
+			if left--; left == 0 {
+				m.reply(to, r)
+			}
+		})
+	}
 }
 
-func (m *Machine) deleteGroup(id string) wire.ErrorCode {
+func (m *Machine) deleteGroup(id string, done func(wire.ErrorCode)) {
 	g := m.group(id)
+	finish := func(code wire.ErrorCode) {
+		if code == wire.None {
+			m.offsets.deleteAllOffsets(g)
+			m.deleteEmptyGroup(g)
+		}
+		done(code)
+	}
 	switch {
 	case g == nil:
-		return wire.GroupIDNotFound
+		done(wire.GroupIDNotFound)
 	case !m.protocolOf(g).isEmpty(g):
-		return wire.NonEmptyGroup
+		done(wire.NonEmptyGroup)
+	case g.share != nil:
+		m.share.deleteAllState(g, finish)
+	default:
+		finish(wire.None)
 	}
-	m.offsets.deleteAllOffsets(g)
-	m.deleteEmptyGroup(g)
-	return wire.None
 }

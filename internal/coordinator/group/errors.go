@@ -27,3 +27,32 @@ func notFound(id string) *rejection { return reject(wire.GroupIDNotFound, "Group
 func notConsumer(id string) *rejection {
 	return reject(wire.GroupIDNotFound, "Group %s is not a consumer group.", id)
 }
+
+func invalidRequest(message string) *rejection { return &rejection{wire.InvalidRequest, message} }
+
+// fencedEpoch rejects a heartbeat whose member epoch is not the known one.
+func fencedEpoch(groupType string, sent, known int32) *rejection {
+	relation := "smaller"
+	if sent > known {
+		relation = "greater"
+	}
+	return reject(wire.FencedMemberEpoch, "The %s group member has a %s member epoch (%d) than the one known by the group coordinator (%d). "+
+		"The member must abandon all its partitions and rejoin.", groupType, relation, sent, known)
+}
+
+// outOfMemory rejects a request that exceeds the memory budget. A known member whose metadata is unchanged gets a
+// retriable error, so that it keeps its assignment.
+func outOfMemory(unchangedMember bool) *rejection {
+	if unchangedMember {
+		return rejectWithCode(wire.CoordinatorLoadInProgress)
+	}
+	return reject(wire.GroupMaxSizeReached, "The coordinator has no memory left for this.")
+}
+
+// fields returns the error code and message for a response. Like Kafka, it gives no message with UNKNOWN_SERVER_ERROR.
+func (r *rejection) fields() (int16, *string) {
+	if r.code == wire.UnknownServerError {
+		return int16(r.code), nil
+	}
+	return int16(r.code), &r.message
+}

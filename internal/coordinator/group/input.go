@@ -14,8 +14,8 @@ import (
 // the caller may keep.
 //
 // The APIs are JoinGroup, SyncGroup, Heartbeat, LeaveGroup, OffsetCommit, OffsetFetch, OffsetDelete, ListGroups,
-// DescribeGroups, DeleteGroups, ConsumerGroupHeartbeat, ConsumerGroupDescribe and TxnOffsetCommit. For any other,
-// the reply is the [wire.ErrorCode] UNKNOWN_SERVER_ERROR.
+// DescribeGroups, DeleteGroups, ConsumerGroupHeartbeat, ConsumerGroupDescribe, TxnOffsetCommit, and those for the
+// membership and administration of share groups and streams groups. For any other, the reply is the [wire.ErrorCode] UNKNOWN_SERVER_ERROR.
 //
 // A request for groups of several shards is split into one input per shard, and ListGroups goes to all shards.
 // Responses list the groups in input order.

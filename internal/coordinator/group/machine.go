@@ -1,13 +1,10 @@
 package group
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/wire"
@@ -19,6 +16,7 @@ type Machine struct {
 	*shard
 	classic  *classicManager
 	consumer *consumerManager
+	share    *shareManager
 	offsets  *offsetManager
 	// protocols are the managers of all group types.
 	protocols []protocol
@@ -59,12 +57,13 @@ func New(o Options) *Machine {
 	if o.Image == nil {
 		o.Image = metadata.Empty()
 	}
-	s := &shard{opts: o, settings: withDefaults(o.Settings), image: o.Image, groups: map[string]*group{}}
+	s := &shard{opts: o, settings: withDefaults(o.Settings), image: o.Image, groups: map[string]*group{}, hashes: map[string]cachedHash{}}
 	m := &Machine{shard: s, wroteThisTick: map[string]bool{}, sweepTimer: timer{kind: sweepStep}}
 	m.classic = newClassicManager(s)
 	m.consumer = newConsumerManager(s, m.classic)
 	m.offsets = newOffsetManager(s, func(g *group) offsetPolicy { return m.protocolOf(g) })
-	m.protocols = []protocol{m.classic, m.consumer}
+	m.share = &shareManager{s}
+	m.protocols = []protocol{m.classic, m.consumer, m.share}
 	s.onDrop = func(g *group) {
 		for _, p := range m.protocols {
 			p.release(g)
@@ -75,14 +74,16 @@ func New(o Options) *Machine {
 
 // protocolOf returns the manager of a group's current type. A group with only offsets is an empty classic group.
 func (m *Machine) protocolOf(g *group) protocol {
-	if g.consumer != nil {
+	switch {
+	case g.consumer != nil:
 		return m.consumer
+	case g.share != nil:
+		return m.share
 	}
 	return m.classic
 }
 
-// Apply implements [coordinator.Machine]. It ignores records of share groups and streams groups, and unknown types
-// and versions.
+// Apply implements [coordinator.Machine]. It ignores records of unknown types and versions.
 func (m *Machine) Apply(o coordinator.Origin, key, value []byte) error {
 	m.reader.Reset(key)
 	kind := m.reader.Int16()
@@ -151,6 +152,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 		m.offsets.endTransaction(to, in)
 	case MetadataUpdate:
 		m.updateMetadata(in)
+	case ShareStateCall:
+		m.share.callReturned(in)
 	}
 	return m.finish()
 }
@@ -163,22 +166,6 @@ func (m *Machine) begin(now time.Time) {
 	}
 	m.writer.reset()
 	m.producer, m.marker, m.replies, m.sends = nil, nil, nil, nil
-}
-
-// withDefaults fills in Kafka's defaults where zero would make no sense.
-func withDefaults(s config.Groups) config.Groups {
-	s.MaxSessionTimeout = cmp.Or(s.MaxSessionTimeout, 30*time.Minute)
-	s.MaxSize, s.ConsumerMaxSize = cmp.Or(s.MaxSize, math.MaxInt32), cmp.Or(s.ConsumerMaxSize, math.MaxInt32)
-	s.OffsetsRetention, s.OffsetsCheck = cmp.Or(s.OffsetsRetention, 7*24*time.Hour), cmp.Or(s.OffsetsCheck, 10*time.Minute)
-	s.ConsumerSession, s.ConsumerHeartbeat = cmp.Or(s.ConsumerSession, 45*time.Second), cmp.Or(s.ConsumerHeartbeat, 5*time.Second)
-	s.MaxConsumerSession, s.MaxHeartbeat = cmp.Or(s.MaxConsumerSession, time.Minute), cmp.Or(s.MaxHeartbeat, 15*time.Second)
-	s.MaxAssignment = cmp.Or(s.MaxAssignment, 15*time.Second)
-	s.MetadataMaxBytes = cmp.Or(s.MetadataMaxBytes, 4096)
-	s.RegexRefresh, s.MigrationPolicy = cmp.Or(s.RegexRefresh, 10*time.Minute), cmp.Or(s.MigrationPolicy, "bidirectional")
-	if len(s.Assignors) == 0 {
-		s.Assignors = []string{uniformAssignor, rangeAssignor}
-	}
-	return s
 }
 
 // fireTimers fires the timers that are due. Once a timer has written records for a group, that group's other timers
@@ -230,5 +217,7 @@ func (m *Machine) fire(t *timer) {
 		m.consumer.expireSession(g, t.member)
 	case regexStep:
 		m.consumer.continueJob(g)
+	case shareStateStep:
+		m.share.continueStateWork(g)
 	}
 }

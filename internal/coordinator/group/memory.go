@@ -15,6 +15,8 @@ const (
 	topicBytes          = 60  // Memory charged for a subscribed topic.
 	consumerBytes       = 1500
 	consumerMemberBytes = 1500
+	shareBytes          = 1000
+	shareMemberBytes    = 400
 	committedTopicBytes = 300 // Memory charged for a topic with committed offsets.
 	offsetBytes         = 200
 	transactionBytes    = 800 // The offsets of one group in a transaction.

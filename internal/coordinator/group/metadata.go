@@ -40,6 +40,9 @@ func (m *Machine) updateMetadata(in MetadataUpdate) {
 		compareAll(old, in.Image, visit)
 	}
 	m.consumer.topicsChanged(changed, created)
+	if len(changed) > 0 {
+		m.share.topicsChanged(changed, gone)
+	}
 	if len(gone) > 0 {
 		m.offsets.deleteOffsetsOfTopics(gone)
 	}

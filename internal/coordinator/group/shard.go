@@ -26,6 +26,9 @@ type shard struct {
 	onDrop func(*group)
 	reader wire.Reader // Reads the record that is being applied.
 
+	hashes     map[string]cachedHash // The hashes of topics, by name.
+	hashBuffer []byte
+
 	wall         clockjump.Clock
 	clock        time.Time     // The current wall-clock time; zero during replay.
 	now          time.Duration // The elapsed time since the machine was loaded. All timers use this scale.
@@ -51,20 +54,25 @@ type group struct {
 	pendingOffsets   pendingIndex
 	record           *wire.GroupMetadataRecordValue // The group metadata record; only classic groups have one.
 	consumer         *consumerGroup
+	share            *shareGroup
 	pendingBytes     int // The memory of pending transactional offsets, in bytes.
 	peakPendingBytes int // The peak of pendingBytes.
 
 	// Volatile state.
 	classic      *classicGroup
 	consumerLive *consumerLiveState // Set only for a consumer group.
-	unrecorded   uint64             // The group's sequence number in classicManager.unrecorded, or 0.
-	deleting     bool               // Drop the group once its last record is deleted.
+	shareLive    *shareLiveState
+	unrecorded   uint64 // The group's sequence number in classicManager.unrecorded, or 0.
+	deleting     bool   // Drop the group once its last record is deleted.
 }
 
 // hasDurableState reports whether the group has durable state.
 func (g *group) hasDurableState() bool {
-	return g.record != nil || g.consumer != nil || len(g.offsets) > 0 || len(g.pendingOffsets) > 0
+	return g.record != nil || !g.isClassic() || len(g.offsets) > 0 || len(g.pendingOffsets) > 0
 }
+
+// isClassic reports whether the group is a classic group, or has only offsets.
+func (g *group) isClassic() bool { return g.consumer == nil && g.share == nil }
 
 // group returns a group, or nil if it is unknown.
 func (m *shard) group(id string) *group { return m.groups[id] }
@@ -109,6 +117,30 @@ func (m *shard) readKey(key wire.CoordinatorKey) error { return wire.ReadExactly
 func readValue(b []byte, value wire.Message) error {
 	_, err := wire.ReadCoordinatorValue(bytes.Clone(b), value)
 	return err
+}
+
+// applyDecoded decodes the rest of a record's key and its value, and passes them to apply. The value is nil for a
+// tombstone.
+func applyDecoded[K, V any, PK interface {
+	*K
+	wire.CoordinatorKey
+}, PV interface {
+	*V
+	wire.Message
+}](m *shard, value []byte, apply func(PK, PV)) error {
+	k := PK(new(K))
+	if err := m.readKey(k); err != nil {
+		return err
+	}
+	var v PV
+	if value != nil {
+		v = new(V)
+		if err := readValue(value, v); err != nil {
+			return err
+		}
+	}
+	apply(k, v)
+	return nil
 }
 
 // metadataVersion returns the version of the current metadata image: the offset of its last record, as in Kafka.
@@ -203,4 +235,5 @@ const maxText = 1<<15 - 1
 const (
 	classicType  = "classic"
 	consumerType = "consumer"
+	shareType    = "share"
 )

@@ -27,6 +27,8 @@ const (
 	regexStep
 	// sweepStep triggers the next step of the scan for expired offsets and groups.
 	sweepStep
+	// shareStateStep times out a share group's call to the share coordinator, or starts the next call.
+	shareStateStep
 )
 
 // timer is a one-shot timer. Postponing it is free, because the heap is only fixed when the old deadline arrives,

@@ -52,12 +52,14 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// API is what the transaction coordinator needs from this node's request handlers.
+// API is what the coordinators need from this node's request handlers.
 type API interface {
 	// WriteMarker writes a marker to a partition that this node leads, and calls done when it is committed or has failed.
 	WriteMarker(p model.Partition, m partition.Marker, done func(error))
 	// ProducerIDs allocates up to n producer ids. The range is empty if none could be allocated.
 	ProducerIDs(ctx context.Context, n int) (first, end model.ProducerID)
+	// CallShareCoordinator delivers a group shard's request to the share coordinator, and sets the response.
+	CallShareCoordinator(ctx context.Context, call *group.ShareStateCall)
 }
 
 // Host runs this node's shards of the group, transaction and share coordinators.
@@ -66,13 +68,14 @@ type Host struct {
 	Memory               *coordinator.Memory // Shared by all coordinators.
 	Shares               *coordinator.Runtime
 
-	opts        Options
-	api         API // api and remote are set by Start.
-	remote      *markers.RemoteWriter
-	markers     *markers.Sender
-	idRequests  chan int32    // Shards that need producer ids.
-	pruneWanted chan struct{} // Signals that mu.prune has entries.
-	mu          struct {
+	opts            Options
+	api             API // api and remote are set by Start.
+	remote          *markers.RemoteWriter
+	markers         *markers.Sender
+	shareStateCalls chan shareStateCall
+	idRequests      chan int32    // Shards that need producer ids.
+	pruneWanted     chan struct{} // Signals that mu.prune has entries.
+	mu              struct {
 		sync.Mutex
 		topics map[string]*metadata.Topic // The topics as last applied to the shards.
 		prune  map[int32]model.Offset     // For each share shard, the offset below which its log is to be deleted.
@@ -89,11 +92,12 @@ func New(o Options) *Host {
 	h.mu.topics = map[string]*metadata.Topic{}
 	h.Groups = coordinator.NewRuntime(coordinator.Options{
 		Name: "group", New: h.newGroupMachine, Now: o.Now, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory,
-		Codec: record.Codec(settings.Groups.OffsetsCodec), CommitTimeout: settings.Groups.CommitTimeout, Send: h.logGroupEvent,
+		Codec: record.Codec(settings.Groups.OffsetsCodec), CommitTimeout: settings.Groups.CommitTimeout, Send: h.runGroupAction,
 	})
 	h.Transactions = coordinator.NewRuntime(coordinator.Options{
 		Name: "transaction", New: h.newTxnMachine, Now: o.Now, Log: o.Log, MaxBatch: maxBatchBytes, Memory: h.Memory, Send: h.runTxnAction,
 	})
+	h.shareStateCalls = make(chan shareStateCall, maxQueuedShareStateCalls)
 	h.Shares = h.newShareRuntime()
 	return h
 }
@@ -125,6 +129,7 @@ func (h *Host) Start(ctx context.Context, api API, image *metadata.Image) {
 	h.api, h.remote = api, markers.NewRemoteWriter(ctx, h.opts.SendToNode, h.opts.Go)
 	h.opts.Go(func() { h.run(ctx) })
 	h.opts.Go(func() { h.markers.Run(ctx) })
+	h.opts.Go(func() { h.callShareCoordinator(ctx) })
 	h.Publish(nil, image)
 }
 
@@ -216,14 +221,17 @@ func (h *Host) runTxnAction(shard int32, epoch model.Epoch, event any) {
 	}
 }
 
-// logGroupEvent logs an event from a group shard's state machine.
-func (h *Host) logGroupEvent(_ int32, _ model.Epoch, event any) {
-	large, ok := event.(group.TooLarge)
-	if !ok || !h.mayWarn() {
-		return
+// runGroupAction performs an action requested by a group shard's state machine.
+func (h *Host) runGroupAction(shard int32, _ model.Epoch, event any) {
+	switch event := event.(type) {
+	case group.ShareStateCall:
+		h.queueShareStateCall(shard, event)
+	case group.TooLarge:
+		if h.mayWarn() {
+			h.opts.Log.Warn("group metadata record is too large, rejecting the member; subscribe to fewer topics, or split them across several groups",
+				"group", event.Group, "bytes", event.Bytes, "limit", event.Limit)
+		}
 	}
-	h.opts.Log.Warn("group metadata record is too large, rejecting the member; subscribe to fewer topics, or split them across several groups",
-		"group", large.Group, "bytes", large.Bytes, "limit", large.Limit)
 }
 
 // mayWarn rate-limits the warning about oversized records, because clients retry every few seconds.

@@ -1,0 +1,226 @@
+package kafkaapi
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+type (
+	shareGroupOffsets     = wire.DescribeShareGroupOffsetsResponseGroup
+	sharePartitionOffsets = wire.DescribeShareGroupOffsetsResponsePartition
+)
+
+// describeShareGroupOffsets asks three parties: the group coordinator for the partitions, unless the request names
+// them; the share coordinator for the start offsets; and the partitions' leaders for the high watermarks, to compute
+// the lag (KIP-1226). That can be slow, so it runs in its own goroutine.
+func (s *session) describeShareGroupOffsets(c *call, q *wire.DescribeShareGroupOffsetsRequest) {
+	r := wire.NewDescribeShareGroupOffsetsResponse()
+	var wantsAll []bool
+	var seen keyIndex[string]
+	for _, in := range q.Groups {
+		if in.Topics == nil { // A small request must not produce a huge response by repeating a group.
+			if _, isNew := seen.at(in.GroupID); !isNew {
+				continue
+			}
+		}
+		out := wire.Extend(&r.Groups)
+		out.GroupID, out.ErrorCode = in.GroupID, int16(s.checkShareGroup(c, acl.Describe, in.GroupID))
+		if wantsAll = append(wantsAll, in.Topics == nil); out.ErrorCode == 0 {
+			s.addRequestedPartitions(c, in.Topics, out)
+		}
+	}
+	p, sees := s.newCoordinatorCall(c), s.topicFilter(c)
+	s.serving.Go(func() {
+		ctx, cancel := context.WithTimeout(s.ctx, group.ShareStateTimeout)
+		defer cancel()
+		lags := lagQuery{}
+		for i := range r.Groups {
+			g := &r.Groups[i]
+			if g.ErrorCode == 0 && wantsAll[i] {
+				s.addInitializedPartitions(ctx, g, sees)
+			}
+			s.readStartOffsets(ctx, g, lags)
+		}
+		s.computeLags(ctx, lags)
+		p.complete(r)
+	})
+	p.park()
+}
+
+// addRequestedPartitions adds the partitions that a request names to the response. Only the topics that exist and that
+// the caller may describe get an ID.
+func (s *session) addRequestedPartitions(c *call, topics []wire.DescribeShareGroupOffsetsRequestTopic, out *shareGroupOffsets) {
+	for _, in := range topics {
+		t, allowed := wire.Extend(&out.Topics), s.authorizeTopic(c, acl.Describe, in.TopicName)
+		t.TopicName = in.TopicName
+		if topic := s.opts.Metadata.Image().Topic(in.TopicName); topic != nil && allowed {
+			t.TopicID = topic.ID
+		}
+		for _, index := range in.Partitions {
+			p := wire.Extend(&t.Partitions)
+			if p.PartitionIndex, p.StartOffset = index, -1; !allowed {
+				p.ErrorCode, p.ErrorMessage = withMessage(wire.TopicAuthorizationFailed)
+			}
+		}
+	}
+}
+
+// addInitializedPartitions adds all of a group's partitions to the response, except those that the caller may not see.
+func (s *session) addInitializedPartitions(ctx context.Context, g *shareGroupOffsets, sees func(topic string) bool) {
+	type result struct {
+		reply any
+		err   error
+	}
+	done := make(chan result, 1)
+	q := &wire.DescribeShareGroupOffsetsRequest{Groups: []wire.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.GroupID}}}
+	got := result{err: coordinator.ErrNotCoordinator}
+	if shard := s.groupShard(g.GroupID); shard >= 0 {
+		got.err = s.opts.Groups.Submit(shard, group.Request{Body: q}, func(reply any, err error) { done <- result{reply, err} })
+	}
+	if got.err == nil {
+		select {
+		case got = <-done:
+		case <-ctx.Done():
+			got.err = coordinator.ErrUnavailable
+		}
+	}
+	if got.err != nil {
+		g.ErrorCode, g.ErrorMessage = withMessage(code(got.err))
+		return
+	}
+	g.Topics = slices.DeleteFunc(got.reply.(*wire.DescribeShareGroupOffsetsResponse).Groups[0].Topics,
+		func(t wire.DescribeShareGroupOffsetsResponseTopic) bool { return sees != nil && !sees(t.TopicName) })
+}
+
+// lagQuery holds the entries of a response whose lag still needs the partition's high watermark.
+type lagQuery map[model.Partition][]*sharePartitionOffsets
+
+// readStartOffsets fills in the start offsets of a group's partitions, and adds those with a lag to lags. Until
+// computeLags runs, the field Lag holds the number of records after the start offset that need no more delivery.
+func (s *session) readStartOffsets(ctx context.Context, g *shareGroupOffsets, lags lagQuery) {
+	q := wire.NewReadShareGroupStateSummaryRequest()
+	q.GroupID = g.GroupID
+	for _, t := range g.Topics {
+		if !t.TopicID.IsZero() {
+			x := wire.Extend(&q.Topics)
+			x.TopicID = t.TopicID
+			for _, p := range t.Partitions {
+				wire.Extend(&x.Partitions).Partition = p.PartitionIndex
+			}
+		}
+	}
+	results := share.Results(g.GroupID, s.shareState.ReadSummary(ctx, q))
+	for _, t := range g.Topics {
+		for i := range t.Partitions {
+			out := &t.Partitions[i]
+			state, asked := results[share.Key{Group: g.GroupID, Topic: t.TopicID, Partition: out.PartitionIndex}]
+			out.StartOffset = -1
+			switch {
+			case !asked, state.Code == wire.UnknownTopicOrPartition, state.Code == wire.InvalidRequest, state.Code == wire.InvalidGroupID:
+			case state.Code != wire.None: // Kafka reports no offset here, which hides that the share coordinator is down.
+				out.ErrorCode, out.ErrorMessage = withMessage(state.Code)
+			default:
+				out.StartOffset, out.LeaderEpoch = int64(state.Start), int32(state.LeaderEpoch)
+			}
+			if out.StartOffset >= 0 && state.Complete >= 0 {
+				p := model.Partition{Topic: t.TopicName, Index: out.PartitionIndex}
+				out.Lag, lags[p] = int64(state.Complete), append(lags[p], out)
+			}
+		}
+	}
+}
+
+// computeLags asks each leader once for its high watermarks, and completes the entries of lags.
+func (s *session) computeLags(ctx context.Context, lags lagQuery) {
+	image, byLeader := s.opts.Metadata.Image(), map[model.NodeID][]model.Partition{}
+	for p := range lags {
+		leader := model.NoNode
+		if t := image.Topic(p.Topic); t != nil && int(p.Index) < len(t.Partitions) {
+			leader = t.Partitions[p.Index].Leader
+		}
+		byLeader[leader] = append(byLeader[leader], p)
+	}
+	var asking sync.WaitGroup
+	for leader, partitions := range byLeader {
+		asking.Go(func() {
+			ends := s.highWatermarks(ctx, leader, partitions)
+			for _, p := range partitions {
+				end, ok := ends[p]
+				if !ok {
+					end.ErrorCode = int16(wire.LeaderNotAvailable)
+				}
+				for _, out := range lags[p] {
+					setLag(out, end)
+				}
+			}
+		})
+	}
+	asking.Wait()
+}
+
+type listedOffset = wire.ListOffsetsResponseListOffsetsPartitionResponse
+
+func setLag(out *sharePartitionOffsets, end listedOffset) {
+	if end.ErrorCode != 0 {
+		out.ErrorCode, out.ErrorMessage = withMessage(wire.ErrorCode(end.ErrorCode))
+		out.Lag = -1
+		return
+	}
+	out.Lag = end.Offset - out.StartOffset - out.Lag
+}
+
+// highWatermarks returns a leader's results for its partitions. The result is empty if the leader cannot be reached.
+func (s *session) highWatermarks(ctx context.Context, leader model.NodeID, partitions []model.Partition) map[model.Partition]listedOffset {
+	ends := map[model.Partition]listedOffset{}
+	if leader == s.opts.Self {
+		for _, p := range partitions {
+			ends[p] = s.localHighWatermark(p)
+		}
+	}
+	if leader == s.opts.Self || leader == model.NoNode || s.opts.Cluster == nil {
+		return ends
+	}
+	q := wire.NewListOffsetsRequest()
+	q.ReplicaID, q.TimeoutMs = consumerReplica, int32(group.ShareStateTimeout.Milliseconds())
+	var topics keyIndex[string]
+	for _, p := range partitions {
+		at, isNew := topics.at(p.Topic)
+		if isNew {
+			wire.Extend(&q.Topics).Name = p.Topic
+		}
+		x := wire.Extend(&q.Topics[at].Partitions)
+		x.PartitionIndex, x.Timestamp = p.Index, latestOffset
+	}
+	r, err := peers.As[*wire.ListOffsetsResponse](s.opts.Cluster.AskNode(ctx, leader, q))
+	if err != nil {
+		return ends
+	}
+	for _, t := range r.Topics {
+		for _, p := range t.Partitions {
+			ends[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] = p
+		}
+	}
+	return ends
+}
+
+func (s *session) localHighWatermark(p model.Partition) listedOffset {
+	replica, err := s.opts.Replicas.Partition(p)
+	if err != nil {
+		return listedOffset{ErrorCode: int16(code(err))}
+	}
+	state, err := replica.State(model.NoEpoch)
+	if err != nil {
+		return listedOffset{ErrorCode: int16(code(err))}
+	}
+	return listedOffset{Offset: int64(state.Readable(partition.ReadUncommitted))}
+}

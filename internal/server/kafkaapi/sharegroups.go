@@ -1,0 +1,97 @@
+package kafkaapi
+
+import (
+	"slices"
+	"unicode/utf16"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// maxShareMemberID is the longest member ID that a share group accepts, in UTF-16 code units. It is the length of a UUID.
+const maxShareMemberID = 36
+
+func (s *session) shareGroupHeartbeat(c *call, q *wire.ShareGroupHeartbeatRequest) {
+	rejected := func(e wire.ErrorCode) wire.Response {
+		r := wire.NewShareGroupHeartbeatResponse()
+		r.ErrorCode = int16(e)
+		return r
+	}
+	switch {
+	case !group.ShareGroupsEnabled(s.opts.Metadata.Image()):
+		s.reply(c, rejected(wire.UnsupportedVersion))
+	case !s.authorize(c, acl.Read, acl.Group, q.GroupID):
+		s.reply(c, rejected(wire.GroupAuthorizationFailed))
+	case q.MemberID == "" || len(utf16.Encode([]rune(q.MemberID))) > maxShareMemberID:
+		s.reply(c, rejected(wire.InvalidRequest))
+	case !s.authorizeTopics(c, acl.Describe, q.SubscribedTopicNames):
+		s.reply(c, rejected(wire.TopicAuthorizationFailed))
+	default:
+		s.submitToGroup(c, q.GroupID, q, rejected)
+	}
+}
+
+// authorizeTopics reports whether the caller may perform an operation on all of the topics.
+func (s *session) authorizeTopics(c *call, o acl.Operation, topics []string) bool {
+	return !slices.ContainsFunc(topics, func(topic string) bool { return !s.authorizeTopic(c, o, topic) })
+}
+
+func (s *session) shareGroupDescribe(c *call, q *wire.ShareGroupDescribeRequest) {
+	q.GroupIDs = unique(q.GroupIDs)
+	r, missing := wire.NewShareGroupDescribeResponse(), wire.NotCoordinator
+	if !group.ShareGroupsEnabled(s.opts.Metadata.Image()) {
+		missing = wire.UnsupportedVersion
+	}
+	for _, id := range q.GroupIDs {
+		x := wire.Extend(&r.Groups)
+		x.GroupID, x.ErrorCode = id, int16(missing)
+	}
+	if missing == wire.UnsupportedVersion {
+		s.reply(c, r)
+		return
+	}
+	parts := s.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
+	for i := range parts {
+		parts[i].in = s.groupInput(c, &wire.ShareGroupDescribeRequest{GroupIDs: parts[i].pick(q.GroupIDs)})
+	}
+	rights, sees := s.groupOperations(c), s.topicFilter(c)
+	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
+		for n, at := range p.groupIndexes {
+			g := &r.Groups[at]
+			if g.ErrorCode = int16(e); e != wire.None {
+				continue
+			}
+			*g = got.(*wire.ShareGroupDescribeResponse).Groups[n]
+			if sees != nil && !canDescribeShareGroup(g, sees) {
+				hidden := hiddenGroup(g.GroupID)
+				g.Reset()
+				g.GroupID, g.ErrorCode, g.ErrorMessage = hidden.GroupID, hidden.ErrorCode, hidden.ErrorMessage
+			}
+			if q.IncludeAuthorizedOperations && g.ErrorCode == 0 {
+				g.AuthorizedOperations = rights(g.GroupID)
+			}
+		}
+	}, func() wire.Response { return r })
+}
+
+// pick returns the part's groups out of all group IDs of a request.
+func (p *shardPart) pick(all []string) []string {
+	ids := make([]string, len(p.groupIndexes))
+	for i, at := range p.groupIndexes {
+		ids[i] = all[at]
+	}
+	return ids
+}
+
+// canDescribeShareGroup reports whether the caller may describe every topic assigned to a group's members.
+func canDescribeShareGroup(g *wire.ShareGroupDescribeResponseDescribedGroup, sees func(topic string) bool) bool {
+	for i := range g.Members {
+		for _, t := range g.Members[i].Assignment.TopicPartitions {
+			if !sees(t.TopicName) {
+				return false
+			}
+		}
+	}
+	return true
+}
