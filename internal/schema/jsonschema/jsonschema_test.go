@@ -134,15 +134,11 @@ func TestCompatibleReaderAcceptsTheWritersValues(t *testing.T) {
 			continue
 		}
 		changedAndCompatible++
-		validate, err := writer.Validator()
-		if err != nil {
-			t.Fatal(err)
-		}
 		reads, writes, random := judge(t, readerText), judge(t, writerText), rand.New(rand.NewPCG(seed, 0))
 		for range 200 {
 			value := randomValue(random, 2)
 			isWritten := writes.Validate(value) == nil
-			if (validate([]byte(keyOf(value))) == nil) != isWritten {
+			if (writer.Validate([]byte(keyOf(value))) == nil) != isWritten {
 				t.Fatalf("the validators disagree on %s for %s", keyOf(value), writerText)
 			}
 			err := reads.Validate(value)
@@ -166,9 +162,7 @@ func FuzzParse(f *testing.F) {
 		w, writerErr := Parse(writer, nil)
 		if readerErr == nil && writerErr == nil {
 			Incompatibilities(r, w, false)
-			if validate, err := r.Validator(); err == nil {
-				_ = validate([]byte(writer))
-			}
+			_ = r.Validate([]byte(writer))
 		}
 	})
 }

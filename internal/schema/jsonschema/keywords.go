@@ -125,6 +125,9 @@ func (k keywords) readValues(n *node) {
 		}
 		n.enum = []any{value}
 	}
+	if n.enum != nil {
+		n.enumKeys = keysOf(n.enum)
+	}
 	n.lower, n.upper = k.bound("minimum", "exclusiveMinimum", 1), k.bound("maximum", "exclusiveMaximum", -1)
 	if factor, ok := read[float64](k, "multipleOf", "a number"); ok {
 		if n.multipleOf = factor; factor <= 0 {

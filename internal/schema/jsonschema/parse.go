@@ -36,6 +36,7 @@ func Parse(text string, references map[string]string) (*Schema, error) {
 		p.unresolved = p.unresolved[1:]
 		next()
 	}
+	s.subschemas = len(p.nodes)
 	return s, p.err
 }
 
@@ -118,7 +119,9 @@ func (p *parser) pattern(text string) *pattern {
 	if p.err == nil {
 		if tree, err := syntax.Parse(text, syntax.Perl); err == nil {
 			if instructions, runes := sizeOf(tree); p.charge(instructions*instructionBytes + runes*utf8.UTFMax) {
-				return newPattern(text)
+				compiled := newPattern(text)
+				compiled.instructions = instructions
+				return compiled
 			}
 		}
 	}

@@ -5,14 +5,16 @@ package jsonschema
 import (
 	"math"
 	"regexp"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 )
 
 // Schema is a parsed JSON Schema. It is immutable.
 type Schema struct {
-	tree any
-	root *node
+	tree       any
+	root       *node
+	subschemas int
 }
 
 // Canonical returns the schema without white space.
@@ -54,6 +56,8 @@ func (t typeSet) names() (names []string) {
 	return names
 }
 
+func (t typeSet) String() string { return strings.Join(t.names(), " or ") }
+
 func typeOf(value any) typeSet {
 	switch v := value.(type) {
 	case bool:
@@ -75,9 +79,10 @@ func typeOf(value any) typeSet {
 
 // node is a schema or subschema with the meaning that draft 2020-12 gives its keywords. A nil node accepts everything.
 type node struct {
-	types typeSet
-	enum  []any // Nil if any value is allowed.
-	ref   *node
+	types    typeSet
+	enum     []any           // Nil if any value is allowed.
+	enumKeys map[string]bool // The result of keysOf(enum), in nodes that the parser has made.
+	ref      *node
 
 	lower, upper bound // upper is stored negated, so that a greater value is stricter for both bounds.
 	multipleOf   float64
@@ -137,13 +142,14 @@ func (s span) and(other span) span    { return span{max(s.min, other.min), min(s
 
 // pattern is a regular expression. compiled is nil if it uses syntax that Go lacks, such as lookahead.
 type pattern struct {
-	text     string
-	compiled *regexp.Regexp
+	text         string
+	compiled     *regexp.Regexp
+	instructions int // The estimated size of compiled.
 }
 
 func newPattern(text string) *pattern {
 	compiled, _ := regexp.Compile(text)
-	return &pattern{text, compiled}
+	return &pattern{text: text, compiled: compiled}
 }
 
 func (p *pattern) matches(s string) bool { return p.compiled != nil && p.compiled.MatchString(s) }

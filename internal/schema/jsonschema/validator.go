@@ -2,125 +2,353 @@ package jsonschema
 
 import (
 	"encoding/json"
-	"math"
+	"fmt"
+	"maps"
+	"slices"
 	"strconv"
-
-	library "github.com/google/jsonschema-go/jsonschema"
+	"strings"
+	"unicode/utf8"
 )
 
-// Validator returns a function that checks JSON text against the schema. It does not check formats, or patterns with
-// syntax that Go lacks. The function is safe for concurrent use.
-func (s *Schema) Validator() (func(text []byte) error, error) {
-	// The library supports only drafts 7 and 2020-12. Give it a translation of the parsed schema, with all referenced
-	// schemas in $defs.
-	t := &translator{names: map[*node]string{}}
-	root, definitions := t.translate(s.root), map[string]*library.Schema{}
-	for i := 0; i < len(t.targets); i++ {
-		definitions[t.names[t.targets[i]]] = t.translate(t.targets[i])
+// A schema that applies a subschema twice at each level needs exponential time, so validation has a budget of steps. A
+// step is about one subschema applied to one value, or one byte that is compared.
+const (
+	// stepsPerByte lets each item of an array of small objects try a union of several hundred alternatives.
+	stepsPerByte = 200
+	// stepsPerSubschema lets even the shortest value visit the whole schema several times.
+	stepsPerSubschema = 50
+	// stepsPerDivision is the cost of multipleOf, which needs exact arithmetic.
+	stepsPerDivision = 20
+	// maxValidationDepth bounds the stack if references form a cycle.
+	maxValidationDepth = 5000
+)
+
+// Validate checks JSON text against the schema. It does not check formats, or patterns with syntax that Go lacks. It
+// rejects a value that needs more work than the sizes of the text and the schema allow.
+func (s *Schema) Validate(text []byte) error {
+	var value any
+	if err := json.Unmarshal(text, &value); err != nil {
+		return err
 	}
-	root.Defs = definitions
-	resolved, err := root.Resolve(nil)
-	if err != nil {
-		return nil, err
+	budget := stepsPerByte*int64(len(text)) + stepsPerSubschema*int64(s.subschemas)
+	v := &validation{steps: budget}
+	switch failure := v.check(s.root, value); {
+	case v.tooDeep:
+		return fmt.Errorf("validation nests more than %d subschemas: the value is too deep, or the schema's references form a cycle", maxValidationDepth)
+	case v.steps < 0:
+		return fmt.Errorf("validation needs more than the %d steps allowed for %d bytes: simplify the schema's allOf, anyOf, oneOf or patterns", budget, len(text))
+	case failure != nil:
+		return failure
 	}
-	return func(text []byte) error {
-		var value any
-		if err := json.Unmarshal(text, &value); err != nil {
-			return err
+	return nil
+}
+
+// violation is why a value fails a schema. Most violations only rule out an alternative, so the text is built late.
+type violation struct {
+	path   []member // From the value up to the root.
+	format string
+	args   []any
+}
+
+func violatef(format string, args ...any) *violation { return &violation{format: format, args: args} }
+
+func (f *violation) Error() string {
+	var pointer strings.Builder
+	for _, m := range slices.Backward(f.path) {
+		if m.index >= 0 {
+			m.name = strconv.Itoa(m.index)
 		}
-		return resolved.Validate(value)
-	}, nil
+		pointer.WriteString("/" + m.name)
+	}
+	return fmt.Sprintf("#%s: %s", &pointer, fmt.Sprintf(f.format, f.args...))
 }
 
-type translator struct {
-	targets []*node
-	names   map[*node]string
+// member is an item of an array or, if index is negative, a property of an object.
+type member struct {
+	name  string
+	index int
 }
 
-func (t *translator) translate(n *node) *library.Schema {
-	switch {
-	case n == nil:
+// validation is the state of one call of Validate. Once steps is negative, the results of its methods mean nothing.
+type validation struct {
+	steps   int64
+	depth   int
+	tooDeep bool
+	// evaluated is a stack of the members that successful subschemas have covered, for the unevaluated keywords.
+	evaluated []member
+}
+
+// spend takes steps from the budget, and reports whether validation may continue.
+func (v *validation) spend(steps int) bool {
+	v.steps -= int64(steps)
+	return v.steps >= 0
+}
+
+// check applies a subschema to a value. If it succeeds, it leaves the members that it has covered in v.evaluated.
+func (v *validation) check(n *node, value any) (f *violation) {
+	if v.depth == maxValidationDepth {
+		v.tooDeep, v.steps = true, -1
+	}
+	if n == nil || !v.spend(1) {
 		return nil
-	case n.types == 0 || n.enum != nil && len(n.enum) == 0:
-		return &library.Schema{Not: &library.Schema{}}
 	}
-	s := &library.Schema{
-		Enum: n.enum, PrefixItems: t.list(n.prefixItems), Items: t.translate(n.items), UniqueItems: n.uniqueItems,
-		Contains: t.translate(n.contains), UnevaluatedItems: t.translate(n.unevaluatedItems),
-		Properties: t.members(n.properties), AdditionalProperties: t.translate(n.additionalProperties), Required: n.required,
-		PropertyNames: t.translate(n.propertyNames), DependentRequired: n.dependentRequired, DependentSchemas: t.members(n.dependentSchemas),
-		UnevaluatedProperties: t.translate(n.unevaluatedProperties), PatternProperties: map[string]*library.Schema{},
-		AllOf: t.list(n.allOf), AnyOf: t.list(n.anyOf), OneOf: t.list(n.oneOf), Not: t.translate(n.not),
-		If: t.translate(n.condition), Then: t.translate(n.then), Else: t.translate(n.otherwise),
+	mark := len(v.evaluated)
+	v.depth++
+	if f = v.checkOwnKeywords(n, value); f == nil {
+		f = v.checkApplicators(n, value)
 	}
-	if n.types != allTypes {
-		s.Types = n.types.names()
+	if f == nil {
+		f = v.checkUnevaluated(n, value, mark)
 	}
-	if n.ref != nil {
-		if t.names[n.ref] == "" {
-			t.names[n.ref], t.targets = strconv.Itoa(len(t.targets)), append(t.targets, n.ref)
-		}
-		s.Ref = "#/$defs/" + t.names[n.ref]
+	if v.depth--; f != nil {
+		v.evaluated = v.evaluated[:mark]
 	}
-	translateLimits(n, s)
-	for _, p := range n.patternProperties {
-		if p.compiled != nil {
-			s.PatternProperties[p.text] = t.translate(p.schema)
-		} else { // Go cannot evaluate the pattern, so any property might match it.
-			s.AdditionalProperties, s.UnevaluatedProperties = nil, nil
-		}
-	}
-	return s
+	return f
 }
 
-func translateLimits(n *node, s *library.Schema) {
-	s.Minimum, s.ExclusiveMinimum = n.lower.keywords(1)
-	s.Maximum, s.ExclusiveMaximum = n.upper.keywords(-1)
-	s.MinLength, s.MaxLength = n.length.keywords()
-	s.MinItems, s.MaxItems = n.itemCount.keywords()
-	s.MinProperties, s.MaxProperties = n.propertyCount.keywords()
-	if n.contains != nil {
-		s.MinContains, s.MaxContains = &n.containsCount.min, &n.containsCount.max
+// checkMember applies a subschema to an item or a property, and marks that member as evaluated if it is valid.
+func (v *validation) checkMember(n *node, m member, value any) *violation {
+	mark := len(v.evaluated)
+	if f := v.check(n, value); f != nil {
+		f.path = append(f.path, m)
+		return f
 	}
-	if n.multipleOf != 0 {
-		s.MultipleOf = &n.multipleOf
-	}
-	if n.pattern != nil && n.pattern.compiled != nil {
-		s.Pattern = n.pattern.text
-	}
+	v.evaluated = append(v.evaluated[:mark], m)
+	return nil
 }
 
-func (b bound) keywords(sign float64) (inclusive, exclusive *float64) {
+func (v *validation) checkOwnKeywords(n *node, value any) *violation {
 	switch {
-	case math.IsInf(b.value, 0):
-		return nil, nil
-	case b.exclusive:
-		return nil, new(sign * b.value)
+	case n.types == 0:
+		return violatef("the schema allows no value here")
+	case n.types&typeOf(value) == 0:
+		return violatef("the type is %v, want %v", typeOf(value), n.types)
+	case n.enum != nil && !n.enumKeys[v.keyOf(value)]:
+		return violatef("the value is not one that enum or const allows")
 	}
-	return new(sign * b.value), nil
+	switch value := value.(type) {
+	case float64:
+		return v.checkNumber(n, value)
+	case string:
+		return v.checkString(n, value)
+	case []any:
+		return v.checkArray(n, value)
+	case map[string]any:
+		return v.checkObject(n, value)
+	}
+	return nil
 }
 
-func (s span) keywords() (least, most *int) {
-	if s.min > 0 {
-		least = &s.min
-	}
-	if s.max < math.MaxInt32 {
-		most = &s.max
-	}
-	return least, most
+func (v *validation) keyOf(value any) string {
+	key := keyOf(value)
+	v.spend(len(key))
+	return key
 }
 
-func (t *translator) list(nodes []*node) (schemas []*library.Schema) {
-	for _, n := range nodes {
-		schemas = append(schemas, t.translate(n))
+func (v *validation) checkNumber(n *node, x float64) *violation {
+	switch {
+	case !(bound{value: x}).implies(n.lower):
+		return violatef("%v does not satisfy %s %v", x, n.lower.keyword("minimum", "exclusiveMinimum"), n.lower.value)
+	case !(bound{value: -x}).implies(n.upper):
+		return violatef("%v does not satisfy %s %v", x, n.upper.keyword("maximum", "exclusiveMaximum"), -n.upper.value)
+	case n.multipleOf != 0 && v.spend(stepsPerDivision) && !isMultiple(x, n.multipleOf):
+		return violatef("%v is not a multiple of %v", x, n.multipleOf)
 	}
-	return schemas
+	return nil
 }
 
-func (t *translator) members(nodes map[string]*node) map[string]*library.Schema {
-	schemas := make(map[string]*library.Schema, len(nodes))
-	for name, n := range nodes {
-		schemas[name] = t.translate(n)
+func (b bound) keyword(inclusive, exclusive string) string {
+	if b.exclusive {
+		return exclusive
 	}
-	return schemas
+	return inclusive
+}
+
+func (s span) check(count int, what string) *violation {
+	switch {
+	case count < s.min:
+		return violatef("it has %d %s, want at least %d", count, what, s.min)
+	case count > s.max:
+		return violatef("it has %d %s, want at most %d", count, what, s.max)
+	}
+	return nil
+}
+
+func (v *validation) checkString(n *node, s string) *violation {
+	if p := n.pattern; p != nil && p.compiled != nil && !v.matches(p, s) {
+		return violatef("the string does not match the pattern %.200q", p.text)
+	}
+	if (n.length.min > 0 || n.length.max < len(s)) && v.spend(len(s)/8) {
+		return n.length.check(utf8.RuneCountInString(s), "characters")
+	}
+	return nil
+}
+
+// matches charges for a fraction of the pattern's instructions, because few of them are active at once in practice.
+func (v *validation) matches(p *pattern, s string) bool {
+	return v.spend((1+len(s))*(1+p.instructions/64)) && p.matches(s)
+}
+
+func (v *validation) checkArray(n *node, items []any) *violation {
+	if f := n.itemCount.check(len(items), "items"); f != nil || !v.spend(len(items)) {
+		return f
+	}
+	contained, seen := 0, map[string]bool{}
+	for i, item := range items {
+		schema := n.items
+		if i < len(n.prefixItems) {
+			schema = n.prefixItems[i]
+		}
+		if schema != nil {
+			if f := v.checkMember(schema, member{index: i}, item); f != nil {
+				return f
+			}
+		}
+		if n.contains != nil && v.checkMember(n.contains, member{index: i}, item) == nil {
+			contained++
+		}
+		if n.uniqueItems {
+			if seen[v.keyOf(item)] = true; len(seen) <= i {
+				return violatef("item %d repeats an earlier item", i)
+			}
+		}
+	}
+	if n.contains != nil {
+		return n.containsCount.check(contained, `items that match "contains"`)
+	}
+	return nil
+}
+
+func (v *validation) checkRequired(names []string, object map[string]any) *violation {
+	for _, name := range names {
+		if _, ok := object[name]; v.spend(1+len(name)/64) && !ok {
+			return violatef("the required property %.200q is missing", name)
+		}
+	}
+	return nil
+}
+
+// sortedNames fixes the order of validation, so that a value always gets the same result.
+func (v *validation) sortedNames(object map[string]any) []string {
+	names := slices.AppendSeq(make([]string, 0, len(object)), maps.Keys(object))
+	for _, name := range names {
+		if !v.spend(1 + len(name)/64) {
+			return nil
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+func (v *validation) checkObject(n *node, object map[string]any) *violation {
+	if f := n.propertyCount.check(len(object), "properties"); f != nil {
+		return f
+	}
+	if f := v.checkRequired(n.required, object); f != nil {
+		return f
+	}
+	for _, name := range v.sortedNames(object) {
+		if n.propertyNames != nil && v.check(n.propertyNames, name) != nil {
+			return violatef("propertyNames does not allow the name %.200q", name)
+		}
+		f := v.checkProperty(n, member{name, -1}, object[name])
+		if f == nil {
+			f = v.checkRequired(n.dependentRequired[name], object)
+		}
+		if f == nil {
+			f = v.check(n.dependentSchemas[name], object)
+		}
+		if f != nil || v.steps < 0 {
+			return f
+		}
+	}
+	return nil
+}
+
+func (v *validation) checkProperty(n *node, m member, value any) *violation {
+	schema, isDeclared := n.properties[m.name]
+	if isDeclared {
+		if f := v.checkMember(schema, m, value); f != nil {
+			return f
+		}
+	}
+	for _, p := range n.patternProperties {
+		if p.compiled == nil { // Go cannot evaluate the pattern, so any property might match it.
+			v.spend(1)
+			p.schema = nil
+		} else if !v.matches(p.pattern, m.name) {
+			continue
+		}
+		isDeclared = true
+		if f := v.checkMember(p.schema, m, value); f != nil {
+			return f
+		}
+	}
+	if isDeclared || n.additionalProperties == nil {
+		return nil
+	}
+	return v.checkMember(n.additionalProperties, m, value)
+}
+
+// countValid tries all alternatives, because each valid one can evaluate members.
+func (v *validation) countValid(alternatives []*node, value any) (valid int) {
+	for _, n := range alternatives {
+		if v.check(n, value) == nil {
+			valid++
+		}
+	}
+	return valid
+}
+
+func (v *validation) checkApplicators(n *node, value any) *violation {
+	if f := v.check(n.ref, value); f != nil {
+		return f
+	}
+	for _, part := range n.allOf {
+		if f := v.check(part, value); f != nil {
+			return f
+		}
+	}
+	if n.anyOf != nil && v.countValid(n.anyOf, value) == 0 {
+		return violatef("the value matches no alternative of anyOf")
+	}
+	if valid := v.countValid(n.oneOf, value); n.oneOf != nil && valid != 1 {
+		return violatef("the value matches %d alternatives of oneOf, want 1", valid)
+	}
+	switch {
+	case n.not != nil && v.check(n.not, value) == nil:
+		return violatef(`the value matches the schema of "not"`)
+	case n.condition == nil:
+		return nil
+	case v.check(n.condition, value) == nil:
+		return v.check(n.then, value)
+	}
+	return v.check(n.otherwise, value)
+}
+
+// checkUnevaluated checks the members of a value that are not in v.evaluated[mark:].
+func (v *validation) checkUnevaluated(n *node, value any, mark int) (f *violation) {
+	if n.unevaluatedItems == nil && n.unevaluatedProperties == nil || !v.spend(len(v.evaluated)-mark) {
+		return nil
+	}
+	covered := map[member]bool{}
+	for _, m := range v.evaluated[mark:] {
+		covered[m] = true
+	}
+	visit := func(schema *node, m member, value any) {
+		if f == nil && schema != nil && !covered[m] {
+			f = v.checkMember(schema, m, value)
+		}
+	}
+	switch value := value.(type) {
+	case []any:
+		for i, item := range value {
+			visit(n.unevaluatedItems, member{index: i}, item)
+		}
+	case map[string]any:
+		for _, name := range v.sortedNames(value) {
+			visit(n.unevaluatedProperties, member{name, -1}, value[name])
+		}
+	}
+	return f
 }

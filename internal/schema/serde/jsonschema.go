@@ -15,8 +15,7 @@ func newJSONSchema(text string, others map[string]string) (codec, error) {
 	if err != nil {
 		return nil, err
 	}
-	validate, err := schema.Validator()
-	return jsonSchema{validate}, err
+	return jsonSchema{schema.Validate}, nil
 }
 
 func (jsonSchema) toJSON(data []byte) ([]byte, error) {
