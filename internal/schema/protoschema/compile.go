@@ -36,6 +36,9 @@ type Schema struct {
 // Compile compiles a schema. text and each value of imports is either source text or a FileDescriptorProto in
 // base64. imports is keyed by path, and may omit the files under google/protobuf, google/type and confluent.
 func Compile(text string, imports map[string]string) (*Schema, error) {
+	if err := checkTotalSize(text, imports); err != nil {
+		return nil, err
+	}
 	resolver := protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
 		if path == fileName {
 			return load(path, text)
@@ -81,8 +84,7 @@ func load(path, source string) (protocompile.SearchResult, error) {
 		}
 	case nesting(source) > maxNesting:
 		return protocompile.SearchResult{}, errors.New("the schema is nested too deeply")
-	case strings.Contains(source, "map_entry"):
-		// Java clients spell out the entry type of a map, which the compiler accepts only in a descriptor.
+	default:
 		handler := reporter.NewHandler(nil)
 		tree, err := parser.Parse(path, strings.NewReader(source), handler)
 		if err != nil {
@@ -93,12 +95,14 @@ func load(path, source string) (protocompile.SearchResult, error) {
 			return protocompile.SearchResult{}, err
 		}
 		file = parsed.FileDescriptorProto()
-	default:
-		return protocompile.SearchResult{Source: strings.NewReader(source)}, nil
+		// Java clients spell out the entry type of a map, which the compiler accepts only in a descriptor.
+		if !strings.Contains(source, "map_entry") {
+			return protocompile.SearchResult{AST: tree}, checkNames(file)
+		}
 	}
 	file.Name, file.SourceCodeInfo = &path, nil
 	completeMessages(file.MessageType)
-	return protocompile.SearchResult{Proto: file}, nil
+	return protocompile.SearchResult{Proto: file}, checkNames(file)
 }
 
 // maxNesting bounds the recursion of the compiler, which limits the depth of messages but not that of option values.
