@@ -124,7 +124,7 @@ type API struct {
 	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // The authorizer for the current ACLs.
 	denials             denialLog
 	passwords           authn.PasswordVerifier
-	httpSASL            atomic.Pointer[parsedSASL]
+	httpAuthCache       atomic.Pointer[httpAuth]
 	tokens              sync.Map // Maps a listener name to its *issuer.
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -12,52 +13,54 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
 )
 
-// clientListeners returns the configuration in effect, and its listeners that are not reserved for nodes.
-func (a *API) clientListeners() (*config.Broker, []config.Listener) {
+// httpAuth is what HTTP authentication needs from one configuration. It is cached, because parsing the JAAS users costs
+// more than the rest of an HTTP request.
+type httpAuth struct {
+	config *config.Broker
+	// required and acceptsCertificates are the results of RequiresAuthentication and AcceptsCertificates.
+	required, acceptsCertificates bool
+	sasl                          []listenerSASL
+	principalRules                func() (keystore.PrincipalMapper, error)
+}
+
+// listenerSASL holds the SASL settings of a client listener.
+type listenerSASL struct {
+	name string
+	*config.SASL
+}
+
+func (a *API) httpAuth() *httpAuth {
 	c := a.configs.In(a.opts.Metadata.Image())
-	return c, slices.DeleteFunc(slices.Clone(c.Listeners), func(l config.Listener) bool { return slices.Contains(c.Cluster.Controllers, l.Name) })
+	if cached := a.httpAuthCache.Load(); cached != nil && cached.config == c {
+		return cached
+	}
+	h := &httpAuth{config: c, acceptsCertificates: c.HasOwnClientAuth(config.HTTPListener), principalRules: sync.OnceValues(a.parseHTTPPrincipalRules)}
+	for _, l := range c.Listeners {
+		if slices.Contains(c.Cluster.Controllers, l.Name) {
+			continue
+		}
+		h.required = h.required || c.AuthenticatesClients(l)
+		if l.Authenticated() {
+			h.sasl = append(h.sasl, listenerSASL{l.Name, c.SASL(l.Name)})
+		} else if c.AuthenticatesClients(l) {
+			h.acceptsCertificates = true
+		}
+	}
+	a.httpAuthCache.Store(h)
+	return h
 }
 
 // RequiresAuthentication reports whether any listener that clients can use authenticates them.
-func (a *API) RequiresAuthentication() bool {
-	c, listeners := a.clientListeners()
-	return slices.ContainsFunc(listeners, c.AuthenticatesClients)
-}
+func (a *API) RequiresAuthentication() bool { return a.httpAuth().required }
 
 // AcceptsCertificates reports whether a client certificate alone authenticates an HTTP client. If all Kafka clients
 // must authenticate with SASL, an inherited ssl.client.auth is not enough, because HTTP would then be a way around
 // SASL.
-func (a *API) AcceptsCertificates() bool {
-	c, listeners := a.clientListeners()
-	return c.HasOwnClientAuth(config.HTTPListener) ||
-		slices.ContainsFunc(listeners, func(l config.Listener) bool { return !l.Authenticated() && c.AuthenticatesClients(l) })
-}
-
-// parsedSASL holds the SASL settings of the client listeners in one configuration.
-type parsedSASL struct {
-	config    *config.Broker
-	listeners []*config.SASL
-}
-
-// saslOfClientListeners is cached, because parsing the JAAS users costs more than the rest of an HTTP request.
-func (a *API) saslOfClientListeners() []*config.SASL {
-	c, listeners := a.clientListeners()
-	parsed := a.httpSASL.Load()
-	if parsed == nil || parsed.config != c {
-		parsed = &parsedSASL{config: c}
-		for _, l := range listeners {
-			if l.Authenticated() {
-				parsed.listeners = append(parsed.listeners, c.SASL(l.Name))
-			}
-		}
-		a.httpSASL.Store(parsed)
-	}
-	return parsed.listeners
-}
+func (a *API) AcceptsCertificates() bool { return a.httpAuth().acceptsCertificates }
 
 // CheckPassword reports whether a user could authenticate with a password on some listener, by PLAIN or SCRAM.
 func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.Duration) {
-	listeners := a.saslOfClientListeners()
+	listeners := a.httpAuth().sasl
 	for _, check := range []func(*authn.Users, []string, string, string) bool{a.passwords.Knows, a.passwords.Verify} {
 		for _, settings := range listeners {
 			users := authn.Users{Plain: settings.Plain, Scram: a.scramKeysOf}
@@ -72,11 +75,10 @@ func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.D
 
 // CheckToken returns the user and expiry of a token that some listener would accept by OAUTHBEARER.
 func (a *API) CheckToken(ctx context.Context, token string) (user string, until time.Time, err error) {
-	c, listeners := a.clientListeners()
 	err = errors.New("no listener enables OAUTHBEARER")
-	for _, l := range listeners {
-		if s := c.SASL(l.Name).Tokens; s != nil && l.Authenticated() {
-			if user, until, err = a.validatorFor(l.Name, s).User(ctx, token); err == nil {
+	for _, l := range a.httpAuth().sasl {
+		if l.Tokens != nil {
+			if user, until, err = a.validatorFor(l.name, l.Tokens).User(ctx, token); err == nil {
 				return user, until, checkUser(user)
 			}
 		}
@@ -84,13 +86,17 @@ func (a *API) CheckToken(ctx context.Context, token string) (user string, until 
 	return "", time.Time{}, err
 }
 
-// CertificateUser returns the user of a client certificate that the HTTP listener has verified.
-func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
+func (a *API) parseHTTPPrincipalRules() (none keystore.PrincipalMapper, err error) {
 	settings := a.opts.Config.TLS(config.HTTPListener)
 	if settings.Truststore == "" && settings.Trusted == "" { // Without a truststore, a certificate from any public CA could claim a principal.
-		return "", errors.New("client certificates need a truststore: set listener.name.http.ssl.truststore.location")
+		return none, errors.New("client certificates need a truststore: set listener.name.http.ssl.truststore.location")
 	}
-	names, err := keystore.ParsePrincipalRules(settings.PrincipalRules)
+	return keystore.ParsePrincipalRules(settings.PrincipalRules)
+}
+
+// CertificateUser returns the user of a client certificate that the HTTP listener has verified.
+func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
+	names, err := a.httpAuth().principalRules()
 	if err != nil {
 		return "", err
 	}
