@@ -16,7 +16,7 @@ func (p *Properties) readRegistry(s *Settings) {
 		return
 	}
 	user, password, ok := strings.Cut(p.get("schema.registry.basic.auth.user.info"), ":")
-	if strings.EqualFold(p.registryAuth("basic.auth.credentials.source"), "SASL_INHERIT") {
+	if strings.EqualFold(p.get("schema.registry.basic.auth.credentials.source"), "SASL_INHERIT") {
 		user, password, ok = s.User, s.Password, s.User != ""
 	}
 	if ok {
@@ -53,9 +53,4 @@ func (s *Settings) RegistryTransport() (_ http.RoundTripper, err error) {
 		return transport, nil
 	}
 	return &bearerTransport{next: transport, bearer: s.RegistryBearer, tokens: tokenCache{oauth: &s.RegistryBearer.OAuth}}, nil
-}
-
-// registryAuth returns an authentication property, which the serializers accept with or without their prefix.
-func (p *Properties) registryAuth(key string) string {
-	return cmp.Or(p.get("schema.registry."+key), p.get(key))
 }

@@ -18,7 +18,7 @@ type RegistryBearer struct {
 
 // readRegistryBearer returns nil if the registry needs no token.
 func (p *Properties) readRegistryBearer(s *Settings) *RegistryBearer {
-	get := func(key string) string { return p.registryAuth("bearer.auth." + key) }
+	get := func(key string) string { return p.get("schema.registry.bearer.auth." + key) }
 	b := &RegistryBearer{LogicalCluster: get("logical.cluster"), IdentityPool: get("identity.pool.id")}
 	source := get("credentials.source")
 	switch strings.ToUpper(source) {
