@@ -3,31 +3,61 @@ package browse
 import (
 	"bytes"
 	"encoding/binary"
-	"slices"
+	"unicode"
 	"unicode/utf8"
 )
 
 // Search finds a text in bytes, ignoring case. It is not safe for concurrent use.
 type Search struct {
-	lower   []byte
-	isASCII bool
-	scratch []byte
+	lower []byte
+	// variants are the other cases of the text's non-ASCII letters. Replacing only them is several times faster than
+	// decoding every character.
+	variants []variant
+	scratch  []byte
 }
+
+type variant struct{ from, to []byte }
 
 // NewSearch returns a search for text.
 func NewSearch(text string) *Search {
-	lower := bytes.ToLower([]byte(text))
-	return &Search{lower: lower, isASCII: !slices.ContainsFunc(lower, func(b byte) bool { return b >= utf8.RuneSelf })}
+	s, seen := new(Search), map[rune]bool{}
+	for _, r := range text {
+		lower := unicode.ToLower(unicode.ToUpper(r)) // Some capitals have two small forms, such as σ and ς.
+		s.lower = utf8.AppendRune(s.lower, lower)
+		if r < utf8.RuneSelf {
+			continue
+		}
+		for ; !seen[r]; r = unicode.SimpleFold(r) {
+			if seen[r] = true; r != lower && r >= utf8.RuneSelf {
+				s.variants = append(s.variants, variant{utf8.AppendRune(nil, r), utf8.AppendRune(nil, lower)})
+			}
+		}
+	}
+	return s
 }
 
 // In reports whether b contains the text.
 func (s *Search) In(b []byte) bool {
-	if !s.isASCII {
-		return bytes.Contains(bytes.ToLower(b), s.lower)
-	}
 	s.scratch = append(s.scratch[:0], b...)
 	lowerASCII(s.scratch)
+	for _, v := range s.variants {
+		s.scratch = v.replaceIn(s.scratch)
+	}
 	return bytes.Contains(s.scratch, s.lower)
+}
+
+// replaceIn works in place, except for the few letters whose cases differ in length.
+func (v variant) replaceIn(b []byte) []byte {
+	for rest := b; ; {
+		i := bytes.Index(rest, v.from)
+		switch {
+		case i < 0:
+			return b
+		case len(v.from) != len(v.to):
+			return bytes.ReplaceAll(b, v.from, v.to)
+		}
+		rest = rest[i+copy(rest[i:], v.to):]
+	}
 }
 
 // lowerASCII converts A to Z in place, eight bytes at a time. bytes.ToLower allocates, and decodes binary values as UTF-8.

@@ -36,6 +36,11 @@ func TestSearchIgnoresCase(t *testing.T) {
 		{"ärger", "\xffKEIN ÄRGER", true},
 		{"ärger", "arger", false},
 		{"замок", "ЗАМОК", true},
+		{"ЗаМоК", "зАмОк ЗАМ", true},
+		{"οδός", "ΟΔΌΣ", true},
+		{"straße", "STRAẞE", true},
+		{"İzmir", "İZMİR", true},
+		{"замок", "ЗАМЕК", false},
 		{"城", "a城b", true},
 	} {
 		in := []byte(c.in)
