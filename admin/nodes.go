@@ -85,7 +85,11 @@ func (c *Client) LogDirs(ctx context.Context, ids ...model.NodeID) (map[model.No
 }
 
 func logDirOf(r *wire.DescribeLogDirsResponseDescribeLogDirsResult) LogDir {
-	d := LogDir{Path: r.LogDir, Total: r.TotalBytes, Free: r.UsableBytes, Bytes: map[model.Partition]int64{}, Err: cluster.Refusal(r.ErrorCode, nil)}
+	count := 0
+	for _, t := range r.Topics {
+		count += len(t.Partitions)
+	}
+	d := LogDir{Path: r.LogDir, Total: r.TotalBytes, Free: r.UsableBytes, Bytes: make(map[model.Partition]int64, count), Err: cluster.Refusal(r.ErrorCode, nil)}
 	for _, t := range r.Topics {
 		for _, p := range t.Partitions {
 			d.Bytes[model.Partition{Topic: t.Name, Index: p.PartitionIndex}] += p.PartitionSize

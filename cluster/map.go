@@ -377,20 +377,27 @@ func (m *Map) updateCache(resp *wire.MetadataResponse) {
 // TopicOf converts a topic of a Metadata response. The result shares no memory with the response.
 func TopicOf(t *wire.MetadataResponseTopic) Topic {
 	out := Topic{Name: strings.Clone(*t.Name), ID: model.TopicID(t.TopicID), Internal: t.IsInternal}
-	for _, p := range t.Partitions {
+	count := 0
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
+		count += len(p.ReplicaNodes) + len(p.IsrNodes) + len(p.OfflineReplicas)
+	}
+	free := make([]model.NodeID, count) // One allocation for all lists, because a response can have 100,000 partitions.
+	nodeIDs := func(ids []int32) (list []model.NodeID) {
+		list, free = free[:len(ids):len(ids)], free[len(ids):]
+		for i, id := range ids {
+			list[i] = model.NodeID(id)
+		}
+		return list
+	}
+	out.Partitions = slices.Grow(out.Partitions, len(t.Partitions))
+	for i := range t.Partitions {
+		p := &t.Partitions[i]
 		out.Partitions = append(out.Partitions, Partition{
 			Index: p.PartitionIndex, Leader: model.NodeID(p.LeaderID), Epoch: model.Epoch(p.LeaderEpoch),
 			Replicas: nodeIDs(p.ReplicaNodes), InSync: nodeIDs(p.IsrNodes), Offline: nodeIDs(p.OfflineReplicas), Err: wire.ErrorCode(p.ErrorCode),
 		})
 	}
 	slices.SortFunc(out.Partitions, func(a, b Partition) int { return cmp.Compare(a.Index, b.Index) })
-	return out
-}
-
-func nodeIDs(ids []int32) []model.NodeID {
-	out := make([]model.NodeID, len(ids))
-	for i, id := range ids {
-		out[i] = model.NodeID(id)
-	}
 	return out
 }

@@ -41,6 +41,17 @@ func (r *request) disks(partitions []model.Partition) map[model.NodeID][]disk {
 		t := wire.Extend(&q.Topics)
 		t.Topic, t.Partitions = topic, indexes
 	}
+	return r.describeLogDirs(q)
+}
+
+// allDisks is like disks for all partitions.
+func (r *request) allDisks() map[model.NodeID][]disk {
+	q := wire.NewDescribeLogDirsRequest()
+	q.Topics = nil
+	return r.describeLogDirs(q)
+}
+
+func (r *request) describeLogDirs(q *wire.DescribeLogDirsRequest) map[model.NodeID][]disk {
 	return askEachNode(r, "Disk usage", func(ctx context.Context, id model.NodeID) (disks []disk, err error) {
 		b, err := r.caller.Cluster().Node(ctx, id)
 		if err != nil {
@@ -62,10 +73,13 @@ func (r *request) disks(partitions []model.Partition) map[model.NodeID][]disk {
 
 // eachReplicaSize calls visit with the size of each replica of the partitions.
 func (r *request) eachReplicaSize(partitions []model.Partition, visit func(p model.Partition, node model.NodeID, bytes int64)) {
-	if len(partitions) == 0 {
-		return
+	if len(partitions) > 0 {
+		eachSizeOn(r.disks(partitions), visit)
 	}
-	for node, disks := range r.disks(partitions) {
+}
+
+func eachSizeOn(byNode map[model.NodeID][]disk, visit func(p model.Partition, node model.NodeID, bytes int64)) {
+	for node, disks := range byNode {
 		for _, d := range disks {
 			for _, t := range d.replicas {
 				for _, p := range t.Partitions {

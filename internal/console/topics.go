@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -105,8 +106,13 @@ func (r *request) showTopics() error {
 	if err := cmp.Or(err1, err2); err != nil {
 		return err
 	}
+	var sizes map[model.NodeID][]disk
+	var measuring sync.WaitGroup
+	if order == "size" { // With many partitions, the sizes take as long as the metadata, so request them together.
+		measuring.Go(func() { sizes = r.allDisks() })
+	}
 	topics, err := r.allTopics()
-	if err != nil {
+	if measuring.Wait(); err != nil {
 		return err
 	}
 	var rows []*topicSummary
@@ -120,12 +126,12 @@ func (r *request) showTopics() error {
 	case "partitions":
 		sortDescending(rows, func(s *topicSummary) int64 { return int64(len(s.Partitions)) })
 	case "size":
-		r.addSizes(rows)
+		addSizes(rows, sizes)
 		sortDescending(rows, func(s *topicSummary) int64 { return s.Bytes })
 	}
 	page := topicsPage{paginate(r, rows), order}
-	if order != "size" {
-		r.addSizes(page.Rows)
+	if _, partitions := indexTopics(page.Rows); order != "size" && len(partitions) > 0 {
+		addSizes(page.Rows, r.disks(partitions))
 	}
 	r.addRecordCounts(page.Rows)
 	return r.show("topics", "Topics", page)
@@ -140,9 +146,12 @@ func indexTopics(rows []*topicSummary) (byName map[string]*topicSummary, partiti
 }
 
 // addSizes adds up the sizes of all replicas.
-func (r *request) addSizes(rows []*topicSummary) {
-	byName, partitions := indexTopics(rows)
-	r.eachReplicaSize(partitions, func(p model.Partition, _ model.NodeID, bytes int64) {
+func addSizes(rows []*topicSummary, disks map[model.NodeID][]disk) {
+	byName := make(map[string]*topicSummary, len(rows))
+	for _, s := range rows {
+		byName[s.Name] = s
+	}
+	eachSizeOn(disks, func(p model.Partition, _ model.NodeID, bytes int64) {
 		if s := byName[p.Topic]; s != nil {
 			s.Bytes = max(s.Bytes, 0) + bytes
 		}

@@ -2,15 +2,19 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // defaultHangingIdle is the default of transaction.max.timeout.ms, after which no live transaction is still open.
@@ -63,13 +67,66 @@ func (r *request) showHangingTransactions() error {
 		if err != nil {
 			return err
 		}
-		rows, err := r.findHanging(partitionsOf(topics...))
+		rows, err := r.findHanging(r.mayHaveOpenTransactions(topics))
 		if err != nil {
 			return err
 		}
 		page.listing = paginate(r, rows)
 	}
 	return r.show("hanging", "Hanging transactions", page)
+}
+
+// mayHaveOpenTransactions leaves out the partitions whose leaders report no open transaction. It sends one request to
+// each leader, whereas the admin client would look up the leaders again, topic by topic if its cache cannot hold them.
+func (r *request) mayHaveOpenTransactions(topics []cluster.Topic) (partitions []model.Partition) {
+	requests := map[model.NodeID]*wire.DescribeProducersRequest{}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			q := requests[p.Leader]
+			if q == nil {
+				q = wire.NewDescribeProducersRequest()
+				requests[p.Leader] = q
+			}
+			if len(q.Topics) == 0 || q.Topics[len(q.Topics)-1].Name != t.Name {
+				wire.Extend(&q.Topics).Name = t.Name
+			}
+			last := &q.Topics[len(q.Topics)-1]
+			last.PartitionIndexes = append(last.PartitionIndexes, p.Index)
+		}
+	}
+	responses := askEachNode(r, "The producer state", func(ctx context.Context, id model.NodeID) (*wire.DescribeProducersResponse, error) {
+		b, err := r.caller.Cluster().Node(ctx, id)
+		if err != nil || requests[id] == nil {
+			return nil, err
+		}
+		return cluster.Request[*wire.DescribeProducersResponse](ctx, b, requests[id])
+	})
+	for id, q := range requests {
+		if response := responses[id]; response != nil {
+			partitions = append(partitions, openOrUnknown(response)...)
+			continue
+		}
+		for _, t := range q.Topics {
+			partitions = append(partitions, lookup.Partitions(t.Name, t.PartitionIndexes)...)
+		}
+	}
+	slices.SortFunc(partitions, comparePartitions)
+	return partitions
+}
+
+func openOrUnknown(response *wire.DescribeProducersResponse) (partitions []model.Partition) {
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			suspect := p.ErrorCode != int16(wire.None)
+			for _, producer := range p.ActiveProducers {
+				suspect = suspect || producer.CurrentTxnStartOffset >= 0
+			}
+			if suspect {
+				partitions = append(partitions, model.Partition{Topic: t.Name, Index: p.PartitionIndex})
+			}
+		}
+	}
+	return partitions
 }
 
 func (r *request) findHanging(partitions []model.Partition) (rows []hangingRow, err error) {

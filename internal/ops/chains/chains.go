@@ -35,7 +35,7 @@ type Node struct {
 
 // List describes all chains.
 func List(ctx context.Context, a *admin.Client) ([]*Report, error) {
-	l, err := reassign.ReadLayout(ctx, a)
+	l, err := reassign.ReadPlacement(ctx, a)
 	if err != nil {
 		return nil, err
 	}

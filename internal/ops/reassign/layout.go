@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
@@ -43,15 +44,45 @@ type Layout struct {
 }
 
 // ReadLayout fetches everything that a reassignment plan needs.
-func ReadLayout(ctx context.Context, a *admin.Client) (_ *Layout, err error) {
-	l := &Layout{fenced: map[model.NodeID]bool{}, leader: map[model.Partition]model.NodeID{}, inSync: map[model.Partition][]model.NodeID{}}
-	// List the reassignments first, so that one that completes between the two requests is not missed.
+func ReadLayout(ctx context.Context, a *admin.Client) (*Layout, error) {
+	l, err := readNodes(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	// With many partitions, the sizes and the metadata each take a broker tens of milliseconds, so request them together.
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var dirs [][]admin.LogDir
+	var reading sync.WaitGroup
+	reading.Go(func() { dirs = l.readLogDirs(ctx, a) })
+	if err = l.readPartitions(ctx, a); err != nil {
+		cancel()
+	}
+	if reading.Wait(); err != nil {
+		return nil, err
+	}
+	l.addSizes(dirs)
+	return l, nil
+}
+
+// ReadPlacement is like [ReadLayout] without the sizes of partitions, which is enough for a report but not for a plan.
+func ReadPlacement(ctx context.Context, a *admin.Client) (*Layout, error) {
+	l, err := readNodes(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	return l, l.readPartitions(ctx, a)
+}
+
+// readNodes returns a layout without partitions.
+func readNodes(ctx context.Context, a *admin.Client) (_ *Layout, err error) {
+	l := &Layout{fenced: map[model.NodeID]bool{}}
+	// List the reassignments before the partitions, so that one that completes between the two requests is not missed.
 	if l.Moving, err = a.Reassignments(ctx); err != nil {
 		return nil, adminerr.Cause(err)
 	}
-	meta, err := a.Metadata(ctx)
-	if _, err := adminerr.Split(err); err != nil { // A topic that is being created or deleted has nothing to move.
-		return nil, err
+	if m, ok := a.Cluster().(*cluster.Map); ok {
+		_, _ = m.Metadata(ctx, []string{}, false) // This refreshes the brokers' addresses. The next request reports a failure.
 	}
 	if l.Nodes, err = health.Nodes(ctx, a.Cluster(), time.Now()); err != nil {
 		return nil, err
@@ -61,19 +92,30 @@ func ReadLayout(ctx context.Context, a *admin.Client) (_ *Layout, err error) {
 		l.fenced[n.ID] = n.Fenced
 		l.targets = append(l.targets, balance.Node{ID: n.ID, Rack: n.Rack, Closed: n.Fenced || n.Drained || unwritable[n.ID]})
 	}
-	if l.Chains, l.ChainsInMetadata, err = ReadChains(ctx, a); err != nil {
-		return nil, err
+	l.Chains, l.ChainsInMetadata, err = ReadChains(ctx, a)
+	return l, err
+}
+
+func (l *Layout) readPartitions(ctx context.Context, a *admin.Client) error {
+	topics, err := a.Topics(ctx)
+	if _, err := adminerr.Split(err); err != nil { // A topic that is being created or deleted has nothing to move.
+		return err
 	}
-	sizes := l.readSizes(ctx, a)
-	for _, t := range meta.Topics {
+	count := 0
+	for _, t := range topics {
+		count += len(t.Partitions)
+	}
+	l.leader, l.inSync = make(map[model.Partition]model.NodeID, count), make(map[model.Partition][]model.NodeID, count)
+	l.Partitions = slices.Grow(l.Partitions, count)
+	for _, t := range topics {
 		for _, p := range t.Partitions {
 			id := model.Partition{Topic: t.Name, Index: p.Index}
 			l.leader[id], l.inSync[id] = p.Leader, p.InSync
 			remaining := slices.DeleteFunc(p.Replicas, func(n model.NodeID) bool { return slices.Contains(l.Moving[id].Removing, n) })
-			l.Partitions = append(l.Partitions, balance.Partition{Partition: id, Replicas: remaining, Bytes: sizes[id]})
+			l.Partitions = append(l.Partitions, balance.Partition{Partition: id, Replicas: remaining})
 		}
 	}
-	return l, nil
+	return nil
 }
 
 // logDirTimeout is the timeout for a node to report its log directories, so that a hung node does not block the plan.
@@ -95,26 +137,40 @@ func unwritableNodes(ctx context.Context, b cluster.Broker, nodes []*health.Node
 	return unwritable
 }
 
-// readSizes returns the size in bytes of each partition's largest replica. A node that does not respond gets no new
-// replicas.
-func (l *Layout) readSizes(ctx context.Context, a *admin.Client) map[model.Partition]int64 {
-	sizes := map[model.Partition]int64{}
+// readLogDirs returns the log directories of each target. A node that does not respond gets no new replicas.
+func (l *Layout) readLogDirs(ctx context.Context, a *admin.Client) [][]admin.LogDir {
+	ctx, cancel := context.WithTimeout(ctx, logDirTimeout)
+	defer cancel()
+	all := make([][]admin.LogDir, len(l.targets))
+	var asking sync.WaitGroup
 	for i := range l.targets {
-		n := &l.targets[i]
-		if l.fenced[n.ID] {
-			continue
+		if n := &l.targets[i]; !l.fenced[n.ID] {
+			asking.Go(func() {
+				dirs, err := a.Once().LogDirs(ctx, n.ID)
+				all[i], n.Closed = dirs[n.ID], n.Closed || err != nil
+			})
 		}
-		request, cancel := context.WithTimeout(ctx, logDirTimeout)
-		dirs, err := a.Once().LogDirs(request, n.ID)
-		cancel()
-		n.Closed = n.Closed || err != nil
-		for _, d := range dirs[n.ID] {
-			for id, size := range d.Bytes {
-				sizes[id] = max(sizes[id], size)
+	}
+	asking.Wait()
+	return all
+}
+
+// addSizes gives each partition the size of its largest replica.
+func (l *Layout) addSizes(dirsByTarget [][]admin.LogDir) {
+	byNode := map[model.NodeID][]admin.LogDir{}
+	for i, n := range l.targets {
+		byNode[n.ID] = dirsByTarget[i]
+	}
+	for i := range l.Partitions {
+		p := &l.Partitions[i]
+		for _, nodes := range [][]model.NodeID{p.Replicas, l.Moving[p.Partition].Removing} {
+			for _, n := range nodes {
+				for _, d := range byNode[n] {
+					p.Bytes = max(p.Bytes, d.Bytes[p.Partition])
+				}
 			}
 		}
 	}
-	return sizes
 }
 
 // CheckNode returns an error that lists the existing nodes if there is none with the given id.

@@ -1,6 +1,8 @@
 package kafkaapi
 
 import (
+	"slices"
+
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -29,15 +31,25 @@ func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.
 	return r
 }
 
+// logsByTopic counts before it allocates, because growing the lists would cost more than filling them.
 func logsByTopic(logs []replicas.LogInDir) []wire.DescribeLogDirsResponseDescribeLogDirsTopic {
-	topics := []wire.DescribeLogDirsResponseDescribeLogDirsTopic{}
-	places := map[string]int{}
-	for _, l := range logs {
+	places, placeOfLog := map[string]int{}, make([]int, len(logs))
+	var counts []int
+	for i, l := range logs {
 		at, known := places[l.Partition.Topic]
 		if !known {
-			at = len(topics)
+			at, counts = len(counts), append(counts, 0)
 			places[l.Partition.Topic] = at
-			wire.Extend(&topics).Name = l.Partition.Topic
+		}
+		placeOfLog[i] = at
+		counts[at]++
+	}
+	topics := make([]wire.DescribeLogDirsResponseDescribeLogDirsTopic, 0, len(counts))
+	for i, l := range logs {
+		at := placeOfLog[i]
+		if at == len(topics) {
+			t := wire.Extend(&topics)
+			t.Name, t.Partitions = l.Partition.Topic, slices.Grow(t.Partitions, counts[at])
 		}
 		y := wire.Extend(&topics[at].Partitions)
 		y.PartitionIndex, y.PartitionSize, y.OffsetLag, y.IsFutureKey = l.Partition.Index, l.Bytes, l.Lag, l.Future

@@ -3,13 +3,16 @@ package httpapi_test
 import (
 	"cmp"
 	"fmt"
+	"net/url"
 	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/ops/lookup"
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // BenchmarkConsolePages loads pages from one node with 10,000 topics of 5 partitions, and 1,000 groups that have each
@@ -32,6 +35,7 @@ func BenchmarkConsolePages(b *testing.B) {
 		must(b, a.Commit(b.Context(), fmt.Sprint("group-", i), offsets))
 	}
 	c.produceToPartitions(name(0), orderRecords(1000, 5)...)
+	benchmarkWholeClusterRequests(b, c)
 	const topic = "topics/topic-00000"
 	for _, page := range []string{
 		"", "topics", "topics?q=99", "topics?sort=size", topic, topic + "/partitions", topic + "/consumers", topic + "/settings",
@@ -42,6 +46,29 @@ func BenchmarkConsolePages(b *testing.B) {
 			defer reportCPUMillis(b)()
 			for b.Loop() {
 				c.nodes[0].page("", strings.TrimSuffix("/"+page, "/")).expect(b, 200, "</html>")
+			}
+		})
+	}
+}
+
+// benchmarkWholeClusterRequests is the baseline for the pages that examine every partition: their Kafka requests alone.
+func benchmarkWholeClusterRequests(b *testing.B, c *testCluster) {
+	metadata, sizes, producers := wire.NewMetadataRequest(), wire.NewDescribeLogDirsRequest(), wire.NewDescribeProducersRequest()
+	metadata.Topics, sizes.Topics = nil, nil
+	topics, err := c.kafka.Admin().Topics(b.Context())
+	must(b, err)
+	for _, t := range topics {
+		x := wire.Extend(&producers.Topics)
+		x.Name, x.PartitionIndexes = t.Name, lookup.Indexes(t)
+	}
+	node, err := c.kafka.Cluster().Node(b.Context(), 1)
+	must(b, err)
+	for name, q := range map[string]wire.Request{"Metadata": metadata, "DescribeLogDirs": sizes, "DescribeProducers": producers} {
+		b.Run("baseline "+name, func(b *testing.B) {
+			defer reportCPUMillis(b)()
+			for b.Loop() {
+				_, err := node.Do(b.Context(), q)
+				must(b, err)
 			}
 		})
 	}
@@ -79,7 +106,7 @@ func BenchmarkConsoleSearch(b *testing.B) {
 		size += len(x.Key) + len(x.Value)
 	}
 	c.createConsoleTopic("orders", 4, 1, records...)
-	for name, query := range map[string]string{"newest": "q=needle", "oldest": "q=needle&from=oldest", "not ASCII": "q=n%C3%A4dle"} {
+	for name, query := range map[string]string{"newest": "q=needle", "oldest": "q=needle&from=oldest", "not ASCII": "q=n%C3%A4dle", "Cyrillic": "q=" + url.QueryEscape("землемер")} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(size))
 			defer reportCPUMillis(b)()
