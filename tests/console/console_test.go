@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -51,7 +52,8 @@ func TestConsole(t *testing.T) {
 		httpAddress := freeAddress(t)
 		brokers := startCluster(t, httpAddress)
 		fillCluster(t, brokers)
-		run(t, dir, node.Tool(t, "node"), "tasks.js", node.Tool(t, "chromium"), "http://"+httpAddress+"/console", startStandalone(t, brokers, httpAddress))
+		run(t, dir, node.Tool(t, "node"), "tasks.js", node.Tool(t, "chromium"), "http://"+httpAddress+"/console",
+			startStandalone(t, "-b", brokers, "--user", "admin", "--sasl", "PLAIN", "--read-only", "--registry", "http://admin:secret@"+httpAddress))
 	})
 }
 
@@ -73,7 +75,7 @@ func startCluster(t *testing.T, httpAddress string) string {
 	return first.Addr
 }
 
-// startMesh starts a Dafka tower on loopback, and returns a configuration file for its nodes.
+// startMesh starts a Dafka tower and a producer on loopback, and returns a configuration file for its nodes.
 func startMesh(t *testing.T) string {
 	c := dafka.DefaultConfig()
 	c.Tower.Sub, c.Tower.Pub = "tcp://127.0.0.1:*", "tcp://127.0.0.1:*"
@@ -83,14 +85,20 @@ func startMesh(t *testing.T) string {
 	const format = "beacon\n    sub_address = %q\n    pub_address = %q\n    bind = \"tcp://127.0.0.1:*\"\n    address = \"127.0.0.1\"\n"
 	file := filepath.Join(t.TempDir(), "mesh.zpl")
 	must(t, os.WriteFile(file, fmt.Appendf(nil, format, w.Sub(), w.Pub()), 0o600))
+	own, err := dafka.LoadConfig(file)
+	must(t, err)
+	peer, err := dafka.NewProducer("notes", dafka.ProducerOptions{Config: own})
+	must(t, err)
+	t.Cleanup(func() { _ = peer.Close(t.Context()) }) // The context has ended, so Close does not wait for stores.
 	return file
 }
 
 // startStandalone runs barnabas console, and returns its URL.
-func startStandalone(t *testing.T, brokers, registry string) string {
-	cmd := exec.CommandContext(t.Context(), node.Binary(t), "console", "-b", brokers, "--user", "admin", "--sasl", "PLAIN",
-		"--listen", "127.0.0.1:0", "--read-only", "--registry", "http://admin:secret@"+registry)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "BARNABAS_PASSWORD=secret"), t.Output()
+func startStandalone(t *testing.T, flags ...string) string {
+	cmd := exec.CommandContext(t.Context(), node.Binary(t), append([]string{"console", "--listen", "127.0.0.1:0"}, flags...)...)
+	if cmd.Stderr = t.Output(); slices.Contains(flags, "--user") {
+		cmd.Env = append(os.Environ(), "BARNABAS_PASSWORD=secret")
+	}
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	out, err := cmd.StdoutPipe()
 	must(t, err)

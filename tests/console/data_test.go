@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -57,6 +58,8 @@ func fillCluster(t *testing.T, brokers string) {
 	must(t, open.Begin(ctx))
 	must(t, open.Produce(ctx, cluster.Record{Topic: "payments", Value: []byte("pending")}))
 	leaveHangingTransaction(t, client)
+	fillArchive(t, client)
+	must(t, a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{{Kind: admin.BrokerResource}: {{Name: "cluster.chains", Value: "village:1-2:v:w"}}}))
 
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
@@ -75,6 +78,19 @@ func fillCluster(t *testing.T, brokers string) {
 		for range c.Records(ctx) {
 		}
 	})
+}
+
+// fillArchive creates a topic that is small on disk, but whose search takes several steps on any machine. Only its oldest
+// record has a key.
+func fillArchive(t *testing.T, client *barnabas.Client) {
+	must(t, client.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "archive", Partitions: 1, Replicas: 2}))
+	p := client.Producer(produce.Options{Codec: record.Zstd})
+	defer p.Close(t.Context())
+	must(t, p.Produce(t.Context(), cluster.Record{Topic: "archive", Key: []byte("surveyor")}))
+	file := cluster.Record{Topic: "archive", Value: []byte(strings.Repeat("s", 800_000))}
+	for range 60 {
+		must(t, p.Produce(t.Context(), slices.Repeat([]cluster.Record{file}, 10)...))
+	}
 }
 
 func order(i int) cluster.Record {

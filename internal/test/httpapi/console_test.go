@@ -11,6 +11,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/console"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
@@ -255,6 +256,29 @@ func TestConsoleManagesSecurity(t *testing.T) {
 	n.page("admin", n.submit("admin", "/quotas", append(quota, "limit", "10MiB")...).expectDone(t)).expect(t, 200, "MiB/s")
 	n.page("admin", n.submit("admin", "/quotas/delete", append(quota, "confirm", "yes")...).expectDone(t)).expect(t, 200, "No quotas")
 	n.page("admin", n.submit("admin", "/users/delete?user=amalia", "confirm", "yes").expectDone(t)).expect(t, 200, "No SCRAM users")
+}
+
+func TestConsoleShowsChainsAndReassignments(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	n, a := c.nodes[0], c.kafka.Admin()
+	c.createConsoleTopic("letters", 1, 1, cluster.Record{Value: make([]byte, 5000)})
+	from := n.Image().Topic("letters").Partitions[0].Leader
+	to := from%3 + 1
+	chain := config.Chain{Name: "castle", From: "k", To: "m", Nodes: []int32{int32(to), int32(from)}}
+	must(t, a.ChangeSettings(t.Context(), map[admin.Resource][]admin.Change{{Kind: admin.BrokerResource}: {{Name: config.ChainsKey, Value: chain.String()}}}))
+	c.awaitMetadata()
+	r := n.page("", "/cluster/chains").expect(t, 200, "castle").expect(t, 200, fmt.Sprint(to, " head")).expect(t, 200, fmt.Sprint(from, " tail"))
+	if got := fmt.Sprint(r.find(`<td class="n">(\d+)</td>`)); got != "[1 1 1]" {
+		t.Errorf("topics, partitions and misplaced partitions: %s", got)
+	}
+
+	n = c.nodes[from-1]
+	c.nodes[to-1].stop() // A replica on a stopped node never catches up, so the reassignment stays in progress.
+	must(t, a.Reassign(t.Context(), map[model.Partition][]model.NodeID{{Topic: "letters"}: {to, from}}))
+	eventually(t, "the reassignment is listed", func() bool { return strings.Contains(n.page("", "/cluster/reassignments").body, "letters-0") })
+	n.page("", "/cluster/reassignments").expect(t, 200, ">0% of ").expect(t, 200, "KiB")
+	n.page("", n.submit("", "/cluster/reassignments/cancel", "confirm", "yes").expectDone(t)).expect(t, 200, "No partition is moving")
 }
 
 func TestConsoleDrainsAndRebalances(t *testing.T) {

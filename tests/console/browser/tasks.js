@@ -114,6 +114,24 @@ const tasks = (page, problems) => {
       const links = await rows.locator("a").evaluateAll((all) => all.map((a) => a.getAttribute("href")));
       assert.equal(new Set(links).size, links.length, "the live tail repeats records");
     },
+    async "stop a search and let it continue"() {
+      // Holding back the second step keeps the search running until Stop is pressed.
+      const nextStep = /\/more\?/;
+      await page.route(nextStep, () => {});
+      const started = page.waitForRequest(nextStep);
+      await open("/topics/archive?q=surveyor");
+      const step = await started;
+      const aborted = page.waitForEvent("requestfailed", (request) => request === step);
+      await press("Stop");
+      await aborted;
+      await page.getByRole("link", { name: "Load more" }).waitFor();
+      assert.equal(await rows.count(), 0);
+      assert(await page.locator("#stale").isHidden(), "Stop is reported as a failure");
+      await page.unroute(nextStep);
+      await page.reload();
+      await see("The search is complete after 601 records");
+      assert.equal(await rows.count(), 1);
+    },
     async "show hostile records as text"() {
       await open("/topics/hostile");
       await check("hostile-records");
@@ -223,6 +241,10 @@ const tasks = (page, problems) => {
       await check("quotas");
     },
     async "visit the other pages"() {
+      for (const [path, text] of [["chains", "1 head"], ["dafka", "tcp://127.0.0.1"]]) {
+        await open(`/cluster/${path}`);
+        await see(text);
+      }
       for (const path of ["topics/orders/partitions", "topics/orders/consumers", "schemas", "cluster", "cluster/chains", "cluster/dafka", "topics/none"]) {
         await open(`/${path}`);
         await check(path.split("/").at(-1) ?? "");

@@ -1,0 +1,65 @@
+//go:build integration
+
+package console
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"net/http"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/tests/kafka"
+	"github.com/barnabas-log/barnabas/tests/node"
+)
+
+// Kafka does not know the requests with which the commands look for the built-in registry, nor Barnabas's settings.
+func TestCommandsAndConsoleWithApacheKafka(t *testing.T) {
+	port, err1 := kafka.FreePort()
+	controller, err2 := kafka.FreePort()
+	must(t, errors.Join(err1, err2))
+	dir := t.TempDir()
+	k, err := kafka.Start(dir, port, kafka.Properties(dir, port, controller, "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0"))
+	if errors.Is(err, kafka.ErrMissing) {
+		node.Missing(t, "Java or Maven")
+	}
+	must(t, err)
+	t.Cleanup(func() { _ = k.Kill() })
+
+	barnabas := func(input string, args ...string) string {
+		t.Helper()
+		var complaints strings.Builder
+		cmd := exec.CommandContext(t.Context(), node.Binary(t), append(args, "-b", k.Addr)...)
+		cmd.Stdin, cmd.Stderr = strings.NewReader(input), &complaints
+		out, err := cmd.Output()
+		if err != nil || strings.Contains(complaints.String(), "registry") {
+			t.Fatalf("%v: %v\n%s", args, err, &complaints)
+		}
+		return string(out)
+	}
+	const lines = "to the castle\n\x00\x00\x00\x00\x01looks like a schema ID\n"
+	barnabas("", "topic", "create", "letters")
+	barnabas(lines, "produce", "letters")
+	if got := barnabas("", "consume", "letters", "--from-beginning", "--group", "readers", "-n", "2"); got != lines {
+		t.Errorf("consumed %q, want %q", got, lines)
+	}
+
+	console := startStandalone(t, "-b", k.Addr)
+	for path, want := range map[string]string{
+		"": "The node is up", "/offsets": `"records"`, "/topics?sort=size": "letters", "/topics/letters?q=CASTLE": "to the castle",
+		"/topics/letters/partitions": "Partition 0", "/topics/letters/settings": "retention.ms", "/topics/letters/consumers": "readers",
+		"/groups": "readers", "/group?id=readers": "letters", "/transactions": "</html>", "/transactions/hanging?idle=0s": "No transaction hangs",
+		"/cluster": "leader", "/cluster/nodes/1": "log.dirs", "/cluster/chains": "No chains", "/cluster/reassignments": "No partition is moving",
+		"/cluster/rebalance": "</html>", "/cluster/nodes/1/drain": "</html>", "/users": "No SCRAM users", "/quotas": "No quotas", "/acls": "</html>",
+	} {
+		response, err := http.Get(console + path)
+		must(t, err)
+		body, err := io.ReadAll(response.Body)
+		must(t, errors.Join(err, response.Body.Close()))
+		if _, page, _ := strings.Cut(string(body), "<main"); response.StatusCode != http.StatusOK || !strings.Contains(string(body), want) {
+			t.Errorf("%s: got %d without %q: %.1500s", path, response.StatusCode, want, cmp.Or(page, string(body)))
+		}
+	}
+}
