@@ -169,6 +169,9 @@ func (r *request) registerSchema() error {
 		}
 		v.References = append(v.References, x)
 	}
+	if err := r.caller.Reserve(r.ctx, serde.CompileBytes(kind, len(v.Text))); err != nil {
+		return err
+	}
 	if err := r.callRegistry(http.MethodPost, serde.Path("subjects", subject, "versions"), v, nil); err != nil {
 		return err
 	}

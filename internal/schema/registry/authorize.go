@@ -10,14 +10,30 @@ import (
 // authorize checks an operation on scope. A subject uses the ACLs of its topic. A context or the whole registry uses
 // the ACLs of the cluster.
 func (q *request) authorize(o acl.Operation, scope string) error {
-	resource, name := acl.Topic, topicOf(scope)
-	if name == "" {
-		resource, name = acl.Cluster, acl.ClusterName
-	}
-	if !q.caller.Authorize(o, resource, name) {
-		return gateway.Errorf(codeForbidden, "access to %s needs the ACL %v on the resource %v %s", describeScope(scope), o, resource, name)
+	if resource, name := resourceOf(scope); !q.caller.Authorize(o, resource, name) {
+		return errForbidden(o, scope)
 	}
 	return nil
+}
+
+func resourceOf(scope string) (acl.ResourceType, string) {
+	if topic := topicOf(scope); topic != "" {
+		return acl.Topic, topic
+	}
+	return acl.Cluster, acl.ClusterName
+}
+
+func errForbidden(o acl.Operation, scope string) error {
+	resource, name := resourceOf(scope)
+	return gateway.Errorf(codeForbidden, "access to %s needs the ACL %v on the resource %v %s", describeScope(scope), o, resource, name)
+}
+
+// hideAlias words a denial as if the request's subject had no alias, unless the caller may read that setting.
+func (q *request) hideAlias(o acl.Operation, denial error) error {
+	if denial != nil && !q.opts.MayDescribe(q.caller.Identity, topicOf(q.subject)) {
+		return errForbidden(o, q.subject)
+	}
+	return denial
 }
 
 func (q *request) maySee(v *version) bool {
@@ -62,7 +78,7 @@ func (q *request) authorizeVersion(s *state, subject string, number int32) error
 func (q *request) authorizeSubmission(s *state, o acl.Operation, references []reference) (subject string, err error) {
 	subject = s.resolveAlias(q.subject)
 	if err := q.authorize(o, subject); err != nil {
-		return "", err
+		return "", q.hideAlias(o, err)
 	}
 	for _, r := range references {
 		if err := q.authorizeVersion(s, qualify(contextOf(subject), r.Subject), r.Version); err != nil {

@@ -60,7 +60,7 @@ func (s *state) checkDeletable(versions []*version, permanent bool) error {
 }
 
 // purge returns the records that permanently delete versions of one subject. Compaction later erases the IDs of
-// those versions, so purge also returns a record with the highest ID, for the same batch.
+// those versions, so purge also returns records with the highest ID and with each retired ID, for the same batch.
 func (s *state) purge(versions []*version) []record.Record {
 	context := contextOf(versions[0].Subject)
 	k := newKey(noopKey, context, 0)
@@ -69,6 +69,8 @@ func (s *state) purge(versions []*version) []record.Record {
 	}
 	records := []record.Record{put(k, highestIDValue{s.highestID(context)})}
 	for _, v := range versions {
+		retired := retiredID{v.ID, fingerprint(&v.content, s.digestsOf(v).normalized)}
+		records = append(records, put(newKey(noopKey, retiredIDSubject(context, v.ID), 0), retired))
 		records = append(records, s.remove(newKey(schemaKey, v.Subject, v.Version))...)
 	}
 	return records

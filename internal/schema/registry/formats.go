@@ -3,6 +3,7 @@ package registry
 import (
 	"cmp"
 	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -108,10 +109,14 @@ func incompatibilities(reader, writer parsed, lenient bool) []string {
 	return jsonschema.Incompatibilities(reader.(*jsonschema.Schema), writer.(*jsonschema.Schema), lenient)
 }
 
+func (c *content) hasFormat(format string) bool {
+	return format == "serialized" && c.Type == protobufType || format == "resolved" && c.typeName() == avroType
+}
+
 // formatted returns v with its text in the format that the "format" query parameter requests. A format for another
 // schema type has no effect.
 func (s *state) formatted(v *version, format string) (*version, error) {
-	if !(format == "serialized" && v.Type == protobufType || format == "resolved" && v.typeName() == avroType) {
+	if !v.hasFormat(format) {
 		return v, nil
 	}
 	p, err := s.parseStored(v)
@@ -132,6 +137,27 @@ func (s *state) formatted(v *version, format string) (*version, error) {
 type derived struct {
 	digests   atomic.Pointer[digests]
 	validator atomic.Pointer[func(data []byte) error]
+	response  atomic.Pointer[encodedVersion]
+}
+
+// encodedVersion is the JSON of a version. Deleted and reformatted copies of a version share its derived values, so the
+// text applies only to the copy that it names.
+type encodedVersion struct {
+	of   *version
+	text []byte
+}
+
+// encoded returns v as a response. Encoding would otherwise be the largest cost of a lookup by ID.
+func (v *version) encoded() []byte {
+	if v.derived == nil {
+		return append(marshal(v), '\n')
+	}
+	e := v.derived.response.Load()
+	if e == nil || e.of != v {
+		e = &encodedVersion{v, append(marshal(v), '\n')}
+		v.derived.response.Store(e)
+	}
+	return e.text
 }
 
 type digests struct{ canonical, normalized [sha256.Size]byte }
@@ -148,6 +174,12 @@ func (s *state) digestsOf(v *version) *digests {
 		v.derived.digests.Store(d)
 	}
 	return d
+}
+
+// fingerprint identifies how a schema reads data, given the digest of its normalized text. It is stored in _schemas.
+func fingerprint(c *content, normalized [sha256.Size]byte) string {
+	sum := sha256.Sum256(slices.Concat(normalized[:], marshal([]any{c.Type, sortedReferences(c.References)})))
+	return hex.EncodeToString(sum[:16])
 }
 
 // candidate is a schema from a request, with its text as it would be stored.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/record"
@@ -59,6 +60,15 @@ type highestIDValue struct {
 	HighestID int32 `json:"highestId"`
 }
 
+// retiredID records which schema a permanently deleted ID stood for, so that an import cannot give the ID to another.
+type retiredID struct {
+	ID          int32  `json:"retiredId"`
+	Fingerprint string `json:"fingerprint"`
+}
+
+// retiredIDSubject returns the subject in the NOOP key of a retiredID.
+func retiredIDSubject(context string, id int32) string { return fmt.Sprint(context, "retired-id-", id) }
+
 // marshal encodes a value of this package, or one that was decoded from JSON. Neither can fail.
 func marshal(v any) []byte {
 	var b bytes.Buffer
@@ -106,7 +116,7 @@ func (s *state) apply(rawKey, value []byte) error {
 	case k.Type == modeKey:
 		return decodeThen(value, func(v modeValue) { s.modes.Set(subject, v.Mode) })
 	case k.Type == noopKey:
-		return decodeThen(value, func(v highestIDValue) { s.noteID(subject, v.HighestID) })
+		return s.applyNoop(subject, value)
 	case k.Type == deleteSubjectKey:
 		return decodeThen(value, func(v deleteSubjectValue) {
 			for _, old := range s.versionsOf(subject, false) {
@@ -123,6 +133,17 @@ func (s *state) apply(rawKey, value []byte) error {
 		}
 	}
 	return nil
+}
+
+func (s *state) applyNoop(subject string, value []byte) error {
+	if subject == contextOf(subject) {
+		return decodeThen(value, func(v highestIDValue) { s.noteID(subject, v.HighestID) })
+	}
+	return decodeThen(value, func(v retiredID) {
+		if v.Fingerprint != "" {
+			s.retiredIDs.Set(subject, v.Fingerprint)
+		}
+	})
 }
 
 func decodeThen[T any](value []byte, use func(T)) error {

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"math"
 	"slices"
@@ -153,6 +154,10 @@ func (s *state) assignID(context string, c *candidate) (int32, error) {
 func (s *state) checkImportedID(subject string, id int32, c *candidate) error {
 	if taken := inContext(s.versionsWithID(id), contextOf(subject)); len(taken) > 0 && s.withSameContent(c, taken) == nil {
 		return gateway.Errorf(codeNotPermitted, "the ID %d belongs to another schema", id)
+	}
+	old, isRetired := s.retiredIDs.Get(retiredIDSubject(contextOf(subject), id))
+	if isRetired && old != fingerprint(&c.content, sha256.Sum256([]byte(c.parsed.Normalized()))) {
+		return gateway.Errorf(codeNotPermitted, "the ID %d belonged to another schema, which was permanently deleted but which records may still name: import into another context", id)
 	}
 	return nil
 }

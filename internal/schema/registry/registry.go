@@ -57,12 +57,14 @@ type Registry struct {
 	catchUps atomic.Uint64
 
 	reading, writing turn
-	reader           reader // Guarded by reading.
+	// compiling lets one validator be compiled at a time, because that memory belongs to no HTTP request.
+	compiling turn
+	reader    reader // Guarded by reading.
 }
 
 // New returns a Registry. It reads nothing until it is used.
 func New(o Options) *Registry {
-	return &Registry{opts: o, reading: make(turn, 1), writing: make(turn, 1), reader: reader{state: newState()}}
+	return &Registry{opts: o, reading: make(turn, 1), writing: make(turn, 1), compiling: make(turn, 1), reader: reader{state: newState()}}
 }
 
 // turn is a lock that may be held during I/O, because a waiter gives up when its context ends.

@@ -41,10 +41,13 @@ func (r *Registry) serve(h handler) gateway.Handler {
 			return err
 		}
 		response, err := h(q)
-		if err == nil && response != nil {
-			gateway.WriteJSON(w, http.StatusOK, mediaType, response)
+		if err != nil || response == nil {
+			return err
 		}
-		return err
+		if v, ok := response.(*version); ok {
+			return c.Respond(w, httpRequest, http.StatusOK, mediaType, v.encoded())
+		}
+		return c.RespondJSON(w, httpRequest, http.StatusOK, mediaType, response)
 	}
 }
 
@@ -67,6 +70,9 @@ func (q *request) readBody(into any) (err error) {
 	if q.body, err = q.caller.ReadBody(q.w, q.http); err != nil {
 		return err
 	}
+	if err := q.caller.ReserveDecoded(q.http.Context(), q.body); err != nil {
+		return err
+	}
 	if err := json.Unmarshal(bytes.TrimPrefix(q.body, []byte("\ufeff")), into); err != nil {
 		return gateway.Errorf(codeBadRequest, "invalid JSON in the request body: %v", err)
 	}
@@ -82,7 +88,10 @@ func (q *request) readSubmission() (s submission, err error) {
 	}
 	s.tidy()
 	s.normalize = q.flag("normalize")
-	return s, checkSubject(q.subject)
+	if err := checkSubject(q.subject); err != nil {
+		return s, err
+	}
+	return s, q.reserveForSubmission(&s.content)
 }
 
 func (q *request) read(f func(*state) (any, error)) (any, error) {

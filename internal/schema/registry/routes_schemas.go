@@ -38,15 +38,14 @@ func (q *request) findByID(s *state) ([]*version, error) {
 	} else if id, err := strconv.ParseInt(text, 10, 32); err == nil {
 		versions = s.resolveID(int32(id), s.resolveAlias(qualify(q.context, q.params.Get("subject"))))
 	}
-	if len(versions) == 0 {
-		return nil, gateway.Errorf(codeNoSchema, "Schema %.40s not found", text)
+	if len(versions) > 0 {
+		first := versions[0]
+		if versions = q.visible(versions); len(versions) > 0 {
+			return versions, nil
+		}
+		_ = q.authorize(acl.Describe, first.Subject) // Only the audit log gets the denial, because it reveals that the ID exists.
 	}
-	first := versions[0]
-	if versions = q.visible(versions); len(versions) == 0 {
-		_ = q.authorize(acl.Describe, first.Subject) // Write the denial to the audit log, but drop the error, because its message would reveal the subject.
-		return nil, gateway.Errorf(codeForbidden, "access to schema %s needs the ACL DESCRIBE on the topic of one of its subjects", text)
-	}
-	return versions, nil
+	return nil, gateway.Errorf(codeNoSchema, "Schema %.40s not found, or you lack the ACL DESCRIBE on the topics of its subjects", text)
 }
 
 func (q *request) getSchema() (any, error) {
@@ -57,7 +56,7 @@ func (q *request) getSchema() (any, error) {
 		}
 		_, wanted := splitSubject(q.params.Get("subject"))
 		i := slices.IndexFunc(versions, func(v *version) bool { return v.Subject == contextOf(v.Subject)+wanted })
-		return s.formatted(versions[max(i, 0)], q.params.Get("format"))
+		return q.formatted(s, versions[max(i, 0)])
 	})
 }
 

@@ -77,7 +77,7 @@ func (q *request) listVersions() (any, error) {
 func (q *request) findVersion(s *state, withDeleted bool) (*version, error) {
 	subject := s.resolveAlias(q.subject)
 	number, err := q.versionNumber()
-	if err := cmp.Or(q.authorizeVersion(s, subject, number), err); err != nil {
+	if err := cmp.Or(q.hideAlias(acl.Describe, q.authorizeVersion(s, subject, number)), err); err != nil {
 		return nil, err
 	}
 	return s.find(subject, number, withDeleted)
@@ -89,7 +89,7 @@ func (q *request) getVersion() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		return s.formatted(v, q.params.Get("format"))
+		return q.formatted(s, v)
 	})
 }
 
@@ -124,7 +124,7 @@ func (q *request) getByMetadata() (any, error) {
 		}
 		for _, v := range slices.Backward(versions) {
 			if slices.EqualFunc(keys, values, func(key, value string) bool { return v.Metadata.property(key) == value }) {
-				return s.formatted(v, q.params.Get("format"))
+				return q.formatted(s, v)
 			}
 		}
 		return nil, gateway.Errorf(codeNoSchema, "Schema not found")

@@ -39,7 +39,8 @@ type state struct {
 	// configs and modes are keyed by subject, by context, or by "" for the whole registry.
 	configs    *btree.Map[string, scopeConfig]
 	modes      *btree.Map[string, string]
-	highestIDs *btree.Map[string, int32] // Keyed by context.
+	highestIDs *btree.Map[string, int32]  // Keyed by context.
+	retiredIDs *btree.Map[string, string] // The fingerprints of permanently deleted schemas, keyed by retiredIDSubject.
 	// spellings maps a record key, as this registry encodes it, to the equivalent keys that other registries have
 	// written.
 	spellings *btree.Map[string, []string]
@@ -59,14 +60,14 @@ func newState() *state {
 		byID:      tree(func(a, b *version) int { return cmp.Compare(a.ID, b.ID) }),
 		byGUID:    tree(func(a, b *version) int { return strings.Compare(a.GUID, b.GUID) }),
 		configs:   new(btree.Map[string, scopeConfig]), modes: new(btree.Map[string, string]),
-		highestIDs: new(btree.Map[string, int32]), spellings: new(btree.Map[string, []string]),
+		highestIDs: new(btree.Map[string, int32]), retiredIDs: new(btree.Map[string, string]), spellings: new(btree.Map[string, []string]),
 	}
 }
 
 func (s *state) snapshot() *state {
 	return &state{
-		s.bySubject.Copy(), s.byID.Copy(), s.byGUID.Copy(), s.configs.Copy(), s.modes.Copy(), s.highestIDs.Copy(), s.spellings.Copy(),
-		s.epoch, s.hasWholeLog,
+		s.bySubject.Copy(), s.byID.Copy(), s.byGUID.Copy(), s.configs.Copy(), s.modes.Copy(), s.highestIDs.Copy(), s.retiredIDs.Copy(),
+		s.spellings.Copy(), s.epoch, s.hasWholeLog,
 	}
 }
 

@@ -55,7 +55,7 @@ func (r *Registry) validatePayload(ctx context.Context, p serde.Payload, level s
 		v, err = queryImmutable(ctx, r, func(s *state) (*version, error) {
 			v, err := s.findForTopic(id, p.Subject(), anySubject)
 			if err == nil && level == config.ValidatePayload {
-				err = s.compileValidator(v)
+				err = r.compileValidator(ctx, s, v)
 			}
 			return v, err
 		})
@@ -92,7 +92,14 @@ func (s *state) findForTopic(id serde.SchemaID, subject string, anySubject bool)
 	return nil, fmt.Errorf("schema %v is not registered under the subject %s", id, subject)
 }
 
-func (s *state) compileValidator(v *version) error {
+func (r *Registry) compileValidator(ctx context.Context, s *state, v *version) error {
+	if v.derived.validator.Load() != nil {
+		return nil
+	}
+	if err := r.compiling.take(ctx); err != nil {
+		return unavailable(err)
+	}
+	defer r.compiling.release()
 	if v.derived.validator.Load() != nil {
 		return nil
 	}

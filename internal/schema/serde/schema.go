@@ -2,6 +2,7 @@ package serde
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 )
@@ -77,4 +78,13 @@ func (s *Source) Validator() (func(data []byte) error, error) {
 		return nil, err
 	}
 	return c.validate, nil
+}
+
+// CompileBytes estimates the peak memory for compiling textBytes of schemas of a type.
+func CompileBytes(schemaType string, textBytes int) int {
+	factor := 64
+	if schemaType == "PROTOBUF" { // The compiler keeps a syntax tree, descriptors and a symbol table.
+		factor = 256
+	}
+	return min(textBytes, math.MaxInt32/factor) * factor
 }

@@ -1,9 +1,7 @@
 package gateway
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"io"
 	"net/http"
 	"time"
@@ -64,7 +62,7 @@ func (c *Caller) ReadBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 				more = int(min(int64(more), left+1)) // Allow one extra byte, so that the next read can report the end of the body.
 			}
 			if !c.Claim().Grow(ctx, more) {
-				return nil, Errorf(50302, "the memory for request bodies is exhausted: retry later")
+				return nil, errNoMemory()
 			}
 			body = append(make([]byte, 0, len(body)+more), body...) // slices.Grow would allocate more than was charged.
 		}
@@ -79,16 +77,4 @@ func (c *Caller) ReadBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 			return nil, Errorf(400, "cannot read the request body: %v", err)
 		}
 	}
-}
-
-// ReadJSON reads a JSON body into v. An empty body leaves v unchanged.
-func (c *Caller) ReadJSON(w http.ResponseWriter, r *http.Request, v any) error {
-	body, err := c.ReadBody(w, r)
-	if body = bytes.TrimSpace(bytes.TrimPrefix(body, []byte("\ufeff"))); err != nil || len(body) == 0 {
-		return err
-	}
-	if err := json.Unmarshal(body, v); err != nil {
-		return Errorf(400, "invalid JSON in the request body: %v", err)
-	}
-	return nil
 }

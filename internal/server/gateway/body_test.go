@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -82,4 +83,35 @@ func TestPanicInTunneledRequestIsAnErrorResponse(t *testing.T) {
 	if !strings.HasPrefix(string(response), "HTTP/1.1 500") {
 		t.Errorf("got %q, want status 500", response)
 	}
+}
+
+func TestDecodedBodiesAndResponsesAreCharged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const share = 1 << 20
+		budget := listener.NewBudget(4 * share)
+		g := gateway.New(gateway.Options{Backend: openBackend{}, NewClaim: func() gateway.Claim { return budget.NewBodyClaim() }})
+		decoded := make(chan struct{})
+		g.Handle("POST /decode", func(_ http.ResponseWriter, r *http.Request, c *gateway.Caller) error {
+			defer func() { <-decoded }()
+			return c.ReserveDecoded(r.Context(), []byte(strings.Repeat("{},", share/100)))
+		})
+		g.Handle("/respond/{size}", func(w http.ResponseWriter, r *http.Request, c *gateway.Caller) error {
+			size, _ := strconv.Atoi(r.PathValue("size"))
+			return c.RespondJSON(w, r, 200, "application/json", strings.Repeat("x", size))
+		})
+		do := func(method, path string, want int) {
+			t.Helper()
+			w := httptest.NewRecorder()
+			if g.ServeHTTP(w, httptest.NewRequest(method, path, nil)); w.Code != want {
+				t.Errorf("%s %s: got %d %.100s, want %d", method, path, w.Code, w.Body, want)
+			}
+		}
+		go do("POST", "/decode", 200)
+		synctest.Wait()
+		do("GET", "/respond/100", 200)
+		do("GET", "/respond/100000", 503)
+		do("POST", "/respond/100000", 200)
+		close(decoded)
+		do("GET", "/respond/100000", 200)
+	})
 }

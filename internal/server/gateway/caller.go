@@ -1,10 +1,12 @@
 package gateway
 
 import (
+	"cmp"
 	"errors"
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -111,6 +113,23 @@ func checkOrigin(r *http.Request) error {
 	isLink := r.Method == http.MethodGet && r.Header.Get("Sec-Fetch-Dest") == "document" && (first == "" || first == "console")
 	if new(http.CrossOriginProtection).Check(r) != nil || (site == "cross-site" || site == "same-site") && !isLink {
 		return Errorf(40303, "cross-origin requests are not allowed")
+	}
+	return nil
+}
+
+// RequireSameOrigin guards a GET that has an effect. Over plain HTTP beyond loopback, browsers do not say where a GET
+// comes from, so a browser must prove its origin: with a Referer, which a page can omit but not forge, or with a header
+// that a page cannot send to another origin. Every browser has "Gecko" in its User-Agent, and scripts do not.
+func RequireSameOrigin(r *http.Request) error {
+	if r.Method != http.MethodGet || r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("X-Requested-With") != "" {
+		return nil
+	}
+	source := cmp.Or(r.Header.Get("Origin"), r.Referer())
+	if source == "" && !strings.Contains(r.UserAgent(), "Gecko") {
+		return nil
+	}
+	if from, err := url.Parse(source); err != nil || from.Host == "" || !strings.EqualFold(from.Host, r.Host) {
+		return Errorf(40303, "cross-origin requests are not allowed: if this is not one, add the header X-Requested-With")
 	}
 	return nil
 }

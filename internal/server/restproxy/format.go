@@ -101,15 +101,11 @@ func decodeBase64(text []byte) (_ []byte, err error) {
 	} else if text, err = unquote(text); err != nil { // Some encoders escape slashes.
 		return nil, errors.New("the binary format needs a base64 string; JSON values need the json format")
 	}
-	encoding := base64.StdEncoding
-	if len(text)%4 != 0 {
-		encoding = base64.RawStdEncoding
-	}
-	n, err := encoding.Decode(text, text) // Decoding in place is safe, because the decoder only overwrites bytes that it has already read.
+	data, err := decodeBase64InPlace(text)
 	if err != nil {
 		return nil, errors.New("the binary format needs a base64 string; plain text needs the string or json format")
 	}
-	return text[:n], nil
+	return data, nil
 }
 
 // toJSON converts a stored key or value to its JSON form.

@@ -12,19 +12,19 @@ import (
 
 var errMalformedJSON = errors.New("malformed JSON")
 
-// eachMember calls visit for the members of an object.
-func eachMember(object []byte, visit func(name string, value []byte) error) error {
-	return eachItem(object, '{', '}', func(text []byte) (rest []byte, err error) {
+// eachMember walks the object at the start of text, and returns the rest. consume gets the text from a member's value on,
+// and returns what follows that value. Nested lists are thus read in one pass.
+func eachMember(text []byte, consume func(name string, text []byte) ([]byte, error)) ([]byte, error) {
+	return eachItem(text, '{', '}', func(text []byte) ([]byte, error) {
 		quoted, rest := cutValue(text)
 		if len(quoted) == 0 || quoted[0] != '"' || len(rest) == 0 || rest[0] != ':' {
 			return nil, errMalformedJSON
 		}
 		name, err := memberName(quoted)
-		value, rest := cutValue(skipSpace(rest[1:]))
-		if err != nil || len(value) == 0 {
+		if err != nil {
 			return nil, errMalformedJSON
 		}
-		return rest, visit(name, value)
+		return consume(name, skipSpace(rest[1:]))
 	})
 }
 
@@ -41,31 +41,23 @@ func memberName(quoted []byte) (string, error) {
 	return name, err
 }
 
-// eachElement calls visit for the elements of an array.
-func eachElement(array []byte, visit func(value []byte) error) error {
-	return eachItem(array, '[', ']', func(text []byte) ([]byte, error) {
-		value, rest := cutValue(text)
-		if len(value) == 0 {
-			return nil, errMalformedJSON
-		}
-		return rest, visit(value)
-	})
-}
-
-// eachItem walks a comma-separated list between two brackets. consume returns the text after one item.
-func eachItem(text []byte, opening, closing byte, consume func([]byte) ([]byte, error)) (err error) {
-	if len(text) < 2 || text[0] != opening || text[len(text)-1] != closing {
-		return errMalformedJSON
+// eachItem walks the comma-separated list between two brackets at the start of text, and returns the rest without leading
+// space. consume does the same for one item.
+func eachItem(text []byte, opening, closing byte, consume func([]byte) ([]byte, error)) (rest []byte, err error) {
+	if len(text) == 0 || text[0] != opening {
+		return nil, errMalformedJSON
 	}
-	if text = skipSpace(text[1 : len(text)-1]); len(text) == 0 {
-		return nil
+	if text = skipSpace(text[1:]); len(text) > 0 && text[0] == closing {
+		return skipSpace(text[1:]), nil
 	}
 	for {
-		if text, err = consume(text); err != nil || len(text) == 0 {
-			return err
-		}
-		if text[0] != ',' {
-			return errMalformedJSON
+		switch text, err = consume(text); {
+		case err != nil:
+			return nil, err
+		case len(text) > 0 && text[0] == closing:
+			return skipSpace(text[1:]), nil
+		case len(text) == 0 || text[0] != ',':
+			return nil, errMalformedJSON
 		}
 		text = skipSpace(text[1:])
 	}
@@ -84,6 +76,9 @@ func cutValue(text []byte) (value, rest []byte) {
 			depth++
 			continue
 		case '}', ']':
+			if depth == 0 {
+				return text[:i], text[i:]
+			}
 			depth--
 		case ',', ':', ' ', '\t', '\r', '\n':
 			if depth == 0 {
@@ -92,7 +87,7 @@ func cutValue(text []byte) (value, rest []byte) {
 		default:
 			continue
 		}
-		if depth <= 0 {
+		if depth == 0 {
 			return text[:i+1], skipSpace(text[i+1:])
 		}
 	}

@@ -8,25 +8,36 @@ import (
 )
 
 // splitFully decodes JSON with the splitter, and leaves only scalars to encoding/json.
-func splitFully(text []byte) (v any, err error) {
+func splitFully(text []byte) (any, error) {
+	v, rest, err := splitFirst(text)
+	if err == nil && len(rest) > 0 {
+		err = errMalformedJSON
+	}
+	return v, err
+}
+
+func splitFirst(text []byte) (v any, rest []byte, err error) {
 	switch {
 	case bytes.HasPrefix(text, []byte("{")):
 		object := map[string]any{}
-		return object, eachMember(text, func(name string, value []byte) (err error) {
+		rest, err = eachMember(text, func(name string, text []byte) (rest []byte, err error) {
+			value, rest := cutValue(text) // Members are cut first, as the values of records are.
 			object[name], err = splitFully(value)
-			return err
+			return rest, err
 		})
+		return object, rest, err
 	case bytes.HasPrefix(text, []byte("[")):
 		array := []any{}
-		err = eachElement(text, func(value []byte) error {
-			element, err := splitFully(value)
+		rest, err = eachItem(text, '[', ']', func(text []byte) ([]byte, error) {
+			element, rest, err := splitFirst(text)
 			array = append(array, element)
-			return err
+			return rest, err
 		})
-		return array, err
+		return array, rest, err
 	}
-	err = json.Unmarshal(text, &v)
-	return v, err
+	value, rest := cutValue(text)
+	err = json.Unmarshal(value, &v)
+	return v, rest, err
 }
 
 func FuzzSplitAgreesWithEncodingJSON(f *testing.F) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -68,6 +69,9 @@ func (p *Proxy) onInstanceHost(e endpoint) endpoint {
 	serve := e.serve
 	e.serve = func(q *request) error {
 		key := instanceKey{q.caller.User, q.PathValue("group"), q.PathValue("instance")}
+		if err := gateway.RequireSameOrigin(q.Request); err != nil {
+			return err
+		}
 		if err := q.authorize(acl.Read, acl.Group, key.group); err != nil {
 			return err
 		}

@@ -35,13 +35,12 @@ type Proxy struct {
 	cancel    context.CancelFunc
 	producers producerPool
 	instances instanceTable
-	// consumerSlots holds one element for each open consumer.
-	consumerSlots chan struct{}
+	slots     consumerSlots
 }
 
 // Register adds the routes of the REST proxy to a gateway.
 func Register(g *gateway.Gateway, o Options) *Proxy {
-	p := &Proxy{opts: o, consumerSlots: make(chan struct{}, o.MaxConsumers)}
+	p := &Proxy{opts: o, slots: consumerSlots{total: o.MaxConsumers}}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	for _, r := range p.routes() {
 		g.Handle(r.pattern, p.handler(r))

@@ -51,14 +51,13 @@ type reader struct {
 
 // newReader takes one of the node's consumer slots. close releases the slot.
 func (p *Proxy) newReader(c *gateway.Caller, keyFormat, valueFormat format) (*reader, error) {
-	select {
-	case p.consumerSlots <- struct{}{}:
-	default:
-		return nil, gateway.Errorf(42901, "node %d has reached http.api.max.consumers (%d): delete unused consumer instances, or retry later", p.opts.Self, p.opts.MaxConsumers)
+	user := c.User
+	if err := p.slots.take(user); err != nil {
+		return nil, gateway.Errorf(42901, "node %d: %v: delete unused consumer instances, or retry later", p.opts.Self, err)
 	}
 	return &reader{
 		cluster: c.Connect(), keyFormat: keyFormat, valueFormat: valueFormat, schemas: serde.NewWithClient(c.HTTPClient()),
-		releaseSlot: func() { <-p.consumerSlots },
+		releaseSlot: func() { p.slots.release(user) },
 	}, nil
 }
 

@@ -97,6 +97,9 @@ func (q *request) decodeBody(v any) error {
 	if !json.Valid(body) {
 		return gateway.Errorf(400, "invalid JSON in the request body: %v", json.Unmarshal(body, new(json.RawMessage)))
 	}
+	if err := q.caller.ReserveDecoded(q.ctx, body); err != nil {
+		return err
+	}
 	return decodeStrictly(body, v)
 }
 

@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"reflect"
 	"strings"
-
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
 )
 
 const (
@@ -54,10 +52,9 @@ func returns[Out any](handle func(*request) (Out, error)) endpoint {
 		case err != nil:
 			return err
 		case hasBody:
-			gateway.WriteJSON(q.w, q.status, q.mediaType, out)
-		default:
-			q.w.WriteHeader(q.status)
+			return q.caller.RespondJSON(q.w, q.Request, q.status, q.mediaType, out)
 		}
+		q.w.WriteHeader(q.status)
 		return nil
 	}
 	return e

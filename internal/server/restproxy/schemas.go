@@ -30,9 +30,12 @@ type resolvedSchema struct {
 }
 
 // resolveSchema looks a schema up as the caller, and registers it first if it is given as text.
-func resolveSchema(ctx context.Context, client *http.Client, c schemaChoice) (r resolvedSchema, err error) {
-	registry, versions := serde.NewWithClient(client), serde.Path("subjects", c.subject, "versions")
+func resolveSchema(ctx context.Context, caller *gateway.Caller, c schemaChoice) (r resolvedSchema, err error) {
+	registry, versions := serde.NewWithClient(caller.HTTPClient()), serde.Path("subjects", c.subject, "versions")
 	s := serde.Schema{ID: uint32(c.id)}
+	if err := caller.Reserve(ctx, serde.CompileBytes(c.format.schemaType(), len(c.text))); err != nil {
+		return r, err
+	}
 	switch {
 	case strings.HasPrefix(c.subject, ":."): // Each schema registry context has its own ids, and the encoder would use the default context.
 		return r, invalid("subjects in a schema context are not supported")
@@ -57,6 +60,11 @@ func resolveSchema(ctx context.Context, client *http.Client, c schemaChoice) (r 
 	}
 	if c.format != "" && c.format != r.format {
 		return r, gateway.Errorf(42205, "schema %d has the format %s, not %s", s.ID, r.format, c.format)
+	}
+	if c.text == "" {
+		if err := caller.Reserve(ctx, serde.CompileBytes(s.Type, len(s.Text))); err != nil {
+			return r, err
+		}
 	}
 	encode, err := registry.EncoderByID(ctx, s.ID)
 	if err != nil {

@@ -19,6 +19,9 @@ import (
 // times the size of the body.
 const maxRecordsPerRequest = 100_000
 
+// bytesPerRecord estimates the memory for a Kafka record and its result, without the key and the value.
+const bytesPerRecord = 256
+
 func (p *Proxy) v2ProduceRoutes() []route {
 	e := returns(p.produceV2)
 	e.in, e.requestTypes = reflect.TypeFor[produceRequestV2](), recordMediaTypes()
@@ -64,23 +67,25 @@ type produceResultV2 struct {
 
 // parseProduceRequest returns the keys and values as unvalidated slices of body. Their encoders validate them.
 func parseProduceRequest(body []byte) (in produceRequestV2, err error) {
-	err = eachMember(body, func(name string, value []byte) error {
+	rest, err := eachMember(body, func(name string, text []byte) ([]byte, error) {
+		if name == "records" {
+			return eachItem(text, '[', ']', in.addRecord)
+		}
+		value, rest := cutValue(text)
 		switch name {
 		case "key_schema":
-			return decodeField(name, value, &in.KeySchema)
+			return rest, decodeField(name, value, &in.KeySchema)
 		case "key_schema_id":
-			return decodeField(name, value, &in.KeySchemaID)
+			return rest, decodeField(name, value, &in.KeySchemaID)
 		case "value_schema":
-			return decodeField(name, value, &in.ValueSchema)
+			return rest, decodeField(name, value, &in.ValueSchema)
 		case "value_schema_id":
-			return decodeField(name, value, &in.ValueSchemaID)
-		case "records":
-			return eachElement(value, in.addRecord)
+			return rest, decodeField(name, value, &in.ValueSchemaID)
 		}
-		return invalid("unknown field %q", name)
+		return nil, invalid("unknown field %q", name)
 	})
 	switch {
-	case errors.Is(err, errMalformedJSON) && len(body) > 0 && !json.Valid(body):
+	case (err != nil || len(rest) > 0) && len(body) > 0 && !json.Valid(body):
 		return in, gateway.Errorf(400, "invalid JSON in the request body: %v", json.Unmarshal(body, new(json.RawMessage)))
 	case errors.Is(err, errMalformedJSON) || err == nil && len(in.Records) == 0:
 		return in, invalid(`the body must have at least one record, as in {"records":[{"value":...}]}`)
@@ -88,26 +93,30 @@ func parseProduceRequest(body []byte) (in produceRequestV2, err error) {
 	return in, err
 }
 
-func (in *produceRequestV2) addRecord(object []byte) error {
+// addRecord parses the record at the start of text, and returns the rest.
+func (in *produceRequestV2) addRecord(text []byte) ([]byte, error) {
 	if len(in.Records) == maxRecordsPerRequest {
-		return gateway.Errorf(41302, "a request can have at most %d records", maxRecordsPerRequest)
+		return nil, gateway.Errorf(41302, "a request can have at most %d records", maxRecordsPerRequest)
 	}
 	in.Records = append(in.Records, produceRecordV2{})
 	r := &in.Records[len(in.Records)-1]
-	return eachMember(object, func(name string, value []byte) error {
+	return eachMember(text, func(name string, text []byte) (_ []byte, err error) {
+		value, rest := cutValue(text)
 		switch {
+		case len(value) == 0:
+			err = errMalformedJSON
 		case name == "key" && r.Key == nil:
 			r.Key = value
 		case name == "value" && r.Value == nil:
 			r.Value = value
 		case name == "partition":
-			return decodeField(name, value, &r.Partition)
+			err = decodeField(name, value, &r.Partition)
 		case name == "headers":
-			return decodeField(name, value, &r.Headers)
+			err = decodeField(name, value, &r.Headers)
 		default:
-			return invalid("record %d: unknown or repeated field %q", len(in.Records)-1, name)
+			err = invalid("record %d: unknown or repeated field %q", len(in.Records)-1, name)
 		}
-		return nil
+		return rest, err
 	})
 }
 
@@ -146,7 +155,13 @@ func (p *Proxy) produceV2(q *request) (out produceResponseV2, err error) {
 	if err != nil {
 		return out, err
 	}
+	if err := q.caller.ReserveDecoded(q.ctx, body); err != nil {
+		return out, err
+	}
 	in, err := parseProduceRequest(body)
+	if err == nil {
+		err = q.caller.Reserve(q.ctx, len(in.Records)*bytesPerRecord)
+	}
 	if err != nil {
 		return out, err
 	}
@@ -249,7 +264,7 @@ func (q *request) newFieldEncoder(field string, noSchemaCode int, c schemaChoice
 		if c.id != 0 {
 			c.text = "" // The id takes precedence, as at Confluent.
 		}
-		s, err := resolveSchema(q.ctx, q.caller.HTTPClient(), c)
+		s, err := resolveSchema(q.ctx, q.caller, c)
 		e.encode, e.schemaID = s.encode, &s.id
 		return e, err
 	}

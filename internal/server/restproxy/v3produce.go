@@ -171,6 +171,9 @@ func (s *produceStream) writeResults() {
 
 // send produces one record. Unless it returns an error, the outcome is delivered to result.
 func (s *produceStream) send(text []byte, result chan<- produceResultV3) (err error) {
+	if err := s.q.caller.ReserveDecoded(s.ctx, text); err != nil {
+		return err
+	}
 	var in produceRequestV3
 	if err := decodeStrictly(text, &in); err != nil {
 		return err
@@ -242,7 +245,7 @@ func (s *produceStream) resolve(choice schemaChoice) (resolvedSchema, error) {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	schema, err := resolveSchema(ctx, s.q.caller.HTTPClient(), choice)
+	schema, err := resolveSchema(ctx, s.q.caller, choice)
 	if err == nil {
 		if len(s.schemas) == maxStreamSchemas {
 			clear(s.schemas)

@@ -262,6 +262,10 @@ func TestEveryRouteChecksRights(t *testing.T) {
 			if r.status != 200 || strings.Contains(r.body, "private") || strings.Contains(r.body, "confidential") {
 				t.Errorf("%s without rights: %d %.200s; want 200 with nothing private", pattern, r.status, r.body)
 			}
+		} else if strings.Contains(pattern, "/schemas/ids/") || strings.Contains(pattern, "/schemas/guids/") { // A 403 would reveal that the ID exists.
+			if r.status != 404 || !strings.HasPrefix(r.body, `{"error_code":40403,`) || strings.Contains(r.body, "private") || strings.Contains(r.body, "confidential") {
+				t.Errorf("%s without rights: %d %.200s; want 404", pattern, r.status, r.body)
+			}
 		} else if r.status != 403 || !strings.HasPrefix(r.body, `{"error_code":403`) || strings.Contains(r.body, "confidential") {
 			t.Errorf("%s without rights: %d %.200s; want 403", pattern, r.status, r.body)
 		}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"strconv"
@@ -33,6 +34,15 @@ func BenchmarkSchemaLookupByID(b *testing.B) {
 		sendLookups(b, job)
 		return
 	}
+	b.Run("baseline handler", func(b *testing.B) {
+		response := []byte(strings.Repeat("x", 1500))
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write(response) // A failure shows in the client.
+		}))
+		defer server.Close()
+		measureLookups(b, server.Listener.Addr(), "")
+	})
 	b.Run("open", func(b *testing.B) { benchmarkLookups(b, startCluster(b, 1), "", "") })
 	b.Run("authenticated", func(b *testing.B) {
 		c := startCluster(b, 1, secured...)
@@ -48,13 +58,17 @@ func benchmarkLookups(b *testing.B, c *testCluster, owner, credentials string) {
 		text := fmt.Sprintf(`{"type":"record","name":"R%d","doc":"%s","fields":[]}`, i, strings.Repeat(`a \"b\" `, 120))
 		n.do(owner, fmt.Sprintf("POST /subjects/t%d-value/versions", i), schemaBody(text)).expect(b, 200, "")
 	}
+	measureLookups(b, n.HTTPAddr(), credentials)
+}
+
+func measureLookups(b *testing.B, address net.Addr, credentials string) {
 	cpuTime := func() time.Duration {
 		var usage syscall.Rusage
 		must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 		return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 	}
 	client := exec.Command(os.Args[0], "-test.run=^$", "-test.bench=^BenchmarkSchemaLookupByID$", "-test.benchtime=1x")
-	client.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %s", lookupClientVariable, n.HTTPAddr(), b.N, credentials))
+	client.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d %s", lookupClientVariable, address, b.N, credentials))
 	b.ResetTimer()
 	before := cpuTime()
 	if out, err := client.CombinedOutput(); err != nil {

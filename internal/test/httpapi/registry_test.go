@@ -3,11 +3,14 @@ package httpapi_test
 import (
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
 )
 
 // schemaBody returns the body that submits a schema. members are further JSON members.
@@ -91,7 +94,12 @@ func TestSubjectsHaveTheACLsOfTheirTopics(t *testing.T) {
 	n.do("admin", "POST /subjects/letters-value/versions", sealed).expect(t, 200, `"id":4`)
 	n.do("olga", "GET /subjects", "").expect(t, 200, `["letters-key","letters-value"]`)
 	n.do("olga", "PUT /config/letters-key", `{"alias":"secret-value"}`).expect(t, 200, "")
-	n.do("olga", "GET /subjects/letters-key/versions/1", "").expect(t, 403, "")
+	n.do("olga", "GET /subjects/letters-key/versions/1", "").expect(t, 403, "secret") // olga may read the alias anyway.
+	for _, request := range []string{"GET /subjects/letters-key/versions/1", "GET /subjects/letters-key/versions", "POST /subjects/letters-key"} {
+		if r := n.do("hans", request, sealed).expect(t, 403, "letters-key"); strings.Contains(r.body, "secret") {
+			t.Errorf("%s reveals the alias: %s", request, r.body)
+		}
+	}
 	n.do("olga", "PUT /mode/letters-value?force=true", `{"mode":"IMPORT"}`).expect(t, 403, "kafka-cluster")
 	n.do("olga", "DELETE /subjects/letters-value", "").expect(t, 403, "")
 
@@ -108,7 +116,9 @@ func TestSubjectsHaveTheACLsOfTheirTopics(t *testing.T) {
 		routes++
 		request := strings.Replace(fill.Replace(pattern), "/contexts/./", "/contexts/:.:/", 1)
 		n.do("", request, sealed).expect(t, 401, "")
-		if r := n.do("hans", request, sealed); r.status != 403 && r.body != "[]" && r.body != `["."]` && !strings.HasSuffix(request, "/types") {
+		if strings.Contains(pattern, "{id}") || strings.Contains(pattern, "{guid}") {
+			n.do("hans", request, sealed).expect(t, 404, "or you lack the ACL")
+		} else if r := n.do("hans", request, sealed); r.status != 403 && r.body != "[]" && r.body != `["."]` && !strings.HasSuffix(request, "/types") {
 			t.Errorf("%s without rights: %d %s", request, r.status, r.body)
 		}
 	}
@@ -119,6 +129,41 @@ func TestSubjectsHaveTheACLsOfTheirTopics(t *testing.T) {
 	c.allow(admin.ACL{Resource: topic, Name: "letters", Principal: "User:hans", Host: "*", Operation: read})
 	n.do("hans", "GET /schemas/ids/4", "").expect(t, 200, "Seal")
 	n.do("hans", "GET /subjects/seal/versions/1", "").expect(t, 200, "Seal") // hans may read this schema, because the schema of his topic references it.
-	n.do("hans", "GET /schemas/ids/3", "").expect(t, 403, "")
+	unknown := n.do("hans", "GET /schemas/ids/99", "")
+	n.do("hans", "GET /schemas/ids/3", "").expect(t, 404, strings.Replace(unknown.body, "99", "3", 1))
 	n.do("hans", "POST /subjects/letters-value/versions", sealed).expect(t, 403, "")
+}
+
+func TestCompilingASchemaIsChargedToTheBudget(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1, "queued.max.request.bytes=4194304", "socket.request.max.bytes=4194304").nodes[0]
+	g, err := n.Gateway()
+	must(t, err)
+	// The probe's response fits the budget, except while a request holds far more than its small body.
+	g.Handle("GET /probe", func(w http.ResponseWriter, r *http.Request, c *gateway.Caller) error {
+		return c.Respond(w, r, 200, "text/plain", make([]byte, 100_000))
+	})
+	body := schemaBody(`syntax = "proto3"; message A {}`+strings.Repeat(" ", 10_000), `"schemaType":"PROTOBUF"`)
+	w := blockingResponse{httptest.NewRecorder(), make(chan struct{})}
+	var serving sync.WaitGroup
+	defer serving.Wait()
+	serving.Go(func() {
+		g.ServeHTTP(w, httptest.NewRequest("POST", "http://localhost/subjects/a/versions", strings.NewReader(body)))
+	})
+	<-w.gate
+	n.do("", "GET /probe", "").expect(t, 503, "50302")
+	<-w.gate
+	serving.Wait()
+	n.do("", "GET /probe", "").expect(t, 200, "")
+}
+
+// blockingResponse holds up its handler between two receives from gate.
+type blockingResponse struct {
+	http.ResponseWriter
+	gate chan struct{}
+}
+
+func (w blockingResponse) WriteHeader(int) {
+	w.gate <- struct{}{}
+	w.gate <- struct{}{}
 }

@@ -220,6 +220,23 @@ func TestConsumerLimits(t *testing.T) {
 	eventually(t, "the stream has made room", func() bool { return n.do("", "POST /consumers/g", "").status == 200 })
 }
 
+// Over plain HTTP beyond loopback, browsers send no Sec-Fetch headers, and a page can suppress the Referer.
+func TestOtherSitesCannotPollAnInstance(t *testing.T) {
+	t.Parallel()
+	n := startCluster(t, 1).nodes[0]
+	const instance, browser = " /consumers/g/instances/k", "User-Agent: Mozilla/5.0 (X11; Linux x86_64) Gecko/20100101 Firefox/140.0"
+	n.do("", "POST /topics/letters", `{"records":[{"value":1}]}`, jsonRecords).expect(t, 200, `"offset":0`)
+	n.do("", "POST /consumers/g", `{"name":"k","auto.offset.reset":"earliest"}`).expect(t, 200, "")
+	n.do("", "POST"+instance+"/subscription", `{"topics":["letters"]}`).expect(t, 204, "")
+	for _, headers := range [][]string{{browser}, {browser, "Referer: http://example.com/"}, {"Origin: http://example.com"}, {"Origin: null"}} {
+		n.do("", "GET"+instance+"/records", "", headers...).expect(t, 403, "cross-origin")
+	}
+	for _, proof := range []string{"Referer: " + n.url() + "/page", "X-Requested-With: fetch", "Sec-Fetch-Site: same-origin"} {
+		n.do("", "GET"+instance+"/subscription", "", browser, proof).expect(t, 200, "letters")
+	}
+	n.do("", "GET"+instance+"/records", "").expect(t, 200, `"offset":0`)
+}
+
 type eventReader struct {
 	status int
 	lines  *bufio.Scanner
