@@ -46,6 +46,14 @@ func ParseAborted(b []byte) ([]AbortedTxn, error) {
 	return list, nil
 }
 
+// FormatAborted is the reverse of ParseAborted.
+func FormatAborted(list []AbortedTxn) (b []byte) {
+	for _, t := range list {
+		b = appendAborted(b, t)
+	}
+	return b
+}
+
 func appendAborted(b []byte, t AbortedTxn) []byte {
 	b = binary.BigEndian.AppendUint16(b, 0)
 	b = binary.BigEndian.AppendUint64(b, uint64(t.ProducerID))

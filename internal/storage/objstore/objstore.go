@@ -1,0 +1,74 @@
+// Package objstore stores whole objects under keys, in an S3 bucket or in a directory. It does not know what the
+// objects mean, and it never retries: a store is slow and fails for a while as a matter of course, so its callers
+// decide when to try again.
+package objstore
+
+import (
+	"bytes"
+	"context"
+	"crypto/md5"
+	"errors"
+	"io"
+)
+
+// Errors that callers distinguish. Any other error may be transient.
+var (
+	// ErrNotFound means that no object has the key.
+	ErrNotFound = errors.New("objstore: no such object")
+	// ErrChecksum means that the bytes that the store received do not match [Body.MD5]. Nothing was stored.
+	ErrChecksum = errors.New("objstore: the content does not match its checksum")
+)
+
+// Store is a flat collection of objects. Keys consist of non-empty elements separated by slashes. A completed Put or
+// Delete is visible to every later Get and List. The methods may be called concurrently.
+type Store interface {
+	// Put stores an object atomically and durably, replacing any object with that key. After an error the object may
+	// exist, or may appear later.
+	Put(ctx context.Context, key string, body Body) error
+	// Get returns up to limit bytes of an object, starting at offset. It returns fewer only at the end of the object.
+	// It fails with ErrNotFound.
+	Get(ctx context.Context, key string, offset, limit int64) ([]byte, error)
+	// List returns the first [PageSize] objects whose keys start with prefix and sort above after, in byte order.
+	// prefix is empty or ends with a slash.
+	List(ctx context.Context, prefix, after string) ([]Object, error)
+	// Delete removes an object. A missing object is not an error.
+	Delete(ctx context.Context, key string) error
+}
+
+// PageSize is the most objects that one List returns, which is S3's limit.
+const PageSize = 1000
+
+// Object is an entry of a listing.
+type Object struct {
+	Key  string
+	Size int64
+}
+
+// Body is the content of an object.
+type Body struct {
+	Data io.ReaderAt
+	Size int64
+	// MD5 lets the store reject bytes that changed on their way. It is the one checksum that every S3 server verifies.
+	MD5 [md5.Size]byte
+}
+
+// Bytes returns a Body with the content b.
+func Bytes(b []byte) Body { return Body{bytes.NewReader(b), int64(len(b)), md5.Sum(b)} }
+
+// Reader returns a new reader of the content.
+func (b Body) Reader() *io.SectionReader { return io.NewSectionReader(b.Data, 0, b.Size) }
+
+// ListAll is [Store.List] without the limit of one page.
+func ListAll(ctx context.Context, s Store, prefix, after string) ([]Object, error) {
+	var all []Object
+	for {
+		page, err := s.List(ctx, prefix, after)
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, page...); len(page) < PageSize {
+			return all, nil
+		}
+		after = page[len(page)-1].Key
+	}
+}

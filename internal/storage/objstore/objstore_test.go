@@ -1,0 +1,230 @@
+package objstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"github.com/johannesboyne/gofakes3"
+	"github.com/johannesboyne/gofakes3/backend/s3mem"
+
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+func fixedKeys() objstore.Credentials {
+	return objstore.Credentials{AccessKeyID: "test-key", SecretAccessKey: "test-secret"}
+}
+
+// startS3 starts an S3 server on loopback and returns the URL of a prefix. see is called for each request.
+func startS3(t *testing.T, see func(*http.Request)) string {
+	backend := s3mem.New()
+	must(t, backend.CreateBucket("bucket"))
+	fake := gofakes3.New(backend).Server()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		see(r)
+		fake.ServeHTTP(w, r)
+	}))
+	t.Cleanup(server.Close)
+	return "s3://bucket/some/prefix?region=test&endpoint=" + server.URL
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eachStore(t *testing.T, test func(*testing.T, objstore.Store)) {
+	t.Run("s3", func(t *testing.T) {
+		s, err := objstore.Open(startS3(t, func(*http.Request) {}), fixedKeys())
+		must(t, err)
+		test(t, s)
+	})
+	t.Run("directory", func(t *testing.T) { test(t, objstore.NewDirectory(vfs.NewMem(), "/archive")) })
+	t.Run("memory", func(t *testing.T) { test(t, faultystore.New(1)) })
+}
+
+func TestPutGetDelete(t *testing.T) {
+	eachStore(t, func(t *testing.T, s objstore.Store) {
+		ctx := t.Context()
+		must(t, s.Put(ctx, "a/b", objstore.Bytes([]byte("0123456789"))))
+		must(t, s.Put(ctx, "a/empty", objstore.Bytes(nil)))
+		for _, c := range []struct {
+			key           string
+			offset, limit int64
+			want          string
+		}{{"a/b", 0, 100, "0123456789"}, {"a/b", 0, 1, "0"}, {"a/b", 3, 4, "3456"}, {"a/b", 8, 4, "89"}, {"a/b", 10, 4, ""}, {"a/empty", 0, 4, ""}} {
+			if got, err := s.Get(ctx, c.key, c.offset, c.limit); err != nil || string(got) != c.want {
+				t.Errorf("%v: got %q, %v", c, got, err)
+			}
+		}
+		must(t, s.Delete(ctx, "a/b"))
+		must(t, s.Delete(ctx, "a/b"))
+		if _, err := s.Get(ctx, "a/b", 0, 1); !errors.Is(err, objstore.ErrNotFound) {
+			t.Errorf("after Delete: %v", err)
+		}
+	})
+}
+
+func TestWrongChecksumStoresNothing(t *testing.T) {
+	eachStore(t, func(t *testing.T, s objstore.Store) {
+		content := []byte("content")
+		body := objstore.Bytes(content)
+		content[0]++
+		if err := s.Put(t.Context(), "key", body); !errors.Is(err, objstore.ErrChecksum) {
+			t.Errorf("Put: %v", err)
+		}
+		if all, err := s.List(t.Context(), "", ""); err != nil || len(all) > 0 {
+			t.Errorf("List: %v, %v", all, err)
+		}
+	})
+}
+
+func TestListIsSortedAndPaged(t *testing.T) {
+	eachStore(t, func(t *testing.T, s objstore.Store) {
+		want := []objstore.Object{{Key: "p/a-b", Size: 1}, {Key: "p/a/b", Size: 1}, {Key: "p/a0", Size: 1}}
+		for i := range objstore.PageSize {
+			want = append(want, objstore.Object{Key: fmt.Sprintf("p/n/%04d", i), Size: 1})
+		}
+		for _, o := range append([]objstore.Object{{Key: "p0"}, {Key: "o/x"}}, want...) {
+			must(t, s.Put(t.Context(), o.Key, objstore.Bytes([]byte("x"))))
+		}
+		for _, skip := range []int{0, 1, 2, 3, 900} {
+			after := ""
+			if skip > 0 {
+				after = want[skip-1].Key
+			}
+			if got, err := objstore.ListAll(t.Context(), s, "p/", after); err != nil || !slices.Equal(got, want[skip:]) {
+				t.Errorf("after %q: %d objects, %v; want %d", after, len(got), err, len(want)-skip)
+			}
+		}
+		canceled, cancel := context.WithCancel(t.Context())
+		cancel()
+		if _, err := s.List(canceled, "p/", ""); err == nil {
+			t.Error("a canceled listing succeeded")
+		}
+	})
+}
+
+func TestDirectorySurvivesPowerFailure(t *testing.T) {
+	for seed := range uint64(20) {
+		disk := vfs.NewMem()
+		must(t, objstore.NewDirectory(disk, "/archive").Put(t.Context(), "a/b/c", objstore.Bytes([]byte("content"))))
+		after := objstore.NewDirectory(disk.CrashClone(rand.New(rand.NewPCG(seed, 1))), "/archive")
+		if got, err := after.Get(t.Context(), "a/b/c", 0, 100); string(got) != "content" {
+			t.Fatalf("seed %d: %q, %v", seed, got, err)
+		}
+	}
+}
+
+func TestFileURL(t *testing.T) {
+	root := t.TempDir()
+	s, err := objstore.Open("file://"+filepath.ToSlash(root), objstore.Credentials{})
+	must(t, err)
+	must(t, s.Put(t.Context(), "a/b/c", objstore.Bytes([]byte("content"))))
+	if got, err := os.ReadFile(filepath.Join(root, "a", "b", "c")); string(got) != "content" {
+		t.Errorf("the file holds %q, %v", got, err)
+	}
+	must(t, s.Delete(t.Context(), "a/b/c"))
+	if left, err := os.ReadDir(root); err != nil || len(left) > 0 {
+		t.Errorf("after Delete: %v, %v", left, err)
+	}
+	if err := s.Put(t.Context(), "a/../b", objstore.Bytes(nil)); err == nil {
+		t.Error("a key with .. was accepted")
+	}
+}
+
+func TestInvalidURLs(t *testing.T) {
+	for url, want := range map[string]string{
+		"/mnt/archive":                              "unsupported URL scheme",
+		"gs://bucket":                               "unsupported URL scheme",
+		"file://archive/x":                          "absolute path",
+		"file:archive":                              "absolute path",
+		"s3://":                                     "invalid bucket name",
+		"s3://bucket/a//b":                          "invalid prefix",
+		"s3://key:hidden@bucket":                    "must not contain credentials",
+		"s3://key:hidden%@bucket":                   "malformed URL",
+		"s3://bucket?secret=hidden":                 `unknown URL parameter "secret"`,
+		"s3://bucket?endpoint=127.0.0.1:1":          "endpoint must be",
+		"s3://bucket?endpoint=http://a:hidden@host": "endpoint must be",
+	} {
+		if _, err := objstore.Open(url, fixedKeys()); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
+			t.Errorf("%s: %v, want %q", url, err, want)
+		}
+	}
+}
+
+// Settings take precedence over the environment, and the environment over the credentials file. The instance role,
+// which a server on loopback provides here, is used only if it is allowed.
+func TestCredentialSources(t *testing.T) {
+	var authorization atomic.Value
+	url := startS3(t, func(r *http.Request) { authorization.Store(r.Header.Get("Authorization")) })
+	var roleRequests atomic.Int32
+	role := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		roleRequests.Add(1)
+		fmt.Fprint(w, `{"AccessKeyId": "role-key", "SecretAccessKey": "s", "Expiration": "2100-01-01T00:00:00Z"}`)
+	}))
+	defer role.Close()
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
+			t.Setenv(name, "")
+		}
+	}
+	file := filepath.Join(t.TempDir(), "credentials")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
+	t.Setenv("AWS_CONFIG_FILE", file+".none")
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", role.URL)
+	check := func(c objstore.Credentials, want string) {
+		t.Helper()
+		s, err := objstore.Open(url, c)
+		must(t, err)
+		_, err = s.List(t.Context(), "", "")
+		must(t, err)
+		if got := authorization.Load().(string); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("Authorization is %q, want the key %q", got, want)
+		}
+	}
+	check(objstore.Credentials{}, "")
+	if n := roleRequests.Load(); n != 0 {
+		t.Errorf("%d requests for the instance role, which is not allowed", n)
+	}
+	check(objstore.Credentials{InstanceRole: true}, "role-key")
+	must(t, os.WriteFile(file, []byte("[default]\naws_access_key_id=file-key\naws_secret_access_key=s\n"), 0o600))
+	check(objstore.Credentials{}, "file-key")
+	t.Setenv("AWS_ACCESS_KEY_ID", "environment-key")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "s")
+	check(objstore.Credentials{}, "environment-key")
+	check(fixedKeys(), "test-key")
+}
+
+func TestMeterCountsAndTimesOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c objstore.Counters
+		faulty := faultystore.New(1)
+		s := objstore.Meter(faulty, &c)
+		must(t, s.Put(t.Context(), "key", objstore.Bytes([]byte("content"))))
+		s.Get(t.Context(), "key", 2, 100)
+		s.Get(t.Context(), "missing", 0, 100)
+		faulty.SetFaults(faultystore.Faults{Hang: true})
+		if _, err := s.Get(t.Context(), "key", 0, 100); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("a request that hangs: %v", err)
+		}
+		got := []uint64{c.Requests[objstore.Put].Load(), c.PutBytes.Load(), c.Requests[objstore.Get].Load(), c.Errors[objstore.Get].Load(), c.GetBytes.Load()}
+		if want := []uint64{1, 7, 3, 1, 5}; !slices.Equal(got, want) {
+			t.Errorf("counters %v, want %v", got, want)
+		}
+	})
+}

@@ -1,0 +1,124 @@
+package remote
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+)
+
+// A store belongs to the cluster that has the owner object with the highest generation. Some S3 servers ignore
+// conditional writes, so a cluster takes a generation in two steps: it writes a claim, and then lists the claims. Of two
+// clusters that do so at once, at least one sees the other's claim and gives up. The winner's claim is never deleted.
+
+// ownersPrefix is outside the versioned layout, so that every release finds the owner.
+const ownersPrefix = "owners/"
+
+// Errors of the store's ownership.
+var (
+	// ErrNoOwner means that no cluster has claimed the store.
+	ErrNoOwner = errors.New("remote: no cluster owns this location")
+	// ErrOtherOwner means that another cluster owns the store, or is claiming it.
+	ErrOtherOwner = errors.New("remote: another cluster owns this location")
+)
+
+// Owner is the cluster that may write to a store.
+type Owner struct {
+	ClusterID string
+	// Generation is 1 for the first owner, and rises with each takeover.
+	Generation int64
+}
+
+func (o Owner) key(kind string) string {
+	return fmt.Sprintf("%s%010d.%s.%s", ownersPrefix, o.Generation, strings.ReplaceAll(url.QueryEscape(o.ClusterID), ".", "%2E"), kind)
+}
+
+const (
+	ownerKind = "owner"
+	claimKind = "claim-"
+)
+
+// ownership lists the current owner, and the claims by key.
+func ownership(ctx context.Context, store objstore.Store) (owner Owner, claims map[string]Owner, err error) {
+	objects, err := objstore.ListAll(ctx, store, ownersPrefix, "")
+	claims = map[string]Owner{}
+	for _, object := range objects {
+		fields := strings.Split(strings.TrimPrefix(object.Key, ownersPrefix), ".")
+		if len(fields) != 3 {
+			continue
+		}
+		generation, numberErr := strconv.ParseInt(fields[0], 10, 64)
+		cluster, escapeErr := url.QueryUnescape(fields[1])
+		switch o := (Owner{cluster, generation}); {
+		case numberErr != nil || escapeErr != nil:
+		case fields[2] == ownerKind && generation > owner.Generation:
+			owner = o
+		case strings.HasPrefix(fields[2], claimKind):
+			claims[object.Key] = o
+		}
+	}
+	return owner, claims, err
+}
+
+// CurrentOwner returns the store's owner. It fails with ErrNoOwner.
+func CurrentOwner(ctx context.Context, store objstore.Store) (Owner, error) {
+	owner, _, err := ownership(ctx, store)
+	if err == nil && owner.Generation == 0 {
+		err = ErrNoOwner
+	}
+	return owner, err
+}
+
+// CheckOwner returns nil if a cluster owns the store. It fails with ErrNoOwner or ErrOtherOwner.
+func CheckOwner(ctx context.Context, store objstore.Store, clusterID string) error {
+	owner, err := CurrentOwner(ctx, store)
+	if err == nil && owner.ClusterID != clusterID {
+		err = fmt.Errorf("%w: its cluster id is %s", ErrOtherOwner, owner.ClusterID)
+	}
+	return err
+}
+
+// Claim makes a cluster the owner of a store that has none. It fails with ErrOtherOwner.
+func Claim(ctx context.Context, store objstore.Store, clusterID string) error {
+	if err := CheckOwner(ctx, store, clusterID); !errors.Is(err, ErrNoOwner) {
+		return err
+	}
+	return acquire(ctx, store, Owner{clusterID, 1})
+}
+
+// TakeOver makes a cluster the owner of a store in place of previous, which the caller got from [CurrentOwner]. The
+// previous owner stops writing when it next checks. It may be repeated after an error, and fails with ErrOtherOwner if
+// a third cluster was faster.
+func TakeOver(ctx context.Context, store objstore.Store, previous Owner, clusterID string) error {
+	return acquire(ctx, store, Owner{clusterID, previous.Generation + 1})
+}
+
+func acquire(ctx context.Context, store objstore.Store, want Owner) error {
+	// Each attempt has its own claim, so that withdrawing it does not affect another node of the same cluster.
+	claim := want.key(claimKind + rand.Text())
+	if err := store.Put(ctx, claim, objstore.Bytes(nil)); err != nil {
+		return err
+	}
+	owner, claims, err := ownership(ctx, store)
+	if err != nil || owner == want {
+		return err
+	}
+	var rival error
+	for key, c := range claims {
+		if c.Generation == want.Generation && c != want {
+			rival = fmt.Errorf("%w: cluster %s has claimed it; if that cluster no longer exists, delete %s", ErrOtherOwner, c.ClusterID, key)
+		}
+	}
+	if owner.Generation >= want.Generation {
+		rival = fmt.Errorf("%w: its cluster id is %s", ErrOtherOwner, owner.ClusterID)
+	}
+	if rival != nil {
+		return errors.Join(rival, store.Delete(ctx, claim))
+	}
+	return store.Put(ctx, want.key(ownerKind), objstore.Bytes(nil))
+}
