@@ -73,9 +73,11 @@ func merge(a, b []Batch, start model.Offset) []Batch {
 		if len(a) == 0 {
 			return out
 		}
-		piece := a[0]
+		piece := a[0] // It ends where the other list changes.
 		if len(b) > 0 && b[0].First > max(next, piece.First) {
 			piece.Last = min(piece.Last, b[0].First-1)
+		} else if len(b) > 0 {
+			piece.Last = min(piece.Last, b[0].Last)
 		}
 		out = extend(out, piece, next)
 		next = piece.Last + 1
