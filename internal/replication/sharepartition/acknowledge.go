@@ -1,0 +1,173 @@
+package sharepartition
+
+import (
+	"errors"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// The acknowledgement types. The numbers are Kafka's.
+const (
+	Gap int8 = iota // The offset has no record.
+	Accept
+	Release
+	Reject
+	Renew
+)
+
+// Errors of [Partition.Acknowledge].
+var (
+	ErrNotAcquired   = errors.New("sharepartition: the member does not hold the acquisition lock of the record")
+	ErrNotDelivered  = errors.New("sharepartition: the offset is past the last record that was delivered")
+	ErrRenewDisabled = errors.New("sharepartition: the group does not allow renewing acquisition locks")
+)
+
+// Ack acknowledges a range of offsets. Types has one type for the whole range, or one for each offset.
+type Ack struct {
+	First, Last model.Offset
+	Types       []int8
+}
+
+// AreValid reports whether acknowledgements are well-formed, are in offset order, and have no type above highest.
+func AreValid(acks []Ack, highest int8) bool {
+	previous := model.NoOffset
+	for _, a := range acks {
+		if a.First > a.Last || a.First < previous || len(a.Types) == 0 || len(a.Types) > 1 && a.Last-a.First != model.Offset(len(a.Types)-1) {
+			return false
+		}
+		for _, t := range a.Types {
+			if t < Gap || t > highest {
+				return false
+			}
+		}
+		previous = a.Last
+	}
+	return true
+}
+
+// Acknowledge applies a member's valid acknowledgements, all or none. They are durable once the returned write has
+// succeeded; it is 0 if there is nothing to wait for. As in Kafka, offsets below the start offset are ignored.
+func (p *Partition) Acknowledge(now time.Time, member string, acks []Ack) (WriteID, error) {
+	if err := p.checkAcks(member, acks); err != nil {
+		return 0, err
+	}
+	var await WriteID
+	for _, a := range acks {
+		if a.First < p.start { // Until the start offset is stored, another leader could deliver the records again.
+			await = max(await, p.startWrite)
+		}
+		a.eachRun(func(first, last model.Offset, kind int8) {
+			if last < p.start {
+				return
+			}
+			spans := p.isolate(first, last)
+			for i := range spans {
+				p.acknowledge(now, &spans[i], kind)
+				await = max(await, spans[i].write)
+			}
+		})
+	}
+	return await, nil
+}
+
+// eachRun calls f for each range of offsets that have the same type.
+func (a Ack) eachRun(f func(first, last model.Offset, kind int8)) {
+	first := a.First
+	for i := 1; i < len(a.Types); i++ {
+		if a.Types[i] != a.Types[i-1] {
+			f(first, a.First+model.Offset(i)-1, a.Types[i-1])
+			first = a.First + model.Offset(i)
+		}
+	}
+	f(first, a.Last, a.Types[len(a.Types)-1])
+}
+
+func (p *Partition) checkAcks(member string, acks []Ack) (err error) {
+	previous := model.NoOffset
+	for _, a := range acks {
+		switch {
+		case a.Last < p.start:
+			continue
+		case len(p.spans) == 0 || previous >= max(a.First, p.start):
+			return ErrNotAcquired
+		case a.Last >= p.end():
+			return ErrNotDelivered
+		}
+		for i := p.find(a.First); i < len(p.spans) && p.spans[i].first <= a.Last; i++ {
+			if s := &p.spans[i]; !s.is(share.Acquired) || s.member != member {
+				return ErrNotAcquired
+			}
+		}
+		a.eachRun(func(_, last model.Offset, kind int8) {
+			if kind == Renew && last >= p.start && !p.settings.Renew {
+				err = ErrRenewDisabled
+			}
+		})
+		previous = a.Last
+	}
+	return err
+}
+
+func (p *Partition) acknowledge(now time.Time, s *span, kind int8) {
+	p.counts.Acknowledged[kind] += s.len()
+	switch s.rejected = kind == Reject; kind {
+	case Gap:
+		p.stage(s, share.Archived, true)
+	case Accept:
+		p.stage(s, share.Acknowledged, true)
+	case Release:
+		p.release(s, true)
+	case Reject:
+		p.stage(s, p.archiveState(), true)
+	case Renew:
+		s.expires = now.Add(p.settings.LockDuration)
+	}
+}
+
+// release makes acquired records available again, unless they have reached the delivery limit.
+func (p *Partition) release(s *span, byMember bool) {
+	if s.rejected = false; s.count < p.settings.DeliveryLimit {
+		p.stage(s, share.Available, byMember)
+		return
+	}
+	p.counts.Exhausted += s.len()
+	p.stage(s, p.archiveState(), byMember)
+}
+
+func (p *Partition) archiveState() share.DeliveryState {
+	if p.settings.DeadLetters.Topic != "" {
+		return share.Archiving
+	}
+	return share.Archived
+}
+
+// ReleaseAll releases the records of a member whose session has ended.
+func (p *Partition) ReleaseAll(now time.Time, member string) {
+	for i := range p.spans {
+		s := &p.spans[i]
+		if s.state != share.Acquired || s.member != member {
+			continue
+		}
+		if s.expires = now; s.write == 0 { // If a staged acknowledgement is undone, its lock has ended.
+			p.release(s, false)
+		}
+	}
+}
+
+// Expire releases the records whose locks have ended. It returns when the next lock ends, or zero if none is held.
+// Call it at that time, and after a failed write.
+func (p *Partition) Expire(now time.Time) (next time.Time) {
+	for i := range p.spans {
+		switch s := &p.spans[i]; {
+		case !s.is(share.Acquired):
+		case !s.expires.After(now):
+			p.counts.Expired += s.len()
+			p.release(s, false)
+		case next.IsZero() || s.expires.Before(next):
+			next = s.expires
+		}
+	}
+	return next
+}
