@@ -23,6 +23,16 @@ func proofs() map[string]string {
 		"broker.TestCleanerRunSettings":    "log.cleaner.enable log.cleaner.backoff.ms log.cleaner.io.max.bytes.per.second log.cleaner.threads",
 		"broker.TestCleanerMemorySettings": "log.cleaner.dedupe.buffer.size log.cleaner.io.buffer.size log.cleaner.io.buffer.load.factor",
 
+		"test/simulation.TestShareDeliverySettings": "share.record.lock.duration.ms group.share.record.lock.duration.ms group.share.min.record.lock.duration.ms group.share.max.record.lock.duration.ms " +
+			"share.delivery.count.limit group.share.delivery.count.limit group.share.min.delivery.count.limit group.share.max.delivery.count.limit " +
+			"share.partition.max.record.locks group.share.partition.max.record.locks group.share.min.partition.max.record.locks group.share.max.partition.max.record.locks",
+		"test/simulation.TestShareGroupChoosesWhatItReads": "share.auto.offset.reset share.isolation.level share.renew.acknowledge.enable group.share.max.share.sessions",
+		"test/simulation.TestDeadLetterSettings": "errors.deadletterqueue.topic.name errors.deadletterqueue.copy.record.enable errors.deadletterqueue.group.enable errors.deadletterqueue.topic.name.prefix " +
+			"errors.deadletterqueue.auto.create.topics.enable",
+		"test/simulation.TestShareCoordinatorSettings": "share.coordinator.state.topic.num.partitions share.coordinator.state.topic.replication.factor share.coordinator.state.topic.min.isr share.coordinator.state.topic.segment.bytes " +
+			"share.coordinator.state.topic.compression.codec share.coordinator.state.topic.prune.interval.ms share.coordinator.write.timeout.ms share.coordinator.snapshot.update.records.per.snapshot " +
+			"share.coordinator.cold.partition.snapshot.interval.ms",
+
 		"broker.TestRequestSettings": "socket.request.max.bytes fetch.max.bytes queued.max.request.bytes max.request.partition.size.limit " +
 			"max.incremental.fetch.session.cache.slots",
 		"broker.TestTopicCreationSettings": "auto.create.topics.enable num.partitions default.replication.factor delete.topic.enable",

@@ -123,6 +123,7 @@ type EpochEnd struct {
 // ReadRequest holds the parameters of a fetch.
 type ReadRequest struct {
 	From         model.Offset
+	Below        model.Offset // If not 0, only batches that end at or before this offset are read.
 	MaxBytes     int
 	Isolation    Isolation
 	CurrentEpoch model.Epoch // The leader epoch the reader knows, or NoEpoch.
@@ -178,6 +179,9 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 		p.recordCatchUp(&w, s)
 	}
 	limit := s.Readable(w.Isolation)
+	if w.Below > 0 {
+		limit = min(limit, w.Below)
+	}
 	if w.From >= limit || w.MaxBytes <= 0 && !w.MinOneBatch {
 		return r, nil
 	}

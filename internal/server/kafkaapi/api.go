@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
@@ -113,6 +114,7 @@ type API struct {
 	interBrokerListener config.Listener // The listener for inter-broker connections.
 	fetchSessions       *fetchSessionCache
 	shareState          *stateclient.Client
+	shareLeader         *shareleader.Manager
 	producers           producerIDs
 	throttle            throttle
 	replicationThrottle replicationThrottle
@@ -138,6 +140,7 @@ func New(o Options) *API {
 	a.opts.Transactions = leaseGuard{o.Transactions, a, controller.TransactionsTopic}
 	a.opts.Shares = leaseGuard{o.Shares, a, controller.ShareStateTopic}
 	a.shareState = a.newShareStateClient()
+	a.shareLeader = a.newShareLeader()
 	a.fetchSessions = newFetchSessionCache(o.Config.FetchSessions, o.Now)
 	a.throttle.init(o.Config, o.Now())
 	a.metrics.init(o.Config.TelemetryMaxBytes)
@@ -145,8 +148,8 @@ func New(o Options) *API {
 	return a
 }
 
-// Publish updates quotas and client metrics subscriptions from a new image. A nil delta means that anything may
-// have changed.
+// Publish updates quotas, client metrics subscriptions and share partitions from a new image. A nil delta means that
+// anything may have changed.
 func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 	if d == nil || d.Quotas {
 		a.throttle.set(image)
@@ -155,10 +158,14 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 	if d == nil || slices.ContainsFunc(d.Configs, isMetrics) {
 		a.subscribe(image)
 	}
+	a.shareLeader.Publish(d, image)
 }
 
 // Close ends the work that outlives requests. Call it after the connections have closed.
-func (a *API) Close() { a.shareState.Close() }
+func (a *API) Close() {
+	a.shareLeader.Close()
+	a.shareState.Close()
+}
 
 // Stats returns the counters.
 func (a *API) Stats() *Stats { return &a.stats }
@@ -261,6 +268,9 @@ type session struct {
 	fetch   wire.FetchRequest
 	parts   keyIndex[partKey]
 
+	shareSessions shareleader.Connection // The share sessions that end with this connection.
+	shareTimer    deadlineTimer          // The deadline of the parked ShareFetch, of which there is at most one.
+
 	produces freeList[produceOp]
 	fetches  freeList[fetchOp]
 }
@@ -271,6 +281,7 @@ var errConnectionClosed = errors.New("api: connection closed")
 func (s *session) Close() {
 	s.cancel(errConnectionClosed)
 	s.forgetInstance()
+	s.shareLeader.Disconnect(&s.shareSessions)
 	s.serving.Wait()
 }
 
@@ -374,6 +385,8 @@ func operations() []operation {
 		op(wire.WriteTxnMarkersKey, withOwnedRequest((*session).writeTxnMarkers)),
 		op(wire.ListTransactionsKey, withOwnedRequest((*session).listTransactions)),
 		op(wire.DescribeTransactionsKey, withOwnedRequest((*session).describeTransactions)),
+		op(wire.ShareFetchKey, (*session).serveShareFetch),
+		op(wire.ShareAcknowledgeKey, (*session).serveShareAcknowledge),
 		op(wire.InitializeShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
 		op(wire.ReadShareGroupStateKey, withOwnedRequest((*session).serveShareState)),
 		op(wire.WriteShareGroupStateKey, withOwnedRequest((*session).serveShareState)),

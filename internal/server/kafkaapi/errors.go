@@ -12,6 +12,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
+	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/server/clientmetrics"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
@@ -69,6 +71,13 @@ func sentinels() []sentinel {
 		{clientmetrics.ErrTerminated, wire.InvalidRequest},
 		{clientmetrics.ErrInvalidInstance, wire.InvalidRequest},
 		{clientmetrics.ErrMalformed, wire.InvalidRecord},
+		{sharepartition.ErrNotAcquired, wire.InvalidRecordState},
+		{sharepartition.ErrRenewDisabled, wire.InvalidRecordState},
+		{sharepartition.ErrNotDelivered, wire.InvalidRequest},
+		{shareleader.ErrNoSession, wire.ShareSessionNotFound},
+		{shareleader.ErrSessionEpoch, wire.InvalidShareSessionEpoch},
+		{shareleader.ErrTooManySessions, wire.ShareSessionLimitReached},
+		{shareleader.ErrSessionTooLarge, wire.InvalidRequest},
 		{errNoCoordinator, wire.CoordinatorNotAvailable},
 		{coordinator.ErrNotCoordinator, wire.NotCoordinator},
 		{coordinator.ErrLoading, wire.CoordinatorLoadInProgress},

@@ -204,7 +204,7 @@ func (p *produceOp) beginTopic(c *call, x *produceScratch, requested *wire.Produ
 	} else {
 		out.Name = strings.Clone(requested.Name)
 	}
-	x.denied = append(x.denied, (t != nil || c.Version < produceByID) && !p.session.authorizeTopic(c, acl.Write, out.Name))
+	x.denied = append(x.denied, (t != nil || c.Version < produceByID) && !p.session.isWritingDeadLetters(out.Name) && !p.session.authorizeTopic(c, acl.Write, out.Name))
 }
 
 // produceByID is the first Produce that names topics by id (KIP-516).

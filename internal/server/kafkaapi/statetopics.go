@@ -39,7 +39,7 @@ func (s *session) createStateTopic(name string) error {
 		prefix, keyType, key = "share.coordinator.state.topic.", shareCoordinator, share.Key{Group: "any"}.String()
 	}
 	if s.mustForward(&s.call) && s.opts.Config.SetsAny(prefix) {
-		return s.requestStateTopic(name)
+		return s.requestTopic(s.opts.Rules.StateTopicSpec(s.opts.Metadata.Image(), name))
 	}
 	if s.mustForward(&s.call) {
 		q := wire.NewFindCoordinatorRequest()
@@ -52,14 +52,12 @@ func (s *session) createStateTopic(name string) error {
 	})
 }
 
-// requestStateTopic asks the controller to create a coordinator's internal topic. The request uses this node's
-// identity and settings.
-func (s *session) requestStateTopic(name string) error {
-	spec := s.opts.Rules.StateTopicSpec(s.opts.Metadata.Image(), name)
+// requestTopic asks the controller to create a topic that this node needs, with this node's identity.
+func (s *session) requestTopic(spec controller.TopicSpec) error {
 	q := wire.NewCreateTopicsRequest()
 	q.TimeoutMs = autoCreateMillis
 	t := wire.Extend(&q.Topics)
-	t.Name, t.NumPartitions, t.ReplicationFactor = name, spec.Partitions, spec.Replication
+	t.Name, t.NumPartitions, t.ReplicationFactor = spec.Name, spec.Partitions, spec.Replication
 	for _, o := range spec.Configs {
 		x := wire.Extend(&t.Configs)
 		x.Name, x.Value = o.Name, o.Value

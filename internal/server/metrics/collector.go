@@ -86,6 +86,7 @@ func (c *scrape) collect(s sink) {
 	c.collectListeners(s)
 	c.collectAPI(s)
 	c.collectGroups(s)
+	c.collectShares(s)
 	c.collectQuotas(s)
 	c.collectClients(s)
 	c.collectReplicas(s)

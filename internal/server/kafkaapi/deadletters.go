@@ -1,0 +1,168 @@
+package kafkaapi
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// deadLetterTopics implements [shareleader.DeadLetterTopics]. The node writes with its own identity, so the topic
+// itself has to allow it (KIP-1191).
+type deadLetterTopics struct{ *API }
+
+func unusableTopic(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", shareleader.ErrUnusableTopic, fmt.Sprintf(format, args...))
+}
+
+// Prepare implements [shareleader.DeadLetterTopics].
+func (a deadLetterTopics) Prepare(ctx context.Context, d config.DeadLetters) (maxBatchBytes int, err error) {
+	exists := a.opts.Metadata.Image().Topic(d.Topic) != nil
+	switch {
+	case d.Topic == "":
+		return 0, unusableTopic("the group no longer sets errors.deadletterqueue.topic.name")
+	case !strings.HasPrefix(d.Topic, d.Prefix):
+		return 0, unusableTopic("its name must begin with %q (errors.deadletterqueue.topic.name.prefix)", d.Prefix)
+	case !exists && !d.AutoCreate:
+		return 0, unusableTopic("create it, or set errors.deadletterqueue.auto.create.topics.enable=true")
+	case !exists:
+		if err := a.create(ctx, d.Topic); err != nil {
+			return 0, err
+		}
+	}
+	image := a.opts.Metadata.Image()
+	if image.Topic(d.Topic) == nil {
+		return 0, wire.UnknownTopicOrPartition
+	}
+	topic, err := a.topicSettings(image, d.Topic)
+	if err == nil && !topic.DeadLetters {
+		err = unusableTopic("set errors.deadletterqueue.group.enable=true on it")
+	}
+	return int(min(topic.MaxMessageBytes, topic.SegmentBytes)), err
+}
+
+func (a *API) topicSettings(image *metadata.Image, name string) (config.Topic, error) {
+	return config.ResolveTopic(a.configs.In(image), image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name}))
+}
+
+func (a deadLetterTopics) create(ctx context.Context, name string) error {
+	if err := controller.CheckName(name); err != nil {
+		return unusableTopic("%v", err)
+	}
+	s := &session{API: a.API, ctx: ctx}
+	spec := controller.TopicSpec{Name: name, Partitions: -1, Replication: -1, Configs: []config.Override{
+		{Name: "errors.deadletterqueue.group.enable", Value: new("true")},
+		{Name: "message.timestamp.type", Value: new("CreateTime")},
+	}}
+	if s.mustForward(&s.call) {
+		return s.requestTopic(spec)
+	}
+	return s.propose(autoCreateMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		if image.Topic(name) != nil {
+			return nil, nil
+		}
+		records, created, err := a.opts.Rules.CreateTopics(image, []controller.TopicSpec{spec})
+		if err != nil {
+			return nil, err
+		}
+		return records, created[0].Err
+	})
+}
+
+// Produce implements [shareleader.DeadLetterTopics].
+func (a deadLetterTopics) Produce(ctx context.Context, topic string, source int32, b record.Batch) (err error) {
+	t := a.opts.Metadata.Image().Topic(topic)
+	if t == nil {
+		return wire.UnknownTopicOrPartition
+	}
+	index := source % int32(len(t.Partitions))
+	switch leader := t.Partitions[index].Leader; leader {
+	case model.NoNode:
+		return wire.LeaderNotAvailable
+	case a.opts.Self:
+		err = a.produceHere(ctx, model.Partition{Topic: topic, Index: index}, b)
+	default:
+		err = a.produceAt(ctx, leader, t, index, b)
+	}
+	switch code(err) {
+	case wire.InvalidRecord, wire.MessageTooLarge, wire.RecordListTooLarge, wire.PolicyViolation, wire.TopicAuthorizationFailed, wire.InvalidTopicException:
+		return unusableTopic("it rejects the records: %v", err) // For example, a compacted topic needs keys.
+	}
+	return err
+}
+
+func (a deadLetterTopics) produceHere(ctx context.Context, id model.Partition, b record.Batch) error {
+	replica, err := a.opts.Replicas.Partition(id)
+	if err != nil {
+		return err
+	}
+	appended, err := replica.Append(b, true, a.opts.Now())
+	if err != nil {
+		return err
+	}
+	committed := make(channelWaker, 1)
+	defer replica.CancelAwaitCommitted(committed)
+	for {
+		if done, err := replica.Acknowledged(appended.End, appended.Epoch); done || err != nil {
+			return err
+		}
+		if !replica.AwaitCommitted(appended.End, appended.Epoch, committed) {
+			continue
+		}
+		select {
+		case <-committed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// channelWaker is a [partition.Waker] for a goroutine that waits.
+type channelWaker chan struct{}
+
+// Wake implements [partition.Waker].
+func (c channelWaker) Wake() {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// deadLetterCommitMillis is how long another node may wait for the replicas of dead letters.
+const deadLetterCommitMillis = 5000
+
+func (a deadLetterTopics) produceAt(ctx context.Context, leader model.NodeID, t *metadata.Topic, index int32, b record.Batch) error {
+	q := wire.NewProduceRequest()
+	q.Acks, q.TimeoutMs = -1, deadLetterCommitMillis
+	topic := wire.Extend(&q.TopicData)
+	topic.Name, topic.TopicID = t.Name, t.ID
+	p := wire.Extend(&topic.PartitionData)
+	p.Index, p.Records = index, b
+	r, err := peers.As[*wire.ProduceResponse](a.opts.Cluster.AskNode(ctx, leader, q))
+	switch {
+	case err != nil:
+		return err
+	case len(r.Responses) != 1 || len(r.Responses[0].PartitionResponses) != 1:
+		return wire.UnknownServerError
+	}
+	result := r.Responses[0].PartitionResponses[0]
+	return remoteError(result.ErrorCode, result.ErrorMessage)
+}
+
+// isWritingDeadLetters reports whether the client is another node and the topic accepts dead letters. A node that is
+// identified by the cluster key need not be a super user.
+func (s *session) isWritingDeadLetters(topic string) bool {
+	if !s.isNode() {
+		return false
+	}
+	settings, err := s.topicSettings(s.opts.Metadata.Image(), topic)
+	return err == nil && settings.DeadLetters
+}

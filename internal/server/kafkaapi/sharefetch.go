@@ -1,0 +1,282 @@
+package kafkaapi
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
+	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const (
+	// maxShareFetchBytes limits the records of a response, except for the first batch. They are held in memory, and a
+	// node may have thousands of share sessions.
+	maxShareFetchBytes = 4 << 20
+	// spareSessionPartitions is how many more partitions than the cluster a share session may have. A member may
+	// still name deleted topics.
+	spareSessionPartitions = 1000
+	// recordLimitMode is the ShareAcquireMode in which MaxRecords is strict (KIP-1206).
+	recordLimitMode = 1
+)
+
+// shareFetchOp is a ShareFetch in progress. It first waits for its acknowledgements, because they make room for new
+// records, and because records that it acquired earlier could not be sent any sooner.
+type shareFetchOp struct {
+	shareRequest
+	want     shareleader.Fetch // What is left to acquire.
+	minBytes int               // 0 once there have been enough bytes.
+	deadline time.Time
+	failed   error // The top-level error.
+
+	parts    []sharePart
+	first    int // The partition that is tried first. It changes with each request, so that none starves.
+	attached bool
+	buffer   *shareleader.Buffer
+	bytes    int
+
+	backlogWait     *partition.FetchWait // The wait for minBytes, on the replicas in backlogReplicas.
+	backlogReplicas []*partition.Partition
+}
+
+// sharePart is one partition of a ShareFetch.
+type sharePart struct {
+	slot      *shareleader.Slot
+	partition *shareleader.Partition
+	waiter    shareleader.Waiter
+	fetched   shareleader.Fetched
+	err       error
+}
+
+// serveShareFetch applies acknowledgements and acquires records, or waits until there are some (KIP-932).
+func (s *session) serveShareFetch(c *call) {
+	q := wire.NewShareFetchRequest()
+	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
+		s.malformed(c.response, c.RequestHeader, err)
+		return
+	}
+	f := &shareFetchOp{deadline: c.began}
+	f.init(s, c)
+	slots, err := f.useSession(q)
+	if f.failed = err; err == nil {
+		f.acknowledge(q.IsRenewAck)
+		f.plan(q, slots)
+	}
+	if err == nil && q.ShareSessionEpoch == shareleader.FinalEpoch {
+		s.shareLeader.End(f.share)
+	}
+	// As in Kafka, the session limit is reported after the wait, so that the client does not retry in a tight loop.
+	if err == nil && q.MinBytes > 0 || errors.Is(err, shareleader.ErrTooManySessions) {
+		f.deadline = c.began.Add(time.Duration(q.MaxWaitMs) * time.Millisecond)
+	}
+	now := s.opts.Now()
+	if f.isComplete(now) {
+		f.send()
+		return
+	}
+	f.call.park(s.opts.Now())
+	s.shareTimer.set(f.deadline.Sub(now), c.response)
+	c.response.Park(f)
+}
+
+// useSession validates the request, collects its acknowledgements, and returns the partitions of its share session.
+func (f *shareFetchOp) useSession(q *wire.ShareFetchRequest) (slots []*shareleader.Slot, err error) {
+	s := f.session
+	if err := s.checkShareMember(&f.call, q.GroupID, q.MemberID); err != nil {
+		return nil, err
+	}
+	u := shareleader.Update{
+		Group: *q.GroupID, Member: *q.MemberID, Epoch: q.ShareSessionEpoch, MaxPartitions: s.opts.Metadata.Image().PartitionCount() + spareSessionPartitions,
+	}
+	var seen keyIndex[shareleader.PartitionID]
+	for _, t := range q.Topics {
+		for _, p := range t.Partitions {
+			id := shareleader.PartitionID{Topic: t.TopicID, Index: p.PartitionIndex}
+			if u.Add = append(u.Add, id); len(p.AcknowledgementBatches) > 0 {
+				addAcks(&f.shareRequest, &seen, id, p.AcknowledgementBatches)
+			}
+		}
+	}
+	for _, t := range q.ForgottenTopicsData {
+		for _, index := range t.Partitions {
+			u.Forget = append(u.Forget, shareleader.PartitionID{Topic: t.TopicID, Index: index})
+		}
+	}
+	switch {
+	case q.IsRenewAck && (q.MaxBytes != 0 || q.MinBytes != 0 || q.MaxRecords != 0 || q.MaxWaitMs != 0):
+		return nil, invalidRequest("A request that renews acquisition locks must set MaxBytes, MinBytes, MaxRecords and MaxWaitMs to 0.")
+	case u.Epoch == shareleader.InitialEpoch && len(f.acks) > 0:
+		return nil, invalidRequest("A request that opens a share session must not have acknowledgements.")
+	case q.ShareAcquireMode < 0 || q.ShareAcquireMode > recordLimitMode:
+		return nil, invalidRequest("ShareAcquireMode must be 0 or 1, not %d.", q.ShareAcquireMode)
+	}
+	f.share, slots, err = s.shareLeader.Use(&s.shareSessions, u)
+	return slots, err
+}
+
+// plan sets the limits and the partitions of the fetch.
+func (f *shareFetchOp) plan(q *wire.ShareFetchRequest, slots []*shareleader.Slot) {
+	s := f.session
+	if q.MaxRecords <= 0 || q.MaxBytes <= 0 || len(slots) == 0 {
+		return
+	}
+	maxBytes := s.throttle.fetch.maxPerRequest(f.call.user, f.call.client, min(int(q.MaxBytes), int(s.opts.Config.FetchMaxBytes), maxShareFetchBytes))
+	f.want = shareleader.Fetch{MaxBytes: maxBytes, MinOneBatch: true, Request: sharepartition.Request{
+		Member: f.share.Member(), MaxRecords: int64(q.MaxRecords), BatchSize: int64(q.BatchSize), Strict: q.ShareAcquireMode == recordLimitMode,
+	}}
+	if q.MinBytes > 1 {
+		f.minBytes = min(int(q.MinBytes), maxBytes)
+	}
+	f.parts, f.first = make([]sharePart, len(slots)), int(q.ShareSessionEpoch)%len(slots)
+	for i, slot := range slots {
+		f.parts[i].slot, f.parts[i].waiter.Waker = slot, f.call.response
+	}
+}
+
+// isComplete makes what progress it can, and reports whether the response can be sent.
+func (f *shareFetchOp) isComplete(now time.Time) bool {
+	late := !now.Before(f.deadline)
+	switch {
+	case f.failed != nil:
+		return late
+	case f.pendingAcks.Load() > 0:
+		return false
+	}
+	if !f.attached {
+		f.attach()
+	}
+	if f.cancelBacklogWait(); f.minBytes > 0 && !late && f.mayWait() && f.awaitBacklog() {
+		return false
+	}
+	f.want.Last = late
+	f.acquire()
+	return late || f.bytes > 0 || !f.mayWait()
+}
+
+// attach finds the share partitions.
+func (f *shareFetchOp) attach() {
+	s := f.session
+	image, suspect := s.opts.Metadata.Image(), s.isIsolated()
+	f.attached = true
+	var t *metadata.Topic
+	for i := range f.parts {
+		p := &f.parts[i]
+		if t == nil || t.ID != p.slot.Topic {
+			t = image.TopicByID(p.slot.Topic)
+		}
+		if p.err = f.checkPartition(t, p.slot.Index); p.err != nil {
+			continue
+		}
+		if suspect && s.mayBeLedElsewhere(t.Partitions[p.slot.Index]) { // Another leader may have had the records acknowledged.
+			p.err = wire.NotLeaderOrFollower
+			continue
+		}
+		if p.partition = p.slot.Partition(); p.partition != nil {
+			continue
+		}
+		replica, err := s.replicaOf(t, p.slot.Index)
+		if p.err = err; err == nil {
+			p.partition, p.err = s.shareLeader.Attach(f.share, p.slot, replica)
+		}
+	}
+}
+
+// mayWait reports whether waiting can help: some partition has no error, and none has moved to another leader.
+func (f *shareFetchOp) mayWait() (some bool) {
+	for i := range f.parts {
+		if err := f.parts[i].err; err == nil {
+			some = true
+		} else if code(err) == wire.NotLeaderOrFollower {
+			return false
+		}
+	}
+	return some
+}
+
+// acquire tries each partition until the limits are reached.
+func (f *shareFetchOp) acquire() {
+	for n := range f.parts {
+		p := &f.parts[(f.first+n)%len(f.parts)]
+		if f.bytes > 0 && (f.want.MaxRecords <= 0 || f.want.MaxBytes <= 0) {
+			break
+		}
+		if p.err != nil {
+			continue
+		}
+		if f.buffer == nil {
+			f.buffer = shareleader.NewBuffer()
+		}
+		p.fetched, p.err = p.partition.Fetch(&p.waiter, f.want, f.buffer)
+		for _, a := range p.fetched.Acquired {
+			f.want.MaxRecords -= int64(a.Last-a.First) + 1
+		}
+		f.bytes += len(p.fetched.Records)
+		f.want.MaxBytes, f.want.MinOneBatch = f.want.MaxBytes-len(p.fetched.Records), f.bytes == 0
+	}
+	if f.bytes == 0 && f.buffer != nil { // A waiting fetch holds no buffer.
+		f.buffer.Release()
+		f.buffer = nil
+	}
+}
+
+// awaitBacklog waits for MinBytes, and reports false if they are there. Meanwhile the fetch is in no partition's
+// queue, where it would hold up members that ask for less.
+func (f *shareFetchOp) awaitBacklog() bool {
+	var backlogs []shareleader.Backlog
+	lacking := f.minBytes
+	for i := range f.parts {
+		p := &f.parts[i]
+		if p.err != nil {
+			continue
+		}
+		b, ok := p.partition.Backlog(lacking)
+		if lacking -= b.Bytes; !ok || lacking <= 0 {
+			f.minBytes = 0
+			return false
+		}
+		backlogs = append(backlogs, b)
+	}
+	f.backlogWait = partition.NewFetchWait(f.call.response, int64(lacking), backlogs[0].Isolation)
+	for _, b := range backlogs {
+		if f.backlogReplicas = append(f.backlogReplicas, b.Replica); !b.Replica.AwaitData(b.State, f.backlogWait) {
+			f.call.response.Wake()
+		}
+	}
+	return true
+}
+
+func (f *shareFetchOp) cancelBacklogWait() {
+	for _, replica := range f.backlogReplicas {
+		replica.CancelAwaitData(f.backlogWait)
+	}
+	f.backlogReplicas = slices.Delete(f.backlogReplicas, 0, len(f.backlogReplicas))
+}
+
+// stopWaiting takes the fetch out of all queues.
+func (f *shareFetchOp) stopWaiting() {
+	f.cancelBacklogWait()
+	for i := range f.parts {
+		if p := &f.parts[i]; p.partition != nil {
+			p.partition.Leave(&p.waiter)
+		}
+	}
+}
+
+// Poll tries again. See [listener.Pending].
+func (f *shareFetchOp) Poll(*listener.Response) {
+	if f.isComplete(f.session.opts.Now()) {
+		f.session.shareTimer.stop()
+		f.send()
+	}
+}
+
+// Cancel ends the wait when the connection has ended.
+func (f *shareFetchOp) Cancel() {
+	f.session.stats.unanswered(f.call.Key)
+	f.session.shareTimer.stop()
+	f.stopWaiting()
+}
