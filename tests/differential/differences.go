@@ -59,6 +59,16 @@ func differences() []difference {
 			},
 		},
 		{
+			api: "StreamsGroupHeartbeat", what: "the assignment is repeated to a member that reports other tasks",
+			steps: []string{"the response was lost"},
+			helps: "a lost response leaves no task unprocessed",
+			edit: func(a map[string]any) {
+				delete(a, "ActiveTasks")
+				delete(a, "StandbyTasks")
+				delete(a, "WarmupTasks")
+			},
+		},
+		{
 			api: "Metadata", what: "an automatically created topic is returned in the first response",
 			steps: []string{"create in version 0", "create in version 4", "create in version 13", "names that collide when created"},
 			helps: "producers need no retry and log no warning",

@@ -119,6 +119,9 @@ func (r *runner) initialized(s *step) error {
 		if err != nil {
 			return err
 		}
+		if code := wire.ErrorCode(resp.Groups[0].ErrorCode); code == wire.UnknownServerError {
+			return code
+		}
 		n = 0
 		for _, t := range resp.Groups[0].Topics {
 			n += len(t.Partitions)

@@ -104,8 +104,8 @@ func (m *classicManager) joinClassic(g *group, p pendingJoin, q *Request, body *
 	m.cleanUpAfterJoin(g, c)
 }
 
-// cleanUpAfterJoin drops state that was created for a failed join, and converts an empty consumer group that classic
-// members are joining.
+// cleanUpAfterJoin drops state that was created for a failed join, and converts an empty consumer group or streams
+// group that classic members are joining.
 func (m *classicManager) cleanUpAfterJoin(g *group, c *classicGroup) {
 	switch {
 	case c.isIdle():
@@ -115,6 +115,8 @@ func (m *classicManager) cleanUpAfterJoin(g *group, c *classicGroup) {
 		m.dropIfUnused(g)
 	case g.consumer != nil && len(g.consumer.members) == 0:
 		m.writer.deleteConsumerGroup(g.id, g.consumer, "", "")
+	case g.streams != nil && len(g.streams.members) == 0:
+		m.writer.deleteStreamsGroup(g.id)
 	}
 	if m.groups[g.id] == g {
 		m.noteUnrecorded(g)

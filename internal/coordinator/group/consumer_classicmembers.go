@@ -73,7 +73,7 @@ func (m *consumerManager) joiningMember(s *memberUpdate, body *wire.JoinGroupReq
 	case old == nil:
 		return nil, reject(wire.UnknownMemberID, "Instance id %s is unknown.", *body.GroupInstanceID)
 	case old.id != body.MemberID:
-		return nil, fencedBy(old, body.MemberID, *body.GroupInstanceID)
+		return nil, fencedBy(old.id, body.MemberID, *body.GroupInstanceID)
 	}
 	return old, nil
 }

@@ -96,7 +96,7 @@ func (c *consumerGroup) countMember(m *member, by int) {
 	}
 }
 
-func adjustCount(counts map[string]int, key string, by int) {
+func adjustCount[K comparable](counts map[K]int, key K, by int) {
 	if counts[key] += by; counts[key] == 0 {
 		delete(counts, key)
 	}

@@ -265,13 +265,13 @@ func (m *consumerManager) staticHeartbeatMember(s *memberUpdate, body *wire.Cons
 	case old == nil:
 		return nil, reject(wire.UnknownMemberID, "Instance id %s is unknown.", *body.InstanceID)
 	case old.id != body.MemberID:
-		return nil, fencedBy(old, body.MemberID, *body.InstanceID)
+		return nil, fencedBy(old.id, body.MemberID, *body.InstanceID)
 	}
 	return old, old.checkEpoch(body)
 }
 
-func fencedBy(old *member, id, instance string) *rejection {
-	return reject(wire.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, old.id)
+func fencedBy(owner, id, instance string) *rejection {
+	return reject(wire.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.", id, instance, owner)
 }
 
 // replaceMember writes the records that move a static member's state to a new member ID.
@@ -443,7 +443,7 @@ func (m *consumerManager) handleLeaveHeartbeat(body *wire.ConsumerGroupHeartbeat
 	case member == nil:
 		return unknownMember(body.GroupID, body.MemberID)
 	case member.id != body.MemberID:
-		return fencedBy(member, body.MemberID, *body.InstanceID)
+		return fencedBy(member.id, body.MemberID, *body.InstanceID)
 	}
 	r.MemberID, r.MemberEpoch = &body.MemberID, body.MemberEpoch
 	if body.InstanceID != nil && body.MemberEpoch == leaveStaticEpoch {

@@ -51,6 +51,10 @@ func (m *Machine) request(to coordinator.Token, q *Request) {
 		m.share.alterOffsets(to, body)
 	case *wire.DeleteShareGroupOffsetsRequest:
 		m.share.deleteOffsets(to, body)
+	case *wire.StreamsGroupHeartbeatRequest:
+		m.reply(to, m.streams.heartbeat(q, body))
+	case *wire.StreamsGroupDescribeRequest:
+		m.reply(to, m.streams.describe(body))
 	default:
 		m.reply(to, wire.UnknownServerError)
 	}
@@ -73,7 +77,7 @@ func (m *Machine) join(p pendingJoin, q *Request, body *wire.JoinGroupRequest) {
 	switch g := m.group(body.GroupID); {
 	case g != nil && g.consumer != nil && len(g.consumer.members) > 0:
 		m.consumer.joinConsumer(g, p, q, body)
-	case g != nil && g.share != nil:
+	case g != nil && (g.share != nil || g.streams != nil && !m.streams.isEmpty(g)):
 		m.reply(p.replyToken, joinError(p.version, "", wire.InconsistentGroupProtocol))
 	default:
 		m.classic.joinClassic(g, p, q, body)
@@ -158,7 +162,9 @@ func (m *Machine) list(body *wire.ListGroupsRequest) *wire.ListGroupsResponse {
 	for _, id := range sortedKeys(m.groups) {
 		g := m.groups[id]
 		listed := m.protocolOf(g).listing(g)
-		if wanted(body.StatesFilter, listed.GroupState) && wanted(body.TypesFilter, listed.GroupType) {
+		// Kafka's filter knows the state NotReady only by this other name.
+		inState := wanted(body.StatesFilter, listed.GroupState) || listed.GroupState == notReady && wanted(body.StatesFilter, "not_ready")
+		if inState && wanted(body.TypesFilter, listed.GroupType) {
 			r.Groups = append(r.Groups, listed)
 		}
 	}

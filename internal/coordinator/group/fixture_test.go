@@ -227,6 +227,9 @@ func (s *fixture) applyEffects(e coordinator.Effects) {
 
 // checkResponse checks that a response has the right type and can be encoded.
 func (s *fixture) checkResponse(q Request, resp any) {
+	if missing, ok := resp.(MissingTopics); ok {
+		resp = missing.Response
+	}
 	a, ok := resp.(wire.Response)
 	if !ok || reflect.TypeOf(a) != reflect.TypeOf(q.Body.NewResponse()) {
 		s.strict.Fatalf("%T is answered with %T %v", q.Body, resp, resp)
@@ -278,6 +281,12 @@ func (m *Machine) dump() string {
 		if g.consumer != nil {
 			dumpConsumer(&b, g.consumer)
 		}
+		if g.share != nil {
+			dumpShare(&b, g.share)
+		}
+		if g.streams != nil {
+			dumpStreams(&b, g.streams)
+		}
 	}
 	pids := make([]model.ProducerID, 0, len(m.offsets.pending))
 	for id, txn := range m.offsets.pending {
@@ -322,6 +331,27 @@ func dumpConsumer(b *strings.Builder, c *consumerGroup) {
 	for _, regex := range sortedKeys(c.regexes) {
 		fmt.Fprintf(b, "    regex %s %q %d %d\n", regex, c.regexes[regex].topics, c.regexes[regex].version, c.regexes[regex].resolvedAt)
 	}
+}
+
+func dumpShare(b *strings.Builder, c *shareGroup) {
+	fmt.Fprintf(b, "  share epoch %d hash %d, assigned %d at %d, partitions %v, targets %v\n", c.epoch, c.hash, c.assignmentEpoch, c.assignedAt, c.partitions, c.targets)
+	for _, id := range sortedKeys(c.members) {
+		m := c.members[id]
+		fmt.Fprintf(b, "    member %s %q %q %q %q %d %d %v\n", id, textOf(m.rack), m.clientID, m.clientHost, m.topics, m.epoch, m.previousEpoch, m.assigned)
+	}
+	fmt.Fprintf(b, "    subscribers %v\n", c.subscribers)
+}
+
+func dumpStreams(b *strings.Builder, c *streamsGroup) {
+	fmt.Fprintf(b, "  streams %s, assigned %d at %d, targets %v\n", show(c.metadata), c.assignmentEpoch, c.assignedAt, c.targets)
+	if c.topology != nil {
+		fmt.Fprintf(b, "    topology %s\n", show(c.topology.Record))
+	}
+	for _, id := range sortedKeys(c.members) {
+		m := c.members[id]
+		fmt.Fprintf(b, "    member %s %s %d %d %d %v %v\n", id, show(m.metadata), m.epoch, m.previousEpoch, m.state, m.assigned, m.revoking)
+	}
+	fmt.Fprintf(b, "    owners %v %v, static %v\n", c.activeOwners, c.processTasks, c.static)
 }
 
 // check verifies the indexes that are derived from the durable state.

@@ -114,6 +114,12 @@ func FuzzApply(f *testing.F) {
 	for _, log := range simulationLogs(12) {
 		f.Add(encodeLog(log))
 	}
+	others := newStreamsFixture(f)
+	others.publishMetadata(others.cluster.grow("u", 2))
+	others.shareHeartbeat("share", "a", joinEpoch, "t")
+	others.answer(others.takeCalls()[0], wire.None)
+	others.streamsCall(streamsJoin("streams", "a", "t", "u"))
+	f.Add(encodeLog(others.log))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := newFixture(Options{Settings: shortTimeouts()})
 		s.cluster.grow("t", 5)
@@ -163,6 +169,10 @@ func probeGroup(s *fixture, id string) {
 	s.call(9, commit)
 	s.call(1, beat)
 	s.call(1, beat)
+	s.call(1, &wire.ShareGroupDescribeRequest{GroupIDs: []string{id}})
+	s.call(1, &wire.StreamsGroupDescribeRequest{GroupIDs: []string{id}})
+	s.shareHeartbeat(id, "stranger", joinEpoch, "t", "u")
+	s.call(1, streamsJoin(id, "stranger", "t", "u"))
 	s.call(9, join)
 	s.call(5, &wire.ListGroupsRequest{})
 	s.call(2, &wire.DeleteGroupsRequest{GroupsNames: []string{id}})

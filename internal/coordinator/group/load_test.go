@@ -12,36 +12,26 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Records of share groups, streams groups and future Kafka versions are skipped.
+// Records of future Kafka versions are skipped, and every type that Kafka 4.4 has is read.
 func TestUnknownRecordTypesAreSkipped(t *testing.T) {
 	m := New(Options{Settings: shortTimeouts()})
-	ours := map[int16]bool{
-		legacyOffsetRecord: true, offsetRecord: true, wire.GroupMetadataRecordType: true, wire.ConsumerGroupMetadataRecordType: true,
-		wire.ConsumerGroupPartitionMetadataRecordType: true, wire.ConsumerGroupMemberMetadataRecordType: true,
-		wire.ConsumerGroupTargetAssignmentMetadataRecordType: true, wire.ConsumerGroupTargetAssignmentMemberRecordType: true,
-		wire.ConsumerGroupCurrentMemberAssignmentRecordType: true, wire.ConsumerGroupRegularExpressionRecordType: true,
-	}
-	kinds := 0
 	for kind := range int16(100) {
-		if ours[kind] {
+		if known := wire.NewGroupKey(kind); known != nil {
+			key, err := wire.AppendCoordinatorKey(nil, known)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := New(Options{}).Apply(coordinator.Origin{}, key, []byte{0, 0}); err == nil && kind != wire.ConsumerGroupPartitionMetadataRecordType {
+				t.Errorf("type %d: a truncated value is not read", kind)
+			}
 			continue
 		}
 		key := append(binary.BigEndian.AppendUint16(nil, uint16(kind)), "anything"...)
-		if known := wire.NewGroupKey(kind); known != nil {
-			kinds++
-			var err error
-			if key, err = wire.AppendCoordinatorKey(nil, known); err != nil {
-				t.Fatal(err)
-			}
-		}
 		for _, value := range [][]byte{nil, {0, 0}, []byte("anything")} {
 			if err := m.Apply(coordinator.Origin{}, key, value); err != nil {
 				t.Errorf("type %d: %v", kind, err)
 			}
 		}
-	}
-	if kinds < 10 { // These record types belong to share groups and streams groups.
-		t.Errorf("%d kinds are known", kinds)
 	}
 	if d := m.dump(); d != "" || len(m.groups) > 0 {
 		t.Error(d)

@@ -17,6 +17,7 @@ type Machine struct {
 	classic  *classicManager
 	consumer *consumerManager
 	share    *shareManager
+	streams  *streamsManager
 	offsets  *offsetManager
 	// protocols are the managers of all group types.
 	protocols []protocol
@@ -63,7 +64,8 @@ func New(o Options) *Machine {
 	m.consumer = newConsumerManager(s, m.classic)
 	m.offsets = newOffsetManager(s, func(g *group) offsetPolicy { return m.protocolOf(g) })
 	m.share = &shareManager{s}
-	m.protocols = []protocol{m.classic, m.consumer, m.share}
+	m.streams = &streamsManager{s, m.classic}
+	m.protocols = []protocol{m.classic, m.consumer, m.share, m.streams}
 	s.onDrop = func(g *group) {
 		for _, p := range m.protocols {
 			p.release(g)
@@ -79,6 +81,8 @@ func (m *Machine) protocolOf(g *group) protocol {
 		return m.consumer
 	case g.share != nil:
 		return m.share
+	case g.streams != nil:
+		return m.streams
 	}
 	return m.classic
 }
@@ -205,7 +209,7 @@ func (m *Machine) fire(t *timer) {
 		return
 	}
 	switch t.kind {
-	case sessionTimeout:
+	case sessionTimeout, revokeTasksTimeout:
 		m.protocolOf(g).expireSession(g, t.member)
 	case joinTimeout:
 		m.classic.joinTimeout(g)

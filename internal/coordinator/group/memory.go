@@ -8,25 +8,31 @@ import (
 // Approximate memory sizes in bytes, excluding names and other variable-length data. They were measured, including
 // the spare capacity of maps and slices: see TestMemoryIsCounted.
 const (
-	groupBytes          = 400
-	classicBytes        = 700
-	classicMemberBytes  = 800
-	pendingBytes        = 300 // Memory charged for a pending member.
-	topicBytes          = 60  // Memory charged for a subscribed topic.
-	consumerBytes       = 1500
-	consumerMemberBytes = 1500
-	shareBytes          = 1000
-	shareMemberBytes    = 400
-	committedTopicBytes = 300 // Memory charged for a topic with committed offsets.
-	offsetBytes         = 200
-	transactionBytes    = 800 // The offsets of one group in a transaction.
-	nameBytes           = 100 // Memory charged for a topic name in a subscription.
-	ownedTopicBytes     = 250 // A topic of which a member has partitions.
-	ownedPartitionBytes = 40
-	targetBytes         = 150 // Memory charged for a member's target assignment.
-	targetTopicBytes    = 50
-	instructionBytes    = 100 // One instruction of an expression during resolution.
-	matchBytes          = 32  // A topic that an expression has matched.
+	groupBytes           = 400
+	classicBytes         = 700
+	classicMemberBytes   = 800
+	pendingBytes         = 300 // Memory charged for a pending member.
+	topicBytes           = 60  // Memory charged for a subscribed topic.
+	consumerBytes        = 1500
+	consumerMemberBytes  = 1500
+	shareBytes           = 1000
+	shareMemberBytes     = 400
+	streamsBytes         = 1500
+	streamsMemberBytes   = 700
+	ownedTaskBytes       = 200
+	targetTaskBytes      = 40
+	taskOffsetBytes      = 48
+	topologyElementBytes = 120 // A subtopology, topic or config of a topology.
+	committedTopicBytes  = 300 // Memory charged for a topic with committed offsets.
+	offsetBytes          = 200
+	transactionBytes     = 800 // The offsets of one group in a transaction.
+	nameBytes            = 100 // Memory charged for a topic name in a subscription.
+	ownedTopicBytes      = 250 // A topic of which a member has partitions.
+	ownedPartitionBytes  = 40
+	targetBytes          = 150 // Memory charged for a member's target assignment.
+	targetTopicBytes     = 50
+	instructionBytes     = 100 // One instruction of an expression during resolution.
+	matchBytes           = 32  // A topic that an expression has matched.
 )
 
 // metadataAllowance is the metadata allowance charged with each offset, so that commits with metadata of typical length

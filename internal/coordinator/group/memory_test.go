@@ -3,6 +3,7 @@ package group
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,6 +37,17 @@ func (m *Machine) recountMemory() (n int) {
 			}
 			for regex, r := range c.regexes {
 				n += r.bytesOf(regex)
+			}
+		}
+		if g.share != nil {
+			n += g.share.bytes()
+		}
+		if g.streams != nil {
+			n += g.streams.bytes()
+		}
+		if g.streamsLive != nil {
+			for _, offsets := range g.streamsLive.offsets {
+				n += offsets.bytes()
 			}
 		}
 	}
@@ -150,6 +162,30 @@ func TestMemoryIsCounted(t *testing.T) {
 			q := heartbeatRequest(name(i), "a-member-with-a-uuid-of-36-characters", joinEpoch)
 			q.SubscribedTopicNames = []string{"t"}
 			quietly(s, 1, q)
+		}
+	})
+	f("share groups", func(s *fixture) {
+		for i := range 2000 {
+			epoch := s.shareHeartbeat(name(i), "a-member-with-a-uuid", joinEpoch, "t").MemberEpoch
+			s.answer(s.takeCalls()[0], wire.None)
+			s.shareHeartbeat(name(i), "a-member-with-a-uuid", epoch)
+			s.log = s.log[:0]
+		}
+	})
+	f("streams groups", func(s *fixture) {
+		for i := range 1000 {
+			quietly(s, 1, streamsJoin(name(i), "a-member-with-a-uuid", "t", "t"))
+			quietly(s, 1, streamsBeat(name(i), "a-member-with-a-uuid", 2))
+		}
+	})
+	f("streams groups with large topologies", func(s *fixture) {
+		for i := range 20 {
+			q := streamsJoin(name(i), "m", slices.Repeat([]string{"t"}, 500)...)
+			for n := range q.Topology.Subtopologies {
+				q.Topology.Subtopologies[n].StateChangelogTopics[0].Name = name(n)
+			}
+			quietly(s, 1, q)
+			quietly(s, 1, streamsBeat(name(i), "m", 2))
 		}
 	})
 	f("consumers with large subscriptions", func(s *fixture) {

@@ -42,6 +42,7 @@ func (m *Machine) updateMetadata(in MetadataUpdate) {
 	m.consumer.topicsChanged(changed, created)
 	if len(changed) > 0 {
 		m.share.topicsChanged(changed, gone)
+		m.streams.topicsChanged(changed)
 	}
 	if len(gone) > 0 {
 		m.offsets.deleteOffsetsOfTopics(gone)

@@ -24,9 +24,3 @@ func (m *shard) endSession(all sessions, member string) {
 		delete(all, member)
 	}
 }
-
-func (m *shard) endSessions(all sessions) {
-	for _, member := range sortedKeys(all) {
-		m.endSession(all, member)
-	}
-}

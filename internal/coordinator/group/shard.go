@@ -55,6 +55,7 @@ type group struct {
 	record           *wire.GroupMetadataRecordValue // The group metadata record; only classic groups have one.
 	consumer         *consumerGroup
 	share            *shareGroup
+	streams          *streamsGroup
 	pendingBytes     int // The memory of pending transactional offsets, in bytes.
 	peakPendingBytes int // The peak of pendingBytes.
 
@@ -62,6 +63,7 @@ type group struct {
 	classic      *classicGroup
 	consumerLive *consumerLiveState // Set only for a consumer group.
 	shareLive    *shareLiveState
+	streamsLive  *streamsLiveState
 	unrecorded   uint64 // The group's sequence number in classicManager.unrecorded, or 0.
 	deleting     bool   // Drop the group once its last record is deleted.
 }
@@ -72,7 +74,7 @@ func (g *group) hasDurableState() bool {
 }
 
 // isClassic reports whether the group is a classic group, or has only offsets.
-func (g *group) isClassic() bool { return g.consumer == nil && g.share == nil }
+func (g *group) isClassic() bool { return g.consumer == nil && g.share == nil && g.streams == nil }
 
 // group returns a group, or nil if it is unknown.
 func (m *shard) group(id string) *group { return m.groups[id] }
@@ -103,7 +105,7 @@ func (m *shard) dropIfDeleted(g *group) {
 
 // dropIfUnused removes a group that has neither durable nor live state.
 func (m *shard) dropIfUnused(g *group) {
-	if !g.hasDurableState() && g.classic == nil && g.consumerLive == nil {
+	if !g.hasDurableState() && g.classic == nil && g.consumerLive == nil && g.shareLive == nil && g.streamsLive == nil {
 		m.onDrop(g)
 		delete(m.groups, g.id)
 		m.charge(-g.bytes() - g.peakPendingBytes)
@@ -236,4 +238,5 @@ const (
 	classicType  = "classic"
 	consumerType = "consumer"
 	shareType    = "share"
+	streamsType  = "streams"
 )

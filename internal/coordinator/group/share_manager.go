@@ -85,7 +85,9 @@ func (m *shareManager) writeTombstones(g *group) { m.writer.deleteShareGroup(g.i
 
 func (m *shareManager) release(g *group) {
 	if live := g.shareLive; live != nil {
-		m.endSessions(live.sessions)
+		for _, id := range sortedKeys(live.sessions) {
+			m.endSession(live.sessions, id)
+		}
 		m.timers.stop(&live.timer)
 		g.shareLive = nil
 	}

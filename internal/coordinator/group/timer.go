@@ -29,6 +29,10 @@ const (
 	sweepStep
 	// shareStateStep times out a share group's call to the share coordinator, or starts the next call.
 	shareStateStep
+	// revokeTasksTimeout is the deadline for a member of a streams group to revoke tasks.
+	revokeTasksTimeout
+	// initialDelay ends a streams group's initial rebalance delay. The next heartbeat then computes the assignment.
+	initialDelay
 )
 
 // timer is a one-shot timer. Postponing it is free, because the heap is only fixed when the old deadline arrives,

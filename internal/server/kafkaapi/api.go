@@ -112,6 +112,7 @@ type API struct {
 	operations          *table
 	configs             *Configs
 	interBrokerListener config.Listener // The listener for inter-broker connections.
+	topicCreations      topicCreations
 	fetchSessions       *fetchSessionCache
 	shareState          *stateclient.Client
 	shareLeader         *shareleader.Manager
@@ -164,6 +165,7 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 // Close ends the work that outlives requests. Call it after the connections have closed.
 func (a *API) Close() {
 	a.shareLeader.Close()
+	a.topicCreations.close()
 	a.shareState.Close()
 }
 
@@ -378,6 +380,9 @@ func operations() []operation {
 		op(wire.DescribeShareGroupOffsetsKey, withOwnedRequest((*session).describeShareGroupOffsets)),
 		op(wire.AlterShareGroupOffsetsKey, withOwnedRequest((*session).alterShareGroupOffsets)),
 		op(wire.DeleteShareGroupOffsetsKey, withOwnedRequest((*session).deleteShareGroupOffsets)),
+		op(wire.StreamsGroupHeartbeatKey, withOwnedRequest((*session).streamsGroupHeartbeat)),
+		op(wire.StreamsGroupDescribeKey, withOwnedRequest((*session).streamsGroupDescribe)),
+		op(wire.StreamsGroupTopologyDescriptionUpdateKey, syncHandler((*session).updateTopologyDescription)),
 		op(wire.AddPartitionsToTxnKey, withOwnedRequest((*session).addPartitionsToTxn)),
 		op(wire.AddOffsetsToTxnKey, withOwnedRequest((*session).addOffsetsToTxn)),
 		op(wire.EndTxnKey, withOwnedRequest((*session).endTxn)),
