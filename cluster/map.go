@@ -41,14 +41,16 @@ type Map struct {
 		srvTargets    map[string][]string // the last addresses of each srv: seed
 		brokers       map[model.NodeID]Node
 		controller    model.NodeID
-		topics        map[string]Topic // at most maxTopics
+		topics        map[string]Topic // at most spareTopics + largestLookup
+		largestLookup int              // the most topics that one Metadata request has named
 		// coordinators are at most maxCoordinators.
 		coordinators map[coordinatorKey]model.NodeID
 	}
 }
 
-// maxTopics limits the topic cache, so that listing a million topics does not keep them all in memory.
-const maxTopics = 10_000
+// spareTopics limits the topic cache, so that listing a million topics does not keep them all in memory. The cache also
+// has room for the largest set of topics that a caller has named, because that caller is about to use all of them.
+const spareTopics = 10_000
 
 // New returns a map that bootstraps from seeds, which are host:port or srv:NAME (see [LookupSRV]). SRV records are
 // looked up whenever no known address responds. dial should return at once and connect on first use.
@@ -339,11 +341,12 @@ func (m *Map) Metadata(ctx context.Context, names []string, create bool) (*wire.
 	if code := wire.ErrorCode(resp.ErrorCode); code != wire.None {
 		return nil, fmt.Errorf("cluster: metadata: %w", code)
 	}
-	m.updateCache(resp)
+	m.updateCache(resp, names)
 	return resp, nil
 }
 
-func (m *Map) updateCache(resp *wire.MetadataResponse) {
+// updateCache stores the response to a request for the named topics, or for all if names is nil.
+func (m *Map) updateCache(resp *wire.MetadataResponse, names []string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(resp.Brokers) > 0 {
@@ -358,6 +361,8 @@ func (m *Map) updateCache(resp *wire.MetadataResponse) {
 		m.mu.brokers[n.ID] = n
 	}
 	m.mu.controller = model.NodeID(resp.ControllerID)
+	m.mu.largestLookup = max(m.mu.largestLookup, len(names))
+	limit := spareTopics + m.mu.largestLookup
 	for i := range resp.Topics {
 		t := &resp.Topics[i]
 		if t.Name == nil {
@@ -367,10 +372,25 @@ func (m *Map) updateCache(resp *wire.MetadataResponse) {
 			delete(m.mu.topics, *t.Name)
 			continue
 		}
-		if len(m.mu.topics) >= maxTopics {
-			clear(m.mu.topics)
+		if _, cached := m.mu.topics[*t.Name]; cached || names != nil || len(m.mu.topics) < limit {
+			m.mu.topics[strings.Clone(*t.Name)] = TopicOf(t)
 		}
-		m.mu.topics[strings.Clone(*t.Name)] = TopicOf(t)
+	}
+	if len(m.mu.topics) > limit {
+		m.evictLocked(limit, names)
+	}
+}
+
+// evictLocked removes arbitrary topics, other than those to keep, until the cache is within the limit.
+func (m *Map) evictLocked(limit int, keep []string) {
+	keep = slices.Sorted(slices.Values(keep))
+	for name := range m.mu.topics {
+		if len(m.mu.topics) <= limit {
+			return
+		}
+		if _, kept := slices.BinarySearch(keep, name); !kept {
+			delete(m.mu.topics, name)
+		}
 	}
 }
 

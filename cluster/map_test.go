@@ -144,3 +144,47 @@ func TestMetadataFailsOverToOtherBrokers(t *testing.T) {
 		t.Errorf("all down: %v", err)
 	}
 }
+
+func TestTopicCacheKeepsALargeLookupAndStaysBounded(t *testing.T) {
+	f := newFakeCluster()
+	m := f.cluster("a:1")
+	lookUp := func(prefix string, n int, byName bool) (names []string) {
+		f.response.Topics = nil
+		for i := range n {
+			name := fmt.Sprint(prefix, i)
+			names = append(names, name)
+			f.response.Topics = append(f.response.Topics, wire.MetadataResponseTopic{Name: &name})
+		}
+		requested := names
+		if !byName {
+			requested = nil
+		}
+		if _, err := m.Metadata(t.Context(), requested, false); err != nil {
+			t.Fatal(err)
+		}
+		return names
+	}
+	cached := func(names []string) (n int) {
+		f.response.Topics = nil
+		for _, name := range names {
+			if _, err := m.Topic(t.Context(), name); err == nil {
+				n++
+			}
+		}
+		return n
+	}
+	if n := cached(lookUp("listed", 12_000, false)); n != 10_000 {
+		t.Errorf("a listing left %d topics in the cache, want 10000", n)
+	}
+	first := lookUp("first", 25_000, true)
+	m.Forget(first[0])
+	lookUp("first", 1, true)
+	lookUp("listed", 12_000, false)
+	if n := cached(first); n != len(first) {
+		t.Errorf("%d of %d named topics are cached", n, len(first))
+	}
+	second := lookUp("second", 25_000, true)
+	if old, recent := cached(first), cached(second); old > 10_000 || recent != len(second) {
+		t.Errorf("%d old and %d recent topics are cached, want at most 10000 and %d", old, recent, len(second))
+	}
+}
