@@ -182,6 +182,12 @@ func (c *Client) Consumer(o consume.Options) *consume.Consumer {
 	return consume.New(c.cluster, o)
 }
 
+// ShareConsumer returns a member of a share group, which uses topics as work queues. Close it before the client.
+func (c *Client) ShareConsumer(o consume.ShareOptions) *consume.ShareConsumer {
+	o.Observers = observersOf(c, o.Observers)
+	return consume.NewShare(c.cluster, o)
+}
+
 // observersOf appends the client's observers that implement O.
 func observersOf[O any](c *Client, list []O) []O {
 	list = slices.Clip(list)

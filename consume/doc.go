@@ -8,9 +8,11 @@
 // The package tracks positions and committed offsets across leader changes, truncations and rebalances. Package
 // cluster finds the brokers, and package group implements the group protocols.
 //
+// A [ShareConsumer] reads topics as work queues instead, and acknowledges each record by itself.
+//
 // # Guarantees
 //
-// Delivery is at least once. No record is skipped, and a committed record is not delivered again. A record counts
+// For a [Consumer], delivery is at least once. No record is skipped, and a committed record is not delivered again. A record counts
 // as processed when the application requests the next one or commits it. Records that are not committed when the
 // application ends are delivered again. Offsets of partitions that moved to another member are never committed.
 package consume

@@ -21,6 +21,9 @@ var (
 	ErrRecreated = errors.New("consume: the topic was deleted and created again")
 )
 
+// ErrNoShareGroups is returned by a [ShareConsumer] if the cluster is too old for share groups, or has them disabled.
+var ErrNoShareGroups = errors.New("consume: share groups are not enabled: they need the feature share.version at level 1 or higher")
+
 // OffsetError means that a partition has no valid position and [Options.Start] is [Fail] or [AtOffset].
 type OffsetError struct {
 	Partition model.Partition

@@ -34,6 +34,7 @@ func TestPrograms(t *testing.T) {
 	}{
 		{"producer", []string{brokers}, false, "stored order 0 in partition 0 at offset 0\nstored 1000 more orders"},
 		{"consumer", []string{brokers}, true, "partition 0, offset 1000: order 1000"},
+		{"worker", []string{brokers}, true, "attempt 1: order 1000"},
 		{"exactlyonce", []string{brokers}, true, "committed 1001 invoices so far"},
 		{"sarama", []string{brokers}, false, "offset 0: hello from Sarama"},
 		{"embedded", []string{data}, false, "0: program started"},
