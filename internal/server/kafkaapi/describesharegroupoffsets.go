@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
@@ -55,6 +56,36 @@ func (s *session) describeShareGroupOffsets(c *call, q *wire.DescribeShareGroupO
 		p.complete(r)
 	})
 	p.park()
+}
+
+// ShareGroupOffsets returns the start offsets and lag of share groups that this node coordinates, for metrics.
+func (a *API) ShareGroupOffsets(ctx context.Context, groups []string) []shareGroupOffsets {
+	const concurrency = 16 // Each group takes a round trip to the share coordinators.
+	s, all := &session{API: a}, make([]shareGroupOffsets, len(groups))
+	parts := make([]lagQuery, min(concurrency, len(groups)))
+	var reading sync.WaitGroup
+	for first := range parts {
+		parts[first] = lagQuery{}
+		reading.Go(func() {
+			for i := first; i < len(groups) && ctx.Err() == nil; i += concurrency {
+				all[i].GroupID = groups[i]
+				s.addInitializedPartitions(ctx, &all[i], nil)
+				s.readStartOffsets(ctx, &all[i], parts[first])
+			}
+		})
+	}
+	reading.Wait()
+	lags := lagQuery{}
+	for _, part := range parts {
+		for p, entries := range part {
+			lags[p] = append(lags[p], entries...)
+		}
+	}
+	// One share coordinator that uses up the time must not hide the lag of all groups.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	s.computeLags(ctx, lags)
+	return all
 }
 
 // addRequestedPartitions adds the partitions that a request names to the response. Only the topics that exist and that

@@ -19,7 +19,7 @@ const MaxLagSeries = 1000
 func groupMetrics() []metric {
 	labels := []string{"group", "topic"}
 	return []metric{
-		{"group_lag_records", gauge, "Consumer lag in records: the high watermarks minus the group's committed offsets, summed over the topic's partitions whose leader responds. The group's coordinator reports it. If it grows, add consumers or find out why they are slow. Delete an unused group with barnabas group delete.", labels},
+		{"group_lag_records", gauge, "Consumer lag in records: the high watermarks minus the group's committed offsets, summed over the topic's partitions whose leader responds. For a share group, it is the records that are not yet acknowledged or archived. The group's coordinator reports it. If it grows, add consumers or find out why they are slow. Delete an unused group with barnabas group delete.", labels},
 		{"group_lag_seconds", gauge, "Consumer lag in seconds: the age of the oldest unread record by its timestamp, or 0 if there is none. If it grows by 1 each second, the group is stalled: check that its consumers run.", labels},
 		{"group_lags_hidden", gauge, "Pairs of group and topic whose lag is not exported, because only the 1000 with the most lag are. If it is not 0, delete unused groups; barnabas group lag --all lists all of them.", nil},
 	}
@@ -64,8 +64,9 @@ func (c *scrape) collectGroups(s sink) {
 	s.gauge("group_lags_hidden", int64(len(lags)-len(shown)))
 }
 
-// committedOffsets returns the offsets of the groups that this node coordinates.
-func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup) {
+// committedOffsets returns the offsets of the groups that this node coordinates, and the names of its share groups, which
+// commit none.
+func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup, shareGroups []string) {
 	requests := map[int32]wire.Request{}
 	for _, shard := range c.Coordinators.Groups.Shards() {
 		requests[shard] = wire.NewListGroupsRequest()
@@ -75,6 +76,10 @@ func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup) {
 	for shard, list := range lists {
 		req := wire.NewOffsetFetchRequest()
 		for _, g := range list.Groups {
+			if g.GroupType == "share" {
+				shareGroups = append(shareGroups, g.GroupID)
+				continue
+			}
 			req.Groups = append(req.Groups, wire.OffsetFetchRequestGroup{GroupID: g.GroupID, MemberEpoch: -1})
 		}
 		requests[shard] = req
@@ -82,12 +87,13 @@ func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup) {
 	for _, offsets := range queryGroupShards[*wire.OffsetFetchResponse](c, requests) {
 		groups = append(groups, offsets.Groups...)
 	}
-	return groups
+	return groups, shareGroups
 }
 
 // lags compares the offsets of the groups that this node coordinates with the high watermarks at the partitions' leaders.
 func (c *scrape) lags() (all []lag) {
-	groups := c.committedOffsets()
+	groups, shareGroups := c.committedOffsets()
+	all = c.shareLags(shareGroups)
 	probes := map[lagProbe]bool{}
 	for _, g := range groups {
 		for _, t := range g.Topics {
