@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/groups"
 )
@@ -25,14 +26,19 @@ func New() *cobra.Command {
 	f := new(connect.Flags)
 	cmd := &cobra.Command{
 		Use:   "group",
-		Short: "Inspect consumer groups, reset their offsets, delete them",
+		Short: "Inspect groups, reset their offsets, delete them",
+		Long: `Inspect consumer groups, share groups and streams groups, reset their offsets, or delete them. For a share group, OFFSET is the
+start offset, and LAG leaves out later records that are already acknowledged.
+
+To see and change the settings of a group, such as share.auto.offset.reset, use "barnabas config".`,
 		Example: `  barnabas group list
   barnabas group describe payments`,
 		Args: cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	f.Add(cmd)
-	cmd.AddCommand(newGroupListCmd(f), newGroupDescribeCmd(f), newGroupMembersCmd(f), newGroupLagCmd(f), newGroupResetCmd(f), newGroupSeekCmd(f), newGroupDeleteCmd(f))
+	cmd.AddCommand(newGroupListCmd(f), newGroupDescribeCmd(f), newGroupMembersCmd(f), newGroupLagCmd(f), newGroupResetCmd(f), newGroupSeekCmd(f), newGroupDeleteCmd(f),
+		newGroupDeleteOffsetsCmd(f))
 	return cmd
 }
 
@@ -84,6 +90,9 @@ func printGroup(out io.Writer, v *groups.Group) error {
 		if err := printMembers(out, v.Members); err != nil {
 			return err
 		}
+	}
+	if err := printStreams(out, v); err != nil {
+		return err
 	}
 	if len(v.Offsets) == 0 {
 		return nil
@@ -144,5 +153,28 @@ func newGroupDeleteCmd(f *connect.Flags) *cobra.Command {
 		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error {
 			return adminerr.First(a.DeleteGroups(ctx, group))
 		})
+	})
+}
+
+func newGroupDeleteOffsetsCmd(f *connect.Flags) *cobra.Command {
+	var yes bool
+	var topics []string
+	cmd := &cobra.Command{
+		Use: "delete-offsets GROUP", Short: "Delete a group's offsets for some topics",
+		Long: `Delete a group's offsets for some topics. A consumer group must not be subscribed to them. A share group must be empty, and
+also forgets which records were acknowledged.`,
+		Example: "  barnabas group delete-offsets payments --topic orders --yes",
+	}
+	cmd.Flags().StringArrayVar(&topics, "topic", nil, "delete the offsets of this topic; may be repeated")
+	cmdline.CompleteFlag(cmd, "topic", f.CompleteTopics)
+	cmdline.AddYesFlag(cmd, &yes)
+	return f.GroupCommand(cmd, func(cmd *cobra.Command, group string) error {
+		if len(topics) == 0 {
+			return usage.Errorf("missing --topic")
+		}
+		if err := cmdline.ConfirmDestructive(cmd, yes, fmt.Sprintf("this deletes the offsets of group %s for %s", phrase.Printable(group), strings.Join(topics, ", "))); err != nil {
+			return err
+		}
+		return f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return groups.DeleteOffsets(ctx, a, group, topics) })
 	})
 }

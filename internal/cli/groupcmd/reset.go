@@ -27,6 +27,7 @@ type resetFlags struct {
 	time, file         string
 	sourceGroup        string // The group whose offsets are copied.
 	dryRun, yes        bool
+	share              bool // The group is a share group, or is to become one.
 	offsetSet, shifted bool
 }
 
@@ -38,7 +39,10 @@ func newGroupResetCmd(client *connect.Flags) *cobra.Command {
 		Long: `Reset the committed offsets of a group. The group must be empty: stop its consumers first.
 
 Without --topic, this applies to all topics for which the group has offsets. An out-of-range offset is clamped to the start or end
-of the partition.`,
+of the partition.
+
+For a share group, this sets the start offsets, and forgets the acknowledgements and delivery counts of those partitions. A group
+that does not exist becomes a consumer group, or with --share a share group.`,
 		Example: `  barnabas group reset-offsets payments --to-earliest --dry-run
   barnabas group reset-offsets payments --topic orders --to-time 2026-11-20T08:00:00Z
   barnabas group reset-offsets payments --shift-by -100
@@ -54,6 +58,7 @@ of the partition.`,
 	flags.StringVar(&f.file, "from-file", "", "read the offsets from a file with lines topic,partition,offset; - is standard input")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "only show what would be done")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")
+	flags.BoolVar(&f.share, "share", false, "the group is a share group; needed only if it does not exist yet")
 	// These are the flags of kafka-consumer-groups.
 	cmdline.HiddenSwitch(flags, "all-topics", func() {}) // That is the default.
 	cmdline.HiddenSwitch(flags, "execute", func() { f.yes = true })
@@ -103,7 +108,11 @@ func (f *resetFlags) reset(cmd *cobra.Command, group string) error {
 		err = fmt.Errorf("group %s has no offsets: name its topics with --topic", group)
 	case !f.dryRun:
 		if err = cmdline.Confirm(cmd, f.yes, fmt.Sprintf("Set %d offsets of group %s?", len(offsets), group)); err == nil {
-			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return groups.Commit(ctx, a, group, offsets) })
+			commit := groups.Commit
+			if f.share {
+				commit = groups.SetStartOffsets
+			}
+			err = f.WithRetries(cmd.Context(), func(ctx context.Context, a *admin.Client) error { return commit(ctx, a, group, offsets) })
 		}
 	}
 	if err != nil {

@@ -32,6 +32,7 @@ type consumeFlags struct {
 	startByDefault bool // Without a start position, read from the beginning and follow.
 	format         string
 	group          string
+	share          shareFlags
 	level          isolation
 	encoding       encoding
 	timeField      timeFieldFilter
@@ -70,6 +71,9 @@ that ends with a field is followed by a newline, unless it contains one.
 With --group, it joins the consumer group, resumes from the committed offsets, and commits its progress. The start position
 applies only to partitions without a committed offset. It waits while all partitions are assigned to other members.
 
+With --group and --share, it joins a share group instead, and acknowledges each record after printing it. --json then includes
+deliveryCount. A new share group starts at the end of the log, unless its setting share.auto.offset.reset says otherwise.
+
 With --isolation read_committed, it skips records of aborted transactions, and waits or stops at the oldest open transaction.
 
 With --time-field, it selects records by a timestamp inside their values, from the beginning unless a start position is given.
@@ -93,6 +97,7 @@ JSON values are embedded as JSON.`,
   barnabas consume letters --from-time -1h --to-time 2026-11-21T12:00:00Z
   barnabas consume letters --follow --format '{{.Partition}}:{{.Offset}} {{.Key}} {{.Value}}'
   barnabas consume letters --group readers --from-beginning
+  barnabas consume jobs --group workers --share -n 1
   barnabas consume letters --from-beginning --isolation read_committed
   barnabas consume letters --from-beginning --json | jq .value
   barnabas consume letters --from-beginning --json --encoding auto | jq .value.created_at
@@ -110,6 +115,7 @@ JSON values are embedded as JSON.`,
 	flags.StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group")
 	cmdline.CompleteFlag(cmd, "group", f.CompleteGroups)
 	flags.BoolVarP(&f.follow, "follow", "f", false, "wait for new records at the end")
+	f.share.add(cmd)
 	f.timeField.add(flags)
 	flags.AddFlag(f.FlagSet.Lookup("json"))
 	f.addAliases(flags)
@@ -169,6 +175,9 @@ func (f *consumeFlags) run(cmd *cobra.Command, args []string) error {
 	if len(topics) == 0 {
 		return usage.Errorf("missing topic; usage: %s", cmd.UseLine())
 	}
+	if err := f.checkShare(cmd); err != nil {
+		return err
+	}
 	if err := f.resolve(); err != nil {
 		return err
 	}
@@ -179,6 +188,9 @@ func (f *consumeFlags) run(cmd *cobra.Command, args []string) error {
 	defer d.close()
 	if group := f.Resolved.Group; group != "" && f.group == "" { // Joining an application's group by accident would move its offsets.
 		d.note("group.id in the client properties is not used: to join that group, add --group %s", phrase.Printable(group))
+	}
+	if f.share.enabled {
+		return f.runShare(d)
 	}
 	if f.group != "" {
 		return f.runGroup(d)

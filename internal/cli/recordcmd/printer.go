@@ -22,20 +22,7 @@ func newPrinter(out io.Writer, format string, asJSON bool, valueOf valueReader) 
 	case asJSON && format != "":
 		return nil, usage.Errorf("--json and --format exclude each other")
 	case asJSON:
-		enc := json.NewEncoder(out)
-		enc.SetEscapeHTML(false)
-		return func(r cluster.Record) error {
-			value, isJSON, err := valueOf(r)
-			if err != nil {
-				return err
-			}
-			r.Value = value
-			j := jsonOf(r)
-			if isJSON {
-				j.Value = json.RawMessage(value)
-			}
-			return enc.Encode(j)
-		}, nil
+		return jsonPrinter(out, valueOf, new(0)), nil
 	case isPercentFormat(format):
 		return percentPrinter(out, format, valueOf)
 	case format != "":
@@ -52,6 +39,25 @@ func newPrinter(out io.Writer, format string, asJSON bool, valueOf valueReader) 
 		_, err = io.WriteString(out, "\n")
 		return err
 	}, nil
+}
+
+// jsonPrinter prints each record with the current value of deliveryCount, unless that is 0.
+func jsonPrinter(out io.Writer, valueOf valueReader, deliveryCount *int) func(cluster.Record) error {
+	enc := json.NewEncoder(out)
+	enc.SetEscapeHTML(false)
+	return func(r cluster.Record) error {
+		value, isJSON, err := valueOf(r)
+		if err != nil {
+			return err
+		}
+		r.Value = value
+		j := jsonOf(r)
+		j.DeliveryCount = *deliveryCount
+		if isJSON {
+			j.Value = json.RawMessage(value)
+		}
+		return enc.Encode(j)
+	}
 }
 
 // templateRecord is what a template sees.
@@ -111,15 +117,16 @@ func millis(t time.Time) int64 {
 
 // jsonRecord is one line of --json output. Bytes that are not UTF-8 go in the corresponding Base64 field.
 type jsonRecord struct {
-	Topic       string       `json:"topic"`
-	Partition   int32        `json:"partition"`
-	Offset      model.Offset `json:"offset"`
-	Timestamp   int64        `json:"timestamp"`
-	Key         *string      `json:"key"`
-	KeyBase64   string       `json:"keyBase64,omitempty"`
-	Value       any          `json:"value"` // Text, or the JSON that --encoding decoded.
-	ValueBase64 string       `json:"valueBase64,omitempty"`
-	Headers     []jsonHeader `json:"headers,omitempty"`
+	Topic         string       `json:"topic"`
+	Partition     int32        `json:"partition"`
+	Offset        model.Offset `json:"offset"`
+	Timestamp     int64        `json:"timestamp"`
+	Key           *string      `json:"key"`
+	KeyBase64     string       `json:"keyBase64,omitempty"`
+	Value         any          `json:"value"` // Text, or the JSON that --encoding decoded.
+	ValueBase64   string       `json:"valueBase64,omitempty"`
+	Headers       []jsonHeader `json:"headers,omitempty"`
+	DeliveryCount int          `json:"deliveryCount,omitempty"`
 }
 
 type jsonHeader struct {

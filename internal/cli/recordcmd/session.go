@@ -40,6 +40,8 @@ type session struct {
 	print   func(cluster.Record) error
 	// lastRecord is when the session last printed a record, or when it started.
 	lastRecord time.Time
+	// deliveryCount is that of the record being printed, if it comes from a share group.
+	deliveryCount int
 }
 
 // show prints a record.
@@ -95,6 +97,9 @@ func (d *session) choosePrinter(toTerminal bool) error {
 	}
 	if d.print, err = newPrinter(d.out, f.format, f.JSON, valueOf); err != nil {
 		return err
+	}
+	if f.JSON && f.share.enabled {
+		d.print = jsonPrinter(d.out, valueOf, &d.deliveryCount)
 	}
 	if f.encoding.allowsSchemas() {
 		d.print = schemas.withKeys(d.print)

@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -23,6 +24,7 @@ type sample struct {
 	ends      map[model.Partition]model.Offset
 	groups    []admin.ListedGroup
 	committed map[string]map[model.Partition]admin.GroupOffset
+	shared    map[string]map[model.Partition]admin.ShareOffset
 	nodes     admin.Overview
 	dirs      map[model.NodeID][]admin.LogDir
 }
@@ -116,8 +118,10 @@ func sampleGroups(ctx context.Context, a *admin.Client, s *sample) (err error) {
 	if s.groups, err = a.Groups(ctx); err != nil {
 		return err
 	}
-	commits, sampleErr := a.CommitsOf(ctx, s.groups)
-	s.committed = commits
+	share, others := groups.SplitShare(s.groups)
+	commits, sampleErr := a.CommitsOf(ctx, others)
+	shared, shareErr := groups.ShareOffsetsOf(ctx, a, share)
+	s.committed, s.shared = commits, shared
 	topics := map[string]bool{}
 	for _, of := range commits {
 		for p := range of {
@@ -125,7 +129,7 @@ func sampleGroups(ctx context.Context, a *admin.Client, s *sample) (err error) {
 		}
 	}
 	s.ends, err = a.Ends(ctx, slices.Sorted(maps.Keys(topics))...)
-	return errors.Join(sampleErr, err)
+	return errors.Join(sampleErr, shareErr, err)
 }
 
 func groupRows(now, before *sample) [][]any {
@@ -136,6 +140,12 @@ func groupRows(now, before *sample) [][]any {
 			lag += max(0, int64(now.ends[p]-at.Next))
 			if old, ok := before.committed[g.Group][p]; ok {
 				read += max(0, int64(at.Next-old.Next))
+			}
+		}
+		for p, at := range now.shared[g.Group] {
+			lag += max(0, at.Lag)
+			if old, ok := before.shared[g.Group][p]; ok {
+				read += max(0, int64(at.Start-old.Start))
 			}
 		}
 		rows = append(rows, []any{nameCell(g.Group), g.State, perSecond(read, now, before), lag})

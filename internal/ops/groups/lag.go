@@ -50,14 +50,19 @@ func LagOfAll(ctx context.Context, a *admin.Client) ([]TopicLag, error) {
 	if err != nil {
 		return nil, adminerr.First(err)
 	}
-	commits, err := a.CommitsOf(ctx, listed)
+	share, others := SplitShare(listed)
+	starts, err := ShareOffsetsOf(ctx, a, share)
+	if err != nil {
+		return nil, adminerr.First(err)
+	}
+	commits, err := a.CommitsOf(ctx, others)
 	if err != nil {
 		return nil, adminerr.First(err)
 	}
 	var offsets []Offset
 	var groupOf []string // The group of each offset.
 	for _, g := range listed {
-		committed := sortedOffsets(commits[g.Group])
+		committed := append(sortedOffsets(commits[g.Group]), sortedShareOffsets(starts[g.Group])...)
 		offsets = append(offsets, committed...)
 		groupOf = append(groupOf, slices.Repeat([]string{g.Group}, len(committed))...)
 	}

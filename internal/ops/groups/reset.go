@@ -148,13 +148,20 @@ func (t Target) apply(ctx context.Context, a *admin.Client, offsets []Offset) er
 	return nil
 }
 
-// Commit sets the offsets of a group that has no members.
-func Commit(ctx context.Context, a *admin.Client, group string, offsets []Offset) error {
+func offsetMap(offsets []Offset) map[model.Partition]model.Offset {
 	next := make(map[model.Partition]model.Offset, len(offsets))
 	for _, o := range offsets {
 		next[o.partition()] = model.Offset(o.Offset)
 	}
-	err := a.Commit(ctx, group, next)
+	return next
+}
+
+// Commit sets the offsets of a group that has no members. If the group does not exist, it becomes a consumer group.
+func Commit(ctx context.Context, a *admin.Client, group string, offsets []Offset) error {
+	if share, _ := isShareGroup(ctx, a, group); share { // If the type is unknown, the commit reports the cause.
+		return SetStartOffsets(ctx, a, group, offsets)
+	}
+	err := a.Commit(ctx, group, offsetMap(offsets))
 	if e := new(admin.Error); errors.As(err, &e) {
 		err = fmt.Errorf("offset of %s: %w", strings.TrimPrefix(e.Of, "group "+group+", "), e.Err)
 	}

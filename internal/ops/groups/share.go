@@ -1,0 +1,179 @@
+package groups
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func isUnsupported(err error) bool {
+	return errors.Is(err, conn.ErrUnsupported) || errors.Is(err, wire.UnsupportedVersion)
+}
+
+// ExplainDisabled adds the remedy to the error of a share group request, if the cause is that share groups are off.
+func ExplainDisabled(err error) error {
+	if !isUnsupported(err) {
+		return err
+	}
+	return fmt.Errorf(`%w; enable them with "barnabas cluster features upgrade share.version=1", after upgrading any broker that is too old`, consume.ErrNoShareGroups)
+}
+
+// isShareGroup reports whether a group exists and is a share group.
+func isShareGroup(ctx context.Context, a *admin.Client, group string) (bool, error) {
+	switch _, err := a.ShareGroup(ctx, group); {
+	case err == nil || errors.Is(err, wire.TopicAuthorizationFailed): // The members have a topic that the caller may not see.
+		return true, nil
+	case isOtherType(err):
+		return false, nil
+	default:
+		return false, adminerr.First(err)
+	}
+}
+
+// sortedShareOffsets returns a share group's start offsets in partition order, without log end offsets.
+func sortedShareOffsets(found map[model.Partition]admin.ShareOffset) []Offset {
+	offsets := make([]Offset, 0, len(found))
+	for p, x := range found {
+		offsets = append(offsets, Offset{Topic: p.Topic, Partition: p.Index, Offset: int64(x.Start), Lag: x.Lag})
+	}
+	return sortOffsets(offsets)
+}
+
+// SplitShare separates share groups from the groups that commit offsets.
+func SplitShare(listed []admin.ListedGroup) (share, others []admin.ListedGroup) {
+	for _, g := range listed {
+		if IsShare(g.Type) {
+			share = append(share, g)
+		} else {
+			others = append(others, g)
+		}
+	}
+	return share, others
+}
+
+// ShareOffsetsOf returns the start offsets of share groups, by group. After an error, it still returns what it has found.
+func ShareOffsetsOf(ctx context.Context, a *admin.Client, groups []admin.ListedGroup) (map[string]map[model.Partition]admin.ShareOffset, error) {
+	const concurrency = 8 // Coordinators respond slowly, because they have to ask other brokers.
+	offsets, errs := make([]map[model.Partition]admin.ShareOffset, len(groups)), make([]error, len(groups))
+	var asking sync.WaitGroup
+	for first := range min(concurrency, len(groups)) {
+		asking.Go(func() {
+			for i := first; i < len(groups); i += concurrency {
+				offsets[i], errs[i] = a.ShareOffsets(ctx, groups[i].Group)
+			}
+		})
+	}
+	asking.Wait()
+	found := make(map[string]map[model.Partition]admin.ShareOffset, len(groups))
+	for i, g := range groups {
+		found[g.Group] = offsets[i]
+	}
+	return found, errors.Join(errs...)
+}
+
+// SetStartOffsets sets the start offsets of a share group that has no members, and creates the group if necessary.
+func SetStartOffsets(ctx context.Context, a *admin.Client, group string, offsets []Offset) error {
+	return ExplainDisabled(explainNonEmpty(group, a.SetShareOffsets(ctx, group, offsetMap(offsets))))
+}
+
+func explainNonEmpty(group string, err error) error {
+	if errors.Is(err, wire.NonEmptyGroup) || errors.Is(err, wire.GroupSubscribedToTopic) {
+		return fmt.Errorf("group %s has active members: stop its consumers first: %w", phrase.Printable(group), adminerr.Cause(err))
+	}
+	return adminerr.First(err)
+}
+
+// DeleteOffsets deletes the offsets that a group of any type has for some topics.
+func DeleteOffsets(ctx context.Context, a *admin.Client, group string, topics []string) error {
+	share, err := isShareGroup(ctx, a, group)
+	if err != nil {
+		return err
+	}
+	if share {
+		return explainNonEmpty(group, a.DeleteShareOffsets(ctx, group, topics...))
+	}
+	committed, err := a.Committed(ctx, group, false)
+	if err != nil {
+		return adminerr.First(err)
+	}
+	maps.DeleteFunc(committed, func(p model.Partition, _ model.Offset) bool { return !slices.Contains(topics, p.Topic) })
+	partitions := slices.Collect(maps.Keys(committed))
+	for _, topic := range topics {
+		if !slices.ContainsFunc(partitions, func(p model.Partition) bool { return p.Topic == topic }) {
+			return fmt.Errorf("group %s has no offsets for topic %s", phrase.Printable(group), phrase.Printable(topic))
+		}
+	}
+	return explainNonEmpty(group, a.DeleteOffsets(ctx, group, partitions...))
+}
+
+// StartSetting is the group setting that says where a share group starts in a partition that is new to it.
+const StartSetting = "share.auto.offset.reset"
+
+// IsLatest reports whether a value of [StartSetting] is latest, which is the default.
+func IsLatest(s admin.Setting) bool { return s.Value == nil || strings.EqualFold(*s.Value, "latest") }
+
+// SkippedNotice explains why a share group will not get the records that the topics already have, or returns "" if
+// it will. Call it before the group's first fetch, which fixes the start offsets.
+func SkippedNotice(ctx context.Context, a *admin.Client, group string, topics []string) string {
+	a = a.Once() // The notice is not worth a delay.
+	started, err := a.ShareOffsets(ctx, group)
+	if err != nil && !errors.Is(err, wire.GroupIDNotFound) && !errors.Is(err, wire.CoordinatorNotAvailable) { // A new cluster has no coordinator yet.
+		return ""
+	}
+	topics = slices.Clone(topics)
+	for p := range started {
+		topics = slices.DeleteFunc(topics, func(topic string) bool { return topic == p.Topic })
+	}
+	if len(topics) == 0 {
+		return ""
+	}
+	resource, certainty := admin.Resource{Kind: admin.GroupResource, Name: group}, "because its "+StartSetting+" is latest"
+	settings, err := a.Settings(ctx, []admin.Resource{resource}, StartSetting)
+	if err != nil { // Consumers are rarely allowed to describe the group's settings.
+		certainty = "unless its " + StartSetting + " has been changed from latest"
+	} else if slices.ContainsFunc(settings[resource], func(s admin.Setting) bool { return s.Name == StartSetting && !IsLatest(s) }) {
+		return ""
+	}
+	starts, _ := a.Starts(ctx, topics...)
+	ends, _ := a.Ends(ctx, topics...)
+	skipped, flags := int64(0), map[string]bool{}
+	for p, start := range starts {
+		if ends[p] > start {
+			skipped, flags["--topic "+p.Topic] = skipped+int64(ends[p]-start), true
+		}
+	}
+	if skipped == 0 {
+		return ""
+	}
+	return fmt.Sprintf("share group %s starts at the end of the log and skips %s, %s. To get them, stop its consumers and run: "+
+		"barnabas group reset-offsets %s --share %s --to-earliest. To start a new group at the beginning, first run: %s",
+		phrase.Printable(group), phrase.Count(int(skipped), "existing record"), certainty, shellWord(group), strings.Join(slices.Sorted(maps.Keys(flags)), " "), StartEarliestCommand(group))
+}
+
+// StartEarliestCommand returns the command that makes a new share group start at the beginning of its topics.
+func StartEarliestCommand(group string) string {
+	return "barnabas config set group " + shellWord(group) + " " + StartSetting + "=earliest"
+}
+
+var plainWord = regexp.MustCompile(`^\w[\w.-]*$`)
+
+// shellWord quotes a name for a command that the user may paste into a shell.
+func shellWord(name string) string {
+	if plainWord.MatchString(name) {
+		return name
+	}
+	return "'" + strings.ReplaceAll(phrase.Printable(name), "'", `'\''`) + "'"
+}
