@@ -14,6 +14,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
+	"github.com/barnabas-log/barnabas/internal/ops/groups"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
 	"github.com/barnabas-log/barnabas/model"
@@ -138,7 +139,7 @@ func (r *request) sampleEndOffsets() error {
 }
 
 func (r *request) sampleGroupLag() error {
-	offsets, err := r.groupOffsets(r.form.Get("id"))
+	offsets, err := r.groupOffsets(r.form.Get("id"), groups.IsShare(r.form.Get("type")))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 type resetPage struct {
 	Group   string
+	Share   bool
 	Members int
 	Topics  []string
 	Preview *resetPreview // Nil until a target is chosen.
@@ -50,15 +51,16 @@ func (r resetRow) Change() string {
 }
 
 func (r *request) showOffsetReset() error {
-	g, err := r.reader().Group(r.ctx, r.form.Get("id"))
+	found, err := groups.Find(r.ctx, r.reader(), r.form.Get("id"))
 	if err != nil {
 		return err
 	}
-	commits, err := r.reader().Committed(r.ctx, g.Group, false)
+	g, share := found.Group, groups.IsShare(found.Type)
+	commits, _, err := r.positions(g.Group, share)
 	if err != nil {
 		return err
 	}
-	page := resetPage{Group: g.Group, Members: len(g.Members), Topics: slices.Sorted(maps.Keys(lookup.IndexesByTopic(slices.Collect(maps.Keys(commits)))))}
+	page := resetPage{Group: g.Group, Share: share, Members: len(g.Members), Topics: slices.Sorted(maps.Keys(lookup.IndexesByTopic(slices.Collect(maps.Keys(commits)))))}
 	if r.form.Has("to") {
 		if page.Preview, err = r.previewReset(g.Group, commits); err != nil {
 			return err
@@ -142,6 +144,9 @@ func (r *request) resetOffsets() error {
 		return badInput("there are no offsets to commit")
 	}
 	effects := []string{fmt.Sprintf("This replaces the committed offsets of %s. The old offsets are not kept.", phrase.Count(len(offsets), "partition"))}
+	if g, err := groups.Find(r.ctx, r.reader(), group); err == nil && groups.IsShare(g.Type) {
+		effects = []string{fmt.Sprintf("This replaces the start offsets of %s, and forgets which later records were acknowledged.", phrase.Count(len(offsets), "partition"))}
+	}
 	return r.confirm(confirmation{Title: "Reset the offsets of " + phrase.Printable(group) + "?", Button: "Reset offsets", Effects: effects}, func() error {
 		if err := groups.Commit(r.ctx, r.writer(), group, offsets); err != nil {
 			return err
