@@ -15,14 +15,19 @@ import (
 
 // instanceKey identifies a consumer instance. It includes the user, so that other principals cannot see the
 // instance.
-type instanceKey struct{ user, group, name string }
+type instanceKey struct {
+	user, group, name string
+	share             bool // The group is a share group.
+}
 
 func errNoInstance(k instanceKey) error {
 	return gateway.Errorf(40403, "User:%s has no consumer instance %q in the group %q: it was deleted, it expired, or its node has stopped", k.user, k.name, k.group)
 }
 
+const codeInstanceExists = 40902
+
 func errInstanceExists(k instanceKey) error {
-	return gateway.Errorf(40902, "the group %q already has a consumer instance named %q", k.group, k.name)
+	return gateway.Errorf(codeInstanceExists, "the group %q already has a consumer instance named %q", k.group, k.name)
 }
 
 // instance is a consumer that lives across requests.

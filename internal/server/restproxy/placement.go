@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
@@ -25,6 +26,8 @@ const (
 	forwardIDHeader = "Barnabas-Forward-Id"
 	// undeliveredHeader names a forwarded poll whose response has not reached the client.
 	undeliveredHeader = "Barnabas-Undelivered"
+	// createHeader tells a node to create the instance, because no node has it.
+	createHeader = "Barnabas-Create-Instance"
 	// absentHeader marks the response of a node that does not have the instance.
 	absentHeader = "Barnabas-Instance-Absent"
 )
@@ -68,7 +71,7 @@ func (p *Proxy) onInstance(e endpoint) endpoint {
 func (p *Proxy) onInstanceHost(e endpoint) endpoint {
 	serve := e.serve
 	e.serve = func(q *request) error {
-		key := instanceKey{q.caller.User, q.PathValue("group"), q.PathValue("instance")}
+		key := instanceKey{q.caller.User, q.PathValue("group"), q.PathValue("instance"), strings.HasPrefix(q.URL.Path, sharePathPrefix)}
 		if err := gateway.RequireSameOrigin(q.Request); err != nil {
 			return err
 		}
@@ -82,7 +85,15 @@ func (p *Proxy) onInstanceHost(e endpoint) endpoint {
 			q.forwardID = q.Header.Get(forwardIDHeader)
 		}
 		if q.instance = p.instances.enter(key, q); q.instance == nil {
-			return p.forwardToInstance(q, key)
+			if served, err := p.serveElsewhere(q, key); served || err != nil {
+				return err
+			}
+			if err := q.create(q, key); err != nil {
+				return err
+			}
+			if q.instance = p.instances.enter(key, q); q.instance == nil {
+				return errNoInstance(key)
+			}
 		}
 		defer p.instances.leave(q.instance, q)
 		if id := q.Header.Get(undeliveredHeader); id != "" && q.caller.Forwarded {
@@ -93,11 +104,35 @@ func (p *Proxy) onInstanceHost(e endpoint) endpoint {
 	return e
 }
 
-func (p *Proxy) forwardToInstance(q *request, key instanceKey) error {
+// serveElsewhere handles a request for an instance that this node does not have. It returns neither true nor an error
+// if this node has to create the instance.
+func (p *Proxy) serveElsewhere(q *request, key instanceKey) (served bool, err error) {
+	if q.caller.Forwarded && q.create != nil && q.Header.Get(createHeader) != "" {
+		return false, nil
+	}
 	if q.caller.Forwarded {
 		q.w.Header().Set(absentHeader, "true")
-		return errNoInstance(key)
+		return false, errNoInstance(key)
 	}
+	if served, err = p.forwardToInstance(q, key); served || err != nil {
+		return served, err
+	}
+	if q.create == nil {
+		return false, errNoInstance(key)
+	}
+	host := p.rankBrokers(key)[0]
+	if host == p.opts.Self {
+		return false, nil
+	}
+	response, err := q.forward(q.ctx, host, createHeader, "true")
+	if err == nil {
+		_ = q.relay(response) // Relaying fails only if the client has disconnected.
+	}
+	return true, err
+}
+
+// forwardToInstance tries the other nodes. It returns neither true nor an error if none of them has the instance.
+func (p *Proxy) forwardToInstance(q *request, key instanceKey) (served bool, err error) {
 	q.setTimeout(maxPollTimeout + startupGrace + requestTimeout)
 	var firstFailure error
 	for _, node := range p.rankBrokers(key) {
@@ -110,7 +145,7 @@ func (p *Proxy) forwardToInstance(q *request, key instanceKey) error {
 			continue
 		}
 		if err == nil && q.lifetime.Err() == nil && q.relay(response) == nil {
-			return nil
+			return true, nil
 		}
 		if q.Method == http.MethodGet { // The request may have been a poll, whose records must not be lost.
 			ctx, cancel := context.WithTimeout(p.ctx, closeTimeout)
@@ -118,16 +153,13 @@ func (p *Proxy) forwardToInstance(q *request, key instanceKey) error {
 			cancel()
 		}
 		if err == nil || q.ctx.Err() != nil {
-			return err
+			return true, err
 		}
 		if firstFailure == nil {
 			firstFailure = err
 		}
 	}
-	if firstFailure != nil {
-		return firstFailure
-	}
-	return errNoInstance(key)
+	return false, firstFailure
 }
 
 // takeBackPoll aborts a forwarded poll. If the poll has already responded, it rewinds the consumer to that poll's
@@ -152,6 +184,7 @@ func (q *request) forward(ctx context.Context, to model.NodeID, header, value st
 	out := q.Clone(ctx)
 	out.Header.Del(forwardIDHeader)
 	out.Header.Del(undeliveredHeader)
+	out.Header.Del(createHeader)
 	out.Header.Set(header, value)
 	if q.TLS != nil {
 		out.Header.Set("X-Forwarded-Proto", "https")

@@ -49,7 +49,7 @@ func Register(g *gateway.Gateway, o Options) *Proxy {
 }
 
 func (p *Proxy) routes() []route {
-	return slices.Concat(p.v2MetadataRoutes(), p.v2ProduceRoutes(), p.v2ConsumerRoutes(), p.readRoutes(), p.v3Routes(), p.openAPIRoutes())
+	return slices.Concat(p.v2MetadataRoutes(), p.v2ProduceRoutes(), p.v2ConsumerRoutes(), p.readRoutes(), p.shareRoutes(), p.v3Routes(), p.openAPIRoutes())
 }
 
 func (p *Proxy) handler(r route) gateway.Handler {
@@ -62,6 +62,9 @@ func (p *Proxy) handler(r route) gateway.Handler {
 		defer func() { q.cancel() }()
 		w.Header().Set("Cache-Control", "no-store")
 		err := r.serve(q)
+		if q.cleanup != nil {
+			q.cleanup()
+		}
 		if err != nil && p.ctx.Err() != nil {
 			return errStopping()
 		}

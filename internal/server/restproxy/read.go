@@ -13,9 +13,7 @@ import (
 // readRoutes consume without an instance and without a group. Confluent's proxy does not have them.
 func (p *Proxy) readRoutes() []route {
 	common := func(more ...parameter) []parameter {
-		return append(more,
-			parameter{"format", "string", "Format of keys and values. The default is that of the Accept header, or binary.", formatNames()},
-			parameter{"key_format", "string", "Format of the keys, if it differs.", formatNames()},
+		return append(append(more, formatParameters()...),
 			parameter{"isolation_level", "string", "Whether to skip aborted and open transactions.", []string{"read_uncommitted", "read_committed"}},
 		)
 	}
@@ -31,16 +29,32 @@ func (p *Proxy) readRoutes() []route {
 	}
 }
 
-// openReader returns a started reader without partitions, configured by the query.
-func (p *Proxy) openReader(q *request) (*reader, error) {
+func formatParameters() []parameter {
+	return []parameter{
+		{"format", "string", "Format of keys and values. The default is that of the Accept header, or binary.", formatNames()},
+		{"key_format", "string", "Format of the keys, if it differs.", formatNames()},
+	}
+}
+
+// formats returns the formats that the query or the Accept header asks for.
+func (q *request) formats() (keyFormat, valueFormat format, err error) {
 	query := q.URL.Query()
 	accepted, _ := formatIn(q.Header.Get("Accept"))
 	valueFormat, valueOK := parseFormat(cmp.Or(query.Get("format"), string(accepted), "binary"))
 	keyFormat, keyOK := parseFormat(cmp.Or(query.Get("key_format"), string(valueFormat)))
 	if !valueOK || !keyOK {
-		return nil, gateway.Errorf(400, "format and key_format must be one of %s", strings.Join(formatNames(), ", "))
+		return "", "", gateway.Errorf(400, "format and key_format must be one of %s", strings.Join(formatNames(), ", "))
 	}
-	isolation, ok := parseIsolation(query.Get("isolation_level"))
+	return keyFormat, valueFormat, nil
+}
+
+// openReader returns a started reader without partitions, configured by the query.
+func (p *Proxy) openReader(q *request) (*reader, error) {
+	keyFormat, valueFormat, err := q.formats()
+	if err != nil {
+		return nil, err
+	}
+	isolation, ok := parseIsolation(q.URL.Query().Get("isolation_level"))
 	if !ok {
 		return nil, gateway.Errorf(400, "isolation_level must be read_committed or read_uncommitted")
 	}

@@ -39,6 +39,7 @@ const (
 type reader struct {
 	cluster  *cluster.Map
 	consumer *consume.Consumer // Nil before start.
+	share    *shareWorker      // Takes the place of consumer in a share group.
 	// starting means that there has been no poll since the partitions or positions were set.
 	starting               bool
 	keyFormat, valueFormat format
@@ -81,6 +82,11 @@ func (r *reader) stop(ctx context.Context) (err error) {
 func (r *reader) close(ctx context.Context) error {
 	defer r.releaseSlot()
 	defer r.cluster.Close()
+	if r.share != nil {
+		ctx, cancel := context.WithTimeout(ctx, closeTimeout)
+		defer cancel()
+		return r.share.consumer.Close(ctx)
+	}
 	return r.stop(ctx)
 }
 
@@ -146,26 +152,36 @@ type consumedRecord struct {
 	Headers   []headerV2      `json:"headers,omitempty"`
 }
 
-// render appends a record to out as one line of JSON, without the line break.
-func (r *reader) render(ctx context.Context, out *bytes.Buffer, from *cluster.Record) (err error) {
-	to := consumedRecord{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset}
-	undecodable := func(field string, f format) error {
-		if isRegistryFailure(err) { // The record may be valid, so the client must not skip it.
-			return schemaError(err)
-		}
-		return gateway.Errorf(codeUndecodable, "the %s at offset %d of %s-%d cannot be read as %s: %v; seek past it, or use the binary format",
-			field, from.Offset, from.Topic, from.Partition, f, err)
-	}
-	if to.Key, err = r.keyFormat.toJSON(ctx, r.schemas, serde.Payload{Topic: from.Topic, IsKey: true, Data: from.Key, Headers: from.Headers}); err != nil {
-		return undecodable("key", r.keyFormat)
-	}
-	if to.Value, err = r.valueFormat.toJSON(ctx, r.schemas, serde.Payload{Topic: from.Topic, Data: from.Value, Headers: from.Headers}); err != nil {
-		return undecodable("value", r.valueFormat)
-	}
+// convert returns the JSON form of a record. If the key or value does not fit its format, the error suggests the remedy,
+// and the other fields are still set.
+func (r *reader) convert(ctx context.Context, from *cluster.Record, remedy string) (to consumedRecord, err error) {
+	to = consumedRecord{Topic: from.Topic, Partition: from.Partition, Offset: from.Offset}
 	if !from.Timestamp.IsZero() {
 		to.Timestamp = new(from.Timestamp.UnixMilli())
 	}
 	to.Headers = mapSlice(from.Headers, func(h record.Header) headerV2 { return headerV2(h) })
+	undecodable := func(field string, f format) error {
+		if isRegistryFailure(err) { // The record may be valid, so the client must not skip it.
+			return schemaError(err)
+		}
+		return gateway.Errorf(codeUndecodable, "the %s at offset %d of %s-%d cannot be read as %s: %v; %s, or use the binary format",
+			field, from.Offset, from.Topic, from.Partition, f, err, remedy)
+	}
+	if to.Key, err = r.keyFormat.toJSON(ctx, r.schemas, serde.Payload{Topic: from.Topic, IsKey: true, Data: from.Key, Headers: from.Headers}); err != nil {
+		return to, undecodable("key", r.keyFormat)
+	}
+	if to.Value, err = r.valueFormat.toJSON(ctx, r.schemas, serde.Payload{Topic: from.Topic, Data: from.Value, Headers: from.Headers}); err != nil {
+		return to, undecodable("value", r.valueFormat)
+	}
+	return to, nil
+}
+
+// render appends a record to out as one line of JSON, without the line break.
+func (r *reader) render(ctx context.Context, out *bytes.Buffer, from *cluster.Record) error {
+	to, err := r.convert(ctx, from, "seek past it")
+	if err != nil {
+		return err
+	}
 	e := json.NewEncoder(out)
 	e.SetEscapeHTML(false)
 	if err := e.Encode(to); err != nil {

@@ -43,6 +43,10 @@ type request struct {
 	instance *instance // Set for the routes of a consumer instance.
 	// forwardID identifies a request for an instance that another node has forwarded.
 	forwardID string
+	// create is set for a route that creates its instance if there is none.
+	create func(*request, instanceKey) error
+	// cleanup, if set, runs after the handler has released the instance's turn.
+	cleanup func()
 }
 
 // setTimeout gives the request d from now, and the client time to read the response after that.

@@ -86,7 +86,7 @@ func (r route) successStatus() int {
 }
 
 func (r route) mediaType() string {
-	if strings.Contains(r.pattern, " /v3/") || strings.HasSuffix(r.pattern, ".json") {
+	if strings.Contains(r.pattern, " /v3/") || strings.Contains(r.pattern, " "+sharePathPrefix) || strings.HasSuffix(r.pattern, ".json") {
 		return mediaTypeJSON
 	}
 	return mediaTypeV2
