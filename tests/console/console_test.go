@@ -66,7 +66,7 @@ func startCluster(t *testing.T, httpAddress string) string {
 		"listener.name.sasl_plaintext.plain.sasl.jaas.config=M required username=admin password=secret user_admin=secret;",
 		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:admin",
 		"durability=os", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
-		"controlled.shutdown.enable=false",
+		"controlled.shutdown.enable=false", "share.coordinator.state.topic.num.partitions=1",
 	}
 	first := node.Start(t, append(common, "node.id=1", "http.listen="+httpAddress, "dafka.enable=true", "dafka.config="+startMesh(t))...)
 	for id := 2; id <= 3; id++ {

@@ -61,6 +61,9 @@ func fillCluster(t *testing.T, brokers string) {
 	fillArchive(t, client)
 	must(t, a.ChangeSettings(ctx, map[admin.Resource][]admin.Change{{Kind: admin.BrokerResource}: {{Name: "cluster.chains", Value: "village:1-2:v:w"}}}))
 
+	fillShareGroups(t, client)
+	joinStreamsGroup(t, client, "payments")
+
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {

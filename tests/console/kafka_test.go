@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	kafkaclient "github.com/barnabas-log/barnabas"
 	"github.com/barnabas-log/barnabas/tests/kafka"
 	"github.com/barnabas-log/barnabas/tests/node"
 )
@@ -21,7 +22,8 @@ func TestCommandsAndConsoleWithApacheKafka(t *testing.T) {
 	controller, err2 := kafka.FreePort()
 	must(t, errors.Join(err1, err2))
 	dir := t.TempDir()
-	k, err := kafka.Start(dir, port, kafka.Properties(dir, port, controller, "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0"))
+	k, err := kafka.Start(dir, port, kafka.Properties(dir, port, controller, "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0",
+		"share.coordinator.state.topic.num.partitions=1"))
 	if errors.Is(err, kafka.ErrMissing) {
 		node.Missing(t, "Java or Maven")
 	}
@@ -46,11 +48,38 @@ func TestCommandsAndConsoleWithApacheKafka(t *testing.T) {
 		t.Errorf("consumed %q, want %q", got, lines)
 	}
 
+	barnabas("", "topic", "create", "jobs")
+	barnabas("a\nb\nc\n", "produce", "jobs")
+	client, err := kafkaclient.Dial(t.Context(), k.Addr)
+	must(t, err)
+	t.Cleanup(func() { client.Close() })
+	workOnQueue(t, client)
+	joinStreamsGroup(t, client, "letters")
+	for _, step := range [][2]string{
+		{"config set group workers share.auto.offset.reset=earliest", ""},
+		{"consume jobs --share -g workers -n 1 --acknowledge release", "a\n"},
+		{"consume jobs --share -g workers -n 1 --json", `"value":"a","deliveryCount":2`},
+		{"group describe workers --json", `"type":"share"`},
+		{"group lag --all --json", `{"group":"workers","topic":"jobs","partitions":1,"lag":2}`},
+		{"group reset-offsets workers --to-offset 2 --yes", ""},
+		{"consume jobs --share -g workers -n 1", "c\n"},
+		{"group delete-offsets workers --topic jobs --yes", ""},
+		{"group delete workers --yes", ""},
+		{"group describe totals --json", `{"subtopology":"1","partition":0,"active":"thread-1"}`},
+		{"group describe totals", "totals-changelog"},
+		{"cluster features", "share.version"},
+	} {
+		if got := barnabas("", strings.Fields(step[0])...); !strings.Contains(got, step[1]) {
+			t.Errorf("%s: got %q, want %q", step[0], got, step[1])
+		}
+	}
+
 	console := startStandalone(t, "-b", k.Addr)
 	for path, want := range map[string]string{
 		"": "The node is up", "/offsets": `"records"`, "/topics?sort=size": "letters", "/topics/letters?q=CASTLE": "to the castle",
 		"/topics/letters/partitions": "Partition 0", "/topics/letters/settings": "retention.ms", "/topics/letters/consumers": "readers",
 		"/groups": "readers", "/group?id=readers": "letters", "/transactions": "</html>", "/transactions/hanging?idle=0s": "No transaction hangs",
+		"/group?id=gophers": "lag 1", "/group/reset?id=gophers&to=earliest": "read 1 record again", "/group?id=totals": "1_0",
 		"/cluster": "leader", "/cluster/nodes/1": "log.dirs", "/cluster/chains": "No chains", "/cluster/reassignments": "No partition is moving",
 		"/cluster/rebalance": "</html>", "/cluster/nodes/1/drain": "</html>", "/users": "No SCRAM users", "/quotas": "No quotas", "/acls": "</html>",
 	} {

@@ -113,7 +113,7 @@ func buildConsumeTests(t *testing.T) (program string) {
 
 // consumeAll runs the consumer's own tests, except those that start their own brokers.
 func consumeAll(t *testing.T, s *testCluster, program string) {
-	skip := []string{"^Example", "^TestManyPartitions", "^TestConsumerSurvivesBrokerFailure$", "^TestCommitFailsAfterPartitionsAreLost$"}
+	skip := []string{"^Example", "^TestManyPartitions", "^TestShare", "^TestConsumerSurvivesBrokerFailure$", "^TestCommitFailsAfterPartitionsAreLost$"}
 	if !s.supports(wire.ConsumerGroupHeartbeatKey, 1) {
 		skip = append(skip, "./^consumer$")
 	}

@@ -3,6 +3,7 @@ package httpapi_test
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"log/slog"
@@ -47,9 +48,10 @@ type testCluster struct {
 
 type testNode struct {
 	*broker.Broker
-	t    testing.TB
-	stop func()
-	log  *lockedBuffer
+	t        testing.TB
+	stop     func()
+	log      *lockedBuffer
+	settings []string
 }
 
 func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
@@ -73,6 +75,9 @@ func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
 	if slices.Contains(settings, secured[0]) {
 		options = append(options, barnabas.SASL(sasl.Plain("admin", "secret")))
 	}
+	if slices.Contains(settings, withTLS) {
+		options = append(options, barnabas.TLS(&tls.Config{InsecureSkipVerify: true}))
+	}
 	var err error
 	c.kafka, err = barnabas.Dial(t.Context(), strings.Join(addresses, ","), options...)
 	must(t, err)
@@ -90,7 +95,7 @@ func startNode(t testing.TB, settings []string) *testNode {
 	t.Helper()
 	cfg, _, err := config.Load(config.Sources{Options: settings})
 	must(t, err)
-	n := &testNode{t: t, log: new(lockedBuffer)}
+	n := &testNode{t: t, log: new(lockedBuffer), settings: settings}
 	n.Broker, err = broker.Start(broker.Options{Config: cfg, FS: vfs.OS{}, Now: time.Now, Log: slog.New(slog.NewTextHandler(n.log, nil))})
 	must(t, err)
 	n.stop = sync.OnceFunc(func() {

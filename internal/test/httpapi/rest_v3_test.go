@@ -130,6 +130,7 @@ func TestEveryOperationMatchesOpenAPI(t *testing.T) {
 	checkV3Configs(api, v3)
 	checkV3ACLs(api, v3)
 	checkRecordsAndGroups(api, v3)
+	checkShareGroups(api)
 
 	// A reassignment to a broker that is down stays in progress.
 	api.do("POST"+v3+"/topics", `{"topic_name":"moving","replicas_assignments":[{"partition_id":0,"broker_ids":[1]}]}`, 201, "")
@@ -146,7 +147,7 @@ func TestEveryOperationMatchesOpenAPI(t *testing.T) {
 	must(t, err)
 	for _, pattern := range g.Patterns() {
 		_, path, _ := strings.Cut(pattern, " ")
-		if slices.Contains([]string{"brokers", "topics", "consumers", "v3", "openapi.json"}, strings.Split(path, "/")[1]) && !api.succeeded[pattern] {
+		if slices.Contains([]string{"brokers", "topics", "consumers", "share-groups", "v3", "openapi.json"}, strings.Split(path, "/")[1]) && !api.succeeded[pattern] {
 			t.Errorf("%s is not documented, or no request to it has succeeded", pattern)
 		}
 	}

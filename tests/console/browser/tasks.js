@@ -182,6 +182,24 @@ const tasks = (page, problems) => {
       await confirm();
       await see("The offsets were reset.");
     },
+    async "inspect share groups and streams groups"() {
+      await open("/groups");
+      await follow("packers");
+      for (const text of ["share group", "billing-1", "Start offset", "share.record.lock.duration.ms"]) await see(text);
+      await page.locator(".readout").getByText(/\d/).waitFor();
+      await check("share-group");
+      await open("/group?id=refunds");
+      await follow("Reset offsets");
+      await press("Preview");
+      await see("read 2 records again");
+      await press("Apply");
+      await confirm();
+      for (const text of ["The offsets were reset.", "lag 3"]) await see(text);
+      await open("/groups");
+      await follow("totals");
+      for (const text of ["streams group", "totals-changelog", "1_0"]) await see(text);
+      await check("streams-group");
+    },
     async "abort a hanging transaction"() {
       await open("/transactions");
       await see("payments: 0");
