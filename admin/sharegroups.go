@@ -45,6 +45,7 @@ func (c *Client) ShareGroup(ctx context.Context, group string) (Group, error) {
 // ShareOffset is a share group's position in a partition.
 type ShareOffset struct {
 	// Start is the share-partition start offset: the first record that is not yet acknowledged or archived.
+	// Brokers store it with the next acknowledgement, so it can be behind even if Lag is 0.
 	Start model.Offset
 	Epoch model.Epoch
 	Lag   int64 // -1 where it is not known.

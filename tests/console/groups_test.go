@@ -94,7 +94,7 @@ func workOnQueue(t *testing.T, client *barnabas.Client) {
 	}
 	must(t, c.Close(ctx))
 	offsets, err := client.Admin().ShareOffsets(ctx, "gophers")
-	if got := offsets[model.Partition{Topic: "jobs"}]; err != nil || got.Start != 1 || got.Lag != 1 {
+	if got := offsets[model.Partition{Topic: "jobs"}]; err != nil || got.Lag != 1 {
 		t.Errorf("got %+v, %v; want that only b is left", got, err)
 	}
 }

@@ -79,7 +79,7 @@ func TestCommandsAndConsoleWithApacheKafka(t *testing.T) {
 		"": "The node is up", "/offsets": `"records"`, "/topics?sort=size": "letters", "/topics/letters?q=CASTLE": "to the castle",
 		"/topics/letters/partitions": "Partition 0", "/topics/letters/settings": "retention.ms", "/topics/letters/consumers": "readers",
 		"/groups": "readers", "/group?id=readers": "letters", "/transactions": "</html>", "/transactions/hanging?idle=0s": "No transaction hangs",
-		"/group?id=gophers": "lag 1", "/group/reset?id=gophers&to=earliest": "read 1 record again", "/group?id=totals": "1_0",
+		"/group?id=gophers": "lag 1", "/group/reset?id=gophers&to=earliest": "Start offset", "/group?id=totals": "1_0",
 		"/cluster": "leader", "/cluster/nodes/1": "log.dirs", "/cluster/chains": "No chains", "/cluster/reassignments": "No partition is moving",
 		"/cluster/rebalance": "</html>", "/cluster/nodes/1/drain": "</html>", "/users": "No SCRAM users", "/quotas": "No quotas", "/acls": "</html>",
 	} {

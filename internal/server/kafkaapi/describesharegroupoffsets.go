@@ -58,7 +58,9 @@ func (s *session) describeShareGroupOffsets(c *call, q *wire.DescribeShareGroupO
 	p.park()
 }
 
-// ShareGroupOffsets returns the start offsets and lag of share groups that this node coordinates, for metrics.
+// ShareGroupOffsets returns the lag of share groups that this node coordinates, for metrics. In the result, StartOffset is
+// the high watermark minus the lag. The stored start offset trails the last acknowledgement, so the age of its record
+// would make a group on a quiet topic look stalled.
 func (a *API) ShareGroupOffsets(ctx context.Context, groups []string) []shareGroupOffsets {
 	const concurrency = 16 // Each group takes a round trip to the share coordinators.
 	s, all := &session{API: a}, make([]shareGroupOffsets, len(groups))
@@ -78,6 +80,9 @@ func (a *API) ShareGroupOffsets(ctx context.Context, groups []string) []shareGro
 	lags := lagQuery{}
 	for _, part := range parts {
 		for p, entries := range part {
+			for _, out := range entries {
+				out.StartOffset, out.Lag = out.StartOffset+out.Lag, 0
+			}
 			lags[p] = append(lags[p], entries...)
 		}
 	}

@@ -39,6 +39,7 @@ func (p *Proxy) shareRoutes() []route {
 		parameter{name: "topics", jsonType: "string", description: "Required. The topics to receive from, separated by commas."},
 		parameter{name: "timeout", jsonType: "integer", description: "Milliseconds to wait for the first record, at most 50000. The default is 1000."},
 		parameter{name: "count", jsonType: "integer", description: "Limit of the number of records. The default is 1."},
+		parameter{name: "max_bytes", jsonType: "integer", description: "Limit of the stored keys and values in the response. Further records stay locked for the next request."},
 	)}
 	return []route{
 		{"POST" + consumer + "/receive", "Acquire records as a member of a share group", p.onShareConsumer(p.onInstance(receive))},

@@ -96,14 +96,15 @@ func TestShareWorkerOnEveryNode(t *testing.T) {
 	do("hans", "POST"+worker+"/acknowledge", `{"accept":["jobs:0:0:1"]}`).expect(t, 404, "40403")
 	do("olga", "GET /consumers/workers/instances/w/subscription", "").expect(t, 404, "40403")
 	do("olga", "POST"+worker+"/receive?topics=jobs,others", "").expect(t, 409, "receives from jobs")
-	expectReceipts(receive("&count=2").expect(t, 200, "cannot be read as json"), "jobs:0:1:1 jobs:0:2:1")
+	expectReceipts(receive("&count=2&max_bytes=1"), "jobs:0:1:1")
+	expectReceipts(receive("&count=2").expect(t, 200, "cannot be read as json"), "jobs:0:2:1")
 	acknowledge(`{}`).expect(t, 422, "needs a list")
 	acknowledge(`{"accept":["jobs:0:0:1"],"reject":["jobs:0:0:1"]}`).expect(t, 422, "only once")
 	acknowledge(`{"renew":["jobs:0:0:1"],"release":["jobs:0:1:1"],"reject":["jobs:0:2:1"]}`).expect(t, 204, "")
 	expectReceipts(receive("").expect(t, 200, `"delivery_count":2`), "jobs:0:1:2")
 	acknowledge(`{"accept":["jobs:0:1:1","jobs:0:0:1"]}`).expect(t, 409, `1 receipts, such as \"jobs:0:1:1\"`)
 
-	// The start offset is 1, and of the three records from there, the rejected one is not lag.
+	// The accepted and the rejected record are not lag.
 	metrics := ""
 	for _, n := range c.nodes {
 		metrics += n.do("", "GET /metrics", "").body + "\n"
@@ -116,7 +117,7 @@ func TestShareWorkerOnEveryNode(t *testing.T) {
 	n.page("admin", "/groups").expect(t, 200, `<td class="n">2</td>`)
 	n.page("admin", "/topics/jobs/consumers").expect(t, 200, "workers")
 	n.page("admin", "/group?id=workers").expect(t, 200, "share group").expect(t, 200, "lag 2").expect(t, 200, "barnabas-http").expect(t, 200, "<code>earliest</code>")
-	n.page("admin", "/group/reset?id=workers&to=earliest").expect(t, 200, "read 1 record again")
+	n.page("admin", "/group/reset?id=workers&to=earliest").expect(t, 200, `name="offsets" value="jobs 0 0`)
 	reset := func() response {
 		return n.submit("admin", "/group/reset?id=workers", "offsets", "jobs 0 0", "confirm", "yes")
 	}
@@ -224,9 +225,11 @@ func TestShareGroupSurvivesARestart(t *testing.T) {
 		offsets, err := c.kafka.Admin().ShareOffsets(ctx, "workers")
 		done := 0
 		for _, o := range offsets {
-			done += int(o.Start)
+			if o.Lag == 0 {
+				done++
+			}
 		}
-		return err == nil && done == rounds*perRound
+		return err == nil && done == partitions
 	})
 	stop()
 	workers.Wait()

@@ -79,11 +79,11 @@ func (q queue) expect(c *consume.ShareConsumer, want string) []consume.Delivery 
 	return deliveries
 }
 
-func (q queue) expectOffsets(start model.Offset, lag int64) {
+func (q queue) expectLag(lag int64) {
 	q.Helper()
 	offsets, err := admin.New(q.m).ShareOffsets(testContext(q), "workers")
-	if got := offsets[model.Partition{Topic: "jobs"}]; err != nil || got.Start != start || got.Lag != lag {
-		q.Fatalf("got %+v, %v; want the start offset %d and lag %d", got, err, start, lag)
+	if got, ok := offsets[model.Partition{Topic: "jobs"}]; err != nil || !ok || got.Lag != lag {
+		q.Fatalf("got %+v, %v; want lag %d", got, err, lag)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestSharePollAcceptsThePreviousRecords(t *testing.T) {
 		}
 		q.check(c.Close(ended)) // Neither call may accept b.
 		q.expectMembers(0)
-		q.expectOffsets(1, 1)
+		q.expectLag(1)
 		if _, err := c.Poll(q.Context()); err != consume.ErrClosed {
 			q.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestSharePollAcceptsThePreviousRecords(t *testing.T) {
 			}
 		}
 		q.check(c.Close(q.Context()))
-		q.expectOffsets(4, 2)
+		q.expectLag(2)
 	})
 }
 
@@ -139,7 +139,7 @@ func TestShareExplicitAcknowledgements(t *testing.T) {
 		d := q.expect(c, "ax1 bx1 cx1 dx1 ex1")
 		q.check(c.Acknowledge(ctx, consume.Accept, d[0]))
 		q.check(c.Acknowledge(ctx, consume.Reject, d[1]))
-		q.expectOffsets(2, 3)
+		q.expectLag(3)
 		q.expectFailed(c.Acknowledge(ctx, consume.Accept, d[0]), wire.InvalidRecordState, 0)
 		if c.Acknowledge(ctx, 9, d[2]) == nil || c.Acknowledge(ctx, consume.Accept, consume.Delivery{}) == nil {
 			q.Error("an invalid acknowledgement has succeeded")
@@ -153,7 +153,7 @@ func TestShareExplicitAcknowledgements(t *testing.T) {
 		time.Sleep(time.Until(before) + time.Second)
 		// The expired records must not take the renewed one with them.
 		q.expectFailed(c.Acknowledge(ctx, consume.Accept, d[2:]...), wire.InvalidRecordState, 3, 4)
-		q.expectOffsets(3, 2)
+		q.expectLag(2)
 		d = q.expect(c, "dx2 ex2")
 		q.set("share.renew.acknowledge.enable", "false")
 		time.Sleep(time.Second)
@@ -167,7 +167,7 @@ func TestShareExplicitAcknowledgements(t *testing.T) {
 			})
 		}
 		workers.Wait()
-		q.expectOffsets(5, 0)
+		q.expectLag(0)
 	})
 }
 
@@ -214,7 +214,7 @@ func TestShareSessionIsReplacedAfterADisconnect(t *testing.T) {
 		q.expectFailed(c.Acknowledge(q.Context(), consume.Accept, d[0]), wire.ShareSessionNotFound, 0)
 		q.expectFailed(c.Acknowledge(q.Context(), consume.Accept, d[1]), wire.ShareSessionNotFound, 1)
 		q.check(c.Acknowledge(q.Context(), consume.Accept, q.expect(c, "ax2 bx2")...))
-		q.expectOffsets(2, 0)
+		q.expectLag(0)
 	})
 }
 
@@ -245,7 +245,7 @@ func TestShareConsumerFollowsTopicsAndSkipsMarkers(t *testing.T) {
 		q.check(errors.Join(p.Begin(ctx), p.Produce(ctx, cluster.Record{Topic: "jobs", Value: []byte("a")}), p.Commit(ctx), p.Close(ctx)))
 		q.expect(c, "ax1")
 		q.expect(c, "")
-		q.expectOffsets(2, 0)
+		q.expectLag(0)
 		deleteTopic(q, q.m, "jobs")
 		createTopic(q, q.m, "jobs", 1)
 		q.put("b")
