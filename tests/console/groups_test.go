@@ -20,7 +20,7 @@ import (
 // fillShareGroups keeps a member of the share group "packers" running, and creates the empty share group "refunds".
 func fillShareGroups(t *testing.T, client *barnabas.Client) {
 	ctx := t.Context()
-	must(t, client.Admin().SetShareOffsets(ctx, "refunds", map[model.Partition]model.Offset{{Topic: "hostile"}: 2}))
+	must(t, client.Admin().SetShareOffsets(ctx, "refunds", map[model.Partition]model.Offset{{Topic: "archive"}: 2}))
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {

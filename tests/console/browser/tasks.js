@@ -187,6 +187,7 @@ const tasks = (page, problems) => {
       await follow("packers");
       for (const text of ["share group", "billing-1", "Start offset", "share.record.lock.duration.ms"]) await see(text);
       await page.locator(".readout").getByText(/\d/).waitFor();
+      await page.getByRole("heading", { name: "Offsets" }).evaluate((heading) => heading.scrollIntoView());
       await check("share-group");
       await open("/group?id=refunds");
       await follow("Reset offsets");
@@ -194,10 +195,11 @@ const tasks = (page, problems) => {
       await see("read 2 records again");
       await press("Apply");
       await confirm();
-      for (const text of ["The offsets were reset.", "lag 3"]) await see(text);
+      for (const text of ["The offsets were reset.", "lag 601"]) await see(text);
       await open("/groups");
       await follow("totals");
       for (const text of ["streams group", "totals-changelog", "1_0"]) await see(text);
+      await page.getByRole("heading", { name: "Members" }).evaluate((heading) => heading.scrollIntoView());
       await check("streams-group");
     },
     async "abort a hanging transaction"() {
