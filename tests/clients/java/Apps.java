@@ -23,6 +23,7 @@ import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.apache.kafka.connect.cli.ConnectStandalone;
+import org.apache.kafka.streams.CloseOptions;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.kstream.Materialized;
@@ -31,6 +32,7 @@ import org.apache.kafka.streams.state.Stores;
 
 /**
  * A word count of Kafka Streams in two instances, and Kafka Connect from a file into a topic and out to a file: {@code Apps BOOTSTRAP DIRECTORY}.
+ * With a third argument "streams" it runs only the word count, with group.protocol=streams and three replicas.
  * It prints "half" twice while working, and waits for a line of input while the broker is restarted.
  */
 public class Apps {
@@ -41,15 +43,21 @@ public class Apps {
 
   static String bootstrap;
   static Path dir;
+  static boolean streamsGroup;
+  static short replicas;
 
   public static void main(String[] args) throws Exception {
     bootstrap = args[0];
     dir = Path.of(args[1]);
+    streamsGroup = args.length > 2;
+    replicas = (short) (streamsGroup ? 3 : 1);
     try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
-      admin.createTopics(List.of(new NewTopic("lines", PARTITIONS, (short) 1), new NewTopic("counts", PARTITIONS, (short) 1), new NewTopic("connected", 1, (short) 1))).all().get();
+      admin.createTopics(List.of(new NewTopic("lines", PARTITIONS, replicas), new NewTopic("counts", PARTITIONS, replicas), new NewTopic("connected", 1, (short) 1))).all().get();
     }
     Files.createFile(dir.resolve("in.txt"));
-    connect();
+    if (!streamsGroup) {
+      connect();
+    }
     var instances = List.of(wordCount("a"), wordCount("b"));
     var in = new BufferedReader(new InputStreamReader(System.in));
     try (var producer = new KafkaProducer<>(properties(), new StringSerializer(), new StringSerializer()); var counts = counts()) {
@@ -61,7 +69,9 @@ public class Apps {
         }
         producer.flush();
         read(counts, got, 3 * (i == RESTARTS ? (i + 1) * LINES : i * LINES + LINES / 10));
-        awaitFile(i == RESTARTS ? (i + 1) * LINES : i * LINES + 1);
+        if (!streamsGroup) {
+          awaitFile(i == RESTARTS ? (i + 1) * LINES : i * LINES + 1);
+        }
         if (i < RESTARTS) {
           System.out.println("half");
           in.readLine();
@@ -73,10 +83,16 @@ public class Apps {
       }
       var surplus = counts.poll(Duration.ofSeconds(1));
       want("surplus counts", surplus.count(), 0);
+      if (streamsGroup) {
+        awaitEndpoints(instances);
+      }
       // A sink may repeat uncommitted records, but must not lose or reorder any.
-      want("the file", new ArrayList<>(new LinkedHashSet<>(Files.readAllLines(dir.resolve("out.txt")))), IntStream.range(0, total).mapToObj(Apps::line).toList());
+      if (!streamsGroup) {
+        want("the file", new ArrayList<>(new LinkedHashSet<>(Files.readAllLines(dir.resolve("out.txt")))), IntStream.range(0, total).mapToObj(Apps::line).toList());
+      }
     }
-    instances.forEach(s -> want("closed", s.close(PATIENCE), true));
+    var leave = streamsGroup ? CloseOptions.GroupMembershipOperation.LEAVE_GROUP : CloseOptions.GroupMembershipOperation.REMAIN_IN_GROUP;
+    instances.forEach(s -> want("closed", s.close(CloseOptions.groupMembershipOperation(leave).withTimeout(PATIENCE)), true));
     System.out.println("# done");
     Runtime.getRuntime().halt(0); // Connect would take long to shut down.
   }
@@ -113,9 +129,14 @@ public class Apps {
     p.put("state.dir", dir.resolve("state-" + instance).toString());
     p.put("statestore.cache.max.bytes", "0"); // Every count goes out.
     p.put("commit.interval.ms", "100");
-    p.put("replication.factor", "1");
+    p.put("replication.factor", String.valueOf(replicas));
     p.put("auto.offset.reset", "earliest");
-    p.put("heartbeat.interval.ms", "300");
+    if (streamsGroup) {
+      p.put("group.protocol", "streams");
+      p.put("application.server", instance + ":7");
+    } else {
+      p.put("heartbeat.interval.ms", "300");
+    }
     p.put("log.summary.interval.ms", "-1");
     var streams = new KafkaStreams(b.build(), p);
     streams.setUncaughtExceptionHandler(e -> {
@@ -124,6 +145,21 @@ public class Apps {
     });
     streams.start();
     return streams;
+  }
+
+  /** Waits until each instance knows that both serve interactive queries, each partition as active on one and as standby on the other. */
+  static void awaitEndpoints(List<KafkaStreams> instances) throws Exception {
+    for (KafkaStreams s : instances) {
+      for (long end = System.nanoTime() + PATIENCE.toNanos();; Thread.sleep(50)) {
+        var m = s.queryMetadataForKey("store", "all", new StringSerializer());
+        if (m != null && m.activeHost().port() == 7 && m.standbyHosts().size() == 1 && !m.standbyHosts().contains(m.activeHost())) {
+          break;
+        }
+        if (System.nanoTime() > end) {
+          fail(new AssertionError("the hosts of a key are " + m));
+        }
+      }
+    }
   }
 
   static void connect() throws Exception {
