@@ -45,6 +45,7 @@ func TestStreamsGroupSurvivesBrokerKills(t *testing.T) {
 		if kills++; kills == 2 {
 			awaitWords(ctx, t, groups, "--describe --group word-count --state", "word-count", "Stable", "2")
 			awaitWords(ctx, t, groups, "--describe --group word-count --members", "ACTIVE:", "STANDBY:")
+			awaitWords(ctx, t, groups, "--describe --group word-count --offsets", "lines", "word-count-store-repartition")
 		}
 		for _, n := range nodes[1:] {
 			n.Kill()
@@ -58,7 +59,6 @@ func TestStreamsGroupSurvivesBrokerKills(t *testing.T) {
 	}
 
 	awaitWords(ctx, t, groups, "--list --state Empty", "word-count")
-	wantRow(t, "offsets", groups("--describe", "--group", "word-count", "--offsets"), "word-count", "lines", "0", "0")
 	wantRow(t, "reset", groups("--reset-offsets", "--group", "word-count", "--input-topic", "lines", "--to-offset", "7", "--execute"), "word-count", "lines", "0", "7")
 	groups("--delete", "--group", "word-count", "--delete-all-internal-topics")
 	if rows := groups("--list"); countRows(rows, "word-count") != 0 {

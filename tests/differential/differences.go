@@ -37,11 +37,6 @@ func differences() []difference {
 			},
 		},
 		{
-			api: "ApiVersions", what: "unimplemented APIs are not advertised",
-			helps: "clients fall back instead of being disconnected",
-			edit:  func(a map[string]any) { keep(a, "ApiKeys", isImplemented) },
-		},
-		{
 			api: "ApiVersions", what: "client metrics are always accepted; Kafka needs a plugin",
 			helps: "client metrics appear on /metrics with nothing to install",
 			edit: func(a map[string]any) {
@@ -231,25 +226,4 @@ func eachConfig(response map[string]any, predicate func(map[string]any) bool) {
 	for _, list := range []string{"Results", "Topics"} {
 		each(response, list, func(m map[string]any) { keep(m, "Configs", predicate) })
 	}
-}
-
-// isImplemented reports whether Barnabas implements an API.
-func isImplemented(key map[string]any) bool {
-	n, _ := key["ApiKey"].(float64) // an absent key is zero, which is Produce
-	return slices.Contains([]wire.Key{
-		wire.ProduceKey, wire.FetchKey, wire.ListOffsetsKey, wire.MetadataKey, wire.FindCoordinatorKey, wire.ApiVersionsKey,
-		wire.CreateTopicsKey, wire.DeleteTopicsKey, wire.InitProducerIDKey, wire.OffsetForLeaderEpochKey, wire.DescribeConfigsKey,
-		wire.DescribeClusterKey, wire.DescribeTopicPartitionsKey,
-		wire.OffsetCommitKey, wire.OffsetFetchKey, wire.JoinGroupKey, wire.HeartbeatKey, wire.LeaveGroupKey, wire.SyncGroupKey,
-		wire.DescribeGroupsKey, wire.ListGroupsKey, wire.DeleteGroupsKey, wire.OffsetDeleteKey, wire.ConsumerGroupHeartbeatKey,
-		wire.ShareGroupHeartbeatKey, wire.ShareGroupDescribeKey, wire.DescribeShareGroupOffsetsKey, wire.AlterShareGroupOffsetsKey, wire.DeleteShareGroupOffsetsKey,
-		wire.ConsumerGroupDescribeKey, wire.AddPartitionsToTxnKey, wire.AddOffsetsToTxnKey, wire.EndTxnKey, wire.TxnOffsetCommitKey,
-		wire.WriteTxnMarkersKey, wire.ListTransactionsKey, wire.DescribeTransactionsKey,
-		wire.DeleteRecordsKey, wire.DescribeLogDirsKey, wire.AlterReplicaLogDirsKey,
-		wire.AlterConfigsKey, wire.IncrementalAlterConfigsKey, wire.ListConfigResourcesKey, wire.CreatePartitionsKey, wire.ElectLeadersKey,
-		wire.AlterPartitionReassignmentsKey, wire.ListPartitionReassignmentsKey, wire.DescribeProducersKey, wire.DescribeQuorumKey,
-		wire.UpdateFeaturesKey, wire.UnregisterBrokerKey, wire.DescribeClientQuotasKey, wire.AlterClientQuotasKey,
-		wire.DescribeAclsKey, wire.CreateAclsKey, wire.DeleteAclsKey,
-		wire.DescribeUserScramCredentialsKey, wire.AddRaftVoterKey, wire.RemoveRaftVoterKey, wire.UnregisterControllerKey,
-	}, wire.Key(n))
 }

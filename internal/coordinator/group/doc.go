@@ -3,7 +3,8 @@
 // assignments and committed offsets. It has no access to logs, sockets, clocks
 // or ACLs.
 //
-// A group has one of three types and may change type. All types have offsets.
+// A group has one of five types and may change type. All types except share
+// groups have offsets.
 //
 // A simple group has only offsets, committed by consumers without membership.
 // It exists as long as it has an offset.
@@ -42,6 +43,14 @@
 // leaves. In between it has members of both protocols, and classic members
 // learn their assignments through a rebalance.
 //
+// A share group (KIP-932) has the same three epochs, but its members take their
+// target assignments at once, and several may have one partition. The share
+// coordinator keeps its offsets: see share_state.go. It never changes type.
+//
+// A streams group (KIP-1071) reconciles like a consumer group, with the active
+// and standby tasks of a topology in place of partitions. It converts to or from
+// a classic group only while it is empty.
+//
 // The behaviour, records, error codes and messages are those of Apache Kafka
 // 4.4.0, except where clients could exhaust memory or CPU:
 //
@@ -62,8 +71,9 @@
 //   - a waiting JoinGroup or SyncGroup gets REBALANCE_IN_PROGRESS when its
 //     member sends another, where Kafka drops the first.
 //
-// [Machine] only dispatches. The work is done by one manager per protocol (classic_*.go, consumer_*.go) and one for
-// offsets (offset_*.go), which share the groups, timers, memory budget and output in shard.go. Machine sees the
-// protocol managers through the interface protocol, and the offset manager sees them through offsetPolicy. The only
-// direct dependency is that of the consumer manager on the classic manager, for migration.
+// [Machine] only dispatches. The work is done by one manager per protocol (classic_*.go, consumer_*.go, share_*.go,
+// streams_*.go) and one for offsets (offset_*.go), which share the groups, timers, memory budget and output in
+// shard.go. Machine sees the protocol managers through the interface protocol, and the offset manager sees them through
+// offsetPolicy. The only direct dependencies are those of the consumer and streams managers on the classic manager, for
+// migration.
 package group

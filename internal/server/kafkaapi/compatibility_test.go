@@ -45,19 +45,17 @@ func apiTable(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder
 	b.WriteString("| Key | API | Kafka 4.4.0 | Barnabas | Remarks |\n|---:|---|---|---|---|\n")
-	notes, served := remarks(), newTable()
+	served := newTable()
 	for key := range wire.Key(95) {
 		api, ok := wire.LookupAPI(key)
 		name, kafka := key.String(), "–"
 		if ok {
 			kafka = versions(api.MinVersion, api.MaxVersion)
 		}
-		state, note := "not yet", notes[key]
+		state, note := "", ""
 		ours := served[key]
 		if ours != nil && !ours.nodesOnly {
-			if state = "works"; note != "" {
-				state = "partial"
-			}
+			state = "works"
 			if v := versions(ours.min, ours.max); v != kafka {
 				state += ", " + v
 			}
@@ -67,12 +65,10 @@ func apiTable(t *testing.T) string {
 			state, note = "–", "removed in Kafka 4.0"
 		case (ours == nil || ours.nodesOnly) && api.Listeners&wire.OnBroker == 0:
 			state, note = "–", "between nodes; no client sends it"
+		case state == "":
+			t.Errorf("%v is not served, but the page says that every API is", key)
 		}
-		delete(notes, key)
 		fmt.Fprintf(&b, "| %d | %s | %s | %s | %s |\n", key, name, kafka, state, note)
-	}
-	for key := range notes {
-		t.Errorf("a remark on %v, which is not in the table", key)
 	}
 	return b.String()
 }
@@ -82,11 +78,4 @@ func versions(low, high int16) string {
 		return fmt.Sprint(low)
 	}
 	return fmt.Sprintf("%d–%d", low, high)
-}
-
-// remarks describe the limits of partly supported APIs, and the alternatives to unsupported ones.
-func remarks() map[wire.Key]string {
-	return map[wire.Key]string{
-		wire.FindCoordinatorKey: "share groups have no coordinator yet: COORDINATOR_NOT_AVAILABLE",
-	}
 }

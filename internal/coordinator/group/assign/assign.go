@@ -1,5 +1,6 @@
-// Package assign implements the server-side assignors of Kafka's group coordinator, uniform and range (KIP-848). As
-// in Kafka 4.4, neither is rack-aware. The package knows nothing of group state or of how an assignment is applied.
+// Package assign implements the server-side assignors of Kafka's group coordinator: uniform and range for consumer groups
+// (KIP-848), simple for share groups and sticky for streams groups. As in Kafka 4.4, none is rack-aware. The package
+// knows nothing of group state or of how an assignment is applied.
 package assign
 
 import (
