@@ -62,6 +62,11 @@ func TestDefaults(t *testing.T) {
 				MigrationPolicy: "bidirectional", ConsumerSession: 45 * time.Second, ConsumerHeartbeat: 5 * time.Second,
 				MinConsumerSession: 45 * time.Second, MaxConsumerSession: time.Minute, MinHeartbeat: 5 * time.Second,
 				MaxHeartbeat: 15 * time.Second, AssignmentInterval: time.Second, MaxAssignment: 15 * time.Second, RegexRefresh: 10 * time.Minute,
+				ShareGroups: ShareMembership{Membership: defaultMembership(200), MaxRetryInterval: 30 * time.Second},
+				StreamsGroups: StreamsMembership{
+					Membership: defaultMembership(1<<31 - 1), InitialDelay: 3 * time.Second, TaskOffsetInterval: time.Minute, MinTaskOffsetInterval: 15 * time.Second,
+					MaxStandbyReplicas: 2, AcceptableRecoveryLag: 10_000, RackAwareTags: []string{},
+				},
 			},
 			Txn: Txn{
 				MaxTimeout: 15 * time.Minute, Expiration: 7 * 24 * time.Hour, AbortCheck: 10 * time.Second, ExpireCheck: time.Hour, Verify: true,
@@ -178,9 +183,16 @@ func TestHTTPListen(t *testing.T) {
 	f("localhost:70000", "refused")
 }
 
+func defaultMembership(maxSize int) Membership {
+	return Membership{
+		SessionTimeout: Overridable{45 * time.Second, 45 * time.Second, time.Minute}, HeartbeatInterval: Overridable{5 * time.Second, 5 * time.Second, 15 * time.Second},
+		AssignmentInterval: Overridable{time.Second, 0, 15 * time.Second}, MaxSize: maxSize,
+	}
+}
+
 // A file like the one that ships with Kafka loads, with one warning for each kind of ineffective key.
 func TestStockProperties(t *testing.T) {
-	b, warnings := load(t, Sources{File: "testdata/server.properties"})
+	b, warnings := load(t, Sources{File: "testdata/server.properties", Options: []string{"sasl.kerberos.service.name=kafka"}})
 	if d := cmp.Diff([]Listener{{"PLAINTEXT", "", 9092, "PLAINTEXT"}}, b.Listeners); d != "" {
 		t.Errorf("listeners: %s", d)
 	}

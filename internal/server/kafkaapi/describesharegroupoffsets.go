@@ -144,18 +144,7 @@ type lagQuery map[model.Partition][]*sharePartitionOffsets
 // readStartOffsets fills in the start offsets of a group's partitions, and adds those with a lag to lags. Until
 // computeLags runs, the field Lag holds the number of records after the start offset that need no more delivery.
 func (s *session) readStartOffsets(ctx context.Context, g *shareGroupOffsets, lags lagQuery) {
-	q := wire.NewReadShareGroupStateSummaryRequest()
-	q.GroupID = g.GroupID
-	for _, t := range g.Topics {
-		if !t.TopicID.IsZero() {
-			x := wire.Extend(&q.Topics)
-			x.TopicID = t.TopicID
-			for _, p := range t.Partitions {
-				wire.Extend(&x.Partitions).Partition = p.PartitionIndex
-			}
-		}
-	}
-	results := share.Results(g.GroupID, s.shareState.ReadSummary(ctx, q))
+	results := share.Results(g.GroupID, s.shareState.ReadSummary(ctx, s.summaryRequest(g)))
 	for _, t := range g.Topics {
 		for i := range t.Partitions {
 			out := &t.Partitions[i]
@@ -174,6 +163,26 @@ func (s *session) readStartOffsets(ctx context.Context, g *shareGroupOffsets, la
 			}
 		}
 	}
+}
+
+// summaryRequest asks for each existing partition of g once, however many partitions the client has named.
+func (s *session) summaryRequest(g *shareGroupOffsets) *wire.ReadShareGroupStateSummaryRequest {
+	q := &wire.ReadShareGroupStateSummaryRequest{GroupID: g.GroupID}
+	image, asked := s.opts.Metadata.Image(), map[model.Partition]bool{}
+	for _, t := range g.Topics {
+		topic := image.TopicByID(t.TopicID)
+		if topic == nil {
+			continue
+		}
+		x := wire.Extend(&q.Topics)
+		x.TopicID = t.TopicID
+		for _, p := range t.Partitions {
+			if key := (model.Partition{Topic: topic.Name, Index: p.PartitionIndex}); key.Index >= 0 && int(key.Index) < len(topic.Partitions) && !asked[key] {
+				asked[key], wire.Extend(&x.Partitions).Partition = true, key.Index
+			}
+		}
+	}
+	return q
 }
 
 // computeLags asks each leader once for its high watermarks, and completes the entries of lags.
