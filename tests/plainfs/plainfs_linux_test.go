@@ -50,17 +50,17 @@ func TestPlainFileSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for round := range rounds { // Too large for the journal.
-		write(17 << 10)
-		if dirty := disk.unsynced(); len(dirty) > 0 {
-			t.Fatalf("round %d: acknowledged and not synced: %v", round, dirty)
-		}
-	}
-	for round := range rounds { // Whatever a segment has not synced must be in the journal.
-		before := disk.journalSyncs.Load()
-		write(1)
-		if dirty := disk.unsynced(); len(dirty) > 0 && disk.journalSyncs.Load() == before {
-			t.Fatalf("round %d: acknowledged, and neither synced nor in the journal: %v", round, dirty)
+	// The first size is too large for the journal until the broker has measured the disk, which takes about 30 syncs.
+	for _, size := range []int{17 << 10, 1} {
+		for round := range rounds { // Whatever a segment has not synced must be in the journal.
+			before := disk.journalSyncs.Load()
+			write(size)
+			if dirty := disk.unsynced(); len(dirty) > 0 && disk.journalSyncs.Load() == before {
+				t.Fatalf("size %d, round %d: acknowledged, and neither synced nor in the journal: %v", size, round, dirty)
+			}
+			if size > 1 && round == 5 && disk.journalSyncs.Load() > 0 {
+				t.Fatal("the first rounds used the journal, so they do not test the syncs of single files")
+			}
 		}
 	}
 	n.Kill()

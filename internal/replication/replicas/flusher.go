@@ -45,7 +45,8 @@ func (f *flusher) add(p *partition.Partition) {
 	f.signal()
 }
 
-// nextFlush returns a channel that is closed when all currently dirty partitions have been synced or have failed.
+// nextFlush returns a channel that is closed when the group in progress, or else the next one, has been synced or has
+// failed. The group in progress may not include the caller's appends, in which case the caller waits again.
 func (f *flusher) nextFlush() <-chan struct{} {
 	f.mu.Lock()
 	if f.mu.awaited == nil {
@@ -53,7 +54,7 @@ func (f *flusher) nextFlush() <-chan struct{} {
 	}
 	awaited := f.mu.awaited
 	f.mu.Unlock()
-	f.signal() // A flush may be in progress with no dirty partition left to trigger the next one.
+	f.signal() // The flusher may be idle.
 	return awaited
 }
 
@@ -82,12 +83,8 @@ func (f *flusher) run(ctx context.Context) {
 func (f *flusher) flush() {
 	f.mu.Lock()
 	f.group, f.mu.dirty = f.mu.dirty, f.group[:0]
-	awaited := f.mu.awaited
-	f.mu.awaited = nil
 	f.mu.Unlock()
-	if awaited != nil {
-		defer close(awaited)
-	}
+	defer f.notifyWaiters()
 	if len(f.group) == 0 {
 		return
 	}
@@ -117,6 +114,15 @@ func (f *flusher) flush() {
 	f.disk.recoveryPoints.addSyncedBytes(newBytes)
 }
 
+func (f *flusher) notifyWaiters() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.mu.awaited != nil {
+		close(f.mu.awaited)
+		f.mu.awaited = nil
+	}
+}
+
 // syncFiles syncs the given logs, either one by one or with a single sync of the file system.
 func (f *flusher) syncFiles(some []pendingSync) {
 	if len(some) == 0 {
@@ -128,12 +134,16 @@ func (f *flusher) syncFiles(some []pendingSync) {
 	if together {
 		err = f.disk.dir.SyncAll()
 	}
+	bytes := int64(0)
 	for i := range some {
 		x := &some[i]
+		bytes += x.syncing.NewBytes
 		if !together {
 			err = x.syncing.Flush()
 		}
 		x.partition.FinishSync(x.syncing, err)
 	}
-	f.choice.Observe(together, len(some), f.disk.owner.opts.Now().Sub(began))
+	took := f.disk.owner.opts.Now().Sub(began)
+	f.choice.Observe(together, len(some), took)
+	f.disk.journal.observeFileSyncs(len(some), bytes, took)
 }

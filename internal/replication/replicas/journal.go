@@ -3,6 +3,7 @@ package replicas
 import (
 	"cmp"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
@@ -12,25 +13,25 @@ import (
 )
 
 const (
-	// journalMinLogs is the number of logs in one group from which the journal is used. Fewer are synced just as
-	// quickly one by one.
-	journalMinLogs = 8
-	// maxJournalEntry is the most bytes that one log writes to the journal per group. Journaled bytes are written twice,
-	// and above this size that costs as much as a separate sync.
-	maxJournalEntry = 16 << 10
+	// journalMinLogs is the number of logs in one group from which the journal is used. Smaller groups use it once it would
+	// have saved journalMinSavings syncs within a second. Below both limits, the logs' own files are always complete, which is
+	// worth more than the time saved.
+	journalMinLogs    = 8
+	journalMinSavings = 200
 	// maxFrame limits the memory of one group. It allows 100 bytes for each of 40,000 logs.
 	maxFrame = 4 << 20
-	// rotateInterval and rotateBytes determine when the logs that rely on the journal get recovery points. For thousands
-	// of logs, taking them costs a second of disk and CPU time, and saves reading a few pages per log at startup.
+	// rotateInterval determines when the logs that rely on the journal get recovery points. For thousands of logs, taking
+	// them costs a second of disk and CPU time, and saves reading a few pages per log at startup.
 	rotateInterval = time.Minute
-	rotateBytes    = datadir.MaxJournalBytes / 4
+	// rotateBytes is the size at which a half is emptied sooner. The other half fills meanwhile.
+	rotateBytes = datadir.MaxJournalBytes / 2
 )
 
 // journal makes small appends to many logs durable with one write and one sync. Syncing the logs themselves would
 // write a page and an inode per log, so that is deferred for up to a minute.
 //
-// The journal has two halves. The flusher writes to one half. The maintenance loop switches the flusher to the other
-// half, takes recovery points for the logs, and empties the first half.
+// The journal has two halves. The flusher writes to one half. When that half is large or old, the flusher is switched
+// to the other half, and the maintenance loop syncs the logs and empties the first half.
 type journal struct {
 	disk *disk
 	mu   struct {
@@ -42,9 +43,15 @@ type journal struct {
 	incomplete bool
 	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
 	rotatedAt  time.Time // Owned by the maintenance loop: the earliest time at which the current half began to fill.
+	// releaseCredit is how many bytes releaseFilled may sync now. The flusher adds to it as it writes the current half.
+	releaseCredit atomic.Int64
 	// Owned by the flusher.
 	frame  datadir.Frame
 	frames uint64
+	cost   datadir.SyncCost
+	// savings counts the syncs that the journal would have saved since savingsSince.
+	savings      int
+	savingsSince time.Time
 }
 
 // journalHalf is one of the journal's two files. The flusher owns it while writing; otherwise the maintenance loop owns the old
@@ -52,8 +59,8 @@ type journal struct {
 type journalHalf struct {
 	file       *datadir.JournalFile
 	endOffsets map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
-	writing    bool                            // The journal's lock guards writing and used.
-	used       bool
+	// The journal's lock guards these. filled means that the half has reached rotateBytes and awaits releaseFilled.
+	writing, used, filled bool
 }
 
 func (j *journal) init(d *disk) {
@@ -63,6 +70,11 @@ func (j *journal) init(d *disk) {
 	j.mu.old = &journalHalf{file: &files[1], endOffsets: map[*commitlog.Log]model.Offset{}}
 }
 
+// observeFileSyncs records how long the flusher took to sync logs without the journal.
+func (j *journal) observeFileSyncs(logs int, bytes int64, d time.Duration) {
+	j.cost.ObserveFiles(logs, bytes, d, logs >= journalMinLogs)
+}
+
 // sync completes the syncs of a group that fit in the journal, and returns the others.
 func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 	h := j.begin(group)
@@ -70,11 +82,11 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 		return group
 	}
 	defer j.end(h)
-	j.frame.Reset()
+	j.frame.Reset(h.file)
 	taken := 0 // Journaled syncs are moved to the front.
 	for i := range group {
 		x, r := &group[i], j.disk.replicaOf(group[i].partition)
-		if r != nil && x.syncing.NewBytes < maxJournalEntry && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.syncing.PendingSync, maxJournalEntry) {
+		if r != nil && j.isCheaperFor(x) && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.syncing.PendingSync, datadir.MaxBreakEven) {
 			group[taken], group[i] = group[i], group[taken]
 			taken++
 		}
@@ -83,19 +95,25 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 		return group
 	}
 	j.frames++
+	began := j.disk.owner.opts.Now()
 	if err := h.file.Write(&j.frame, j.frames); err != nil {
 		j.disk.checkDiskError(err) // On a full disk the logs may still sync, as their space is already allocated.
 		return group
 	}
+	j.cost.ObserveJournal(int64(j.frame.Size()), j.disk.owner.opts.Now().Sub(began))
 	for _, x := range group[:taken] {
 		h.endOffsets[x.syncing.Log] = x.syncing.End()
 		x.syncing.Journaled()
 		x.partition.FinishSync(x.syncing, nil)
 	}
-	if h.file.Size() >= rotateBytes {
-		j.disk.recoveryPoints.addSyncedBytes(recoveryPointBytes) // This wakes the maintenance loop.
-	}
 	return group[taken:]
+}
+
+// isCheaperFor reports whether a log's new bytes should be journaled. That includes a burst on a log that already has much
+// journaled data, because a sync of its file would make the producers wait for all that data.
+func (j *journal) isCheaperFor(x *pendingSync) bool {
+	n := x.syncing.NewBytes
+	return n < j.cost.BreakEven() || n < datadir.MaxBreakEven && x.syncing.Log.UnsyncedBytes() >= 4*n
 }
 
 // begin returns the half to write to, or nil if the group should bypass the journal. While any logs rely on the
@@ -104,88 +122,52 @@ func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
 func (j *journal) begin(group []pendingSync) *journalHalf {
 	small := 0
 	for i := range group {
-		if group[i].syncing.NewBytes < maxJournalEntry {
+		if j.isCheaperFor(&group[i]) {
 			small++
 		}
 	}
+	worthwhile := j.isWorthwhile(small)
 	j.mu.Lock()
 	defer j.mu.Unlock()
+	if j.mu.current.file.Size() >= rotateBytes && j.switchHalvesLocked() {
+		j.mu.old.filled = true
+		j.releaseCredit.Store(0)
+	}
 	h := j.mu.current
 	if j.incomplete || j.disk.dir.ReserveSpent() || h.file.Size() > datadir.MaxJournalBytes-2*maxFrame ||
-		small < cmp.Or(j.disk.owner.opts.JournalMinLogs, journalMinLogs) && !h.used && !j.mu.old.used {
+		!worthwhile && !h.used && !j.mu.old.used {
 		return nil
 	}
 	h.writing = true
 	return h
 }
 
+// switchHalvesLocked makes the flusher write to the other half, and reports false if that half is not empty.
+func (j *journal) switchHalvesLocked() bool {
+	old := j.mu.old
+	if old.used || old.writing {
+		return false
+	}
+	j.mu.current, j.mu.old = old, j.mu.current
+	return true
+}
+
+// isWorthwhile reports whether a group with that many small appends should start to use the journal.
+func (j *journal) isWorthwhile(small int) bool {
+	if now := j.disk.owner.opts.Now(); now.Sub(j.savingsSince).Abs() >= time.Second {
+		j.savings, j.savingsSince = 0, now
+	}
+	j.savings += max(small-1, 0)
+	return small >= cmp.Or(j.disk.owner.opts.JournalMinLogs, journalMinLogs) || small > 1 && j.savings >= journalMinSavings
+}
+
 func (j *journal) end(h *journalHalf) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	h.writing, h.used = false, len(h.endOffsets) > 0
-}
-
-// takeDueRecoveryPoints takes recovery points for the logs that have grown. Logs that rely on the journal are included only when it
-// is time to switch halves.
-func (j *journal) takeDueRecoveryPoints() error {
-	d := j.disk
-	j.mu.Lock()
-	mayWait := j.mu.current.used && !j.mu.old.used
-	j.mu.Unlock()
-	if !mayWait || d.owner.opts.Now().Sub(j.rotatedAt).Abs() >= rotateInterval || d.recoveryPoints.bytesSince.Load() >= recoveryPointBytes {
-		return j.rotate()
+	if j.mu.old.filled && j.releaseCredit.Add(releaseSpeed*int64(j.frame.Size())) >= releaseStep {
+		j.disk.wakeMaintenance()
 	}
-	return d.recoveryPoints.takeDueWith(func(x *replica) bool { return x.Config().FsyncAcks && x.Log().IsSyncedBelow(x.Log().SyncedEnd()) })
-}
-
-// rotate switches halves, takes recovery points for all logs, and empties the old half once its logs are on disk.
-func (j *journal) rotate() error {
-	j.rotatedAt = j.disk.owner.opts.Now()
-	j.mu.Lock()
-	if old := j.mu.old; !old.used && !old.writing {
-		j.mu.current, j.mu.old = old, j.mu.current
-	}
-	j.mu.Unlock()
-	err := j.disk.recoveryPoints.takeDue()
-	j.disk.checkDiskError(err)
-	j.mu.Lock()
-	old, due := j.mu.old, j.mu.old.used && !j.mu.old.writing
-	j.mu.Unlock()
-	if !due {
-		return err
-	}
-	return errors.Join(err, j.release(old))
-}
-
-// release syncs the logs that still rely on a half, and then empties the half. If one of those logs is offline, the
-// half is kept and the other half fills up. On a failed disk both halves are kept, because a sync that follows a
-// failed sync may falsely report success.
-func (j *journal) release(h *journalHalf) error {
-	forget := func() {
-		for l, end := range h.endOffsets {
-			if l.IsSyncedBelow(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // The log was deleted, or has moved.
-				delete(h.endOffsets, l)
-			}
-		}
-	}
-	forget()
-	if err := j.disk.dir.SyncAhead(len(h.endOffsets)); err != nil {
-		j.disk.fail(err) // Later syncs of single files would not report this error again.
-		return err
-	}
-	for l := range h.endOffsets {
-		if l.Err() == nil {
-			j.disk.checkDiskError(l.Sync())
-		}
-	}
-	if forget(); len(h.endOffsets) > 0 || j.disk.failure() != nil {
-		return nil
-	}
-	err := h.file.Truncate()
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	h.used = false
-	return err
 }
 
 // close removes the journal at shutdown, unless a log relies on it. The logs must still be open.

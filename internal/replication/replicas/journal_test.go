@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -122,14 +124,14 @@ func TestJournalMakesSmallAppendsDurable(t *testing.T) {
 	w.expectRecords(0, 4)
 }
 
-// Logs that rely on the journal get recovery points after a minute, or when the journal is large. Other logs get
+// Logs that rely on the journal get recovery points after a minute. Other logs get
 // them at the usual interval.
 func TestJournaledLogsGetEarlierRecoveryPoints(t *testing.T) {
 	w := newJournalFixture(t)
 	w.create("large", 1)
 	d := w.disks[0]
 	marked := func(topic string) model.Offset { return d.recoveryPoints.written(model.Partition{Topic: topic}).Offset }
-	w.mustAppend("large", 0, maxJournalEntry, 1)
+	w.mustAppend("large", 0, datadir.MinBreakEven, 1)
 	w.write()
 	w.now = w.now.Add(recoveryPointInterval)
 	w.ok(d.journal.takeDueRecoveryPoints())
@@ -141,22 +143,158 @@ func TestJournaledLogsGetEarlierRecoveryPoints(t *testing.T) {
 	if marked("x") != 1 || w.journalBytes() != 0 {
 		t.Errorf("after a minute: recovery point at %d, journal of %d bytes", marked("x"), w.journalBytes())
 	}
-	for w.journalBytes() < rotateBytes {
-		for i := range int32(journalParts) {
-			w.mustAppend("x", i, maxJournalEntry-200, 1)
+}
+
+// Many logs get their recovery points once a minute even if they bypass the journal.
+func TestManyLogsGetRecoveryPointsLessOften(t *testing.T) {
+	w := newJournalFixture(t)
+	d := w.disks[0]
+	for i := range int32(maxFrequentRecoveryPoints + 1) {
+		w.mustAppend("x", i, datadir.MinBreakEven, 1)
+	}
+	w.flush()
+	for i, wait := range []time.Duration{recoveryPointInterval, rotateInterval} {
+		w.now = w.now.Add(wait)
+		w.ok(d.journal.takeDueRecoveryPoints())
+		if got := d.recoveryPoints.written(model.Partition{Topic: "x"}).Offset; got != model.Offset(i) {
+			t.Errorf("after %v: recovery point at %d", wait, got)
 		}
+	}
+}
+
+// A half that fills is emptied step by step while the other half fills. Its logs are synced one by one, without recovery
+// points or a sync of the file system, unless there are many with little data. Either way, a power failure loses nothing.
+func TestFilledJournalIsReleased(t *testing.T) {
+	f := func(name string, busyLogs, otherLogs int32, wantSyncFS bool) {
+		w := newJournalFixture(t)
+		j := &w.disks[0].journal
+		w.create("other", int(otherLogs))
+		for i := range otherLogs {
+			w.mustAppend("other", i, 100, 1)
+		}
+		w.write()
+		rounds := model.Offset(1)
+		writeRound := func() {
+			for i := journalParts - busyLogs; i < journalParts; i++ {
+				w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
+			}
+			w.flush()
+			rounds++
+		}
+		for !j.mu.old.filled {
+			writeRound()
+		}
+		type powerCut struct {
+			left   *vfs.Mem
+			rounds model.Offset
+		}
+		var syncFS, steps int
+		var cuts []powerCut
+		w.fault = func(o vfs.Op) error {
+			if o.Kind == vfs.OpSyncFS {
+				syncFS++
+			}
+			if o.Matches(vfs.OpTruncate, "barnabas-journal-*") {
+				cuts = append(cuts, powerCut{w.mem.CrashClone(rand.New(rand.NewPCG(1, 1))), rounds})
+			}
+			return nil
+		}
+		for ; j.mu.old.used && j.mu.current.file.Size() < rotateBytes; steps++ {
+			writeRound()
+			w.ok(j.releaseFilled())
+		}
+		w.fault = nil
+		if j.mu.old.used || steps < 3 || (syncFS > 0) != wantSyncFS {
+			t.Errorf("%s: after %d steps and %d syncs of the file system, the half is in use: %t", name, steps, syncFS, j.mu.old.used)
+		}
+		for _, cut := range append(cuts, powerCut{w.mem.CrashClone(rand.New(loseAllUnsynced{})), rounds}) {
+			w.kill()
+			w.startOn(cut.left)
+			w.expectRecords(journalParts-busyLogs, cut.rounds)
+			if w.highWatermark("other", otherLogs-1) == 0 {
+				t.Errorf("%s: an idle log has lost its record", name)
+			}
+		}
+	}
+	f("all logs are busy", journalParts, 1, false)
+	f("most logs are idle", 20, maxSingleSyncs, true)
+}
+
+// A burst on a log whose earlier data is only in the journal goes there too. On a synced log it does not.
+func TestBurstOnJournaledLogIsJournaled(t *testing.T) {
+	w := newJournalFixture(t)
+	w.write()
+	for range 20 {
+		w.mustAppend("x", 0, datadir.MinBreakEven/2, 1)
 		w.flush()
 	}
-	w.ok(d.journal.takeDueRecoveryPoints())
-	if n := w.journalBytes(); n != 0 {
-		t.Errorf("%d bytes are left of a large journal", n)
+	w.mustAppend("x", 0, 2*datadir.MinBreakEven, 1)
+	w.mustAppend("x", 1, 2*datadir.MinBreakEven, 1)
+	w.flush()
+	unsynced := func(index int32) int64 {
+		return w.lookupOpen(model.Partition{Topic: "x", Index: index}).Log().UnsyncedBytes()
 	}
+	if unsynced(0) == 0 || unsynced(1) != 0 {
+		t.Errorf("%d and %d bytes rely on the journal", unsynced(0), unsynced(1))
+	}
+}
+
+// Groups of a few logs use the journal only under sustained load.
+func TestJournalIsUsedForFrequentSmallGroups(t *testing.T) {
+	w := newJournalFixture(t)
+	writeTwoLogs := func(gap time.Duration) {
+		for range journalMinSavings {
+			w.mustAppend("x", journalParts-2, 100, 1)
+			w.mustAppend("x", journalParts-1, 100, 1)
+			w.flush()
+			w.now = w.now.Add(gap)
+		}
+	}
+	if writeTwoLogs(10 * time.Millisecond); w.journalBytes() >= 0 {
+		t.Error("100 groups per second went to the journal")
+	}
+	if writeTwoLogs(time.Millisecond); w.journalBytes() <= 0 {
+		t.Error("1,000 groups per second bypassed the journal")
+	}
+	w.powerCut()
+	w.expectRecords(journalParts-2, 2*journalMinSavings)
+}
+
+// Larger appends move to the journal on a disk where a sync per file is expensive, and only there.
+func TestJournalFollowsMeasuredCost(t *testing.T) {
+	const logs, rounds = 2 * journalMinLogs, 35
+	f := func(perSync time.Duration, want bool) {
+		w := newJournalFixture(t)
+		w.fault = func(o vfs.Op) error {
+			switch o.Kind {
+			case vfs.OpSync:
+				w.now = w.now.Add(perSync)
+			case vfs.OpSyncFS:
+				w.now = w.now.Add(logs * perSync)
+			}
+			return nil
+		}
+		for range rounds {
+			for i := range int32(logs) {
+				w.mustAppend("x", journalParts-1-i, 20<<10, 1)
+			}
+			w.flush()
+		}
+		if used := w.journalBytes() > 0; used != want {
+			t.Errorf("%v per sync: the journal is used: %t", perSync, used)
+		}
+		w.fault = nil
+		w.powerCut()
+		w.expectRecords(journalParts-logs, rounds)
+	}
+	f(50*time.Microsecond, false)
+	f(time.Millisecond, true)
 }
 
 // Groups with few logs or with large appends bypass the journal.
 func TestJournalIsForManySmallAppends(t *testing.T) {
 	w := newJournalFixture(t)
-	for _, load := range []struct{ logs, bytes int }{{journalMinLogs - 1, 100}, {2 * journalMinLogs, maxJournalEntry}} {
+	for _, load := range []struct{ logs, bytes int }{{journalMinLogs - 1, 100}, {2 * journalMinLogs, datadir.MinBreakEven}} {
 		for i := range int32(load.logs) {
 			w.mustAppend("x", i, load.bytes, 1)
 		}

@@ -12,9 +12,11 @@ import (
 
 // Periods of the maintenance loop's work that Kafka has no setting for.
 const (
-	// recoveryPointInterval and recoveryPointBytes limit how much recovery must read after a crash.
-	recoveryPointInterval = 5 * time.Second
-	recoveryPointBytes    = 64 << 20
+	// These limit how much recovery must read after a crash; see dueByBytes.
+	recoveryPointInterval    = 5 * time.Second
+	recoveryPointBytes       = 64 << 20
+	recoveryPointBytesPerLog = 4 << 20
+	maxRecoveryPointBytes    = 512 << 20
 	// idleAfter is how long after the last append a partition's files are closed.
 	idleAfter = 30 * time.Second
 )
@@ -23,6 +25,7 @@ const (
 func (d *disk) runMaintenance(ctx context.Context) {
 	c := d.owner.config.Load()
 	jobs := []*maintenanceJob{
+		jobJournal:        {every: time.Second, do: d.journal.releaseFilled},
 		jobRecoveryPoints: {every: recoveryPointInterval, do: d.journal.takeDueRecoveryPoints},
 		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.check},
 		jobLogStarts:      {every: time.Second, do: d.persistPendingLogStarts},
@@ -66,10 +69,10 @@ func flushCheckInterval(c *config.Broker) time.Duration {
 
 // expediteJobs makes the urgent jobs due immediately.
 func (d *disk) expediteJobs(jobs []*maintenanceJob) {
-	if d.recoveryPoints.bytesSince.Load() >= recoveryPointBytes {
+	if d.recoveryPoints.dueByBytes() {
 		jobs[jobRecoveryPoints].due = time.Time{}
 	}
-	jobs[jobLogStarts].due = time.Time{}
+	jobs[jobJournal].due, jobs[jobLogStarts].due = time.Time{}, time.Time{}
 	if d.retention.continueNow.Swap(false) { // A retention check is in progress.
 		jobs[jobRetention].due = time.Time{}
 	}
@@ -77,7 +80,8 @@ func (d *disk) expediteJobs(jobs []*maintenanceJob) {
 
 // Indexes of the jobs that may run ahead of schedule.
 const (
-	jobRecoveryPoints = iota
+	jobJournal = iota
+	jobRecoveryPoints
 	jobRetention
 	jobLogStarts
 )

@@ -100,11 +100,23 @@ func (m *recoveryPoints) eachGrown(do func(*replica)) {
 	}
 }
 
-// addSyncedBytes counts the bytes that recovery would have to read, and wakes the maintenance loop at recoveryPointBytes.
+// addSyncedBytes counts the bytes that recovery would have to read, and wakes the maintenance loop when they are too many.
 func (m *recoveryPoints) addSyncedBytes(bytes int64) {
-	if m.bytesSince.Add(bytes) >= recoveryPointBytes {
+	if m.bytesSince.Add(bytes); m.dueByBytes() {
 		m.disk.wakeMaintenance()
 	}
+}
+
+// dueByBytes reports whether so much was synced that recovery points are due ahead of schedule. The limit grows with the
+// number of logs, because each recovery point syncs several files.
+func (m *recoveryPoints) dueByBytes() bool {
+	bytes := m.bytesSince.Load()
+	if bytes < recoveryPointBytes {
+		return false
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return bytes >= min(int64(len(m.mu.grown))*recoveryPointBytesPerLog, maxRecoveryPointBytes)
 }
 
 // takeDue takes recovery points for the logs that have grown. For logs that are not synced on append, a recovery

@@ -29,16 +29,26 @@ const (
 	entryHeaderBytes = 16 + 4 + 8 + 4 + 2 + 4
 	// MaxJournalBytes limits each of the two files, and hence how much startup reads into memory.
 	MaxJournalBytes = 64 << 20
+	// A frame of less than smallFrame bytes that reaches the end of the file extends the file with zeroFill zero bytes. The
+	// following frames then overwrite allocated blocks, so their syncs write no file system metadata and take half as long.
+	smallFrame, zeroFill = 16 << 10, 128 << 10
 )
 
 // Frame is a group of entries that are written together.
-type Frame struct{ b []byte }
+type Frame struct {
+	// b begins at a block boundary of the file, so b[:start] repeats the end of the previous frame.
+	b     []byte
+	start int
+}
 
-// Reset empties the frame. It must be called before the first Add.
-func (f *Frame) Reset() { f.b = append(f.b[:0], make([]byte, frameEntriesOffset)...) }
+// Reset empties the frame and prepares it to be the next one in file j. It must be called before the first Add.
+func (f *Frame) Reset(j *JournalFile) {
+	f.b = append(append(f.b[:0], j.lastBlock...), make([]byte, frameEntriesOffset)...)
+	f.start = len(j.lastBlock)
+}
 
 // Size returns the frame's size in bytes.
-func (f *Frame) Size() int { return len(f.b) }
+func (f *Frame) Size() int { return len(f.b) - f.start }
 
 // Add adds the entry of a sync. It reports false if the entry is unavailable or exceeds maxBytes.
 func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.PendingSync, maxBytes int) bool {
@@ -64,7 +74,11 @@ type JournalFile struct {
 	dir  *Dir
 	path string
 	file vfs.File
-	size int64
+	// writer writes whole blocks, so each write repeats lastBlock, the part of the last block that holds frames.
+	writer    *vfs.DirectWriter
+	lastBlock []byte
+	size      int64 // The total size of the frames.
+	allocated int64 // The size of the file, including the zeros after the frames.
 }
 
 // JournalFiles returns the two journal files. The directory must have no journal yet, or it must have been removed.
@@ -74,7 +88,7 @@ func (d *Dir) JournalFiles() [2]JournalFile {
 
 func (d *Dir) journalPath(i int) string { return filepath.Join(d.path, fmt.Sprint(journalFile, i)) }
 
-// Size returns the file's size in bytes.
+// Size returns the total size of the file's frames in bytes.
 func (j *JournalFile) Size() int64 { return j.size }
 
 // Write durably appends a frame. Its number must be higher than that of all earlier frames in both files.
@@ -82,20 +96,36 @@ func (j *JournalFile) Write(f *Frame, number uint64) error {
 	if err := j.create(); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
-	f.b[frameHeaderBytes] = journalVersion
-	binary.BigEndian.PutUint64(f.b[frameHeaderBytes+1:], number)
-	binary.BigEndian.PutUint32(f.b, uint32(len(f.b)-frameHeaderBytes))
-	binary.BigEndian.PutUint32(f.b[4:], crc32.Checksum(f.b[frameHeaderBytes:], castagnoli))
-	_, err := j.file.WriteAt(f.b, j.size)
+	f.seal(number)
+	from := j.size - int64(f.start)
+	n := (len(f.b) + vfs.BlockSize - 1) &^ (vfs.BlockSize - 1)
+	if from+int64(n) > j.allocated && f.Size() < smallFrame {
+		n += zeroFill
+	}
+	f.b = vfs.AlignedBuffer(f.b, n)
+	clear(f.b[len(f.b):n])
+	_, err := j.writer.WriteAt(f.b[:n], from)
 	if err == nil {
 		err = j.file.Sync()
 	}
 	if err != nil {
 		_ = j.file.Truncate(j.size) // This only frees space; the next frame overwrites the position anyway.
+		j.allocated = j.size
 		return fmt.Errorf("datadir: %w", err)
 	}
-	j.size += int64(len(f.b))
+	j.size += int64(f.Size())
+	j.allocated = max(j.allocated, from+int64(n))
+	j.lastBlock = append(j.lastBlock[:0], f.b[len(f.b)&^(vfs.BlockSize-1):]...)
 	return nil
+}
+
+// seal fills in the frame's header.
+func (f *Frame) seal(number uint64) {
+	b := f.b[f.start:]
+	b[frameHeaderBytes] = journalVersion
+	binary.BigEndian.PutUint64(b[frameHeaderBytes+1:], number)
+	binary.BigEndian.PutUint32(b, uint32(len(b)-frameHeaderBytes))
+	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[frameHeaderBytes:], castagnoli))
 }
 
 func (j *JournalFile) create() error {
@@ -109,7 +139,7 @@ func (j *JournalFile) create() error {
 	if err := j.dir.fs.SyncDir(j.dir.path); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	j.file = f
+	j.file, j.writer = f, vfs.NewDirectWriter(f)
 	return nil
 }
 
@@ -122,7 +152,7 @@ func (j *JournalFile) Truncate() error {
 	if err := j.file.Truncate(0); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
-	j.size = 0
+	j.size, j.allocated, j.lastBlock = 0, 0, nil
 	return errors.Join(j.file.Sync(), j.Close())
 }
 
@@ -180,7 +210,7 @@ func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, err
 		for len(b) >= frameEntriesOffset {
 			n := frameHeaderBytes + int64(binary.BigEndian.Uint32(b))
 			if n < frameEntriesOffset || n > int64(len(b)) || crc32.Checksum(b[frameHeaderBytes:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
-				break // A crash tore this frame, so it was never acknowledged.
+				break // These are the zeros after the last frame, or a crash tore this frame before it was acknowledged.
 			}
 			if b[frameHeaderBytes] != journalVersion {
 				return nil, fmt.Errorf("unsupported journal version %d: run the release that wrote it", b[frameHeaderBytes])

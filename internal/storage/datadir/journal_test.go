@@ -1,9 +1,11 @@
 package datadir
 
 import (
+	"bytes"
 	"encoding/binary"
 	"encoding/hex"
 	"hash/crc32"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -51,6 +54,35 @@ func TestParseJournal(t *testing.T) {
 	}
 	f(nil, "unsupported journal version 2", frameOf("02", "01"))
 	f(nil, ErrDamaged.Error(), framed(one[frameHeaderBytes:len(one)-1]))
+}
+
+// Frames are written as whole blocks, directly where the file system allows it. They must follow each other without a
+// gap, whatever their sizes, also after the file was emptied.
+func TestJournalFileOnRealDisk(t *testing.T) {
+	d := &Dir{fs: vfs.OS{}, path: t.TempDir()}
+	files := d.JournalFiles()
+	file := &files[0]
+	defer file.Close()
+	var frame Frame
+	for range 2 {
+		var want []byte
+		for i, size := range []int{1, 100, vfs.BlockSize - 3*frameEntriesOffset - 101, vfs.BlockSize, 7, zeroFill + 1, smallFrame, 1 << 20, 3} {
+			frame.Reset(file)
+			frame.b = append(frame.b, bytes.Repeat([]byte{byte(i + 1)}, size)...)
+			if err := file.Write(&frame, uint64(i)); err != nil {
+				t.Fatal(err)
+			}
+			body := append([]byte{journalVersion, 0, 0, 0, 0, 0, 0, 0, byte(i)}, bytes.Repeat([]byte{byte(i + 1)}, size)...)
+			want = append(want, framed(body)...)
+			got, err := os.ReadFile(file.path)
+			if err != nil || !bytes.Equal(bytes.TrimRight(got, "\x00"), want) || file.Size() != int64(len(want)) {
+				t.Fatalf("frame %d: the file has %d bytes, want %d and then zeros; error %v", i, len(got), len(want), err)
+			}
+		}
+		if err := file.Truncate(); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 // Whether or not its checksums are right, a journal never yields more bytes than it has.

@@ -1,0 +1,157 @@
+package replicas
+
+import (
+	"errors"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+)
+
+const (
+	// maxSingleSyncs is the most logs of a half that are synced one by one. If it has more, only those with largeLogBytes
+	// of unsynced data are, and the rest share a sync of the file system.
+	maxSingleSyncs = 512
+	largeLogBytes  = rotateBytes / maxSingleSyncs
+	// The logs of a filled half are synced releaseSpeed times as fast as the other half fills, releaseStep bytes at a time.
+	// That finishes before the other half is full, without a burst of writes that would delay the producers.
+	releaseSpeed = 2
+	releaseStep  = 512 << 10
+)
+
+// maxFrequentRecoveryPoints is the most logs that get recovery points at the usual interval. Each costs several file
+// operations, and a round for a hundred logs every few seconds would set the producers' p99 latency.
+const maxFrequentRecoveryPoints = 32
+
+// takeDueRecoveryPoints takes recovery points for the logs that have grown. If those are many, they wait until it is time
+// to switch halves. So do logs that have used the journal, because the sync would write out all journaled data.
+func (j *journal) takeDueRecoveryPoints() error {
+	d := j.disk
+	bypassedJournal := func(x *replica) bool {
+		return x.Config().FsyncAcks && x.Log().JournaledEnd() <= d.recoveryPoints.written(x.ID).Offset
+	}
+	bypassed := 0
+	d.recoveryPoints.eachGrown(func(x *replica) {
+		if bypassedJournal(x) {
+			bypassed++
+		}
+	})
+	many := bypassed > maxFrequentRecoveryPoints
+	j.mu.Lock()
+	mayWait := (j.mu.current.used || many) && !j.mu.old.used || j.mu.old.filled
+	j.mu.Unlock()
+	if !mayWait || d.owner.opts.Now().Sub(j.rotatedAt).Abs() >= rotateInterval || d.recoveryPoints.dueByBytes() {
+		return j.rotate()
+	}
+	return d.recoveryPoints.takeDueWith(func(x *replica) bool { return !many && bypassedJournal(x) })
+}
+
+// releasable returns the old half if logs rely on it and the flusher has left it, and nil otherwise.
+func (j *journal) releasable() *journalHalf {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if old := j.mu.old; old.used && !old.writing {
+		return old
+	}
+	return nil
+}
+
+// rotate switches halves, takes recovery points for all logs, and empties the old half once its logs are on disk.
+func (j *journal) rotate() error {
+	j.rotatedAt = j.disk.owner.opts.Now()
+	j.mu.Lock()
+	j.switchHalvesLocked()
+	j.mu.Unlock()
+	if old := j.releasable(); old != nil {
+		j.syncSingly(old, largeLogBytes, func(int64) bool { return true })
+	}
+	return j.releaseWithRecoveryPoints()
+}
+
+// releaseFilled takes the next step in emptying a half that has reached rotateBytes. Under heavy load halves fill several
+// times per second, which is too often for recovery points. They are taken only if many logs remain, because they sync
+// those logs together.
+func (j *journal) releaseFilled() error {
+	j.mu.Lock()
+	old, filled := j.mu.old, j.mu.old.filled
+	j.mu.Unlock()
+	if !filled {
+		return nil
+	}
+	minBytes := int64(largeLogBytes)
+	if len(old.endOffsets) <= maxSingleSyncs {
+		minBytes = 0
+	}
+	// A log may overdraw the credit. If the load has ended, nothing repays that, and rotate empties the half.
+	mayContinue := func(synced int64) bool { return j.releaseCredit.Add(-synced) > 0 }
+	if !j.syncSingly(old, minBytes, mayContinue) {
+		return nil
+	}
+	j.mu.Lock()
+	old.filled = false
+	j.mu.Unlock()
+	if j.disk.dir.SyncFor(len(old.endOffsets)) == nil {
+		return j.release(old)
+	}
+	return j.releaseWithRecoveryPoints()
+}
+
+// syncSingly syncs those logs of a half that have at least minBytes of unsynced data, and reports whether it got to the
+// last one. Before each log it calls mayContinue with the bytes of the previous one. A sync of the file system would
+// instead queue all that data ahead of the next write to the journal, and stall every producer.
+func (j *journal) syncSingly(h *journalHalf, minBytes int64, mayContinue func(synced int64) bool) bool {
+	synced := int64(0)
+	for l, end := range h.endOffsets {
+		if n := l.UnsyncedBytes(); n >= minBytes && l.Err() == nil && !l.IsSyncedBelow(end) && j.disk.failure() == nil {
+			if !mayContinue(synced) {
+				return false
+			}
+			j.disk.checkDiskError(l.SyncPaced())
+			synced = n
+		}
+		if l.IsSyncedBelow(end) {
+			delete(h.endOffsets, l)
+		}
+	}
+	return true
+}
+
+func (j *journal) releaseWithRecoveryPoints() error {
+	err := j.disk.recoveryPoints.takeDue()
+	j.disk.checkDiskError(err)
+	if old := j.releasable(); old != nil {
+		err = errors.Join(err, j.release(old))
+	}
+	return err
+}
+
+// forgetSynced drops the logs that no longer rely on the half.
+func (h *journalHalf) forgetSynced() {
+	for l, end := range h.endOffsets {
+		if l.IsSyncedBelow(end) || errors.Is(l.Err(), commitlog.ErrClosed) { // The log was deleted, or has moved.
+			delete(h.endOffsets, l)
+		}
+	}
+}
+
+// release syncs the logs that still rely on a half, and then empties the half. If one of those logs is offline, the
+// half is kept and the other half fills up. On a failed disk both halves are kept, because a sync that follows a
+// failed sync may falsely report success.
+func (j *journal) release(h *journalHalf) error {
+	h.forgetSynced()
+	if err := j.disk.dir.SyncAhead(len(h.endOffsets)); err != nil {
+		j.disk.fail(err) // Later syncs of single files would not report this error again.
+		return err
+	}
+	for l := range h.endOffsets {
+		if l.Err() == nil {
+			j.disk.checkDiskError(l.Sync())
+		}
+	}
+	if h.forgetSynced(); len(h.endOffsets) > 0 || j.disk.failure() != nil {
+		return nil
+	}
+	err := h.file.Truncate()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	h.used, h.filled = false, false
+	return err
+}

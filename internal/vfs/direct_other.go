@@ -1,0 +1,5 @@
+//go:build !linux
+
+package vfs
+
+func setDirect(File, bool) bool { return false }
