@@ -515,12 +515,15 @@ func (f *fetcher) resetOutOfRange(ctx context.Context) {
 // awaitSync waits until the fetched records are on disk, for topics with durability=fsync, and reports whether it
 // had to wait. A disk that takes too long delays only its own partitions.
 func (f *fetcher) awaitSync(ctx context.Context) (waited bool) {
+	if !slices.ContainsFunc(f.duePartitions, (*partitionState).needsSync) {
+		return false
+	}
 	timeout, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Wait)
 	defer cancel()
 	for _, x := range f.duePartitions {
-		for timeout.Err() == nil && x.Config().FsyncAcks && x.Err() == nil {
+		for timeout.Err() == nil && x.needsSync() {
 			synced := f.manager.replicas.NextSync(x.Partition)
-			if l := x.Log(); synced == nil || l.SyncedEnd() >= l.End() {
+			if synced == nil || !x.needsSync() { // The sync may have ended just before NextSync.
 				break
 			}
 			waited = true
@@ -531,4 +534,10 @@ func (f *fetcher) awaitSync(ctx context.Context) (waited bool) {
 		}
 	}
 	return waited
+}
+
+// needsSync reports whether the partition has records that it may not acknowledge yet.
+func (x *partitionState) needsSync() bool {
+	l := x.Log()
+	return x.Config().FsyncAcks && x.Err() == nil && l.SyncedEnd() < l.End()
 }

@@ -17,8 +17,8 @@ import (
 type Replicas interface {
 	// YieldTime returns how much longer replicas that are catching up should yield to producers on this broker.
 	YieldTime() time.Duration
-	// NextSync returns a channel that is closed when the partition's disk has synced what was appended so far, or has
-	// failed to. It returns nil if nothing syncs the partition.
+	// NextSync returns a channel that is closed when the partition's disk has finished its current or next sync, which
+	// may not cover the latest appends. It returns nil if nothing syncs the partition.
 	NextSync(p *partition.Partition) <-chan struct{}
 	// Truncate calls do, which must truncate the partition's log. It then handles the consequences of the truncation and
 	// returns the error from do.
