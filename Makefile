@@ -169,6 +169,7 @@ bench: barnabas
 
 bench-kafka: barnabas
 	@cd tests && $(GO) run ./bench -kafka
+	@cd tests && $(GO) run ./bench -kafka -production -chart ../docs/throughput-latency.svg
 
 bench-go:
 	@$(GO) test -run '^$$' -bench . -benchmem -count $(COUNT) $(PKG)

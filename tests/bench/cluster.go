@@ -37,7 +37,7 @@ func compareClusters() error {
 	}
 	clusters = append(clusters, ours)
 	if *withKafka {
-		theirs, err := startKafkaCluster()
+		theirs, err := startKafkaCluster(benchSettings)
 		defer theirs.stop()
 		if err != nil {
 			return err
@@ -101,6 +101,14 @@ func (c cluster) stop() {
 	}
 }
 
+// stopAndRemove stops all nodes and deletes their data, so that another cluster can start in the same directories.
+func (c cluster) stopAndRemove() {
+	c.stop()
+	for i, b := range c {
+		_ = os.RemoveAll(filepath.Join(*dir, fmt.Sprint(b.name, "-", i)))
+	}
+}
+
 // produce sends batches of 256 KiB to a new topic with acks=all.
 func (c cluster) produce(l replicatedLoad, bytes float64) (row, error) {
 	config := l.kafkaConfig
@@ -117,21 +125,27 @@ func (c cluster) produce(l replicatedLoad, bytes float64) (row, error) {
 		return row{}, err
 	}
 	time.Sleep(settleTime)
+	r, err := c.measureProduce("copied", bytes, "--connections", "2")
+	if err != nil {
+		return r, err
+	}
+	return r, barnabas("topic", "delete", "copied", "-b", c[0].addr, "--yes")
+}
+
+// measureProduce runs "barnabas bench produce" on an existing topic, and adds the CPU time of all nodes to its result.
+func (c cluster) measureProduce(topic string, bytes float64, flags ...string) (row, error) {
 	before, err := c.cpu()
 	if err != nil {
 		return row{}, err
 	}
-	rows, err := bench("produce", "-b", c[0].addr, "--topic", "copied", "--connections", "2", "--bytes", fmt.Sprint(bytes))
+	rows, err := bench(append([]string{"produce", "-b", c[0].addr, "--topic", topic, "--bytes", fmt.Sprint(bytes)}, flags...)...)
 	if err != nil || len(rows) != 1 {
 		return row{}, fmt.Errorf("%d rows: %w", len(rows), err)
 	}
 	after, err := c.cpu()
 	r := rows[0]
 	r.BrokerCPU = (after - before).Seconds() / (r.MBps * r.Seconds / 1e3)
-	if err != nil {
-		return r, err
-	}
-	return r, barnabas("topic", "delete", "copied", "-b", c[0].addr, "--yes")
+	return r, err
 }
 
 func barnabas(args ...string) error {
@@ -144,26 +158,41 @@ func barnabas(args ...string) error {
 
 // cpu returns the total CPU time of all nodes.
 func (c cluster) cpu() (sum time.Duration, err error) {
-	const tick = time.Second / 100 // Linux reports hundredths of a second.
 	for _, b := range c {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", b.process.Process.Pid))
+		_, cpu, err := readStat(fmt.Sprintf("/proc/%d/stat", b.process.Process.Pid))
 		if err != nil {
 			return 0, err
 		}
-		_, rest, _ := strings.Cut(string(stat), ") ")
-		for _, f := range strings.Fields(rest)[11:13] {
-			n, err := strconv.ParseInt(f, 10, 64)
-			if err != nil {
-				return 0, err
-			}
-			sum += time.Duration(n) * tick
-		}
+		sum += cpu
 	}
 	return sum, nil
 }
 
+// readStat returns the name and CPU time of a process or thread, from its stat file.
+func readStat(path string) (name string, cpu time.Duration, err error) {
+	const tick = time.Second / 100 // Linux reports hundredths of a second.
+	stat, err := os.ReadFile(path)
+	if err != nil {
+		return "", 0, err
+	}
+	head, rest, _ := strings.Cut(string(stat), ") ")
+	_, name, _ = strings.Cut(head, "(")
+	for _, f := range strings.Fields(rest)[11:13] {
+		n, err := strconv.ParseInt(f, 10, 64)
+		if err != nil {
+			return "", 0, err
+		}
+		cpu += time.Duration(n) * tick
+	}
+	return name, cpu, nil
+}
+
 // startOurCluster starts a Barnabas cluster. The first node serves metrics at httpAddr, which may be "off".
-func startOurCluster(nodes int, httpAddr string) (c cluster, err error) {
+func startOurCluster(nodes int, httpAddr string) (cluster, error) {
+	return startBarnabasCluster(*program, nodes, httpAddr, benchSettings)
+}
+
+func startBarnabasCluster(binary string, nodes int, httpAddr string, settings []string) (c cluster, err error) {
 	for i := range nodes {
 		port, err := kafka.FreePort()
 		if err != nil {
@@ -174,10 +203,10 @@ func startOurCluster(nodes int, httpAddr string) (c cluster, err error) {
 		if i > 0 {
 			args = append(args, "--join", c[0].addr)
 		}
-		for _, setting := range benchSettings {
+		for _, setting := range settings {
 			args = append(args, "-o", setting)
 		}
-		b, err := start("barnabas", addr, exec.Command(*program, args...), true)
+		b, err := start("barnabas", addr, exec.Command(binary, args...), true)
 		if err != nil {
 			return c, err
 		}
@@ -186,7 +215,7 @@ func startOurCluster(nodes int, httpAddr string) (c cluster, err error) {
 	return c, barnabas("cluster", "status", "--wait", "1m", "-b", c[0].addr)
 }
 
-func startKafkaCluster() (c cluster, err error) {
+func startKafkaCluster(further []string) (c cluster, err error) {
 	var ports [2 * clusterSize]int
 	var voters []string
 	for i := range ports {
@@ -201,7 +230,7 @@ func startKafkaCluster() (c cluster, err error) {
 	for i := range nodes {
 		settings := append([]string{
 			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.initial.task.delay.ms=100",
-		}, benchSettings...)
+		}, further...)
 		if nodes[i], err = kafkaNode(filepath.Join(*dir, fmt.Sprint("kafka-", i)), ports[i], ports[clusterSize+i], settings); err != nil {
 			return nil, err
 		}

@@ -19,17 +19,21 @@ import (
 )
 
 var (
-	program      = flag.String("barnabas", "../barnabas", "the binary to measure")
-	dir          = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
-	withKafka    = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
-	only         = flag.String("only", "", "run the loads whose name contains this")
-	clusterMode  = flag.Bool("cluster", false, "measure clusters of three nodes instead")
-	chainMode    = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
-	failoverMode = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
-	secureMode   = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
-	clientsMode  = flag.Bool("clients", false, "measure client libraries for Go instead")
-	topics       = flag.Int("topics", 0, "measure a broker with this many topics instead")
-	scale        = flag.Float64("scale", 1, "multiply the amount of data by this factor")
+	program        = flag.String("barnabas", "../barnabas", "the binary to measure")
+	dir            = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
+	withKafka      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
+	only           = flag.String("only", "", "run the loads whose name contains this")
+	clusterMode    = flag.Bool("cluster", false, "measure clusters of three nodes instead")
+	productionMode = flag.Bool("production", false, "measure three replicas with the Java client instead, with and without fsync; needs Java and Maven")
+	against        = flag.String("against", "", "with -production: another Barnabas binary to measure in turn")
+	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
+	seconds        = flag.Float64("seconds", 10, "with -production: how long to measure each rate")
+	chainMode      = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
+	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
+	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
+	clientsMode    = flag.Bool("clients", false, "measure client libraries for Go instead")
+	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")
+	scale          = flag.Float64("scale", 1, "multiply the amount of data by this factor")
 )
 
 // load is one benchmark of a broker, with the baseline that it is compared to.
@@ -125,6 +129,9 @@ func run() error {
 	}
 	if *clusterMode {
 		return compareClusters()
+	}
+	if *productionMode {
+		return compareProduction()
 	}
 	if *chainMode {
 		return compareChains()

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package main
+
+import "errors"
+
+func evictTopic(string, string) error { return errors.New("the backlog benchmark needs Linux") }
