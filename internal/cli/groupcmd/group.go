@@ -28,7 +28,7 @@ func New() *cobra.Command {
 		Use:   "group",
 		Short: "Inspect groups, reset their offsets, delete them",
 		Long: `Inspect consumer groups, share groups and streams groups, reset their offsets, or delete them. For a share group, OFFSET is the
-start offset, and LAG leaves out later records that are already acknowledged.
+start offset, which can trail the last acknowledgement, and LAG counts the records that are not yet acknowledged.
 
 To see and change the settings of a group, such as share.auto.offset.reset, use "barnabas config".`,
 		Example: `  barnabas group list
