@@ -70,6 +70,14 @@ func differences() []difference {
 			edit:  func(a map[string]any) { each(a, "Topics", maskAutoCreated) },
 		},
 		{
+			api: "ShareFetch", what: "batches between the acquired ones are left out",
+			steps: []string{"released records first, then new ones"},
+			helps: "a redelivered record does not bring all records in flight with it",
+			edit: func(a map[string]any) {
+				each(a, "Responses", func(t map[string]any) { each(t, "Partitions", dropUnacquiredBatches) })
+			},
+		},
+		{
 			api: "FindCoordinator", what: "the coordinator is returned even if its topic had to be created first",
 			steps: []string{"first", "an empty key", "an empty key, old"},
 			helps: "the first consumer of a cluster needs no retry",

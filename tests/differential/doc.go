@@ -3,7 +3,8 @@
 // A script (testdata/scripts/*.txt) is a list of valid and invalid requests for one fresh broker. Kafka's responses are recorded in
 // testdata/answers and compared field by field with ours; `go test -tags integration ./differential -record` starts Kafka 4.4.0 and records
 // them again (-scripts 'admin-*' selects scripts). Only IDs, ports and times are replaced by placeholders before the comparison (normalise.go).
-// Config documentation is not recorded, because its wording differs. The intended differences are one short list (differences.go).
+// Config documentation is not recorded, because its wording differs; nor are error messages about share partitions.
+// The intended differences are one short list (differences.go).
 //
 // # The language
 //
@@ -32,6 +33,8 @@
 //	group GROUP STATE                  waits until a group of the classic protocol is in that state
 //	initialized GROUP N                waits until a share group has N initialized partitions
 //	group-records label=TEXT           compares the records that partition 0 of __consumer_offsets has gained, decoded
+//	share-coordinator                  waits until the share coordinator, which must have one partition, is there
+//	share-records label=TEXT           compares the records that __share_group_state has gained, decoded
 //	answered NAME                      reads the answer to a call with later=NAME
 //	stable TOPIC PARTITION OFFSET      waits for the last stable offset
 //	users NAME …                       the broker has an authorizer, and a listener where these users authenticate; before anything else

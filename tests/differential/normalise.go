@@ -113,6 +113,9 @@ func (n *normalizer) fields(v reflect.Value) any {
 		if isQuorumProgress(v.Type().Name(), field) {
 			m[field] = "<grows>"
 		}
+		if isShareMessage(v.Type().Name(), field) {
+			delete(m, field)
+		}
 		if n.cluster && isControllerID(v.Type().Name(), field) {
 			m[field] = "<a node>"
 		}
@@ -170,6 +173,8 @@ func unordered(message, field string) bool {
 		"DeleteRecordsResponseTopics", "DeleteRecordsResponseDeleteRecordsTopicResultPartitions",
 		"CreatePartitionsResponseResults", "ListConfigResourcesResponseConfigResources", "UpdateFeaturesResponseResults",
 		"DescribeClientQuotasResponseEntries", "DescribeClientQuotasResponseEntryDataValues", "AlterClientQuotasResponseEntries",
+		"ShareFetchResponseResponses", "ShareFetchResponseShareFetchableTopicResponsePartitions",
+		"ShareAcknowledgeResponseResponses", "ShareAcknowledgeResponseShareAcknowledgeTopicResponsePartitions",
 		"DescribeQuorumResponseNodes", "DescribeQuorumResponsePartitionDataCurrentVoters",
 		"ShareGroupDescribeResponseGroups", "ShareGroupDescribeResponseDescribedGroupMembers", "ShareGroupDescribeResponseAssignmentTopicPartitions",
 		"ShareGroupHeartbeatResponseAssignmentTopicPartitions", "DescribeShareGroupOffsetsResponseGroupTopics",
@@ -249,7 +254,7 @@ func (n *normalizer) number(name string, v int64) any {
 			return fmt.Sprintf("<now+%d>", (v-time.Now().UnixMilli()+about/2)/about*about)
 		}
 	case "LogAppendTimeMs", "TransactionStartTimeMs", "Timestamp", "BaseTimestamp", "MaxTimestamp", "LastTimestamp",
-		"AssignmentTimestamp", "CommitTimestamp", "CurrentStateTimestamp":
+		"AssignmentTimestamp", "CreateTimestamp", "WriteTimestamp", "CommitTimestamp", "CurrentStateTimestamp":
 		if n.isNow(v) {
 			return "<now>"
 		}

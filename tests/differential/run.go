@@ -54,6 +54,7 @@ type runner struct {
 	pending  *pendingRequest    // the request whose response has not been read
 
 	nextGroupRecord int64 // the offset in __consumer_offsets at which group-records continues
+	nextShareRecord int64 // the offset in __share_group_state at which share-records continues
 }
 
 // waitTimeout bounds every wait for the broker. No comparison depends on it.
@@ -82,6 +83,10 @@ func (r *runner) step(s *step) error {
 		return r.groupRecords(s)
 	case "initialized":
 		return r.initialized(s)
+	case "share-coordinator":
+		return r.shareCoordinator()
+	case "share-records":
+		return r.shareRecords(s)
 	case "topic":
 		return r.createTopic(s)
 	case "await":

@@ -123,7 +123,7 @@ func parseStep(text string, line int) (step, error) {
 func (s *step) finish() error {
 	switch s.verb {
 	case "broker", "topic", "await", "gone", "producer", "save", "data", "transaction", "stable", "ended", "coordinator", "settled", "wait", "plugin", "restart", "kill", "break", "mend", "ruin", "moved", "offline", "answered", "group",
-		"group-records", "initialized", "users", "allow", "deny", "nodes", "brokers", "voters", "led", "placed", "stop", "start":
+		"share-coordinator", "share-records", "group-records", "initialized", "users", "allow", "deny", "nodes", "brokers", "voters", "led", "placed", "stop", "start":
 		return nil
 	case "call":
 		return s.parseCall()
