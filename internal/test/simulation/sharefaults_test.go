@@ -191,7 +191,7 @@ type queueSession struct {
 func (m *queueMember) run() {
 	defer m.close()
 	for next := time.Now(); m.sleep(time.Duration(m.rng.IntN(200)) * time.Millisecond); {
-		if !time.Now().Before(next) && m.heartbeat() == nil {
+		if !time.Now().Before(next) && m.heartbeat(queueGroup) == nil {
 			next = time.Now().Add(2 * time.Second)
 		}
 		for _, index := range m.assigned {
@@ -212,13 +212,13 @@ func (m *queueMember) disconnect(index int) {
 	}
 }
 
-func (m *queueMember) heartbeat() error {
-	at, err := m.coordinatorOf(groupCoordinator, queueGroup)
+func (m *queueMember) heartbeat(group string) error {
+	at, err := m.coordinatorOf(groupCoordinator, group)
 	if err != nil {
 		return err
 	}
 	r, err := peers.As[*wire.ShareGroupHeartbeatResponse](m.request(at, &wire.ShareGroupHeartbeatRequest{
-		GroupID: queueGroup, MemberID: m.member, MemberEpoch: m.epoch, SubscribedTopicNames: []string{m.topic},
+		GroupID: group, MemberID: m.member, MemberEpoch: m.epoch, SubscribedTopicNames: []string{m.topic},
 	}))
 	if err = firstError(r, err); errors.Is(err, wire.UnknownMemberID) || errors.Is(err, wire.FencedMemberEpoch) {
 		m.epoch, m.assigned = 0, nil

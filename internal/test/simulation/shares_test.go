@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"runtime"
@@ -286,6 +287,28 @@ func TestDeadLetterSettings(t *testing.T) {
 		expect("dead.new", "creates", "=", "=", "=")
 		if all := scrapeAll(t, c); all.sum("share_lost_dead_letters_total", "") != 9 || all.sum("share_dead_letters_total", "") < 6 {
 			t.Errorf("%v dead letters were written and %v lost", all.sum("share_dead_letters_total", ""), all.sum("share_lost_dead_letters_total", ""))
+		}
+	})
+}
+
+// Nodes that know each other by the cluster key write dead letters without being super users.
+func TestDeadLettersNeedNoACL(t *testing.T) {
+	withQueue(t, shareSetup(openAuthorizer(keyOption(bytes.Repeat([]byte{7}, 32)))...), func(t *testing.T, c *Cluster, w *writer) {
+		w.put(t, "k=v")
+		q := createTopicRequest("dlq.g", -1).(*wire.CreateTopicsRequest)
+		other := c.idOf((slices.Index(c.nodes, c.leaderOf(t, w)) + 1) % 3)
+		q.Topics[0].ReplicationFactor, q.Topics[0].Assignments = -1, []wire.CreateTopicsRequestCreatableReplicaAssignment{{BrokerIDs: []int32{other}}}
+		q.Topics[0].Configs = []wire.CreateTopicsRequestCreatableTopicConfig{{Name: "errors.deadletterqueue.group.enable", Value: new("true")}}
+		must(t, w.succeed(c.seeds[0], q), w.succeed(c.seeds[0], allowRequest("ANONYMOUS", acl.Read, acl.Topic, "dlq.")))
+		w.configureGroup(t, "g", fromEarliest, "errors.deadletterqueue.topic.name=dlq.g")
+		m := &queueMember{writer: w, member: "a"}
+		must(t, w.retry(func() error { return m.heartbeat("g") }))
+		time.Sleep(2 * time.Second)
+		s := w.join(t, "g", "a")
+		s.expect(t, "0-0x1")
+		s.expect(t, "", acknowledge(0, 0, sp.Reject))
+		if got := w.deadLetters(t, "dlq.g"); len(got) != 1 {
+			t.Errorf("dead letters: %q", got)
 		}
 	})
 }
