@@ -32,6 +32,7 @@ var (
 	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
 	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
 	clientsMode    = flag.Bool("clients", false, "measure client libraries for Go instead")
+	sharesMode     = flag.Bool("shares", false, "measure share groups instead")
 	topics         = flag.Int("topics", 0, "measure a broker with this many topics instead")
 	scale          = flag.Float64("scale", 1, "multiply the amount of data by this factor")
 )
@@ -144,6 +145,9 @@ func run() error {
 	}
 	if *clientsMode {
 		return compareClients()
+	}
+	if *sharesMode {
+		return compareShares()
 	}
 	if *topics > 0 {
 		return measureTopics(*topics)
