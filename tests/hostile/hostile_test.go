@@ -189,9 +189,9 @@ func create(t *testing.T, addr string) {
 	f(keyTopic, 3, "cleanup.policy", "compact")
 	f(packTopic, 3, "compression.type", "zstd")
 	// Create the coordinators' topics before measuring.
-	for kind := range int8(2) {
+	for kind, key := range []string{"group", "transaction", "group:AAAAAAAAAAAAAAAAAAAAAg:0"} {
 		q := kmsg.NewPtrFindCoordinatorRequest()
-		q.CoordinatorType, q.CoordinatorKey, q.CoordinatorKeys = kind, "any", []string{"any"}
+		q.CoordinatorType, q.CoordinatorKey, q.CoordinatorKeys = int8(kind), key, []string{key}
 		if _, err := q.RequestWith(ctx, c); err != nil {
 			t.Fatal(err)
 		}
