@@ -247,6 +247,22 @@ groups:
           summary: "Clients are throttled by {{ $labels.key }}."
           description: If that is not intended, raise their quota (barnabas quota list, barnabas quota set).
 
+      - alert: BarnabasRemoteStorageFails
+        expr: barnabas_remote_failing_partitions > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use remote storage for {{ $value }} partitions."
+          description: Their segments stay on local disk until it works again. The log has the error.
+
+      - alert: BarnabasRemoteRecordsMissing
+        expr: barnabas_remote_incomplete_partitions > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $value }} partitions on {{ $labels.instance }} lack records in remote storage."
+          description: Objects were deleted from the bucket. Check its lifecycle rules. The log names the partition and the offset.
+
       - alert: BarnabasDafkaRefuses
         expr: rate(barnabas_bridge_refused_messages_total[15m]) > 0
         for: 15m

@@ -28,6 +28,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/loggers"
 	"github.com/barnabas-log/barnabas/internal/server/metrics"
 	"github.com/barnabas-log/barnabas/internal/storage/logdirs"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -44,6 +45,8 @@ type Options struct {
 	Dial func(ctx context.Context, address string) (net.Conn, error)
 	// Resolver resolves the addresses of other nodes; nil means the system resolver.
 	Resolver discovery.Resolver
+	// RemoteStore, if not nil, is used in place of the store at remote.storage.url.
+	RemoteStore objstore.Store
 	// Closing Abort ends a startup that is waiting for other nodes. It may be nil.
 	Abort <-chan struct{}
 	// RenameStrays is [replicas.Options.RenameStrays].
@@ -64,6 +67,7 @@ type Broker struct {
 	watchdog       *watchdog.Watchdog
 	localAddress   discovery.LocalAddress
 	listeners      listeners
+	remoteStore    objstore.Store  // Nil without remote.storage.url.
 	http           *httpapi.Server // Nil without an HTTP listener.
 	httpGateway    httpGateway
 	schemaRegistry schemaRegistry
@@ -112,6 +116,9 @@ func (b *Broker) NodeID() model.NodeID { return b.dirs.NodeID() }
 
 // Image returns the latest metadata that the node has applied.
 func (b *Broker) Image() *metadata.Image { return b.quorum.Image() }
+
+// Replicas returns the node's replica manager.
+func (b *Broker) Replicas() *replicas.Replicas { return b.replicas.Load() }
 
 // log returns the logger of one of this broker's components.
 func (b *Broker) log(name string) *slog.Logger { return b.loggers.Logger(name) }

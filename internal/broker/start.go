@@ -66,6 +66,9 @@ func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 
 func (b *Broker) start(ctx context.Context) error {
 	b.running.Go(func() { b.watchdog.Run(ctx) })
+	if err := b.openRemoteStore(); err != nil {
+		return err
+	}
 	// Start HTTP first, so that monitoring sees the node during startup, which may take minutes after a crash.
 	if err := b.startHTTP(); err != nil {
 		return err
@@ -239,7 +242,7 @@ func (b *Broker) register(ctx context.Context) error {
 	})
 	b.running.Go(func() { b.controller.Run(ctx) })
 	if err := b.member.Register(ctx, func() { b.acceptConnections(ctx) }); err != nil {
-		return err
+		return cmp.Or(b.explainMissingRemoteStore(), err)
 	}
 	return b.member.ApplyTLSStep(b.quorum.Image())
 }
@@ -251,7 +254,7 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 		Self: b.NodeID(), Dirs: b.dirs.Logs, Unusable: b.dirs.Unusable, MetadataDir: b.dirs.Metadata.Path(), DeletedTopics: b.quorum.TakeRemoved(),
 		SendToController: b.client.SendToController, SendToBroker: b.client.SendFetch, SendBulk: b.client.SendCatchUpFetch, BrokerEpoch: b.client.BrokerEpoch,
 		Config: b.configFor(image), RenameStrays: b.opts.RenameStrays, Heartbeat: b.member.HeartbeatSoon, Fatal: b.fail,
-		Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader,
+		RemoteStore: b.remoteStore, ClusterID: b.ClusterID(), Now: b.opts.Now, Log: b.log("replicas"), Random: rand.Reader,
 	}, image)
 	if err != nil {
 		return err
@@ -282,7 +285,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	r := b.replicas.Load()
 	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
-		Replicas: replicasAdapter{r}, Disks: r, YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
+		Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable, ServeHTTP: b.serveForwardedHTTP,
@@ -315,6 +318,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	tasks.ReconcileMinISR(ctx)
 	b.running.Go(func() { tasks.RemoveExpiredTokens(ctx) })
 	b.member.StartBackgroundTasks(ctx)
+	b.startTieringController(ctx)
 	r := b.replicas.Load()
 	b.metricSources.Store(&metrics.Sources{
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,

@@ -72,14 +72,16 @@ type Broker struct {
 	Disks                Disks
 	Cleaner              Cleaner
 	Scrub                Scrub
-	Coordinators         Coordinators
-	MetadataLog          MetadataLog
-	Cluster              Cluster
-	TokenKey             string        // delegation.token.secret.key
-	TokenRenewal         time.Duration // delegation.token.expiry.time.ms
-	TokenMaxLifetime     time.Duration // delegation.token.max.lifetime.ms
-	Authorizer           *Authorizer   // Nil if authorization is off.
-	Dafka                Dafka
+
+	RemoteStorage    RemoteStorage
+	Coordinators     Coordinators
+	MetadataLog      MetadataLog
+	Cluster          Cluster
+	TokenKey         string        // delegation.token.secret.key
+	TokenRenewal     time.Duration // delegation.token.expiry.time.ms
+	TokenMaxLifetime time.Duration // delegation.token.max.lifetime.ms
+	Authorizer       *Authorizer   // Nil if authorization is off.
+	Dafka            Dafka
 
 	HTTPListen      string // empty is off
 	HTTPListenGiven bool   // set explicitly; otherwise a port in use is not an error
@@ -216,6 +218,7 @@ func (b *Broker) fill() {
 	b.fillCoordinators()
 	b.fillCleaner()
 	b.fillScrub()
+	b.fillRemoteStorage()
 	b.fillMetadataLog()
 	b.fillCluster()
 	b.fillAuthorizer()
@@ -228,7 +231,7 @@ func (b *Broker) fill() {
 func (b *Broker) check() error {
 	topic, topicErr := ResolveTopic(b, nil)
 	b.Topic = topic
-	errs := []error{b.fillIdentity(), b.fillListeners(), b.fillPerIP(), b.checkCleaner()}
+	errs := []error{b.fillIdentity(), b.fillListeners(), b.fillPerIP(), b.checkCleaner(), b.checkRemoteStorage()}
 	for _, r := range b.requirements() {
 		if !r.met {
 			errs = append(errs, &InvalidError{r.message})

@@ -139,7 +139,7 @@ const restHead = `# The rest of the configuration
 ## Kafka's keys without effect so far
 
 Barnabas accepts and reports these settings, but they have no effect. Most belong to features that are not implemented: Kerberos,
-OAUTHBEARER client assertions, tiered storage and two-phase commit. The rest tune features that are
+OAUTHBEARER client assertions, Kafka's plugins for tiered storage and two-phase commit. The rest tune features that are
 implemented but do not read these settings, such as replica fetchers, replication quotas, connection timeouts, TLS and token refresh.
 
 `

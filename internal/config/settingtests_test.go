@@ -137,8 +137,19 @@ func proofs() map[string]string {
 			"group.consumer.session.timeout.ms group.consumer.min.session.timeout.ms group.consumer.max.session.timeout.ms " +
 			"group.consumer.migration.policy group.consumer.assignment.interval.ms group.consumer.min.assignment.interval.ms " +
 			"group.consumer.max.assignment.interval.ms group.consumer.regex.refresh.interval.ms",
-		"broker.TestPerGroupSettings":                       "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
-		"server/kafkaapi.TestAddPartitionRetrySettings":     "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
+		"broker.TestPerGroupSettings":                              "consumer.session.timeout.ms consumer.heartbeat.interval.ms consumer.assignment.interval.ms",
+		"server/kafkaapi.TestAddPartitionRetrySettings":            "add.partitions.to.txn.retry.backoff.ms add.partitions.to.txn.retry.backoff.max.ms",
+		"test/simulation.TestTieringNeedsEveryNode":                "remote.storage.url remote.storage.enable local.retention.bytes",
+		"test/simulation.TestStoreOutageBlocksOnlyRemoteReads":     "remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms",
+		"test/simulation.TestWipedReplicaCopiesOnlyTheLocalTail":   "follower.fetch.last.tiered.offset.enable",
+		"test/simulation.TestRemoteRetentionAndIdlePartitions":     "log.remote.upload.interval.ms log.local.retention.ms",
+		"test/simulation.TestTieredTopicsSurviveRandomFaults":      "remote.upload.interval.ms",
+		"test/simulation.TestDisablingAndDeletingRemoveTheObjects": "remote.log.delete.on.disable",
+		"test/simulation.TestCopyLagAndCopyDisableSettings": "remote.copy.lag.ms remote.copy.lag.bytes log.remote.copy.lag.ms log.remote.copy.lag.bytes " +
+			"log.local.retention.bytes local.retention.ms remote.log.copy.disable remote.log.manager.task.interval.ms",
+		"test/simulation.TestRemoteThrottleSettings":        "remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second",
+		"test/simulation.TestRemoteConcurrencySettings":     "remote.log.manager.copier.thread.pool.size remote.log.reader.threads remote.log.reader.max.pending.tasks",
+		"broker.TestRemoteStorageSettings":                  "remote.storage.access.key.id remote.storage.secret.access.key remote.storage.instance.role.enable remote.storage.cache.bytes",
 		"tests/dafka.TestBridgeGivesEachProducerAPartition": "dafka.enable dafka.config dafka.producers",
 		"tests/dafka.TestBridgeEnforcesMaxPartitions":       "dafka.max.partitions",
 		"tests/dafka.TestBridgePublishesCommittedRecords":   "dafka.publish",

@@ -49,6 +49,7 @@ type Topic struct {
 	ValidateHeader bool // record.validation is header: individual records are not validated
 
 	Schemas SchemaValidation
+	Tiering Tiering
 
 	// The replicas subject to [Cluster.Throttle], in the format of [IsThrottled]
 	// (*.replication.throttled.replicas).
@@ -125,10 +126,13 @@ func CheckTopicChange(b *Broker, was, will map[string]string) error {
 	if err := t.checkTogether(); err != nil {
 		return err
 	}
+	if err := t.checkTiering(b); err != nil {
+		return err
+	}
 	if err := t.checkDafka(was, will); err != nil {
 		return err
 	}
-	if strings.EqualFold(was["remote.storage.enable"], "true") && !t.bool("remote.log.delete.on.disable") {
+	if IsTiered(was) && !IsTiered(will) && !t.bool("remote.log.delete.on.disable") {
 		return &InvalidError{"It is invalid to disable remote storage without deleting remote data. " +
 			"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +
 			"If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`."}
@@ -200,6 +204,9 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 
 		Dafka: len(v.list(DafkaProducers)) > 0,
 	}
+	if v.bool(remoteStorageEnable) { // The broker's default policy may have become compact since the topic was validated.
+		t.Tiering, t.Compact = v.tiering(), false
+	}
 	if t.Dafka { // Dafka records have no keys, so compaction would remove them.
 		t.Compact, t.Delete = false, t.Delete || t.Compact
 	}
@@ -241,11 +248,8 @@ func (v values) segmentBytes() int64 {
 // checkTogether rejects values that conflict with each other.
 func (v values) checkTogether() error {
 	least, most := v.int("min.compaction.lag.ms"), v.int("max.compaction.lag.ms")
-	switch {
-	case least > most:
+	if least > most {
 		return &InvalidError{fmt.Sprintf("conflict topic config setting min.compaction.lag.ms (%d) > max.compaction.lag.ms (%d)", least, most)}
-	case v.bool("remote.storage.enable"):
-		return &InvalidError{"Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage."}
 	}
 	return nil
 }

@@ -63,9 +63,10 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		c.publishDafkaToKafkaTopic()
 		c.stallCompaction()
 		c.corruptCompactedLog()
+		c.loseRemoteSegments(faults)
 	}, at(3, "FlushSlow"), at(3, "ProduceSlow"), `ServerErrors api="ListOffsets"`, "MalformedRequests", at(1, "ConnectionsRefused"), at(1, "NobodyLetIn"),
 		`ClientsThrottled key="producer_byte_rate"`, at(2, "RequestMemoryShort"), at(1, "FilesShort"), at(1, "DafkaRefuses"),
-		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"))
+		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"), at(2, "RemoteStorageFails"), at(2, "RemoteRecordsMissing"))
 	c.faulty.slow.Store(false)
 	faults.stop()
 
@@ -211,6 +212,23 @@ func (c *testCluster) corruptCompactedLog() {
 	_, err = segment.WriteAt([]byte("bit rot"), 1000)
 	must(c.t, errors.Join(err, segment.Close()))
 	c.run("topic alter corrupt -c cleanup.policy=compact")
+}
+
+// loseRemoteSegments replaces the uploaded segments of a partition with a file, so that reads and further uploads fail.
+func (c *testCluster) loseRemoteSegments(l *load) {
+	c.fillSegments("tiered", 2)
+	c.run("topic alter tiered -c remote.storage.enable=true -c local.retention.bytes=1 -c remote.upload.interval.ms=500")
+	for evicted := error(nil); evicted == nil; time.Sleep(50 * time.Millisecond) {
+		_, evicted = os.Stat(filepath.Join(c.dirs[2], "data/tiered-0/00000000000000000002.log"))
+	}
+	dirs, err := filepath.Glob(c.bucket + "/v1/topics/*/0/segments")
+	must(c.t, err)
+	must(c.t, errors.Join(os.RemoveAll(dirs[0]), os.WriteFile(dirs[0], nil, 0o600)))
+	c.write(l, "tiered", 1)
+	l.repeat(func(ctx context.Context) {
+		for range c.client.Consume(ctx, "tiered", barnabas.FromOffset(0)) {
+		}
+	})
 }
 
 // leaveOldRecordsUnread gives a group an old unread record on a node that is not its coordinator, and leaves an old transaction open.

@@ -45,6 +45,7 @@ type testCluster struct {
 	nodes  map[int]*node.Node
 	dirs   map[int]string
 	faulty *faultyDisk
+	bucket string
 	client *barnabas.Client
 }
 
@@ -52,7 +53,7 @@ func startCluster(t *testing.T) *testCluster {
 	lo, err := netlink.LinkByName("lo")
 	must(t, err)
 	must(t, netlink.LinkSetUp(lo))
-	c := &testCluster{t: t, nodes: map[int]*node.Node{}, dirs: map[int]string{}, faulty: mountFaulty(t)}
+	c := &testCluster{t: t, nodes: map[int]*node.Node{}, dirs: map[int]string{}, faulty: mountFaulty(t), bucket: t.TempDir()}
 	background(t, exec.Command(node.Binary(t), "dafka", "tower", "--pub", "tcp://127.0.0.1:5557", "--sub", "tcp://127.0.0.1:5556"))
 	for id := 1; id <= 3; id++ {
 		c.dirs[id] = mountTmpfs(t)
@@ -66,6 +67,7 @@ func startCluster(t *testing.T) *testCluster {
 			"listener.name.spare.max.connections=1", "max.connections.per.ip.overrides=" + bannedAddress + ":0",
 			"socket.request.max.bytes=2097152", "queued.max.request.bytes=4194304", "coordinator.memory.max.bytes=1048576",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "log.cleaner.backoff.ms=200",
+			"remote.storage.url=file://" + c.bucket, "log.initial.task.delay.ms=0", "log.retention.check.interval.ms=100",
 		}
 		if id == 1 {
 			options = append(options, "dafka.enable=true")

@@ -100,7 +100,11 @@ func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.R
 		}
 		records = append(records, metadata.Record{Message: metadata.ConfigRecord(c.Resource, key, value)})
 	}
-	return records, nil
+	if c.Resource.Type != metadata.ResourceTopic {
+		return records, nil
+	}
+	tiering, err := r.tieringRecords(image, c.Resource.Name, image.Topic(c.Resource.Name).ID, after)
+	return append(records, tiering...), err
 }
 
 // apply returns the resulting configuration and the altered settings, in request order. Broker settings count as

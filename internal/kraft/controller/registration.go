@@ -26,6 +26,9 @@ func SupportedFeatures(b *config.Broker) []metadata.Feature {
 	if b.Topic.FsyncAcks {
 		out = append(out, metadata.Feature{Name: SyncedVersion, Max: 1})
 	}
+	if b.RemoteStorage.URL != "" {
+		out = append(out, metadata.Feature{Name: RemoteStorageVersion, Max: 1})
+	}
 	if b.AllCordoned() {
 		out = append(out, metadata.Feature{Name: CordonedVersion, Max: 1})
 	}

@@ -163,8 +163,12 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]me
 		return nil, err
 	}
 	configs = r.withChainMode(image, &s, r.withDefaultMinISR(image, configs, len(assignment[0])))
+	tiering, err := r.tieringRecords(image, s.Name, c.ID, configs)
+	if err != nil {
+		return nil, err
+	}
 	c.Partitions, c.Replication, c.Configs = int32(len(assignment)), int16(len(assignment[0])), configs
-	return r.topicRecords(image, s.Name, c.ID, assignment, configs), nil
+	return append(r.topicRecords(image, s.Name, c.ID, assignment, configs), tiering...), nil
 }
 
 func (r Rules) topicRecords(image *metadata.Image, name string, id model.TopicID, assignment [][]model.NodeID, configs map[string]string) []metadata.Record {

@@ -209,7 +209,7 @@ func registrationError(e wire.ErrorCode, self model.NodeID) error {
 	case wire.InvalidRegistration:
 		return fmt.Errorf("%w: one of its data directories is a copy of another node's: start with an empty one", errRejected)
 	case wire.UnsupportedVersion:
-		return fmt.Errorf("%w: the cluster uses features that this release does not support: install a newer release", errRejected)
+		return fmt.Errorf("%w: the cluster uses features that this release does not support: install a newer release or, if the cluster has tiered topics, set remote.storage.url", errRejected)
 	}
 	return e
 }

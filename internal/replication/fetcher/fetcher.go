@@ -47,6 +47,7 @@ type fetcher struct {
 	duePartitions []*partitionState // Partitions to list in the next request.
 	backingOff    []*partitionState
 	outOfRange    []*partitionState // Partitions that got OFFSET_OUT_OF_RANGE and await resetOutOfRange.
+	movedToRemote []*partitionState // Partitions that await restartAboveRemote.
 	toReport      []*partitionState // Partitions to report to their leaders; see chainReporter.
 	// forgotten are the partitions to remove from the fetch session, and sessionSize counts the partitions that remain
 	// in it. A partition must be removed from the session before it is added again. Otherwise the leader would assume
@@ -139,6 +140,7 @@ func (f *fetcher) run(ctx context.Context) {
 		}
 		f.handleResponse(resp)
 		f.resetOutOfRange(ctx)
+		f.restartAboveRemote(ctx)
 		f.pacer.synced = f.awaitSync(ctx)
 		if len(f.toReport) > 0 {
 			f.manager.report(f.toReport)
@@ -400,6 +402,9 @@ func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartit
 		moved = len(p.Records) > 0
 	case code == wire.OffsetOutOfRange:
 		f.outOfRange = append(f.outOfRange, x)
+		return
+	case code == wire.OffsetMovedToTieredStorage:
+		f.movedToRemote = append(f.movedToRemote, x)
 		return
 	case code != wire.None:
 		err = code

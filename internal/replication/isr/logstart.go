@@ -40,5 +40,10 @@ func (r *Replica) LogStartReplicated(start model.Offset) bool {
 // earlier leader may have exposed (KIP-207).
 func (r *Replica) KnowsHighWatermark() bool { return r.highWatermark >= r.electionOffset }
 
+// HasFullISR reports whether this replica leads and every replica is in the ISR.
+func (r *Replica) HasFullISR() bool {
+	return r.IsLeader() && len(r.assigned.ISR) == len(r.assigned.Replicas)
+}
+
 // HasFollowersInSync reports whether the high watermark depends on other replicas.
 func (r *Replica) HasFollowersInSync() bool { return len(r.assigned.ISR) > 1 }

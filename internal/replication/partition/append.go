@@ -131,7 +131,7 @@ func timestampLimit(d time.Duration) int64 {
 }
 
 func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.Time, w *wakeList) (Appended, error) {
-	a := Appended{Base: model.NoOffset, LogAppendTime: record.NoTimestamp, LogStart: p.Log().Start(), Epoch: p.mu.replica.Epoch()}
+	a := Appended{Base: model.NoOffset, LogAppendTime: record.NoTimestamp, LogStart: p.Start(), Epoch: p.mu.replica.Epoch()}
 	if err := p.checkLeaderLocked(); err != nil {
 		return a, err
 	}

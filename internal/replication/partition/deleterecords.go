@@ -34,10 +34,10 @@ func (p *Partition) DeleteRecords(to model.Offset) (start model.Offset, err erro
 	case to < 0 || to > committed:
 		return model.NoOffset, ErrOutOfRange
 	}
-	if err := p.Log().SetStart(to); err != nil {
+	if err := p.Log().SetLogStart(to); err != nil {
 		return model.NoOffset, err
 	}
-	start = p.Log().Start()
+	start = p.Start()
 	p.mu.producers.SetLogStart(start)
 	p.mu.replica.RequireLogStart(start)
 	p.mu.waiters.wakeFetches(&w) // Fetches that wait below the new start must get an error.

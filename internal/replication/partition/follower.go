@@ -46,7 +46,7 @@ func (p *Partition) Position() (Position, error) {
 	log := p.Log()
 	at := Position{
 		Leader: p.mu.replica.Leader(), Epoch: p.mu.replica.Epoch(),
-		Start: log.Start(), Synced: log.SyncedEnd(), End: log.End(),
+		Start: log.LogStart(), Synced: log.SyncedEnd(), End: log.End(),
 		DurableStart: p.mu.start.durable, StartPending: p.mu.start.wanted > p.mu.start.durable,
 	}
 	err := p.checkFollowerLocked(at.Epoch)
@@ -204,6 +204,9 @@ func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
 		if err := p.checkTruncationLocked(differs); err != nil {
 			return err
 		}
+		if to < log.Start() { // The logs diverge in remote storage, so the replica needs a new RemotePrefix.
+			to = log.LogStart()
+		}
 		return log.Truncate(to)
 	})
 }
@@ -238,7 +241,7 @@ func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) e
 	case at.End != log.End() || at.LastEpoch != last:
 		return nil
 	}
-	if err := truncate(log); errors.Is(err, ErrLeaderLacksCommitted) {
+	if err := truncate(log); errors.Is(err, ErrLeaderLacksCommitted) || errors.Is(err, ErrInvalidPrefix) {
 		return err
 	} else if err != nil {
 		return p.appendFailedLocked(err, &w)
@@ -255,13 +258,13 @@ func (p *Partition) truncate(at Position, truncate func(*commitlog.Log) error) e
 // identical, because each epoch has one leader, which writes each offset once.
 func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 	if other.Epoch == model.NoEpoch || other.End == model.NoOffset {
-		return log.Start(), nil
+		return log.LogStart(), nil
 	}
 	_, end, err := log.EpochEnd(other.Epoch)
 	if end == model.NoOffset { // All epochs in this log are older than other.Epoch.
 		end = log.End()
 	}
-	return max(log.Start(), min(end, other.End)), err
+	return max(log.LogStart(), min(end, other.End)), err
 }
 
 // afterTruncationLocked updates the producer and replication state after a truncation.
@@ -284,8 +287,13 @@ func (p *Partition) afterTruncationLocked() error {
 // rebuildProducers rebuilds the producer state after a truncation. The log was already recovered when it was opened,
 // so its snapshots and transaction index are valid.
 func rebuildProducers(log *commitlog.Log) (*producerstate.State, error) {
+	return producersBelow(log, log.End())
+}
+
+// producersBelow returns the producer state at an offset.
+func producersBelow(log *commitlog.Log, end model.Offset) (*producerstate.State, error) {
 	state, from := producerstate.New(producerstate.Options{}), log.Start()
-	for below := log.End(); ; {
+	for below := end; ; {
 		at, snapshot, ok, err := log.LatestSnapshot(below)
 		if err != nil {
 			return nil, err
@@ -299,10 +307,10 @@ func rebuildProducers(log *commitlog.Log) (*producerstate.State, error) {
 		}
 		below = at - 1
 	}
-	if from >= log.End() {
+	if from >= end {
 		return state, nil
 	}
-	return state, log.Scan(from, func(b record.Batch) error {
+	return state, log.ScanBelow(from, end, func(b record.Batch) error {
 		state.Apply(b)
 		return nil
 	})

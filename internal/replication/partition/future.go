@@ -115,6 +115,13 @@ func (f *Future) copy(atMost int) (int, error) {
 	from := f.partition.Log()
 	// Start no lower than the log start offset: the future replica may be new, or retention may have overtaken it.
 	at, end := max(f.log.End(), from.Start()), from.End()
+	if at > f.log.End() {
+		if restarted, err := f.restartAboveRemote(at); err != nil {
+			return 0, err
+		} else if restarted {
+			return f.copy(atMost)
+		}
+	}
 	v, err := from.ReadChecked(at, end, atMost, true)
 	if errors.Is(err, commitlog.ErrOutOfRange) && at < from.Start() {
 		return f.copy(atMost) // Retention deleted the segment concurrently.
@@ -191,7 +198,12 @@ func (f *Future) applyConfig() {
 func (f *Future) Sync() error { return f.log.Sync() }
 
 // Checkpoint makes the future replica durable and returns its recovery point.
-func (f *Future) Checkpoint() (commitlog.RecoveryPoint, error) { return f.log.Checkpoint(f.snapshot()) }
+func (f *Future) Checkpoint() (commitlog.RecoveryPoint, error) {
+	if err := f.log.SetRemote(f.partition.Log().Remote()); err != nil {
+		return commitlog.RecoveryPoint{}, err
+	}
+	return f.log.Checkpoint(f.snapshot())
+}
 
 // Reopen closes the future replica, calls rename, and reopens it in dir. After an error it stays closed.
 func (f *Future) Reopen(dir string, recoveryPoint commitlog.RecoveryPoint, rename func() error) error {
@@ -236,6 +248,9 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 		return nil, fmt.Errorf("partition: the future replica of %s ends at offset %d, but the log at %d", p.ID, f.log.End(), left.End())
 	}
 	if err := f.log.SetStart(left.Start()); err != nil {
+		return nil, err
+	}
+	if err := f.log.SetRemote(left.Remote()); err != nil {
 		return nil, err
 	}
 	f.applyConfig()

@@ -53,6 +53,9 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 	case a.Leader == p.self:
 		a.Leader, inSync = model.NoNode, false
 	}
+	if p.mu.awaitsRemote = p.mustAwaitRemoteLocked(a); p.mu.awaitsRemote {
+		a.Leader = model.NoNode
+	}
 	conflict := i.conflict
 	if inSync {
 		i.verified, conflict = true, model.NoEpoch
@@ -65,12 +68,12 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 // the log start offset if an unclean election may have invalidated the high watermark.
 func (p *Partition) protectedOffsetLocked() (model.Offset, error) {
 	log, committed := p.Log(), p.mu.replica.HighWatermark()
-	if committed <= log.Start() {
-		return log.Start(), nil
+	if committed <= log.LogStart() {
+		return log.LogStart(), nil
 	}
 	epoch, err := log.EpochAt(committed - 1)
 	if unclean := p.mu.integrity.unclean; unclean > 0 && epoch < unclean && p.mu.alignedEpoch < unclean {
-		return log.Start(), err
+		return log.LogStart(), err
 	}
 	return committed, err
 }
@@ -78,7 +81,7 @@ func (p *Partition) protectedOffsetLocked() (model.Offset, error) {
 // checkTruncationLocked returns ErrLeaderLacksCommitted if the records from an offset on must not be dropped.
 func (p *Partition) checkTruncationLocked(from model.Offset) error {
 	protected, err := p.protectedOffsetLocked()
-	if err != nil || max(from, p.Log().Start()) >= protected {
+	if err != nil || max(from, p.Start()) >= protected {
 		return err
 	}
 	if i := &p.mu.integrity; i.conflict == model.NoEpoch {
@@ -123,7 +126,7 @@ func (p *Partition) LogReport() (LogReport, error) {
 	}
 	log, i := p.Log(), &p.mu.integrity
 	r := LogReport{
-		LeaderEpoch: p.mu.replica.Epoch(), PartitionEpoch: i.partitionEpoch, Start: log.Start(), End: log.End(),
+		LeaderEpoch: p.mu.replica.Epoch(), PartitionEpoch: i.partitionEpoch, Start: log.LogStart(), End: log.End(),
 		Lost: i.lost, Verified: i.verified, Conflict: i.conflict,
 	}
 	if p.Config().FsyncAcks {

@@ -16,7 +16,7 @@ type logStart struct {
 func (p *Partition) LogStartPersisted(start model.Offset) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mu.start.durable = max(p.mu.start.durable, min(start, p.Log().Start()))
+	p.mu.start.durable = max(p.mu.start.durable, min(start, p.Start()))
 }
 
 // LogStartReplicated reports whether the followers that could be elected have durably moved their log start offset
@@ -32,10 +32,10 @@ func (p *Partition) LogStartReplicated(start model.Offset) (bool, error) {
 	return p.mu.replica.LogStartReplicated(start), nil
 }
 
-// advanceLogStartLocked raises a follower's log start offset and asks the Disk to make it durable.
+// advanceLogStartLocked raises the log start offset and asks the Disk to make it durable.
 func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error {
-	if log := p.Log(); start > log.Start() {
-		if err := log.SetStart(start); err != nil {
+	if log := p.Log(); start > log.LogStart() {
+		if err := log.SetLogStart(start); err != nil {
 			return p.failLocked(err, w)
 		}
 		p.mu.producers.SetLogStart(start)
@@ -53,7 +53,7 @@ func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error
 // truncatedStartLocked notes a truncation, which may have lowered the log start offset.
 func (p *Partition) truncatedStartLocked() {
 	s := &p.mu.start
-	s.durable = min(s.durable, p.Log().Start())
+	s.durable = min(s.durable, p.Start())
 	s.wanted = s.durable
 }
 

@@ -104,6 +104,7 @@ type Partition struct {
 		// appended counts the bytes appended since Open, and syncing is the part of them that the latest sync covers.
 		appended, syncing int64
 		uncommitted       appendSizes // Bytes appended above the high watermark.
+		awaitsRemote      bool        // See TieringState.AwaitsRemote.
 		followerReads     bool        // A copy of State.FollowerReads.
 		alignedEpoch      model.Epoch // The epoch in which this log is known not to diverge from the leader's.
 		since             model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
@@ -141,7 +142,7 @@ func Open(o Options) (*Partition, error) {
 	}
 	p.mu.integrity.set(lost, model.NoEpoch)
 	p.mu.integrity.verified = o.Verified
-	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.Start()
+	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.LogStart()
 	p.mu.replica = isr.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil
 }
@@ -187,7 +188,7 @@ func (p *Partition) Assign(a isr.Assignment) {
 	p.mu.replica.Handle(isr.Assigned{Assignment: a, End: p.Log().End(), Synced: p.Log().SyncedEnd()})
 	p.refreshCommittedLocked()
 	if was != a.Epoch {
-		p.mu.replica.RequireLogStart(p.Log().Start())
+		p.mu.replica.RequireLogStart(p.Start())
 	}
 	if !led || !p.mu.replica.IsLeader() {
 		p.mu.since = a.Epoch
@@ -297,9 +298,10 @@ func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.PendingRecoveryPoin
 	return m, err
 }
 
-// snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs.
+// snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs. A
+// tiered log has a snapshot for every segment, because otherwise an upload would have to replay the log to find it.
 func (p *Partition) snapshotLocked() []byte {
-	if p.mu.producers.Len() == 0 {
+	if p.mu.producers.Len() == 0 && !p.Config().Tiering.IsOn() {
 		return nil
 	}
 	return p.mu.producers.Snapshot(nil)
@@ -308,6 +310,9 @@ func (p *Partition) snapshotLocked() []byte {
 // ApplyRetention deletes the segments that have exceeded retention, never above the high watermark, and returns their
 // number. It holds the lock only to decide and possibly roll the log, because deleting waits for the disk.
 func (p *Partition) ApplyRetention(now time.Time) (int, error) {
+	if p.Config().Tiering.IsOn() {
+		return p.applyLocalRetention(now)
+	}
 	r, ok, err := p.beginRetention(now)
 	if err != nil || !ok {
 		return 0, err

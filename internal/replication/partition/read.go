@@ -93,7 +93,7 @@ func (p *Partition) stateForLocked(w *ReadRequest) (State, error) {
 }
 
 func (p *Partition) stateLocked() State {
-	committed, start := p.mu.replica.HighWatermark(), p.Log().Start()
+	committed, start := p.mu.replica.HighWatermark(), p.Start()
 	return State{
 		// The first records of an open transaction may have been deleted.
 		Start: start, HighWatermark: committed, LastStable: max(start, p.mu.producers.LastStable(committed)),
@@ -191,9 +191,9 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 		view, err = p.Log().ReadChecked(w.From, limit, w.MaxBytes, w.MinOneBatch)
 	}
 	switch {
-	case errors.Is(err, commitlog.ErrOutOfRange): // Retention deleted the segment concurrently.
-		r.State.Start = p.Log().Start()
-		return r, ErrOutOfRange
+	case errors.Is(err, commitlog.ErrOutOfRange): // The records are in remote storage, or retention deleted them concurrently.
+		r.State.Start = p.Start()
+		return r, belowLocalStart(&w, r.State.Start, p.Log().Start())
 	case err != nil:
 		return r, p.readFailed(err)
 	}
@@ -222,9 +222,15 @@ func (p *Partition) readFailed(err error) error {
 	return p.Err()
 }
 
-// Aborted returns the aborted transactions that overlap [from, upTo).
+// Aborted returns the aborted transactions that overlap [from, upTo). It fails with ErrRemote if some of those records
+// have been evicted, which can happen right after they were read.
 func (p *Partition) Aborted(from, upTo model.Offset) ([]commitlog.AbortedTxn, error) {
-	return p.Log().Aborted(from, upTo)
+	log := p.Log()
+	list, err := log.Aborted(from, upTo)
+	if start := log.Start(); err == nil && from < start && log.LogStart() < min(start, upTo) {
+		return nil, ErrRemote
+	}
+	return list, err
 }
 
 // Acknowledged reports whether an append is committed up to end. It returns an error if another replica is the
@@ -304,7 +310,7 @@ func (p *Partition) CancelAwaitData(n *FetchWait) {
 }
 
 // Start returns this replica's log start offset, regardless of its role.
-func (p *Partition) Start() model.Offset { return p.Log().Start() }
+func (p *Partition) Start() model.Offset { return p.Log().LogStart() }
 
 // End returns this replica's log end offset.
 func (p *Partition) End() model.Offset { return p.Log().End() }

@@ -11,11 +11,17 @@ import (
 // that time. ok is false if nothing expires by time alone.
 func (p *Partition) RetentionDeadline() (at int64, ok bool, err error) {
 	cfg := p.config.Load()
-	if !cfg.Delete || cfg.Retention < 0 || cfg.Retention == math.MaxInt64 {
+	age := cfg.Retention
+	if cfg.Tiering.IsOn() {
+		age = cfg.Tiering.LocalRetention
+	} else if !cfg.Delete {
+		age = -1
+	}
+	if age < 0 || age == math.MaxInt64 {
 		return 0, false, nil
 	}
 	o, err := p.Log().Oldest()
-	keep := cfg.Retention.Milliseconds()
+	keep := age.Milliseconds()
 	if err != nil || o.Bytes == 0 || o.Time > math.MaxInt64-keep-1 {
 		return 0, false, err
 	}
@@ -23,9 +29,12 @@ func (p *Partition) RetentionDeadline() (at int64, ok bool, err error) {
 }
 
 // DeletableSegment describes the oldest segment if it may be deleted to make space: it
-// is sealed, and the topic's policy is deletion.
+// is sealed, and the topic's policy is deletion. In a tiered topic it must be uploaded instead.
 func (p *Partition) DeletableSegment() (o commitlog.Oldest, ok bool, err error) {
-	if !p.config.Load().Delete {
+	if cfg := p.config.Load(); cfg.Tiering.IsOn() {
+		o, err = p.Log().Oldest()
+		return o, err == nil && o.Uploaded, err
+	} else if !cfg.Delete {
 		return o, false, nil
 	}
 	o, err = p.Log().Oldest()
@@ -35,6 +44,10 @@ func (p *Partition) DeletableSegment() (o commitlog.Oldest, ok bool, err error) 
 // DeleteOldestSegment deletes the oldest segment to free space, regardless of retention. It reports false if no segment is
 // fully committed. The files remain until [commitlog.Log.DeleteExpired].
 func (p *Partition) DeleteOldestSegment(now time.Time) (bool, error) {
+	if p.Config().Tiering.IsOn() {
+		n, err := p.evictOldest(now)
+		return n > 0, err
+	}
 	n, err := p.deleteSegments(now, commitlog.Retention{Oldest: 1})
 	return n > 0, err
 }

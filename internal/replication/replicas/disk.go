@@ -150,6 +150,9 @@ func (d *disk) logEventHandler(p model.Partition) func(commitlog.Event) {
 		}
 		if e.Kind == commitlog.EventRolled {
 			d.trimmer.segmentRolled(p)
+			if m := d.owner.tiering; m != nil {
+				m.Wake(p)
+			}
 		}
 		switch e.Kind {
 		case commitlog.EventOffline, commitlog.EventSyncedDataLost:

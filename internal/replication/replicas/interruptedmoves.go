@@ -177,7 +177,7 @@ func (d *disk) offsetRange(f foundLog) (start, end model.Offset, err error) {
 		return 0, 0, err
 	}
 	err = d.withLog(f, func(l *commitlog.Log) error {
-		start, end = l.Start(), l.End()
+		start, end = l.LogStart(), l.End()
 		return nil
 	})
 	return start, end, err

@@ -100,8 +100,10 @@ func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commit
 		}
 		errs = append(errs, fmt.Errorf("node %d: offset %d: %w", node, from, err))
 	}
-	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() {
-		// Retention has deleted these records on every other replica, so delete them here too.
+	s.replica.disk.retention.schedule(s.replica.Partition) // Retention evicts damaged records that are in remote storage.
+	if log := s.replica.Log(); deletedBelow > from && from <= log.Start() && !s.replica.Config().Tiering.IsOn() {
+		// Retention has deleted these records on every other replica, so delete them here too. In a tiered
+		// topic they may only be evicted, which this replica does by itself.
 		s.replica.disk.recoveryPoints.markGrown(s.replica.Partition)
 		return commitlog.Replacement{End: deletedBelow}, log.SetStart(deletedBelow)
 	}

@@ -19,7 +19,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -66,6 +68,9 @@ type Options struct {
 	// Heartbeat, if not nil, asks for a heartbeat soon, because [Replicas.LogReports] has something new to report. It
 	// must not block.
 	Heartbeat func()
+	// RemoteStore is nil unless the node has tiered storage, which the cluster with the id ClusterID must own.
+	RemoteStore objstore.Store
+	ClusterID   string
 	// Fatal is called with an error that must stop the node.
 	Fatal  func(error)
 	Now    func() time.Time
@@ -90,6 +95,7 @@ type Replicas struct {
 	activity   produceActivity
 	isrChanges *alterisr.Sender
 	tasks      taskRunner
+	tiering    *tiering.Manager // Nil without remote storage.
 
 	cleaner  *cleaner
 	scrubber scrubber
@@ -131,6 +137,7 @@ func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r.moves.wake = make(chan struct{}, 1)
 	r.initReplication()
 	r.tasks.wake = make(chan struct{}, 1)
+	r.initTiering()
 	r.cleaner = newCleaner(r)
 	r.scrubber.init(r)
 	for _, d := range o.Dirs {
@@ -352,6 +359,8 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 	for _, c := range delta.Configs {
 		if c.Type == metadata.ResourceTopic {
 			r.configure(image, c.Name)
+		} else if c.Type == metadata.ResourceRemoteTopic {
+			r.configureRemoteTopic(image, c.Name)
 		}
 	}
 }
@@ -505,6 +514,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 		}
 		return
 	}
+	d.dropStaleRemote(x)
 	d.markCreated(p)
 	d.partitionCount.Add(1)
 	y := &replica{Partition: x, id: id, disk: d}
@@ -533,6 +543,7 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
+	r.trackTiering(x)
 }
 
 // removeTopic removes the partitions of a deleted topic.
@@ -563,6 +574,9 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
 	var err error
 	if x.Partition != nil {
 		r.isrChanges.Untrack(x.Partition)
+		if r.tiering != nil {
+			r.tiering.Untrack(x.Partition)
+		}
 		x.Retire()
 		err = x.disk.retire(x)
 	} else {

@@ -69,6 +69,7 @@ func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic stri
 	}
 	if t := image.Topic(topic); t != nil {
 		c = c.Shared(len(t.Partitions))
+		c.Tiering.StorageID = image.StorageID(t.ID)
 	}
 	return &c, nil
 }
@@ -86,10 +87,13 @@ func (r *Replicas) configure(image *metadata.Image, topic string) {
 	}
 	for i := range t.Partitions {
 		if x := r.lookup(model.Partition{Topic: topic, Index: int32(i)}); x != nil && x.err == nil {
-			chained := x.Config().Chain
+			chained, tiered := x.Config().Chain, x.Config().Tiering.IsOn()
 			x.Configure(cfg)
 			if chained != cfg.Chain {
 				r.fetchers.Follow(x.Partition, x.id, t.Partitions[i])
+			}
+			if tiered || cfg.Tiering.IsOn() {
+				r.configureTiering(x, t.Partitions[i])
 			}
 			if !cfg.Compact {
 				r.cleaner.stop(x.Partition) // The topic is not compacted, so a running pass must not remove any more records.

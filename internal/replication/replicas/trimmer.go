@@ -19,7 +19,7 @@ import (
 // Each log directory has a trimmer, which keeps its file system at or below log.retention.disk.percent. Above the
 // limit it deletes the oldest sealed segments across all partitions with cleanup.policy=delete. If none is left, it
 // rolls active segments, largest first. It never deletes from internal topics or from topics whose cleanup policy
-// lacks delete.
+// lacks delete. From tiered topics it deletes only uploaded segments, and those go first, because no record is lost.
 //
 // It checks disk usage every second, and whenever appends have used up the headroom from the last check, so a fast
 // producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file
@@ -338,7 +338,10 @@ func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
 	if controller.IsInternalTopic(x.ID.Topic) || x.Err() != nil {
 		return o, false, nil
 	}
-	return x.DeletableSegment()
+	if o, ok, err = x.DeletableSegment(); x.Config().Tiering.IsOn() {
+		o.Time = min(max(o.Time, 0), math.MaxInt64/2) + math.MinInt64 // This sorts before the segments of other topics.
+	}
+	return o, ok, err
 }
 
 // refreshQueue updates t.oldest. The first time the limit is exceeded it scans all partitions. After that it scans
@@ -431,7 +434,7 @@ func (t *trimmer) rollLargest() bool {
 	var largest *replica
 	size := int64(0)
 	t.disk.each(func(x *replica) {
-		if controller.IsInternalTopic(x.ID.Topic) || x.Err() != nil || !x.Config().Delete {
+		if controller.IsInternalTopic(x.ID.Topic) || x.Err() != nil || !mayRollForSpace(x) {
 			return
 		}
 		if n := x.Log().ActiveSize(); n > size {
@@ -444,6 +447,15 @@ func (t *trimmer) rollLargest() bool {
 	err := t.disk.dir.WithReserve(largest.Roll)
 	t.handleError(ignoreClosed(err))
 	return err == nil
+}
+
+// mayRollForSpace reports whether rolling a partition would let the trimmer delete its active segment. That is not so
+// while earlier segments of a tiered partition are waiting for their upload.
+func mayRollForSpace(x *replica) bool {
+	if t := &x.Config().Tiering; t.IsOn() {
+		return !t.CopyDisabled && x.Log().Segments() == 1
+	}
+	return x.Config().Delete
 }
 
 // warnOverLimit logs a rate-limited warning that segments are being deleted for space, with the totals since the last

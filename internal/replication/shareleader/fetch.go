@@ -7,6 +7,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -49,6 +52,11 @@ func (p *Partition) Fetch(w *Waiter, q Fetch, buffer *Buffer) (Fetched, error) {
 	p.mu.Unlock()
 
 	got, err := p.read(want, buffer)
+	if errors.Is(err, tiering.ErrPending) {
+		buffer.keep(got, nil)
+		p.yieldTurn()
+		return Fetched{}, nil
+	}
 	if err == nil && got.exhausted {
 		p.watchLog(got.state, want.isolation)
 	}
@@ -100,6 +108,10 @@ func (p *Partition) checkLocked(err error) error {
 // begin sets the start offset according to share.auto.offset.reset. The caller has the turn.
 func (p *Partition) begin(settings *config.ShareDelivery) error {
 	start, err := p.resetOffset(settings)
+	if errors.Is(err, tiering.ErrPending) {
+		p.yieldTurn()
+		return nil
+	}
 	p.mu.Lock()
 	defer p.unlockAndAct()
 	p.mu.reading = false
@@ -119,7 +131,11 @@ func (p *Partition) resetOffset(settings *config.ShareDelivery) (model.Offset, e
 	case settings.Reset == config.ResetEarliest:
 		return state.Start, nil
 	}
-	found, err := p.replica.OffsetForTime(max(0, p.manager.opts.Now().Add(-settings.ResetAge).UnixMilli()))
+	var found commitlog.TimePoint
+	err = p.withRemote(func(w remote.Waker) (err error) {
+		found, err = p.manager.opts.Tiering.OffsetForTime(p.replica, max(0, p.manager.opts.Now().Add(-settings.ResetAge).UnixMilli()), w)
+		return err
+	})
 	if found.Offset == model.NoOffset { // All records are older.
 		return state.HighWatermark, err
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 )
 
 // Options configure a Manager.
@@ -33,6 +34,7 @@ type Options struct {
 	// and must not block.
 	Store       func(ctx context.Context, o *share.Operation, done func(share.Result))
 	DeadLetters DeadLetterTopics
+	Tiering     *tiering.Manager // Nil without remote storage.
 	Now         func() time.Time
 	Log         *slog.Logger
 	// MayWarn rate-limits warnings.

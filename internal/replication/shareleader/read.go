@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -55,7 +56,14 @@ type readResult struct {
 // readLog is the only place where share partitions get records from the log.
 func (p *Partition) readLog(q partition.ReadRequest) (partition.ReadResult, error) {
 	q.CurrentEpoch, q.LastEpoch = p.epoch, model.NoEpoch
-	return p.replica.Read(q)
+	r, err := p.replica.Read(q)
+	if errors.Is(err, partition.ErrRemote) {
+		err = p.withRemote(func(w remote.Waker) (err error) {
+			r.View, _, err = p.manager.opts.Tiering.Read(p.replica, q, r.State, w)
+			return err
+		})
+	}
+	return r, err
 }
 
 // read adds batches to a buffer. It returns none if want.from is outside the log.
@@ -122,7 +130,14 @@ func (b *Buffer) add(v commitlog.View, got *readResult) error {
 // markAborted marks the batches of aborted transactions. As in Kafka, transaction markers are delivered, and the
 // member acknowledges them as gaps.
 func (p *Partition) markAborted(data []byte, batches []sharepartition.LogBatch) error {
-	aborted, err := p.replica.Aborted(batches[0].First, batches[len(batches)-1].Last+1)
+	from, upTo := batches[0].First, batches[len(batches)-1].Last+1
+	aborted, err := p.replica.Aborted(from, upTo)
+	if errors.Is(err, partition.ErrRemote) {
+		err = p.withRemote(func(w remote.Waker) (err error) {
+			aborted, err = p.manager.opts.Tiering.Aborted(p.replica, from, upTo, w)
+			return err
+		})
+	}
 	if err != nil || len(aborted) == 0 {
 		return err
 	}

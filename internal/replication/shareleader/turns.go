@@ -16,6 +16,8 @@ type turns struct {
 	waiters []*Waiter
 	// reading is set while a fetch reads the log, which it does without the lock.
 	reading bool
+	// awaitsRemote is set while the next records are being loaded from remote storage.
+	awaitsRemote bool
 	// turnEnds is when the next waiter is called if the last one has not come, or zero if none is called.
 	turnEnds time.Time
 
@@ -45,7 +47,7 @@ type Waiter struct {
 
 // hasWorkLocked reports whether a fetch might acquire something now.
 func (p *Partition) hasWorkLocked() bool {
-	if p.mu.machine == nil || p.mu.reading {
+	if p.mu.machine == nil || p.mu.reading || p.mu.awaitsRemote {
 		return false
 	}
 	from, ok := p.mu.machine.Next()
@@ -133,6 +135,11 @@ func (w *logWaker) Wake() {
 	p := (*Partition)(w)
 	p.mu.Lock()
 	p.mu.watching = false
+	p.callNextAndUnlock()
+}
+
+// callNextAndUnlock wakes the next waiter if it is time for one.
+func (p *Partition) callNextAndUnlock() {
 	next := p.callNextLocked()
 	if next != nil {
 		p.setTimerLocked()

@@ -23,6 +23,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
@@ -68,6 +69,7 @@ type Options struct {
 	// receive the value.
 	YieldTime func() time.Duration
 	Disks     Disks
+	Tiering   *tiering.Manager // Nil without remote storage.
 	Rules     controller.Rules
 	// Groups, Transactions and Shares are this node's coordinators.
 	Groups, Transactions, Shares Coordinator
@@ -360,7 +362,7 @@ func operations() []operation {
 	return []operation{
 		op(wire.ProduceKey, (*session).serveProduce),
 		op(wire.FetchKey, (*session).serveFetch),
-		op(wire.ListOffsetsKey, syncHandler((*session).listOffsets)),
+		op(wire.ListOffsetsKey, (*session).serveListOffsets),
 		op(wire.MetadataKey, syncHandler((*session).metadata)),
 		op(wire.FindCoordinatorKey, syncHandler((*session).findCoordinator)),
 		op(wire.OffsetCommitKey, withOwnedRequest((*session).offsetCommit)),

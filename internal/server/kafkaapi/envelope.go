@@ -16,7 +16,7 @@ func (s *session) serveEnvelope(c *call) {
 		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	if s.serveClientEnvelope(c, q) || s.serveSchemaLogEnvelope(c, q) {
+	if s.serveClientEnvelope(c, q) || s.serveSchemaLogEnvelope(c, q) || s.serveRemotePrefixEnvelope(c, q) {
 		return
 	}
 	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) {

@@ -14,6 +14,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
 	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/server/clientmetrics"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
@@ -33,6 +34,10 @@ func sentinels() []sentinel {
 		{partition.ErrUnknownEpoch, wire.UnknownLeaderEpoch},
 		{partition.ErrNotReplica, wire.UnknownLeaderEpoch},
 		{partition.ErrOutOfRange, wire.OffsetOutOfRange},
+		{partition.ErrMovedToRemote, wire.OffsetMovedToTieredStorage},
+		{partition.ErrRemote, wire.KafkaStorageError},
+		{tiering.ErrUnavailable, wire.KafkaStorageError},
+		{tiering.ErrPending, wire.RequestTimedOut},
 		{partition.ErrCompactOnly, wire.PolicyViolation},
 		{partition.ErrWrongProducerType, wire.PolicyViolation},
 		{partition.ErrMoved, wire.NotLeaderOrFollower},

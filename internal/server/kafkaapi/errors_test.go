@@ -20,6 +20,7 @@ func TestErrorMapIsComplete(t *testing.T) {
 		"producerstate.ErrSnapshot":         "met when a partition is opened",
 		"partition.ErrNotFollower":          "met by those who copy from other nodes",
 		"partition.ErrLeaderLacksCommitted": "met by replica fetchers",
+		"partition.ErrInvalidPrefix":        "met by replica fetchers and by tiering",
 		"partition.ErrNotAligned":           "met by those who copy from other nodes",
 		"partition.ErrMissedTombstones":     "met by replica fetchers",
 		"commitlog.ErrNotSealed":            "met by repairs",

@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -98,6 +100,8 @@ type fetchOp struct {
 	urgent bool           // Some partition has a result that must not wait.
 	failed wire.ErrorCode // The top-level error.
 
+	awaitsRemote bool // Some partition is waiting for remote storage.
+
 	isolated     bool          // No controller has acknowledged this node for a session timeout.
 	throttleRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
 	yield        time.Duration // For how long an out-of-sync follower should keep yielding to producers.
@@ -121,6 +125,7 @@ type fetchPart struct {
 	read             partition.ReadResult
 	aborted          []commitlog.AbortedTxn
 	err              error
+	remoteErr        error        // The last failure of remote storage, which stands while the read is retried.
 	missing          bool         // There is no such partition.
 	inSync           bool         // The fetching follower is in the ISR, according to the image.
 	throttled        bool         // The partition's bytes count toward leader.replication.throttled.rate.
@@ -240,6 +245,7 @@ func (f *fetchOp) readAll() {
 		switch {
 		case p.missing:
 			continue // As in Kafka, a missing partition does not end the wait for the others.
+		case p.err != nil && errors.Is(p.err, tiering.ErrUnavailable):
 		case p.err != nil || p.read.Diverged != nil || p.preferredReplica != model.NoNode:
 			f.urgent = true
 		case p.read.State.FollowerReads && f.isolation == partition.ReadToLogEnd && p.cached != nil && p.cached.known && p.cached.highWatermark < p.read.State.HighWatermark:
@@ -310,6 +316,9 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		return
 	}
 	if p.read, p.err = p.partition.Read(want); p.err != nil {
+		if errors.Is(p.err, partition.ErrRemote) {
+			f.readRemote(p, want)
+		}
 		return
 	}
 	if f.isolated && p.request.From >= p.read.State.Readable(f.isolation) && f.session.mayBeLedElsewhere(t.Partitions[p.index]) {
@@ -351,7 +360,7 @@ func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 // isSatisfied reports whether the response can be sent now.
 func (f *fetchOp) isSatisfied() bool {
 	nothing := f.exist == 0 && f.watch() == nil // A follower waits even if none of its partitions exist, because it would otherwise fetch in a tight loop.
-	return f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent
+	return !f.needsRemote() && (f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent)
 }
 
 // watch returns the watch of a follower's session, or nil.
@@ -368,14 +377,14 @@ func (f *fetchOp) release() {
 		f.parts[i].read.View.Close()
 		f.parts[i].read.View = commitlog.View{}
 	}
-	f.bytes, f.exist, f.urgent, f.throttledFor = 0, 0, false, 0
+	f.bytes, f.exist, f.urgent, f.throttledFor, f.awaitsRemote = 0, 0, false, 0, false
 }
 
 // park waits for more records in any partition.
 func (f *fetchOp) park() {
 	now := f.session.opts.Now()
 	f.call.park(now)
-	f.deadline = now.Add(f.wait)
+	f.deadline = now.Add(f.maxWait())
 	f.parked = true
 	f.setTimer(now)
 	f.await()

@@ -28,7 +28,7 @@ func (s *session) readForRepair(topic model.TopicID, in *wire.FetchRequestFetchP
 	if err != nil {
 		return err
 	}
-	out.LogStartOffset = int64(replica.Start())
+	out.LogStartOffset = int64(replica.Log().Start())
 	// Read cleanedEnd before the batches and removedEnd after them, so that both offsets are valid for the batches even
 	// if the log cleaner runs meanwhile.
 	cleanedEnd := s.opts.Replicas.CleanedEnd(replica.ID)

@@ -1,8 +1,11 @@
 package kafkaapi
 
 import (
+	"errors"
+
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
@@ -34,9 +37,9 @@ func (s *session) replicaOf(t *metadata.Topic, index int32) (*partition.Partitio
 }
 
 // listOffsets looks up offsets by timestamp, after waiting for earlier writes to be committed. A duplicate
-// partition gets one error result.
-func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response {
-	r := wire.NewListOffsetsResponse()
+// partition gets one error result. pending lists the lookups that are waiting for remote storage.
+func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) (r *wire.ListOffsetsResponse, pending []pendingLookup) {
+	r = wire.NewListOffsetsResponse()
 	image := s.opts.Metadata.Image()
 	late := s.awaitCommitted(s.uncommittedLookups(c, image, q), minCommitWait)
 	var topics keyIndex[string]
@@ -67,10 +70,12 @@ func (s *session) listOffsets(c *call, q *wire.ListOffsetsRequest) wire.Response
 			case n == 1:
 				err = s.listOffset(c, topic, q, in, y, late)
 			}
-			y.ErrorCode = s.codeOf(err, c)
+			if y.ErrorCode = s.codeOf(err, c); errors.Is(err, tiering.ErrPending) {
+				pending = append(pending, pendingLookup{in, responses[at] - 1, len(r.Topics[responses[at]-1].Partitions) - 1})
+			}
 		}
 	}
-	return r
+	return r, pending
 }
 
 // uncommittedLookups lists the partitions whose result depends on records that are not committed yet.
@@ -148,7 +153,7 @@ func (s *session) listOffset(c *call, topic *metadata.Topic, q *wire.ListOffsets
 	if q.ReplicaID != consumerReplica {
 		isolation = partition.ReadToLogEnd
 	}
-	at, err := findOffset(replica, state, in.Timestamp, state.Readable(isolation))
+	at, err := s.findOffset(c, replica, state, in.Timestamp, state.Readable(isolation))
 	if err != nil {
 		return err
 	}
@@ -201,22 +206,26 @@ type offsetResult struct {
 }
 
 // findOffset looks up an offset, considering only records below readable.
-func findOffset(p *partition.Partition, s partition.State, timestamp int64, readable model.Offset) (offsetResult, error) {
+func (s *session) findOffset(c *call, p *partition.Partition, state partition.State, timestamp int64, readable model.Offset) (offsetResult, error) {
 	nothing := offsetResult{model.NoOffset, -1, model.NoEpoch}
 	switch timestamp {
 	case latestOffset:
-		return offsetResult{readable, -1, s.Epoch}, nil
+		return offsetResult{readable, -1, state.Epoch}, nil
 	case earliestOffset, earliestLocalOffset:
-		epoch, err := p.EpochAt(s.Start)
-		return offsetResult{s.Start, -1, epoch}, err
-	case latestTieredOffset, earliestPendingOffset: // There is no remote storage.
-		return nothing, nil
+		start := state.Start
+		if timestamp == earliestLocalOffset {
+			start = p.Log().Start()
+		}
+		epoch, err := p.EpochAt(start)
+		return offsetResult{start, -1, epoch}, err
+	case latestTieredOffset, earliestPendingOffset:
+		return tieredOffset(p, timestamp)
 	}
 	at, err := func() (commitlog.TimePoint, error) {
 		if timestamp == maxTimestampOffset {
-			return p.MaxTimestamp()
+			return s.opts.Tiering.MaxTimestamp(p, c.response)
 		}
-		return p.OffsetForTime(timestamp)
+		return s.opts.Tiering.OffsetForTime(p, timestamp, c.response)
 	}()
 	if err != nil || at.Offset == model.NoOffset || at.Offset >= readable {
 		return nothing, err

@@ -92,6 +92,7 @@ func (c *scrape) collect(s sink) {
 	c.collectReplicas(s)
 	c.collectCleaner(s)
 	c.collectScrubber(s)
+	c.collectTiering(s)
 	c.collectBridge(s)
 	c.collectDisks(s)
 	c.collectCluster(s)

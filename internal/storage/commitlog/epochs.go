@@ -121,7 +121,8 @@ func (l *Log) viewEpochs() ([]EpochStart, error) {
 	if err := l.loadEpochsLocked(); err != nil {
 		return nil, l.wrap("epochs", err)
 	}
-	return epochsBetween(l.epochs.mu.list, l.Start(), l.End()), nil
+	start := l.Start()
+	return l.withRemoteEpochs(epochsBetween(l.epochs.mu.list, start, l.End()), start), nil
 }
 
 // assignEpoch adds an epoch to list. It first drops the entries with the same or a later epoch or start offset,
@@ -198,7 +199,7 @@ func (l *Log) EpochAt(o model.Offset) (model.Epoch, error) {
 		return model.NoEpoch, l.wrap("epochs", err)
 	}
 	if o < l.Start() {
-		return model.NoEpoch, nil
+		return l.remoteEpochAt(o), nil
 	}
 	for _, e := range slices.Backward(l.epochs.mu.list) {
 		if e.Start <= o {

@@ -55,6 +55,10 @@ type Log struct {
 		held []deletedSegment
 		// endAtLastAging is the log end offset at the last call of AgeAppends.
 		endAtLastAging model.Offset
+		// remote is nil unless the log is tiered. It is replaced, never modified. remoteUnstored is set if RemoteFile has an
+		// older log start offset.
+		remote         *Remote
+		remoteUnstored bool
 	}
 
 	// recentFrom is the offset from which ReadChecked skips verification. It is written under mu.
@@ -90,7 +94,7 @@ type deletedSegment struct {
 	size int64
 }
 
-// Start returns the log start offset.
+// Start returns the local log start offset. See also LogStart.
 func (l *Log) Start() model.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -14,6 +14,8 @@ type Oldest struct {
 	Bytes int64
 	// Sealed is set unless it is the active segment.
 	Sealed bool
+	// Uploaded is set if it is sealed and its records are in remote storage or deleted.
+	Uploaded bool
 }
 
 // Oldest describes the first segment. If it is the active segment, Time may still increase.
@@ -26,6 +28,7 @@ func (l *Log) oldest() (Oldest, error) {
 	l.mu.Lock()
 	s := l.mu.segments[0]
 	o := Oldest{Bytes: s.size, Sealed: len(l.mu.segments) > 1}
+	o.Uploaded = o.Sealed && (l.mu.segments[1].base <= l.mu.start || l.mu.remote != nil && l.mu.segments[1].base <= l.mu.remote.End)
 	err := l.mu.err
 	l.mu.Unlock()
 	if err == nil && o.Bytes > 0 {

@@ -17,6 +17,7 @@ type dirListing struct {
 	swapped           bool
 	stale             []string // Names to remove.
 	hasTruncationFile bool     // There is a truncation file.
+	hasRemoteFile     bool
 }
 
 // Open opens an existing directory and recovers the data written since the recovery point. If the recovery point
@@ -44,7 +45,14 @@ func (l *Log) open() error {
 	if err != nil {
 		return err
 	}
-	retired := ls.hasDeletedSegments()
+	if ls.hasRemoteFile {
+		return l.openTiered(ls)
+	}
+	return l.openListed(ls, ls.hasDeletedSegments())
+}
+
+// openListed opens the listed segments. retired is as in handleLostFirstSegments.
+func (l *Log) openListed(ls dirListing, retired bool) (err error) {
 	if ls.swapped || len(ls.stale) > 0 {
 		if ls, err = l.finishInterruptedWork(ls); err != nil {
 			return err
@@ -104,6 +112,7 @@ func (ls *dirListing) add(info vfs.Info) {
 	if info.Name == truncationFile {
 		ls.hasTruncationFile = true
 	}
+	ls.hasRemoteFile = ls.hasRemoteFile || info.Name == RemoteFile
 	base, suffix, ok := ParseFileName(info.Name)
 	if !ok || info.Dir {
 		return

@@ -23,6 +23,8 @@ type Retention struct {
 	Oldest int
 	// Limit is the high watermark. Segments that reach past it are kept.
 	Limit model.Offset
+	// UploadedBelow, if positive, keeps the segments that reach past it or past the end of the [Remote] range.
+	UploadedBelow model.Offset
 }
 
 // RollExpired rolls the active segment if r.Age or r.All expires it, so that Retain can delete it. A roll takes a
@@ -67,6 +69,7 @@ func (l *Log) Retain(now time.Time, r Retention) (int, error) {
 	if err != nil || len(dropped) == 0 {
 		return 0, l.wrap("retain", err)
 	}
+	l.storeStartBeforeDeletion()
 	if err := l.renameToDeleted(dropped); err != nil {
 		return 0, l.wrap("retain", l.fail(err))
 	}
@@ -81,6 +84,9 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 		return nil, err
 	}
 	l.lastNow = now
+	if r.UploadedBelow > 0 {
+		r.Limit = min(r.Limit, r.UploadedBelow, l.Remote().End)
+	}
 	n, err := l.deletableCount(now, r)
 	if err != nil || n == 0 {
 		return nil, err

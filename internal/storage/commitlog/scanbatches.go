@@ -8,16 +8,20 @@ import (
 // Scan calls each with every batch from the one that holds offset `from` up to the current log end offset. The
 // batch is valid only during the call. An error from each ends the scan and is returned unchanged.
 func (l *Log) Scan(from model.Offset, each func(record.Batch) error) error {
-	return l.scan(from, l.Read, each)
+	return l.scan(from, l.End(), l.Read, each)
+}
+
+// ScanBelow is [Log.Scan] for the batches below end.
+func (l *Log) ScanBelow(from, end model.Offset, each func(record.Batch) error) error {
+	return l.scan(from, end, l.Read, each)
 }
 
 // ScanChecked is [Log.Scan] with the verification of [Log.ReadChecked].
 func (l *Log) ScanChecked(from model.Offset, each func(record.Batch) error) error {
-	return l.scan(from, l.ReadChecked, each)
+	return l.scan(from, l.End(), l.ReadChecked, each)
 }
 
-func (l *Log) scan(from model.Offset, read func(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error), each func(record.Batch) error) error {
-	end := l.End()
+func (l *Log) scan(from, end model.Offset, read func(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error), each func(record.Batch) error) error {
 	buf := *copyBuffers.Get().(*[]byte)
 	defer func() { copyBuffers.Put(&buf) }()
 	for from < end {

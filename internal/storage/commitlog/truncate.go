@@ -26,7 +26,7 @@ func (l *Log) truncate(to model.Offset) error {
 		return nil
 	}
 	if to <= l.mu.segments[0].base {
-		return l.restart(to)
+		return l.restartTruncated(to)
 	}
 	keep := l.segmentIndexOf(to - 1)
 	s := l.mu.segments[keep]
@@ -111,6 +111,9 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	if err := l.trimEpochs(l.firstBase(), end); err != nil {
 		return err
 	}
+	if err := l.trimRemote(); err != nil {
+		return err
+	}
 	l.activeReady = false
 	return l.fs.SyncDir(l.dir)
 }
@@ -184,7 +187,7 @@ func (l *Log) TruncateFullyAndStartAt(o model.Offset) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	return l.wrap("truncate", l.restart(o))
+	return l.wrap("truncate", l.restartWithoutRemote(o))
 }
 
 func (l *Log) restart(o model.Offset) error {
@@ -244,6 +247,10 @@ func (l *Log) restartAt(o model.Offset) error {
 func (l *Log) SetStart(o model.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	return l.setStartLocked(o)
+}
+
+func (l *Log) setStartLocked(o model.Offset) error {
 	if l.mu.err != nil {
 		return l.mu.err
 	}

@@ -99,7 +99,7 @@ func (c *Cache) Get(item Item, w Waker) (value any, wasAhead bool, err error) {
 		if !slices.Contains(e.waiters, w) {
 			e.waiters = append(e.waiters, w)
 		}
-		return nil, false, ErrPending
+		return nil, e.wasAhead, ErrPending
 	}
 	if e.err == nil {
 		e.used, e.finished = now, false

@@ -27,6 +27,11 @@ type Cluster struct {
 
 // NewCluster starts a cluster of size nodes.
 func NewCluster(seed uint64, size int, log slog.Handler) (*Cluster, error) {
+	return newClusterWith(seed, size, log, func(*node) {})
+}
+
+// newClusterWith is NewCluster with a function that adjusts each node before it starts.
+func newClusterWith(seed uint64, size int, log slog.Handler, adjust func(*node)) (*Cluster, error) {
 	c := &Cluster{seed: seed, rng: rand.New(rand.NewPCG(seed, 11)), net: newNetwork(seed)}
 	c.net.setMaxLatency(time.Millisecond)
 	snapshots := fmt.Sprintf("metadata.log.max.record.bytes.between.snapshots=%d", [...]int{1, 2000, 20 << 20}[c.rng.IntN(3)])
@@ -37,6 +42,7 @@ func NewCluster(seed uint64, size int, log slog.Handler) (*Cluster, error) {
 			n.join = c.seeds[0]
 		}
 		c.nodes, c.seeds = append(c.nodes, n), append(c.seeds, n.address())
+		adjust(n)
 		n.start(c.rng.Uint64())
 		if err := n.await(); err != nil {
 			return c, err

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/broker"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -25,10 +26,11 @@ type node struct {
 	disk    *vfs.Mem
 	current *incarnation // Nil while it is down.
 	// options are further settings, key=value.
-	options   []string
-	environ   []string           // Environment variables, NAME=value.
-	resolver  discovery.Resolver // Nil uses the system resolver.
-	clockSkew time.Duration      // Clock skew, applied from the next start.
+	options     []string
+	environ     []string           // Environment variables, NAME=value.
+	resolver    discovery.Resolver // Nil uses the system resolver.
+	clockSkew   time.Duration      // Clock skew, applied from the next start.
+	remoteStore objstore.Store     // Stands in for remote.storage.url.
 	// fault, if set, sees each disk operation first, and may delay or fail it.
 	fault atomic.Pointer[func(vfs.Op) error]
 	// zombies tracks crashed incarnations, which keep running for a while, cut off from the network and the node's disk.
@@ -99,6 +101,7 @@ func (n *node) boot(l *incarnation, fs vfs.FS) (*broker.Broker, error) {
 	now := func() time.Time { return time.Now().Add(ahead) }
 	return broker.Start(broker.Options{
 		Config: cfg, FS: fs, Log: n.log, Now: now, Listen: l.host.listen, Dial: l.host.dial, Resolver: n.resolver, Abort: l.cancelStart,
+		RemoteStore: n.remoteStore,
 	})
 }
 

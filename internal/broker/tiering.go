@@ -1,0 +1,43 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+)
+
+// openRemoteStore opens remote.storage.url without contacting it, so that a node starts while the store is down.
+func (b *Broker) openRemoteStore() (err error) {
+	c := &b.config.RemoteStorage
+	if c.URL == "" {
+		return nil
+	}
+	if b.remoteStore = b.opts.RemoteStore; b.remoteStore != nil {
+		return nil
+	}
+	b.remoteStore, err = objstore.Open(c.URL, objstore.Credentials{AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, InstanceRole: c.InstanceRole})
+	if err != nil {
+		return fmt.Errorf("remote.storage.url: %w", err)
+	}
+	return nil
+}
+
+// explainMissingRemoteStore returns why the controller rejects this node if it lacks remote storage in a cluster that has
+// tiered topics.
+func (b *Broker) explainMissingRemoteStore() error {
+	if b.remoteStore == nil && b.quorum.HintImage().Feature(controller.RemoteStorageVersion) > 0 {
+		return errors.New("the cluster has topics in remote storage, but remote.storage.url is not set: set it as on the other nodes; " +
+			"to stop using it, delete the tiered topics or disable their tiering, and keep all nodes running for 15 minutes")
+	}
+	return nil
+}
+
+// startTieringController starts the part of tiered storage that the active controller performs.
+func (b *Broker) startTieringController(ctx context.Context) {
+	if m := b.replicas.Load().Tiering(); m != nil {
+		b.running.Go(func() { m.RunController(ctx, b.quorum, b.client.IsController) })
+	}
+}

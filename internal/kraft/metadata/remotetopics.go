@@ -1,0 +1,78 @@
+package metadata
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// ResourceRemoteTopic is Barnabas's own resource type, which no request can name. Its configs list the storage ids
+// under which topics have objects in remote storage: the resource's name is a topic id, each key a storage id, and each
+// value a RemoteState. They outlive their topic, until its objects have been deleted.
+const ResourceRemoteTopic ResourceType = 120
+
+// RemoteState is the state of a storage id.
+type RemoteState string
+
+// The states of a storage id, in order.
+const (
+	// RemoteNew means that the active controller has not yet verified that the cluster owns the remote storage.
+	RemoteNew  RemoteState = "new"
+	RemoteLive RemoteState = "live"
+	// RemoteDeleted means that tiering was disabled or the topic was deleted.
+	RemoteDeleted RemoteState = "deleted"
+)
+
+// RemoteTopic is one period in which a topic is tiered.
+type RemoteTopic struct {
+	Topic     model.TopicID
+	StorageID model.UUID
+	State     RemoteState
+}
+
+// Record returns the record that stores t. An empty State removes it.
+func (t RemoteTopic) Record() Record {
+	var value *string
+	if t.State != "" {
+		value = new(string(t.State))
+	}
+	return Record{Message: ConfigRecord(Resource{ResourceRemoteTopic, t.Topic.String()}, t.StorageID.String(), value)}
+}
+
+// StorageID returns the storage id of a tiered topic, and zero for any other topic.
+func (i *Image) StorageID(topic model.TopicID) model.UUID {
+	name := topic.String()
+	for _, t := range i.appendRemoteTopics(nil, name, i.Config(Resource{ResourceRemoteTopic, name})) {
+		if t.State != RemoteDeleted {
+			return t.StorageID
+		}
+	}
+	return model.UUID{}
+}
+
+// RemoteTopics returns all storage ids that may have objects.
+func (i *Image) RemoteTopics() (all []RemoteTopic) {
+	i.Configs(ResourceRemoteTopic, func(name string, values map[string]string) bool {
+		all = i.appendRemoteTopics(all, name, values)
+		return true
+	})
+	return all
+}
+
+func (i *Image) appendRemoteTopics(all []RemoteTopic, name string, values map[string]string) []RemoteTopic {
+	topic, err := model.ParseUUID(name)
+	if err != nil {
+		return all
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		state := RemoteState(values[key])
+		if i.TopicByID(topic) == nil {
+			state = RemoteDeleted
+		}
+		if id, err := model.ParseUUID(key); err == nil {
+			all = append(all, RemoteTopic{topic, id, state})
+		}
+	}
+	return all
+}

@@ -1,0 +1,196 @@
+package partition
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// RemotePrefix is all that a replica needs of the records in remote storage to continue the log after them.
+type RemotePrefix struct {
+	StorageID  model.UUID
+	Start, End model.Offset
+	Epochs     []commitlog.EpochStart
+	// Producers is the producer snapshot at End, or nil.
+	Producers []byte
+}
+
+// ErrInvalidPrefix means that a RemotePrefix does not fit the partition.
+var ErrInvalidPrefix = errors.New("partition: cannot continue from the records in remote storage")
+
+// RemotePrefix describes the records that a new follower need not fetch: those that this leader no longer has locally
+// or, with lastTiered, all uploaded segments (KIP-1023).
+func (p *Partition) RemotePrefix(currentEpoch model.Epoch, lastTiered bool) (RemotePrefix, error) {
+	log := p.Log()
+	prefix, err := remotePrefixOf(log, lastTiered)
+	if _, notLeader := p.State(currentEpoch); notLeader != nil { // Only a follower truncates, so the result is consistent.
+		return prefix, notLeader
+	}
+	return prefix, err
+}
+
+func remotePrefixOf(log *commitlog.Log, lastTiered bool) (RemotePrefix, error) {
+	end := log.Start()
+	r := log.Remote()
+	sealed, _, err := log.Extents()
+	for _, e := range sealed {
+		if lastTiered && e.End <= r.End {
+			end = e.End
+		}
+	}
+	prefix := RemotePrefix{StorageID: r.StorageID, Start: r.Start, End: max(r.Start, end), Epochs: r.Epochs}
+	if err == nil && prefix.Start < prefix.End {
+		prefix.Producers, err = producersAt(log, end)
+	}
+	return prefix, err
+}
+
+// restart empties a log and continues it after the prefix. It returns the producer state there.
+func (r *RemotePrefix) restart(log *commitlog.Log, checked model.Epoch) (*producerstate.State, error) {
+	state := producerstate.New(producerstate.Options{})
+	if r.Producers != nil {
+		if err := state.Load(r.Producers); err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrInvalidPrefix, err)
+		}
+	}
+	remote := commitlog.Remote{StorageID: r.StorageID, Start: r.Start, End: r.End, Epochs: r.Epochs, CheckedEpoch: checked}
+	return state, log.RestartAboveRemote(remote, r.Producers)
+}
+
+// check returns an error unless a replica in the given leader epoch can continue from the prefix.
+func (r *RemotePrefix) check(storageID model.UUID, epoch model.Epoch) error {
+	switch {
+	case r.StorageID != storageID || storageID.IsZero():
+		return fmt.Errorf("%w: tiering was disabled or enabled meanwhile", ErrInvalidPrefix)
+	case r.Start < 0 || r.Start > r.End:
+		return fmt.Errorf("%w: they start at offset %d and end at %d", ErrInvalidPrefix, r.Start, r.End)
+	case slices.ContainsFunc(r.Epochs, func(e commitlog.EpochStart) bool { return e.Epoch > epoch }):
+		return fmt.Errorf("%w: they have a leader epoch above %d", ErrInvalidPrefix, epoch)
+	}
+	return nil
+}
+
+// RestartAboveRemote empties the log and continues it after the leader's prefix, because the leader no longer has the
+// records that follow position at.
+//
+// It fails with ErrInvalidPrefix, or as RestartAt does.
+func (p *Partition) RestartAboveRemote(at Position, prefix RemotePrefix) error {
+	if err := prefix.check(p.Config().Tiering.StorageID, at.Epoch); err != nil || prefix.End <= at.End {
+		return err
+	}
+	return p.truncate(at, func(log *commitlog.Log) error {
+		state, err := prefix.restart(log, log.Remote().CheckedEpoch)
+		if err == nil {
+			p.mu.producers = state
+		}
+		return err
+	})
+}
+
+// mustAwaitRemoteLocked reports whether this replica must look in remote storage before it leads, because it has no
+// records and the partition may have had some: after an unclean election, which is also how a restored cluster starts,
+// or if its directory has been created again. Otherwise it would assign the offsets of those records again.
+func (p *Partition) mustAwaitRemoteLocked(a isr.Assignment) bool {
+	if !p.Config().Tiering.IsOn() || a.Leader != p.self || a.Epoch == 0 || p.mu.replica.IsLeader() {
+		return false
+	}
+	log := p.Log()
+	r := log.Remote()
+	if r.Start < log.End() {
+		return false
+	}
+	last, _ := log.LastEpoch() // If the epochs are unreadable, looking does no harm.
+	return a.UncleanEpoch > max(r.CheckedEpoch, last) || log.End() == 0 && r.StorageID.IsZero()
+}
+
+// AwaitsRemote is [TieringState.AwaitsRemote].
+func (p *Partition) AwaitsRemote() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.awaitsRemote
+}
+
+// AdoptRemote continues the log after the most recent records in remote storage, if they reach further than the log. The
+// replica leads once the caller has repeated its assignment.
+func (p *Partition) AdoptRemote(epoch model.Epoch, prefix RemotePrefix) error {
+	var w wakeList
+	defer w.wake()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	err := cmp.Or(p.checkOpenLocked(), p.checkEpochLocked(epoch), prefix.check(p.Config().Tiering.StorageID, epoch-1))
+	if err != nil || !p.mu.awaitsRemote {
+		return err
+	}
+	log := p.Log()
+	if prefix.End <= log.End() {
+		return log.UpdateRemote(func(r *commitlog.Remote) bool {
+			r.StorageID, r.CheckedEpoch = prefix.StorageID, epoch
+			return true
+		})
+	}
+	state, err := prefix.restart(log, epoch)
+	if errors.Is(err, ErrInvalidPrefix) {
+		return err
+	} else if err != nil {
+		return p.appendFailedLocked(err, &w)
+	}
+	p.mu.producers = state
+	if err := p.afterTruncationLocked(); err != nil {
+		return p.failLocked(err, &w)
+	}
+	p.mu.replica.RequireLogStart(prefix.Start)
+	return nil
+}
+
+// AbortOrphanedTransactions aborts the open transactions that have uploaded records, and returns their number. Only
+// decided transactions are uploaded, so their markers were lost with the end of the log, and no coordinator will send
+// them again.
+func (p *Partition) AbortOrphanedTransactions(epoch model.Epoch, now time.Time) (n int, err error) {
+	for ; ; n++ {
+		m, ok := p.orphanedTransaction()
+		if !ok {
+			return n, nil
+		}
+		if _, err := p.append(m.batch(now), appendConditions{epoch: epoch, check: m.check()}, now); err != nil {
+			return n, err
+		}
+	}
+}
+
+func (p *Partition) orphanedTransaction() (m Marker, ok bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := p.Log().Remote()
+	if open, ok := p.mu.producers.OldestOpen(); ok && open.First < r.End && r.Start < r.End {
+		for _, x := range p.mu.producers.Active() {
+			if x.ID == open.ProducerID {
+				return Marker{ProducerID: x.ID, ProducerEpoch: x.Epoch, CoordinatorEpoch: max(0, x.CoordinatorEpoch)}, true
+			}
+		}
+	}
+	return m, false
+}
+
+// restartAboveRemote empties a future replica and continues it where the local segments of its source begin. It reports
+// false if the source has no earlier records in remote storage.
+func (f *Future) restartAboveRemote(at model.Offset) (bool, error) {
+	from := f.partition.Log()
+	if from.LogStart() >= at {
+		return false, nil
+	}
+	prefix, err := remotePrefixOf(from, false)
+	if errors.Is(err, commitlog.ErrOutOfRange) { // The source has evicted a segment meanwhile.
+		return true, nil
+	}
+	if err == nil {
+		f.producers, err = prefix.restart(f.log, 0)
+	}
+	return true, err
+}

@@ -1,0 +1,81 @@
+package replicas
+
+import (
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// initTiering creates the tiering manager if the node has remote storage. Its goroutines run under Run.
+func (r *Replicas) initTiering() {
+	if o := &r.opts; o.RemoteStore != nil {
+		r.tiering = tiering.NewManager(tiering.Options{Store: o.RemoteStore, ClusterID: o.ClusterID, Config: r.config.Load, Now: o.Now, Log: o.Log}, tieringHost{r})
+		r.tasks.start(r.tiering.Run)
+	}
+}
+
+// Tiering returns the tiering manager, or nil if the node has no remote storage.
+func (r *Replicas) Tiering() *tiering.Manager { return r.tiering }
+
+// trackTiering is called when a replica's role or configuration has changed.
+func (r *Replicas) trackTiering(x *replica) {
+	if r.tiering != nil {
+		r.tiering.Track(x.Partition, x.id)
+	}
+}
+
+// dropStaleRemote makes a replica forget its uploaded records if tiering has been disabled since they were uploaded.
+func (d *disk) dropStaleRemote(p *partition.Partition) {
+	d.failUnlessTransient("disable tiering", p.Log().DropRemoteUnless(p.Config().Tiering.StorageID))
+}
+
+// configureTiering applies a change of a topic's storage id to a replica whose assignment is p.
+func (r *Replicas) configureTiering(x *replica, p *metadata.Partition) {
+	x.disk.dropStaleRemote(x.Partition)
+	x.disk.trimmer.segmentRolled(x.ID)
+	if x.AwaitsRemote() {
+		r.assign(x, p)
+	}
+	r.trackTiering(x)
+}
+
+// configureRemoteTopic reconfigures the topic whose storage id has changed.
+func (r *Replicas) configureRemoteTopic(image *metadata.Image, topicID string) {
+	if id, err := model.ParseUUID(topicID); err == nil && image.TopicByID(id) != nil {
+		r.configure(image, image.TopicByID(id).Name)
+	}
+}
+
+// tieringHost implements [tiering.Replicas], which keeps those methods out of the API of Replicas.
+type tieringHost struct{ *Replicas }
+
+func (h tieringHost) PersistLogStart(p *partition.Partition) error {
+	return h.PersistLogStarts([]model.Partition{p.ID})[0]
+}
+
+func (h tieringHost) RecordUpload(p *partition.Partition, store func() error) error {
+	x := h.lookupOpen(p.ID)
+	if x == nil || x.Partition != p {
+		return partition.ErrNotLeader
+	}
+	before := p.Log().Remote().End
+	err := x.disk.dir.WithReserve(store)
+	if p.Log().Remote().End > before {
+		x.disk.retention.schedule(p)
+		x.disk.trimmer.segmentRolled(p.ID)
+		x.disk.trimmer.signal()
+	}
+	return err
+}
+
+func (h tieringHost) Reassign(p *partition.Partition) {
+	h.changing.Lock()
+	defer h.changing.Unlock()
+	defer h.fetchers.Apply()
+	if x := h.lookupOpen(p.ID); x != nil && x.Partition == p {
+		if t := h.image.Load().TopicByID(x.id); t != nil {
+			h.assign(x, t.Partitions[p.ID.Index])
+		}
+	}
+}

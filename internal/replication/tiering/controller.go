@@ -1,0 +1,125 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Quorum is how the active controller sees and changes the cluster metadata.
+type Quorum interface {
+	// Image returns the latest metadata that this node has applied.
+	Image() *metadata.Image
+	// Propose calls decide with the latest image, and returns once the resulting records are committed.
+	Propose(ctx context.Context, decide func(*metadata.Image) ([]metadata.Record, error)) error
+}
+
+// controllerTasks is the state of RunController.
+type controllerTasks struct {
+	*Manager
+	quorum Quorum
+	// emptied holds when the objects of each deleted topic were first seen to be gone.
+	emptied map[model.UUID]time.Time
+}
+
+// RunController does the cluster's share of the work while isActive returns true, until ctx ends. It claims the remote
+// storage for the first tiered topic, and deletes the objects of deleted topics.
+func (m *Manager) RunController(ctx context.Context, q Quorum, isActive func() bool) {
+	c := controllerTasks{m, q, map[model.UUID]time.Time{}}
+	var warned time.Time
+	for failures := 0; ; {
+		if backoff.Sleep(ctx, min(tick<<min(failures, 10), maxBackoff)); ctx.Err() != nil {
+			return
+		}
+		var err error
+		if isActive() {
+			err = c.step(ctx)
+		}
+		if failures++; err == nil || ctx.Err() != nil {
+			failures = 0
+		}
+		if failures >= warnAfterFailures && time.Since(warned) >= warnInterval {
+			warned = time.Now()
+			m.opts.Log.Warn("cannot claim remote storage or delete the objects of deleted topics, retrying", "err", err)
+		}
+	}
+}
+
+func (c *controllerTasks) step(ctx context.Context) error {
+	if err := c.confirmNewTopics(ctx); err != nil {
+		return err
+	}
+	for _, t := range c.quorum.Image().RemoteTopics() {
+		if t.State == metadata.RemoteDeleted && c.isDue(t) {
+			if err := c.deleteTopic(ctx, t); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (c *controllerTasks) hasTopic(s metadata.RemoteState) bool {
+	return slices.ContainsFunc(c.quorum.Image().RemoteTopics(), func(t metadata.RemoteTopic) bool { return t.State == s })
+}
+
+// confirmNewTopics claims the remote storage for the first topic. Once a topic is live, a location without an owner is
+// the wrong location, and is not claimed.
+func (c *controllerTasks) confirmNewTopics(ctx context.Context) error {
+	if !c.hasTopic(metadata.RemoteNew) {
+		return nil
+	}
+	if !c.hasTopic(metadata.RemoteLive) {
+		if err := remote.Claim(ctx, c.store, c.opts.ClusterID); err != nil {
+			return err
+		}
+	}
+	return c.quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		return controller.ConfirmRemoteTopics(image), nil
+	})
+}
+
+// isDue reports whether to look for a deleted topic's objects now: at once, and a second time when no more can appear. A
+// fenced broker may not know of the deletion, and may still be uploading.
+func (c *controllerTasks) isDue(t metadata.RemoteTopic) bool {
+	emptied, ok := c.emptied[t.StorageID]
+	if ok && slices.ContainsFunc(c.quorum.Image().Brokers(), func(b *metadata.Broker) bool { return b.Fenced }) {
+		c.emptied[t.StorageID] = time.Now()
+		return false
+	}
+	return !ok || time.Since(emptied) >= lateWriteGrace
+}
+
+func (c *controllerTasks) deleteTopic(ctx context.Context, t metadata.RemoteTopic) error {
+	for found := 1; found > 0; {
+		// A new topic must not wait for a large deletion.
+		if err := c.confirmNewTopics(ctx); err != nil {
+			return err
+		}
+		err := c.CheckOwner(ctx)
+		if errors.Is(err, remote.ErrOtherOwner) || errors.Is(err, remote.ErrNoOwner) && !c.hasTopic(metadata.RemoteLive) {
+			break // The topic was never uploaded, or its objects now belong to another cluster.
+		}
+		if err == nil {
+			found, err = remote.DeleteTopicPage(ctx, c.store, t.StorageID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if _, ok := c.emptied[t.StorageID]; !ok {
+		c.emptied[t.StorageID] = time.Now()
+		return nil
+	}
+	delete(c.emptied, t.StorageID)
+	return c.quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		return controller.ForgetRemoteTopic(image, t), nil
+	})
+}

@@ -1,0 +1,323 @@
+// Package tiering connects a node's tiered partitions with remote storage. Leaders upload segments, apply retention and
+// delete abandoned uploads. Followers look up what has been uploaded, so that they can evict it. Any replica reads
+// remote records for consumers, and the active controller deletes the objects of deleted topics. Package catalog makes
+// the decisions, and docs/decisions/0010-the-bucket-is-the-index.md explains the design.
+//
+// No lock of a partition is held during a request to remote storage, and no error from there takes a partition offline.
+package tiering
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	// tick is how often the manager looks for partitions that are due, and the first backoff after a failure.
+	tick = time.Second
+	// maxBackoff limits the backoff of a partition that keeps failing.
+	maxBackoff = 30 * time.Second
+	// warnAfterFailures is the number of consecutive failures from which a partition counts as failing.
+	warnAfterFailures = 3
+	// warnInterval is the minimum interval between warnings about failing partitions.
+	warnInterval = time.Minute
+	// keepCatalog is how long an unused listing stays in memory.
+	keepCatalog = 15 * time.Minute
+	// lateWriteGrace is how long after a failure or a leader change abandoned objects are looked for, so that the writes
+	// that were in flight have landed. A write that lands even later wastes space but does no other harm.
+	lateWriteGrace = 10 * time.Minute
+)
+
+// Replicas is what the manager needs from the replica manager. It calls these methods concurrently.
+type Replicas interface {
+	// PersistLogStart makes a partition's log start offset durable.
+	PersistLogStart(p *partition.Partition) error
+	// RecordUpload calls store, which writes a small file and may use the disk's reserve for that. It then lets retention
+	// and the trimmer evict the partition's uploaded segments.
+	RecordUpload(p *partition.Partition, store func() error) error
+	// Reassign repeats a partition's current assignment.
+	Reassign(p *partition.Partition)
+}
+
+// Options configure a [Manager].
+type Options struct {
+	Store     objstore.Store
+	ClusterID string
+	// Config returns the broker's current configuration.
+	Config func() *config.Broker
+	Now    func() time.Time
+	Log    *slog.Logger
+}
+
+// Manager runs tiered storage on a node. It is safe for concurrent use.
+type Manager struct {
+	opts     Options
+	replicas Replicas
+	store    objstore.Store
+	counters objstore.Counters
+	cache    *remote.Cache
+	owner    ownerCheck
+
+	copyLimit, fetchLimit limiter
+	uploaded, deleted     atomic.Uint64 // Segments.
+	wake                  chan struct{}
+
+	mu struct {
+		// No other lock is taken while this one is held. Logs call Wake under their own locks.
+		sync.Mutex
+		tasks                        map[model.Partition]*task
+		queue                        []*task
+		running                      int
+		clock                        clockjump.Clock
+		lastWarning, lastReadWarning time.Time
+	}
+}
+
+// task is the tiering of one replica under one storage id. At most one worker runs it at a time.
+type task struct {
+	*Manager
+	partition *partition.Partition
+	topicID   model.TopicID
+	objects   remote.Partition
+
+	// Manager.mu guards these fields. busy is set while the task is queued or running, and woken if it must run again.
+	due         time.Time
+	busy, woken bool
+	failures    int
+	lastErr     error
+	cancel      context.CancelFunc // Ends the step in progress; nil if there is none.
+
+	// Only the worker uses these fields.
+	leader   leaderState
+	follower followerState
+	active   activeSegment
+
+	// view is the listing that reads use, or nil.
+	view atomic.Pointer[view]
+	// behindSince is when the leader last went from having nothing to upload to having something, in Unix nanoseconds. It
+	// is 0 while there is nothing.
+	behindSince atomic.Int64
+	// relist is set when a read has found that objects are gone.
+	relist atomic.Bool
+	// incomplete is set while remote storage lacks records that the leader has evicted.
+	incomplete atomic.Bool
+}
+
+// NewManager returns a manager without partitions. It sends no request before it has work.
+func NewManager(o Options, replicas Replicas) *Manager {
+	m := &Manager{opts: o, replicas: replicas, wake: make(chan struct{}, 1)}
+	m.store = objstore.Meter(o.Store, &m.counters)
+	m.owner.turn = make(chan struct{}, 1)
+	m.cache = remote.NewCache(func() remote.CacheLimits {
+		c := m.config()
+		return remote.CacheLimits{Bytes: c.CacheBytes, Loads: c.Readers, Queued: c.PendingReads}
+	})
+	m.copyLimit.rate = func() int64 { return m.config().CopyRate }
+	m.fetchLimit.rate = func() int64 { return m.config().FetchRate }
+	m.mu.tasks = map[model.Partition]*task{}
+	return m
+}
+
+func (m *Manager) config() *config.RemoteStorage { return &m.opts.Config().RemoteStorage }
+
+// Store returns the remote storage. Its requests have timeouts and count in the metrics.
+func (m *Manager) Store() objstore.Store { return m.store }
+
+// Track is called when a replica's role or configuration has changed. It starts or ends the replica's tiering, and has
+// it checked soon.
+func (m *Manager) Track(p *partition.Partition, topicID model.TopicID) {
+	storageID := p.Config().Tiering.StorageID
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t := m.mu.tasks[p.ID]
+	if t != nil && (t.partition != p || t.objects.StorageID != storageID) {
+		m.removeLocked(t)
+		t = nil
+	}
+	if storageID.IsZero() {
+		return
+	}
+	if t == nil {
+		t = &task{Manager: m, partition: p, topicID: topicID, objects: remote.Partition{Store: m.store, StorageID: storageID, Index: p.ID.Index}}
+		m.mu.tasks[p.ID] = t
+	}
+	m.enqueueLocked(t)
+}
+
+// Untrack ends the tiering of a replica that is being removed.
+func (m *Manager) Untrack(p *partition.Partition) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.mu.tasks[p.ID]; t != nil && t.partition == p {
+		m.removeLocked(t)
+	}
+}
+
+func (m *Manager) removeLocked(t *task) {
+	delete(m.mu.tasks, t.partition.ID)
+	if t.cancel != nil {
+		t.cancel()
+	}
+}
+
+// Wake has a partition checked soon, for example because it has rolled a segment. It does not block, and does not
+// shorten a backoff.
+func (m *Manager) Wake(p model.Partition) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if t := m.mu.tasks[p]; t != nil && t.failures == 0 {
+		m.enqueueLocked(t)
+	}
+}
+
+func (m *Manager) enqueueLocked(t *task) {
+	if t.woken = t.busy; !t.busy {
+		t.busy, m.mu.queue = true, append(m.mu.queue, t)
+		m.signal()
+	}
+}
+
+func (m *Manager) signal() {
+	select {
+	case m.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Run runs the workers and the cache until ctx ends.
+func (m *Manager) Run(ctx context.Context) {
+	var workers sync.WaitGroup
+	defer workers.Wait()
+	workers.Go(func() { m.cache.Run(ctx) })
+	ticker := time.NewTicker(min(tick, m.config().Interval))
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-ticker.C:
+			m.enqueueDue(now)
+		case <-m.wake:
+		}
+		for t := m.nextTask(); t != nil; t = m.nextTask() {
+			workers.Go(func() { t.run(ctx) })
+		}
+	}
+}
+
+func (m *Manager) enqueueDue(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.clock.Observe(m.opts.Now())
+	for _, t := range m.mu.tasks {
+		if !t.busy && !t.due.After(now) {
+			m.enqueueLocked(t)
+		}
+	}
+}
+
+// nextTask takes a task from the queue if a worker is free.
+func (m *Manager) nextTask() *task {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.mu.queue) == 0 || m.mu.running >= m.config().Copiers {
+		return nil
+	}
+	t := m.mu.queue[0]
+	m.mu.queue[0], m.mu.queue, m.mu.running = nil, m.mu.queue[1:], m.mu.running+1
+	return t
+}
+
+// run runs one step of a task and schedules the next. A step uploads at most one segment, so that partitions take
+// turns.
+func (t *task) run(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	t.mu.Lock()
+	t.cancel, t.woken = cancel, false
+	isTracked := t.mu.tasks[t.partition.ID] == t
+	t.mu.Unlock()
+	wait, err := t.config().Interval, error(nil)
+	if isTracked {
+		wait, err = t.step(ctx)
+	}
+	if ctx.Err() != nil || isRoleChange(err) {
+		wait, err = max(wait, tick), nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.mu.running--
+	t.signal()
+	t.busy, t.cancel, t.lastErr, t.due = false, nil, err, time.Now().Add(wait)
+	if err != nil {
+		t.due = time.Now().Add(min(tick<<min(t.failures, 10), maxBackoff))
+		t.failures++
+		t.warnLocked(err)
+		return
+	}
+	if t.failures = 0; (t.woken || wait == 0) && t.mu.tasks[t.partition.ID] == t {
+		t.enqueueLocked(t)
+	}
+}
+
+// isRoleChange reports whether an error only means that the replica has changed during a step.
+func isRoleChange(err error) bool {
+	return errors.Is(err, partition.ErrNotLeader) || errors.Is(err, partition.ErrFencedEpoch) || errors.Is(err, partition.ErrOffline) ||
+		errors.Is(err, commitlog.ErrClosed) || errors.Is(err, commitlog.ErrOutOfRange)
+}
+
+func (t *task) warnLocked(err error) {
+	if now := time.Now(); t.failures >= warnAfterFailures && now.Sub(t.mu.lastWarning) >= warnInterval {
+		t.mu.lastWarning = now
+		t.opts.Log.Warn("cannot use remote storage for some partitions, retrying; their local segments are kept; showing one of them",
+			"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "err", err)
+	}
+}
+
+// step does the work that is due, and returns how long to wait before the next step.
+func (t *task) step(ctx context.Context) (wait time.Duration, err error) {
+	wait = t.config().Interval
+	if v := t.view.Load(); v != nil && time.Since(v.listed) > keepCatalog {
+		t.view.CompareAndSwap(v, nil)
+	}
+	state, err := t.partition.TieringState()
+	if err != nil {
+		return wait, err
+	}
+	if state.End == 0 && state.InSync && t.partition.Log().Remote().StorageID.IsZero() {
+		// Without the file, this empty log would look like a lost one in a later election, and wait for remote storage.
+		if err := t.updateRemote(func(*commitlog.Remote) bool { return true }); err != nil {
+			return wait, err
+		}
+	}
+	if state.Leads {
+		return t.lead(ctx, state)
+	}
+	t.leader = leaderState{}
+	t.behindSince.Store(0)
+	t.incomplete.Store(false)
+	if state.AwaitsRemote {
+		return 0, t.adopt(ctx, state.Epoch)
+	}
+	return t.follow(ctx, state)
+}
+
+// expiryTime returns the time to use for retention, which ignores a recent jump of the clock.
+func (m *Manager) expiryTime() time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	now := m.opts.Now()
+	m.mu.clock.Observe(now)
+	return m.mu.clock.ExpiryTime(now)
+}

@@ -1,0 +1,63 @@
+package tiering
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+)
+
+// Status describes tiered storage on a node.
+type Status struct {
+	// Partitions counts the tiered replicas, Failing those whose work has failed several times in a row, and Incomplete
+	// the leaders that have found records missing from remote storage.
+	Partitions, Failing, Incomplete int
+	// Err is the last error of one of the failing replicas, or nil.
+	Err error
+
+	// The next three fields cover the partitions that this node leads.
+
+	// RemoteBytes is the size of the uploaded records, and PendingBytes that of the sealed segments that are not uploaded.
+	RemoteBytes, PendingBytes int64
+	// Lag is the longest time for which a partition has continuously had a segment that was ready for upload.
+	Lag time.Duration
+
+	UploadedSegments, DeletedSegments uint64
+	CacheBytes                        int64
+	Requests                          *objstore.Counters
+}
+
+// Status returns the current status without any I/O. m may be nil.
+func (m *Manager) Status() Status {
+	if m == nil {
+		return Status{Requests: new(objstore.Counters)}
+	}
+	s := Status{UploadedSegments: m.uploaded.Load(), DeletedSegments: m.deleted.Load(), CacheBytes: m.cache.Bytes(), Requests: &m.counters}
+	m.mu.Lock()
+	tasks := slices.Collect(maps.Values(m.mu.tasks))
+	for _, t := range tasks {
+		if t.failures >= warnAfterFailures {
+			s.Failing, s.Err = s.Failing+1, t.lastErr
+		}
+	}
+	m.mu.Unlock()
+	s.Partitions = len(tasks)
+	for _, t := range tasks {
+		if state, err := t.partition.TieringState(); err != nil || !state.Leads {
+			continue
+		}
+		log := t.partition.Log()
+		r := log.Remote()
+		if s.RemoteBytes += r.Summary.Bytes; !t.partition.Config().Tiering.CopyDisabled {
+			s.PendingBytes += log.SealedBytesAbove(r.End)
+		}
+		if since := t.behindSince.Load(); since != 0 {
+			s.Lag = max(s.Lag, time.Since(time.Unix(0, since)))
+		}
+		if t.incomplete.Load() {
+			s.Incomplete++
+		}
+	}
+	return s
+}

@@ -1,0 +1,65 @@
+package kafkaapi
+
+import (
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// A fetch never waits for remote storage while it has other records to return. The load that it has started goes on, and
+// a later fetch finds the records in the cache.
+
+// readRemote reads a partition whose records are in remote storage.
+func (f *fetchOp) readRemote(p *fetchPart, want partition.ReadRequest) {
+	p.read.View, p.aborted, p.err = f.session.opts.Tiering.Read(p.partition, want, p.read.State, f.call.response)
+	switch {
+	case errors.Is(p.err, tiering.ErrPending):
+		p.err, f.awaitsRemote = p.remoteErr, true
+	case errors.Is(p.err, tiering.ErrUnavailable): // The error waits too, or the client would retry in a tight loop.
+		p.remoteErr, f.awaitsRemote = p.err, true
+	case p.read.View.Size() > 0: // A read ends with its chunk, so waiting would not reach fetch.min.bytes.
+		f.urgent = true
+	}
+}
+
+// needsRemote reports whether the fetch has nothing to return until remote storage responds.
+func (f *fetchOp) needsRemote() bool { return f.awaitsRemote && f.bytes == 0 && !f.urgent }
+
+// maxWait returns how long a parked fetch waits. As in Kafka, remote.fetch.max.wait.ms replaces the request's wait.
+func (f *fetchOp) maxWait() time.Duration {
+	if s := f.session; f.needsRemote() {
+		return s.configs.In(s.opts.Metadata.Image()).RemoteStorage.FetchWait
+	}
+	return f.wait
+}
+
+// serveRemotePrefixEnvelope responds to a follower that has got OFFSET_MOVED_TO_TIERED_STORAGE, and reports whether the
+// envelope held such a query.
+func (s *session) serveRemotePrefixEnvelope(c *call, envelope *wire.EnvelopeRequest) bool {
+	q, ok := fetcher.ParsePrefixQuery(envelope.RequestData)
+	if !ok {
+		return false
+	}
+	c.quotaExempt = true
+	p := s.newCoordinatorCall(c)
+	s.serving.Go(func() { // The leader syncs a producer snapshot, and may have to rebuild it.
+		r := wire.NewEnvelopeResponse()
+		replica, err := s.replicaOf(s.opts.Metadata.Image().TopicByID(q.Topic), q.Partition)
+		var prefix partition.RemotePrefix
+		if err == nil {
+			prefix, err = replica.RemotePrefix(q.LeaderEpoch, q.LastTiered)
+		}
+		if err == nil {
+			r.ResponseData, err = json.Marshal(prefix)
+		}
+		r.ErrorCode = int16(code(err))
+		p.complete(r)
+	})
+	p.park()
+	return true
+}

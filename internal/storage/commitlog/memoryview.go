@@ -1,0 +1,26 @@
+package commitlog
+
+import (
+	"bytes"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// MemoryView returns a view of batches that are in memory, such as those read from remote storage. The caller must not
+// change them afterwards.
+func MemoryView(batches []byte, from, end model.Offset) View {
+	h := &handle{File: memoryFile{batches: bytes.NewReader(batches)}}
+	h.refs.Store(1)
+	return View{file: h, size: len(batches), from: from, end: end}
+}
+
+// memoryFile has the methods of a file that a View calls.
+type memoryFile struct {
+	vfs.File
+	batches *bytes.Reader
+}
+
+func (f memoryFile) ReadAt(p []byte, off int64) (int, error) { return f.batches.ReadAt(p, off) }
+func (memoryFile) Fd() (uintptr, bool)                       { return 0, false }
+func (memoryFile) Close() error                              { return nil }

@@ -1,0 +1,287 @@
+package commitlog
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// A tiered log has two start offsets. Start is where its local segments begin. LogStart, which clients see, may be
+// lower, because the caller has copied the records in between to remote storage. The log remembers that range and its
+// leader epochs in RemoteFile. Other logs have no such file, and their two start offsets are equal.
+
+// Remote is the range of a log that is in remote storage.
+type Remote struct {
+	// StorageID is zero if the log has no RemoteFile.
+	StorageID model.UUID
+	// Start is the log start offset. The records in [Start, End) are in remote storage, and Epochs are their leader epochs.
+	Start, End model.Offset
+	Epochs     []EpochStart
+	// CheckedEpoch is the latest leader epoch in which the replica looked in remote storage for records that it lacks.
+	CheckedEpoch model.Epoch
+	Summary      RemoteSummary
+}
+
+// RemoteSummary is what a leader must know of the remote segments to apply retention without listing them.
+type RemoteSummary struct {
+	// The summary is valid only while Start and End equal those of the Remote. Everything below Start has been deleted.
+	Start, End model.Offset
+	Bytes      int64
+	Oldest     Extent
+	// SweepDue is set if remote storage may hold abandoned uploads.
+	SweepDue bool
+}
+
+// below returns the part of r that ends at or below an offset.
+func (r Remote) below(end model.Offset) Remote {
+	r.Start, r.End = min(r.Start, end), min(r.End, end)
+	return r.withEpochs(r.Epochs)
+}
+
+func (r Remote) withEpochs(list []EpochStart) Remote {
+	if r.Epochs = nil; r.Start < r.End {
+		r.Epochs = epochsBetween(list, r.Start, r.End-1)
+	}
+	return r
+}
+
+// LogStart returns the log start offset across both tiers.
+func (l *Log) LogStart() model.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.logStartLocked()
+}
+
+func (l *Log) logStartLocked() model.Offset {
+	// Only uploaded segments are evicted. If the local segments begin above the remote range, records were deleted there,
+	// and with them all earlier ones.
+	if r := l.mu.remote; r != nil && l.mu.start <= r.End {
+		return min(r.Start, l.mu.start)
+	}
+	return l.mu.start
+}
+
+// Remote returns the range that is in remote storage. If there is none, Start and End are the log start offset.
+func (l *Log) Remote() (r Remote) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.mu.remote != nil {
+		r = *l.mu.remote
+	}
+	r.Start = l.logStartLocked()
+	r.End = max(r.Start, r.End)
+	return r
+}
+
+// SetLogStart is SetStart for both tiers. The change is durable after the next recovery point and StoreRemote.
+func (l *Log) SetLogStart(o model.Offset) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.setStartLocked(o); err != nil {
+		return err
+	}
+	if r := l.mu.remote; r != nil && o > r.Start {
+		moved := *r
+		moved.Start = o
+		l.mu.remote, l.mu.remoteUnstored = &moved, true
+	}
+	return nil
+}
+
+// StoreRemote makes the log start offset in RemoteFile durable.
+func (l *Log) StoreRemote() error {
+	if !l.isRemoteUnstored() {
+		return nil
+	}
+	return l.UpdateRemote(func(r *Remote) bool { return !r.StorageID.IsZero() })
+}
+
+func (l *Log) isRemoteUnstored() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.remoteUnstored
+}
+
+// storeStartBeforeDeletion makes the log start offset in RemoteFile durable, so that Open does not take the segments
+// below it for lost. A failure is ignored, because a full disk needs the deletion all the more. The caller holds removal.
+func (l *Log) storeStartBeforeDeletion() {
+	if l.isRemoteUnstored() {
+		l.storeRemote(l.Remote(), false)
+	}
+}
+
+// UpdateRemote durably changes the remote range, unless change returns false. No truncation or deletion happens during
+// the call. change must not alter Start or Epochs, which the log maintains.
+func (l *Log) UpdateRemote(change func(*Remote) bool) error {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	epochs, err := l.Epochs()
+	if err != nil {
+		return err
+	}
+	r := l.Remote()
+	if !change(&r) {
+		return nil
+	}
+	// The log cannot give up records that it no longer has locally.
+	r.End = min(max(r.End, l.Start()), l.End())
+	return l.wrap("store remote range", l.storeRemote(r.withEpochs(epochs), false))
+}
+
+// SetRemote durably replaces the remote range with that of another copy of the same log.
+func (l *Log) SetRemote(r Remote) error {
+	if r.StorageID.IsZero() {
+		return l.DropRemoteUnless(r.StorageID)
+	}
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	return l.wrap("store remote range", l.storeRemote(r.below(l.End()), true))
+}
+
+// storeRemote writes r and only then publishes it, because a segment may be evicted as soon as r covers it. Unless
+// mayLowerStart is set, a concurrent SetLogStart is kept. The caller holds removal.
+func (l *Log) storeRemote(r Remote, mayLowerStart bool) error {
+	if err := l.writeRemoteFile(remoteRecord{Remote: r}); err != nil {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	start := l.logStartLocked()
+	if l.mu.remoteUnstored = !mayLowerStart && start > r.Start; l.mu.remoteUnstored {
+		r.Start = start
+	}
+	l.mu.remote = &r
+	return nil
+}
+
+// DropRemoteUnless forgets the remote range unless it has the given storage id. The log then starts at its first local
+// record. The removal need not be durable, because the caller repeats the call after each Open.
+func (l *Log) DropRemoteUnless(storageID model.UUID) error {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if id := l.Remote().StorageID; id.IsZero() || id == storageID || l.Err() != nil {
+		return nil
+	}
+	l.mu.Lock()
+	l.mu.remote, l.mu.remoteUnstored = nil, false
+	l.mu.Unlock()
+	return l.wrap("drop remote range", l.fs.Remove(filepath.Join(l.dir, RemoteFile)))
+}
+
+// RestartAboveRemote removes all local records and continues the log at r.End, with the producer snapshot for that
+// offset. The change is atomic, and durable when it returns.
+func (l *Log) RestartAboveRemote(r Remote, producers []byte) error {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	l.append.Lock()
+	defer l.append.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	if err := r.validate(); err != nil {
+		return l.wrap("restart", err)
+	}
+	return l.wrap("restart", l.restartAbove(r.withEpochs(r.Epochs), producers))
+}
+
+// restartAbove records the restart first, so that Open can complete it. A log that was emptied but lacked its remote
+// range would claim that all earlier records are deleted.
+func (l *Log) restartAbove(r Remote, producers []byte) error {
+	if err := l.writeRemoteFile(remoteRecord{Remote: r, Restarting: true, Producers: producers}); err != nil {
+		return err
+	}
+	if err := l.finishRestartAbove(r, producers); err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+func (l *Log) finishRestartAbove(r Remote, producers []byte) error {
+	if err := l.restart(r.End); err != nil {
+		return err
+	}
+	var local []EpochStart
+	if last := lastEpoch(r.Epochs); last != model.NoEpoch {
+		local = []EpochStart{{last, r.End}}
+	}
+	l.epochs.mu.Lock()
+	err := l.storeEpochsLocked(local)
+	l.epochs.mu.Unlock()
+	if err == nil && producers != nil {
+		err = vfs.WriteFile(l.fs, l.path(r.End, snapshotSuffix), producers)
+	}
+	if err != nil {
+		return err
+	}
+	return l.storeRemote(r, true)
+}
+
+// restartTruncated empties the log for a truncation. If exactly the local records go, the remote ones and their
+// producer state stay.
+func (l *Log) restartTruncated(to model.Offset) error {
+	r := l.Remote()
+	if to != l.Start() || r.Start == to {
+		return l.restartWithoutRemote(to)
+	}
+	producers, err := l.readSnapshot(to)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return l.restartAbove(r.below(to), producers)
+}
+
+// restartWithoutRemote empties the log in both tiers.
+func (l *Log) restartWithoutRemote(at model.Offset) error {
+	r := l.Remote()
+	if err := l.restart(at); err != nil || r.StorageID.IsZero() {
+		return err
+	}
+	if err := l.storeRemote(Remote{StorageID: r.StorageID, Start: at, End: at, CheckedEpoch: r.CheckedEpoch}, true); err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+// trimRemote shortens the remote range to the log, before other records can take the place of those that were lost.
+// The caller holds removal and append.
+func (l *Log) trimRemote() error {
+	l.mu.Lock()
+	r, end := l.mu.remote, l.mu.end
+	l.mu.Unlock()
+	if r == nil || r.End <= end && r.Start <= end {
+		return nil
+	}
+	return l.storeRemote(r.below(end), true)
+}
+
+// remoteEpochAt returns the leader epoch of a record below the local segments, or model.NoEpoch.
+func (l *Log) remoteEpochAt(o model.Offset) model.Epoch {
+	if r := l.Remote(); o >= r.Start {
+		return lastEpoch(epochsBetween(r.Epochs, o, o))
+	}
+	return model.NoEpoch
+}
+
+// withRemoteEpochs puts the epochs of the remote records before those of the local ones, which begin at start.
+func (l *Log) withRemoteEpochs(local []EpochStart, start model.Offset) []EpochStart {
+	r := l.Remote()
+	if r.Start >= start {
+		return local
+	}
+	all := epochsBetween(r.Epochs, r.Start, start-1)
+	for _, e := range local {
+		if e.Epoch > lastEpoch(all) {
+			all = append(all, e)
+		}
+	}
+	return all
+}
