@@ -247,7 +247,9 @@ func (f *Future) Promote(atMost int) (left *commitlog.Log, err error) {
 	if f.log.End() != left.End() {
 		return nil, fmt.Errorf("partition: the future replica of %s ends at offset %d, but the log at %d", p.ID, f.log.End(), left.End())
 	}
-	if err := f.log.SetStart(left.Start()); err != nil {
+	// A tiered future replica keeps the records that its source has evicted meanwhile. Its own segments may begin at other
+	// offsets, and the producer state at the local log start offset is known only at the base of a segment.
+	if err := f.log.SetStart(left.LogStart()); err != nil {
 		return nil, err
 	}
 	if err := f.log.SetRemote(left.Remote()); err != nil {

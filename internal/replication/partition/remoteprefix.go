@@ -107,7 +107,10 @@ func (p *Partition) mustAwaitRemoteLocked(a isr.Assignment) bool {
 		return false
 	}
 	last, _ := log.LastEpoch() // If the epochs are unreadable, looking does no harm.
-	return a.UncleanEpoch > max(r.CheckedEpoch, last) || log.End() == 0 && r.StorageID.IsZero()
+	// A replica that has fetched from a leader and is still empty has lost nothing. A reassignment may elect it as it joins
+	// the ISR, before it has recorded that.
+	mayBeRecreated := log.End() == 0 && r.StorageID.IsZero() && p.mu.alignedEpoch == model.NoEpoch
+	return a.UncleanEpoch > max(r.CheckedEpoch, last) || mayBeRecreated
 }
 
 // AwaitsRemote is [TieringState.AwaitsRemote].

@@ -1,0 +1,95 @@
+package partition
+
+import (
+	"testing"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+func tieredConfig(t *testing.T) *config.Topic {
+	cfg := topicConfig(t, "durability", "os", "remote.storage.enable", "true")
+	cfg.Tiering.StorageID = model.UUID{1}
+	return cfg
+}
+
+// The source of a move evicts a segment that the future replica has copied into a longer one. A new follower must still
+// learn of the transaction that is open where it begins, or it would serve the aborted records as committed.
+func TestMoveKeepsProducersAtLocalStart(t *testing.T) {
+	mem, cfg := vfs.NewMem(), tieredConfig(t)
+	p := open(t, mem, cfg)
+	if err := p.AdoptRemote(1, RemotePrefix{StorageID: cfg.Tiering.StorageID}); err != nil {
+		t.Fatal(err)
+	}
+	p.Assign(soleLeader(1))
+	appendInTransaction(t, p, record.Producer{ID: 7}, "aborted")
+	if err := p.Roll(); err != nil {
+		t.Fatal(err)
+	}
+	endTransaction(t, p, Marker{ProducerID: 7})
+	f := openTestFuture(t, mem, p)
+	for f.End() < p.End() {
+		if _, err := f.Copy(1 << 20); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := p.Log().UpdateRemote(func(r *commitlog.Remote) bool {
+		r.StorageID, r.End = cfg.Tiering.StorageID, 1
+		return true
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if evicted, err := p.DeleteOldestSegment(now); !evicted || err != nil {
+		t.Fatal(evicted, err)
+	}
+	left, err := f.Promote(1 << 20)
+	if left == nil {
+		t.Fatal(err)
+	}
+	defer left.Close()
+
+	prefix, err := p.RemotePrefix(model.NoEpoch, false)
+	if err != nil || prefix.Start != 0 {
+		t.Fatal(prefix, err)
+	}
+	producers := producerstate.New(producerstate.Options{})
+	if prefix.Producers != nil {
+		if err := producers.Load(prefix.Producers); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, isOpen := producers.OldestOpen(); isOpen != (prefix.End == 1) {
+		t.Errorf("a follower would begin at offset %d, with an open transaction: %v", prefix.End, isOpen)
+	}
+}
+
+// A reassignment may elect a new replica in the same change that adds it to the ISR.
+func TestEmptyFollowerLeadsWithoutRemoteStorage(t *testing.T) {
+	for name, c := range map[string]struct{ fetched, unclean, awaits bool }{
+		"fetched": {fetched: true}, "never fetched": {awaits: true}, "unclean": {fetched: true, unclean: true, awaits: true},
+	} {
+		p := open(t, vfs.NewMem(), tieredConfig(t))
+		p.Assign(isr.Assignment{Epoch: 2, Leader: 2, ISR: []model.NodeID{2}, Replicas: []model.NodeID{1, 2}})
+		if c.fetched {
+			at, err := p.Position()
+			if err == nil {
+				err = p.Replicate(at, nil, LeaderProgress{}, now)
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		elected := soleLeader(3)
+		if c.unclean {
+			elected.UncleanEpoch = 3
+		}
+		if p.Assign(elected); p.AwaitsRemote() != c.awaits {
+			t.Errorf("%s: AwaitsRemote is %v", name, !c.awaits)
+		}
+	}
+}
