@@ -10,6 +10,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -77,11 +78,17 @@ type Manager struct {
 		// No other lock is taken while this one is held. Logs call Wake under their own locks.
 		sync.Mutex
 		tasks                        map[model.Partition]*task
-		queue                        []*task
-		running                      int
+		regular, urgent              pool
 		clock                        clockjump.Clock
 		lastWarning, lastReadWarning time.Time
 	}
+}
+
+// pool is a queue of tasks and the number of its workers that are running. Uploads may occupy the regular pool for hours,
+// so the steps that a partition's availability depends on have a pool of their own.
+type pool struct {
+	queue   []*task
+	running int
 }
 
 // task is the tiering of one replica under one storage id. At most one worker runs it at a time.
@@ -94,6 +101,7 @@ type task struct {
 	// Manager.mu guards these fields. busy is set while the task is queued or running, and woken if it must run again.
 	due         time.Time
 	busy, woken bool
+	isUrgent    bool // The next step belongs in the urgent pool.
 	failures    int
 	lastErr     error
 	cancel      context.CancelFunc // Ends the step in progress; nil if there is none.
@@ -138,6 +146,7 @@ func (m *Manager) Store() objstore.Store { return m.store }
 // it checked soon.
 func (m *Manager) Track(p *partition.Partition, topicID model.TopicID) {
 	storageID := p.Config().Tiering.StorageID
+	isUrgent := !storageID.IsZero() && (p.AwaitsRemote() || looksLost(p))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.mu.tasks[p.ID]
@@ -152,7 +161,26 @@ func (m *Manager) Track(p *partition.Partition, topicID model.TopicID) {
 		t = &task{Manager: m, partition: p, topicID: topicID, objects: remote.Partition{Store: m.store, StorageID: storageID, Index: p.ID.Index}}
 		m.mu.tasks[p.ID] = t
 	}
+	if isUrgent {
+		m.promoteLocked(t)
+	}
 	m.enqueueLocked(t)
+}
+
+// looksLost reports whether a replica has neither records nor a remote range. If it were elected, it would wait for remote
+// storage.
+func looksLost(p *partition.Partition) bool {
+	return p.End() == 0 && p.Log().Remote().StorageID.IsZero()
+}
+
+// promoteLocked makes a task's next step urgent, and takes it out of the regular queue.
+func (m *Manager) promoteLocked(t *task) {
+	if q := &m.mu.regular.queue; t.busy && !t.isUrgent {
+		if i := slices.Index(*q, t); i >= 0 {
+			*q, t.busy = slices.Delete(*q, i, i+1), false
+		}
+	}
+	t.isUrgent = true
 }
 
 // Untrack ends the tiering of a replica that is being removed.
@@ -183,7 +211,11 @@ func (m *Manager) Wake(p model.Partition) {
 
 func (m *Manager) enqueueLocked(t *task) {
 	if t.woken = t.busy; !t.busy {
-		t.busy, m.mu.queue = true, append(m.mu.queue, t)
+		p := &m.mu.regular
+		if t.isUrgent {
+			p = &m.mu.urgent
+		}
+		t.busy, p.queue = true, append(p.queue, t)
 		m.signal()
 	}
 }
@@ -210,8 +242,10 @@ func (m *Manager) Run(ctx context.Context) {
 			m.enqueueDue(now)
 		case <-m.wake:
 		}
-		for t := m.nextTask(); t != nil; t = m.nextTask() {
-			workers.Go(func() { t.run(ctx) })
+		for _, p := range []*pool{&m.mu.urgent, &m.mu.regular} {
+			for t := m.nextTask(p); t != nil; t = m.nextTask(p) {
+				workers.Go(func() { t.run(ctx, p) })
+			}
 		}
 	}
 }
@@ -227,42 +261,44 @@ func (m *Manager) enqueueDue(now time.Time) {
 	}
 }
 
-// nextTask takes a task from the queue if a worker is free.
-func (m *Manager) nextTask() *task {
+// nextTask takes a task from a pool's queue if one of its workers is free.
+func (m *Manager) nextTask(p *pool) *task {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.mu.queue) == 0 || m.mu.running >= m.config().Copiers {
+	if len(p.queue) == 0 || p.running >= m.config().Copiers {
 		return nil
 	}
-	t := m.mu.queue[0]
-	m.mu.queue[0], m.mu.queue, m.mu.running = nil, m.mu.queue[1:], m.mu.running+1
+	t := p.queue[0]
+	p.queue[0], p.queue, p.running = nil, p.queue[1:], p.running+1
 	return t
 }
 
 // run runs one step of a task and schedules the next. A step uploads at most one segment, so that partitions take
 // turns.
-func (t *task) run(ctx context.Context) {
+func (t *task) run(ctx context.Context, p *pool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	isUrgent := p == &t.mu.urgent
 	t.mu.Lock()
-	t.cancel, t.woken = cancel, false
+	t.cancel, t.woken, t.isUrgent = cancel, false, t.isUrgent && !isUrgent
 	isTracked := t.mu.tasks[t.partition.ID] == t
 	t.mu.Unlock()
 	wait, err := t.config().Interval, error(nil)
 	if isTracked {
-		wait, err = t.step(ctx)
+		wait, err = t.step(ctx, isUrgent)
 	}
 	if ctx.Err() != nil || isRoleChange(err) {
 		wait, err = max(wait, tick), nil
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.mu.running--
+	p.running--
 	t.signal()
 	t.busy, t.cancel, t.lastErr, t.due = false, nil, err, time.Now().Add(wait)
 	if err != nil {
 		t.due = time.Now().Add(min(tick<<min(t.failures, 10), maxBackoff))
 		t.failures++
+		t.isUrgent = t.isUrgent || isUrgent
 		t.warnLocked(err)
 		return
 	}
@@ -285,8 +321,9 @@ func (t *task) warnLocked(err error) {
 	}
 }
 
-// step does the work that is due, and returns how long to wait before the next step.
-func (t *task) step(ctx context.Context) (wait time.Duration, err error) {
+// step does the work that is due, and returns how long to wait before the next step. An urgent step leaves uploads and
+// deletions to the next one.
+func (t *task) step(ctx context.Context, isUrgent bool) (wait time.Duration, err error) {
 	wait = t.config().Interval
 	if v := t.view.Load(); v != nil && time.Since(v.listed) > keepCatalog {
 		t.view.CompareAndSwap(v, nil)
@@ -295,11 +332,14 @@ func (t *task) step(ctx context.Context) (wait time.Duration, err error) {
 	if err != nil {
 		return wait, err
 	}
-	if state.End == 0 && state.InSync && t.partition.Log().Remote().StorageID.IsZero() {
+	if state.InSync && looksLost(t.partition) {
 		// Without the file, this empty log would look like a lost one in a later election, and wait for remote storage.
 		if err := t.updateRemote(func(*commitlog.Remote) bool { return true }); err != nil {
 			return wait, err
 		}
+	}
+	if isUrgent && !state.AwaitsRemote {
+		return 0, nil
 	}
 	if state.Leads {
 		return t.lead(ctx, state)

@@ -26,7 +26,7 @@ func extentsOf(chain catalog.Chain, below model.Offset) (list []commitlog.Extent
 func summarize(chain catalog.Chain, end model.Offset) commitlog.RemoteSummary {
 	s := commitlog.RemoteSummary{End: end}
 	for i, e := range extentsOf(chain, end) {
-		if s.Bytes += e.Bytes; i == 0 {
+		if s.Bytes, s.NewestTime = s.Bytes+e.Bytes, e.Time; i == 0 {
 			s.Oldest = e
 		}
 	}
@@ -139,6 +139,9 @@ func (t *task) markStart(ctx context.Context, h catalog.History) error {
 		return nil
 	}
 	if err := t.replicas.PersistLogStart(t.partition); err != nil {
+		return err
+	}
+	if err := t.CheckOwner(ctx); err != nil { // A cluster that has taken over would obey the marker.
 		return err
 	}
 	marker := catalog.StartMarker{Offset: h.Start, Writer: l.epoch}

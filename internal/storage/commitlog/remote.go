@@ -31,6 +31,7 @@ type RemoteSummary struct {
 	Start, End model.Offset
 	Bytes      int64
 	Oldest     Extent
+	NewestTime int64 // The Time of the last segment.
 	// SweepDue is set if remote storage may hold abandoned uploads.
 	SweepDue bool
 }

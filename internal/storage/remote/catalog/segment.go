@@ -22,8 +22,8 @@ type Segment struct {
 	LastEpoch model.Epoch
 	// Writer is the leader epoch in which the segment was uploaded.
 	Writer model.Epoch
-	// MaxTimestamp is the greatest timestamp in Unix milliseconds or, if no record has one, when the segment was last
-	// written.
+	// MaxTimestamp is the greatest timestamp in Unix milliseconds or, if no record has one, when the segment was
+	// uploaded.
 	MaxTimestamp int64
 	// Size is the length of the batches in bytes.
 	Size int64
