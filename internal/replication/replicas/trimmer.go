@@ -73,6 +73,7 @@ type trimmer struct {
 	// that segment's timestamp, and is valid once queueValid is set. The rest are the totals at the last warning.
 	oldest      partitionQueue
 	queueValid  bool
+	evicted     int // Uploaded segments since the last warning. They do not count as dropped, because no record is lost.
 	lastWarning struct {
 		at              time.Time
 		segments, bytes int64
@@ -423,8 +424,12 @@ func (t *trimmer) drop(x *replica, o commitlog.Oldest) (bool, error) {
 	}
 	t.disk.segmentsDeleted(x)
 	t.trackReaders(x.Partition)
-	t.dropped.segments.Add(1)
-	t.dropped.bytes.Add(o.Bytes)
+	if x.Config().Tiering.IsOn() {
+		t.evicted++
+	} else {
+		t.dropped.segments.Add(1)
+		t.dropped.bytes.Add(o.Bytes)
+	}
 	_, err2 := x.Log().DeleteExpired(now, 0)
 	return true, errors.Join(err, err2)
 }
@@ -467,7 +472,8 @@ func (t *trimmer) warnOverLimit() {
 	}
 	segments, bytes := t.dropped.segments.Load(), t.dropped.bytes.Load()
 	t.disk.owner.opts.Log.Warn("disk usage exceeds log.retention.disk.percent, deleting the oldest segments", "dir", t.disk.dir.Path(),
-		"percent", t.percent.Load(), "segments", segments-t.lastWarning.segments, "bytes", bytes-t.lastWarning.bytes)
+		"percent", t.percent.Load(), "segments", segments-t.lastWarning.segments, "bytes", bytes-t.lastWarning.bytes, "evicted", t.evicted)
+	t.evicted = 0
 	t.lastWarning.at, t.lastWarning.segments, t.lastWarning.bytes = now, segments, bytes
 }
 

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
@@ -140,6 +141,9 @@ func (p position) unreadSince() int64 {
 	var header [record.HeaderSize]byte
 	for range maxMarkers {
 		r, err := p.replica.Read(partition.ReadRequest{From: p.offset, MaxBytes: 1, MinOneBatch: true, CurrentEpoch: model.NoEpoch, LastEpoch: model.NoEpoch})
+		if errors.Is(err, partition.ErrRemote) {
+			return p.evictedSince()
+		}
 		if err != nil || r.View.Size() < len(header) {
 			return 0
 		}
@@ -157,6 +161,17 @@ func (p position) unreadSince() int64 {
 		}
 	}
 	return 0
+}
+
+// evictedSince is unreadSince for an offset that is only in remote storage. A scrape sends no request there, so the result
+// is the timestamp of a later record. The lag must not drop to 0 just when a group falls behind local retention.
+func (p position) evictedSince() int64 {
+	log := p.replica.Log()
+	local := position{p.replica, log.Start()}
+	if since := local.unreadSince(); since != 0 || local.offset-p.offset <= maxMarkers {
+		return since
+	}
+	return log.Remote().Summary.NewestTime
 }
 
 // lagTimeout is how long a scrape waits for coordinators and for leaders. Those that do not respond are omitted.

@@ -378,6 +378,24 @@ func TestShareGroupReadsRemoteRecords(t *testing.T) {
 	})
 }
 
+// A group that is behind the local segments has a lag in seconds, whether or not any record is still local.
+func TestGroupLagOfEvictedRecords(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, w := c.t, c.addTopic(1, "local.retention.ms=40000")
+		w.commitPartitions(t, "g", func(int) int64 { return 0 })
+		c.fill(w, 20)
+		for _, allEvicted := range []bool{false, true} {
+			if log := c.leaderOf(t, w).logOf(t, w, 0); log.Start() == 0 || log.Size() == 0 != allEvicted {
+				t.Fatalf("the local log starts at %d and has %d bytes", log.Start(), log.Size())
+			}
+			if age := scrapeAll(t, c.Cluster).sum("group_lag_seconds", `group="g"`); age < 10 || age > 200 {
+				t.Errorf("the lag is %v s", age)
+			}
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
 // A partition that has never had records needs no store to get a new leader.
 func TestEmptyTieredPartitionFailsOverWithoutStore(t *testing.T) {
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
@@ -713,6 +731,7 @@ func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
 		if overLimit(100_000); n.logOf(t, w, 0).Start() == 0 || n.logOf(t, plain, 0).Start() != 0 {
 			t.Errorf("the tiered log starts locally at %d, and the older plain one at %d", n.logOf(t, w, 0).Start(), n.logOf(t, plain, 0).Start())
 		}
+		scrapeAll(t, c.Cluster).expect(t, "when no record is lost", map[string]int{"datadir_percent_deleted_bytes_total": 0})
 		n.disk.SetCapacity(0)
 		c.store.SetFaults(faultystore.Faults{Down: true})
 		c.fill(w, 30)
