@@ -50,6 +50,9 @@ func riskySettings() []riskySetting {
 			return phrase.If(strings.EqualFold(after, "true") && !strings.EqualFold(before, "true"),
 				"lets an out-of-sync replica become leader, which loses acknowledged records")
 		}},
+		{"remote.storage.enable", "", "false", func(before, after string) string {
+			return phrase.If(strings.EqualFold(before, "true") && !strings.EqualFold(after, "true"), "deletes the records that are only in remote storage")
+		}},
 		{"durability", "", "fsync", func(before, after string) string {
 			return phrase.If(after == "os" && before != "os", "acknowledges records before they are synced to disk")
 		}},
