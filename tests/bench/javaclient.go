@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
@@ -65,7 +66,7 @@ func startJavaClient(dir string) (*javaClient, error) {
 		return nil, fmt.Errorf("javac: %w\n%s", err, out)
 	}
 	// The young generation is small, so that the client's own pauses stay around a millisecond.
-	c := &javaClient{process: exec.Command("java", "-Xms512m", "-Xmx512m", "-Xmn64m", "-XX:+UseSerialGC", "-Dlog4j2.level=ERROR", "-cp", path, "Workload")}
+	c := &javaClient{process: exec.Command("java", "-Xms512m", "-Xmx512m", "-Xmn64m", "-XX:+UseSerialGC", keepCompilerThreads, "-Dlog4j2.level=ERROR", "-cp", path, "Workload")}
 	c.process.Stderr = os.Stderr
 	if c.requests, err = c.process.StdinPipe(); err != nil {
 		return nil, err
@@ -79,6 +80,7 @@ func startJavaClient(dir string) (*javaClient, error) {
 }
 
 func (c *javaClient) run(on cluster, w workload) (r workloadResult, err error) {
+	syscall.Sync() // Otherwise the kernel would write the previous run's data during this one.
 	before, err := on.cpu()
 	if err != nil {
 		return r, err

@@ -28,6 +28,7 @@ var (
 	against        = flag.String("against", "", "with -production: another Barnabas binary to measure in turn")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
 	seconds        = flag.Float64("seconds", 10, "with -production: how long to measure each rate")
+	warmUpRounds   = flag.Int("warm-up", 100, "with -production: the most rounds for which to warm up")
 	chainMode      = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
 	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
 	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
@@ -363,7 +364,7 @@ func kafkaNode(dir string, port, controller int, settings []string) (*exec.Cmd, 
 		return nil, err
 	}
 	java := func(class string, args ...string) *exec.Cmd {
-		flags := []string{"-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-Dlog4j2.level=WARN", "-cp", filepath.Join(jars, "*"), class}
+		flags := []string{"-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", keepCompilerThreads, "-Dlog4j2.level=WARN", "-cp", filepath.Join(jars, "*"), class}
 		return exec.Command("java", append(flags, args...)...)
 	}
 	if out, err := java("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file).CombinedOutput(); err != nil {
