@@ -18,6 +18,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 )
 
@@ -141,10 +142,28 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	if err := printRemoteStorage(out, h.TieredNodes()); err != nil {
+		return err
+	}
 	verdict := "all is well"
 	if len(h.Problems) > 0 {
 		verdict = strings.Join(h.Problems, "; ")
 	}
 	_, err := fmt.Fprintf(out, "\n%s, %d moving: %s\n", phrase.Count(h.Partitions, "partition"), h.Moving, verdict)
 	return err
+}
+
+func printRemoteStorage(out io.Writer, nodes []*health.Node) error {
+	if len(nodes) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "NODE\tTIERED REPLICAS\tUPLOADED\tPENDING\tUPLOAD LAG\tREQUESTS\tFAILED")
+	for _, n := range nodes {
+		r := n.RemoteStorage
+		fmt.Fprintf(w, "%d\t%d\t%s\t%s\t%s\t%d\t%d\n", n.ID, r.Partitions, units.FormatBytes(float64(r.RemoteBytes)), units.FormatBytes(float64(r.PendingBytes)),
+			r.UploadLag(), r.Requests, r.FailedRequests)
+	}
+	return w.Flush()
 }

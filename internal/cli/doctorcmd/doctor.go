@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/cli/bucket"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
@@ -19,7 +20,9 @@ import (
 
 type doctorFlags struct {
 	connect.Flags
-	dataDirs []string
+	dataDirs         []string
+	bucket           bucket.Flags
+	remoteStorageURL string
 }
 
 // New returns the doctor command.
@@ -34,6 +37,9 @@ reach the disk, whether clients can reach every advertised address, and which po
 The command checks the directories in --data-dir, or else those of the broker if it runs on this machine. It measures disks with
 small writes and up to 64 MiB in an unnamed temporary file. Without a broker it checks only the machine.
 
+It tests the remote storage in --remote-storage, or else that of the broker if it runs on this machine, with one small object.
+` + bucket.Help + `
+
 Exit code 1 if something must be fixed, which includes a node that is down outside maintenance mode.`,
 		Example: `  barnabas doctor
   barnabas doctor --data-dir /var/lib/barnabas
@@ -42,6 +48,8 @@ Exit code 1 if something must be fixed, which includes a node that is down outsi
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.run(cmd) },
 	}
 	f.Add(cmd)
+	f.bucket.Add(cmd)
+	cmd.Flags().StringVar(&f.remoteStorageURL, "remote-storage", "", "`URL` of remote storage to test, as in remote.storage.url")
 	cmd.Flags().StringSliceVar(&f.dataDirs, "data-dir", nil, "data directories, comma-separated; for one that does not exist yet, its future location is checked")
 	if err := cmd.MarkFlagDirname("data-dir"); err != nil {
 		panic(err) // There is no such flag.
@@ -56,6 +64,7 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	findings := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
 		Brokers: f.Brokers, BrokersGiven: f.BrokersGiven,
 		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status,
+		RemoteStorageURL: f.remoteStorageURL, OpenRemoteStorage: f.bucket.Open,
 	})
 	status("")
 	changes := 0

@@ -26,7 +26,7 @@ import (
 // brokerNode is a broker as seen from this machine.
 type brokerNode struct {
 	nodestatus.Node
-	cluster string
+	cluster, remoteStorageURL string
 }
 
 // checkBroker checks the cluster as a client. If no broker responds, the remaining checks are skipped.
@@ -85,6 +85,9 @@ func (d *doctor) checkHealth(h *health.Cluster) {
 		case n.Fenced:
 			d.change(check, fmt.Sprintf("start it, or remove it for good: barnabas cluster remove %d", n.ID), "the node at %s is down", n.Address)
 		}
+		for _, problem := range n.RemoteStorageProblems() {
+			d.change(bucketCheck, "see docs/operating/tiered-storage.md", "%s", problem)
+		}
 	}
 	if h.Leaderless > 0 {
 		d.change("cluster", "start the nodes that have their replicas", "%s without a leader", phrase.Count(h.Leaderless, "partition"))
@@ -117,6 +120,7 @@ func (d *doctor) checkNode(ctx context.Context, a *admin.Client, n *brokerNode) 
 	}
 	_ = d.withTimeout(ctx, func(ctx context.Context) (err error) {
 		settings := dynconfig.BrokerValuesWithSecrets(ctx, a, n.ID)
+		n.remoteStorageURL = settings["remote.storage.url"]
 		features, _ := a.Features(ctx) // Without features, the cluster counts as unsecured.
 		d.checkAccess(check, settings, features[clustertls.Feature].Level == int16(clustertls.RejectPlain))
 		return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 )
 
 // Level is the severity of a finding.
@@ -41,6 +42,9 @@ type Options struct {
 	Timeout time.Duration
 	// DataDirs are the directories to check. The default is those of the brokers on this machine.
 	DataDirs []string
+	// RemoteStorageURL is the remote storage to test. The default is that of a broker on this machine.
+	RemoteStorageURL  string
+	OpenRemoteStorage func(url string) (objstore.Store, error)
 	// Progress, if not nil, receives a description of each step.
 	Progress func(step string)
 }
@@ -52,7 +56,9 @@ func Run(ctx context.Context, a *admin.Client, o Options) []Finding {
 	}
 	d, clock := &doctor{Options: o}, startClock()
 	d.Progress("asking the broker")
-	local := localNodes(d.checkBroker(ctx, a.Once()))
+	nodes := d.checkBroker(ctx, a.Once())
+	local := localNodes(nodes)
+	d.checkBucket(ctx, nodes, local)
 	d.Progress("looking at the machine")
 	d.checkOpenFiles(local)
 	d.checkMemory()

@@ -61,6 +61,8 @@ type Node struct {
 	Maintenance *time.Time `json:"maintenance,omitempty"`
 	// LogDirs is empty if the broker is fenced, or it or the controller does not report directories.
 	LogDirs []LogDir `json:"logDirs,omitempty"`
+	// RemoteStorage is nil if the broker has no tiered partitions, or is fenced.
+	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 }
 
 // State describes a node's state in a few words, such as "up, drained".
@@ -457,6 +459,7 @@ func (h *Cluster) findProblems() {
 		report(n.Fenced && n.Maintenance == nil, "node %d does not answer", n.ID)
 		report(n.Fenced && n.Maintenance != nil, "node %d is down for maintenance", n.ID)
 		h.Problems = append(h.Problems, n.logDirProblems()...)
+		h.Problems = append(h.Problems, n.RemoteStorageProblems()...)
 	}
 	eligible := len(h.Controllers) // Potential voters. With dedicated controllers, brokers normally do not vote.
 	if eligible == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {

@@ -21,6 +21,8 @@ type LogDir struct {
 	// at most MaxDamage of their ranges.
 	DamagedPartitions int      `json:"damagedPartitions,omitempty"`
 	Damage            []Damage `json:"damage,omitempty"`
+	// RemoteStorage describes the whole broker. The report is a list for compatibility, so its first entry carries this.
+	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 }
 
 // MaxDamage keeps heartbeats small when a whole disk goes bad.
@@ -66,7 +68,9 @@ func (h *Cluster) attachLogDirs(reports []wire.DescribeQuorumResponseLogDirRepor
 	for _, r := range reports {
 		var dirs []LogDir
 		if n := h.Node(r.NodeID); !n.Fenced && json.Unmarshal(r.Report, &dirs) == nil {
-			n.LogDirs = dirs
+			if n.LogDirs = dirs; len(dirs) > 0 {
+				n.RemoteStorage, dirs[0].RemoteStorage = dirs[0].RemoteStorage, nil
+			}
 		}
 	}
 }

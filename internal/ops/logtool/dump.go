@@ -1,8 +1,9 @@
 // Package logtool dumps, verifies, compacts, reindexes and repairs the log directories of Barnabas and Apache Kafka,
-// without a broker.
+// without a broker. It also dumps and verifies remote storage.
 package logtool
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -44,8 +45,7 @@ type DumpOptions struct {
 // Dump writes the contents of log directories, data directories or single files to out, one line per item. It continues
 // past damage, and then returns an error.
 func Dump(out io.Writer, paths []string, o DumpOptions) error {
-	d := &dumper{fs: vfs.OS{}, out: out, json: json.NewEncoder(out), asJSON: o.JSON, records: o.Records}
-	d.json.SetEscapeHTML(false)
+	d := newDumper(out, o)
 	for _, path := range paths {
 		before := d.files
 		if err := d.dumpPath(path); err != nil {
@@ -55,6 +55,16 @@ func Dump(out io.Writer, paths []string, o DumpOptions) error {
 			return fmt.Errorf("%s: %w", path, ErrNoLog)
 		}
 	}
+	return d.result()
+}
+
+func newDumper(out io.Writer, o DumpOptions) *dumper {
+	d := &dumper{fs: vfs.OS{}, out: out, json: json.NewEncoder(out), asJSON: o.JSON, records: o.Records}
+	d.json.SetEscapeHTML(false)
+	return d
+}
+
+func (d *dumper) result() error {
 	if d.damaged > 0 {
 		return fmt.Errorf("damage in %s", phrase.Count(d.damaged, "place"))
 	}
@@ -135,12 +145,21 @@ func (d *dumper) dumpFile(path string) error {
 	if dump == nil {
 		return usage.Errorf("%s: not a file of a log directory", path)
 	}
+	d.begin(path)
+	return d.printDamage(dump(path))
+}
+
+// begin starts the dump of a file or a remote segment.
+func (d *dumper) begin(name string) {
 	if !d.asJSON {
-		fmt.Fprintln(d.out, "#", path)
+		fmt.Fprintln(d.out, "#", name)
 	}
 	d.files++
-	d.current = path
-	err := dump(path)
+	d.current = name
+}
+
+// printDamage prints the error of a dump, if any. It returns only errors of the output.
+func (d *dumper) printDamage(err error) error {
 	if err == nil || d.outErr != nil {
 		return d.outErr
 	}
@@ -184,28 +203,30 @@ func (d *dumper) dumpFuncFor(name string) func(path string) error {
 }
 
 func (d *dumper) log(path string) error {
-	return commitlog.EachBatch(d.fs, path, func(pos, size int64, b record.Batch) error {
-		valid := b.CRC() == b.ComputeCRC()
-		fields := []any{
-			"position", pos, "size", size, "baseOffset", b.BaseOffset(), "lastOffset", b.LastOffset(), "count", b.Count(),
-			"leaderEpoch", b.LeaderEpoch(), "maxTimestamp", b.MaxTimestamp(), "timestampType", timestampType(b), "codec", b.Codec().String(),
-			"producerId", b.ProducerID(), "producerEpoch", b.ProducerEpoch(), "baseSequence", b.BaseSequence(), "lastSequence", b.LastSequence(),
-			"transactional", b.IsTransactional(), "control", b.IsControl(), "crc", fmt.Sprintf("%08x", b.CRC()), "valid", valid,
-		}
-		if c, err := b.Control(); err == nil {
-			fields = append(fields, "marker", c.Type.String())
-		}
-		if b.HasDeleteHorizon() {
-			fields = append(fields, "deleteHorizon", b.BaseTimestamp())
-		}
-		if !valid {
-			d.damaged++
-		}
-		if err := d.printItem("batch", fields...); err != nil || !d.records {
-			return err
-		}
-		return d.batchRecords(b, valid)
-	})
+	return commitlog.EachBatch(d.fs, path, d.batch)
+}
+
+func (d *dumper) batch(pos, size int64, b record.Batch) error {
+	valid := b.CRC() == b.ComputeCRC()
+	fields := []any{
+		"position", pos, "size", size, "baseOffset", b.BaseOffset(), "lastOffset", b.LastOffset(), "count", b.Count(),
+		"leaderEpoch", b.LeaderEpoch(), "maxTimestamp", b.MaxTimestamp(), "timestampType", timestampType(b), "codec", b.Codec().String(),
+		"producerId", b.ProducerID(), "producerEpoch", b.ProducerEpoch(), "baseSequence", b.BaseSequence(), "lastSequence", b.LastSequence(),
+		"transactional", b.IsTransactional(), "control", b.IsControl(), "crc", fmt.Sprintf("%08x", b.CRC()), "valid", valid,
+	}
+	if c, err := b.Control(); err == nil {
+		fields = append(fields, "marker", c.Type.String())
+	}
+	if b.HasDeleteHorizon() {
+		fields = append(fields, "deleteHorizon", b.BaseTimestamp())
+	}
+	if !valid {
+		d.damaged++
+	}
+	if err := d.printItem("batch", fields...); err != nil || !d.records {
+		return err
+	}
+	return d.batchRecords(b, valid)
 }
 
 func timestampType(b record.Batch) string {
@@ -285,12 +306,16 @@ func (d *dumper) txnIndex(path string) error {
 		return err
 	}
 	list, err := commitlog.ParseAborted(b)
+	return cmp.Or(d.aborted(list), err)
+}
+
+func (d *dumper) aborted(list []commitlog.AbortedTxn) error {
 	for _, t := range list {
 		if err := d.printItem("aborted", "producerId", t.ProducerID, "firstOffset", t.First, "lastOffset", t.Last, "lastStableOffset", t.LastStable); err != nil {
 			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func (d *dumper) snapshot(path string) error {
@@ -298,6 +323,10 @@ func (d *dumper) snapshot(path string) error {
 	if err != nil {
 		return err
 	}
+	return d.producers(b)
+}
+
+func (d *dumper) producers(b []byte) error {
 	if isUnwritten(b) {
 		return nil
 	}

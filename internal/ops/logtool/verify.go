@@ -33,12 +33,14 @@ type Verified struct {
 	Records  int64        `json:"records"`
 	Bytes    int64        `json:"bytes"`
 	Problems []string     `json:"problems"`
+	// Orphans are the keys of objects in remote storage that are not part of the log.
+	Orphans []string `json:"orphans,omitempty"`
 }
 
 // VerifyTotals adds up the results of [Verify].
 type VerifyTotals struct {
-	Logs, DamagedDirs, Problems int
-	Batches, Records, Bytes     int64
+	Logs, DamagedDirs, Problems, Orphans int
+	Batches, Records, Bytes              int64
 }
 
 // Verify checks log directories, or all logs and checkpoints of data directories. It passes every result to the
@@ -203,6 +205,7 @@ func verifyChecksums(fsys vfs.FS, path string) error {
 
 func (v *verifier) report(r Verified) error {
 	v.total.Problems += len(r.Problems)
+	v.total.Orphans += len(r.Orphans)
 	v.total.Batches += r.Batches
 	v.total.Records += r.Records
 	v.total.Bytes += r.Bytes

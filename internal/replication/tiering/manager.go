@@ -72,6 +72,7 @@ type Manager struct {
 
 	copyLimit, fetchLimit limiter
 	uploaded, deleted     atomic.Uint64 // Segments.
+	recentStatus          atomic.Pointer[Status]
 	wake                  chan struct{}
 
 	mu struct {
@@ -232,6 +233,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	workers.Go(func() { m.cache.Run(ctx) })
+	workers.Go(func() { m.refreshStatus(ctx) })
 	ticker := time.NewTicker(min(tick, m.config().Interval))
 	defer ticker.Stop()
 	for {

@@ -1,10 +1,12 @@
 package tiering
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 )
 
@@ -26,6 +28,24 @@ type Status struct {
 	UploadedSegments, DeletedSegments uint64
 	CacheBytes                        int64
 	Requests                          *objstore.Counters
+}
+
+// statusInterval is how often RecentStatus is refreshed.
+const statusInterval = 5 * time.Second
+
+// RecentStatus returns the status of a few seconds ago, or nil if there is none yet. Unlike Status it takes no partition's
+// lock, so it does not wait for a disk that hangs. m may be nil.
+func (m *Manager) RecentStatus() *Status {
+	if m == nil {
+		return nil
+	}
+	return m.recentStatus.Load()
+}
+
+func (m *Manager) refreshStatus(ctx context.Context) {
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, min(statusInterval, m.config().Interval)) {
+		m.recentStatus.Store(new(m.Status()))
+	}
 }
 
 // Status returns the current status without any I/O. m may be nil.

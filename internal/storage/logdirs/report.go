@@ -1,10 +1,12 @@
 package logdirs
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -29,7 +31,31 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 	for _, u := range m.set.Unusable {
 		dirs = append(dirs, health.LogDir{Path: u.Path, State: health.DirOffline})
 	}
+	if r != nil && len(dirs) > 0 {
+		dirs[0].RemoteStorage = describeRemoteStorage(r.Tiering().RecentStatus())
+	}
 	return dirs
+}
+
+// maxErrorRunes keeps heartbeats small, whatever a store puts into its error responses.
+const maxErrorRunes = 300
+
+func describeRemoteStorage(s *tiering.Status) *health.RemoteStorage {
+	if s == nil || s.Partitions == 0 {
+		return nil
+	}
+	r := &health.RemoteStorage{
+		Partitions: s.Partitions, Failing: s.Failing, Incomplete: s.Incomplete,
+		RemoteBytes: s.RemoteBytes, PendingBytes: s.PendingBytes, UploadLagSeconds: int64(s.Lag.Seconds()),
+	}
+	if s.Err != nil {
+		r.LastError = fmt.Sprintf("%.*s", maxErrorRunes, s.Err.Error())
+	}
+	for op := range s.Requests.Requests {
+		r.Requests += s.Requests.Requests[op].Load()
+		r.FailedRequests += s.Requests.Errors[op].Load()
+	}
+	return r
 }
 
 // addDamage adds the damage that lies in a directory to its description. all is sorted by partition.

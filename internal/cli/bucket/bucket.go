@@ -1,0 +1,37 @@
+// Package bucket opens remote storage for the commands that read or test it without a broker.
+package bucket
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+)
+
+// Help explains where the credentials come from.
+const Help = `S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, from ~/.aws/credentials, or with --instance-role from the
+role of this machine.`
+
+// Flags are the flags that say how to authenticate.
+type Flags struct{ instanceRole bool }
+
+// Add adds the flags to a command.
+func (f *Flags) Add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.instanceRole, "instance-role", false, "get S3 credentials from the cloud's metadata service")
+}
+
+// IsURL reports whether an argument names remote storage rather than a path.
+func IsURL(arg string) bool {
+	return strings.HasPrefix(arg, "s3://") || strings.HasPrefix(arg, "file://")
+}
+
+// Open returns the store at a remote.storage.url. Its requests have timeouts.
+func (f *Flags) Open(url string) (objstore.Store, error) {
+	store, err := objstore.Open(url, objstore.Credentials{InstanceRole: f.instanceRole})
+	if err != nil {
+		return nil, usage.Errorf("%v", err)
+	}
+	return objstore.Meter(store, new(objstore.Counters)), nil
+}

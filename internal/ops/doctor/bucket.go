@@ -1,0 +1,92 @@
+package doctor
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
+)
+
+const bucketCheck = "remote storage"
+
+// checkBucket tests the remote storage that RemoteStorageURL names, or else that of a broker on this machine. The URL of a
+// broker elsewhere is not tested, because this machine's credentials and mounts say nothing about that broker's.
+func (d *doctor) checkBucket(ctx context.Context, nodes, local []*brokerNode) {
+	location, report := d.RemoteStorageURL, d.change
+	advice := "check the URL, the credentials, and that they allow s3:GetObject, s3:PutObject, s3:DeleteObject and s3:ListBucket"
+	if location == "" && len(local) > 0 {
+		// The broker may have credentials in its settings, which this command cannot read.
+		location, report = local[0].remoteStorageURL, d.note
+		advice = "run doctor with the broker's credentials, in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or with --instance-role"
+	}
+	if location == "" {
+		return
+	}
+	d.Progress("writing to remote storage")
+	store, err := d.OpenRemoteStorage(location)
+	if err == nil {
+		err = d.withTimeout(ctx, func(ctx context.Context) error { return d.probeBucket(ctx, location, store) })
+	}
+	if err != nil {
+		report(bucketCheck, advice, "%v", err)
+		return
+	}
+	if len(nodes) == 0 {
+		return
+	}
+	err = d.withTimeout(ctx, func(ctx context.Context) error { return remote.CheckOwner(ctx, store, nodes[0].cluster) })
+	if errors.Is(err, remote.ErrOtherOwner) {
+		d.change(bucketCheck, "give each cluster its own prefix in remote.storage.url", "%v", err)
+	}
+}
+
+// probeBucket writes, lists, reads and deletes one small object.
+func (d *doctor) probeBucket(ctx context.Context, location string, store objstore.Store) error {
+	// A write would create the directory, which would then belong to this command's user instead of the broker's.
+	if u, err := url.Parse(location); err == nil && u.Scheme == "file" {
+		if _, err := os.Stat(u.Path); err != nil {
+			d.note(bucketCheck, "check that the shared directory is mounted; otherwise the first upload creates it on the local disk", "%v", err)
+			return nil
+		}
+	}
+	key, content := "doctor-"+rand.Text(), []byte(rand.Text())
+	began := time.Now()
+	if err := store.Put(ctx, key, objstore.Bytes(content)); err != nil {
+		return fmt.Errorf("cannot write: %w", err)
+	}
+	took := time.Since(began)
+	err := readProbe(ctx, store, key, content)
+	if deleteErr := store.Delete(ctx, key); err == nil && deleteErr != nil {
+		err = fmt.Errorf("cannot delete %s: %w", key, deleteErr)
+	}
+	if err == nil {
+		d.ok(bucketCheck, "%s: an object was written in %d ms, listed, read and deleted", location, took.Milliseconds())
+	}
+	return err
+}
+
+func readProbe(ctx context.Context, store objstore.Store, key string, content []byte) error {
+	listed, err := store.List(ctx, "", key[:len(key)-1])
+	if err != nil {
+		return fmt.Errorf("cannot list: %w", err)
+	}
+	if !slices.ContainsFunc(listed, func(o objstore.Object) bool { return o.Key == key }) {
+		return errors.New("a listing omits an object that was just written; tiered storage needs consistent listings")
+	}
+	got, err := store.Get(ctx, key, 3, 5)
+	if err != nil {
+		return fmt.Errorf("cannot read: %w", err)
+	}
+	if !bytes.Equal(got, content[3:8]) {
+		return errors.New("a ranged read returned the wrong bytes")
+	}
+	return nil
+}

@@ -1,0 +1,53 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+)
+
+// RemoteStorage is the state of tiered storage on a broker. The byte counts and the lag cover the partitions that the
+// broker leads, and the request counts the time since it started.
+type RemoteStorage struct {
+	// Partitions counts the tiered replicas. Failing counts those whose uploads or deletions keep failing, and Incomplete
+	// those with records missing from remote storage.
+	Partitions int `json:"partitions"`
+	Failing    int `json:"failing"`
+	Incomplete int `json:"incomplete"`
+	// LastError is the error of one failing partition.
+	LastError string `json:"lastError,omitempty"`
+	// RemoteBytes have been uploaded, and PendingBytes are in closed segments that have not.
+	RemoteBytes  int64 `json:"remoteBytes"`
+	PendingBytes int64 `json:"pendingBytes"`
+	// UploadLagSeconds is the longest time for which a partition has had a segment waiting for upload.
+	UploadLagSeconds int64  `json:"uploadLagSeconds"`
+	Requests         uint64 `json:"requests"`
+	FailedRequests   uint64 `json:"failedRequests"`
+}
+
+// UploadLag returns UploadLagSeconds as text.
+func (r *RemoteStorage) UploadLag() string {
+	if r.UploadLagSeconds == 0 {
+		return "none"
+	}
+	return phrase.Duration(time.Duration(r.UploadLagSeconds) * time.Second)
+}
+
+// RemoteStorageProblems describes what needs attention in a broker's tiered storage.
+func (n *Node) RemoteStorageProblems() (problems []string) {
+	r := n.RemoteStorage
+	if r != nil && r.Failing > 0 {
+		problems = append(problems, fmt.Sprintf("node %d cannot use remote storage for %s: %q", n.ID, phrase.Count(r.Failing, "partition"), r.LastError))
+	}
+	if r != nil && r.Incomplete > 0 {
+		problems = append(problems, fmt.Sprintf("remote storage lacks records of %s of node %d; see 'barnabas log verify --help'", phrase.Count(r.Incomplete, "partition"), n.ID))
+	}
+	return problems
+}
+
+// TieredNodes returns the brokers that have tiered partitions.
+func (h *Cluster) TieredNodes() []*Node {
+	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *Node) bool { return n.RemoteStorage == nil })
+}
