@@ -37,6 +37,7 @@
 //	share-records label=TEXT           compares the records that __share_group_state has gained, decoded
 //	answered NAME                      reads the answer to a call with later=NAME
 //	stable TOPIC PARTITION OFFSET      waits for the last stable offset
+//	evicted TOPIC PARTITION OFFSET     waits until the local segments of a tiered partition begin there
 //	users NAME …                       the broker has an authorizer, and a listener where these users authenticate; before anything else
 //	allow|deny USER OPERATION TYPE NAME
 //	                                   creates an ACL; NAME* is a prefix, OPERATION as in alter-configs, TYPE topic, group, cluster or transactional-id

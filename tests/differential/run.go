@@ -106,7 +106,9 @@ func (r *runner) step(s *step) error {
 	case "ended":
 		return r.ended(s.args[0])
 	case "stable":
-		return r.stable(s)
+		return r.awaitOffset(s, -1)
+	case "evicted":
+		return r.awaitOffset(s, -4)
 	case "wait":
 		ms, err := strconv.Atoi(s.args[0])
 		time.Sleep(time.Duration(ms) * time.Millisecond)

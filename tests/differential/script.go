@@ -122,7 +122,7 @@ func parseStep(text string, line int) (step, error) {
 
 func (s *step) finish() error {
 	switch s.verb {
-	case "broker", "topic", "await", "gone", "producer", "save", "data", "transaction", "stable", "ended", "coordinator", "settled", "wait", "plugin", "restart", "kill", "break", "mend", "ruin", "moved", "offline", "answered", "group",
+	case "broker", "topic", "await", "gone", "producer", "save", "data", "transaction", "stable", "evicted", "ended", "coordinator", "settled", "wait", "plugin", "restart", "kill", "break", "mend", "ruin", "moved", "offline", "answered", "group",
 		"share-coordinator", "share-records", "group-records", "initialized", "users", "allow", "deny", "nodes", "brokers", "voters", "led", "placed", "stop", "start":
 		return nil
 	case "call":

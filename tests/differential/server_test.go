@@ -95,7 +95,15 @@ func (b *server) start() (err error) {
 				return err
 			}
 		}
-		b.running, err = kafka.Start(b.dir, b.port, b.properties, classes)
+		plugins := []string{classes}
+		if strings.Contains(b.properties, "LocalTieredStorage") {
+			jars, err := kafka.Jars(kafka.TieredStorage)
+			if err != nil {
+				return err
+			}
+			plugins = append(plugins, filepath.Join(jars, "*"))
+		}
+		b.running, err = kafka.Start(b.dir, b.port, b.properties, plugins...)
 		return err
 	}
 	b.running, err = startBarnabas(b.t, b.dir, b.port, b.properties)

@@ -132,10 +132,11 @@ func (r *runner) ended(id string) error {
 	return fmt.Errorf("the transaction of %s is %q", id, state)
 }
 
-// stable waits until a partition has the given last stable offset. Markers are written after the EndTxn response.
-func (r *runner) stable(s *step) error {
+// awaitOffset waits until ListOffsets returns the given offset for a special timestamp, with read_committed. Markers are
+// written after the EndTxn response, and segments are evicted in the background.
+func (r *runner) awaitOffset(s *step, timestamp int64) error {
 	if len(s.args) != 3 {
-		return errors.New("stable wants TOPIC PARTITION OFFSET")
+		return errors.New(s.verb + " wants TOPIC PARTITION OFFSET")
 	}
 	partition, err := strconv.ParseInt(s.args[1], 10, 32)
 	if err != nil {
@@ -146,7 +147,7 @@ func (r *runner) stable(s *step) error {
 		req := wire.NewListOffsetsRequest()
 		req.ReplicaID, req.IsolationLevel = -1, 1
 		req.Topics = []wire.ListOffsetsRequestListOffsetsTopic{{Name: s.args[0], Partitions: []wire.ListOffsetsRequestListOffsetsPartition{
-			{PartitionIndex: int32(partition), CurrentLeaderEpoch: -1, Timestamp: -1},
+			{PartitionIndex: int32(partition), CurrentLeaderEpoch: -1, Timestamp: timestamp},
 		}}}
 		resp, err := request[*wire.ListOffsetsResponse](r, req)
 		if err != nil {
@@ -156,7 +157,7 @@ func (r *runner) stable(s *step) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s-%s is stable up to %d, not %s", s.args[0], s.args[1], offset, s.args[2])
+	return fmt.Errorf("%s-%s is %s up to %d, not %s", s.args[0], s.args[1], s.verb, offset, s.args[2])
 }
 
 // moved waits until a partition is in the given data directory and has no future replica. The directory is relative

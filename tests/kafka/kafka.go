@@ -29,6 +29,8 @@ const (
 	Apps    ClassPath = "apps"
 	// Avro is Apache Avro 1.12.2 and Confluent's schema registry client 7.5.3.
 	Avro ClassPath = "avro"
+	// TieredStorage has LocalTieredStorage, the plugin of Kafka's own tests.
+	TieredStorage ClassPath = "tiered-storage"
 )
 
 // ErrMissing means that Java or Maven is not installed. The caller should skip the test, or fail in CI.
