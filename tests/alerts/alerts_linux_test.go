@@ -63,7 +63,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		c.publishDafkaToKafkaTopic()
 		c.stallCompaction()
 		c.corruptCompactedLog()
-		c.loseRemoteSegments(faults)
+		c.breakRemoteStorage(faults)
 	}, at(3, "FlushSlow"), at(3, "ProduceSlow"), `ServerErrors api="ListOffsets"`, "MalformedRequests", at(1, "ConnectionsRefused"), at(1, "NobodyLetIn"),
 		`ClientsThrottled key="producer_byte_rate"`, at(2, "RequestMemoryShort"), at(1, "FilesShort"), at(1, "DafkaRefuses"),
 		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"), at(2, "RemoteStorageFails"), at(2, "RemoteRecordsMissing"))
@@ -214,19 +214,29 @@ func (c *testCluster) corruptCompactedLog() {
 	c.run("topic alter corrupt -c cleanup.policy=compact")
 }
 
-// loseRemoteSegments replaces the uploaded segments of a partition with a file, so that reads and further uploads fail.
-func (c *testCluster) loseRemoteSegments(l *load) {
-	c.fillSegments("tiered", 2)
-	c.run("topic alter tiered -c remote.storage.enable=true -c local.retention.bytes=1 -c remote.upload.interval.ms=500")
+// loseRemoteObjects creates a tiered topic, and deletes its remote segments, but not their manifests, once they are
+// evicted. It returns their directory.
+func (c *testCluster) loseRemoteObjects(topic string) string {
+	c.fillSegments(topic, 2)
+	c.run("topic alter " + topic + " -c remote.storage.enable=true -c local.retention.bytes=1")
 	for evicted := error(nil); evicted == nil; time.Sleep(50 * time.Millisecond) {
-		_, evicted = os.Stat(filepath.Join(c.dirs[2], "data/tiered-0/00000000000000000002.log"))
+		_, evicted = os.Stat(filepath.Join(c.dirs[2], "data", topic+"-0", "00000000000000000002.log"))
 	}
-	dirs, err := filepath.Glob(c.bucket + "/v1/topics/*/0/segments")
+	segments, err := filepath.Glob(c.bucket + "/v1/topics/*/0/segments/*.log")
 	must(c.t, err)
-	must(c.t, errors.Join(os.RemoveAll(dirs[0]), os.WriteFile(dirs[0], nil, 0o600)))
-	c.write(l, "tiered", 1)
+	dir := filepath.Dir(segments[0])
+	must(c.t, os.RemoveAll(dir))
+	return dir
+}
+
+// breakRemoteStorage makes the uploads of one topic fail, and reads the lost records of another.
+func (c *testCluster) breakRemoteStorage(l *load) {
+	must(c.t, os.WriteFile(c.loseRemoteObjects("unwritable"), nil, 0o600))
+	c.run("topic alter unwritable -c remote.upload.interval.ms=500")
+	c.write(l, "unwritable", 1)
+	c.loseRemoteObjects("lost")
 	l.repeat(func(ctx context.Context) {
-		for range c.client.Consume(ctx, "tiered", barnabas.FromOffset(0)) {
+		for range c.client.Consume(ctx, "lost", barnabas.FromOffset(0)) {
 		}
 	})
 }

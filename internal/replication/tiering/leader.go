@@ -22,6 +22,8 @@ type leaderState struct {
 	// catalog holds a full listing and this leader's changes since. It is valid while lastUsed is set.
 	catalog  catalog.Catalog
 	lastUsed time.Time
+	// suspect is set from when a read has missed an object until the next listing, which also checks that batches exist.
+	suspect bool
 	// cleanedTo is the log start offset below which everything has been deleted.
 	cleanedTo model.Offset
 	// sweepAt is when to look for abandoned uploads, or zero. lastSweep is zero if the next change must schedule a sweep.
@@ -40,7 +42,7 @@ func (t *task) lead(ctx context.Context, state partition.TieringState) (wait tim
 	}
 	relist := t.relist.Swap(false)
 	if relist || time.Since(l.lastUsed) > keepCatalog {
-		l.catalog, l.lastUsed = catalog.Catalog{}, time.Time{}
+		l.catalog, l.lastUsed, l.suspect = catalog.Catalog{}, time.Time{}, l.suspect || relist
 	}
 	if wait, err = t.leadLocally(state); err != nil {
 		return wait, err
@@ -96,11 +98,11 @@ func (t *task) leadRemotely(ctx context.Context, state partition.TieringState) e
 	}
 	l := &t.leader
 	if l.lastUsed.IsZero() {
-		listed, err := t.objects.List(ctx, 0)
+		listed, err := t.listAll(ctx)
 		if err != nil {
 			return err
 		}
-		l.catalog = listed
+		l.catalog, l.suspect = listed, false
 	}
 	l.lastUsed = time.Now()
 	if err := t.recordCatalog(ctx, state); err != nil {
@@ -111,6 +113,14 @@ func (t *task) leadRemotely(ctx context.Context, state partition.TieringState) e
 		errs = append(errs, t.sweep(ctx, state))
 	}
 	return errors.Join(append(errs, t.recordCatalog(ctx, state))...)
+}
+
+func (t *task) listAll(ctx context.Context) (catalog.Catalog, error) {
+	if !t.leader.suspect {
+		return t.objects.List(ctx, 0)
+	}
+	inventory, err := t.objects.Inventory(ctx)
+	return inventory.Catalog, err
 }
 
 // history returns the history of the whole log. It fails if the leader epoch has changed.

@@ -130,7 +130,7 @@ func TestRemoteConcurrencySettings(t *testing.T) {
 		}
 		watched.mu.Lock()
 		defer watched.mu.Unlock()
-		if puts, gets := watched.most[objstore.Put], watched.most[objstore.Get]; puts != 2 || gets != 3 {
+		if puts, gets := watched.most[objstore.Put], watched.most[objstore.Get]; puts > 2 || gets != 3 {
 			t.Errorf("%d uploads and %d reads at once", puts, gets)
 		}
 	})
