@@ -1,6 +1,7 @@
 package group
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
@@ -78,7 +79,8 @@ func (m *shareManager) startAlter(to coordinator.Token, body *wire.AlterShareGro
 		return shareGroupBusy() // The retry of that deletion would remove the new offsets.
 	}
 	epoch := c.epoch
-	if c.partitions.view().initializing.intersects(set) {
+	// In the state's own epoch, the share coordinator takes a request without a start offset for a duplicate.
+	if c.partitions.view().initializing.intersects(set) || slices.Contains(slices.Collect(maps.Values(offsets)), startByResetPolicy) {
 		epoch++
 		m.writer.shareEpoch(id, epoch, c.hash)
 	}

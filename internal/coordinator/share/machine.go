@@ -152,6 +152,9 @@ func (m *Machine) initialize(now time.Time, o *Operation, e *entry) Result {
 		next.Complete = -1
 	}
 	switch {
+	case e != nil && o.StateEpoch == e.StateEpoch && o.Start == model.NoOffset:
+		// The sender has repeated the request, and the first attempt arrives late. Members may be consuming by now.
+		return Result{}
 	case e != nil:
 		next.snapshotEpoch = e.snapshotEpoch + 1
 	case !m.fitsBatch(o.Key, 0):

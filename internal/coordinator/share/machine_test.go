@@ -194,6 +194,21 @@ func TestFencesSurviveReplay(t *testing.T) {
 	f.expect(wire.FencedLeaderEpoch, read, 0, State{LeaderEpoch: 2})
 }
 
+func TestDuplicateInitializationKeepsTheState(t *testing.T) {
+	f := newFixture(t, 0)
+	f.expect(wire.None, initialize, 0, State{StateEpoch: 2, Start: model.NoOffset})
+	f.expect(wire.None, write, 0, State{StateEpoch: 2, Start: 5})
+	for _, c := range []struct {
+		epoch       int32
+		start, want model.Offset
+	}{{2, model.NoOffset, 5}, {2, 3, 3}, {3, model.NoOffset, model.NoOffset}} {
+		f.expect(wire.None, initialize, 0, State{StateEpoch: c.epoch, Start: c.start})
+		if got := f.do(summary, 0, State{}).Start; got != c.want {
+			t.Errorf("%+v: the start offset is %d", c, got)
+		}
+	}
+}
+
 func TestLimits(t *testing.T) {
 	f := newFixture(t, 600)
 	f.expect(wire.None, initialize, 0, State{})
