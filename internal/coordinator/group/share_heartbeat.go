@@ -96,6 +96,8 @@ func (m *shareManager) updateMember(q *Request, body *wire.ShareGroupHeartbeatRe
 		m.initialize(s.g, s.c, s.epoch, missing)
 	} else if len(missing) > 0 && !live.timer.set {
 		m.timers.start(&live.timer, m.now)
+	} else if m.now >= live.checkAt && !live.timer.set {
+		m.restoreMissingState(s.g)
 	}
 	r.MemberID, r.MemberEpoch = &body.MemberID, s.next.epoch
 	r.HeartbeatIntervalMs = m.groupMillis(s.id, "share.heartbeat.interval.ms", m.settings.ShareGroups.HeartbeatInterval)

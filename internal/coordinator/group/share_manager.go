@@ -23,6 +23,7 @@ type shareLiveState struct {
 	// timer is the timeout of call. If there is no call, it is the time at which to look for unfinished work.
 	timer   timer
 	backoff time.Duration // The wait after the last call, if that failed.
+	checkAt time.Duration // When a heartbeat next starts restoreMissingState.
 }
 
 // ShareGroupsEnabled reports whether the cluster's features enable share groups.
@@ -49,7 +50,7 @@ func (m *shareManager) find(id string) (*group, *rejection) {
 
 func (m *shareManager) liveStateOf(g *group) *shareLiveState {
 	if g.shareLive == nil {
-		g.shareLive = &shareLiveState{sessions: sessions{}, timer: timer{kind: shareStateStep, group: g.id}}
+		g.shareLive = &shareLiveState{sessions: sessions{}, timer: timer{kind: shareStateStep, group: g.id}, checkAt: m.now + stateCheckInterval}
 	}
 	return g.shareLive
 }

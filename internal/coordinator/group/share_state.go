@@ -14,7 +14,8 @@ import (
 // Both requests overwrite whatever state exists, so their order matters. A group has one call in flight at a time, a
 // deletion is finished before anything is initialized, and a repeated initialization has a higher state epoch than the
 // attempts before it. The share coordinator then fences an earlier attempt that arrives late, which would otherwise
-// reset a partition that members are already consuming.
+// reset a partition that members are already consuming. A deletion has no epoch, so one that arrives late removes the
+// state of a later initialization: see restoreMissingState.
 
 // ShareStateCall is sent to have a request delivered to the share coordinator. The driver sets the response that
 // matches the request, and submits the ShareStateCall to the shard as an input. It may also never do so.
@@ -22,6 +23,8 @@ type ShareStateCall struct {
 	// Exactly one of Initialize and Delete is set. The driver may modify the request.
 	Initialize *wire.InitializeShareGroupStateRequest
 	Delete     *wire.DeleteShareGroupStateRequest
+	// OnlyMissing limits Initialize to the partitions that have no state. Such a call needs no response.
+	OnlyMissing bool
 
 	Initialized *wire.InitializeShareGroupStateResponse
 	Deleted     *wire.DeleteShareGroupStateResponse
@@ -109,7 +112,7 @@ func shareGroupBusy() *rejection {
 func (m *shareManager) startCall(g *group, out ShareStateCall, forAdmin bool, finish func(stateResults) bool) {
 	live := m.liveStateOf(g)
 	live.call = &stateCall{group: g.id, forAdmin: forAdmin, finish: finish}
-	out.call = live.call
+	out.call, live.checkAt = live.call, m.now+stateCheckInterval
 	m.sends = append(m.sends, out)
 	m.timers.start(&live.timer, m.now+ShareStateTimeout+ShareStateTimeout/4)
 }
@@ -261,6 +264,29 @@ func (m *shareManager) recordInitialized(g *group, done topicPartitions) {
 	if next.initializing.intersects(next.initialized) {
 		next.initializing.subtract(next.initialized)
 		m.writer.sharePartitions(g.id, next)
+	}
+}
+
+// stateCheckInterval is how often a group with members checks that its partitions still have their state.
+const stateCheckInterval = time.Minute
+
+// restoreEpoch is the state epoch with which missing state is initialized. It is below every group epoch, so the share
+// coordinator fences the request wherever state exists, even if a former coordinator has reported it as missing.
+const restoreEpoch = 0
+
+// restoreMissingState initializes the subscribed partitions that are recorded as initialized but have no state. Their
+// leaders cannot serve them, and Kafka's protocol gives a leader no way to report that.
+func (m *shareManager) restoreMissingState(g *group) {
+	g.shareLive.checkAt = m.now + stateCheckInterval
+	set := topicPartitions{}
+	for _, id := range m.idsOfTopics(sortedKeys(g.share.subscribers)) {
+		if list := m.assignable(g.share, id); len(list) > 0 {
+			set[id] = namedPartitions{partitions: list}
+		}
+	}
+	if len(set) > 0 {
+		q := initializeRequest(g.id, restoreEpoch, set, func(statePartition) int64 { return startByResetPolicy })
+		m.startCall(g, ShareStateCall{Initialize: q, OnlyMissing: true}, false, func(stateResults) bool { return true })
 	}
 }
 

@@ -157,6 +157,24 @@ func TestShareDeletionIsFinishedBeforeInitialization(t *testing.T) {
 	expectEqual(t, "the second call initializes", s.takeCall(t).Initialize != nil, true)
 }
 
+func TestShareGroupChecksItsStateWhileItHasMembers(t *testing.T) {
+	s := newConfiguredFixture(t)
+	s.shareHeartbeat("g", "a", joinEpoch, "t")
+	s.answer(s.takeCall(t), wire.None)
+	for range 2 {
+		s.wait(stateCheckInterval / 2)
+		s.shareHeartbeat("g", "a", joinEpoch, "t")
+		expectEqual(t, "early checks", len(s.takeCalls()), 0)
+		s.wait(stateCheckInterval / 2)
+		s.shareHeartbeat("g", "a", joinEpoch, "t")
+		call := s.takeCall(t)
+		expectEqual(t, "the check", fmt.Sprint(call.OnlyMissing)+show(call.Initialize.Topics), "true[{TopicID:T1 Partitions:[{StartOffset:-1} {Partition:1 StartOffset:-1}]}]")
+		s.give(call)
+	}
+	s.wait(time.Hour)
+	expectEqual(t, "checks of the empty group", len(s.takeCalls()), 0)
+}
+
 // A new coordinator's image may lack a topic that the previous coordinator knew.
 func TestShareStateSurvivesAStaleImage(t *testing.T) {
 	s := newConfiguredFixture(t, "group.share.assignment.interval.ms=0")
@@ -172,6 +190,21 @@ func TestShareStateSurvivesAStaleImage(t *testing.T) {
 	expectEqual(t, "the assignment", show(s.shareHeartbeat("g", "a", epoch).Assignment), "{TopicPartitions:[{TopicID:T2 Partitions:[0]}]}")
 	s.wait(time.Second)
 	expectEqual(t, "calls", len(s.takeCalls()), 0)
+}
+
+func TestAlteringToNoOffsetRaisesTheStateEpoch(t *testing.T) {
+	s := newConfiguredFixture(t)
+	for _, c := range []struct {
+		offset int64
+		epoch  int32
+	}{{7, 1}, {8, 1}, {-1, 2}} {
+		q := alterRequest("g", "t", 0)
+		q.Topics[0].Partitions[0].StartOffset = c.offset
+		s.give(Request{Body: q})
+		call := s.takeCall(t)
+		expectEqual(t, "the state epoch", call.Initialize.Topics[0].Partitions[0].StateEpoch, c.epoch)
+		s.answer(call, wire.None)
+	}
 }
 
 func TestShareGroupsDoNotExpire(t *testing.T) {

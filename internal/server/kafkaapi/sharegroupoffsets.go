@@ -2,8 +2,10 @@ package kafkaapi
 
 import (
 	"context"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -88,9 +90,35 @@ func (s *session) deleteShareGroupOffsets(c *call, q *wire.DeleteShareGroupOffse
 
 // CallShareCoordinator delivers a group shard's request to the share coordinator, and sets the response.
 func (a *API) CallShareCoordinator(ctx context.Context, x *group.ShareStateCall) {
+	if x.OnlyMissing {
+		a.restoreShareState(ctx, x.Initialize)
+		return
+	}
 	if x.Initialize != nil {
 		x.Initialized = a.shareState.Initialize(ctx, x.Initialize)
 		return
 	}
 	x.Deleted = a.shareState.Delete(ctx, x.Delete)
+}
+
+// restoreShareState initializes those partitions of a request that have no state. Reading the summaries first keeps
+// fenced requests out of the share coordinator's error metrics and logs.
+func (a *API) restoreShareState(ctx context.Context, q *wire.InitializeShareGroupStateRequest) {
+	ops := share.Operations(q)
+	reads := slices.Clone(ops)
+	for i := range reads {
+		reads[i].API = wire.ReadShareGroupStateSummaryKey
+	}
+	summaries := share.Results(q.GroupID, a.shareState.ReadSummary(ctx, share.Request(reads).(*wire.ReadShareGroupStateSummaryRequest)))
+	ops = slices.DeleteFunc(ops, func(o share.Operation) bool {
+		r := summaries[o.Key] // The summary of a partition without state has epoch 0 and no start offset.
+		return r.Code != wire.None || r.StateEpoch != 0 || r.Start != model.NoOffset
+	})
+	if len(ops) == 0 {
+		return
+	}
+	if a.logLimit.allow() {
+		a.opts.Log.Warn("share partitions have lost their state, initializing them according to share.auto.offset.reset", "group", q.GroupID, "partitions", len(ops))
+	}
+	a.shareState.Initialize(ctx, share.Request(ops).(*wire.InitializeShareGroupStateRequest)) // The next check repeats it if it fails.
 }
