@@ -77,7 +77,8 @@ func (p *Partition) read(want readRange, buffer *Buffer) (got readResult, err er
 		}
 		r, err := p.readLog(q)
 		if errors.Is(err, partition.ErrOutOfRange) {
-			got.state, got.exhausted = r.State, from >= r.State.Start
+			// Remote storage can report records as deleted before the log start offset shows it. More may follow them.
+			got.state, got.exhausted = r.State, from > r.State.End
 			break
 		} else if err != nil && len(got.batches) == 0 {
 			return got, err
