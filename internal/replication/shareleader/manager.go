@@ -3,7 +3,7 @@
 // take turns, and writes dead letters. It knows nothing of requests, ACLs or group membership.
 //
 // A share partition is loaded when a session first fetches from it. It is discarded when the leader epoch ends, when
-// the coordinator fences it, or when no session uses it and it has no work left. It has one timer and no goroutine.
+// the coordinator fences it or has other state, or when no session uses it and it has no work left. It has one timer and no goroutine.
 // Its lock is never held while the log, the coordinator or a waiter is called.
 package shareleader
 

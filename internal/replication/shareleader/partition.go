@@ -37,8 +37,12 @@ type Partition struct {
 		sync.Mutex
 		machine    *sharepartition.Partition // Nil while the state is being read.
 		stateEpoch int32
-		err        error // Why the partition was discarded.
-		users      int   // The sessions that fetch from the partition.
+		// stored is the start offset that the coordinator is known to have. writingStart is that of the write in flight.
+		stored, writingStart model.Offset
+		// verifying is set while verify waits for the coordinator, and verifyAgain if a session has joined meanwhile.
+		verifying, verifyAgain bool
+		err                    error // Why the partition was discarded.
+		users                  int   // The sessions that fetch from the partition.
 
 		acks    []pendingAck
 		writing sharepartition.WriteID // The write in flight, or 0.
@@ -70,6 +74,34 @@ func (p *Partition) load() {
 			return
 		}
 		p.mu.machine, p.mu.stateEpoch = sharepartition.New(p.group.settings.Load(), r.State), r.StateEpoch
+		p.mu.stored = r.Start
+	})
+}
+
+// verify discards the partition if its state was reset or deleted since it was loaded. Each session that joins calls
+// it. An administrator may change the offsets of a group without members, but the session of a member that hangs, or
+// whose host has died, keeps the partition loaded. The coordinator would fence it only at the next write, and not at
+// all if the group was deleted and its epochs have begun again.
+func (p *Partition) verify() {
+	p.mu.Lock()
+	if p.mu.machine == nil || p.mu.err != nil || p.mu.verifying {
+		p.mu.verifyAgain = p.mu.verifying
+		p.mu.Unlock()
+		return
+	}
+	p.mu.verifying = true
+	stored := p.mu.stored
+	p.mu.Unlock()
+	p.store(wire.ReadShareGroupStateSummaryKey, share.State{}, func(r share.Result) {
+		p.mu.Lock()
+		if r.Code == wire.None && (r.StateEpoch != p.mu.stateEpoch || r.Start < stored || r.Start > p.mu.machine.Start()) {
+			p.failLocked(partition.ErrNotLeader)
+		}
+		again := p.mu.verifyAgain
+		p.mu.verifying, p.mu.verifyAgain = false, false
+		if p.unlockAndAct(); again {
+			p.verify()
+		}
 	})
 }
 
@@ -129,7 +161,9 @@ func (p *Partition) written(r share.Result) {
 	id := p.mu.writing
 	finished := p.takeAcksLocked(func(a pendingAck) bool { return a.write == id })
 	p.mu.writing = 0
-	p.mu.machine.Written(err == nil)
+	if p.mu.machine.Written(err == nil); err == nil {
+		p.mu.stored = p.mu.writingStart
+	}
 	if errors.Is(err, wire.CoordinatorNotAvailable) {
 		now := p.manager.opts.Now()
 		p.mu.locksEnd, p.mu.writeAt = p.mu.machine.Expire(now), now.Add(retryPause)
@@ -213,7 +247,7 @@ func (p *Partition) unlockAndAct() {
 	)
 	if p.mu.writing == 0 && p.mu.writeAt.IsZero() {
 		p.mu.writing, change, writes = m.TakeWrite()
-		change.StateEpoch = p.mu.stateEpoch
+		change.StateEpoch, p.mu.writingStart = p.mu.stateEpoch, change.Start
 	}
 	if !p.mu.deadLettering && p.mu.deadLetterAt.IsZero() {
 		letters = m.DeadLetters(maxDeadLetters)

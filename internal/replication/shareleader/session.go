@@ -205,6 +205,8 @@ func (m *Manager) Attach(s *Session, slot *Slot, replica *partition.Partition) (
 	}
 	if isNew {
 		p.load()
+	} else {
+		p.verify()
 	}
 	return p, nil
 }

@@ -12,6 +12,11 @@ import (
 // maxShareMemberID is the longest member ID that a share group accepts, in UTF-16 code units. It is the length of a UUID.
 const maxShareMemberID = 36
 
+func isShareMemberID(id string) bool {
+	// A code unit takes one to three bytes.
+	return id != "" && (len(id) <= maxShareMemberID || len(id) <= 3*maxShareMemberID && len(utf16.Encode([]rune(id))) <= maxShareMemberID)
+}
+
 func (s *session) shareGroupHeartbeat(c *call, q *wire.ShareGroupHeartbeatRequest) {
 	rejected := func(e wire.ErrorCode) wire.Response {
 		r := wire.NewShareGroupHeartbeatResponse()
@@ -23,7 +28,7 @@ func (s *session) shareGroupHeartbeat(c *call, q *wire.ShareGroupHeartbeatReques
 		s.reply(c, rejected(wire.UnsupportedVersion))
 	case !s.authorize(c, acl.Read, acl.Group, q.GroupID):
 		s.reply(c, rejected(wire.GroupAuthorizationFailed))
-	case q.MemberID == "" || len(utf16.Encode([]rune(q.MemberID))) > maxShareMemberID:
+	case !isShareMemberID(q.MemberID):
 		s.reply(c, rejected(wire.InvalidRequest))
 	case !s.authorizeTopics(c, acl.Describe, q.SubscribedTopicNames):
 		s.reply(c, rejected(wire.TopicAuthorizationFailed))

@@ -69,7 +69,7 @@ func (s *session) checkShareMember(c *call, group, member *string) error {
 		return invalidRequest("The group ID must not be null.")
 	case !s.authorize(c, acl.Read, acl.Group, *group):
 		return wire.GroupAuthorizationFailed
-	case member == nil || *member == "" || len(*member) > maxShareMemberID:
+	case member == nil || !isShareMemberID(*member):
 		return invalidRequest("The member ID must have 1 to %d characters.", maxShareMemberID)
 	}
 	return nil

@@ -190,6 +190,69 @@ func TestShareStartOffsetSurvivesFailover(t *testing.T) {
 	})
 }
 
+// The session of a member that has left the group without disconnecting does not keep the old offsets in force.
+func TestShareResetReachesALoadedPartition(t *testing.T) {
+	withQueue(t, shareSetup(), func(t *testing.T, c *Cluster, w *writer) {
+		w.putMany(t, 3)
+		w.newQueue(t, "g", fromEarliest)
+		hung := w.join(t, "g", "hung")
+		hung.request.MaxRecords = 1
+		hung.expect(t, "0-0x1")
+		hung.expect(t, "1-1x1", acknowledge(0, 0, sp.Accept))
+		other := w.join(t, "g", strings.Repeat("é", 36)) // The length of a member ID is counted as in a heartbeat.
+		other.expect(t, "2-2x1")
+		hung.expect(t, "", acknowledge(1, 1, sp.Accept)) // An ordinary join keeps the locks.
+		other.expect(t, "", acknowledge(2, 2, sp.Accept))
+
+		expectAfter := func(want string, s share.State) {
+			t.Helper()
+			_, err := w.shareState(wire.InitializeShareGroupStateKey, "g", 0, s)
+			must(t, err)
+			next := w.join(t, "g", fmt.Sprint("after ", s))
+			got := next.acquire()
+			if got == wire.NotLeaderOrFollower.Error() {
+				got = next.acquire()
+			}
+			if got != want {
+				t.Fatalf("after the initialization %+v: got %q, want %q", s, got, want)
+			}
+			next.expect(t, "", acknowledge(max(0, int64(s.Start)), 2, sp.Accept))
+		}
+		expectAfter("1-2x1", share.State{StateEpoch: 1, Start: 1})
+		// A group that was deleted and created again can have the same epoch as before.
+		_, err := w.shareState(wire.DeleteShareGroupStateKey, "g", 0, share.State{})
+		must(t, err)
+		expectAfter("0-2x1", share.State{StateEpoch: 1, Start: model.NoOffset})
+	})
+}
+
+// A DeleteShareGroupState that arrives after the next initialization does not stop the partition for ever.
+func TestShareStateIsRestoredAfterALateDeletion(t *testing.T) {
+	withQueue(t, shareSetup(), func(t *testing.T, c *Cluster, w *writer) {
+		w.putMany(t, 2)
+		w.configureGroup(t, "g", fromEarliest)
+		m := &queueMember{writer: w, member: "a"}
+		heartbeatFor := func(d time.Duration) {
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Second) {
+				must(t, w.retry(func() error { return m.heartbeat("g") }))
+			}
+		}
+		heartbeatFor(10 * time.Second)
+		_, err := w.shareState(wire.DeleteShareGroupStateKey, "g", 0, share.State{})
+		must(t, err)
+		s := w.join(t, "g", "a")
+		s.expect(t, wire.UnknownServerError)
+		heartbeatFor(time.Minute)
+		s.expect(t, "0-1x1")
+		s.expect(t, "", acknowledge(0, 1, sp.Accept))
+
+		// The next check leaves the restored state alone.
+		s.conn.Close()
+		heartbeatFor(time.Minute)
+		w.join(t, "g", "a").expect(t, "")
+	})
+}
+
 // deadLetters returns the records of partition 0 as KEY=VALUE followed by the header values.
 func (w *writer) deadLetters(t *testing.T, topic string) (all []string) {
 	t.Helper()
