@@ -66,7 +66,7 @@ func (n *node) start(seed uint64) {
 	disk := n.disk
 	go func() {
 		defer close(l.started)
-		l.broker, l.err = n.boot(l, vfs.NewFaulty(disk, func(op vfs.Op) error {
+		l.broker, l.err = n.boot(l, vfs.NewFaulty(datedDisk{disk}, func(op vfs.Op) error {
 			if op.Durable() {
 				l.countOperation(disk)
 			}
@@ -112,6 +112,18 @@ func (n *node) await() error {
 		return fmt.Errorf("%s: start: %w", n.name, n.current.err)
 	}
 	return nil
+}
+
+// datedDisk gives new files the current time, as a real file system does. Retention uses that time for a segment without
+// records, so the placeholder for a lost segment would otherwise date from 1970 and expire before its repair.
+type datedDisk struct{ *vfs.Mem }
+
+func (d datedDisk) Create(name string) (vfs.File, error) {
+	f, err := d.Mem.Create(name)
+	if err == nil {
+		_ = d.SetModTime(name, time.Now().UnixMilli()) // The file may have been removed meanwhile.
+	}
+	return f, err
 }
 
 // countOperation counts a durable operation and crashes the incarnation at the chosen one.

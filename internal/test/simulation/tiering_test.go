@@ -396,6 +396,21 @@ func TestGroupLagOfEvictedRecords(t *testing.T) {
 	})
 }
 
+// The leader loses a segment that is not uploaded. Retention must not take its placeholder for expired, because every
+// replica would then delete those records.
+func TestTieredLeaderRepairsLostFirstSegment(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t := c.t
+		c.store.SetFaults(faultystore.Faults{Down: true})
+		w := c.addTopic(3)
+		c.fill(w, 20)
+		must(t, stopAll(c.nodes, kill), c.loseData(c.nodes[0], deleteFirstSegment, nil), c.startAll(0, c.nodes...))
+		c.store.SetFaults(faultystore.Faults{})
+		time.Sleep(time.Minute)
+		c.checkReplicas(w)
+	})
+}
+
 // A partition that has never had records needs no store to get a new leader.
 func TestEmptyTieredPartitionFailsOverWithoutStore(t *testing.T) {
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
