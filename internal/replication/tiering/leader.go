@@ -278,6 +278,11 @@ func (t *task) uploadNext(ctx context.Context, state partition.TieringState) err
 		return nil
 	}
 	view, err := readRange(log, from, end)
+	if errors.Is(err, commitlog.ErrDamaged) {
+		// An earlier leader's upload may have landed since the last listing. The other replicas then evict the records, so no
+		// repair will bring them back, and only a new listing finds them.
+		t.relist.Store(true)
+	}
 	if err != nil {
 		return err
 	}

@@ -117,7 +117,7 @@ type task struct {
 	// behindSince is when the leader last went from having nothing to upload to having something, in Unix nanoseconds. It
 	// is 0 while there is nothing.
 	behindSince atomic.Int64
-	// relist is set when a read has found that objects are gone.
+	// relist is set when a read has found that objects are gone, or an upload that local records are.
 	relist atomic.Bool
 	// incomplete is set while remote storage lacks records that the leader has evicted.
 	incomplete atomic.Bool

@@ -791,3 +791,17 @@ func TestTieredReplicasMoveBetweenLogDirs(t *testing.T) {
 		})
 	}
 }
+
+// All nodes go down while records are being deleted, uploaded and evicted, and one of them loses its first segment. It must
+// not take that for a deletion, which its followers would repeat if it became the leader.
+func TestLostFirstSegmentIsNotTakenForDeletion(t *testing.T) {
+	for seed := range seeds.Each(t, *tieredSeeds/2) {
+		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
+			c.addTopic(3, "remote.upload.interval.ms=7000", fmt.Sprint("remote.storage.enable=", seed%2 == 0)).deletesRecords = true
+			for i := range 4 {
+				c.store.SetFaults(faultystore.Faults{Late: 0.3, LateBy: time.Minute})
+				must(t, c.loseUnderLoad(c.nodes[i%3], deleteFirstSegment, c.nodes, stopKind(c.rng.IntN(int(stopKinds)))))
+			}
+		})
+	}
+}
