@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
@@ -67,6 +68,7 @@ type Broker struct {
 	watchdog       *watchdog.Watchdog
 	localAddress   discovery.LocalAddress
 	listeners      listeners
+	backups        uploader.Counters
 	remoteStore    objstore.Store  // Nil without remote.storage.url.
 	http           *httpapi.Server // Nil without an HTTP listener.
 	httpGateway    httpGateway

@@ -319,10 +319,11 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	b.running.Go(func() { tasks.RemoveExpiredTokens(ctx) })
 	b.member.StartBackgroundTasks(ctx)
 	b.startTieringController(ctx)
+	b.startBackups(ctx)
 	r := b.replicas.Load()
 	b.metricSources.Store(&metrics.Sources{
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
-		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge,
+		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups,
 	})
 	var steps []watchdog.Step
 	for _, s := range append(r.Probes(), replicas.LoopProbe("metadata log", b.quorum.Beat()), replicas.LoopProbe("metadata images", b.quorum.PublishBeat())) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 )
@@ -39,5 +40,17 @@ func (b *Broker) explainMissingRemoteStore() error {
 func (b *Broker) startTieringController(ctx context.Context) {
 	if m := b.replicas.Load().Tiering(); m != nil {
 		b.running.Go(func() { m.RunController(ctx, b.quorum, b.client.IsController) })
+	}
+}
+
+// startBackups starts the uploads that barnabas cluster restore needs besides the segments.
+func (b *Broker) startBackups(ctx context.Context) {
+	r := b.replicas.Load()
+	if m := r.Tiering(); m != nil {
+		o := uploader.Options{
+			Store: m.Store(), CheckOwner: m.CheckOwner, ClusterID: b.ClusterID(), Self: b.NodeID(), Config: &b.config.RemoteStorage, Image: b.quorum.Image,
+			IsController: b.client.IsController, Partition: r.Partition, Counters: &b.backups, Now: b.opts.Now, Log: b.log("replicas"),
+		}
+		b.running.Go(func() { uploader.Run(ctx, o) })
 	}
 }

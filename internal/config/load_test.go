@@ -52,6 +52,10 @@ func TestDefaults(t *testing.T) {
 			BytesPerSecond: math.Inf(1), Backoff: 15 * time.Second,
 		},
 		Scrub: Scrub{BytesPerSecond: 8 << 20, Interval: 24 * time.Hour},
+		RemoteStorage: RemoteStorage{
+			CacheBytes: 256 << 20, BackupInterval: time.Minute, Interval: 30 * time.Second, Copiers: 10, Readers: 10, PendingReads: 100,
+			CopyRate: math.MaxInt64, FetchRate: math.MaxInt64, FetchWait: 500 * time.Millisecond, ListOffsetsTimeout: 30 * time.Second,
+		},
 		Coordinators: Coordinators{
 			Offsets:      StateTopic{Partitions: 50, Replication: 3, SegmentBytes: 100 << 20},
 			Transactions: StateTopic{Partitions: 50, Replication: 3, MinISR: 2, SegmentBytes: 100 << 20},

@@ -17,6 +17,9 @@ type RemoteStorage struct {
 	AccessKeyID, SecretAccessKey string
 	InstanceRole                 bool  // remote.storage.instance.role.enable
 	CacheBytes                   int64 // remote.storage.cache.bytes
+	// BackupInterval is negative if backups are off. Without BackupPassword, they leave secrets out.
+	BackupInterval time.Duration
+	BackupPassword string
 
 	Interval     time.Duration // remote.log.manager.task.interval.ms
 	Copiers      int           // remote.log.manager.copier.thread.pool.size
@@ -47,6 +50,7 @@ func (b *Broker) fillRemoteStorage() {
 		Readers: int(b.int("remote.log.reader.threads")), PendingReads: int(b.int("remote.log.reader.max.pending.tasks")),
 		CopyRate: b.int("remote.log.manager.copy.max.bytes.per.second"), FetchRate: b.int("remote.log.manager.fetch.max.bytes.per.second"),
 		FetchWait: b.millis("remote.fetch.max.wait.ms"), ListOffsetsTimeout: b.millis("remote.list.offsets.request.timeout.ms"),
+		BackupInterval: b.millis("remote.storage.backup.interval.ms"), BackupPassword: text("remote.storage.backup.password"),
 		FromLastTiered: isSet("follower.fetch.last.tiered.offset.enable"),
 	}
 }

@@ -147,6 +147,7 @@ func proofs() map[string]string {
 		"test/simulation.TestDisablingAndDeletingRemoveTheObjects": "remote.log.delete.on.disable",
 		"test/simulation.TestCopyLagAndCopyDisableSettings": "remote.copy.lag.ms remote.copy.lag.bytes log.remote.copy.lag.ms log.remote.copy.lag.bytes " +
 			"log.local.retention.bytes local.retention.ms remote.log.copy.disable remote.log.manager.task.interval.ms",
+		"test/simulation.TestRestoreOfADestroyedCluster":    "remote.storage.backup.interval.ms remote.storage.backup.password",
 		"test/simulation.TestRemoteThrottleSettings":        "remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second",
 		"test/simulation.TestRemoteConcurrencySettings":     "remote.log.manager.copier.thread.pool.size remote.log.reader.threads remote.log.reader.max.pending.tasks",
 		"broker.TestRemoteStorageSettings":                  "remote.storage.access.key.id remote.storage.secret.access.key remote.storage.instance.role.enable remote.storage.cache.bytes",

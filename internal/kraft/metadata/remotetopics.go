@@ -76,3 +76,20 @@ func (i *Image) appendRemoteTopics(all []RemoteTopic, name string, values map[st
 	}
 	return all
 }
+
+// previousOwners lists, as its keys, the ids of the clusters from which this one may take the remote storage over. Its name
+// is not a topic id.
+var previousOwners = Resource{ResourceRemoteTopic, "previous-owners"}
+
+// PreviousOwners returns the clusters that this one succeeds after a restore or a recovery. The list is empty once the
+// cluster has taken the remote storage over.
+func (i *Image) PreviousOwners() []string { return slices.Sorted(maps.Keys(i.Config(previousOwners))) }
+
+// PreviousOwnerRecord returns the record that adds a cluster to [Image.PreviousOwners], or removes it.
+func PreviousOwnerRecord(clusterID string, add bool) Record {
+	var value *string
+	if add {
+		value = new("true")
+	}
+	return Record{Message: ConfigRecord(previousOwners, clusterID, value)}
+}

@@ -1,8 +1,11 @@
 package quorum
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -10,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -45,16 +49,40 @@ func Recover(dir *datadir.Dir, lost []model.NodeID, now time.Time) (*metadata.Im
 			me.Endpoints = append(me.Endpoints, raft.Endpoint{Listener: e.Listener, Host: e.Host, Port: e.Port})
 		}
 	}
-	image, err = metadata.FromSnapshot(image.End()+recoveryGap, recoveredRecords(image.Snapshot(), int32(q.self.ID), lost))
+	records := recoveredRecords(image.Snapshot(), int32(q.self.ID), lost)
+	if len(image.RemoteTopics()) > 0 { // The cluster gets a new id, under which it does not own its remote storage.
+		records = append(records, metadata.PreviousOwnerRecord(dir.Meta().Cluster, true))
+	}
+	image, err = metadata.FromSnapshot(image.End()+recoveryGap, records)
 	if err != nil {
 		return nil, err
 	}
 	q.lastPublished = pendingChange{image: image, epoch: epoch, time: now.UnixMilli(), voters: []raft.Voter{me}}
-	noNode := int32(model.NoNode)
-	if err := q.writeState(dynamicQuorumState{noNode, int32(q.lastPublished.epoch), noNode, model.UUID{}.String(), 1}); err != nil {
+	if err := q.writeState(stateWithoutVote(epoch)); err != nil {
 		return nil, err
 	}
 	return image, q.writeSnapshot()
+}
+
+func stateWithoutVote(epoch model.Epoch) dynamicQuorumState {
+	return dynamicQuorumState{int32(model.NoNode), int32(epoch), int32(model.NoNode), model.UUID{}.String(), 1}
+}
+
+// WriteRestored gives an unused data directory a metadata log that starts with an image, and in which its node is the only
+// voter.
+func WriteRestored(fsys vfs.FS, dataDir string, meta datadir.Meta, image *metadata.Image, now time.Time) error {
+	const epoch = 1
+	dir, voter := filepath.Join(dataDir, datadir.MetadataLog), raft.Voter{Replica: raft.Replica{ID: meta.Node, Directory: meta.Directory}}
+	snapshot, err := encodeSnapshot(image.Snapshot(), []raft.Voter{voter}, epoch, now.UnixMilli(), now.UnixMilli())
+	state, stateErr := json.Marshal(stateWithoutVote(epoch))
+	if err := cmp.Or(err, stateErr, datadir.MakeDir(fsys, dir)); err != nil {
+		return err
+	}
+	_ = vfs.RestrictDir(fsys, dir) // If the file system has no permissions, the node warns when it starts.
+	if err := vfs.WriteFile(fsys, filepath.Join(dir, stateFile), state); err != nil {
+		return err
+	}
+	return vfs.WriteFile(fsys, filepath.Join(dir, snapshotName(image.End(), epoch)), snapshot)
 }
 
 // recoveredRecords returns a snapshot's records, with epochs and producer IDs advanced to values that were never

@@ -3,6 +3,7 @@ package tiering
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -53,6 +54,9 @@ func (m *Manager) RunController(ctx context.Context, q Quorum, isActive func() b
 }
 
 func (c *controllerTasks) step(ctx context.Context) error {
+	if err := c.takeOver(ctx); err != nil {
+		return err
+	}
 	if err := c.confirmNewTopics(ctx); err != nil {
 		return err
 	}
@@ -64,6 +68,34 @@ func (c *controllerTasks) step(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// takeOver makes a restored or recovered cluster the owner of the remote storage, unless a third cluster was faster.
+func (c *controllerTasks) takeOver(ctx context.Context) error {
+	previous := c.quorum.Image().PreviousOwners()
+	if len(previous) == 0 {
+		return nil
+	}
+	switch owner, err := remote.CurrentOwner(ctx, c.store); {
+	case errors.Is(err, remote.ErrNoOwner) && !c.hasTopic(metadata.RemoteLive): // The previous cluster never claimed it.
+	case err != nil:
+		return fmt.Errorf("take over from cluster %s: %w", previous[0], err)
+	case owner.ClusterID == c.opts.ClusterID:
+	case !slices.Contains(previous, owner.ClusterID):
+		return fmt.Errorf("%w: its cluster id is %s, but this cluster succeeds %s: check remote.storage.url, or restore again",
+			remote.ErrOtherOwner, owner.ClusterID, previous[0])
+	default:
+		if err := remote.TakeOver(ctx, c.store, owner, c.opts.ClusterID); err != nil {
+			return err
+		}
+		c.opts.Log.Info("took over remote storage", "from", owner.ClusterID)
+	}
+	return c.quorum.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
+		for _, id := range image.PreviousOwners() {
+			records = append(records, metadata.PreviousOwnerRecord(id, false))
+		}
+		return records, nil
+	})
 }
 
 func (c *controllerTasks) hasTopic(s metadata.RemoteState) bool {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
@@ -45,6 +46,7 @@ type Sources struct {
 	Listeners func() iter.Seq2[string, *listener.Server]
 	Budget    *listener.Budget
 	Bridge    *bridge.Bridge // Nil without dafka.enable.
+	Backups   *uploader.Counters
 }
 
 // Collector is the Prometheus collector of a node.

@@ -17,6 +17,8 @@ func tieringMetrics() []metric {
 		{"remote_request_errors_total", counter, "Requests to remote storage that failed or timed out. If more than a few percent fail, check the store and the log.", operation},
 		{"remote_written_bytes_total", counter, "Bytes written to remote storage. If the rate stays at remote.log.manager.copy.max.bytes.per.second, raise that limit.", nil},
 		{"remote_read_bytes_total", counter, "Bytes read from remote storage. If the rate is far above what consumers fetch, raise remote.storage.cache.bytes.", nil},
+		{"remote_backups_total", counter, "Backups of the metadata, offsets and schemas that this node has uploaded. If it stays 0 on all nodes, the cluster cannot be restored from its bucket.", nil},
+		{"remote_backup_errors_total", counter, "Failed attempts to upload such a backup. If it keeps rising, the log has the error, and a restore would find outdated topics and offsets.", nil},
 		{"remote_cache_bytes", gauge, "Memory that holds data from remote storage. If it stays at remote.storage.cache.bytes and consumers of old records are slow, raise that limit.", nil},
 	}
 }
@@ -37,5 +39,7 @@ func (c *scrape) collectTiering(s sink) {
 	}
 	s.counter("remote_written_bytes_total", st.Requests.PutBytes.Load())
 	s.counter("remote_read_bytes_total", st.Requests.GetBytes.Load())
+	s.counter("remote_backups_total", c.Backups.Uploads.Load())
+	s.counter("remote_backup_errors_total", c.Backups.Errors.Load())
 	s.gauge("remote_cache_bytes", st.CacheBytes)
 }

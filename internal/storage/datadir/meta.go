@@ -106,6 +106,9 @@ func (d *Dir) loadOrWriteMeta(want Identity, random io.Reader) error {
 // checkNew rejects a directory that has a metadata log but no meta.properties. Such a directory has lost its
 // meta.properties. Writing a new one would change the cluster id, and clients would see a different cluster.
 func (d *Dir) checkNew() error {
+	if restoring, _ := exists(d.fs, filepath.Join(d.path, RestoringFile)); restoring { // The next call reports an error.
+		return fmt.Errorf("datadir: %s holds an interrupted restore: run barnabas cluster restore again", d.path)
+	}
 	used, err := exists(d.fs, d.LogPath(MetadataLog))
 	switch {
 	case err != nil:

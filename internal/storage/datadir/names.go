@@ -12,6 +12,7 @@ import (
 const (
 	LockFile          = ".lock"
 	MetaFile          = "meta.properties"
+	RestoringFile     = "barnabas-restoring"
 	CleanFile         = ".kafka_cleanshutdown"
 	RecoveryPointFile = "recovery-point-offset-checkpoint"
 	LogStartFile      = "log-start-offset-checkpoint"

@@ -31,6 +31,9 @@ type tieredCluster struct {
 	store *faultystore.Store
 }
 
+// noBackups is for tests that count the requests of partitions. A new controller uploads a backup even if nothing has changed.
+const noBackups = "remote.storage.backup.interval.ms=-1"
+
 // sweepTime is long enough for abandoned objects to be deleted.
 const sweepTime = 11 * time.Minute
 
@@ -553,7 +556,7 @@ func (c *tieredCluster) segmentsInStore(w *writer) int {
 // Retention counts both tiers. A partition that has nothing to do sends no request, and its segments still expire
 // on time, even after a restart.
 func TestRemoteRetentionAndIdlePartitions(t *testing.T) {
-	withTiering(t, seeds.One(t), 3, []string{"log.remote.upload.interval.ms=20000", "log.local.retention.ms=30000"}, func(c *tieredCluster) {
+	withTiering(t, seeds.One(t), 3, []string{"log.remote.upload.interval.ms=20000", "log.local.retention.ms=30000", noBackups}, func(c *tieredCluster) {
 		t := c.t
 		byTime := c.addTopic(1, "retention.ms=1800000", "local.retention.bytes=")
 		bySize := c.addTopic(1, "retention.bytes=60000")

@@ -1,0 +1,97 @@
+// Package backup defines the backups of cluster metadata and coordinator state in remote storage, as
+// docs/formats/remote-storage.md specifies them. It knows their names, encoding and encryption, but not what their records
+// mean. Package uploader writes backups, and package restore makes a new cluster of them.
+package backup
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+)
+
+// Errors of decoding.
+var (
+	ErrCorrupt = errors.New("corrupt backup")
+	// ErrVersion means that a later release wrote the backup.
+	ErrVersion = errors.New("this release cannot read the backup")
+)
+
+const (
+	magic   = "barnabas backup "
+	version = 1
+	// maxBytes limits a backup before and after compression. It allows for several million committed offsets in one partition.
+	maxBytes = 1 << 30
+)
+
+// OffsetVersion is the version of the committed offsets in a backup, which is the first with a topic id.
+const OffsetVersion = 4
+
+// Backup is the content of the cluster metadata, or of one partition of a state topic, at one time.
+type Backup struct {
+	// Key is the key under which the backup was stored. [Put] sets it.
+	Key       string `json:"key"`
+	ClusterID string `json:"clusterId"`
+	// Time is when the content was read, in Unix milliseconds.
+	Time int64 `json:"time"`
+	// TopicID is empty for the cluster metadata.
+	TopicID string   `json:"topicId,omitempty"`
+	Records []Record `json:"records"`
+	// Secrets is nil if there were none.
+	Secrets *Secrets `json:"secrets,omitempty"`
+	// NodeSettings counts the dynamic settings of individual nodes, which are left out.
+	NodeSettings int `json:"nodeSettings,omitempty"`
+}
+
+// Record is a record in the format of its topic.
+type Record struct {
+	Key       []byte `json:"key,omitzero"`
+	Value     []byte `json:"value"`
+	Timestamp int64  `json:"timestamp,omitempty"`
+}
+
+func (b *Backup) encode() ([]byte, error) {
+	text, err := json.Marshal(b)
+	if err != nil {
+		return nil, err
+	}
+	if len(text) > maxBytes {
+		return nil, fmt.Errorf("the backup has %d bytes, and the limit is %d", len(text), maxBytes)
+	}
+	out := bytes.NewBufferString(magic + strconv.Itoa(version) + "\n")
+	w := gzip.NewWriter(out)
+	_, err = w.Write(text)
+	err = errors.Join(err, w.Close())
+	return out.Bytes(), err
+}
+
+// Decode decodes an object and verifies its checksum. It fails with ErrCorrupt or ErrVersion.
+func Decode(object []byte) (*Backup, error) {
+	line, body, _ := bytes.Cut(object, []byte("\n"))
+	number, ok := bytes.CutPrefix(line, []byte(magic))
+	switch v, err := strconv.Atoi(string(number)); {
+	case !ok || err != nil || v < version:
+		return nil, fmt.Errorf("%w: unknown header", ErrCorrupt)
+	case v > version:
+		return nil, fmt.Errorf("%w, which has version %d: use a newer release", ErrVersion, v)
+	}
+	r, err := gzip.NewReader(bytes.NewReader(body))
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	text, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
+	if err == nil && len(text) > maxBytes { // The reader has not reached the checksum.
+		err = errors.New("too large")
+	}
+	b := new(Backup)
+	if err == nil {
+		err = json.Unmarshal(text, b)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
+	return b, nil
+}

@@ -1,0 +1,85 @@
+package backup
+
+import (
+	"bytes"
+	"compress/gzip"
+	"errors"
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+)
+
+func example() *Backup {
+	return &Backup{
+		Key: "backups/metadata/0000000001_00000000000000000042_00000000000000000000_AAAA", ClusterID: "castle", Time: 1767225600000, NodeSettings: 1,
+		Records: []Record{{Value: []byte("topic")}, {Key: []byte("k"), Value: []byte{}, Timestamp: 5}},
+	}
+}
+
+// The file was written by the first release with backups, and must stay readable.
+func TestVersion1(t *testing.T) {
+	object, err := os.ReadFile("testdata/version1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, err := Decode(object)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if secrets, err := b.Secrets.Decrypt("password"); err != nil || len(secrets) != 1 || string(secrets[0].Value) != "secret" {
+		t.Errorf("the secrets are %v, %v", secrets, err)
+	}
+	for _, b.Secrets.Iterations = range []int{0, maxIterations + 1} {
+		if _, err := b.Secrets.Decrypt("password"); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("with %d iterations: %v", b.Secrets.Iterations, err)
+		}
+	}
+	if b.Secrets = nil; !cmp.Equal(b, example()) || b.Generation() != 1 {
+		t.Error(cmp.Diff(example(), b))
+	}
+}
+
+func TestDamageNeverChangesABackup(t *testing.T) {
+	object, err := example().encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range object {
+		if _, err := Decode(object[:i]); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("cut at %d: %v", i, err)
+		}
+		damaged := slices.Clone(object)
+		damaged[i] ^= 0x10
+		if b, err := Decode(damaged); err == nil && !cmp.Equal(b, example()) {
+			t.Errorf("a change at %d gives %+v", i, b)
+		}
+	}
+}
+
+// FuzzDecode also compresses its input, so that it gets past the checksum.
+func FuzzDecode(f *testing.F) {
+	object, _ := example().encode()
+	f.Add(object)
+	f.Add([]byte(`{"key":"a","records":[{"key":"","value":null}],"secrets":{"salt":"AA==","iterations":1,"encrypted":"AAAA"}}`))
+	f.Fuzz(func(t *testing.T, input []byte) {
+		wrapped := bytes.NewBufferString("barnabas backup 1\n")
+		w, _ := gzip.NewWriterLevel(wrapped, gzip.NoCompression)
+		w.Write(input)
+		w.Close()
+		for _, object := range [][]byte{input, wrapped.Bytes()} {
+			b, err := Decode(object)
+			if err != nil {
+				continue
+			}
+			if b.Secrets != nil && b.Secrets.Iterations < 10 {
+				_, _ = b.Secrets.Decrypt("password")
+			}
+			encoded, _ := b.encode()
+			if again, err := Decode(encoded); err != nil || !cmp.Equal(again.Records, b.Records) {
+				t.Errorf("%+v becomes %+v, %v", b, again, err)
+			}
+		}
+	})
+}

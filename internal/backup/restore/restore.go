@@ -1,0 +1,119 @@
+// Package restore prepares the data directory of a new cluster's first node from the backups and segments in remote
+// storage. It never writes there. The node takes the storage over when it starts, and each tiered partition then continues
+// from its uploaded records, as after an unclean election.
+package restore
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// ErrNeedsPassword means that the backup has encrypted secrets, and the options do not say what to do with them.
+var ErrNeedsPassword = errors.New("the secrets in the backup are encrypted")
+
+// Options configure [Prepare].
+type Options struct {
+	Store objstore.Store
+	Node  model.NodeID
+	// Password decrypts the secrets, unless WithoutSecrets leaves them out.
+	Password       string
+	WithoutSecrets bool
+	Now            time.Time
+}
+
+// Plan is a restored cluster in memory.
+type Plan struct {
+	Report Report
+
+	opts  Options
+	meta  datadir.Meta
+	owner remote.Owner
+	// old is the image in the metadata backup, and image that of the new cluster.
+	old, image *metadata.Image
+	topics     map[string]*topic
+	// logs holds the records of the state topics.
+	logs map[model.Partition][]backup.Record
+}
+
+// Prepare reads the store. It fails with remote.ErrNoOwner, ErrNeedsPassword, or the errors of package backup.
+func Prepare(ctx context.Context, o Options) (*Plan, error) {
+	p := &Plan{opts: o, topics: map[string]*topic{}, logs: map[model.Partition][]backup.Record{}}
+	cluster, err := model.NewUUID(rand.Reader)
+	directory, directoryErr := model.NewUUID(rand.Reader)
+	if err := errors.Join(err, directoryErr); err != nil {
+		return nil, err
+	}
+	p.meta = datadir.Meta{Node: o.Node, Cluster: cluster.String(), Directory: directory}
+	if p.owner, err = remote.CurrentOwner(ctx, o.Store); err != nil {
+		return nil, err
+	}
+	p.Report = Report{
+		Node: o.Node, Cluster: p.meta.Cluster, PreviousCluster: p.owner.ClusterID,
+		Topics: []TopicReport{}, Lowered: []LoweredOffset{}, Warnings: []string{},
+	}
+	for _, step := range []func(context.Context) error{p.readMetadata, p.readTopics, p.readStateTopics} {
+		if err := step(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if err := p.buildImage(); err != nil {
+		return nil, err
+	}
+	p.reportTopics()
+	return p, nil
+}
+
+func (p *Plan) warn(format string, args ...any) {
+	p.Report.Warnings = append(p.Report.Warnings, fmt.Sprintf(format, args...))
+}
+
+// found is the result of [backup.Newest].
+type found struct {
+	*backup.Backup
+	corrupt []string
+}
+
+func (p *Plan) newest(ctx context.Context, s backup.Series) (f found, err error) {
+	f.Backup, f.corrupt, err = backup.Newest(ctx, p.opts.Store, s)
+	return f, err
+}
+
+// use records in the report that a backup is used, and returns its time.
+func (p *Plan) use(f found) time.Time {
+	for _, key := range f.corrupt {
+		p.warn("%s is corrupt, so an older backup is used", key)
+	}
+	return time.UnixMilli(f.Time).UTC()
+}
+
+// parallelism is the number of concurrent requests, which hides the latency of a store with thousands of partitions.
+const parallelism = 16
+
+// forEach calls do for each index below n, and stops at the first error.
+func forEach(ctx context.Context, n int, do func(ctx context.Context, i int) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var workers sync.WaitGroup
+	for first := range parallelism {
+		workers.Go(func() {
+			for i := first; i < n && ctx.Err() == nil; i += parallelism {
+				if err := do(ctx, i); err != nil {
+					cancel(err)
+				}
+			}
+		})
+	}
+	workers.Wait()
+	return context.Cause(ctx)
+}

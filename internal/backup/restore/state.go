@@ -1,0 +1,191 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// stateRestore makes the logs of the state topics.
+type stateRestore struct {
+	*Plan
+	byID map[model.TopicID]*topic
+	// consumerGroups are the groups with committed offsets, and shareGroups holds the partitions of each share group.
+	consumerGroups map[string]bool
+	shareGroups    map[string]map[model.TopicID][]int32
+}
+
+func (p *Plan) readStateTopics(ctx context.Context) error {
+	s := &stateRestore{p, map[model.TopicID]*topic{}, map[string]bool{}, map[string]map[model.TopicID][]int32{}}
+	for _, t := range p.topics {
+		s.byID[t.id] = t
+	}
+	if err := s.readTopic(ctx, controller.SchemasTopic, func(r []backup.Record) ([]backup.Record, error) { return r, nil }); err != nil {
+		return err
+	}
+	if err := s.readTopic(ctx, controller.OffsetsTopic, s.lowerOffsets); err != nil {
+		return err
+	}
+	if err := s.readTopic(ctx, controller.ShareStateTopic, s.lowerShareState); err != nil {
+		return err
+	}
+	p.Report.Groups, p.Report.ShareGroups = len(s.consumerGroups), len(s.shareGroups)
+	return s.addShareGroups()
+}
+
+// readTopic fills the logs of a state topic with the converted records of its backups.
+func (s *stateRestore) readTopic(ctx context.Context, name string, convert func([]backup.Record) ([]backup.Record, error)) error {
+	t := s.topics[name]
+	if t == nil || !t.storageID.IsZero() {
+		return nil
+	}
+	backups := make([]found, len(t.partitions))
+	err := forEach(ctx, len(backups), func(ctx context.Context, i int) (err error) {
+		series := backup.SeriesOf(model.Partition{Topic: name, Index: int32(i)})
+		switch backups[i], err = s.newest(ctx, series); {
+		case errors.Is(err, backup.ErrNone):
+			return nil
+		case errors.Is(err, backup.ErrCorrupt):
+			return fmt.Errorf("%w; to restore without that partition, delete the objects below %s", err, series.Prefix())
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	report, missing, outdated := StateReport{Topic: name}, []string(nil), []string(nil)
+	for i, b := range backups {
+		id := model.Partition{Topic: name, Index: int32(i)}
+		if b.Backup == nil || b.TopicID != t.id.String() {
+			missing = append(missing, id.String())
+			continue
+		}
+		if b.Generation() < s.owner.Generation && name != controller.SchemasTopic && len(b.Records) > 0 {
+			outdated = append(outdated, id.String())
+		}
+		if s.logs[id], err = convert(b.Records); err != nil {
+			return fmt.Errorf("%s: %w: %w", b.Key, backup.ErrCorrupt, err)
+		}
+		if at := s.use(b); at.After(report.Time) {
+			report.Time = at
+		}
+		report.Records += len(s.logs[id])
+	}
+	if s.Report.State = append(s.Report.State, report); missing != nil {
+		s.warn("no backup of %s, whose content is lost", phrase.List(missing))
+	}
+	if outdated != nil {
+		s.warn("the backups of %s predate the last restore, so their groups may skip records that were produced after it: check their offsets", phrase.List(outdated))
+	}
+	return nil
+}
+
+// endOf returns the restored end of a partition. t may be nil.
+func endOf(t *topic, index int32) (end model.Offset, exists bool) {
+	if t == nil || index < 0 || int(index) >= len(t.partitions) {
+		return 0, false
+	}
+	return t.partitions[index].End, true
+}
+
+// lowerOffsets drops the offsets of unknown partitions, and lowers those that are past the end.
+func (s *stateRestore) lowerOffsets(records []backup.Record) (out []backup.Record, err error) {
+	for _, r := range records {
+		key, err := wire.ReadCoordinatorKey(r.Key, wire.NewGroupKey)
+		k, ok := key.(*wire.OffsetCommitRecordKey)
+		if err != nil || !ok {
+			return nil, errors.New("a record is not a committed offset")
+		}
+		v := wire.NewOffsetCommitRecordValue()
+		if _, err := wire.ReadCoordinatorValue(r.Value, v); err != nil {
+			return nil, err
+		}
+		t := s.topics[k.Topic]
+		end, exists := endOf(t, k.Partition)
+		if !exists || v.TopicID != t.id && (t.replaces || !v.TopicID.IsZero()) {
+			continue
+		}
+		if v.Offset > int64(end) {
+			s.Report.Lowered = append(s.Report.Lowered, LoweredOffset{k.Group, k.Topic, k.Partition, model.Offset(v.Offset), end})
+		}
+		if v.Offset >= int64(end) { // The epoch may be that of a lost record.
+			v.Offset, v.LeaderEpoch = int64(end), int32(model.NoEpoch)
+		}
+		// The groups have no members now, so old commits would expire at once.
+		v.CommitTimestamp, s.consumerGroups[k.Group] = s.opts.Now.UnixMilli(), true
+		if r.Value, err = wire.AppendCoordinatorValue(nil, v, backup.OffsetVersion); err != nil {
+			return nil, err
+		}
+		out = append(out, r)
+	}
+	return out, nil
+}
+
+// lowerShareState is like lowerOffsets, for share partitions.
+func (s *stateRestore) lowerShareState(records []backup.Record) (out []backup.Record, err error) {
+	machine := share.New(share.Options{})
+	for _, r := range records {
+		if err := machine.Apply(coordinator.Origin{}, r.Key, r.Value); err != nil {
+			return nil, err
+		}
+	}
+	states := machine.States()
+	for k, old := range states {
+		end, exists := endOf(s.byID[k.Topic], k.Partition)
+		if !exists || s.consumerGroups[k.Group] { // The group changed its type between two backups.
+			delete(states, k)
+			continue
+		}
+		if states[k] = old.Below(end); old.End() > end {
+			s.Report.Lowered = append(s.Report.Lowered, LoweredOffset{k.Group, s.byID[k.Topic].name, k.Partition, old.End(), end})
+		}
+		if s.shareGroups[k.Group] == nil {
+			s.shareGroups[k.Group] = map[model.TopicID][]int32{}
+		}
+		s.shareGroups[k.Group][k.Topic] = append(s.shareGroups[k.Group][k.Topic], k.Partition)
+	}
+	for _, r := range share.Snapshots(states, s.opts.Now) {
+		out = append(out, backup.Record{Key: r.Key, Value: r.Value})
+	}
+	return out, nil
+}
+
+// addShareGroups writes the group coordinator's records of the share groups. They are derived from the share state, because
+// the two topics are backed up at different times. If they disagreed, a group would reset a partition or never get it.
+func (s *stateRestore) addShareGroups() error {
+	offsets := s.topics[controller.OffsetsTopic]
+	if offsets == nil || len(offsets.partitions) == 0 {
+		return nil
+	}
+	for _, group := range slices.Sorted(maps.Keys(s.shareGroups)) {
+		v := wire.NewShareGroupStatePartitionMetadataRecordValue()
+		for id, partitions := range s.shareGroups[group] {
+			t := wire.Extend(&v.InitializedTopics)
+			t.TopicID, t.TopicName, t.Partitions = id, s.byID[id].name, slices.Sorted(slices.Values(partitions))
+		}
+		log := model.Partition{Topic: offsets.name, Index: coordinator.Partition(group, int32(len(offsets.partitions)))}
+		err := errors.Join(s.appendRecord(log, &wire.ShareGroupMetadataRecordKey{GroupID: group}, &wire.ShareGroupMetadataRecordValue{Epoch: 1}),
+			s.appendRecord(log, &wire.ShareGroupStatePartitionMetadataRecordKey{GroupID: group}, v))
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *stateRestore) appendRecord(log model.Partition, k wire.CoordinatorKey, v wire.Message) error {
+	key, keyErr := wire.AppendCoordinatorKey(nil, k)
+	value, err := wire.AppendCoordinatorValue(nil, v, 0)
+	s.logs[log] = append(s.logs[log], backup.Record{Key: key, Value: value})
+	return errors.Join(keyErr, err)
+}

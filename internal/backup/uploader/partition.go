@@ -1,0 +1,88 @@
+package uploader
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// errNotReady means that this node does not lead the partition yet, or no longer does.
+var errNotReady = errors.New("not the leader")
+
+// partitionState is the content of a partition below next. It is kept between backups, so that each record is read once.
+type partitionState struct {
+	topic   model.TopicID
+	epoch   model.Epoch
+	next    model.Offset
+	read    time.Time
+	content content
+}
+
+func (u *uploader) uploadPartition(ctx context.Context, s *series, image *metadata.Image, t *metadata.Topic, id model.Partition) error {
+	p, err := u.Partition(id)
+	if err != nil {
+		return errNotReady // An offline replica is reported elsewhere, and loses its leadership.
+	}
+	now, epoch, state := u.Now(), t.Partitions[id.Index].LeaderEpoch, s.state
+	// After a long pause, the cleaner may have removed tombstones and markers that this state has not seen.
+	if state == nil || state.topic != t.ID || state.epoch != epoch || state.next < p.Log().Start() ||
+		state.next < p.End() && time.Since(state.read) > p.Config().DeleteRetention/2 {
+		state = &partitionState{topic: t.ID, epoch: epoch, next: p.Log().Start(), content: newContent(id.Topic)}
+	}
+	s.state = nil // A read that fails may leave half of a batch applied.
+	if err := state.catchUp(ctx, p); err != nil {
+		return err
+	}
+	s.state = state
+	records, err := state.content.records()
+	if err != nil {
+		return err
+	}
+	return u.putIfChanged(ctx, s, []any{t.ID, records}, backup.Position{Metadata: image.End(), Log: state.next}, func() (*backup.Backup, error) {
+		return &backup.Backup{Time: now.UnixMilli(), TopicID: t.ID.String(), Records: records}, nil
+	})
+}
+
+// catchUp reads up to the high watermark. If the log rolls meanwhile, the cleaner may remove a record before it is read,
+// because of a later one. It therefore continues until it has reached the active segment.
+func (s *partitionState) catchUp(ctx context.Context, p *partition.Partition) error {
+	s.read = time.Now()
+	for first := true; ; first = false {
+		offsets, err := p.State(s.epoch)
+		if err != nil || offsets.NewLeader {
+			return errNotReady
+		}
+		_, active, err := p.Log().Extents()
+		if err != nil || !first && s.next >= min(active.Base, offsets.HighWatermark) {
+			return err
+		}
+		if err := s.readBelow(ctx, p, offsets.HighWatermark); err != nil {
+			return err
+		}
+	}
+}
+
+var errReachedEnd = errors.New("reached the high watermark")
+
+func (s *partitionState) readBelow(ctx context.Context, p *partition.Partition, end model.Offset) error {
+	if s.next >= end {
+		return nil
+	}
+	err := p.Log().ScanChecked(s.next, func(b record.Batch) error {
+		if b.BaseOffset() >= end {
+			return errReachedEnd
+		}
+		end = max(end, b.End())
+		return errors.Join(ctx.Err(), s.content.apply(b))
+	})
+	if s.next = end; errors.Is(err, errReachedEnd) {
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,181 @@
+package clustercmd
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/backup/restore"
+	"github.com/barnabas-log/barnabas/internal/cli/bucket"
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// passwordVariable is also how the environment sets remote.storage.backup.password for a node.
+const passwordVariable = "BARNABAS_REMOTE_STORAGE_BACKUP_PASSWORD"
+
+// restoreFlags are the flags of cluster restore.
+type restoreFlags struct {
+	bucket                  bucket.Flags
+	from, dir, passwordFile string
+	node                    int32
+	withoutSecrets, dryRun  bool
+}
+
+func newClusterRestoreCmd(f *connect.Flags) *cobra.Command {
+	r := new(restoreFlags)
+	cmd := &cobra.Command{
+		Use:   "restore",
+		Short: "Restore a lost cluster from its remote storage",
+		Long: `Prepare the data directory of a new cluster's first node from the remote storage of a lost cluster. The new cluster has the old
+one's topics, settings, users, ACLs, quotas, schemas and group offsets. Tiered topics have the records that were uploaded, and
+other topics are empty. The command downloads no records and writes nothing to the remote storage.
+
+The node takes the remote storage over when it starts. The old cluster must be gone by then: it could no longer upload, and the new
+cluster's retention would delete records that it still serves.
+
+If the old cluster had remote.storage.backup.password, give it in --password-file or ` + passwordVariable + `.
+
+` + bucket.Help,
+		Example: `  barnabas cluster restore --from s3://my-bucket/production --dry-run
+  barnabas cluster restore --from s3://my-bucket/production --data-dir /var/lib/barnabas --password-file /run/secrets/backup`,
+		Args: cmdline.Args(cobra.NoArgs),
+		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd, f) },
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&r.from, "from", "", "the old cluster's remote.storage.url, as a `URL`")
+	flags.StringVar(&r.dir, "data-dir", "", "the new node's first data `directory`, which must be empty")
+	flags.Int32Var(&r.node, "node-id", 1, "the new node's `id`")
+	flags.StringVar(&r.passwordFile, "password-file", "", "`file` with the old cluster's remote.storage.backup.password")
+	flags.BoolVar(&r.withoutSecrets, "without-secrets", false, "leave out SCRAM credentials, delegation tokens and password settings")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "only report what would be restored")
+	r.bucket.Add(cmd)
+	return cmd
+}
+
+func (r *restoreFlags) check() error {
+	switch {
+	case r.from == "":
+		return usage.Errorf("name the old cluster's remote storage, as in --from s3://BUCKET/PREFIX")
+	case r.dir == "" && !r.dryRun || strings.Contains(r.dir, ","):
+		return usage.Errorf("name one data directory for the new node, as in --data-dir /var/lib/barnabas")
+	case r.node < 0:
+		return usage.Errorf("--node-id %d: want 0 or more", r.node)
+	case r.withoutSecrets && r.passwordFile != "":
+		return usage.Errorf("--without-secrets needs no --password-file")
+	case r.dir == "":
+		return nil
+	}
+	return restore.CheckDir(vfs.OS{}, r.dir)
+}
+
+func (r *restoreFlags) run(cmd *cobra.Command, f *connect.Flags) (err error) {
+	if err := r.check(); err != nil {
+		return err
+	}
+	o := restore.Options{Node: model.NodeID(r.node), Password: os.Getenv(passwordVariable), WithoutSecrets: r.withoutSecrets, Now: time.Now()}
+	if r.passwordFile != "" {
+		text, err := os.ReadFile(r.passwordFile)
+		if err != nil {
+			return err
+		}
+		o.Password = strings.TrimSpace(string(text)) // As for a setting.
+	}
+	if o.Store, err = r.bucket.Open(r.from); err != nil {
+		return err
+	}
+	plan, err := restore.Prepare(cmd.Context(), o)
+	switch {
+	case errors.Is(err, remote.ErrNoOwner):
+		return fmt.Errorf("no cluster has used %s: check the URL, including its prefix", r.from)
+	case errors.Is(err, restore.ErrNeedsPassword):
+		return fmt.Errorf("%w: give the old cluster's remote.storage.backup.password in --password-file, or use --without-secrets", err)
+	case err == nil && !r.dryRun:
+		err = plan.Write(vfs.OS{}, r.dir)
+	}
+	if err != nil {
+		return err
+	}
+	return f.Print(cmd.OutOrStdout(), plan.Report, func(out io.Writer) error { return r.print(out, &plan.Report, o.Now) })
+}
+
+// maxLoweredRows keeps the warnings and the next steps on the screen.
+const maxLoweredRows = 20
+
+func (r *restoreFlags) print(out io.Writer, report *restore.Report, now time.Time) error {
+	age := func(t time.Time) string {
+		if t.IsZero() {
+			return "-"
+		}
+		return fmt.Sprintf("%s (%s ago)", t.Format(time.RFC3339), max(0, now.Sub(t).Round(time.Second)))
+	}
+	err := output.WriteTable(out, "BACKUP\tLAST CHANGE\tCONTENT", func(w io.Writer) {
+		fmt.Fprintf(w, "metadata\t%s\t%s, %s, %s\n", age(report.MetadataTime), phrase.Count(len(report.Topics), "topic"),
+			phrase.Count(report.ScramCredentials, "SCRAM credential"), phrase.Count(report.ACLs, "ACL"))
+		for _, s := range report.State {
+			fmt.Fprintf(w, "%s\t%s\t%s\n", s.Topic, age(s.Time), phrase.Count(s.Records, "record"))
+		}
+	})
+	fmt.Fprintln(out)
+	err = errors.Join(err, output.WriteTable(out, "TOPIC\tPARTITIONS\tOLD REPLICAS\tOFFSETS\tNEWEST RECORD", func(w io.Writer) {
+		for _, t := range report.Topics {
+			offsets, newest := model.Offset(0), time.Time{}
+			for _, p := range t.Partitions {
+				if offsets += p.End - p.Start; p.Newest.After(newest) {
+					newest = p.Newest
+				}
+			}
+			fmt.Fprintf(w, "%s\t%d\t%s\t%d%s\t%s\n", t.Name, len(t.Partitions), output.OrDash(phrase.If(t.PreviousReplicas > 0, fmt.Sprint(t.PreviousReplicas))),
+				offsets, phrase.If(!t.Tiered, " (not tiered)"), age(newest))
+		}
+	}))
+	return errors.Join(err, printLowered(out, report.Lowered), r.printNextSteps(out, report))
+}
+
+func printLowered(out io.Writer, lowered []restore.LoweredOffset) error {
+	if len(lowered) == 0 {
+		return nil
+	}
+	fmt.Fprintln(out)
+	return output.WriteTable(out, "GROUP\tPARTITION\tOLD OFFSET\tLOWERED TO", func(w io.Writer) {
+		for _, l := range lowered[:min(len(lowered), maxLoweredRows)] {
+			fmt.Fprintf(w, "%s\t%s-%d\t%d\t%d\n", output.OrDash(l.Group), l.Topic, l.Partition, l.From, l.To)
+		}
+		if more := len(lowered) - maxLoweredRows; more > 0 {
+			fmt.Fprintf(w, "and %d more; see --json\n", more)
+		}
+	})
+}
+
+func (r *restoreFlags) printNextSteps(out io.Writer, report *restore.Report) error {
+	var text strings.Builder
+	text.WriteString("\n")
+	for _, w := range report.Warnings {
+		fmt.Fprintf(&text, "warning: %s\n", phrase.Printable(w))
+	}
+	if r.dryRun {
+		text.WriteString("nothing was written (--dry-run)\n")
+	} else {
+		fmt.Fprintf(&text, "restored node %d of the new cluster %s in %s; next:\n", report.Node, report.Cluster, r.dir)
+		fmt.Fprintf(&text, "  1. Make sure that the old cluster %s is gone for good. The node takes its remote storage over.\n", phrase.Printable(report.PreviousCluster))
+		fmt.Fprintf(&text, "  2. Start the node with your other settings: barnabas serve --data-dir %s -o 'remote.storage.url=%s'\n", r.dir, r.from)
+		text.WriteString("  3. Restart the clients.\n")
+		if slices.ContainsFunc(report.Topics, func(t restore.TopicReport) bool { return t.PreviousReplicas > 1 }) {
+			text.WriteString("  4. Every partition has one replica. Add nodes with 'serve --join', and run 'barnabas cluster spread'.\n")
+		}
+	}
+	_, err := io.WriteString(out, text.String())
+	return err
+}

@@ -1,0 +1,75 @@
+package cli_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestClusterRestore(t *testing.T) {
+	t.Parallel()
+	run := func(stdin, line string) (string, int) {
+		cmd := exec.Command("barnabas", strings.Fields(line)...)
+		cmd.Stdin = strings.NewReader(stdin)
+		out, _ := cmd.CombinedOutput()
+		return string(out), cmd.ProcessState.ExitCode()
+	}
+	expect := func(code int, want, stdin, line string) string {
+		t.Helper()
+		out, got := run(stdin, line)
+		if got != code || !strings.Contains(out, want) {
+			t.Fatalf("%s: exit code %d, want %d and %q: %s", line, got, code, want, out)
+		}
+		return out
+	}
+	oldDir, newDir, password := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "password")
+	if err := os.WriteFile(password, []byte("castle\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	url := "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/")
+	flags := []string{
+		"-o", "remote.storage.url=" + url, "-o", "remote.storage.backup.interval.ms=100", "-o", "remote.storage.backup.password=castle",
+		"-o", "log.remote.upload.interval.ms=100", "-o", "remote.log.manager.task.interval.ms=100", "-o", "offsets.topic.num.partitions=1",
+		"-o", "http.api.enable=true", "-o", "group.initial.rebalance.delay.ms=0",
+	}
+	restore := "cluster restore --from " + url
+	expect(1, "no cluster has used", "", restore+" --dry-run")
+	expect(2, "--data-dir", "", restore)
+	expect(2, "--from", "", "cluster restore --dry-run")
+	expect(2, "", "", "cluster restore --dry-run --from ftp://castle")
+
+	var stop func()
+	b := " -b " + serveProcess(t, func(f func()) { stop = f }, oldDir, flags...)
+	func() {
+		defer stop()
+		expect(0, "", "inn\n", "user add olga --password-stdin"+b)
+		expect(0, "", `"string"`, "schema register names-value - --type avro"+b)
+		expect(0, "", "", "topic create letters -c remote.storage.enable=true"+b)
+		expect(0, "", "", "topic create notes"+b)
+		for _, topic := range []string{"letters", "notes"} {
+			expect(0, "", "one\ntwo\n", "produce "+topic+b)
+			expect(0, "one", "", "consume "+topic+" --from-beginning -n 1 --group readers"+b)
+		}
+		for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+			out, _ := run("", restore+" --dry-run --json --without-secrets")
+			if strings.Contains(out, `"end":2`) && strings.Contains(out, `"from":1,"to":0`) && !strings.Contains(out, "no backup") {
+				return
+			} else if time.Now().After(deadline) {
+				t.Fatalf("the store is incomplete: %s", out)
+			}
+		}
+	}()
+
+	expect(1, "not empty", "", restore+" --data-dir "+filepath.Join(oldDir, "data"))
+	restore += " --data-dir " + filepath.Join(newDir, "data")
+	expect(1, "--password-file", "", restore)
+	t.Log(expect(0, "is gone for good", "", restore+" --node-id 5 --password-file "+password))
+	b = " -b " + serveProcess(t, t.Cleanup, newDir, flags...)
+	expect(0, "", "three\n", "produce letters"+b)
+	expect(0, "two\nthree\n", "", "consume letters -n 2 --group readers"+b)
+	expect(0, "olga", "", "user list"+b)
+	expect(0, `"string"`, "", "schema get names-value"+b)
+}
