@@ -340,6 +340,25 @@ func TestLogsAreSyncedIfJournalHasNoSpace(t *testing.T) {
 	w.expectRecords(0, 3)
 }
 
+// On a full copy-on-write file system even a truncation can fail. The half is then emptied later, although no append
+// follows.
+func TestJournalIsEmptiedAfterFailedTruncation(t *testing.T) {
+	w := newJournalFixture(t)
+	j := &w.disks[0].journal
+	w.write()
+	w.fault = vfs.FailAt(vfs.OpTruncate, "barnabas-journal-*", 1, syscall.ENOSPC)
+	if err := j.rotate(); !errors.Is(err, syscall.ENOSPC) {
+		t.Fatalf("%v, want ENOSPC", err)
+	}
+	w.fault = nil
+	w.ok(j.takeDueRecoveryPoints())
+	if n := w.journalBytes(); n != 0 {
+		t.Errorf("%d bytes are left", n)
+	}
+	w.powerCut()
+	w.expectRecords(0, 1)
+}
+
 // A log whose journal entries cannot be restored stays offline until the restore succeeds, in the same run or after
 // a restart.
 func TestJournalIsKeptUntilRestored(t *testing.T) {

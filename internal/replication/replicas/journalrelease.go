@@ -152,6 +152,7 @@ func (j *journal) release(h *journalHalf) error {
 	err := h.file.Truncate()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	h.used, h.filled = false, false
+	// A half that could not be emptied stays in use, so that the flusher keeps out of it and rotate tries again.
+	h.used, h.filled = h.file.Size() > 0, false
 	return err
 }
