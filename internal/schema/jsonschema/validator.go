@@ -21,6 +21,8 @@ const (
 	stepsPerDivision = 20
 	// maxValidationDepth bounds the stack if references form a cycle.
 	maxValidationDepth = 5000
+	// evaluatedPerByte bounds the memory of the unevaluated keywords to a few times that of the decoded value.
+	evaluatedPerByte = 2
 )
 
 // Validate checks JSON text against the schema. It does not check formats, or patterns with syntax that Go lacks. It
@@ -31,10 +33,12 @@ func (s *Schema) Validate(text []byte) error {
 		return err
 	}
 	budget := stepsPerByte*int64(len(text)) + stepsPerSubschema*int64(s.subschemas)
-	v := &validation{steps: budget}
+	v := &validation{steps: budget, maxEvaluated: evaluatedPerByte*len(text) + stepsPerSubschema*s.subschemas}
 	switch failure := v.check(s.root, value); {
 	case v.tooDeep:
 		return fmt.Errorf("validation nests more than %d subschemas: the value is too deep, or the schema's references form a cycle", maxValidationDepth)
+	case len(v.evaluated) > v.maxEvaluated:
+		return fmt.Errorf("validation tracks more than the %d evaluated members allowed for %d bytes: simplify the subschemas beside unevaluatedItems or unevaluatedProperties", v.maxEvaluated, len(text))
 	case v.steps < 0:
 		return fmt.Errorf("validation needs more than the %d steps allowed for %d bytes: simplify the schema's allOf, anyOf, oneOf or patterns", budget, len(text))
 	case failure != nil:
@@ -75,7 +79,10 @@ type validation struct {
 	depth   int
 	tooDeep bool
 	// evaluated is a stack of the members that successful subschemas have covered, for the unevaluated keywords.
-	evaluated []member
+	evaluated    []member
+	maxEvaluated int
+	// tracking means that a subschema in progress for the current value has an unevaluated keyword.
+	tracking bool
 }
 
 // spend takes steps from the budget, and reports whether validation may continue.
@@ -84,15 +91,22 @@ func (v *validation) spend(steps int) bool {
 	return v.steps >= 0
 }
 
+// errAborted ends the loops of all subschemas in progress. They could otherwise do many times the work of the budget.
+func errAborted() *violation { return violatef("validation was aborted") }
+
 // check applies a subschema to a value. If it succeeds, it leaves the members that it has covered in v.evaluated.
 func (v *validation) check(n *node, value any) (f *violation) {
 	if v.depth == maxValidationDepth {
 		v.tooDeep, v.steps = true, -1
 	}
-	if n == nil || !v.spend(1) {
+	if n == nil {
 		return nil
 	}
-	mark := len(v.evaluated)
+	if !v.spend(1) {
+		return errAborted()
+	}
+	mark, wasTracking := len(v.evaluated), v.tracking
+	v.tracking = wasTracking || n.unevaluatedItems != nil || n.unevaluatedProperties != nil
 	v.depth++
 	if f = v.checkOwnKeywords(n, value); f == nil {
 		f = v.checkApplicators(n, value)
@@ -100,7 +114,8 @@ func (v *validation) check(n *node, value any) (f *violation) {
 	if f == nil {
 		f = v.checkUnevaluated(n, value, mark)
 	}
-	if v.depth--; f != nil {
+	v.depth, v.tracking = v.depth-1, wasTracking
+	if f != nil && v.steps >= 0 {
 		v.evaluated = v.evaluated[:mark]
 	}
 	return f
@@ -108,12 +123,21 @@ func (v *validation) check(n *node, value any) (f *violation) {
 
 // checkMember applies a subschema to an item or a property, and marks that member as evaluated if it is valid.
 func (v *validation) checkMember(n *node, m member, value any) *violation {
-	mark := len(v.evaluated)
-	if f := v.check(n, value); f != nil {
+	mark, tracking := len(v.evaluated), v.tracking
+	v.tracking = false
+	f := v.check(n, value)
+	switch v.tracking = tracking; {
+	case v.steps < 0:
+		return errAborted()
+	case f != nil:
 		f.path = append(f.path, m)
 		return f
 	}
-	v.evaluated = append(v.evaluated[:mark], m)
+	if v.evaluated = v.evaluated[:mark]; tracking {
+		if v.evaluated = append(v.evaluated, m); len(v.evaluated) > v.maxEvaluated {
+			v.steps = -1
+		}
+	}
 	return nil
 }
 
@@ -207,6 +231,9 @@ func (v *validation) checkArray(n *node, items []any) *violation {
 		if n.contains != nil && v.checkMember(n.contains, member{index: i}, item) == nil {
 			contained++
 		}
+		if v.steps < 0 {
+			return errAborted()
+		}
 		if n.uniqueItems {
 			if seen[v.keyOf(item)] = true; len(seen) <= i {
 				return violatef("item %d repeats an earlier item", i)
@@ -295,6 +322,9 @@ func (v *validation) countValid(alternatives []*node, value any) (valid int) {
 	for _, n := range alternatives {
 		if v.check(n, value) == nil {
 			valid++
+		}
+		if v.steps < 0 {
+			break
 		}
 	}
 	return valid

@@ -72,3 +72,34 @@ func TestValidateExplainsAndBoundsItsWork(t *testing.T) {
 		}
 	}
 }
+
+// The subschemas in progress must not go on with their remaining work once the budget is spent.
+func TestValidationStopsWhenTheBudgetIsSpent(t *testing.T) {
+	var nested any = strings.Repeat("a", 1000)
+	for range 100 {
+		nested = []any{nested}
+	}
+	many := strings.Repeat(",true", 100)
+	for schema, value := range map[string]any{
+		`{"uniqueItems":true,"items":{"$ref":"#"}}`:    nested,
+		`{"uniqueItems":true,"contains":{"$ref":"#"}}`: nested,
+		`{"anyOf":[{"$ref":"#"}` + many + `]}`:         nil,
+		`{"allOf":[{"$ref":"#"}` + many + `]}`:         nil,
+	} {
+		v := &validation{steps: 1000}
+		if v.check(mustParse(t, schema).root, value); v.steps >= 0 || v.steps < -2000 {
+			t.Errorf("%.50s: %d steps are left", schema, v.steps)
+		}
+	}
+}
+
+func TestValidationBoundsEvaluatedMembers(t *testing.T) {
+	allOf := `{"allOf":[` + strings.Repeat(`{"items":true},`, 50) + `true]`
+	items := []byte(`[` + strings.Repeat("1,", 5000) + `1]`)
+	if err := mustParse(t, allOf+`}`).Validate(items); err != nil {
+		t.Errorf("without an unevaluated keyword: %v", err)
+	}
+	if err := mustParse(t, allOf+`,"unevaluatedItems":false}`).Validate(items); err == nil || !strings.Contains(err.Error(), "evaluated members allowed") {
+		t.Errorf("with unevaluatedItems: %v", err)
+	}
+}
