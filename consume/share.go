@@ -43,7 +43,8 @@ type ShareOptions struct {
 	// KIP-1206). Use it if records take long to process. By default the consumer acquires whole batches from all brokers
 	// at once, which is faster, but the locks of the buffered records are already running.
 	RecordLimit bool
-	// MaxBytes limits a fetch response, except for its first batch; 0 means 16 MiB.
+	// MaxBytes limits a fetch response, and the decompressed records that one Poll returns; 0 means 16 MiB. One batch may
+	// exceed it.
 	MaxBytes int
 	// MaxWait is how long a broker holds a fetch while it has no records; 0 means 500 ms. An acknowledgement waits for a
 	// fetch that is in flight to the same broker.
@@ -129,6 +130,7 @@ type ShareConsumer struct {
 		wanted       int       // How many records the waiting Poll wants to acquire; 0 if no Poll waits.
 		pollDeadline time.Time // The deadline of the waiting Poll, if it has one.
 		lastPoll     time.Time
+		unread       []*unreadRecords
 		buffered     []Delivery
 		returned     []*acquisitionLock // Without Explicit, the records of the last Poll.
 	}
@@ -259,7 +261,14 @@ func (c *ShareConsumer) takeDeliveries(ctx context.Context, limit, wanted int) (
 			err = fmt.Errorf("%w: %w", err, failure)
 		}
 	}
-	for err == nil && len(deliveries) < limit && len(c.mu.buffered) > 0 {
+	for err == nil && len(deliveries) < limit {
+		if len(c.mu.buffered) == 0 {
+			if len(deliveries) > 0 || len(c.mu.unread) == 0 {
+				break
+			}
+			c.decodeLocked(now)
+			continue
+		}
 		d := c.mu.buffered[0]
 		c.mu.buffered[0], c.mu.buffered = Delivery{}, c.mu.buffered[1:]
 		if d.lock.lost(now) != nil { // The broker delivers the record again, possibly to another member.
@@ -342,7 +351,7 @@ func (c *ShareConsumer) Close(ctx context.Context) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	failed := slices.DeleteFunc(c.mu.unreported, func(err error) bool { return !errors.As(err, new(*AcknowledgeError)) })
-	c.mu.unreported, c.mu.buffered, c.mu.returned = nil, nil, nil
+	c.mu.unreported, c.mu.unread, c.mu.buffered, c.mu.returned = nil, nil, nil, nil
 	return errors.Join(failed...)
 }
 

@@ -13,30 +13,47 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
+// headerOverhead is the size of a decoded header without its key and value.
+const headerOverhead = 40
+
 // acquiredReader matches the records of a ShareFetch response with its acquired ranges. The response holds whole
 // batches, so it may have records that were not acquired. An acquired offset may have no record, because it is a
 // transaction marker or was removed by compaction.
 type acquiredReader struct {
 	partition  model.Partition
+	batches    []byte                                   // What is left to read.
 	ranges     []wire.ShareFetchResponseAcquiredRecords // What is left to match, in order.
 	deliveries []Delivery
 	missing    []pendingAck
+	budget     int // How many more bytes of records the current call may decode.
 }
 
-// readAcquired returns the acquired records, and the acknowledgements for the acquired offsets without one. From a
-// corrupt batch on, those offsets are released: calling them gaps would drop their records.
-func readAcquired(p model.Partition, batches []byte, acquired []wire.ShareFetchResponseAcquiredRecords) ([]Delivery, []pendingAck, error) {
-	r := acquiredReader{partition: p, ranges: slices.DeleteFunc(slices.Clone(acquired), func(a wire.ShareFetchResponseAcquiredRecords) bool {
+func newAcquiredReader(p model.Partition, batches []byte, acquired []wire.ShareFetchResponseAcquiredRecords) *acquiredReader {
+	r := &acquiredReader{partition: p, batches: batches, ranges: slices.DeleteFunc(slices.Clone(acquired), func(a wire.ShareFetchResponseAcquiredRecords) bool {
 		return a.FirstOffset > a.LastOffset
 	})}
 	slices.SortFunc(r.ranges, func(a, b wire.ShareFetchResponseAcquiredRecords) int {
 		return cmp.Compare(a.FirstOffset, b.FirstOffset)
 	})
-	var err error
-	rest := gap
-	for len(batches) > 0 && len(r.ranges) > 0 && err == nil {
+	return r
+}
+
+func (r *acquiredReader) done() bool { return len(r.ranges) == 0 }
+
+// read returns the next acquired records, and the acknowledgements for the acquired offsets without one. It stops after
+// the batch that reaches maxBytes of decoded records. From a corrupt batch on, the offsets are released: calling them
+// gaps would drop their records.
+func (r *acquiredReader) read(maxBytes int) (_ []Delivery, _ []pendingAck, err error) {
+	r.deliveries, r.missing, r.budget = nil, nil, maxBytes
+	defer func() { r.deliveries = nil }() // The reader must not keep the records in memory.
+	rest, from := gap, int64(0)
+	for len(r.batches) > 0 && !r.done() && err == nil {
+		if r.budget <= 0 {
+			return r.deliveries, r.missing, nil
+		}
 		var b record.Batch
-		if b, batches, err = record.Next(batches); err == nil {
+		from = r.ranges[0].FirstOffset
+		if b, r.batches, err = record.Next(r.batches); err == nil {
 			err = r.readBatch(b)
 		}
 	}
@@ -46,10 +63,10 @@ func readAcquired(p model.Partition, batches []byte, acquired []wire.ShareFetchR
 	for _, a := range r.ranges {
 		r.missing = append(r.missing, pendingAck{first: model.Offset(a.FirstOffset), last: model.Offset(a.LastOffset), how: rest})
 	}
-	if err == nil || errors.Is(err, record.ErrShort) { // The broker may truncate the last batch.
+	if r.ranges = nil; err == nil || errors.Is(err, record.ErrShort) { // The broker may truncate the last batch.
 		return r.deliveries, r.missing, nil
 	}
-	return r.deliveries, r.missing, fmt.Errorf("consume: %s at %d: %w", p, acquired[0].FirstOffset, err)
+	return r.deliveries, r.missing, fmt.Errorf("consume: %s at %d: %w", r.partition, from, err)
 }
 
 func (r *acquiredReader) readBatch(b record.Batch) error {
@@ -64,6 +81,10 @@ func (r *acquiredReader) readBatch(b record.Batch) error {
 		var x record.Record
 		if x, err = records.Next(); err != nil {
 			break
+		}
+		r.budget -= len(x.Key) + len(x.Value)
+		for _, h := range x.Headers {
+			r.budget -= headerOverhead + len(h.Key) + len(h.Value)
 		}
 		if count, ok := r.advanceTo(int64(x.Offset)); ok {
 			r.deliveries = append(r.deliveries, Delivery{Count: count, Record: cluster.Record{

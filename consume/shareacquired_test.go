@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -29,6 +30,46 @@ func batchAt(t testing.TB, base model.Offset, n int) []byte {
 
 func acquiredRange(first, last int64, count int16) wire.ShareFetchResponseAcquiredRecords {
 	return wire.ShareFetchResponseAcquiredRecords{FirstOffset: first, LastOffset: last, DeliveryCount: count}
+}
+
+// readAcquired reads a response in the smallest possible steps.
+func readAcquired(p model.Partition, batches []byte, acquired []wire.ShareFetchResponseAcquiredRecords) (deliveries []Delivery, missing []pendingAck, err error) {
+	for r := newAcquiredReader(p, batches, acquired); !r.done(); {
+		d, m, e := r.read(1)
+		deliveries, missing, err = append(deliveries, d...), append(missing, m...), errors.Join(err, e)
+	}
+	return deliveries, missing, err
+}
+
+// A small response can decompress to any size, so a Poll must decode only a part of it.
+func TestSharePollDecodesAtMostMaxBytes(t *testing.T) {
+	const batches, valueBytes, perPoll = 12, 10_000, 3
+	data := &wire.ShareFetchResponsePartitionData{AcquiredRecords: []wire.ShareFetchResponseAcquiredRecords{acquiredRange(0, batches, 1)}}
+	for offset := range model.Offset(batches) {
+		b := record.NewBuilder(record.BuilderOptions{Codec: record.Gzip})
+		if err := b.Add(record.Record{Value: make([]byte, valueBytes)}); err != nil {
+			t.Fatal(err)
+		}
+		_, batch, err := b.Build(nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		batch.SetBaseOffset(offset)
+		data.Records = append(data.Records, batch...)
+	}
+	c := NewShare(nil, ShareOptions{Group: "workers", Topics: []string{"jobs"}, Explicit: true, MaxBytes: perPoll * valueBytes})
+	defer c.stop()
+	s := &shareSession{consumer: c, lockDuration: time.Hour}
+	c.bufferLocked(s, sharePartition{}, data)
+	for next := model.Offset(0); next < batches; next += perPoll {
+		got, _, err := c.takeDeliveries(t.Context(), batches, batches)
+		if err != nil || len(got) != perPoll || got[0].Offset != next || len(c.mu.buffered) > 0 {
+			t.Fatalf("from offset %d: %d records, %d more decoded, %v", next, len(got), len(c.mu.buffered), err)
+		}
+	}
+	if s.held != batches || len(s.acks) != 1 || s.acks[0].first != batches || s.acks[0].how != gap {
+		t.Errorf("%d locks are held, with the acknowledgements %+v", s.held, s.acks)
+	}
 }
 
 func TestReadAcquired(t *testing.T) {

@@ -57,7 +57,7 @@ const (
 // after which a waiting Poll must call it again.
 func (c *ShareConsumer) dispatchLocked() (retry time.Duration) {
 	now := time.Now()
-	if c.mu.wanted > 0 && len(c.mu.buffered) == 0 {
+	if c.mu.wanted > 0 && len(c.mu.buffered) == 0 && len(c.mu.unread) == 0 {
 		c.startFetchesLocked(now)
 	}
 	for _, s := range slices.Clone(c.mu.sessions) {
@@ -267,22 +267,54 @@ func (c *ShareConsumer) handleShareFetchLocked(s *shareSession, r *wire.ShareFet
 	c.finishAcksLocked(s, acks, results)
 }
 
-// bufferLocked buffers the acquired records of a partition, and queues acknowledgements for its other acquired offsets.
+// unreadRecords are the acquired records of one partition that are not decoded yet. They are decoded only as Poll needs
+// them, because a response may decompress to many thousand times its size.
+type unreadRecords struct {
+	*acquiredReader
+	lock acquisitionLock // It stands for the locks of all these records.
+}
+
+// bufferLocked keeps the acquired records of a partition for Poll.
 func (c *ShareConsumer) bufferLocked(s *shareSession, p sharePartition, data *wire.ShareFetchResponsePartitionData) {
-	deliveries, missing, err := readAcquired(c.partitionLocked(p), data.Records, data.AcquiredRecords)
+	s.held, s.heldUntil = s.held+1, time.Now().Add(s.lockDuration)
+	c.mu.unread = append(c.mu.unread, &unreadRecords{
+		newAcquiredReader(c.partitionLocked(p), data.Records, data.AcquiredRecords), acquisitionLock{session: s, partition: p, deadline: s.heldUntil},
+	})
+	c.mu.emptyFetches = 0
+	wake(c.wakePoll)
+}
+
+// decodeLocked buffers about MaxBytes of the unread records, and queues acknowledgements for the acquired offsets
+// without a record.
+func (c *ShareConsumer) decodeLocked(now time.Time) {
+	for budget := c.opts.MaxBytes; budget > 0 && len(c.mu.unread) > 0; {
+		u := c.mu.unread[0]
+		if u.lock.lost(now) == nil {
+			c.decodePartitionLocked(u, budget)
+			if budget = u.budget; !u.done() {
+				return
+			}
+		}
+		u.lock.settle()
+		c.mu.unread[0], c.mu.unread = nil, c.mu.unread[1:]
+	}
+}
+
+func (c *ShareConsumer) decodePartitionLocked(u *unreadRecords, maxBytes int) {
+	s := u.lock.session
+	deliveries, missing, err := u.read(maxBytes)
 	if err != nil {
 		c.reportLocked(err)
 	}
 	for _, a := range missing {
-		a.partition = p
+		a.partition = u.lock.partition
 		s.acks = append(s.acks, a)
 	}
-	s.held, s.heldUntil = s.held+len(deliveries), time.Now().Add(s.lockDuration)
+	s.held += len(deliveries)
 	locks := make([]acquisitionLock, len(deliveries))
 	for i := range deliveries {
-		locks[i] = acquisitionLock{session: s, partition: p, offset: deliveries[i].Offset, deadline: s.heldUntil}
-		deliveries[i].lock = &locks[i]
+		locks[i] = u.lock
+		locks[i].offset, deliveries[i].lock = deliveries[i].Offset, &locks[i]
 	}
-	c.mu.buffered, c.mu.emptyFetches = append(c.mu.buffered, deliveries...), 0
-	wake(c.wakePoll)
+	c.mu.buffered = append(c.mu.buffered, deliveries...)
 }
