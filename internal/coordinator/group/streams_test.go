@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/coordinator/group/topology"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -112,6 +113,16 @@ func TestStreamsMemberThatDoesNotRevokeIsRemoved(t *testing.T) {
 		s.wait(time.Millisecond)
 		expectCode(t, "after the rebalance timeout", s.streamsCall(streamsBeat("g", "a", 2)).ErrorCode, wire.UnknownMemberID)
 		expectEqual(t, "the other member's tasks", show(s.streamsCall(streamsBeat("g", "b", 3)).ActiveTasks), "[{SubtopologyID:0 Partitions:[0 1]}]")
+	}
+}
+
+func TestStreamsHeartbeatLimitsReportedTasks(t *testing.T) {
+	s := newStreamsFixture(t)
+	q := streamsBeat("g", "a", s.streamsCall(streamsJoin("g", "a", "t")).MemberEpoch)
+	q.StandbyTasks, q.WarmupTasks = []requestTasks{}, []requestTasks{}
+	for more, want := range []wire.ErrorCode{wire.None, wire.InvalidRequest} {
+		q.ActiveTasks = []requestTasks{{SubtopologyID: "0", Partitions: make([]int32, topology.MaxTasks+more)}}
+		expectCode(t, fmt.Sprint(more, " beyond the limit"), s.streamsCall(q).ErrorCode, want)
 	}
 }
 

@@ -22,6 +22,8 @@ func validateStreamsHeartbeat(body *wire.StreamsGroupHeartbeatRequest) *rejectio
 		return invalidRequest("InstanceId can't be empty.")
 	case isBlank(body.RackID):
 		return invalidRequest("RackId can't be empty.")
+	case longestTaskList(body) > topology.MaxTasks: // Sorting millions of tasks would stall the shard's other groups.
+		return reject(wire.InvalidRequest, "A heartbeat may list at most %d tasks or task offsets of each kind.", topology.MaxTasks)
 	case body.MemberEpoch == joinEpoch:
 		return validateStreamsJoin(body)
 	case body.MemberEpoch == leaveStaticEpoch && body.InstanceID == nil:
@@ -34,6 +36,16 @@ func validateStreamsHeartbeat(body *wire.StreamsGroupHeartbeatRequest) *rejectio
 		return invalidRequest("Topology can only be provided when (re-)joining.")
 	}
 	return nil
+}
+
+func longestTaskList(body *wire.StreamsGroupHeartbeatRequest) int {
+	count := func(list []wire.StreamsGroupHeartbeatRequestTaskIDs) (n int) {
+		for _, t := range list {
+			n += len(t.Partitions)
+		}
+		return n
+	}
+	return max(count(body.ActiveTasks), count(body.StandbyTasks), count(body.WarmupTasks), len(body.TaskOffsets), len(body.TaskEndOffsets))
 }
 
 func validateStreamsJoin(body *wire.StreamsGroupHeartbeatRequest) *rejection {

@@ -26,8 +26,8 @@ const (
 	MissingClientTags
 )
 
-// maxTasks bounds the work of an assignment. The assignment of a single member with more tasks would not fit a record.
-const maxTasks = 100_000
+// MaxTasks bounds the work of an assignment. The assignment of a single member with more tasks would not fit a record.
+const MaxTasks = 100_000
 
 // Configured is a topology applied to the topics that exist. It is immutable.
 type Configured struct {
@@ -256,8 +256,8 @@ func (d *derivation) sizeChangelogTopics() (list []assign.Subtopology, err error
 		if tasks == 0 {
 			return nil, invalid("No source topics found for subtopology %s", s.SubtopologyID)
 		}
-		if total += int(tasks); total > maxTasks || total < 0 {
-			return nil, invalid("The topology has more than %d tasks, which is not supported.", maxTasks)
+		if total += int(tasks); total > MaxTasks || total < 0 {
+			return nil, invalid("The topology has more than %d tasks, which is not supported.", MaxTasks)
 		}
 		for _, topic := range s.StateChangelogTopics {
 			d.decided[topic.Name] = tasks

@@ -11,7 +11,7 @@ import (
 type copartitionGroup = wire.StreamsGroupTopologyRecordValueCopartitionGroup
 
 func existing(topic string) int32 {
-	return map[string]int32{"two": 2, "three": 3, "huge": maxTasks}[topic]
+	return map[string]int32{"two": 2, "three": 3, "huge": MaxTasks}[topic]
 }
 
 func examples() map[string][]Subtopology {
