@@ -53,7 +53,7 @@ func TestAbortedRecordsAreSkipped(t *testing.T) {
 		})}
 		var seen []model.Offset
 		for empty := false; !empty; {
-			records, done, err := k.read(nil, limit)
+			records, done, err := k.read(nil, limit, new(1))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -276,6 +276,7 @@ func (c *Consumer) takeRecords(limit int, out []cluster.Record) ([]cluster.Recor
 		out = c.mu.list[:0]
 		defer func() { c.mu.list = out }()
 	}
+	budget := c.opts.BufferBytes // A small response may decompress to many thousand times its size.
 	for len(c.mu.queue) > 0 && len(out) < limit {
 		k := c.mu.queue[0]
 		empty, err := k.generation != k.partition.bufferGeneration, error(nil)
@@ -283,7 +284,7 @@ func (c *Consumer) takeRecords(limit int, out []cluster.Record) ([]cluster.Recor
 			if out == nil {
 				out = make([]cluster.Record, 0, c.bufferedCount(limit))
 			}
-			out, empty, err = k.read(out, limit)
+			out, empty, err = k.read(out, limit, &budget)
 			c.markAdvanced(k.partition)
 		}
 		if err != nil {

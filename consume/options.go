@@ -61,7 +61,8 @@ type Options struct {
 	// MaxBytes and PartitionBytes limit a fetch response and each partition in it. The defaults are 50 MiB and 1
 	// MiB; fewer than eight partitions on a broker share 8 MiB. A larger batch is still returned.
 	MaxBytes, PartitionBytes int
-	// BufferBytes limits the data that is fetched ahead of Poll; 0 means 64 MiB.
+	// BufferBytes limits the data that is fetched ahead of Poll, and what one Poll decompresses, except for its last
+	// batch; 0 means 64 MiB.
 	BufferBytes int
 	// Reuse recycles the memory of records, which avoids most garbage collection. Records, including their keys,
 	// values and headers, are then valid only until the next Poll is called, and so not in OnRevoked. The

@@ -143,15 +143,19 @@ type chunk struct {
 	aborted    abortedTxns
 	epoch      model.Epoch
 	reader     record.Reader
+	compressed bool         // The open batch was compressed.
 	end        model.Offset // The end offset of the open batch, or 0.
 }
 
 // read appends records until out reaches the limit, and reports whether the chunk is empty. The position also advances over
-// skipped records.
-func (k *chunk) read(out []cluster.Record, limit int) (_ []cluster.Record, empty bool, err error) {
+// skipped records. Decompressed records are taken from budget, and once that is spent, read opens no further batch.
+func (k *chunk) read(out []cluster.Record, limit int, budget *int) (_ []cluster.Record, empty bool, err error) {
 	p := k.partition
 	for {
 		if k.end == 0 {
+			if *budget <= 0 && len(out) > 0 {
+				return out, false, nil
+			}
 			if empty, err = k.openNextBatch(); empty || err != nil {
 				return out, empty, err
 			}
@@ -166,6 +170,9 @@ func (k *chunk) read(out []cluster.Record, limit int) (_ []cluster.Record, empty
 			}
 			if err != nil {
 				return out, false, fmt.Errorf("consume: %s: batch before %d: %w", p, k.end, err)
+			}
+			if k.compressed {
+				*budget -= decodedSize(&r)
 			}
 			if r.Offset < p.position {
 				continue
@@ -207,9 +214,19 @@ func (k *chunk) openNextBatch() (empty bool, err error) {
 		if k.reader, err = b.Reader(0); err != nil {
 			return false, fmt.Errorf("consume: %s: batch at %d: %w", p, b.BaseOffset(), err)
 		}
-		k.end = b.End()
+		k.end, k.compressed = b.End(), b.Codec() != record.None
 		return false, nil
 	}
+}
+
+// decodedSize estimates the memory of a record's key, value and headers.
+func decodedSize(r *record.Record) int {
+	const headerOverhead = 40
+	n := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += headerOverhead + len(h.Key) + len(h.Value)
+	}
+	return n
 }
 
 func timeOf(millis int64) time.Time {

@@ -13,9 +13,6 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// headerOverhead is the size of a decoded header without its key and value.
-const headerOverhead = 40
-
 // acquiredReader matches the records of a ShareFetch response with its acquired ranges. The response holds whole
 // batches, so it may have records that were not acquired. An acquired offset may have no record, because it is a
 // transaction marker or was removed by compaction.
@@ -82,10 +79,7 @@ func (r *acquiredReader) readBatch(b record.Batch) error {
 		if x, err = records.Next(); err != nil {
 			break
 		}
-		r.budget -= len(x.Key) + len(x.Value)
-		for _, h := range x.Headers {
-			r.budget -= headerOverhead + len(h.Key) + len(h.Value)
-		}
+		r.budget -= decodedSize(&x)
 		if count, ok := r.advanceTo(int64(x.Offset)); ok {
 			r.deliveries = append(r.deliveries, Delivery{Count: count, Record: cluster.Record{
 				Topic: r.partition.Topic, Partition: r.partition.Index, Offset: x.Offset, Epoch: b.LeaderEpoch(),

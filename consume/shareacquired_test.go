@@ -45,18 +45,7 @@ func readAcquired(p model.Partition, batches []byte, acquired []wire.ShareFetchR
 func TestSharePollDecodesAtMostMaxBytes(t *testing.T) {
 	const batches, valueBytes, perPoll = 12, 10_000, 3
 	data := &wire.ShareFetchResponsePartitionData{AcquiredRecords: []wire.ShareFetchResponseAcquiredRecords{acquiredRange(0, batches, 1)}}
-	for offset := range model.Offset(batches) {
-		b := record.NewBuilder(record.BuilderOptions{Codec: record.Gzip})
-		if err := b.Add(record.Record{Value: make([]byte, valueBytes)}); err != nil {
-			t.Fatal(err)
-		}
-		_, batch, err := b.Build(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		batch.SetBaseOffset(offset)
-		data.Records = append(data.Records, batch...)
-	}
+	data.Records = compressedBatches(t, batches, valueBytes)
 	c := NewShare(nil, ShareOptions{Group: "workers", Topics: []string{"jobs"}, Explicit: true, MaxBytes: perPoll * valueBytes})
 	defer c.stop()
 	s := &shareSession{consumer: c, lockDuration: time.Hour}
