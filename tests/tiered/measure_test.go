@@ -33,18 +33,25 @@ func printFigures(t *testing.T) {
 	c.run("topic alter events -c remote.storage.enable=true")
 	await(t, "the segments are uploaded", func() bool { return s.manifests.Load() == int64(local-1) })
 	upload, segments := s.lastManifest.Load().Sub(*s.firstPut.Load()), s.segments()
+	readingLocal := c.produceLatency(func() { c.readAll("events", records) })
 	c.run("topic alter events -c local.retention.bytes=1")
 	c.awaitEviction("events", segmentBytes)
 
 	var size float64
 	content := bytes.Repeat(c.noise, segmentBytes/len(c.noise))
-	plainUpload := timeOf(func() {
-		for i, o := range segments {
-			_, err := s.client.PutObject(t.Context(), bucket, fmt.Sprint("plain/", i), bytes.NewReader(content[:o.Size]), o.Size, minio.PutObjectOptions{})
-			must(t, err)
-			size += float64(o.Size)
-		}
-	})
+	for _, o := range segments {
+		size += float64(o.Size)
+	}
+	uploadWith := func(prefix string, options minio.PutObjectOptions) time.Duration {
+		return timeOf(func() {
+			for i, o := range segments {
+				_, err := s.client.PutObject(t.Context(), bucket, fmt.Sprint(prefix, i), bytes.NewReader(content[:o.Size]), o.Size, options)
+				must(t, err)
+			}
+		})
+	}
+	plainUpload := uploadWith("plain/", minio.PutObjectOptions{})
+	singleRequestUpload := uploadWith("single/", minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true})
 	plainRead := timeOf(func() {
 		for _, o := range segments {
 			object, err := s.client.GetObject(t.Context(), bucket, o.Key, minio.GetObjectOptions{})
@@ -64,9 +71,10 @@ func printFigures(t *testing.T) {
 		fmt.Printf("%s: %.0f MB/s, minio-go %.0f MB/s, ratio %.2f\n", what, size/1e6/took.Seconds(), size/1e6/plain.Seconds(), plain.Seconds()/took.Seconds())
 	}
 	compare("upload", upload, plainUpload)
+	compare("upload, against one request with a checksum", upload, singleRequestUpload)
 	compare("read", read, plainRead)
 	fmt.Printf("GET requests per GiB read: %.0f\n", float64(gets)/size*(1<<30))
-	fmt.Printf("produce p99: %v alone, %v while history is read\n", alone, reading)
+	fmt.Printf("produce p99: %v alone, %v while history is read from remote storage, %v from local disk\n", alone, reading, readingLocal)
 	fmt.Printf("a new replica of 1 GiB copies %d MB\n", c.moveToNode2("events")/1e6)
 }
 

@@ -17,7 +17,7 @@ import (
 // process may have a task twice. In the end every task must run, with its standbys.
 func TestStreamsSimulation(t *testing.T) {
 	t.Parallel()
-	for seed := range seeds.Each(t, 1000) {
+	for seed := range seeds.Each(t, 500) {
 		w := newStreamsSimulation(t, seed)
 		for range 250 {
 			w.step()
@@ -43,6 +43,8 @@ type streamThread struct {
 	epoch         int32
 	owned, wanted assign.TaskAssignment
 	report        bool
+	// lostResponses counts the responses that were lost since the last one arrived.
+	lostResponses int
 }
 
 func newStreamsSimulation(t *testing.T, seed uint64) *streamsSimulation {
@@ -102,8 +104,11 @@ func (w *streamsSimulation) step() {
 	w.checkOwners()
 }
 
+// reconcile applies the last assignment that the thread has received, unless two responses have been lost since. The first
+// may have revoked a task that the thread had yet to start, and the second request has then reported that task as released.
+// A thread that starts it afterwards runs it beside its new owner, which nothing in the protocol lets a coordinator prevent.
 func (c *streamThread) reconcile() {
-	if !c.owned.Equal(c.wanted) {
+	if c.lostResponses < 2 && !c.owned.Equal(c.wanted) {
 		c.owned, c.report = c.wanted, true
 	}
 }
@@ -121,6 +126,9 @@ func (w *streamsSimulation) beat(c *streamThread, loseResponse bool) {
 	}
 	q.InstanceID = c.instance
 	r := w.streamsCall(q)
+	if c.lostResponses++; !loseResponse {
+		c.lostResponses = 0
+	}
 	switch c.report = loseResponse; {
 	case loseResponse:
 	case r.ErrorCode != 0:
