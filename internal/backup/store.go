@@ -45,9 +45,14 @@ type Position struct {
 var objectName = regexp.MustCompile(`^\d{10}_\d{20}_\d{20}_[A-Z2-7]+$`)
 
 // Generation returns the generation of the cluster that wrote a backup that [Newest] has returned.
-func (b *Backup) Generation() int64 {
-	digits, _, _ := strings.Cut(b.Key[strings.LastIndexByte(b.Key, '/')+1:], "_")
-	n, _ := strconv.ParseInt(digits, 10, 64) // The key matches objectName.
+func (b *Backup) Generation() int64 { return b.keyField(0) }
+
+// MetadataEnd returns [Position.Metadata] of a backup that [Newest] has returned.
+func (b *Backup) MetadataEnd() model.Offset { return model.Offset(b.keyField(1)) }
+
+func (b *Backup) keyField(i int) int64 {
+	fields := strings.Split(b.Key[strings.LastIndexByte(b.Key, '/')+1:], "_")
+	n, _ := strconv.ParseInt(fields[i], 10, 64) // The key matches objectName.
 	return n
 }
 

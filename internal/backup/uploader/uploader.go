@@ -179,6 +179,9 @@ func (u *uploader) put(ctx context.Context, s backup.Series, at backup.Position,
 		if owner.ClusterID != u.ClusterID {
 			return remote.ErrOtherOwner
 		}
+		if err := u.checkPredecessor(ctx, owner.Generation); err != nil {
+			return err
+		}
 		u.generation = owner.Generation
 	}
 	at.Generation = u.generation
