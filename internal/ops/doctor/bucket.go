@@ -43,8 +43,11 @@ func (d *doctor) checkBucket(ctx context.Context, nodes, local []*brokerNode) {
 		return
 	}
 	err = d.withTimeout(ctx, func(ctx context.Context) error { return remote.CheckOwner(ctx, store, nodes[0].cluster) })
-	if errors.Is(err, remote.ErrOtherOwner) {
+	switch {
+	case errors.Is(err, remote.ErrOtherOwner):
 		d.change(bucketCheck, "give each cluster its own prefix in remote.storage.url", "%v", err)
+	case err != nil && !errors.Is(err, remote.ErrNoOwner):
+		report(bucketCheck, advice, "cannot tell which cluster owns the prefix: %v", err)
 	}
 }
 
