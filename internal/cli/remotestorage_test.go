@@ -27,7 +27,7 @@ func startTieredBroker(t *testing.T) *tieredBroker {
 	b := &tieredBroker{t: t, console: l.Addr().String(), bucket: t.TempDir()}
 	l.Close()
 	b.address = serveProcess(t, t.Cleanup, t.TempDir(), "--http", b.console, "-o", "remote.storage.url="+b.url(),
-		"-o", "remote.log.manager.task.interval.ms=50", "-o", "broker.heartbeat.interval.ms=100")
+		"-o", "remote.log.manager.task.interval.ms=50", "-o", "broker.heartbeat.interval.ms=100", "-o", "remote.storage.backup.interval.ms=1000")
 	b.expect(true, "", "topic", "create", "events", "-c", "remote.storage.enable=true", "-c", "remote.upload.interval.ms=1")
 	return b
 }
@@ -111,6 +111,20 @@ func TestLogCommandsReadRemoteStorage(t *testing.T) {
 	b.expect(false, `value="three"`, "log", "dump", "--records", b.url())
 	b.must(os.WriteFile(manifests[2], []byte("{"), 0o644))
 	b.expect(false, "events-0: v1/topics/", "log", "verify", b.url())
+}
+
+// The objects of a topic that the metadata backup does not have are orphans, although they form an intact log.
+func TestVerifyFindsObjectsWithoutTopic(t *testing.T) {
+	t.Parallel()
+	gone := startTieredBroker(t)
+	gone.upload("old", " 1 record,")
+	b := startTieredBroker(t)
+	b.upload("one", " 1 record,")
+	left := gone.objects("segments/*.log")[0]
+	topicDir := filepath.Join(left, "..", "..", "..")
+	b.must(os.CopyFS(filepath.Join(b.bucket, "v1", "topics", filepath.Base(topicDir)), os.DirFS(topicDir)))
+	b.await(filepath.Base(left), "log", "verify", b.url())
+	b.expect(true, "1 log, 1 batch, 1 record", "log", "verify", b.url())
 }
 
 func TestStatusAndDoctorShowRemoteStorage(t *testing.T) {

@@ -34,7 +34,7 @@ func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error
 		return foreign
 	}
 	known := image.RemoteTopics()
-	for _, t := range remoteTopicsOf(b) {
+	for _, t := range RemoteTopicsOf(b) {
 		if t.State == metadata.RemoteDeleted || slices.ContainsFunc(known, func(k metadata.RemoteTopic) bool { return k.StorageID == t.StorageID }) {
 			continue
 		}
@@ -48,8 +48,8 @@ func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error
 	return nil
 }
 
-// remoteTopicsOf returns the storage ids in a metadata backup, or nil if this release cannot read its records.
-func remoteTopicsOf(b *backup.Backup) []metadata.RemoteTopic {
+// RemoteTopicsOf returns the storage ids in a metadata backup, or nil if this release cannot read its records.
+func RemoteTopicsOf(b *backup.Backup) []metadata.RemoteTopic {
 	var records []metadata.Record
 	for _, r := range b.Records {
 		m, version, err := wire.ReadMetadataRecord(r.Value)

@@ -25,6 +25,8 @@ type remoteLog struct {
 	remote.Inventory
 	// name is TOPIC-PARTITION, or the key prefix if no manifest is readable.
 	name string
+	// lastUpload is the time of that manifest in Unix milliseconds, or 0.
+	lastUpload int64
 }
 
 // eachLog calls do for each selected partition.
@@ -65,11 +67,12 @@ func (b Bucket) eachLog(ctx context.Context, do func(*remoteLog) error) error {
 	return nil
 }
 
-// topic returns the topic's name from the newest manifest that is intact, or "".
+// topic returns the topic's name from the newest manifest that is intact, or "". It also sets lastUpload.
 func (l *remoteLog) topic(ctx context.Context) (string, error) {
 	for i := len(l.Catalog.Segments) - 1; i >= 0; i-- {
 		switch m, err := l.Manifest(ctx, l.Catalog.Segments[i]); {
 		case err == nil:
+			l.lastUpload = m.UploadedAt
 			return m.Topic, nil
 		case !isDamage(err):
 			return "", err

@@ -2,12 +2,18 @@ package logtool
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -15,8 +21,16 @@ import (
 // reports the objects that are not part of it. An error means that the store could not be read.
 func VerifyBucket(ctx context.Context, b Bucket, each func(Verified) error) (VerifyTotals, error) {
 	v := &verifier{onVerified: each}
-	err := b.eachLog(ctx, func(l *remoteLog) error {
+	isDeleted, err := deletedTopics(ctx, b.Store)
+	if err != nil {
+		return v.total, err
+	}
+	err = b.eachLog(ctx, func(l *remoteLog) error {
 		r := Verified{Dir: l.name, Problems: []string{}}
+		if isDeleted(l) {
+			r.Orphans = l.keysExcept(nil)
+			return v.report(r)
+		}
 		if err := l.verify(ctx, &r); err != nil {
 			return err
 		}
@@ -24,6 +38,26 @@ func VerifyBucket(ctx context.Context, b Bucket, each func(Verified) error) (Ver
 		return v.report(r)
 	})
 	return v.total, err
+}
+
+// deletedTopics returns a function that reports whether a log belongs to no topic, according to the newest metadata backup.
+// A log with uploads after that backup may belong to a newer topic.
+func deletedTopics(ctx context.Context, store objstore.Store) (func(*remoteLog) bool, error) {
+	b, _, err := backup.Newest(ctx, store, backup.Metadata)
+	if errors.Is(err, backup.ErrNone) || errors.Is(err, backup.ErrCorrupt) || errors.Is(err, backup.ErrVersion) {
+		return func(*remoteLog) bool { return false }, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	states := map[model.UUID]metadata.RemoteState{}
+	for _, t := range uploader.RemoteTopicsOf(b) {
+		states[t.StorageID] = t.State
+	}
+	return func(l *remoteLog) bool {
+		state, known := states[l.StorageID]
+		return state == metadata.RemoteDeleted || !known && len(states) > 0 && l.lastUpload > 0 && l.lastUpload < b.Time
+	}, nil
 }
 
 // noteDamage records err as a problem if it means damage, and returns it otherwise.
@@ -55,14 +89,20 @@ func (l *remoteLog) verify(ctx context.Context, r *Verified) error {
 			return err
 		}
 	}
-	r.Orphans = slices.Clone(l.Unknown)
+	r.Orphans = l.keysExcept(used)
+	return nil
+}
+
+// keysExcept returns the sorted keys of all unknown objects and of the segments that are not used.
+func (l *remoteLog) keysExcept(used map[catalog.Segment]bool) []string {
+	all := slices.Clone(l.Unknown)
 	for s, keys := range l.Keys {
 		if !used[s] {
-			r.Orphans = append(r.Orphans, keys...)
+			all = append(all, keys...)
 		}
 	}
-	slices.Sort(r.Orphans)
-	return nil
+	slices.Sort(all)
+	return all
 }
 
 func (l *remoteLog) verifySegment(ctx context.Context, s catalog.Segment, r *Verified) error {
