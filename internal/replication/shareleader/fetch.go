@@ -172,9 +172,9 @@ func (p *Partition) Backlog(limit int) (b Backlog, ok bool) {
 		return b, false
 	}
 	r, err := p.readLog(partition.ReadRequest{From: from, MaxBytes: min(limit, math.MaxInt32), MinOneBatch: true, Isolation: b.Isolation})
-	defer r.View.Close()
 	if b.State = r.State; err == nil && (r.View.Size() == 0 || r.View.End() >= r.State.Readable(b.Isolation)) {
 		b.Bytes = r.View.Size()
 	}
+	r.View.Close()
 	return b, true
 }

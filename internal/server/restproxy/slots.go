@@ -24,7 +24,7 @@ func (s *consumerSlots) take(user string) error {
 	case free == 0:
 		return fmt.Errorf("http.api.max.consumers (%d) is reached", s.total)
 	case held >= free && user != gateway.Anonymous: // Without authentication, all clients are one user.
-		return fmt.Errorf("User:%s has %d consumers, and the remaining %d of http.api.max.consumers are kept for other users", user, held, free)
+		return fmt.Errorf("the principal User:%s has %d consumers, and the remaining %d of http.api.max.consumers are kept for other users", user, held, free)
 	case s.byUser == nil:
 		s.byUser = map[string]int{}
 	}
