@@ -125,6 +125,7 @@ func TestOperatingProceduresWork(t *testing.T) {
 		o.restart(1)
 		o.sh("barnabas cluster status --wait 1m")
 	}})
+	o.follow("upgrade.md", "Enable share groups and streams groups", nil)
 	o.follow("upgrade.md", "Take a node down for longer", nil)
 	o.sh("barnabas cluster maintenance 3 --end")
 	o.follow("upgrade.md", "min.insync.replicas after an upgrade", nil)
