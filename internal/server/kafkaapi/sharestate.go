@@ -12,9 +12,6 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// ShareState returns this node's client of the share coordinator.
-func (a *API) ShareState() *stateclient.Client { return a.shareState }
-
 func (a *API) newShareStateClient() *stateclient.Client {
 	return stateclient.New(stateclient.Options{
 		Self: a.opts.Self, Image: a.opts.Metadata.Image, Submit: a.submitShareState,

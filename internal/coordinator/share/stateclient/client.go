@@ -66,16 +66,6 @@ func (c *Client) Initialize(ctx context.Context, q *wire.InitializeShareGroupSta
 	return c.request(ctx, q).(*wire.InitializeShareGroupStateResponse)
 }
 
-// Read returns the state of share partitions, and fences their earlier leaders.
-func (c *Client) Read(ctx context.Context, q *wire.ReadShareGroupStateRequest) *wire.ReadShareGroupStateResponse {
-	return c.request(ctx, q).(*wire.ReadShareGroupStateResponse)
-}
-
-// Write changes the state of share partitions.
-func (c *Client) Write(ctx context.Context, q *wire.WriteShareGroupStateRequest) *wire.WriteShareGroupStateResponse {
-	return c.request(ctx, q).(*wire.WriteShareGroupStateResponse)
-}
-
 // Delete deletes the state of share partitions.
 func (c *Client) Delete(ctx context.Context, q *wire.DeleteShareGroupStateRequest) *wire.DeleteShareGroupStateResponse {
 	return c.request(ctx, q).(*wire.DeleteShareGroupStateResponse)
