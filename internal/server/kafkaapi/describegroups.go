@@ -15,9 +15,7 @@ func (s *session) describeGroups(c *call, q *wire.DescribeGroupsRequest) {
 	parts := s.byShard(c, acl.Describe, len(q.Groups), func(i int) (string, *int16) { return q.Groups[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewDescribeGroupsRequest()
-		for _, at := range parts[i].groupIndexes {
-			one.Groups = append(one.Groups, q.Groups[at])
-		}
+		one.Groups = parts[i].pick(q.Groups)
 		parts[i].in = s.groupInput(c, one)
 	}
 	rights := s.groupOperations(c)
@@ -51,9 +49,7 @@ func (s *session) consumerGroupDescribe(c *call, q *wire.ConsumerGroupDescribeRe
 	parts := s.byShard(c, acl.Describe, len(q.GroupIDs), func(i int) (string, *int16) { return q.GroupIDs[i], &r.Groups[i].ErrorCode })
 	for i := range parts {
 		one := wire.NewConsumerGroupDescribeRequest()
-		for _, at := range parts[i].groupIndexes {
-			one.GroupIDs = append(one.GroupIDs, q.GroupIDs[at])
-		}
+		one.GroupIDs = parts[i].pick(q.GroupIDs)
 		parts[i].in = s.groupInput(c, one)
 	}
 	rights, sees := s.groupOperations(c), s.topicFilter(c)

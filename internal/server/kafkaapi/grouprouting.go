@@ -48,6 +48,15 @@ type shardPart struct {
 	in           any
 }
 
+// pick returns the part's groups out of all group IDs of a request.
+func (p *shardPart) pick(all []string) []string {
+	ids := make([]string, len(p.groupIndexes))
+	for i, at := range p.groupIndexes {
+		ids[i] = all[at]
+	}
+	return ids
+}
+
 // byShard splits a request's groups by shard. It sets an error for each unauthorized group and leaves that group
 // out. If the offsets topic does not exist, it leaves out all groups.
 func (s *session) byShard(c *call, o acl.Operation, n int, group func(i int) (id string, e *int16)) (parts []shardPart) {

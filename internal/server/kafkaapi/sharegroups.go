@@ -23,11 +23,9 @@ func (s *session) shareGroupHeartbeat(c *call, q *wire.ShareGroupHeartbeatReques
 		r.ErrorCode = int16(e)
 		return r
 	}
-	switch {
-	case !group.ShareGroupsEnabled(s.opts.Metadata.Image()):
-		s.reply(c, rejected(wire.UnsupportedVersion))
-	case !s.authorize(c, acl.Read, acl.Group, q.GroupID):
-		s.reply(c, rejected(wire.GroupAuthorizationFailed))
+	switch e := s.checkShareGroup(c, acl.Read, q.GroupID); {
+	case e != wire.None:
+		s.reply(c, rejected(e))
 	case !isShareMemberID(q.MemberID):
 		s.reply(c, rejected(wire.InvalidRequest))
 	case !s.authorizeTopics(c, acl.Describe, q.SubscribedTopicNames):
@@ -78,15 +76,6 @@ func (s *session) shareGroupDescribe(c *call, q *wire.ShareGroupDescribeRequest)
 			}
 		}
 	}, func() wire.Response { return r })
-}
-
-// pick returns the part's groups out of all group IDs of a request.
-func (p *shardPart) pick(all []string) []string {
-	ids := make([]string, len(p.groupIndexes))
-	for i, at := range p.groupIndexes {
-		ids[i] = all[at]
-	}
-	return ids
 }
 
 // canDescribeShareGroup reports whether the caller may describe every topic assigned to a group's members.
