@@ -22,7 +22,7 @@ type RemoteStorage struct {
 	BackupPassword string
 
 	Interval     time.Duration // remote.log.manager.task.interval.ms
-	Copiers      int           // remote.log.manager.copier.thread.pool.size
+	Uploaders    int           // remote.log.manager.copier.thread.pool.size
 	Readers      int           // remote.log.reader.threads
 	PendingReads int           // remote.log.reader.max.pending.tasks
 	// CopyRate and FetchRate are in bytes per second (KIP-956).
@@ -46,7 +46,7 @@ func (b *Broker) fillRemoteStorage() {
 	b.RemoteStorage = RemoteStorage{
 		URL: text("remote.storage.url"), AccessKeyID: text("remote.storage.access.key.id"), SecretAccessKey: text("remote.storage.secret.access.key"),
 		InstanceRole: isSet("remote.storage.instance.role.enable"), CacheBytes: b.int("remote.storage.cache.bytes"),
-		Interval: b.millis("remote.log.manager.task.interval.ms"), Copiers: int(b.int("remote.log.manager.copier.thread.pool.size")),
+		Interval: b.millis("remote.log.manager.task.interval.ms"), Uploaders: int(b.int("remote.log.manager.copier.thread.pool.size")),
 		Readers: int(b.int("remote.log.reader.threads")), PendingReads: int(b.int("remote.log.reader.max.pending.tasks")),
 		CopyRate: b.int("remote.log.manager.copy.max.bytes.per.second"), FetchRate: b.int("remote.log.manager.fetch.max.bytes.per.second"),
 		FetchWait: b.millis("remote.fetch.max.wait.ms"), ListOffsetsTimeout: b.millis("remote.list.offsets.request.timeout.ms"),

@@ -160,7 +160,7 @@ func probeGroup(s *fixture, id string) {
 	}
 	join := classicJoin(id, "", "range")
 	beat := wire.NewConsumerGroupHeartbeatRequest()
-	beat.GroupID, beat.MemberID, beat.RebalanceTimeoutMs, beat.SubscribedTopicNames = id, "stranger", 5000, []string{"t", "u"}
+	beat.GroupID, beat.MemberID, beat.RebalanceTimeoutMs, beat.SubscribedTopicNames = id, "new-member", 5000, []string{"t", "u"}
 	beat.TopicPartitions = []wire.ConsumerGroupHeartbeatRequestTopicPartitions{}
 	commit := &wire.OffsetCommitRequest{GroupID: id, GenerationIDOrMemberEpoch: -1, RetentionTimeMs: -1, Topics: []wire.OffsetCommitRequestTopic{{Name: "t", Partitions: []wire.OffsetCommitRequestPartition{{}}}}}
 	s.call(6, &wire.DescribeGroupsRequest{Groups: []string{id}})
@@ -171,8 +171,8 @@ func probeGroup(s *fixture, id string) {
 	s.call(1, beat)
 	s.call(1, &wire.ShareGroupDescribeRequest{GroupIDs: []string{id}})
 	s.call(1, &wire.StreamsGroupDescribeRequest{GroupIDs: []string{id}})
-	s.shareHeartbeat(id, "stranger", joinEpoch, "t", "u")
-	s.call(1, streamsJoin(id, "stranger", "t", "u"))
+	s.shareHeartbeat(id, "new-member", joinEpoch, "t", "u")
+	s.call(1, streamsJoin(id, "new-member", "t", "u"))
 	s.call(9, join)
 	s.call(5, &wire.ListGroupsRequest{})
 	s.call(2, &wire.DeleteGroupsRequest{GroupsNames: []string{id}})

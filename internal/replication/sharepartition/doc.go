@@ -15,7 +15,7 @@
 // # Invariants
 //
 // Acquiring and renewing are not stored. Every other transition is staged first, and takes effect when the share
-// coordinator has committed it. Until then the records are given to nobody. At most one write is in flight, and the
+// coordinator has committed it. Until then no member can acquire the records. At most one write is in flight, and the
 // transitions staged meanwhile form the next one.
 //
 // If a write fails, the acknowledgements in it are undone, because their member is told so. The transitions that the

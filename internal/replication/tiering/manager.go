@@ -267,7 +267,7 @@ func (m *Manager) enqueueDue(now time.Time) {
 func (m *Manager) nextTask(p *pool) *task {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(p.queue) == 0 || p.running >= m.config().Copiers {
+	if len(p.queue) == 0 || p.running >= m.config().Uploaders {
 		return nil
 	}
 	t := p.queue[0]

@@ -3,7 +3,7 @@
 //
 // Everything rests on one property of replication: an offset and a leader epoch identify a record, and with it all
 // earlier records. A remote segment therefore belongs to a replica's log exactly as far as their leader epochs agree,
-// whoever uploaded it and whenever the write landed.
+// regardless of which node uploaded it and when.
 package catalog
 
 import (
