@@ -29,7 +29,7 @@ func (m *classicManager) describe(q *Request, body *wire.DescribeGroupsRequest) 
 			if g != nil {
 				rejected = reject(wire.GroupIDNotFound, "Group %s is not a classic group.", id)
 			}
-			out.ErrorCode, out.ErrorMessage = int16(rejected.code), &rejected.message
+			out.ErrorCode, out.ErrorMessage = rejected.fields()
 		}
 	}
 	return r

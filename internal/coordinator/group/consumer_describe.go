@@ -23,10 +23,10 @@ func (m *consumerManager) consumerDescribe(body *wire.ConsumerGroupDescribeReque
 			out.ErrorCode = int16(wire.InvalidGroupID)
 		case g == nil:
 			rejected := notFound(id)
-			out.ErrorCode, out.ErrorMessage = int16(rejected.code), &rejected.message
+			out.ErrorCode, out.ErrorMessage = rejected.fields()
 		case g.consumer == nil:
 			rejected := notConsumer(id)
-			out.ErrorCode, out.ErrorMessage = int16(rejected.code), &rejected.message
+			out.ErrorCode, out.ErrorMessage = rejected.fields()
 		default:
 			m.describeConsumer(g.consumer, out)
 		}

@@ -65,7 +65,7 @@ func (m *consumerManager) validateCommit(g *group, sender *committer) (commitChe
 }
 
 func (c *consumerGroup) checkCommit(sender *committer) (staleCommitter, wire.ErrorCode) {
-	if sender.generation < 0 && len(c.members) == 0 || sender.txn && sender.generation == -1 && sender.member == "" && sender.instance == nil {
+	if sender.needsNoMembership(len(c.members)) {
 		return staleCommitter{}, wire.None
 	}
 	member := c.members[sender.member]

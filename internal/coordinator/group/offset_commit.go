@@ -25,6 +25,12 @@ type committer struct {
 	producer      model.ProducerID // The producer of a transactional commit.
 }
 
+// needsNoMembership reports whether a consumer or streams group of the given size accepts the commit from a non-member.
+// An empty group accepts commits without an epoch, and any group accepts transactional commits that name no member.
+func (sender *committer) needsNoMembership(members int) bool {
+	return sender.generation < 0 && members == 0 || sender.txn && sender.generation == -1 && sender.member == "" && sender.instance == nil
+}
+
 // topicOf looks up a topic by ID if byID is set, and by name otherwise.
 func (m *offsetManager) topicOf(byID bool, name string, id model.TopicID) (*metadata.Topic, wire.ErrorCode) {
 	if byID {

@@ -150,7 +150,7 @@ func (m *shareManager) describe(body *wire.ShareGroupDescribeRequest) *wire.Shar
 		case id == "":
 			out.ErrorCode = int16(wire.InvalidGroupID)
 		case rejected != nil:
-			out.ErrorCode, out.ErrorMessage = int16(rejected.code), &rejected.message
+			out.ErrorCode, out.ErrorMessage = rejected.fields()
 		default:
 			m.describeGroup(g.share, out)
 		}

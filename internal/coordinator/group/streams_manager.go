@@ -128,7 +128,7 @@ func (m *streamsManager) release(g *group) {
 
 func (m *streamsManager) validateCommit(g *group, sender *committer) (commitCheck, wire.ErrorCode) {
 	c := g.streams
-	if sender.generation < 0 && len(c.members) == 0 || sender.txn && sender.generation == -1 && sender.member == "" && sender.instance == nil {
+	if sender.needsNoMembership(len(c.members)) {
 		return nil, wire.None
 	}
 	member := c.members[sender.member]
