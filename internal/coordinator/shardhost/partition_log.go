@@ -1,7 +1,6 @@
 package shardhost
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -59,10 +58,8 @@ func (l partitionLog) Admit(b coordinator.Batch) error {
 
 // shardError wraps errors that mean lost leadership in [coordinator.ErrNotCoordinator].
 func shardError(err error) error {
-	for _, lost := range []error{partition.ErrNotLeader, partition.ErrFencedEpoch, partition.ErrUnknownEpoch} {
-		if errors.Is(err, lost) {
-			return fmt.Errorf("%w: %w", coordinator.ErrNotCoordinator, err)
-		}
+	if partition.IsLeadershipLost(err) {
+		return fmt.Errorf("%w: %w", coordinator.ErrNotCoordinator, err)
 	}
 	return err
 }

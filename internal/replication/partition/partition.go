@@ -37,6 +37,11 @@ var (
 	ErrTooLargeForSegment = errors.New("partition: batch larger than segment.bytes")
 )
 
+// IsLeadershipLost reports whether err means that this replica does not lead the partition in the caller's leader epoch.
+func IsLeadershipLost(err error) bool {
+	return errors.Is(err, ErrNotLeader) || errors.Is(err, ErrFencedEpoch) || errors.Is(err, ErrUnknownEpoch)
+}
+
 // Options configure a partition.
 type Options struct {
 	FS   vfs.FS

@@ -94,10 +94,8 @@ func (p *Partition) settleLocked(w *Waiter, want readRange, got readResult, acqu
 // checkLocked returns the error with which a fetch fails after it has used the log. It discards the partition if
 // the leader epoch has ended.
 func (p *Partition) checkLocked(err error) error {
-	for _, lost := range []error{partition.ErrNotLeader, partition.ErrFencedEpoch, partition.ErrUnknownEpoch} {
-		if errors.Is(err, lost) {
-			p.failLocked(partition.ErrNotLeader)
-		}
+	if partition.IsLeadershipLost(err) {
+		p.failLocked(partition.ErrNotLeader)
 	}
 	if p.mu.err != nil {
 		return p.mu.err
