@@ -39,16 +39,8 @@ func (p *Plan) readMetadata(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	var records []metadata.Record
-	for _, r := range slices.Concat(b.Records, secrets) {
-		m, version, err := wire.ReadMetadataRecord(r.Value)
-		if err != nil {
-			return fmt.Errorf("%s: %w: use a newer release: %w", b.Key, backup.ErrVersion, err)
-		}
-		records = append(records, metadata.Record{Message: m, Version: version})
-	}
-	if p.old, err = metadata.FromSnapshot(firstOffset, records); err != nil {
-		return fmt.Errorf("%s: %w: %w", b.Key, backup.ErrCorrupt, err)
+	if p.old, err = b.Image(firstOffset, secrets); err != nil {
+		return err
 	}
 	if b.NodeSettings > 0 {
 		p.warn("left out %s of individual nodes", phrase.Count(b.NodeSettings, "dynamic setting"))

@@ -9,7 +9,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // errForeignBackups means that this cluster's metadata does not continue that of the backups in the store.
@@ -34,7 +33,7 @@ func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error
 		return foreign
 	}
 	known := image.RemoteTopics()
-	for _, t := range RemoteTopicsOf(b) {
+	for _, t := range b.RemoteTopics() {
 		if t.State == metadata.RemoteDeleted || slices.ContainsFunc(known, func(k metadata.RemoteTopic) bool { return k.StorageID == t.StorageID }) {
 			continue
 		}
@@ -46,21 +45,4 @@ func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error
 		}
 	}
 	return nil
-}
-
-// RemoteTopicsOf returns the storage ids in a metadata backup, or nil if this release cannot read its records.
-func RemoteTopicsOf(b *backup.Backup) []metadata.RemoteTopic {
-	var records []metadata.Record
-	for _, r := range b.Records {
-		m, version, err := wire.ReadMetadataRecord(r.Value)
-		if err != nil {
-			return nil
-		}
-		records = append(records, metadata.Record{Message: m, Version: version})
-	}
-	image, err := metadata.FromSnapshot(b.MetadataEnd(), records)
-	if err != nil {
-		return nil
-	}
-	return image.RemoteTopics()
 }

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
-	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
@@ -51,7 +50,7 @@ func deletedTopics(ctx context.Context, store objstore.Store) (func(*remoteLog) 
 		return nil, err
 	}
 	states := map[model.UUID]metadata.RemoteState{}
-	for _, t := range uploader.RemoteTopicsOf(b) {
+	for _, t := range b.RemoteTopics() {
 		states[t.StorageID] = t.State
 	}
 	return func(l *remoteLog) bool {
