@@ -4,7 +4,8 @@ package wire
 
 // DescribeLogDirsRequest is Kafka's DescribeLogDirs request, key 35: versions 1-5, flexible from 2.
 type DescribeLogDirsRequest struct {
-	Topics []DescribeLogDirsRequestDescribableLogDirTopic // versions 1+, nullable 1+
+	Topics             []DescribeLogDirsRequestDescribableLogDirTopic // versions 1+, nullable 1+
+	IncludeRemoteSizes bool                                           // versions 2+, tag 10000, ignorable
 }
 
 // NewDescribeLogDirsRequest returns a DescribeLogDirsRequest with Kafka's defaults.
@@ -40,6 +41,7 @@ func (m *DescribeLogDirsRequest) ReadFrom(r *Reader, version int16) error {
 // Reset implements [Message].
 func (m *DescribeLogDirsRequest) Reset() {
 	m.Topics = emptied(m.Topics)
+	m.IncludeRemoteSizes = false
 }
 
 func (m *DescribeLogDirsRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -52,7 +54,15 @@ func (m *DescribeLogDirsRequest) appendTo(dst []byte, version int16) ([]byte, er
 		}
 	}
 	if flexible {
-		dst = AppendNoTags(dst)
+		tags := uint32(0)
+		if m.IncludeRemoteSizes {
+			tags++
+		}
+		dst = AppendUvarint(dst, tags)
+		if m.IncludeRemoteSizes {
+			dst = AppendTag(dst, 10000, 1)
+			dst = AppendBool(dst, m.IncludeRemoteSizes)
+		}
 	}
 	return dst, nil
 }
@@ -70,9 +80,27 @@ func (m *DescribeLogDirsRequest) readFrom(r *Reader, version int16) {
 			return
 		}
 	}
+	m.IncludeRemoteSizes = false
 	if flexible {
-		r.SkipTags()
+		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+			tag, size := r.tag()
+			switch tag {
+			case 10000:
+				end := r.enter(size)
+				m.IncludeRemoteSizes = r.Bool()
+				r.leave(end)
+			default:
+				r.skip(size)
+			}
+		}
 	}
+}
+
+func (m *DescribeLogDirsRequest) omits(version int16) bool {
+	if !(version >= 2) && m.IncludeRemoteSizes {
+		return true
+	}
+	return false
 }
 
 // DescribeLogDirsRequestDescribableLogDirTopic is Kafka's DescribableLogDirTopic, inside DescribeLogDirsRequest.
@@ -343,6 +371,7 @@ type DescribeLogDirsResponseDescribeLogDirsPartition struct {
 	PartitionSize  int64 // versions 1+
 	OffsetLag      int64 // versions 1+
 	IsFutureKey    bool  // versions 1+
+	RemoteSize     int64 // versions 2+, tag 10000, ignorable
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -351,6 +380,7 @@ func (m *DescribeLogDirsResponseDescribeLogDirsPartition) Reset() {
 	m.PartitionSize = 0
 	m.OffsetLag = 0
 	m.IsFutureKey = false
+	m.RemoteSize = 0
 }
 
 func (m *DescribeLogDirsResponseDescribeLogDirsPartition) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -360,7 +390,15 @@ func (m *DescribeLogDirsResponseDescribeLogDirsPartition) appendTo(dst []byte, v
 	dst = AppendInt64(dst, m.OffsetLag)
 	dst = AppendBool(dst, m.IsFutureKey)
 	if flexible {
-		dst = AppendNoTags(dst)
+		tags := uint32(0)
+		if m.RemoteSize != 0 {
+			tags++
+		}
+		dst = AppendUvarint(dst, tags)
+		if m.RemoteSize != 0 {
+			dst = AppendTag(dst, 10000, 8)
+			dst = AppendInt64(dst, m.RemoteSize)
+		}
 	}
 	return dst, nil
 }
@@ -371,7 +409,18 @@ func (m *DescribeLogDirsResponseDescribeLogDirsPartition) readFrom(r *Reader, ve
 	m.PartitionSize = r.Int64()
 	m.OffsetLag = r.Int64()
 	m.IsFutureKey = r.Bool()
+	m.RemoteSize = 0
 	if flexible {
-		r.SkipTags()
+		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+			tag, size := r.tag()
+			switch tag {
+			case 10000:
+				end := r.enter(size)
+				m.RemoteSize = r.Int64()
+				r.leave(end)
+			default:
+				r.skip(size)
+			}
+		}
 	}
 }

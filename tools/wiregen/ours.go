@@ -42,6 +42,12 @@ const ours = `{
 			{"name": "Report", "type": "bytes", "versions": "0+"}
 		]}
 	],
+	"DescribeLogDirsRequest": [
+		{"name": "IncludeRemoteSizes", "type": "bool", "versions": "2+", "taggedVersions": "2+", "tag": 10000, "ignorable": true}
+	],
+	"DescribeLogDirsResponse.Results.Topics.Partitions": [
+		{"name": "RemoteSize", "type": "int64", "versions": "2+", "taggedVersions": "2+", "tag": 10000, "ignorable": true}
+	],
 	"FetchRequest": [
 		{"name": "Repair", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10000, "ignorable": true},
 		{"name": "DurableLogStart", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10001, "ignorable": true}
