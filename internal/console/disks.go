@@ -52,6 +52,7 @@ func (r *request) allDisks() map[model.NodeID][]disk {
 }
 
 func (r *request) describeLogDirs(q *wire.DescribeLogDirsRequest) map[model.NodeID][]disk {
+	q.IncludeRemoteSizes = true
 	return askEachNode(r, "Disk usage", func(ctx context.Context, id model.NodeID) (disks []disk, err error) {
 		b, err := r.caller.Cluster().Node(ctx, id)
 		if err != nil {
@@ -71,20 +72,23 @@ func (r *request) describeLogDirs(q *wire.DescribeLogDirsRequest) map[model.Node
 	})
 }
 
+// replicaSize is the size of a replica. remote is 0 except on the leader of a tiered partition.
+type replicaSize struct{ local, remote int64 }
+
 // eachReplicaSize calls visit with the size of each replica of the partitions.
-func (r *request) eachReplicaSize(partitions []model.Partition, visit func(p model.Partition, node model.NodeID, bytes int64)) {
+func (r *request) eachReplicaSize(partitions []model.Partition, visit func(p model.Partition, node model.NodeID, size replicaSize)) {
 	if len(partitions) > 0 {
 		eachSizeOn(r.disks(partitions), visit)
 	}
 }
 
-func eachSizeOn(byNode map[model.NodeID][]disk, visit func(p model.Partition, node model.NodeID, bytes int64)) {
+func eachSizeOn(byNode map[model.NodeID][]disk, visit func(p model.Partition, node model.NodeID, size replicaSize)) {
 	for node, disks := range byNode {
 		for _, d := range disks {
 			for _, t := range d.replicas {
 				for _, p := range t.Partitions {
 					if !p.IsFutureKey {
-						visit(model.Partition{Topic: t.Name, Index: p.PartitionIndex}, node, p.PartitionSize)
+						visit(model.Partition{Topic: t.Name, Index: p.PartitionIndex}, node, replicaSize{p.PartitionSize, p.RemoteSize})
 					}
 				}
 			}

@@ -63,9 +63,9 @@ func (r *request) showReassignments() error {
 	for _, row := range page.Rows {
 		byID[row.Partition] = row
 	}
-	r.eachReplicaSize(slices.Collect(maps.Keys(byID)), func(p model.Partition, node model.NodeID, bytes int64) {
+	r.eachReplicaSize(slices.Collect(maps.Keys(byID)), func(p model.Partition, node model.NodeID, size replicaSize) {
 		if row := byID[p]; row != nil {
-			row.sizes[node], row.Bytes = bytes, max(row.Bytes, bytes)
+			row.sizes[node], row.Bytes = size.local, max(row.Bytes, size.local)
 		}
 	})
 	return r.show("reassignments", "Reassignments", page)

@@ -25,7 +25,7 @@ import (
 type topicSummary struct {
 	cluster.Topic
 	ReplicationFactor, Offline, UnderReplicated int
-	Records, Bytes                              int64
+	Records, Bytes, RemoteBytes                 int64
 }
 
 func summarize(t cluster.Topic) *topicSummary {
@@ -100,6 +100,11 @@ type topicsPage struct {
 	Sort string
 }
 
+// HasRemote reports whether a topic on the page has records in remote storage.
+func (p topicsPage) HasRemote() bool {
+	return slices.ContainsFunc(p.Rows, func(s *topicSummary) bool { return s.RemoteBytes > 0 })
+}
+
 func (r *request) showTopics() error {
 	order, err1 := r.choice("sort", "name", "partitions", "size")
 	show, err2 := r.choice("show", "user", "all", "unhealthy")
@@ -151,9 +156,9 @@ func addSizes(rows []*topicSummary, disks map[model.NodeID][]disk) {
 	for _, s := range rows {
 		byName[s.Name] = s
 	}
-	eachSizeOn(disks, func(p model.Partition, _ model.NodeID, bytes int64) {
+	eachSizeOn(disks, func(p model.Partition, _ model.NodeID, size replicaSize) {
 		if s := byName[p.Topic]; s != nil {
-			s.Bytes = max(s.Bytes, 0) + bytes
+			s.Bytes, s.RemoteBytes = max(s.Bytes, 0)+size.local, s.RemoteBytes+size.remote
 		}
 	})
 }

@@ -23,8 +23,16 @@ type topicPage[T any] struct {
 
 type partitionRow struct {
 	cluster.Partition
-	Start, End model.Offset
-	Bytes      int64 // The size of the largest replica.
+	Start, End  model.Offset
+	Bytes       int64 // The size of the largest replica.
+	RemoteBytes int64
+}
+
+type partitionsTab struct{ listing[*partitionRow] }
+
+// HasRemote reports whether a partition on the page has records in remote storage.
+func (t partitionsTab) HasRemote() bool {
+	return slices.ContainsFunc(t.Rows, func(p *partitionRow) bool { return p.RemoteBytes > 0 })
 }
 
 func (r *request) showPartitions() error {
@@ -34,7 +42,7 @@ func (r *request) showPartitions() error {
 	}
 	var rows []*partitionRow
 	for _, p := range t.Partitions {
-		rows = append(rows, &partitionRow{p, model.NoOffset, model.NoOffset, -1})
+		rows = append(rows, &partitionRow{p, model.NoOffset, model.NoOffset, -1, 0})
 	}
 	page, byID := paginate(r, rows), map[model.Partition]*partitionRow{}
 	for _, row := range page.Rows {
@@ -47,12 +55,12 @@ func (r *request) showPartitions() error {
 	for p, end := range r.offsets(admin.LatestTimestamp, partitions) {
 		byID[p].End = end
 	}
-	r.eachReplicaSize(partitions, func(p model.Partition, _ model.NodeID, bytes int64) {
+	r.eachReplicaSize(partitions, func(p model.Partition, _ model.NodeID, size replicaSize) {
 		if row := byID[p]; row != nil {
-			row.Bytes = max(row.Bytes, bytes)
+			row.Bytes, row.RemoteBytes = max(row.Bytes, size.local), max(row.RemoteBytes, size.remote)
 		}
 	})
-	return r.show("partitions", t.Name+": partitions", topicPage[listing[*partitionRow]]{t, page})
+	return r.show("partitions", t.Name+": partitions", topicPage[partitionsTab]{t, partitionsTab{page}})
 }
 
 func (r *request) addPartitions() error {

@@ -18,7 +18,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
 	"github.com/barnabas-log/barnabas/internal/ops/lookup"
@@ -130,6 +132,8 @@ type partitionLine struct {
 	InSync    []model.NodeID `json:"inSync"`
 	Start     model.Offset   `json:"startOffset"`
 	End       model.Offset   `json:"endOffset"`
+	// RemoteBytes is the size of the records in remote storage. It is nil unless the topic is tiered and the size is known.
+	RemoteBytes *int64 `json:"remoteBytes,omitempty"`
 	// Producer is the Dafka address of the producer that writes the partition, or under which the partition is
 	// published.
 	Producer string `json:"dafkaProducer,omitempty"`
@@ -159,11 +163,18 @@ func describeTopic(ctx context.Context, f *connect.Flags, out io.Writer, name st
 	parts := lookup.Partitions(name, lookup.Indexes(t))
 	starts, startErrs := offsetsOrErrors(ctx, a, parts, lookup.Earliest)
 	ends, endErrs := offsetsOrErrors(ctx, a, parts, lookup.Latest)
+	var remoteSizes map[int32]int64
+	if config.IsTiered(d.Configs) {
+		remoteSizes = lookup.RemoteSizes(ctx, m, t)
+	}
 	for i, p := range t.Partitions {
 		l := partitionLine{
 			Partition: p.Index, Leader: p.Leader, Epoch: p.Epoch, Replicas: p.Replicas, InSync: p.InSync, Producer: producer(p.Index),
 		}
 		l.Start, l.End = starts[parts[i]], ends[parts[i]]
+		if size, ok := remoteSizes[p.Index]; ok {
+			l.RemoteBytes = &size
+		}
 		if err := cmp.Or(startErrs[parts[i].String()], endErrs[parts[i].String()]); err != nil {
 			l.Err = fmt.Sprintf("offsets of %s: %v", parts[i], err)
 		}
@@ -202,6 +213,7 @@ func (d *topicDescription) print(out io.Writer) error {
 	for _, id := range slices.Sorted(maps.Keys(d.RetentionPercents)) {
 		fmt.Fprintf(out, "disk   node %d deletes the oldest segments above %d%% of its disks (log.retention.disk.percent)\n", id, d.RetentionPercents[id])
 	}
+	d.printRemoteSize(out)
 	fmt.Fprintln(out)
 	w := output.NewTable(out)
 	dafka := slices.ContainsFunc(d.Partitions, func(p partitionLine) bool { return p.Producer != "" })
@@ -226,6 +238,20 @@ func (d *topicDescription) print(out io.Writer) error {
 		}
 	}
 	return nil
+}
+
+// printRemoteSize prints the total size in remote storage, if that of any partition is known.
+func (d *topicDescription) printRemoteSize(out io.Writer) {
+	total, known := int64(0), 0
+	for _, p := range d.Partitions {
+		if p.RemoteBytes != nil {
+			total, known = total+*p.RemoteBytes, known+1
+		}
+	}
+	if known > 0 {
+		fmt.Fprintf(out, "remote %s in remote storage%s\n", units.FormatBytes(float64(total)),
+			phrase.If(known < len(d.Partitions), fmt.Sprintf(" (%d of %d partitions)", known, len(d.Partitions))))
+	}
 }
 
 // overrides returns the settings that are set on r itself, not inherited.

@@ -21,6 +21,8 @@ type LogDir struct {
 type LogInDir struct {
 	Partition model.Partition
 	Bytes     int64
+	// RemoteBytes is the size of the partition's records in remote storage. Only the leader knows it; elsewhere it is 0.
+	RemoteBytes int64
 	// Lag is the offset lag: of a future replica behind the log, or of a log behind the high watermark.
 	Lag int64
 	// Future means that this is a future replica, which will replace the log.
@@ -54,7 +56,7 @@ func (d *disk) describe(wanted map[model.Partition]bool) LogDir {
 	l.Cordoned = d.cordoned(d.owner.config.Load())
 	d.eachWanted(wanted, func(x *replica) {
 		s, _ := x.State(model.NoEpoch)
-		l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: x.Log().Size(), Lag: int64(max(0, s.HighWatermark-s.End))})
+		l.Logs = append(l.Logs, LogInDir{Partition: x.ID, Bytes: x.Log().Size(), RemoteBytes: x.remoteBytes(), Lag: int64(max(0, s.HighWatermark-s.End))})
 	})
 	for _, m := range d.owner.movesTo(d) {
 		if x := d.owner.lookup(m.partition); x != nil && x.err == nil && (wanted == nil || wanted[m.partition]) {

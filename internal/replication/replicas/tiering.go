@@ -25,6 +25,17 @@ func (r *Replicas) trackTiering(x *replica) {
 	}
 }
 
+// remoteBytes returns the size of the uploaded records if this replica leads a tiered partition, and 0 otherwise.
+func (x *replica) remoteBytes() int64 {
+	if !x.Config().Tiering.IsOn() {
+		return 0
+	}
+	if state, err := x.TieringState(); err != nil || !state.Leads {
+		return 0
+	}
+	return x.Log().Remote().Summary.Bytes
+}
+
 // dropStaleRemote makes a replica forget its uploaded records if tiering has been disabled since they were uploaded.
 func (d *disk) dropStaleRemote(p *partition.Partition) {
 	d.failUnlessTransient("disable tiering", p.Log().DropRemoteUnless(p.Config().Tiering.StorageID))

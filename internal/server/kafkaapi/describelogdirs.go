@@ -25,14 +25,14 @@ func (s *session) describeLogDirs(c *call, q *wire.DescribeLogDirsRequest) wire.
 		x.LogDir, x.ErrorCode = d.Path, s.codeOf(d.Err, c)
 		if d.Err == nil {
 			x.TotalBytes, x.UsableBytes, x.IsCordoned = d.Usage.Total, d.Usage.Free, d.Cordoned
-			x.Topics = logsByTopic(d.Logs)
+			x.Topics = logsByTopic(d.Logs, q.IncludeRemoteSizes)
 		}
 	}
 	return r
 }
 
 // logsByTopic counts before it allocates, because growing the lists would cost more than filling them.
-func logsByTopic(logs []replicas.LogInDir) []wire.DescribeLogDirsResponseDescribeLogDirsTopic {
+func logsByTopic(logs []replicas.LogInDir, withRemoteSizes bool) []wire.DescribeLogDirsResponseDescribeLogDirsTopic {
 	places, placeOfLog := map[string]int{}, make([]int, len(logs))
 	var counts []int
 	for i, l := range logs {
@@ -53,6 +53,9 @@ func logsByTopic(logs []replicas.LogInDir) []wire.DescribeLogDirsResponseDescrib
 		}
 		y := wire.Extend(&topics[at].Partitions)
 		y.PartitionIndex, y.PartitionSize, y.OffsetLag, y.IsFutureKey = l.Partition.Index, l.Bytes, l.Lag, l.Future
+		if withRemoteSizes {
+			y.RemoteSize = l.RemoteBytes
+		}
 	}
 	return topics
 }
