@@ -1,6 +1,7 @@
 package objstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"crypto/rand"
@@ -22,8 +23,10 @@ type directory struct {
 }
 
 // NewDirectory returns a store in a directory, which the first Put creates. If the process is killed during a Put, an
-// object KEY.RANDOM.tmp remains.
-func NewDirectory(fsys vfs.FS, root string) Store { return &directory{fsys, filepath.Clean(root)} }
+// object KEY.RANDOM.tmp remains. Requests return when their context ends, even if the file system hangs.
+func NewDirectory(fsys vfs.FS, root string) Store {
+	return detach(&directory{fsys, filepath.Clean(root)})
+}
 
 func (d *directory) path(key string) (string, error) {
 	name, err := filepath.Localize(key)
@@ -70,6 +73,9 @@ func (d *directory) write(ctx context.Context, name string, body Body) error {
 	defer f.Close()
 	sum, buf, source := md5.New(), make([]byte, min(copyBlock, body.Size)), body.Reader()
 	for at := int64(0); at < body.Size; at += int64(len(buf)) {
+		if err := ctx.Err(); err != nil { // The caller may have closed the body.
+			return err
+		}
 		buf = buf[:min(int64(len(buf)), body.Size-at)]
 		if _, err := io.ReadFull(source, buf); err != nil {
 			return err
@@ -78,14 +84,12 @@ func (d *directory) write(ctx context.Context, name string, body Body) error {
 		if _, err := f.WriteAt(buf, at); err != nil {
 			return err
 		}
-		if err := ctx.Err(); err != nil {
-			return err
-		}
 	}
 	if [md5.Size]byte(sum.Sum(nil)) != body.MD5 {
 		return ErrChecksum
 	}
-	return f.Sync()
+	// After a long hang, cleanup may already have looked for this object, so an abandoned one must not appear.
+	return cmp.Or(f.Sync(), ctx.Err())
 }
 
 func (d *directory) Get(_ context.Context, key string, offset, limit int64) ([]byte, error) {
