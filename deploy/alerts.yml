@@ -255,6 +255,14 @@ groups:
           summary: "{{ $labels.instance }} cannot use remote storage for {{ $value }} partitions."
           description: Their segments stay on local disk until it works again. The log has the error.
 
+      - alert: BarnabasRemoteBackupsFail
+        expr: barnabas_remote_backup_lag_seconds > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} cannot back up metadata, offsets or schemas to remote storage."
+          description: A restore from the bucket would lack the changes since. barnabas cluster status shows the error.
+
       - alert: BarnabasRemoteRecordsMissing
         expr: barnabas_remote_incomplete_partitions > 0
         for: 5m

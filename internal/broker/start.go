@@ -214,7 +214,7 @@ func (b *Broker) createMember(ctx context.Context, newCluster bool) {
 		},
 	})
 	b.client.Attach(b.quorum, b.controller.Serve)
-	disks := logdirs.NewMonitor(b.dirs, b.disk, b.config.LogDirStallTimeout)
+	disks := logdirs.NewMonitor(b.dirs, b.disk, &b.backups, b.config.LogDirStallTimeout)
 	b.member = lifecycle.NewMember(b.lifecycleOptions(), lifecycle.Components{
 		Dirs: b.dirs, Disks: disks, Quorum: b.quorum, Controller: b.controller, Client: b.client, Listeners: &b.listeners,
 		Replicas: b.replicas.Load, NewCluster: newCluster, Go: b.running.Go, Fail: b.fail,

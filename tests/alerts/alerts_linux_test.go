@@ -66,7 +66,8 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		c.breakRemoteStorage(faults)
 	}, at(3, "FlushSlow"), at(3, "ProduceSlow"), `ServerErrors api="ListOffsets"`, "MalformedRequests", at(1, "ConnectionsRefused"), at(1, "NobodyLetIn"),
 		`ClientsThrottled key="producer_byte_rate"`, at(2, "RequestMemoryShort"), at(1, "FilesShort"), at(1, "DafkaRefuses"),
-		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"), at(2, "RemoteStorageFails"), at(2, "RemoteRecordsMissing"))
+		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"), at(2, "RemoteStorageFails"), at(2, "RemoteRecordsMissing"),
+		"RemoteBackupsFail")
 	c.faulty.slow.Store(false)
 	faults.stop()
 
@@ -229,8 +230,9 @@ func (c *testCluster) loseRemoteObjects(topic string) string {
 	return dir
 }
 
-// breakRemoteStorage makes the uploads of one topic fail, and reads the lost records of another.
+// breakRemoteStorage makes the backups and the uploads of one topic fail, and reads the lost records of another.
 func (c *testCluster) breakRemoteStorage(l *load) {
+	must(c.t, os.WriteFile(filepath.Join(c.bucket, "backups"), nil, 0o600))
 	must(c.t, os.WriteFile(c.loseRemoteObjects("unwritable"), nil, 0o600))
 	c.run("topic alter unwritable -c remote.upload.interval.ms=500")
 	c.write(l, "unwritable", 1)

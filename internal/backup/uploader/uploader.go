@@ -33,6 +33,8 @@ const (
 	warnInterval = time.Minute
 	// warnAfterFailures keeps a leader change or a single lost request out of the log.
 	warnAfterFailures = 3
+	// maxNotReady is how long a new leader may take to serve its partition before its backup counts as failing.
+	maxNotReady = time.Minute
 )
 
 // Options configure [Run].
@@ -52,8 +54,25 @@ type Options struct {
 	Log          *slog.Logger
 }
 
-// Counters count the backups that a node has uploaded, and the attempts that have failed.
-type Counters struct{ Uploads, Errors atomic.Uint64 }
+// Counters count the backups that a node has uploaded and the attempts that have failed, and say how late backups are.
+type Counters struct {
+	Uploads, Errors atomic.Uint64
+	overdue         atomic.Pointer[overdue]
+}
+
+type overdue struct {
+	since time.Time
+	err   error
+}
+
+// Lag returns the longest time for which one of the node's backups has been due, or 0. err is the last error if several
+// attempts in a row have failed.
+func (c *Counters) Lag() (lag time.Duration, err error) {
+	if o := c.overdue.Load(); o != nil {
+		return time.Since(o.since), o.err
+	}
+	return 0, nil
+}
 
 type uploader struct {
 	Options
@@ -69,6 +88,8 @@ type series struct {
 	// current is when the store was last known to have the latest content, and digest identifies that content.
 	current time.Time
 	digest  [sha256.Size]byte
+	// due is when the next backup became due, or zero.
+	due time.Time
 	// state is nil for the metadata, and before a partition has been read.
 	state *partitionState
 }
@@ -85,13 +106,24 @@ func Run(ctx context.Context, o Options) {
 		}
 		if failures++; err == nil {
 			failures = 0
-			continue
+		} else if o.Counters.Errors.Add(1); failures < warnAfterFailures {
+			err = nil
 		}
-		if o.Counters.Errors.Add(1); failures >= warnAfterFailures && time.Since(warned) >= warnInterval {
+		if u.publishLag(err); err != nil && time.Since(warned) >= warnInterval {
 			warned = time.Now()
 			o.Log.Warn("cannot back up metadata, offsets or schemas to remote storage, retrying", "err", err)
 		}
 	}
+}
+
+func (u *uploader) publishLag(err error) {
+	var oldest *overdue
+	for _, s := range u.series {
+		if !s.due.IsZero() && (oldest == nil || s.due.Before(oldest.since)) {
+			oldest = &overdue{s.due, err}
+		}
+	}
+	u.Counters.overdue.Store(oldest)
 }
 
 // step uploads the backups that are due, and returns the last error. A partition that cannot be read does not stop the
@@ -104,12 +136,15 @@ func (u *uploader) step(ctx context.Context) (failure error) {
 			u.series[name] = &series{name: name}
 		}
 		s := u.series[name]
-		if ctx.Err() != nil || errors.Is(failure, errStore) || time.Since(s.current) < u.Config.BackupInterval {
+		if s.due.IsZero() && time.Since(s.current) >= u.Config.BackupInterval {
+			s.due = time.Now()
+		}
+		if s.due.IsZero() || ctx.Err() != nil || errors.Is(failure, errStore) {
 			return
 		}
 		if err := upload(s); err == nil {
-			s.current = time.Now()
-		} else if !errors.Is(err, errNotReady) {
+			s.current, s.due = time.Now(), time.Time{}
+		} else if !errors.Is(err, errNotReady) || time.Since(s.due) >= maxNotReady {
 			failure = fmt.Errorf("%s: %w", name, err)
 		}
 	}

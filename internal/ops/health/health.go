@@ -61,7 +61,7 @@ type Node struct {
 	Maintenance *time.Time `json:"maintenance,omitempty"`
 	// LogDirs is empty if the broker is fenced, or it or the controller does not report directories.
 	LogDirs []LogDir `json:"logDirs,omitempty"`
-	// RemoteStorage is nil if the broker has no tiered partitions, or is fenced.
+	// RemoteStorage is nil if the node has neither tiered partitions nor backups, or is fenced.
 	RemoteStorage *RemoteStorage `json:"remoteStorage,omitempty"`
 }
 

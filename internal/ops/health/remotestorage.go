@@ -25,6 +25,10 @@ type RemoteStorage struct {
 	UploadLagSeconds int64  `json:"uploadLagSeconds"`
 	Requests         uint64 `json:"requests"`
 	FailedRequests   uint64 `json:"failedRequests"`
+	// BackupLagSeconds is the longest time for which a backup of metadata, offsets or schemas has been due. BackupError is
+	// set if it keeps failing.
+	BackupLagSeconds int64  `json:"backupLagSeconds"`
+	BackupError      string `json:"backupError,omitempty"`
 }
 
 // UploadLag returns UploadLagSeconds as text.
@@ -44,10 +48,14 @@ func (n *Node) RemoteStorageProblems() (problems []string) {
 	if r != nil && r.Incomplete > 0 {
 		problems = append(problems, fmt.Sprintf("remote storage lacks records of %s of node %d; see 'barnabas log verify --help'", phrase.Count(r.Incomplete, "partition"), n.ID))
 	}
+	if r != nil && r.BackupError != "" {
+		problems = append(problems, fmt.Sprintf("node %d cannot back up metadata, offsets or schemas, and is %s behind: %q", n.ID,
+			phrase.Duration(time.Duration(r.BackupLagSeconds)*time.Second), r.BackupError))
+	}
 	return problems
 }
 
 // TieredNodes returns the brokers that have tiered partitions.
 func (h *Cluster) TieredNodes() []*Node {
-	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *Node) bool { return n.RemoteStorage == nil })
+	return slices.DeleteFunc(slices.Clone(h.Nodes), func(n *Node) bool { return n.RemoteStorage == nil || n.RemoteStorage.Partitions == 0 })
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -34,13 +35,24 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 		s.describeNodes(r)
 	}
 	if q.IncludeLogDirReports && s.opts.LogDirReport != nil {
-		for _, b := range s.opts.Metadata.Image().Brokers() {
-			if report := s.opts.LogDirReport(b.ID); report != nil {
-				r.LogDirReports = append(r.LogDirReports, wire.DescribeQuorumResponseLogDirReport{NodeID: int32(b.ID), Report: report})
-			}
-		}
+		s.addLogDirReports(r)
 	}
 	return r
+}
+
+// addLogDirReports adds the reports of the brokers. A dedicated controller adds its own, because it makes the metadata backups.
+func (s *session) addLogDirReports(r *wire.DescribeQuorumResponse) {
+	add := func(id model.NodeID) {
+		if report := s.opts.LogDirReport(id); report != nil {
+			r.LogDirReports = append(r.LogDirReports, wire.DescribeQuorumResponseLogDirReport{NodeID: int32(id), Report: report})
+		}
+	}
+	for _, b := range s.opts.Metadata.Image().Brokers() {
+		add(b.ID)
+	}
+	if s.opts.Config.Cluster.ControllerOnly {
+		add(s.opts.Self)
+	}
 }
 
 // describeNodes adds the voters' endpoints. A standalone broker reports none.

@@ -19,6 +19,7 @@ func tieringMetrics() []metric {
 		{"remote_read_bytes_total", counter, "Bytes read from remote storage. If the rate is far above what consumers fetch, raise remote.storage.cache.bytes.", nil},
 		{"remote_backups_total", counter, "Backups of the metadata, offsets and schemas that this node has uploaded. If it stays 0 on all nodes, the cluster cannot be restored from its bucket.", nil},
 		{"remote_backup_errors_total", counter, "Failed attempts to upload such a backup. If it keeps rising, the log has the error, and a restore would find outdated topics and offsets.", nil},
+		{"remote_backup_lag_seconds", gauge, "The longest time for which one of this node's backups has been due. If it is above 0, a restore would lose that much more of the changes to topics, ACLs, offsets or schemas.", nil},
 		{"remote_cache_bytes", gauge, "Memory that holds data from remote storage. If it stays at remote.storage.cache.bytes and consumers of old records are slow, raise that limit.", nil},
 	}
 }
@@ -41,5 +42,7 @@ func (c *scrape) collectTiering(s sink) {
 	s.counter("remote_read_bytes_total", st.Requests.GetBytes.Load())
 	s.counter("remote_backups_total", c.Backups.Uploads.Load())
 	s.counter("remote_backup_errors_total", c.Backups.Errors.Load())
+	backupLag, _ := c.Backups.Lag() // The cluster status shows the error.
+	s.send("remote_backup_lag_seconds", backupLag.Seconds())
 	s.gauge("remote_cache_bytes", st.CacheBytes)
 }

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -24,8 +25,9 @@ const tickInterval = time.Second
 type Monitor struct {
 	set     *Set
 	dirs    []*monitoredDir
-	calls   *vfs.Watched // Counts all I/O except the probes'.
-	timeout int          // The stall timeout in ticks.
+	calls   *vfs.Watched       // Counts all I/O except the probes'.
+	backups *uploader.Counters // The report describes them too.
+	timeout int                // The stall timeout in ticks.
 	log     *slog.Logger
 	changes chan struct{}
 }
@@ -50,8 +52,8 @@ type monitoredDir struct {
 }
 
 // NewMonitor returns a Monitor for all directories of a Set.
-func NewMonitor(set *Set, calls *vfs.Watched, timeout time.Duration) *Monitor {
-	m := &Monitor{set: set, calls: calls, timeout: int((timeout + tickInterval - 1) / tickInterval), log: set.log, changes: make(chan struct{}, 1)}
+func NewMonitor(set *Set, calls *vfs.Watched, backups *uploader.Counters, timeout time.Duration) *Monitor {
+	m := &Monitor{set: set, calls: calls, backups: backups, timeout: int((timeout + tickInterval - 1) / tickInterval), log: set.log, changes: make(chan struct{}, 1)}
 	for _, d := range set.All() {
 		m.dirs = append(m.dirs, &monitoredDir{Dir: d, probe: d.NewProbe(calls.Unwatched()), rounds: make(chan bool, 1)})
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
@@ -32,7 +33,7 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 		dirs = append(dirs, health.LogDir{Path: u.Path, State: health.DirOffline})
 	}
 	if r != nil && len(dirs) > 0 {
-		dirs[0].RemoteStorage = describeRemoteStorage(r.Tiering().RecentStatus())
+		dirs[0].RemoteStorage = describeRemoteStorage(r.Tiering().RecentStatus(), m.backups)
 	}
 	return dirs
 }
@@ -40,13 +41,18 @@ func (m *Monitor) Report(r *replicas.Replicas) (dirs []health.LogDir) {
 // maxErrorRunes keeps heartbeats small, whatever a store puts into its error responses.
 const maxErrorRunes = 300
 
-func describeRemoteStorage(s *tiering.Status) *health.RemoteStorage {
-	if s == nil || s.Partitions == 0 {
+func describeRemoteStorage(s *tiering.Status, backups *uploader.Counters) *health.RemoteStorage {
+	backupLag, backupErr := backups.Lag()
+	if s == nil || s.Partitions == 0 && backups.Uploads.Load() == 0 && backupErr == nil {
 		return nil
 	}
 	r := &health.RemoteStorage{
 		Partitions: s.Partitions, Failing: s.Failing, Incomplete: s.Incomplete,
 		RemoteBytes: s.RemoteBytes, PendingBytes: s.PendingBytes, UploadLagSeconds: int64(s.Lag.Seconds()),
+		BackupLagSeconds: int64(backupLag.Seconds()),
+	}
+	if backupErr != nil {
+		r.BackupError = fmt.Sprintf("%.*s", maxErrorRunes, backupErr.Error())
 	}
 	if s.Err != nil {
 		r.LastError = fmt.Sprintf("%.*s", maxErrorRunes, s.Err.Error())

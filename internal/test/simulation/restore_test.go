@@ -318,8 +318,12 @@ func TestBackupsFollowChanges(t *testing.T) {
 		if time.Sleep(time.Minute); scrapeAll(t, c.Cluster).sum("remote_backup_errors_total", "") == 0 {
 			t.Error("no failure was counted")
 		}
+		if lag := scrapeAll(t, c.Cluster).sum("remote_backup_lag_seconds", ""); lag < 25 || lag > 60 {
+			t.Errorf("the backups are %v s behind", lag)
+		}
 		c.store.SetFaults(faultystore.Faults{})
 		time.Sleep(backupTime)
+		scrapeAll(t, c.Cluster).expect(t, "after the outage", map[string]int{"remote_backup_lag_seconds": 0})
 		b, _, err := backup.Newest(context.Background(), c.store, backup.Metadata)
 		must(t, err)
 		if b.Secrets == nil || b.Secrets.ScramCredentials != 1 || b.Secrets.Encrypted != nil ||
