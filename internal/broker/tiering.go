@@ -7,7 +7,9 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // openRemoteStore opens remote.storage.url without contacting it, so that a node starts while the store is down.
@@ -39,8 +41,22 @@ func (b *Broker) explainMissingRemoteStore() error {
 // startTieringController starts the part of tiered storage that the active controller performs.
 func (b *Broker) startTieringController(ctx context.Context) {
 	if m := b.replicas.Load().Tiering(); m != nil {
-		b.running.Go(func() { m.RunController(ctx, b.quorum, b.client.IsController) })
+		b.running.Go(func() { m.RunController(ctx, b.quorum, b.client.IsController, b.remoteWrites) })
 	}
+}
+
+// remoteWrites returns the counts of changes to remote storage that the nodes have reported to this controller.
+func (b *Broker) remoteWrites() map[model.NodeID]uint64 {
+	ids, writes := []model.NodeID{b.NodeID()}, map[model.NodeID]uint64{}
+	for _, broker := range b.quorum.Image().Brokers() {
+		ids = append(ids, broker.ID)
+	}
+	for _, id := range ids {
+		if report := b.logDirReport(id); report != nil {
+			writes[id] = health.RemoteWrites(report)
+		}
+	}
+	return writes
 }
 
 // startBackups starts the uploads that barnabas cluster restore needs besides the segments.

@@ -77,6 +77,9 @@ func contentOf(image *metadata.Image) (c metadataContent, err error) {
 
 // listFor counts a setting and returns the list that it belongs to, or nil if it is left out.
 func (c *metadataContent) listFor(m *wire.ConfigRecord) *[]backup.Record {
+	if metadata.IsOwnerTerm(m) { // Each backup causes a new term, which must not cause a new backup.
+		return nil
+	}
 	if metadata.ResourceType(m.ResourceType) != metadata.ResourceBroker || m.ResourceName == "-1" { // See controller.MinISRMarker.
 		return &c.Public
 	}

@@ -14,9 +14,9 @@ import (
 // errForeignBackups means that this cluster's metadata does not continue that of the backups in the store.
 var errForeignBackups = errors.New("the backups are those of another cluster with this cluster id, or this cluster was rolled back")
 
-// checkPredecessor returns nil if this cluster may replace the backups of a generation. Ownership goes by the cluster id,
-// so a cluster that is formatted with the id of a lost one owns its store. Its backups would either delete those that a
-// restore needs, or sort before them and be deleted at once.
+// checkPredecessor returns nil if this cluster may replace the backups of a generation. A cluster that was rolled back
+// or formatted again passes the check of the owner if no term has begun since, or an operator has deleted the terms. Its
+// backups would either delete those that a restore needs, or sort before them and be deleted at once.
 func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error {
 	b, _, err := backup.Newest(ctx, u.Store, backup.Metadata)
 	switch {

@@ -50,7 +50,8 @@ func ConfirmRemoteTopics(image *metadata.Image) (records []metadata.Record) {
 	return records
 }
 
-// ForgetRemoteTopic returns the records that remove a deleted storage id whose objects are gone.
+// ForgetRemoteTopic returns the records that remove a deleted storage id whose objects are gone. The last one takes
+// all traces of remote storage with it.
 func ForgetRemoteTopic(image *metadata.Image, t metadata.RemoteTopic) []metadata.Record {
 	all := image.RemoteTopics()
 	if t.State != metadata.RemoteDeleted || !slices.Contains(all, t) {
@@ -60,6 +61,9 @@ func ForgetRemoteTopic(image *metadata.Image, t metadata.RemoteTopic) []metadata
 	records := []metadata.Record{t.Record()}
 	if len(all) == 1 {
 		records = append(records, metadata.Record{Message: metadata.FeatureRecord(RemoteStorageVersion, 0)})
+		for _, term := range image.OwnerTerms() {
+			records = append(records, metadata.OwnerTermRecord(term, false))
+		}
 	}
 	return records
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // ResourceRemoteTopic is Barnabas's own resource type, which no request can name. Its configs list the storage ids
@@ -87,9 +88,28 @@ func (i *Image) PreviousOwners() []string { return slices.Sorted(maps.Keys(i.Con
 
 // PreviousOwnerRecord returns the record that adds a cluster to [Image.PreviousOwners], or removes it.
 func PreviousOwnerRecord(clusterID string, add bool) Record {
+	return memberRecord(previousOwners, clusterID, add)
+}
+
+// ownerTerms lists, as its keys, the terms in which this cluster owns the remote storage.
+var ownerTerms = Resource{ResourceRemoteTopic, "owner-terms"}
+
+// OwnerTerms returns, in order, the cluster's latest term in remote storage and any that it is about to write there.
+func (i *Image) OwnerTerms() []string { return slices.Sorted(maps.Keys(i.Config(ownerTerms))) }
+
+// OwnerTermRecord returns the record that adds a term to [Image.OwnerTerms], or removes it.
+func OwnerTermRecord(term string, add bool) Record { return memberRecord(ownerTerms, term, add) }
+
+// IsOwnerTerm reports whether a record is an [OwnerTermRecord].
+func IsOwnerTerm(m *wire.ConfigRecord) bool {
+	return Resource{ResourceType(m.ResourceType), m.ResourceName} == ownerTerms
+}
+
+// memberRecord returns the record that adds a key to a resource that is a set, or removes it.
+func memberRecord(set Resource, key string, add bool) Record {
 	var value *string
 	if add {
 		value = new("true")
 	}
-	return Record{Message: ConfigRecord(previousOwners, clusterID, value)}
+	return Record{Message: ConfigRecord(set, key, value)}
 }

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -25,10 +26,21 @@ type RemoteStorage struct {
 	UploadLagSeconds int64  `json:"uploadLagSeconds"`
 	Requests         uint64 `json:"requests"`
 	FailedRequests   uint64 `json:"failedRequests"`
+	// Writes counts the segments that the node has uploaded or deleted, and its backups.
+	Writes uint64 `json:"writes"`
 	// BackupLagSeconds is the longest time for which a backup of metadata, offsets or schemas has been due. BackupError is
 	// set if it keeps failing.
 	BackupLagSeconds int64  `json:"backupLagSeconds"`
 	BackupError      string `json:"backupError,omitempty"`
+}
+
+// RemoteWrites returns [RemoteStorage.Writes] of a report from [EncodeLogDirs], or 0.
+func RemoteWrites(report []byte) uint64 {
+	var dirs []LogDir
+	if json.Unmarshal(report, &dirs) != nil || len(dirs) == 0 || dirs[0].RemoteStorage == nil {
+		return 0
+	}
+	return dirs[0].RemoteStorage.Writes
 }
 
 // UploadLag returns UploadLagSeconds as text.

@@ -10,7 +10,9 @@ import (
 // initTiering creates the tiering manager if the node has remote storage. Its goroutines run under Run.
 func (r *Replicas) initTiering() {
 	if o := &r.opts; o.RemoteStore != nil {
-		r.tiering = tiering.NewManager(tiering.Options{Store: o.RemoteStore, ClusterID: o.ClusterID, Config: r.config.Load, Now: o.Now, Log: o.Log}, tieringHost{r})
+		r.tiering = tiering.NewManager(tiering.Options{
+			Store: o.RemoteStore, ClusterID: o.ClusterID, Image: r.image.Load, Config: r.config.Load, Now: o.Now, Log: o.Log,
+		}, tieringHost{r})
 		r.tasks.start(r.tiering.Run)
 	}
 }

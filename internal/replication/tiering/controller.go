@@ -28,12 +28,14 @@ type controllerTasks struct {
 	quorum Quorum
 	// emptied holds when the objects of each deleted topic were first seen to be gone.
 	emptied map[model.UUID]time.Time
+	terms   termState
 }
 
 // RunController does the cluster's share of the work while isActive returns true, until ctx ends. It claims the remote
-// storage for the first tiered topic, and deletes the objects of deleted topics.
-func (m *Manager) RunController(ctx context.Context, q Quorum, isActive func() bool) {
-	c := controllerTasks{m, q, map[model.UUID]time.Time{}}
+// storage for the first tiered topic, begins new terms, and deletes the objects of deleted topics. writes returns how many
+// segments and backups each node has uploaded or deleted since it started, as far as the active controller knows.
+func (m *Manager) RunController(ctx context.Context, q Quorum, isActive func() bool, writes func() map[model.NodeID]uint64) {
+	c := controllerTasks{m, q, map[model.UUID]time.Time{}, termState{count: writes}}
 	var warned time.Time
 	for failures := 0; ; {
 		if backoff.Sleep(ctx, min(tick<<min(failures, 10), maxBackoff)); ctx.Err() != nil {
@@ -42,6 +44,8 @@ func (m *Manager) RunController(ctx context.Context, q Quorum, isActive func() b
 		var err error
 		if isActive() {
 			err = c.step(ctx)
+		} else {
+			c.terms.writes = nil
 		}
 		if failures++; err == nil || ctx.Err() != nil {
 			failures = 0
@@ -60,6 +64,7 @@ func (c *controllerTasks) step(ctx context.Context) error {
 	if err := c.confirmNewTopics(ctx); err != nil {
 		return err
 	}
+	termErr := c.beginTermIfDue(ctx) // A cluster that has lost the storage must still be able to forget its topics.
 	for _, t := range c.quorum.Image().RemoteTopics() {
 		if t.State == metadata.RemoteDeleted && c.isDue(t) {
 			if err := c.deleteTopic(ctx, t); err != nil {
@@ -67,7 +72,7 @@ func (c *controllerTasks) step(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return termErr
 }
 
 // takeOver makes a restored or recovered cluster the owner of the remote storage, unless a third cluster was faster.
@@ -99,7 +104,7 @@ func (c *controllerTasks) takeOver(ctx context.Context) error {
 }
 
 func (c *controllerTasks) hasTopic(s metadata.RemoteState) bool {
-	return slices.ContainsFunc(c.quorum.Image().RemoteTopics(), func(t metadata.RemoteTopic) bool { return t.State == s })
+	return hasTopic(c.quorum.Image(), s)
 }
 
 // confirmNewTopics claims the remote storage for the first topic. Once a topic is live, a location without an owner is
@@ -110,6 +115,9 @@ func (c *controllerTasks) confirmNewTopics(ctx context.Context) error {
 	}
 	if !c.hasTopic(metadata.RemoteLive) {
 		if err := remote.Claim(ctx, c.store, c.opts.ClusterID); err != nil {
+			return err
+		}
+		if err := c.beginTerm(ctx); err != nil {
 			return err
 		}
 	}
@@ -149,6 +157,11 @@ func (c *controllerTasks) deleteTopic(ctx context.Context, t metadata.RemoteTopi
 	if _, ok := c.emptied[t.StorageID]; !ok {
 		c.emptied[t.StorageID] = time.Now()
 		return nil
+	}
+	if len(c.quorum.Image().RemoteTopics()) == 1 {
+		if err := c.releaseTerm(ctx); err != nil {
+			return err
+		}
 	}
 	delete(c.emptied, t.StorageID)
 	return c.quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/clockjump"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -55,6 +56,8 @@ type Replicas interface {
 type Options struct {
 	Store     objstore.Store
 	ClusterID string
+	// Image returns the latest metadata.
+	Image func() *metadata.Image
 	// Config returns the broker's current configuration.
 	Config func() *config.Broker
 	Now    func() time.Time

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
 )
 
@@ -34,9 +36,13 @@ func (m *Manager) CheckOwner(ctx context.Context) error {
 	if began.Before(c.expires) {
 		return c.err
 	}
-	err := remote.CheckOwner(ctx, m.store, m.opts.ClusterID)
+	o, err := m.ownership(ctx)
 	if errors.Is(err, remote.ErrNoOwner) {
 		err = fmt.Errorf("%w: check that remote.storage.url names the same location on every node", err)
+	}
+	// Without a term, only the cluster id counts, as in earlier releases. The controller then checks the first topic.
+	if err == nil && !o.IsHeld() && !hasTopic(m.opts.Image(), metadata.RemoteLive, metadata.RemoteDeleted) {
+		err = fmt.Errorf("%w: the active controller has not claimed it yet; its log says why", remote.ErrNoOwner)
 	}
 	switch c.err = err; {
 	case err == nil:
@@ -45,4 +51,18 @@ func (m *Manager) CheckOwner(ctx context.Context) error {
 		c.expires = time.Now().Add(tick)
 	}
 	return err
+}
+
+// ownership lists the owner of the remote storage. It fails unless that has this cluster's id and no foreign term.
+func (m *Manager) ownership(ctx context.Context) (remote.Ownership, error) {
+	o, err := remote.OwnershipOf(ctx, m.store, m.opts.ClusterID)
+	if err != nil {
+		return o, err
+	}
+	return o, o.CheckTerm(m.opts.Image().OwnerTerms()) // The image is read last, so that it is not older than the listing.
+}
+
+// hasTopic reports whether any storage id is in one of the states.
+func hasTopic(image *metadata.Image, states ...metadata.RemoteState) bool {
+	return slices.ContainsFunc(image.RemoteTopics(), func(t metadata.RemoteTopic) bool { return slices.Contains(states, t.State) })
 }

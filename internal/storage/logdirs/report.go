@@ -49,7 +49,7 @@ func describeRemoteStorage(s *tiering.Status, backups *uploader.Counters) *healt
 	r := &health.RemoteStorage{
 		Partitions: s.Partitions, Failing: s.Failing, Incomplete: s.Incomplete,
 		RemoteBytes: s.RemoteBytes, PendingBytes: s.PendingBytes, UploadLagSeconds: int64(s.Lag.Seconds()),
-		BackupLagSeconds: int64(backupLag.Seconds()),
+		Writes: s.UploadedSegments + s.DeletedSegments + backups.Uploads.Load(), BackupLagSeconds: int64(backupLag.Seconds()),
 	}
 	if backupErr != nil {
 		r.BackupError = fmt.Sprintf("%.*s", maxErrorRunes, backupErr.Error())

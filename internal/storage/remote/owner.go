@@ -41,12 +41,20 @@ func (o Owner) key(kind string) string {
 const (
 	ownerKind = "owner"
 	claimKind = "claim-"
+	termKind  = "term-"
 )
 
-// ownership lists the current owner, and the claims by key.
-func ownership(ctx context.Context, store objstore.Store) (owner Owner, claims map[string]Owner, err error) {
+// Ownership is a listing of who owns a store.
+type Ownership struct {
+	// Owner is zero if there is none.
+	Owner  Owner
+	claims map[string]Owner // By key.
+	terms  []Term           // Those of Owner, the oldest first.
+}
+
+func listOwnership(ctx context.Context, store objstore.Store) (Ownership, error) {
 	objects, err := objstore.ListAll(ctx, store, ownersPrefix, "")
-	claims = map[string]Owner{}
+	owner, claims, terms := Owner{}, map[string]Owner{}, map[Owner][]Term{}
 	for _, object := range objects {
 		fields := strings.Split(strings.TrimPrefix(object.Key, ownersPrefix), ".")
 		if len(fields) != 3 {
@@ -60,27 +68,39 @@ func ownership(ctx context.Context, store objstore.Store) (owner Owner, claims m
 			owner = o
 		case strings.HasPrefix(fields[2], claimKind):
 			claims[object.Key] = o
+		case strings.HasPrefix(fields[2], termKind):
+			terms[o] = append(terms[o], Term(strings.TrimPrefix(fields[2], termKind)))
 		}
 	}
-	return owner, claims, err
+	return Ownership{owner, claims, terms[owner]}, err
 }
 
 // CurrentOwner returns the store's owner. It fails with ErrNoOwner.
 func CurrentOwner(ctx context.Context, store objstore.Store) (Owner, error) {
-	owner, _, err := ownership(ctx, store)
-	if err == nil && owner.Generation == 0 {
+	o, err := listOwnership(ctx, store)
+	if err == nil && o.Owner.Generation == 0 {
 		err = ErrNoOwner
 	}
-	return owner, err
+	return o.Owner, err
 }
 
-// CheckOwner returns nil if a cluster owns the store. It fails with ErrNoOwner or ErrOtherOwner.
+// CheckOwner returns nil if the store's owner has a cluster id. It fails with ErrNoOwner or ErrOtherOwner.
 func CheckOwner(ctx context.Context, store objstore.Store, clusterID string) error {
-	owner, err := CurrentOwner(ctx, store)
-	if err == nil && owner.ClusterID != clusterID {
-		err = fmt.Errorf("%w: its cluster id is %s", ErrOtherOwner, owner.ClusterID)
-	}
+	_, err := OwnershipOf(ctx, store, clusterID)
 	return err
+}
+
+// OwnershipOf is like [CheckOwner], and also returns the listing, in which the caller can check the term.
+func OwnershipOf(ctx context.Context, store objstore.Store, clusterID string) (Ownership, error) {
+	o, err := listOwnership(ctx, store)
+	switch {
+	case err != nil:
+	case o.Owner.Generation == 0:
+		err = ErrNoOwner
+	case o.Owner.ClusterID != clusterID:
+		err = fmt.Errorf("%w: its cluster id is %s", ErrOtherOwner, o.Owner.ClusterID)
+	}
+	return o, err
 }
 
 // Claim makes a cluster the owner of a store that has none. It fails with ErrOtherOwner.
@@ -104,18 +124,18 @@ func acquire(ctx context.Context, store objstore.Store, want Owner) error {
 	if err := store.Put(ctx, claim, objstore.Bytes(nil)); err != nil {
 		return err
 	}
-	owner, claims, err := ownership(ctx, store)
-	if err != nil || owner == want {
+	o, err := listOwnership(ctx, store)
+	if err != nil || o.Owner == want {
 		return err
 	}
 	var rival error
-	for key, c := range claims {
+	for key, c := range o.claims {
 		if c.Generation == want.Generation && c != want {
 			rival = fmt.Errorf("%w: cluster %s has claimed it; if that cluster no longer exists, delete %s", ErrOtherOwner, c.ClusterID, key)
 		}
 	}
-	if owner.Generation >= want.Generation {
-		rival = fmt.Errorf("%w: its cluster id is %s", ErrOtherOwner, owner.ClusterID)
+	if o.Owner.Generation >= want.Generation {
+		rival = fmt.Errorf("%w: its cluster id is %s", ErrOtherOwner, o.Owner.ClusterID)
 	}
 	if rival != nil {
 		return errors.Join(rival, store.Delete(ctx, claim))
