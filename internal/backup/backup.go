@@ -1,5 +1,5 @@
 // Package backup defines the backups of cluster metadata and coordinator state in remote storage, as
-// docs/formats/remote-storage.md specifies them. It knows their names, encoding and encryption, but not what their records
+// docs/formats/remote-storage.md specifies them. It knows their names, encoding, encryption and signatures, but not what their records
 // mean. Package uploader writes backups, and package restore makes a new cluster of them.
 package backup
 
@@ -44,6 +44,8 @@ type Backup struct {
 	Secrets *Secrets `json:"secrets,omitempty"`
 	// NodeSettings counts the dynamic settings of individual nodes, which are left out.
 	NodeSettings int `json:"nodeSettings,omitempty"`
+	// Signature is set by [Decode] if the object is signed. It has not been verified.
+	Signature *Signature `json:"-"`
 }
 
 // Record is a record in the format of its topic.
@@ -53,7 +55,8 @@ type Record struct {
 	Timestamp int64  `json:"timestamp,omitempty"`
 }
 
-func (b *Backup) encode() ([]byte, error) {
+// encode signs the backup unless k is nil.
+func (b *Backup) encode(k *Key) ([]byte, error) {
 	text, err := json.Marshal(b)
 	if err != nil {
 		return nil, err
@@ -63,6 +66,9 @@ func (b *Backup) encode() ([]byte, error) {
 	}
 	out := bytes.NewBufferString(magic + strconv.Itoa(version) + "\n")
 	w := gzip.NewWriter(out)
+	if k != nil { // Earlier releases ignore the comment.
+		w.Comment = k.sign(text)
+	}
 	_, err = w.Write(text)
 	err = errors.Join(err, w.Close())
 	return out.Bytes(), err
@@ -89,6 +95,9 @@ func Decode(object []byte) (*Backup, error) {
 	b := new(Backup)
 	if err == nil {
 		err = json.Unmarshal(text, b)
+	}
+	if err == nil && r.Comment != "" {
+		b.Signature, err = parseSignature(r.Comment, text)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"compress/gzip"
 	"errors"
+	"io"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -42,7 +44,7 @@ func TestVersion1(t *testing.T) {
 }
 
 func TestDamageNeverChangesABackup(t *testing.T) {
-	object, err := example().encode()
+	object, err := example().encode(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,10 +60,59 @@ func TestDamageNeverChangesABackup(t *testing.T) {
 	}
 }
 
+// A writer with access to the bucket can recompute the gzip checksum, but not the signature.
+func TestSignatureCoversTheWholeBackup(t *testing.T) {
+	k, err := NewKey("password")
+	if err != nil {
+		t.Fatal(err)
+	}
+	object, _ := example().encode(k)
+	verify := func(v *Verifier, object []byte) error {
+		b, err := Decode(object)
+		if err != nil {
+			return err
+		}
+		return v.Verify(b)
+	}
+	right := NewVerifier("password")
+	if err := verify(right, object); err != nil {
+		t.Error(err)
+	}
+	if err := verify(NewVerifier("other"), object); !errors.Is(err, ErrPassword) {
+		t.Errorf("with another password: %v", err)
+	}
+	header, body, _ := bytes.Cut(object, []byte("\n"))
+	for _, c := range []struct {
+		old, new string
+		want     error
+	}{
+		{"dG9waWM=", "dG9waWQ=", ErrPassword},
+		{"00042", "00043", ErrPassword},
+		{"castle", "cattle", ErrPassword},
+		{" 600000 ", " 0 ", ErrCorrupt},
+		{" 600000 ", " 999999999 ", ErrCorrupt},
+		{"aes-256-gcm", "none", ErrCorrupt},
+	} {
+		r, _ := gzip.NewReader(bytes.NewReader(body))
+		text, _ := io.ReadAll(r)
+		altered := bytes.NewBufferString(string(header) + "\n")
+		w := gzip.NewWriter(altered)
+		w.Comment = strings.Replace(r.Comment, c.old, c.new, 1)
+		w.Write(bytes.Replace(text, []byte(c.old), []byte(c.new), 1))
+		w.Close()
+		if err := verify(right, altered.Bytes()); !errors.Is(err, c.want) {
+			t.Errorf("with %q for %q: %v", c.new, c.old, err)
+		}
+	}
+}
+
 // FuzzDecode also compresses its input, so that it gets past the checksum.
 func FuzzDecode(f *testing.F) {
-	object, _ := example().encode()
+	object, _ := example().encode(nil)
 	f.Add(object)
+	k, _ := NewKey("password")
+	signed, _ := example().encode(k)
+	f.Add(signed)
 	f.Add([]byte(`{"key":"a","records":[{"key":"","value":null}],"secrets":{"salt":"AA==","iterations":1,"encrypted":"AAAA"}}`))
 	f.Fuzz(func(t *testing.T, input []byte) {
 		wrapped := bytes.NewBufferString("barnabas backup 1\n")
@@ -76,7 +127,7 @@ func FuzzDecode(f *testing.F) {
 			if b.Secrets != nil && b.Secrets.Iterations < 10 {
 				_, _ = b.Secrets.Decrypt("password")
 			}
-			encoded, _ := b.encode()
+			encoded, _ := b.encode(nil)
 			if again, err := Decode(encoded); err != nil || !cmp.Equal(again.Records, b.Records) {
 				t.Errorf("%+v becomes %+v, %v", b, again, err)
 			}

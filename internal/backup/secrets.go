@@ -11,8 +11,8 @@ import (
 	"fmt"
 )
 
-// ErrPassword means that a password does not decrypt the secrets.
-var ErrPassword = errors.New("wrong password for the secrets in the backup")
+// ErrPassword means that a password does not decrypt the secrets or does not match a signature.
+var ErrPassword = errors.New("wrong password for the backup")
 
 const (
 	// iterations is OWASP's recommendation for PBKDF2 with SHA-256.
@@ -32,7 +32,7 @@ type Secrets struct {
 	Encrypted  []byte `json:"encrypted,omitempty"`
 }
 
-// Key encrypts secrets. Deriving one is slow on purpose, so callers keep it.
+// Key encrypts secrets and signs backups. Deriving one is slow on purpose, so callers keep it.
 type Key struct {
 	salt []byte
 	aead cipher.AEAD

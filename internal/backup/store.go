@@ -68,11 +68,12 @@ func (s Series) keys(ctx context.Context, store objstore.Store) (keys []string, 
 }
 
 // Put stores a backup under a new key, and deletes the older ones of its generation but for a few. Those of earlier
-// generations stay, because they may hold secrets that a restore has left out.
-func Put(ctx context.Context, store objstore.Store, s Series, at Position, b *Backup) error {
+// generations stay, because they may hold secrets that a restore has left out. The backup is signed unless k
+// is nil.
+func Put(ctx context.Context, store objstore.Store, s Series, at Position, b *Backup, k *Key) error {
 	generation := fmt.Sprintf("%s%010d_", s.Prefix(), at.Generation)
 	b.Key = fmt.Sprintf("%s%020d_%020d_%s", generation, int64(at.Metadata), int64(at.Log), rand.Text())
-	object, err := b.encode()
+	object, err := b.encode(k)
 	if err != nil {
 		return err
 	}

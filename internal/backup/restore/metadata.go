@@ -31,6 +31,9 @@ func (p *Plan) readMetadata(ctx context.Context) error {
 	if errors.Is(err, backup.ErrNone) {
 		return fmt.Errorf("%w below %s: cluster %s has not uploaded one; see remote.storage.backup.interval.ms", err, backup.Metadata.Prefix(), p.owner.ClusterID)
 	}
+	if err == nil {
+		err = p.authenticate(b.Backup)
+	}
 	if err != nil {
 		return err
 	}

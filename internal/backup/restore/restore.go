@@ -13,6 +13,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
@@ -22,14 +23,19 @@ import (
 // ErrNeedsPassword means that the backup has encrypted secrets, and the options do not say what to do with them.
 var ErrNeedsPassword = errors.New("the secrets in the backup are encrypted")
 
+// ErrUnsigned means that a backup lacks the signature that [Options.RequireSignatures] asks for.
+var ErrUnsigned = errors.New("has no signature")
+
 // Options configure [Prepare].
 type Options struct {
 	Store objstore.Store
 	Node  model.NodeID
-	// Password decrypts the secrets, unless WithoutSecrets leaves them out.
+	// Password verifies the signatures and decrypts the secrets. WithoutSecrets ignores it, and leaves the secrets out.
 	Password       string
 	WithoutSecrets bool
-	Now            time.Time
+	// RequireSignatures makes a backup without a verified signature an error instead of a warning.
+	RequireSignatures bool
+	Now               time.Time
 }
 
 // Plan is a restored cluster in memory.
@@ -44,11 +50,17 @@ type Plan struct {
 	topics     map[string]*topic
 	// logs holds the records of the state topics.
 	logs map[model.Partition][]backup.Record
+	// verifier is nil without a password. unverified counts the backups that were used although it could not check them.
+	verifier   *backup.Verifier
+	unverified int
 }
 
-// Prepare reads the store. It fails with remote.ErrNoOwner, ErrNeedsPassword, or the errors of package backup.
+// Prepare reads the store. It fails with remote.ErrNoOwner, ErrNeedsPassword, ErrUnsigned, or the errors of package backup.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	p := &Plan{opts: o, topics: map[string]*topic{}, logs: map[model.Partition][]backup.Record{}}
+	if o.Password != "" && !o.WithoutSecrets {
+		p.verifier = backup.NewVerifier(o.Password)
+	}
 	cluster, err := model.NewUUID(rand.Reader)
 	directory, directoryErr := model.NewUUID(rand.Reader)
 	if err := errors.Join(err, directoryErr); err != nil {
@@ -71,6 +83,7 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		return nil, err
 	}
 	p.reportTopics()
+	p.reportUnverified()
 	return p, nil
 }
 
@@ -87,6 +100,29 @@ type found struct {
 func (p *Plan) newest(ctx context.Context, s backup.Series) (f found, err error) {
 	f.Backup, f.corrupt, err = backup.Newest(ctx, p.opts.Store, s)
 	return f, err
+}
+
+// authenticate verifies the signature of a backup. It must precede any use of the content.
+func (p *Plan) authenticate(b *backup.Backup) error {
+	switch {
+	case b.Signature != nil && p.verifier != nil:
+		return p.verifier.Verify(b)
+	case p.opts.RequireSignatures:
+		return fmt.Errorf("%s %w: it was written without remote.storage.backup.password or by an earlier release, or has been replaced", b.Key, ErrUnsigned)
+	case b.Signature != nil || p.verifier != nil:
+		p.unverified++
+	}
+	return nil
+}
+
+func (p *Plan) reportUnverified() {
+	switch n := phrase.Count(p.unverified, "backup"); {
+	case p.unverified == 0:
+	case p.verifier == nil:
+		p.warn("used %s without verifying the signature, which needs the password", n)
+	default:
+		p.warn("used %s without a signature, which anyone with write access to the bucket could have replaced: check the ACLs", n)
+	}
 }
 
 // use records in the report that a backup is used, and returns its time.

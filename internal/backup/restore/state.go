@@ -70,6 +70,9 @@ func (s *stateRestore) readTopic(ctx context.Context, name string, convert func(
 			missing = append(missing, id.String())
 			continue
 		}
+		if err := s.authenticate(b.Backup); err != nil {
+			return err
+		}
 		if b.Generation() < s.owner.Generation && name != controller.SchemasTopic && len(b.Records) > 0 {
 			outdated = append(outdated, id.String())
 		}

@@ -31,13 +31,8 @@ func (u *uploader) uploadMetadata(ctx context.Context, s *series, image *metadat
 		if len(c.Secret) == 0 {
 			return b, nil
 		}
-		if b.Secrets = &c.Counts; u.Config.BackupPassword == "" {
+		if b.Secrets = &c.Counts; u.key == nil {
 			return b, nil
-		}
-		if u.key == nil {
-			if u.key, err = backup.NewKey(u.Config.BackupPassword); err != nil {
-				return nil, err
-			}
 		}
 		return b, b.Secrets.Encrypt(u.key, c.Secret)
 	})

@@ -77,7 +77,7 @@ func (c *Counters) Lag() (lag time.Duration, err error) {
 type uploader struct {
 	Options
 	series map[backup.Series]*series
-	// generation and key are zero until they are first needed.
+	// generation and key are zero until they are first needed. Without a password, key stays nil.
 	generation int64
 	key        *backup.Key
 }
@@ -179,7 +179,7 @@ func (u *uploader) eachLedPartition(image *metadata.Image, each func(*metadata.T
 var errStore = errors.New("remote storage")
 
 // putIfChanged uploads the backup that build returns, unless the store has one with the same content.
-func (u *uploader) putIfChanged(ctx context.Context, s *series, content any, at backup.Position, build func() (*backup.Backup, error)) error {
+func (u *uploader) putIfChanged(ctx context.Context, s *series, content any, at backup.Position, build func() (*backup.Backup, error)) (err error) {
 	h := sha256.New()
 	if err := json.NewEncoder(h).Encode(content); err != nil {
 		return err
@@ -187,6 +187,11 @@ func (u *uploader) putIfChanged(ctx context.Context, s *series, content any, at 
 	digest := [sha256.Size]byte(h.Sum(nil))
 	if digest == s.digest {
 		return nil
+	}
+	if u.key == nil && u.Config.BackupPassword != "" {
+		if u.key, err = backup.NewKey(u.Config.BackupPassword); err != nil {
+			return err
+		}
 	}
 	b, err := build()
 	if err != nil {
@@ -220,5 +225,5 @@ func (u *uploader) put(ctx context.Context, s backup.Series, at backup.Position,
 		u.generation = owner.Generation
 	}
 	at.Generation = u.generation
-	return backup.Put(ctx, u.Store, s, at, b)
+	return backup.Put(ctx, u.Store, s, at, b, u.key)
 }

@@ -28,10 +28,10 @@ const passwordVariable = "BARNABAS_REMOTE_STORAGE_BACKUP_PASSWORD"
 
 // restoreFlags are the flags of cluster restore.
 type restoreFlags struct {
-	bucket                  bucket.Flags
-	from, dir, passwordFile string
-	node                    int32
-	withoutSecrets, dryRun  bool
+	bucket                                    bucket.Flags
+	from, dir, passwordFile                   string
+	node                                      int32
+	withoutSecrets, requireSignatures, dryRun bool
 }
 
 func newClusterRestoreCmd(f *connect.Flags) *cobra.Command {
@@ -47,6 +47,7 @@ The node takes the remote storage over when it starts. The old cluster must be g
 cluster's retention would delete records that it still serves.
 
 If the old cluster had remote.storage.backup.password, give it in --password-file or ` + passwordVariable + `.
+The password decrypts the secrets, and verifies that the backups have not been altered.
 
 ` + bucket.Help,
 		Example: `  barnabas cluster restore --from s3://my-bucket/production --dry-run
@@ -60,6 +61,7 @@ If the old cluster had remote.storage.backup.password, give it in --password-fil
 	flags.Int32Var(&r.node, "node-id", 1, "the new node's `id`")
 	flags.StringVar(&r.passwordFile, "password-file", "", "`file` with the old cluster's remote.storage.backup.password")
 	flags.BoolVar(&r.withoutSecrets, "without-secrets", false, "leave out SCRAM credentials, delegation tokens and password settings")
+	flags.BoolVar(&r.requireSignatures, "require-signatures", false, "fail instead of warning if a backup is not signed with the password")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "only report what would be restored")
 	r.bucket.Add(cmd)
 	return cmd
@@ -92,6 +94,9 @@ func (r *restoreFlags) run(cmd *cobra.Command, f *connect.Flags) (err error) {
 			return err
 		}
 		o.Password = strings.TrimSpace(string(text)) // As for a setting.
+	}
+	if o.RequireSignatures = r.requireSignatures; o.RequireSignatures && (o.Password == "" || o.WithoutSecrets) {
+		return usage.Errorf("--require-signatures needs the password, and cannot be combined with --without-secrets")
 	}
 	if o.Store, err = r.bucket.Open(r.from); err != nil {
 		return err
