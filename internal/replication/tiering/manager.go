@@ -75,6 +75,7 @@ type Manager struct {
 
 	copyLimit, fetchLimit limiter
 	uploaded, deleted     atomic.Uint64 // Segments.
+	listingBytes          atomic.Int64
 	recentStatus          atomic.Pointer[Status]
 	wake                  chan struct{}
 
@@ -110,7 +111,7 @@ type task struct {
 	lastErr     error
 	cancel      context.CancelFunc // Ends the step in progress; nil if there is none.
 
-	// Only the worker uses these fields.
+	// Only the worker uses these fields, except that trimListingsLocked drops the leader's catalog between steps.
 	leader   leaderState
 	follower followerState
 	active   activeSegment
@@ -264,6 +265,7 @@ func (m *Manager) enqueueDue(now time.Time) {
 			m.enqueueLocked(t)
 		}
 	}
+	m.trimListingsLocked(m.config().CacheBytes / listingShare)
 }
 
 // nextTask takes a task from a pool's queue if one of its workers is free.

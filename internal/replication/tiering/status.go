@@ -26,7 +26,7 @@ type Status struct {
 	Lag time.Duration
 
 	UploadedSegments, DeletedSegments uint64
-	CacheBytes                        int64
+	CacheBytes, ListingBytes          int64
 	Requests                          *objstore.Counters
 }
 
@@ -54,6 +54,7 @@ func (m *Manager) Status() Status {
 		return Status{Requests: new(objstore.Counters)}
 	}
 	s := Status{UploadedSegments: m.uploaded.Load(), DeletedSegments: m.deleted.Load(), CacheBytes: m.cache.Bytes(), Requests: &m.counters}
+	s.ListingBytes = m.listingBytes.Load()
 	m.mu.Lock()
 	tasks := slices.Collect(maps.Values(m.mu.tasks))
 	for _, t := range tasks {

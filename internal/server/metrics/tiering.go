@@ -21,6 +21,7 @@ func tieringMetrics() []metric {
 		{"remote_backup_errors_total", counter, "Failed attempts to upload such a backup. If it keeps rising, the log has the error, and a restore would find outdated topics and offsets.", nil},
 		{"remote_backup_lag_seconds", gauge, "The longest time for which one of this node's backups has been due. If it is above 0, a restore would lose that much more of the changes to topics, ACLs, offsets or schemas.", nil},
 		{"remote_cache_bytes", gauge, "Memory that holds data from remote storage. If it stays at remote.storage.cache.bytes and consumers of old records are slow, raise that limit.", nil},
+		{"remote_listing_bytes", gauge, "Memory that holds lists of remote segments. If it stays near a quarter of remote.storage.cache.bytes and list requests rise, raise that setting.", nil},
 	}
 }
 
@@ -45,4 +46,5 @@ func (c *scrape) collectTiering(s sink) {
 	backupLag, _ := c.Backups.Lag() // The cluster status shows the error.
 	s.send("remote_backup_lag_seconds", backupLag.Seconds())
 	s.gauge("remote_cache_bytes", st.CacheBytes)
+	s.gauge("remote_listing_bytes", st.ListingBytes)
 }

@@ -311,7 +311,7 @@ func TestStoreOutageBlocksOnlyRemoteReads(t *testing.T) {
 		c.checkReplicas(w)
 		metrics = scrapeAll(t, c.Cluster)
 		metrics.expect(t, "after the outage", map[string]int{"remote_failing_partitions": 0, "remote_upload_lag_seconds": 0, "remote_upload_pending_bytes": 0})
-		for _, name := range []string{"stored_bytes", "uploaded_segments_total", "requests_total", "written_bytes_total", "read_bytes_total", "cache_bytes"} {
+		for _, name := range []string{"stored_bytes", "uploaded_segments_total", "requests_total", "written_bytes_total", "read_bytes_total", "cache_bytes", "listing_bytes"} {
 			if metrics.sum("remote_"+name, "") == 0 {
 				t.Errorf("remote_%s is 0", name)
 			}
