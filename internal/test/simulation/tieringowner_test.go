@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/format"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
@@ -26,7 +27,7 @@ func (c *tieredCluster) twin(disks []*vfs.Mem) *tieredCluster {
 	x.net.setMaxLatency(time.Millisecond)
 	for i, n := range c.nodes {
 		x.nodes = append(x.nodes, &node{
-			name: n.name, join: n.join, net: x.net, log: n.log.With("twin", true), disk: disks[i], options: n.options, environ: n.environ, remoteStore: c.store,
+			name: n.name, join: n.join, net: x.net, log: n.log.With("twin", true), disk: disks[i], options: n.options, remoteStore: c.store,
 		})
 	}
 	must(c.t, x.startAll(time.Second, x.nodes...))
@@ -144,12 +145,11 @@ func TestOnlyOneOfTwoEqualClustersKeepsWriting(t *testing.T) {
 // A cluster with a fixed id loses all its disks and is formatted again. What it left in the store stays fit for a restore.
 func TestNewClusterWithTheSameIDChangesNothing(t *testing.T) {
 	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		defer c.stopAlone()
 		c.fill(c.addTopic(1), 20)
 		id := c.nodes[0].current.broker.ClusterID()
 		c.destroy()
-		for _, n := range c.nodes {
-			n.environ = []string{"CLUSTER_ID=" + id}
-		}
+		c.nodes[0].format(c.t, format.Options{ClusterID: id})
 		fresh := c.twin(c.snapshot())
 		defer fresh.stopAlone()
 		if got := fresh.nodes[0].current.broker.ClusterID(); got != id {
