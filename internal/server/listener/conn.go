@@ -55,13 +55,9 @@ type Conn struct {
 		closed  bool
 	}
 	space     *sync.Cond // Uses mu. Signaled when the queue shrinks, no response is parked, or the connection ends.
-	scratch   net.Buffers
-	coalesced []byte        // Small responses, coalesced into one write.
-	cork      func(on bool) // Toggles TCP_CORK.
+	sender    sender
 	closeOnce sync.Once
 	closeErr  error // Why the connection was closed. Set once, by close.
-
-	writeDeadline time.Time // Used only by the goroutine that is in flush.
 
 	stopping  atomic.Bool // The server is stopping, so no further request is read.
 	hangingUp atomic.Bool // A response is a Hangup: no further request is read.
@@ -231,7 +227,7 @@ func (c *Conn) flush() {
 		run := c.mu.queue[:n]
 		hangup := run[n-1].state == responseHangup
 		c.mu.Unlock()
-		err := c.send(run)
+		err := c.sender.send(run)
 		for _, a := range run {
 			a.closeViews()
 		}
@@ -293,119 +289,6 @@ func (c *Conn) recycleLocked(n int) {
 	clear(c.mu.queue[rest:])
 	c.mu.queue = c.mu.queue[:rest]
 	c.space.Broadcast()
-}
-
-// maxCoalescedResponse is the largest response that is copied so that it can share a write with its neighbours.
-const maxCoalescedResponse = 4 << 10
-
-// maxCoalescedBytes limits the bytes copied for one write. Beyond it, another system call costs less than the memory that
-// the connection would retain.
-const maxCoalescedBytes = 16 << 10
-
-// send writes a run of ready responses in as few calls as possible.
-func (c *Conn) send(run []*Response) error {
-	began := time.Now()
-	c.setWriteDeadline(began)
-	defer func() { c.server.stats.Sends.Observe(time.Since(began)) }()
-	c.coalesced = c.coalesced[:0]
-	corked := false
-	for _, a := range run {
-		var err error
-		switch {
-		case a.state != responseReady:
-		case len(a.views) == 0 && len(a.out) <= maxCoalescedResponse:
-			err = c.coalesce(a.out)
-		default:
-			if !corked {
-				c.cork(true)
-				defer c.cork(false)
-				corked = true
-			}
-			err = c.sendLarge(a)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return c.sendCoalesced()
-}
-
-// setWriteDeadline sets the write deadline to the idle timeout, so that a client that stops reading cannot hold views and
-// memory forever. As for reads, the deadline moves only after a sixteenth of the timeout has passed.
-func (c *Conn) setWriteDeadline(now time.Time) {
-	idle := c.server.opts.Idle
-	if idle <= 0 {
-		return
-	}
-	want := now.Add(idle)
-	if want.Sub(c.writeDeadline) > idle/16 {
-		c.net.SetWriteDeadline(want)
-		c.writeDeadline = want
-	}
-}
-
-// coalesce appends b, at most maxCoalescedResponse bytes, to the next write.
-func (c *Conn) coalesce(b []byte) error {
-	if len(c.coalesced)+len(b) > maxCoalescedBytes {
-		if err := c.sendCoalesced(); err != nil {
-			return err
-		}
-	}
-	c.coalesced = append(c.coalesced, b...)
-	return nil
-}
-
-func (c *Conn) sendCoalesced() error {
-	if len(c.coalesced) == 0 {
-		return nil
-	}
-	c.server.stats.BytesOut.Add(uint64(len(c.coalesced)))
-	_, err := c.net.Write(c.coalesced)
-	c.coalesced = c.coalesced[:0]
-	return err
-}
-
-// sendLarge writes the coalesced bytes, and then a response that has views or is too long to copy.
-func (c *Conn) sendLarge(a *Response) error {
-	at := 0
-	for _, p := range a.views {
-		if err := c.sendPiece(a.out[at:p.position]); err != nil {
-			return err
-		}
-		at = p.position
-		if p.view.Size() == 0 {
-			continue
-		}
-		if err := c.sendCoalesced(); err != nil {
-			return err
-		}
-		n, err := p.view.WriteTo(c.net)
-		c.server.stats.BytesOut.Add(uint64(n))
-		if err != nil {
-			return err
-		}
-		if n != int64(p.view.Size()) {
-			return io.ErrShortWrite
-		}
-	}
-	return c.sendPiece(a.out[at:])
-}
-
-// sendPiece coalesces b if it is small. Otherwise it writes the coalesced bytes and then b.
-func (c *Conn) sendPiece(b []byte) error {
-	if len(b) <= maxCoalescedResponse {
-		return c.coalesce(b)
-	}
-	c.scratch = c.scratch[:0]
-	if len(c.coalesced) > 0 {
-		c.scratch = append(c.scratch, c.coalesced)
-	}
-	c.scratch = append(c.scratch, b)
-	c.server.stats.BytesOut.Add(uint64(len(c.coalesced) + len(b)))
-	pieces := c.scratch
-	_, err := pieces.WriteTo(c.net)
-	c.coalesced = c.coalesced[:0]
-	return err
 }
 
 // maxLinger is longer than an fsync takes, but short enough that a departed client does not hold a connection for
@@ -488,7 +371,8 @@ func isNormalClose(err error) bool {
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
-	c := &Conn{socket: nc, net: nc, server: s, wake: make(chan struct{}, 1), closedCh: make(chan struct{}), serverStop: make(chan struct{}), cork: corker(nc)}
+	c := &Conn{socket: nc, net: nc, server: s, wake: make(chan struct{}, 1), closedCh: make(chan struct{}), serverStop: make(chan struct{})}
+	c.sender = sender{conn: c, cork: corker(nc)}
 	c.muted.created = time.Now()
 	c.space = sync.NewCond(&c.mu)
 	c.frames = frameReader{

@@ -23,7 +23,7 @@ const handshakeRecord = 0x16
 func (c *Conn) enableTLS(over net.Conn, config *tls.Config) {
 	g := &tlsWriteBuffer{Conn: over}
 	t := tls.Server(g, config)
-	c.net, c.frames.conn, c.cork = t, t, g.hold
+	c.net, c.frames.conn, c.sender.cork = t, t, g.hold
 	c.tlsConn.Store(t)
 }
 
