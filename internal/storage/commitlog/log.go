@@ -31,6 +31,8 @@ type Log struct {
 	append lockorder.Mutex[lockorder.Append]
 	// pendingRecoveryPoints counts the recovery points between BeginRecoveryPoint and Finish.
 	pendingRecoveryPoints sync.WaitGroup
+	// syncGuard is used for every sync of a segment file, because the flusher and background work share its descriptor.
+	syncGuard vfs.SyncGuard
 	// cleaning tracks the running compaction pass.
 	cleaning cleaning
 
@@ -278,7 +280,7 @@ func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 	if n > 0 {
 		terr := h.Truncate(s.size)
 		if terr == nil {
-			terr = h.Sync()
+			terr = l.syncGuard.Do(h.Sync)
 		}
 		if terr != nil {
 			return l.fail(errors.Join(err, terr))

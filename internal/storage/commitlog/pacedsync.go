@@ -34,7 +34,7 @@ func (s *PendingSync) writeOut(t *syncTarget) error {
 	from := t.segment.synced
 	s.log.mu.Unlock()
 	for ; from+pacedSyncBytes < t.size; from += pacedSyncBytes {
-		if err := h.WriteOut(from, pacedSyncBytes, true); err != nil {
+		if err := s.log.syncGuard.Do(func() error { return h.WriteOut(from, pacedSyncBytes, true) }); err != nil {
 			return err
 		}
 	}

@@ -186,7 +186,7 @@ func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool
 	}
 	if c.pos < size {
 		cut = true
-		if err := truncateFile(h, c.pos); err != nil {
+		if err := l.truncateFile(h, c.pos); err != nil {
 			return 0, false, err
 		}
 	}
@@ -218,11 +218,11 @@ func (l *Log) foundEpoch(e model.Epoch, start model.Offset) {
 	}
 }
 
-func truncateFile(h *handle, size int64) error {
+func (l *Log) truncateFile(h *handle, size int64) error {
 	if err := h.Truncate(size); err != nil {
 		return err
 	}
-	return h.Sync()
+	return l.syncGuard.Do(h.Sync)
 }
 
 // rebuildIndexes rebuilds both indexes of a trusted segment from its batch headers.

@@ -218,7 +218,7 @@ func (r *repair) write(s *segment, h *handle, d DamagedRange, b []byte) error {
 		if _, err := h.WriteAt(b, d.Position); err != nil {
 			return err
 		}
-		if err := h.Sync(); err != nil {
+		if err := l.syncGuard.Do(h.Sync); err != nil {
 			return l.fail(err)
 		}
 	}

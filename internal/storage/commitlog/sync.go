@@ -100,7 +100,7 @@ func (s *PendingSync) flushSegment(x *segment) error {
 		return err
 	}
 	defer h.release()
-	return h.Sync()
+	return s.log.syncGuard.Do(h.Sync)
 }
 
 // open returns a handle for the segment's file, or nil if the segment no longer needs a sync.

@@ -125,7 +125,7 @@ func (l *Log) truncateSegment(s *segment, pos int64, end model.Offset) error {
 		return err
 	}
 	defer h.release()
-	if err := truncateFile(h, pos); err != nil {
+	if err := l.truncateFile(h, pos); err != nil {
 		return err
 	}
 	if err := l.loadIndexes(s); err != nil {

@@ -24,9 +24,11 @@ type Dir struct {
 	meta Meta
 	// recoveryPointsMu is held while MarksFile and RecoveryPointFile are replaced.
 	recoveryPointsMu lockorder.Mutex[lockorder.RecoveryPointFile]
-	// noSyncFS is set if syncfs is unavailable, so that files must be synced individually.
+	// noSyncFS is set if syncfs is unavailable or has failed, so that files must be synced individually.
 	noSyncFS atomic.Bool
-	space    space
+	// syncGuard is used for every syncfs, because they share the descriptor of the lock file.
+	syncGuard vfs.SyncGuard
+	space     space
 	// reserve is the state of the reserve file. Its lock is held while the file is created or removed.
 	reserve struct {
 		lockorder.Mutex[lockorder.Reserve]

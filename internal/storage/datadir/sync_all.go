@@ -16,11 +16,14 @@ func (d *Dir) HasSyncFS() bool { return !d.noSyncFS.Load() }
 // syncing each.
 func (d *Dir) SyncAll() error {
 	if d.HasSyncFS() {
-		err := d.syncFS()
+		err := d.syncGuard.Do(d.syncFS)
+		if err != nil {
+			// Either a sandbox blocks syncfs, or a write has failed, which only the affected file will report again.
+			d.noSyncFS.Store(true)
+		}
 		if !errors.Is(err, errors.ErrUnsupported) {
 			return err
 		}
-		d.noSyncFS.Store(true) // A sandbox blocks syncfs.
 	}
 	return d.syncEach()
 }

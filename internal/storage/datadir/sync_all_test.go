@@ -1,0 +1,37 @@
+package datadir
+
+import (
+	"errors"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+// Only one syncfs learns of a write error. One that overlaps with it must fail too, and later syncs must ask each file.
+func TestFailedSyncFSIsNotTrustedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		d := &Dir{path: "/", fs: vfs.NewFaulty(vfs.NewMem(), func(o vfs.Op) error {
+			if o.Kind == vfs.OpSyncFS && calls.Add(1) == 1 {
+				time.Sleep(time.Second)
+				return syscall.ENOSPC
+			}
+			return nil
+		})}
+		first := make(chan error, 1)
+		go func() { first <- d.SyncAll() }()
+		synctest.Wait()
+		for _, err := range []error{d.SyncAll(), <-first} {
+			if !errors.Is(err, syscall.ENOSPC) {
+				t.Errorf("SyncAll returned %v, want ENOSPC", err)
+			}
+		}
+		if err := d.SyncAll(); err != nil || d.HasSyncFS() || calls.Load() != 2 {
+			t.Errorf("the next SyncAll returned %v after %d calls of syncfs in all; HasSyncFS is %v", err, calls.Load(), d.HasSyncFS())
+		}
+	})
+}
