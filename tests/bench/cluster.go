@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -21,12 +20,6 @@ import (
 
 // clusterSize is the number of nodes in a measured cluster, and the replication factor of its topics.
 const clusterSize = 3
-
-// replicatedLoad is a load on three nodes with replication factor 3. Its cost is the sum over the nodes.
-type replicatedLoad struct {
-	name                   string
-	ourConfig, kafkaConfig string // The topic configs for Barnabas and for Kafka, as in type load.
-}
 
 func compareClusters() error {
 	var clusters []cluster
@@ -43,32 +36,6 @@ func compareClusters() error {
 			return err
 		}
 		clusters = append(clusters, theirs)
-	}
-	for _, l := range []replicatedLoad{
-		{name: "replicated produce, page cache", ourConfig: "durability=os"},
-		{name: "replicated produce, durable", ourConfig: "durability=fsync"}, // Kafka still writes only to the page cache.
-	} {
-		if !strings.Contains(l.name, *only) {
-			continue
-		}
-		fmt.Println(l.name)
-		var first row
-		for i, c := range clusters {
-			if _, err := c.produce(l, 1e9); err != nil { // Warm-up.
-				return err
-			}
-			r, err := c.produce(l, 4e9**scale)
-			if err != nil {
-				return err
-			}
-			fmt.Printf("  %-9s %7.0f MB/s  %6.3f CPU-s/GB on all nodes", c[0].name, r.MBps, r.BrokerCPU)
-			if i == 0 {
-				first = r
-			} else {
-				fmt.Printf("   ours: %s", first.relativeTo(r))
-			}
-			fmt.Println()
-		}
 	}
 	if name := "a change of the metadata"; strings.Contains(name, *only) {
 		fmt.Println(name)
@@ -101,6 +68,13 @@ func (c cluster) stop() {
 	}
 }
 
+func (c cluster) processes() (all processes) {
+	for _, b := range c {
+		all = append(all, b.process)
+	}
+	return all
+}
+
 // stopAndRemove stops all nodes and deletes their data, so that another cluster can start in the same directories.
 func (c cluster) stopAndRemove() {
 	c.stop()
@@ -109,82 +83,12 @@ func (c cluster) stopAndRemove() {
 	}
 }
 
-// produce sends batches of 256 KiB to a new topic with acks=all.
-func (c cluster) produce(l replicatedLoad, bytes float64) (row, error) {
-	config := l.kafkaConfig
-	if c[0].isBarnabas {
-		config = l.ourConfig
-	}
-	create := []string{"topic", "create", "copied", "-b", c[0].addr, "--replicas", strconv.Itoa(clusterSize), "-p", "6", "-c", "min.insync.replicas=2"}
-	for _, s := range append(recyclePages(6), config) {
-		if s != "" {
-			create = append(create, "-c", s)
-		}
-	}
-	if err := barnabas(create...); err != nil {
-		return row{}, err
-	}
-	time.Sleep(settleTime)
-	r, err := c.measureProduce("copied", bytes, "--connections", "2")
-	if err != nil {
-		return r, err
-	}
-	return r, barnabas("topic", "delete", "copied", "-b", c[0].addr, "--yes")
-}
-
-// measureProduce runs "barnabas bench produce" on an existing topic, and adds the CPU time of all nodes to its result.
-func (c cluster) measureProduce(topic string, bytes float64, flags ...string) (row, error) {
-	before, err := c.cpu()
-	if err != nil {
-		return row{}, err
-	}
-	rows, err := bench(append([]string{"produce", "-b", c[0].addr, "--topic", topic, "--bytes", fmt.Sprint(bytes)}, flags...)...)
-	if err != nil || len(rows) != 1 {
-		return row{}, fmt.Errorf("%d rows: %w", len(rows), err)
-	}
-	after, err := c.cpu()
-	r := rows[0]
-	r.BrokerCPU = (after - before).Seconds() / (r.MBps * r.Seconds / 1e3)
-	return r, err
-}
-
 func barnabas(args ...string) error {
 	out, err := exec.Command(*program, args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("barnabas %s: %w\n%s", strings.Join(args, " "), err, out)
 	}
 	return nil
-}
-
-// cpu returns the total CPU time of all nodes.
-func (c cluster) cpu() (sum time.Duration, err error) {
-	for _, b := range c {
-		_, cpu, err := readStat(fmt.Sprintf("/proc/%d/stat", b.process.Process.Pid))
-		if err != nil {
-			return 0, err
-		}
-		sum += cpu
-	}
-	return sum, nil
-}
-
-// readStat returns the name and CPU time of a process or thread, from its stat file.
-func readStat(path string) (name string, cpu time.Duration, err error) {
-	const tick = time.Second / 100 // Linux reports hundredths of a second.
-	stat, err := os.ReadFile(path)
-	if err != nil {
-		return "", 0, err
-	}
-	head, rest, _ := strings.Cut(string(stat), ") ")
-	_, name, _ = strings.Cut(head, "(")
-	for _, f := range strings.Fields(rest)[11:13] {
-		n, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			return "", 0, err
-		}
-		cpu += time.Duration(n) * tick
-	}
-	return name, cpu, nil
 }
 
 // startOurCluster starts a Barnabas cluster. The first node serves metrics at httpAddr, which may be "off".

@@ -23,6 +23,8 @@ import (
 type task struct {
 	name string
 	run  func(context.Context, *broker) (cost, error)
+	// repeatable means that the task can run again on the same broker, to warm it up.
+	repeatable bool
 }
 
 // cost is the result of a task. Fields that do not apply are 0.
@@ -50,13 +52,26 @@ const (
 
 func tasks() []task {
 	return []task{
-		{"offset commits, one coordinator, durable, 128 groups", offsetCommitRate},
-		{"idempotent produce of 1 KiB, durable", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "") }},
-		{"the same in transactions of 100 ms", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "bench") }},
-		{"end of a transaction over 10 partitions, durable", endTxnLatency},
-		{"load of a million offsets", offsetLoadTime},
-		{"latency of 1 KiB records, durable, beside compaction", compaction},
+		{"offset commits, one coordinator, durable, 128 groups", offsetCommitRate, true},
+		{"idempotent produce of 1 KiB, durable", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "") }, true},
+		{"the same in transactions of 100 ms", func(ctx context.Context, b *broker) (cost, error) { return produceFor(ctx, b, "bench") }, true},
+		{"end of a transaction over 10 partitions, durable", endTxnLatency, true},
+		{"load of a million offsets", offsetLoadTime, false},
+		{"latency of 1 KiB records, durable, beside compaction", compaction, false},
 	}
+}
+
+func (t task) measure(ctx context.Context, b *broker) (c cost, err error) {
+	if !t.repeatable {
+		return t.run(ctx, b)
+	}
+	const maxRounds = 12
+	history, err := processes{b.process}.untilSteady(maxRounds, func() (_ float64, err error) {
+		c, err = t.run(ctx, b)
+		return c.micros, err
+	})
+	c.summary += " (all rounds: " + history + ")"
+	return c, err
 }
 
 // compareTasks runs every task on each broker in turn.
@@ -70,7 +85,7 @@ func compareTasks(brokers []*broker) error {
 		var first cost
 		for i, b := range brokers {
 			time.Sleep(settleTime)
-			c, err := t.run(ctx, b)
+			c, err := t.measure(ctx, b)
 			if err != nil {
 				return fmt.Errorf("%s: %s: %w", t.name, b.name, err)
 			}

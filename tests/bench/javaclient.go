@@ -7,10 +7,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"syscall"
 
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
@@ -43,13 +43,27 @@ type workloadResult struct {
 	cpuPerRecord float64
 	// keptUp means that records were delivered at nine tenths of the requested rate or more.
 	keptUp bool
+	// cold means that a JVM was still compiling.
+	cold bool
+}
+
+// rank orders runs by their p99, with those that fell behind last.
+func (r workloadResult) rank() float64 {
+	if !r.keptUp {
+		return math.Inf(1)
+	}
+	return r.P99
 }
 
 func (r workloadResult) String() string {
+	s := fmt.Sprintf("p50 %.1f ms, p99 %.1f ms, %.0f µs of CPU per record", r.P50, r.P99, r.cpuPerRecord)
 	if !r.keptUp {
-		return fmt.Sprintf("falls behind at %.0f records/s", r.Rate)
+		s = fmt.Sprintf("falls behind at %.0f records/s", r.Rate)
 	}
-	return fmt.Sprintf("p50 %.1f ms, p99 %.1f ms, %.0f µs of CPU per record", r.P50, r.P99, r.cpuPerRecord)
+	if r.cold {
+		s += ", not steady"
+	}
+	return s
 }
 
 // startJavaClient compiles the client in dir and starts it. Any compiler warning is an error.
@@ -80,7 +94,6 @@ func startJavaClient(dir string) (*javaClient, error) {
 }
 
 func (c *javaClient) run(on cluster, w workload) (r workloadResult, err error) {
-	syscall.Sync() // Otherwise the kernel would write the previous run's data during this one.
 	before, err := on.cpu()
 	if err != nil {
 		return r, err

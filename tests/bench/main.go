@@ -22,13 +22,13 @@ var (
 	program        = flag.String("barnabas", "../barnabas", "the binary to measure")
 	dir            = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
 	withKafka      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
-	only           = flag.String("only", "", "run the loads whose name contains this")
+	only           = flag.String("only", "", "run the loads whose name contains this; with -production, the systems")
 	clusterMode    = flag.Bool("cluster", false, "measure clusters of three nodes instead")
 	productionMode = flag.Bool("production", false, "measure three replicas with the Java client instead, with and without fsync; needs Java and Maven")
 	against        = flag.String("against", "", "with -production: another Barnabas binary to measure in turn")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
-	seconds        = flag.Float64("seconds", 10, "with -production: how long to measure each rate")
-	warmUpRounds   = flag.Int("warm-up", 100, "with -production: the most rounds for which to warm up")
+	seconds        = flag.Float64("seconds", 4, "with -production: how long to measure each of the three runs at a rate")
+	warmUpRounds   = flag.Int("warm-up", 200, "with -production: the most rounds for which to warm up")
 	chainMode      = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
 	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
 	secureMode     = flag.Bool("secure", false, "measure TLS and SASL authentication instead")
@@ -166,10 +166,6 @@ func run() error {
 		}
 		defer k.stop()
 		brokers = append(brokers, k)
-		// A cold JVM costs twice as much.
-		if _, err := k.measure(load{args: []string{"produce", "--connections", "2"}, bytes: 2e9}); err != nil {
-			return err
-		}
 	}
 	for _, l := range loads() {
 		if !strings.Contains(l.name, *only) {
@@ -204,8 +200,13 @@ func compare(l load, brokers []*broker) error {
 	}
 	var first row
 	for i, b := range brokers {
-		time.Sleep(settleTime)
-		r, err := b.measure(l)
+		const maxRounds = 12
+		var r row
+		history, err := processes{b.process}.untilSteady(maxRounds, func() (cost float64, err error) {
+			time.Sleep(settleTime)
+			r, err = b.measure(l)
+			return r.BrokerCPU, err
+		})
 		if err != nil {
 			return err
 		}
@@ -218,7 +219,7 @@ func compare(l load, brokers []*broker) error {
 		} else {
 			fmt.Printf("   ours: %s", first.relativeTo(r))
 		}
-		fmt.Println()
+		fmt.Printf("   (all rounds: %s)\n", history)
 	}
 	return nil
 }

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
-	"syscall"
+	"strings"
 )
 
 // system is a broker implementation that is measured with three replicas.
@@ -21,7 +23,10 @@ type system struct {
 var durabilities = [2]string{"page cache", "fsync"}
 
 // sweepRates are the records per second at which latency is measured, until a system falls behind.
-var sweepRates = []int{2_000, 5_000, 10_000, 20_000, 40_000, 80_000}
+var sweepRates = []int{1_000, 2_000, 5_000, 10_000, 20_000, 40_000, 80_000}
+
+// backlogLiveRate is the records per second beside a backlog read.
+const backlogLiveRate = 2_000
 
 func systems() []system {
 	ours := func(name, binary string) system {
@@ -52,6 +57,9 @@ func compareProduction() error {
 	defer client.stop()
 	var curves []curve
 	for _, s := range systems() {
+		if !strings.Contains(s.name, *only) {
+			continue
+		}
 		measured, err := s.measure(client)
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
@@ -64,31 +72,27 @@ func compareProduction() error {
 	return os.WriteFile(*chartFile, drawChart(curves), 0o644)
 }
 
-// printDiskLimits prints how fast one thread can make batches durable, which the three replicas share.
-func printDiskLimits() error {
-	for _, l := range produceLoads {
-		rows, err := bench("raw", "--dir", *dir, "--fsync", "--batch", strconv.Itoa(l.batch), "--partitions", strconv.Itoa(l.partitions), "--bytes", fmt.Sprint(l.bytes**scale))
-		if err != nil {
-			return err
-		}
-		for _, r := range rows {
-			fmt.Printf("disk, %s, %s: %s\n", l.name, r.What, r.asBaseline())
-		}
-	}
-	return nil
-}
-
-// session is a running system. It has one topic for each entry of topicSizes, and keeps them for all loads, because
-// a new partition's first appends cost Kafka far more than later ones.
+// session is a running system with one kind of durability.
 type session struct {
-	cluster cluster
-	client  *javaClient
-	label   string
+	cluster   cluster
+	client    *javaClient
+	processes processes
+	label     string
 }
 
-// topicSizes are the partition counts that the loads use.
-var topicSizes = []int{1, 3, 100}
+// shape is a partition count for the Java client, and the produceLoad that is measured with it.
+type shape struct {
+	partitions int
+	produce    produceLoad
+	backlog    bool // Also read the topic of largeBatches.
+}
 
+// The small topics are measured before the large one exists, because Kafka's followers pay for idle partitions in every
+// fetch.
+var shapes = []shape{{partitions: 1, produce: largeBatches}, {partitions: 100, produce: smallBatches, backlog: true}}
+
+// topicWith names the topic with that many partitions. All loads share it, because a new partition's first appends cost
+// Kafka far more than later ones.
 func topicWith(partitions int) string { return fmt.Sprint("load", partitions) }
 
 func (s system) measure(client *javaClient) (curves []curve, err error) {
@@ -97,39 +101,49 @@ func (s system) measure(client *javaClient) (curves []curve, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, n := range topicSizes {
-		err := barnabas("topic", "create", topicWith(n), "-b", c[0].addr, "--replicas", strconv.Itoa(clusterSize), "-p", strconv.Itoa(n), "-c", "min.insync.replicas=2")
-		if err != nil {
+	for _, shape := range shapes {
+		if err := shape.eachTopic("create", c, func(n int) []string {
+			return []string{"--replicas", strconv.Itoa(clusterSize), "-p", strconv.Itoa(n), "-c", "min.insync.replicas=2"}
+		}); err != nil {
 			return nil, err
 		}
-	}
-	for i, durability := range durabilities {
-		for _, n := range topicSizes {
-			if err := barnabas("topic", "alter", topicWith(n), "-b", c[0].addr, "-c", s.configs[i], "--yes"); err != nil {
+		for i, durability := range durabilities {
+			if err := shape.eachTopic("alter", c, func(int) []string { return []string{"-c", s.configs[i], "--yes"} }); err != nil {
 				return nil, err
 			}
-		}
-		x := &session{cluster: c, client: client, label: s.name + ", " + durability}
-		if err := x.warmUp(); err != nil {
-			return nil, err
-		}
-		for _, l := range produceLoads {
-			if err := x.produce(l); err != nil {
-				return nil, err
-			}
-		}
-		for _, partitions := range []int{1, 100} {
-			points, err := x.sweep(partitions)
+			x := &session{cluster: c, client: client, processes: append(c.processes(), client.process), label: s.name + ", " + durability}
+			points, err := x.measure(shape)
 			if err != nil {
 				return nil, err
 			}
-			curves = append(curves, curve{panel: partitionsLabel(partitions), system: s.name, durability: durability, points: points})
-		}
-		if err := x.readBacklog(); err != nil {
-			return nil, err
+			curves = append(curves, curve{panel: partitionsLabel(shape.partitions), system: s.name, durability: durability, points: points})
 		}
 	}
 	return curves, nil
+}
+
+// eachTopic runs a subcommand of "barnabas topic" for each topic of the shape.
+func (s shape) eachTopic(command string, on cluster, flags func(partitions int) []string) error {
+	for _, n := range slices.Compact([]int{s.partitions, s.produce.partitions}) {
+		if err := barnabas(append([]string{"topic", command, topicWith(n), "-b", on[0].addr}, flags(n)...)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *session) measure(shape shape) ([]point, error) {
+	if err := s.warmUp(shape.partitions); err != nil {
+		return nil, err
+	}
+	if err := s.produce(shape.produce); err != nil {
+		return nil, err
+	}
+	points, err := s.sweep(shape.partitions)
+	if err == nil && shape.backlog {
+		err = s.readBacklog(shape.partitions)
+	}
+	return points, err
 }
 
 func partitionsLabel(n int) string {
@@ -139,30 +153,14 @@ func partitionsLabel(n int) string {
 	return fmt.Sprint(n, " partitions")
 }
 
-// produceLoad sends prebuilt batches as fast as the brokers acknowledge them.
-type produceLoad struct {
-	name                           string
-	batch, partitions, connections int
-	bytes                          float64
-}
-
-var produceLoads = []produceLoad{
-	{name: "16 KiB batches, 100 partitions", batch: 16 << 10, partitions: 100, connections: 16, bytes: 1e8},
-	{name: "256 KiB batches, 3 partitions", batch: 256 << 10, partitions: backlogPartitions, connections: 3, bytes: 2.5e8},
-}
-
-// backlogPartitions selects the topic that readBacklog reads, after a produceLoad has filled it.
-const backlogPartitions = 3
-
-func (s *session) produce(l produceLoad) error {
-	var r row
-	const maxRounds = 8 // Each round takes disk space until the system has been measured.
-	history, err := s.untilSteady(maxRounds, func() (cost float64, err error) {
-		r, err = s.cluster.measureProduce(topicWith(l.partitions), l.bytes**scale, "--batch", strconv.Itoa(l.batch), "--connections", strconv.Itoa(l.connections))
-		return r.BrokerCPU, err
+// warmUp runs the Java client until the figures are steady. The rate is low, so that CPU time is left for the compilers.
+func (s *session) warmUp(partitions int) error {
+	history, err := s.processes.untilSteady(*warmUpRounds, func() (float64, error) {
+		r, err := s.client.run(s.cluster, workload{topic: topicWith(partitions), rate: sweepRates[0], seconds: *seconds})
+		return r.cpuPerRecord, err
 	})
 	if err == nil {
-		fmt.Printf("%s, %s: %.0f MB/s, %.1f CPU-s/GB (all rounds: %s)\n", s.label, l.name, r.MBps, r.BrokerCPU, history)
+		fmt.Printf("%s, %s, warm-up: %s µs of CPU per record\n", s.label, partitionsLabel(partitions), history)
 	}
 	return err
 }
@@ -170,7 +168,9 @@ func (s *session) produce(l produceLoad) error {
 // sweep measures latency at rising rates, and returns the points at which the system kept up.
 func (s *session) sweep(partitions int) (points []point, err error) {
 	for _, rate := range sweepRates {
-		r, err := s.client.run(s.cluster, workload{topic: topicWith(partitions), rate: rate, seconds: *seconds})
+		r, err := s.medianRun(func() (workloadResult, error) {
+			return s.client.run(s.cluster, workload{topic: topicWith(partitions), rate: rate, seconds: *seconds})
+		})
 		if err != nil {
 			return nil, err
 		}
@@ -183,14 +183,37 @@ func (s *session) sweep(partitions int) (points []point, err error) {
 }
 
 // readBacklog measures live traffic while another consumer reads a topic that is not in the page cache.
-func (s *session) readBacklog() error {
-	syscall.Sync()
-	if err := evictTopic(*dir, topicWith(backlogPartitions)); err != nil {
-		return err
-	}
-	r, err := s.client.run(s.cluster, workload{topic: topicWith(100), rate: 5_000, seconds: *seconds, backlog: topicWith(backlogPartitions)})
+func (s *session) readBacklog(partitions int) error {
+	r, err := s.medianRun(func() (workloadResult, error) {
+		if err := evictTopic(*dir, topicWith(largeBatches.partitions)); err != nil {
+			return workloadResult{}, err
+		}
+		return s.client.run(s.cluster, workload{topic: topicWith(partitions), rate: backlogLiveRate, seconds: *seconds, backlog: topicWith(largeBatches.partitions)})
+	})
 	if err == nil {
-		fmt.Printf("%s, backlog read at %.0f MB/s beside 5000/s: %s\n", s.label, r.BacklogMBps, r)
+		fmt.Printf("%s, backlog read at %.0f MB/s beside %d/s: %s\n", s.label, r.BacklogMBps, backlogLiveRate, r)
 	}
 	return err
+}
+
+// medianRun returns the run with the median p99 among three warm ones. A new load makes a JVM compile again, so runs that
+// are not warm are repeated, up to a limit.
+func (s *session) medianRun(run func() (workloadResult, error)) (workloadResult, error) {
+	const runs, maxRepeats = 3, 8
+	var results []workloadResult
+	for repeats := 0; len(results) < runs; {
+		var r workloadResult
+		warm, err := s.processes.runRound(func() (err error) { r, err = run(); return err })
+		if err != nil {
+			return r, err
+		}
+		if !warm && repeats < maxRepeats {
+			repeats++
+			continue
+		}
+		r.cold = !warm
+		results = append(results, r)
+	}
+	slices.SortFunc(results, func(a, b workloadResult) int { return cmp.Compare(a.rank(), b.rank()) })
+	return results[runs/2], nil
 }

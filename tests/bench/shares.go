@@ -79,7 +79,7 @@ func compareShares() error {
 }
 
 func measureShares(b *broker) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Hour)
 	defer cancel()
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.addr), kgo.ProducerBatchMaxBytes(16<<10), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0))
 	if err != nil {
@@ -90,21 +90,21 @@ func measureShares(b *broker) error {
 	if err := s.fill(); err != nil {
 		return err
 	}
-	if !b.isBarnabas { // A cold JVM costs several times as much.
-		if _, err := s.drain(shareLoad{16, 10, true}, 20*time.Second); err != nil {
-			return err
-		}
-	}
 	for _, l := range shareLoads() {
 		name := l.String()
 		if !strings.Contains(name, *only) {
 			continue
 		}
-		c, err := s.drain(l, time.Duration(2.5**scale*float64(time.Second)))
+		const maxRounds = 30
+		var c cost
+		history, err := processes{b.process}.untilSteady(maxRounds, func() (_ float64, err error) {
+			c, err = s.drain(l, time.Duration(2.5**scale*float64(time.Second)))
+			return c.micros, err
+		})
 		if err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-		fmt.Printf("%-9s %-42s %8.0f records/s  %6.2f µs CPU a record\n", b.name, name, c.perSecond, c.micros)
+		fmt.Printf("%-9s %-42s %8.0f records/s  %6.2f µs CPU a record   (all rounds: %s)\n", b.name, name, c.perSecond, c.micros, history)
 	}
 	if strings.Contains("latency", *only) {
 		return s.latency()

@@ -63,7 +63,9 @@ public final class Workload {
     }
 
     private String run(double seconds, String backlogTopic) throws Exception {
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "acks", "all", "linger.ms", 1, "batch.size", 128 << 10);
+        // Every batch takes batch.size of the buffer, so the default buffer would limit the requests in flight to 100 partitions.
+        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "acks", "all", "linger.ms", 1, "batch.size", 128 << 10,
+                "buffer.memory", 128 << 20);
         try (KafkaConsumer<byte[], byte[]> consumer = consumerOf(topic);
                 KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
             consumer.seekToEnd(consumer.assignment());
