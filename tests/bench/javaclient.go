@@ -80,7 +80,7 @@ func startJavaClient(dir string) (*javaClient, error) {
 		return nil, fmt.Errorf("javac: %w\n%s", err, out)
 	}
 	// The young generation is small, so that the client's own pauses stay around a millisecond.
-	c := &javaClient{process: exec.Command("java", "-Xms512m", "-Xmx512m", "-Xmn64m", "-XX:+UseSerialGC", keepCompilerThreads, "-Dlog4j2.level=ERROR", "-cp", path, "Workload")}
+	c := &javaClient{process: exec.Command("java", "-Xms512m", "-Xmx512m", "-Xmn64m", "-XX:+UseSerialGC", preTouchHeap, keepCompilerThreads, "-Dlog4j2.level=ERROR", "-cp", path, "Workload")}
 	c.process.Stderr = os.Stderr
 	if c.requests, err = c.process.StdinPipe(); err != nil {
 		return nil, err

@@ -365,7 +365,7 @@ func kafkaNode(dir string, port, controller int, settings []string) (*exec.Cmd, 
 		return nil, err
 	}
 	java := func(class string, args ...string) *exec.Cmd {
-		flags := []string{"-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", keepCompilerThreads, "-Dlog4j2.level=WARN", "-cp", filepath.Join(jars, "*"), class}
+		flags := []string{"-Xms1G", "-Xmx1G", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", preTouchHeap, keepCompilerThreads, "-Dlog4j2.level=WARN", "-cp", filepath.Join(jars, "*"), class}
 		return exec.Command("java", append(flags, args...)...)
 	}
 	if out, err := java("kafka.tools.StorageTool", "format", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file).CombinedOutput(); err != nil {

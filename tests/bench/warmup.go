@@ -13,6 +13,9 @@ import (
 // keepCompilerThreads stops idle compiler threads from exiting, which would hide their CPU time from compilerCPU.
 const keepCompilerThreads = "-XX:-UseDynamicNumberOfCompilerThreads"
 
+// preTouchHeap makes a JVM take the page faults for its heap at startup.
+const preTouchHeap = "-XX:+AlwaysPreTouch"
+
 // processes take part in a measurement. Any of them may be a JVM that is still compiling.
 type processes []*exec.Cmd
 

@@ -36,6 +36,10 @@ public final class Workload {
     private static final Duration POLL = Duration.ofMillis(100);
     private static final ExecutorService THREADS = Executors.newCachedThreadPool();
 
+    /** All runs on a cluster share a producer. The buffers of a new one would lengthen the garbage collector's pauses. */
+    private static KafkaProducer<byte[], byte[]> producer;
+    private static String producerBootstrap;
+
     private final String bootstrap;
     private final String topic;
     private final int rate;
@@ -63,11 +67,8 @@ public final class Workload {
     }
 
     private String run(double seconds, String backlogTopic) throws Exception {
-        // Every batch takes batch.size of the buffer, so the default buffer would limit the requests in flight to 100 partitions.
-        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "acks", "all", "linger.ms", 1, "batch.size", 128 << 10,
-                "buffer.memory", 128 << 20);
-        try (KafkaConsumer<byte[], byte[]> consumer = consumerOf(topic);
-                KafkaProducer<byte[], byte[]> producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer())) {
+        connectProducer(bootstrap);
+        try (KafkaConsumer<byte[], byte[]> consumer = consumerOf(topic)) {
             consumer.seekToEnd(consumer.assignment());
             consumer.assignment().forEach(consumer::position);
             int partitions = producer.partitionsFor(topic).size();
@@ -76,11 +77,25 @@ public final class Workload {
             long end = measureFrom + (long) (seconds * 1e9);
             Future<long[]> received = THREADS.submit(() -> receive(consumer, measureFrom, end));
             Future<Double> backlog = THREADS.submit(() -> backlogTopic.equals("-") ? 0.0 : readBacklog(backlogTopic, measureFrom, end));
-            send(producer, partitions, start, end);
+            send(partitions, start, end);
             long[] nanos = received.get(2, TimeUnit.MINUTES);
             return String.format(Locale.ROOT, "{\"records\":%d,\"rate\":%.0f,\"p50_ms\":%.3f,\"p99_ms\":%.3f,\"backlog_mb_per_second\":%.1f}",
                     sent, sent / ((lastReceipt - start) / 1e9), quantile(nanos, 0.5), quantile(nanos, 0.99), backlog.get());
         }
+    }
+
+    private static void connectProducer(String bootstrap) {
+        if (bootstrap.equals(producerBootstrap)) {
+            return;
+        }
+        if (producer != null) {
+            producer.close(Duration.ZERO);
+        }
+        // Every batch takes batch.size of the buffer, so the default buffer would limit the requests in flight to 100 partitions.
+        Map<String, Object> settings = Map.of("bootstrap.servers", bootstrap, "acks", "all", "linger.ms", 1, "batch.size", 128 << 10,
+                "buffer.memory", 128 << 20);
+        producer = new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
+        producerBootstrap = bootstrap;
     }
 
     private KafkaConsumer<byte[], byte[]> consumerOf(String name) {
@@ -92,7 +107,7 @@ public final class Workload {
     }
 
     /** Sends random records to random partitions, as keys would. Each carries the time at which it was due, so a stall counts for every record that it delays. */
-    private void send(KafkaProducer<byte[], byte[]> producer, int partitions, long start, long end) throws Exception {
+    private void send(int partitions, long start, long end) throws Exception {
         Random random = new Random(1);
         byte[] value = new byte[RECORD_BYTES];
         random.nextBytes(value);
