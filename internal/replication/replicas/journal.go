@@ -59,13 +59,14 @@ type journal struct {
 type journalHalf struct {
 	file       *datadir.JournalFile
 	endOffsets map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
-	// The journal's lock guards these. filled means that the half has reached rotateBytes and awaits releaseFilled.
-	writing, used, filled bool
+	// The journal's lock guards these. filled means that the half has reached rotateBytes and awaits releaseFilled. recycled
+	// means that the file was emptied without freeing its blocks.
+	writing, used, filled, recycled bool
 }
 
 func (j *journal) init(d *disk) {
 	files := d.dir.JournalFiles()
-	j.disk, j.rotatedAt = d, d.owner.opts.Now()
+	j.disk, j.rotatedAt, j.frames = d, d.owner.opts.Now(), datadir.FirstFrameNumber()
 	j.mu.current = &journalHalf{file: &files[0], endOffsets: map[*commitlog.Log]model.Offset{}}
 	j.mu.old = &journalHalf{file: &files[1], endOffsets: map[*commitlog.Log]model.Offset{}}
 }
@@ -173,7 +174,7 @@ func (j *journal) end(h *journalHalf) {
 // close removes the journal at shutdown, unless a log relies on it. The logs must still be open.
 func (j *journal) close() error {
 	defer j.abandon()
-	if err := errors.Join(j.release(j.mu.old), j.release(j.mu.current)); err != nil || j.incomplete || j.mu.old.used || j.mu.current.used {
+	if err := errors.Join(j.release(j.mu.old, freeBlocks), j.release(j.mu.current, freeBlocks)); err != nil || j.incomplete || j.mu.old.used || j.mu.current.used {
 		return err
 	}
 	return j.disk.dir.RemoveJournal()

@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"errors"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -194,7 +195,7 @@ func TestFilledJournalIsReleased(t *testing.T) {
 			if o.Kind == vfs.OpSyncFS {
 				syncFS++
 			}
-			if o.Matches(vfs.OpTruncate, "barnabas-journal-*") {
+			if o.Matches(vfs.OpSync, "barnabas-journal-0") { // The half is being recycled.
 				cuts = append(cuts, powerCut{w.mem.CrashClone(rand.New(rand.NewPCG(1, 1))), rounds})
 			}
 			return nil
@@ -207,6 +208,9 @@ func TestFilledJournalIsReleased(t *testing.T) {
 		if j.mu.old.used || steps < 3 || (syncFS > 0) != wantSyncFS {
 			t.Errorf("%s: after %d steps and %d syncs of the file system, the half is in use: %t", name, steps, syncFS, j.mu.old.used)
 		}
+		if len(cuts) != 1 || w.journalBytes() < rotateBytes {
+			t.Errorf("%s: the half was recycled %d times, and the journal has %d bytes", name, len(cuts), w.journalBytes())
+		}
 		for _, cut := range append(cuts, powerCut{w.mem.CrashClone(rand.New(loseAllUnsynced{})), rounds}) {
 			w.kill()
 			w.startOn(cut.left)
@@ -218,6 +222,34 @@ func TestFilledJournalIsReleased(t *testing.T) {
 	}
 	f("all logs are busy", journalParts, 1, false)
 	f("most logs are idle", 20, maxSingleSyncs, true)
+}
+
+// Frames in a recycled half survive a power failure. When the load ends, rotations free both halves.
+func TestRecycledJournalIsReusedAndFreed(t *testing.T) {
+	w := newJournalFixture(t)
+	j := &w.disks[0].journal
+	var rounds model.Offset
+	for first := j.mu.current; !first.recycled || first.file.Size() == 0; rounds++ {
+		for i := range int32(journalParts) {
+			w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
+		}
+		w.flush()
+		w.ok(j.releaseFilled())
+	}
+	left := w.mem.CrashClone(rand.New(loseAllUnsynced{}))
+	j.releaseCredit.Store(math.MaxInt32)
+	w.ok(j.releaseFilled())
+	if !j.mu.old.recycled || j.mu.old.used {
+		t.Fatal("the second half was not recycled")
+	}
+	w.ok(j.rotate())
+	w.ok(j.rotate())
+	if n := w.journalBytes(); n != 0 {
+		t.Errorf("the idle journal has %d bytes", n)
+	}
+	w.kill()
+	w.startOn(left)
+	w.expectRecords(0, rounds)
 }
 
 // A burst on a log whose earlier data is only in the journal goes there too. On a synced log it does not.

@@ -59,11 +59,14 @@ func (j *journal) rotate() error {
 	j.rotatedAt = j.disk.owner.opts.Now()
 	j.mu.Lock()
 	j.switchHalvesLocked()
+	if old := j.mu.old; old.recycled && !old.writing {
+		old.used = true // Truncate it even if it has no frames, because it holds records that may since have been deleted.
+	}
 	j.mu.Unlock()
 	if old := j.releasable(); old != nil {
 		j.syncSingly(old, largeLogBytes, func(int64) bool { return true })
 	}
-	return j.releaseWithRecoveryPoints()
+	return j.releaseWithRecoveryPoints(freeBlocks)
 }
 
 // releaseFilled takes the next step in emptying a half that has reached rotateBytes. Under heavy load halves fill several
@@ -89,9 +92,9 @@ func (j *journal) releaseFilled() error {
 	old.filled = false
 	j.mu.Unlock()
 	if j.disk.dir.SyncFor(len(old.endOffsets)) == nil {
-		return j.release(old)
+		return j.release(old, keepBlocks)
 	}
-	return j.releaseWithRecoveryPoints()
+	return j.releaseWithRecoveryPoints(keepBlocks)
 }
 
 // syncSingly syncs those logs of a half that have at least minBytes of unsynced data, and reports whether it got to the
@@ -114,11 +117,11 @@ func (j *journal) syncSingly(h *journalHalf, minBytes int64, mayContinue func(sy
 	return true
 }
 
-func (j *journal) releaseWithRecoveryPoints() error {
+func (j *journal) releaseWithRecoveryPoints(blocks blockPolicy) error {
 	err := j.disk.recoveryPoints.takeDue()
 	j.disk.checkDiskError(err)
 	if old := j.releasable(); old != nil {
-		err = errors.Join(err, j.release(old))
+		err = errors.Join(err, j.release(old, blocks))
 	}
 	return err
 }
@@ -132,10 +135,15 @@ func (h *journalHalf) forgetSynced() {
 	}
 }
 
+// blockPolicy says what becomes of the disk blocks of a released half.
+type blockPolicy bool
+
+const keepBlocks, freeBlocks blockPolicy = true, false
+
 // release syncs the logs that still rely on a half, and then empties the half. If one of those logs is offline, the
 // half is kept and the other half fills up. On a failed disk both halves are kept, because a sync that follows a
 // failed sync may falsely report success.
-func (j *journal) release(h *journalHalf) error {
+func (j *journal) release(h *journalHalf, blocks blockPolicy) error {
 	h.forgetSynced()
 	if err := j.disk.dir.SyncAhead(len(h.endOffsets)); err != nil {
 		j.disk.fail(err) // Later syncs of single files would not report this error again.
@@ -149,10 +157,14 @@ func (j *journal) release(h *journalHalf) error {
 	if h.forgetSynced(); len(h.endOffsets) > 0 || j.disk.failure() != nil {
 		return nil
 	}
-	err := h.file.Truncate()
+	empty := h.file.Truncate
+	if blocks == keepBlocks {
+		empty = h.file.Recycle
+	}
+	err := empty()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	// A half that could not be emptied stays in use, so that the flusher keeps out of it and rotate tries again.
-	h.used, h.filled = h.file.Size() > 0, false
+	h.used, h.filled, h.recycled = h.file.Size() > 0, false, blocks == keepBlocks
 	return err
 }

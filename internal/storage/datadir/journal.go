@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io/fs"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 
@@ -32,6 +33,9 @@ const (
 	// A frame of less than smallFrame bytes that reaches the end of the file extends the file with zeroFill zero bytes. The
 	// following frames then overwrite allocated blocks, so their syncs write no file system metadata and take half as long.
 	smallFrame, zeroFill = 16 << 10, 128 << 10
+	// maxNumberGap is how far the number of a frame may exceed that of the previous frame in its file. Failed writes cause
+	// gaps.
+	maxNumberGap = 1 << 24
 )
 
 // Frame is a group of entries that are written together.
@@ -78,7 +82,7 @@ type JournalFile struct {
 	writer    *vfs.DirectWriter
 	lastBlock []byte
 	size      int64 // The total size of the frames.
-	allocated int64 // The size of the file, including the zeros after the frames.
+	allocated int64 // The size of the file, including what follows the frames.
 }
 
 // JournalFiles returns the two journal files. The directory must have no journal yet, or it must have been removed.
@@ -91,14 +95,18 @@ func (d *Dir) journalPath(i int) string { return filepath.Join(d.path, fmt.Sprin
 // Size returns the total size of the file's frames in bytes.
 func (j *JournalFile) Size() int64 { return j.size }
 
-// Write durably appends a frame. Its number must be higher than that of all earlier frames in both files.
+// FirstFrameNumber returns a number from which to count the frames of a new journal. It is unpredictable, so that no
+// record that is left over in a recycled file can pass for the next frame, even if a producer made it look like one.
+func FirstFrameNumber() uint64 { return rand.Uint64() >> 1 }
+
+// Write durably appends a frame. Its number must follow that of the last frame in either file.
 func (j *JournalFile) Write(f *Frame, number uint64) error {
 	if err := j.create(); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
 	f.seal(number)
 	from := j.size - int64(f.start)
-	n := (len(f.b) + vfs.BlockSize - 1) &^ (vfs.BlockSize - 1)
+	n := (len(f.b) + frameHeaderBytes + vfs.BlockSize - 1) &^ (vfs.BlockSize - 1) // A header of zeros ends the file.
 	if from+int64(n) > j.allocated && f.Size() < smallFrame {
 		n += zeroFill
 	}
@@ -141,6 +149,19 @@ func (j *JournalFile) create() error {
 	}
 	j.file, j.writer = f, vfs.NewDirectWriter(f)
 	return nil
+}
+
+// Recycle discards all frames like Truncate, but keeps the file's blocks for the next frames to overwrite. Freeing them
+// can stall the disk for tens of milliseconds, especially if it is mounted with the discard option.
+func (j *JournalFile) Recycle() error {
+	if j.file == nil {
+		return nil
+	}
+	if _, err := j.writer.WriteAt(vfs.AlignedBuffer(nil, vfs.BlockSize)[:vfs.BlockSize], 0); err != nil {
+		return j.Truncate() // On a copy-on-write file system, even an overwrite needs space.
+	}
+	j.size, j.lastBlock = 0, nil
+	return j.file.Sync()
 }
 
 // Truncate discards all frames. It keeps the file, because a vanishing file would break a concurrent copy of the
@@ -206,11 +227,15 @@ func (d *Dir) ReadJournal() (map[JournalKey][]commitlog.JournalEntry, error) {
 
 func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, error) {
 	var frames [][]byte
+	number := func(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHeaderBytes+1:]) }
 	for _, b := range files {
-		for len(b) >= frameEntriesOffset {
+		for first := true; len(b) >= frameEntriesOffset; first = false {
 			n := frameHeaderBytes + int64(binary.BigEndian.Uint32(b))
 			if n < frameEntriesOffset || n > int64(len(b)) || crc32.Checksum(b[frameHeaderBytes:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
 				break // These are the zeros after the last frame, or a crash tore this frame before it was acknowledged.
+			}
+			if !first && number(b)-number(frames[len(frames)-1])-1 >= maxNumberGap {
+				break // A crash tore the zeros off the last frame, and this is left over from before the file was recycled.
 			}
 			if b[frameHeaderBytes] != journalVersion {
 				return nil, fmt.Errorf("unsupported journal version %d: run the release that wrote it", b[frameHeaderBytes])
@@ -218,7 +243,6 @@ func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, err
 			frames, b = append(frames, b[:n]), b[n:]
 		}
 	}
-	number := func(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHeaderBytes+1:]) }
 	slices.SortFunc(frames, func(a, b []byte) int { return cmp.Compare(number(a), number(b)) })
 	all := map[JournalKey][]commitlog.JournalEntry{}
 	for _, frame := range frames {

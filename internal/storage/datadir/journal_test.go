@@ -52,6 +52,13 @@ func TestParseJournal(t *testing.T) {
 		f([]byte{1}, "", slices.Concat(one, two[:n]))
 		f([]byte{1}, "", slices.Concat(one, two[:n], make([]byte, 100)))
 	}
+	// What is left over in a recycled file does not continue the numbers: an older frame, or a record that imitates one.
+	imitation := slices.Clone(three[frameHeaderBytes:])
+	imitation[2] = 1
+	f([]byte{2}, "", slices.Concat(two, one, three))
+	f([]byte{2}, "", slices.Concat(two, two))
+	f([]byte{2}, "", slices.Concat(two, framed(imitation)))
+	f([]byte{1, 3}, "", slices.Concat(one, three))
 	f(nil, "unsupported journal version 2", frameOf("02", "01"))
 	f(nil, ErrDamaged.Error(), framed(one[frameHeaderBytes:len(one)-1]))
 }
@@ -101,4 +108,28 @@ func FuzzJournal(f *testing.F) {
 			t.Errorf("%d bytes of %d", n, len(b))
 		}
 	})
+}
+
+// In a recycled file, zeros must follow the last frame wherever it ends, because earlier releases rely on them.
+func TestRecycledJournalFileEndsWithZeros(t *testing.T) {
+	files := (&Dir{fs: vfs.OS{}, path: t.TempDir()}).JournalFiles()
+	file := &files[0]
+	defer file.Close()
+	var frame Frame
+	for _, size := range []int{1 << 20, 0, 100, vfs.BlockSize - 1, vfs.BlockSize, 64 << 10} {
+		if size > 0 {
+			frame.Reset(file)
+			frame.b = append(frame.b, bytes.Repeat([]byte{0xff}, size-frameEntriesOffset)...)
+			if err := file.Write(&frame, 1); err != nil {
+				t.Fatal(err)
+			}
+		}
+		got, err := os.ReadFile(file.path)
+		if err != nil || len(got) < 1<<20 || file.Size() != int64(size) || !bytes.Equal(got[size:][:frameHeaderBytes], make([]byte, frameHeaderBytes)) {
+			t.Fatalf("a frame of %d bytes in a file of %d is not followed by zeros; error %v", size, len(got), err)
+		}
+		if err := file.Recycle(); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
