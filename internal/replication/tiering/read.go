@@ -29,9 +29,9 @@ var (
 )
 
 const (
-	// readAheadChunks is how many chunks are loaded ahead of a sequential reader: 30 MiB, which hides a latency of 50 ms
-	// at 600 MB/s. Any other reader gets one.
-	readAheadChunks = 6
+	// readAheadChunks is how many chunks are loaded ahead of a sequential reader: 40 MiB, which sustains 400 MB/s if a
+	// request takes 100 ms. Any other reader gets one.
+	readAheadChunks = 8
 	// manifestBytes estimates the memory of a manifest that has not been read yet, and entryBytes is the memory of one
 	// entry in it or in a transaction index.
 	manifestBytes = 16 << 10
@@ -225,6 +225,10 @@ func (t *task) readAhead(pieces catalog.Chain, m *remote.Manifest, i int, isSequ
 			t.cache.ReadAhead(t.chunkItem(m, next))
 		}
 		if left <= 0 {
+			// Otherwise the reader would wait for two requests in turn at each segment: the manifest, and then the chunks.
+			if isSequential && n+1 < len(pieces) {
+				t.cache.ReadAhead(t.manifestItem(pieces[n+1].Segment))
+			}
 			return
 		}
 	}

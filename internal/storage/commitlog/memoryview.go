@@ -10,7 +10,7 @@ import (
 // MemoryView returns a view of batches that are in memory, such as those read from remote storage. The caller must not
 // change them afterwards.
 func MemoryView(batches []byte, from, end model.Offset) View {
-	h := &handle{File: memoryFile{batches: bytes.NewReader(batches)}}
+	h := &handle{File: memoryFile{batches: batches}}
 	h.refs.Store(1)
 	return View{file: h, size: len(batches), from: from, end: end}
 }
@@ -18,9 +18,11 @@ func MemoryView(batches []byte, from, end model.Offset) View {
 // memoryFile has the methods of a file that a View calls.
 type memoryFile struct {
 	vfs.File
-	batches *bytes.Reader
+	batches []byte
 }
 
-func (f memoryFile) ReadAt(p []byte, off int64) (int, error) { return f.batches.ReadAt(p, off) }
-func (memoryFile) Fd() (uintptr, bool)                       { return 0, false }
-func (memoryFile) Close() error                              { return nil }
+func (f memoryFile) ReadAt(p []byte, off int64) (int, error) {
+	return bytes.NewReader(f.batches).ReadAt(p, off)
+}
+func (memoryFile) Fd() (uintptr, bool) { return 0, false }
+func (memoryFile) Close() error        { return nil }

@@ -73,12 +73,16 @@ const copyBlock = 256 << 10
 
 var copyBuffers = sync.Pool{New: func() any { b := make([]byte, copyBlock); return &b }}
 
-// WriteTo writes the view to a connection. It uses sendfile if w is a TCP or Unix socket and the view is large
-// enough, and a pooled buffer otherwise. After an error the peer has only part of the view, so the connection is
+// WriteTo writes the view to a connection. For a file, it uses sendfile if w is a TCP or Unix socket and the view is
+// large enough, and a pooled buffer otherwise. After an error the peer has only part of the view, so the connection is
 // unusable.
 func (v View) WriteTo(w io.Writer) (int64, error) {
 	if v.size == 0 {
 		return 0, nil
+	}
+	if f, ok := v.file.File.(memoryFile); ok {
+		n, err := w.Write(f.batches[v.pos:][:v.size])
+		return int64(n), err
 	}
 	sent, done, err := v.sendTo(w)
 	if done {
