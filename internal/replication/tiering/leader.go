@@ -3,14 +3,10 @@ package tiering
 import (
 	"context"
 	"errors"
-	"fmt"
-	"math"
-	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -108,7 +104,7 @@ func (t *task) leadRemotely(ctx context.Context, state partition.TieringState) e
 	if err := t.recordCatalog(ctx, state); err != nil {
 		return err
 	}
-	errs := []error{t.applyRetention(ctx, state), t.uploadNext(ctx, state)}
+	errs := []error{t.applyRetention(ctx, state), t.upload(ctx, state)}
 	if l.isSweepDue(state) {
 		errs = append(errs, t.sweep(ctx, state))
 	}
@@ -238,120 +234,6 @@ func (t *task) rollIfDue() (wait time.Duration, err error) {
 		return min(wait, max(left, time.Millisecond)), nil
 	}
 	return min(wait, cfg.UploadInterval), t.partition.Roll()
-}
-
-// nextUpload returns the end of the first sealed segment that is not uploaded, or 0 if there is none or it must wait. In
-// that case retryIn is when to check again.
-func (t *task) nextUpload(state partition.TieringState) (end model.Offset, retryIn time.Duration, err error) {
-	log, cfg := t.partition.Log(), &t.partition.Config().Tiering
-	uploaded := log.Remote().End
-	sealed, active, err := log.Extents()
-	i := slices.IndexFunc(sealed, func(e commitlog.Extent) bool { return e.End > uploaded })
-	if err != nil || i < 0 || cfg.CopyDisabled {
-		return 0, math.MaxInt64, err
-	}
-	newer := active.Bytes
-	for _, e := range sealed[i+1:] {
-		newer += e.Bytes
-	}
-	age := t.opts.Now().Sub(time.UnixMilli(sealed[i].Time))
-	switch {
-	case cfg.CopyLag == 0, cfg.CopyLag > 0 && age >= cfg.CopyLag, cfg.CopyLagBytes >= 0 && newer >= cfg.CopyLagBytes:
-	case cfg.CopyLag > 0 || cfg.CopyLagBytes > 0:
-		return 0, math.MaxInt64, nil
-	}
-	if sealed[i].End > state.LastStable {
-		return 0, tick, nil
-	}
-	return sealed[i].End, 0, nil
-}
-
-// uploadNext uploads the next segment if one is ready.
-func (t *task) uploadNext(ctx context.Context, state partition.TieringState) error {
-	end, _, err := t.nextUpload(state)
-	if err != nil || end == 0 {
-		return err
-	}
-	log := t.partition.Log()
-	from := log.Remote().End
-	if from >= end { // The records have just been deleted.
-		return nil
-	}
-	view, err := readRange(log, from, end)
-	if errors.Is(err, commitlog.ErrDamaged) {
-		// An earlier leader's upload may have landed since the last listing. The other replicas then evict the records, so no
-		// repair will bring them back, and only a new listing finds them.
-		t.relist.Store(true)
-	}
-	if err != nil {
-		return err
-	}
-	defer view.Close()
-	if err := t.copyLimit.acquire(ctx, int64(view.Size())); err != nil {
-		return err
-	}
-	upload, err := t.prepare(state.Epoch, view, from, end)
-	if err != nil {
-		return err
-	}
-	if err := t.CheckOwner(ctx); err != nil {
-		return err
-	}
-	if err := t.objects.Put(ctx, upload); err != nil {
-		return err
-	}
-	s := upload.Manifest.Segment
-	t.leader.catalog = t.leader.catalog.With(catalog.Catalog{Segments: []catalog.Segment{s}})
-	t.uploaded.Add(1)
-	t.opts.Log.Debug("segment uploaded", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "offset", s.Base, "bytes", s.Size)
-	return nil
-}
-
-// readRange returns the verified batches of [from, end), which lies within one segment. Damage is reported to the
-// scrubber, and the upload succeeds after the repair.
-func readRange(log *commitlog.Log, from, end model.Offset) (commitlog.View, error) {
-	view, err := log.ReadVerified(from, end, math.MaxInt32, true)
-	if err != nil || view.End() >= end || view.Size() == 0 {
-		return view, err
-	}
-	// Either damage follows, or compaction removed the last records before the topic was tiered.
-	rest, err := log.ReadVerified(view.End(), end, 1, true)
-	if rest.Close(); err == nil && rest.Size() > 0 {
-		err = fmt.Errorf("%w: at offset %d", commitlog.ErrChanged, view.End())
-	}
-	if err != nil {
-		view.Close()
-	}
-	return view, err
-}
-
-func (t *task) prepare(epoch model.Epoch, view commitlog.View, from, end model.Offset) (*remote.Upload, error) {
-	p := t.partition
-	h, err := t.history(epoch)
-	if err != nil {
-		return nil, err
-	}
-	h.Start = min(h.Start, from)
-	src := remote.Source{
-		Topic: p.ID.Topic, TopicID: t.topicID, Writer: epoch, Base: from, History: h.Below(end), Batches: view, Size: int64(view.Size()),
-		Time: t.opts.Now().UnixMilli(),
-	}
-	if src.Aborted, err = p.Aborted(from, end); err != nil {
-		return nil, err
-	}
-	src.Aborted = slices.DeleteFunc(src.Aborted, func(a commitlog.AbortedTxn) bool { return a.Last >= end })
-	if src.Producers, err = p.ProducersAt(end); err != nil {
-		return nil, err
-	}
-	upload, err := remote.Prepare(src, p.ID.Index, t.opts.Now())
-	// Only a follower truncates, so everything was read from one log if the epoch is still the same. Only a new log start
-	// offset can have deleted the segment, and with it its aborted transactions.
-	if now, changed := p.State(epoch); changed != nil {
-		return nil, changed
-	} else if now.Start >= end {
-		return nil, commitlog.ErrOutOfRange
-	}
-	return upload, err
 }
 
 // adopt lets an elected replica without records continue from those in remote storage.

@@ -280,8 +280,8 @@ func (m *Manager) nextTask(p *pool) *task {
 	return t
 }
 
-// run runs one step of a task and schedules the next. A step uploads at most one segment, so that partitions take
-// turns.
+// run runs one step of a task and schedules the next. A step uploads only one segment if other tasks are waiting, so
+// that partitions take turns.
 func (t *task) run(ctx context.Context, p *pool) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

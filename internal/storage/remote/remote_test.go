@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -47,7 +48,8 @@ func source(t testing.TB, base model.Offset, epochs []commitlog.EpochStart, size
 func upload(t testing.TB, p Partition, src Source) *Manifest {
 	u, err := Prepare(src, p.Index, time.UnixMilli(1000))
 	must(t, err)
-	must(t, p.Put(context.Background(), u))
+	must(t, p.PutData(context.Background(), u))
+	must(t, p.PutManifest(context.Background(), u))
 	return u.Manifest
 }
 
@@ -99,6 +101,22 @@ func TestUploadAndReadBack(t *testing.T) {
 	must(t, p.Delete(ctx, c))
 	if left := store.Keys(""); len(left) > 0 {
 		t.Errorf("after Delete: %v", left)
+	}
+}
+
+func TestPrepareHasBoundedMemoryAndRejectsPartialBatches(t *testing.T) {
+	src, _ := source(t, 0, firstEpoch(), 2*ChunkBytes, 10)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := Prepare(src, 0, time.Time{})
+	if runtime.ReadMemStats(&after); err != nil || after.TotalAlloc-before.TotalAlloc > 2*indexBuffer {
+		t.Errorf("allocated %d bytes; %v", after.TotalAlloc-before.TotalAlloc, err)
+	}
+	for _, size := range []int64{1, ChunkBytes, src.Size - 30, src.Size - 1} {
+		src.Size = size
+		if _, err := Prepare(src, 0, time.Time{}); err == nil {
+			t.Errorf("the first %d bytes were accepted", size)
+		}
 	}
 }
 

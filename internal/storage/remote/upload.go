@@ -1,10 +1,11 @@
 package remote
 
 import (
+	"bufio"
 	"context"
 	"crypto/md5"
-	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"math/rand/v2"
 	"sync"
@@ -90,59 +91,55 @@ func Prepare(src Source, index int32, now time.Time) (*Upload, error) {
 	return u, nil
 }
 
+// indexBuffer is all that an upload holds of a segment in memory, however large its batches are.
+const indexBuffer = 256 << 10
+
 // indexBatches splits batches into chunks, and returns those and the MD5 of all the bytes.
 func indexBatches(batches io.ReaderAt, size int64) (chunks []Chunk, sum [md5.Size]byte, err error) {
-	hash, buf := md5.New(), make([]byte, min(size, ChunkBytes))
+	r := bufio.NewReaderSize(io.NewSectionReader(batches, 0, size), int(min(size, indexBuffer)))
+	hash, table := md5.New(), crc32.MakeTable(crc32.Castagnoli)
 	chunks = []Chunk{}
 	for position := int64(0); position < size; {
-		b := buf[:min(int64(len(buf)), size-position)]
-		if n, err := batches.ReadAt(b, position); n < len(b) {
-			return nil, sum, err
-		}
-		c, err := firstChunk(b)
-		if errors.Is(err, record.ErrShort) && int64(len(b)) < size-position { // One batch is larger than the buffer.
-			buf = make([]byte, min(2*int64(len(buf)), size-position))
-			continue
-		}
+		header, err := r.Peek(record.HeaderSize)
 		if err != nil {
 			return nil, sum, err
 		}
-		hash.Write(b[:c.Size])
-		c.Position = position
-		chunks, position = append(chunks, c), position+c.Size
+		left, err := record.Size(header)
+		if err != nil {
+			return nil, sum, err
+		}
+		if len(chunks) == 0 || chunks[len(chunks)-1].Size+int64(left) > ChunkBytes {
+			chunks = append(chunks, Chunk{Position: position, MaxTimestamp: record.NoTimestamp})
+		}
+		c, batch := &chunks[len(chunks)-1], record.Batch(header)
+		c.End, c.MaxTimestamp, c.Size = batch.End(), max(c.MaxTimestamp, batch.MaxTimestamp()), c.Size+int64(left)
+		for position += int64(left); left > 0; {
+			b, err := r.Peek(min(left, r.Size()))
+			if err != nil {
+				return nil, sum, err
+			}
+			hash.Write(b)
+			c.CRC32C, left = crc32.Update(c.CRC32C, table, b), left-len(b)
+			_, _ = r.Discard(len(b)) // The bytes are buffered.
+		}
 	}
 	return chunks, [md5.Size]byte(hash.Sum(nil)), nil
 }
 
-// firstChunk describes the chunk at the beginning of b. It fails with [record.ErrShort] if b lacks a whole batch.
-func firstChunk(b []byte) (Chunk, error) {
-	c, size := Chunk{MaxTimestamp: record.NoTimestamp}, 0
-	for size < len(b) {
-		batch, rest, err := record.Next(b[size:])
-		if size > 0 && (errors.Is(err, record.ErrShort) || err == nil && len(b)-len(rest) > ChunkBytes) {
-			break
-		}
-		if err != nil {
-			return c, err
-		}
-		c.End, c.MaxTimestamp, size = batch.End(), max(c.MaxTimestamp, batch.MaxTimestamp()), len(b)-len(rest)
-	}
-	c.Checksum = checksumOf(b[:size])
-	return c, nil
-}
-
-// Put writes a segment's objects, the manifest last. After an error the caller must prepare a new Upload, because a
-// cleanup may already have decided to delete this one.
-func (p Partition) Put(ctx context.Context, u *Upload) error {
-	manifest, err := u.Manifest.encode()
-	if err != nil {
-		return err
-	}
+// PutData writes a segment's objects except for the manifest. After an error from it or from PutManifest, the caller
+// must prepare a new Upload, because a cleanup may already have decided to delete this one.
+func (p Partition) PutData(ctx context.Context, u *Upload) error {
 	var requests []func() error
 	for suffix, body := range u.objects {
 		requests = append(requests, func() error { return p.Store.Put(ctx, p.dataKey(u.Manifest.Segment, suffix), body) })
 	}
-	if err := inParallel(requests); err != nil {
+	return inParallel(requests)
+}
+
+// PutManifest completes an upload for which PutData has succeeded.
+func (p Partition) PutManifest(ctx context.Context, u *Upload) error {
+	manifest, err := u.Manifest.encode()
+	if err != nil {
 		return err
 	}
 	return p.Store.Put(ctx, p.manifestKey(u.Manifest.Segment), objstore.Bytes(manifest))

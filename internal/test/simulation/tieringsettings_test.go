@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
@@ -98,6 +99,7 @@ func (s *watchedStore) begin(o objstore.Operation) (end func()) {
 func (s *watchedStore) Put(ctx context.Context, key string, body objstore.Body) error {
 	if strings.HasSuffix(key, ".log") {
 		defer s.begin(objstore.Put)()
+		backoff.Sleep(ctx, 3*time.Second) // Segments that are sealed at different times must still compete for the workers.
 	}
 	return s.Store.Put(ctx, key, body)
 }
@@ -116,7 +118,7 @@ func TestRemoteConcurrencySettings(t *testing.T) {
 		must(t, c.startAll(0, n))
 		c.store.SetFaults(faultystore.Faults{Latency: 300 * time.Millisecond})
 		w := c.addTopic(12)
-		c.fill(w, 10)
+		c.fill(w, 20)
 		time.Sleep(time.Minute)
 		requests := c.store.Requests()
 		_, err := w.fetchAt(n.address(), slices.Repeat([]int{0}, 12)...)
@@ -130,7 +132,7 @@ func TestRemoteConcurrencySettings(t *testing.T) {
 		}
 		watched.mu.Lock()
 		defer watched.mu.Unlock()
-		if puts, gets := watched.most[objstore.Put], watched.most[objstore.Get]; puts > 2 || gets != 3 {
+		if puts, gets := watched.most[objstore.Put], watched.most[objstore.Get]; puts != 2 || gets != 3 {
 			t.Errorf("%d uploads and %d reads at once", puts, gets)
 		}
 	})

@@ -1,0 +1,179 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
+	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// orderedStore fails the test if a manifest is written before its batches, or before the manifests of all earlier
+// offsets. It also counts the reads by suffix. The test must not delete records.
+type orderedStore struct {
+	*faultystore.Store
+	t *testing.T
+	// beforeBatches may delay or fail the write of a segment's batches.
+	beforeBatches func(context.Context, catalog.Segment) error
+
+	mu   sync.Mutex
+	gets map[string]int
+}
+
+func (c *tieredCluster) useOrderedStore(beforeBatches func(context.Context, catalog.Segment) error) *orderedStore {
+	s := &orderedStore{Store: c.store, t: c.t, beforeBatches: beforeBatches, gets: map[string]int{}}
+	must(c.t, stopAll(c.nodes, stop))
+	for _, n := range c.nodes {
+		n.remoteStore = s
+	}
+	must(c.t, c.startAll(0, c.nodes...))
+	return s
+}
+
+func segmentOfKey(key string) (catalog.Segment, bool) {
+	return catalog.ParseSegment(strings.TrimSuffix(path.Base(key), path.Ext(key)))
+}
+
+func (s *orderedStore) Put(ctx context.Context, key string, body objstore.Body) error {
+	switch segment, ok := segmentOfKey(key); {
+	case ok && path.Ext(key) == ".log":
+		if err := s.beforeBatches(ctx, segment); err != nil {
+			return err
+		}
+	case ok && path.Ext(key) == ".json":
+		covered := model.Offset(0)
+		for _, other := range s.Keys(path.Dir(key) + "/") { // The keys sort by end offset.
+			if o, _ := segmentOfKey(other); o.Base <= covered {
+				covered = o.End
+			}
+		}
+		if batches := s.Keys(path.Join(key, "../../segments", segment.Name()+".log")); covered < segment.Base || len(batches) == 0 {
+			s.t.Errorf("%s is written while the manifests end at offset %d and its batches are in %v", key, covered, batches)
+		}
+	}
+	return s.Store.Put(ctx, key, body)
+}
+
+func (s *orderedStore) Get(ctx context.Context, key string, offset, limit int64) ([]byte, error) {
+	s.mu.Lock()
+	s.gets[path.Ext(key)]++
+	s.mu.Unlock()
+	return s.Store.Get(ctx, key, offset, limit)
+}
+
+// A partition with a backlog uploads several segments at once, on workers that are idle. If one of them fails, the
+// earlier ones count, the later ones are abandoned, and the retry uploads one segment alone.
+func TestBacklogIsUploadedInParallel(t *testing.T) {
+	for workers, want := range map[int]string{2: "[1 1 1 1 1]", 4: "[1 3 3 1 3]", 10: "[1 4 4 1 4]"} {
+		withTiering(t, seeds.One(t), 3, []string{fmt.Sprint("remote.log.manager.copier.thread.pool.size=", workers)}, func(c *tieredCluster) {
+			var mu sync.Mutex
+			var began time.Time
+			var steps [][]model.Offset // The base offsets of each step's uploads.
+			c.useOrderedStore(func(ctx context.Context, s catalog.Segment) error {
+				mu.Lock()
+				if time.Since(began) > time.Second {
+					began, steps = time.Now(), append(steps, nil)
+				}
+				step := len(steps) - 1
+				steps[step] = append(steps[step], s.Base)
+				mu.Unlock()
+				backoff.Sleep(ctx, 5*time.Second-time.Duration(s.Base)*time.Millisecond) // Later segments finish first.
+				mu.Lock()
+				defer mu.Unlock()
+				if slices.Sort(steps[step]); step == 2 && slices.Index(steps[step], s.Base) == 1 {
+					return faultystore.ErrThrottled
+				}
+				return ctx.Err()
+			})
+			c.store.SetFaults(faultystore.Faults{Down: true})
+			w := c.addTopic(1, "remote.upload.interval.ms=60000")
+			c.fill(w, 160)
+			c.store.SetFaults(faultystore.Faults{})
+			time.Sleep(sweepTime + time.Minute)
+			c.checkReplicas(w)
+			c.checkStore(w)
+			mu.Lock()
+			defer mu.Unlock()
+			var counts []int
+			for _, offsets := range steps[:5] {
+				counts = append(counts, len(offsets))
+			}
+			if fmt.Sprint(counts) != want || workers > 2 && steps[3][0] != steps[2][1] {
+				c.t.Errorf("with %d workers, the steps began uploads at the offsets %v; want %s uploads", workers, steps, want)
+			}
+		})
+	}
+}
+
+// Parallel uploads finish in any order, while the store misbehaves and their leaders fail. The manifests never have a
+// gap, and nothing of the abandoned uploads is left.
+func TestParallelUploadsSurviveRandomFaults(t *testing.T) {
+	for seed := range seeds.Each(t, *tieredSeeds/2) {
+		withTiering(t, seed, 3, nil, func(c *tieredCluster) {
+			var running atomic.Int32
+			c.useOrderedStore(func(ctx context.Context, s catalog.Segment) error {
+				running.Add(1)
+				defer running.Add(-1)
+				backoff.Sleep(ctx, randomDuration(rand.New(rand.NewPCG(seed, uint64(s.Base)+uint64(s.Writer))), 4*time.Second))
+				return ctx.Err()
+			})
+			w, interrupted := c.addTopic(1, "remote.upload.interval.ms=7000"), 0
+			for range 4 {
+				heal := c.misbehave()
+				err := w.produceAll(80)
+				for end := time.Now().Add(2 * time.Minute); running.Load() < 2 && time.Now().Before(end); {
+					time.Sleep(500 * time.Millisecond)
+				}
+				if running.Load() >= 2 {
+					interrupted++
+				}
+				leader := c.leaderOf(c.t, w)
+				err = errors.Join(err, stopAll([]*node{leader}, stopKind(c.rng.IntN(int(stopKinds)))), w.produceAll(1))
+				heal()
+				must(c.t, err, c.startAll(0, leader), c.Settle())
+			}
+			time.Sleep(sweepTime + 6*time.Minute) // The preferred leader returns within five minutes.
+			c.checkReplicas(w)
+			c.checkStore(w)
+			if interrupted == 0 {
+				c.t.Error("no leader was stopped during parallel uploads")
+			}
+		})
+	}
+}
+
+// A sequential reader has eight chunks loaded ahead, and the manifest of the segment after those.
+func TestSequentialRemoteReadLoadsAhead(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
+		t, s := c.t, c.useOrderedStore(func(context.Context, catalog.Segment) error { return nil })
+		w := c.addTopic(1)
+		c.fill(w, 160)
+		listed, err := c.objectsOf(w, 0).List(t.Context(), 0)
+		must(t, err)
+		for i, want := range []string{"map[.json:2 .log:2]", "map[.json:11 .log:10]"} { // Each segment is one chunk.
+			for range 3 {
+				_, err := w.fetchAt(c.leaderOf(t, w).address(), int(listed.Segments[i].Base))
+				must(t, err)
+				time.Sleep(100 * time.Millisecond)
+			}
+			s.mu.Lock()
+			if got := fmt.Sprint(s.gets); got != want {
+				t.Errorf("after a read of segment %d, the store has served %s, want %s", i, got, want)
+			}
+			s.mu.Unlock()
+		}
+	})
+}
