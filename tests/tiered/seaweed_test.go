@@ -5,6 +5,7 @@ package tiered
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"net"
 	"net/http"
@@ -15,6 +16,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -31,7 +33,16 @@ const (
 	secretKey = "test-secret"
 )
 
-func TestMain(m *testing.M) { node.Main(m) }
+func TestMain(m *testing.M) {
+	if flag.Parse(); *probed != "" {
+		runProbe(*probed)
+		return
+	}
+	if *measure {
+		node.AsReleased()
+	}
+	node.Main(m)
+}
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -53,13 +64,14 @@ func await(t *testing.T, what string, done func() bool) {
 // seaweed is SeaweedFS on loopback, behind a proxy that counts and delays requests.
 type seaweed struct {
 	t        *testing.T
+	pid      int
 	endpoint string
 	client   *minio.Client
 	delay    atomic.Int64 // In nanoseconds.
 	gets     atomic.Int64 // Requests for segments.
-	// firstPut and lastManifest are when the first upload began and the last one ended.
-	firstPut, lastManifest atomic.Pointer[time.Time]
-	manifests              atomic.Int64
+	// firstRequest is when a broker first listed or wrote a partition, and lastManifest when its last upload ended.
+	firstRequest, lastManifest atomic.Pointer[time.Time]
+	manifests                  atomic.Int64
 }
 
 func startSeaweed(t *testing.T) *seaweed {
@@ -90,9 +102,11 @@ func startSeaweed(t *testing.T) *seaweed {
 		}
 	})
 
-	s := &seaweed{t: t}
+	s := &seaweed{t: t, pid: cmd.Process.Pid}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: listeners[0].Addr().String()})
 	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	proxy.Transport = &http.Transport{MaxIdleConnsPerHost: 32} // The default of 2 would penalize parallel requests.
+	proxy.BufferPool = &proxyBuffers{}
 	server := httptest.NewServer(s.observe(proxy))
 	t.Cleanup(server.Close)
 	s.endpoint = server.URL
@@ -107,13 +121,26 @@ func startSeaweed(t *testing.T) *seaweed {
 	return s
 }
 
+// proxyBuffers are larger than the proxy's default, which leaves more CPU time to what is measured.
+type proxyBuffers struct{ pool sync.Pool }
+
+func (p *proxyBuffers) Get() []byte {
+	if b, ok := p.pool.Get().(*[]byte); ok {
+		return *b
+	}
+	return make([]byte, 256<<10)
+}
+
+func (p *proxyBuffers) Put(b []byte) { p.pool.Put(&b) }
+
 func (s *seaweed) observe(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		began, isSegment := time.Now(), strings.HasSuffix(r.URL.Path, ".log")
+		began := time.Now()
+		if strings.Contains(r.URL.Path+r.URL.Query().Get("prefix"), "/v1/topics/") {
+			s.firstRequest.CompareAndSwap(nil, &began)
+		}
 		if r.Method == http.MethodGet && strings.Contains(r.URL.Path, "/v1/topics/") {
 			s.gets.Add(1)
-		} else if r.Method == http.MethodPut && isSegment {
-			s.firstPut.CompareAndSwap(nil, &began)
 		}
 		time.Sleep(time.Duration(s.delay.Load()))
 		next.ServeHTTP(w, r)
