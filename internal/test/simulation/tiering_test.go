@@ -222,7 +222,9 @@ func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
 			err := c.InjectFaults(6)
 			heal()
 			must(c.t, err, c.Settle())
-			c.store.SetFaults(faultystore.Faults{Late: 0.3, LateBy: time.Minute}) // InjectDataLoss does not retry empty fetches.
+			// InjectDataLoss does not retry empty fetches, so reads must not fail, and those that still hang must time out.
+			time.Sleep(3 * time.Minute)
+			c.store.SetFaults(faultystore.Faults{Late: 0.3, LateBy: time.Minute})
 			must(c.t, c.InjectDataLoss(2), c.Settle())
 			c.store.SetFaults(faultystore.Faults{})
 			time.Sleep(sweepTime + 6*time.Minute) // The preferred leaders return within five minutes.
