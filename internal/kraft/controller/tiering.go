@@ -51,8 +51,8 @@ func ConfirmRemoteTopics(image *metadata.Image) (records []metadata.Record) {
 }
 
 // ForgetRemoteTopic returns the records that remove a deleted storage id whose objects are gone. The last one takes
-// all traces of remote storage with it.
-func ForgetRemoteTopic(image *metadata.Image, t metadata.RemoteTopic) []metadata.Record {
+// all traces of remote storage with it, but the owner terms only if they have been released.
+func ForgetRemoteTopic(image *metadata.Image, t metadata.RemoteTopic, termsReleased bool) []metadata.Record {
 	all := image.RemoteTopics()
 	if t.State != metadata.RemoteDeleted || !slices.Contains(all, t) {
 		return nil
@@ -61,6 +61,8 @@ func ForgetRemoteTopic(image *metadata.Image, t metadata.RemoteTopic) []metadata
 	records := []metadata.Record{t.Record()}
 	if len(all) == 1 {
 		records = append(records, metadata.Record{Message: metadata.FeatureRecord(RemoteStorageVersion, 0)})
+	}
+	if len(all) == 1 && termsReleased {
 		for _, term := range image.OwnerTerms() {
 			records = append(records, metadata.OwnerTermRecord(term, false))
 		}

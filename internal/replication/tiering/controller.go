@@ -158,13 +158,15 @@ func (c *controllerTasks) deleteTopic(ctx context.Context, t metadata.RemoteTopi
 		c.emptied[t.StorageID] = time.Now()
 		return nil
 	}
+	released := false
 	if len(c.quorum.Image().RemoteTopics()) == 1 {
-		if err := c.releaseTerm(ctx); err != nil {
+		var err error
+		if released, err = c.releaseTerms(ctx); err != nil {
 			return err
 		}
 	}
 	delete(c.emptied, t.StorageID)
 	return c.quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
-		return controller.ForgetRemoteTopic(image, t), nil
+		return controller.ForgetRemoteTopic(image, t, released), nil
 	})
 }

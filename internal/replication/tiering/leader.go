@@ -20,12 +20,20 @@ type leaderState struct {
 	lastUsed time.Time
 	// suspect is set from when a read has missed an object until the next listing, which also checks that batches exist.
 	suspect bool
+	// checked is set if the catalog comes from such a listing.
+	checked bool
 	// cleanedTo is the log start offset below which everything has been deleted.
 	cleanedTo model.Offset
 	// sweepAt is when to look for abandoned uploads, or zero. lastSweep is zero if the next change must schedule a sweep.
 	sweepAt, lastSweep time.Time
 	// awaitsFullISR postpones the sweep until every replica is in the ISR.
 	awaitsFullISR bool
+}
+
+// dropCatalog frees the catalog. If it left out segments that lack their batches, the next listing must do so too, or the
+// leader would evict the last copy of their records.
+func (l *leaderState) dropCatalog() {
+	l.catalog, l.lastUsed, l.suspect = catalog.Catalog{}, time.Time{}, l.suspect || l.checked
 }
 
 // lead is a leader's step. It sends no request unless there is something to upload or to delete.
@@ -38,7 +46,8 @@ func (t *task) lead(ctx context.Context, state partition.TieringState) (wait tim
 	}
 	relist := t.relist.Swap(false)
 	if relist || time.Since(l.lastUsed) > keepCatalog {
-		l.catalog, l.lastUsed, l.suspect = catalog.Catalog{}, time.Time{}, l.suspect || relist
+		l.dropCatalog()
+		l.suspect = l.suspect || relist
 	}
 	if wait, err = t.leadLocally(state); err != nil {
 		return wait, err
@@ -98,7 +107,7 @@ func (t *task) leadRemotely(ctx context.Context, state partition.TieringState) e
 		if err != nil {
 			return err
 		}
-		l.catalog, l.suspect = listed, false
+		l.catalog, l.checked, l.suspect = listed, l.suspect, false
 	}
 	l.lastUsed = time.Now()
 	if err := t.recordCatalog(ctx, state); err != nil {

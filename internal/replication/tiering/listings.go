@@ -3,8 +3,6 @@ package tiering
 import (
 	"slices"
 	"time"
-
-	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 )
 
 // Leaders and readers keep their partition's listing, whose size grows with the remote history. Dropping one costs only a
@@ -51,7 +49,7 @@ func (m *Manager) trimListingsLocked(limit int64) {
 		if l := all[0]; l.view != nil {
 			l.task.view.CompareAndSwap(l.view, nil)
 		} else {
-			l.task.leader.catalog, l.task.leader.lastUsed = catalog.Catalog{}, time.Time{}
+			l.task.leader.dropCatalog()
 		}
 	}
 	m.listingBytes.Store(total)

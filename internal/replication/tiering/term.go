@@ -48,7 +48,7 @@ func (c *controllerTasks) beginTermIfDue(ctx context.Context) error {
 // may not have written it, it writes that one instead.
 func (c *controllerTasks) beginTerm(ctx context.Context) error {
 	o, err := c.ownership(ctx)
-	if err == nil && o.Term() == "" && !c.hasTopic(metadata.RemoteLive) {
+	if err == nil && o.Term() == "" && !c.hasTopic(metadata.RemoteLive) && len(c.quorum.Image().OwnerTerms()) == 0 {
 		err = c.checkNoForeignTopics(ctx)
 	}
 	if err != nil {
@@ -86,22 +86,28 @@ func (c *controllerTasks) checkNoForeignTopics(ctx context.Context) error {
 	known := c.quorum.Image().RemoteTopics()
 	for _, p := range stored {
 		if !slices.ContainsFunc(known, func(t metadata.RemoteTopic) bool { return t.StorageID == p.StorageID }) {
-			return fmt.Errorf("%w: it has the same cluster id, and this cluster does not know the topic below %s; see docs/operating/tiered-storage.md",
+			return fmt.Errorf("%w: it has the same cluster id, and this cluster does not know the topic below %s; "+
+				"if no other cluster uses this location, delete the objects there",
 				remote.ErrOtherOwner, remote.TopicPrefix(p.StorageID))
 		}
 	}
 	return err
 }
 
-// releaseTerm is called before the cluster forgets its terms with its last storage id. It could otherwise never use the
-// location again.
-func (c *controllerTasks) releaseTerm(ctx context.Context) error {
+// releaseTerms reports whether the cluster may forget its terms. If the location held one of them afterwards, the cluster
+// could never use the location again.
+func (c *controllerTasks) releaseTerms(ctx context.Context) (released bool, err error) {
+	last := lastTerm(c.quorum.Image())
 	switch o, err := c.ownership(ctx); {
-	case errors.Is(err, remote.ErrOtherOwner), errors.Is(err, remote.ErrNoOwner), err == nil && !o.IsHeld():
-		return nil
+	case errors.Is(err, remote.ErrNoOwner):
+		return false, nil // The location looks empty, perhaps only because its directory is not mounted.
+	case errors.Is(err, remote.ErrOtherOwner):
+		return true, nil
 	case err != nil:
-		return err
+		return false, err
+	case !o.IsHeld() && last <= o.Term(): // Otherwise the write of the last term may still land.
+		return true, nil
 	default:
-		return o.Release(ctx, c.store, lastTerm(c.quorum.Image()))
+		return true, o.Release(ctx, c.store, last)
 	}
 }

@@ -141,6 +141,10 @@ func (t *task) put(ctx context.Context, upload *remote.Upload, previous *transfe
 		if <-previous.done; previous.err != nil {
 			return previous.err
 		}
+		// The wait may have been so long that a new leader has deleted the data as an abandoned upload.
+		if _, err := t.partition.State(upload.Manifest.Segment.Writer); err != nil {
+			return err
+		}
 	}
 	if err := t.CheckOwner(ctx); err != nil {
 		return err

@@ -212,6 +212,34 @@ func TestLocationIsReusedAfterTheLastTopic(t *testing.T) {
 	})
 }
 
+// A directory that is not mounted looks empty. If the last tiered topic is deleted meanwhile, the cluster must remember its
+// term, because the directory still holds it.
+func TestTermOutlivesAnUnmountedLocation(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, ctx, w := c.t, c.t.Context(), c.addTopic(1)
+		c.fill(w, 20)
+		time.Sleep(termTime)
+		hidden := map[string][]byte{}
+		for _, key := range c.store.Keys("") {
+			content, err := c.store.Get(ctx, key, 0, 1<<30)
+			must(t, err, c.store.Delete(ctx, key))
+			hidden[key] = content
+		}
+		must(t, w.configure("remote.log.delete.on.disable", "true"), w.configure("remote.storage.enable", "false"))
+		time.Sleep(sweepTime)
+		if left := c.nodes[0].current.broker.Image().RemoteTopics(); len(left) > 0 {
+			t.Fatalf("the metadata still has %v, so this test shows nothing", left)
+		}
+		for key, content := range hidden {
+			must(t, c.store.Put(ctx, key, objstore.Bytes(content)))
+		}
+		again := c.addTopic(1)
+		if c.fill(again, 20); c.segmentsInStore(again) == 0 {
+			t.Errorf("nothing was uploaded; the terms are %v", c.termKeys())
+		}
+	})
+}
+
 // With dedicated controllers, the node that backs up the metadata and begins the terms has no partitions.
 func TestDedicatedControllerReportsBackupsAndBeginsTerms(t *testing.T) {
 	withDedicatedControllers(t, 3, 1, func(t *testing.T, cluster *Cluster) {
