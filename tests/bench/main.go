@@ -202,8 +202,8 @@ func compare(l load, brokers []*broker) error {
 	for i, b := range brokers {
 		const maxRounds = 12
 		var r row
+		time.Sleep(settleTime)
 		history, err := processes{b.process}.untilSteady(maxRounds, func() (cost float64, err error) {
-			time.Sleep(settleTime)
 			r, err = b.measure(l)
 			return r.BrokerCPU, err
 		})

@@ -174,6 +174,9 @@ func (s *session) sweep(partitions int) (points []point, err error) {
 		if err != nil {
 			return nil, err
 		}
+		if r.cold && *chartFile != "" {
+			return nil, fmt.Errorf("%s, %d/s: a JVM is still compiling, so the chart would be misleading", s.label, rate)
+		}
 		if fmt.Printf("%s, %s, %d/s: %s\n", s.label, partitionsLabel(partitions), rate, r); !r.keptUp {
 			break
 		}

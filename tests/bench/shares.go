@@ -53,6 +53,7 @@ func (l shareLoad) maxBytes() int32 {
 }
 
 const (
+	maxShareRounds   = 30
 	shareRecordBytes = 1024
 	shareBacklog     = 400_000 // The records in the topic that the groups work off.
 )
@@ -95,9 +96,8 @@ func measureShares(b *broker) error {
 		if !strings.Contains(name, *only) {
 			continue
 		}
-		const maxRounds = 30
 		var c cost
-		history, err := processes{b.process}.untilSteady(maxRounds, func() (_ float64, err error) {
+		history, err := processes{b.process}.untilSteady(maxShareRounds, func() (_ float64, err error) {
 			c, err = s.drain(l, time.Duration(2.5**scale*float64(time.Second)))
 			return c.micros, err
 		})
@@ -107,9 +107,20 @@ func measureShares(b *broker) error {
 		fmt.Printf("%-9s %-42s %8.0f records/s  %6.2f µs CPU a record   (all rounds: %s)\n", b.name, name, c.perSecond, c.micros, history)
 	}
 	if strings.Contains("latency", *only) {
+		if err := s.warmUp(); err != nil {
+			return err
+		}
 		return s.latency()
 	}
 	return nil
+}
+
+func (s *shareBench) warmUp() error {
+	_, err := processes{s.process}.untilSteady(maxShareRounds, func() (float64, error) {
+		c, err := s.drain(shareLoad{16, 10, true}, 2500*time.Millisecond)
+		return c.micros, err
+	})
+	return err
 }
 
 type shareBench struct {

@@ -19,8 +19,8 @@ const preTouchHeap = "-XX:+AlwaysPreTouch"
 // processes take part in a measurement. Any of them may be a JVM that is still compiling.
 type processes []*exec.Cmd
 
-// untilSteady repeats a load until its figures stop improving: a round is warm, and its cost is not a tenth below the best
-// one so far. It gives up after maxRounds, and returns the costs of all rounds as text.
+// untilSteady repeats a load until its figures stop improving: a round is warm, and it improves on the best earlier one by
+// less than 10%. It gives up after maxRounds, and returns the costs of all rounds as text.
 func (p processes) untilSteady(maxRounds int, round func() (cost float64, err error)) (string, error) {
 	var costs []string
 	for best, steady := math.Inf(1), false; !steady; {
