@@ -304,7 +304,7 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 	together := l.dir.HasSyncFS() && l.appender.choice.UseSyncFS(len(syncs))
 	var all error
 	if together {
-		all = l.dir.SyncAll()
+		all = l.dir.SyncFS()
 	}
 	for _, x := range syncs {
 		err := all

@@ -132,7 +132,7 @@ func (f *flusher) syncFiles(some []pendingSync) {
 	together := f.disk.dir.HasSyncFS() && f.choice.UseSyncFS(len(some))
 	var err error
 	if together {
-		err = f.disk.dir.SyncAll()
+		err = f.disk.dir.SyncFS()
 	}
 	bytes := int64(0)
 	for i := range some {

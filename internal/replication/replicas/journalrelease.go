@@ -135,7 +135,7 @@ func (h *journalHalf) forgetSynced() {
 	}
 }
 
-// blockPolicy says what becomes of the disk blocks of a released half.
+// blockPolicy selects whether release frees or keeps the blocks of the file.
 type blockPolicy bool
 
 const keepBlocks, freeBlocks blockPolicy = true, false
@@ -146,7 +146,7 @@ const keepBlocks, freeBlocks blockPolicy = true, false
 func (j *journal) release(h *journalHalf, blocks blockPolicy) error {
 	h.forgetSynced()
 	if err := j.disk.dir.SyncAhead(len(h.endOffsets)); err != nil {
-		j.disk.fail(err) // Later syncs of single files would not report this error again.
+		j.disk.fail(err) // Later syncs of single files may not report this error again.
 		return err
 	}
 	for l := range h.endOffsets {
@@ -165,6 +165,6 @@ func (j *journal) release(h *journalHalf, blocks blockPolicy) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	// A half that could not be emptied stays in use, so that the flusher keeps out of it and rotate tries again.
-	h.used, h.filled, h.recycled = h.file.Size() > 0, false, blocks == keepBlocks
+	h.used, h.filled, h.recycled = h.file.Size() > 0, false, blocks == keepBlocks || err != nil
 	return err
 }

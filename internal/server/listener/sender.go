@@ -92,7 +92,7 @@ func (s *sender) sendResponse(a *Response) error {
 	return err
 }
 
-// sendView coalesces a small view. A large one gets the connection itself, so that it can use sendfile.
+// sendView coalesces a small view. A large one is written directly to the connection, so that it can use sendfile.
 func (s *sender) sendView(v View) (err error) {
 	var n int64
 	switch size := v.Size(); {

@@ -99,14 +99,15 @@ func (j *JournalFile) Size() int64 { return j.size }
 // record that is left over in a recycled file can pass for the next frame, even if a producer made it look like one.
 func FirstFrameNumber() uint64 { return rand.Uint64() >> 1 }
 
-// Write durably appends a frame. Its number must follow that of the last frame in either file.
+// Write durably appends a frame. Its number must be 1 to maxNumberGap above that of the previous frame.
 func (j *JournalFile) Write(f *Frame, number uint64) error {
 	if err := j.create(); err != nil {
 		return fmt.Errorf("datadir: %w", err)
 	}
 	f.seal(number)
 	from := j.size - int64(f.start)
-	n := (len(f.b) + frameHeaderBytes + vfs.BlockSize - 1) &^ (vfs.BlockSize - 1) // A header of zeros ends the file.
+	// Leave room for a header of zeros, which marks the end of the frames.
+	n := (len(f.b) + frameHeaderBytes + vfs.BlockSize - 1) &^ (vfs.BlockSize - 1)
 	if from+int64(n) > j.allocated && f.Size() < smallFrame {
 		n += zeroFill
 	}
@@ -235,7 +236,7 @@ func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, err
 				break // These are the zeros after the last frame, or a crash tore this frame before it was acknowledged.
 			}
 			if !first && number(b)-number(frames[len(frames)-1])-1 >= maxNumberGap {
-				break // A crash tore the zeros off the last frame, and this is left over from before the file was recycled.
+				break // This frame is from before the file was recycled. A torn write has lost the zeros that preceded it.
 			}
 			if b[frameHeaderBytes] != journalVersion {
 				return nil, fmt.Errorf("unsupported journal version %d: run the release that wrote it", b[frameHeaderBytes])

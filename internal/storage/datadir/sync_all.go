@@ -15,28 +15,35 @@ func (d *Dir) HasSyncFS() bool { return !d.noSyncFS.Load() }
 // SyncAll makes everything in the directory durable. It is for callers that created or wrote many logs without
 // syncing each.
 func (d *Dir) SyncAll() error {
-	if d.HasSyncFS() {
-		err := d.syncGuard.Do(d.syncFS)
-		if err != nil {
-			// Either a sandbox blocks syncfs, or a write has failed, which only the affected file will report again.
-			d.noSyncFS.Store(true)
-		}
-		if !errors.Is(err, errors.ErrUnsupported) {
-			return err
-		}
+	if !d.HasSyncFS() {
+		return d.syncEach()
 	}
-	return d.syncEach()
+	return d.SyncFS()
+}
+
+// SyncFS is SyncAll for callers that have checked HasSyncFS, and that take the result for a sync of open logs. Once a
+// syncfs has failed, SyncFS always fails and HasSyncFS is false: the kernel reports the error again only to the
+// descriptor of the affected file, so each log must sync its own files.
+func (d *Dir) SyncFS() error {
+	err := d.syncGuard.Do(d.syncFS)
+	if err != nil {
+		d.noSyncFS.Store(true)
+	}
+	if errors.Is(err, errors.ErrUnsupported) { // A sandbox blocks syncfs.
+		return d.syncEach()
+	}
+	return err
 }
 
 // syncFSThreshold is the number of logs from which a syncfs pays off.
 const syncFSThreshold = 8
 
-// SyncFor returns SyncAll if that is cheaper than syncing the files of n logs individually, and nil otherwise.
+// SyncFor returns SyncFS if that is cheaper than syncing the files of n logs individually, and nil otherwise.
 func (d *Dir) SyncFor(n int) func() error {
 	if n < syncFSThreshold || !d.HasSyncFS() {
 		return nil
 	}
-	return d.SyncAll
+	return d.SyncFS
 }
 
 // SyncAhead prepares for syncing n logs individually. If n is large, it runs one syncfs first, so that the

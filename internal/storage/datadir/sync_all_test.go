@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// Only one syncfs learns of a write error. One that overlaps with it must fail too, and later syncs must ask each file.
+// Only one syncfs receives a write error. Overlapping and later ones must fail too, and SyncAll must sync each file.
 func TestFailedSyncFSIsNotTrustedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int32
@@ -32,6 +32,9 @@ func TestFailedSyncFSIsNotTrustedAgain(t *testing.T) {
 		}
 		if err := d.SyncAll(); err != nil || d.HasSyncFS() || calls.Load() != 2 {
 			t.Errorf("the next SyncAll returned %v after %d calls of syncfs in all; HasSyncFS is %v", err, calls.Load(), d.HasSyncFS())
+		}
+		if err := d.SyncFS(); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("a later SyncFS returned %v, want ENOSPC", err)
 		}
 	})
 }
