@@ -191,14 +191,12 @@ func wantCoordinators(t *testing.T, addr string, isOpen bool) {
 	f("simple", 3, "of nobody")
 	f("classic", 4, "by hand")
 	f("consumer", 5, "")
-	stable, state := map[string]int64{"committed": 2, "aborted": 2, "prepared": 2, "open": 2}, "CompleteCommit"
+	stable, state, offset := map[string]int64{"committed": 2, "aborted": 2, "prepared": 2, "open": 2}, "CompleteCommit", int64(6)
 	if isOpen {
-		stable["open"], state = 0, "Ongoing"
-		f("of-open", -1, "")
-	} else {
-		f("of-open", 6, "")
+		stable["open"], state, offset = 0, "Ongoing", -1
 	}
 	wantStates(t, addr, map[string]string{"committed": "CompleteCommit", "aborted": "CompleteAbort", "prepared": "CompleteCommit", "open": state})
+	f("of-open", offset, "") // EndTxn returns before the marker makes this offset visible, so it is checked after the states.
 	for topic, end := range stable {
 		wantStableEnd(t, addr, topic, end)
 	}
