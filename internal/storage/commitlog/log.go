@@ -278,11 +278,7 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 // later append. If the truncation succeeds and the write failed only for lack of space, the log stays online.
 func (l *Log) undoWrite(h *handle, s *segment, n int, err error) error {
 	if n > 0 {
-		terr := h.Truncate(s.size)
-		if terr == nil {
-			terr = l.syncGuard.Do(h.Sync)
-		}
-		if terr != nil {
+		if terr := l.truncateFile(h, s.size); terr != nil {
 			return l.fail(errors.Join(err, terr))
 		}
 	}
