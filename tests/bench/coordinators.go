@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -382,17 +380,8 @@ func (b *broker) restart() (time.Time, error) {
 
 // cpu returns the CPU time that a broker has used.
 func (b *broker) cpu() time.Duration {
-	text, err := os.ReadFile("/proc/" + strconv.Itoa(b.process.Process.Pid) + "/stat")
-	if err != nil {
-		return 0
-	}
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	var ticks int64
-	for _, f := range fields[11:13] { // utime and stime, in hundredths of a second.
-		n, _ := strconv.ParseInt(f, 10, 64)
-		ticks += n
-	}
-	return time.Duration(ticks) * 10 * time.Millisecond
+	cpu, _ := cluster{b}.cpu()
+	return cpu
 }
 
 // rate returns the cost of n units since the given time.
