@@ -307,9 +307,10 @@ public class Groups {
       out.initTransactions();
       c.subscribe(List.of(name));
       int turns = 0;
-      for (long done = 0, end = System.nanoTime() + PATIENCE.toNanos(); done < 200; turns++) {
+      // The offsets are read in every turn, because the last commit's marker may be written after its response.
+      for (long end = System.nanoTime() + PATIENCE.toNanos(); committed(name) < 200; turns++) {
         want(name + " done in time", System.nanoTime() < end, true);
-        done = turn(c, out, name + ".out", turns % 3 == 2) ? committed(name) : done;
+        turn(c, out, name + ".out", turns % 3 == 2);
       }
       // A member that left the group or has a stale generation cannot commit.
       out.beginTransaction();
@@ -322,11 +323,11 @@ public class Groups {
     wantCopied(name, 200);
   }
 
-  /** Runs one transaction, unless there was nothing to read, and returns whether it was committed. */
-  static boolean turn(KafkaConsumer<String, String> c, KafkaProducer<String, String> out, String to, boolean abort) throws Exception {
+  /** Runs one transaction, unless there is nothing to read. */
+  static void turn(KafkaConsumer<String, String> c, KafkaProducer<String, String> out, String to, boolean abort) throws Exception {
     var records = c.poll(Duration.ofMillis(100));
     if (records.isEmpty()) {
-      return false;
+      return;
     }
     Map<TopicPartition, OffsetAndMetadata> offsets = new HashMap<>();
     out.beginTransaction();
@@ -337,7 +338,7 @@ public class Groups {
     out.sendOffsetsToTransaction(offsets, c.groupMetadata());
     if (!abort) {
       out.commitTransaction();
-      return true;
+      return;
     }
     out.flush();
     out.abortTransaction();
@@ -345,11 +346,10 @@ public class Groups {
     for (var tp : c.assignment()) {
       c.seek(tp, at.get(tp) == null ? 0 : at.get(tp).offset());
     }
-    return false;
   }
 
   /** Checks with read_committed that a topic's copy has each record once, in order. */
-  static void wantCopied(String name, int count) {
+  static void wantCopied(String name, int count) throws Exception {
     try (var c = consumer(null, PROTOCOLS.get(0), Map.of("isolation.level", "read_committed"))) {
       var all = List.of(new TopicPartition(name + ".out", 0), new TopicPartition(name + ".out", 1));
       c.assign(all);
@@ -359,11 +359,12 @@ public class Groups {
         want(name + " copied", r.value(), String.valueOf(next[r.partition()]));
         next[r.partition()] += 2;
       }
-      want(name + " surplus", c.poll(Duration.ofMillis(300)).count(), 0);
-      var ends = c.endOffsets(all); // The stable ones.
-      for (var tp : all) {
-        want(name + " position", c.position(tp), ends.get(tp));
-      }
+      // The last stable offset can still advance, because a marker may be written after the response to EndTxn.
+      await(name + " position at the last stable offset", () -> {
+        want(name + " surplus", c.poll(Duration.ofMillis(300)).count(), 0);
+        var ends = c.endOffsets(all);
+        return all.stream().allMatch(tp -> c.position(tp) == ends.get(tp));
+      });
     }
   }
 
