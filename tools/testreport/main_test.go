@@ -33,6 +33,7 @@ func TestReportSummarizesTestEvents(t *testing.T) {
 	f("", false, false, "0 packages passed")
 	f(ok, false, true, "1 packages passed, 0 failures, 0 tests not run")
 	f(fail+ok, false, false, "x_test.go:3: wrong", "FAIL")
+	f(strings.Replace(fail, `wrong\n`, `wrong\n`+strings.Repeat(`log\n`, longOutput), 1), false, false, "log\nThat output began with:\nx_test.go:3: wrong\n")
 	f(skip+ok, false, true, "NOT RUN p TestY: kcat is not here\n")
 	f(skip+ok, true, false, "NOT RUN p TestY: kcat is not here\n")
 	f(died+ok, false, false, "panic: z")
