@@ -6,9 +6,11 @@ package backup
 import (
 	"bytes"
 	"compress/gzip"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"strconv"
 )
@@ -65,13 +67,25 @@ func (b *Backup) encode(k *Key) ([]byte, error) {
 		return nil, fmt.Errorf("the backup has %d bytes, and the limit is %d", len(text), maxBytes)
 	}
 	out := bytes.NewBufferString(magic + strconv.Itoa(version) + "\n")
-	w := gzip.NewWriter(out)
+	start, w := out.Len(), gzip.NewWriter(out)
 	if k != nil { // Earlier releases ignore the comment.
 		w.Comment = k.sign(text)
 	}
+	if _, err := w.Write(nil); err != nil { // This writes the gzip header.
+		return nil, err
+	}
+	out.Write(checksumHeader(out.Bytes()[start:]))
 	_, err = w.Write(text)
 	err = errors.Join(err, w.Close())
 	return out.Bytes(), err
+}
+
+// checksumHeader sets the FHCRC flag of a gzip header (RFC 1952), and returns the checksum that must follow it. Package gzip
+// verifies that checksum but does not write it. Without it, a damaged signature would look like a wrong password.
+func checksumHeader(header []byte) []byte {
+	const flagsAt, fhcrc = 3, 1 << 1
+	header[flagsAt] |= fhcrc
+	return binary.LittleEndian.AppendUint16(nil, uint16(crc32.ChecksumIEEE(header)))
 }
 
 // Decode decodes an object and verifies its checksum. It fails with ErrCorrupt or ErrVersion.

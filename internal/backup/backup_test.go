@@ -60,6 +60,23 @@ func TestDamageNeverChangesABackup(t *testing.T) {
 	}
 }
 
+// A restore passes over a corrupt backup and uses an older one, but stops at a wrong password.
+func TestDamagedSignatureIsCorruptionAndNoWrongPassword(t *testing.T) {
+	k, err := NewKey("password")
+	if err != nil {
+		t.Fatal(err)
+	}
+	object, _ := example().encode(k)
+	start := bytes.Index(object, []byte("aes-256-gcm"))
+	for i := range bytes.IndexByte(object[start:], 0) {
+		damaged := slices.Clone(object)
+		damaged[start+i] ^= 1
+		if _, err := Decode(damaged); !errors.Is(err, ErrCorrupt) {
+			t.Errorf("a change at %d of the signature: %v", i, err)
+		}
+	}
+}
+
 // A writer with access to the bucket can recompute the gzip checksum, but not the signature.
 func TestSignatureCoversTheWholeBackup(t *testing.T) {
 	k, err := NewKey("password")
