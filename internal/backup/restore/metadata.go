@@ -83,7 +83,7 @@ func (p *Plan) checkFeatures() error {
 		return fmt.Errorf("%w: it has no %s", backup.ErrCorrupt, metadata.MetadataVersion)
 	}
 	if p.old.Feature(clustertls.Feature) > 0 {
-		p.warn("the cluster key was on the lost disks, so inter-broker connections are not encrypted until you run 'barnabas cluster secure'")
+		p.warn("the cluster key was on the lost disks, so inter-broker connections are not encrypted unless you set cluster.key or run 'barnabas cluster secure'")
 	}
 	return nil
 }
