@@ -141,7 +141,10 @@ func (p Partition) get(ctx context.Context, key string, position int64, want Che
 
 // Manifest reads a segment's manifest.
 func (p Partition) Manifest(ctx context.Context, s catalog.Segment) (*Manifest, error) {
-	b, err := p.Store.Get(ctx, p.manifestKey(s), 0, maxManifest)
+	b, err := p.Store.Get(ctx, p.manifestKey(s), 0, usualManifest)
+	if err == nil && len(b) == usualManifest {
+		b, err = p.Store.Get(ctx, p.manifestKey(s), 0, maxManifest)
+	}
 	if err != nil {
 		return nil, err
 	}

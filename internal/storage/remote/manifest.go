@@ -15,6 +15,9 @@ const (
 	manifestVersion = 1
 	// maxManifest limits how much of a manifest is read. It allows for a million leader epochs.
 	maxManifest = 64 << 20
+	// usualManifest is the limit of the first request for a manifest. A request's timeout grows with its limit, so one
+	// with maxManifest would hang for minutes on a dead connection.
+	usualManifest = 256 << 10
 	// maxObject is the largest segment, transaction index or snapshot.
 	maxObject = 1<<31 - 1
 )

@@ -55,6 +55,38 @@ func upload(t testing.TB, p Partition, src Source) *Manifest {
 
 func firstEpoch() []commitlog.EpochStart { return []commitlog.EpochStart{{}} }
 
+func TestManifestWithManyEpochsIsReadWhole(t *testing.T) {
+	p := Partition{faultystore.New(1), model.UUID{7}, 3}
+	var epochs []commitlog.EpochStart
+	for i := range 20_000 {
+		epochs = append(epochs, commitlog.EpochStart{Epoch: model.Epoch(i), Start: model.Offset(i)})
+	}
+	src, _ := source(t, 20_000, epochs, 10)
+	written := upload(t, p, src)
+	if encoded, _ := written.encode(); len(encoded) <= usualManifest {
+		t.Fatalf("the manifest has only %d bytes", len(encoded))
+	}
+	m, err := p.Manifest(t.Context(), written.Segment)
+	must(t, err)
+	if !slices.Equal(m.Epochs, written.Epochs) {
+		t.Errorf("read %d of %d epochs", len(m.Epochs), len(written.Epochs))
+	}
+}
+
+func TestHungManifestRequestTimesOutWithinAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := faultystore.New(1)
+		p := Partition{objstore.Meter(store, new(objstore.Counters)), model.UUID{7}, 3}
+		src, _ := source(t, 0, firstEpoch(), 10)
+		written := upload(t, p, src)
+		store.SetFaults(faultystore.Faults{Hang: true})
+		began := time.Now()
+		if _, err := p.Manifest(t.Context(), written.Segment); !errors.Is(err, context.DeadlineExceeded) || time.Since(began) > time.Minute {
+			t.Errorf("after %v of virtual time: %v", time.Since(began), err)
+		}
+	})
+}
+
 func TestUploadAndReadBack(t *testing.T) {
 	store, ctx := faultystore.New(1), t.Context()
 	p := Partition{store, model.UUID{7}, 3}

@@ -223,7 +223,7 @@ func TestTieredTopicsSurviveRandomFaults(t *testing.T) {
 			heal()
 			must(c.t, err, c.Settle())
 			// InjectDataLoss does not retry empty fetches, so reads must not fail, and those that still hang must time out.
-			time.Sleep(3 * time.Minute)
+			time.Sleep(time.Minute)
 			c.store.SetFaults(faultystore.Faults{Late: 0.3, LateBy: time.Minute})
 			must(c.t, c.InjectDataLoss(2), c.Settle())
 			c.store.SetFaults(faultystore.Faults{})
