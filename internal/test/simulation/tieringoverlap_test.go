@@ -35,12 +35,17 @@ type orderedStore struct {
 
 func (c *tieredCluster) useOrderedStore(beforeBatches func(context.Context, catalog.Segment) error) *orderedStore {
 	s := &orderedStore{Store: c.store, t: c.t, beforeBatches: beforeBatches, gets: map[string]int{}}
+	c.useStore(s)
+	return s
+}
+
+// useStore restarts the nodes with a store that wraps c.store.
+func (c *tieredCluster) useStore(s objstore.Store) {
 	must(c.t, stopAll(c.nodes, stop))
 	for _, n := range c.nodes {
 		n.remoteStore = s
 	}
 	must(c.t, c.startAll(0, c.nodes...))
-	return s
 }
 
 func segmentOfKey(key string) (catalog.Segment, bool) {
@@ -116,6 +121,41 @@ func TestBacklogIsUploadedInParallel(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A segment's manifest waits for that of the previous segment. If the leader changes meanwhile, the new leader may delete the
+// waiting batches as an abandoned upload, so the old leader must not complete them.
+func TestDeposedLeaderCompletesNoWaitingUpload(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, started, deposed := c.t, make(chan struct{}), make(chan struct{})
+		start := sync.OnceFunc(func() { close(started) })
+		c.useOrderedStore(func(_ context.Context, s catalog.Segment) error {
+			if s.Base == 0 && s.Writer == 0 {
+				start()
+				<-deposed
+			}
+			return nil
+		})
+		w := c.addTopic(1, "remote.log.copy.disable=true", "local.retention.bytes=", "remote.upload.interval.ms=60000")
+		time.Sleep(termTime) // An upload fails until the store is claimed, and its retry would be a single segment.
+		must(t, w.produceAll(160), w.configure("remote.log.copy.disable", "false"))
+		<-started
+		w.electNextReplica(t)
+		close(deposed)
+		time.Sleep(time.Second)
+		ofOldLeader := map[string]int{}
+		for _, key := range c.store.Keys(c.objectsOf(w, 0).Prefix()) {
+			if s, ok := segmentOfKey(key); ok && s.Writer == 0 {
+				ofOldLeader[path.Ext(key)]++
+			}
+		}
+		if ofOldLeader[".log"] < 2 || ofOldLeader[".json"] != 1 {
+			t.Errorf("the old leader wrote %v, want several segments and only the first one's manifest", ofOldLeader)
+		}
+		time.Sleep(sweepTime + time.Minute)
+		c.checkReplicas(w)
+		c.checkStore(w)
+	})
 }
 
 // Parallel uploads finish in any order, while the store misbehaves and their leaders fail. The manifests never have a

@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -232,6 +234,47 @@ func TestTermOutlivesAnUnmountedLocation(t *testing.T) {
 		}
 		for key, content := range hidden {
 			must(t, c.store.Put(ctx, key, objstore.Bytes(content)))
+		}
+		again := c.addTopic(1)
+		if c.fill(again, 20); c.segmentsInStore(again) == 0 {
+			t.Errorf("nothing was uploaded; the terms are %v", c.termKeys())
+		}
+	})
+}
+
+// lateTermStore fails the writes of held terms while isLate is set, and keeps their keys so that the test can land them.
+type lateTermStore struct {
+	*faultystore.Store
+	isLate atomic.Bool
+	keys   sync.Map
+}
+
+func (s *lateTermStore) Put(ctx context.Context, key string, body objstore.Body) error {
+	if s.isLate.Load() && strings.Contains(key, ".term-") && !strings.HasSuffix(key, "-") {
+		s.keys.Store(key, nil)
+		return faultystore.ErrLost
+	}
+	return s.Store.Put(ctx, key, body)
+}
+
+// The write of a term lands after the last tiered topic is gone and the metadata has forgotten the term.
+func TestLateTermDoesNotLockTheClusterOut(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, s := c.t, &lateTermStore{Store: c.store}
+		s.isLate.Store(true)
+		c.useStore(s)
+		w := c.addTopic(1)
+		time.Sleep(termTime)
+		must(t, w.configure("remote.log.delete.on.disable", "true"), w.configure("remote.storage.enable", "false"))
+		time.Sleep(sweepTime)
+		s.isLate.Store(false)
+		landed := 0
+		for key := range s.keys.Range {
+			must(t, c.store.Put(t.Context(), key.(string), objstore.Bytes(nil)))
+			landed++
+		}
+		if terms := c.nodes[0].current.broker.Image().OwnerTerms(); landed == 0 || len(terms) > 0 {
+			t.Fatalf("%d terms landed late and the metadata still has %v, so this test shows nothing", landed, terms)
 		}
 		again := c.addTopic(1)
 		if c.fill(again, 20); c.segmentsInStore(again) == 0 {
