@@ -20,9 +20,12 @@ func Printable(text string) string {
 	return strconv.Quote(text)
 }
 
-// Duration formats a duration compactly in hours and minutes.
+// Duration formats a duration compactly in hours and minutes, or in seconds if it is less than a minute.
 func Duration(d time.Duration) string {
-	text := strings.TrimSuffix(max(d, time.Minute).Round(time.Minute).String(), "0s")
+	if seconds := max(d, time.Second).Round(time.Second); seconds < time.Minute {
+		return seconds.String()
+	}
+	text := strings.TrimSuffix(d.Round(time.Minute).String(), "0s")
 	if hours, ok := strings.CutSuffix(text, "h0m"); ok {
 		return hours + "h"
 	}
