@@ -3,11 +3,13 @@
 // batch and its offsets in one transaction; some are aborted and done again.
 // Halfway through it prints "half" and waits for a line of input.
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import kafkajs from 'kafkajs'
 
 const { Kafka, logLevel } = kafkajs
 const [bootstrap] = process.argv.slice(2)
 const kafka = new Kafka({ clientId: 'tests', brokers: [bootstrap], logLevel: logLevel.NOTHING, retry: { retries: 30, initialRetryTime: 50, maxRetryTime: 500 } })
+const admin = kafka.admin()
 const numbers = 120
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]()
 
@@ -23,6 +25,15 @@ function inTurn(work) {
   const mine = last.then(work)
   last = mine.catch(() => {})
   return mine
+}
+
+// KafkaJS does not ask for stable offsets (KIP-447), so a rebalance before the commit marker would repeat records.
+async function awaitCommitted(partition, offset) {
+  for (;;) {
+    const [{ partitions }] = await admin.fetchOffsets({ groupId: 'js', topics: ['js'] })
+    if (partitions.some((p) => p.partition === partition && p.offset === offset)) return
+    await sleep(10)
+  }
 }
 
 // copy reports whether the messages are committed.
@@ -41,6 +52,7 @@ async function copy(producer, partition, messages) {
     return false
   }
   await transaction.commit()
+  await awaitCommitted(partition, offset)
   done += messages.length
   if (done >= numbers) finish()
   return true
@@ -70,6 +82,7 @@ async function member(index) {
   return async () => { await consumer.disconnect(); await producer.disconnect() }
 }
 
+await admin.connect()
 const leave = [await member(0), await member(1)]
 await finished
 for (const f of leave) await f()
