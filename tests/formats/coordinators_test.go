@@ -51,6 +51,7 @@ func fillCoordinators(t *testing.T, addr string) openTxn {
 	joinAndStay(t, addr, "stays")
 	transact(t, addr, "committed").end(kgo.TryCommit)
 	transact(t, addr, "aborted").end(kgo.TryAbort)
+	wantStates(t, addr, map[string]string{"committed": "CompleteCommit", "aborted": "CompleteAbort"})
 	transact(t, addr, "prepared").prepareCommit(addr)
 	return transact(t, addr, "open").addOffsets(t, "of-open", 6)
 }
@@ -126,7 +127,9 @@ func (x transaction) end(how kgo.TransactionEndTry) {
 func (x transaction) prepareCommit(addr string) {
 	x.t.Helper()
 	if !strings.HasPrefix(x.t.Name(), "TestTakeOver") {
+		// A starting Kafka 4.4.0 may complete a prepared transaction without its markers (KAFKA-20734).
 		x.end(kgo.TryCommit)
+		wantStates(x.t, addr, map[string]string{x.name: "CompleteCommit"})
 		return
 	}
 	ctx, cancel := context.WithTimeout(x.t.Context(), testTimeout)
