@@ -106,7 +106,7 @@ func (b *server) start() (err error) {
 		b.running, err = kafka.Start(b.dir, b.port, b.properties, plugins...)
 		return err
 	}
-	b.running, err = startBarnabas(b.t, b.dir, b.port, b.properties)
+	b.running, err = startBarnabas(b.t, b.dir, b.properties)
 	return err
 }
 
@@ -162,7 +162,7 @@ type barnabasProcess struct {
 	done chan error
 }
 
-func startBarnabas(t *testing.T, dir string, port int, properties string) (*barnabasProcess, error) {
+func startBarnabas(t *testing.T, dir, properties string) (*barnabasProcess, error) {
 	exe, err := builtBinary()
 	if err != nil {
 		return nil, err
@@ -175,6 +175,11 @@ func startBarnabas(t *testing.T, dir string, port int, properties string) (*barn
 	if err != nil {
 		return nil, err
 	}
+	timesReady := func() int {
+		out, _ := os.ReadFile(log.Name()) // The log has the output of all starts.
+		return strings.Count(string(out), "barnabas is ready on ")
+	}
+	before := timesReady()
 	o := &barnabasProcess{exec.Command(exe, "serve", "--config", file, "--http", ""), make(chan error, 1)}
 	o.cmd.Stdout, o.cmd.Stderr = log, log
 	if err := o.cmd.Start(); err != nil {
@@ -187,11 +192,11 @@ func startBarnabas(t *testing.T, dir string, port int, properties string) (*barn
 		}
 	})
 	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-		if c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
-			return o, c.Close()
+		if timesReady() > before { // One listener may accept connections before the others are bound.
+			return o, nil
 		}
 	}
-	return o, errors.Join(errors.New("barnabas does not accept connections"), o.Kill())
+	return o, errors.Join(errors.New("barnabas has not become ready"), o.Kill())
 }
 
 // Stop ends it cleanly. If it hangs, its stacks are in the log.
