@@ -219,6 +219,7 @@ type existingClients struct {
 func startExistingClients(t *testing.T, addr string) *existingClients {
 	ctx, cancel := context.WithCancel(context.Background())
 	k := &existingClients{t: t, ended: cancel}
+	t.Cleanup(func() { cancel(); k.running.Wait() }) // A report after the end of a failed test would panic.
 	k.running.Go(func() { k.produce(ctx, addr) })
 	k.running.Go(func() { k.consume(ctx, addr) })
 	k.awaitProgress(3)
