@@ -224,6 +224,48 @@ func TestFilledJournalIsReleased(t *testing.T) {
 	f("most logs are idle", 20, maxSingleSyncs, true)
 }
 
+// A round of recovery points syncs the file system, and producers wait for all that it writes. So logs with much journaled
+// data are synced one by one first, whichever half they rely on and whatever the flusher is doing.
+func TestRotationLeavesLittleForTheFileSystemSync(t *testing.T) {
+	for _, state := range []string{"idle", "writing", "releasing"} {
+		w := newJournalFixture(t)
+		j := &w.disks[0].journal
+		writeRound := func() {
+			for i := range int32(journalParts) {
+				w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
+			}
+			w.flush()
+		}
+		for state == "releasing" && !j.mu.old.filled {
+			writeRound()
+		}
+		for i := range int32(journalParts) { // The release of a filled half has got to these logs already.
+			w.ok(w.lookupOpen(model.Partition{Topic: "x", Index: i}).Log().Sync())
+		}
+		for range largeLogBytes/datadir.MinBreakEven + 1 {
+			writeRound()
+		}
+		unsynced := func() (bytes int64) {
+			w.disks[0].each(func(x *replica) { bytes += x.Log().UnsyncedBytes() })
+			return bytes
+		}
+		before, atSyncFS := unsynced(), int64(-1)
+		w.fault = func(o vfs.Op) error {
+			if o.Kind == vfs.OpSyncFS {
+				atSyncFS = max(atSyncFS, unsynced())
+			}
+			return nil
+		}
+		half := j.mu.current
+		half.writing = state == "writing"
+		w.ok(j.rotate())
+		half.writing, w.fault = false, nil
+		if before < journalParts*largeLogBytes || atSyncFS != 0 {
+			t.Errorf("%s: the sync of the file system had to write %d of %d bytes", state, atSyncFS, before)
+		}
+	}
+}
+
 // Frames in a recycled half survive a power failure. When the load ends, rotations free both halves.
 func TestRecycledJournalIsReusedAndFreed(t *testing.T) {
 	w := newJournalFixture(t)

@@ -63,10 +63,19 @@ func (j *journal) rotate() error {
 		old.used = true // Truncate it even if it has no frames, because it holds records that may since have been deleted.
 	}
 	j.mu.Unlock()
-	if old := j.releasable(); old != nil {
-		j.syncSingly(old, largeLogBytes, func(int64) bool { return true })
-	}
+	j.syncLargeLogs()
 	return j.releaseWithRecoveryPoints(freeBlocks)
+}
+
+// syncLargeLogs syncs the logs with much journaled data one by one, so that a following sync of the file system has little
+// to write. It cannot go by the old half, which the flusher may still own, and which may be only one of the two in use.
+func (j *journal) syncLargeLogs() {
+	d := j.disk
+	d.recoveryPoints.eachGrown(func(x *replica) {
+		if l := x.Log(); !l.IsSyncedBelow(l.JournaledEnd()) && l.UnsyncedBytes() >= largeLogBytes && d.failure() == nil {
+			d.checkDiskError(l.SyncPaced())
+		}
+	})
 }
 
 // releaseFilled takes the next step in emptying a half that has reached rotateBytes. Under heavy load halves fill several
