@@ -226,8 +226,8 @@ func TestFilledJournalIsReleased(t *testing.T) {
 
 // A round of recovery points syncs the file system, and producers wait for all that it writes. So logs with much journaled
 // data are synced one by one first, whichever half they rely on and whatever the flusher is doing.
-func TestRotationLeavesLittleForTheFileSystemSync(t *testing.T) {
-	for _, state := range []string{"idle", "writing", "releasing"} {
+func TestRecoveryPointsLeaveLittleForTheFileSystemSync(t *testing.T) {
+	for _, state := range []string{"idle", "writing", "releasing", "other logs are due"} {
 		w := newJournalFixture(t)
 		j := &w.disks[0].journal
 		writeRound := func() {
@@ -239,11 +239,20 @@ func TestRotationLeavesLittleForTheFileSystemSync(t *testing.T) {
 		for state == "releasing" && !j.mu.old.filled {
 			writeRound()
 		}
-		for i := range int32(journalParts) { // The release of a filled half has got to these logs already.
+		for i := range int32(journalParts) { // From here on, the logs rely only on the current half.
 			w.ok(w.lookupOpen(model.Partition{Topic: "x", Index: i}).Log().Sync())
 		}
 		for range largeLogBytes/datadir.MinBreakEven + 1 {
 			writeRound()
+		}
+		takeRecoveryPoints := j.rotate
+		if state == "other logs are due" { // They bypass the journal, and are enough to share a sync of the file system.
+			w.create("large", maxFrequentRecoveryPoints)
+			for i := range int32(maxFrequentRecoveryPoints) {
+				w.mustAppend("large", i, datadir.MaxBreakEven, 1)
+			}
+			w.flush()
+			takeRecoveryPoints = j.takeDueRecoveryPoints
 		}
 		unsynced := func() (bytes int64) {
 			w.disks[0].each(func(x *replica) { bytes += x.Log().UnsyncedBytes() })
@@ -258,7 +267,7 @@ func TestRotationLeavesLittleForTheFileSystemSync(t *testing.T) {
 		}
 		half := j.mu.current
 		half.writing = state == "writing"
-		w.ok(j.rotate())
+		w.ok(takeRecoveryPoints())
 		half.writing, w.fault = false, nil
 		if before < journalParts*largeLogBytes || atSyncFS != 0 {
 			t.Errorf("%s: the sync of the file system had to write %d of %d bytes", state, atSyncFS, before)

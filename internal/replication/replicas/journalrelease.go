@@ -41,6 +41,9 @@ func (j *journal) takeDueRecoveryPoints() error {
 	if !mayWait || d.owner.opts.Now().Sub(j.rotatedAt).Abs() >= rotateInterval || d.recoveryPoints.dueByBytes() {
 		return j.rotate()
 	}
+	if !many && d.dir.SyncFor(bypassed) != nil {
+		j.syncLargeLogs()
+	}
 	return d.recoveryPoints.takeDueWith(func(x *replica) bool { return !many && bypassedJournal(x) })
 }
 
@@ -63,16 +66,17 @@ func (j *journal) rotate() error {
 		old.used = true // Truncate it even if it has no frames, because it holds records that may since have been deleted.
 	}
 	j.mu.Unlock()
-	j.syncLargeLogs()
 	return j.releaseWithRecoveryPoints(freeBlocks)
 }
 
 // syncLargeLogs syncs the logs with much journaled data one by one, so that a following sync of the file system has little
-// to write. It cannot go by the old half, which the flusher may still own, and which may be only one of the two in use.
+// to write. It scans the grown logs, because the flusher may still own the old half, and logs may rely on both halves.
 func (j *journal) syncLargeLogs() {
 	d := j.disk
 	d.recoveryPoints.eachGrown(func(x *replica) {
-		if l := x.Log(); !l.IsSyncedBelow(l.JournaledEnd()) && l.UnsyncedBytes() >= largeLogBytes && d.failure() == nil {
+		l := x.Log()
+		isHere := x.Disk() == d // After a move, an error would be that of another disk.
+		if isHere && !l.IsSyncedBelow(l.JournaledEnd()) && l.UnsyncedBytes() >= largeLogBytes && d.failure() == nil {
 			d.checkDiskError(l.SyncPaced())
 		}
 	})
@@ -127,6 +131,7 @@ func (j *journal) syncSingly(h *journalHalf, minBytes int64, mayContinue func(sy
 }
 
 func (j *journal) releaseWithRecoveryPoints(blocks blockPolicy) error {
+	j.syncLargeLogs()
 	err := j.disk.recoveryPoints.takeDue()
 	j.disk.checkDiskError(err)
 	if old := j.releasable(); old != nil {
