@@ -98,13 +98,14 @@ func (w *writer) write(addr string, codec kgo.CompressionCodec, tombstones, tran
 	opts := []kgo.Opt{kgo.ProducerBatchCompression(codec), kgo.DefaultProduceTopic(topic)}
 	plain := client(w.t, addr, append(opts, kgo.DisableIdempotentWrite())...)
 	for round := range 4 {
+		id, states := fmt.Sprint("writer-", round), map[string]string{}
 		same := client(w.t, addr, opts...)
-		txn := client(w.t, addr, append(opts, kgo.TransactionalID(fmt.Sprint("writer-", round)))...)
+		txn := client(w.t, addr, append(opts, kgo.TransactionalID(id))...)
 		for i := range 250 {
 			b := w.batch(tombstones)
 			switch {
 			case transactions && i%3 == 2:
-				w.transaction(ctx, txn, b)
+				states[id] = w.transaction(ctx, txn, b)
 				continue
 			case i%3 == 1:
 				w.produce(ctx, same, b)
@@ -115,6 +116,9 @@ func (w *writer) write(addr string, codec kgo.CompressionCodec, tombstones, tran
 		}
 		same.Close()
 		txn.Close()
+		if transactions {
+			wantStates(w.t, addr, states)
+		}
 	}
 }
 
@@ -125,7 +129,8 @@ func (w *writer) produce(ctx context.Context, c *kgo.Client, b []*kgo.Record) {
 	}
 }
 
-func (w *writer) transaction(ctx context.Context, c *kgo.Client, b []*kgo.Record) {
+// transaction returns the state that the transaction has once its marker is written.
+func (w *writer) transaction(ctx context.Context, c *kgo.Client, b []*kgo.Record) string {
 	w.t.Helper()
 	if err := c.BeginTransaction(); err != nil {
 		w.t.Fatal(err)
@@ -135,9 +140,11 @@ func (w *writer) transaction(ctx context.Context, c *kgo.Client, b []*kgo.Record
 	if err := c.EndTransaction(ctx, kgo.TransactionEndTry(commit)); err != nil {
 		w.t.Fatal(err)
 	}
-	if commit {
-		w.keep(b)
+	if !commit {
+		return "CompleteAbort"
 	}
+	w.keep(b)
+	return "CompleteCommit"
 }
 
 // expect reads all committed records and checks the last value of each key and the order of offsets. It returns the

@@ -252,7 +252,7 @@ func (k *existingClients) produce(ctx context.Context, addr string) {
 		k.t.Error(err)
 		return
 	}
-	defer c.Close()
+	context.AfterFunc(ctx, c.Close) // An idempotent produce request ignores its context once it has been sent.
 	for ctx.Err() == nil {
 		if err = c.BeginTransaction(); err == nil {
 			err = c.ProduceSync(ctx, &kgo.Record{Value: []byte("in a transaction")}).FirstErr()
