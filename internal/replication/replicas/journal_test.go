@@ -57,6 +57,15 @@ func (w *journalFixture) write() {
 	w.flush()
 }
 
+// writeLarge is write for the last n partitions, with appends that are just small enough for the journal.
+func (w *journalFixture) writeLarge(n int32) {
+	w.t.Helper()
+	for i := journalParts - n; i < journalParts; i++ {
+		w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
+	}
+	w.flush()
+}
+
 // loseAllUnsynced is a random source with which a power failure loses all unsynced data.
 type loseAllUnsynced struct{}
 
@@ -176,10 +185,7 @@ func TestFilledJournalIsReleased(t *testing.T) {
 		w.write()
 		rounds := model.Offset(1)
 		writeRound := func() {
-			for i := journalParts - busyLogs; i < journalParts; i++ {
-				w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
-			}
-			w.flush()
+			w.writeLarge(busyLogs)
 			rounds++
 		}
 		for !j.mu.old.filled {
@@ -230,20 +236,14 @@ func TestRecoveryPointsLeaveLittleForTheFileSystemSync(t *testing.T) {
 	for _, state := range []string{"idle", "writing", "releasing", "other logs are due"} {
 		w := newJournalFixture(t)
 		j := &w.disks[0].journal
-		writeRound := func() {
-			for i := range int32(journalParts) {
-				w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
-			}
-			w.flush()
-		}
 		for state == "releasing" && !j.mu.old.filled {
-			writeRound()
+			w.writeLarge(journalParts)
 		}
 		for i := range int32(journalParts) { // From here on, the logs rely only on the current half.
 			w.ok(w.lookupOpen(model.Partition{Topic: "x", Index: i}).Log().Sync())
 		}
 		for range largeLogBytes/datadir.MinBreakEven + 1 {
-			writeRound()
+			w.writeLarge(journalParts)
 		}
 		takeRecoveryPoints := j.rotate
 		if state == "other logs are due" { // They bypass the journal, and are enough to share a sync of the file system.
@@ -281,10 +281,7 @@ func TestRecycledJournalIsReusedAndFreed(t *testing.T) {
 	j := &w.disks[0].journal
 	var rounds model.Offset
 	for first := j.mu.current; !first.recycled || first.file.Size() == 0; rounds++ {
-		for i := range int32(journalParts) {
-			w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
-		}
-		w.flush()
+		w.writeLarge(journalParts)
 		w.ok(j.releaseFilled())
 	}
 	left := w.mem.CrashClone(rand.New(loseAllUnsynced{}))

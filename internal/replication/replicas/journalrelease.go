@@ -92,13 +92,7 @@ func (j *journal) releaseFilled() error {
 	if !filled {
 		return nil
 	}
-	minBytes := int64(largeLogBytes)
-	if len(old.endOffsets) <= maxSingleSyncs {
-		minBytes = 0
-	}
-	// A log may overdraw the credit. If the load has ended, nothing repays that, and rotate empties the half.
-	mayContinue := func(synced int64) bool { return j.releaseCredit.Add(-synced) > 0 }
-	if !j.syncSingly(old, minBytes, mayContinue) {
+	if !j.syncSingly(old) {
 		return nil
 	}
 	j.mu.Lock()
@@ -110,14 +104,19 @@ func (j *journal) releaseFilled() error {
 	return j.releaseWithRecoveryPoints(keepBlocks)
 }
 
-// syncSingly syncs those logs of a half that have at least minBytes of unsynced data, and reports whether it got to the
-// last one. Before each log it calls mayContinue with the bytes of the previous one. A sync of the file system would
-// instead queue all that data ahead of the next write to the journal, and stall every producer.
-func (j *journal) syncSingly(h *journalHalf, minBytes int64, mayContinue func(synced int64) bool) bool {
+// syncSingly syncs the logs of a filled half one by one while releaseCredit lasts, and reports whether it got to the last
+// one. A sync of the file system would instead queue all that data ahead of the next write to the journal, and stall every
+// producer.
+func (j *journal) syncSingly(h *journalHalf) bool {
+	minBytes := int64(largeLogBytes)
+	if len(h.endOffsets) <= maxSingleSyncs {
+		minBytes = 0
+	}
 	synced := int64(0)
 	for l, end := range h.endOffsets {
 		if n := l.UnsyncedBytes(); n >= minBytes && l.Err() == nil && !l.IsSyncedBelow(end) && j.disk.failure() == nil {
-			if !mayContinue(synced) {
+			// A log may overdraw the credit. If the load has ended, nothing repays that, and rotate empties the half.
+			if j.releaseCredit.Add(-synced) <= 0 {
 				return false
 			}
 			j.disk.checkDiskError(l.SyncPaced())
