@@ -140,11 +140,10 @@ func (w *writer) transaction(ctx context.Context, c *kgo.Client, b []*kgo.Record
 	if err := c.EndTransaction(ctx, kgo.TransactionEndTry(commit)); err != nil {
 		w.t.Fatal(err)
 	}
-	if !commit {
-		return "CompleteAbort"
+	if commit {
+		w.keep(b)
 	}
-	w.keep(b)
-	return "CompleteCommit"
+	return completedState(kgo.TransactionEndTry(commit))
 }
 
 // expect reads all committed records and checks the last value of each key and the order of offsets. It returns the

@@ -49,9 +49,8 @@ func fillCoordinators(t *testing.T, addr string) openTxn {
 	joinAndLeave(t, addr, "consumer", kgo.ServerSideBalancer())
 	commit(t, addr, "consumer", 5, "")
 	joinAndStay(t, addr, "stays")
-	transact(t, addr, "committed").end(kgo.TryCommit)
-	transact(t, addr, "aborted").end(kgo.TryAbort)
-	wantStates(t, addr, map[string]string{"committed": "CompleteCommit", "aborted": "CompleteAbort"})
+	transact(t, addr, "committed").end(addr, kgo.TryCommit)
+	transact(t, addr, "aborted").end(addr, kgo.TryAbort)
 	transact(t, addr, "prepared").prepareCommit(addr)
 	return transact(t, addr, "open").addOffsets(t, "of-open", 6)
 }
@@ -115,11 +114,22 @@ func transact(t *testing.T, addr, name string) transaction {
 	return x
 }
 
-func (x transaction) end(how kgo.TransactionEndTry) {
+// end commits or aborts the transaction, and waits for its markers. If the broker stopped before them, a starting
+// Kafka 4.4.0 could complete the transaction without writing them (KAFKA-20734).
+func (x transaction) end(addr string, how kgo.TransactionEndTry) {
 	x.t.Helper()
 	if err := x.c.EndTransaction(x.t.Context(), how); err != nil {
 		x.t.Fatal(x.name, err)
 	}
+	wantStates(x.t, addr, map[string]string{x.name: completedState(how)})
+}
+
+// completedState returns the state of a transaction whose markers are written.
+func completedState(how kgo.TransactionEndTry) string {
+	if how == kgo.TryCommit {
+		return "CompleteCommit"
+	}
+	return "CompleteAbort"
 }
 
 // prepareCommit writes a PrepareCommit record, as left by a coordinator that dies before writing markers. Only Kafka
@@ -127,9 +137,7 @@ func (x transaction) end(how kgo.TransactionEndTry) {
 func (x transaction) prepareCommit(addr string) {
 	x.t.Helper()
 	if !strings.HasPrefix(x.t.Name(), "TestTakeOver") {
-		// A starting Kafka 4.4.0 may complete a prepared transaction without its markers (KAFKA-20734).
-		x.end(kgo.TryCommit)
-		wantStates(x.t, addr, map[string]string{x.name: "CompleteCommit"})
+		x.end(addr, kgo.TryCommit)
 		return
 	}
 	ctx, cancel := context.WithTimeout(x.t.Context(), testTimeout)
@@ -332,7 +340,7 @@ func takeOverCoordinators(t *testing.T, end func(*kafka.Broker) error) {
 	n.Stop()
 	n.Again()
 	wantCoordinators(t, n.Addr, false)
-	transact(t, n.Addr, "open").end(kgo.TryCommit)
+	transact(t, n.Addr, "open").end(n.Addr, kgo.TryCommit)
 	wantStableEnd(t, n.Addr, "open", 4)
 }
 
