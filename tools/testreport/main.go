@@ -120,23 +120,7 @@ func (r *report) fail(e event, at [2]string) {
 	}
 	r.failures = append(r.failures, at)
 	text := distinct(r.text(at))
-	fmt.Fprint(r.out, text, opening(text))
-}
-
-// A failure with more than longOutput lines has its first openingLines repeated.
-const (
-	longOutput   = 100
-	openingLines = 12
-)
-
-// opening repeats the first lines of a long output, which name the cause. A broker's log and goroutine dump follow
-// them, and CI services often show only the end.
-func opening(output string) string {
-	lines := slices.DeleteFunc(slices.Collect(strings.Lines(output)), func(line string) bool { return strings.HasPrefix(line, "=== ") })
-	if len(lines) <= longOutput {
-		return ""
-	}
-	return "That output began with:\n" + strings.Join(lines[:openingLines], "")
+	fmt.Fprint(r.out, text, excerpt(text))
 }
 
 func (r *report) text(at [2]string) string {

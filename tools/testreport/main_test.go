@@ -33,7 +33,7 @@ func TestReportSummarizesTestEvents(t *testing.T) {
 	f("", false, false, "0 packages passed")
 	f(ok, false, true, "1 packages passed, 0 failures, 0 tests not run")
 	f(fail+ok, false, false, "x_test.go:3: wrong", "FAIL")
-	f(strings.Replace(fail, `wrong\n`, `wrong\n`+strings.Repeat(`log\n`, longOutput), 1), false, false, "log\nThat output began with:\nx_test.go:3: wrong\n")
+	f(strings.Replace(fail, `wrong\n`, `wrong\n`+strings.Repeat(`log\n`, longOutput), 1), false, false, "log\nThe messages in that output:\nx_test.go:3: wrong\n")
 	f(skip+ok, false, true, "NOT RUN p TestY: kcat is not here\n")
 	f(skip+ok, true, false, "NOT RUN p TestY: kcat is not here\n")
 	f(died+ok, false, false, "panic: z")
@@ -46,6 +46,15 @@ func TestReportSummarizesTestEvents(t *testing.T) {
 		"0 tests not run\nFAILED p TestZ\n")
 	f("go: downloading p v1.0.0\n"+ok, false, true)
 	f("go: no module\nFAIL: go test\n"+ok, false, false, "go: no module")
+}
+
+func TestExcerptShowsTheCauseBetweenProgressAndDumps(t *testing.T) {
+	output := strings.Repeat("    x_test.go:1: progress\n", 50) + "    x_test.go:2: stalled:\n        partition 3\n" +
+		strings.Repeat("    node.go:3: the log:\n"+strings.Repeat("        \tp/wait.go:12 +0x25\n", 200), 5)
+	got := excerpt(output)
+	if !strings.Contains(got, "x_test.go:2: stalled:\n        partition 3\n") || strings.Count(got, "\n") > 40 {
+		t.Errorf("got:\n%s", got)
+	}
 }
 
 // Goroutines with the same stack are shown once.
