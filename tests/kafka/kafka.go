@@ -94,7 +94,9 @@ func java(c ClassPath, further []string, class string, args ...string) (*exec.Cm
 		return nil, err
 	}
 	path := strings.Join(append([]string{filepath.Join(dir, "*")}, further...), ":")
-	options := []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.level=WARN", "-cp", path, class}
+	// The JVM names its performance data file after its process ID, which repeats across PID namespaces, and would
+	// warn of the collision on standard output.
+	options := []string{"-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Dlog4j2.level=WARN", "-cp", path, class}
 	return exec.Command("java", append(options, args...)...), nil
 }
 
