@@ -62,10 +62,14 @@ func New(t *testing.T, options ...string) *Node {
 	dir := t.TempDir()
 	n := &Node{t: t, dir: dir, Data: filepath.Join(dir, "data"), options: options, log: &log{}}
 	t.Cleanup(func() {
-		if t.Failed() && n.process != nil { // Dump the goroutines to the broker's log.
+		if t.Failed() && n.process != nil {
+			t.Logf("the broker's log ends with:\n%s", n.log.tail()) // The dump would displace it.
+			n.log.reset()
 			_ = n.process.Process.Signal(syscall.SIGQUIT)
 			_ = n.process.Wait()
 			n.process = nil
+			t.Logf("the broker's goroutines:\n%s", n.log.tail())
+			return
 		}
 		n.Stop()
 		if t.Failed() {
@@ -345,6 +349,12 @@ func (l *log) Write(b []byte) (int, error) {
 		l.buf.Next(extra)
 	}
 	return len(b), nil
+}
+
+func (l *log) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.buf.Reset()
 }
 
 func (l *log) tail() string {
