@@ -22,12 +22,7 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 		s.autoCreate(c, q)
 	}
 	image := s.opts.Metadata.Image()
-	for _, b := range image.Brokers() {
-		if at, ok := s.address(b); ok && !b.Fenced {
-			x := wire.Extend(&r.Brokers)
-			x.NodeID, x.Host, x.Port, x.Rack = int32(b.ID), at.Host, at.Port, b.Rack
-		}
-	}
+	s.listBrokers(r, image)
 	r.ClusterID = &s.opts.ClusterID
 	r.ControllerID = s.reportedControllerID(image)
 	if q.IncludeClusterAuthorizedOperations {
@@ -48,6 +43,26 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 		s.topicsByName(image, r, c, q)
 	}
 	return r
+}
+
+// listBrokers adds the unfenced brokers to a response. If there are none, as after a crash of all nodes, it adds this
+// broker. librdkafka 2.11 drops every broker that is not listed, and its bootstrap servers too, so it would never
+// connect again.
+func (s *session) listBrokers(r *wire.MetadataResponse, image *metadata.Image) {
+	add := func(b *metadata.Broker) {
+		if at, ok := s.address(b); ok {
+			x := wire.Extend(&r.Brokers)
+			x.NodeID, x.Host, x.Port, x.Rack = int32(b.ID), at.Host, at.Port, b.Rack
+		}
+	}
+	for _, b := range image.Brokers() {
+		if !b.Fenced {
+			add(b)
+		}
+	}
+	if self := image.Broker(s.opts.Self); len(r.Brokers) == 0 && self != nil {
+		add(self)
+	}
 }
 
 // firstMetadataByID is the first Metadata version that can request topics by id (KIP-516).
