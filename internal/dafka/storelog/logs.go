@@ -189,6 +189,13 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 	if err != nil {
 		return err
 	}
+	lost, err := log.DetectLoss(model.NoOffset)
+	if lost && err == nil {
+		err = log.ClearLoss() // The marker matters only for leader elections, which a store does not have.
+	}
+	if err != nil {
+		return errors.Join(err, log.Close())
+	}
 	log.Idle()
 	log.Idle() // Idle keeps files open that were used since the previous call, so call it twice.
 	p.log.Store(log)

@@ -192,6 +192,23 @@ func TestOpenFailsWithoutManifest(t *testing.T) {
 	}
 }
 
+// A log that has lost its end grows past its old recovery point, which then lies inside a batch.
+func TestShortenedLogKeepsNewRecordsAfterCrash(t *testing.T) {
+	const segment = "/store/a-0/00000000000000000000.log"
+	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
+	h.append(run(p, 0, 5))
+	h.append(run(p, 5, 5))
+	err := h.logs.Close()
+	b, readErr := vfs.ReadFile(h.mem, segment, 1<<20)
+	if err := errors.Join(err, readErr, vfs.WriteFile(h.mem, segment, b[:len(b)-1])); err != nil {
+		t.Fatal(err)
+	}
+	h.open()
+	h.expect(p, 0, 0, 5)
+	h.append(run(p, 5, 20))
+	h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 25)
+}
+
 // A partition whose directory is lost starts empty, and keeps its number.
 func TestLostPartitionDirectoryStartsEmpty(t *testing.T) {
 	h := newHarness(t, Options{})

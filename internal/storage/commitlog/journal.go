@@ -78,6 +78,10 @@ func (l *Log) dependsOnJournal(below model.Offset) bool {
 // continue this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had
 // preceded the truncation. The caller must keep the entries until the next sync.
 func (l *Log) Restore(entries []JournalEntry) (bytes int, err error) {
+	// The entries may refill a shortened segment up to its recovery point, which would hide the loss from the next Open.
+	if _, err := l.DetectLoss(model.NoOffset); err != nil {
+		return 0, err
+	}
 	var chain []JournalEntry // Each entry holds one batch.
 	for _, t := range entries {
 		// An entry that overlaps earlier ones was taken after a truncation.

@@ -201,6 +201,33 @@ func TestFirstSyncAfterRollBypassesJournal(t *testing.T) {
 	checkAfterCrashes(t, mem, Options{WrittenByKafka: true}, syncToJournal(t, l, entries), 0, 2)
 }
 
+// The journal may still hold records that a shortened segment has lost below the recovery point. Restoring them makes
+// the segment as long as the recovery point says, but the leader epochs must still be recovered from the batches.
+func TestRestoreBelowRecoveryPoint(t *testing.T) {
+	mem := durableDir(t)
+	l := mustOpen(t, mem, Options{})
+	var entries []JournalEntry
+	for epoch := range model.Epoch(10) {
+		mustAppend(t, l, makeBatch(1, 100, 1, 1), epoch)
+		entries = syncToJournal(t, l, entries)
+	}
+	s := store(t, mem, l)
+	s.edit(t, FileName(0, logSuffix), func(b []byte) []byte { return b[:len(b)/2] })
+	l = s.open(t)
+	_, err := l.Restore(entries)
+	if err := errors.Join(err, l.Sync(), l.Close()); err != nil {
+		t.Fatal(err)
+	}
+	l = s.open(t)
+	if epoch, err := l.EpochAt(9); l.End() != 10 || epoch != 9 || err != nil {
+		t.Errorf("the log ends at %d in leader epoch %d, want 10 and 9: %v", l.End(), epoch, err)
+	}
+	if lost, err := l.DetectLoss(model.NoOffset); !lost || err != nil {
+		t.Errorf("the loss is not reported: %v", err)
+	}
+	mustBeUndamaged(t, l, true)
+}
+
 // A follower's next batch may be so far ahead that its segment does not begin at the old log end offset.
 func TestJournalWithWideOffsetGap(t *testing.T) {
 	mem := durableDir(t)

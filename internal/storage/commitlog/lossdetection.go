@@ -15,7 +15,7 @@ import (
 const LostFile = "barnabas-lost"
 
 // DetectLoss reports whether the log lacks records that it once held durably, and records that in [LostFile].
-// committed is the checkpointed high watermark. Call it right after [Open], before a new recovery point is taken.
+// committed is the checkpointed high watermark. Call it right after [Open], before an append or a new recovery point.
 func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 	file := filepath.Join(l.dir, LostFile)
 	had := max(l.recoveryPoint.Offset, committed)
@@ -35,7 +35,7 @@ func (l *Log) DetectLoss(committed model.Offset) (bool, error) {
 }
 
 // invalidateAfterLoss records the loss as a truncation. Otherwise, after a crash before the next recovery point, the
-// old recovery point would wrongly cover the records that the log has fetched since.
+// old recovery point would wrongly cover the records appended since, whose leader epochs and indexes may be unwritten.
 func (l *Log) invalidateAfterLoss() error {
 	l.removal.Lock()
 	defer l.removal.Unlock()

@@ -21,7 +21,8 @@ type dirListing struct {
 }
 
 // Open opens an existing directory and recovers the data written since the recovery point. If the recovery point
-// matches the file sizes, only the directory listing is read.
+// matches the file sizes, only the directory listing is read. A caller that passes a recovery point must call
+// [Log.DetectLoss] before it appends.
 func Open(fs vfs.FS, dir string, opts Options) (*Log, error) {
 	opts.setDefaults()
 	l := &Log{fs: fs, dir: dir, opts: opts, recoveryPoint: opts.RecoveryPoint, storedStart: opts.RecoveryPoint.Start}
