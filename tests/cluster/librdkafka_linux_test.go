@@ -29,6 +29,8 @@ func runLibrdkafkaClient(args []string) {
 	common := kafka.ConfigMap{
 		"bootstrap.servers": bootstrap, "reconnect.backoff.ms": 50, "reconnect.backoff.max.ms": 200, "retry.backoff.ms": 50,
 		"socket.timeout.ms": 1500, "socket.connection.setup.timeout.ms": 1000, "topic.metadata.refresh.interval.ms": 500, "broker.address.ttl": 100, "log_level": 0,
+		// librdkafka does not always notice that all brokers are down, and would dial their old addresses for five minutes.
+		"metadata.recovery.rebootstrap.trigger.ms": 5000,
 	}
 	var written atomic.Int64
 	written.Store(-1)
@@ -101,14 +103,23 @@ func report(what ...any) {
 	fmt.Println(what...)
 }
 
-func mergeConfig(common, overrides kafka.ConfigMap) *kafka.ConfigMap {
+func mergeConfig(layers ...kafka.ConfigMap) *kafka.ConfigMap {
 	all := kafka.ConfigMap{}
-	for _, m := range []kafka.ConfigMap{common, overrides} {
-		for k, v := range m {
-			all[k] = v
-		}
+	for _, m := range layers {
+		maps.Copy(all, m)
 	}
 	return &all
+}
+
+// newConsumer returns a group consumer. Its timeouts are shorter than stallTimeout, so that a consumer that is hung or
+// could not leave is out of the group before its replacement counts as stalled.
+func newConsumer(common, own kafka.ConfigMap) *kafka.Consumer {
+	in, err := kafka.NewConsumer(mergeConfig(common, kafka.ConfigMap{
+		"auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200,
+		"heartbeat.interval.ms": 500, "session.timeout.ms": 10_000, "max.poll.interval.ms": 18_000,
+	}, own))
+	must(err)
+	return in
 }
 
 // writeNumbers produces until standard input ends, and returns the number of records per partition.
@@ -156,11 +167,8 @@ func writeNumbers(common kafka.ConfigMap, topic string, partitions int) (n int64
 
 // readNumbers reads until next, the position in each partition, has reached what was written.
 func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic.Int64, written *atomic.Int64) error {
-	in, err := kafka.NewConsumer(mergeConfig(common, kafka.ConfigMap{
-		"group.id": topic, "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
-		"max.poll.interval.ms": 45_000, "client.rack": "reader", // A consumer with a rack may be redirected to the tail of a chain.
-	}))
-	must(err)
+	// A consumer with a rack may be redirected to the tail of a chain.
+	in := newConsumer(common, kafka.ConfigMap{"group.id": topic, "client.rack": "reader"})
 	must(in.Subscribe(topic, nil))
 	hasAll := func() bool {
 		end := written.Load()
@@ -195,11 +203,7 @@ func readNumbers(a *attempt, common kafka.ConfigMap, topic string, next []atomic
 // copyNumbers copies until its group has committed everything that was written, or until a transaction fails. The
 // next attempt then resumes after the last committed transaction.
 func copyNumbers(a *attempt, common kafka.ConfigMap, topic string, partitions int, written *atomic.Int64) (failed error) {
-	in, err := kafka.NewConsumer(mergeConfig(common, kafka.ConfigMap{
-		"group.id": topic + "-copiers", "auto.offset.reset": "earliest", "enable.auto.commit": false, "fetch.wait.max.ms": 200, "heartbeat.interval.ms": 500,
-		"max.poll.interval.ms": 45_000, "statistics.interval.ms": 10_000,
-	}))
-	must(err)
+	in := newConsumer(common, kafka.ConfigMap{"group.id": topic + "-copiers", "statistics.interval.ms": 10_000})
 	defer in.Close()
 	out, err := kafka.NewProducer(mergeConfig(common, kafka.ConfigMap{
 		"transactional.id": topic + "-copier", "transaction.timeout.ms": 20_000, "linger.ms": 0, "request.timeout.ms": 500, "go.delivery.reports": false,
@@ -310,5 +314,8 @@ func isCopied(in *kafka.Consumer, topic string, partitions int, written int64) (
 		all = append(all, kafka.TopicPartition{Topic: &topic, Partition: int32(p)})
 	}
 	all, err := in.Committed(all, 5000)
+	if e, ok := errors.AsType[kafka.Error](err); ok && e.IsTimeout() {
+		return false, nil // The request waits behind a JoinGroup, and a new member would only prolong the rebalance.
+	}
 	return err == nil && !slices.ContainsFunc(all, func(at kafka.TopicPartition) bool { return int64(at.Offset) < written }), err
 }
