@@ -80,7 +80,7 @@ func (m *Map) findCoordinator(ctx context.Context, kind CoordinatorKind, key str
 	return model.NodeID(c.NodeID), ResponseError(c.ErrorCode, c.ErrorMessage)
 }
 
-// Nodes returns the live brokers, sorted by id.
+// Nodes returns the live brokers, sorted by id. If all are fenced, Barnabas lists the one that responded.
 func (m *Map) Nodes(ctx context.Context) ([]Node, error) {
 	if _, err := m.Metadata(ctx, []string{}, false); err != nil {
 		return nil, err

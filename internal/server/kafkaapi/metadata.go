@@ -46,8 +46,8 @@ func (s *session) metadata(c *call, q *wire.MetadataRequest) wire.Response {
 }
 
 // listBrokers adds the unfenced brokers to a response. If there are none, as after a crash of all nodes, it adds this
-// broker. librdkafka 2.11 drops every broker that is not listed, and its bootstrap servers too, so it would never
-// connect again.
+// broker. librdkafka 2.11 drops every broker that is not listed, and its bootstrap servers too, so it would stall until
+// metadata.recovery.rebootstrap.trigger.ms (five minutes) has passed.
 func (s *session) listBrokers(r *wire.MetadataResponse, image *metadata.Image) {
 	add := func(b *metadata.Broker) {
 		if at, ok := s.address(b); ok {
