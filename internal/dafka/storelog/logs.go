@@ -145,6 +145,9 @@ func (l *Logs) recover() error {
 	if err := l.openAll(&r); err != nil {
 		return fmt.Errorf("storelog: %w", err)
 	}
+	if err := l.dropOrphanedRecoveryPoints(); err != nil {
+		return fmt.Errorf("storelog: %w", err)
+	}
 	return l.syncRecovered()
 }
 
@@ -185,22 +188,31 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 	} else if err != nil {
 		return err
 	}
-	log, err := commitlog.Open(l.opts.FS, dir, r.Options(p.name, l.options()))
+	log, err := l.openExisting(dir, r.Options(p.name, l.options()))
 	if err != nil {
 		return err
-	}
-	lost, err := log.DetectLoss(model.NoOffset)
-	if lost && err == nil {
-		err = log.ClearLoss() // The marker matters only for leader elections, which a store does not have.
-	}
-	if err != nil {
-		return errors.Join(err, log.Close())
 	}
 	log.Idle()
 	log.Idle() // Idle keeps files open that were used since the previous call, so call it twice.
 	p.log.Store(log)
 	p.stored.Store(int64(log.End()))
 	return nil
+}
+
+// openExisting opens a log, and invalidates its recovery point if records below it are lost.
+func (l *Logs) openExisting(dir string, o commitlog.Options) (*commitlog.Log, error) {
+	log, err := commitlog.Open(l.opts.FS, dir, o)
+	if err != nil {
+		return nil, err
+	}
+	lost, err := log.DetectLoss(model.NoOffset)
+	if lost && err == nil {
+		err = log.ClearLoss() // The marker matters only for leader elections, which a store does not have.
+	}
+	if err != nil {
+		return nil, errors.Join(err, log.Close())
+	}
+	return log, nil
 }
 
 func (l *Logs) options() commitlog.Options {

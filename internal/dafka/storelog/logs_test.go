@@ -192,21 +192,36 @@ func TestOpenFailsWithoutManifest(t *testing.T) {
 	}
 }
 
-// A log that has lost its end grows past its old recovery point, which then lies inside a batch.
-func TestShortenedLogKeepsNewRecordsAfterCrash(t *testing.T) {
-	const segment = "/store/a-0/00000000000000000000.log"
-	h, p := newHarness(t, Options{Sync: true}), part("a", "P")
-	h.append(run(p, 0, 5))
-	h.append(run(p, 5, 5))
-	err := h.logs.Close()
-	b, readErr := vfs.ReadFile(h.mem, segment, 1<<20)
-	if err := errors.Join(err, readErr, vfs.WriteFile(h.mem, segment, b[:len(b)-1])); err != nil {
-		t.Fatal(err)
+// A log that has lost records grows past its old recovery point, which then lies inside a batch.
+func TestNewRecordsSurviveCrashAfterLoss(t *testing.T) {
+	shorten := func(mem *vfs.Mem, dir string) error {
+		segment := "/store/" + dir + "/00000000000000000000.log"
+		b, err := vfs.ReadFile(mem, segment, 1<<20)
+		if err != nil {
+			return err
+		}
+		return vfs.WriteFile(mem, segment, b[:len(b)-1])
 	}
-	h.open()
-	h.expect(p, 0, 0, 5)
-	h.append(run(p, 5, 20))
-	h.reopenOn(h.mem.KillClone()).expect(p, 0, 0, 25)
+	for name, lose := range map[string]func(*vfs.Mem) error{
+		"end of a segment": func(mem *vfs.Mem) error { return shorten(mem, "a-0") },
+		"directory":        func(mem *vfs.Mem) error { return mem.RemoveAll("/store/a-0") },
+		"directory and manifest entry": func(mem *vfs.Mem) error {
+			return errors.Join(mem.RemoveAll("/store/a-0"), shorten(mem, datadir.StoreLog))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, a, b := newHarness(t, Options{Sync: true}), part("a", "P"), part("b", "P")
+			h.append(run(a, 0, 5))
+			if err := errors.Join(h.logs.Close(), lose(h.mem)); err != nil {
+				t.Fatal(err)
+			}
+			h.open()
+			h.append(run(a, 0, 20), run(b, 0, 1))
+			h = h.reopenOn(h.mem.KillClone())
+			h.expect(a, 0, 0, 20)
+			h.expect(b, 1, 0, 1)
+		})
+	}
 }
 
 // A partition whose directory is lost starts empty, and keeps its number.

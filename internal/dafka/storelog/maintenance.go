@@ -118,6 +118,22 @@ func (l *Logs) sweep() {
 	}
 }
 
+// dropOrphanedRecoveryPoints durably removes the recovery points of logs whose directories are lost. After a crash,
+// recovery would apply them to the new logs with the same names.
+func (l *Logs) dropOrphanedRecoveryPoints() error {
+	exists := map[model.Partition]bool{manifestName: true}
+	for _, p := range l.mu.parts {
+		exists[p.name] = p.log.Load() != nil
+	}
+	points := l.maintenance.recoveryPoints
+	before := len(points)
+	maps.DeleteFunc(points, func(name model.Partition, _ commitlog.RecoveryPoint) bool { return !exists[name] })
+	if len(points) == before {
+		return nil
+	}
+	return l.dir.WriteRecoveryPoints(points, false)
+}
+
 // checkpoint checkpoints each log's recovery point, so that the next start need not read below it.
 func (l *Logs) checkpoint() error {
 	k := &l.maintenance

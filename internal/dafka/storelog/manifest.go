@@ -24,7 +24,7 @@ func (l *Logs) openManifest(r *datadir.Recovery) error {
 	o := r.Options(manifestName, l.options())
 	o.SegmentBytes = 1<<31 - 1
 	var err error
-	if l.manifest, err = commitlog.Open(l.opts.FS, dir, o); err != nil {
+	if l.manifest, err = l.openExisting(dir, o); err != nil {
 		return err
 	}
 	if err := l.manifest.Scan(0, l.readManifest); err != nil {
