@@ -167,6 +167,15 @@ func TestOpenReportsDamageUntilCheckpointIsDeleted(t *testing.T) {
 	}
 }
 
+func TestOpenReportsDeletedSegment(t *testing.T) {
+	dir, _ := closedLog(t)
+	must(t, os.Remove(filepath.Join(dir, "00000000000000000000.log")))
+	for range 2 {
+		_, err := Open(dir, Options{})
+		wantErr(t, "Open", err, ErrDamaged)
+	}
+}
+
 func TestCheckpointFormatIsStable(t *testing.T) {
 	dir := t.TempDir()
 	l, err := Open(dir, Options{})

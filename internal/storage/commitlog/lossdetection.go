@@ -14,6 +14,20 @@ import (
 // so that a second restart does not make the log look complete.
 const LostFile = "barnabas-lost"
 
+// reportSyncedDataLost raises [EventSyncedDataLost] if the recovered log ends below its recovery point, because that
+// point's segment was shortened or deleted.
+func (l *Log) reportSyncedDataLost() {
+	point := l.recoveryPoint
+	if l.mu.end >= point.Offset {
+		return
+	}
+	missing := point.Position
+	if s := l.active(); s.base == point.Segment {
+		missing -= s.size
+	}
+	l.event(Event{Kind: EventSyncedDataLost, Segment: point.Segment, Offset: point.Offset, Bytes: missing})
+}
+
 // DetectLoss reports whether the log lacks records that it once held durably, and records that in [LostFile].
 // committed is the checkpointed high watermark. Call it right after [Open], before an append or a new recovery point.
 func (l *Log) DetectLoss(committed model.Offset) (bool, error) {

@@ -85,6 +85,7 @@ func (l *Log) openListed(ls dirListing, retired bool) (err error) {
 	if err := l.recover(ls); err != nil {
 		return err
 	}
+	l.reportSyncedDataLost()
 	return l.reconcile(ls)
 }
 
@@ -276,8 +277,7 @@ func (l *Log) recoveryStart(i int, ls dirListing) int64 {
 		case s.size == l.recoveryPoint.Position:
 			return -1
 		case s.size < l.recoveryPoint.Position:
-			l.event(Event{Kind: EventSyncedDataLost, Segment: s.base, Offset: l.recoveryPoint.Offset, Bytes: l.recoveryPoint.Position - s.size})
-			return 0
+			return 0 // The segment was shortened.
 		}
 		return l.recoveryPoint.Position
 	}

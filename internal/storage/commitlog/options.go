@@ -161,7 +161,7 @@ const (
 	// EventDropped: Open dropped a segment that did not continue its predecessor, because data written before it
 	// was lost.
 	EventDropped EventKind = "segment dropped"
-	// EventSyncedDataLost: a file is shorter than the recovery point says, so synced data was lost.
+	// EventSyncedDataLost: the log ends below its recovery point, so synced data was lost.
 	EventSyncedDataLost EventKind = "synced data missing"
 	// EventIndexRebuilt: a missing or corrupt index was rebuilt.
 	EventIndexRebuilt EventKind = "index rebuilt"
