@@ -169,7 +169,12 @@ func ignoreGone(err error) error {
 }
 
 func (p *pod) report(phase string, ready bool) error {
-	condition := map[string]string{"type": "Ready", "status": "False", "lastTransitionTime": time.Now().UTC().Format(time.RFC3339)}
+	// The Job controller counts its backoff from this time, and unlike time.Now it keeps the real date under tools/later.
+	var now syscall.Timeval
+	if err := syscall.Gettimeofday(&now); err != nil {
+		return err
+	}
+	condition := map[string]string{"type": "Ready", "status": "False", "lastTransitionTime": time.Unix(now.Unix()).UTC().Format(time.RFC3339)}
 	if ready {
 		condition["status"] = "True"
 	}
