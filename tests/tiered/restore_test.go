@@ -317,7 +317,7 @@ func (c *securedCluster) checkNoSecrets() {
 	wrong := exec.Command(node.Binary(c.t), "log", "verify", c.url())
 	wrong.Env = append(os.Environ(), "AWS_ACCESS_KEY_ID="+accessKey, "AWS_SECRET_ACCESS_KEY=not-"+secretKey)
 	out, err := wrong.CombinedOutput()
-	if texts["the error for a wrong key"] = string(out); err == nil && checksSignatures {
+	if texts["the error for a wrong key"] = string(out); err == nil {
 		c.t.Errorf("a wrong key was accepted: %s", out)
 	}
 	newest := ""

@@ -33,9 +33,6 @@ const (
 	secretKey = "test-secret"
 )
 
-// checksSignatures is false under tools/later, where SeaweedFS keeps the real date and would reject every signature.
-var checksSignatures = os.Getenv("FAKETIME") == ""
-
 func TestMain(m *testing.M) {
 	if flag.Parse(); *probed != "" {
 		runProbe(*probed)
@@ -83,10 +80,7 @@ func startSeaweed(t *testing.T) *seaweed {
 		`{"identities": [{"name": "test", "credentials": [{"accessKey": %q, "secretKey": %q}], "actions": ["Admin"]}]}`, accessKey, secretKey), 0o600))
 	args := []string{
 		"server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.electionTimeout=1s", "-master.volumeSizeLimitMB=1000",
-		"-volume.max=30", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
-	}
-	if checksSignatures {
-		args = append(args, "-s3.config=s3.json")
+		"-volume.max=30", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
 	}
 	var listeners []net.Listener
 	for _, name := range []string{"s3.port", "s3.port.grpc", "master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc"} {
