@@ -117,6 +117,27 @@ func awaitData(t testing.TB, p *Partition, bytes int64, isolation Isolation) *co
 	return b
 }
 
+// Ended waits do not pile up in a partition that never changes, and removing them spares a wait that is used again.
+func TestEndedFetchWaitsAreRemoved(t *testing.T) {
+	p := open(t, vfs.NewMem(), topicConfig(t, "durability", "os"))
+	waker := &countingWaker{}
+	reused := NewFetchWait(waker, 0, ReadUncommitted)
+	for round := range 2 {
+		p.AwaitData(state(t, p), reused)
+		for range 1000 {
+			abandoned := NewFetchWait(&countingWaker{}, 1, ReadUncommitted)
+			p.AwaitData(state(t, p), abandoned)
+			abandoned.End()
+		}
+		if n := len(p.mu.waiters.consumerFetches); n > 10 {
+			t.Errorf("round %d: the partition holds %d waits", round, n)
+		}
+		if appendValues(t, p, "a"); !waker.wasWoken() || !reused.Ended() {
+			t.Errorf("round %d: the append did not end the wait", round)
+		}
+	}
+}
+
 // The durability setting determines when an append is committed and its waiters are woken.
 func TestCommitDependsOnDurability(t *testing.T) {
 	f := func(durability string, committedAtOnce bool) {

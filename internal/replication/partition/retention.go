@@ -70,13 +70,13 @@ func (p *Partition) deleteSegments(now time.Time, r commitlog.Retention) (int, e
 	return n, err
 }
 
-// afterSegmentsDeleted updates the producer state and wakes waiting followers after segments were deleted.
+// afterSegmentsDeleted updates the producer state and wakes waiting fetches after segments were deleted.
 func (p *Partition) afterSegmentsDeleted(segments int) {
 	if segments > 0 {
 		var w wakeList
 		p.mu.Lock()
 		p.mu.producers.SetLogStart(p.Log().Start())
-		p.mu.waiters.wakeFollowers(&w)
+		p.mu.waiters.wakeFetches(&w)
 		p.mu.Unlock()
 		w.wake()
 	}

@@ -21,6 +21,7 @@ type commitWait struct {
 type FetchWait struct {
 	waker     Waker
 	bytes     atomic.Int64
+	ended     atomic.Bool
 	isolation Isolation // How far the fetch may see.
 }
 
@@ -30,6 +31,14 @@ func NewFetchWait(waker Waker, bytes int64, i Isolation) *FetchWait {
 	n.bytes.Store(bytes)
 	return n
 }
+
+// Ended reports whether End was called, or a partition has decided to wake a consumer's wait. It becomes true together
+// with the change of the partition, whereas the wakeup follows later.
+func (n *FetchWait) Ended() bool { return n.ended.Load() }
+
+// End cancels a consumer's wait without taking any partition's lock, which a hung disk may hold. Each partition removes the
+// wait later, and may wake it once more.
+func (n *FetchWait) End() { n.ended.Store(true) }
 
 // credit counts bytes that have become readable.
 func (n *FetchWait) credit(bytes int64) bool { return n.bytes.Add(-bytes) <= 0 }
@@ -130,6 +139,7 @@ func (s *waiters) creditConsumers(bytes int64, stable stableGain, w *wakeList) {
 		if !(n.isolation == ReadCommitted && stable == gainUnknown) && !n.credit(bytes) {
 			return false
 		}
+		n.End()
 		w.add(n.waker)
 		return true
 	})
@@ -169,6 +179,7 @@ func (s *waiters) wakeAll(w *wakeList) {
 func (s *waiters) wakeFetches(w *wakeList) {
 	s.wakeFollowers(w)
 	for _, n := range s.consumerFetches {
+		n.End()
 		w.add(n.waker)
 	}
 	s.consumerFetches = nil
@@ -181,9 +192,13 @@ func (s *waiters) removeCommit(waker Waker) {
 func (s *waiters) addFetch(n *FetchWait) {
 	if n.isolation == ReadToLogEnd {
 		s.followerFetches = append(s.followerFetches, n)
-	} else {
-		s.consumerFetches = append(s.consumerFetches, n)
+		return
 	}
+	if len(s.consumerFetches) == cap(s.consumerFetches) {
+		s.consumerFetches = slices.DeleteFunc(s.consumerFetches, (*FetchWait).Ended)
+	}
+	n.ended.Store(false) // A caller may register the same wait again after its wakeup.
+	s.consumerFetches = append(s.consumerFetches, n)
 }
 
 func (s *waiters) removeFetch(n *FetchWait) {

@@ -133,6 +133,11 @@ type fetchPart struct {
 	leader           wire.FetchResponseLeaderIDAndEpoch
 }
 
+// hasResult reports whether the read found records, an error or a reason to fetch elsewhere.
+func (p *fetchPart) hasResult() bool {
+	return p.err != nil || p.read.Diverged != nil || p.read.View.Size() > 0 || p.preferredReplica != model.NoNode
+}
+
 // begin reads the request's top-level fields. It returns false for an unknown isolation level.
 func (f *fetchOp) begin(c *call, q *wire.FetchRequest) (known bool) {
 	f.call = *c
@@ -258,6 +263,9 @@ func (f *fetchOp) readAll() {
 		f.bytes += n
 		left = max(0, left-n)
 	}
+	if w := f.idleWatch(); w != nil {
+		f.dropIdle(w)
+	}
 }
 
 // authorize returns an error if the caller may not read a topic. A follower must be a node or have CLUSTER_ACTION.
@@ -359,7 +367,8 @@ func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 
 // isSatisfied reports whether the response can be sent now.
 func (f *fetchOp) isSatisfied() bool {
-	nothing := f.exist == 0 && f.watch() == nil // A follower waits even if none of its partitions exist, because it would otherwise fetch in a tight loop.
+	// A follower waits even if none of its partitions exist, because it would otherwise fetch in a tight loop.
+	nothing := f.exist == 0 && f.watch() == nil && !f.skipsPartitions()
 	return !f.needsRemote() && (f.wait <= 0 || nothing || f.bytes >= f.minBytes || f.urgent)
 }
 
@@ -411,6 +420,9 @@ func (f *fetchOp) await() {
 		f.release()
 		return
 	}
+	if w := f.idleWatch(); w != nil && w.setWaker(f.call.response) {
+		f.call.response.Wake()
+	}
 	lacking := int64(f.minBytes - f.bytes)
 	f.release()
 	f.dataWait = partition.NewFetchWait(f.call.response, lacking, f.isolation)
@@ -422,22 +434,24 @@ func (f *fetchOp) await() {
 	}
 }
 
-func (f *fetchOp) cancelWaits() {
+// cancelWaits undoes await. It reports whether partitions that the fetch has skipped may have changed.
+func (f *fetchOp) cancelWaits() (othersChanged bool) {
 	if w := f.watch(); w != nil {
 		w.setWaker(nil)
-		return
+		return true
 	}
 	for i := range f.parts {
 		if p := f.parts[i].partition; p != nil {
 			p.CancelAwaitData(f.dataWait)
 		}
 	}
+	w := f.idleWatch()
+	return w != nil && w.setWaker(nil)
 }
 
 // Poll reads the partitions again. See [listener.Pending].
 func (f *fetchOp) Poll(a *listener.Response) {
-	f.cancelWaits()
-	if f.watch() != nil {
+	if f.cancelWaits() {
 		f.loadSessionPartitions()
 	}
 	f.readAll()

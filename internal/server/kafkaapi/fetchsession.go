@@ -66,6 +66,7 @@ type fetchSession struct {
 	removeWhenIdle bool // To be removed when no longer busy.
 
 	watch *sessionWatch // Nil except for followers.
+	idle  *idleWatch    // Nil except for consumers.
 	parts []*cachedPart // The partitions in the order in which they are served.
 	index map[partKey]*cachedPart
 }
@@ -83,6 +84,8 @@ type cachedPart struct {
 	index                   int32
 	request                 partition.ReadRequest
 	watched                 watchState
+	idleWait                *partition.FetchWait // Ends when an idle partition changes. Nil if the partition is not idle.
+	moving                  bool                 // Set only during rotate.
 	known                   bool
 	forgotten               bool
 	highWatermark, logStart model.Offset
@@ -106,6 +109,8 @@ func (s *fetchSessionCache) create(f *fetchOp) *fetchSession {
 	x := &fetchSession{owner: s, byID: f.byID(), created: now, lastUsed: now, busy: true, epoch: 1}
 	if f.isolation == partition.ReadToLogEnd {
 		x.watch = &sessionWatch{lastCheck: now}
+	} else {
+		x.idle = &idleWatch{}
 	}
 	x.index = make(map[partKey]*cachedPart, len(f.parts))
 	x.put(f.parts)
@@ -182,10 +187,16 @@ func (s *fetchSessionCache) removeLocked(x *fetchSession) {
 	delete(s.mu.byID, x.id)
 	s.mu.used.Remove(x.element)
 	s.mu.parts -= x.size
+	for _, c := range x.parts {
+		x.unwatch(c)
+	}
+}
+
+// unwatch stops watching a partition that has left the session.
+func (x *fetchSession) unwatch(c *cachedPart) {
+	c.endIdle()
 	if x.watch != nil {
-		for _, c := range x.parts {
-			x.watch.unwatch(c)
-		}
+		x.watch.unwatch(c)
 	}
 }
 
@@ -228,18 +239,22 @@ func (s *fetchSessionCache) resume(f *fetchOp, q *wire.FetchRequest) wire.ErrorC
 	return wire.None
 }
 
-// loadSessionPartitions fills the fetch with the session's partitions. For a follower it takes only those that may have changed.
+// loadSessionPartitions fills the fetch with the session's partitions that may have changed.
 func (f *fetchOp) loadSessionPartitions() {
 	x := f.inSession
 	parts := x.parts
 	if x.watch != nil {
 		parts = x.watch.take(parts, f.session.opts.Now())
 	}
+	w := f.idleWatch()
+	skipIdle := w != nil && !w.beginSelection(f.session.opts.Metadata.Image().End(), f.session.opts.Now())
 	f.parts = f.parts[:0]
 	for _, c := range parts {
-		if !c.forgotten {
-			f.parts = append(f.parts, fetchPart{topic: c.topic, id: c.id, index: c.index, request: c.request, cached: c})
+		if c.forgotten || skipIdle && c.isIdle() {
+			continue
 		}
+		c.endIdle()
+		f.parts = append(f.parts, fetchPart{topic: c.topic, id: c.id, index: c.index, request: c.request, cached: c})
 	}
 }
 
@@ -265,9 +280,7 @@ func (x *fetchSession) update(f *fetchOp, q *wire.FetchRequest) {
 			if c := x.index[p.key(x.byID)]; c != nil {
 				delete(x.index, p.key(x.byID))
 				c.forgotten, gone = true, true
-				if x.watch != nil {
-					x.watch.unwatch(c)
-				}
+				x.unwatch(c)
 			}
 		}
 	}
@@ -288,6 +301,7 @@ func (x *fetchSession) put(parts []fetchPart) {
 			x.parts = append(x.parts, c)
 		}
 		c.request, c.topic = p.request, p.topic
+		c.endIdle()
 		if x.watch != nil {
 			x.watch.markDue(c)
 		}
@@ -306,13 +320,12 @@ func (x *fetchSession) recordResponse(parts []fetchPart, incremental bool) []fet
 			out = append(out, p)
 			continue
 		}
-		news := p.err != nil || p.read.Diverged != nil || p.read.View.Size() > 0 || p.preferredReplica != model.NoNode
 		changed := !c.knows(&p.read.State)
 		c.known, c.highWatermark, c.logStart = p.err == nil, p.read.State.HighWatermark, p.read.State.Start
 		if p.read.View.Size() > 0 {
 			moved = append(moved, c)
 		}
-		if !incremental || news || changed {
+		if !incremental || p.hasResult() || changed {
 			out = append(out, p)
 		}
 	}
@@ -323,11 +336,13 @@ func (x *fetchSession) recordResponse(parts []fetchPart, incremental bool) []fet
 }
 
 func (x *fetchSession) rotate(moved []*cachedPart) {
-	back := make(map[*cachedPart]struct{}, len(moved))
 	for _, c := range moved {
-		back[c] = struct{}{}
+		c.moving = true
 	}
-	x.parts = slices.DeleteFunc(x.parts, func(c *cachedPart) bool { _, ok := back[c]; return ok })
+	x.parts = slices.DeleteFunc(x.parts, func(c *cachedPart) bool { return c.moving })
+	for _, c := range moved {
+		c.moving = false
+	}
 	x.parts = append(x.parts, moved...)
 }
 
