@@ -244,7 +244,10 @@ func (f *fetchOp) loadSessionPartitions() {
 	x := f.inSession
 	parts := x.parts
 	if x.watch != nil {
-		parts = x.watch.take(parts, f.session.opts.Now())
+		// The response that creates a session must list all of its partitions.
+		if due := x.watch.take(parts, f.session.opts.Now()); f.incremental {
+			parts = due
+		}
 	}
 	w := f.idleWatch()
 	skipIdle := w != nil && !w.beginSelection(f.session.opts.Metadata.Image().End(), f.session.opts.Now())

@@ -321,3 +321,19 @@ func BenchmarkIdleFollower(b *testing.B) {
 		second()
 	}
 }
+
+// The response that creates a session lists every partition, even if only one changed while the fetch waited. Kafka's
+// followers discard a response that omits any.
+func TestFollowersFirstFetchListsAllPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newLeaderFixture(t, 5)
+		f.client.write(f.fetch, 17)
+		time.Sleep(100 * time.Millisecond)
+		if _, err := f.parts[model.Partition{Topic: "t", Index: 3}].Append(batch(t, record.BuilderOptions{}, "v"), false, time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		if got := decode[*wire.FetchResponse](t, f.client.frame(), 17).Responses[0].Partitions; len(got) != 5 || len(got[3].Records) == 0 {
+			t.Errorf("the response has %+v", got)
+		}
+	})
+}
