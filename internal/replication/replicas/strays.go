@@ -165,30 +165,22 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	return errors.Join(err, x.Close())
 }
 
-// restoreClaims renames this disk's stray logs back. It writes the recovery points first, because a live log without one
-// is treated as new.
+// restoreClaims renames this disk's stray logs back. Checkpoint entries are keyed by partition name, so it first frees
+// the names, then writes the entries, and renames last. After a crash at any step, no live log has another's entries.
 func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 	log := d.owner.opts.Log
 	var mine []*strayClaim
-	for p, c := range claims {
-		if c.disk != d || !c.displace() {
-			continue
-		}
-		mine = append(mine, c)
-		d.removeCleanedOffset(p)
-		if d.recovery.HasPoints {
-			d.recovery.Points[p] = c.mark
-			d.recoveryPoints.set(p, c.mark)
+	for _, c := range claims {
+		if c.disk == d && c.displace() {
+			mine = append(mine, c)
 		}
 	}
 	if len(mine) == 0 {
 		return
 	}
-	if d.recovery.HasPoints {
-		if err := d.recoveryPoints.write(false); err != nil {
-			d.failUnlessTransient("marks", err)
-			return
-		}
+	if err := d.checkpointClaims(mine); err != nil {
+		d.failUnlessTransient("checkpoint", err)
+		return
 	}
 	for _, c := range mine {
 		if err := d.dir.RestoreLogName(c.Name, c.partition, d.owner.opts.Random); err != nil {
@@ -198,6 +190,32 @@ func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 		log.Warn("restored stray log, which belongs to a topic again", "topic", c.partition.Topic, "partition", c.partition.Index, "dir", c.path())
 	}
 	d.failUnlessTransient("take back", d.dir.SyncEntries())
+}
+
+// checkpointClaims replaces the entries of the claimed partitions in every checkpoint, in memory and on disk. The old
+// entries may be those of another topic with the same name. It cannot use prepareNew, which also drops the entries of
+// all logs that are not open yet.
+func (d *disk) checkpointClaims(claims []*strayClaim) error {
+	for _, c := range claims {
+		p := c.partition
+		d.recovery.KafkaRecoveryPoints[p], d.recovery.LogStarts[p] = c.mark.Offset, c.mark.Start
+		d.recovery.HighWatermarks[p], d.checkpoints.loaded[p] = 0, 0
+		delete(d.cleanerCheckpoint.atStart, p)
+		delete(d.cleanerCheckpoint.offsets, p)
+		if d.recovery.HasPoints {
+			d.recovery.Points[p] = c.mark
+			d.recoveryPoints.set(p, c.mark)
+		}
+	}
+	err := errors.Join(
+		d.dir.WriteCheckpoint(datadir.LogStartFile, d.recovery.LogStarts),
+		d.dir.WriteCheckpoint(datadir.HighWatermarkFile, d.checkpoints.loaded),
+		d.dir.WriteCheckpoint(datadir.CleanerFile, d.cleanerCheckpoint.offsets),
+	)
+	if d.recovery.HasPoints {
+		return errors.Join(err, d.recoveryPoints.write(true))
+	}
+	return errors.Join(err, d.dir.WriteCheckpoint(datadir.RecoveryPointFile, d.recovery.KafkaRecoveryPoints))
 }
 
 // displace renames the directories that have the partition's name, and reports whether the name is free.

@@ -3,9 +3,12 @@ package replicas
 import (
 	"errors"
 	"log/slog"
+	"maps"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -141,4 +144,140 @@ func TestReassignedLogsAreReportedOnce(t *testing.T) {
 	if got := w.highWatermark("x", 5); got != 1 {
 		t.Errorf("of the partition that stays there are %d records", got)
 	}
+}
+
+// withWrongMetadata stops the node, calls do while the node runs with an empty metadata log and --put-away-strays, and
+// stops it again.
+func (w *fixture) withWrongMetadata(do func()) {
+	w.t.Helper()
+	w.stop()
+	right, ids := w.tracker, maps.Clone(w.ids)
+	w.tracker = metadata.NewTracker(metadata.Empty())
+	w.optionHooks = []func(*Options){func(o *Options) { o.RenameStrays = true }}
+	w.start()
+	do()
+	w.stop()
+	w.tracker, w.optionHooks, w.ids = right, nil, ids
+}
+
+// deleteRecords durably moves the log start offset of x-0.
+func (w *fixture) deleteRecords(to model.Offset) {
+	w.t.Helper()
+	_, err := w.mustPartition("x", 0).DeleteRecords(to)
+	w.ok(err)
+	w.ok(w.PersistLogStarts([]model.Partition{partitionX0()})[0])
+}
+
+// startWithPowerCuts starts the node and calls check. It then does the same on what a power failure would have left at
+// each step of that startup, and after it.
+func (w *fixture) startWithPowerCuts(mem *vfs.Mem, check func()) {
+	w.t.Helper()
+	cuts := w.powerCuts(mem, w.start)
+	check()
+	for i, cut := range cuts {
+		w.kill()
+		w.fs = cut
+		w.start()
+		if check(); w.t.Failed() {
+			w.t.Fatalf("cut %d of %d", i, len(cuts))
+		}
+	}
+}
+
+// powerCuts returns what a power failure would leave at each step of do, which starts the node, and after it.
+func (w *fixture) powerCuts(mem *vfs.Mem, do func()) []*vfs.Mem {
+	r := rand.New(rand.NewPCG(seeds.One(w.t), 1))
+	var mu sync.Mutex
+	var cuts []*vfs.Mem
+	done := false
+	w.fs = vfs.NewFaulty(mem, func(op vfs.Op) error {
+		mu.Lock()
+		defer mu.Unlock()
+		if op.Durable() && !done {
+			cuts = append(cuts, mem.CrashClone(r))
+		}
+		return nil
+	})
+	do()
+	mu.Lock()
+	defer mu.Unlock()
+	done = true
+	return append(cuts, mem.CrashClone(r))
+}
+
+// With the cleaner checkpoint of the topic that it displaces, a restored log would lose a tombstone and keep the value.
+func TestRestoredStrayDoesNotInheritCleanerCheckpoint(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1, append([]string{"delete.retention.ms=1000", "min.cleanable.dirty.ratio=0.01"}, compacted...)...)
+	w.put("x", "deleted=1")
+	w.fill("x", 30, 30)
+	w.put("x", "deleted") // A tombstone.
+	w.fill("x", 200, 30)
+	w.flush()
+	w.withWrongMetadata(func() {
+		w.create("x", 1, compacted...)
+		w.fill("x", 100, 5)
+		w.flush()
+		w.compact()
+	})
+	w.startWithPowerCuts(mem, func() {
+		if got := w.disks[0].logOptions(partitionX0(), true).CleanedTo; got != 0 {
+			t.Errorf("a log that was never compacted has the cleaner checkpoint %d", got)
+		}
+	})
+	for range 3 {
+		w.fill("x", 50, 30)
+		w.flush()
+		w.compact()
+		w.now = w.now.Add(time.Hour)
+	}
+	if got := w.keys("x")["deleted"]; len(got) > 0 {
+		t.Errorf("the deleted key has offsets %v", got)
+	}
+}
+
+func TestRestoredStrayDoesNotInheritHighWatermark(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1)
+	w.changePartition("x", func(m *wire.PartitionChangeRecord) {
+		m.Replicas, m.Isr, m.Directories = []int32{1, 2}, []int32{1, 2}, []model.UUID{w.disks[0].id(), {9}}
+	})
+	w.mustAppend("x", 0, 100, 10) // Broker 2 never fetches these.
+	w.flush()
+	w.withWrongMetadata(func() {
+		w.create("x", 1)
+		w.mustAppend("x", 0, 100, 50)
+		w.flush()
+	})
+	w.startWithPowerCuts(mem, func() {
+		if p := w.mustPartition("x", 0); p.HighWatermark() != 0 || p.HasLossOrConflict() {
+			t.Errorf("high watermark %d, want 0; marked as lost: %v", p.HighWatermark(), p.HasLossOrConflict())
+		}
+	})
+}
+
+// Kafka's checkpoints apply if the recovery point file is missing or invalid, as in a copy of the data directory.
+func TestRestoredStrayDoesNotInheritLogStartOffset(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1)
+	w.mustAppend("x", 0, 100, 10)
+	w.flush()
+	w.withWrongMetadata(func() {
+		w.create("x", 1)
+		w.mustAppend("x", 0, 100, 50)
+		w.flush()
+		w.deleteRecords(40)
+	})
+	w.ok(mem.Remove("/a/" + datadir.MarksFile))
+	w.startWithPowerCuts(mem, func() {
+		if l := w.mustPartition("x", 0).Log(); l.Start() != 0 || l.End() != 10 {
+			t.Errorf("the log is [%d,%d), want [0,10)", l.Start(), l.End())
+		}
+	})
 }
