@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -138,6 +139,12 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 	}
 	o.CleanedTo = d.cleanerCheckpoint.atStart[p]
 	return d.recovery.Options(p, o)
+}
+
+// withAssignment adds to o what recovery needs to know about the partition's replicas and leader epoch.
+func withAssignment(o commitlog.Options, p *metadata.Partition) commitlog.Options {
+	o.Replicated, o.NextEpoch = len(p.Replicas) > 1, p.LeaderEpoch+1
+	return o
 }
 
 // logEventHandler returns the handler that logs a partition's commitlog events.

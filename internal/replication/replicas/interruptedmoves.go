@@ -230,7 +230,7 @@ func (r *Replicas) retireDuplicate(p model.Partition, best, f foundLog) {
 		}
 	}
 	f.disk.recoveryPoints.forget(p)
-	name, err := f.disk.dir.RenameLog(p, kind, r.opts.Random)
+	name, err := f.disk.renameLog(p, kind)
 	if err != nil {
 		r.opts.Log.Error("cannot rename duplicate partition directory", "dir", f.path(), "err", err)
 		return

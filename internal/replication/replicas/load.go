@@ -106,7 +106,7 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) {
 	if known && d.owner.wasRemoved(id) {
 		kind = datadir.Deleted
 	}
-	name, err := d.dir.RenameLog(l.Partition, kind, d.owner.opts.Random)
+	name, err := d.renameLog(l.Partition, kind)
 	switch {
 	case err != nil:
 		log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
@@ -120,11 +120,26 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) {
 
 // renameReassigned renames to -stray the directory of a partition that was reassigned to other brokers.
 func (d *disk) renameReassigned(l datadir.LogDir) {
-	if _, err := d.dir.RenameLog(l.Partition, datadir.Stray, d.owner.opts.Random); err != nil {
+	if _, err := d.renameLog(l.Partition, datadir.Stray); err != nil {
 		d.owner.opts.Log.Error("cannot rename stale partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		return
 	}
 	d.reassignedLogs.Add(1)
+}
+
+// renameLog renames a log that has not been opened to -delete or -stray. A stray log takes its checkpoint entries with
+// it, because a later startup may restore it.
+func (d *disk) renameLog(p model.Partition, kind datadir.DirKind) (name string, err error) {
+	if kind != datadir.Stray {
+		return d.dir.RenameLog(p, kind, d.owner.opts.Random)
+	}
+	c := datadir.StrayCheckpoint{Log: d.logOptions(p, true), HighWatermark: d.recovery.HighWatermarks[p]}
+	name, notStored, err := d.dir.RenameToStray(p, c, d.owner.opts.Random)
+	if err == nil && notStored != nil {
+		d.owner.opts.Log.Warn("cannot store the checkpoints of a stray log; if it is restored, records removed by DeleteRecords may reappear",
+			"dir", d.dir.LogPath(name), "err", notStored)
+	}
+	return name, err
 }
 
 // dropUnassignedRecoveryPoints drops the recovery points of partitions that the image does not assign here.

@@ -492,8 +492,7 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	}
 	options := d.partitionOptions(p, cfg, d.logOptions(p, found))
 	if t := image.TopicByID(id); t != nil && int(p.Index) < len(t.Partitions) {
-		options.Log.Replicated = len(t.Partitions[p.Index].Replicas) > 1
-		options.Log.NextEpoch = t.Partitions[p.Index].LeaderEpoch + 1
+		options.Log = withAssignment(options.Log, t.Partitions[p.Index])
 	}
 	var x *partition.Partition
 	options.Verified = !found || d.recovery.Clean

@@ -25,6 +25,7 @@ type strayClaim struct {
 	partition model.Partition
 	// displaces are the directories that now have the partition's name but hold none of its records.
 	displaces []foundLog
+	stored    datadir.StrayCheckpoint // Zero if the log has none.
 	mark      commitlog.RecoveryPoint // Recovery point of the log in its current state.
 	err       error
 }
@@ -144,16 +145,25 @@ func (r *Replicas) readClaims(image *metadata.Image, claims []*strayClaim) {
 	workers.Wait()
 }
 
-// readClaim takes a recovery point for a stray log. Without one, recovery would treat the log as newly created, and
-// would not accept the offset gaps that compaction left.
+// readClaim recovers a stray log from the checkpoint entries that it had when it became stray, and takes a new recovery
+// point.
 func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	cfg, err := r.topicConfig(image, c.partition.Topic)
 	if err != nil {
 		return err
 	}
+	var ok bool
+	if c.stored, ok, err = c.disk.dir.StrayCheckpoint(c.Name); err != nil {
+		return err
+	}
+	log := commitlog.Options{WrittenByKafka: true}
+	if ok {
+		log = withAssignment(c.stored.Log, image.Topic(c.partition.Topic).Partitions[c.partition.Index])
+	}
+	log.Events = c.disk.logEventHandler(c.partition)
 	x, err := partition.Open(partition.Options{
 		FS: c.disk.dir.FS(), Dir: c.path(), ID: c.partition, Self: r.opts.Self, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration,
-		Log: commitlog.Options{WrittenByKafka: true, Events: c.disk.logEventHandler(c.partition)},
+		Log: log,
 	})
 	if err != nil {
 		return err
@@ -189,7 +199,13 @@ func (d *disk) restoreClaims(claims map[model.Partition]*strayClaim) {
 		}
 		log.Warn("restored stray log, which belongs to a topic again", "topic", c.partition.Topic, "partition", c.partition.Index, "dir", c.path())
 	}
-	d.failUnlessTransient("take back", d.dir.SyncEntries())
+	if err := d.dir.SyncEntries(); err != nil {
+		d.failUnlessTransient("restore", err)
+		return
+	}
+	for _, c := range mine {
+		d.failUnlessTransient("restore", d.dir.ClearStrayCheckpoint(c.partition))
+	}
 }
 
 // checkpointClaims replaces the entries of the claimed partitions in every checkpoint, in memory and on disk. The old
@@ -199,9 +215,12 @@ func (d *disk) checkpointClaims(claims []*strayClaim) error {
 	for _, c := range claims {
 		p := c.partition
 		d.recovery.KafkaRecoveryPoints[p], d.recovery.LogStarts[p] = c.mark.Offset, c.mark.Start
-		d.recovery.HighWatermarks[p], d.checkpoints.loaded[p] = 0, 0
+		d.recovery.HighWatermarks[p], d.checkpoints.loaded[p] = c.stored.HighWatermark, c.stored.HighWatermark
 		delete(d.cleanerCheckpoint.atStart, p)
 		delete(d.cleanerCheckpoint.offsets, p)
+		if to := c.stored.Log.CleanedTo; to > 0 {
+			d.cleanerCheckpoint.atStart[p], d.cleanerCheckpoint.offsets[p] = to, to
+		}
 		if d.recovery.HasPoints {
 			d.recovery.Points[p] = c.mark
 			d.recoveryPoints.set(p, c.mark)

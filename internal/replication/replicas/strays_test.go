@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -278,6 +279,93 @@ func TestRestoredStrayDoesNotInheritLogStartOffset(t *testing.T) {
 	w.startWithPowerCuts(mem, func() {
 		if l := w.mustPartition("x", 0).Log(); l.Start() != 0 || l.End() != 10 {
 			t.Errorf("the log is [%d,%d), want [0,10)", l.Start(), l.End())
+		}
+	})
+}
+
+// corruptByte inverts one byte of a file.
+func (w *fixture) corruptByte(path string, position int64) {
+	w.t.Helper()
+	b, err := vfs.ReadFile(w.fs, path, 1<<20)
+	w.ok(err)
+	b[position] ^= 0xff
+	w.ok(vfs.WriteFile(w.fs, path, b))
+}
+
+// A restored log has the offsets that it had before it became stray, even with a corrupt batch below its recovery point.
+// That holds if the power fails while the log is renamed in either direction.
+func TestRestoredStrayKeepsItsCheckpoints(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1, append(slices.Clone(compacted), "cleanup.policy=compact,delete")...)
+	w.fill("x", 100, 100)
+	w.flush()
+	w.compact()
+	cleaned := w.disks[0].cleanedOffset(partitionX0())
+	if cleaned == 0 {
+		t.Fatal("not compacted")
+	}
+	w.deleteRecords(7)
+	w.changePartition("x", func(m *wire.PartitionChangeRecord) {
+		m.Replicas, m.Isr, m.Directories = []int32{1, 2}, []int32{1, 2}, []model.UUID{w.disks[0].id(), {9}}
+	})
+	w.fill("x", 10, 10) // Broker 2 never fetches these.
+	w.flush()
+	w.stop()
+	w.corruptByte("/a/x-0/00000000000000000000.log", 65)
+	check := func() {
+		p := w.mustPartition("x", 0)
+		got := []model.Offset{p.Start(), p.HighWatermark(), p.End(), w.disks[0].cleanedOffset(partitionX0())}
+		if want := []model.Offset{7, 100, 110, cleaned}; !slices.Equal(got, want) {
+			t.Errorf("log start offset, high watermark, log end offset and cleaner checkpoint are %v, want %v", got, want)
+		}
+	}
+
+	right := w.tracker
+	w.tracker = metadata.NewTracker(metadata.Empty())
+	w.optionHooks = []func(*Options){func(o *Options) { o.RenameStrays = true }}
+	cuts := w.powerCuts(mem, func() {
+		w.start()
+		w.stop()
+	})
+	w.tracker, w.optionHooks = right, nil
+	for i, cut := range cuts {
+		w.fs = cut
+		w.start()
+		if check(); t.Failed() {
+			t.Fatalf("cut %d of %d while renaming to -stray", i, len(cuts))
+		}
+		w.kill()
+	}
+	w.startWithPowerCuts(mem, check)
+	if _, err := mem.Stat("/a/x-0/barnabas-stray"); err == nil {
+		t.Error("the restored log still has its stray file")
+	}
+}
+
+// Kafka's checkpoints apply if the recovery point file is missing or invalid when a log becomes stray or is restored.
+func TestRestoredStrayKeepsKafkaCheckpoints(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1, "internal.segment.bytes=1000")
+	w.mustAppend("x", 0, 100, 100)
+	w.flush()
+	w.deleteRecords(1)
+	w.corruptByte("/a/x-0/00000000000000000000.log", 300)
+	w.stop()
+	w.ok(mem.Remove("/a/" + datadir.MarksFile))
+	right := w.tracker
+	w.tracker = metadata.NewTracker(metadata.Empty())
+	w.optionHooks = []func(*Options){func(o *Options) { o.RenameStrays = true }}
+	w.start()
+	w.stop()
+	w.tracker, w.optionHooks = right, nil
+	w.ok(mem.Remove("/a/" + datadir.MarksFile))
+	w.startWithPowerCuts(mem, func() {
+		if l := w.mustPartition("x", 0).Log(); l.Start() != 1 || l.End() != 100 {
+			t.Errorf("the log is [%d,%d), want [1,100)", l.Start(), l.End())
 		}
 	})
 }

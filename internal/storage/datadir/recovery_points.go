@@ -47,28 +47,41 @@ func (w fingerprint) matches(recoveryPoints []byte, birth uint64) bool {
 func formatRecoveryPoints(m RecoveryPoints, w fingerprint) []byte {
 	b := fmt.Appendf(nil, "%s %08x %08x %016x\n%d\n", pointsFileHeader, w.checksums[0], w.checksums[1], w.birth, len(m))
 	for _, p := range sortedPartitions(m) {
-		k := m[p]
-		producers := 0
-		if k.Producers {
-			producers = 1
-		}
-		b = fmt.Appendf(b, "%s %d %d %d %d %d %d %d %d %d %d %d\n", p.Topic, p.Index, k.Offset, k.Segment, k.Position,
-			k.Start, k.MaxTimestamp, k.MaxTimestampOffset, k.IndexEntries, k.TimeEntries, producers, k.Generation)
+		b = appendRecoveryPoint(b, p, m[p])
 	}
+	return appendChecksum(b)
+}
+
+func appendRecoveryPoint(b []byte, p model.Partition, k commitlog.RecoveryPoint) []byte {
+	producers := 0
+	if k.Producers {
+		producers = 1
+	}
+	return fmt.Appendf(b, "%s %d %d %d %d %d %d %d %d %d %d %d\n", p.Topic, p.Index, k.Offset, k.Segment, k.Position,
+		k.Start, k.MaxTimestamp, k.MaxTimestampOffset, k.IndexEntries, k.TimeEntries, producers, k.Generation)
+}
+
+// appendChecksum appends a line with the CRC-32C of b.
+func appendChecksum(b []byte) []byte {
 	return fmt.Appendf(b, "%08x\n", crc32.Checksum(b, castagnoli))
+}
+
+// checkedLines returns the lines before the one that appendChecksum added, or nil if the checksum does not match.
+func checkedLines(b []byte) [][]byte {
+	const sumLen = 9
+	if len(b) < sumLen {
+		return nil
+	}
+	body, sum := b[:len(b)-sumLen], b[len(b)-sumLen:]
+	if fmt.Sprintf("%08x\n", crc32.Checksum(body, castagnoli)) != string(sum) {
+		return nil
+	}
+	return bytes.Split(bytes.TrimSuffix(body, []byte("\n")), []byte("\n"))
 }
 
 // parseRecoveryPoints is the reverse of formatRecoveryPoints.
 func parseRecoveryPoints(b []byte) (m RecoveryPoints, w fingerprint, err error) {
-	const sumLen = 9
-	if len(b) < sumLen {
-		return nil, w, errDamagedPoints
-	}
-	body, sum := b[:len(b)-sumLen], b[len(b)-sumLen:]
-	if fmt.Sprintf("%08x\n", crc32.Checksum(body, castagnoli)) != string(sum) {
-		return nil, w, errDamagedPoints
-	}
-	lines := bytes.Split(bytes.TrimSuffix(body, []byte("\n")), []byte("\n"))
+	lines := checkedLines(b)
 	if len(lines) < 2 || string(lines[1]) != fmt.Sprint(len(lines)-2) {
 		return nil, w, errDamagedPoints
 	}

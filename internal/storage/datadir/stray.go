@@ -1,0 +1,77 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// StrayFile holds the checkpoint entries of a stray log, in the log's directory. The data directory's checkpoints
+// cannot keep them, because they are keyed by partition name and another topic may take that name.
+const StrayFile = "barnabas-stray"
+
+// The first two lines of StrayFile. The header ends with the name of the stray directory, which is unique. A file that
+// a crash or a manual rename left in a live log therefore never applies if the log becomes stray again.
+const (
+	strayFileHeader = "barnabas-stray 1 "
+	strayFileFields = "%d %d %d %d %t %t"
+)
+
+// StrayCheckpoint is what the checkpoints held for a log when it became stray.
+type StrayCheckpoint struct {
+	// Log has the options for recovering the log: those that [Recovery.Options] sets, and CleanedTo.
+	Log           commitlog.Options
+	HighWatermark model.Offset
+}
+
+// RenameToStray stores c in a partition directory, durably renames the directory to -stray, and returns the new name.
+// It renames the directory even if it cannot store c, and then returns the reason as notStored.
+func (d *Dir) RenameToStray(p model.Partition, c StrayCheckpoint, random io.Reader) (name string, notStored, err error) {
+	unique, err := model.NewUUID(random)
+	if err != nil {
+		return "", nil, err
+	}
+	name = DirName(p, Stray, unique)
+	b := fmt.Appendf(nil, strayFileHeader+"%s\n"+strayFileFields+"\n", name,
+		c.Log.Start, c.HighWatermark, c.Log.CleanedTo, c.Log.KafkaRecoveryPoint, c.Log.Clean, c.Log.WrittenByKafka)
+	b = appendChecksum(appendRecoveryPoint(b, p, c.Log.RecoveryPoint))
+	notStored = d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.LogPath(p.String()), StrayFile), b) })
+	if err := d.rename(p.String(), name, random); err != nil {
+		return "", notStored, err
+	}
+	return name, notStored, d.SyncEntries()
+}
+
+// StrayCheckpoint returns what RenameToStray stored in a stray directory. ok is false if the file is corrupt, or if
+// Kafka, an earlier release or an operator renamed the directory.
+func (d *Dir) StrayCheckpoint(name string) (c StrayCheckpoint, ok bool, err error) {
+	b, err := d.readText(filepath.Join(name, StrayFile))
+	lines := checkedLines(b)
+	if err != nil || len(lines) != 3 || string(lines[0]) != strayFileHeader+name {
+		return c, false, err
+	}
+	_, badFields := fmt.Sscanf(string(lines[1]), strayFileFields,
+		&c.Log.Start, &c.HighWatermark, &c.Log.CleanedTo, &c.Log.KafkaRecoveryPoint, &c.Log.Clean, &c.Log.WrittenByKafka)
+	_, point, badPoint := parseRecoveryPoint(lines[2])
+	if badFields != nil || badPoint != nil {
+		return StrayCheckpoint{}, false, nil
+	}
+	c.Log.RecoveryPoint = point
+	return c, true, nil
+}
+
+// ClearStrayCheckpoint removes StrayFile from a log whose name was durably restored. The change is not synced, because
+// a leftover file is ignored.
+func (d *Dir) ClearStrayCheckpoint(p model.Partition) error {
+	err := d.fs.Remove(filepath.Join(d.LogPath(p.String()), StrayFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("datadir: %w", err)
+	}
+	return nil
+}
