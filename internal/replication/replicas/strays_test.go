@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -368,4 +369,64 @@ func TestRestoredStrayKeepsKafkaCheckpoints(t *testing.T) {
 			t.Errorf("the log is [%d,%d), want [1,100)", l.Start(), l.End())
 		}
 	})
+}
+
+// Kafka and earlier releases rename a log to -stray without storing its checkpoints. The restore truncates a torn tail
+// of such a log, but no intact batch after a corrupt one.
+func TestStrayWithoutCheckpointsKeepsIntactBatches(t *testing.T) {
+	const first = "/a/x-0/00000000000000000000.log"
+	f := func(name, segmentBytes string, want model.Offset, damage func(w *fixture)) {
+		t.Run(name, func(t *testing.T) {
+			mem := vfs.NewMem()
+			w := newFixture(t, mem)
+			w.start()
+			w.create("x", 1, "internal.segment.bytes="+segmentBytes)
+			w.mustAppend("x", 0, 100, 100)
+			w.flush()
+			w.stop()
+			damage(w)
+			w.ok(mem.Rename("/a/x-0", "/a/"+datadir.DirName(partitionX0(), datadir.Stray, model.UUID{1})))
+			w.ok(mem.SyncDir("/a"))
+			w.startWithPowerCuts(mem, func() {
+				if end := w.mustPartition("x", 0).End(); end != want {
+					t.Errorf("log end offset %d, want %d", end, want)
+				}
+			})
+		})
+	}
+	f("sealed segment", "1000", 100, func(w *fixture) { w.corruptByte(first, 300) })
+	f("active segment", "100000", 100, func(w *fixture) { w.corruptByte(first, 300) })
+	f("truncated earlier", "100000", 90, func(w *fixture) {
+		l, err := commitlog.Open(w.fs, "/a/x-0", commitlog.Options{})
+		w.ok(err)
+		w.ok(errors.Join(l.Truncate(90), l.Close()))
+		w.corruptByte(first, 300)
+	})
+	f("torn tail", "100000", 99, func(w *fixture) {
+		b, err := vfs.ReadFile(w.fs, first, 1<<20)
+		w.ok(err)
+		w.ok(vfs.WriteFile(w.fs, first, b[:len(b)-10]))
+	})
+}
+
+// If a corrupt batch length keeps the broker from rebuilding the producer state of a stray log without checkpoints, the
+// log keeps its records and stays stray.
+func TestUnreadableStrayIsNotTruncated(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1)
+	w.mustAppend("x", 0, 100, 100)
+	w.flush()
+	w.stop()
+	stray := "/a/" + datadir.DirName(partitionX0(), datadir.Stray, model.UUID{1})
+	w.ok(mem.Rename("/a/x-0", stray))
+	segment := stray + "/00000000000000000000.log"
+	w.corruptByte(segment, 9)
+	before, err := mem.Stat(segment)
+	w.ok(err)
+	w.start()
+	if after, err := mem.Stat(segment); err != nil || after.Size != before.Size {
+		t.Errorf("the segment has %d of %d bytes: %v", after.Size, before.Size, err)
+	}
 }
