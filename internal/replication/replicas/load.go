@@ -100,8 +100,8 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 
 // renameStray renames a directory that belongs to no topic. If the metadata log shows that its topic was deleted, a crash
 // interrupted the deletion and the directory is removed. Otherwise it is kept as -stray, because its data may be
-// needed.
-func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) {
+// needed. It reports whether the directory was renamed.
+func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) bool {
 	log, kind := d.owner.opts.Log, datadir.Stray
 	if known && d.owner.wasRemoved(id) {
 		kind = datadir.Deleted
@@ -116,6 +116,7 @@ func (d *disk) renameStray(l datadir.LogDir, id model.TopicID, known bool) {
 	default:
 		log.Warn("directory belongs to no topic, renamed to *-stray", "dir", d.dir.LogPath(name))
 	}
+	return err == nil
 }
 
 // renameReassigned renames to -stray the directory of a partition that was reassigned to other brokers.

@@ -287,11 +287,10 @@ func (d *disk) checkpointClaims(claims []*strayClaim) error {
 func (c *strayClaim) displace() bool {
 	for _, f := range c.displaces {
 		id, known, err := f.disk.dir.TopicID(f.Name)
-		if err != nil {
+		if err != nil || !f.disk.renameStray(f.LogDir, id, known) {
 			return false
 		}
 		f.disk.recoveryPoints.forget(f.Partition)
-		f.disk.renameStray(f.LogDir, id, known)
 	}
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -428,5 +429,36 @@ func TestUnreadableStrayIsNotTruncated(t *testing.T) {
 	w.start()
 	if after, err := mem.Stat(segment); err != nil || after.Size != before.Size {
 		t.Errorf("the segment has %d of %d bytes: %v", after.Size, before.Size, err)
+	}
+}
+
+// If the log that has a stray's name cannot be renamed, it keeps its own checkpoint entries.
+func TestLogThatCannotBeDisplacedKeepsItsCheckpoints(t *testing.T) {
+	mem := vfs.NewMem()
+	w := newFixture(t, mem)
+	w.start()
+	w.create("x", 1)
+	w.mustAppend("x", 0, 100, 100)
+	w.flush()
+	w.deleteRecords(90)
+	var other *metadata.Tracker
+	w.withWrongMetadata(func() {
+		other = w.tracker
+		w.create("x", 1)
+		w.mustAppend("x", 0, 100, 50)
+		w.flush()
+	})
+	w.fs = vfs.NewFaulty(mem, func(op vfs.Op) error {
+		if op.Matches(vfs.OpRename, "x-0*") {
+			return syscall.EACCES
+		}
+		return nil
+	})
+	w.start()
+	w.kill()
+	w.fs, w.tracker = mem, other
+	w.start()
+	if p := w.mustPartition("x", 0); p.Start() != 0 || p.End() != 50 || p.HasLossOrConflict() {
+		t.Errorf("the log is [%d,%d), want [0,50); marked as lost: %v", p.Start(), p.End(), p.HasLossOrConflict())
 	}
 }
