@@ -107,7 +107,7 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 		}
 		// The directory name may be truncated.
 		p := model.Partition{Topic: t.Name, Index: f.Partition.Index}
-		if assigned[p] != t || r.assignedDir(t.Partitions[p.Index]) != f.disk.id() {
+		if assigned[p] != t || !r.mayRestoreOn(f.disk, t.Partitions[p.Index]) {
 			continue
 		}
 		if !slices.ContainsFunc(live[p], func(o foundLog) bool { return o.mayHoldRecords(id) }) {
@@ -115,6 +115,15 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 		}
 	}
 	return claims
+}
+
+// mayRestoreOn reports whether a partition's stray log on d may be its latest. If the metadata assigns no log directory,
+// that requires all of them to be readable.
+func (r *Replicas) mayRestoreOn(d *disk, p *metadata.Partition) bool {
+	if id := r.assignedDir(p); !id.IsZero() {
+		return id == d.id()
+	}
+	return len(r.opts.Unusable) == 0 && !slices.ContainsFunc(r.disks, func(o *disk) bool { return o.loadErr != nil })
 }
 
 // mayHoldRecords reports whether a live directory has, or may have, records of a topic.

@@ -462,3 +462,27 @@ func TestLogThatCannotBeDisplacedKeepsItsCheckpoints(t *testing.T) {
 		t.Errorf("the log is [%d,%d), want [0,50); marked as lost: %v", p.Start(), p.End(), p.HasLossOrConflict())
 	}
 }
+
+// The metadata has no directory id for a replica until its broker reports one. A stray log of such a replica is restored,
+// unless an offline log directory may hold a newer log.
+func TestStrayWithoutAssignedDirectoryIsRestored(t *testing.T) {
+	w := newFixture(t, vfs.NewMem())
+	w.create("x", 1) // The node is down, so the fixture assigns no directory.
+	w.start()
+	w.mustAppend("x", 0, 100, 10)
+	w.flush()
+	w.withWrongMetadata(func() {})
+
+	w.optionHooks = []func(*Options){func(o *Options) { o.Unusable = []UnusableDir{{Path: "/b", Err: syscall.EIO}} }}
+	w.start()
+	if _, err := w.Partition(partitionX0()); !errors.Is(err, ErrMissing) {
+		t.Errorf("with an offline log directory: %v, want %v", err, ErrMissing)
+	}
+	w.stop()
+
+	w.optionHooks = nil
+	w.start()
+	if end := w.mustPartition("x", 0).End(); end != 10 {
+		t.Errorf("log end offset %d, want 10", end)
+	}
+}
