@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -192,14 +191,9 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 // optionsWithoutCheckpoints returns the options for a stray log whose recovery point is unknown. The log may be as a
 // crash left it, so it gets a full recovery, unless that would truncate it at a corrupt batch before its tail.
 func (f foundLog) optionsWithoutCheckpoints() (commitlog.Options, error) {
-	o := commitlog.Options{WrittenByKafka: true} // Accept the offset gaps that compaction left.
 	corrupt, err := f.isCorruptBeforeTail()
-	if corrupt {
-		// Trust every segment, and leave the damage to the scrubber. Options.Clean is not enough, because any truncation
-		// in the log's past overrides it.
-		o.RecoveryPoint = commitlog.RecoveryPoint{Segment: math.MaxInt64, Generation: math.MaxInt32, Producers: true}
-	}
-	return o, err
+	// WrittenByKafka accepts the offset gaps that compaction left, and Clean leaves the damage to the scrubber.
+	return commitlog.Options{WrittenByKafka: true, Clean: corrupt}, err
 }
 
 // isCorruptBeforeTail reports whether a log has corrupt bytes other than those at the end of its last segment, which

@@ -59,12 +59,12 @@ func (l *Log) openListed(ls dirListing, retired bool) (err error) {
 			return err
 		}
 	}
+	l.mu.generation = l.recoveryPoint.Generation
 	if ls.hasTruncationFile {
 		if err := l.applyTruncations(); err != nil {
 			return err
 		}
 	}
-	l.mu.generation = l.recoveryPoint.Generation
 	l.snapshotOffset = l.recoveryPoint.Offset
 	for _, base := range ls.logs {
 		s := l.newSegment(base)

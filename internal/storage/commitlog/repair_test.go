@@ -509,3 +509,25 @@ func TestOutdatedRecoveryPointIsNotTrusted(t *testing.T) {
 		}
 	}
 }
+
+// After a clean shutdown, a log without a recovery point needs no recovery, even if it was once truncated. Recovery would
+// cut it at a corrupt batch, and the truncation would undo a later DeleteRecords.
+func TestOldTruncationDoesNotOverrideCleanShutdown(t *testing.T) {
+	s := plainLog(t)
+	l := s.open(t)
+	if err := l.Truncate(2); err != nil {
+		t.Fatal(err)
+	}
+	for range 3 {
+		mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 2000, "a=00", "b=00"), 9)
+	}
+	s = store(t, s.fs, l)
+	s.flip(t, FileName(0, logSuffix), 70*8)
+	l = mustOpen(t, s.fs, Options{Clean: true, Start: 4, WrittenByKafka: true})
+	if l.Start() != 4 || l.End() != 8 {
+		t.Errorf("the log has offsets [%d, %d), want [4, 8)", l.Start(), l.End())
+	}
+	if next := store(t, s.fs, l).recoveryPoint; next.Generation != s.recoveryPoint.Generation {
+		t.Errorf("generation %d follows %d, so the truncation would apply again", next.Generation, s.recoveryPoint.Generation)
+	}
+}

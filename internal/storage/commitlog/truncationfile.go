@@ -94,7 +94,7 @@ func parseTruncations(b []byte) ([]truncation, error) {
 	return list, nil
 }
 
-// applyTruncations lowers the stored recovery point to account for later truncations.
+// applyTruncations lowers the stored recovery point to account for later truncations, and continues their generations.
 func (l *Log) applyTruncations() error {
 	b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, truncationFile), 64<<10)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -108,11 +108,16 @@ func (l *Log) applyTruncations() error {
 		return err
 	}
 	generation := l.recoveryPoint.Generation
+	clean := l.recoveryPoint.IsZero() && l.opts.Clean
 	for _, t := range list {
 		if t.generation <= generation {
 			continue // The caller stored a later recovery point and will never pass an older one.
 		}
 		l.truncations = append(l.truncations, t)
+		l.mu.generation = t.generation
+		if clean {
+			continue // The shutdown and its checkpoints came after every truncation.
+		}
 		l.recoveryPoint = l.recoveryPoint.afterTruncation(t)
 		if l.storedStart = min(l.storedStart, t.offset); t.restart {
 			l.storedStart = t.offset
