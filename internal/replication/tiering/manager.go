@@ -130,7 +130,7 @@ type task struct {
 // NewManager returns a manager without partitions. It sends no request before it has work.
 func NewManager(o Options, replicas Replicas) *Manager {
 	m := &Manager{opts: o, replicas: replicas, wake: make(chan struct{}, 1)}
-	m.store = objstore.Meter(o.Store, &m.counters)
+	m.store = objstore.Meter(requireMount(o.Store), &m.counters)
 	m.owner.turn = make(chan struct{}, 1)
 	m.cache = remote.NewCache(func() remote.CacheLimits {
 		c := m.config()

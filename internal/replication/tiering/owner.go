@@ -2,7 +2,6 @@ package tiering
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -37,9 +36,7 @@ func (m *Manager) CheckOwner(ctx context.Context) error {
 		return c.err
 	}
 	o, err := m.ownership(ctx)
-	if errors.Is(err, remote.ErrNoOwner) {
-		err = fmt.Errorf("%w: check that remote.storage.url names the same location on every node", err)
-	}
+	err = explainNoOwner(err)
 	// Without a term, only the cluster id counts, as in earlier releases. The controller then checks the first topic.
 	if err == nil && !o.IsHeld() && !hasTopic(m.opts.Image(), metadata.RemoteLive, metadata.RemoteDeleted) {
 		err = fmt.Errorf("%w: the active controller has not claimed it yet; its log says why", remote.ErrNoOwner)

@@ -28,6 +28,14 @@ func NewDirectory(fsys vfs.FS, root string) Store {
 	return detach(&directory{fsys, filepath.Clean(root)})
 }
 
+// IsDirectory reports whether s was returned by [NewDirectory]. If such a store is not mounted, it looks empty and
+// accepts writes.
+func IsDirectory(s Store) bool {
+	d, _ := s.(detached)
+	_, ok := d.store.(*directory)
+	return ok
+}
+
 func (d *directory) path(key string) (string, error) {
 	name, err := filepath.Localize(key)
 	if err != nil {

@@ -19,6 +19,9 @@ import (
 // ownersPrefix is outside the versioned layout, so that every release finds the owner.
 const ownersPrefix = "owners/"
 
+// IsOwnerKey reports whether a key or prefix belongs to the objects that record the store's owner.
+func IsOwnerKey(key string) bool { return strings.HasPrefix(key, ownersPrefix) }
+
 // Errors of the store's ownership.
 var (
 	// ErrNoOwner means that no cluster has claimed the store.

@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -92,4 +94,33 @@ func TestWipedReplicaCopiesOnlyTheLocalTail(t *testing.T) {
 			c.checkReplicas(w)
 		})
 	}
+}
+
+// The directory of a file:// store is unmounted while the owner lease is valid, and stays so across a restart. The empty
+// mount point must get no objects, so that no segment is evicted into it.
+func TestUnmountedDirectoryGetsNoUploads(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, shared := c.t, vfs.NewMem()
+		c.useStore(objstore.NewDirectory(shared, "/archive"))
+		w := c.addTopic(1)
+		c.fill(w, 20)
+		must(t, shared.Rename("/archive", "/unmounted"), shared.MkdirAll("/archive"))
+		uploaded := c.leaderOf(t, w).logOf(t, w, 0).Remote().End
+		for range 2 {
+			c.fill(w, 20)
+			time.Sleep(time.Minute)
+			files, err := shared.ReadDir("/archive")
+			if start := c.leaderOf(t, w).logOf(t, w, 0).Start(); err != nil || len(files) > 0 || start != uploaded || start == 0 {
+				t.Fatalf("the mount point has %v, %v; the local log starts at %d, want %d", files, err, start, uploaded)
+			}
+			c.expectProblem("directory is mounted")
+			must(t, stopAll(c.nodes, stop), c.startAll(0, c.nodes...), c.Settle())
+		}
+		must(t, shared.Remove("/archive"), shared.Rename("/unmounted", "/archive"))
+		time.Sleep(time.Minute)
+		c.expectProblem("[]")
+		if c.checkReplicas(w); c.leaderOf(t, w).logOf(t, w, 0).Start() == uploaded {
+			t.Error("nothing was evicted after the directory was mounted again")
+		}
+	})
 }
