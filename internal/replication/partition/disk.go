@@ -15,7 +15,8 @@ var ErrMoved = errors.New("partition: moved to another data directory")
 type Disk interface {
 	// NeedsSync reports that the partition has data to sync. It is not called again until after the next BeginSyncOn.
 	NeedsSync(*Partition)
-	// LogGrew reports that records were appended. It is not called again until after the next BeginRecoveryPointOn.
+	// LogGrew reports that records were appended. Appends do not call it again until after the next BeginRecoveryPointOn.
+	// [Partition.ConfirmEviction] calls it too, because it also means that retention must be checked.
 	LogGrew(*Partition)
 	// Full is called before each append, under the partition's lock. While it returns true, appends are rejected
 	// because the remaining space is reserved.

@@ -94,6 +94,7 @@ type Partition struct {
 	config     atomic.Pointer[config.Topic]
 	// lastAppend is the time of the last append, in nanoseconds since 1970.
 	lastAppend atomic.Int64
+	eviction   eviction
 
 	mu struct {
 		lockorder.Mutex[lockorder.Partition]

@@ -3,6 +3,7 @@ package partition
 import (
 	"errors"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
@@ -102,8 +103,53 @@ func producersAt(log *commitlog.Log, base model.Offset) ([]byte, error) {
 	return snapshot, nil
 }
 
-// applyLocalRetention evicts the uploaded segments that exceed local retention, and returns how many segments it
-// deleted.
+// eviction makes local retention wait until package tiering has confirmed that the uploaded objects still exist.
+// [Partition.DeleteOldestSegment] does not wait, because a full disk must be relieved while remote storage is down.
+type eviction struct {
+	confirmed atomic.Int64 // The offset below which local retention may evict.
+	onDue     atomic.Pointer[func()]
+}
+
+// OnEvictionDue sets the function that local retention calls when it needs [Partition.ConfirmEviction]. It must not block.
+func (p *Partition) OnEvictionDue(f func()) { p.eviction.onDue.Store(&f) }
+
+// EvictionDue returns the end of the uploaded segments that exceed local retention, or 0 if there are none, and whether
+// their eviction has been confirmed.
+func (p *Partition) EvictionDue(now time.Time) (end model.Offset, isConfirmed bool, err error) {
+	due, err := p.dueForEviction(now)
+	if len(due) > 0 {
+		end = due[len(due)-1].End
+	}
+	return end, int64(end) <= p.eviction.confirmed.Load(), err
+}
+
+// ConfirmEviction lets local retention evict the segments below end, and no others.
+func (p *Partition) ConfirmEviction(end model.Offset) {
+	if before := p.eviction.confirmed.Swap(int64(end)); int64(end) > before {
+		p.Disk().LogGrew(p) // This schedules a retention check.
+	}
+}
+
+// dueForEviction returns the uploaded segments that exceed local retention.
+func (p *Partition) dueForEviction(now time.Time) ([]commitlog.Extent, error) {
+	t, log := &p.config.Load().Tiering, p.Log()
+	sealed, active, err := log.Extents()
+	if err != nil {
+		return nil, err
+	}
+	n, uploaded := commitlog.Expired(sealed, active.Bytes, now, t.LocalRetention, t.LocalRetentionBytes), log.Remote().End
+	for _, d := range log.Damaged() { // Other replicas may have evicted these records, but remote storage has them intact.
+		for n < len(sealed) && sealed[n].Base < d.To && d.To <= uploaded {
+			n++
+		}
+	}
+	for n > 0 && sealed[n-1].End > uploaded {
+		n--
+	}
+	return sealed[:n], nil
+}
+
+// applyLocalRetention evicts the segments that are due and confirmed, and returns how many segments it deleted.
 func (p *Partition) applyLocalRetention(now time.Time) (int, error) {
 	t := &p.config.Load().Tiering
 	if err := p.rollExpired(now, t.LocalRetention, t.LocalRetentionBytes); err != nil {
@@ -113,20 +159,17 @@ func (p *Partition) applyLocalRetention(now time.Time) (int, error) {
 	if err != nil {
 		return deleted, err
 	}
-	sealed, active, err := p.Log().Extents()
-	expired, uploaded := commitlog.Expired(sealed, active.Bytes, now, t.LocalRetention, t.LocalRetentionBytes), p.Log().Remote().End
-	for _, d := range p.Log().Damaged() { // Other replicas may have evicted these records, but remote storage has them intact.
-		for expired < len(sealed) && sealed[expired].Base < d.To && d.To <= uploaded {
-			expired++
-		}
-	}
-	for _, e := range sealed[:expired] {
-		n := 0
-		if err == nil {
-			n, err = p.evict(now, e.End)
-		}
-		if deleted += n; n == 0 {
+	due, err := p.dueForEviction(now)
+	for _, e := range due {
+		if int64(e.End) > p.eviction.confirmed.Load() {
+			if onDue := p.eviction.onDue.Load(); onDue != nil {
+				(*onDue)()
+			}
 			break
+		}
+		n, err := p.evict(now, e.End)
+		if deleted += n; n == 0 || err != nil {
+			return deleted, err
 		}
 	}
 	return deleted, err

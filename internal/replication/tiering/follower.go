@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -51,21 +52,26 @@ func (t *task) follow(ctx context.Context, state partition.TieringState) (wait t
 }
 
 func (t *task) lookForUploads(ctx context.Context, state partition.TieringState, from model.Offset) error {
+	end, h, err := t.listUploaded(ctx, state.Epoch, from)
+	if err != nil {
+		return err
+	}
+	return t.recordUploaded(h, from, func(r *commitlog.Remote) { r.End = max(r.End, min(end, state.LastStable)) })
+}
+
+// listUploaded returns how far remote storage holds the log without a gap from an offset on, and the history that it was
+// compared with.
+func (t *task) listUploaded(ctx context.Context, epoch model.Epoch, from model.Offset) (end model.Offset, h catalog.History, err error) {
 	// After a takeover the new owner deletes what it does not need, so this cluster must not rely on the objects.
 	if err := t.CheckOwner(ctx); err != nil {
-		return err
+		return 0, h, err
 	}
-	h, err := t.history(state.Epoch)
-	if err != nil {
-		return err
+	if h, err = t.history(epoch); err != nil {
+		return 0, h, err
 	}
-	c, err := t.objects.List(ctx, from)
-	if err != nil {
-		return err
+	c, err := t.objects.ListComplete(ctx, from)
+	if err == nil {
+		c, err = t.objects.Resolve(ctx, c, h)
 	}
-	if c, err = t.objects.Resolve(ctx, c, h); err != nil {
-		return err
-	}
-	end := min(c.Chain(h).CoveredFrom(from), state.LastStable)
-	return t.recordUploaded(h, from, func(r *commitlog.Remote) { r.End = max(r.End, end) })
+	return c.Chain(h).CoveredFrom(from), h, err
 }

@@ -7,6 +7,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -121,7 +122,7 @@ type task struct {
 	// behindSince is when the leader last went from having nothing to upload to having something, in Unix nanoseconds. It
 	// is 0 while there is nothing.
 	behindSince atomic.Int64
-	// relist is set when a read has found that objects are gone, or an upload that local records are.
+	// relist is set when a read or an eviction has found that objects are gone, or an upload that local records are.
 	relist atomic.Bool
 	// incomplete is set while remote storage lacks records that the leader has evicted.
 	incomplete atomic.Bool
@@ -165,6 +166,7 @@ func (m *Manager) Track(p *partition.Partition, topicID model.TopicID) {
 	if t == nil {
 		t = &task{Manager: m, partition: p, topicID: topicID, objects: remote.Partition{Store: m.store, StorageID: storageID, Index: p.ID.Index}}
 		m.mu.tasks[p.ID] = t
+		p.OnEvictionDue(func() { m.Wake(p.ID) })
 	}
 	if isUrgent {
 		m.promoteLocked(t)
@@ -349,15 +351,17 @@ func (t *task) step(ctx context.Context, isUrgent bool) (wait time.Duration, err
 		return 0, nil
 	}
 	if state.Leads {
-		return t.lead(ctx, state)
+		wait, err = t.lead(ctx, state)
+	} else {
+		t.leader = leaderState{}
+		t.behindSince.Store(0)
+		t.incomplete.Store(false)
+		if state.AwaitsRemote {
+			return 0, t.adopt(ctx, state.Epoch)
+		}
+		wait, err = t.follow(ctx, state)
 	}
-	t.leader = leaderState{}
-	t.behindSince.Store(0)
-	t.incomplete.Store(false)
-	if state.AwaitsRemote {
-		return 0, t.adopt(ctx, state.Epoch)
-	}
-	return t.follow(ctx, state)
+	return wait, cmp.Or(err, t.confirmEviction(ctx, state)) // A failed upload does not hold back the eviction of earlier ones.
 }
 
 // expiryTime returns the time to use for retention, which ignores a recent jump of the clock.

@@ -104,6 +104,22 @@ func (p Partition) List(ctx context.Context, above model.Offset) (c catalog.Cata
 	return c, err
 }
 
+// ListComplete is like [Partition.List], but leaves out the segments whose batches have been deleted.
+func (p Partition) ListComplete(ctx context.Context, above model.Offset) (catalog.Catalog, error) {
+	c, err := p.List(ctx, above)
+	if err != nil || len(c.Segments) == 0 {
+		return c, err
+	}
+	prefix := p.Prefix() + dataDir
+	objects, err := objstore.ListAll(ctx, p.Store, prefix, prefix+catalog.NameBelow(above))
+	exists := make(map[string]bool, len(objects))
+	for _, o := range objects {
+		exists[o.Key] = true
+	}
+	c.Segments = slices.DeleteFunc(c.Segments, func(s catalog.Segment) bool { return !exists[p.dataKey(s, logSuffix)] })
+	return c, err
+}
+
 // Resolve reads the manifests that are needed to compare c with h, and returns the completed catalog.
 func (p Partition) Resolve(ctx context.Context, c catalog.Catalog, h catalog.History) (catalog.Catalog, error) {
 	unresolved := c.Unresolved(h)

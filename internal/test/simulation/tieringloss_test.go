@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -123,4 +124,42 @@ func TestUnmountedDirectoryGetsNoUploads(t *testing.T) {
 			t.Error("nothing was evicted after the directory was mounted again")
 		}
 	})
+}
+
+// Objects are deleted while every replica still has their records, and nothing reads them. Local retention must not evict
+// the last copy: the leader uploads it again, whether it has a cached listing or has restarted without one.
+func TestDeletedObjectsAreUploadedAgainBeforeEviction(t *testing.T) {
+	for _, x := range []struct {
+		suffix  string
+		restart bool
+	}{{"", false}, {"", true}, {".log", false}, {".log", true}} {
+		withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+			t, w := c.t, c.addTopic(1, "local.retention.bytes=", "remote.upload.interval.ms=5000")
+			c.fill(w, 20)
+			for _, key := range c.store.Keys("v1/") {
+				if strings.HasSuffix(key, x.suffix) {
+					must(t, c.store.Delete(t.Context(), key))
+				}
+			}
+			if c.fill(w, 20); x.restart {
+				must(t, c.powerFailure(), c.Settle())
+			}
+			expectLocalStart := func(want int) {
+				t.Helper()
+				time.Sleep(2 * time.Minute)
+				for _, n := range c.nodes {
+					if got := n.logOf(t, w, 0).Start(); int(got) != want {
+						t.Fatalf("%+v: the local log of %s starts at %d, want %d", x, n.name, got, want)
+					}
+				}
+			}
+			c.store.SetFaults(faultystore.Faults{Down: true})
+			must(t, w.configure("local.retention.ms", "1000"))
+			expectLocalStart(0)
+			c.store.SetFaults(faultystore.Faults{})
+			expectLocalStart(len(w.parts[0].sent))
+			c.checkReplicas(w)
+			c.expectProblem("[]")
+		})
+	}
 }
