@@ -93,3 +93,35 @@ func TestEmptyFollowerLeadsWithoutRemoteStorage(t *testing.T) {
 		}
 	}
 }
+
+// Two segments are lost, of which the first is uploaded. Its records must be read from remote storage, also if the log is
+// opened again before it has a new recovery point.
+func TestPlaceholderDoesNotHideUploadedRecords(t *testing.T) {
+	mem, cfg := vfs.NewMem(), tieredConfig(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := open(t, mem, cfg)
+	must(p.AdoptRemote(1, RemotePrefix{StorageID: cfg.Tiering.StorageID}))
+	p.Assign(soleLeader(1))
+	for range 3 {
+		appendValues(t, p, "a")
+		must(p.Roll())
+	}
+	must(p.Log().UpdateRemote(func(r *commitlog.Remote) bool { r.End = 1; return true }))
+	point, err := p.Log().Checkpoint(nil)
+	must(err)
+	must(p.Close())
+	must(mem.Remove("/data/x-0/" + commitlog.FileName(0, ".log")))
+	must(mem.Remove("/data/x-0/" + commitlog.FileName(1, ".log")))
+	for i := range 2 {
+		p = open(t, mem, cfg, func(o *Options) { o.Log.RecoveryPoint = point })
+		if log := p.Log(); log.LogStart() != 0 || log.Start() != 1 || log.End() != 3 {
+			t.Errorf("open %d: the log is [%d, %d) and starts locally at %d, want [0, 3) and 1", i+1, log.LogStart(), log.End(), log.Start())
+		}
+		must(p.Close())
+	}
+}

@@ -3,6 +3,8 @@ package commitlog
 import (
 	"slices"
 	"strings"
+
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // maxBatchSpan is the assumed maximum distance, in offsets, from the log start offset back to the base offset of the
@@ -13,7 +15,10 @@ const maxBatchSpan = 1 << 20
 // treated as the result of retention, this replica's followers would delete the same records. Instead, an empty
 // placeholder segment replaces the missing segments. It counts as damaged until a repair fills it or finds that the
 // other replicas have deleted those records too. retired is the result of hasDeletedSegments.
-func (l *Log) handleLostFirstSegments(retired bool) error {
+//
+// uploaded is the end of the records in remote storage, or 0. The placeholder begins no lower, because a later Open with
+// the same recovery point takes its base offset for the local log start offset.
+func (l *Log) handleLostFirstSegments(retired bool, uploaded model.Offset) error {
 	if !l.opts.Replicated || len(l.mu.segments) == 0 {
 		return nil
 	}
@@ -21,7 +26,7 @@ func (l *Log) handleLostFirstSegments(retired bool) error {
 	if first <= l.storedStart || l.opts.WrittenByKafka && first > l.recoveryPoint.Segment || retired {
 		return nil
 	}
-	base := max(0, l.storedStart-maxBatchSpan)
+	base := max(uploaded, l.storedStart-maxBatchSpan)
 	err := l.updateCompactionState(func(c *compactionState) {
 		c.segments = slices.DeleteFunc(c.segments, func(r segmentRecord) bool { return r.base < first })
 		c.segments = append(c.segments, segmentRecord{base: base, next: base})

@@ -49,11 +49,11 @@ func (l *Log) open() error {
 	if ls.hasRemoteFile {
 		return l.openTiered(ls)
 	}
-	return l.openListed(ls, ls.hasDeletedSegments())
+	return l.openListed(ls, ls.hasDeletedSegments(), 0)
 }
 
-// openListed opens the listed segments. retired is as in handleLostFirstSegments.
-func (l *Log) openListed(ls dirListing, retired bool) (err error) {
+// openListed opens the listed segments. retired and uploaded are as in handleLostFirstSegments.
+func (l *Log) openListed(ls dirListing, retired bool, uploaded model.Offset) (err error) {
 	if ls.swapped || len(ls.stale) > 0 {
 		if ls, err = l.finishInterruptedWork(ls); err != nil {
 			return err
@@ -79,7 +79,7 @@ func (l *Log) openListed(ls dirListing, retired bool) (err error) {
 	if t, ok := l.pendingRestart(); ok {
 		return l.restartAt(t.offset)
 	}
-	if err := l.handleLostFirstSegments(retired); err != nil {
+	if err := l.handleLostFirstSegments(retired, uploaded); err != nil {
 		return err
 	}
 	if err := l.recover(ls); err != nil {

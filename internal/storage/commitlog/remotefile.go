@@ -72,7 +72,11 @@ func (l *Log) openTiered(ls dirListing) error {
 	if l.opts.Replicated = len(ls.logs) > 0 && ls.logs[0] > gone; l.opts.Replicated {
 		l.storedStart = max(l.storedStart, gone)
 	}
-	if err := l.openListed(ls, false); err != nil {
+	uploaded := r.End
+	if r.End <= r.Start { // The end of an empty range may lie inside a batch, where no segment can begin.
+		uploaded = 0
+	}
+	if err := l.openListed(ls, false, uploaded); err != nil {
 		return err
 	}
 	if r.Restarting {
