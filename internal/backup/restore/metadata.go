@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
@@ -123,7 +124,10 @@ func (p *Plan) isKept(r metadata.Record) bool {
 		return m.Name != clustertls.Feature
 	case *wire.ConfigRecord:
 		kind := metadata.ResourceType(m.ResourceType)
-		return kind != metadata.ResourceTopic && kind != metadata.ResourceRemoteTopic && m.Name != "cluster.maintenance"
+		if kind == metadata.ResourceBroker {
+			return p.isBrokerSettingKept(m)
+		}
+		return kind != metadata.ResourceTopic && kind != metadata.ResourceRemoteTopic
 	case *wire.UserScramCredentialRecord:
 		p.Report.ScramCredentials++
 	case *wire.AccessControlEntryRecord:
@@ -133,6 +137,15 @@ func (p *Plan) isKept(r metadata.Record) bool {
 		return false
 	}
 	return true
+}
+
+// isBrokerSettingKept leaves out the settings that name nodes of the old cluster.
+func (p *Plan) isBrokerSettingKept(m *wire.ConfigRecord) bool {
+	if m.Name == config.ChainsKey && m.Value != nil && *m.Value != "" { // An empty value overrides the configuration files.
+		p.warn("left out %s=%s, which names nodes of the old cluster: add nodes, and run 'barnabas chain create' again", m.Name, *m.Value)
+		return false
+	}
+	return m.Name != "cluster.maintenance" && m.Name != "cluster.drained"
 }
 
 // records returns the topic's metadata with every partition on one node.

@@ -436,3 +436,24 @@ func TestRecoveredClusterKeepsItsRemoteStorage(t *testing.T) {
 		}
 	})
 }
+
+// Chains and the list of drained nodes name nodes of the old cluster, and would keep new topics off the restored node.
+func TestRestoreLeavesOutSettingsThatNameNodes(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, []string{backupOften}, func(c *tieredCluster) {
+		defer c.stopAlone()
+		t := c.t
+		c.addTopic(1)
+		must(t, c.alterBroker(c.seeds[0], "", "cluster.chains", "letters:2-3:a:n"), c.alterBroker(c.seeds[0], "", "cluster.drained", "1"))
+		time.Sleep(backupTime)
+		c.destroy()
+		if report := c.restoreFirstNode(""); !strings.Contains(fmt.Sprint(report.Warnings), "letters:2-3:a:n") {
+			t.Errorf("the chain is not in %q", report.Warnings)
+		}
+		if drained := c.nodes[0].current.broker.Image().Config(metadata.Resource{Type: metadata.ResourceBroker})["cluster.drained"]; drained != "" {
+			t.Errorf("cluster.drained is %s", drained)
+		}
+		q := createTopicRequest("events", 1).(*wire.CreateTopicsRequest)
+		q.Topics[0].ReplicationFactor = 1
+		must(t, errorOf(request[*wire.CreateTopicsResponse](t, c.Cluster, 0, q).Topics[0].ErrorCode))
+	})
+}
