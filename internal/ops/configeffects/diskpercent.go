@@ -26,7 +26,8 @@ func diskPercentEffects(ctx context.Context, client *admin.Client, r dynconfig.R
 	if !lowered {
 		return nil
 	}
-	effects := []string{fmt.Sprintf("changing %s of %s from %s to %s deletes the oldest records of all topics whenever a disk is more than %d%% full",
+	effects := []string{fmt.Sprintf("changing %s of %s from %s to %s deletes the oldest records of topics with cleanup.policy=delete whenever a disk is more than %d%% full; "+
+		"tiered topics only evict uploaded segments, and keep their records",
 		dynconfig.DiskPercentKey, r, phrase.Printable(before), phrase.Printable(after), limit)}
 	var only *model.NodeID
 	if id, err := strconv.ParseInt(r.Name, 10, 32); err == nil {
@@ -67,8 +68,9 @@ func diskPercentEffect(d nodestatus.Directory, limit int64) string {
 	}
 	excess := (used - float64(limit)) / 100 * float64(d.DiskBytes)
 	if excess >= float64(d.Bytes) {
-		return fmt.Sprintf("is %.0f%% full: this immediately deletes ALL records of every topic with cleanup.policy=delete (the directory holds %s), and new ones as they arrive",
+		return fmt.Sprintf("is %.0f%% full: this immediately deletes ALL records of every non-tiered topic with cleanup.policy=delete (the directory holds %s), and new ones as they arrive",
 			used, units.FormatBytes(float64(d.Bytes)))
 	}
-	return fmt.Sprintf("is %.0f%% full: this immediately deletes about %s of the %s of records there", used, units.FormatBytes(excess), units.FormatBytes(float64(d.Bytes)))
+	return fmt.Sprintf("is %.0f%% full: this immediately deletes about %s of the %s of records there, starting with the uploaded segments of tiered topics",
+		used, units.FormatBytes(excess), units.FormatBytes(float64(d.Bytes)))
 }

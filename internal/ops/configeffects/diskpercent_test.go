@@ -12,6 +12,8 @@ func TestDiskPercentEffect(t *testing.T) {
 	for limit, want := range map[int64]string{95: "", 90: "", 80: "deletes about 10", 50: "deletes ALL records"} {
 		if got := diskPercentEffect(d, limit); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("limit %d: %q, want %q", limit, got, want)
+		} else if got != "" && !strings.Contains(got, "tiered") {
+			t.Errorf("limit %d: %q does not exempt tiered topics", limit, got)
 		}
 	}
 }
