@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"time"
 
 	"github.com/barnabas-log/barnabas/tests/kafka"
 )
@@ -66,6 +67,12 @@ func (r workloadResult) String() string {
 	return s
 }
 
+// derive fills in the figures that depend on the brokers' CPU time and the requested records per second.
+func (r *workloadResult) derive(cpu time.Duration, rate int) {
+	r.cpuPerRecord = float64(cpu.Microseconds()) / r.Records
+	r.keptUp = r.Rate >= 0.9*float64(rate)
+}
+
 // startJavaClient compiles the client in dir and starts it. Any compiler warning is an error.
 func startJavaClient(dir string) (*javaClient, error) {
 	jars, err := kafka.Jars(kafka.Clients)
@@ -108,8 +115,7 @@ func (c *javaClient) run(on cluster, w workload) (r workloadResult, err error) {
 		return r, fmt.Errorf("the Java client printed %q: %w", c.results.Text(), err)
 	}
 	after, err := on.cpu()
-	r.cpuPerRecord = float64((after - before).Microseconds()) / r.Records
-	r.keptUp = r.Rate >= 0.9*float64(w.rate)
+	r.derive(after-before, w.rate)
 	return r, err
 }
 

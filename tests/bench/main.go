@@ -22,12 +22,13 @@ var (
 	program        = flag.String("barnabas", "../barnabas", "the binary to measure")
 	dir            = flag.String("dir", "", "where to keep data; a temporary directory if empty. Use the disk in question")
 	withKafka      = flag.Bool("kafka", false, "measure Apache Kafka in turn; needs Java and Maven")
-	only           = flag.String("only", "", "run the loads whose name contains this; with -production, the systems")
+	only           = flag.String("only", "", "run the loads whose name contains this; with -production or -end-to-end, the systems")
 	clusterMode    = flag.Bool("cluster", false, "measure clusters of three nodes instead")
 	productionMode = flag.Bool("production", false, "measure three replicas with the Java client instead, with and without fsync; needs Java and Maven")
-	against        = flag.String("against", "", "with -production: another Barnabas binary to measure in turn")
+	endToEnd       = flag.Int("end-to-end", 0, "measure the latency of three replicas of this many partitions with franz-go instead")
+	against        = flag.String("against", "", "with -production or -end-to-end: another Barnabas binary to measure in turn")
 	chartFile      = flag.String("chart", "", "with -production: an SVG file in which to draw throughput against latency")
-	seconds        = flag.Float64("seconds", 4, "with -production: how long to measure each of the three runs at a rate")
+	seconds        = flag.Float64("seconds", 4, "with -production or -end-to-end: how long to measure each of the three runs at a rate")
 	warmUpRounds   = flag.Int("warm-up", 200, "with -production: the most rounds for which to warm up")
 	chainMode      = flag.Bool("chain", false, "measure the leader's cost of replication, with and without a chain")
 	failoverMode   = flag.Bool("deaths", false, "measure how long producers stall when one of three nodes is killed")
@@ -134,6 +135,9 @@ func run() error {
 	}
 	if *productionMode {
 		return compareProduction()
+	}
+	if *endToEnd > 0 {
+		return compareEndToEnd(*endToEnd)
 	}
 	if *chainMode {
 		return compareChains()

@@ -168,7 +168,7 @@ func (s *session) warmUp(partitions int) error {
 // sweep measures latency at rising rates, and returns the points at which the system kept up.
 func (s *session) sweep(partitions int) (points []point, err error) {
 	for _, rate := range sweepRates {
-		r, err := s.medianRun(func() (workloadResult, error) {
+		r, err := s.processes.medianRun(func() (workloadResult, error) {
 			return s.client.run(s.cluster, workload{topic: topicWith(partitions), rate: rate, seconds: *seconds})
 		})
 		if err != nil {
@@ -187,7 +187,7 @@ func (s *session) sweep(partitions int) (points []point, err error) {
 
 // readBacklog measures live traffic while another consumer reads a topic that is not in the page cache.
 func (s *session) readBacklog(partitions int) error {
-	r, err := s.medianRun(func() (workloadResult, error) {
+	r, err := s.processes.medianRun(func() (workloadResult, error) {
 		if err := evictTopic(*dir, topicWith(largeBatches.partitions)); err != nil {
 			return workloadResult{}, err
 		}
@@ -201,12 +201,12 @@ func (s *session) readBacklog(partitions int) error {
 
 // medianRun returns the run with the median p99 among three warm ones. A new load makes a JVM compile again, so runs that
 // are not warm are repeated, up to a limit.
-func (s *session) medianRun(run func() (workloadResult, error)) (workloadResult, error) {
+func (p processes) medianRun(run func() (workloadResult, error)) (workloadResult, error) {
 	const runs, maxRepeats = 3, 8
 	var results []workloadResult
 	for repeats := 0; len(results) < runs; {
 		var r workloadResult
-		warm, err := s.processes.runRound(func() (err error) { r, err = run(); return err })
+		warm, err := p.runRound(func() (err error) { r, err = run(); return err })
 		if err != nil {
 			return r, err
 		}

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// endToEndRate is the records per second of measureEndToEnd.
+const endToEndRate = 10_000
+
+// compareEndToEnd measures the latency of three replicas with franz-go. On a small machine, the Java client uses more CPU
+// time than the brokers once a topic has thousands of partitions.
+func compareEndToEnd(partitions int) error {
+	for _, s := range systems() {
+		if !strings.Contains(s.name, *only) {
+			continue
+		}
+		if err := s.measureEndToEnd(partitions); err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
+		}
+	}
+	return nil
+}
+
+func (s system) measureEndToEnd(partitions int) error {
+	c, err := s.start()
+	defer c.stopAndRemove()
+	if err != nil {
+		return err
+	}
+	for i, durability := range durabilities {
+		topic := fmt.Sprint("end-to-end-", i)
+		if err := barnabas("topic", "create", topic, "-b", c[0].addr, "--replicas", strconv.Itoa(clusterSize), "-p", strconv.Itoa(partitions),
+			"-c", "min.insync.replicas=2", "-c", s.configs[i]); err != nil {
+			return err
+		}
+		client, err := kgo.NewClient(kgo.SeedBrokers(c[0].addr), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic),
+			kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		if err != nil {
+			return err
+		}
+		run := func() (workloadResult, error) { return c.runEndToEnd(client) }
+		r, err := run() // Warm-up.
+		if err == nil {
+			r, err = c.processes().medianRun(run)
+		}
+		if client.Close(); err != nil {
+			return err
+		}
+		fmt.Printf("%s, %s, %s, %d/s: %s\n", s.name, durability, partitionsLabel(partitions), endToEndRate, r)
+	}
+	return nil
+}
+
+// runEndToEnd produces records of 1 KiB and consumes them. Each carries the time at which it was due, so a stall counts for
+// every record that it delays.
+func (c cluster) runEndToEnd(client *kgo.Client) (r workloadResult, err error) {
+	before, err := c.cpu()
+	if err != nil {
+		return r, err
+	}
+	ctx, fail := context.WithCancelCause(context.Background())
+	defer fail(nil)
+	records, began := int(*seconds*endToEndRate), time.Now()
+	go func() {
+		for i := range records {
+			due := time.Duration(i) * time.Second / endToEndRate
+			time.Sleep(due - time.Since(began))
+			value := make([]byte, 1024)
+			binary.BigEndian.PutUint64(value, uint64(due))
+			client.Produce(ctx, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
+				if err != nil {
+					fail(err)
+				}
+			})
+		}
+	}()
+	var ms []float64
+	for len(ms) < records {
+		fetches := client.PollFetches(ctx)
+		if err := cmp.Or(context.Cause(ctx), fetches.Err()); err != nil {
+			return r, err
+		}
+		now := time.Since(began)
+		fetches.EachRecord(func(x *kgo.Record) {
+			ms = append(ms, (now-time.Duration(binary.BigEndian.Uint64(x.Value))).Seconds()*1000)
+		})
+	}
+	r.Records, r.Rate = float64(records), float64(records)/time.Since(began).Seconds()
+	slices.Sort(ms)
+	r.P50, r.P99 = ms[records/2], ms[records*99/100]
+	after, err := c.cpu()
+	r.derive(after-before, endToEndRate)
+	return r, err
+}
