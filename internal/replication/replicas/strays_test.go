@@ -423,12 +423,20 @@ func TestUnreadableStrayIsNotTruncated(t *testing.T) {
 	stray := "/a/" + datadir.DirName(partitionX0(), datadir.Stray, model.UUID{1})
 	w.ok(mem.Rename("/a/x-0", stray))
 	segment := stray + "/00000000000000000000.log"
-	w.corruptByte(segment, 9)
 	before, err := mem.Stat(segment)
 	w.ok(err)
+	w.corruptByte(segment, before.Size/2+9)
 	w.start()
 	if after, err := mem.Stat(segment); err != nil || after.Size != before.Size {
 		t.Errorf("the segment has %d of %d bytes: %v", after.Size, before.Size, err)
+	}
+
+	// The operator restores the log by hand.
+	w.stop()
+	w.ok(mem.Rename(stray, "/a/x-0"))
+	w.start()
+	if end := w.mustPartition("x", 0).End(); end < 50 {
+		t.Errorf("log end offset %d after the rename, want at least the 50 records before the corrupt batch", end)
 	}
 }
 
