@@ -32,8 +32,8 @@ func NewFetchWait(waker Waker, bytes int64, i Isolation) *FetchWait {
 	return n
 }
 
-// Ended reports whether End was called, or a partition has decided to wake a consumer's wait. It becomes true together
-// with the change of the partition, whereas the wakeup follows later.
+// Ended reports whether a consumer's wait was canceled with End, or has been satisfied. A partition ends the wait under its
+// lock, before it calls Wake, so a caller that has seen the change also sees the end.
 func (n *FetchWait) Ended() bool { return n.ended.Load() }
 
 // End cancels a consumer's wait without taking any partition's lock, which a hung disk may hold. Each partition removes the

@@ -116,8 +116,8 @@ func (r *Replicas) findClaims(assigned map[model.Partition]*metadata.Topic, all 
 	return claims
 }
 
-// mayRestoreOn reports whether a partition's stray log on d may be its latest. If the metadata assigns no log directory,
-// that requires all of them to be readable.
+// mayRestoreOn reports whether a partition's stray log on d may be its newest log. If the metadata assigns no log
+// directory, that requires all of them to be readable.
 func (r *Replicas) mayRestoreOn(d *disk, p *metadata.Partition) bool {
 	if id := r.assignedDir(p); !id.IsZero() {
 		return id == d.id()
@@ -188,8 +188,8 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	return errors.Join(err, x.Close())
 }
 
-// optionsWithoutCheckpoints returns the options for a stray log whose recovery point is unknown. The log may be as a
-// crash left it, so it gets a full recovery, unless that would truncate it at a corrupt batch before its tail.
+// optionsWithoutCheckpoints returns the options for a stray log whose recovery point is unknown. The log may not have been
+// recovered since a crash, so it gets a full recovery, unless that would truncate it at a corrupt batch before its tail.
 func (f foundLog) optionsWithoutCheckpoints() (commitlog.Options, error) {
 	corrupt, err := f.isCorruptBeforeTail()
 	// WrittenByKafka accepts the offset gaps that compaction left, and Clean leaves the damage to the scrubber.

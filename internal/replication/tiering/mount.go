@@ -37,7 +37,7 @@ func explainNoOwner(err error) error {
 	return err
 }
 
-// checked runs a request between two checks, so that the request fails if the mount comes or goes meanwhile.
+// checked runs a request between two checks, so that it fails if the directory is mounted or unmounted meanwhile.
 func (m mounted) checked(ctx context.Context, key string, request func() error) error {
 	if err := m.check(ctx, key); err != nil {
 		return err

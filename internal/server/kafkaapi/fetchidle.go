@@ -13,7 +13,7 @@ import (
 // partition is idle if the consumer has read all of it and knows its offsets. Fetches skip it until it changes.
 //
 // Some results change without a change of the partition, such as the preferred read replica, or the error of an isolated
-// broker. A fetch therefore reads all partitions after recheckInterval, and after any change of the metadata.
+// broker. The next fetch therefore reads all partitions once recheckInterval has passed or the metadata has changed.
 
 // idleWatch wakes a consumer's waiting fetch when an idle partition of its session changes.
 type idleWatch struct {
