@@ -172,8 +172,8 @@ func TestManyLogsGetRecoveryPointsLessOften(t *testing.T) {
 	}
 }
 
-// A half that fills is emptied step by step while the other half fills. Its logs are synced one by one, without recovery
-// points or a sync of the file system, unless there are many with little data. Either way, a power failure loses nothing.
+// A half that fills is emptied step by step while the other half fills. Its logs get no recovery points. They are
+// synced one by one, unless there are many with little data. Either way, a power failure loses nothing.
 func TestFilledJournalIsReleased(t *testing.T) {
 	f := func(name string, busyLogs, otherLogs int32, wantSyncFS bool) {
 		w := newJournalFixture(t)
@@ -213,6 +213,9 @@ func TestFilledJournalIsReleased(t *testing.T) {
 		w.fault = nil
 		if j.mu.old.used || steps < 3 || (syncFS > 0) != wantSyncFS {
 			t.Errorf("%s: after %d steps and %d syncs of the file system, the half is in use: %t", name, steps, syncFS, j.mu.old.used)
+		}
+		if point := w.disks[0].recoveryPoints.written(model.Partition{Topic: "other"}); point.Offset != 0 {
+			t.Errorf("%s: emptying the half took a recovery point at offset %d", name, point.Offset)
 		}
 		if len(cuts) != 1 || w.journalBytes() < rotateBytes {
 			t.Errorf("%s: the half was recycled %d times, and the journal has %d bytes", name, len(cuts), w.journalBytes())
@@ -493,6 +496,10 @@ func TestJournalIsKeptAfterFailedSync(t *testing.T) {
 		}
 	}
 	f("keeper", func(w *journalFixture) error { return w.disks[0].journal.rotate() })
+	f("release", func(w *journalFixture) error {
+		j := &w.disks[0].journal
+		return j.release(j.mu.current, keepBlocks)
+	})
 	f("stop", func(w *journalFixture) error {
 		defer func() { w.Replicas = nil }()
 		return w.Close(1)

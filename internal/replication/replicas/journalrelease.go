@@ -66,7 +66,13 @@ func (j *journal) rotate() error {
 		old.used = true // Truncate it even if it has no frames, because it holds records that may since have been deleted.
 	}
 	j.mu.Unlock()
-	return j.releaseWithRecoveryPoints(freeBlocks)
+	j.syncLargeLogs()
+	err := j.disk.recoveryPoints.takeDue()
+	j.disk.checkDiskError(err)
+	if old := j.releasable(); old != nil {
+		err = errors.Join(err, j.release(old, freeBlocks))
+	}
+	return err
 }
 
 // syncLargeLogs syncs the logs with much journaled data one by one, so that a following sync of the file system has little
@@ -83,8 +89,7 @@ func (j *journal) syncLargeLogs() {
 }
 
 // releaseFilled takes the next step in emptying a half that has reached rotateBytes. Under heavy load halves fill several
-// times per second, which is too often for recovery points. They are taken only if many logs remain, because they sync
-// those logs together.
+// times per second, which is too often for recovery points.
 func (j *journal) releaseFilled() error {
 	j.mu.Lock()
 	old, filled := j.mu.old, j.mu.old.filled
@@ -98,10 +103,10 @@ func (j *journal) releaseFilled() error {
 	j.mu.Lock()
 	old.filled = false
 	j.mu.Unlock()
-	if j.disk.dir.SyncFor(len(old.endOffsets)) == nil {
-		return j.release(old, keepBlocks)
+	if j.disk.dir.SyncFor(len(old.endOffsets)) != nil {
+		j.syncLargeLogs()
 	}
-	return j.releaseWithRecoveryPoints(keepBlocks)
+	return j.release(old, keepBlocks)
 }
 
 // syncSingly syncs the logs of a filled half one by one while releaseCredit lasts, and reports whether it got to the last
@@ -129,14 +134,31 @@ func (j *journal) syncSingly(h *journalHalf) bool {
 	return true
 }
 
-func (j *journal) releaseWithRecoveryPoints(blocks blockPolicy) error {
-	j.syncLargeLogs()
-	err := j.disk.recoveryPoints.takeDue()
-	j.disk.checkDiskError(err)
-	if old := j.releasable(); old != nil {
-		err = errors.Join(err, j.release(old, blocks))
+// syncRemaining syncs the logs that rely on a half, with one sync of the file system if they are many. It returns the error
+// of that sync.
+func (j *journal) syncRemaining(h *journalHalf) error {
+	syncFS := j.disk.dir.SyncFor(len(h.endOffsets))
+	if syncFS == nil {
+		for l := range h.endOffsets {
+			if l.Err() == nil {
+				j.disk.checkDiskError(l.Sync())
+			}
+		}
+		return nil
 	}
-	return err
+	begun := make(map[*commitlog.Log]commitlog.PendingSync, len(h.endOffsets))
+	for l := range h.endOffsets {
+		if s, err := l.BeginSync(); err == nil { // An offline log goes on relying on the half.
+			begun[l] = s
+		}
+	}
+	if err := syncFS(); err != nil {
+		return err
+	}
+	for l, s := range begun {
+		j.disk.checkDiskError(l.FinishSync(s, nil))
+	}
+	return nil
 }
 
 // forgetSynced drops the logs that no longer rely on the half.
@@ -158,14 +180,9 @@ const keepBlocks, freeBlocks blockPolicy = true, false
 // failed sync may falsely report success.
 func (j *journal) release(h *journalHalf, blocks blockPolicy) error {
 	h.forgetSynced()
-	if err := j.disk.dir.SyncAhead(len(h.endOffsets)); err != nil {
+	if err := j.syncRemaining(h); err != nil {
 		j.disk.fail(err) // Later syncs of single files may not report this error again.
 		return err
-	}
-	for l := range h.endOffsets {
-		if l.Err() == nil {
-			j.disk.checkDiskError(l.Sync())
-		}
 	}
 	if h.forgetSynced(); len(h.endOffsets) > 0 || j.disk.failure() != nil {
 		return nil
