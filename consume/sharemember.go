@@ -248,7 +248,8 @@ func (c *ShareConsumer) resolveLeaders() (partitions int, complete bool) {
 	return len(assigned), len(unresolved) == 0
 }
 
-// placeLocked sets the partitions of each session, and creates the sessions that are missing.
+// placeLocked sets the partitions of each session, and creates the sessions that are missing. A broker whose session is
+// closing gets no new one yet: it identifies sessions by member, so the close would end the new one and release its records.
 func (c *ShareConsumer) placeLocked(leaders map[cluster.Broker]map[sharePartition]bool) error {
 	if c.mu.closed {
 		return nil
@@ -256,8 +257,8 @@ func (c *ShareConsumer) placeLocked(leaders map[cluster.Broker]map[sharePartitio
 	for _, s := range c.mu.sessions {
 		if !s.closing {
 			s.wanted = leaders[s.broker]
-			delete(leaders, s.broker)
 		}
+		delete(leaders, s.broker)
 	}
 	for b, wanted := range leaders {
 		dedicated, err := c.cluster.Open(b)

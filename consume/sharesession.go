@@ -237,8 +237,8 @@ func (c *ShareConsumer) endSessionLocked(s *shareSession, cause error) {
 	}
 	if !s.closing {
 		c.noteFetchFailureLocked(fmt.Errorf("consume: share session: %w", cause))
-		wake(c.wakeResolver)
 	}
+	wake(c.wakeResolver)
 	s.acks, s.wanted = nil, nil
 	c.running.Go(func() { _ = s.conn.Close() }) // No request on it matters any more.
 	wake(c.wakeClose)
