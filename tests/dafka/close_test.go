@@ -49,13 +49,17 @@ func TestCloseSendsHeadToSlowPeer(t *testing.T) {
 	if err := s.Connect(slow.Peers()[0].Endpoint); err != nil {
 		t.Fatal(err)
 	}
-	b, err := s.Receive(ctx)
-	if err != nil {
-		t.Fatal("the producer closed without sending its head: ", err)
-	}
-	var head rfc46.Message
-	if _, err := head.ParseFrames(b.Messages[0]); err != nil || head.Kind != rfc46.Head || string(head.Address) != p.Address() {
-		t.Fatalf("%q %v", b.Messages, err)
+	// The records that were published before Close began may arrive first.
+	for got := (rfc46.Message{}); got.Kind != rfc46.Head; {
+		b, err := s.Receive(ctx)
+		if err != nil {
+			t.Fatal("the producer closed without sending its head: ", err)
+		}
+		for i := 0; i < len(b.Messages) && got.Kind != rfc46.Head; i++ {
+			if _, err := got.ParseFrames(b.Messages[i]); err != nil || string(got.Address) != p.Address() {
+				t.Fatalf("%q %v", b.Messages[i], err)
+			}
+		}
 	}
 	if err := <-closed; err != nil {
 		t.Fatal(err)
