@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -20,9 +19,6 @@ const endToEndRate = 10_000
 // time than the brokers once a topic has thousands of partitions.
 func compareEndToEnd(partitions int) error {
 	for _, s := range systems() {
-		if !strings.Contains(s.name, *only) {
-			continue
-		}
 		if err := s.measureEndToEnd(partitions); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}

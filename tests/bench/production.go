@@ -28,6 +28,7 @@ var sweepRates = []int{1_000, 2_000, 5_000, 10_000, 20_000, 40_000, 80_000}
 // backlogLiveRate is the records per second beside a backlog read.
 const backlogLiveRate = 2_000
 
+// systems returns the systems that the flags select.
 func systems() []system {
 	ours := func(name, binary string) system {
 		start := func() (cluster, error) { return startBarnabasCluster(binary, clusterSize, "off", nil) }
@@ -41,7 +42,7 @@ func systems() []system {
 		start := func() (cluster, error) { return startKafkaCluster(nil) }
 		all = append(all, system{"Kafka", start, [2]string{fmt.Sprint("flush.messages=", int64(math.MaxInt64)), "flush.messages=1"}})
 	}
-	return all
+	return slices.DeleteFunc(all, func(s system) bool { return !strings.Contains(s.name, *only) })
 }
 
 // compareProduction measures what users run: three replicas, acks=all, few and many partitions, and the Java client. The
@@ -57,9 +58,6 @@ func compareProduction() error {
 	defer client.stop()
 	var curves []curve
 	for _, s := range systems() {
-		if !strings.Contains(s.name, *only) {
-			continue
-		}
 		measured, err := s.measure(client)
 		if err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
