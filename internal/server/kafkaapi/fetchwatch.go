@@ -16,7 +16,7 @@ import (
 // session rechecks the open partitions periodically. A partition with nothing left to report is idle until it
 // changes. Idle partitions are rechecked too, a few at a time, so that a missed wakeup only delays an update.
 const (
-	// recheckInterval is the interval for rechecking open partitions.
+	// recheckInterval is the interval for rechecking a follower's open partitions, and all of a consumer's.
 	recheckInterval = 500 * time.Millisecond
 	// fullRecheckInterval is the time within which every partition is rechecked.
 	fullRecheckInterval = 15 * time.Second
