@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -51,6 +52,42 @@ func fillKilled(t *testing.T, dir string) {
 	l.ok(c.BeginTransaction())
 	l.ok(c.ProduceSync(t.Context(), &kgo.Record{Topic: "transactions", Value: []byte("never committed")}).FirstErr())
 	l.node.Kill()
+}
+
+// fillStrays starts the broker once with an old metadata log, which renames the newer logs to -stray, and then puts
+// the right one back. The next start must restore the logs with their start offsets.
+func fillStrays(t *testing.T, dir string) {
+	l := begin(t, dir)
+	metadata, old, aside := filepath.Join(dir, "a", "__cluster_metadata-0"), t.TempDir(), filepath.Join(t.TempDir(), "metadata")
+	l.records()
+	l.node.Stop()
+	copyDir(t, metadata, old)
+	l.node.Again()
+	l.compacted()
+	l.trimmed()
+	l.node.Stop()
+	l.ok(os.Rename(metadata, aside))
+	copyDir(t, old, metadata)
+	for _, d := range []string{"a", "b"} { // These files would reveal that the metadata log is old.
+		l.ok(os.Remove(filepath.Join(dir, d, "barnabas-applied")))
+	}
+	l.node.Program = filepath.Join(t.TempDir(), "put-away-strays")
+	l.ok(os.WriteFile(l.node.Program, fmt.Appendf(nil, "#!/bin/sh\nexec %q \"$@\" --put-away-strays\n", node.Binary(t)), 0o755))
+	l.node.Again()
+	l.node.Stop()
+	l.ok(os.RemoveAll(metadata))
+	l.ok(os.Rename(aside, metadata))
+	l.requireFiles(dir, "*/trimmed-0.*-stray/barnabas-stray")
+}
+
+// requireFiles fails unless each pattern matches a file below dir.
+func (l *load) requireFiles(dir string, patterns ...string) {
+	l.t.Helper()
+	for _, pattern := range patterns {
+		if found, err := filepath.Glob(filepath.Join(dir, pattern)); len(found) == 0 {
+			l.t.Fatalf("no file matches %s: %v", pattern, err)
+		}
+	}
 }
 
 func begin(t *testing.T, dir string) *load {
@@ -296,7 +333,11 @@ func (l *load) showTopic(out *strings.Builder, topic kadm.TopicDetail) {
 	if strings.HasPrefix(topic.Topic, "__") {
 		return // A start appends to these topics. Their contents are shown as groups and transactions.
 	}
-	for _, r := range l.read(topic.Topic) {
+	l.showRecords(out, topic.Topic)
+}
+
+func (l *load) showRecords(out *strings.Builder, topic string) {
+	for _, r := range l.read(topic) {
 		fmt.Fprintf(out, "  %d/%d %d %s=%s", r.Partition, r.Offset, r.Timestamp.UnixMilli(), text(r.Key), text(r.Value))
 		for _, h := range r.Headers {
 			fmt.Fprintf(out, " %s:%s", h.Key, text(h.Value))

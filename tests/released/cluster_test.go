@@ -3,6 +3,8 @@
 package released
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -25,6 +27,11 @@ type cluster struct {
 
 // openCluster starts three nodes on new ports and waits until all replicas are in sync.
 func openCluster(t *testing.T, dir string, more ...string) *cluster {
+	return openClusterWith(t, "", dir, more...)
+}
+
+// openClusterWith is like openCluster, but the nodes run the given binary.
+func openClusterWith(t *testing.T, program, dir string, more ...string) *cluster {
 	addresses := make([]string, 3)
 	for i := range addresses {
 		port, err := kafka.FreePort()
@@ -40,7 +47,7 @@ func openCluster(t *testing.T, dir string, more ...string) *cluster {
 			"cluster.join=" + strings.Join(addresses, ","), "cluster.bootstrap.expect=3", "min.insync.replicas=2",
 			"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
 		}, more)...)
-		n.Addr = address
+		n.Addr, n.Program = address, program
 		c.nodes = append(c.nodes, n)
 	}
 	node.StartAll(c.nodes...)
@@ -73,18 +80,29 @@ func fillCluster(t *testing.T, dir string) {
 	at.AddOffset("letters", 1, 17, -1)
 	c.ok(c.adm.CommitAllOffsets(t.Context(), "keeper", at))
 
-	const partitions = 24
-	c.topic("journaled", partitions)
-	for round := range 5 {
-		var records []*kgo.Record
-		for p := range int32(partitions) {
-			records = append(records, &kgo.Record{Topic: "journaled", Partition: p, Value: fmt.Appendf(nil, "round %d", round)})
-		}
-		c.ok(c.kgo.ProduceSync(t.Context(), records...).FirstErr())
-	}
+	c.topic("journaled", journaledPartitions)
+	c.journaled(dir)
 	c.barnabas("cluster", "status", "--wait", "1m")
 	c.kill()
 	c.dropLastBatches(dir)
+}
+
+// journaledPartitions is enough partitions for a node to sync its journal instead of each log.
+const journaledPartitions = 24
+
+// journaled writes rounds of one batch to each partition of topic "journaled". A node uses its journal only if several
+// appends coincide, so the rounds go on after the fifth until the last one is in the journal of node 1.
+func (c *cluster) journaled(dir string) {
+	for round := range 1000 {
+		var records []*kgo.Record
+		for p := range int32(journaledPartitions) {
+			records = append(records, &kgo.Record{Topic: "journaled", Partition: p, Value: fmt.Appendf(nil, "round %d", round)})
+		}
+		c.ok(c.kgo.ProduceSync(c.t.Context(), records...).FirstErr())
+		if journal, _ := os.ReadFile(filepath.Join(dir, "1", "barnabas-journal-0")); round >= 4 && bytes.Contains(journal, records[0].Value) {
+			return
+		}
+	}
 }
 
 // dropLastBatches removes the last batch from each segment of topic "journaled" if the node's journal holds that batch.
@@ -96,7 +114,7 @@ func (c *cluster) dropLastBatches(dir string) {
 		batches, err := os.ReadFile(segment)
 		c.ok(err)
 		journal, _ := os.ReadFile(filepath.Join(segment, "..", "..", "barnabas-journal-0"))
-		if keep := len(batches) / 5 * 4; strings.Contains(string(journal), string(batches[keep:])) {
+		if keep := lastBatch(batches); keep > 0 && bytes.Contains(journal, batches[keep:]) {
 			c.ok(os.Truncate(segment, int64(keep)))
 			dropped++
 		}
@@ -104,6 +122,15 @@ func (c *cluster) dropLastBatches(dir string) {
 	if dropped == 0 {
 		c.t.Fatal("no batch went through a journal")
 	}
+}
+
+// lastBatch returns the position of a segment's last batch.
+func lastBatch(segment []byte) (position int) {
+	const lengthAt, prefix = 8, 12 // The length follows the base offset, and counts the bytes after itself.
+	for next := 0; next+prefix <= len(segment); next += prefix + int(binary.BigEndian.Uint32(segment[next+lengthAt:])) {
+		position = next
+	}
+	return position
 }
 
 func describeCluster(t *testing.T, dir string) string {

@@ -44,6 +44,8 @@ func kinds() []kind {
 		{"broker", fillBroker, describeBroker},
 		{"killed-broker", fillKilled, describeBroker},
 		{"cluster", fillCluster, describeCluster},
+		{"stray-broker", fillStrays, describeBroker},
+		{"tiered-cluster", tieredCluster{}.fill, tieredCluster{}.describe},
 		{"mesh", fillMesh, describeMesh},
 	}
 }
