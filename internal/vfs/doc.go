@@ -12,4 +12,6 @@
 //   - Rename is atomic: after a crash the new name refers to the old file or the new one.
 //   - An unsynced write may survive whole, in part (by 512-byte sectors, in any order) or not at all. The file's
 //     size survives independently of it.
+//   - After a failed sync, the data may be readable without being on the disk, even in the next process. A later sync
+//     does not write it. Only writing it again does ([ErrWriteback]).
 package vfs

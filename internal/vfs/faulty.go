@@ -2,9 +2,11 @@ package vfs
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 )
 
 // OpKind is what an operation does.
@@ -69,6 +71,21 @@ func (s ShortWrite) Error() string { return "vfs: short write: " + s.Err.Error()
 // Unwrap returns Err.
 func (s ShortWrite) Unwrap() error { return s.Err }
 
+// ErrWriteback, returned by a hook for OpSync, OpWriteOut or OpSyncFS on a [Mem], fails the operation with EIO as Linux
+// does: the dirty pages of the file, or of all files for OpSyncFS, are marked clean without being written. They stay
+// readable, also after KillClone, and a later sync succeeds without writing them. CrashClone has zeros or the old bytes
+// in their place, unless they were written again.
+var ErrWriteback = fmt.Errorf("vfs: writeback failed: %w", syscall.EIO)
+
+// pageCache is a file or file system whose writeback can fail.
+type pageCache interface{ failWriteback() }
+
+func failWriteback(target any) {
+	if c, ok := target.(pageCache); ok {
+		c.failWriteback()
+	}
+}
+
 // Faulty calls a hook before each operation. If the hook returns an error, the operation returns it without doing
 // anything.
 type Faulty struct {
@@ -109,6 +126,17 @@ func (f *Faulty) do(kind OpKind, name string, do func() error) error {
 	}
 	return do()
 }
+
+// writeBack is do for an operation that writes the dirty pages of target.
+func (f *Faulty) writeBack(kind OpKind, name string, target any, do func() error) error {
+	err := f.do(kind, name, do)
+	if errors.Is(err, ErrWriteback) {
+		failWriteback(target)
+	}
+	return err
+}
+
+func (f *Faulty) failWriteback() { failWriteback(f.fs) }
 
 // Open implements FS.
 func (f *Faulty) Open(name string) (File, error) { return f.file(OpOpen, name, f.fs.Open) }
@@ -170,7 +198,7 @@ func (f *Faulty) SyncsFS(name string) bool { return f.fs.SyncsFS(name) }
 
 // SyncFS implements FS.
 func (f *Faulty) SyncFS(name string) error {
-	return f.do(OpSyncFS, name, func() error { return f.fs.SyncFS(name) })
+	return f.writeBack(OpSyncFS, name, f.fs, func() error { return f.fs.SyncFS(name) })
 }
 
 // Lock implements FS.
@@ -222,10 +250,12 @@ func (f *faultyFile) Truncate(size int64) error {
 	return f.faulty.do(OpTruncate, f.name, func() error { return f.File.Truncate(size) })
 }
 
-func (f *faultyFile) Sync() error { return f.faulty.do(OpSync, f.name, f.File.Sync) }
+func (f *faultyFile) Sync() error { return f.faulty.writeBack(OpSync, f.name, f.File, f.File.Sync) }
+
+func (f *faultyFile) failWriteback() { failWriteback(f.File) }
 
 func (f *faultyFile) WriteOut(off, n int64, wait bool) error {
-	return f.faulty.do(OpWriteOut, f.name, func() error { return f.File.WriteOut(off, n, wait) })
+	return f.faulty.writeBack(OpWriteOut, f.name, f.File, func() error { return f.File.WriteOut(off, n, wait) })
 }
 
 func (f *faultyFile) Allocate(n int64) error {

@@ -36,8 +36,8 @@ type Mem struct {
 
 // node is a file or a directory, like an inode. It lives as long as a name or an open file refers to it.
 type node struct {
-	// data is what readers see, and synced is what survives every crash. They differ only in the dirty pages. Used
-	// for files only.
+	// data is what readers see, and synced is what survives every crash. They differ only in the dirty pages, and in
+	// pages whose writeback failed. Used for files only.
 	data, synced []byte
 	dirty        map[int]struct{}
 	modTime      int64
@@ -353,6 +353,12 @@ func (m *Mem) SyncFS(name string) error {
 	}
 	m.mu.root.syncAll()
 	return nil
+}
+
+func (m *Mem) failWriteback() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.root.failWriteback()
 }
 
 func (n *node) syncAll() {

@@ -250,3 +250,39 @@ func TestPreallocatedFilesAreIndependent(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedWritebackLeavesCleanPagesThatAPowerCutLoses(t *testing.T) {
+	pages := func(fills string) (b []byte) {
+		for _, fill := range []byte(fills) {
+			b = append(b, bytes.Repeat([]byte{fill}, pageSize)...)
+		}
+		return b
+	}
+	for kind, fail := range map[OpKind]func(FS, File) error{
+		OpSync:     func(_ FS, f File) error { return f.Sync() },
+		OpWriteOut: func(_ FS, f File) error { return f.WriteOut(0, 4*pageSize, true) },
+		OpSyncFS:   func(v FS, _ File) error { return v.SyncFS("/") },
+	} {
+		m := NewMem()
+		ok(t, WriteFile(m, "/a", pages("oo")))
+		v := NewFaulty(NewFaulty(m, func(Op) error { return nil }), FailAt(kind, "", 1, ErrWriteback))
+		f := must(v.OpenWrite("/a"))(t)
+		must(f.WriteAt(pages("abc"), pageSize))(t)
+		if err := fail(v, f); !errors.Is(err, syscall.EIO) {
+			t.Fatalf("%s: got %v, want EIO", kind, err)
+		}
+
+		restarted := m.KillClone()
+		f = must(restarted.OpenWrite("/a"))(t)
+		must(f.WriteAt(pages("cd"), 3*pageSize))(t)
+		ok(t, f.Sync())
+		ok(t, restarted.SyncFS("/"))
+		if got := must(ReadFile(restarted, "/a", 1<<20))(t); !bytes.Equal(got, pages("oabcd")) {
+			t.Errorf("%s: the page cache lost data", kind)
+		}
+		got := must(ReadFile(restarted.CrashClone(rand.New(rand.NewPCG(1, 1))), "/a", 1<<20))(t)
+		if !bytes.Equal(got, pages("oo\x00cd")) {
+			t.Errorf("%s: after a power cut, want the old page, a page of zeros, and the pages written later", kind)
+		}
+	}
+}

@@ -104,7 +104,9 @@ func (m *Mem) resizeLocked(n *node, size int) {
 	default:
 		n.data = append(n.data, make([]byte, size-old)...)
 	}
-	n.touch(min(size, old), max(size, old))
+	if size != old {
+		n.touch(min(size, old), max(size, old))
+	}
 }
 
 func (f *memFile) Truncate(size int64) error {
@@ -143,6 +145,20 @@ func (n *node) syncData() {
 		}
 	}
 	clear(n.dirty)
+}
+
+func (f *memFile) failWriteback() {
+	f.mem.mu.Lock()
+	defer f.mem.mu.Unlock()
+	f.node.failWriteback()
+}
+
+// failWriteback marks the dirty pages of a file, or of all files in a tree, clean without writing them.
+func (n *node) failWriteback() {
+	clear(n.dirty)
+	for _, c := range n.names {
+		c.failWriteback()
+	}
 }
 
 func (f *memFile) Size() (int64, error) {
