@@ -11,12 +11,14 @@ import (
 )
 
 // restore replays the journal into the logs, before anything else opens them, and then removes it.
-func (j *journal) restore() (err error) {
+func (j *journal) restore() error {
 	d := j.disk
 	j.incomplete = true
-	if j.unrestored, err = d.dir.ReadJournal(); err != nil {
+	contents, err := d.dir.ReadJournal()
+	if err != nil {
 		return err
 	}
+	j.unrestored = contents.Entries
 	all, syncAll := slices.Collect(maps.Keys(j.unrestored)), d.dir.SyncFor(len(j.unrestored))
 	newBytes, errs := make([]int, len(all)), make([]error, len(all))
 	parallelFor(d.owner.config.Load().RecoveryThreads, len(all), func(i int) {

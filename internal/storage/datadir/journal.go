@@ -210,20 +210,29 @@ type JournalKey struct {
 	TopicID model.TopicID
 }
 
-// ReadJournal returns the entries of each log, the oldest first.
-func (d *Dir) ReadJournal() (map[JournalKey][]commitlog.JournalEntry, error) {
+// JournalContents is what a journal holds.
+type JournalContents struct {
+	// Entries are the intact entries of each log, the oldest first.
+	Entries map[JournalKey][]commitlog.JournalEntry
+	// Damage names the places where entries that were once durable are missing. They may belong to any log. A frame
+	// that a crash tore before it was acknowledged is not damage.
+	Damage error
+}
+
+// ReadJournal reads the journal. It fails only if a file cannot be read or was written by a later release.
+func (d *Dir) ReadJournal() (JournalContents, error) {
 	var files [2][]byte
 	for i := range files {
 		var err error
 		if files[i], err = vfs.ReadFile(d.fs, d.journalPath(i), 2*MaxJournalBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("datadir: %w", err)
+			return JournalContents{}, fmt.Errorf("datadir: %w", err)
 		}
 	}
 	entries, err := parseJournal(files[:]...)
 	if err != nil {
-		return nil, fmt.Errorf("datadir: %s: %w", filepath.Join(d.path, journalFile+"*"), err)
+		return JournalContents{}, fmt.Errorf("datadir: %s: %w", filepath.Join(d.path, journalFile+"*"), err)
 	}
-	return entries, nil
+	return JournalContents{Entries: entries}, nil
 }
 
 func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, error) {
