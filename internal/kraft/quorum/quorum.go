@@ -148,6 +148,7 @@ type Quorum struct {
 	hints             *metadata.Image // See loadHints; nil if this node became leader at startup.
 	voterRequests     []voterRequest
 	voterToRemove     raft.Replica // The voter to remove, if any.
+	isShrinking       bool         // The last voter change of this node removed a voter that has no replacement.
 	preferred         raft.Replica // The preferred next voter, if any.
 	membersReportedAt time.Time    // When members was last updated.
 	votersCheckedAt   time.Time    // When maintainVoters last checked the voter set.

@@ -254,15 +254,16 @@ const (
 func (q *Quorum) removeVoter(ctx context.Context, r raft.Replica) (wire.ErrorCode, string) {
 	ctx, cancel := context.WithTimeout(ctx, removeVoterTimeout)
 	defer cancel()
+	removed := false
 	for first := true; ; first = false {
 		code := wire.RequestTimedOut
 		done := q.runOnLoop(ctx, func() error {
-			switch {
+			switch removed = !q.raft.IsVoter(r); {
 			case !q.isActive:
 				code = wire.NotLeaderOrFollower
-			case !q.raft.IsVoter(r) && first:
+			case removed && first:
 				code = wire.VoterNotFound
-			case !q.raft.IsVoter(r):
+			case removed && (q.isShrinking || len(q.raft.Voters())%2 == 1):
 				code = wire.None
 			default:
 				if q.voterToRemove = r; q.preferred == r {
@@ -283,6 +284,9 @@ func (q *Quorum) removeVoter(ctx context.Context, r raft.Replica) (wire.ErrorCod
 				q.voterToRemove = raft.NoReplica()
 				return nil
 			})
+			if removed { // Its replacement has failed meanwhile.
+				return wire.None, ""
+			}
 			return wire.InvalidRequest, "no other node can replace it: the quorum must have 1, 3 or 5 voters"
 		}
 	}

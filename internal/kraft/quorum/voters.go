@@ -148,12 +148,13 @@ func (q *Quorum) adjustVoters() error {
 			newest[r.ID] = m.LastFetch
 		}
 	})
-	// If a voter's node fetches with a new directory ID, it has lost its disk, and the old voter is dead.
-	alive := func(v raft.Voter) bool {
-		at := lastFetch[v.Replica]
-		return now.Sub(at) < voterDeadTimeout && !at.Before(newest[v.ID]) && v.Replica != q.voterToRemove
-	}
 	isDown := func(r raft.Replica) bool { return now.Sub(lastFetch[r]) > q.opts.FetchTimeout }
+	isLeaving := func(v raft.Voter) bool { return v.Replica == q.voterToRemove }
+	// If a voter's node fetches with a new directory ID, it has lost its disk, and the old voter is dead.
+	isDead := func(v raft.Voter) bool {
+		at := lastFetch[v.Replica]
+		return now.Sub(at) >= voterDeadTimeout || at.Before(newest[v.ID]) || isLeaving(v) && isDown(v.Replica)
+	}
 	// The preferred replica replaces the removed voter, even if others asked earlier.
 	only := q.voterToRemove != raft.NoReplica() && !q.raft.IsVoter(q.preferred) && !isDown(q.preferred)
 	var candidates []raft.Voter
@@ -166,14 +167,18 @@ func (q *Quorum) adjustVoters() error {
 	if i := slices.IndexFunc(voters, func(v raft.Voter) bool { return v.Replica == q.self }); i >= 0 {
 		voters[i].Endpoints = q.endpoints()
 	}
-	to := nextVoters(voters, candidates, alive)
-	if to == nil && !slices.ContainsFunc(q.voterRequests, func(w voterRequest) bool { return !q.raft.IsVoter(w.voter.Replica) && !isDown(w.voter.Replica) }) {
-		keepEven := q.opts.IsConfiguredSize != nil && q.opts.IsConfiguredSize(len(voters))
-		to = shrinkVoters(voters, func(v raft.Voter) bool { return v.Replica == q.voterToRemove && isDown(v.Replica) }, q.self, keepEven)
+	to := nextVoters(voters, candidates, isDead, isLeaving)
+	shrinks := to == nil && !slices.ContainsFunc(q.voterRequests, func(w voterRequest) bool { return !q.raft.IsVoter(w.voter.Replica) && !isDown(w.voter.Replica) })
+	if shrinks {
+		// Two voters may be waiting for a replacement that has failed. Only an operator's removal leaves a sole voter,
+		// because the metadata would then depend on one disk.
+		keepEven := len(voters) == 2 && !q.isShrinking || q.opts.IsConfiguredSize != nil && q.opts.IsConfiguredSize(len(voters))
+		to = shrinkVoters(voters, func(v raft.Voter) bool { return isLeaving(v) && isDown(v.Replica) }, q.self, keepEven)
 	}
 	if to == nil || q.raft.CheckVoterChange(to) != nil {
 		return nil
 	}
+	q.isShrinking = shrinks
 	return q.changeVoters(to)
 }
 
@@ -183,17 +188,22 @@ const maxVoters = 5
 // nextVoters returns the voter set after the next change, or nil if none is due. An even number of voters is only
 // transitional, because it tolerates no more failures than one voter fewer. A sole voter gains two voters at once,
 // because a quorum of two tolerates no failure.
-func nextVoters(voters, candidates []raft.Voter, alive func(raft.Voter) bool) []raft.Voter {
-	dead := slices.IndexFunc(voters, func(v raft.Voter) bool { return !alive(v) })
-	odd := len(voters)%2 == 1
+//
+// A dead voter is removed before its replacement is added. Four voters of which one is dead need all the others, so
+// a failure of the new voter would stop the quorum. A leaving voter still votes, so it is removed last.
+func nextVoters(voters, candidates []raft.Voter, isDead, isLeaving func(raft.Voter) bool) []raft.Voter {
+	dead, leaving := slices.IndexFunc(voters, isDead), slices.IndexFunc(voters, isLeaving)
+	even := len(voters)%2 == 0
 	switch {
 	case len(voters) == 1 && len(candidates) >= 2:
 		return append(voters, candidates[:2]...)
 	case len(voters) == 1:
 		return nil
-	case !odd && dead >= 0 && len(voters) > 2:
+	case dead >= 0 && len(voters) > 2 && (even || len(candidates) > 0):
 		return slices.Delete(voters, dead, dead+1)
-	case !odd && len(candidates) > 0, odd && dead >= 0 && len(candidates) > 0, odd && len(candidates) >= 2 && len(voters) < maxVoters:
+	case leaving >= 0 && len(voters) > 2 && even:
+		return slices.Delete(voters, leaving, leaving+1)
+	case len(candidates) > 0 && (even || leaving >= 0), len(candidates) >= 2 && len(voters) < maxVoters:
 		return append(voters, candidates[0])
 	}
 	return nil

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -23,9 +24,10 @@ func TestQuorumSettlesAtOneThreeOrFiveVoters(t *testing.T) {
 			}
 			return out
 		}
-		alive := func(v raft.Voter) bool { return !strings.ContainsRune(voters, rune('A'+v.ID)) } // A capital letter marks a dead voter.
+		isDead := func(v raft.Voter) bool { return strings.ContainsRune(voters, rune('A'+v.ID)) } // A capital letter marks a dead voter.
+		isLeaving := func(v raft.Voter) bool { return v.ID == 'x'-'a' }
 		got := ""
-		for _, v := range nextVoters(list(voters), list(candidates), alive) {
+		for _, v := range nextVoters(list(voters), list(candidates), isDead, isLeaving) {
 			got += fmt.Sprintf("%c", 'a'+v.ID)
 		}
 		if got != want {
@@ -41,9 +43,13 @@ func TestQuorumSettlesAtOneThreeOrFiveVoters(t *testing.T) {
 	f("abcd", "e", "abcde")
 	f("abcde", "fg", "")
 	f("abC", "", "")
-	f("abC", "d", "abcd")
+	f("abC", "d", "ab")
+	f("abx", "", "")
+	f("abx", "d", "abxd")
+	f("abxd", "", "abd")
 	f("abCd", "", "abd")
-	f("aBcde", "f", "abcdef")
+	f("aBcde", "f", "acde")
+	f("acde", "f", "acdef")
 	f("aBcdef", "g", "acdef")
 	f("ab", "", "")
 	f("ab", "c", "abc")
@@ -142,5 +148,31 @@ func TestSnapshotHasVoters(t *testing.T) {
 				t.Errorf("node %d, snapshot at %d: voters %v, %v", m.id, s.Offset, s.voters, err)
 			}
 		}
+	})
+}
+
+// A node with a new disk fails while it replaces its old self as a voter. The two intact nodes keep their quorum,
+// both remain voters, and the third becomes a voter when it is back.
+func TestQuorumSurvivesFailureDuringDiskReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.awaitVoters(3)
+		leader := c.leader()
+		m := c.nodes[leader.id%3]
+		m.shutDown()
+		m.disk = vfs.NewMem()
+		m.disk.SetCapacity(8 << 20)
+		m.lostDisks++
+		m.start()
+		c.await("the first voter change", func() bool { return len(leader.Voters()) != 3 })
+		m.crash()
+		time.Sleep(2 * voterDeadTimeout)
+		c.create("a")
+		if voters := c.leader().Voters(); len(voters) < 2 {
+			t.Errorf("voters %v, want both intact nodes", voters)
+		}
+		m.start()
+		c.awaitVoters(3)
+		c.awaitTopics("a")
 	})
 }
