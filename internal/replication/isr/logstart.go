@@ -23,13 +23,11 @@ func (r *Replica) RecordLogStart(f Follower, start model.Offset) {
 // LogStartReplicated reports whether the followers that could be elected have durably moved their log
 // start offset to start or beyond.
 //
-// Below min.insync.replicas, replicas outside the ISR can be elected too (KIP-966). As in Kafka,
-// the leader waits for those that are fetching, and not for those that are down.
+// Below min.insync.replicas, replicas outside the ISR can be elected too (KIP-966), even those that are down now.
+// The leader then waits for all replicas.
 func (r *Replica) LogStartReplicated(start model.Offset) bool {
 	for i := range r.followers {
-		p := &r.followers[i]
-		eligible := r.UnderMinISR() && r.now.Sub(p.lastReport) <= joinTimeout
-		if (p.inISR || p.joining || eligible) && p.start < start {
+		if p := &r.followers[i]; (p.inISR || p.joining || r.UnderMinISR()) && p.start < start {
 			return false
 		}
 	}

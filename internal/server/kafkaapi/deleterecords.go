@@ -116,7 +116,7 @@ func (s *session) deletePartitionRecords(topic *metadata.Topic, t *recordDeletio
 const startPoll = 5 * time.Millisecond
 
 // awaitFollowerStarts waits until no failover can bring the deleted records back. A partition for
-// which that takes too long gets REQUEST_TIMED_OUT; its deletion still takes effect.
+// which that takes too long gets an error; its deletion still takes effect, so that it can free a full disk.
 func (s *session) awaitFollowerStarts(deletions []recordDeletion, timeout time.Duration) {
 	began := s.opts.Now()
 	defer func() { s.call.idle += s.opts.Now().Sub(began) }()
@@ -133,10 +133,18 @@ func (s *session) awaitFollowerStarts(deletions []recordDeletion, timeout time.D
 			select {
 			case <-poll.C:
 			case <-ctx.Done():
-				t.err = wire.RequestTimedOut
+				t.err = deletionTimeout(t.replica)
 			}
 		}
 	}
+}
+
+// deletionTimeout returns the error for a deletion that has not reached the followers in time. Clients retry both.
+func deletionTimeout(replica *partition.Partition) error {
+	if state, err := replica.State(model.NoEpoch); err == nil && state.UnderMinISR {
+		return wire.NotEnoughReplicasAfterAppend
+	}
+	return wire.RequestTimedOut
 }
 
 // persistLogStarts makes the new log start offsets durable.

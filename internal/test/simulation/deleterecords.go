@@ -2,7 +2,6 @@ package simulation
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
@@ -17,32 +16,27 @@ func (w *writer) deleteRecords(index, to int) error {
 		if err != nil {
 			return err
 		}
-		q := wire.NewDeleteRecordsRequest()
-		q.TimeoutMs = 3000
-		t := wire.Extend(&q.Topics)
-		t.Name = w.topic
-		p := wire.Extend(&t.Partitions)
-		p.PartitionIndex, p.Offset = int32(index), int64(to)
-		resp, err := w.request(at, q)
+		resp, err := w.request(at, w.deleteRecordsRequest(index, to))
 		if err != nil {
 			return err
 		}
-		if err := errorOf(resp.(*wire.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode); err != nil {
-			return err
-		}
-		// If the ISR is below min.insync.replicas, a replica that is down and lacks the new log start offset can still be
-		// elected.
-		if m, err := w.describe(at); err == nil && slices.ContainsFunc(m.Topics[0].Partitions, func(p wire.MetadataResponsePartition) bool {
-			return p.PartitionIndex == int32(index) && p.LeaderEpoch == s.epoch && len(p.IsrNodes) > 1
-		}) {
-			s.deleted = max(s.deleted, to)
-		}
-		return nil
+		return errorOf(resp.(*wire.DeleteRecordsResponse).Topics[0].Partitions[0].ErrorCode)
 	})
 	if err != nil {
 		return fmt.Errorf("delete records of %s-%d before %d: %w", w.topic, index, to, err)
 	}
+	s.deleted = max(s.deleted, to)
 	return nil
+}
+
+func (w *writer) deleteRecordsRequest(index, to int) *wire.DeleteRecordsRequest {
+	q := wire.NewDeleteRecordsRequest()
+	q.TimeoutMs = 3000
+	t := wire.Extend(&q.Topics)
+	t.Name = w.topic
+	p := wire.Extend(&t.Partitions)
+	p.PartitionIndex, p.Offset = int32(index), int64(to)
+	return q
 }
 
 // checkStart fails if a leader's log start offset exposes records whose deletion was acknowledged.

@@ -2,12 +2,16 @@ package simulation
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 func inBothModes(t *testing.T, options []string, f func(t *testing.T, c *Cluster, w *writer)) {
@@ -44,9 +48,6 @@ func TestDeletedRecordsStayDeleted(t *testing.T) {
 			n.start(1)
 		}
 		must(t, cmp.Or(followers[0].await(), followers[1].await(), w.produce(0), w.read(0, to)))
-		if w.parts[0].deleted != to {
-			t.Error("the deletion was acknowledged with a shrunken ISR")
-		}
 		leader.start(1)
 		must(t, cmp.Or(leader.await(), c.Settle(), c.Finish()))
 	})
@@ -91,5 +92,22 @@ func TestDeleteRecordsReachesFullFollower(t *testing.T) {
 		if got, want := w.listOffset(full.address(), debuggingReplica, -1, earliestOffset), fmt.Sprint("offset ", to); got != want {
 			t.Errorf("the log of the full follower starts at %s, want %s", got, want)
 		}
+	})
+}
+
+// Below min.insync.replicas a replica that is down can be elected later, so DeleteRecords is not acknowledged until
+// a follower is back.
+func TestDeleteRecordsIsNotAcknowledgedBelowMinISR(t *testing.T) {
+	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
+		must(t, stopAll(replicas[1:], kill))
+		time.Sleep(20 * time.Second)
+		to := w.parts[0].acked - 1
+		leader := conn.New(replicas[0].address(), conn.Options{Dial: w.host.dial}) // The leader waits longer than the writer does.
+		defer leader.Close()
+		if err := firstError(leader.Do(context.Background(), w.deleteRecordsRequest(0, to))); !errors.Is(err, wire.NotEnoughReplicasAfterAppend) {
+			t.Errorf("DeleteRecords with one replica in sync: %v", err)
+		}
+		must(t, c.startAll(time.Second, replicas[1:]...), w.deleteRecords(0, to), stopAll(replicas[:1], kill), w.produce(0), w.read(0, to))
+		must(t, c.startAll(time.Second, replicas[0]), c.Settle())
 	})
 }
