@@ -542,3 +542,22 @@ func TestVoterRejoinsWithNewDisk(t *testing.T) {
 		c.awaitTopics("a", "b")
 	})
 }
+
+// A leader whose process was paused decides nothing when it resumes, even before its timer has fired.
+func TestPausedLeaderResignsFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var paused [4]atomic.Int64
+		c := newCluster(t, 3, func(o *Options) {
+			o.Now = func() time.Time { return time.Now().Add(time.Duration(paused[o.Self].Load())) }
+		})
+		c.awaitVoters(3)
+		c.create("a")
+		old := c.leader()
+		synctest.Wait()
+		paused[old.id].Store(int64(time.Minute))
+		err := old.Decide(t.Context(), func(*metadata.Image) ([]metadata.Record, error) { return nil, nil })
+		if !errors.Is(err, ErrNotLeader) {
+			t.Errorf("a decision after the pause: %v", err)
+		}
+	})
+}

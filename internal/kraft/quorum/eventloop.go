@@ -150,17 +150,33 @@ func (q *Quorum) eventLoop(ctx context.Context) error {
 				err = q.processEffects()
 			}
 		case c := <-q.calls:
-			if err = c.do(); err == nil {
+			if err = q.resignIfOverdue(); err == nil {
+				err = c.do()
+			}
+			if err == nil {
 				err = q.processEffects()
 			}
 			c.done <- err == nil
 		case p := <-q.proposals():
-			err = q.groupCommit(p)
+			if err = q.resignIfOverdue(); err == nil {
+				err = q.groupCommit(p)
+			}
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+// resignIfOverdue ends a leadership that has expired, without waiting for the timer. After a pause of the process,
+// the timer is ready together with old fetches, which would renew the leadership, and with this node's own heartbeat.
+func (q *Quorum) resignIfOverdue() error {
+	now := q.opts.Now()
+	if !q.raft.HasLostMajority(now) {
+		return nil
+	}
+	q.raft.Resign(now)
+	return q.processEffects()
 }
 
 // nextDeadline returns the next timer deadline, or the zero time if there is none.

@@ -239,12 +239,18 @@ func (m *Machine) Tick(now time.Time) {
 			m.becomeUnattached(now, m.state.Epoch)
 		}
 	case Leader:
-		if !m.isSoleVoter() && !now.Before(m.checkQuorumDeadline()) {
+		if m.HasLostMajority(now) {
 			m.Resign(now)
 		} else {
 			m.sendBeginEpoch(now, false)
 		}
 	}
+}
+
+// HasLostMajority reports whether this replica leads, but a majority has not fetched for so long that it may have
+// elected another leader. The next Tick resigns.
+func (m *Machine) HasLostMajority(now time.Time) bool {
+	return m.role == Leader && !m.isSoleVoter() && !now.Before(m.checkQuorumDeadline())
 }
 
 // NextDeadline returns when Tick must next be called, or the zero time if never.

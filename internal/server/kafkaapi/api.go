@@ -259,6 +259,8 @@ type session struct {
 	cancel          context.CancelCauseFunc
 	serving         sync.WaitGroup // Tracks background work such as serveNode's.
 
+	lastSessionlessResponse atomic.Int64 // See fetchOp.lastResponse.
+
 	// Used by Handle only.
 	client   string     // The last client ID that quotaClientID copied.
 	software software   // The client's reported software name and version.

@@ -53,6 +53,9 @@ func (s *session) serveFetch(c *call) {
 		f.reject(rejected)
 		return
 	}
+	if last := f.lastResponse(); last != nil {
+		s.followers.recordFetch(f.follower, s.opts.Metadata.Image(), last.Load())
+	}
 	f.readAll()
 	if f.isSatisfied() {
 		f.send()
@@ -234,9 +237,6 @@ func (f *fetchOp) readAll() {
 	left := f.maxBytes
 	image := f.session.opts.Metadata.Image()
 	f.throttleRate = f.rateOf(image)
-	if f.isolation == partition.ReadToLogEnd {
-		f.session.followers.recordFetch(f.follower, image, f.session.opts.Now())
-	}
 	f.isolated = f.isolation != partition.ReadToLogEnd && f.session.isIsolated()
 	var t *metadata.Topic // The previous partition's topic, which is usually the same.
 	var denied error
@@ -512,6 +512,9 @@ func (f *fetchOp) send() {
 	if f.charge(now); f.call.throttleTime > 0 {
 		f.sendThrottled(now)
 		return
+	}
+	if last := f.lastResponse(); last != nil {
+		last.Store(now.UnixNano())
 	}
 	f.yield = f.yieldTime()
 	s.replicationThrottle.charge(f, now)

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -58,6 +59,8 @@ type fetchSession struct {
 	byID    bool // Whether topics are identified by ID. A session never mixes IDs and names.
 	created time.Time
 	size    int // len(parts), as last counted by the cache.
+
+	lastResponse atomic.Int64 // See fetchOp.lastResponse.
 
 	// Guarded by owner.mu.
 	lastUsed       time.Time

@@ -7,8 +7,10 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -19,16 +21,16 @@ import (
 // writes, which would be lost or never acknowledged. It still serves committed records, which remain committed. A
 // consumer that has read all of them is told to look for another leader.
 
-// followerActivity tracks when each follower last fetched from this node.
+// followerActivity tracks the latest time at which each follower is known to have followed this node.
+//
+// The arrival of a fetch proves nothing: it may have waited in a socket while this process was paused. But a follower
+// sends a fetch only after it has the previous response, so the fetch counts from when that response was sent.
 type followerActivity struct {
 	last sync.Map // Maps model.NodeID to an *atomic.Int64 of Unix nanoseconds.
 }
 
-// recordFetch records a fetch from a follower, if it is a registered broker.
-func (c *followerActivity) recordFetch(f isr.Follower, image *metadata.Image, now time.Time) {
-	if f.ID == model.NoNode {
-		return
-	}
+// recordFetch records that a follower sent a fetch after the given time, if it is a registered broker.
+func (c *followerActivity) recordFetch(f isr.Follower, image *metadata.Image, after int64) {
 	at, ok := c.last.Load(f.ID)
 	if !ok {
 		if image.Broker(f.ID) == nil {
@@ -36,7 +38,25 @@ func (c *followerActivity) recordFetch(f isr.Follower, image *metadata.Image, no
 		}
 		at, _ = c.last.LoadOrStore(f.ID, new(atomic.Int64))
 	}
-	at.(*atomic.Int64).Store(now.UnixNano())
+	last := at.(*atomic.Int64)
+	for old := last.Load(); old < after && !last.CompareAndSwap(old, after); {
+		old = last.Load()
+	}
+}
+
+// lastResponse returns when the response before a follower's fetch was sent, in Unix nanoseconds, or nil if the fetch
+// says nothing about whom the follower follows. Fetches without a session, such as the reports of a chain, are
+// sequential on their connection. An empty one only interrupts a long poll, which it does not wait for.
+func (f *fetchOp) lastResponse() *atomic.Int64 {
+	switch {
+	case f.isolation != partition.ReadToLogEnd:
+		return nil
+	case f.inSession != nil:
+		return &f.inSession.lastResponse
+	case len(f.parts) > 0:
+		return &f.session.lastSessionlessResponse
+	}
+	return nil
 }
 
 // fetchedSince reports whether a follower has fetched since t.
@@ -50,12 +70,38 @@ func (a *API) isIsolated() bool { return a.opts.Isolated != nil && a.opts.Isolat
 
 // mayBeLedElsewhere reports whether a partition may have a new leader that an isolated node would not know of.
 func (a *API) mayBeLedElsewhere(p *metadata.Partition) bool {
-	return a.lacksFollower(p, a.opts.Config.Cluster.SessionTimeout)
+	return a.lacksFollower(p, a.opts.Now().Add(-a.opts.Config.Cluster.SessionTimeout))
 }
 
-// lacksFollower reports whether an electable replica has not fetched from this node for the given time.
-func (a *API) lacksFollower(p *metadata.Partition, silence time.Duration) bool {
-	since := a.opts.Now().Add(-silence)
+// mayHaveStaleState is mayBeLedElsewhere for state that a new leader can overwrite, such as committed offsets and
+// acknowledgements. Followers keep fetching until there is a new leader, and any response after that point is wrong,
+// so the timeout is shorter than for records.
+func (a *API) mayHaveStaleState(p *metadata.Partition) bool {
+	return a.lacksFollower(p, a.opts.Now().Add(-a.followerTimeout()))
+}
+
+// followerTimeout is how long a follower may go without fetching: two fetch waits, but at least a second.
+func (a *API) followerTimeout() time.Duration {
+	c := &a.opts.Config.Cluster
+	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
+}
+
+// followerPoll is how often awaitFollowers checks for fetches.
+const followerPoll = 10 * time.Millisecond
+
+// awaitFollowers waits until all electable replicas have fetched again, which proves that the partition had no other
+// leader at the time of the call. It returns false if one has stopped fetching.
+func (a *API) awaitFollowers(p *metadata.Partition) bool {
+	for began := a.opts.Now(); a.lacksFollower(p, began); time.Sleep(followerPoll) {
+		if a.mayHaveStaleState(p) {
+			return false
+		}
+	}
+	return true
+}
+
+// lacksFollower reports whether an electable replica has not fetched from this node since the given time.
+func (a *API) lacksFollower(p *metadata.Partition, since time.Time) bool {
 	for _, members := range [][]model.NodeID{p.ISR, p.ELR} {
 		for _, id := range members {
 			if id != a.opts.Self && !a.followers.fetchedSince(id, since) {
@@ -80,7 +126,7 @@ func (d leaseGuard) Submit(shard int32, in any, done coordinator.Done) error {
 	if d.mayBeLedElsewhere(shard) {
 		return coordinator.ErrNotCoordinator
 	}
-	if d.api.isIsolated() && isOffsetFetch(in) {
+	if d.api.isIsolated() && readsOffsets(in) {
 		done = d.confirmLeadership(shard, done)
 	}
 	return d.Coordinator.Submit(shard, in, done)
@@ -92,15 +138,7 @@ func (d leaseGuard) mayBeLedElsewhere(shard int32) bool {
 		return false
 	}
 	t := d.api.opts.Metadata.Image().Topic(d.topic)
-	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.lacksFollower(t.Partitions[shard], d.followerTimeout())
-}
-
-// followerTimeout is how long a follower may go without fetching: two fetch waits, but at least a second. It is
-// shorter than the timeout used for records. Followers keep fetching until there is a new leader, and any
-// coordinator response after that point is wrong.
-func (d leaseGuard) followerTimeout() time.Duration {
-	c := &d.api.opts.Config.Cluster
-	return min(max(2*c.Fetch.Wait, time.Second), c.SessionTimeout)
+	return t != nil && shard >= 0 && int(shard) < len(t.Partitions) && d.api.mayHaveStaleState(t.Partitions[shard])
 }
 
 // confirmLeadership delays a response until the followers have fetched again. That proves that no follower had
@@ -111,7 +149,7 @@ func (d leaseGuard) confirmLeadership(shard int32, done coordinator.Done) coordi
 			done(nil, err)
 			return
 		}
-		time.AfterFunc(d.api.opts.Config.Cluster.Fetch.Wait+d.followerTimeout(), func() {
+		time.AfterFunc(d.api.opts.Config.Cluster.Fetch.Wait+d.api.followerTimeout(), func() {
 			if !d.api.isIsolated() || d.mayBeLedElsewhere(shard) { // A node that has reconnected may have learned of another leader.
 				done(nil, coordinator.ErrNotCoordinator)
 				return
@@ -121,7 +159,13 @@ func (d leaseGuard) confirmLeadership(shard int32, done coordinator.Done) coordi
 	}
 }
 
-func isOffsetFetch(in any) bool {
-	q, ok := in.(group.Request)
-	return ok && q.Body.Key() == wire.OffsetFetchKey
+// readsOffsets reports whether a request reads the position from which consumers continue.
+func readsOffsets(in any) bool {
+	switch q := in.(type) {
+	case group.Request:
+		return q.Body.Key() == wire.OffsetFetchKey
+	case *share.Operation:
+		return q.API == wire.ReadShareGroupStateKey || q.API == wire.ReadShareGroupStateSummaryKey
+	}
+	return false
 }

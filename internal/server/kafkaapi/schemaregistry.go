@@ -40,10 +40,10 @@ func (s *session) serveSchemaLogEnvelope(c *call, q *wire.EnvelopeRequest) bool 
 }
 
 // TrustedReplica returns this node's replica of a partition, unless the node is isolated and the partition may have a
-// leader that it does not know of.
+// leader that it does not know of. An isolated node waits for the next fetch of each follower to find out.
 func (a *API) TrustedReplica(p model.Partition) (*partition.Partition, error) {
 	t := a.opts.Metadata.Image().Topic(p.Topic)
-	if t != nil && int(p.Index) < len(t.Partitions) && a.isIsolated() && a.mayBeLedElsewhere(t.Partitions[p.Index]) {
+	if t != nil && int(p.Index) < len(t.Partitions) && a.isIsolated() && !a.awaitFollowers(t.Partitions[p.Index]) {
 		return nil, partition.ErrNotLeader
 	}
 	return a.opts.Replicas.Partition(p)

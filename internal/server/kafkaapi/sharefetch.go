@@ -149,6 +149,9 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 	if !f.attached {
 		f.attach()
 	}
+	if f.session.isIsolated() {
+		f.rejectStalePartitions()
+	}
 	if f.cancelBacklogWait(); f.minBytes > 0 && !late && f.mayWait() && f.awaitBacklog() {
 		return false
 	}
@@ -160,7 +163,7 @@ func (f *shareFetchOp) isComplete(now time.Time) bool {
 // attach finds the share partitions.
 func (f *shareFetchOp) attach() {
 	s := f.session
-	image, suspect := s.opts.Metadata.Image(), s.isIsolated()
+	image := s.opts.Metadata.Image()
 	f.attached = true
 	var t *metadata.Topic
 	for i := range f.parts {
@@ -171,16 +174,24 @@ func (f *shareFetchOp) attach() {
 		if p.err = f.checkPartition(t, p.slot.Index); p.err != nil {
 			continue
 		}
-		if suspect && s.mayBeLedElsewhere(t.Partitions[p.slot.Index]) { // Another leader may have had the records acknowledged.
-			p.err = wire.NotLeaderOrFollower
-			continue
-		}
 		if p.partition = p.slot.Partition(); p.partition != nil {
 			continue
 		}
 		replica, err := s.replicaOf(t, p.slot.Index)
 		if p.err = err; err == nil {
 			p.partition, p.err = s.shareLeader.Attach(f.share, p.slot, replica)
+		}
+	}
+}
+
+// rejectStalePartitions fails the partitions whose records another leader may have had acknowledged. It runs before
+// each acquisition, because a fetch can wait for longer than a failover takes.
+func (f *shareFetchOp) rejectStalePartitions() {
+	image := f.session.opts.Metadata.Image()
+	for i := range f.parts {
+		p := &f.parts[i]
+		if t := image.TopicByID(p.slot.Topic); p.err == nil && t != nil && f.session.mayHaveStaleState(t.Partitions[p.slot.Index]) {
+			p.err = wire.NotLeaderOrFollower
 		}
 	}
 }
