@@ -15,7 +15,8 @@ import (
 
 // Remote is the range of a log that is in remote storage.
 type Remote struct {
-	// StorageID is zero if the log has no RemoteFile.
+	// StorageID is zero if the log has no remote range, or one that ends below its local segments. Start is then only the
+	// first local offset, and remote storage may hold earlier records.
 	StorageID model.UUID
 	// Start is the log start offset. The records in [Start, End) are in remote storage, and Epochs are their leader epochs.
 	Start, End model.Offset
@@ -57,8 +58,6 @@ func (l *Log) LogStart() model.Offset {
 }
 
 func (l *Log) logStartLocked() model.Offset {
-	// Only uploaded segments are evicted. If the local segments begin above the remote range, records were deleted there,
-	// and with them all earlier ones.
 	if r := l.mu.remote; r != nil && l.mu.start <= r.End {
 		return min(r.Start, l.mu.start)
 	}
@@ -69,8 +68,9 @@ func (l *Log) logStartLocked() model.Offset {
 func (l *Log) Remote() (r Remote) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.mu.remote != nil {
-		r = *l.mu.remote
+	// Only uploaded or deleted segments leave the disk, so a range that ends below the local ones is outdated.
+	if stored := l.mu.remote; stored != nil && l.mu.start <= max(stored.Start, stored.End) {
+		r = *stored
 	}
 	r.Start = l.logStartLocked()
 	r.End = max(r.Start, r.End)
@@ -169,7 +169,10 @@ func (l *Log) storeRemote(r Remote, mayLowerStart bool) error {
 func (l *Log) DropRemoteUnless(storageID model.UUID) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if id := l.Remote().StorageID; id.IsZero() || id == storageID || l.Err() != nil {
+	l.mu.Lock()
+	r := l.mu.remote
+	l.mu.Unlock()
+	if r == nil || r.StorageID == storageID || l.Err() != nil {
 		return nil
 	}
 	l.mu.Lock()
