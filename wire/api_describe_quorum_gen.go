@@ -6,6 +6,7 @@ package wire
 type DescribeQuorumRequest struct {
 	Topics               []DescribeQuorumRequestTopicData // versions 0+
 	IncludeLogDirReports bool                             // versions 0+, tag 10000
+	IncludeReplicaCounts bool                             // versions 0+, tag 10020
 }
 
 // NewDescribeQuorumRequest returns a DescribeQuorumRequest with Kafka's defaults.
@@ -42,6 +43,7 @@ func (m *DescribeQuorumRequest) ReadFrom(r *Reader, version int16) error {
 func (m *DescribeQuorumRequest) Reset() {
 	m.Topics = m.Topics[:0]
 	m.IncludeLogDirReports = false
+	m.IncludeReplicaCounts = false
 }
 
 func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -56,10 +58,17 @@ func (m *DescribeQuorumRequest) appendTo(dst []byte, version int16) ([]byte, err
 	if m.IncludeLogDirReports {
 		tags++
 	}
+	if m.IncludeReplicaCounts {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if m.IncludeLogDirReports {
 		dst = AppendTag(dst, 10000, 1)
 		dst = AppendBool(dst, m.IncludeLogDirReports)
+	}
+	if m.IncludeReplicaCounts {
+		dst = AppendTag(dst, 10020, 1)
+		dst = AppendBool(dst, m.IncludeReplicaCounts)
 	}
 	return dst, nil
 }
@@ -73,12 +82,17 @@ func (m *DescribeQuorumRequest) readFrom(r *Reader, version int16) {
 		}
 	}
 	m.IncludeLogDirReports = false
+	m.IncludeReplicaCounts = false
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
 		case 10000:
 			end := r.enter(size)
 			m.IncludeLogDirReports = r.Bool()
+			r.leave(end)
+		case 10020:
+			end := r.enter(size)
+			m.IncludeReplicaCounts = r.Bool()
 			r.leave(end)
 		default:
 			r.skip(size)
@@ -149,11 +163,15 @@ func (m *DescribeQuorumRequestPartitionData) readFrom(r *Reader, version int16) 
 
 // DescribeQuorumResponse is Kafka's DescribeQuorum response, key 55: versions 0-2, flexible from 0.
 type DescribeQuorumResponse struct {
-	ErrorCode     int16                                // versions 0+
-	ErrorMessage  *string                              // versions 2+, nullable 2+, ignorable
-	Topics        []DescribeQuorumResponseTopicData    // versions 0+
-	Nodes         []DescribeQuorumResponseNode         // versions 2+
-	LogDirReports []DescribeQuorumResponseLogDirReport // versions 0+, tag 10000
+	ErrorCode                     int16                                // versions 0+
+	ErrorMessage                  *string                              // versions 2+, nullable 2+, ignorable
+	Topics                        []DescribeQuorumResponseTopicData    // versions 0+
+	Nodes                         []DescribeQuorumResponseNode         // versions 2+
+	LogDirReports                 []DescribeQuorumResponseLogDirReport // versions 0+, tag 10000
+	PartitionCount                int32                                // versions 0+, default -1, tag 10020
+	OfflinePartitionCount         int32                                // versions 0+, tag 10021
+	UnderReplicatedPartitionCount int32                                // versions 0+, tag 10022
+	ReplicaCounts                 []DescribeQuorumResponseReplicaCount // versions 0+, tag 10023
 }
 
 // NewDescribeQuorumResponse returns a DescribeQuorumResponse with Kafka's defaults.
@@ -190,6 +208,10 @@ func (m *DescribeQuorumResponse) Reset() {
 	m.Topics = m.Topics[:0]
 	m.Nodes = m.Nodes[:0]
 	m.LogDirReports = m.LogDirReports[:0]
+	m.PartitionCount = -1
+	m.OfflinePartitionCount = 0
+	m.UnderReplicatedPartitionCount = 0
+	m.ReplicaCounts = m.ReplicaCounts[:0]
 }
 
 func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -221,6 +243,18 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 	if len(m.LogDirReports) != 0 {
 		tags++
 	}
+	if m.PartitionCount != -1 {
+		tags++
+	}
+	if m.OfflinePartitionCount != 0 {
+		tags++
+	}
+	if m.UnderReplicatedPartitionCount != 0 {
+		tags++
+	}
+	if len(m.ReplicaCounts) != 0 {
+		tags++
+	}
 	dst = AppendUvarint(dst, tags)
 	if len(m.LogDirReports) != 0 {
 		dst = openTag(dst, 10000)
@@ -228,6 +262,29 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 		dst = appendLen(dst, len(m.LogDirReports), true)
 		for i := range m.LogDirReports {
 			if dst, err = m.LogDirReports[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
+	if m.PartitionCount != -1 {
+		dst = AppendTag(dst, 10020, 4)
+		dst = AppendInt32(dst, m.PartitionCount)
+	}
+	if m.OfflinePartitionCount != 0 {
+		dst = AppendTag(dst, 10021, 4)
+		dst = AppendInt32(dst, m.OfflinePartitionCount)
+	}
+	if m.UnderReplicatedPartitionCount != 0 {
+		dst = AppendTag(dst, 10022, 4)
+		dst = AppendInt32(dst, m.UnderReplicatedPartitionCount)
+	}
+	if len(m.ReplicaCounts) != 0 {
+		dst = openTag(dst, 10023)
+		start := len(dst)
+		dst = appendLen(dst, len(m.ReplicaCounts), true)
+		for i := range m.ReplicaCounts {
+			if dst, err = m.ReplicaCounts[i].appendTo(dst, version); err != nil {
 				return dst, err
 			}
 		}
@@ -262,6 +319,10 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 		m.Nodes = m.Nodes[:0]
 	}
 	m.LogDirReports = m.LogDirReports[:0]
+	m.PartitionCount = -1
+	m.OfflinePartitionCount = 0
+	m.UnderReplicatedPartitionCount = 0
+	m.ReplicaCounts = m.ReplicaCounts[:0]
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -270,6 +331,28 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 			m.LogDirReports = sized(r, m.LogDirReports, r.arrayLen(true, false, 6))
 			for i := range m.LogDirReports {
 				m.LogDirReports[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
+			r.leave(end)
+		case 10020:
+			end := r.enter(size)
+			m.PartitionCount = r.Int32()
+			r.leave(end)
+		case 10021:
+			end := r.enter(size)
+			m.OfflinePartitionCount = r.Int32()
+			r.leave(end)
+		case 10022:
+			end := r.enter(size)
+			m.UnderReplicatedPartitionCount = r.Int32()
+			r.leave(end)
+		case 10023:
+			end := r.enter(size)
+			m.ReplicaCounts = sized(r, m.ReplicaCounts, r.arrayLen(true, false, 21))
+			for i := range m.ReplicaCounts {
+				m.ReplicaCounts[i].readFrom(r, version)
 				if r.failed() {
 					return
 				}
@@ -575,5 +658,42 @@ func (m *DescribeQuorumResponseLogDirReport) appendTo(dst []byte, version int16)
 func (m *DescribeQuorumResponseLogDirReport) readFrom(r *Reader, version int16) {
 	m.NodeID = r.Int32()
 	m.Report = r.blob(true, false)
+	r.SkipTags()
+}
+
+// DescribeQuorumResponseReplicaCount is Kafka's ReplicaCount, inside DescribeQuorumResponse.
+type DescribeQuorumResponseReplicaCount struct {
+	NodeID    int32 // versions 0+
+	Replicas  int32 // versions 0+
+	Leaders   int32 // versions 0+
+	OutOfSync int32 // versions 0+
+	Hidden    int32 // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *DescribeQuorumResponseReplicaCount) Reset() {
+	m.NodeID = 0
+	m.Replicas = 0
+	m.Leaders = 0
+	m.OutOfSync = 0
+	m.Hidden = 0
+}
+
+func (m *DescribeQuorumResponseReplicaCount) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendInt32(dst, m.NodeID)
+	dst = AppendInt32(dst, m.Replicas)
+	dst = AppendInt32(dst, m.Leaders)
+	dst = AppendInt32(dst, m.OutOfSync)
+	dst = AppendInt32(dst, m.Hidden)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *DescribeQuorumResponseReplicaCount) readFrom(r *Reader, version int16) {
+	m.NodeID = r.Int32()
+	m.Replicas = r.Int32()
+	m.Leaders = r.Int32()
+	m.OutOfSync = r.Int32()
+	m.Hidden = r.Int32()
 	r.SkipTags()
 }

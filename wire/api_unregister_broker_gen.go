@@ -4,7 +4,8 @@ package wire
 
 // UnregisterBrokerRequest is Kafka's UnregisterBroker request, key 64: versions 0, flexible from 0.
 type UnregisterBrokerRequest struct {
-	BrokerID int32 // versions 0+
+	BrokerID    int32 // versions 0+
+	MaxReplicas int32 // versions 0+, default -1, tag 10020
 }
 
 // NewUnregisterBrokerRequest returns a UnregisterBrokerRequest with Kafka's defaults.
@@ -40,17 +41,37 @@ func (m *UnregisterBrokerRequest) ReadFrom(r *Reader, version int16) error {
 // Reset implements [Message].
 func (m *UnregisterBrokerRequest) Reset() {
 	m.BrokerID = 0
+	m.MaxReplicas = -1
 }
 
 func (m *UnregisterBrokerRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 	dst = AppendInt32(dst, m.BrokerID)
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.MaxReplicas != -1 {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.MaxReplicas != -1 {
+		dst = AppendTag(dst, 10020, 4)
+		dst = AppendInt32(dst, m.MaxReplicas)
+	}
 	return dst, nil
 }
 
 func (m *UnregisterBrokerRequest) readFrom(r *Reader, version int16) {
 	m.BrokerID = r.Int32()
-	r.SkipTags()
+	m.MaxReplicas = -1
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 10020:
+			end := r.enter(size)
+			m.MaxReplicas = r.Int32()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // UnregisterBrokerResponse is Kafka's UnregisterBroker response, key 64: versions 0, flexible from 0.

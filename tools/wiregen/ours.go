@@ -33,13 +33,27 @@ const ours = `{
 	"PartitionRecord": [
 		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
 	],
+	"UnregisterBrokerRequest": [
+		{"name": "MaxReplicas", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10020, "default": "-1"}
+	],
 	"DescribeQuorumRequest": [
-		{"name": "IncludeLogDirReports", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
+		{"name": "IncludeLogDirReports", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000},
+		{"name": "IncludeReplicaCounts", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10020}
 	],
 	"DescribeQuorumResponse": [
 		{"name": "LogDirReports", "type": "[]LogDirReport", "versions": "0+", "taggedVersions": "0+", "tag": 10000, "fields": [
 			{"name": "NodeId", "type": "int32", "versions": "0+"},
 			{"name": "Report", "type": "bytes", "versions": "0+"}
+		]},
+		{"name": "PartitionCount", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10020, "default": "-1"},
+		{"name": "OfflinePartitionCount", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10021},
+		{"name": "UnderReplicatedPartitionCount", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10022},
+		{"name": "ReplicaCounts", "type": "[]ReplicaCount", "versions": "0+", "taggedVersions": "0+", "tag": 10023, "fields": [
+			{"name": "NodeId", "type": "int32", "versions": "0+"},
+			{"name": "Replicas", "type": "int32", "versions": "0+"},
+			{"name": "Leaders", "type": "int32", "versions": "0+"},
+			{"name": "OutOfSync", "type": "int32", "versions": "0+"},
+			{"name": "Hidden", "type": "int32", "versions": "0+"}
 		]}
 	],
 	"DescribeLogDirsRequest": [

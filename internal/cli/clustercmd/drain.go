@@ -73,7 +73,7 @@ func drain(cmd *cobra.Command, f *connect.Flags, id model.NodeID, dropReplicas b
 		if err != nil {
 			return err
 		}
-		if unchanged := r.Stay > 0 && r.Stay == r.Partitions; !unchanged {
+		if unchanged := r.Partitions > 0 && r.Stay+r.Hidden == r.Partitions; !unchanged {
 			err = f.Print(cmd.OutOrStdout(), r, func(out io.Writer) error { return printDrain(out, r) })
 		}
 		return cmp.Or(err, r.Incomplete("--fewer-copies"))

@@ -91,6 +91,24 @@ func toInt32s(list []model.NodeID) []int32 {
 	return out
 }
 
+// CheckDrained rejects the removal of a broker that has more replicas than the operator has agreed to give up. A
+// negative limit allows any number, as Kafka does.
+func CheckDrained(image *metadata.Image, id model.NodeID, maxReplicas int) error {
+	replicas := 0
+	image.Topics("", func(t *metadata.Topic) bool {
+		for _, p := range t.Partitions {
+			if slices.Contains(p.Replicas, id) {
+				replicas++
+			}
+		}
+		return true
+	})
+	if maxReplicas >= 0 && replicas > maxReplicas {
+		return reject(ErrPolicy, "Broker ID %d still has replicas of %d partitions: drain it before it is unregistered", id, replicas)
+	}
+	return nil
+}
+
 // Unregister permanently removes a broker from its ISRs and from the cluster. This node cannot unregister itself,
 // because it would keep running without leading anything.
 func (r Rules) Unregister(image *metadata.Image, id model.NodeID) ([]metadata.Record, error) {

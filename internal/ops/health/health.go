@@ -37,6 +37,8 @@ type Cluster struct {
 	// Secure is the step of 'cluster secure' that the queried node has reached, or "" for none.
 	Secure string `json:"secure,omitempty"`
 	voters int    // Size of the quorum, including controller-only nodes.
+	// isCounted means that the counts come from the controller, and so cover all topics.
+	isCounted bool
 }
 
 // Node is one node in the report.
@@ -52,6 +54,8 @@ type Node struct {
 	Leads  int    `json:"leads"`
 	Copies int    `json:"copies"`
 	Behind int    `json:"behind"`
+	// Hidden counts the replicas of topics that the caller may not describe. They are included in Copies.
+	Hidden int `json:"hidden,omitempty"`
 	// Chains counts the node's roles in chain replication. It is nil if the cluster has no chains.
 	Chains *Roles `json:"chains,omitempty"`
 	// Drained means that the node receives no replicas.
@@ -156,8 +160,10 @@ func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataRespons
 	if err := h.readControllerState(ctx, b); err != nil {
 		return nil, err
 	}
-	for i := range meta.Topics {
-		h.count(&meta.Topics[i])
+	if !h.isCounted {
+		for i := range meta.Topics {
+			h.count(&meta.Topics[i])
+		}
 	}
 	h.findProblems()
 	return h, nil
@@ -340,6 +346,7 @@ func (h *Cluster) readQuorum(ctx context.Context, b cluster.Broker) error {
 func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQuorumResponsePartitionData, error) {
 	q := wire.NewDescribeQuorumRequest()
 	q.IncludeLogDirReports = true
+	q.IncludeReplicaCounts = true
 	t := wire.Extend(&q.Topics)
 	t.TopicName = "__cluster_metadata"
 	wire.Extend(&t.Partitions).PartitionIndex = 0
@@ -355,6 +362,7 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	}
 	h.findControllers(r)
 	h.attachLogDirs(r.LogDirReports)
+	h.attachCounts(r)
 	return &r.Topics[0].Partitions[0], nil
 }
 
@@ -381,6 +389,21 @@ func (h *Cluster) findControllers(r *wire.DescribeQuorumResponse) {
 	}
 	slices.SortFunc(h.Controllers, func(a, b *Node) int { return cmp.Compare(a.ID, b.ID) })
 }
+
+// attachCounts records the controller's partition and replica counts. Kafka and earlier releases report none.
+func (h *Cluster) attachCounts(r *wire.DescribeQuorumResponse) {
+	if h.isCounted = r.PartitionCount >= 0; !h.isCounted {
+		return
+	}
+	h.Partitions, h.Leaderless, h.Behind = int(r.PartitionCount), int(r.OfflinePartitionCount), int(r.UnderReplicatedPartitionCount)
+	for _, c := range r.ReplicaCounts {
+		n := h.Node(c.NodeID)
+		n.Copies, n.Leads, n.Behind, n.Hidden = int(c.Replicas), int(c.Leaders), int(c.OutOfSync), int(c.Hidden)
+	}
+}
+
+// CoversAllTopics reports whether the counts include the topics that the caller may not describe.
+func (h *Cluster) CoversAllTopics() bool { return h.isCounted }
 
 // count adds a topic's partitions to the cluster and node totals.
 func (h *Cluster) count(t *wire.MetadataResponseTopic) {

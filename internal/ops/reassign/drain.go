@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/balance"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
@@ -20,18 +21,25 @@ import (
 // DrainReport is the outcome of draining a node.
 type DrainReport struct {
 	Node       model.NodeID `json:"node"`
-	Partitions int          `json:"partitions"` // The number of partitions on the node at the start.
-	Moved      int          `json:"moved"`      // Reassigned to other nodes.
-	Stay       int          `json:"stay"`       // No target node is available.
-	Leaderless int          `json:"leaderless"` // No leader to replicate from.
+	Partitions int          `json:"partitions"`       // The number of partitions on the node at the start.
+	Moved      int          `json:"moved"`            // Reassigned to other nodes.
+	Stay       int          `json:"stay"`             // No target node is available.
+	Leaderless int          `json:"leaderless"`       // No leader to replicate from.
+	Hidden     int          `json:"hidden,omitempty"` // The caller may not describe their topics.
 
 	dropReplicas bool
 }
+
+// remaining returns the number of replicas that cannot be moved.
+func (r *DrainReport) remaining() int { return r.Stay + r.Leaderless + r.Hidden }
 
 // Incomplete returns an error that explains why the node still has replicas, or nil if it has none. dropOption is
 // the name of the option that drops those replicas.
 func (r *DrainReport) Incomplete(dropOption string) error {
 	switch {
+	case r.Hidden > 0:
+		return fmt.Errorf("node %d has %s of topics that you may not describe, so do not stop it or empty its disk: "+
+			"run the command as a user with Describe on all topics", r.Node, phrase.Count(r.Hidden, "replica"))
 	case r.Leaderless > 0:
 		return fmt.Errorf("node %d has replicas of %s without a leader, which cannot be moved: start the nodes that were last in the ISR",
 			r.Node, phrase.Count(r.Leaderless, "partition"))
@@ -65,9 +73,12 @@ func PlanDrain(ctx context.Context, a *admin.Client, id model.NodeID) (Plan, *Dr
 		return Plan{}, nil, err
 	}
 	r := &DrainReport{Node: id}
+	if _, r.Hidden, err = l.countReplicas(ctx, a, id); err != nil {
+		return Plan{}, nil, err
+	}
 	var plan Plan
 	plan, r.Partitions = r.plan(l)
-	if r.Moved = r.Partitions - r.Stay - r.Leaderless; r.Stay == r.Partitions {
+	if r.Moved = r.Partitions - r.remaining(); r.Stay == r.Partitions {
 		plan = Plan{}
 	}
 	return plan, r, nil
@@ -80,20 +91,18 @@ func Drain(ctx context.Context, a *admin.Client, id model.NodeID, dropReplicas b
 	r := &DrainReport{Node: id, dropReplicas: dropReplicas}
 	for first := true; ; first = false {
 		var plan Plan
+		unchanged := false
 		err := o.Step(ctx, func(ctx context.Context) error {
-			l, err := ReadLayout(ctx, a)
-			if err == nil {
-				err = l.CheckNode(id)
-			}
-			if err != nil {
+			var hosted int
+			err := cluster.Retry(ctx, func() (err error) {
+				plan, hosted, err = r.planRound(ctx, a, first)
+				return err
+			})
+			if err != nil || !first {
 				return err
 			}
-			hosted := 0
-			if plan, hosted = r.plan(l); first {
-				r.Partitions = hosted
-			}
-			if first && hosted > 0 && r.Stay == hosted {
-				plan = Plan{}
+			r.Partitions = hosted
+			if unchanged = hosted > 0 && r.Stay+r.Hidden == hosted; unchanged {
 				return nil
 			}
 			return setDrained(ctx, a, id, true)
@@ -101,14 +110,36 @@ func Drain(ctx context.Context, a *admin.Client, id model.NodeID, dropReplicas b
 		if err != nil {
 			return nil, err
 		}
-		r.Moved = r.Partitions - r.Stay - r.Leaderless
-		if len(plan.Moves)+len(plan.InProgress) == 0 {
+		r.Moved = max(0, r.Partitions-r.remaining())
+		// The first round cannot be the last: the node could still get new replicas when it was planned.
+		if unchanged || !first && len(plan.Moves)+len(plan.InProgress) == 0 {
 			return r, nil
 		}
 		if err := Execute(ctx, a, plan, o); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// planRound plans the next moves of a drain. If there are none, the controller must confirm that the node has no
+// other replicas.
+func (r *DrainReport) planRound(ctx context.Context, a *admin.Client, first bool) (plan Plan, hosted int, err error) {
+	l, err := ReadLayout(ctx, a)
+	if err == nil {
+		err = l.CheckNode(r.Node)
+	}
+	if err != nil {
+		return Plan{}, 0, err
+	}
+	var total int
+	if total, r.Hidden, err = l.countReplicas(ctx, a, r.Node); err != nil {
+		return Plan{}, 0, err
+	}
+	plan, hosted = r.plan(l)
+	if !first && len(plan.Moves)+len(plan.InProgress) == 0 && total > hosted { // A broker's metadata may be behind.
+		return Plan{}, 0, fmt.Errorf("node %d has %s, but the metadata lists %d: %w", r.Node, phrase.Count(total, "replica"), hosted, wire.ReplicaNotAvailable)
+	}
+	return plan, hosted, nil
 }
 
 // plan picks new nodes for the node's replicas, and counts the replicas.
@@ -126,9 +157,12 @@ func (r *DrainReport) plan(l *Layout) (plan Plan, hosted int) {
 	for id, m := range l.Moving {
 		if slices.Contains(m.Removing, r.Node) {
 			plan.InProgress = append(plan.InProgress, id)
+			if _, listed := l.leader[id]; listed {
+				hosted++
+			}
 		}
 	}
-	return plan, r.Leaderless + countHosted(l.Partitions) + len(plan.InProgress)
+	return plan, hosted + r.Leaderless + r.Hidden + countHosted(l.Partitions)
 }
 
 // EndDrain lets a drained node receive replicas again.

@@ -6,6 +6,7 @@ package reassign
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,7 +16,9 @@ import (
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
 	"github.com/barnabas-log/barnabas/internal/ops/balance"
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
@@ -41,6 +44,8 @@ type Layout struct {
 	// because there is no source to replicate from.
 	leader map[model.Partition]model.NodeID
 	inSync map[model.Partition][]model.NodeID
+	// unlisted counts the logs of each live node whose partitions are not in the layout.
+	unlisted map[model.NodeID]int
 }
 
 // ReadLayout fetches everything that a reassignment plan needs.
@@ -62,6 +67,7 @@ func ReadLayout(ctx context.Context, a *admin.Client) (*Layout, error) {
 		return nil, err
 	}
 	l.addSizes(dirs)
+	l.countUnlisted(dirs)
 	return l, nil
 }
 
@@ -171,6 +177,38 @@ func (l *Layout) addSizes(dirsByTarget [][]admin.LogDir) {
 			}
 		}
 	}
+}
+
+func (l *Layout) countUnlisted(dirsByTarget [][]admin.LogDir) {
+	l.unlisted = map[model.NodeID]int{}
+	for i, dirs := range dirsByTarget {
+		for _, d := range dirs {
+			for id := range d.Bytes {
+				if _, listed := l.leader[id]; !listed && id.Topic != metadata.LogTopic {
+					l.unlisted[l.targets[i].ID]++
+				}
+			}
+		}
+	}
+}
+
+// countReplicas asks the controller how many replicas a node has, and how many of them belong to topics that the
+// caller may not describe. Kafka and earlier releases do not say, so the node's log directories stand in for hidden,
+// and total is 0.
+func (l *Layout) countReplicas(ctx context.Context, a *admin.Client, id model.NodeID) (total, hidden int, err error) {
+	node := &health.Node{ID: id}
+	h := &health.Cluster{Nodes: []*health.Node{node}}
+	err = cluster.Retry(ctx, func() error {
+		_, err := h.Quorum(ctx, a.Cluster())
+		return err
+	})
+	switch {
+	case h.CoversAllTopics():
+		return node.Copies, node.Hidden, nil
+	case err == nil || errors.Is(err, conn.ErrUnsupported):
+		return 0, l.unlisted[id], nil
+	}
+	return 0, 0, err
 }
 
 // CheckNode returns an error that lists the existing nodes if there is none with the given id.

@@ -47,6 +47,12 @@ func PlanRemoval(ctx context.Context, a *admin.Client, id model.NodeID, force bo
 			return nil, fmt.Errorf("node %d is up, or was a few seconds ago: drain it and stop it before you remove it", id)
 		}
 		drain := &DrainReport{Node: id, dropReplicas: force}
+		if _, drain.Hidden, err = l.countReplicas(ctx, a, id); err != nil {
+			return nil, err
+		}
+		if drain.Hidden > 0 { // Not even by force, because the caller cannot be told what would be lost.
+			return nil, fmt.Errorf("not removed: %w", drain.Incomplete(""))
+		}
 		if r.Effects = replicaEffects(l, drain); !force && drain.Incomplete("") != nil {
 			r.Effects = nil // The node will not be removed.
 			return r, nil
@@ -88,21 +94,29 @@ func Remove(ctx context.Context, a *admin.Client, r *Removal, o Options) (report
 			return nil, err
 		}
 	}
-	if err := report.Incomplete("--force"); err != nil && !r.force {
+	if err := report.Incomplete("--force"); err != nil && (!r.force || report.Hidden > 0) {
 		return nil, fmt.Errorf("not removed: %w", err)
 	}
-	return report, o.Step(ctx, func(ctx context.Context) error { return r.unregister(ctx, a) })
+	return report, o.Step(ctx, func(ctx context.Context) error { return r.unregister(ctx, a, report.Stay+report.Leaderless) })
 }
 
-func (r *Removal) unregister(ctx context.Context, a *admin.Client) error {
+// unregister removes the node, unless the controller finds more than maxReplicas replicas on it.
+func (r *Removal) unregister(ctx context.Context, a *admin.Client, maxReplicas int) error {
 	if err := voters.Remove(ctx, a, r.node); err != nil {
 		return err
 	}
-	unregister := a.UnregisterController
-	if r.isBroker {
-		unregister = a.Unregister
-	}
-	err := cluster.Retry(ctx, func() error { return adminerr.Cause(unregister(ctx, r.node)) })
+	err := cluster.Retry(ctx, func() error {
+		if !r.isBroker {
+			return adminerr.Cause(a.UnregisterController(ctx, r.node))
+		}
+		q := wire.NewUnregisterBrokerRequest()
+		q.BrokerID, q.MaxReplicas = int32(r.node), int32(maxReplicas)
+		response, err := cluster.Request[*wire.UnregisterBrokerResponse](ctx, a.Cluster(), q)
+		if err != nil {
+			return err
+		}
+		return cluster.ResponseError(response.ErrorCode, response.ErrorMessage)
+	})
 	if err != nil && !errors.Is(err, wire.BrokerIDNotRegistered) && !errors.Is(err, wire.ControllerIDNotRegistered) {
 		return err
 	}

@@ -34,6 +34,9 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 	if only && c.Version >= quorumDirectories {
 		s.describeNodes(r)
 	}
+	if q.IncludeReplicaCounts {
+		s.addReplicaCounts(c, r)
+	}
 	if q.IncludeLogDirReports && s.opts.LogDirReport != nil {
 		s.addLogDirReports(r)
 	}

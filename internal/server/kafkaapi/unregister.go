@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -11,6 +12,9 @@ func (s *session) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wir
 	r := wire.NewUnregisterBrokerResponse()
 	id := model.NodeID(q.BrokerID)
 	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
+		if err := controller.CheckDrained(image, id, int(q.MaxReplicas)); err != nil {
+			return nil, err
+		}
 		return s.opts.Rules.Unregister(image, id)
 	})
 	r.ErrorCode, r.ErrorMessage = s.codeOf(err, c), message(err)
