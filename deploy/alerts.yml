@@ -269,7 +269,15 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "{{ $value }} partitions on {{ $labels.instance }} lack records in remote storage."
-          description: Objects were deleted from the bucket. Check its lifecycle rules. The log names the partition and the offset.
+          description: Objects in the bucket were deleted or damaged. Check its lifecycle rules. The log names the partition and the offset.
+
+      - alert: BarnabasRemoteReadsFail
+        expr: barnabas_remote_unreadable_partitions > 0
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "Consumers cannot read {{ $value }} partitions from remote storage on {{ $labels.instance }}."
+          description: Clients retry without reporting it. barnabas cluster status shows the offset and the error, such as a corrupt object or denied access.
 
       - alert: BarnabasDafkaRefuses
         expr: rate(barnabas_bridge_refused_messages_total[15m]) > 0

@@ -15,8 +15,10 @@ type RemoteStorage struct {
 	URL string
 	// AccessKeyID and SecretAccessKey are empty if the credentials come from elsewhere.
 	AccessKeyID, SecretAccessKey string
-	InstanceRole                 bool  // remote.storage.instance.role.enable
-	CacheBytes                   int64 // remote.storage.cache.bytes
+	InstanceRole                 bool          // remote.storage.instance.role.enable
+	CacheBytes                   int64         // remote.storage.cache.bytes
+	ReadBack                     bool          // remote.storage.read.back.enable
+	AsideRetention               time.Duration // remote.storage.aside.retention.ms
 	// BackupInterval is negative if backups are off. Without BackupPassword, they leave secrets out.
 	BackupInterval time.Duration
 	BackupPassword string
@@ -51,6 +53,7 @@ func (b *Broker) fillRemoteStorage() {
 		CopyRate: b.int("remote.log.manager.copy.max.bytes.per.second"), FetchRate: b.int("remote.log.manager.fetch.max.bytes.per.second"),
 		FetchWait: b.millis("remote.fetch.max.wait.ms"), ListOffsetsTimeout: b.millis("remote.list.offsets.request.timeout.ms"),
 		BackupInterval: b.millis("remote.storage.backup.interval.ms"), BackupPassword: text("remote.storage.backup.password"),
+		ReadBack: isSet("remote.storage.read.back.enable"), AsideRetention: b.millis("remote.storage.aside.retention.ms"),
 		FromLastTiered: isSet("follower.fetch.last.tiered.offset.enable"),
 	}
 }

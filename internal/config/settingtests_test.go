@@ -147,13 +147,15 @@ func proofs() map[string]string {
 		"test/simulation.TestDisablingAndDeletingRemoveTheObjects": "remote.log.delete.on.disable",
 		"test/simulation.TestCopyLagAndCopyDisableSettings": "remote.copy.lag.ms remote.copy.lag.bytes log.remote.copy.lag.ms log.remote.copy.lag.bytes " +
 			"log.local.retention.bytes local.retention.ms remote.log.copy.disable remote.log.manager.task.interval.ms",
-		"test/simulation.TestRestoreOfADestroyedCluster":    "remote.storage.backup.interval.ms remote.storage.backup.password",
-		"test/simulation.TestRemoteThrottleSettings":        "remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second",
-		"test/simulation.TestRemoteConcurrencySettings":     "remote.log.manager.copier.thread.pool.size remote.log.reader.threads remote.log.reader.max.pending.tasks",
-		"broker.TestRemoteStorageSettings":                  "remote.storage.access.key.id remote.storage.secret.access.key remote.storage.instance.role.enable remote.storage.cache.bytes",
-		"tests/dafka.TestBridgeGivesEachProducerAPartition": "dafka.enable dafka.config dafka.producers",
-		"tests/dafka.TestBridgeEnforcesMaxPartitions":       "dafka.max.partitions",
-		"tests/dafka.TestBridgePublishesCommittedRecords":   "dafka.publish",
+		"test/simulation.TestRestoreOfADestroyedCluster":     "remote.storage.backup.interval.ms remote.storage.backup.password",
+		"test/simulation.TestDamagedObjectsAreUploadedAgain": "remote.storage.read.back.enable",
+		"test/simulation.TestDroppedSegmentsAreSetAside":     "remote.storage.aside.retention.ms",
+		"test/simulation.TestRemoteThrottleSettings":         "remote.log.manager.copy.max.bytes.per.second remote.log.manager.fetch.max.bytes.per.second",
+		"test/simulation.TestRemoteConcurrencySettings":      "remote.log.manager.copier.thread.pool.size remote.log.reader.threads remote.log.reader.max.pending.tasks",
+		"broker.TestRemoteStorageSettings":                   "remote.storage.access.key.id remote.storage.secret.access.key remote.storage.instance.role.enable remote.storage.cache.bytes",
+		"tests/dafka.TestBridgeGivesEachProducerAPartition":  "dafka.enable dafka.config dafka.producers",
+		"tests/dafka.TestBridgeEnforcesMaxPartitions":        "dafka.max.partitions",
+		"tests/dafka.TestBridgePublishesCommittedRecords":    "dafka.publish",
 
 		"broker.TestTransactionSettings": "transaction.max.timeout.ms transactional.id.expiration.ms transaction.partition.verification.enable " +
 			"transaction.abort.timed.out.transaction.cleanup.interval.ms transaction.remove.expired.transaction.cleanup.interval.ms",

@@ -19,6 +19,10 @@ type RemoteStorage struct {
 	Incomplete int `json:"incomplete"`
 	// LastError is the error of one failing partition.
 	LastError string `json:"lastError,omitempty"`
+	// Unreadable counts the replicas whose remote reads keep failing. ReadError is the error of one of them, or else names
+	// what an incomplete partition lacks.
+	Unreadable int    `json:"unreadable"`
+	ReadError  string `json:"readError,omitempty"`
 	// RemoteBytes have been uploaded, and PendingBytes are in closed segments that have not.
 	RemoteBytes  int64 `json:"remoteBytes"`
 	PendingBytes int64 `json:"pendingBytes"`
@@ -57,8 +61,15 @@ func (n *Node) RemoteStorageProblems() (problems []string) {
 	if r != nil && r.Failing > 0 {
 		problems = append(problems, fmt.Sprintf("node %d cannot use remote storage for %s: %q", n.ID, phrase.Count(r.Failing, "partition"), r.LastError))
 	}
+	if r != nil && r.Unreadable > 0 {
+		problems = append(problems, fmt.Sprintf("consumers cannot read %s from remote storage on node %d: %q", phrase.Count(r.Unreadable, "partition"), n.ID, r.ReadError))
+	}
 	if r != nil && r.Incomplete > 0 {
-		problems = append(problems, fmt.Sprintf("remote storage lacks records of %s of node %d; see 'barnabas log verify --help'", phrase.Count(r.Incomplete, "partition"), n.ID))
+		problem := fmt.Sprintf("remote storage lacks records of %s of node %d; see 'barnabas log verify --help'", phrase.Count(r.Incomplete, "partition"), n.ID)
+		if r.Unreadable == 0 && r.ReadError != "" {
+			problem += fmt.Sprintf(": %q", r.ReadError)
+		}
+		problems = append(problems, problem)
 	}
 	if r != nil && r.BackupError != "" {
 		problems = append(problems, fmt.Sprintf("node %d cannot back up metadata, offsets or schemas, and is %s behind: %q", n.ID,

@@ -53,8 +53,11 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 	case a.Leader == p.self:
 		a.Leader, inSync = model.NoNode, false
 	}
-	if p.mu.awaitsRemote = p.mustAwaitRemoteLocked(a); p.mu.awaitsRemote {
+	if p.mu.remote.check = p.remoteCheckLocked(a); p.mu.remote.check != NoRemoteCheck {
 		a.Leader = model.NoNode
+	}
+	if p.Config().Tiering.IsOn() && a.Leader == model.NoNode && (len(a.Replicas) == 1 || p.mu.remote.check != NoRemoteCheck) {
+		resolved = false // The loss stays on record until the replica has looked in remote storage, also across a restart.
 	}
 	conflict := i.conflict
 	if inSync {

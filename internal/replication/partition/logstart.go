@@ -34,6 +34,7 @@ func (p *Partition) LogStartReplicated(start model.Offset) (bool, error) {
 
 // advanceLogStartLocked raises the log start offset and asks the Disk to make it durable.
 func (p *Partition) advanceLogStartLocked(start model.Offset, w *wakeList) error {
+	p.mu.remote.deletedBelow = max(p.mu.remote.deletedBelow, start)
 	if log := p.Log(); start > log.LogStart() {
 		if err := log.SetLogStart(start); err != nil {
 			return p.failLocked(err, w)
@@ -55,6 +56,7 @@ func (p *Partition) truncatedStartLocked() {
 	s := &p.mu.start
 	s.durable = min(s.durable, p.Start())
 	s.wanted = s.durable
+	p.mu.remote.deletedBelow = min(p.mu.remote.deletedBelow, p.Start())
 }
 
 // rewindToBatchLocked prepares an empty follower for the leader's first batch, if the leader's log start offset lies

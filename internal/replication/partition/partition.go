@@ -103,6 +103,7 @@ type Partition struct {
 		integrity integrity
 		waiters   waiters
 		start     logStart
+		remote    remoteState
 		dirty     bool  // NeedsSync has been called since the last BeginSync.
 		grown     bool  // LogGrew has been called since the last BeginRecoveryPoint.
 		failed    error // Why the partition is offline.
@@ -110,7 +111,6 @@ type Partition struct {
 		// appended counts the bytes appended since Open, and syncing is the part of them that the latest sync covers.
 		appended, syncing int64
 		uncommitted       appendSizes // Bytes appended above the high watermark.
-		awaitsRemote      bool        // See TieringState.AwaitsRemote.
 		followerReads     bool        // A copy of State.FollowerReads.
 		alignedEpoch      model.Epoch // The epoch in which this log is known not to diverge from the leader's.
 		since             model.Epoch // The epoch since which this replica has led; see ledSinceLocked.

@@ -1,13 +1,11 @@
 package partition
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
@@ -77,6 +75,15 @@ func (r *RemotePrefix) check(storageID model.UUID, epoch model.Epoch) error {
 	return nil
 }
 
+// isIn reports whether a log has all records of the prefix, or has deleted them.
+func (r *RemotePrefix) isIn(log *commitlog.Log) (bool, error) {
+	if r.End > log.End() || r.End <= log.LogStart() || len(r.Epochs) == 0 {
+		return r.End <= log.End(), nil
+	}
+	epoch, err := log.EpochAt(r.End - 1)
+	return epoch == r.Epochs[len(r.Epochs)-1].Epoch, err
+}
+
 // RestartAboveRemote empties the log and continues it after the leader's prefix, because the leader no longer has the
 // records that follow position at.
 //
@@ -92,64 +99,6 @@ func (p *Partition) RestartAboveRemote(at Position, prefix RemotePrefix) error {
 		}
 		return err
 	})
-}
-
-// mustAwaitRemoteLocked reports whether this replica must look in remote storage before it leads, because it has no
-// records and the partition may have had some: after an unclean election, which is also how a restored cluster starts,
-// or if its directory has been created again. Otherwise it would assign the offsets of those records again.
-func (p *Partition) mustAwaitRemoteLocked(a isr.Assignment) bool {
-	if !p.Config().Tiering.IsOn() || a.Leader != p.self || a.Epoch == 0 || p.mu.replica.IsLeader() {
-		return false
-	}
-	log := p.Log()
-	r := log.Remote()
-	if r.Start < log.End() {
-		return false
-	}
-	last, _ := log.LastEpoch() // If the epochs are unreadable, looking does no harm.
-	// A replica that has fetched from a leader and is still empty has lost nothing. A reassignment may elect it as it joins
-	// the ISR, before it has recorded that.
-	mayBeRecreated := log.End() == 0 && r.StorageID.IsZero() && p.mu.alignedEpoch == model.NoEpoch
-	return a.UncleanEpoch > max(r.CheckedEpoch, last) || mayBeRecreated
-}
-
-// AwaitsRemote is [TieringState.AwaitsRemote].
-func (p *Partition) AwaitsRemote() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.awaitsRemote
-}
-
-// AdoptRemote continues the log after the most recent records in remote storage, if they reach further than the log. The
-// replica leads once the caller has repeated its assignment.
-func (p *Partition) AdoptRemote(epoch model.Epoch, prefix RemotePrefix) error {
-	var w wakeList
-	defer w.wake()
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	err := cmp.Or(p.checkOpenLocked(), p.checkEpochLocked(epoch), prefix.check(p.Config().Tiering.StorageID, epoch-1))
-	if err != nil || !p.mu.awaitsRemote {
-		return err
-	}
-	log := p.Log()
-	if prefix.End <= log.End() {
-		return log.UpdateRemote(func(r *commitlog.Remote) bool {
-			r.StorageID, r.CheckedEpoch = prefix.StorageID, epoch
-			return true
-		})
-	}
-	state, err := prefix.restart(log, epoch)
-	if errors.Is(err, ErrInvalidPrefix) {
-		return err
-	} else if err != nil {
-		return p.appendFailedLocked(err, &w)
-	}
-	p.mu.producers = state
-	if err := p.afterTruncationLocked(); err != nil {
-		return p.failLocked(err, &w)
-	}
-	p.mu.replica.RequireLogStart(prefix.Start)
-	return nil
 }
 
 // AbortOrphanedTransactions aborts the open transactions that have uploaded records, and returns their number. Only

@@ -38,8 +38,12 @@ func belowLocalStart(w *ReadRequest, start, localStart model.Offset) error {
 type TieringState struct {
 	State
 	Leads bool
-	// AwaitsRemote is set if the replica is elected but does not lead before [Partition.AdoptRemote].
-	AwaitsRemote bool
+	// RemoteCheck is set if the replica is elected but does not lead before [Partition.AdoptRemote].
+	RemoteCheck RemoteCheck
+	// KnowsStart is false if the replica needs [Partition.RestoreRemote]. Start is then only its first local offset.
+	KnowsStart bool
+	// UncleanEpoch is the leader epoch of the latest unclean election, or 0.
+	UncleanEpoch model.Epoch
 	// FullISR is set if this replica leads and all replicas are in the ISR.
 	FullISR bool
 	// InSync is set if the partition has a leader and this replica is in the ISR.
@@ -52,7 +56,8 @@ func (p *Partition) TieringState() (TieringState, error) {
 	defer p.mu.Unlock()
 	r := p.mu.replica
 	return TieringState{
-		State: p.stateLocked(), Leads: r.IsLeader(), AwaitsRemote: p.mu.awaitsRemote, FullISR: r.HasFullISR(), InSync: r.InSync() && r.Leader() != model.NoNode,
+		State: p.stateLocked(), Leads: r.IsLeader(), RemoteCheck: p.mu.remote.check, KnowsStart: p.knowsStartLocked(),
+		UncleanEpoch: p.mu.integrity.unclean, FullISR: r.HasFullISR(), InSync: r.InSync() && r.Leader() != model.NoNode,
 	}, p.checkOpenLocked()
 }
 
@@ -103,31 +108,85 @@ func producersAt(log *commitlog.Log, base model.Offset) ([]byte, error) {
 	return snapshot, nil
 }
 
-// eviction makes local retention wait until package tiering has confirmed that the uploaded objects still exist.
-// [Partition.DeleteOldestSegment] does not wait, because a full disk must be relieved while remote storage is down.
+// eviction makes local retention and the trimmer wait until package tiering has confirmed that the uploaded objects are
+// intact. If remote storage is down, neither evicts, because the local segment may be the last copy.
 type eviction struct {
-	confirmed atomic.Int64 // The offset below which local retention may evict.
+	confirmed atomic.Int64 // The offset below which segments may be evicted.
+	request   atomic.Pointer[evictionRequest]
 	onDue     atomic.Pointer[func()]
 }
 
-// OnEvictionDue sets the function that local retention calls when it needs [Partition.ConfirmEviction]. It must not block.
+// evictionRequest is the trimmer's request to evict the segments below end.
+type evictionRequest struct {
+	end model.Offset
+	at  time.Time
+}
+
+// keepEvictionRequest is how long a request counts unless the trimmer repeats it. Its confirmation is withdrawn with it, so
+// that a later shortage of space does not rely on an old one.
+const keepEvictionRequest = 10 * time.Second
+
+func (e *eviction) notifyDue() {
+	if onDue := e.onDue.Load(); onDue != nil {
+		(*onDue)()
+	}
+}
+
+// OnEvictionDue sets the function that is called when an eviction needs [Partition.ConfirmEviction]. It must not block.
 func (p *Partition) OnEvictionDue(f func()) { p.eviction.onDue.Store(&f) }
 
-// EvictionDue returns the end of the uploaded segments that exceed local retention, or 0 if there are none, and whether
-// their eviction has been confirmed.
-func (p *Partition) EvictionDue(now time.Time) (end model.Offset, isConfirmed bool, err error) {
+// EvictionDue returns the end of the uploaded segments that exceed local retention or that the trimmer wants, or 0 if there
+// are none, and the offset below which eviction has been confirmed.
+func (p *Partition) EvictionDue(now time.Time) (end, confirmed model.Offset, err error) {
 	due, err := p.dueForEviction(now)
 	if len(due) > 0 {
 		end = due[len(due)-1].End
 	}
-	return end, int64(end) <= p.eviction.confirmed.Load(), err
+	if r := p.eviction.request.Load(); r != nil && time.Since(r.at) < keepEvictionRequest {
+		end = max(end, min(r.end, p.Log().Remote().End))
+	}
+	if end <= p.Log().Start() {
+		end = 0
+	}
+	return end, model.Offset(p.eviction.confirmed.Load()), err
 }
 
-// ConfirmEviction lets local retention evict the segments below end, and no others.
+// ConfirmEviction allows the eviction of the segments below end, and of no others.
 func (p *Partition) ConfirmEviction(end model.Offset) {
 	if before := p.eviction.confirmed.Swap(int64(end)); int64(end) > before {
 		p.Disk().LogGrew(p) // This schedules a retention check.
 	}
+}
+
+// RequestEviction reports whether [Partition.DeleteOldestSegment] may evict the oldest segment now. If not, it asks for the
+// confirmation of enough uploaded segments to free a number of bytes.
+func (p *Partition) RequestEviction(bytes int64) (isConfirmed bool, err error) {
+	log := p.Log()
+	sealed, _, err := log.Extents()
+	if err != nil || len(sealed) == 0 || p.mayEvict(sealed[0].End) {
+		return err == nil, err
+	}
+	end := sealed[0].End
+	for _, e := range sealed {
+		if bytes > 0 && e.End <= log.Remote().End {
+			end, bytes = e.End, bytes-e.Bytes
+		}
+	}
+	if before := p.eviction.request.Swap(&evictionRequest{end, time.Now()}); before == nil || before.end != end || time.Since(before.at) > time.Second {
+		p.eviction.notifyDue()
+	}
+	return false, nil
+}
+
+// HasEvictionRequest reports whether the trimmer is waiting for the oldest segment. That stays so if the segment's objects
+// turn out to be lost, while it is uploaded again.
+func (p *Partition) HasEvictionRequest() bool {
+	r := p.eviction.request.Load()
+	return r != nil && time.Since(r.at) < keepEvictionRequest && r.end > p.Log().Start() && !p.Config().Tiering.CopyDisabled
+}
+
+func (p *Partition) mayEvict(end model.Offset) bool {
+	return int64(end) <= p.eviction.confirmed.Load() || end <= p.Start()
 }
 
 // dueForEviction returns the uploaded segments that exceed local retention.
@@ -161,10 +220,8 @@ func (p *Partition) applyLocalRetention(now time.Time) (int, error) {
 	}
 	due, err := p.dueForEviction(now)
 	for _, e := range due {
-		if int64(e.End) > p.eviction.confirmed.Load() {
-			if onDue := p.eviction.onDue.Load(); onDue != nil {
-				(*onDue)()
-			}
+		if !p.mayEvict(e.End) {
+			p.eviction.notifyDue()
 			break
 		}
 		n, err := p.evict(now, e.End)
@@ -188,10 +245,10 @@ func (p *Partition) rollExpired(now time.Time, age time.Duration, bytes int64) e
 	return p.Log().RollExpired(now, commitlog.Retention{Age: age, All: bytes == 0, Limit: p.mu.replica.HighWatermark()})
 }
 
-// evict deletes the local segments below end if they are uploaded. The snapshot at end is then all that is left of
-// their producer state, so it is made durable first.
+// evict deletes the local segments below end if they are uploaded and confirmed. The snapshot at end is then all that is
+// left of their producer state, so it is made durable first.
 func (p *Partition) evict(now time.Time, end model.Offset) (int, error) {
-	if end > p.Log().Remote().End {
+	if end > p.Log().Remote().End || !p.mayEvict(end) {
 		return 0, nil
 	}
 	if _, err := p.ProducersAt(end); errors.Is(err, commitlog.ErrOutOfRange) { // The log has changed meanwhile.
@@ -202,7 +259,7 @@ func (p *Partition) evict(now time.Time, end model.Offset) (int, error) {
 	return p.deleteSegments(now, commitlog.Retention{Oldest: math.MaxInt, UploadedBelow: end})
 }
 
-// evictOldest evicts the oldest local segment if it is uploaded.
+// evictOldest evicts the oldest local segment if it is uploaded and confirmed.
 func (p *Partition) evictOldest(now time.Time) (int, error) {
 	if n, err := p.DeleteSegmentsBelowStart(now); n > 0 || err != nil {
 		return n, err

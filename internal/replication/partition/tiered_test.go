@@ -44,6 +44,7 @@ func TestMoveKeepsProducersAtLocalStart(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
+	p.ConfirmEviction(1)
 	if evicted, err := p.DeleteOldestSegment(now); !evicted || err != nil {
 		t.Fatal(evicted, err)
 	}

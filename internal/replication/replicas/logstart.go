@@ -108,7 +108,7 @@ func (d *disk) writeLogStarts(moved []*replica) []error {
 		err = errors.Join(d.recoveryPoints.write(false), d.checkpoints.writeLogStarts())
 	}
 	for i, x := range moved {
-		errs[i] = errors.Join(errs[i], err, ignoreClosed(d.dir.WithReserve(x.Log().StoreRemote)))
+		errs[i] = errors.Join(errs[i], err, ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart)))
 		if errs[i] == nil && d.replicaOf(x.Partition) == nil {
 			errs[i] = ErrUnknown // The partition was deleted or moved in the meantime.
 		}

@@ -226,7 +226,7 @@ func (r *Replicas) assignedPartitions(image *metadata.Image) map[model.Partition
 func (r *Replicas) createMissing(image *metadata.Image, p model.Partition, t *metadata.Topic) {
 	assignment := t.Partitions[p.Index]
 	d := r.diskFor(p, assignment)
-	if d == nil || d.failure() != nil || d.shouldExist(assignment.Created) && !r.mayStartEmpty(assignment) {
+	if d == nil || d.failure() != nil || d.shouldExist(assignment.Created) && !r.mayStartEmpty(assignment) && !r.continuesOnNewDisk(p, assignment) {
 		r.opts.Log.Error("partition offline: its directory is missing", "topic", p.Topic, "partition", p.Index)
 		r.put(p, &replica{id: t.ID, err: ErrMissing})
 		return
@@ -248,6 +248,8 @@ func (r *Replicas) mayStartEmpty(p *metadata.Partition) bool {
 // may start empty.
 func (r *Replicas) diskFor(name model.Partition, p *metadata.Partition) *disk {
 	switch id := r.assignedDir(p); {
+	case r.continuesOnNewDisk(name, p):
+		r.opts.Log.Warn("the disk of a partition's only replica is gone, continuing after its last record in remote storage", "topic", name.Topic, "partition", name.Index)
 	case !id.IsZero() && (r.diskByID(id) != nil || !r.mayStartEmpty(p)):
 		return r.diskByID(id)
 	case len(r.opts.Unusable) > 0:

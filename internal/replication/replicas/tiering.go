@@ -27,6 +27,17 @@ func (r *Replicas) trackTiering(x *replica) {
 	}
 }
 
+// continuesOnNewDisk reports whether this node has the only replica of a tiered partition, and the replica's disk has been
+// replaced. Remote storage then has all that is left, and the empty replica looks there before it leads.
+func (r *Replicas) continuesOnNewDisk(name model.Partition, p *metadata.Partition) bool {
+	image, dir := r.image.Load(), r.assignedDir(p)
+	if len(p.Replicas) > 1 || len(r.opts.Unusable) > 0 || dir.IsZero() || r.diskByID(dir) != nil {
+		return false
+	}
+	t := image.Topic(name.Topic)
+	return t != nil && !image.StorageID(t.ID).IsZero()
+}
+
 // remoteBytes returns the size of the uploaded records if this replica leads a tiered partition, and 0 otherwise.
 func (x *replica) remoteBytes() int64 {
 	if !x.Config().Tiering.IsOn() {
@@ -80,6 +91,12 @@ func (h tieringHost) RecordUpload(p *partition.Partition, store func() error) er
 		x.disk.trimmer.signal()
 	}
 	return err
+}
+
+func (h tieringHost) EvictionConfirmed(p *partition.Partition) {
+	if x := h.lookupOpen(p.ID); x != nil && x.Partition == p {
+		x.disk.trimmer.signal()
+	}
 }
 
 func (h tieringHost) Reassign(p *partition.Partition) {

@@ -20,6 +20,7 @@ import (
 // limit it deletes the oldest sealed segments across all partitions with cleanup.policy=delete. If none is left, it
 // rolls active segments, largest first. It never deletes from internal topics or from topics whose cleanup policy
 // lacks delete. From tiered topics it deletes only uploaded segments, and those go first, because no record is lost.
+// Their objects are read back before that. While it waits for this, the trimmer deletes no records of other topics.
 //
 // It checks disk usage every second, and whenever appends have used up the headroom from the last check, so a fast
 // producer cannot outrun it. Files are removed at once, regardless of file.delete.delay.ms. The space of a file
@@ -41,6 +42,10 @@ const (
 	// number of attempts.
 	syncWaitInterval = 10 * time.Millisecond
 	maxSyncWaits     = 100
+	// maxEvictionRequests is how many partitions at a time read their objects back for the trimmer.
+	maxEvictionRequests = 4
+	// evictionTimeout is how long the trimmer waits for that before it counts as stuck.
+	evictionTimeout = time.Minute
 	// trimWarnInterval is the minimum interval between its warnings.
 	trimWarnInterval = time.Minute
 )
@@ -71,10 +76,12 @@ type trimmer struct {
 
 	// Only the trimmer's goroutine uses these fields. oldest holds the partitions with a deletable segment, ordered by
 	// that segment's timestamp, and is valid once queueValid is set. The rest are the totals at the last warning.
-	oldest      partitionQueue
-	queueValid  bool
-	evicted     int // Uploaded segments since the last warning. They do not count as dropped, because no record is lost.
-	lastWarning struct {
+	oldest     partitionQueue
+	queueValid bool
+	// awaitsEviction is since when the trimmer has been able to do nothing but wait for remote storage, or zero.
+	awaitsEviction time.Time
+	evicted        int // Uploaded segments since the last warning. They do not count as dropped, because no record is lost.
+	lastWarning    struct {
 		at              time.Time
 		segments, bytes int64
 	}
@@ -245,10 +252,11 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 			t.stuck.Store(false)
 		}
 		if left >= t.wanted.Load() {
+			t.awaitsEviction = time.Time{}
 			return
 		}
 		t.warnOverLimit()
-		freed, pending := t.freeSpace(left < 0)
+		freed, pending := t.freeSpace(t.wanted.Load()-left, left < 0)
 		if freed {
 			tries = 0
 			continue
@@ -303,12 +311,19 @@ func (t *trimmer) trackReaders(p *partition.Partition) {
 }
 
 // freeSpace takes one step: it removes files awaiting removal, deletes the oldest segment or, if maySeal is set,
-// rolls the largest active segment. pending means that a segment could be deleted once it is synced.
-func (t *trimmer) freeSpace(maySeal bool) (freed, pending bool) {
+// rolls the largest active segment. bytes is the space that is lacking. pending means that a segment could be deleted once
+// it is synced.
+func (t *trimmer) freeSpace(bytes int64, maySeal bool) (freed, pending bool) {
 	if t.removeWaiting() {
 		return true, false
 	}
-	if freed, pending = t.dropOldest(); freed || pending || !maySeal {
+	freed, pending, unconfirmed := t.dropOldest(bytes)
+	if freed || !unconfirmed {
+		t.awaitsEviction = time.Time{}
+	} else if t.awaitsEviction.IsZero() {
+		t.awaitsEviction = time.Now()
+	}
+	if freed || pending || unconfirmed || !maySeal {
 		return freed, pending
 	}
 	return t.rollLargest(), false
@@ -341,6 +356,7 @@ func deletableSegment(x *replica) (o commitlog.Oldest, ok bool, err error) {
 	}
 	if o, ok, err = x.DeletableSegment(); x.Config().Tiering.IsOn() {
 		o.Time = min(max(o.Time, 0), math.MaxInt64/2) + math.MinInt64 // This sorts before the segments of other topics.
+		ok = ok || err == nil && o.Sealed && x.HasEvictionRequest()
 	}
 	return o, ok, err
 }
@@ -378,19 +394,20 @@ func (t *trimmer) enqueue(x *replica) {
 	}
 }
 
-// dropOldest deletes the oldest segment of all.
-func (t *trimmer) dropOldest() (dropped, pending bool) {
+// dropOldest deletes the oldest segment of all. unconfirmed is set if it has asked for uploaded segments with that many
+// bytes to be read back.
+func (t *trimmer) dropOldest(bytes int64) (dropped, pending, unconfirmed bool) {
 	t.refreshQueue()
-	var waiting []*replica
+	var waiting, requested []*replica
 	defer func() {
-		for _, x := range waiting {
+		for _, x := range append(waiting, requested...) {
 			t.enqueue(x)
 		}
 	}()
-	for {
+	for len(requested) < maxEvictionRequests {
 		q, ok := t.oldest.takeFirst(math.MaxInt64)
 		if !ok {
-			return false, len(waiting) > 0
+			break
 		}
 		x := t.disk.replicaOf(q.partition)
 		if x == nil {
@@ -404,15 +421,25 @@ func (t *trimmer) dropOldest() (dropped, pending bool) {
 		case o.Time > q.at: // The queued segment has already been deleted.
 			t.oldest.set(x.Partition, o.Time)
 			continue
+		case x.Config().Tiering.IsOn():
+			isConfirmed, err := x.RequestEviction(bytes)
+			if t.handleError(ignoreClosed(err)); !isConfirmed {
+				requested = append(requested, x)
+				continue
+			}
+		case len(requested) > 0:
+			t.oldest.set(x.Partition, o.Time)
+			return false, len(waiting) > 0, true
 		}
 		dropped, err := t.drop(x, o)
 		t.handleError(ignoreClosed(err))
 		if dropped {
 			t.enqueue(x)
-			return true, false
+			return true, false, len(requested) > 0
 		}
 		waiting = append(waiting, x)
 	}
+	return false, len(waiting) > 0, len(requested) > 0
 }
 
 // drop deletes the oldest segment of a partition and its files.
@@ -480,9 +507,10 @@ func (t *trimmer) warnOverLimit() {
 // markStuck logs that nothing can be deleted and lets appends continue for another trimRetryBytes bytes.
 func (t *trimmer) markStuck(over int64) {
 	t.limit.Store(t.begun.Load() + trimRetryBytes)
-	if !t.stuck.Swap(true) {
+	isWaiting := !t.awaitsEviction.IsZero()
+	if (!isWaiting || time.Since(t.awaitsEviction) >= evictionTimeout) && !t.stuck.Swap(true) {
 		t.disk.owner.opts.Log.Error("disk usage exceeds log.retention.disk.percent, but no segment can be deleted",
-			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "bytes", over)
+			"dir", t.disk.dir.Path(), "percent", t.percent.Load(), "bytes", over, "awaitsRemoteStorage", isWaiting)
 	}
 	t.nextRound()
 }

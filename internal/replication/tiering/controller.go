@@ -148,7 +148,7 @@ func (c *controllerTasks) deleteTopic(ctx context.Context, t metadata.RemoteTopi
 			break // The topic was never uploaded, or its objects now belong to another cluster.
 		}
 		if err == nil {
-			found, err = remote.DeleteTopicPage(ctx, c.store, t.StorageID)
+			found, err = remote.DeleteTopicPage(ctx, c.store, c.opts.Log, t.StorageID)
 		}
 		if err != nil {
 			return err

@@ -3,6 +3,7 @@ package tiering
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -15,13 +16,11 @@ import (
 type leaderState struct {
 	valid bool
 	epoch model.Epoch
-	// catalog holds a full listing and this leader's changes since. It is valid while lastUsed is set.
+	// catalog holds a full listing and this leader's changes since, folded between steps. It is valid while lastUsed is set.
 	catalog  catalog.Catalog
 	lastUsed time.Time
-	// suspect is set from when a read has missed an object until the next listing, which also checks that batches exist.
-	suspect bool
-	// checked is set if the catalog comes from such a listing.
-	checked bool
+	// retainedFrom is the highest log start offset that this leader's retention has set.
+	retainedFrom model.Offset
 	// cleanedTo is the log start offset below which everything has been deleted.
 	cleanedTo model.Offset
 	// sweepAt is when to look for abandoned uploads, or zero. lastSweep is zero if the next change must schedule a sweep.
@@ -30,11 +29,7 @@ type leaderState struct {
 	awaitsFullISR bool
 }
 
-// dropCatalog frees the catalog. If it left out segments that lack their batches, the next listing must do so too, or the
-// leader would evict the last copy of their records.
-func (l *leaderState) dropCatalog() {
-	l.catalog, l.lastUsed, l.suspect = catalog.Catalog{}, time.Time{}, l.suspect || l.checked
-}
+func (l *leaderState) dropCatalog() { l.catalog, l.lastUsed = catalog.Catalog{}, time.Time{} }
 
 // lead is a leader's step. It sends no request unless there is something to upload or to delete.
 func (t *task) lead(ctx context.Context, state partition.TieringState) (wait time.Duration, err error) {
@@ -45,9 +40,8 @@ func (t *task) lead(ctx context.Context, state partition.TieringState) (wait tim
 		}
 	}
 	relist := t.relist.Swap(false)
-	if relist || time.Since(l.lastUsed) > keepCatalog {
+	if relist {
 		l.dropCatalog()
-		l.suspect = l.suspect || relist
 	}
 	if wait, err = t.leadLocally(state); err != nil {
 		return wait, err
@@ -70,8 +64,8 @@ func (t *task) lead(ctx context.Context, state partition.TieringState) (wait tim
 	if !changed && !l.isSweepDue(state) {
 		return wait, nil
 	}
-	if changed && l.sweepAt.IsZero() && time.Since(l.lastSweep) > sweepInterval {
-		l.sweepAt = time.Now().Add(lateWriteGrace)
+	if changed && time.Since(l.lastSweep) > sweepInterval || next > 0 && len(t.damage.all()) > 0 {
+		l.sweepSoon()
 	}
 	if err := t.leadRemotely(ctx, state); err != nil {
 		l.sweepAt, l.awaitsFullISR = time.Now().Add(lateWriteGrace), false // A write that failed may still land.
@@ -103,29 +97,35 @@ func (t *task) leadRemotely(ctx context.Context, state partition.TieringState) e
 	}
 	l := &t.leader
 	if l.lastUsed.IsZero() {
-		listed, err := t.listAll(ctx)
-		if err != nil {
+		if err := t.listAll(ctx); err != nil {
 			return err
 		}
-		l.catalog, l.checked, l.suspect = listed, l.suspect, false
 	}
 	l.lastUsed = time.Now()
 	if err := t.recordCatalog(ctx, state); err != nil {
 		return err
 	}
-	errs := []error{t.applyRetention(ctx, state), t.upload(ctx, state)}
+	errs := []error{t.applyRetention(ctx, state, nil), t.upload(ctx, state)}
 	if l.isSweepDue(state) {
 		errs = append(errs, t.sweep(ctx, state))
 	}
-	return errors.Join(append(errs, t.recordCatalog(ctx, state))...)
+	if err := errors.Join(append(errs, t.recordCatalog(ctx, state))...); err != nil {
+		return err
+	}
+	h, err := t.history(state.Epoch)
+	if err == nil && !l.catalog.NeedsUnfolding(h) {
+		l.catalog = l.catalog.Fold(h)
+	}
+	return err
 }
 
-func (t *task) listAll(ctx context.Context) (catalog.Catalog, error) {
-	if !t.leader.suspect {
-		return t.objects.List(ctx, 0)
+// listAll replaces the leader's catalog with a new listing.
+func (t *task) listAll(ctx context.Context) error {
+	listed, err := t.objects.List(ctx, 0)
+	if err == nil {
+		t.leader.catalog = listed
 	}
-	inventory, err := t.objects.Inventory(ctx)
-	return inventory.Catalog, err
+	return err
 }
 
 // history returns the history of the whole log. It fails if the leader epoch has changed.
@@ -138,8 +138,11 @@ func (t *task) history(epoch model.Epoch) (catalog.History, error) {
 func (t *task) leaderChain(ctx context.Context) (catalog.History, catalog.Chain, error) {
 	l := &t.leader
 	h, err := t.history(l.epoch)
+	if err == nil && l.catalog.NeedsUnfolding(h) {
+		err = t.listAll(ctx)
+	}
 	if err == nil {
-		l.catalog, err = t.objects.Resolve(ctx, l.catalog, h)
+		l.catalog, err = t.objects.Resolve(ctx, t.damage.markIn(l.catalog), h)
 	}
 	return h, l.catalog.Chain(h), err
 }
@@ -172,9 +175,14 @@ func (t *task) recordCatalog(ctx context.Context, state partition.TieringState) 
 
 // reportGap logs once if remote storage ends at an offset below the local segments.
 func (t *task) reportGap(covered, localStart model.Offset) {
-	if was := t.incomplete.Swap(covered < localStart); covered < localStart && !was {
+	if covered >= localStart {
+		t.gap.Store(nil)
+		return
+	}
+	cause := t.damage.explain(covered)
+	if was := t.gap.Swap(new(fmt.Errorf("%s at offset %d: %w", t.partition.ID, covered, cause))); was == nil {
 		t.opts.Log.Error("remote storage lacks records that are no longer on local disk; restore its objects, or delete the records with 'barnabas topic trim'",
-			"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "offset", covered, "prefix", t.objects.Prefix())
+			"topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "offset", covered, "prefix", t.objects.Prefix(), "err", cause)
 	}
 }
 
@@ -192,18 +200,9 @@ func (t *task) recordUploaded(h catalog.History, from model.Offset, change func(
 	})
 }
 
-// updateRemote is [commitlog.Log.UpdateRemote], unless the topic's storage id has changed.
+// updateRemote is [partition.Partition.UpdateRemote] for the task's storage id.
 func (t *task) updateRemote(change func(*commitlog.Remote) bool) error {
-	id := t.objects.StorageID
-	return t.replicas.RecordUpload(t.partition, func() error {
-		return t.partition.Log().UpdateRemote(func(r *commitlog.Remote) bool {
-			if t.partition.Config().Tiering.StorageID != id || r.StorageID != id && !r.StorageID.IsZero() {
-				return false
-			}
-			r.StorageID = id
-			return change(r)
-		})
-	})
+	return t.replicas.RecordUpload(t.partition, func() error { return t.partition.UpdateRemote(t.objects.StorageID, change) })
 }
 
 // activeSegment is what a task has seen of the active segment.
@@ -243,27 +242,4 @@ func (t *task) rollIfDue() (wait time.Duration, err error) {
 		return min(wait, max(left, time.Millisecond)), nil
 	}
 	return min(wait, cfg.UploadInterval), t.partition.Roll()
-}
-
-// adopt lets an elected replica without records continue from those in remote storage.
-func (t *task) adopt(ctx context.Context, epoch model.Epoch) error {
-	// A location that no cluster owns may be a directory that is not mounted, and would show no records.
-	if err := t.CheckOwner(ctx); err != nil {
-		return err
-	}
-	lineage, err := t.objects.Lineage(ctx)
-	if err != nil {
-		return err
-	}
-	h, before := lineage.History, t.partition.End()
-	prefix := partition.RemotePrefix{StorageID: t.objects.StorageID, Start: h.Start, End: h.End, Epochs: h.Epochs, Producers: lineage.Producers}
-	if err := t.replicas.RecordUpload(t.partition, func() error { return t.partition.AdoptRemote(epoch, prefix) }); err != nil {
-		return err
-	}
-	if h.End > before {
-		t.opts.Log.Info("partition continues from its records in remote storage", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index,
-			"from", h.Start, "to", h.End)
-	}
-	t.replicas.Reassign(t.partition)
-	return nil
 }

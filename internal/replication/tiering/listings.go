@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// Leaders and readers keep their partition's listing, whose size grows with the remote history. Dropping one costs only a
-// new listing.
+// Readers keep their partition's listing, and leaders a folded one. Both grow with the remote history. Dropping one costs only
+// a new listing.
 
 const (
 	// listingShare limits the listings to this fraction of remote.storage.cache.bytes, in addition to the cache. By default
-	// that is about 800,000 segments for leaders, or half as many for readers.
+	// that is about 25 million segments for leaders, or 400,000 for readers.
 	listingShare = 4
 	// listedBytes is the approximate memory of a segment in a catalog or a chain.
 	listedBytes = 80

@@ -16,7 +16,7 @@ func TestOldestListingsAreDropped(t *testing.T) {
 	for i := range 5 { // Each has 100 segments. The even ones lead, and the odd ones are read.
 		x, c, used := new(task), catalog.Catalog{Segments: make([]catalog.Segment, 100)}, time.Unix(int64(i), 0)
 		if i%2 == 0 {
-			x.leader = leaderState{catalog: c, lastUsed: used, checked: true}
+			x.leader = leaderState{catalog: c, lastUsed: used}
 		} else {
 			x.view.Store(&view{catalog: c, listed: used})
 		}
@@ -37,8 +37,5 @@ func TestOldestListingsAreDropped(t *testing.T) {
 		if counted := m.listingBytes.Load() / listedBytes; !slices.Equal(kept, c.kept) || counted != c.counted {
 			t.Errorf("with room for %d segments: kept %v and counted %d, want %v and %d", c.limit, kept, counted, c.kept, c.counted)
 		}
-	}
-	if !tasks[2].leader.suspect {
-		t.Error("the listing that replaces a checked catalog would trust the manifests")
 	}
 }

@@ -35,7 +35,7 @@ const (
 	warnAfterFailures = 3
 	// warnInterval is the minimum interval between warnings about failing partitions.
 	warnInterval = time.Minute
-	// keepCatalog is how long an unused listing stays in memory.
+	// keepCatalog is how long a reader's listing stays in memory.
 	keepCatalog = 15 * time.Minute
 	// lateWriteGrace is how long after a failure or a leader change abandoned objects are looked for, so that the writes
 	// that were in flight have landed. A write that lands even later wastes space but does no other harm.
@@ -49,6 +49,8 @@ type Replicas interface {
 	// RecordUpload calls store, which writes a small file and may use the disk's reserve for that. It then lets retention
 	// and the trimmer evict the partition's uploaded segments.
 	RecordUpload(p *partition.Partition, store func() error) error
+	// EvictionConfirmed lets the trimmer evict the segments that it has been waiting for.
+	EvictionConfirmed(p *partition.Partition)
 	// Reassign repeats a partition's current assignment.
 	Reassign(p *partition.Partition)
 }
@@ -72,11 +74,14 @@ type Manager struct {
 	store    objstore.Store
 	counters objstore.Counters
 	cache    *remote.Cache
+	verifier *remote.Verifier
 	owner    ownerCheck
 
 	copyLimit, fetchLimit limiter
 	uploaded, deleted     atomic.Uint64 // Segments.
 	listingBytes          atomic.Int64
+	readPartitions        atomic.Int64 // The tasks whose lastRead is set.
+	skipPrecautionsUntil  atomic.Int64 // In Unix nanoseconds; see precautionPause.
 	recentStatus          atomic.Pointer[Status]
 	wake                  chan struct{}
 
@@ -124,18 +129,24 @@ type task struct {
 	behindSince atomic.Int64
 	// relist is set when a read or an eviction has found that objects are gone, or an upload that local records are.
 	relist atomic.Bool
-	// incomplete is set while remote storage lacks records that the leader has evicted.
-	incomplete atomic.Bool
+	// gap is set while remote storage lacks records that the leader has evicted, and says which.
+	gap    atomic.Pointer[error]
+	damage damageList
+	// readFailure is the latest failure of a read that has not succeeded since, or nil.
+	readFailure atomic.Pointer[readFailure]
+	// lastRead is the time of the latest remote read in Unix nanoseconds, or 0 if that was more than keepReader ago.
+	lastRead atomic.Int64
 }
 
 // NewManager returns a manager without partitions. It sends no request before it has work.
 func NewManager(o Options, replicas Replicas) *Manager {
-	m := &Manager{opts: o, replicas: replicas, wake: make(chan struct{}, 1)}
+	m := &Manager{opts: o, replicas: replicas, verifier: remote.NewVerifier(), wake: make(chan struct{}, 1)}
 	m.store = objstore.Meter(requireMount(o.Store), &m.counters)
 	m.owner.turn = make(chan struct{}, 1)
 	m.cache = remote.NewCache(func() remote.CacheLimits {
 		c := m.config()
-		return remote.CacheLimits{Bytes: c.CacheBytes, Loads: c.Readers, Queued: c.PendingReads}
+		// The garbage collector lets the heap grow to twice the live data, so the cache takes twice the memory that it holds.
+		return remote.CacheLimits{Bytes: c.CacheBytes / 2, Loads: c.Readers, Queued: c.PendingReads}
 	})
 	m.copyLimit.rate = func() int64 { return m.config().CopyRate }
 	m.fetchLimit.rate = func() int64 { return m.config().FetchRate }
@@ -152,7 +163,7 @@ func (m *Manager) Store() objstore.Store { return m.store }
 // it checked soon.
 func (m *Manager) Track(p *partition.Partition, topicID model.TopicID) {
 	storageID := p.Config().Tiering.StorageID
-	isUrgent := !storageID.IsZero() && (p.AwaitsRemote() || looksLost(p))
+	isUrgent := !storageID.IsZero() && (p.AwaitsRemote() || lacksRange(p))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	t := m.mu.tasks[p.ID]
@@ -174,10 +185,10 @@ func (m *Manager) Track(p *partition.Partition, topicID model.TopicID) {
 	m.enqueueLocked(t)
 }
 
-// looksLost reports whether a replica has neither records nor a remote range. If it were elected, it would wait for remote
-// storage.
-func looksLost(p *partition.Partition) bool {
-	return p.End() == 0 && p.Log().Remote().StorageID.IsZero()
+// lacksRange reports whether a replica has no remote range and needs one. An empty log without it looks like a lost one, and
+// any other that does not start at 0 like one whose start is unknown. If elected, either would wait for remote storage.
+func lacksRange(p *partition.Partition) bool {
+	return p.Log().Remote().StorageID.IsZero() && (p.End() == 0 || p.Start() > 0)
 }
 
 // promoteLocked makes a task's next step urgent, and takes it out of the regular queue.
@@ -201,6 +212,7 @@ func (m *Manager) Untrack(p *partition.Partition) {
 
 func (m *Manager) removeLocked(t *task) {
 	delete(m.mu.tasks, t.partition.ID)
+	t.forgetReadBefore(time.Now())
 	if t.cancel != nil {
 		t.cancel()
 	}
@@ -263,7 +275,7 @@ func (m *Manager) enqueueDue(now time.Time) {
 	defer m.mu.Unlock()
 	m.mu.clock.Observe(m.opts.Now())
 	for _, t := range m.mu.tasks {
-		if !t.busy && !t.due.After(now) {
+		if t.forgetReadBefore(now.Add(-keepReader)); !t.busy && !t.due.After(now) {
 			m.enqueueLocked(t)
 		}
 	}
@@ -341,27 +353,32 @@ func (t *task) step(ctx context.Context, isUrgent bool) (wait time.Duration, err
 	if err != nil {
 		return wait, err
 	}
-	if state.InSync && looksLost(t.partition) {
-		// Without the file, this empty log would look like a lost one in a later election, and wait for remote storage.
+	if state.InSync && state.RemoteCheck == partition.NoRemoteCheck && lacksRange(t.partition) {
 		if err := t.updateRemote(func(*commitlog.Remote) bool { return true }); err != nil {
 			return wait, err
 		}
 	}
-	if isUrgent && !state.AwaitsRemote {
-		return 0, nil
-	}
-	if state.Leads {
-		wait, err = t.lead(ctx, state)
-	} else {
+	if !state.Leads {
 		t.leader = leaderState{}
 		t.behindSince.Store(0)
-		t.incomplete.Store(false)
-		if state.AwaitsRemote {
-			return 0, t.adopt(ctx, state.Epoch)
-		}
+		t.gap.Store(nil)
+	}
+	switch {
+	case state.RemoteCheck != partition.NoRemoteCheck:
+		return 0, t.adopt(ctx, state)
+	case isUrgent:
+		return 0, nil
+	}
+	if t.recheckDamage(ctx); state.Leads {
+		wait, err = t.lead(ctx, state)
+	} else {
 		wait, err = t.follow(ctx, state)
 	}
-	return wait, cmp.Or(err, t.confirmEviction(ctx, state)) // A failed upload does not hold back the eviction of earlier ones.
+	more, evictionErr := t.confirmEviction(ctx, state) // A failed upload does not hold back the eviction of earlier ones.
+	if more {
+		wait = 0
+	}
+	return wait, cmp.Or(err, evictionErr)
 }
 
 // expiryTime returns the time to use for retention, which ignores a recent jump of the clock.

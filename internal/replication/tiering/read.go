@@ -1,7 +1,6 @@
 package tiering
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,7 @@ import (
 )
 
 // Reads never wait. If something is not in the cache, they start to load it and return ErrPending, and the caller
-// repeats the whole read when it is woken.
+// repeats the whole read when it is woken. A read with a nil Waker starts no load.
 
 // Errors of reads.
 var (
@@ -29,9 +28,6 @@ var (
 )
 
 const (
-	// readAheadChunks is how many chunks are loaded ahead of a sequential reader: 40 MiB, which sustains 400 MB/s if a
-	// request takes 100 ms. Any other reader gets one.
-	readAheadChunks = 8
 	// manifestBytes estimates the memory of a manifest that has not been read yet, and entryBytes is the memory of one
 	// entry in it or in a transaction index.
 	manifestBytes = 16 << 10
@@ -43,16 +39,23 @@ type objectKey struct {
 	storageID model.UUID
 	partition int32
 	segment   catalog.Segment
-	part      int // A chunk's index, manifestPart or abortedPart.
+	part      int // The index of the first chunk, or one of the parts below.
+	chunks    int
 }
 
+// The parts of a segment that are not chunks.
 const (
-	manifestPart = -1
-	abortedPart  = -2
+	manifestPart = -1 - iota
+	abortedPart
+	firstOpenPart
 )
 
 func (t *task) key(s catalog.Segment, part int) objectKey {
-	return objectKey{t.objects.StorageID, t.objects.Index, s, part}
+	return objectKey{t.objects.StorageID, t.objects.Index, s, part, 0}
+}
+
+func (t *task) chunksKey(m *remote.Manifest, s remote.Span) objectKey {
+	return objectKey{t.objects.StorageID, t.objects.Index, m.Segment, s.First, s.End - s.First}
 }
 
 func (t *task) manifestItem(s catalog.Segment) remote.Item {
@@ -65,21 +68,14 @@ func (t *task) manifestItem(s catalog.Segment) remote.Item {
 	}}
 }
 
-func (t *task) chunkItem(m *remote.Manifest, i int) remote.Item {
-	size := m.Chunks[i].Size
-	return remote.Item{Key: t.key(m.Segment, i), Size: size, Load: func(ctx context.Context) (any, int64, error) {
+func (t *task) chunksItem(m *remote.Manifest, s remote.Span) remote.Item {
+	size := m.Bytes(s)
+	return remote.Item{Key: t.chunksKey(m, s), Size: size, Load: func(ctx context.Context) (any, int64, error) {
 		if err := t.fetchLimit.acquire(ctx, size); err != nil {
 			return nil, 0, err
 		}
-		b, err := t.objects.Chunk(ctx, m, i)
+		b, err := t.objects.Chunks(ctx, m, s)
 		return b, size, err
-	}}
-}
-
-func (t *task) abortedItem(m *remote.Manifest) remote.Item {
-	return remote.Item{Key: t.key(m.Segment, abortedPart), Size: m.TxnIndex.Size, Load: func(ctx context.Context) (any, int64, error) {
-		list, err := t.objects.Aborted(ctx, m)
-		return list, entryBytes * int64(len(list)), err
 	}}
 }
 
@@ -115,34 +111,28 @@ func (m *Manager) Read(p *partition.Partition, q partition.ReadRequest, state pa
 	if q.Below > 0 {
 		limit = min(limit, q.Below)
 	}
+	t.noteRead()
 	view, finished, err := t.read(q, limit, w)
 	var aborted []commitlog.AbortedTxn
 	if err == nil && q.Isolation == partition.ReadCommitted && view.Size() > 0 {
-		if aborted, err = t.aborted(q.From, view.End(), w); err != nil {
-			view.Close()
+		var decided model.Offset
+		if aborted, decided, err = t.aborted(q.From, view.End(), w); err != nil {
+			if view.Close(); decided > q.From { // A lost object holds back only the records from the first undecided transaction on.
+				aborted = slices.DeleteFunc(aborted, func(a commitlog.AbortedTxn) bool { return a.First >= decided })
+				view, finished, err = t.read(q, decided, w)
+			}
 		}
 	}
 	if err != nil {
 		return commitlog.View{}, nil, t.readFailed(err, q.From, w)
 	}
-	if finished != nil {
+	if t.readSucceeded(q.From, view.End()); finished != nil {
 		m.cache.Finish(finished)
 	}
 	return view, aborted, nil
 }
 
-// Aborted continues a [partition.Partition.Aborted] that has returned [partition.ErrRemote]. It fails as Read does.
-func (m *Manager) Aborted(p *partition.Partition, from, upTo model.Offset, w remote.Waker) ([]commitlog.AbortedTxn, error) {
-	t, err := m.taskOf(p)
-	if err != nil {
-		return nil, err
-	}
-	from = max(from, p.Start()) // A batch may begin below the log start offset.
-	list, err := t.aborted(from, upTo, w)
-	return list, t.lookupFailed(err, from, w)
-}
-
-// read returns batches of one chunk. finished is the chunk's key if they reach its end.
+// read returns batches of one chunk or run. finished is its key in the cache if they reach its end.
 func (t *task) read(q partition.ReadRequest, limit model.Offset, w remote.Waker) (_ commitlog.View, finished any, err error) {
 	// The loop repeats only if compaction has left a gap before the topic was tiered.
 	for at := q.From; at < limit; {
@@ -163,13 +153,17 @@ func (t *task) read(q partition.ReadRequest, limit model.Offset, w remote.Waker)
 			return commitlog.View{}, nil, err
 		}
 		if i := m.ChunkAt(at); i < len(m.Chunks) {
-			chunk, wasAhead, err := t.cache.Get(t.chunkItem(m, i), w)
-			if t.readAhead(pieces, m, i, wasAhead); err != nil {
+			span := t.spanAt(m, i)
+			chunk, wasAhead, err := t.cache.Get(t.chunksItem(m, span), w)
+			if err == nil || w != nil && errors.Is(err, ErrPending) {
+				t.readAhead(pieces, m, span.End, wasAhead)
+			}
+			if err != nil {
 				return commitlog.View{}, nil, err
 			}
 			batches, end, isLast, err := sliceBatches(chunk.([]byte), at, min(limit, pieces[0].To), q)
-			if end >= min(m.Chunks[i].End, pieces[0].To) {
-				finished = t.key(m.Segment, i)
+			if end >= min(m.Chunks[span.End-1].End, pieces[0].To) {
+				finished = t.chunksKey(m, span)
 			}
 			if err != nil || end > at {
 				return commitlog.MemoryView(batches, q.From, end), finished, err
@@ -204,69 +198,4 @@ func sliceBatches(chunk []byte, from, limit model.Offset, q partition.ReadReques
 		}
 	}
 	return chunk[start:stop], end, true, nil
-}
-
-// readAhead starts to load what follows chunk i of the first piece, whose manifest is m.
-func (t *task) readAhead(pieces catalog.Chain, m *remote.Manifest, i int, isSequential bool) {
-	left, next := 1, i+1
-	if isSequential {
-		left = readAheadChunks
-	}
-	for n, p := range pieces {
-		if n > 0 {
-			if m, _ = t.cache.ReadAhead(t.manifestItem(p.Segment)).(*remote.Manifest); m != nil {
-				next = m.ChunkAt(p.From)
-			}
-		}
-		if m == nil { // The segment's chunks are requested by a later read.
-			left -= 1 + int(p.Size/remote.ChunkBytes)
-		}
-		for ; m != nil && left > 0 && next < len(m.Chunks) && (next == 0 || m.Chunks[next-1].End < p.To); next, left = next+1, left-1 {
-			t.cache.ReadAhead(t.chunkItem(m, next))
-		}
-		if left <= 0 {
-			// Otherwise the reader would wait for two requests in turn at each segment: the manifest, and then the chunks.
-			if isSequential && n+1 < len(pieces) {
-				t.cache.ReadAhead(t.manifestItem(pieces[n+1].Segment))
-			}
-			return
-		}
-	}
-}
-
-// aborted returns the aborted transactions that overlap [from, upTo). Each is listed in the segment that holds its
-// marker, which may be any later one in either tier.
-func (t *task) aborted(from, upTo model.Offset, w remote.Waker) ([]commitlog.AbortedTxn, error) {
-	// The local segments go first. One that is evicted meanwhile is then seen twice, instead of not at all.
-	all, err := t.partition.Log().Aborted(from, upTo)
-	if err != nil {
-		return nil, err
-	}
-	localStart := t.partition.Log().Start()
-	v, err := t.viewUpTo(localStart, w)
-	if err != nil {
-		return nil, err
-	}
-	if covered := v.chain.CoveredFrom(from); covered < localStart {
-		return nil, errGap(covered)
-	}
-	var pending error
-	for _, p := range v.chain.From(from) {
-		if p.AbortedFrom == model.NoOffset || p.AbortedFrom >= upTo || p.From >= localStart {
-			continue
-		}
-		m, err := cached[*remote.Manifest](t.cache, t.manifestItem(p.Segment), w)
-		var list []commitlog.AbortedTxn
-		if err == nil {
-			list, err = cached[[]commitlog.AbortedTxn](t.cache, t.abortedItem(m), w)
-		}
-		pending = cmp.Or(pending, err)
-		for _, a := range list {
-			if a.First < upTo && a.Last >= max(from, p.From) && a.Last < p.To {
-				all = append(all, a)
-			}
-		}
-	}
-	slices.SortFunc(all, func(a, b commitlog.AbortedTxn) int { return cmp.Compare(a.Last, b.Last) })
-	return slices.CompactFunc(all, func(a, b commitlog.AbortedTxn) bool { return a.Last == b.Last }), pending
 }

@@ -3,16 +3,12 @@ package tiering
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/model"
 )
-
-// sweepInterval is how often a partition that keeps changing is searched for abandoned uploads without a reason.
-const sweepInterval = 24 * time.Hour
 
 func extentsOf(chain catalog.Chain, below model.Offset) (list []commitlog.Extent) {
 	for _, p := range chain {
@@ -69,7 +65,7 @@ func (t *task) expireBySummary(epoch model.Epoch) (expires bool, err error) {
 	if r.Start == log.Start() { // All records are local, so retention works even while remote storage is down.
 		start, err := t.retainedFrom(nil, 0, 0)
 		if err == nil && start > r.Start {
-			err = t.partition.AdvanceStart(epoch, start)
+			err = t.expireBelow(epoch, start)
 		}
 		if err != nil || start > r.Start {
 			return false, err
@@ -83,19 +79,31 @@ func (t *task) expireBySummary(epoch model.Epoch) (expires bool, err error) {
 	return start > r.Start, err
 }
 
+func (t *task) expireBelow(epoch model.Epoch, start model.Offset) error {
+	t.leader.retainedFrom = start
+	return t.partition.AdvanceStart(epoch, start)
+}
+
 // applyRetention raises the log start offset, and deletes the segments below it. The offset is durable, both locally and
-// in a start marker, before anything is deleted.
-func (t *task) applyRetention(ctx context.Context, state partition.TieringState) error {
+// in a start marker, before anything is deleted. incomplete is what the caller knows of the incomplete segments.
+func (t *task) applyRetention(ctx context.Context, state partition.TieringState, incomplete []catalog.Segment) error {
 	l := &t.leader
 	h, chain, err := t.leaderChain(ctx)
 	if err != nil {
 		return err
 	}
+	// This comes first, because the leader epochs that tell lineages apart end at the log start offset.
+	if err := t.setAside(ctx, t.asLeader(state, h), incomplete); err != nil {
+		return err
+	}
+	if len(l.catalog.Damaged) > 0 { // Damaged records must not expire with earlier ones, nor stay for ever.
+		chain = l.catalog.ChainForReads(h)
+	}
 	end := t.partition.Log().Remote().End
 	start, err := t.retainedFrom(extentsOf(chain, end), 0, end)
 	if err == nil && start > h.Start {
-		if err = t.partition.AdvanceStart(state.Epoch, start); err == nil {
-			h, err = t.history(state.Epoch)
+		if err = t.expireBelow(state.Epoch, start); err == nil {
+			h, _, err = t.leaderChain(ctx)
 		}
 	}
 	if err != nil {
@@ -104,13 +112,11 @@ func (t *task) applyRetention(ctx context.Context, state partition.TieringState)
 	if err := t.markStart(ctx, h); err != nil {
 		return err
 	}
-	expired := l.catalog.Expired(catalog.Leader{Epoch: state.Epoch, History: h})
-	for some := range slices.Chunk(expired.Segments, deleteBatch) {
-		if err := t.delete(ctx, catalog.Catalog{Segments: some}); err != nil {
-			return err
-		}
+	reason := catalog.StartRecorded
+	if h.Start <= l.retainedFrom {
+		reason = catalog.Retention
 	}
-	if err := t.delete(ctx, catalog.Catalog{Starts: expired.Starts}); err != nil {
+	if err := t.delete(ctx, catalog.Deletion{Reason: reason, Catalog: l.catalog.Expired(t.asLeader(state, h))}); err != nil {
 		return err
 	}
 	l.cleanedTo = h.Start
@@ -120,15 +126,26 @@ func (t *task) applyRetention(ctx context.Context, state partition.TieringState)
 // deleteBatch is how many segments are deleted between two checks of the owner.
 const deleteBatch = 64
 
-func (t *task) delete(ctx context.Context, c catalog.Catalog) error {
-	if err := t.CheckOwner(ctx); err != nil {
-		return err
+// delete deletes segments, and then markers.
+func (t *task) delete(ctx context.Context, d catalog.Deletion) error {
+	var batches []catalog.Catalog
+	for some := range slices.Chunk(d.Segments, deleteBatch) {
+		batches = append(batches, catalog.Catalog{Segments: some})
 	}
-	if err := t.objects.Delete(ctx, c); err != nil {
-		return err
+	if len(d.Starts)+len(d.Aside) > 0 {
+		batches = append(batches, catalog.Catalog{Starts: d.Starts, Aside: d.Aside})
 	}
-	t.leader.catalog = t.leader.catalog.Without(c)
-	t.deleted.Add(uint64(len(c.Segments)))
+	log := t.opts.Log.With("topic", t.partition.ID.Topic, "partition", t.partition.ID.Index)
+	for _, c := range batches {
+		if err := t.CheckOwner(ctx); err != nil {
+			return err
+		}
+		if err := t.objects.Delete(ctx, log, catalog.Deletion{Reason: d.Reason, Catalog: c}); err != nil {
+			return err
+		}
+		t.leader.catalog = t.leader.catalog.Without(c)
+		t.deleted.Add(uint64(len(c.Segments)))
+	}
 	return nil
 }
 
@@ -149,50 +166,5 @@ func (t *task) markStart(ctx context.Context, h catalog.History) error {
 		return err
 	}
 	l.catalog = l.catalog.With(catalog.Catalog{Starts: []catalog.StartMarker{marker}})
-	return nil
-}
-
-func (l *leaderState) isSweepDue(state partition.TieringState) bool {
-	return !l.sweepAt.IsZero() && !time.Now().Before(l.sweepAt) && (state.FullISR || !l.awaitsFullISR)
-}
-
-// sweep deletes the objects of failed uploads and of lineages that an unclean election has replaced.
-func (t *task) sweep(ctx context.Context, state partition.TieringState) error {
-	l := &t.leader
-	v, err := t.objects.Inventory(ctx)
-	if err != nil {
-		return err
-	}
-	// The listing may show objects that landed late, which retention must see as well.
-	v.Catalog.Histories = l.catalog.Histories
-	l.catalog = v.Catalog
-	if err := t.applyRetention(ctx, state); err != nil {
-		return err
-	}
-	h, _, err := t.leaderChain(ctx)
-	if err != nil {
-		return err
-	}
-	h.Start = l.cleanedTo // A later log start offset has no marker yet.
-	abandoned, waiting := l.catalog.Abandoned(catalog.Leader{Epoch: state.Epoch, History: h, FullISR: state.FullISR}, v.Incomplete)
-	if err := t.CheckOwner(ctx); err != nil {
-		return err
-	}
-	if err := t.objects.DeleteListed(ctx, v, abandoned); err != nil {
-		return err
-	}
-	if len(abandoned) > 0 {
-		t.deleted.Add(uint64(len(abandoned)))
-		t.opts.Log.Info("abandoned uploads deleted from remote storage", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index,
-			"segments", len(abandoned))
-	}
-	l.catalog = l.catalog.Without(catalog.Catalog{Segments: abandoned})
-	switch l.awaitsFullISR = waiting && !state.FullISR; {
-	case l.awaitsFullISR:
-	case waiting: // The next upload replaces what is left.
-		l.sweepAt, l.lastSweep = time.Time{}, time.Time{}
-	default:
-		l.sweepAt, l.lastSweep = time.Time{}, time.Now()
-	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -17,6 +18,10 @@ type Status struct {
 	Partitions, Failing, Incomplete int
 	// Err is the last error of one of the failing replicas, or nil.
 	Err error
+	// Unreadable counts the replicas whose remote reads keep failing. ReadErr is the error of one of them or else of an
+	// incomplete partition, or nil.
+	Unreadable int
+	ReadErr    error
 
 	// The next three fields cover the partitions that this node leads.
 
@@ -64,7 +69,11 @@ func (m *Manager) Status() Status {
 	}
 	m.mu.Unlock()
 	s.Partitions = len(tasks)
+	var gap error
 	for _, t := range tasks {
+		if err := t.unreadable(); err != nil {
+			s.Unreadable, s.ReadErr = s.Unreadable+1, err
+		}
 		if state, err := t.partition.TieringState(); err != nil || !state.Leads {
 			continue
 		}
@@ -76,9 +85,10 @@ func (m *Manager) Status() Status {
 		if since := t.behindSince.Load(); since != 0 {
 			s.Lag = max(s.Lag, time.Since(time.Unix(0, since)))
 		}
-		if t.incomplete.Load() {
-			s.Incomplete++
+		if err := t.gap.Load(); err != nil {
+			s.Incomplete, gap = s.Incomplete+1, *err
 		}
 	}
+	s.ReadErr = cmp.Or(s.ReadErr, gap)
 	return s
 }

@@ -83,16 +83,17 @@ func (t *task) searchPiece(p catalog.Piece, from model.Offset, timestamp int64, 
 	if err != nil {
 		return found, false, err
 	}
-	for i := m.ChunkAt(from); i < len(m.Chunks) && (i == 0 || m.Chunks[i-1].End < p.To); i++ {
+	for i := m.ChunkAt(from); i < len(m.Chunks) && m.ChunkBase(i) < p.To; i++ {
 		if m.Chunks[i].MaxTimestamp < timestamp {
 			continue
 		}
-		chunk, err := cached[[]byte](t.cache, t.chunkItem(m, i), w)
+		item := t.chunksItem(m, remote.Span{First: i, End: i + 1})
+		chunk, err := cached[[]byte](t.cache, item, w)
 		if err != nil {
 			return found, false, err
 		}
 		if found, ok, err = searchBatches(chunk, from, p.To, timestamp); ok || err != nil {
-			t.cache.Finish(t.key(m.Segment, i))
+			t.cache.Finish(item.Key)
 			return found, ok, err
 		}
 	}

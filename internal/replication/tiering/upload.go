@@ -61,15 +61,22 @@ type transfer struct {
 
 // upload uploads the next segment if one is ready. If the partition has a backlog and the node has idle workers, it also
 // uploads the segments after that one at the same time.
-func (t *task) upload(ctx context.Context, state partition.TieringState) (err error) {
+func (t *task) upload(ctx context.Context, state partition.TieringState) error {
 	var transfers []*transfer
 	var last *transfer
+	_, uploaded, err := t.leaderChain(ctx)
+	if err != nil {
+		return err
+	}
 	for from := t.partition.Log().Remote().End; len(transfers) < maxTransfers; from = last.segment.End {
 		var end model.Offset
 		if end, _, err = t.nextUploadAbove(state, from); err != nil || end == 0 {
 			break
 		}
 		if last != nil {
+			if len(uploaded.From(from)) > 0 { // These transfers fill a gap, and what follows may be uploaded already.
+				break
+			}
 			// A wait for the throttle would delay the eviction of the segments that are already uploaded.
 			if ctx = last.ctx; ctx.Err() != nil || t.copyLimit.tryAcquire(0) > 0 || !t.borrowWorker() {
 				break
@@ -95,6 +102,23 @@ func (t *task) upload(ctx context.Context, state partition.TieringState) (err er
 		t.opts.Log.Debug("segment uploaded", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index, "offset", s.Base, "bytes", s.Size)
 	}
 	return err
+}
+
+// uploadAgain uploads [from, end), whose objects are lost, on a replica that does not lead. Any replica may do that, because
+// a segment counts by its offsets and leader epochs, not by its writer.
+func (t *task) uploadAgain(ctx context.Context, epoch model.Epoch, from, end model.Offset) error {
+	x, err := t.startTransfer(ctx, epoch, from, end, nil)
+	if err != nil {
+		return err
+	}
+	defer x.cancel()
+	if <-x.done; x.err != nil {
+		return x.err
+	}
+	t.uploaded.Add(1)
+	t.opts.Log.Info("records that remote storage had lost uploaded again", "topic", t.partition.ID.Topic, "partition", t.partition.ID.Index,
+		"from", from, "to", end-1)
+	return nil
 }
 
 // startTransfer reads and indexes [from, end), and starts to write it. previous is the transfer that ends at from, or nil.
@@ -210,9 +234,9 @@ func (t *task) prepare(epoch model.Epoch, view commitlog.View, from, end model.O
 		return nil, err
 	}
 	upload, err := remote.Prepare(src, p.ID.Index, t.opts.Now())
-	// Only a follower truncates, so everything was read from one log if the epoch is still the same. Only a new log start
-	// offset can have deleted the segment, and with it its aborted transactions.
-	if now, changed := p.State(epoch); changed != nil {
+	// Committed records are truncated only in a new leader epoch, so everything was read from one log if the epoch is still
+	// the same. Only a new log start offset can have deleted the segment, and with it its aborted transactions.
+	if now, changed := p.LocalState(epoch); changed != nil {
 		return nil, changed
 	} else if now.Start >= end {
 		return nil, commitlog.ErrOutOfRange

@@ -2,11 +2,8 @@ package tiering
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/model"
@@ -19,15 +16,21 @@ type view struct {
 	history catalog.History
 	chain   catalog.Chain
 	listed  time.Time
-	// suspect is set if a read has missed an object. The next listing then also checks that the batches exist.
-	suspect bool
+	// suspect is set if a read has found an object missing or damaged, so that the next one lists everything again. That
+	// happens at most relistAfter after this listing.
+	suspect     bool
+	relistAfter time.Duration
 }
 
 // viewKey identifies the load of a task's view in the cache.
 type viewKey struct{ *task }
 
-// minViewAge is the minimum interval between listings of a partition whose objects are missing.
-const minViewAge = 5 * time.Second
+// The interval between listings of a partition whose objects stay missing doubles from minRelist to maxRelist, because a
+// consumer may retry for days.
+const (
+	minRelist = 5 * time.Second
+	maxRelist = 2 * time.Minute
+)
 
 // viewUpTo returns a view that reaches an offset below which all records are uploaded.
 func (t *task) viewUpTo(end model.Offset, w remote.Waker) (*view, error) {
@@ -55,17 +58,16 @@ func (t *task) loadView(ctx context.Context) (any, int64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	v := &view{history: h.Below(end), listed: time.Now()}
+	v := &view{history: h.Below(end), listed: time.Now(), relistAfter: minRelist}
 	switch old := t.view.Load(); {
 	case t.isCurrent(old):
 		v.catalog, err = t.objects.List(ctx, old.history.End)
 		v.catalog = old.catalog.With(v.catalog)
 		v.catalog = v.catalog.Without(v.catalog.Expired(catalog.Leader{Epoch: v.catalog.HighestWriter(), History: h}))
-	case old != nil && old.suspect:
-		var inventory remote.Inventory
-		inventory, err = t.objects.Inventory(ctx)
-		v.catalog = inventory.Catalog
 	default:
+		if old != nil && old.suspect && time.Since(old.listed) < 2*maxRelist {
+			v.relistAfter = min(2*old.relistAfter, maxRelist)
+		}
 		v.catalog, err = t.objects.List(ctx, h.Start)
 	}
 	if err == nil {
@@ -74,45 +76,12 @@ func (t *task) loadView(ctx context.Context) (any, int64, error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	v.chain = v.catalog.Chain(v.history)
+	v.chain = t.damage.markIn(v.catalog).ChainForReads(v.history)
+	if !t.isCurrent(v) { // The cache remembers an error for a moment, which keeps the readers from listing in a tight loop.
+		return nil, 0, remote.ErrPending
+	}
 	t.view.Store(v)
 	return nil, 0, nil
-}
-
-// errGap means that no segment has an offset.
-func errGap(o model.Offset) error {
-	return fmt.Errorf("no segment has offset %d: %w", o, objstore.ErrNotFound)
-}
-
-// readFailed returns the error of a read from an offset. If an object was missing, the view is listed again, because a
-// cleanup or another leader's retention may have deleted it.
-func (t *task) readFailed(err error, from model.Offset, w remote.Waker) error {
-	v := t.view.Load()
-	switch {
-	case err == nil || errors.Is(err, remote.ErrPending):
-		return err
-	case !errors.Is(err, objstore.ErrNotFound) || v == nil:
-	case from < t.partition.Start() || from < v.catalog.Start(v.history):
-		if from >= t.partition.Start() {
-			t.requestRelist()
-		}
-		return errDeleted
-	case !v.suspect && time.Since(v.listed) >= minViewAge:
-		suspect := *v
-		suspect.suspect = true
-		t.view.CompareAndSwap(v, &suspect)
-		t.requestRelist()
-		w.Wake()
-		return remote.ErrPending
-	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if now := time.Now(); now.Sub(t.mu.lastReadWarning) >= warnInterval {
-		t.mu.lastReadWarning = now
-		t.opts.Log.Warn("cannot read from remote storage; showing one of the failed reads", "topic", t.partition.ID.Topic,
-			"partition", t.partition.ID.Index, "offset", from, "err", err)
-	}
-	return fmt.Errorf("%w: %w", ErrUnavailable, err)
 }
 
 // requestRelist makes a leader compare its log with remote storage again.

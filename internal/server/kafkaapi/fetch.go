@@ -104,6 +104,7 @@ type fetchOp struct {
 	failed wire.ErrorCode // The top-level error.
 
 	awaitsRemote bool // Some partition is waiting for remote storage.
+	remoteLoads  int  // The partitions whose remote records are being loaded, or are loaded and do not fit the response.
 
 	isolated     bool          // No controller has acknowledged this node for a session timeout.
 	throttleRate int64         // The throttle rate for an out-of-sync follower, in bytes per second.
@@ -386,7 +387,7 @@ func (f *fetchOp) release() {
 		f.parts[i].read.View.Close()
 		f.parts[i].read.View = commitlog.View{}
 	}
-	f.bytes, f.exist, f.urgent, f.throttledFor, f.awaitsRemote = 0, 0, false, 0, false
+	f.bytes, f.exist, f.urgent, f.throttledFor, f.awaitsRemote, f.remoteLoads = 0, 0, false, 0, false, 0
 }
 
 // park waits for more records in any partition.

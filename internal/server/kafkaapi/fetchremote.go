@@ -8,15 +8,27 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
+	"github.com/barnabas-log/barnabas/internal/storage/remote"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
 // A fetch never waits for remote storage while it has other records to return. The load that it has started goes on, and
 // a later fetch finds the records in the cache.
 
-// readRemote reads a partition whose records are in remote storage.
+// minRemoteLoads is how many partitions a fetch may load from remote storage however small its response must be.
+const minRemoteLoads = 4
+
+// readRemote reads a partition whose records are in remote storage. A fetch loads only as many chunks as one response can
+// hold. With a chunk for each of many partitions, the cache would evict most of them before the consumer gets to them.
 func (f *fetchOp) readRemote(p *fetchPart, want partition.ReadRequest) {
-	p.read.View, p.aborted, p.err = f.session.opts.Tiering.Read(p.partition, want, p.read.State, f.call.response)
+	var waker remote.Waker
+	if f.remoteLoads < max(minRemoteLoads, f.maxBytes/remote.ChunkBytes) {
+		waker = f.call.response
+	}
+	p.read.View, p.aborted, p.err = f.session.opts.Tiering.Read(p.partition, want, p.read.State, waker)
+	if errors.Is(p.err, tiering.ErrPending) || p.err == nil && p.read.View.Size() == 0 && want.From < p.read.State.Readable(want.Isolation) {
+		f.remoteLoads++
+	}
 	switch {
 	case errors.Is(p.err, tiering.ErrPending):
 		p.err, f.awaitsRemote = p.remoteErr, true

@@ -47,7 +47,7 @@ func describeRemoteStorage(s *tiering.Status, backups *uploader.Counters) *healt
 		return nil
 	}
 	r := &health.RemoteStorage{
-		Partitions: s.Partitions, Failing: s.Failing, Incomplete: s.Incomplete,
+		Partitions: s.Partitions, Failing: s.Failing, Incomplete: s.Incomplete, Unreadable: s.Unreadable,
 		RemoteBytes: s.RemoteBytes, PendingBytes: s.PendingBytes, UploadLagSeconds: int64(s.Lag.Seconds()),
 		Writes: s.UploadedSegments + s.DeletedSegments + backups.Uploads.Load(), BackupLagSeconds: int64(backupLag.Seconds()),
 	}
@@ -56,6 +56,9 @@ func describeRemoteStorage(s *tiering.Status, backups *uploader.Counters) *healt
 	}
 	if s.Err != nil {
 		r.LastError = fmt.Sprintf("%.*s", maxErrorRunes, s.Err.Error())
+	}
+	if s.ReadErr != nil {
+		r.ReadError = fmt.Sprintf("%.*s", maxErrorRunes, s.ReadErr.Error())
 	}
 	for op := range s.Requests.Requests {
 		r.Requests += s.Requests.Requests[op].Load()

@@ -6,19 +6,14 @@ package remote
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/model"
 )
-
-// ErrCorrupt means that an object's content does not match its checksum or its name.
-var ErrCorrupt = errors.New("remote: corrupt object")
 
 // The parts of keys. The first element is the version of the layout.
 const (
@@ -89,7 +84,7 @@ func partitionOf(store objstore.Store, key string) (p Partition, ok bool) {
 	return p, strings.HasPrefix(key, p.Prefix())
 }
 
-// List returns the start markers, and the segments that have a manifest and end above an offset.
+// List returns the markers, and the segments that have a manifest and end above an offset.
 func (p Partition) List(ctx context.Context, above model.Offset) (c catalog.Catalog, err error) {
 	prefix := p.Prefix() + indexDir
 	objects, err := objstore.ListAll(ctx, p.Store, prefix, prefix+catalog.NameBelow(above))
@@ -97,30 +92,28 @@ func (p Partition) List(ctx context.Context, above model.Offset) (c catalog.Cata
 		name, isManifest := strings.CutSuffix(strings.TrimPrefix(o.Key, prefix), manifestSuffix)
 		if s, ok := catalog.ParseSegment(name); ok && isManifest {
 			c.Segments = append(c.Segments, s)
-		} else if m, ok := catalog.ParseStartMarker(name); ok {
-			c.Starts = append(c.Starts, m)
+		} else {
+			addMarker(&c, name)
 		}
 	}
 	return c, err
 }
 
-// ListComplete is like [Partition.List], but leaves out the segments whose batches have been deleted.
-func (p Partition) ListComplete(ctx context.Context, above model.Offset) (catalog.Catalog, error) {
-	c, err := p.List(ctx, above)
-	if err != nil || len(c.Segments) == 0 {
-		return c, err
+// addMarker adds the marker with a name to c. It reports false if the name is not that of a marker.
+func addMarker(c *catalog.Catalog, name string) bool {
+	if m, ok := catalog.ParseStartMarker(name); ok {
+		c.Starts = append(c.Starts, m)
+		return true
 	}
-	prefix := p.Prefix() + dataDir
-	objects, err := objstore.ListAll(ctx, p.Store, prefix, prefix+catalog.NameBelow(above))
-	exists := make(map[string]bool, len(objects))
-	for _, o := range objects {
-		exists[o.Key] = true
+	m, ok := catalog.ParseAsideMarker(name)
+	if ok {
+		c.Aside = append(c.Aside, m)
 	}
-	c.Segments = slices.DeleteFunc(c.Segments, func(s catalog.Segment) bool { return !exists[p.dataKey(s, logSuffix)] })
-	return c, err
+	return ok
 }
 
-// Resolve reads the manifests that are needed to compare c with h, and returns the completed catalog.
+// Resolve reads the manifests that are needed to compare c with h, and returns the completed catalog. A segment with a
+// corrupt manifest stays unresolved, so it is neither read nor deleted.
 func (p Partition) Resolve(ctx context.Context, c catalog.Catalog, h catalog.History) (catalog.Catalog, error) {
 	unresolved := c.Unresolved(h)
 	if len(unresolved) == 0 {
@@ -131,6 +124,7 @@ func (p Partition) Resolve(ctx context.Context, c catalog.Catalog, h catalog.His
 		switch m, err := p.Manifest(ctx, s); {
 		case errors.Is(err, objstore.ErrNotFound):
 			deleted.Segments = append(deleted.Segments, s)
+		case errors.As(err, new(*DamageError)):
 		case err != nil:
 			return c, err
 		default:
@@ -140,62 +134,9 @@ func (p Partition) Resolve(ctx context.Context, c catalog.Catalog, h catalog.His
 	return c.With(found).Without(deleted), nil
 }
 
-// get reads an object or a range of it, and verifies it.
-func (p Partition) get(ctx context.Context, key string, position int64, want Checksum) ([]byte, error) {
-	if want.Size == 0 {
-		return nil, nil
-	}
-	b, err := p.Store.Get(ctx, key, position, want.Size)
-	if err != nil {
-		return nil, err
-	}
-	if checksumOf(b) != want {
-		return nil, fmt.Errorf("%w: %s: the %d bytes at position %d do not match the manifest", ErrCorrupt, key, want.Size, position)
-	}
-	return b, nil
-}
-
-// Manifest reads a segment's manifest.
-func (p Partition) Manifest(ctx context.Context, s catalog.Segment) (*Manifest, error) {
-	b, err := p.Store.Get(ctx, p.manifestKey(s), 0, usualManifest)
-	if err == nil && len(b) == usualManifest {
-		b, err = p.Store.Get(ctx, p.manifestKey(s), 0, maxManifest)
-	}
-	if err != nil {
-		return nil, err
-	}
-	m, err := ParseManifest(b)
-	if err == nil && m.Segment != s {
-		err = fmt.Errorf("%w: it describes the segment %s", ErrCorrupt, m.Name)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", p.manifestKey(s), err)
-	}
-	return m, nil
-}
-
-// Chunk reads the batches of m.Chunks[i].
-func (p Partition) Chunk(ctx context.Context, m *Manifest, i int) ([]byte, error) {
-	return p.get(ctx, p.dataKey(m.Segment, logSuffix), m.Chunks[i].Position, m.Chunks[i].Checksum)
-}
-
-// Aborted reads the aborted transactions whose markers are in a segment.
-func (p Partition) Aborted(ctx context.Context, m *Manifest) ([]commitlog.AbortedTxn, error) {
-	b, err := p.get(ctx, p.dataKey(m.Segment, txnSuffix), 0, m.TxnIndex)
-	if err != nil {
-		return nil, err
-	}
-	return commitlog.ParseAborted(b)
-}
-
-// Producers reads the producer snapshot at the end of a segment. It is nil if there were no producers.
-func (p Partition) Producers(ctx context.Context, m *Manifest) ([]byte, error) {
-	return p.get(ctx, p.dataKey(m.Segment, snapshotSuffix), 0, m.Snapshot)
-}
-
 // Inventory is every object of a partition.
 type Inventory struct {
-	// Catalog lists the start markers and the complete segments.
+	// Catalog lists the markers and the complete segments.
 	Catalog catalog.Catalog
 	// Incomplete are the segments that lack their manifest or their batches. Some may be uploads in progress.
 	Incomplete []catalog.Segment
@@ -215,9 +156,10 @@ func (p Partition) Inventory(ctx context.Context) (Inventory, error) {
 	for _, o := range objects {
 		file := o.Key[strings.LastIndexByte(o.Key, '/')+1:]
 		name, _, _ := strings.Cut(file, ".")
-		if m, ok := catalog.ParseStartMarker(file); ok {
-			v.Catalog.Starts = append(v.Catalog.Starts, m)
-		} else if s, ok := catalog.ParseSegment(name); !ok {
+		if addMarker(&v.Catalog, file) {
+			continue
+		}
+		if s, ok := catalog.ParseSegment(name); !ok {
 			v.Unknown = append(v.Unknown, o.Key)
 		} else if v.Keys[s] = append(v.Keys[s], o.Key); len(v.Keys[s]) == 1 {
 			segments = append(segments, s)

@@ -17,9 +17,13 @@ const (
 	// keepUnread is how long a value is safe from eviction after it was loaded or last used, unless its reader has
 	// finished with it. If more readers are active than the cache can serve, some wait, instead of all evicting each
 	// other's chunks and downloading them many times.
-	keepUnread = 2 * time.Second
-	// keepFailure is how long a failed load is remembered, which limits the requests to a store that is down.
+	keepUnread = 10 * time.Second
+	// keepAhead is how long an unused value that was read ahead is safe from other read-ahead. Nothing else evicts it.
+	keepAhead = 30 * time.Second
+	// keepFailure is how long a failed load is remembered, which limits the requests to a store that is down. keepDamage
+	// is the same for a corrupt object, each load of which is a download.
 	keepFailure = 500 * time.Millisecond
+	keepDamage  = 10 * time.Second
 	// keepIdle is how long an unused value occupies memory.
 	keepIdle = 5 * time.Minute
 	// entryOverhead is the memory that is charged for each entry in addition to its value.
@@ -81,22 +85,24 @@ func NewCache(limits func() CacheLimits) *Cache {
 }
 
 // Get returns a value, the error of its recent load, or ErrPending. In the last case it starts the load if the limits
-// allow it, and wakes w when the load ends. wasAhead reports whether the value was loaded by ReadAhead.
+// allow it and w is not nil, and wakes w when the load ends.
+// wasAhead reports whether the value was loaded by ReadAhead.
 func (c *Cache) Get(item Item, w Waker) (value any, wasAhead bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	e := c.lookupLocked(item.Key, now)
+	if e == nil && w != nil {
+		e = c.admitLocked(item, now)
+	}
 	if e == nil {
-		if e = c.admitLocked(item, now); e == nil {
-			return nil, false, ErrPending
-		}
+		return nil, false, ErrPending
 	}
 	if e.ahead {
 		e.ahead, c.aheadBytes = false, c.aheadBytes-e.Size
 	}
 	if e.element == nil {
-		if !slices.Contains(e.waiters, w) {
+		if w != nil && !slices.Contains(e.waiters, w) {
 			e.waiters = append(e.waiters, w)
 		}
 		return nil, e.wasAhead, ErrPending
@@ -117,13 +123,28 @@ func (c *Cache) ReadAhead(item Item) any {
 	if e := c.lookupLocked(item.Key, now); e != nil {
 		return e.value
 	}
-	if c.aheadBytes+item.Size > limits.Bytes/2 || c.loading+len(c.queue) >= limits.Loads {
+	if c.loading+len(c.queue) >= limits.Loads {
+		return nil
+	}
+	isFull := func() bool { return c.aheadBytes+item.Size > c.AheadLimit() }
+	if c.evictLocked(isFull, func(e *cacheEntry) bool { return e.ahead && now.Sub(e.used) >= keepAhead }); isFull() {
 		return nil
 	}
 	if e := c.admitLocked(item, now); e != nil {
 		e.ahead, e.wasAhead, c.aheadBytes = true, true, c.aheadBytes+e.Size
 	}
 	return nil
+}
+
+// AheadLimit returns how many bytes may have been read ahead. The rest of the cache is for what readers wait for.
+func (c *Cache) AheadLimit() int64 { return c.limits().Bytes / 2 }
+
+// Has reports whether a value is in the cache or being loaded.
+func (c *Cache) Has(key any) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[key]
+	return e != nil && e.err == nil
 }
 
 // Finish allows a value to be evicted at once, because its reader has reached its end.
@@ -144,11 +165,18 @@ func (c *Cache) Bytes() int64 {
 
 func (c *Cache) lookupLocked(key any, now time.Time) *cacheEntry {
 	e := c.entries[key]
-	if e != nil && e.err != nil && now.Sub(e.used) >= keepFailure {
+	if e != nil && e.err != nil && now.Sub(e.used) >= keepError(e.err) {
 		c.removeLocked(e)
 		return nil
 	}
 	return e
+}
+
+func keepError(err error) time.Duration {
+	if errors.Is(err, ErrCorrupt) {
+		return keepDamage
+	}
+	return keepFailure
 }
 
 // admitLocked queues a load, or returns nil if the limits do not allow it now.
@@ -158,8 +186,12 @@ func (c *Cache) admitLocked(item Item, now time.Time) *cacheEntry {
 	if c.loading+len(c.queue) >= limits.Loads+limits.Queued {
 		return nil
 	}
-	// A value that is larger than half the limit must be able to exceed it, or it could never be read.
-	if c.evictLocked(limits.Bytes-item.Size, now); c.bytes+item.Size > limits.Bytes && c.bytes > limits.Bytes/2 {
+	// A slow reader comes back for its values however old they are, so the finished ones go first.
+	isFull := func() bool { return c.bytes+item.Size > limits.Bytes }
+	c.evictLocked(isFull, func(e *cacheEntry) bool { return e.finished })
+	c.evictLocked(isFull, func(e *cacheEntry) bool { return !e.ahead && now.Sub(e.used) >= keepUnread })
+	// A value that is larger than a quarter of the limit must be able to exceed it, or it might never be read.
+	if isFull() && c.bytes-c.aheadBytes > limits.Bytes/4 {
 		return nil
 	}
 	e := &cacheEntry{Item: item}
@@ -168,11 +200,11 @@ func (c *Cache) admitLocked(item Item, now time.Time) *cacheEntry {
 	return e
 }
 
-// evictLocked evicts values until at most limit bytes remain or all the others are in use.
-func (c *Cache) evictLocked(limit int64, now time.Time) {
-	for next := c.lru.Front(); next != nil && c.bytes > limit; {
+// evictLocked evicts the least recently used values that mayEvict accepts, for as long as isFull returns true.
+func (c *Cache) evictLocked(isFull func() bool, mayEvict func(*cacheEntry) bool) {
+	for next := c.lru.Front(); next != nil && isFull(); {
 		e := next.Value.(*cacheEntry)
-		if next = next.Next(); e.finished || now.Sub(e.used) >= keepUnread {
+		if next = next.Next(); mayEvict(e) {
 			c.removeLocked(e)
 		}
 	}

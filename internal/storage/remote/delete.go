@@ -2,63 +2,72 @@ package remote
 
 import (
 	"context"
+	"errors"
+	"log/slog"
 
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Delete deletes the segments and start markers of c. A segment's manifest goes first, so that no reader finds a
-// manifest without its data.
-func (p Partition) Delete(ctx context.Context, c catalog.Catalog) error {
+// Delete deletes segments and markers, and logs their offsets and the reason. A segment's manifest goes first, so that no
+// reader finds a manifest without its data.
+func (p Partition) Delete(ctx context.Context, log *slog.Logger, d catalog.Deletion) error {
 	var groups [][]string
-	for _, s := range c.Segments {
+	from, end, level := model.NoOffset, model.Offset(0), slog.LevelDebug // Markers hold no records.
+	for i, s := range d.Segments {
 		keys := []string{p.manifestKey(s), p.dataKey(s, logSuffix), p.dataKey(s, snapshotSuffix)}
 		if s.AbortedFrom != model.NoOffset {
 			keys = append(keys, p.dataKey(s, txnSuffix))
 		}
-		groups = append(groups, keys)
+		if i == 0 || s.Base < from {
+			from = s.Base
+		}
+		groups, end, level = append(groups, keys), max(end, s.End), slog.LevelInfo
 	}
-	for _, m := range c.Starts {
+	for _, m := range d.Starts {
 		groups = append(groups, []string{p.Prefix() + indexDir + m.Name()})
 	}
-	return deleteGroups(ctx, p.Store, groups)
-}
-
-// DeleteListed deletes the objects that an inventory found for some of its segments.
-func (p Partition) DeleteListed(ctx context.Context, v Inventory, segments []catalog.Segment) error {
-	var groups [][]string
-	for _, s := range segments {
-		groups = append(groups, v.Keys[s])
+	for _, m := range d.Aside {
+		groups = append(groups, []string{p.Prefix() + indexDir + m.Name()})
 	}
-	return deleteGroups(ctx, p.Store, groups)
+	log = log.With("prefix", p.Prefix(), "segments", len(d.Segments), "from", from, "to", end-1)
+	return deleteGroups(ctx, p.Store, log, level, d.Reason, groups)
 }
 
-// deleteGroups deletes several groups at a time, and the keys of each group in order.
-func deleteGroups(ctx context.Context, store objstore.Store, groups [][]string) error {
-	requests := make([]func() error, len(groups))
-	for i, keys := range groups {
-		requests[i] = func() error {
-			for _, key := range keys {
-				if err := store.Delete(ctx, key); err != nil {
-					return err
-				}
-			}
-			return nil
-		}
-	}
-	return inParallel(requests)
-}
-
-// DeleteTopicPage deletes up to one page of a topic's objects, and returns how many it found.
-func DeleteTopicPage(ctx context.Context, store objstore.Store, storageID model.UUID) (int, error) {
+// DeleteTopicPage deletes up to one page of a deleted topic's objects, and returns how many it found.
+func DeleteTopicPage(ctx context.Context, store objstore.Store, log *slog.Logger, storageID model.UUID) (int, error) {
 	page, err := store.List(ctx, TopicPrefix(storageID), "")
-	if err != nil {
+	if err != nil || len(page) == 0 {
 		return 0, err
 	}
 	groups := make([][]string, len(page))
 	for i, o := range page {
 		groups[i] = []string{o.Key}
 	}
-	return len(page), deleteGroups(ctx, store, groups)
+	log = log.With("objects", len(page), "from", page[0].Key, "to", page[len(page)-1].Key)
+	return len(page), deleteGroups(ctx, store, log, slog.LevelInfo, catalog.TopicDeleted, groups)
+}
+
+var errNoReason = errors.New("remote: a deletion needs a reason")
+
+// deleteGroups is the only place that deletes the objects of topics. It deletes several groups at a time, and the keys of
+// each group in order. It logs first, because a request that fails may still take effect.
+func deleteGroups(ctx context.Context, store objstore.Store, log *slog.Logger, level slog.Level, reason catalog.Reason, groups [][]string) error {
+	if reason == "" {
+		return errNoReason
+	}
+	log.Log(ctx, level, "deleting from remote storage", "reason", string(reason))
+	var requests []func() error
+	for _, keys := range groups {
+		requests = append(requests, func() error {
+			for _, key := range keys {
+				if err := store.Delete(ctx, key); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return inParallel(requests)
 }

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"sort"
@@ -21,6 +22,8 @@ const (
 	// maxObject is the largest segment, transaction index or snapshot.
 	maxObject = 1<<31 - 1
 )
+
+var errManifestVersion = errors.New("remote: unsupported manifest version")
 
 // Manifest describes a segment. It is written after the segment's other objects, so its existence completes the
 // upload.
@@ -51,7 +54,7 @@ type Epoch struct {
 	Start model.Offset `json:"startOffset"`
 }
 
-// Chunk is a run of whole batches, and the unit in which a segment is read.
+// Chunk is a sequence of whole batches, and the least that is read of a segment.
 type Chunk struct {
 	Position int64 `json:"position"`
 	Checksum
@@ -91,6 +94,33 @@ func (m *Manifest) ChunkAt(o model.Offset) int {
 	return sort.Search(len(m.Chunks), func(i int) bool { return m.Chunks[i].End > o })
 }
 
+// ChunkBase returns the offset at which chunk i begins.
+func (m *Manifest) ChunkBase(i int) model.Offset {
+	if i == 0 {
+		return m.Segment.Base
+	}
+	return m.Chunks[i-1].End
+}
+
+// Span is the chunks [First, End) of a segment.
+type Span struct{ First, End int }
+
+// Bytes returns the size of a span.
+func (m *Manifest) Bytes(s Span) int64 {
+	last := m.Chunks[s.End-1]
+	return last.Position + last.Size - m.Chunks[s.First].Position
+}
+
+// RunOf returns the run of chunk i: the chunks that a sequential reader loads together with it. Runs do not overlap, and
+// one of several chunks has at most RunBytes.
+func (m *Manifest) RunOf(i int) Span {
+	const chunks = RunBytes / ChunkBytes
+	if run := (Span{i - i%chunks, min(i-i%chunks+chunks, len(m.Chunks))}); m.Bytes(run) <= RunBytes {
+		return run
+	}
+	return Span{i, i + 1}
+}
+
 func (m *Manifest) encode() ([]byte, error) {
 	inner, err := json.Marshal(m)
 	if err != nil {
@@ -106,7 +136,7 @@ func ParseManifest(b []byte) (*Manifest, error) {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	if e.Version != manifestVersion {
-		return nil, fmt.Errorf("remote: unsupported manifest version %d", e.Version)
+		return nil, fmt.Errorf("%w %d", errManifestVersion, e.Version)
 	}
 	if checksumOf(e.Segment).CRC32C != e.CRC32C {
 		return nil, fmt.Errorf("%w: wrong checksum", ErrCorrupt)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"slices"
 	"sync"
@@ -21,6 +22,8 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
+
+var discard = slog.New(slog.DiscardHandler)
 
 func must(t testing.TB, err error) {
 	t.Helper()
@@ -90,7 +93,7 @@ func TestHungManifestRequestTimesOutWithinAMinute(t *testing.T) {
 func TestUploadAndReadBack(t *testing.T) {
 	store, ctx := faultystore.New(1), t.Context()
 	p := Partition{store, model.UUID{7}, 3}
-	src, batches := source(t, 10, firstEpoch(), 2<<20, 2<<20, 2<<20, ChunkBytes+1, 10, 10)
+	src, batches := source(t, 10, firstEpoch(), 400<<10, 400<<10, 400<<10, ChunkBytes+1, 10, 10)
 	src.Aborted, src.Producers = []commitlog.AbortedTxn{{ProducerID: 4, First: 8, Last: 12, LastStable: 13}}, []byte("snapshot")
 	upload(t, p, src)
 
@@ -130,7 +133,10 @@ func TestUploadAndReadBack(t *testing.T) {
 	if above, err := p.List(ctx, 16); err != nil || len(above.Segments) > 0 {
 		t.Errorf("above the end: %+v, %v", above, err)
 	}
-	must(t, p.Delete(ctx, c))
+	if err := p.Delete(ctx, discard, catalog.Deletion{Catalog: c}); !errors.Is(err, errNoReason) || len(store.Keys("")) != 4 {
+		t.Errorf("a deletion without a reason returned %v, and left %v", err, store.Keys(""))
+	}
+	must(t, p.Delete(ctx, discard, catalog.Deletion{Reason: catalog.Retention, Catalog: c}))
 	if left := store.Keys(""); len(left) > 0 {
 		t.Errorf("after Delete: %v", left)
 	}
@@ -223,7 +229,7 @@ func TestPartitionsAndTopicDeletion(t *testing.T) {
 		t.Errorf("partitions %v, %v", got, err)
 	}
 	for n, err := 1, error(nil); n > 0; must(t, err) {
-		n, err = DeleteTopicPage(ctx, store, model.UUID{1})
+		n, err = DeleteTopicPage(ctx, store, discard, model.UUID{1})
 	}
 	if got, err := Partitions(ctx, store); !slices.Equal(got, want[2:]) {
 		t.Errorf("after the deletion: %v, %v", got, err)

@@ -18,9 +18,14 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// ChunkBytes is the most that a chunk holds, unless one batch is larger. With batches of up to 1 MiB, reading a GiB
-// takes at most 256 requests.
-const ChunkBytes = 5 << 20
+const (
+	// ChunkBytes is the most that a chunk holds, unless one batch is larger. It is the default of max.partition.fetch.bytes,
+	// so a consumer of many partitions takes a whole chunk at once, and the cache need not keep a rest for each partition.
+	// Earlier releases wrote chunks of 5 MiB.
+	ChunkBytes = 1 << 20
+	// RunBytes is the most that one request reads of several chunks.
+	RunBytes = 5 * ChunkBytes
+)
 
 // Source is a range of a leader's log that is committed and has no undecided transaction.
 type Source struct {
@@ -148,6 +153,15 @@ func (p Partition) PutManifest(ctx context.Context, u *Upload) error {
 // PutStart writes a start marker.
 func (p Partition) PutStart(ctx context.Context, m catalog.StartMarker) error {
 	return p.Store.Put(ctx, p.Prefix()+indexDir+m.Name(), objstore.Bytes(nil))
+}
+
+// PutAside writes markers that set segments aside.
+func (p Partition) PutAside(ctx context.Context, markers []catalog.AsideMarker) error {
+	var requests []func() error
+	for _, m := range markers {
+		requests = append(requests, func() error { return p.Store.Put(ctx, p.Prefix()+indexDir+m.Name(), objstore.Bytes(nil)) })
+	}
+	return inParallel(requests)
 }
 
 // maxParallel limits the concurrent requests of one call.

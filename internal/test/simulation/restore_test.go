@@ -30,7 +30,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"
-	"github.com/barnabas-log/barnabas/internal/storage/remote/catalog"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -352,7 +351,8 @@ func TestRestoreOfAnIncompleteStore(t *testing.T) {
 		must(t, enabled.configure("remote.storage.enable", "true"), newer.produceAll(10))
 		c.fill(damaged, 40)
 		l, err := c.objectsOf(damaged, 0).Lineage(ctx)
-		must(t, err, c.objectsOf(damaged, 0).Delete(ctx, catalog.Catalog{Segments: []catalog.Segment{l.Chain[1].Segment}}))
+		must(t, err)
+		c.takeObjects(slices.DeleteFunc(c.segmentKeys(damaged), func(key string) bool { return !strings.Contains(key, l.Chain[1].Name()) })...)
 		c.destroy()
 
 		key := c.store.Keys(backup.Metadata.Prefix())[0]

@@ -41,7 +41,7 @@ const sweepTime = 11 * time.Minute
 func tieredOptions(more ...string) []string {
 	return append([]string{
 		"remote.storage.url=s3://bucket/prefix", "log.retention.check.interval.ms=1000", "log.initial.task.delay.ms=0",
-		"log.segment.delete.delay.ms=0", "replica.fetch.wait.max.ms=5000",
+		"log.segment.delete.delay.ms=0", "replica.fetch.wait.max.ms=5000", "remote.storage.aside.retention.ms=60000",
 	}, more...)
 }
 
@@ -56,6 +56,7 @@ func withTiering(t *testing.T, seed uint64, nodes int, options []string, f func(
 				n.options = append(n.options, "process.roles=broker")
 			}
 		})
+		defer time.Sleep(time.Second) // A single node stops before the network has delivered the ends of its connections.
 		defer func() { must(t, c.Stop()) }()
 		if must(t, err); slices.Contains(options, onlyVoter) {
 			c.voters = 1
@@ -173,7 +174,7 @@ func (c *tieredCluster) checkStore(w *writer) {
 		}
 		v, err := objects.Inventory(ctx)
 		must(c.t, err)
-		if len(v.Incomplete)+len(v.Unknown) > 0 || slices.ContainsFunc(v.Catalog.Starts, func(m catalog.StartMarker) bool { return m.Offset < l.History.Start }) {
+		if len(v.Incomplete)+len(v.Unknown)+len(v.Catalog.Aside) > 0 || slices.ContainsFunc(v.Catalog.Starts, func(m catalog.StartMarker) bool { return m.Offset < l.History.Start }) {
 			c.t.Errorf("%s-%d: incomplete %v, unknown %v, start markers %v", w.topic, i, v.Incomplete, v.Unknown, v.Catalog.Starts)
 		}
 		resolved, err := objects.Resolve(ctx, v.Catalog, l.History)
@@ -385,32 +386,6 @@ func (c *tieredCluster) replicasOf(w *writer) (nodes []*node) {
 		nodes = append(nodes, c.nodes[id-1])
 	}
 	return nodes
-}
-
-// An unclean election replaces records that are uploaded and evicted. No replica may serve those afterwards, although
-// the former leader's objects stay until every replica has dropped them.
-func TestUncleanElectionHidesUploadedRecords(t *testing.T) {
-	withTiering(t, seeds.One(t), 4, []string{onlyVoter}, func(c *tieredCluster) {
-		t, w := c.t, c.addTopic(1, "min.insync.replicas=1", "unclean.leader.election.enable=true", "remote.upload.interval.ms=30000")
-		c.fill(w, 20)
-		replicas, common := c.replicasOf(w), len(w.parts[0].sent)
-		must(t, replicas[2].stop())
-		c.fill(w, 30)
-		lost := c.store.Keys(c.objectsOf(w, 0).Prefix())
-		must(t, replicas[1].stop(), replicas[0].stop(), c.startAll(0, replicas[2]))
-		w.parts[0].sent, w.parts[0].acked = w.parts[0].sent[:common], common
-		c.fill(w, 15)
-		must(t, w.checkReplica(replicas[2].address(), 0))
-		time.Sleep(sweepTime)
-		if kept := c.store.Keys(""); slices.ContainsFunc(lost, func(key string) bool { return !slices.Contains(kept, key) }) {
-			t.Error("objects were deleted while replicas that have their records were down")
-		}
-		must(t, c.startAll(0, replicas[:2]...), c.Settle())
-		c.fill(w, 15)
-		time.Sleep(time.Minute)
-		c.checkReplicas(w)
-		c.checkStore(w)
-	})
 }
 
 // All replicas lose their disks, as in a restore. The partition continues from the store with its offsets, leader
@@ -665,7 +640,8 @@ func TestOnlyTheOwnerWrites(t *testing.T) {
 	})
 }
 
-// The trimmer evicts uploaded segments before it deletes anything, and never drops what is not uploaded.
+// The trimmer evicts uploaded segments before it deletes anything, and only those that it can read back. While the store is
+// down, it neither evicts them nor deletes other records in their place.
 func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
 	withTiering(t, seeds.One(t), 3, []string{"log.retention.disk.percent=50"}, func(c *tieredCluster) {
 		t, plain, w := c.t, c.addTopic(1, "remote.storage.enable=", "local.retention.bytes="), c.addTopic(1, "local.retention.bytes=")
@@ -684,13 +660,19 @@ func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
 		}
 		scrapeAll(t, c.Cluster).expect(t, "when no record is lost", map[string]int{"datadir_percent_deleted_bytes_total": 0})
 		n.disk.SetCapacity(0)
+		time.Sleep(time.Minute)
+		start := n.logOf(t, w, 0).Start()
+		lost := slices.DeleteFunc(c.segmentKeys(w), func(key string) bool { s, _ := segmentOfKey(key); return s.End <= start })
+		c.takeObjects(lost...)
 		c.store.SetFaults(faultystore.Faults{Down: true})
-		c.fill(w, 30)
-		if overLimit(1_000_000); n.logOf(t, w, 0).Start() != n.logOf(t, w, 0).Remote().End || n.logOf(t, w, 0).LogStart() != 0 {
-			t.Errorf("the local log starts at %d, with %+v", n.logOf(t, w, 0).Start(), n.logOf(t, w, 0).Remote())
+		if overLimit(60_000); n.logOf(t, w, 0).Start() != start || n.logOf(t, plain, 0).Start() != 0 {
+			t.Errorf("during an outage, the local logs start at %d and %d, want %d and 0", n.logOf(t, w, 0).Start(), n.logOf(t, plain, 0).Start(), start)
+		}
+		c.store.SetFaults(faultystore.Faults{})
+		if time.Sleep(time.Minute); n.logOf(t, w, 0).Start() == start || n.logOf(t, plain, 0).Start() != 0 {
+			t.Errorf("after the outage, the local logs start at %d and %d", n.logOf(t, w, 0).Start(), n.logOf(t, plain, 0).Start())
 		}
 		n.disk.SetCapacity(0)
-		c.store.SetFaults(faultystore.Faults{})
 		c.checkReplicas(w)
 	})
 }

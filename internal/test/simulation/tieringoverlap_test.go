@@ -200,6 +200,9 @@ func TestSequentialRemoteReadLoadsAhead(t *testing.T) {
 		c.fill(w, 160)
 		listed, err := c.objectsOf(w, 0).List(t.Context(), 0)
 		must(t, err)
+		s.mu.Lock()
+		clear(s.gets) // The replicas have read the segments back.
+		s.mu.Unlock()
 		for i, want := range []string{"map[.json:2 .log:2]", "map[.json:11 .log:10]"} { // Each segment is one chunk.
 			for range 3 {
 				_, err := w.fetchAt(c.leaderOf(t, w).address(), int(listed.Segments[i].Base))

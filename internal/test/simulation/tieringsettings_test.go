@@ -120,6 +120,9 @@ func TestRemoteConcurrencySettings(t *testing.T) {
 		w := c.addTopic(12)
 		c.fill(w, 20)
 		time.Sleep(time.Minute)
+		watched.mu.Lock()
+		watched.most[objstore.Get] = 0 // The workers have read the segments back.
+		watched.mu.Unlock()
 		requests := c.store.Requests()
 		_, err := w.fetchAt(n.address(), slices.Repeat([]int{0}, 12)...)
 		if time.Sleep(5 * time.Second); err != nil || c.store.Requests()-requests != 5 {

@@ -9,11 +9,16 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// Catalog lists the manifests and start markers of one partition, of all lineages. Its methods do not modify it, so a
+// Catalog lists the manifests and markers of one partition, of all lineages. Its methods do not modify it, so a
 // Catalog may be shared.
 type Catalog struct {
 	Segments []Segment
 	Starts   []StartMarker
+	Aside    []AsideMarker
+	// Damaged holds, for each segment that a read has found damaged, the offset from which it must not be relied on.
+	Damaged map[Segment]model.Offset
+	// Folded stands for the segments that [Catalog.Fold] has left out, or is zero.
+	Folded Piece
 	// Histories holds the histories from the manifests of the segments that [Catalog.Unresolved] has named.
 	Histories map[Segment]History
 }
@@ -23,7 +28,9 @@ func (c Catalog) With(more Catalog) Catalog {
 	histories := map[Segment]History{}
 	maps.Copy(histories, c.Histories)
 	maps.Copy(histories, more.Histories)
-	return Catalog{union(c.Segments, more.Segments), union(c.Starts, more.Starts), histories}
+	c.Segments, c.Starts, c.Aside = union(c.Segments, more.Segments), union(c.Starts, more.Starts), union(c.Aside, more.Aside)
+	c.Histories = histories
+	return c
 }
 
 func union[T comparable](a, b []T) []T {
@@ -41,7 +48,8 @@ func difference[T comparable](a, b []T) []T {
 
 // Without returns a catalog that lacks the entries of less.
 func (c Catalog) Without(less Catalog) Catalog {
-	return Catalog{difference(c.Segments, less.Segments), difference(c.Starts, less.Starts), c.Histories}
+	c.Segments, c.Starts, c.Aside = difference(c.Segments, less.Segments), difference(c.Starts, less.Starts), difference(c.Aside, less.Aside)
+	return c
 }
 
 // validEnd returns the offset up to which a segment holds the records of h. known is false if that depends on the
@@ -54,7 +62,7 @@ func (c Catalog) validEnd(s Segment, h History) (end model.Offset, known bool) {
 		return min(to, s.End), true
 	}
 	theirs, known := c.Histories[s]
-	return h.commonEnd(theirs), known
+	return h.CommonEnd(theirs), known
 }
 
 // Unresolved returns the segments whose names do not show how far they agree with h. That happens only after an
@@ -82,11 +90,18 @@ func (p Piece) Bytes() int64 {
 // Chain is a log's records in remote storage, as pieces in offset order that do not overlap. It may have gaps.
 type Chain []Piece
 
-// Chain chooses the segments that hold the records of h.
+// Chain chooses the segments that hold the records of h. It leaves out what is damaged.
 func (c Catalog) Chain(h History) (chain Chain) {
 	var usable []Piece
+	if c.Folded.To > 0 {
+		usable = append(usable, c.Folded)
+	}
 	for _, s := range c.Segments {
-		if end, _ := c.validEnd(s, h); end > max(s.Base, h.Start) {
+		end, _ := c.validEnd(s, h)
+		if from, isDamaged := c.Damaged[s]; isDamaged {
+			end = min(end, from)
+		}
+		if end > max(s.Base, h.Start) {
 			usable = append(usable, Piece{s, max(s.Base, h.Start), end})
 		}
 	}
@@ -101,6 +116,32 @@ func (c Catalog) Chain(h History) (chain Chain) {
 		}
 		if best.To > at {
 			chain, at = append(chain, Piece{best.Segment, at, best.To}), best.To
+		}
+	}
+	return chain
+}
+
+// ChainForReads is [Catalog.Chain] with its gaps filled from the damaged segments, most of whose chunks may be intact.
+func (c Catalog) ChainForReads(h History) (chain Chain) {
+	intact := c.Chain(h)
+	if len(c.Damaged) == 0 {
+		return intact
+	}
+	c.Damaged = nil
+	for _, spare := range c.Chain(h) {
+		for spare.From < spare.To {
+			p := spare
+			if next := intact.From(p.From); len(next) > 0 && next[0].From <= p.From {
+				p.Segment, p.To = next[0].Segment, min(p.To, next[0].To)
+			} else if len(next) > 0 {
+				p.To = min(p.To, next[0].From)
+			}
+			if n := len(chain) - 1; n >= 0 && chain[n].Segment == p.Segment && chain[n].To == p.From {
+				chain[n].To = p.To
+			} else {
+				chain = append(chain, p)
+			}
+			spare.From = p.To
 		}
 	}
 	return chain
@@ -139,6 +180,17 @@ func (c Catalog) Newest() (s Segment, ok bool) {
 	return slices.MaxFunc(c.Segments, func(a, b Segment) int {
 		return cmp.Or(cmp.Compare(a.LastEpoch, b.LastEpoch), cmp.Compare(a.End, b.End), cmp.Compare(a.Attempt, b.Attempt))
 	}), true
+}
+
+// Supersedes reports whether remote storage has committed records that a log lacks, and that no later leader has dropped.
+// The epoch of the upload decides that, because a leader may have committed records of earlier epochs and added none.
+func (c Catalog) Supersedes(h History) bool {
+	if c.Start(h) > h.End {
+		return true
+	}
+	s, ok := c.Newest()
+	end, _ := c.validEnd(s, h)
+	return ok && s.End > h.Start && end < s.End && s.Writer >= h.EpochAt(h.End-1)
 }
 
 // HighestWriter returns the highest leader epoch that has written an object, or model.NoEpoch.

@@ -78,8 +78,9 @@ func TestChainHoldsExactlyTheLogsRecords(t *testing.T) {
 	}
 }
 
-// Whatever a leader deletes, it keeps each of its own records, even those of uploads that are completed later. Unless
-// the ISR is full it keeps the records of the other lineages too, and it never deletes what a later leader wrote.
+// Whatever a leader deletes, it keeps each of its own records, even those of uploads that are completed later. It
+// keeps those of other lineages too, unless an unclean election has dropped them, their time aside is over and the ISR is
+// full. It never deletes what a later leader wrote.
 func TestCleanupLosesNoRecord(t *testing.T) {
 	deleted := 0
 	for seed := range seeds.Each(t, 2000) {
@@ -87,18 +88,31 @@ func TestCleanupLosesNoRecord(t *testing.T) {
 		logs, uploads := randomLogs(rng)
 		all, epoch := sorted(uploads), rng.IntN(len(logs))
 		incomplete, complete := all[:len(all)/3], all[len(all)/3:]
-		leader := Leader{model.Epoch(epoch), logs[epoch].history(model.Offset(rng.IntN(len(logs[epoch])))), rng.IntN(2) == 0}
-		c := resolved(complete, uploads, leader.History)
-		gone, _ := c.Abandoned(leader, incomplete)
-		gone = append(gone, c.Expired(leader).Segments...)
-		deleted += len(gone)
-		kept, needed := difference(complete, gone), logs
-		if leader.FullISR {
-			needed = logs[epoch : epoch+1]
+		leader := Leader{
+			Epoch: model.Epoch(epoch), History: logs[epoch].history(model.Offset(rng.IntN(len(logs[epoch])))), FullISR: rng.IntN(2) == 0,
+			UncleanEpoch: model.Epoch(rng.IntN(epoch + 1)), KeepSince: int64(rng.IntN(2)),
 		}
+		c := resolved(complete, uploads, leader.History)
+		for _, s := range c.Diverged(leader, incomplete) {
+			c.Aside = append(c.Aside, AsideMarker{Segment: s})
+		}
+		c.Damaged = map[Segment]model.Offset{}
+		for _, s := range complete[:len(complete)/4] {
+			c.Damaged[s] = s.Base + model.Offset(rng.IntN(3))
+		}
+		gone := c.Expired(leader).Segments
+		for _, d := range c.Sweep(leader, incomplete).Deletions {
+			gone = append(gone, d.Segments...)
+		}
+		deleted += len(gone)
+		kept := difference(complete[len(complete)/4:], gone)
 		for _, s := range gone {
 			if s.Writer > leader.Epoch {
 				t.Fatalf("the leader of epoch %d deletes %v", epoch, s)
+			}
+			needed := logs
+			if leader.FullISR && leader.KeepSince > 0 && leader.UncleanEpoch > s.Writer {
+				needed = logs[epoch : epoch+1]
 			}
 			for _, l := range needed {
 				for o := max(s.Base, leader.History.Start); o < s.End; o++ {
@@ -114,24 +128,79 @@ func TestCleanupLosesNoRecord(t *testing.T) {
 	}
 }
 
-func TestAbandonedWaitsForReplacementAndFullISR(t *testing.T) {
+func TestSweepWaitsForReplacementAndFullISR(t *testing.T) {
 	h := testLog{0, 0, 0, 0, 2, 2}.history(0)
 	own, again, foreign := Segment{End: 4, Attempt: 1}, Segment{End: 4, Attempt: 2}, Segment{Base: 4, End: 9}
 	for _, c := range []struct {
 		complete []Segment
 		fullISR  bool
-		want     []Segment
+		want     []Reason
 		waiting  bool
 	}{
-		{nil, true, nil, true},
-		{[]Segment{again}, false, []Segment{own}, false},
-		{[]Segment{again, foreign}, false, []Segment{own}, true},
-		{[]Segment{again, foreign}, true, []Segment{foreign, own}, false},
+		{[]Segment{foreign}, false, nil, true},
+		{[]Segment{again, foreign}, false, []Reason{Replaced}, true},
+		{[]Segment{again, foreign}, true, []Reason{Replaced, UncleanElection, Replaced}, false}, // The last is the marker.
 	} {
-		got, waiting := Catalog{Segments: c.complete}.Abandoned(Leader{2, h, c.fullISR}, []Segment{own})
-		if !slices.Equal(got, c.want) || waiting != c.waiting {
-			t.Errorf("%+v: got %v, %t", c, got, waiting)
+		leader := Leader{Epoch: 2, History: h, FullISR: c.fullISR, UncleanEpoch: 2, KeepSince: 1}
+		got := Catalog{Segments: c.complete, Aside: []AsideMarker{{Segment: foreign}}}.Sweep(leader, []Segment{own})
+		if !slices.EqualFunc(got.Deletions, c.want, func(d Deletion, r Reason) bool { return d.Reason == r }) || got.Waiting != c.waiting {
+			t.Errorf("%+v: got %+v", c, got)
 		}
+	}
+}
+
+func TestSupersedes(t *testing.T) {
+	h := testLog{0, 0, 0, 2, 2}.history(1)
+	for name, c := range map[string]struct {
+		Catalog
+		want bool
+	}{
+		"nothing":                     {Catalog{}, false},
+		"the same records":            {Catalog{Segments: []Segment{{End: 5, LastEpoch: 2, Writer: 3}}}, false},
+		"deleted records":             {Catalog{Segments: []Segment{{End: 1, Writer: 3}}}, false},
+		"more records":                {Catalog{Segments: []Segment{{End: 6, LastEpoch: 2, Writer: 2}}}, true},
+		"a shorter, later lineage":    {Catalog{Segments: []Segment{{End: 4, LastEpoch: 3, Writer: 3}}}, true},
+		"a dropped lineage":           {Catalog{Segments: []Segment{{End: 9, LastEpoch: 1, Writer: 1}}}, false},
+		"old records committed later": {Catalog{Segments: []Segment{{End: 9, LastEpoch: 1, Writer: 3}}}, true},
+		"more records, all deleted":   {Catalog{Starts: []StartMarker{{9, 2}}}, true},
+	} {
+		if got := c.Supersedes(h); got != c.want {
+			t.Errorf("%s: got %t", name, got)
+		}
+	}
+}
+
+func TestReadsPreferIntactSegments(t *testing.T) {
+	damaged, replacement := Segment{End: 9}, Segment{Base: 4, End: 6}
+	c := Catalog{Segments: []Segment{damaged, replacement}, Damaged: map[Segment]model.Offset{damaged: 2}}
+	h := make(testLog, 9).history(0)
+	if got, want := c.Chain(h), (Chain{{damaged, 0, 2}, {replacement, 4, 6}}); !slices.Equal(got, want) {
+		t.Errorf("the chain is %v, want %v", got, want)
+	}
+	if got, want := c.ChainForReads(h), (Chain{{damaged, 0, 4}, {replacement, 4, 6}, {damaged, 6, 9}}); !slices.Equal(got, want) {
+		t.Errorf("the chain for reads is %v, want %v", got, want)
+	}
+}
+
+// A leader keeps a year of hourly segments in a few hundred entries, with their size and without hiding a gap.
+func TestFoldKeepsCoverageAndSize(t *testing.T) {
+	const year, gap = 8760, 8700
+	var c Catalog
+	h := make(testLog, year).history(0)
+	for o := range model.Offset(year) {
+		if o != gap {
+			c.Segments = append(c.Segments, Segment{Base: o, End: o + 1, Size: 10})
+		}
+		if o > 8600 {
+			c = c.Fold(h)
+		}
+	}
+	chain, size := c.Chain(h), int64(0)
+	for _, p := range chain {
+		size += p.Bytes()
+	}
+	if len(c.Segments) > 400 || size != 10*(year-1) || chain.CoveredFrom(0) != gap || chain.CoveredFrom(gap+1) != year {
+		t.Errorf("%d segments with %d bytes cover up to offset %d", len(c.Segments), size, chain.CoveredFrom(0))
 	}
 }
 
@@ -147,11 +216,13 @@ func TestStartMarkerSparesLaterEpochs(t *testing.T) {
 func FuzzNames(f *testing.F) {
 	f.Add(Segment{Base: 5, End: 9, LastEpoch: -1, Writer: 3, MaxTimestamp: 1e12, Size: 70, AbortedFrom: -1, Attempt: 1 << 63}.Name())
 	f.Add(StartMarker{9, 3}.Name())
+	f.Add(AsideMarker{Segment{End: 9}, 3, 1e12}.Name())
 	f.Fuzz(func(t *testing.T, name string) {
 		if s, ok := ParseSegment(name); ok && s.End < 1<<62 && (name <= NameBelow(s.End-1) || name > NameBelow(s.End)) {
 			t.Errorf("%q does not sort by its end offset", name)
 		}
-		if _, ok := ParseStartMarker(name); ok && name <= NameBelow(1<<62) {
+		_, isAside := ParseAsideMarker(name)
+		if _, isStart := ParseStartMarker(name); (isStart || isAside) && name <= NameBelow(1<<62) {
 			t.Errorf("%q sorts below a segment", name)
 		}
 	})

@@ -54,8 +54,8 @@ func (h History) startAfter(e model.Epoch) model.Offset {
 	return math.MaxInt64
 }
 
-// commonEnd returns the offset up to which two logs are known to hold the same records, or 0.
-func (h History) commonEnd(other History) (end model.Offset) {
+// CommonEnd returns the offset up to which two logs are known to hold the same records, or 0.
+func (h History) CommonEnd(other History) (end model.Offset) {
 	consider := func(e model.Epoch) {
 		from, to := h.span(e)
 		otherFrom, otherTo := other.span(e)

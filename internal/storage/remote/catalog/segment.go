@@ -41,7 +41,7 @@ func (s Segment) Name() string {
 
 func padded(o model.Offset) string { return fmt.Sprintf("%020d", int64(o)) }
 
-// NameBelow returns a string that sorts below the name of every start marker and of every segment that ends above
+// NameBelow returns a string that sorts below the name of every marker and of every segment that ends above
 // offset, and above the names of all other segments.
 func NameBelow(offset model.Offset) string { return padded(offset + 1) }
 
@@ -82,4 +82,32 @@ func ParseStartMarker(name string) (m StartMarker, ok bool) {
 	e, _ := strconv.ParseInt(writer, 10, 32)
 	m = StartMarker{model.Offset(o), model.Epoch(e)}
 	return m, m.Name() == name && m.Offset >= 0
+}
+
+// AsideMarker records that the leader of an epoch found a segment with records that are not in its log. The segment is
+// kept for a while after that, so that an operator can save them.
+type AsideMarker struct {
+	Segment Segment
+	Writer  model.Epoch
+	// Time is in Unix milliseconds.
+	Time int64
+}
+
+// Name returns the name of the marker's object.
+func (m AsideMarker) Name() string {
+	return fmt.Sprintf("aside_%d_%d_%s", m.Time, m.Writer, m.Segment.Name())
+}
+
+// ParseAsideMarker is the reverse of [AsideMarker.Name].
+func ParseAsideMarker(name string) (m AsideMarker, ok bool) {
+	fields := strings.SplitN(name, "_", 4)
+	if len(fields) != 4 {
+		return m, false
+	}
+	// A field that does not parse fails the comparison below.
+	m.Time, _ = strconv.ParseInt(fields[1], 10, 64)
+	e, _ := strconv.ParseInt(fields[2], 10, 32)
+	m.Writer = model.Epoch(e)
+	m.Segment, ok = ParseSegment(fields[3])
+	return m, ok && m.Name() == name
 }

@@ -1,0 +1,174 @@
+package simulation
+
+import (
+	"context"
+	"errors"
+	"math"
+	"path"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/objstore"
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+func flipMiddleBit(b []byte) []byte {
+	b[len(b)/2] ^= 1
+	return b
+}
+
+func cutInHalf(b []byte) []byte { return b[:len(b)/2] }
+
+// keysEndingIn returns the keys of the first partition's objects of one kind, in offset order.
+func (c *tieredCluster) keysEndingIn(w *writer, suffix string) []string {
+	return slices.DeleteFunc(c.segmentKeys(w), func(key string) bool { return path.Ext(key) != suffix })
+}
+
+// changeObject replaces an object's content, and returns a function that restores it.
+func (c *tieredCluster) changeObject(key string, change func([]byte) []byte) (restore func()) {
+	b, err := c.store.Get(c.t.Context(), key, 0, math.MaxInt32)
+	restore = c.takeObjects(key)
+	must(c.t, err, c.store.Put(c.t.Context(), key, objstore.Bytes(change(b))))
+	return restore
+}
+
+// Objects are damaged while the replicas have their records. Each is found before an eviction, named, replaced and deleted.
+func TestDamagedObjectsAreUploadedAgain(t *testing.T) {
+	for option, damageBatches := range map[string]func([]byte) []byte{"true": flipMiddleBit, "false": cutInHalf} {
+		withTiering(t, seeds.One(t), 3, []string{"remote.storage.read.back.enable=" + option}, func(c *tieredCluster) {
+			t, w := c.t, c.addTopic(1, "local.retention.bytes=", "remote.upload.interval.ms=5000")
+			log := c.replicasOf(w)[1].restartLogging(t)
+			must(t, c.Settle())
+			w.electNextReplica(t)
+			c.fill(w, 60)
+			manifests := c.keysEndingIn(w, ".json")
+			damaged := []string{c.keysEndingIn(w, ".log")[0], manifests[2], manifests[3], c.keysEndingIn(w, ".snapshot")[len(manifests)-1]}
+			another, err := c.store.Get(t.Context(), manifests[1], 0, math.MaxInt32)
+			must(t, err)
+			for i, change := range []func([]byte) []byte{damageBatches, cutInHalf, func([]byte) []byte { return another }, flipMiddleBit} {
+				c.changeObject(damaged[i], change)
+			}
+			before := scrapeAll(t, c.Cluster)
+			must(t, w.configure("local.retention.ms", "1000"))
+			time.Sleep(sweepTime)
+			read := scrapeAll(t, c.Cluster).sum("remote_read_bytes_total", "") - before.sum("remote_read_bytes_total", "")
+			if stored := before.sum("remote_stored_bytes", ""); (read >= 3*stored) != (option == "true") {
+				t.Errorf("with read-back %s, three replicas have read %v bytes to evict %v", option, read, stored)
+			}
+			if start := c.leaderOf(t, w).logOf(t, w, 0).Start(); int(start) != len(w.parts[0].sent) || c.countStored(damaged) > 0 {
+				t.Errorf("the local log starts at %d, and %d damaged objects are left", start, c.countStored(damaged))
+			}
+			if !strings.Contains(log.String(), damaged[0]) {
+				t.Errorf("the log does not name %s", damaged[0])
+			}
+			c.checkReplicas(w)
+			c.checkStore(w)
+			c.expectProblem("[]")
+		})
+	}
+}
+
+// The leader has evicted records whose object is then damaged. A follower that was down still has them.
+func TestFollowerUploadsTheLastCopyAgain(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, w := c.t, c.addTopic(1, "local.retention.bytes=", "remote.upload.interval.ms=5000")
+		c.fill(w, 20)
+		follower := c.replicasOf(w)[2]
+		must(t, follower.stop(), w.configure("local.retention.ms", "1000"))
+		time.Sleep(15 * time.Second)
+		c.changeObject(c.keysEndingIn(w, ".log")[0], flipMiddleBit)
+		must(t, c.startAll(0, follower))
+		time.Sleep(3 * time.Minute)
+		if c.checkReplicas(w); follower.logOf(t, w, 0).Start() == 0 {
+			t.Error("the follower has evicted nothing")
+		}
+	})
+}
+
+// denyingStore counts the reads of batches, and can deny all reads.
+type denyingStore struct {
+	objstore.Store
+	denies atomic.Bool
+	reads  atomic.Int64
+}
+
+func (s *denyingStore) Get(ctx context.Context, key string, offset, limit int64) ([]byte, error) {
+	if path.Ext(key) == ".log" {
+		s.reads.Add(1)
+	}
+	if s.denies.Load() {
+		return nil, errors.New("403 AccessDenied")
+	}
+	return s.Store.Get(ctx, key, offset, limit)
+}
+
+// Clients retry a failed remote read silently, so the node reports it. Their retries must not become a stream of downloads.
+func TestFailingRemoteReadsAreReported(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, []string{noBackups}, func(c *tieredCluster) {
+		t, store := c.t, &denyingStore{Store: c.store}
+		c.useStore(store)
+		w := c.addTopic(1)
+		c.fill(w, 30)
+		keys := c.keysEndingIn(w, ".log")
+		expectFailure := func(problem string, maxRequests int) {
+			t.Helper()
+			requests := c.store.Requests() + int(store.reads.Load())
+			for began := time.Now(); time.Since(began) < time.Minute; {
+				if r, err := w.poll(0, 0, readUncommitted); len(r.Records) > 0 || err != nil && err != wire.KafkaStorageError {
+					t.Fatalf("a fetch of unreadable records: %+v, %v", r, err)
+				}
+			}
+			if n := c.store.Requests() + int(store.reads.Load()) - requests; n > maxRequests {
+				t.Errorf("a minute of retries has caused %d requests", n)
+			}
+			scrapeAll(t, c.Cluster).expect(t, problem, map[string]int{"remote_unreadable_partitions": 1})
+			c.expectProblem(problem)
+		}
+		restore := c.changeObject(keys[0], flipMiddleBit)
+		expectFailure(path.Base(keys[0]), 70)
+		next, _ := segmentOfKey(keys[1])
+		must(t, w.read(0, int(next.Base)))
+		time.Sleep(3 * time.Minute)
+		c.expectProblem(path.Base(keys[0])) // The damage stays visible after the consumer has given up.
+		restore()
+		time.Sleep(6 * time.Minute)
+		c.expectProblem("[]")
+
+		store.denies.Store(true)
+		expectFailure("AccessDenied", 20)
+		store.denies.Store(false)
+		c.checkReplicas(w)
+		scrapeAll(t, c.Cluster).expect(t, "when reads work again", map[string]int{"remote_unreadable_partitions": 0})
+	})
+}
+
+// Each segment holds one batch here, and the odd offsets are markers. read_committed gets the records before a lost object,
+// except for those of the transaction whose outcome was lost with it.
+func TestLostObjectHoldsBackOnlyUndecidedTransactions(t *testing.T) {
+	for _, suffixes := range [][]string{{".json", ".log", ".txnindex", ".snapshot"}, {".txnindex"}} {
+		withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+			t, x := c.t, &transactor{writer: c.addTopic(1, "internal.segment.bytes=100")}
+			must(t, x.begin(), x.transact(true), x.transact(false), x.transact(true), x.transact(false), x.transact(true))
+			time.Sleep(15 * time.Second)
+			c.takeObjects(slices.DeleteFunc(c.segmentKeys(x.writer), func(key string) bool {
+				s, _ := segmentOfKey(key)
+				return s.Base != 7 || !slices.Contains(suffixes, path.Ext(key))
+			})...)
+			var read []string
+			from := 0
+			for range 30 {
+				if r, err := x.poll(0, from, readCommitted); err == nil && len(r.Records) > 0 {
+					read, from, err = appendCommitted(read, r)
+					must(t, err)
+				}
+			}
+			if from != 6 || !slices.Equal(read, x.committed[:2]) {
+				t.Errorf("without %v, the consumer is at offset %d and has %q, want 6 and %q", suffixes, from, read, x.committed[:2])
+			}
+		})
+	}
+}
