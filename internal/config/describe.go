@@ -72,6 +72,9 @@ func DescribeTopic(b *Broker, overrides map[string]string, asked ...string) []En
 		}
 		entries = append(entries, e)
 	}
+	if UsesDefaultMinISR(b, overrides) {
+		ShowDefaultMinISR(entries, false)
+	}
 	return entries
 }
 

@@ -29,7 +29,7 @@ func differences() []difference {
 			edit: func(a map[string]any) { eachConfig(a, isKafkaConfig) },
 		},
 		{
-			api: "CreateTopics", what: "a topic with replication factor 3 gets min.insync.replicas=2 as a topic setting",
+			api: "CreateTopics", what: "a topic with replication factor 3 defaults to min.insync.replicas=2",
 			steps: []string{"as many copies as nodes, one is away"},
 			helps: "acknowledged records survive the loss of a node",
 			edit: func(a map[string]any) {

@@ -73,7 +73,7 @@ func (r Rules) AlterConfigs(image *metadata.Image, changes []ConfigChange) ([]me
 		return nil, nil, reject(ErrPolicy, "Unable to perform excessively large batch operation.")
 	}
 	epochBumps, err := r.redirectConsumersToLeader(image, records)
-	return append(records, epochBumps...), errs, err
+	return slices.Concat(records, r.followClusterMinISR(image, records), epochBumps), errs, err
 }
 
 func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.Record, error) {
@@ -88,6 +88,9 @@ func (r Rules) alterConfig(image *metadata.Image, c *ConfigChange) ([]metadata.R
 	after, altered, err := c.apply(before)
 	if err != nil {
 		return nil, err
+	}
+	if c.Resource.Type == metadata.ResourceTopic {
+		altered = r.keepDefaultMinISR(image, c, before, after, altered)
 	}
 	if err := r.checkConfig(image, c.Resource, before, after, altered); err != nil {
 		return nil, err

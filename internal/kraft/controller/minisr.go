@@ -41,7 +41,7 @@ func (r Rules) RepairMinISR(image *metadata.Image) []metadata.Record {
 	if isELREnabled(image) {
 		records = append(records, clearELR(image, records)...)
 	}
-	return records
+	return append(records, r.followClusterMinISR(image, records)...)
 }
 
 // IsExplicitMinISROne reports whether a batch of the metadata log is an administrator's request for a cluster-wide

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -145,18 +144,4 @@ func (r Rules) defaultReplicationFactor(image *metadata.Image) int16 {
 
 func (r Rules) canReplicateByDefault(image *metadata.Image) bool {
 	return len(r.usableBrokers(image)) >= minBrokersForReplication && len(r.unfencedBrokers(image)) >= minBrokersForReplication-1
-}
-
-// withDefaultMinISR adds min.insync.replicas=2 to a topic's settings if its replication factor is at least 3 and the
-// setting is not configured anywhere.
-func (r Rules) withDefaultMinISR(image *metadata.Image, configs map[string]string, replicationFactor int) map[string]string {
-	if _, isSet := configs[minISR]; isSet || r.Config.MinISRGiven || replicationFactor < minBrokersForReplication || r.effective(image).Topic.MinISR > 1 {
-		return configs
-	}
-	updated := maps.Clone(configs)
-	if updated == nil {
-		updated = map[string]string{}
-	}
-	updated[minISR] = "2"
-	return updated
 }

@@ -98,11 +98,11 @@ func TestDefaultReplicationFactorAndMinISR(t *testing.T) {
 	defaults := TopicSpec{Replication: -1}
 	f("one node", 1, nil, defaults, 1, "")
 	f("two nodes", 2, nil, defaults, 1, "")
-	f("three nodes", 3, nil, defaults, 3, "2")
-	f("five nodes", 5, nil, defaults, 3, "2")
+	f("three nodes", 3, nil, defaults, 3, config.StoredDefaultMinISR)
+	f("five nodes", 5, nil, defaults, 3, config.StoredDefaultMinISR)
 	f("replication factor 1 requested", 3, nil, TopicSpec{Replication: 1}, 1, "")
 	f("replication factor 2 requested", 3, nil, TopicSpec{Replication: 2}, 2, "")
-	f("replication factor 3 requested", 3, nil, TopicSpec{Replication: 3}, 3, "2")
+	f("replication factor 3 requested", 3, nil, TopicSpec{Replication: 3}, 3, config.StoredDefaultMinISR)
 	f("min.insync.replicas requested", 3, nil, TopicSpec{Replication: -1, Configs: []config.Override{{Name: minISR, Value: new("1")}}}, 3, "1")
 	f("default.replication.factor configured", 3, []string{"default.replication.factor=1"}, defaults, 1, "")
 	f("min.insync.replicas configured", 3, []string{"min.insync.replicas=1"}, defaults, 3, "")
@@ -171,7 +171,7 @@ func TestCoordinatorTopicsGrowToThreeReplicas(t *testing.T) {
 			t.Fatalf("%+v", p)
 		}
 	}
-	if got := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: OffsetsTopic})[minISR]; got != "2" || len(leaders) != 3 {
+	if got := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: OffsetsTopic})[minISR]; got != config.StoredDefaultMinISR || len(leaders) != 3 {
 		t.Errorf("%s=%q, first replicas %v", minISR, got, leaders)
 	}
 	c.apply(c.rules.PreferLeaders(image))

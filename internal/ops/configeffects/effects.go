@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -93,6 +94,9 @@ func Describe(ctx context.Context, client *admin.Client, r dynconfig.Resource, a
 		}
 		before, inherited := settingValues(ctx, client, r, key, risky.fallback)
 		after := a.ResultFor(key, before, inherited)
+		if key == dynconfig.MinISRKey && r.Name == "" && before == "1" && slices.Contains(a.Set, dynconfig.Pair{Key: key, Value: "1"}) {
+			effects = append(effects, "setting the cluster-wide "+key+" to 1 replaces the default of 2 for topics with three or more replicas")
+		}
 		if effect := risky.effect(before, after); effect != "" {
 			effects = append(effects, fmt.Sprintf("changing %s of %s from %s to %s %s", key, r, phrase.Printable(before), phrase.Printable(after), effect))
 		}

@@ -102,7 +102,7 @@ func (s *session) topicCreated(c *call, t *controller.TopicCreated, out *wire.Cr
 	for _, e := range config.DescribeTopic(s.configs.In(s.opts.Metadata.Image()), t.Configs) {
 		x := wire.Extend(&out.Configs)
 		x.Name, x.Value, x.ReadOnly, x.IsSensitive, x.ConfigSource = e.Name, e.Value, e.ReadOnly, e.Sensitive, int8(e.Source)
-		if text, ok := t.Configs[e.Name]; ok {
+		if text, ok := t.Configs[e.Name]; ok && e.Source == config.DynamicTopic {
 			x.Value = &text // Return the value as the client wrote it. Only DescribeConfigs normalizes it.
 		}
 	}

@@ -133,7 +133,11 @@ func (s *session) topicConfigs(image *metadata.Image, name string, requested []s
 		return nil, &controller.Rejection{Cause: controller.ErrUnknownTopic}
 	}
 	overrides := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: name})
-	return config.DescribeTopic(s.configs.In(image), overrides, requested...), nil
+	entries := config.DescribeTopic(s.configs.In(image), overrides, requested...)
+	if own := overrides["min.insync.replicas"]; own != "" && own != config.StoredDefaultMinISR && s.opts.Rules.HasDefaultMinISR(image, image.Topic(name)) {
+		config.ShowDefaultMinISR(entries, true)
+	}
+	return entries, nil
 }
 
 func (s *session) brokerConfigs(image *metadata.Image, name string) ([]config.Entry, error) {
