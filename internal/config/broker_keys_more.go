@@ -437,6 +437,8 @@ func moreBrokerRows() []row {
 			"Minimum time between the starts of two scrub passes. The first pass starts a few seconds after the node."},
 		{"log.retention.topic.bytes", Long, "-1", atLeast(-1), ours, works,
 			"Maximum total size of all partitions of a topic; see the topic setting retention.topic.bytes."},
+		{"deletion.protection", Boolean, "false", nil, ours, works,
+			"Makes the controller reject the deletion of topics that do not override this setting."},
 		{"replica.replacement.delay.ms", Long, "600000", atLeast(-1), readOnly | ours, works,
 			"How long a node may be down before its replicas are rebuilt on other nodes; -1 means never. Applies only if no other node is down and some node has no replica of the partition."},
 		{"cluster.join", List, "", addresses, readOnly | ours, works,

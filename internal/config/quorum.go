@@ -100,7 +100,7 @@ func EvenQuorumWarning(voters int) string {
 // be a controller. As in Kafka, they have no effect on such a node.
 func (b *Broker) misplacedControllerSettings() string {
 	names := slices.DeleteFunc([]string{
-		"auto.leader.rebalance.enable", "delete.topic.enable", "leader.imbalance.check.interval.seconds", "replica.replacement.delay.ms",
+		"auto.leader.rebalance.enable", "delete.topic.enable", "deletion.protection", "leader.imbalance.check.interval.seconds", "replica.replacement.delay.ms",
 		"unclean.leader.election.enable", "unclean.leader.election.interval.ms",
 	}, func(name string) bool { _, given := b.static[name]; return !given })
 	if !b.Cluster.Observer || len(names) == 0 {

@@ -35,11 +35,12 @@ func proofs() map[string]string {
 
 		"broker.TestRequestSettings": "socket.request.max.bytes fetch.max.bytes queued.max.request.bytes max.request.partition.size.limit " +
 			"max.incremental.fetch.session.cache.slots",
-		"broker.TestTopicCreationSettings": "auto.create.topics.enable num.partitions default.replication.factor delete.topic.enable",
-		"broker.TestProducerSettings":      "producer.id.expiration.ms producer.id.expiration.check.interval.ms",
-		"broker.TestCheckpointSettings":    "replica.high.watermark.checkpoint.interval.ms log.flush.start.offset.checkpoint.interval.ms",
-		"broker.TestRecoverySettings":      "num.recovery.threads.per.data.dir",
-		"broker.TestIdentitySettings":      "node.id broker.id broker.rack",
+		"broker.TestTopicCreationSettings":       "auto.create.topics.enable num.partitions default.replication.factor delete.topic.enable",
+		"test/simulation.TestDeletionProtection": "deletion.protection",
+		"broker.TestProducerSettings":            "producer.id.expiration.ms producer.id.expiration.check.interval.ms",
+		"broker.TestCheckpointSettings":          "replica.high.watermark.checkpoint.interval.ms log.flush.start.offset.checkpoint.interval.ms",
+		"broker.TestRecoverySettings":            "num.recovery.threads.per.data.dir",
+		"broker.TestIdentitySettings":            "node.id broker.id broker.rack",
 		"broker.TestConnectionSettings": "connections.max.idle.ms max.connections max.connections.per.ip max.connections.per.ip.overrides " +
 			"max.connection.creation.rate quota.window.num quota.window.size.seconds",
 		"broker.TestQuotaWindowSettings":                          "controller.quota.window.num controller.quota.window.size.seconds",

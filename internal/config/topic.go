@@ -36,6 +36,7 @@ type Topic struct {
 	MinISR               int
 	Chain                bool // replication.mode
 	UncleanElection      bool
+	DeletionProtection   bool
 
 	MinCleanableRatio float64
 	DeleteRetention   time.Duration // how long tombstones are kept
@@ -192,7 +193,8 @@ func ResolveTopic(b *Broker, overrides map[string]string) (Topic, error) {
 		SyncEach:       v.int("flush.messages") == 1,
 		ValidateHeader: v.text("record.validation") == "header",
 
-		DeadLetters: v.bool("errors.deadletterqueue.group.enable"),
+		DeadLetters:        v.bool("errors.deadletterqueue.group.enable"),
+		DeletionProtection: v.bool("deletion.protection"),
 
 		Schemas: SchemaValidation{
 			Key: strings.TrimPrefix(v.text("key.schema.validation"), "none"), Value: strings.TrimPrefix(v.text("value.schema.validation"), "none"),

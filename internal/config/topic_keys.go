@@ -100,6 +100,8 @@ func topicRows() []row {
 			"Rejects produced records unless the value has the ID of a schema in the built-in registry (id), and also matches that schema (payload)."},
 		{"schema.validation.subjects", String, "topic", oneOf("topic", "any"), ours, works,
 			"The subjects whose schemas pass schema validation: TOPIC-key and TOPIC-value (topic), or all (any), for producers with another subject name strategy."},
+		{"deletion.protection", Boolean, "false", nil, ours, works,
+			"Makes the controller reject the deletion of the topic. Retention and DeleteRecords still delete records."},
 	}
 }
 
@@ -154,6 +156,7 @@ func topicParseOrder() []string {
 		"key.schema.validation",
 		"value.schema.validation",
 		"schema.validation.subjects",
+		"deletion.protection",
 	}
 }
 
@@ -194,6 +197,7 @@ func topicSynonyms() map[string][]Synonym {
 		"remote.upload.interval.ms":       {{"log.remote.upload.interval.ms", 1}},
 		"durability":                      {{"durability", 1}},
 		"replication.mode":                {{"replication.mode", 1}},
+		"deletion.protection":             {{"deletion.protection", 1}},
 		"retention.topic.bytes":           {{"log.retention.topic.bytes", 1}},
 	}
 }

@@ -327,6 +327,8 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 			return &config.InvalidError{Message: "Broker-level min.insync.replicas cannot be altered while ELR is enabled."}
 		case key == minISR && of.Type == metadata.ResourceBroker && isELREnabled(image) && !set:
 			return &config.InvalidError{Message: "Cluster-level min.insync.replicas cannot be removed while ELR is enabled."}
+		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set: // It would lapse when the controller changes.
+			return &config.InvalidError{Message: "deletion.protection cannot be set for one broker: set it for the cluster or for a topic."}
 		case set && len(value) > maxValueLength:
 			return &config.InvalidError{Message: "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes."}
 		}
