@@ -185,30 +185,22 @@ func (r *spreadRun) addReplicas(ctx context.Context, meta admin.Metadata) error 
 	return errors.Join(append(rejected, err)...)
 }
 
-// finish raises min.insync.replicas to 2 for a topic that now has three or more replicas in sync, unless the topic has its own value.
+// finish sets min.insync.replicas=2 for a topic that now has three or more replicas in sync, unless the topic has its own value
+// or inherits a higher one.
 func (r *spreadRun) finish(ctx context.Context, topic string) error {
 	r.finished[topic] = true
 	if r.factor < 3 {
 		return nil
 	}
-	// Removing the setting makes the controller apply its default. Kafka and earlier releases need an override.
-	err := r.raiseMinISR(ctx, topic, &dynconfig.Alteration{Unset: []string{dynconfig.MinISRKey}})
-	if err == nil {
-		err = r.raiseMinISR(ctx, topic, &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: dynconfig.MinISRKey, Value: "2"}}})
+	target := dynconfig.OfTopic(topic)
+	settings, err := dynconfig.Describe(ctx, r.admin, target, dynconfig.DescribeOptions{Keys: []string{dynconfig.MinISRKey}})
+	isKept := func(s dynconfig.Setting) bool { return target.Overrides(s) || s.Value != nil && *s.Value != "1" }
+	if err == nil && !slices.ContainsFunc(settings, isKept) {
+		err = dynconfig.Alter(ctx, r.admin, target, &dynconfig.Alteration{Set: []dynconfig.Pair{{Key: dynconfig.MinISRKey, Value: "2"}}})
 	}
 	if errors.Is(err, wire.UnknownTopicOrPartition) {
 		delete(r.finished, topic)
 		return nil
 	}
 	return err
-}
-
-// raiseMinISR applies a change to a topic if it inherits min.insync.replicas=1.
-func (r *spreadRun) raiseMinISR(ctx context.Context, topic string, change *dynconfig.Alteration) error {
-	target := dynconfig.OfTopic(topic)
-	settings, err := dynconfig.Describe(ctx, r.admin, target, dynconfig.DescribeOptions{Keys: []string{dynconfig.MinISRKey}})
-	if err != nil || slices.ContainsFunc(settings, func(s dynconfig.Setting) bool { return target.Overrides(s) || s.Value != nil && *s.Value != "1" }) {
-		return err
-	}
-	return dynconfig.Alter(ctx, r.admin, target, change)
 }

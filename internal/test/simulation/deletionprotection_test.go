@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -46,7 +47,7 @@ func TestDeletionProtection(t *testing.T) {
 		q := wire.NewIncrementalAlterConfigsRequest()
 		x := wire.Extend(&q.Resources)
 		k := wire.Extend(&x.Configs)
-		x.ResourceType, x.ResourceName, k.Name, k.Value = int8(metadata.ResourceBroker), "1", "deletion.protection", new("false")
+		x.ResourceType, x.ResourceName, k.Name, k.Value = int8(metadata.ResourceBroker), fmt.Sprint(c.nodes[0].current.broker.NodeID()), "deletion.protection", new("false")
 		if err := own.succeed(c.seeds[0], q); !errors.Is(err, wire.InvalidConfig) {
 			t.Errorf("a value for one broker: %v", err)
 		}
