@@ -50,7 +50,7 @@ func (b *Broker) Gateway() (*gateway.Gateway, error) {
 	})
 	h.gateway = gateway.New(gateway.Options{
 		Backend: backend, Hosts: b.ownHostNames(), MaxBodyBytes: b.config.HTTPAPI.MaxBodyBytes, Log: b.log("api"),
-		NewClaim: func() gateway.Claim { return b.budget.NewBodyClaim() },
+		NewClaim: func() gateway.Claim { return b.budget.NewBodyClaim() }, ReauthInterval: b.api.ReauthInterval,
 	})
 	h.stops = append(h.stops, backend.Stop, func(context.Context) { h.gateway.Close() })
 	b.schemas().registry.Register(h.gateway)

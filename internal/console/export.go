@@ -3,7 +3,6 @@ package console
 import (
 	"bufio"
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -33,12 +32,8 @@ func (r *request) exportRecords() error {
 	if len(r.warnings) > 0 {
 		return gateway.Errorf(503, "the export would be incomplete. %s", r.warnings[0])
 	}
-	ctx := r.http.Context()
-	if !r.caller.Until.IsZero() {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, r.caller.Until)
-		defer cancel()
-	}
+	ctx, cancel := r.caller.WhileAuthenticated(r.http.Context())
+	defer cancel()
 	download := &download{request: r, name: q.Topic + "." + format, contentType: "application/jsonl"}
 	out := bufio.NewWriterSize(download, 64<<10)
 	write := jsonLineWriter(out)

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -10,9 +11,11 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 )
 
@@ -20,7 +23,7 @@ import (
 // concurrent use.
 type Caller struct {
 	Identity
-	// Until is when the credentials expire, or zero if they do not. A streaming response must end at that time.
+	// Until is when the credentials expire, or zero if they do not. See [Caller.WhileAuthenticated].
 	Until time.Time
 	// Forwarded means that another node received the request, so it must not be forwarded again.
 	Forwarded bool
@@ -30,6 +33,8 @@ type Caller struct {
 	gateway *Gateway
 	client  *pooledClient
 	claim   Claim
+	// credentials is nil if another node or a Kafka listener has authenticated the caller.
+	credentials *Credentials
 }
 
 // Cluster returns a client that acts as the caller. The client is shared with the caller's other requests, so do not
@@ -47,6 +52,37 @@ func (c *Caller) Connect() *cluster.Map { return c.gateway.opts.Backend.Connect(
 // Authorize evaluates and audits the ACLs for something that is not a Kafka request.
 func (c *Caller) Authorize(o acl.Operation, t acl.ResourceType, name string) bool {
 	return c.gateway.opts.Backend.Authorize(c.Identity, o, t, name)
+}
+
+// WhileAuthenticated returns the context of a stream. It ends when the caller's credentials expire, or fail the check
+// that stands in for a Kafka client's re-authentication (KIP-368).
+func (c *Caller) WhileAuthenticated(ctx context.Context) (context.Context, context.CancelFunc) {
+	var cancel context.CancelFunc
+	if c.Until.IsZero() {
+		ctx, cancel = context.WithCancel(ctx)
+	} else {
+		ctx, cancel = context.WithDeadline(ctx, c.Until)
+	}
+	opts := &c.gateway.opts
+	if c.credentials == nil || opts.ReauthInterval == nil {
+		return ctx, cancel
+	}
+	interval := opts.ReauthInterval()
+	if interval <= 0 {
+		return ctx, cancel
+	}
+	var checking sync.WaitGroup
+	checking.Go(func() {
+		for backoff.Sleep(ctx, interval); ctx.Err() == nil; backoff.Sleep(ctx, interval) {
+			if user, _, err := opts.Backend.Authenticate(ctx, *c.credentials); err != nil || user != c.User {
+				cancel()
+			}
+		}
+	})
+	return ctx, func() {
+		cancel()
+		checking.Wait()
+	}
 }
 
 func (c *Caller) release() {
@@ -77,7 +113,7 @@ func (g *Gateway) authenticateWith(r *http.Request, credentials Credentials) (*C
 		return nil, Errorf(40302, "the host name %q is not allowed without authentication: add it to http.api.hosts", r.Host)
 	}
 	peer, _ := netip.ParseAddrPort(r.RemoteAddr) // The zero address matches only ACLs for any host.
-	return &Caller{Identity: Identity{User: user, Host: peer.Addr().Unmap().WithZone("")}, Until: until, gateway: g}, nil
+	return &Caller{Identity: Identity{User: user, Host: peer.Addr().Unmap().WithZone("")}, Until: until, gateway: g, credentials: &credentials}, nil
 }
 
 func credentialsOf(r *http.Request) (c Credentials) {

@@ -58,6 +58,8 @@ type Options struct {
 	// Hosts are the host names under which anonymous requests are served, in addition to localhost and IP addresses. "*"
 	// allows any name.
 	Hosts []string
+	// ReauthInterval returns how often the credentials of a stream are checked again; 0 means never. It may be nil.
+	ReauthInterval func() time.Duration
 	// MaxBodyBytes limits a request body that is read whole.
 	MaxBodyBytes int64
 	// NewClaim returns an empty claim on the memory for request bodies. If it is nil, memory is not limited.

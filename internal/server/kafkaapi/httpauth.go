@@ -58,6 +58,18 @@ func (a *API) RequiresAuthentication() bool { return a.httpAuth().required }
 // SASL.
 func (a *API) AcceptsCertificates() bool { return a.httpAuth().acceptsCertificates }
 
+// ReauthInterval returns the shortest connections.max.reauth.ms of the client listeners, or 0 if none has one.
+func (a *API) ReauthInterval() (shortest time.Duration) {
+	for _, l := range a.httpAuth().sasl {
+		for _, lifetime := range l.SessionLifetime {
+			if lifetime > 0 && (shortest == 0 || lifetime < shortest) {
+				shortest = lifetime
+			}
+		}
+	}
+	return shortest
+}
+
 // CheckPassword reports whether a user could authenticate with a password on some listener, by PLAIN or SCRAM.
 func (a *API) CheckPassword(user, password string) (ok bool, failureDelay time.Duration) {
 	listeners := a.httpAuth().sasl

@@ -61,7 +61,7 @@ func (p *Proxy) streamEvents(q *request) error {
 	if err := s.assignFrom(0); err != nil {
 		return err
 	}
-	ctx, cancel := q.streamContext()
+	ctx, cancel := q.caller.WhileAuthenticated(q.lifetime)
 	defer cancel()
 	q.w.Header().Set("Content-Type", mediaTypeEvents)
 	q.w.Header().Set("X-Accel-Buffering", "no") // Without this header, nginx would buffer the events.

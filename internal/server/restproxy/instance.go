@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/consume"
@@ -42,6 +43,8 @@ type instance struct {
 	lastUse  time.Time
 	expiry   *time.Timer
 
+	unconfirmed atomic.Pointer[delivery] // The last poll, if a node has forwarded it.
+
 	// turn is held by the one request that uses the fields below.
 	turn chan struct{}
 	*reader
@@ -68,7 +71,7 @@ func (in *instance) acquire(ctx context.Context) error {
 		in.release()
 		return errNoInstance(in.key)
 	}
-	in.rewindToLeftOut()
+	in.settleLastPoll(ctx)
 	return nil
 }
 
@@ -112,7 +115,7 @@ func (in *instance) close(ctx context.Context, requested bool) (err error) {
 	}
 	defer in.release()
 	if requested {
-		in.rewindToLeftOut()
+		in.settleLastPoll(ctx)
 		err = in.commitIfAutomatic(ctx)
 	}
 	_ = in.reader.close(ctx) // A member that cannot leave is removed by its session timeout.

@@ -26,6 +26,11 @@ const (
 	forwardIDHeader = "Barnabas-Forward-Id"
 	// undeliveredHeader names a forwarded poll whose response has not reached the client.
 	undeliveredHeader = "Barnabas-Undelivered"
+	// willConfirmHeader says that the forwarding node confirms the delivery of polled records. A host that waits for the
+	// confirmation repeats the header in its response. Earlier releases do neither.
+	willConfirmHeader = "Barnabas-Will-Confirm"
+	// deliveredHeader names a forwarded poll whose response has been sent to the client.
+	deliveredHeader = "Barnabas-Delivered"
 	// createHeader tells a node to create the instance, because no node has it.
 	createHeader = "Barnabas-Create-Instance"
 	// absentHeader marks the response of a node that does not have the instance.
@@ -96,6 +101,11 @@ func (p *Proxy) onInstanceHost(e endpoint) endpoint {
 			}
 		}
 		defer p.instances.leave(q.instance, q)
+		if id := q.Header.Get(deliveredHeader); id != "" && q.caller.Forwarded {
+			q.instance.reportDelivery(id, true)
+			q.w.WriteHeader(http.StatusNoContent)
+			return nil
+		}
 		if id := q.Header.Get(undeliveredHeader); id != "" && q.caller.Forwarded {
 			return p.takeBackPoll(q, id)
 		}
@@ -144,13 +154,16 @@ func (p *Proxy) forwardToInstance(q *request, key instanceKey) (served bool, err
 		if err == nil && response.header.Get(absentHeader) != "" {
 			continue
 		}
+		needsConfirmation := response.header.Get(willConfirmHeader) != "" && response.status == http.StatusOK && response.String() != noRecords
+		response.header.Del(willConfirmHeader)
 		if err == nil && q.lifetime.Err() == nil && q.relay(response) == nil {
+			if needsConfirmation {
+				q.reportToHost(node, deliveredHeader, id)
+			}
 			return true, nil
 		}
 		if q.Method == http.MethodGet { // The request may have been a poll, whose records must not be lost.
-			ctx, cancel := context.WithTimeout(p.ctx, closeTimeout)
-			_, _ = q.forward(ctx, node, undeliveredHeader, id) // If the node is down, so is the instance.
-			cancel()
+			q.reportToHost(node, undeliveredHeader, id)
 		}
 		if err == nil || q.ctx.Err() != nil {
 			return true, err
@@ -162,11 +175,23 @@ func (p *Proxy) forwardToInstance(q *request, key instanceKey) (served bool, err
 	return false, firstFailure
 }
 
+// noRecords is the response to a poll that has found nothing.
+const noRecords = "[]\n"
+
+// reportToHost tells an instance's host what has become of a forwarded poll, even if this node is stopping. If the
+// report is lost, the host delivers the records again.
+func (q *request) reportToHost(host model.NodeID, outcomeHeader, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(q.lifetime), confirmTimeout)
+	defer cancel()
+	_, _ = q.forward(ctx, host, outcomeHeader, id)
+}
+
 // takeBackPoll aborts a forwarded poll. If the poll has already responded, it rewinds the consumer to that poll's
 // records.
 func (p *Proxy) takeBackPoll(q *request, id string) error {
 	in := q.instance
 	p.instances.abortForwarded(in, id)
+	in.reportDelivery(id, false)
 	if err := in.acquire(q.ctx); err != nil {
 		return err
 	}
@@ -184,7 +209,9 @@ func (q *request) forward(ctx context.Context, to model.NodeID, header, value st
 	out := q.Clone(ctx)
 	out.Header.Del(forwardIDHeader)
 	out.Header.Del(undeliveredHeader)
+	out.Header.Del(deliveredHeader)
 	out.Header.Del(createHeader)
+	out.Header.Set(willConfirmHeader, "true")
 	out.Header.Set(header, value)
 	if q.TLS != nil {
 		out.Header.Set("X-Forwarded-Proto", "https")

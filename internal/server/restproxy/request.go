@@ -58,14 +58,6 @@ func (q *request) setTimeout(d time.Duration) {
 	_ = http.NewResponseController(q.w).SetWriteDeadline(time.Now().Add(d + writeTimeout)) // A forwarded request has no connection.
 }
 
-// streamContext returns a context without a timeout, which ends when the caller's credentials expire.
-func (q *request) streamContext() (context.Context, context.CancelFunc) {
-	if q.caller.Until.IsZero() {
-		return context.WithCancel(q.lifetime)
-	}
-	return context.WithDeadline(q.lifetime, q.caller.Until)
-}
-
 // write sends a part of a response at once.
 func (q *request) write(part []byte) error {
 	connection := http.NewResponseController(q.w)

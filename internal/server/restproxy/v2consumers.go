@@ -393,6 +393,7 @@ func pollInstance(q *request) error {
 		return err
 	}
 	in.lastPollID = q.forwardID
+	in.expectConfirmation(q)
 	in.lastPoll, err = in.respond(q, limits)
 	return err
 }

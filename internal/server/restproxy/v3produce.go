@@ -104,7 +104,7 @@ func (p *Proxy) produceV3(q *request) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := q.streamContext()
+	ctx, cancel := q.caller.WhileAuthenticated(q.lifetime)
 	defer cancel()
 	_ = http.NewResponseController(q.w).EnableFullDuplex() // Only HTTP/1 needs full duplex to be enabled.
 	body := newValueStream(ctx, q)

@@ -66,7 +66,7 @@ func (s *valueStream) next() (value json.RawMessage, err error) {
 	case err == nil || err == io.EOF || isOwn:
 		return value, err
 	case s.ctx.Err() != nil:
-		return nil, gateway.Errorf(50301, "the stream has ended because the node is shutting down or the credentials have expired")
+		return nil, gateway.Errorf(50301, "the stream has ended because the node is shutting down or the credentials are no longer valid")
 	}
 	return nil, gateway.Errorf(400, "cannot read the next record: %v", err)
 }

@@ -1,7 +1,9 @@
 package httpapi_test
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -272,5 +274,46 @@ func TestEveryRouteChecksRights(t *testing.T) {
 	}
 	if after := state(); after != before {
 		t.Errorf("the requests have changed the cluster from\n%s\nto\n%s", before, after)
+	}
+}
+
+// Streams outlive connections.max.reauth.ms while their credentials are valid, and end when the user is deleted.
+func TestStreamsEndWhenTheUserIsDeleted(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, append(slices.Clone(secured), "listener.name.clients.scram-sha-256.connections.max.reauth.ms=20")...)
+	c.createRESTTopic("letters", 1)
+	must(t, c.kafka.Admin().SetPassword(t.Context(), "amalia", "secret", admin.ScramSHA256))
+	c.allow(admin.ACL{Resource: admin.ACLResourceTopic, Name: "letters", Principal: "User:amalia", Operation: admin.ACLOperationAll})
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+	defer cancel()
+	open := func(method, path string, body io.Reader) io.ReadCloser {
+		q, err := http.NewRequestWithContext(ctx, method, c.nodes[0].url()+path, body)
+		must(t, err)
+		q.SetBasicAuth("amalia", "secret")
+		q.Header.Set("Content-Type", "application/json")
+		r, err := http.DefaultClient.Do(q)
+		must(t, err)
+		return r.Body
+	}
+	const record = `{"value":{"type":"JSON","data":1}}`
+	more, records := io.Pipe()
+	defer records.Close()
+	events := open("GET", "/topics/letters/events", nil)
+	defer events.Close()
+	results := open("POST", "/v3/clusters/"+c.nodes[0].ClusterID()+"/topics/letters/records", io.MultiReader(strings.NewReader(record), more))
+	defer results.Close()
+	time.Sleep(100 * time.Millisecond) // Several checks succeed.
+	_, err := io.WriteString(records, record)
+	must(t, err)
+	lines := &eventReader{lines: bufio.NewScanner(events)}
+	for _, id := range []string{"id: 0", "id: 1", "id: 2"} {
+		lines.expect(t, id)
+	}
+
+	must(t, c.kafka.Admin().RemovePassword(t.Context(), "amalia", admin.ScramSHA256))
+	_, err = io.ReadAll(events)
+	must(t, err)
+	if text, _ := io.ReadAll(results); !strings.Contains(string(text), "no longer valid") {
+		t.Errorf("the produce stream ends with %s", text)
 	}
 }

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 )
@@ -315,4 +317,56 @@ func TestReadWithoutInstance(t *testing.T) {
 	if err := live.lines.Err(); err != nil {
 		t.Errorf("the stream did not end cleanly at shutdown: %v", err)
 	}
+}
+
+// The records of a poll are returned again if the node that forwards the poll is killed or stopped.
+func TestConsumerSkipsNothingWhenTheForwardingNodeStops(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 2)
+	host, forwarder := c.nodes[0], c.nodes[1]
+	must(t, c.kafka.Admin().CreateTopics(t.Context(), admin.NewTopic{Name: "letters", Placed: [][]model.NodeID{{1}}}))
+	c.awaitMetadata()
+	var created struct {
+		ID string `json:"instance_id"`
+	}
+	config := `{"format":"json","auto.offset.reset":"earliest","auto.commit.enable":"false"}`
+	must(t, json.Unmarshal([]byte(host.do("", "POST /consumers/castle", config).body), &created))
+	instance := "/consumers/castle/instances/" + created.ID
+	poll := instance + "/records?timeout=50000"
+	produce := func(value string) {
+		host.do("", "POST /topics/letters", `{"records":[{"value":`+value+`}]}`, jsonRecords).expect(t, 200, "")
+	}
+	host.do("", "POST "+instance+"/assignments", `{"partitions":[{"topic":"letters","partition":0}]}`).expect(t, 204, "")
+	produce("1")
+	forwarder.do("", "GET "+poll, "").expectValues(t, "1")
+
+	// This route forwards a poll as the proxy does, and then says no more, like a node that was killed.
+	g, err := forwarder.Gateway()
+	must(t, err)
+	g.Handle("GET /killed", func(w http.ResponseWriter, r *http.Request, caller *gateway.Caller) error {
+		q, err := http.NewRequestWithContext(r.Context(), "GET", host.url()+poll, nil)
+		if err != nil {
+			return err
+		}
+		q.Header.Set("Barnabas-Forward-Id", "lost")
+		q.Header.Set("Barnabas-Will-Confirm", "true")
+		return caller.Forward(w, q, nil, 1)
+	})
+	produce("2")
+	forwarder.do("", "GET /killed", "").expectValues(t, "2")
+	host.do("", "GET "+poll, "").expectValues(t, "2")
+
+	q, err := http.NewRequestWithContext(t.Context(), "GET", forwarder.url()+poll, nil)
+	must(t, err)
+	var polling sync.WaitGroup
+	polling.Go(func() {
+		if r, err := http.DefaultClient.Do(q); err == nil {
+			r.Body.Close()
+		}
+	})
+	time.Sleep(200 * time.Millisecond) // The poll reaches the host.
+	forwarder.stop()
+	polling.Wait()
+	produce("3")
+	host.do("", "GET "+poll, "").expectValues(t, "3")
 }
