@@ -45,7 +45,7 @@ const (
 	// maxEvictionRequests is how many partitions at a time read their objects back for the trimmer.
 	maxEvictionRequests = 4
 	// evictionTimeout is how long the trimmer waits for that before it counts as stuck.
-	evictionTimeout = time.Minute
+	evictionTimeout = 10 * time.Second
 	// trimWarnInterval is the minimum interval between its warnings.
 	trimWarnInterval = time.Minute
 )
