@@ -108,19 +108,39 @@ func load(path, source string) (protocompile.SearchResult, error) {
 // maxNesting bounds the recursion of the compiler, which limits the depth of messages but not that of option values.
 const maxNesting = 1000
 
-// nesting estimates the depth of brackets in a source text.
+// nesting returns the depth of brackets in a source text, not counting those in comments and strings.
 func nesting(source string) (deepest int) {
-	depth := 0
-	for _, c := range []byte(source) {
-		switch c {
-		case '{', '<':
+	for depth := 0; source != ""; {
+		c, rest := source[0], source[1:]
+		switch {
+		case strings.HasPrefix(source, "//"):
+			_, rest, _ = strings.Cut(rest, "\n")
+		case strings.HasPrefix(source, "/*"):
+			_, rest, _ = strings.Cut(rest[1:], "*/")
+		case c == '"' || c == '\'':
+			rest = afterString(rest, c)
+		case c == '{' || c == '<':
 			depth++
 			deepest = max(deepest, depth)
-		case '}', '>':
+		case c == '}' || c == '>':
 			depth = max(depth-1, 0)
 		}
+		source = rest
 	}
 	return deepest
+}
+
+// afterString returns the text after the end of a string literal, which cannot span lines.
+func afterString(text string, quote byte) string {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case quote, '\n':
+			return text[i+1:]
+		}
+	}
+	return ""
 }
 
 // completeMessages adds what protoc would have set: the JSON names, which Python omits, and the map_entry option.

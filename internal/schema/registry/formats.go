@@ -19,6 +19,8 @@ import (
 const (
 	// maxSchemaBytes is about what fits into a record of a topic with the default max.message.bytes.
 	maxSchemaBytes = 1_000_000
+	// maxAnnotationBytes limits the metadata and rules of a schema, or of a configuration.
+	maxAnnotationBytes = 256 << 10
 	// maxReferences and maxReferencedBytes limit what one schema references, directly or not.
 	maxReferences      = 1000
 	maxReferencedBytes = 16 << 20

@@ -86,12 +86,23 @@ func (q *request) readSubmission() (s submission, err error) {
 	if len(s.Text) > maxSchemaBytes || len(s.References) > maxReferences {
 		return s, gateway.Errorf(codeTooLarge, "the schema has more than %d bytes or %d references", maxSchemaBytes, maxReferences)
 	}
+	if err := checkAnnotationSize(s.Metadata, s.RuleSet); err != nil {
+		return s, err
+	}
 	s.tidy()
 	s.normalize = q.flag("normalize")
 	if err := checkSubject(q.subject); err != nil {
 		return s, err
 	}
 	return s, q.reserveForSubmission(&s.content)
+}
+
+// checkAnnotationSize limits metadata and rules, which every later version of a subject inherits.
+func checkAnnotationSize(annotations ...any) error {
+	if size := len(marshal(annotations)); size > maxAnnotationBytes {
+		return gateway.Errorf(codeTooLarge, "the metadata and rules have %d bytes, more than the limit of %d", size, maxAnnotationBytes)
+	}
+	return nil
 }
 
 func (q *request) read(f func(*state) (any, error)) (any, error) {

@@ -26,6 +26,9 @@ func (q *request) setConfig() (any, error) {
 	if err := q.readBody(&body); err != nil {
 		return nil, err
 	}
+	if err := checkAnnotationSize(body); err != nil {
+		return nil, err
+	}
 	return q.write(func(s *state) (change, error) { return s.setConfig(q.subject, body) })
 }
 

@@ -7,6 +7,9 @@ import (
 	"fmt"
 
 	"github.com/twmb/avro"
+
+	"github.com/barnabas-log/barnabas/internal/schema/avroschema"
+	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 )
 
 // avroCodec uses the JSON encoding of the Avro specification, in which a union value names its type. Fields are
@@ -15,18 +18,34 @@ type avroCodec struct {
 	schema *avro.Schema
 	// isRaw means that the schema is "bytes". Confluent's serializers write such values without a length prefix.
 	isRaw bool
+	// shape measures values before the library decodes them.
+	shape         *avroschema.Schema
+	schemaBytes   int
+	defaultsBytes int64 // The most that defaults can add to one JSON object.
 }
 
 // newAvro compiles a schema. Each schema in references must come after the schemas that it references.
 func newAvro(text string, references []string) (codec, error) {
-	schema, err := compileAvro(text, references, true)
+	shape, err := avroschema.Parse(text, references, false)
+	if err != nil {
+		return nil, err
+	}
+	a := avroCodec{shape: shape, schemaBytes: len(text)}
+	for _, source := range references {
+		a.schemaBytes += len(source)
+	}
+	if a.defaultsBytes, err = shape.DefaultsSize(maxGrowthBytes); err == nil {
+		a.schema, err = compileAvro(text, references, true)
+	}
 	if err != nil { // Some serializers register invalid defaults, and decoding does not need defaults.
-		schema, err = compileAvro(text, references, false)
+		a.defaultsBytes = 0
+		a.schema, err = compileAvro(text, references, false)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return avroCodec{schema, string(schema.Canonical()) == `"bytes"`}, nil
+	a.isRaw = string(a.schema.Canonical()) == `"bytes"`
+	return a, nil
 }
 
 func compileAvro(text string, references []string, keepDefaults bool) (schema *avro.Schema, err error) {
@@ -74,11 +93,43 @@ func (a avroCodec) decode(data []byte) (value any, err error) {
 	if a.isRaw {
 		return data, nil
 	}
+	if err := a.checkSize(data); err != nil {
+		return nil, err
+	}
 	rest, err := a.schema.Decode(data, &value, avro.TaggedUnions())
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("%d bytes follow the value", len(rest))
 	}
 	return value, err
+}
+
+func (a avroCodec) checkSize(data []byte) error {
+	limit := decodedLimit(len(data), a.schemaBytes)
+	err := a.shape.CheckSize(data, limit)
+	if errors.Is(err, avroschema.ErrTooLarge) {
+		return errTooLarge(len(data), limit)
+	}
+	return err
+}
+
+// checkDefaults fails if the defaults of a JSON value's missing fields make it too large.
+func (a avroCodec) checkDefaults(text []byte) error {
+	counts, err := countJSON(text)
+	limit := decodedLimit(len(text), a.schemaBytes)
+	if err != nil || counts.objects*a.defaultsBytes <= limit {
+		return err
+	}
+	tree, err := jsontree.Parse(string(text))
+	if err != nil {
+		return err
+	}
+	if countMembers(tree) != counts.members { // The tree has only the last value, but the library decodes them all.
+		return errors.New("an object has the same name twice")
+	}
+	if err = a.shape.CheckJSONSize(tree, limit); errors.Is(err, avroschema.ErrTooLarge) {
+		return errTooLarge(len(text), limit)
+	}
+	return err
 }
 
 func (a avroCodec) validate(data []byte) error {
@@ -106,8 +157,21 @@ func (a avroCodec) fromJSON(text []byte) ([]byte, error) {
 	if err := json.Unmarshal(text, new(json.RawMessage)); err != nil {
 		return nil, err
 	}
+	if err := a.checkDefaults(text); err != nil {
+		return nil, err
+	}
 	var value any
 	if err := a.schema.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
+		return nil, err
+	}
+	if raw, ok := value.([]byte); ok && a.isRaw {
+		return raw, nil
+	}
+	data, err := a.schema.Encode(value)
+	if err == nil {
+		err = a.checkSize(data) // A value that cannot be read must not be written.
+	}
+	if err != nil {
 		return nil, err
 	}
 	if bytes.Contains(text, []byte("null")) {
@@ -120,10 +184,7 @@ func (a avroCodec) fromJSON(text []byte) ([]byte, error) {
 			return nil, errors.New(`null is not a float or double; write "NaN" for not-a-number`)
 		}
 	}
-	if raw, ok := value.([]byte); ok && a.isRaw {
-		return raw, nil
-	}
-	return a.schema.Encode(value)
+	return data, nil
 }
 
 // jsonTree converts a decoded value to the generic form of its JSON encoding.

@@ -24,6 +24,11 @@ func (jsonSchema) toJSON(data []byte) ([]byte, error) {
 	return line.Bytes(), err
 }
 
-func (s jsonSchema) fromJSON(text []byte) ([]byte, error) { return text, s.check(text) }
+func (s jsonSchema) fromJSON(text []byte) ([]byte, error) { return text, s.validate(text) }
 
-func (s jsonSchema) validate(data []byte) error { return s.check(data) }
+func (s jsonSchema) validate(data []byte) error {
+	if _, err := countJSON(data); err != nil {
+		return err
+	}
+	return s.check(data)
+}

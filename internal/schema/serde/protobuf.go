@@ -18,8 +18,9 @@ import (
 // protobuf encodes values as the first message type of a file. When decoding, a value's message indexes select the
 // type.
 type protobuf struct {
-	file  protoreflect.FileDescriptor
-	types *dynamicpb.Types // From the file and all its imports, for extensions and google.protobuf.Any.
+	file        protoreflect.FileDescriptor
+	types       *dynamicpb.Types // From the file and all its imports, for extensions and google.protobuf.Any.
+	schemaBytes int
 }
 
 func newProtobuf(text string, others map[string]string) (codec, error) {
@@ -30,10 +31,15 @@ func newProtobuf(text string, others map[string]string) (codec, error) {
 	if schema.File.Messages().Len() == 0 {
 		return nil, errors.New("it has no message")
 	}
-	return protobuf{schema.File, schema.Types}, nil
+	size := len(text)
+	for _, source := range others {
+		size += len(source)
+	}
+	return protobuf{schema.File, schema.Types, size}, nil
 }
 
-func (p protobuf) decode(data []byte) (_ proto.Message, err error) {
+// decode parses a value. forJSON includes the value's JSON form in the limit on its size.
+func (p protobuf) decode(data []byte, forJSON bool) (_ proto.Message, err error) {
 	defer func() { // proto panics if a map key has the wrong type.
 		if why := recover(); why != nil {
 			err = fmt.Errorf("it is damaged: %v", why)
@@ -43,17 +49,20 @@ func (p protobuf) decode(data []byte) (_ proto.Message, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := p.checkSize(kind, data, forJSON); err != nil {
+		return nil, err
+	}
 	m := dynamicpb.NewMessage(kind)
 	return m, proto.UnmarshalOptions{Resolver: p.types}.Unmarshal(data, m)
 }
 
 func (p protobuf) validate(data []byte) error {
-	_, err := p.decode(data)
+	_, err := p.decode(data, false)
 	return err
 }
 
 func (p protobuf) toJSON(data []byte) ([]byte, error) {
-	m, err := p.decode(data)
+	m, err := p.decode(data, true)
 	if err != nil {
 		return nil, err
 	}
@@ -67,6 +76,9 @@ func (p protobuf) toJSON(data []byte) ([]byte, error) {
 }
 
 func (p protobuf) fromJSON(text []byte) ([]byte, error) {
+	if _, err := countJSON(text); err != nil {
+		return nil, err
+	}
 	m := dynamicpb.NewMessage(p.file.Messages().Get(0))
 	if err := (protojson.UnmarshalOptions{Resolver: p.types}).Unmarshal(text, m); err != nil {
 		return nil, err

@@ -33,8 +33,9 @@ type eventStream struct {
 	*reader
 	topic string
 	// next is the next offset of each partition. It is the id of an event.
-	next []model.Offset
-	out  bytes.Buffer
+	next  []model.Offset
+	out   bytes.Buffer
+	write func([]byte) error
 }
 
 func (p *Proxy) streamEvents(q *request) error {
@@ -57,7 +58,7 @@ func (p *Proxy) streamEvents(q *request) error {
 		return err
 	}
 	defer r.close(p.ctx)
-	s := &eventStream{reader: r, topic: t.Name, next: next}
+	s := &eventStream{reader: r, topic: t.Name, next: next, write: q.write}
 	if err := s.assignFrom(0); err != nil {
 		return err
 	}
@@ -156,6 +157,12 @@ func (s *eventStream) appendEvents(ctx context.Context, timeout time.Duration) e
 // does not advance past the record, so the client gets the record when it reconnects.
 func (s *eventStream) appendRecords(ctx context.Context, records []cluster.Record) error {
 	for i := range records {
+		if s.out.Len() > maxRenderedBytes {
+			if err := s.write(s.out.Bytes()); err != nil {
+				return err
+			}
+			s.out.Reset()
+		}
 		r := &records[i]
 		beforeID := s.out.Len()
 		s.next[r.Partition] = r.Offset + 1

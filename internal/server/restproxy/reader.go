@@ -20,6 +20,8 @@ const (
 	// consumerBufferBytes is what a consumer fetches ahead, and the most that a response carries.
 	consumerBufferBytes = 4 << 20
 	maxRecordsPerPoll   = 5000
+	// maxRenderedBytes ends a response early, because records with a schema can be far larger as JSON.
+	maxRenderedBytes = 4 * consumerBufferBytes
 	// defaultPollTimeout is the default of consumer.request.timeout.ms.
 	defaultPollTimeout = time.Second
 	// maxPollTimeout stays below the idle timeout of most load balancers.
@@ -233,7 +235,7 @@ func (r *reader) respond(q *request, l pollLimits) (written map[model.Partition]
 	out := bytes.NewBufferString("[")
 	n := 0
 	for size := int64(0); n < len(records); n++ {
-		if size += int64(storedSize(&records[n])); n > 0 && (size > l.bytes || int64(n) >= l.count) {
+		if size += int64(storedSize(&records[n])); n > 0 && (size > l.bytes || int64(n) >= l.count || out.Len() > maxRenderedBytes) {
 			break
 		}
 		if err = r.render(q.ctx, out, &records[n]); err != nil {

@@ -234,9 +234,10 @@ func (w *shareWorker) acquire(q *request, timeout time.Duration, count int) ([]c
 // cannot have received the records, it releases them.
 func (in *instance) respondWithDeliveries(q *request, deliveries []consume.Delivery, maxBytes int64) error {
 	w, out := in.share, receivedRecords{Records: []receivedRecord{}}
+	rendered := 0
 	for i, size := 0, int64(0); i < len(deliveries); i++ {
 		d := &deliveries[i]
-		if size += int64(storedSize(&d.Record)); i > 0 && size > maxBytes {
+		if size += int64(storedSize(&d.Record)); i > 0 && (size > maxBytes || rendered > maxRenderedBytes) {
 			w.backlog, deliveries = slices.Concat(deliveries[i:], w.backlog), deliveries[:i]
 			break
 		}
@@ -248,6 +249,7 @@ func (in *instance) respondWithDeliveries(q *request, deliveries []consume.Deliv
 		} else if err != nil {
 			r.Error, r.Key, r.Value = gateway.AsError(err).Message, nil, nil
 		}
+		rendered += len(r.Key) + len(r.Value)
 		out.Records = append(out.Records, r)
 	}
 	if len(deliveries) > 0 {

@@ -215,6 +215,7 @@ func (q *request) convertRecords(t cluster.Topic, f format, in *produceRequestV2
 	}
 	out.KeySchemaID, out.ValueSchemaID = keys.schemaID, values.schemaID
 	records := make([]cluster.Record, len(in.Records))
+	var growth, reserved int // Defaults can make a record larger than its JSON.
 	for i, from := range in.Records {
 		r := &records[i]
 		r.Topic = t.Name
@@ -227,11 +228,28 @@ func (q *request) convertRecords(t cluster.Topic, f format, in *produceRequestV2
 		if r.Value, err = values.convert(i, from.Value); err != nil {
 			return nil, err
 		}
+		if growth += len(r.Key) + len(r.Value) - len(from.Key) - len(from.Value); growth > reserved+unreservedGrowthBytes {
+			if err := q.reserveGrowth(reserved, growth); err != nil {
+				return nil, err
+			}
+			reserved = growth
+		}
 		for _, h := range from.Headers {
 			r.Headers = append(r.Headers, record.Header(h))
 		}
 	}
 	return records, nil
+}
+
+// unreservedGrowthBytes keeps a request from asking the memory budget for each record.
+const unreservedGrowthBytes = 256 << 10
+
+// reserveGrowth charges for encoded records that exceed their JSON by total bytes, of which some are reserved already.
+func (q *request) reserveGrowth(reserved, total int) error {
+	if limit := q.caller.MaxBodyBytes(); int64(total) > limit {
+		return gateway.Errorf(41301, "encoding adds more than http.api.max.body.bytes (%d) to the records: send fewer in one request", limit)
+	}
+	return q.caller.Reserve(q.ctx, total-reserved)
 }
 
 func choosePartition(t cluster.Topic, requested *int32) (int32, error) {

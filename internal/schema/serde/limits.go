@@ -1,0 +1,71 @@
+package serde
+
+import (
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
+)
+
+// A decoded value may take memory in proportion to its encoding and its schema, up to a fixed amount. The limits
+// apply to estimates, which are made before anything is allocated.
+const (
+	// decodedBytesPerByte allows a few nested records with long field names around each byte of data.
+	decodedBytesPerByte = 2048
+	// decodedBytesPerSchemaByte and minDecodedBytes allow even an empty value to have every field of its schema.
+	decodedBytesPerSchemaByte = 16
+	minDecodedBytes           = 256 << 10
+	// maxGrowthBytes is the most that decoding may add. A conversion holds about three copies at its peak.
+	maxGrowthBytes = 64 << 20
+	// jsonValueBytes estimates what a decoded JSON value takes in addition to its text.
+	jsonValueBytes = 64
+)
+
+func decodedLimit(dataBytes, schemaBytes int) int64 {
+	growth := minDecodedBytes + decodedBytesPerByte*int64(dataBytes) + decodedBytesPerSchemaByte*int64(schemaBytes)
+	return int64(dataBytes) + min(growth, maxGrowthBytes)
+}
+
+func errTooLarge(dataBytes int, limit int64) error {
+	return fmt.Errorf("its %d bytes would take more than the limit of %d bytes once decoded", dataBytes, limit)
+}
+
+// jsonCounts describes a JSON text.
+type jsonCounts struct{ values, objects, members int64 }
+
+// countJSON fails if a JSON text has too many values to decode.
+func countJSON(text []byte) (n jsonCounts, err error) {
+	inString := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			inString = !inString
+		case inString && c == '\\':
+			i++
+		case inString:
+		case c == '{':
+			n.values, n.objects = n.values+1, n.objects+1
+		case c == ',' || c == '[':
+			n.values++
+		case c == ':':
+			n.members++
+		}
+	}
+	if n.values*jsonValueBytes > maxGrowthBytes {
+		return n, fmt.Errorf("it has more than %d JSON values", maxGrowthBytes/jsonValueBytes)
+	}
+	return n, nil
+}
+
+func countMembers(tree any) (n int64) {
+	switch v := tree.(type) {
+	case []any:
+		for _, item := range v {
+			n += countMembers(item)
+		}
+	case jsontree.Object:
+		for _, m := range v {
+			n += 1 + countMembers(m.Value)
+		}
+	}
+	return n
+}
