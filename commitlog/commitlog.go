@@ -127,22 +127,20 @@ func (l *Log) recover(o Options) error {
 	if err != nil {
 		return err
 	}
-	lost := false
 	l.log, err = storage.Open(storage.NewFiles(l.fs, maxOpenFiles), l.dir, storage.Options{
 		SegmentBytes:  o.SegmentBytes,
 		SegmentAge:    math.MaxInt64, // Only the size rolls a segment, whatever timestamps the caller sets.
 		RecoveryPoint: point,
-		Events:        func(e storage.Event) { lost = lost || e.Kind == storage.EventSyncedDataLost },
 	})
 	if err != nil {
 		return err
 	}
-	if lost {
+	if l.log.Lost() && !point.IsZero() {
 		err := fmt.Errorf("%w: synced records before offset %d are missing; to accept the loss, delete %s", ErrDamaged, point.Offset, l.checkpointPath())
 		return errors.Join(err, l.log.Close())
 	}
 	// Recovery may have changed the files that the old checkpoint describes.
-	if err := l.checkpointLocked(); err != nil {
+	if err := errors.Join(l.log.ClearLoss(), l.checkpointLocked()); err != nil {
 		return errors.Join(err, l.log.Close())
 	}
 	return nil
@@ -272,7 +270,7 @@ func (l *Log) Truncate(end Offset) error {
 	}
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if err := l.log.Truncate(end); err != nil {
+	if err := l.log.Truncate(end, storage.ReasonRequest); err != nil {
 		return err
 	}
 	return l.checkpointLocked()

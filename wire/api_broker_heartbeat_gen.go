@@ -245,6 +245,8 @@ type BrokerHeartbeatRequestReplicaLog struct {
 	LostRecords    bool                               // versions 0+
 	Verified       bool                               // versions 0+
 	ConflictEpoch  int32                              // versions 0+, default -1
+	Doubt          string                             // versions 0+, tag 0
+	Repairing      bool                               // versions 0+, tag 1
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -260,6 +262,8 @@ func (m *BrokerHeartbeatRequestReplicaLog) Reset() {
 	m.LostRecords = false
 	m.Verified = false
 	m.ConflictEpoch = -1
+	m.Doubt = ""
+	m.Repairing = false
 }
 
 func (m *BrokerHeartbeatRequestReplicaLog) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -280,7 +284,27 @@ func (m *BrokerHeartbeatRequestReplicaLog) appendTo(dst []byte, version int16) (
 	dst = AppendBool(dst, m.LostRecords)
 	dst = AppendBool(dst, m.Verified)
 	dst = AppendInt32(dst, m.ConflictEpoch)
-	dst = AppendNoTags(dst)
+	tags := uint32(0)
+	if m.Doubt != "" {
+		tags++
+	}
+	if m.Repairing {
+		tags++
+	}
+	dst = AppendUvarint(dst, tags)
+	if m.Doubt != "" {
+		dst = openTag(dst, 0)
+		start := len(dst)
+		if len(m.Doubt) > maxTextBytes {
+			return dst, errLong("BrokerHeartbeatRequestReplicaLog", "Doubt", version)
+		}
+		dst = AppendCompactString(dst, m.Doubt)
+		dst = closeTag(dst, start)
+	}
+	if m.Repairing {
+		dst = AppendTag(dst, 1, 1)
+		dst = AppendBool(dst, m.Repairing)
+	}
 	return dst, nil
 }
 
@@ -302,7 +326,23 @@ func (m *BrokerHeartbeatRequestReplicaLog) readFrom(r *Reader, version int16) {
 	m.LostRecords = r.Bool()
 	m.Verified = r.Bool()
 	m.ConflictEpoch = r.Int32()
-	r.SkipTags()
+	m.Doubt = ""
+	m.Repairing = false
+	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
+		tag, size := r.tag()
+		switch tag {
+		case 0:
+			end := r.enter(size)
+			m.Doubt = r.Text(true)
+			r.leave(end)
+		case 1:
+			end := r.enter(size)
+			m.Repairing = r.Bool()
+			r.leave(end)
+		default:
+			r.skip(size)
+		}
+	}
 }
 
 // BrokerHeartbeatRequestEpochStart is Kafka's EpochStart, inside BrokerHeartbeatRequest.

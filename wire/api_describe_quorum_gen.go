@@ -172,6 +172,7 @@ type DescribeQuorumResponse struct {
 	OfflinePartitionCount         int32                                // versions 0+, tag 10021
 	UnderReplicatedPartitionCount int32                                // versions 0+, tag 10022
 	ReplicaCounts                 []DescribeQuorumResponseReplicaCount // versions 0+, tag 10023
+	Elections                     []DescribeQuorumResponseElection     // versions 0+, tag 10010
 }
 
 // NewDescribeQuorumResponse returns a DescribeQuorumResponse with Kafka's defaults.
@@ -212,6 +213,7 @@ func (m *DescribeQuorumResponse) Reset() {
 	m.OfflinePartitionCount = 0
 	m.UnderReplicatedPartitionCount = 0
 	m.ReplicaCounts = m.ReplicaCounts[:0]
+	m.Elections = m.Elections[:0]
 }
 
 func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -243,6 +245,9 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 	if len(m.LogDirReports) != 0 {
 		tags++
 	}
+	if len(m.Elections) != 0 {
+		tags++
+	}
 	if m.PartitionCount != -1 {
 		tags++
 	}
@@ -262,6 +267,17 @@ func (m *DescribeQuorumResponse) appendTo(dst []byte, version int16) ([]byte, er
 		dst = appendLen(dst, len(m.LogDirReports), true)
 		for i := range m.LogDirReports {
 			if dst, err = m.LogDirReports[i].appendTo(dst, version); err != nil {
+				return dst, err
+			}
+		}
+		dst = closeTag(dst, start)
+	}
+	if len(m.Elections) != 0 {
+		dst = openTag(dst, 10010)
+		start := len(dst)
+		dst = appendLen(dst, len(m.Elections), true)
+		for i := range m.Elections {
+			if dst, err = m.Elections[i].appendTo(dst, version); err != nil {
 				return dst, err
 			}
 		}
@@ -323,6 +339,7 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 	m.OfflinePartitionCount = 0
 	m.UnderReplicatedPartitionCount = 0
 	m.ReplicaCounts = m.ReplicaCounts[:0]
+	m.Elections = m.Elections[:0]
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
@@ -331,6 +348,16 @@ func (m *DescribeQuorumResponse) readFrom(r *Reader, version int16) {
 			m.LogDirReports = sized(r, m.LogDirReports, r.arrayLen(true, false, 6))
 			for i := range m.LogDirReports {
 				m.LogDirReports[i].readFrom(r, version)
+				if r.failed() {
+					return
+				}
+			}
+			r.leave(end)
+		case 10010:
+			end := r.enter(size)
+			m.Elections = sized(r, m.Elections, r.arrayLen(true, false, 26))
+			for i := range m.Elections {
+				m.Elections[i].readFrom(r, version)
 				if r.failed() {
 					return
 				}
@@ -695,5 +722,41 @@ func (m *DescribeQuorumResponseReplicaCount) readFrom(r *Reader, version int16) 
 	m.Leaders = r.Int32()
 	m.OutOfSync = r.Int32()
 	m.Hidden = r.Int32()
+	r.SkipTags()
+}
+
+// DescribeQuorumResponseElection is Kafka's Election, inside DescribeQuorumResponse.
+type DescribeQuorumResponseElection struct {
+	TopicID        UUID   // versions 0+
+	PartitionIndex int32  // versions 0+
+	LeaderID       int32  // versions 0+
+	Reason         string // versions 0+
+}
+
+// Reset sets all fields to Kafka's defaults and keeps the memory of slices.
+func (m *DescribeQuorumResponseElection) Reset() {
+	m.TopicID = UUID{}
+	m.PartitionIndex = 0
+	m.LeaderID = 0
+	m.Reason = ""
+}
+
+func (m *DescribeQuorumResponseElection) appendTo(dst []byte, version int16) ([]byte, error) {
+	dst = AppendUUID(dst, m.TopicID)
+	dst = AppendInt32(dst, m.PartitionIndex)
+	dst = AppendInt32(dst, m.LeaderID)
+	if len(m.Reason) > maxTextBytes {
+		return dst, errLong("DescribeQuorumResponseElection", "Reason", version)
+	}
+	dst = AppendCompactString(dst, m.Reason)
+	dst = AppendNoTags(dst)
+	return dst, nil
+}
+
+func (m *DescribeQuorumResponseElection) readFrom(r *Reader, version int16) {
+	m.TopicID = r.UUID()
+	m.PartitionIndex = r.Int32()
+	m.LeaderID = r.Int32()
+	m.Reason = r.Text(true)
 	r.SkipTags()
 }

@@ -206,7 +206,7 @@ func (b *Broker) createMember(ctx context.Context, newCluster bool) {
 	b.configs = kafkaapi.NewConfigs(b.config, b.NodeID())
 	b.logReports = controller.NewLogReports(cluster.SessionTimeout)
 	b.controller = active.New(active.Options{
-		Quorum: b.quorum, Rules: b.rules(), Disks: &b.diskReports, Self: b.NodeID(), ClusterID: b.ClusterID(),
+		Quorum: b.quorum, Rules: b.rules(), Disks: &b.diskReports, Elections: &b.elections, Self: b.NodeID(), ClusterID: b.ClusterID(),
 		SessionTimeout: cluster.SessionTimeout, RebalanceInterval: cluster.Rebalance, UncleanInterval: cluster.UncleanInterval, ReplacementDelay: cluster.Replacement,
 		Probe: b.client.Probe, AcceptsPlaintext: b.client.AcceptsPlaintext, NewKey: b.auth.Trust.NewKey, Now: b.opts.Now, Log: b.log("broker"),
 		RequestTrust: func(ctx context.Context, id model.NodeID, request []byte) ([]byte, error) {
@@ -286,6 +286,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 	b.api = kafkaapi.New(kafkaapi.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
 		Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
+		LeaderDecisions: b.elections.Decisions,
 		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable, ServeHTTP: b.serveForwardedHTTP,

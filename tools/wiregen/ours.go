@@ -27,7 +27,9 @@ const ours = `{
 			]},
 			{"name": "LostRecords", "type": "bool", "versions": "0+"},
 			{"name": "Verified", "type": "bool", "versions": "0+"},
-			{"name": "ConflictEpoch", "type": "int32", "versions": "0+", "default": "-1"}
+			{"name": "ConflictEpoch", "type": "int32", "versions": "0+", "default": "-1"},
+			{"name": "Doubt", "type": "string", "versions": "0+", "taggedVersions": "0+", "tag": 0},
+			{"name": "Repairing", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 1}
 		]}
 	],
 	"PartitionRecord": [
@@ -54,6 +56,12 @@ const ours = `{
 			{"name": "Leaders", "type": "int32", "versions": "0+"},
 			{"name": "OutOfSync", "type": "int32", "versions": "0+"},
 			{"name": "Hidden", "type": "int32", "versions": "0+"}
+		]},
+		{"name": "Elections", "type": "[]Election", "versions": "0+", "taggedVersions": "0+", "tag": 10010, "fields": [
+			{"name": "TopicId", "type": "uuid", "versions": "0+"},
+			{"name": "PartitionIndex", "type": "int32", "versions": "0+"},
+			{"name": "LeaderId", "type": "int32", "versions": "0+"},
+			{"name": "Reason", "type": "string", "versions": "0+"}
 		]}
 	],
 	"DescribeLogDirsRequest": [

@@ -74,7 +74,7 @@ func (s *partitionState) readBelow(ctx context.Context, p *partition.Partition, 
 	if s.next >= end {
 		return nil
 	}
-	err := p.Log().ScanChecked(s.next, func(b record.Batch) error {
+	err := p.Log().Scan(s.next, func(b record.Batch) error {
 		if b.BaseOffset() >= end {
 			return errReachedEnd
 		}

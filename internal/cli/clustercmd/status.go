@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/units"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 func newClusterStatusCmd(f *connect.Flags) *cobra.Command {
@@ -145,12 +146,39 @@ func printHealth(out io.Writer, h *health.Cluster) error {
 	if err := printRemoteStorage(out, h.TieredNodes()); err != nil {
 		return err
 	}
+	if err := printElections(out, h); err != nil {
+		return err
+	}
 	verdict := "all is well"
 	if len(h.Problems) > 0 {
 		verdict = strings.Join(h.Problems, "; ")
 	}
 	_, err := fmt.Fprintf(out, "\n%s, %d moving: %s\n", phrase.Count(h.Partitions, "partition"), h.Moving, verdict)
 	return err
+}
+
+// printElections explains the partitions without a leader. While the cluster has problems, it adds recent elections.
+func printElections(out io.Writer, h *health.Cluster) error {
+	if len(h.Elections) == 0 || len(h.Problems) == 0 {
+		return nil
+	}
+	const maxRows = 10
+	elected := slices.IndexFunc(h.Elections, func(e health.Election) bool { return e.Leader != model.NoNode })
+	if elected < 0 {
+		elected = len(h.Elections)
+	}
+	waiting := min(elected, maxRows)
+	fmt.Fprintln(out)
+	w := output.NewTable(out)
+	fmt.Fprintln(w, "PARTITION\tELECTED\tREASON")
+	for _, e := range slices.Concat(h.Elections[:waiting], h.Elections[max(elected, len(h.Elections)-maxRows+waiting):]) {
+		leader := "none"
+		if e.Leader != model.NoNode {
+			leader = fmt.Sprint(e.Leader)
+		}
+		fmt.Fprintf(w, "%s-%d\t%s\t%s\n", e.Topic, e.Partition, leader, e.Reason)
+	}
+	return w.Flush()
 }
 
 func printRemoteStorage(out io.Writer, nodes []*health.Node) error {

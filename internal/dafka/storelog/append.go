@@ -163,7 +163,7 @@ func (l *Logs) prepareLog(p *Partition, first model.Offset) (log *commitlog.Log,
 		return nil, fmt.Errorf("%w: %d, end %d", commitlog.ErrNotNext, first, log.End())
 	}
 	if log.Size() == 0 && first > log.End() {
-		return log, log.TruncateFullyAndStartAt(first) // An empty log starts at first.
+		return log, log.TruncateFullyAndStartAt(first, commitlog.ReasonRequest) // An empty log starts at first.
 	}
 	return log, nil
 }

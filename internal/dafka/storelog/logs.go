@@ -199,17 +199,13 @@ func (l *Logs) reopen(p *Partition, r *datadir.Recovery) error {
 	return nil
 }
 
-// openExisting opens a log, and invalidates its recovery point if records below it are lost.
+// openExisting opens a log, and forgets any loss, which matters only for leader elections.
 func (l *Logs) openExisting(dir string, o commitlog.Options) (*commitlog.Log, error) {
 	log, err := commitlog.Open(l.opts.FS, dir, o)
 	if err != nil {
 		return nil, err
 	}
-	lost, err := log.DetectLoss(model.NoOffset)
-	if lost && err == nil {
-		err = log.ClearLoss() // The marker matters only for leader elections, which a store does not have.
-	}
-	if err != nil {
+	if err := log.ClearLoss(); err != nil {
 		return nil, errors.Join(err, log.Close())
 	}
 	return log, nil

@@ -45,15 +45,15 @@ func (r Rules) partitionChanges(image *metadata.Image, lost func(*metadata.Topic
 	var records []metadata.Record
 	policies := r.policies(image)
 	image.Topics("", func(t *metadata.Topic) bool {
-		var of electionPolicy
+		var of *electionPolicy
 		for i, p := range t.Partitions {
 			if !slices.ContainsFunc(next, func(b *metadata.Broker) bool { return slices.Contains(p.Replicas, b.ID) }) {
 				continue
 			}
-			if of == (electionPolicy{}) {
-				of = policies(t)
+			if of == nil {
+				of = new(policies(t))
 			}
-			v := newPartitionUpdate(image, of, t, int32(i))
+			v := newPartitionUpdate(image, *of, t, int32(i))
 			v.canLead = func(n model.NodeID) bool {
 				if i := slices.IndexFunc(next, func(b *metadata.Broker) bool { return b.ID == n }); i >= 0 {
 					return hasOnlineReplica(next[i], &v.Partition)

@@ -1,6 +1,8 @@
 package controller
 
 import (
+	"fmt"
+
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -16,6 +18,28 @@ const (
 	// Unclean elects any replica of an offline partition, even one that lacks committed records.
 	Unclean Election = 1
 )
+
+// LeaderDecision is the election of a leader, or the decision to leave a partition without one.
+type LeaderDecision struct {
+	Topic     model.TopicID
+	Partition int32
+	// Epoch is the partition's leader epoch after the decision. Leader is model.NoNode if none was elected.
+	Epoch   model.Epoch
+	Leader  model.NodeID
+	Unclean bool
+	Reason  string
+}
+
+// choice is the outcome of an election. clean means that the leader, if there is one, has every committed record.
+type choice struct {
+	leader model.NodeID
+	clean  bool
+	reason string
+}
+
+func wait(format string, args ...any) choice {
+	return choice{model.NoNode, true, fmt.Sprintf(format, args...)}
+}
 
 // ElectLeaders runs leader elections. The errors are parallel to parts, with ELECTION_NOT_NEEDED where no election
 // is needed. broken reports the failed replicas on this node.

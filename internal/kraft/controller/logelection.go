@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -26,17 +27,17 @@ func (v *partitionUpdate) readLogReports() {
 			v.lost = append(v.lost, l.broker)
 			v.ISR = without(v.ISR, []model.NodeID{l.broker})
 		}
-		// A follower has committed records that the leader lacks. Take the partition offline, so that all replicas report
-		// their logs. This happens only once, in the leader epoch in which the follower first noticed the conflict.
+		// The leader may lack committed records that a follower has. Take the partition offline, so that all replicas report
+		// their logs. This happens only once, in the leader epoch in which a replica first noticed the conflict.
 		if l.ConflictEpoch == int32(v.original.LeaderEpoch) && v.original.Leader != model.NoNode && v.elr && v.allReportLogs() {
 			v.ISR = nil
 		}
 	}
 }
 
-// reportsLoss reports whether a replica reports lost records.
+// reportsLoss reports whether a replica refuses to lead because records are lost or wait for a repair.
 func (v *partitionUpdate) reportsLoss(n model.NodeID) bool {
-	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n && l.LostRecords })
+	return slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.broker == n && (l.LostRecords || l.Repairing) })
 }
 
 // lacksCommitted reports whether another replica has committed records that l lacks. If each of two logs lacks
@@ -65,42 +66,75 @@ func (v *partitionUpdate) comparesLogs() bool {
 	return (v.original.Leader == model.NoNode || len(v.ISR) == 0) && v.allReportLogs()
 }
 
-// electByLogs chooses the leader of an offline partition, or NoNode to keep waiting.
-func (v *partitionUpdate) electByLogs() (leader model.NodeID, clean bool) {
+// electByLogs chooses the leader of an offline partition, or decides to keep waiting.
+func (v *partitionUpdate) electByLogs() choice {
 	// A report is final only while there is no leader to append to the log.
-	if v.original.Leader != model.NoNode || len(v.logs) == 0 || slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.lastEpoch() > v.LeaderEpoch }) {
-		return model.NoNode, true
+	if v.original.Leader != model.NoNode || len(v.logs) == 0 {
+		return wait("no replica has reported its log yet")
+	}
+	if slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.lastEpoch() > v.LeaderEpoch }) {
+		return wait("a replica has records of a later leader epoch than the metadata")
 	}
 	eligible := without(slices.Concat(v.ISR, v.ELR), v.lost)
 	absent := slices.DeleteFunc(v.registeredReplicas(), v.hasReported)
 	liveReported := !slices.ContainsFunc(absent, v.canLead)
 	waited := v.requested || len(absent) == 0 || v.unclean && liveReported ||
 		slices.ContainsFunc(v.logs, func(l replicaLog) bool { return v.reports.now.Sub(l.firstReportedAt) >= v.reports.wait })
-
-	if best, ok := v.bestLog(func(l replicaLog) bool { return slices.Contains(eligible, l.broker) }); ok {
-		// After a crash, a log that lost committed records at its end looks the same as one with a torn write. Only a
-		// comparison with the other replicas shows the difference, so wait for them to return.
-		verified := slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.Verified && slices.Contains(eligible, l.broker) })
-		if !waited && (!verified || !liveReported) {
-			return model.NoNode, true
-		}
-		if leader := v.longestExtension(best, eligible); leader != model.NoNode {
-			return leader, true
-		}
+	isEligible := func(l replicaLog) bool { return slices.Contains(eligible, l.broker) }
+	// After a crash, a log that lost committed records at its end looks the same as one with a torn write. Only a
+	// comparison with the other replicas shows the difference, so wait for them to return.
+	verified := slices.ContainsFunc(v.logs, func(l replicaLog) bool { return l.Verified && l.isSure() && isEligible(l) })
+	if !waited && (!verified || !liveReported) {
+		return wait("the logs of nodes %v have not been reported yet", absent)
+	}
+	c := v.electEligible(eligible)
+	if c.leader != model.NoNode || !waited {
+		return c
 	}
 	best, ok := v.bestLog(func(replicaLog) bool { return true })
 	switch {
-	case !ok || !waited:
+	case !ok:
+		return wait("no replica that has reported has a log")
 	case v.unclean:
 		if best, ok = v.bestLog(func(l replicaLog) bool { return v.canLead(l.broker) }); ok {
-			return best.broker, false
+			return choice{best.broker, false, "it has the best log of the live replicas, and an unclean election was allowed"}
 		}
-	case len(eligible) > 0 || !v.canLead(best.broker):
-	case len(absent) == 0, // No better log exists anywhere.
-		!v.synced && slices.ContainsFunc(v.LastKnownELR, v.hasReported): // The last known leader is back. Kafka waits for no other replica either.
-		return best.broker, false
+	case len(eligible) > 0:
+	case !v.canLead(best.broker) || best.Repairing:
+		return wait("no replica is known to be complete, and node %d, which has the best log, is down or damaged", best.broker)
+	case len(absent) == 0:
+		return choice{best.broker, false, "no replica is known to be complete, and no better log exists"}
+	case !v.synced && slices.ContainsFunc(v.LastKnownELR, v.hasReported): // Kafka waits for no other replica either.
+		return choice{best.broker, false, "no replica is known to be complete, and the last leader is back"}
+	default:
+		return wait("no replica is known to be complete, and nodes %v may have a better log", absent)
 	}
-	return model.NoNode, true
+	return c
+}
+
+// electEligible chooses a leader that has every committed record. An unsure replica leads only if no sure one can exist.
+func (v *partitionUpdate) electEligible(eligible []model.NodeID) choice {
+	isEligible := func(l replicaLog) bool { return slices.Contains(eligible, l.broker) }
+	base, isSure := v.bestLog(func(l replicaLog) bool { return isEligible(l) && l.isSure() })
+	reason := "its log has every committed record"
+	if !isSure {
+		absent := slices.DeleteFunc(slices.Clone(eligible), v.hasReported)
+		var ok bool
+		switch base, ok = v.bestLog(isEligible); {
+		case !ok:
+			return wait("nodes %v, which have every committed record, have not reported their logs", eligible)
+		case len(absent) > 0:
+			return wait("node %d is unsure of its log (%s), and nodes %v may have an intact one", base.broker, base.doubt(), absent)
+		}
+		reason = fmt.Sprintf("no eligible replica is sure of its log, and this log contains the best one, that of node %d (%s)", base.broker, base.doubt())
+	}
+	if leader := v.longestExtension(base, eligible); leader != model.NoNode {
+		return choice{leader, true, reason}
+	}
+	if base.Repairing {
+		return wait("node %d has the best log, and waits for a repair from another replica", base.broker)
+	}
+	return wait("node %d has the best log, and cannot lead", base.broker)
 }
 
 func (v *partitionUpdate) hasReported(n model.NodeID) bool {
@@ -126,8 +160,9 @@ func (v *partitionUpdate) longestExtension(base replicaLog, eligible []model.Nod
 		// A replica outside the ISR and ELR qualifies only if its log is longer than base, or if base's replica cannot lead.
 		// Its log must not start earlier than base, because it may then have missed a DeleteRecords request.
 		gains := slices.Contains(eligible, l.broker) ||
-			l.LogStartOffset >= base.LogStartOffset && (l.LogEndOffset > base.LogEndOffset || !v.canLead(base.broker))
-		return gains && v.canLead(l.broker) && !l.LostRecords && l.containsPrefix(&base, base.LogEndOffset)
+			l.LogStartOffset >= base.LogStartOffset && (l.LogEndOffset > base.LogEndOffset || !v.canLead(base.broker) || !base.isSure())
+		usable := v.canLead(l.broker) && !v.reportsLoss(l.broker) && (l.isSure() || !base.isSure())
+		return gains && usable && l.containsPrefix(&base, base.LogEndOffset)
 	})
 	if !ok {
 		return model.NoNode

@@ -50,6 +50,9 @@ func (r *LogReports) update(q *wire.BrokerHeartbeatRequest, now time.Time) {
 	logs := make(map[partitionKey]replicaLog, len(q.ReplicaLogs))
 	for _, reported := range q.ReplicaLogs {
 		key, log := partitionKey{reported.TopicID, reported.PartitionIndex}, replicaLog{reported, id, now}
+		if int64(log.lastEpoch())-int64(log.LeaderEpoch) > maxSkippedEpochs {
+			log.Epochs, log.Doubt = nil, "its last leader epoch was never assigned"
+		}
 		if old, ok := before[key]; ok && old.LeaderEpoch == log.LeaderEpoch {
 			log.firstReportedAt = old.firstReportedAt
 		}
@@ -108,6 +111,10 @@ func (r Rules) ActOnLogReports(image *metadata.Image, now time.Time) (records []
 	return records
 }
 
+// maxSkippedEpochs is how far a log's leader epoch can be ahead of the metadata. That allows for an election every ten
+// minutes in the week since a backup. A later epoch is damaged, and catching up with it would flood the metadata log.
+const maxSkippedEpochs = 1000
+
 // skipUsedEpochs raises the leader epoch of an offline partition to the newest epoch in its replicas' logs, so that
 // two leaders never write in the same epoch. The logs can be ahead if the metadata was restored from an older
 // backup. Each change record raises the epoch by only one, so several may be needed.
@@ -136,6 +143,16 @@ type replicaLog struct {
 
 func (l *replicaLog) isMissing() bool { return l.LogEndOffset < 0 }
 
+// isSure reports whether the replica knows of no reason why its log may lack records.
+func (l *replicaLog) isSure() bool { return l.doubt() == "" }
+
+func (l *replicaLog) doubt() string {
+	if l.Doubt == "" && l.Repairing {
+		return "recent records are damaged"
+	}
+	return l.Doubt
+}
+
 // epochAt returns the leader epoch of the record at an offset, or NoEpoch if the report does not reach back that far.
 func (l *replicaLog) epochAt(offset int64) model.Epoch {
 	for _, e := range slices.Backward(l.Epochs) {
@@ -163,7 +180,7 @@ func (l *replicaLog) containsPrefix(other *replicaLog, end int64) bool {
 // undamaged one is better, and then the one that starts earlier.
 func compareLogs(a, b replicaLog) int {
 	undamaged := func(l replicaLog) int {
-		if l.LostRecords {
+		if l.LostRecords || !l.isSure() {
 			return 0
 		}
 		return 1

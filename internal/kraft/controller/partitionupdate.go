@@ -40,6 +40,7 @@ type electionPolicy struct {
 	followerFetching bool // Clients may fetch from followers.
 	synced           bool // Records are committed only after they are synced (durability=fsync).
 	reports          *LogReports
+	onDecision func(LeaderDecision)
 }
 
 // policies returns a function that resolves a topic's policy. Resolving the broker defaults is the expensive part,
@@ -49,7 +50,7 @@ func (r Rules) policies(image *metadata.Image) func(t *metadata.Topic) electionP
 	base, nearest := b.Topic, b.Cluster.Nearest
 	return func(t *metadata.Topic) electionPolicy {
 		own := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name})
-		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs}
+		of := electionPolicy{minISR: base.MinISR, unclean: base.UncleanElection, elr: elr, followerFetching: base.Chain, synced: base.FsyncAcks, reports: r.Logs, onDecision: r.OnLeaderDecision}
 		if mode, set := own["durability"]; set {
 			of.synced = mode != "os"
 		}
@@ -142,7 +143,8 @@ func (v *partitionUpdate) updateELR() {
 
 // updateLeader elects the leader and updates the ISR, ELR and leader epoch.
 func (v *partitionUpdate) updateLeader() {
-	leader, clean := v.elect()
+	c := v.elect()
+	leader, clean := c.leader, c.clean
 	switch {
 	case leader == model.NoNode:
 		if v.elr && v.original.Leader != model.NoNode {
@@ -163,11 +165,14 @@ func (v *partitionUpdate) updateLeader() {
 	if v.Leader = leader; leader != v.original.Leader || len(without(v.original.Replicas, v.Replicas)) > 0 || v.followerFetching && len(without(v.original.ISR, v.ISR)) > 0 {
 		v.LeaderEpoch++
 	}
+	if v.onDecision != nil && (leader != v.original.Leader || leader == model.NoNode) {
+		v.onDecision(LeaderDecision{v.topic.ID, v.index, v.LeaderEpoch, leader, !clean, c.reason})
+	}
 }
 
 // elect chooses the leader. In order, it tries the current leader, the first replica with every committed record,
 // the last known leader if the ISR and ELR are empty (KIP-966), and any replica if unclean election is enabled.
-func (v *partitionUpdate) elect() (leader model.NodeID, clean bool) {
+func (v *partitionUpdate) elect() choice {
 	if v.comparesLogs() {
 		return v.electByLogs()
 	}
@@ -177,18 +182,18 @@ func (v *partitionUpdate) elect() (leader model.NodeID, clean bool) {
 	}
 	electable := func(n model.NodeID) bool { return slices.Contains(complete, n) && v.canLead(n) && !v.reportsLoss(n) }
 	if !(v.preferred && electable(v.Replicas[0])) && electable(v.original.Leader) {
-		return v.original.Leader, true
+		return choice{v.original.Leader, true, "it is the leader"}
 	}
 	if i := slices.IndexFunc(v.Replicas, electable); i >= 0 {
-		return v.Replicas[i], true
+		return choice{v.Replicas[i], true, "it is the first live replica that has every committed record"}
 	}
 	if last := v.LastKnownELR; len(complete) == 0 && len(last) == 1 && slices.Contains(v.Replicas, last[0]) && v.canLead(last[0]) {
-		return last[0], false
+		return choice{last[0], false, "no replica is known to be complete, and it was the last leader"}
 	}
 	if i := slices.IndexFunc(v.Replicas, v.canLead); v.unclean && i >= 0 {
-		return v.Replicas[i], false
+		return choice{v.Replicas[i], false, "it is the first live replica, and an unclean election was allowed"}
 	}
-	return model.NoNode, true
+	return wait("no replica that has every committed record is live")
 }
 
 // realignDirectories keeps Directories parallel to Replicas.

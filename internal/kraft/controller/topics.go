@@ -26,6 +26,8 @@ type Rules struct {
 	Storage func(model.NodeID) Storage
 	// Logs holds what brokers report about their logs. If it is nil, elections use only the ISR and ELR.
 	Logs *LogReports
+	// OnLeaderDecision, if not nil, is called for each decision about a leader. The caller may yet discard its records.
+	OnLeaderDecision func(LeaderDecision)
 	// Silent, if not nil, reports whether an unfenced broker is probably down. See [Rules.partitionChanges].
 	Silent func(model.NodeID) bool
 	// Random is the source of topic IDs.

@@ -11,7 +11,7 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Opening a log truncates it at the first invalid byte, on the assumption of a torn write. If the disk has lost
+// Opening the metadata log truncates it at the first invalid byte, and sets the rest aside. If the disk has lost
 // synced data, that would drop the topics created after that point and rename their logs to -stray. The log is
 // therefore checked before it is modified.
 

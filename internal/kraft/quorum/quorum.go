@@ -208,6 +208,9 @@ func (q *Quorum) open() error {
 		q.log, err = commitlog.Open(q.fs, q.dir, commitlog.Options{
 			Start: s.Offset, SegmentBytes: q.opts.SegmentBytes, SegmentAge: q.opts.SegmentAge,
 		})
+		if err == nil && len(q.log.Damaged()) > 0 { // Raft needs a log without holes, and this one is not known to be synced.
+			err = q.log.Truncate(q.log.Damaged()[0].From, commitlog.ReasonUnreachable)
+		}
 		return err
 	})
 	if err != nil {
@@ -223,7 +226,7 @@ func (q *Quorum) open() error {
 	}
 	// Finish an interrupted installation of a snapshot from the leader.
 	if q.log.End() < s.Offset || last != model.NoEpoch && last < s.Epoch {
-		if err := q.log.TruncateFullyAndStartAt(s.Offset); err != nil {
+		if err := q.log.TruncateFullyAndStartAt(s.Offset, commitlog.ReasonSuperseded); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -159,7 +160,7 @@ func (q *Quorum) handleResponse(ctx context.Context, r raft.Request, from string
 		}
 	case raft.Truncate:
 		q.opts.Log.Info("truncating the metadata log, which diverges from the leader's", "offset", at.Offset, "epoch", at.Epoch)
-		if err := q.log.Truncate(at.Offset); err != nil {
+		if err := q.log.Truncate(at.Offset, commitlog.ReasonUncommitted); err != nil {
 			return err
 		}
 		q.raft.Truncated(at.Offset)
@@ -274,7 +275,7 @@ func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	if err := q.opts.Dir.WithReserve(func() error { return vfs.WriteFile(q.fs, q.path(name), b) }); err != nil {
 		return err
 	}
-	if err := q.log.TruncateFullyAndStartAt(at.Offset); err != nil {
+	if err := q.log.TruncateFullyAndStartAt(at.Offset, commitlog.ReasonSuperseded); err != nil {
 		return err
 	}
 	q.opts.Log.Info("replacing the metadata log with a snapshot from the leader", "offset", at.Offset, "epoch", at.Epoch)

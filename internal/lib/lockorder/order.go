@@ -59,6 +59,8 @@ type (
 	Append [410]struct{}
 	// Epochs guards a log's leader epoch cache, and is held while its file is read or written.
 	Epochs [420]struct{}
+	// LogState is held while a log's state file is replaced.
+	LogState [425]struct{}
 	// Trimmer guards the state of a disk's trimmer. Logs notify the trimmer when they roll a segment, and the trimmer
 	// asks the logs which removed files are still being read.
 	Trimmer [430]struct{}
@@ -82,6 +84,8 @@ type (
 	RecoveryPointFile [600]struct{}
 	// Reserve is held while a data directory's reserve file is created or removed.
 	Reserve [610]struct{}
+	// Elections guards the controller's recent decisions about leaders.
+	Elections [615]struct{}
 
 	// RemovedTopics guards the set of topics that the metadata log has recorded as deleted.
 	RemovedTopics [620]struct{}

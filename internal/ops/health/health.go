@@ -36,7 +36,10 @@ type Cluster struct {
 	Problems    []string `json:"problems"`
 	// Secure is the step of 'cluster secure' that the queried node has reached, or "" for none.
 	Secure string `json:"secure,omitempty"`
-	voters int    // Size of the quorum, including controller-only nodes.
+	// Elections says why partitions have no leader, and then lists the most recent elections. Both parts are limited.
+	Elections []Election `json:"elections,omitempty"`
+	elections []wire.DescribeQuorumResponseElection
+	voters    int // Size of the quorum, including controller-only nodes.
 	// isCounted means that the counts come from the controller, and so cover all topics.
 	isCounted bool
 }
@@ -165,6 +168,7 @@ func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataRespons
 			h.count(&meta.Topics[i])
 		}
 	}
+	h.nameElections(meta)
 	h.findProblems()
 	return h, nil
 }
@@ -363,6 +367,7 @@ func (h *Cluster) Quorum(ctx context.Context, b cluster.Broker) (*wire.DescribeQ
 	h.findControllers(r)
 	h.attachLogDirs(r.LogDirReports)
 	h.attachCounts(r)
+	h.elections = r.Elections
 	return &r.Topics[0].Partitions[0], nil
 }
 

@@ -22,6 +22,8 @@ type Assignment struct {
 	UncleanEpoch model.Epoch
 	// OnlyReplica says that no other broker in the cluster has a replica.
 	OnlyReplica bool
+	// Eligible are the eligible leader replicas (ELR), if the controller can compare their logs.
+	Eligible []model.NodeID
 }
 
 // Settings are the topic and broker settings that affect replication.

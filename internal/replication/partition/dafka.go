@@ -33,7 +33,7 @@ func (p *Partition) appendNumberedLocked(b record.Batch, epoch model.Epoch) (bas
 	case first < at:
 		return model.NoOffset, at, fmt.Errorf("%w: %d, end %d", commitlog.ErrNotNext, first, at)
 	case first > at && log.Size() == 0:
-		if err := log.TruncateFullyAndStartAt(first); err != nil {
+		if err := log.TruncateFullyAndStartAt(first, commitlog.ReasonRequest); err != nil {
 			return model.NoOffset, at, err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -170,7 +171,7 @@ func TestFutureReplicaReplacesLog(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := p.Log().Truncate(3); err != nil {
+	if err := p.Log().Truncate(3, commitlog.ReasonRequest); err != nil {
 		t.Fatal(err)
 	}
 	p.Assign(soleLeader(2))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // ErrMoved means that the partition has moved to another log directory.
@@ -33,6 +34,8 @@ type Disk interface {
 	LogStartMoved(*Partition)
 	// PartitionFailed reports, once, that the partition went offline and why.
 	PartitionFailed(*Partition, error)
+	// LeaderInDoubt reports that the leader asks for another election, because a follower has records that it lacks.
+	LeaderInDoubt(p *Partition, follower model.NodeID)
 	// ISRChangeReady reports that the leader has an ISR change to propose. See [Partition.ProposeISRChange].
 	ISRChangeReady(*Partition)
 }
@@ -63,6 +66,9 @@ func (NoDisk) LogStartMoved(*Partition) {}
 
 // PartitionFailed implements [Disk].
 func (NoDisk) PartitionFailed(*Partition, error) {}
+
+// LeaderInDoubt implements [Disk].
+func (NoDisk) LeaderInDoubt(*Partition, model.NodeID) {}
 
 // ISRChangeReady implements [Disk].
 func (NoDisk) ISRChangeReady(*Partition) {}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -82,7 +81,7 @@ func (p *Partition) checkFollowerLocked(epoch model.Epoch) error {
 func (p *Partition) Replicate(at Position, batches []byte, leader LeaderProgress, now time.Time) error {
 	return p.applyFetched(at, batches, now, p.checkFollowerLocked, func(w *wakeList) error {
 		p.mu.alignedEpoch = at.Epoch // The leader reported no divergence, so this log is a prefix of the leader's.
-		p.mu.integrity.set(p.mu.integrity.lost, model.NoEpoch)
+		p.mu.integrity.setConflict(model.NoEpoch)
 		return p.applyProgressLocked(leader, w)
 	})
 }
@@ -207,7 +206,7 @@ func (p *Partition) TruncateDiverged(at Position, leader EpochEnd) error {
 		if to < log.Start() { // The logs diverge in remote storage, so the replica needs a new RemotePrefix.
 			to = log.LogStart()
 		}
-		return log.Truncate(to)
+		return log.Truncate(to, commitlog.ReasonElection)
 	})
 }
 
@@ -220,7 +219,11 @@ func (p *Partition) RestartAt(at Position, start model.Offset) error {
 		if err := p.checkTruncationLocked(start); err != nil {
 			return err
 		}
-		return log.TruncateFullyAndStartAt(start)
+		why := commitlog.ReasonRequest
+		if start < log.End() {
+			why = commitlog.ReasonElection // The leader lacks these records, and has not deleted them.
+		}
+		return log.TruncateFullyAndStartAt(start, why)
 	})
 }
 
@@ -270,48 +273,18 @@ func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 // afterTruncationLocked updates the producer and replication state after a truncation.
 func (p *Partition) afterTruncationLocked() error {
 	log := p.Log()
-	if p.mu.producers.Len() > 0 {
-		state, err := rebuildProducers(log)
+	if p.mu.producers.Len() > 0 || p.mu.integrity.repairing {
+		state, from, err := producersAtSnapshot(log, log.End())
+		if err == nil {
+			err = p.replayLocked(state, from)
+		}
 		if err != nil {
 			return err
 		}
-		p.mu.producers = state
 	}
 	p.mu.replica.Handle(isr.Truncated{Start: log.Start(), End: log.End()})
 	p.mu.uncommitted = p.mu.uncommitted[:0]
 	p.truncatedStartLocked()
 	p.refreshCommittedLocked()
 	return nil
-}
-
-// rebuildProducers rebuilds the producer state after a truncation. The log was already recovered when it was opened,
-// so its snapshots and transaction index are valid.
-func rebuildProducers(log *commitlog.Log) (*producerstate.State, error) {
-	return producersBelow(log, log.End())
-}
-
-// producersBelow returns the producer state at an offset.
-func producersBelow(log *commitlog.Log, end model.Offset) (*producerstate.State, error) {
-	state, from := producerstate.New(producerstate.Options{}), log.Start()
-	for below := end; ; {
-		at, snapshot, ok, err := log.LatestSnapshot(below)
-		if err != nil {
-			return nil, err
-		}
-		if !ok || at < from {
-			break
-		}
-		if state.Load(snapshot) == nil {
-			from = at
-			break
-		}
-		below = at - 1
-	}
-	if from >= end {
-		return state, nil
-	}
-	return state, log.ScanBelow(from, end, func(b record.Batch) error {
-		state.Apply(b)
-		return nil
-	})
 }

@@ -37,12 +37,21 @@ func (f *Future) open() (err error) {
 		return err
 	}
 	if _, err = f.truncateToCommonPrefix(); err == nil {
-		f.producers, err = replayProducers(f.log)
+		err = f.replayProducers()
 	}
 	if err != nil {
 		f.log.Close()
 	}
 	return err
+}
+
+func (f *Future) replayProducers() error {
+	f.producers = producerstate.New(producerstate.Options{})
+	from, err := f.log.ReplayFrom(f.producers.Load)
+	if err != nil {
+		return err
+	}
+	return f.log.Scan(from, func(b record.Batch) error { return applyBatch(f.log, f.producers, b) })
 }
 
 // snapshot is called when a segment rolls, either while copying or under the partition's lock.
@@ -60,7 +69,7 @@ func (f *Future) snapshot() []byte {
 func (f *Future) align() error {
 	cut, err := f.truncateToCommonPrefix()
 	if err == nil && cut {
-		f.producers, err = rebuildProducers(f.log)
+		f.producers, err = producersBelow(f.log, f.log.End())
 	}
 	return err
 }
@@ -85,7 +94,7 @@ func (f *Future) truncateToCommonPrefix() (cut bool, err error) {
 		if err != nil || to >= f.log.End() {
 			return cut, err
 		}
-		if err := f.log.Truncate(to); err != nil {
+		if err := f.log.Truncate(to, commitlog.ReasonSuperseded); err != nil {
 			return cut, err
 		}
 		cut = true
@@ -122,7 +131,7 @@ func (f *Future) copy(atMost int) (int, error) {
 			return f.copy(atMost)
 		}
 	}
-	v, err := from.ReadChecked(at, end, atMost, true)
+	v, err := from.ReadVerified(at, end, atMost, true)
 	if errors.Is(err, commitlog.ErrOutOfRange) && at < from.Start() {
 		return f.copy(atMost) // Retention deleted the segment concurrently.
 	}
@@ -182,7 +191,7 @@ func (f *Future) restart(at model.Offset) error {
 		at = record.Batch(f.buf).BaseOffset()
 	}
 	f.producers = producerstate.New(producerstate.Options{})
-	return f.log.TruncateFullyAndStartAt(at)
+	return f.log.TruncateFullyAndStartAt(at, commitlog.ReasonSuperseded)
 }
 
 func (f *Future) append() error {

@@ -20,50 +20,69 @@ var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed 
 
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
-	lost     bool // The log has lost durable records; see [commitlog.Log.DetectLoss].
+	lost     bool // The log has lost durable records; see [commitlog.Log.Lost].
 	verified bool // The log cannot have lost its last records without detection; see [LogReport.Verified].
-	// conflict is the first leader epoch in which this follower refused to truncate, or NoEpoch.
+	// doubt is why the log may lack its newest records, or "". repairing is set while the producer state lacks damaged batches.
+	doubt     string
+	repairing bool
+	// unverifiedEpoch is the leader epoch in which this replica was elected without being verified, or 0.
+	unverifiedEpoch model.Epoch
+	// conflict is the first leader epoch in which this replica found that the leader may lack committed records, or NoEpoch.
 	conflict model.Epoch
-	// unclean and partitionEpoch are those of the latest assignment.
+	// eligible, unclean and partitionEpoch are those of the latest assignment.
+	eligible       []model.NodeID
 	unclean        model.Epoch
 	partitionEpoch int32
-	// hasLoss caches lost || conflict != NoEpoch. It is read without the partition's lock, because a hung disk can block
+	// hasLoss is returned by HasLossOrConflict. It is read without the partition's lock, because a hung disk can block
 	// the lock's holder.
 	hasLoss atomic.Bool
 }
 
-func (i *integrity) set(lost bool, conflict model.Epoch) {
-	i.lost, i.conflict = lost, conflict
-	i.hasLoss.Store(lost || conflict != model.NoEpoch)
+func (i *integrity) setConflict(epoch model.Epoch) {
+	i.conflict = epoch
+	i.publish()
 }
 
-// HasLossOrConflict reports whether the replica has lost records, or holds committed records that its leader lacks.
+func (i *integrity) setRepairing(repairing bool) {
+	i.repairing = repairing
+	i.publish()
+}
+
+func (i *integrity) publish() {
+	i.hasLoss.Store(i.lost || i.doubt != "" || i.repairing || i.conflict != model.NoEpoch)
+}
+
+// HasLossOrConflict reports whether the replica has or may have lost records, or holds committed records that its leader lacks.
 // It does not wait for the partition's lock.
 func (p *Partition) HasLossOrConflict() bool { return p.mu.integrity.hasLoss.Load() }
 
 // effectiveAssignmentLocked returns the assignment that this replica acts on, and whether it resolves a loss of records.
 func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignment, resolved bool) {
 	i := &p.mu.integrity
-	i.unclean, i.partitionEpoch = a.UncleanEpoch, a.PartitionEpoch
+	i.eligible, i.unclean, i.partitionEpoch = a.Eligible, a.UncleanEpoch, a.PartitionEpoch
 	inSync := a.Leader != model.NoNode && slices.Contains(a.ISR, p.self)
-	switch {
-	case !i.lost:
-	case a.OnlyReplica, inSync && a.Leader != p.self, a.Leader == p.self && a.UncleanEpoch == a.Epoch && a.Epoch > 0:
-		resolved = true
-	case a.Leader == p.self:
+	accepted := a.OnlyReplica || a.Leader == p.self && a.UncleanEpoch == a.Epoch && a.Epoch > 0
+	if a.Leader == p.self && (i.lost || i.repairing) && !accepted && !p.mu.replica.IsLeader() {
 		a.Leader, inSync = model.NoNode, false
 	}
+	// A leader that has asked for another election stays in doubt until that has happened.
+	resolved = (i.lost || i.doubt != "") && (inSync || accepted) && !(a.Leader == p.self && i.conflict == a.Epoch)
 	if p.mu.remote.check = p.remoteCheckLocked(a); p.mu.remote.check != NoRemoteCheck {
 		a.Leader = model.NoNode
 	}
 	if p.Config().Tiering.IsOn() && a.Leader == model.NoNode && (len(a.Replicas) == 1 || p.mu.remote.check != NoRemoteCheck) {
 		resolved = false // The loss stays on record until the replica has looked in remote storage, also across a restart.
 	}
-	conflict := i.conflict
-	if inSync {
-		i.verified, conflict = true, model.NoEpoch
+	if resolved {
+		i.lost, i.doubt = false, ""
 	}
-	i.set(i.lost && !resolved, conflict)
+	if a.Leader == p.self && !i.verified && !accepted {
+		i.unverifiedEpoch = a.Epoch
+	}
+	if inSync && i.doubt == "" {
+		i.verified, i.conflict = true, model.NoEpoch
+	}
+	i.publish()
 	return a, resolved
 }
 
@@ -71,6 +90,9 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 // the log start offset if an unclean election may have invalidated the high watermark.
 func (p *Partition) protectedOffsetLocked() (model.Offset, error) {
 	log, committed := p.Log(), p.mu.replica.HighWatermark()
+	if at, ok := log.UnconfirmedFrom(); ok && !p.mu.integrity.verified {
+		committed = min(committed, at)
+	}
 	if committed <= log.LogStart() {
 		return log.LogStart(), nil
 	}
@@ -88,9 +110,30 @@ func (p *Partition) checkTruncationLocked(from model.Offset) error {
 		return err
 	}
 	if i := &p.mu.integrity; i.conflict == model.NoEpoch {
-		i.set(i.lost, p.mu.replica.Epoch())
+		i.setConflict(p.mu.replica.Epoch())
 	}
 	return fmt.Errorf("%w: its log differs from offset %d on, and the high watermark here is %d", ErrLeaderLacksCommitted, from, protected)
+}
+
+// yieldsTo reports whether this leader must not make a follower truncate, and asks for another election instead.
+//
+// After a crash, a replica cannot tell records that its disk lost from records that it never wrote, and it is elected if
+// no other returns in time. A follower in the ELR has every committed record, and nothing has been committed since it
+// left the ISR. So if it has records that this log lacks, it is the safer leader.
+func (p *Partition) yieldsTo(follower model.NodeID) bool {
+	p.mu.Lock()
+	i, epoch := &p.mu.integrity, p.mu.replica.Epoch()
+	yields := epoch > 0 && i.unverifiedEpoch == epoch && slices.Contains(i.eligible, follower)
+	first := yields && i.conflict != epoch
+	if first {
+		i.doubt = fmt.Sprintf("after a crash, it lacks records that node %d has", follower)
+		i.setConflict(epoch)
+	}
+	p.mu.Unlock()
+	if first {
+		p.Disk().LeaderInDoubt(p, follower)
+	}
+	return yields
 }
 
 // HighWatermark returns the offset below which this replica knows its log to be committed.
@@ -110,10 +153,14 @@ type LogReport struct {
 	Epochs []commitlog.EpochStart
 	// Lost says that the log lacks records that it once held durably.
 	Lost bool
+	// Doubt is why the log may lack its newest records, or "". Repairing says that the replica cannot lead until damaged
+	// records have been repaired.
+	Doubt     string
+	Repairing bool
 	// Verified says that the log cannot have lost its last records without detection. That holds if the broker was shut
 	// down cleanly, or the replica has been in the ISR since the broker started.
 	Verified bool
-	// Conflict is the first leader epoch in which the replica returned ErrLeaderLacksCommitted, or NoEpoch.
+	// Conflict is the first leader epoch in which the replica found that the leader may lack committed records, or NoEpoch.
 	Conflict model.Epoch
 }
 
@@ -130,7 +177,8 @@ func (p *Partition) LogReport() (LogReport, error) {
 	log, i := p.Log(), &p.mu.integrity
 	r := LogReport{
 		LeaderEpoch: p.mu.replica.Epoch(), PartitionEpoch: i.partitionEpoch, Start: log.LogStart(), End: log.End(),
-		Lost: i.lost, Verified: i.verified, Conflict: i.conflict,
+		Lost: i.lost, Doubt: i.doubt, Repairing: i.repairing && !p.mu.replica.IsLeader(),
+ Verified: i.verified, Conflict: i.conflict,
 	}
 	if p.Config().FsyncAcks {
 		r.End = max(r.Start, log.SyncedEnd())

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -68,7 +69,7 @@ func (p *Partition) rewindToBatchLocked(batches []byte) (rewound bool, err error
 	if end := log.End(); err != nil || log.Start() != end || first.BaseOffset() >= end || first.End() <= end {
 		return false, nil
 	}
-	if err := log.TruncateFullyAndStartAt(first.BaseOffset()); err != nil {
+	if err := log.TruncateFullyAndStartAt(first.BaseOffset(), commitlog.ReasonSuperseded); err != nil {
 		return false, err
 	}
 	return true, p.afterTruncationLocked()

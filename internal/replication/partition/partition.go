@@ -13,7 +13,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/record"
 )
 
 // Errors that callers distinguish. Errors from producerstate, record and commitlog are passed through unchanged.
@@ -69,7 +68,7 @@ type Options struct {
 // openLog opens the log with the topic's configuration.
 func (o *Options) openLog(snapshot func() []byte) (*commitlog.Log, error) {
 	l := withTopicConfig(o.Log, o.Config)
-	l.Snapshot = snapshot
+	l.Snapshot, l.HighWatermark, l.CommittedIsSynced = snapshot, o.HighWatermark, o.Config.FsyncAcks
 	return commitlog.Open(o.FS, o.Dir, l)
 }
 
@@ -137,46 +136,15 @@ func Open(o Options) (*Partition, error) {
 		return nil, fmt.Errorf("partition: open %s: %w", o.ID, err)
 	}
 	p.location.Store(newLocation(&o, log))
-	if p.mu.producers, err = replayProducers(log); err != nil {
+	p.mu.integrity.lost, p.mu.integrity.doubt, p.mu.integrity.conflict = log.Lost(), log.Doubt(), model.NoEpoch
+	if err := p.replayRecoveredLocked(); err != nil {
 		log.Close()
 		return nil, fmt.Errorf("partition: replay %s: %w", o.ID, err)
 	}
-	lost, err := log.DetectLoss(o.HighWatermark)
-	if err != nil {
-		log.Close()
-		return nil, fmt.Errorf("partition: open %s: %w", o.ID, err)
-	}
-	p.mu.integrity.set(lost, model.NoEpoch)
 	p.mu.integrity.verified = o.Verified
 	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.LogStart()
 	p.mu.replica = isr.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil
-}
-
-// replayProducers rebuilds the producer state at the log end offset. It loads the newest snapshot that recovery
-// trusts and replays the batches after it.
-func replayProducers(log *commitlog.Log) (*producerstate.State, error) {
-	state := producerstate.New(producerstate.Options{})
-	from, err := log.ReplayFrom(state.Load)
-	if err != nil {
-		return nil, err
-	}
-	if from >= log.End() {
-		return state, nil
-	}
-	return state, log.Scan(from, func(b record.Batch) error {
-		return applyBatch(log, state, b)
-	})
-}
-
-// applyBatch applies an appended batch to the producer state. If the batch aborts a transaction, it adds an entry
-// to the transaction index.
-func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) error {
-	done, ok := state.Apply(b)
-	if !ok || !done.Aborted {
-		return nil
-	}
-	return log.AppendAborted(abortedTxn(done))
 }
 
 // Assign applies a new leader, ISR and replica set.
@@ -302,15 +270,6 @@ func (p *Partition) BeginRecoveryPointOn(h Disk) (*commitlog.PendingRecoveryPoin
 		p.mu.grown, p.mu.unflushed = false, 0
 	}
 	return m, err
-}
-
-// snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs. A
-// tiered log has a snapshot for every segment, because otherwise an upload would have to replay the log to find it.
-func (p *Partition) snapshotLocked() []byte {
-	if p.mu.producers.Len() == 0 && !p.Config().Tiering.IsOn() {
-		return nil
-	}
-	return p.mu.producers.Snapshot(nil)
 }
 
 // ApplyRetention deletes the segments that have exceeded retention, never above the high watermark, and returns their

@@ -1,6 +1,11 @@
 package partition
 
-import "github.com/barnabas-log/barnabas/internal/storage/producerstate"
+import (
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
 
 // Producers returns the state of the partition's producers, sorted by ID. As in Kafka, followers serve it too.
 func (p *Partition) Producers() ([]producerstate.Producer, error) {
@@ -10,4 +15,89 @@ func (p *Partition) Producers() ([]producerstate.Producer, error) {
 		return nil, err
 	}
 	return p.mu.producers.Active(), nil
+}
+
+// replayRecoveredLocked rebuilds the producer state from the newest snapshot that recovery trusts.
+func (p *Partition) replayRecoveredLocked() error {
+	state := producerstate.New(producerstate.Options{})
+	from, err := p.Log().ReplayFrom(state.Load)
+	if err != nil {
+		return err
+	}
+	return p.replayLocked(state, from)
+}
+
+// replayLocked applies the batches from an offset on to state, and makes it the producer state. Damaged batches may hold
+// transaction markers and sequence numbers. If there are any, the replica waits for their repair before it leads.
+func (p *Partition) replayLocked(state *producerstate.State, from model.Offset) error {
+	log := p.Log()
+	complete, err := log.Replay(from, func(b record.Batch) error { return applyBatch(log, state, b) })
+	if err == nil {
+		p.mu.producers = state
+		p.mu.integrity.setRepairing(!complete)
+	}
+	return err
+}
+
+// Repaired rebuilds the producer state if it lacked damaged batches. If it reports true, the caller must repeat the
+// assignment.
+func (p *Partition) Repaired() (bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.mu.integrity.repairing || p.checkOpenLocked() != nil {
+		return false, nil
+	}
+	err := p.replayRecoveredLocked()
+	p.refreshCommittedLocked()
+	return !p.mu.integrity.repairing, err
+}
+
+// applyBatch applies an appended batch to the producer state. If the batch aborts a transaction, it adds an entry
+// to the transaction index.
+func applyBatch(log *commitlog.Log, state *producerstate.State, b record.Batch) error {
+	done, ok := state.Apply(b)
+	if !ok || !done.Aborted {
+		return nil
+	}
+	return log.AppendAborted(abortedTxn(done))
+}
+
+// snapshotLocked returns a producer snapshot, or nil if there are no producers, which saves a file and its syncs. A
+// tiered log has a snapshot for every segment, because otherwise an upload would have to replay the log to find it.
+func (p *Partition) snapshotLocked() []byte {
+	if p.mu.integrity.repairing {
+		return commitlog.NoSnapshot()
+	}
+	if p.mu.producers.Len() == 0 && !p.Config().Tiering.IsOn() {
+		return nil
+	}
+	return p.mu.producers.Snapshot(nil)
+}
+
+// producersAtSnapshot returns the producer state of the latest intact snapshot up to an offset, and the offset from
+// which to replay the log.
+func producersAtSnapshot(log *commitlog.Log, end model.Offset) (*producerstate.State, model.Offset, error) {
+	state := producerstate.New(producerstate.Options{})
+	for below := end; ; {
+		at, snapshot, ok, err := log.LatestSnapshot(below)
+		if err != nil || !ok || at < log.Start() {
+			return state, log.Start(), err
+		}
+		if state.Load(snapshot) == nil {
+			return state, at, nil
+		}
+		below = at - 1
+	}
+}
+
+// producersBelow returns the producer state at an offset.
+func producersBelow(log *commitlog.Log, end model.Offset) (*producerstate.State, error) {
+	state, from, err := producersAtSnapshot(log, end)
+	if err != nil {
+		return nil, err
+	}
+	return state, log.ScanBelow(from, end, func(b record.Batch) error {
+		state.Apply(b)
+		return nil
+	})
 }

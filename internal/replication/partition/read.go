@@ -159,6 +159,9 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 		if err != nil {
 			return r, err
 		}
+		if (end.Epoch < w.LastEpoch || end.End < w.From) && w.Isolation == ReadToLogEnd && p.yieldsTo(w.Follower.ID) {
+			return r, ErrNotLeader
+		}
 		if end.Epoch == model.NoEpoch || end.End == model.NoOffset || w.From < s.Start {
 			return r, ErrOutOfRange
 		}
@@ -186,9 +189,13 @@ func (p *Partition) Read(w ReadRequest) (ReadResult, error) {
 		return r, nil
 	}
 	log := p.Log()
-	view, err := log.ReadChecked(w.From, limit, w.MaxBytes, w.MinOneBatch)
+	read := (*commitlog.Log).ReadVerified
+	if w.Isolation == ReadToLogEnd && w.From >= s.HighWatermark {
+		read = (*commitlog.Log).ReadUncommitted
+	}
+	view, err := read(log, w.From, limit, w.MaxBytes, w.MinOneBatch)
 	if errors.Is(err, commitlog.ErrClosed) && log != p.Log() { // The partition moved to another log directory.
-		view, err = p.Log().ReadChecked(w.From, limit, w.MaxBytes, w.MinOneBatch)
+		view, err = read(p.Log(), w.From, limit, w.MaxBytes, w.MinOneBatch)
 	}
 	switch {
 	case errors.Is(err, commitlog.ErrOutOfRange): // The records are in remote storage, or retention deleted them concurrently.

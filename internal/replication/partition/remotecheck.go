@@ -72,7 +72,7 @@ func (p *Partition) remoteCheckLocked(a isr.Assignment) RemoteCheck {
 	isUnproven := p.mu.alignedEpoch == model.NoEpoch && !s.hasLed
 	mayBeRecreated := log.End() == 0 && r.StorageID.IsZero() && isUnproven
 	switch i := &p.mu.integrity; {
-	case a.UncleanEpoch > max(r.CheckedEpoch, last, p.mu.alignedEpoch), i.lost, mayBeRecreated:
+	case a.UncleanEpoch > max(r.CheckedEpoch, last, p.mu.alignedEpoch), i.lost, i.doubt != "", mayBeRecreated:
 		return RemoteRequired
 	case isUnproven && (a.OnlyReplica || !i.verified && !p.Config().FsyncAcks):
 		return RemotePrecaution
@@ -120,7 +120,7 @@ func (p *Partition) AdoptRemote(epoch model.Epoch, prefix RemotePrefix) error {
 }
 
 func (p *Partition) restartAsLeaderLocked(epoch model.Epoch, prefix RemotePrefix, w *wakeList) error {
-	state, err := prefix.restart(p.Log(), epoch)
+	state, err := prefix.restart(p.Log(), epoch, commitlog.ReasonElection)
 	if errors.Is(err, ErrInvalidPrefix) {
 		return err
 	} else if err != nil {
@@ -173,5 +173,5 @@ func (p *Partition) StoreRemoteStart() error {
 	if t := &p.Config().Tiering; t.IsOn() && p.Log().Remote().StorageID.IsZero() {
 		return p.UpdateRemote(t.StorageID, func(*commitlog.Remote) bool { return true })
 	}
-	return p.Log().StoreRemote()
+	return p.Log().StoreStart()
 }

@@ -51,7 +51,7 @@ func remotePrefixOf(log *commitlog.Log, lastTiered bool) (RemotePrefix, error) {
 }
 
 // restart empties a log and continues it after the prefix. It returns the producer state there.
-func (r *RemotePrefix) restart(log *commitlog.Log, checked model.Epoch) (*producerstate.State, error) {
+func (r *RemotePrefix) restart(log *commitlog.Log, checked model.Epoch, why commitlog.Reason) (*producerstate.State, error) {
 	state := producerstate.New(producerstate.Options{})
 	if r.Producers != nil {
 		if err := state.Load(r.Producers); err != nil {
@@ -59,7 +59,7 @@ func (r *RemotePrefix) restart(log *commitlog.Log, checked model.Epoch) (*produc
 		}
 	}
 	remote := commitlog.Remote{StorageID: r.StorageID, Start: r.Start, End: r.End, Epochs: r.Epochs, CheckedEpoch: checked}
-	return state, log.RestartAboveRemote(remote, r.Producers)
+	return state, log.RestartAboveRemote(remote, r.Producers, why)
 }
 
 // check returns an error unless a replica in the given leader epoch can continue from the prefix.
@@ -93,7 +93,7 @@ func (p *Partition) RestartAboveRemote(at Position, prefix RemotePrefix) error {
 		return err
 	}
 	return p.truncate(at, func(log *commitlog.Log) error {
-		state, err := prefix.restart(log, log.Remote().CheckedEpoch)
+		state, err := prefix.restart(log, log.Remote().CheckedEpoch, commitlog.ReasonUploaded)
 		if err == nil {
 			p.mu.producers = state
 		}
@@ -142,7 +142,7 @@ func (f *Future) restartAboveRemote(at model.Offset) (bool, error) {
 		return true, nil
 	}
 	if err == nil {
-		f.producers, err = prefix.restart(f.log, 0)
+		f.producers, err = prefix.restart(f.log, 0, commitlog.ReasonUploaded)
 	}
 	return true, err
 }

@@ -21,11 +21,8 @@ func (p *Partition) ReadForRepair(from model.Offset, maxBytes int) (r commitlog.
 	if errors.Is(err, commitlog.ErrOutOfRange) {
 		return r, 0, ErrOutOfRange
 	}
-	if err == nil {
-		removedEnd, err = log.RemovedEnd()
-	}
 	if err != nil {
 		return r, 0, p.readFailed(err)
 	}
-	return r, removedEnd, nil
+	return r, log.RemovedEnd(), nil
 }

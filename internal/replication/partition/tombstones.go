@@ -29,11 +29,10 @@ var ErrMissedTombstones = errors.New("partition: tombstones were removed before 
 // A log that was filled from such a source never received the records that those tombstones deleted. That log
 // becomes stale only if the source has removed more tombstones since.
 func checkSourceTombstones(log *commitlog.Log, sourceEnd model.Offset) (ok bool, err error) {
-	own, err := log.RemovedEnd()
-	end := log.End()
+	own, end := log.RemovedEnd(), log.End()
 	switch {
-	case err != nil || max(own, sourceEnd) <= end || own == sourceEnd:
-		return err == nil, err
+	case max(own, sourceEnd) <= end || own == sourceEnd:
+		return true, nil
 	case sourceEnd > max(own, end) && log.Size() > 0:
 		return false, nil
 	}
@@ -55,31 +54,28 @@ func (p *Partition) CheckLeaderTombstones(at Position, removedEnd, leaderStart m
 	if p.IsInSync() {
 		return false, ErrMissedTombstones
 	}
-	return true, p.truncate(at, func(log *commitlog.Log) error { return log.TruncateFullyAndStartAt(leaderStart) })
+	return true, p.truncate(at, func(log *commitlog.Log) error {
+		return log.TruncateFullyAndStartAt(leaderStart, commitlog.ReasonSuperseded)
+	})
 }
 
 // CheckPredecessorTombstones is CheckLeaderTombstones for [Partition.ReplicateFromPredecessor]. Replicas remove tombstones at
 // different times, so the compacted part of a log is fetched from the leader only.
 func (p *Partition) CheckPredecessorTombstones(at Position, removedEnd model.Offset) error {
-	own, err := p.Log().RemovedEnd()
-	if err == nil && max(own, removedEnd) > at.End {
-		err = ErrMissedTombstones
+	if max(p.Log().RemovedEnd(), removedEnd) > at.End {
+		return ErrMissedTombstones
 	}
-	return err
+	return nil
 }
 
 // restartIfStale restarts a future replica that may have missed tombstones. A move between log directories may have
 // been interrupted for a long time.
 func (f *Future) restartIfStale(from *commitlog.Log) (restarted bool, err error) {
-	removedEnd, err := from.RemovedEnd()
-	if err != nil {
-		return false, err
-	}
-	if ok, err := checkSourceTombstones(f.log, removedEnd); ok || err != nil {
+	if ok, err := checkSourceTombstones(f.log, from.RemovedEnd()); ok || err != nil {
 		return false, err
 	}
 	f.producers = producerstate.New(producerstate.Options{})
-	return true, f.log.TruncateFullyAndStartAt(from.Start())
+	return true, f.log.TruncateFullyAndStartAt(from.Start(), commitlog.ReasonSuperseded)
 }
 
 // removedEndFor returns the removed end if a follower's fetch offset is below it, and 0 otherwise. While this log is
@@ -87,9 +83,9 @@ func (f *Future) restartIfStale(from *commitlog.Log) (restarted bool, err error)
 // intact copy.
 func (p *Partition) removedEndFor(from model.Offset) (model.Offset, error) {
 	log := p.Log()
-	end, err := log.RemovedEnd()
-	if err != nil || end <= from {
-		return 0, err
+	end := log.RemovedEnd()
+	if end <= from {
+		return 0, nil
 	}
 	if len(log.Damaged()) > 0 {
 		return 0, fmt.Errorf("%w: %s waits for a repair", commitlog.ErrDamaged, p.name)

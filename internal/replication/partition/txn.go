@@ -101,7 +101,7 @@ func (p *Partition) AppendInEpoch(epoch model.Epoch, b record.Batch, now time.Ti
 func (p *Partition) Replay(each func(record.Batch) error) (model.Offset, error) {
 	log := p.Log()
 	end := log.End()
-	err := log.ScanChecked(log.Start(), func(b record.Batch) error {
+	err := log.Scan(log.Start(), func(b record.Batch) error {
 		end = max(end, b.End())
 		return each(b)
 	})

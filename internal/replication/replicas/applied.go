@@ -1,17 +1,40 @@
 package replicas
 
 import (
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"path/filepath"
+
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
 
 // appliedFile stores the metadata offset up to which the node has created its assigned partition directories. It
-// has the format of Kafka's checkpoint files.
+// has the format of Kafka's checkpoint files. It is not part of the marks file, which is far larger, because each topic
+// creation waits for it.
 const appliedFile = "barnabas-applied"
 
-// appliedKey is the key of the only entry in appliedFile.
-func appliedKey() model.Partition { return model.Partition{Topic: metadata.LogTopic} }
+// appliedKey is the key of the offset in appliedFile, and appliedSumKey is that of its checksum, which earlier releases
+// do not write.
+func appliedKey() model.Partition    { return model.Partition{Topic: metadata.LogTopic} }
+func appliedSumKey() model.Partition { return model.Partition{Topic: "checksum"} }
+
+func appliedEntries(end model.Offset) datadir.Offsets {
+	sum := crc32.ChecksumIEEE(fmt.Append(nil, int64(end)))
+	return datadir.Offsets{appliedKey(): end, appliedSumKey(): model.Offset(sum)}
+}
+
+// readAppliedFile returns the offset in appliedFile, or 0 if there is none.
+func readAppliedFile(d *datadir.Dir) (model.Offset, error) {
+	offsets, err := d.Checkpoint(appliedFile)
+	end := offsets[appliedKey()]
+	if len(offsets) > 1 && !maps.Equal(offsets, appliedEntries(end)) {
+		return 0, fmt.Errorf("%s: %w: wrong checksum", filepath.Join(d.Path(), appliedFile), datadir.ErrDamaged)
+	}
+	return end, err
+}
 
 // AppliedOffset returns the metadata offset up to which the node has created its partitions in d. The metadata log
 // was synced at least that far. AppliedOffset returns 0 if the offset is unknown, or if d is a copy, whose files may
@@ -41,11 +64,8 @@ func readApplied(d *datadir.Dir) (end model.Offset, copied bool) {
 	if err != nil {
 		return 0, false
 	}
-	offsets, err := d.Checkpoint(appliedFile)
-	if err != nil {
-		return 0, false
-	}
-	return offsets[appliedKey()], !known
+	end, err = readAppliedFile(d)
+	return end, err == nil && !known
 }
 
 // shouldExist reports whether a partition that was created at the given metadata offset should already have a
@@ -61,7 +81,7 @@ func (d *disk) writeApplied(end model.Offset) error {
 	if !d.allCreated() {
 		return nil
 	}
-	return d.dir.WriteCheckpoint(appliedFile, datadir.Offsets{appliedKey(): end})
+	return d.dir.WriteCheckpoint(appliedFile, appliedEntries(end))
 }
 
 // allCreated reports whether every partition assigned to this disk has been created.

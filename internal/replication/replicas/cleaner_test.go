@@ -356,6 +356,7 @@ func TestUncleanableLogIsSkipped(t *testing.T) {
 	w.fill("y", 100, 7)
 	f, err := mem.OpenWrite("/a/x-0/00000000000000000000.log")
 	w.ok(err)
+	size := w.mustPartition("x", 0).Log().Size()
 	var good [1]byte
 	f.ReadAt(good[:], 100)
 	f.WriteAt([]byte{good[0] ^ 1}, 100)
@@ -363,8 +364,8 @@ func TestUncleanableLogIsSkipped(t *testing.T) {
 		w.compact()
 	}
 	errs := func() int { return strings.Count(logged.String(), "level=ERROR") }
-	if w.records("x") != 100 || w.records("y") >= 100 || w.CleanerStats().Uncleanable.Load() != 1 || w.CleanerStats().Failed.Load() != 1 || errs() != 1 {
-		t.Errorf("%d and %d records, %+v, logged:\n%s", w.records("x"), w.records("y"), w.CleanerStats(), &logged)
+	if w.mustPartition("x", 0).Log().Size() != size || w.records("y") >= 100 || w.CleanerStats().Uncleanable.Load() != 1 || w.CleanerStats().Failed.Load() != 1 || errs() != 1 {
+		t.Errorf("%d records, %+v, logged:\n%s", w.records("y"), w.CleanerStats(), &logged)
 	}
 	if !strings.Contains(logged.String(), "00000000000000000000.log: byte 80: record: batch corrupt") {
 		t.Errorf("the log line lacks the position: %s", &logged)
@@ -465,6 +466,7 @@ func TestCleanerCheckpointIsDeletedWithTopic(t *testing.T) {
 		t.Error("a checkpoint beyond the log end was used")
 	}
 	w.kill()
+	w.ok(w.fs.Remove("/a/" + datadir.MarksFile)) // Otherwise its copy of the checkpoint is used.
 	f, err := w.fs.Create("/a/" + datadir.CleanerFile)
 	w.ok(err)
 	f.WriteAt([]byte("7\nnonsense"), 0)

@@ -3,6 +3,7 @@ package replicas
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -24,20 +25,14 @@ func TestOfflinePartitionIsLoggedOnce(t *testing.T) {
 	w.start()
 	w.create("x", 2)
 	w.mustAppend("x", 0, 10, 1)
-	w.ok(w.Close(1)) // After a clean stop the file is read when it is needed.
-	w.kill()
-	w.ok(vfs.WriteFile(mem, "/a/x-0/"+commitlog.EpochFile, []byte("garbage")))
-	w.start()
 	var logged bytes.Buffer
 	w.opts.Log = slog.New(slog.NewTextHandler(&logged, nil))
-	if err := w.append("x", 0, 10); err == nil {
-		t.Fatal("appended without its epochs")
-	}
+	w.mustPartition("x", 0).Fail(errors.New("unreadable file"))
 	w.mustAppend("x", 1, 10, 1)
 	for range 2 {
 		w.ok(w.disks[0].logOfflinePartitions())
 	}
-	if got := logged.String(); strings.Count(got, "partition offline") != 1 || !strings.Contains(got, "epoch file") {
+	if got := logged.String(); strings.Count(got, "partition offline") != 1 || !strings.Contains(got, "unreadable file") {
 		t.Errorf("logged %q", got)
 	}
 }

@@ -44,6 +44,8 @@ type disk struct {
 		uncreated map[model.Partition]struct{}
 		// retryable are partitions that failed for lack of resources; see retryLater.
 		retryable map[model.Partition]bool
+		// broken are partitions that failed although the disk works; see rebuildFailed.
+		broken map[model.Partition]bool
 	}
 	wake              chan struct{} // Wakes the maintenance loop.
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
@@ -63,6 +65,7 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	k.retention.init(k)
 	k.checkpoints.init(k)
 	k.mu.uncreated, k.mu.retryable = map[model.Partition]struct{}{}, map[model.Partition]bool{}
+	k.mu.broken = map[model.Partition]bool{}
 	k.flusher = newFlusher(k)
 	var err error
 	if k.recovery, err = d.TakeRecovery(); err != nil {
@@ -74,10 +77,8 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	k.recoveryPoints.load(k, k.recovery.Points)
 	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
 	k.loadCleanerCheckpoint()
-	offsets, err := d.Checkpoint(appliedFile)
-	switch {
+	switch k.appliedOffset, err = readAppliedFile(d); {
 	case err == nil:
-		k.appliedOffset = offsets[appliedKey()]
 	case errors.Is(err, datadir.ErrDamaged): // Assume that all partitions were created, so that a missing one is not treated as new.
 		r.opts.Log.Warn("ignoring damaged checkpoint file, rebuilding it", "err", err)
 		k.appliedOffset = math.MaxInt64
@@ -137,6 +138,13 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 	if !found {
 		return o
 	}
+	// Startup may open a log more than once, and recovery must decide the same each time.
+	image := d.owner.image.Load()
+	if t := image.Topic(p.Topic); t != nil && int(p.Index) < len(t.Partitions) {
+		cfg, err := d.owner.topicConfig(image, p.Topic)
+		o.CommittedIsSynced = err == nil && cfg.FsyncAcks
+		o = withAssignment(o, t.Partitions[p.Index])
+	}
 	o.CleanedTo = d.cleanerCheckpoint.atStart[p]
 	return d.recovery.Options(p, o)
 }
@@ -145,38 +153,6 @@ func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
 func withAssignment(o commitlog.Options, p *metadata.Partition) commitlog.Options {
 	o.Replicated, o.NextEpoch = len(p.Replicas) > 1, p.LeaderEpoch+1
 	return o
-}
-
-// logEventHandler returns the handler that logs a partition's commitlog events.
-func (d *disk) logEventHandler(p model.Partition) func(commitlog.Event) {
-	log := d.owner.opts.Log
-	return func(e commitlog.Event) {
-		attrs := []any{"topic", p.Topic, "partition", p.Index, "offset", e.Offset, "bytes", e.Bytes}
-		if e.Err != nil {
-			attrs = append(attrs, "err", e.Err)
-		}
-		if e.Kind == commitlog.EventRolled {
-			d.trimmer.segmentRolled(p)
-			if m := d.owner.tiering; m != nil {
-				m.Wake(p)
-			}
-		}
-		switch e.Kind {
-		case commitlog.EventOffline, commitlog.EventSyncedDataLost:
-			log.Error(string(e.Kind), attrs...)
-		case commitlog.EventTornTail, commitlog.EventDropped, commitlog.EventIndexRebuilt:
-			log.Warn(string(e.Kind), attrs...)
-		case commitlog.EventSuspect: // The scrubber logs what it finds.
-			d.owner.scrubber.schedule(p)
-			log.Debug(string(e.Kind), attrs...)
-		case commitlog.EventDeleted: // There may be many, so the deleter logs a summary.
-			d.retention.deleted.segments.Add(1)
-			d.retention.deleted.bytes.Add(e.Bytes)
-			log.Debug(string(e.Kind), attrs...)
-		default:
-			log.Debug(string(e.Kind), attrs...)
-		}
-	}
 }
 
 // failUnlessTransient fails the disk unless err is a lack of space, file descriptors or memory. Such errors are only
@@ -196,6 +172,11 @@ func (d *disk) failUnlessTransient(what string, err error) {
 // retire closes a partition of a deleted topic and renames its directory; it is
 // removed after file.delete.delay.ms.
 func (d *disk) retire(x *replica) error {
+	d.closeRetired(x)
+	return d.renameForDeletion(x.ID)
+}
+
+func (d *disk) closeRetired(x *replica) {
 	d.partitionCount.Add(-1)
 	if err := x.Close(); err != nil {
 		// Harmless: a full disk has no space for the indexes.
@@ -204,7 +185,6 @@ func (d *disk) retire(x *replica) error {
 	d.recoveryPoints.forgetGrown(x.Partition)
 	d.retention.forget(x.Partition)
 	d.trimmer.forget(x.ID)
-	return d.renameForDeletion(x.ID)
 }
 
 // prepareNew prepares for a new partition by removing checkpoint entries of an earlier one with the same name.

@@ -3,6 +3,7 @@ package replicas
 import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // disk implements [partition.Disk] for its partitions.
@@ -35,10 +36,18 @@ func (d *disk) EndAppend(bytes int) { d.trimmer.endAppend(bytes) }
 
 // PartitionFailed handles a partition that went offline. If the disk itself is healthy, it notifies the controller so that
 // another replica can lead.
-func (d *disk) PartitionFailed(_ *partition.Partition, err error) {
+func (d *disk) PartitionFailed(p *partition.Partition, err error) {
 	if d.checkDiskError(err); d.failure() == nil {
+		d.markBroken(p.ID, err)
 		d.owner.wakeDirReporter()
 	}
+}
+
+// LeaderInDoubt implements [partition.Disk].
+func (d *disk) LeaderInDoubt(p *partition.Partition, follower model.NodeID) {
+	d.owner.opts.Log.Warn("an eligible leader replica has records that this leader may have lost in a crash, asking for another election",
+		"topic", p.ID.Topic, "partition", p.ID.Index, "node", follower)
+	d.owner.requestLogReport()
 }
 
 // ISRChangeReady queues a leader's ISR change.

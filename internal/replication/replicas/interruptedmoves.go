@@ -190,9 +190,13 @@ func (d *disk) syncLog(f foundLog) error {
 
 // withLog opens a log, calls do and closes it.
 func (d *disk) withLog(f foundLog, do func(*commitlog.Log) error) error {
+	return d.withLogOptions(f, d.logOptions(f.Partition, true), do)
+}
+
+func (d *disk) withLogOptions(f foundLog, o commitlog.Options, do func(*commitlog.Log) error) error {
 	var l *commitlog.Log
 	err := d.dir.WithReserve(func() (err error) {
-		l, err = commitlog.Open(d.dir.FS(), f.path(), d.logOptions(f.Partition, true))
+		l, err = commitlog.Open(d.dir.FS(), f.path(), o)
 		return err
 	})
 	if err != nil {

@@ -42,7 +42,9 @@ type journal struct {
 	// unchanged for the next startup. unrestored holds those entries.
 	incomplete bool
 	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
-	rotatedAt  time.Time // Owned by the maintenance loop: the earliest time at which the current half began to fill.
+	// damage is why any log may lack entries of the journal that startup found, or "".
+	damage    string
+	rotatedAt time.Time // Owned by the maintenance loop: the earliest time at which the current half began to fill.
 	// releaseCredit is how many bytes releaseFilled may sync now. The flusher adds to it as it writes the current half.
 	releaseCredit atomic.Int64
 	// Owned by the flusher.

@@ -19,6 +19,11 @@ func (j *journal) restore() error {
 		return err
 	}
 	j.unrestored = contents.Entries
+	if contents.Damage != nil {
+		if err := j.doubtAllLogs(contents.Damage); err != nil {
+			return err
+		}
+	}
 	all, syncAll := slices.Collect(maps.Keys(j.unrestored)), d.dir.SyncFor(len(j.unrestored))
 	newBytes, errs := make([]int, len(all)), make([]error, len(all))
 	parallelFor(d.owner.config.Load().RecoveryThreads, len(all), func(i int) {
@@ -44,6 +49,21 @@ func (j *journal) restore() error {
 	}
 	j.incomplete, j.unrestored = false, nil
 	return d.dir.RemoveJournal()
+}
+
+// doubtAllLogs makes restore open every log and record a doubt, because the lost entries may have been any log's.
+func (j *journal) doubtAllLogs(damage error) error {
+	d := j.disk
+	d.owner.opts.Log.Error("the journal is damaged, so logs may lack their newest records", "dir", d.dir.Path(), "err", damage)
+	j.damage = damage.Error()
+	logs, err := d.dir.Logs()
+	for _, l := range logs {
+		id, known, _ := d.dir.TopicID(l.Name) // A log without a readable topic id is not opened at all.
+		if key := (datadir.JournalKey{Partition: l.Partition, TopicID: id}); l.Kind == datadir.Live && known && j.unrestored[key] == nil {
+			j.unrestored[key] = []commitlog.JournalEntry{}
+		}
+	}
+	return err
 }
 
 // hasUnrestoredEntries reports whether a log has journal entries that startup could not restore.
@@ -72,16 +92,18 @@ func (j *journal) restoreOne(of datadir.JournalKey, gains []commitlog.JournalEnt
 	if id, known, err := d.dir.TopicID(name); err != nil || !known || id != of.TopicID {
 		return 0, err // If err is nil, the log was deleted or moved to another disk.
 	}
-	err = d.withLog(foundLog{d, datadir.LogDir{Name: name, Partition: of.Partition}}, func(l *commitlog.Log) error {
-		err := d.dir.WithReserve(func() error {
-			n, err := l.Restore(gains)
-			bytes += n
-			return err
-		})
-		if err == nil && sync {
-			err = l.Sync()
+	o := d.logOptions(of.Partition, true)
+	logEvent := o.Events
+	o.Journal, o.Doubt, o.Events = gains, j.damage, func(e commitlog.Event) {
+		if logEvent(e); e.Kind == commitlog.EventRestored {
+			bytes += int(e.Bytes)
 		}
-		return err
+	}
+	err = d.withLogOptions(foundLog{d, datadir.LogDir{Name: name, Partition: of.Partition}}, o, func(l *commitlog.Log) error {
+		if !sync {
+			return nil
+		}
+		return l.Sync()
 	})
 	return bytes, err
 }

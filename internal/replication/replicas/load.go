@@ -1,11 +1,14 @@
 package replicas
 
 import (
+	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -68,7 +71,7 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		return
 	}
 	switch {
-	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created):
+	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created) && d.isEmptyLog(l.Name):
 		// The power failed while the directory was being created, so it never held a record.
 		log.Warn("recreating incomplete partition directory", "dir", d.dir.LogPath(l.Name), "err", err)
 		if name, err := d.dir.RenameLog(l.Partition, datadir.Deleted, d.owner.opts.Random); err == nil {
@@ -96,6 +99,16 @@ func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDi
 		}
 		d.owner.open(image, d, l.Partition, t.ID, true)
 	}
+}
+
+// isEmptyLog reports whether a directory is known to have no records.
+func (d *disk) isEmptyLog(name string) bool {
+	fsys, dir := d.dir.FS(), d.dir.LogPath(name)
+	files, err := fsys.ReadDir(dir)
+	return err == nil && !slices.ContainsFunc(files, func(f vfs.Info) bool {
+		info, err := fsys.Stat(filepath.Join(dir, f.Name))
+		return filepath.Ext(f.Name) == ".log" && (err != nil || info.Size > 0)
+	})
 }
 
 // renameStray renames a directory that belongs to no topic. If the metadata log shows that its topic was deleted, a crash

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -11,7 +12,7 @@ import (
 )
 
 // LogReports describes, for a heartbeat, the logs that the controller needs to know about: those of offline
-// partitions, and those for which [partition.Partition.HasLossOrConflict] is true.
+// partitions, and those for which [partition.Partition.HasLossOrConflict] is true. It also reports broken replicas.
 func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog) {
 	if !r.hasReports.Swap(false) {
 		return nil
@@ -21,12 +22,19 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 			if len(p.Replicas) < 2 || !slices.Contains(p.Replicas, r.opts.Self) {
 				continue
 			}
-			x := r.lookupOpen(model.Partition{Topic: t.Name, Index: int32(i)})
-			if x == nil || x.id != t.ID || p.Leader != model.NoNode && (x.err != nil || !x.HasLossOrConflict()) {
+			name := model.Partition{Topic: t.Name, Index: int32(i)}
+			x := r.lookupOpen(name)
+			if x == nil || x.id != t.ID {
+				continue
+			}
+			// Once another replica leads, a broken one gives up its place in the ELR, so that it may start empty.
+			abandoned := slices.Contains(p.ELR, r.opts.Self) && p.Leader != model.NoNode &&
+				(errors.Is(x.err, ErrMissing) || x.disk != nil && x.disk.awaitsRebuild(name))
+			if p.Leader != model.NoNode && !abandoned && (x.err != nil || !x.HasLossOrConflict()) {
 				continue
 			}
 			r.hasReports.Store(true)
-			if report, ok := r.reportOf(x, p); ok {
+			if report, ok := r.reportOf(x, p, abandoned); ok {
 				report.TopicID, report.PartitionIndex = t.ID, int32(i)
 				reports = append(reports, report)
 			}
@@ -38,17 +46,19 @@ func (r *Replicas) LogReports() (reports []wire.BrokerHeartbeatRequestReplicaLog
 
 // reportOf describes one log. It reports false if the records may exist but cannot be read now, as on a disk that
 // is not mounted: the controller then keeps waiting for this replica.
-func (r *Replicas) reportOf(x *replica, p *metadata.Partition) (out wire.BrokerHeartbeatRequestReplicaLog, ok bool) {
+func (r *Replicas) reportOf(x *replica, p *metadata.Partition, abandoned bool) (out wire.BrokerHeartbeatRequestReplicaLog, ok bool) {
 	out.Reset()
-	if x.err != nil {
+	if x.err != nil || abandoned {
 		d := r.diskByID(r.assignedDir(p))
 		out.LeaderEpoch, out.PartitionEpoch, out.LogEndOffset, out.LostRecords = int32(p.LeaderEpoch), p.PartitionEpoch, -1, true
-		return out, errors.Is(x.err, ErrMissing) && d != nil && d.failure() == nil && len(r.opts.Unusable) == 0
+		missing := errors.Is(x.err, ErrMissing) && d != nil && d.failure() == nil && len(r.opts.Unusable) == 0
+		return out, missing || abandoned && x.disk != nil
 	}
 	report, err := x.LogReport()
 	out.LeaderEpoch, out.PartitionEpoch, out.ConflictEpoch = int32(report.LeaderEpoch), report.PartitionEpoch, int32(report.Conflict)
 	out.LogStartOffset, out.HighWatermark, out.LogEndOffset = int64(report.Start), int64(report.HighWatermark), int64(report.End)
 	out.LostRecords, out.Verified = report.Lost, report.Verified
+	out.Doubt, out.Repairing = report.Doubt, report.Repairing
 	for _, e := range report.Epochs {
 		out.Epochs = append(out.Epochs, wire.BrokerHeartbeatRequestEpochStart{Epoch: int32(e.Epoch), StartOffset: int64(e.Start)})
 	}
@@ -69,13 +79,37 @@ func (r *Replicas) isOnlyReplica(p *metadata.Partition) bool {
 	return !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool { return n != r.opts.Self && image.Broker(n) != nil })
 }
 
-// logLoss logs the consequences when a log is found at open to have lost records.
-func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
-	message := "replica lost records at the end of its log, it cannot lead until it has fetched them from another replica"
-	if r.isOnlyReplica(p) {
-		message = "replica lost records at the end of its log and there is no other replica, continuing without them"
+// comparableELR returns a partition's ELR if the controller can compare the logs of all replicas, and nil otherwise.
+func (r *Replicas) comparableELR(p *metadata.Partition) []model.NodeID {
+	image := r.image.Load()
+	if len(p.ELR) == 0 || slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
+		return image.Broker(n) != nil && !image.Broker(n).Supports(controller.LogReportsVersion)
+	}) {
+		return nil
 	}
-	r.opts.Log.Error(message, "topic", x.ID.Topic, "partition", x.ID.Index, "offset", x.End())
+	return p.ELR
+}
+
+// logLoss logs the consequences if a log that was just opened has lost records, or may have.
+func (r *Replicas) logLoss(x *replica, p *metadata.Partition) {
+	var message string
+	attrs := []any{"topic", x.ID.Topic, "partition", x.ID.Index, "offset", x.End()}
+	switch log := x.Log(); {
+	case log.Lost() && r.isOnlyReplica(p):
+		message = "replica lost records at the end of its log and there is no other replica, continuing without them"
+	case log.Lost():
+		message = "replica lost records at the end of its log, it cannot lead until it has fetched them from another replica"
+	case log.Doubt() == "":
+		return
+	case r.isOnlyReplica(p):
+		message = "replica may have lost records and there is no other replica, continuing"
+	default:
+		message = "replica may have lost records, an intact replica is elected in its place"
+	}
+	if doubt := x.Log().Doubt(); doubt != "" {
+		attrs = append(attrs, "reason", doubt)
+	}
+	r.opts.Log.Error(message, attrs...)
 }
 
 // truncate runs a follower's truncation. It logs a message if the truncation drops committed records, or is rejected

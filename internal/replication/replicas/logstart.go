@@ -102,13 +102,16 @@ func (d *disk) logStartsToPersist(mine map[*replica]bool) (todo []*replica) {
 // recoveryPoints.taking.
 func (d *disk) writeLogStarts(moved []*replica) []error {
 	err := d.failure()
-	errs := make([]error, len(moved))
+	errs, stored := make([]error, len(moved)), make([]error, len(moved))
 	if err == nil {
+		for i, x := range moved { // The logs' states come first, so that the recovery points name their revisions.
+			stored[i] = ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
+		}
 		errs = d.recoveryPoints.takeBatch(moved)
 		err = errors.Join(d.recoveryPoints.write(false), d.checkpoints.writeLogStarts())
 	}
 	for i, x := range moved {
-		errs[i] = errors.Join(errs[i], err, ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart)))
+		errs[i] = errors.Join(errs[i], err, stored[i])
 		if errs[i] == nil && d.replicaOf(x.Partition) == nil {
 			errs[i] = ErrUnknown // The partition was deleted or moved in the meantime.
 		}

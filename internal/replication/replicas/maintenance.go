@@ -17,6 +17,7 @@ const (
 	recoveryPointBytes       = 64 << 20
 	recoveryPointBytesPerLog = 4 << 20
 	maxRecoveryPointBytes    = 512 << 20
+	asideCheckInterval       = time.Hour
 	// idleAfter is how long after the last append a partition's files are closed.
 	idleAfter = 30 * time.Second
 )
@@ -35,6 +36,9 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		{every: c.WatermarkCheckpoint, do: d.checkpoints.writeHighWatermarks},
 		{every: c.StartCheckpoint, do: d.checkpoints.writeLogStarts},
 		{every: idleAfter, do: d.closeIdleFiles},
+		{every: idleAfter, do: d.recoveryPoints.markChanged},
+		{every: time.Second, do: d.rebuildFailed},
+		{every: asideCheckInterval, do: d.retention.expireAside},
 		{every: c.ProducerExpirationCheck, do: d.expireProducers},
 		{every: time.Second, do: d.retention.deleteBelowLogStart},
 		{every: time.Second, do: d.retention.remove},
@@ -110,7 +114,7 @@ func (d *disk) runDue(jobs []*maintenanceJob) {
 	}
 }
 
-// logOfflinePartitions logs partitions that went offline individually, such as one with an unreadable epoch file. A failed
+// logOfflinePartitions logs partitions that went offline individually. A failed
 // log directory has already been logged as a whole.
 func (d *disk) logOfflinePartitions() error {
 	if d.failure() != nil {

@@ -20,10 +20,6 @@ var ErrBadBackup = errors.New("unusable backup")
 // may be nil. It returns nil once a full scrub finds nothing.
 func (o *OfflineLog) Repair(ctx context.Context, fetch func(context.Context, model.Offset, model.Offset) (commitlog.Replacement, error)) error {
 	log := o.Log()
-	removedEnd, err := log.RemovedEnd()
-	if err != nil {
-		return err
-	}
 	// Each round restores at most one lost segment per gap, so many rounds may be needed.
 	for before := ""; len(log.Damaged()) > 0; {
 		state := fmt.Sprint(log.Damaged(), log.Segments())
@@ -35,7 +31,7 @@ func (o *OfflineLog) Repair(ctx context.Context, fetch func(context.Context, mod
 		if err != nil {
 			return err
 		}
-		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, RecoveryPoint: point, Compacted: removedEnd > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
+		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, RecoveryPoint: point, Compacted: log.RemovedEnd() > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
 		if errors.Is(err, commitlog.ErrNotSealed) {
 			err = o.Roll()
 		}
@@ -68,11 +64,7 @@ func (o *OfflineLog) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir stri
 	if err := backup.Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
-	ownRemoved, err1 := o.Log().RemovedEnd()
-	theirRemoved, err2 := backup.RemovedEnd()
-	if err := errors.Join(err1, err2); err != nil {
-		return err
-	}
+	ownRemoved, theirRemoved := o.Log().RemovedEnd(), backup.RemovedEnd()
 	own, theirs := compaction{ownRemoved, max(ownRemoved, o.cleanedEnd(o.ID))}, compaction{theirRemoved, theirRemoved}
 	return o.Repair(ctx, func(_ context.Context, from, to model.Offset) (commitlog.Replacement, error) {
 		if lacksTombstones(theirs, own, from, to) || lacksTombstones(own, theirs, from, own.removedEnd) {

@@ -198,7 +198,7 @@ func (o *OfflineLog) Reindex(ctx context.Context, progress func(bytes int)) (com
 	// one is taken.
 	weak := commitlog.RecoveryPoint{
 		Offset: point.Segment, Segment: point.Segment, Start: point.Start, MaxTimestamp: record.NoTimestamp,
-		Producers: true, Generation: point.Generation,
+		Producers: true, Generation: point.Generation, Revision: point.Revision,
 	}
 	if err := o.writeRecoveryPoint(weak); err != nil {
 		return commitlog.Reindexed{}, err

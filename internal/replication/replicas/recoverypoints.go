@@ -60,13 +60,12 @@ func (m *recoveryPoints) adoptLogs() error {
 	return errors.Join(m.take(all, recoveryPointBatch), m.write(false))
 }
 
-// isStale reports whether the log's start or end offset has changed since its recovery point.
+// isStale reports whether the log has changed since its recovery point.
 func (m *recoveryPoints) isStale(x *replica) bool {
 	m.mu.Lock()
 	point := m.mu.newest[x.ID]
 	m.mu.Unlock()
-	l := x.Log()
-	return point.Offset != l.End() || point.Start != l.Start()
+	return !x.Log().IsCoveredBy(point)
 }
 
 // markGrown records that a partition has data above its recovery point, or a new log start offset.
@@ -74,6 +73,17 @@ func (m *recoveryPoints) markGrown(p *partition.Partition) {
 	m.mu.Lock()
 	m.mu.grown[p] = struct{}{}
 	m.mu.Unlock()
+}
+
+// markChanged is markGrown for the logs that have changed without an append, for example by compaction. Only a recovery
+// point that names the current revision of a log's state reveals its loss.
+func (m *recoveryPoints) markChanged() error {
+	for _, x := range m.disk.all() {
+		if x.Err() == nil && m.isStale(x) {
+			m.markGrown(x.Partition)
+		}
+	}
+	return nil
 }
 
 // grown returns the partitions that have grown since their last recovery point.

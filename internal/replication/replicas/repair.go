@@ -40,7 +40,7 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 		}
 		damage := log.Damaged()
 		if s.report(x, damage); len(damage) == 0 {
-			return true
+			return s.resume(x)
 		}
 		if err != nil || round == maxRepairRounds {
 			break
@@ -55,6 +55,17 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 			"action", "start the other replicas; if none has the records, "+manualRepair(x))
 	}
 	return false
+}
+
+// resume lets a replica lead that was waiting for a repair. It reports false if there is more damage.
+func (s *scrubber) resume(x *replica) bool {
+	switch repaired, err := x.Repaired(); {
+	case err != nil:
+		x.Fail(err)
+	case repaired:
+		s.owner.reassign(x.Partition)
+	}
+	return len(x.Log().Damaged()) == 0
 }
 
 // forgetReplaced drops the damage of replicas that were deleted.

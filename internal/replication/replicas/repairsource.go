@@ -55,10 +55,9 @@ type divergence struct {
 }
 
 func newRepairSource(r *Replicas, x *replica) *repairSource {
-	removedEnd, _ := x.Log().RemovedEnd() // fetch reports this error later.
 	return &repairSource{
 		owner: r, replica: x, replicas: r.otherReplicas(x),
-		compacted: x.Config().Compact || removedEnd > 0 || r.CleanedEnd(x.ID) > 0,
+		compacted: x.Config().Compact || x.Log().RemovedEnd() > 0 || r.CleanedEnd(x.ID) > 0,
 	}
 }
 
@@ -73,17 +72,14 @@ func (r *Replicas) otherReplicas(x *replica) []model.NodeID {
 	return slices.DeleteFunc(slices.Concat(p.ISR, others), func(id model.NodeID) bool { return id == r.opts.Self })
 }
 
-func (s *repairSource) own() (compaction, error) {
-	removedEnd, err := s.replica.Log().RemovedEnd()
-	return compaction{removedEnd, max(removedEnd, s.owner.CleanedEnd(s.replica.ID))}, err
+func (s *repairSource) own() compaction {
+	removedEnd := s.replica.Log().RemovedEnd()
+	return compaction{removedEnd, max(removedEnd, s.owner.CleanedEnd(s.replica.ID))}
 }
 
 // fetch implements [commitlog.RepairOptions.Fetch] with the first replica that has the records.
 func (s *repairSource) fetch(ctx context.Context, from, to model.Offset) (commitlog.Replacement, error) {
-	own, err := s.own()
-	if err != nil {
-		return commitlog.Replacement{}, err
-	}
+	own := s.own()
 	var errs []error
 	deletedBelow := to
 	for i, node := range s.replicas {
@@ -123,9 +119,9 @@ func lacksTombstones(a, b compaction, from, to model.Offset) bool {
 
 // adopt durably adjusts this replica's compaction state before it takes records from another replica. The cleaner
 // must examine those records again, and they may lack tombstones.
-func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
-	own, err := s.own()
-	if cleaned := max(from, theirs.cleanedEnd); err == nil && cleaned < s.owner.CleanedEnd(s.replica.ID) {
+func (s *repairSource) adopt(theirs compaction, from, to model.Offset) (err error) {
+	own := s.own()
+	if cleaned := max(from, theirs.cleanedEnd); cleaned < s.owner.CleanedEnd(s.replica.ID) {
 		err = s.replica.disk.setCleanedOffset(s.replica.Partition, cleaned)
 	}
 	if removed := min(to, theirs.removedEnd); err == nil && removed > max(from, own.removedEnd) {
@@ -139,10 +135,7 @@ func (s *repairSource) adopt(theirs compaction, from, to model.Offset) error {
 // before the records that they delete.
 func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) error {
 	d, log := s.diverged, s.replica.Log()
-	own, err := s.own()
-	if err != nil {
-		return err
-	}
+	own := s.own()
 	o.Fetch = func(ctx context.Context, from, to model.Offset) (commitlog.Replacement, error) {
 		got, theirs, err := s.fetchFrom(ctx, d.node, from)
 		if err == nil && d.removedEnd < own.removedEnd && theirs.removedEnd != d.removedEnd {

@@ -482,6 +482,7 @@ func (r *Replicas) markOffline(d *disk, p model.Partition, id model.TopicID, err
 	}
 	r.put(p, &replica{id: id, disk: d, err: fmt.Errorf("%w: %w", why, err)})
 	d.checkDiskError(err)
+	d.markBroken(p, err)
 }
 
 // open opens a partition whose directory exists, and applies its assignment. found means that the directory was not
@@ -524,15 +525,13 @@ func (r *Replicas) open(image *metadata.Image, d *disk, p model.Partition, id mo
 	d.retention.schedule(x)
 	d.trimmer.segmentRolled(p) // The partition may have segments that the trimmer can delete.
 	if t := image.Topic(p.Topic); t != nil && t.ID == id && int(p.Index) < len(t.Partitions) {
-		if x.HasLossOrConflict() {
-			r.logLoss(y, t.Partitions[p.Index])
-		}
+		r.logLoss(y, t.Partitions[p.Index])
 		r.assign(y, t.Partitions[p.Index])
 	}
 }
 
 func (r *Replicas) assign(x *replica, p *metadata.Partition) {
-	if len(p.Replicas) > 1 && (p.Leader == model.NoNode || x.err == nil && x.HasLossOrConflict()) {
+	if len(p.Replicas) > 1 && (p.Leader == model.NoNode || x.err != nil || x.HasLossOrConflict()) {
 		defer r.requestLogReport()
 	}
 	if x.err != nil {
@@ -540,11 +539,23 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	}
 	x.Assign(isr.Assignment{
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
-		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p),
+		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), Eligible: r.comparableELR(p),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
 	r.trackTiering(x)
+}
+
+// reassign repeats a partition's assignment, once what kept it from leading is resolved.
+func (r *Replicas) reassign(p *partition.Partition) {
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	defer r.fetchers.Apply()
+	if x := r.lookupOpen(p.ID); x != nil && x.Partition == p {
+		if t := r.image.Load().TopicByID(x.id); t != nil {
+			r.assign(x, t.Partitions[p.ID.Index])
+		}
+	}
 }
 
 // removeTopic removes the partitions of a deleted topic.
@@ -570,15 +581,9 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
 		return
 	}
 	x.disk.markCreated(p)
-	r.endMove(p)
-	r.fetchers.Remove(topic, p.Index)
+	r.stopReplication(p, x)
 	var err error
 	if x.Partition != nil {
-		r.isrChanges.Untrack(x.Partition)
-		if r.tiering != nil {
-			r.tiering.Untrack(x.Partition)
-		}
-		x.Retire()
 		err = x.disk.retire(x)
 	} else {
 		err = x.disk.renameForDeletion(p) // The partition is offline, but its directory may exist.
@@ -586,6 +591,20 @@ func (r *Replicas) removeReplica(p model.Partition, topic model.TopicID) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		r.opts.Log.Error("cannot rename the directory of a removed replica for deletion", "topic", p.Topic, "partition", p.Index, "err", err)
 	}
+}
+
+// stopReplication ends all work on a replica that is no longer in the table.
+func (r *Replicas) stopReplication(p model.Partition, x *replica) {
+	r.endMove(p)
+	r.fetchers.Remove(x.id, p.Index)
+	if x.Partition == nil {
+		return
+	}
+	r.isrChanges.Untrack(x.Partition)
+	if r.tiering != nil {
+		r.tiering.Untrack(x.Partition)
+	}
+	x.Retire()
 }
 
 // Run does the periodic work until ctx ends.

@@ -1,9 +1,11 @@
 package replicas
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -268,7 +270,7 @@ func TestOfflinePartitionDoesNotBlockFetcher(t *testing.T) {
 		c.create("x", 4, nil)
 		c.append("x", 0, "a")
 		c.awaitConvergence("x", 10*time.Second)
-		c.mustPartition(2, "x", 0).Fail(partition.ErrOffline)
+		c.mustPartition(2, "x", 0).Fail(syscall.EMFILE) // After a shortage, the replica is not rebuilt.
 		for i := range int32(4) {
 			c.append("x", i, "b")
 		}
@@ -291,6 +293,23 @@ func TestOfflinePartitionDoesNotBlockFetcher(t *testing.T) {
 		}
 		if got := len(contents(t, c.mustPartition(2, "x", 2))); got != 1 {
 			t.Errorf("%d records", got)
+		}
+	})
+}
+
+func TestFailedReplicaIsRebuilt(t *testing.T) {
+	withCluster(t, 2, func(c *testCluster) {
+		c.create("x", 1, nil)
+		c.append("x", 0, "a")
+		c.awaitConvergence("x", 10*time.Second)
+		follower := 3 - c.assignment("x", 0).Leader
+		failed := c.mustPartition(follower, "x", 0)
+		failed.Fail(errors.New("unreadable file"))
+		c.append("x", 0, "b")
+		time.Sleep(2 * time.Minute)
+		synctest.Wait()
+		if rebuilt := c.mustPartition(follower, "x", 0); rebuilt == failed || len(contents(t, rebuilt)) != 2 {
+			t.Error("the replica was not rebuilt")
 		}
 	})
 }

@@ -197,6 +197,18 @@ func (r *retention) deleteBelowLogStart() error {
 	return errors.Join(errs...)
 }
 
+// expireAside removes the records that were set aside long enough ago.
+func (r *retention) expireAside() error {
+	now := r.clock.ExpiryTime(r.disk.owner.opts.Now())
+	var errs []error
+	for _, x := range r.disk.all() {
+		if x.Err() == nil {
+			errs = append(errs, ignoreClosed(x.Log().ExpireAside(now)))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // pendingRemovals returns the partitions with files to remove, and the number of directories to remove.
 func (r *retention) pendingRemovals() (deleting []*partition.Partition, directories int) {
 	r.mu.Lock()

@@ -19,9 +19,6 @@ import (
 )
 
 const (
-	// unverifiedAppendAge is the minimum time for which newly appended records are served without checksum verification.
-	// It covers followers and consumers at the end of a log, which read from the page cache.
-	unverifiedAppendAge = time.Minute
 	// scrubPoll is how often the scrubber looks at its settings between two passes.
 	scrubPoll = 5 * time.Second
 	// scrubLogCost is the number of bytes charged to the rate limit for opening the files of one log.
@@ -105,9 +102,6 @@ func (s *scrubber) run(ctx context.Context) {
 	var all sync.WaitGroup
 	all.Go(func() { s.scrubPeriodically(ctx) })
 	all.Go(func() { s.repairPending(ctx) })
-	for backoff.Sleep(ctx, unverifiedAppendAge); ctx.Err() == nil; backoff.Sleep(ctx, unverifiedAppendAge) {
-		s.owner.eachOpened(func(x *replica) { x.Log().AgeAppends() })
-	}
 	all.Wait()
 }
 

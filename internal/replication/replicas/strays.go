@@ -1,10 +1,8 @@
 package replicas
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"sync"
 
@@ -169,9 +167,7 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 	}
 	log := withAssignment(c.stored.Log, image.Topic(c.partition.Topic).Partitions[c.partition.Index])
 	if !ok {
-		if log, err = c.optionsWithoutCheckpoints(); err != nil {
-			return err
-		}
+		log = commitlog.Options{WrittenByKafka: true} // That recovers the whole log, and accepts the gaps that compaction left.
 	}
 	log.Events = c.disk.logEventHandler(c.partition)
 	x, err := partition.Open(partition.Options{
@@ -186,42 +182,6 @@ func (r *Replicas) readClaim(image *metadata.Image, c *strayClaim) error {
 		c.mark, err = m.Finish()
 	}
 	return errors.Join(err, x.Close())
-}
-
-// optionsWithoutCheckpoints returns the options for a stray log whose recovery point is unknown. The log may not have been
-// recovered since a crash, so it gets a full recovery, unless that would truncate it at a corrupt batch before its tail.
-func (f foundLog) optionsWithoutCheckpoints() (commitlog.Options, error) {
-	corrupt, err := f.isCorruptBeforeTail()
-	// WrittenByKafka accepts the offset gaps that compaction left, and Clean leaves the damage to the scrubber.
-	return commitlog.Options{WrittenByKafka: true, Clean: corrupt}, err
-}
-
-// isCorruptBeforeTail reports whether a log has corrupt bytes other than those at the end of its last segment, which
-// may be a torn write. It changes nothing.
-func (f foundLog) isCorruptBeforeTail() (bool, error) {
-	fsys, last := f.disk.dir.FS(), ""
-	files, err := fsys.ReadDir(f.path())
-	for _, file := range files {
-		if _, suffix, ok := commitlog.ParseFileName(file.Name); ok && suffix == ".log" {
-			last = max(last, file.Name)
-		}
-	}
-	if err != nil || last == "" {
-		return false, err
-	}
-	info, err := fsys.Stat(filepath.Join(f.path(), last))
-	if err != nil {
-		return false, err
-	}
-	l, err := commitlog.OpenReadOnly(fsys, f.path())
-	if err != nil {
-		return false, err
-	}
-	defer l.Close()
-	err = l.Scrub(context.Background(), commitlog.ScrubOptions{})
-	return slices.ContainsFunc(l.Damaged(), func(d commitlog.DamagedRange) bool {
-		return d.Position < d.End && (d.File() != last || d.End < info.Size)
-	}), err
 }
 
 // restoreClaims renames this disk's stray logs back. Checkpoint entries are keyed by partition name, so it first frees

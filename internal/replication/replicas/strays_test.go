@@ -400,7 +400,7 @@ func TestStrayWithoutCheckpointsKeepsIntactBatches(t *testing.T) {
 	f("truncated earlier", "100000", 90, func(w *fixture) {
 		l, err := commitlog.Open(w.fs, "/a/x-0", commitlog.Options{})
 		w.ok(err)
-		w.ok(errors.Join(l.Truncate(90), l.Close()))
+		w.ok(errors.Join(l.Truncate(90, commitlog.ReasonRequest), l.Close()))
 		w.corruptByte(first, 300)
 	})
 	f("torn tail", "100000", 99, func(w *fixture) {
@@ -412,7 +412,7 @@ func TestStrayWithoutCheckpointsKeepsIntactBatches(t *testing.T) {
 
 // If a corrupt batch length keeps the broker from rebuilding the producer state of a stray log without checkpoints, the
 // log keeps its records and stays stray.
-func TestUnreadableStrayIsNotTruncated(t *testing.T) {
+func TestDamagedStrayIsRestoredWhole(t *testing.T) {
 	mem := vfs.NewMem()
 	w := newFixture(t, mem)
 	w.start()
@@ -427,16 +427,8 @@ func TestUnreadableStrayIsNotTruncated(t *testing.T) {
 	w.ok(err)
 	w.corruptByte(segment, before.Size/2+9)
 	w.start()
-	if after, err := mem.Stat(segment); err != nil || after.Size != before.Size {
-		t.Errorf("the segment has %d of %d bytes: %v", after.Size, before.Size, err)
-	}
-
-	// The operator restores the log by hand.
-	w.stop()
-	w.ok(mem.Rename(stray, "/a/x-0"))
-	w.start()
-	if end := w.mustPartition("x", 0).End(); end < 50 {
-		t.Errorf("log end offset %d after the rename, want at least the 50 records before the corrupt batch", end)
+	if l := w.mustPartition("x", 0).Log(); l.Size() != before.Size || l.End() != 100 || len(l.Damaged()) != 1 {
+		t.Errorf("the log has %d of %d bytes, ends at %d, and has the damage %v", l.Size(), before.Size, l.End(), l.Damaged())
 	}
 }
 

@@ -100,12 +100,5 @@ func (h tieringHost) EvictionConfirmed(p *partition.Partition) {
 }
 
 func (h tieringHost) Reassign(p *partition.Partition) {
-	h.changing.Lock()
-	defer h.changing.Unlock()
-	defer h.fetchers.Apply()
-	if x := h.lookupOpen(p.ID); x != nil && x.Partition == p {
-		if t := h.image.Load().TopicByID(x.id); t != nil {
-			h.assign(x, t.Partitions[p.ID.Index])
-		}
-	}
+	h.reassign(p)
 }

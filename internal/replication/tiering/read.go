@@ -137,7 +137,7 @@ func (t *task) read(q partition.ReadRequest, limit model.Offset, w remote.Waker)
 	// The loop repeats only if compaction has left a gap before the topic was tiered.
 	for at := q.From; at < limit; {
 		if log := t.partition.Log(); at >= log.Start() {
-			view, err := log.ReadChecked(at, limit, q.MaxBytes, q.MinOneBatch)
+			view, err := log.ReadVerified(at, limit, q.MaxBytes, q.MinOneBatch)
 			return view, nil, err
 		}
 		v, err := t.viewUpTo(at+1, w)

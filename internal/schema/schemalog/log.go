@@ -143,8 +143,8 @@ func (l *Log) readHere(from model.Offset) (Chunk, error) {
 			c.Next = result.View.End()
 		}
 	}
-	c.RemovedEnd, err = replica.Log().RemovedEnd()
-	return c, err
+	c.RemovedEnd = replica.Log().RemovedEnd()
+	return c, nil
 }
 
 // Append appends a batch if this node is the leader in epoch, and waits until it is committed. After an error the batch

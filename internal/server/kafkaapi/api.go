@@ -89,6 +89,8 @@ type Options struct {
 	Stalled func() bool
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.
 	LogDirReport func(model.NodeID) []byte
+	// LeaderDecisions, if not nil, returns this controller's recent elections, and why partitions have no leader.
+	LeaderDecisions func(*metadata.Image) []controller.LeaderDecision
 	// ServeHTTP serves an HTTP request that another node has forwarded. It is nil during startup.
 	ServeHTTP func(ctx context.Context, client acl.Client, request []byte) []byte
 	// ServeSchemaLog serves the request in a SchemaLogEnvelope. It is nil during startup.

@@ -34,6 +34,9 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 	if only && c.Version >= quorumDirectories {
 		s.describeNodes(r)
 	}
+	if q.IncludeLogDirReports && s.opts.LeaderDecisions != nil {
+		s.addElections(r)
+	}
 	if q.IncludeReplicaCounts {
 		s.addReplicaCounts(c, r)
 	}
@@ -41,6 +44,13 @@ func (s *session) describeQuorum(c *call, q *wire.DescribeQuorumRequest) wire.Re
 		s.addLogDirReports(r)
 	}
 	return r
+}
+
+// addElections adds the controller's decisions about leaders. They name topics only by id.
+func (s *session) addElections(r *wire.DescribeQuorumResponse) {
+	for _, d := range s.opts.LeaderDecisions(s.opts.Metadata.Image()) {
+		r.Elections = append(r.Elections, wire.DescribeQuorumResponseElection{TopicID: d.Topic, PartitionIndex: d.Partition, LeaderID: int32(d.Leader), Reason: d.Reason})
+	}
 }
 
 // addLogDirReports adds the reports of the brokers. A dedicated controller adds its own, because it makes the metadata backups.

@@ -213,7 +213,7 @@ type cleanPass struct {
 	// keepFrom is the current RemovalLimit; removedEnd is one past the last tombstone or
 	// marker that this pass removed.
 	keepFrom, removedEnd model.Offset
-	// records are the segment records that are not yet stored in the compaction state.
+	// records are the segment records that are not yet stored in the state.
 	records []segmentRecord
 }
 

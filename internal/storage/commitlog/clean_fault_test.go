@@ -166,8 +166,8 @@ func TestConcurrentChangeEndsCompaction(t *testing.T) {
 		}
 	}
 	f("close", (*Log).Close, ErrClosed)
-	f("truncate", func(l *Log) error { return l.Truncate(1) }, ErrChanged)
-	f("restart", func(l *Log) error { return l.TruncateFullyAndStartAt(100) }, ErrChanged)
+	f("truncate", func(l *Log) error { return l.Truncate(1, ReasonElection) }, ErrChanged)
+	f("restart", func(l *Log) error { return l.TruncateFullyAndStartAt(100, ReasonElection) }, ErrChanged)
 	ctx, cancel := context.WithCancel(t.Context())
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a=2")

@@ -24,15 +24,12 @@ func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 	if err != nil {
 		return err
 	}
-	sumMatches, err := p.l.checkOffsetSum(s, s.size, m)
 	switch {
-	case err != nil:
-		return err
 	case missing:
 		err = errMissing
 	case m.end > next:
 		err = errInvalidHeader
-	case !sumMatches:
+	case !p.l.matchesRecord(s, s.size, m):
 		err = errOffsetSum
 	default:
 		return nil
@@ -42,7 +39,7 @@ func (p *cleanPass) checkSegment(s *segment, m segmentSummary) error {
 
 // record describes the segment that the writer has produced, or has left as it was.
 func (w *cleanWriter) record(next model.Offset) segmentRecord {
-	return segmentRecord{w.base, w.segment.size, next, w.summary.offsetSum}
+	return segmentRecord{Base: w.base, Size: w.segment.size, Next: next, OffsetSum: w.summary.offsetSum}
 }
 
 // storeRecords durably stores the pass's segment records and removed end. The caller holds l.removal.

@@ -376,7 +376,7 @@ func (w *crashSim) truncate() {
 	to := w.end - model.Offset(w.rng.Int64N(min(40, int64(w.end-w.start))+1))
 	w.logf("truncate %d", to)
 	w.pending.truncate = to
-	if !w.succeeded(w.l.Truncate(to), "truncate") {
+	if !w.succeeded(w.l.Truncate(to, ReasonElection), "truncate") {
 		return
 	}
 	w.pending.truncate = -1
@@ -400,7 +400,7 @@ func (w *crashSim) restart() {
 	o = max(o, 0)
 	w.logf("restart at %d", o)
 	w.pending.restart = o
-	if !w.succeeded(w.l.TruncateFullyAndStartAt(o), "restart") {
+	if !w.succeeded(w.l.TruncateFullyAndStartAt(o, ReasonElection), "restart") {
 		return
 	}
 	w.pending.restart = -1

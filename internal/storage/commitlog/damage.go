@@ -22,7 +22,7 @@ var ErrDamaged = errors.New("commitlog: damaged records")
 var (
 	errMissing     = errors.New("records are missing: a segment was shortened or deleted")
 	errLeaderEpoch = errors.New("leader epoch differs from " + EpochFile)
-	errOffsetSum   = errors.New("base offsets differ from those recorded at compaction")
+	errOffsetSum   = errors.New("the segment differs from what compaction wrote")
 	errIndex       = errors.New("index does not match the segment")
 )
 
@@ -126,16 +126,15 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	if m.end >= next || next <= l.Start() || next-s.base > maxRelative {
 		return 0, false, nil
 	}
-	state, err := l.loadCompactionState()
-	if err != nil {
-		return 0, false, err
-	}
+	state := l.state.Load()
 	// A crash during a swap may leave behind original segments whose records were all removed.
-	if slices.ContainsFunc(state.segments, func(r segmentRecord) bool { return r.base < s.base && r.next >= next }) {
+	if slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base < s.base && r.Next >= next }) {
 		return 0, false, nil
 	}
-	if r, ok := state.find(s.base, size); ok {
-		return r.next, r.next < next, nil
+	if r, recordedSize, ok := state.segment(s.base, size); ok {
+		return r.Next, r.Next < next, nil
+	} else if recordedSize >= 0 {
+		return m.end, true, nil
 	}
 	if !m.compacted && size > 0 && s.base >= max(cleanedTo, l.cleanedAtOpen) {
 		return m.end, true, nil
@@ -146,14 +145,14 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	return m.end, beyond, err
 }
 
-// checkOffsetSum compares the batches of a sealed segment with its record, if it has one.
-func (l *Log) checkOffsetSum(s *segment, size int64, m segmentSummary) (ok bool, err error) {
-	state, err := l.loadCompactionState()
-	if err != nil {
-		return false, err
+// matchesRecord compares the batches of a sealed segment with its record, if it has one. A file that is too large is
+// a version from before a compaction, and may hold records whose tombstones are gone.
+func (l *Log) matchesRecord(s *segment, size int64, m segmentSummary) bool {
+	r, recordedSize, ok := l.state.Load().segment(s.base, size)
+	if ok {
+		return r.OffsetSum == m.offsetSum
 	}
-	r, recorded := state.find(s.base, size)
-	return !recorded || r.offsetSum == m.offsetSum, nil
+	return recordedSize < 0 || size < recordedSize
 }
 
 // readIndexes returns all entries of a segment's offset index and time index.
@@ -198,4 +197,14 @@ func (h epochHistory) at(o model.Offset) model.Epoch {
 func (h epochHistory) matches(b record.Batch) bool {
 	want := h.at(b.BaseOffset())
 	return want == model.NoEpoch || b.LeaderEpoch() == model.NoEpoch || b.LeaderEpoch() == want
+}
+
+// damagedEnd returns the end of the known damage that covers an offset.
+func (l *Log) damagedEnd(at model.Offset) (end model.Offset, ok bool) {
+	for _, d := range l.Damaged() {
+		if d.From <= at && at < d.To {
+			return d.To, true
+		}
+	}
+	return at, false
 }

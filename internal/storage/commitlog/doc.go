@@ -30,7 +30,7 @@
 //
 // # Damage
 //
-// ReadChecked and Scrub find corrupt and missing batches, Damaged lists them, and Repair replaces them with batches
+// ReadVerified and Scrub find corrupt and missing batches, Damaged lists them, and Repair replaces them with batches
 // that the caller fetches from another replica. Damage does not take the log offline.
 //
 // # Locks

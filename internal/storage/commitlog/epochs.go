@@ -28,7 +28,9 @@ const maxEpochFile = 64 << 20
 // epochs is the leader epoch cache, loaded on first use. Epochs and start offsets both increase strictly. The lock
 // is also held while the file is read or written. It is taken after append and before mu.
 type epochs struct {
-	mu struct {
+	// checked is the recovery point whose checksum the file must have when it is loaded.
+	checked RecoveryPoint
+	mu      struct {
 		lockorder.Mutex[lockorder.Epochs]
 		loaded bool
 		list   []EpochStart
@@ -78,23 +80,30 @@ func FormatEpochs(list []EpochStart) []byte {
 	return b
 }
 
-// loadEpochsLocked reads the checkpoint on first use. It drops entries that are not monotonic, and entries past the
+// loadEpochsLocked reads the checkpoint on first use, or rebuilds it if it is damaged. It drops entries that are not monotonic, and entries past the
 // log end offset, whose records were lost in a crash. The caller holds epochs.mu.
 func (l *Log) loadEpochsLocked() error {
 	if l.epochs.mu.loaded {
 		return nil
 	}
 	b, err := vfs.ReadFile(l.fs, l.epochFile(), maxEpochFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		l.epochs.mu.loaded = true
-		return nil
-	}
-	if err != nil {
+	var list []EpochStart
+	var damage error
+	if err == nil {
+		list, damage = ParseEpochs(b)
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	list, err := ParseEpochs(b)
-	if err != nil {
-		return fmt.Errorf("%s: damaged: restore it, or delete it: the log then continues without its earlier leader epochs: %w", EpochFile, err)
+	if p := l.epochs.checked; damage == nil && p.EpochSum != 0 && p.EpochSum != epochSum(list, p.Start, p.Offset) {
+		damage = errors.New("it differs from the recovery point's checksum")
+	}
+	if damage != nil {
+		if list, err = l.rebuildEpochs(); err != nil {
+			return err
+		}
+		l.epochs.mu.unflushed = true
+		l.rebuilt.Store(true)
+		l.event(Event{Kind: EventFileRebuilt, File: EpochFile, Err: damage})
 	}
 	l.epochs.mu.list = nil
 	for _, e := range list {
@@ -111,6 +120,14 @@ func (l *Log) firstBase() model.Offset {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.mu.segments[0].base
+}
+
+// localEpochs returns the epochs as the checkpoint holds them once it is flushed. The caller must not change them.
+func (l *Log) localEpochs() ([]EpochStart, error) {
+	l.epochs.mu.Lock()
+	defer l.epochs.mu.Unlock()
+	err := l.loadEpochsLocked()
+	return l.epochs.mu.list, err
 }
 
 // viewEpochs returns the epochs of the readable records. Epochs before the log start offset stay in the cache as

@@ -1,6 +1,8 @@
 package commitlog
 
 import (
+	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -9,7 +11,7 @@ import (
 
 // JournalEntry holds the batches appended to a log since its last sync. A caller that writes the entries of many
 // logs to a durable journal can defer syncing the logs themselves. After a crash it passes the entries to
-// [Log.Restore].
+// Open in [Options.Journal].
 type JournalEntry struct {
 	// From is the previous log end offset, and Epoch is the leader epoch of the record before it, or model.NoEpoch.
 	// Two logs that agree on both are identical up to From.
@@ -73,16 +75,11 @@ func (l *Log) dependsOnJournal(below model.Offset) bool {
 	return l.mu.synced < min(l.mu.journaled, below)
 }
 
-// Restore appends the batches of the journal entries that lie past the log end offset, and returns their size in
-// bytes. The entries must be in the order in which they were taken, and may be of any age. Entries that do not
-// continue this log are skipped. Truncated records may reappear if nothing has replaced them, as if the crash had
-// preceded the truncation. The caller must keep the entries until the next sync.
-func (l *Log) Restore(entries []JournalEntry) (bytes int, err error) {
-	// The entries may refill a shortened segment up to its recovery point, which would hide the loss from the next Open.
-	if _, err := l.DetectLoss(model.NoOffset); err != nil {
-		return 0, err
-	}
-	var chain []JournalEntry // Each entry holds one batch.
+// journalChain is what a journal says about one log: entries of one batch each, in offset order.
+type journalChain []JournalEntry
+
+// chainOf splits entries into batches. The entries must be in the order in which they were taken.
+func chainOf(entries []JournalEntry) (chain journalChain, err error) {
 	for _, t := range entries {
 		// An entry that overlaps earlier ones was taken after a truncation.
 		for len(chain) > 0 && record.Batch(chain[len(chain)-1].Batches).End() > t.From {
@@ -91,52 +88,47 @@ func (l *Log) Restore(entries []JournalEntry) (bytes int, err error) {
 		for len(t.Batches) > 0 {
 			b, rest, err := record.Next(t.Batches)
 			if err != nil {
-				return 0, l.wrap("restore", err)
+				return nil, fmt.Errorf("journal: %w", err)
 			}
 			chain = append(chain, JournalEntry{t.From, t.Epoch, b})
 			t = JournalEntry{b.End(), max(t.Epoch, b.LeaderEpoch()), rest}
 		}
 	}
-	if len(chain) > 0 {
-		if err := l.rewrite(chain[0].From, record.Batch(chain[len(chain)-1].Batches).End()); err != nil {
-			return 0, err
-		}
+	return chain, nil
+}
+
+// between returns the consecutive batches from an offset up to at most to, and their end offset. If to is
+// model.NoOffset, it returns none.
+func (c journalChain) between(from, to model.Offset) (batches []byte, end model.Offset) {
+	i, _ := slices.BinarySearchFunc(c, from, func(t JournalEntry, o model.Offset) int { return cmp.Compare(t.From, o) })
+	for end = from; i < len(c) && c[i].From == end && record.Batch(c[i].Batches).End() <= to; i++ {
+		batches, end = append(batches, c[i].Batches...), record.Batch(c[i].Batches).End()
 	}
+	return batches, end
+}
+
+// appendJournal appends the batches that continue the log. Truncated records may reappear if nothing has replaced them,
+// as if the crash had preceded the truncation.
+func (l *Log) appendJournal(chain journalChain) error {
+	from, bytes := l.End(), 0
 	for _, t := range chain {
 		if t.From != l.End() {
 			continue
 		}
 		last, err := l.EpochAt(t.From - 1)
 		if err != nil {
-			return bytes, err
+			return err
 		}
 		if last != t.Epoch && last != model.NoEpoch && t.Epoch != model.NoEpoch {
 			continue
 		}
 		if _, err := l.AppendAt(t.Batches); err != nil {
-			return bytes, err
+			return err
 		}
 		bytes += len(t.Batches)
 	}
-	return bytes, nil
-}
-
-// rewrite overwrites an offset range with its own contents, except for the part known to be durable. After a failed
-// sync, the page cache may hold pages that are marked clean but are not on disk, and the next sync would skip them.
-func (l *Log) rewrite(from, to model.Offset) error {
-	var buf []byte
-	for from, to = max(from, l.SyncedEnd(), l.Start()), min(to, l.End()); from < to; {
-		v, err := l.Read(from, to, copyBlock, true)
-		if err != nil || v.Size() == 0 {
-			return err
-		}
-		if buf, err = v.Bytes(buf); err == nil {
-			_, err = v.file.WriteAt(buf, v.pos)
-		}
-		from = v.End()
-		if v.Close(); err != nil {
-			return l.wrap("restore", err)
-		}
+	if bytes > 0 {
+		l.event(Event{Kind: EventRestored, Offset: from, End: l.End(), Bytes: int64(bytes)})
 	}
 	return nil
 }

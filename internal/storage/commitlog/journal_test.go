@@ -105,7 +105,7 @@ func (w *journalSim) append() {
 
 // truncate truncates the log, as for a leader with diverging records.
 func (w *journalSim) truncate() {
-	w.ok(w.log.Truncate(max(w.log.Start(), w.log.End()-model.Offset(w.rng.IntN(6)))))
+	w.ok(w.log.Truncate(max(w.log.Start(), w.log.End()-model.Offset(w.rng.IntN(6))), ReasonElection))
 	w.batchAt = w.batchAt[:w.log.End()]
 	w.epoch++
 }
@@ -129,11 +129,9 @@ func (w *journalSim) sync(between func()) {
 
 // crash checks what a power failure would leave now.
 func (w *journalSim) crash() {
-	l, err := Open(w.mem.CrashClone(w.rng), "/d", Options{})
+	l, err := Open(w.mem.CrashClone(w.rng), "/d", Options{Journal: w.entries})
 	w.ok(err)
 	defer l.Close()
-	_, err = l.Restore(w.entries)
-	w.ok(err)
 	durable := w.log.SyncedEnd()
 	if l.End() < durable || l.Start() > w.log.Start() {
 		w.t.Errorf("[%d, %d) was recovered, [%d, %d) was durable", l.Start(), l.End(), w.log.Start(), durable)
@@ -161,11 +159,9 @@ func syncToJournal(t *testing.T, l *Log, entries []JournalEntry) []JournalEntry 
 // restored.
 func checkAfterCrashes(t *testing.T, mem *vfs.Mem, o Options, entries []JournalEntry, from, to model.Offset) {
 	t.Helper()
+	o.Journal = entries
 	for seed := range uint64(100) {
 		l := mustOpen(t, mem.CrashClone(rand.New(rand.NewPCG(seed, 2))), o)
-		if _, err := l.Restore(entries); err != nil {
-			t.Fatal(err)
-		}
 		next := from
 		err := l.Scan(max(l.Start(), min(from, l.End())), func(b record.Batch) error {
 			if b.BaseOffset() == next {
@@ -213,17 +209,16 @@ func TestRestoreBelowRecoveryPoint(t *testing.T) {
 	}
 	s := store(t, mem, l)
 	s.edit(t, FileName(0, logSuffix), func(b []byte) []byte { return b[:len(b)/2] })
-	l = s.open(t)
-	_, err := l.Restore(entries)
-	if err := errors.Join(err, l.Sync(), l.Close()); err != nil {
+	l = mustOpen(t, mem, Options{RecoveryPoint: s.recoveryPoint, Journal: entries})
+	if err := errors.Join(l.Sync(), l.Close()); err != nil {
 		t.Fatal(err)
 	}
 	l = s.open(t)
 	if epoch, err := l.EpochAt(9); l.End() != 10 || epoch != 9 || err != nil {
 		t.Errorf("the log ends at %d in leader epoch %d, want 10 and 9: %v", l.End(), epoch, err)
 	}
-	if lost, err := l.DetectLoss(model.NoOffset); !lost || err != nil {
-		t.Errorf("the loss is not reported: %v", err)
+	if !l.Lost() {
+		t.Error("the loss is not reported")
 	}
 	mustBeUndamaged(t, l, true)
 }
@@ -337,10 +332,9 @@ func TestJournalIsRestoredAfterFailedSync(t *testing.T) {
 	if err := errors.Join(l.Close(), vfs.WriteFile(mem, l.path(0, logSuffix), make([]byte, len(cache)))); err != nil {
 		t.Fatal(err)
 	}
-	l = mustOpen(t, cleanPages{mem, cache}, Options{})
-	n, err := l.Restore(entries)
-	if err := errors.Join(err, l.Sync()); err != nil || n > 0 {
-		t.Fatalf("%d bytes were missing (%v)", n, err)
+	l = mustOpen(t, cleanPages{mem, cache}, Options{Journal: entries})
+	if err := l.Sync(); err != nil {
+		t.Fatal(err)
 	}
 	checkAfterCrashes(t, mem, Options{}, nil, 0, 3)
 }

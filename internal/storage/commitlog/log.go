@@ -55,34 +55,34 @@ type Log struct {
 		deleted []deletedSegment
 		// held are removed files that readers keep open.
 		held []deletedSegment
-		// endAtLastAging is the log end offset at the last call of AgeAppends.
-		endAtLastAging model.Offset
-		// remote is nil unless the log is tiered. It is replaced, never modified. remoteUnstored is set if RemoteFile has an
+		// aside are the files with records that were set aside, oldest first.
+		aside []asideFile
+		// unconfirmed is returned by UnconfirmedFrom. gapEnd is the end of the last append that had an offset gap.
+		unconfirmed, gapEnd model.Offset
+		// remote is nil unless the log is tiered. It is replaced, never modified. remoteUnstored is set if the state has an
 		// older log start offset.
 		remote         *Remote
 		remoteUnstored bool
 	}
 
-	// recentFrom is the offset from which ReadChecked skips verification. It is written under mu.
-	recentFrom atomic.Int64
-	// compaction is nil until it is first needed.
-	compaction atomic.Pointer[compactionState]
+	// state is the content of StateFile. stateWrite is held while it is replaced.
+	state      atomic.Pointer[state]
+	stateWrite lockorder.Mutex[lockorder.LogState]
+	// appendedFrom is the offset from which this process appended the records, and has found no damage in them.
+	appendedFrom atomic.Int64
+	// rebuilt is set if a damaged file was rebuilt in memory since the last recovery point.
+	rebuilt atomic.Bool
 	// cleanedAtOpen is Options.CleanedTo.
 	cleanedAtOpen model.Offset
 
 	epochs epochs
-	// recoveryPoint is the recovery point at open. trustedEnd is the offset below which open did not have to recover,
-	// and recoveredEpochs holds the leader epochs of the recovered batches.
-	recoveryPoint   RecoveryPoint
-	storedStart     model.Offset // The log start offset that the caller stored.
-	trustedEnd      model.Offset
-	recoveredEpochs []EpochStart
-	// previous is the epoch and base offset of the batch that recovery read last.
-	previous EpochStart
+	// recoveryPoint is the recovery point at open, and trustedEnd is the offset below which open did not have to recover.
+	// Guarded by append.
+	recoveryPoint RecoveryPoint
+	trustedEnd    model.Offset
+	storedStart   model.Offset // The log start offset that the caller stored.
 	// snapshotOffset is the offset of the latest recovery point's producer snapshot, if it has one. Guarded by append.
 	snapshotOffset model.Offset
-	// truncations lists the truncations that may invalidate a stored recovery point. Guarded by append.
-	truncations []truncation
 	// activeReady is set once the state that appends need has been loaded for the active segment. lastNow is the
 	// time passed to the last Append. Guarded by append.
 	activeReady bool
@@ -199,6 +199,7 @@ type appendInfo struct {
 	first, end model.Offset
 	maxTime    int64
 	epoch      model.Epoch // The highest leader epoch.
+	gap        bool        // A batch begins above the end of its predecessor.
 }
 
 func assignOffsets(b []byte, base model.Offset, epoch model.Epoch) (appendInfo, error) {
@@ -236,7 +237,7 @@ func validateOffsets(b []byte, end model.Offset) (appendInfo, error) {
 		if len(rest) == len(b) {
 			in.first = batch.BaseOffset()
 		}
-		in.end = batch.End()
+		in.end, in.gap = batch.End(), in.gap || batch.BaseOffset() > in.end
 		in.maxTime = max(in.maxTime, batch.MaxTimestamp())
 		in.epoch = max(in.epoch, batch.LeaderEpoch())
 		rest = tail
@@ -255,6 +256,11 @@ func (l *Log) appendBatches(b []byte, in appendInfo) error {
 	s, err := l.segmentFor(int64(len(b)), in)
 	if err != nil {
 		return err
+	}
+	if in.gap {
+		if err := l.recordGap(in.end); err != nil {
+			return err
+		}
 	}
 	if err := l.assignBatchEpochs(b, in); err != nil {
 		return err
@@ -482,7 +488,7 @@ func (l *Log) snapshotRolled(old *segment) error {
 	if l.opts.Snapshot == nil || old.size == 0 || l.snapshotOffset == l.End() {
 		return nil
 	}
-	if snap := l.opts.Snapshot(); snap != nil {
+	if snap := l.opts.Snapshot(); len(snap) > 0 {
 		return l.WriteSnapshot(l.End(), snap)
 	}
 	return nil
@@ -544,7 +550,9 @@ func (l *Log) Idle() {
 	for _, s := range l.mu.segments {
 		if !s.used && !s.swapping {
 			s.closeLocked()
-			s.aborted, s.txnsKnown = nil, false
+			if !s.txnsUnsummed {
+				s.aborted, s.txnsKnown = nil, false
+			}
 			s.offsets.cached = nil
 		}
 		s.used = false

@@ -261,7 +261,7 @@ func TestTruncateCutsAtBatchBoundary(t *testing.T) {
 		all = append(all, b...)
 		if rng.IntN(10) == 0 {
 			to := model.Offset(rng.Int64N(int64(end)))
-			if err := l.Truncate(to); err != nil {
+			if err := l.Truncate(to, ReasonElection); err != nil {
 				t.Fatal(err)
 			}
 			if want := to / 3 * 3; l.End() != want {
@@ -311,7 +311,7 @@ func TestFollowerContinuesInOlderEpochAfterTruncation(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	mustAppend(t, l, makeBatch(3, 10, 1, 1), 3)
 	mustAppend(t, l, makeBatch(3, 10, 1, 1), 6)
-	if err := l.Truncate(3); err != nil {
+	if err := l.Truncate(3, ReasonElection); err != nil {
 		t.Fatal(err)
 	}
 	b := record.Batch(makeBatch(3, 10, 1, 1))

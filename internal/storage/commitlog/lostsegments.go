@@ -15,21 +15,30 @@ const maxBatchSpan = 1 << 20
 // treated as the result of retention, this replica's followers would delete the same records. Instead, an empty
 // placeholder segment replaces the missing segments. It counts as damaged until a repair fills it or finds that the
 // other replicas have deleted those records too. retired is the result of hasDeletedSegments.
-//
-// uploaded is the end of the records in remote storage, or 0. The placeholder begins no lower, because a later Open with
-// the same recovery point takes its base offset for the local log start offset.
-func (l *Log) handleLostFirstSegments(retired bool, uploaded model.Offset) error {
-	if !l.opts.Replicated || len(l.mu.segments) == 0 {
+func (l *Log) handleLostFirstSegments(retired bool) error {
+	if len(l.mu.segments) == 0 {
 		return nil
 	}
-	first := l.mu.segments[0].base
-	if first <= l.storedStart || l.opts.WrittenByKafka && first > l.recoveryPoint.Segment || retired {
+	first, stored := l.mu.segments[0].base, l.state.Load()
+	start, deleted, uploaded := max(l.storedStart, stored.Start), retired || !l.opts.Replicated, model.Offset(0)
+	if r := stored.Remote; r != nil {
+		// Missing first segments were evicted if they are uploaded, and deleted if they are below the log start offset. Any
+		// others are lost, even without other replicas: taking them for deleted would delete all remote records too.
+		start, deleted = max(start, r.Start, r.End), false
+		// The placeholder begins no lower than the uploaded records end, because a later Open takes its base offset for the
+		// local log start offset. The end of an empty range, however, may lie inside a batch, where no segment can begin.
+		if r.Start < r.End {
+			uploaded = r.End
+		}
+	}
+	if first <= start || l.opts.WrittenByKafka && first > l.recoveryPoint.Segment || deleted {
 		return nil
 	}
+	l.storedStart = start
 	base := max(uploaded, l.storedStart-maxBatchSpan)
-	err := l.updateCompactionState(func(c *compactionState) {
-		c.segments = slices.DeleteFunc(c.segments, func(r segmentRecord) bool { return r.base < first })
-		c.segments = append(c.segments, segmentRecord{base: base, next: base})
+	err := l.updateState(func(s *state) {
+		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Base < first })
+		s.Segments = append(s.Segments, segmentRecord{Base: base, Next: base})
 	})
 	if err != nil {
 		return err
@@ -40,20 +49,6 @@ func (l *Log) handleLostFirstSegments(retired bool, uploaded model.Offset) error
 	}
 	l.mu.segments = slices.Insert(l.mu.segments, 0, s)
 	return l.fs.SyncDir(l.dir)
-}
-
-// isPlaceholder reports whether a segment is the placeholder for lost segments. A repair will fill the gap after a
-// placeholder, so recovery keeps the segments that follow.
-func (l *Log) isPlaceholder(s *segment) bool {
-	if s != l.mu.segments[0] || s.size > 0 {
-		return false
-	}
-	state, err := l.loadCompactionState()
-	if err != nil {
-		return false
-	}
-	r, ok := state.find(s.base, 0)
-	return ok && r.next == s.base
 }
 
 // hasDeletedSegments reports whether retention was deleting segments when the log was last open.

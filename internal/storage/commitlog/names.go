@@ -19,11 +19,10 @@ const (
 	deletedSuffix  = ".deleted" // Renamed by retention, removed later.
 	cleanedSuffix  = ".cleaned" // Written by compaction, not yet complete.
 	swapSuffix     = ".swap"    // Complete, about to replace its originals.
+	asideSuffix    = ".aside"   // Removed from the log, and kept for AsideTime.
 
 	// EpochFile is Kafka's list of leader epochs, in every log directory.
 	EpochFile = "leader-epoch-checkpoint"
-	// truncationFile is specific to Barnabas. It invalidates recovery points older than a truncation.
-	truncationFile = "barnabas-truncation"
 )
 
 // indexSuffixes lists the index files of a segment, and segmentSuffixes all of its files. The .log file is deleted

@@ -66,6 +66,15 @@ type Options struct {
 	// CleanedTo is the log's entry in cleaner-offset-checkpoint. Offset gaps below it are
 	// not taken for lost records.
 	CleanedTo model.Offset
+	// HighWatermark is the checkpointed high watermark. A log that ends below it has lost records. CommittedIsSynced says
+	// that records are committed only after they are synced, so that no hole below HighWatermark is a torn write.
+	HighWatermark     model.Offset
+	CommittedIsSynced bool
+	// Journal holds the log's journal entries, of any age, in the order in which they were taken. Open restores the
+	// records that the log lacks. The caller must keep the entries until the next sync.
+	Journal []JournalEntry
+	// Doubt, if not empty, becomes the log's [Log.Doubt].
+	Doubt string
 	// Replicated says that other replicas exist. Missing segments at the start of the log then
 	// count as damage to repair, and not as deleted.
 	Replicated bool
@@ -134,6 +143,10 @@ type RecoveryPoint struct {
 	// Generation counts the truncations of this directory. A truncation of a later generation invalidates the
 	// recovery point.
 	Generation int64
+	// Revision is that of the log's state, or LegacyRevision.
+	Revision int64
+	// EpochSum is the checksum of the leader epochs between Start and Offset, or 0 if it is not known.
+	EpochSum uint32
 }
 
 // IsZero reports whether m is the zero RecoveryPoint.
@@ -152,26 +165,32 @@ func (m RecoveryPoint) IsAtLogEnd(fs vfs.FS, dir string) bool {
 // EventKind is the type of an Event.
 type EventKind string
 
-// Kinds of events, with the fields of Event that they fill.
+// Kinds of events, with the fields of Event that they fill. Those with a Reason remove the Bytes from Offset to End.
 const (
 	// EventRecovered: Open verified Bytes above the recovery point, up to Offset.
 	EventRecovered EventKind = "log recovered"
-	// EventTornTail: Open truncated Bytes from Offset on, which were not whole batches.
+	// EventRestored: Open restored Bytes from Offset on from the journal.
+	EventRestored EventKind = "records restored"
+	// EventTornTail: Open shortened a segment, for Reason.
 	EventTornTail EventKind = "torn tail cut"
-	// EventDropped: Open dropped a segment that did not continue its predecessor, because data written before it
-	// was lost.
+	// EventDropped: Open dropped a segment that did not continue its predecessor, for Reason.
 	EventDropped EventKind = "segment dropped"
 	// EventSyncedDataLost: the log ends below its recovery point, so synced data was lost.
 	EventSyncedDataLost EventKind = "synced data missing"
 	// EventIndexRebuilt: a missing or corrupt index was rebuilt.
 	EventIndexRebuilt EventKind = "index rebuilt"
+	// EventFileRebuilt: File was damaged because of Err, and was rebuilt from the batches. The next recovery point
+	// writes it.
+	EventFileRebuilt EventKind = "damaged file rebuilt from the log"
+	// EventAsideExpired: File was removed after AsideTime.
+	EventAsideExpired EventKind = "records that were set aside deleted"
 	// EventRolled: a new segment begins at Offset.
 	EventRolled EventKind = "segment rolled"
-	// EventDeleted: retention deleted the segment at Offset, of size Bytes.
+	// EventDeleted: Retain deletes a segment, for Reason.
 	EventDeleted EventKind = "segment deleted"
 	// EventCleaned: compaction replaced one or more segments starting at Offset and freed Bytes.
 	EventCleaned EventKind = "segment cleaned"
-	// EventTruncated: the log was truncated to Offset.
+	// EventTruncated: a truncation removes a segment or its end, for Reason.
 	EventTruncated EventKind = "log truncated"
 	// EventSuspect: a read of the segment at Offset failed verification because of Err. The
 	// owner should scrub the log.
@@ -186,6 +205,10 @@ type Event struct {
 	Dir     string
 	Segment model.Offset
 	Offset  model.Offset
+	End     model.Offset // It is model.NoOffset if damage hides it.
 	Bytes   int64
-	Err     error
+	Reason  Reason
+	// File is a name in Dir. For a removal it is where the records were set aside, and Err is why that failed.
+	File string
+	Err  error
 }

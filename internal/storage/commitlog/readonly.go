@@ -18,15 +18,15 @@ func OpenReadOnly(fsys vfs.FS, dir string) (*Log, error) {
 	if err != nil {
 		return nil, l.wrap("open", err)
 	}
-	for _, base := range ls.logs {
-		s := l.newSegment(base)
-		info, err := fsys.Stat(l.path(base, logSuffix))
-		if err != nil {
-			return nil, l.wrap("open", err)
-		}
-		s.size, s.hasTxns = info.Size, ls.indexFiles[FileName(base, txnSuffix)]
-		l.mu.segments = append(l.mu.segments, s)
+	_, state, err := l.readState(ls)
+	if err == nil {
+		l.state.Store(state)
+		err = l.adoptListing(ls)
 	}
+	if err != nil {
+		return nil, l.wrap("open", err)
+	}
+	state.settleRecords(l.segmentSizes(), true) // The state may have been copied before or after the segments.
 	// A copy of a running broker's directory may end with an incomplete batch.
 	end, err := l.readEnd(l.active())
 	l.mu.start, l.mu.end = ls.logs[0], max(end, l.active().base)

@@ -1,228 +1,248 @@
 package commitlog
 
 import (
-	"encoding/binary"
-	"errors"
-	"fmt"
-	"hash/crc32"
-	"io/fs"
+	"cmp"
+	"io"
+	"math"
+	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// checkBlock is the read size of recovery.
-const checkBlock = 1 << 20
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// crcFrom is the position in a batch at which the checksummed part begins.
-const crcFrom = 21
-
-// batchChecker iterates over the batches of a file like a scanner, but also verifies their checksums. Its memory use
-// does not depend on their length fields.
-type batchChecker struct {
-	file     vfs.File
-	pos, end int64
-	next     model.Offset // The lowest offset allowed for the next batch.
-	base     model.Offset // The segment's base offset.
-	header   record.Batch
-	buf      []byte
-	at       int64
-	filled   int
+// recover surveys the log and applies the plan for what it found. durable is [evidence.durable].
+func (l *Log) recover(ls dirListing, durable model.Offset, journal journalChain) error {
+	for {
+		v, err := l.survey(ls, durable, journal)
+		if err != nil {
+			return err
+		}
+		p := planRecovery(v.evidence)
+		// The doubt is stored first, because the plan may remove its cause.
+		if err := l.updateState(func(s *state) { s.Doubt = cmp.Or(s.Doubt, p.doubt) }); err != nil {
+			return err
+		}
+		if err := l.applyPlan(p); err != nil {
+			return err
+		}
+		// Unless the plan only removed a torn tail, the survey's indexes and leader epochs no longer fit the files.
+		if len(p.fills)+len(p.redundant) == 0 && (p.cut == nil || p.cut.reason == ReasonTorn) {
+			return l.adoptSurvey(v, p.holes)
+		}
+		if len(p.fills) > 0 {
+			journal = nil // If a fill did not take effect, the hole must not be filled forever.
+		}
+	}
 }
 
-// step verifies the batch at pos and advances past it. bad reports why the data is not a valid batch, and err
-// reports an I/O error.
-func (c *batchChecker) step() (size int64, bad, err error) {
-	head, err := c.bytes(c.pos, int(min(record.HeaderSize, c.end-c.pos)))
-	if err != nil {
-		return 0, nil, err
+// applyPlan changes the files. Removals are durable before any append, so that removed data cannot reappear after new
+// records.
+func (l *Log) applyPlan(p plan) error {
+	segments := l.mu.segments
+	for _, f := range p.fills {
+		if err := l.fillHole(segments[f.segment], f); err != nil {
+			return err
+		}
 	}
-	if record.IsOld(head) {
-		return c.stepLegacy(int64(record.OldSize(head)))
+	var dropped []*segment
+	for _, i := range p.redundant {
+		dropped = append(dropped, segments[i])
+		if err := l.release(EventDropped, ReasonSuperseded, removal{segments[i], 0, segments[i].base, model.NoOffset}); err != nil {
+			return err
+		}
 	}
-	if len(head) < record.HeaderSize {
-		return 0, record.ErrShort, nil
+	l.mu.end = model.NoOffset // It is not known yet.
+	if c := p.cut; c != nil {
+		for _, part := range l.removalsFrom(c.segment, c.position, c.offset) {
+			kind := EventTornTail
+			if part.segment != segments[c.segment] {
+				kind = EventDropped
+			}
+			if err := l.release(kind, c.reason, part); err != nil {
+				return err
+			}
+		}
+		dropped = append(dropped, segments[c.segment+1:]...)
 	}
-	c.header = append(c.header[:0], head...)
-	n, bad := record.Size(c.header)
-	if bad != nil {
-		return 0, bad, nil
+	l.mu.segments = slices.DeleteFunc(slices.Clone(segments), func(s *segment) bool { return slices.Contains(dropped, s) })
+	for _, s := range slices.Backward(dropped) {
+		s.closeLocked()
+		if err := l.removeFiles(s.base); err != nil {
+			return err
+		}
 	}
-	size = int64(n)
-	if size > c.end-c.pos {
-		return 0, record.ErrShort, nil
+	if len(dropped) > 0 {
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return err
+		}
 	}
-	if bad := c.checkOffsets(); bad != nil {
-		return 0, bad, nil
-	}
-	crc, err := c.crc(castagnoli, c.pos+crcFrom, c.pos+size)
-	if err != nil {
-		return 0, nil, err
-	}
-	if crc != c.header.CRC() {
-		return 0, fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, c.header.CRC()), nil
-	}
-	c.pos += size
-	c.next = c.header.End()
-	return size, nil, nil
-}
-
-// legacyCRCFrom is the position in a legacy message at which the checksummed part begins. The checksum immediately
-// precedes it.
-const legacyCRCFrom = 16
-
-// stepLegacy is step for a legacy message. It verifies the checksum before it trusts the length.
-func (c *batchChecker) stepLegacy(size int64) (_ int64, bad, err error) {
-	if size > c.end-c.pos {
-		return 0, record.ErrShort, nil
-	}
-	head, err := c.bytes(c.pos, legacyCRCFrom)
-	if err != nil {
-		return 0, nil, err
-	}
-	stored := binary.BigEndian.Uint32(head[legacyCRCFrom-4:])
-	crc, err := c.crc(crc32.IEEETable, c.pos+legacyCRCFrom, c.pos+size)
-	if err != nil {
-		return 0, nil, err
-	}
-	if crc != stored {
-		return 0, fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, stored), nil
-	}
-	entry := make([]byte, size)
-	if n, err := c.file.ReadAt(entry, c.pos); n < len(entry) {
-		return 0, nil, noEOF(err)
-	}
-	b, bad := record.Upgrade(entry)
-	if bad != nil {
-		return 0, bad, nil
-	}
-	c.header = append(c.header[:0], b[:record.HeaderSize]...)
-	if bad := c.checkOffsets(); bad != nil {
-		return 0, bad, nil
-	}
-	c.pos += size
-	c.next = c.header.End()
-	return size, nil, nil
-}
-
-func (c *batchChecker) checkOffsets() error {
-	b := c.header
-	if b.BaseOffset() < c.next || b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset() ||
-		b.LastOffset()-c.base > maxRelative {
-		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), c.next)
+	if c := p.cut; c != nil && c.position < segments[c.segment].size {
+		return l.fillHole(segments[c.segment], fill{position: c.position, atEnd: true})
 	}
 	return nil
 }
 
-// bytes returns [pos, pos+n) of the file, n no larger than a block.
-func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
-	if pos < c.at || pos+int64(n) > c.at+int64(c.filled) {
-		want := min(int64(len(c.buf)), c.end-pos)
-		got, err := c.file.ReadAt(c.buf[:want], pos)
-		if got < n {
-			return nil, noEOF(err)
-		}
-		c.at, c.filled = pos, got
+func (l *Log) fillHole(s *segment, f fill) error {
+	h, err := l.openFile(s)
+	if err != nil {
+		return err
 	}
-	return c.buf[pos-c.at:][:n], nil
+	defer s.closeLocked()
+	defer h.release()
+	if len(f.batches) > 0 {
+		if _, err := h.WriteAt(f.batches, f.position); err != nil {
+			return err
+		}
+		l.event(Event{Kind: EventRestored, Segment: s.base, Offset: record.Batch(f.batches).BaseOffset(), Bytes: int64(len(f.batches))})
+	}
+	if !f.atEnd {
+		return nil
+	}
+	s.size = f.position + int64(len(f.batches))
+	return l.truncateFile(h, s.size)
 }
 
-func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
-	crc := uint32(0)
-	for from < to {
-		n := min(to-from, int64(len(c.buf)))
-		if have := c.at + int64(c.filled) - from; from >= c.at && have > 0 {
-			n = min(n, have)
-		}
-		b, err := c.bytes(from, int(n))
-		if err != nil {
-			return 0, err
-		}
-		crc = crc32.Update(crc, table, b)
-		from += n
+// adoptSurvey makes the log ready for use, once the files are as the survey found them.
+func (l *Log) adoptSurvey(v *survey, holes []DamagedRange) error {
+	if len(l.mu.segments) == 0 {
+		return l.startEmpty(v.listing)
 	}
-	return crc, nil
+	if err := l.findEnd(v); err != nil {
+		return err
+	}
+	for i, s := range l.mu.segments {
+		if err := l.adoptSegment(v, i, holes); err != nil {
+			return err
+		}
+		s.closeLocked() // The log is not shared yet, so no lock is needed.
+	}
+	if err := l.recordLostRecoveryPoint(); err != nil {
+		return err
+	}
+	if l.mu.start > l.mu.end { // All records that survived were deleted.
+		return l.restart(l.mu.start, ReasonRequest)
+	}
+	if err := l.removeRecoveredSnapshots(v.listing); err != nil {
+		return err
+	}
+	l.mu.unconfirmed = v.unconfirmed
+	return l.adoptEpochs(&v.epochs)
 }
 
-// recoverSegment verifies a segment from position from on; the recovery point covers the bytes before that. It
-// durably truncates the file at the first invalid batch and rebuilds the indexes of the verified part. It returns
-// the segment's end offset.
-func (l *Log) recoverSegment(s *segment, from int64) (end model.Offset, cut bool, err error) {
+func (l *Log) startEmpty(ls dirListing) error {
+	start := l.storedStart
+	s, err := l.createSegment(start)
+	if err != nil {
+		return err
+	}
+	l.mu.segments, l.activeReady = []*segment{s}, true
+	l.mu.start, l.mu.end, l.mu.synced = start, start, start
+	if err := l.recordLostRecoveryPoint(); err != nil {
+		return err
+	}
+	return l.removeRecoveredSnapshots(ls)
+}
+
+// findEnd sets the log's offsets.
+func (l *Log) findEnd(v *survey) (err error) {
+	last, first := l.active(), l.mu.segments[0]
+	end := v.evidence.segments[len(l.mu.segments)-1].end
+	if end < 0 {
+		if end, err = l.readEnd(last); err != nil {
+			return err
+		}
+	}
+	l.mu.start, l.mu.end, l.mu.synced, l.trustedEnd = max(l.storedStart, first.base), end, end, end
+	read := int64(0)
+	for i, s := range slices.Backward(l.mu.segments) {
+		if from := v.from[i]; from >= 0 && s.size > from {
+			read += s.size - from
+			if l.trustedEnd = s.base; from > 0 {
+				l.trustedEnd = l.recoveryPoint.Offset
+			}
+		}
+	}
+	if read > 0 {
+		l.mu.synced = min(end, max(l.recoveryPoint.Offset, first.base))
+		l.event(Event{Kind: EventRecovered, Segment: last.base, Offset: end, Bytes: read})
+	}
+	if l.recoveryPoint.IsZero() || last.base != l.recoveryPoint.Segment || last.hasTxns {
+		l.mu.dirChanges++ // The directory entry of a file created after the recovery point may not be durable.
+	}
+	return nil
+}
+
+// readEnd finds the end of a trusted segment from its last index entry.
+func (l *Log) readEnd(s *segment) (end model.Offset, err error) {
 	if s.size == 0 {
-		s.setEmpty()
-		return s.base, false, l.recoverTxns(s, s.base)
+		return s.base, nil
+	}
+	_, end, err = l.intactEndBelow(s, math.MaxInt64)
+	return end, err
+}
+
+// adoptSegment writes the indexes of the i-th segment, and marks its damage.
+func (l *Log) adoptSegment(v *survey, i int, holes []DamagedRange) error {
+	s, from, sealed := l.mu.segments[i], v.from[i], i+1 < len(l.mu.segments)
+	for _, h := range holes {
+		if h.Segment == s.base {
+			s.health.damage = append(s.health.damage, h)
+			l.markSuspect(s, h.Err)
+		}
+	}
+	if _, recordedSize, _ := l.state.Load().segment(s.base, s.size); sealed && recordedSize >= 0 && s.size > recordedSize {
+		s.health.damage = []DamagedRange{{s.base, s.base, l.mu.segments[i+1].base, 0, s.size, errOffsetSum}}
+		l.markSuspect(s, errOffsetSum)
+	}
+	switch {
+	case from >= 0:
+		if err := l.rewrite(s, from); err != nil {
+			return err
+		}
+		s.indexMaxTime() // As in Kafka. A sealed segment needs this entry, and it is harmless for the active one.
+	case s.base == l.recoveryPoint.Segment && !l.recoveryPoint.IsZero():
+	case v.listing.indexed(s):
+		return nil
+	default:
+		return l.rebuildIndexes(s) // As Kafka does, because reads would be slow without them.
+	}
+	if err := l.recoverTxns(s, l.trustedEnd); err != nil { // The caller restores the later entries by replaying the batches.
+		return err
+	}
+	if sealed || from >= 0 && s.size > 0 {
+		return l.flushIndexes(s)
+	}
+	return nil
+}
+
+// rewrite overwrites a segment with its own contents from a position on. After a failed sync, the page cache holds
+// pages that are marked clean but are not on disk. The survey has read those, and the next sync would skip them.
+func (l *Log) rewrite(s *segment, from int64) error {
+	if l.opts.WrittenByKafka || from >= s.size {
+		return nil // Kafka's directories and copies are read in full, and were not synced by this broker.
 	}
 	h, err := l.openFile(s)
 	if err != nil {
-		return 0, false, err
-	}
-	defer h.release()
-	size := s.size
-	c := &batchChecker{file: h, pos: from, end: size, base: s.base, next: s.base}
-	c.buf = make([]byte, min(checkBlock, max(size-from, record.HeaderSize)))
-	s.setEmpty()
-	if from > 0 {
-		l.adoptRecoveryPoint(s)
-		s.size, s.synced = from, from
-		c.next = l.recoveryPoint.Offset
-		if err := s.times.loadFloor(l.fs); err != nil {
-			return 0, false, err
-		}
-	}
-	for c.pos < size {
-		pos := c.pos
-		n, bad, err := c.step()
-		if err != nil {
-			return 0, false, err
-		}
-		if bad != nil {
-			break
-		}
-		s.indexHeader(c.header, pos, n, l.opts.IndexInterval)
-		l.foundEpoch(c.header.LeaderEpoch(), c.header.BaseOffset())
-	}
-	if c.pos < size {
-		cut = true
-		if err := l.truncateFile(h, c.pos); err != nil {
-			return 0, false, err
-		}
-	}
-	if err := l.recoverTxns(s, min(c.next, l.trustedEnd)); err != nil {
-		return 0, false, err
-	}
-	s.indexMaxTime() // As in Kafka. A sealed segment needs this entry, and it is harmless for the active one.
-	err = l.flushIndexes(s)
-	s.closeLocked() // The log is not shared yet, so no lock is needed.
-	return c.next, cut, err
-}
-
-// foundEpoch collects the leader epochs of recovered batches until the log end offset is known.
-//
-// The checksum does not cover the leader epoch. An epoch that the controller has not assigned yet is therefore
-// treated as corrupt: it is skipped, and left for the scrubber to repair. There are two exceptions, in which the
-// metadata is assumed to be outdated instead: the next batch has the same epoch, or the log is a copy.
-func (l *Log) foundEpoch(e model.Epoch, start model.Offset) {
-	previous := l.previous
-	l.previous = EpochStart{e, start}
-	if next := l.opts.NextEpoch; next > 0 && e >= next && !l.opts.WrittenByKafka {
-		if previous.Epoch != e {
-			return
-		}
-		start = previous.Start
-	}
-	if n := len(l.recoveredEpochs); e >= 0 && (n == 0 || e > l.recoveredEpochs[n-1].Epoch) {
-		l.recoveredEpochs = append(l.recoveredEpochs, EpochStart{e, start})
-	}
-}
-
-func (l *Log) truncateFile(h *handle, size int64) error {
-	if err := h.Truncate(size); err != nil {
 		return err
 	}
-	return l.syncGuard.Do(h.Sync)
+	defer h.release()
+	buf := copyBuffers.Get().(*[]byte)
+	defer copyBuffers.Put(buf)
+	_, err = io.CopyBuffer(io.NewOffsetWriter(h, from), io.NewSectionReader(h, from, s.size-from), *buf)
+	return err
+}
+
+// removeRecoveredSnapshots removes the producer snapshots in the recovered range, which may have survived while the
+// transaction index did not. The caller then replays the range and finds the aborted transactions again.
+func (l *Log) removeRecoveredSnapshots(ls dirListing) error {
+	trusted := min(l.trustedEnd, l.mu.end)
+	if n := len(ls.snapshots); n == 0 || ls.snapshots[n-1] <= trusted {
+		return nil
+	}
+	if err := l.removeSnapshots(trusted); err != nil {
+		return err
+	}
+	return l.fs.SyncDir(l.dir)
 }
 
 // rebuildIndexes rebuilds both indexes of a trusted segment from its batch headers.
@@ -246,15 +266,4 @@ func (l *Log) rebuildIndexes(s *segment) error {
 	s.indexMaxTime()
 	l.event(Event{Kind: EventIndexRebuilt, Segment: s.base})
 	return l.flushIndexes(s)
-}
-
-// removeFiles removes a segment's .log file and indexes.
-func (l *Log) removeFiles(base model.Offset) error {
-	for _, suffix := range segmentSuffixes {
-		err := l.fs.Remove(l.path(base, suffix))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
 }

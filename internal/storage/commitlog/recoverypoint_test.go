@@ -22,14 +22,14 @@ func TestPendingRecoveryPointExcludesTruncatedRecords(t *testing.T) {
 		if together {
 			_, _ = FinishAll([]*PendingRecoveryPoint{m}, func() error {
 				if l.End() == n {
-					if err := l.Truncate(9); err != nil {
+					if err := l.Truncate(9, ReasonElection); err != nil {
 						t.Fatal(err)
 					}
 				}
 				return mem.SyncFS("/")
 			})
 		} else {
-			if err := l.Truncate(9); err != nil {
+			if err := l.Truncate(9, ReasonElection); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := m.Finish(); err != nil {

@@ -112,5 +112,6 @@ func (l *Log) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
 	s.maxTime, s.maxTimeOffset = fresh.maxTime, fresh.maxTimeOffset
 	s.firstKnown, s.firstTime = fresh.firstKnown, fresh.firstTime
 	s.aborted, s.hasTxns, s.txnsKnown, s.txnsDirty = aborted, len(aborted) > 0, true, false
+	s.txnsUnwritten, s.txnsUnsummed = false, s.hasTxns || s.base < l.state.Load().TxnsEnd
 	return nil
 }

@@ -3,7 +3,6 @@ package commitlog
 import (
 	"errors"
 	"io/fs"
-	"path/filepath"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -11,7 +10,7 @@ import (
 
 // A tiered log has two start offsets. Start is where its local segments begin. LogStart, which clients see, may be
 // lower, because the caller has copied the records in between to remote storage. The log remembers that range and its
-// leader epochs in RemoteFile. Other logs have no such file, and their two start offsets are equal.
+// leader epochs in its state. In other logs the two start offsets are equal.
 
 // Remote is the range of a log that is in remote storage.
 type Remote struct {
@@ -35,6 +34,17 @@ type RemoteSummary struct {
 	NewestTime int64 // The Time of the last segment.
 	// SweepDue is set if remote storage may hold abandoned uploads.
 	SweepDue bool
+}
+
+func (r *Remote) validate() error {
+	ok := !r.StorageID.IsZero() && r.Start >= 0 && r.End >= 0
+	for i, e := range r.Epochs {
+		ok = ok && e.Epoch >= 0 && (i == 0 || e.Epoch > r.Epochs[i-1].Epoch && e.Start > r.Epochs[i-1].Start)
+	}
+	if !ok {
+		return errors.New("invalid remote range")
+	}
+	return nil
 }
 
 // below returns the part of r that ends at or below an offset.
@@ -77,7 +87,7 @@ func (l *Log) Remote() (r Remote) {
 	return r
 }
 
-// SetLogStart is SetStart for both tiers. The change is durable after the next recovery point and StoreRemote.
+// SetLogStart is SetStart for both tiers. The change is durable after the next recovery point or StoreStart.
 func (l *Log) SetLogStart(o model.Offset) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -92,12 +102,18 @@ func (l *Log) SetLogStart(o model.Offset) error {
 	return nil
 }
 
-// StoreRemote makes the log start offset in RemoteFile durable.
-func (l *Log) StoreRemote() error {
-	if !l.isRemoteUnstored() {
-		return nil
+// StoreStart makes the log start offset durable.
+func (l *Log) StoreStart() error {
+	if l.isRemoteUnstored() {
+		return l.UpdateRemote(func(r *Remote) bool { return !r.StorageID.IsZero() })
 	}
-	return l.UpdateRemote(func(r *Remote) bool { return !r.StorageID.IsZero() })
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	start := l.LogStart()
+	return l.wrap("store log start offset", l.updateState(func(s *state) { s.Start = start }))
 }
 
 func (l *Log) isRemoteUnstored() bool {
@@ -106,7 +122,7 @@ func (l *Log) isRemoteUnstored() bool {
 	return l.mu.remoteUnstored
 }
 
-// storeStartBeforeDeletion makes the log start offset in RemoteFile durable, so that Open does not take the segments
+// storeStartBeforeDeletion makes the start of the remote range durable, so that Open does not take the segments
 // below it for lost. A failure is ignored, because a full disk needs the deletion all the more. The caller holds removal.
 func (l *Log) storeStartBeforeDeletion() {
 	if l.isRemoteUnstored() {
@@ -151,7 +167,7 @@ func (l *Log) SetRemote(r Remote) error {
 // storeRemote writes r and only then publishes it, because a segment may be evicted as soon as r covers it. Unless
 // mayLowerStart is set, a concurrent SetLogStart is kept. The caller holds removal.
 func (l *Log) storeRemote(r Remote, mayLowerStart bool) error {
-	if err := l.writeRemoteFile(remoteRecord{Remote: r}); err != nil {
+	if err := l.updateState(func(s *state) { s.Remote = &remoteRecord{Remote: r} }); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -165,7 +181,7 @@ func (l *Log) storeRemote(r Remote, mayLowerStart bool) error {
 }
 
 // DropRemoteUnless forgets the remote range unless it has the given storage id. The log then starts at its first local
-// record. The removal need not be durable, because the caller repeats the call after each Open.
+// record.
 func (l *Log) DropRemoteUnless(storageID model.UUID) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
@@ -178,12 +194,12 @@ func (l *Log) DropRemoteUnless(storageID model.UUID) error {
 	l.mu.Lock()
 	l.mu.remote, l.mu.remoteUnstored = nil, false
 	l.mu.Unlock()
-	return l.wrap("drop remote range", l.fs.Remove(filepath.Join(l.dir, RemoteFile)))
+	return l.wrap("drop remote range", l.updateState(func(s *state) { s.Remote = nil }))
 }
 
 // RestartAboveRemote removes all local records and continues the log at r.End, with the producer snapshot for that
 // offset. The change is atomic, and durable when it returns.
-func (l *Log) RestartAboveRemote(r Remote, producers []byte) error {
+func (l *Log) RestartAboveRemote(r Remote, producers []byte, why Reason) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	l.append.Lock()
@@ -194,23 +210,24 @@ func (l *Log) RestartAboveRemote(r Remote, producers []byte) error {
 	if err := r.validate(); err != nil {
 		return l.wrap("restart", err)
 	}
-	return l.wrap("restart", l.restartAbove(r.withEpochs(r.Epochs), producers))
+	return l.wrap("restart", l.restartAbove(r.withEpochs(r.Epochs), producers, why))
 }
 
 // restartAbove records the restart first, so that Open can complete it. A log that was emptied but lacked its remote
 // range would claim that all earlier records are deleted.
-func (l *Log) restartAbove(r Remote, producers []byte) error {
-	if err := l.writeRemoteFile(remoteRecord{Remote: r, Restarting: true, Producers: producers}); err != nil {
+func (l *Log) restartAbove(r Remote, producers []byte, why Reason) error {
+	restarting := &remoteRecord{Remote: r, Restarting: true, Producers: producers}
+	if err := l.updateState(func(s *state) { s.Remote = restarting }); err != nil {
 		return err
 	}
-	if err := l.finishRestartAbove(r, producers); err != nil {
+	if err := l.finishRestartAbove(r, producers, why); err != nil {
 		return l.fail(err)
 	}
 	return nil
 }
 
-func (l *Log) finishRestartAbove(r Remote, producers []byte) error {
-	if err := l.restart(r.End); err != nil {
+func (l *Log) finishRestartAbove(r Remote, producers []byte, why Reason) error {
+	if err := l.restart(r.End, why); err != nil {
 		return err
 	}
 	var local []EpochStart
@@ -231,22 +248,22 @@ func (l *Log) finishRestartAbove(r Remote, producers []byte) error {
 
 // restartTruncated empties the log for a truncation. If exactly the local records go, the remote ones and their
 // producer state stay.
-func (l *Log) restartTruncated(to model.Offset) error {
+func (l *Log) restartTruncated(to model.Offset, why Reason) error {
 	r := l.Remote()
 	if to != l.Start() || r.Start == to {
-		return l.restartWithoutRemote(to)
+		return l.restartWithoutRemote(to, why)
 	}
 	producers, err := l.readSnapshot(to)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return l.restartAbove(r.below(to), producers)
+	return l.restartAbove(r.below(to), producers, why)
 }
 
 // restartWithoutRemote empties the log in both tiers.
-func (l *Log) restartWithoutRemote(at model.Offset) error {
+func (l *Log) restartWithoutRemote(at model.Offset, why Reason) error {
 	r := l.Remote()
-	if err := l.restart(at); err != nil || r.StorageID.IsZero() {
+	if err := l.restart(at, why); err != nil || r.StorageID.IsZero() {
 		return err
 	}
 	if err := l.storeRemote(Remote{StorageID: r.StorageID, Start: at, End: at, CheckedEpoch: r.CheckedEpoch}, true); err != nil {

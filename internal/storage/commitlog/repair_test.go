@@ -96,7 +96,7 @@ func fetchFrom(logs ...*Log) func(context.Context, model.Offset, model.Offset) (
 // consume reads a log as a consumer does, until the first error.
 func consume(l *Log, maxBytes int) (all []byte, _ error) {
 	for from := l.Start(); from < l.End(); {
-		v, err := l.ReadChecked(from, l.End(), maxBytes, true)
+		v, err := l.ReadVerified(from, l.End(), maxBytes, true)
 		if err != nil {
 			return all, err
 		}
@@ -461,7 +461,7 @@ func TestTruncationDoesNotMakeScrubSkipSegment(t *testing.T) {
 	s := plainLog(t)
 	s.flip(t, FileName(0, logSuffix), 70*8)
 	l := s.open(t)
-	err := l.Scrub(t.Context(), ScrubOptions{Pace: func(context.Context, int) error { return l.Truncate(30) }})
+	err := l.Scrub(t.Context(), ScrubOptions{Pace: func(context.Context, int) error { return l.Truncate(30, ReasonElection) }})
 	if err != nil || len(l.Damaged()) != 1 {
 		t.Errorf("damage %v, %v", l.Damaged(), err)
 	}
@@ -476,8 +476,8 @@ func TestTombstoneRemovalOffsetSurvivesRestart(t *testing.T) {
 	put(t, l, "c=1")
 	mustClean(t, l, at(testNow.Add(2*time.Hour)), func(o *CleanOptions) { o.RemovalLimit = func() model.Offset { return 3 } })
 	expectContents(t, l, "3:b 4:c=1")
-	if end, err := store(t, fs, l).open(t).RemovedEnd(); end != 3 || err != nil {
-		t.Errorf("removed end %d, %v", end, err)
+	if end := store(t, fs, l).open(t).RemovedEnd(); end != 3 {
+		t.Errorf("removed end %d", end)
 	}
 }
 
@@ -487,8 +487,8 @@ func TestOutdatedRecoveryPointIsNotTrusted(t *testing.T) {
 		"regrown segment": func(s storedLog) {
 			s.edit(t, FileName(24, logSuffix), func(b []byte) []byte { return b[:batchBytes] })
 			l := s.open(t)
-			if lost, err := l.DetectLoss(0); !lost || err != nil {
-				t.Fatal(lost, err)
+			if !l.Lost() {
+				t.Fatal("the loss is not reported")
 			}
 			for i := range 5 {
 				mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, int64(2000+i), "a=1", "b=2"), 4)
@@ -515,7 +515,7 @@ func TestOutdatedRecoveryPointIsNotTrusted(t *testing.T) {
 func TestOldTruncationDoesNotOverrideCleanShutdown(t *testing.T) {
 	s := plainLog(t)
 	l := s.open(t)
-	if err := l.Truncate(2); err != nil {
+	if err := l.Truncate(2, ReasonElection); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {

@@ -49,24 +49,21 @@ func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []Damage
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
 	x.writer.segment.health.suspect = true // The next scrub verifies the result, and finds what is still missing.
-	if next < r.endOf(s) {
-		r.l.distrustLocked(r.endOf(s))
-	}
 	return nil
 }
 
 // abortedIn returns the transaction index of a segment. If it cannot be read, the other
 // replica and the next full scrub supply its entries.
 func (r *repair) abortedIn(s *segment) []AbortedTxn {
-	_ = r.l.loadAborted(s)
+	stored, _ := r.l.abortedIn(s)
 	r.l.mu.Lock()
 	defer r.l.mu.Unlock()
 	// The corrected index may have been made while the segment was still growing.
 	correct := s.health.aborted
 	if correct == nil {
-		return s.aborted
+		return stored
 	}
-	return slices.Concat(correct, slices.DeleteFunc(slices.Clone(s.aborted), func(t AbortedTxn) bool { return t.Last < s.health.scrubbedTo }))
+	return slices.Concat(correct, slices.DeleteFunc(slices.Clone(stored), func(t AbortedTxn) bool { return t.Last < s.health.scrubbedTo }))
 }
 
 // fill writes the new file and returns the offset up to which the file is complete. That is the base offset of the
@@ -169,7 +166,7 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	if err := l.completeSwap(nil, added, suffixes); err != nil {
 		return l.fail(err)
 	}
-	return nil
+	return l.recordSwapped(added, w.aborted)
 }
 
 // Placeholder is a [RepairOptions.Fetch] that discards the damaged records. It covers their offsets with an empty

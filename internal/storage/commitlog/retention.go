@@ -87,8 +87,8 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 	if r.UploadedBelow > 0 {
 		r.Limit = min(r.Limit, r.UploadedBelow, l.Remote().End)
 	}
-	n, err := l.deletableCount(now, r)
-	if err != nil || n == 0 {
+	n, err := l.releaseDeletable(now, r)
+	if n == 0 {
 		return nil, err
 	}
 	l.mu.Lock()
@@ -101,11 +101,11 @@ func (l *Log) detachDeletable(now time.Time, r Retention) ([]*segment, error) {
 		s.gone = true
 		s.closeLocked()
 	}
-	return dropped, nil
+	return dropped, nil // An error about a later segment recurs at the next call.
 }
 
-// deletableCount returns how many of the oldest segments may be deleted.
-func (l *Log) deletableCount(now time.Time, r Retention) (int, error) {
+// releaseDeletable releases the oldest segments as long as there is a reason, and returns their number.
+func (l *Log) releaseDeletable(now time.Time, r Retention) (int, error) {
 	surplus := l.Size() - r.Bytes
 	sealed := len(l.mu.segments) - 1
 	for i, s := range l.mu.segments[:sealed] {
@@ -113,16 +113,25 @@ func (l *Log) deletableCount(now time.Time, r Retention) (int, error) {
 		if end > r.Limit || l.dependsOnJournal(end) { // The segment may have been sealed since Retain checked.
 			return i, nil
 		}
-		dropped := r.All || end <= l.Start() || i < r.Oldest || r.Bytes > 0 && surplus >= s.size
-		if !dropped && r.Age > 0 {
-			old, err := l.olderThan(s, now.Add(-r.Age))
-			if err != nil {
+		why := ReasonRetention
+		if r.UploadedBelow > 0 {
+			why = ReasonUploaded
+		}
+		switch {
+		case end <= l.Start():
+			why = ReasonRequest
+		case i < r.Oldest:
+			why = ReasonDiskSpace
+		case r.All || r.Bytes > 0 && surplus >= s.size:
+		case r.Age <= 0:
+			return i, nil
+		default:
+			if old, err := l.olderThan(s, now.Add(-r.Age)); err != nil || !old {
 				return i, err
 			}
-			dropped = old
 		}
-		if !dropped {
-			return i, nil
+		if err := l.release(EventDeleted, why, removal{s, 0, s.base, end}); err != nil {
+			return i, err
 		}
 		surplus -= s.size
 	}
@@ -155,7 +164,6 @@ func (l *Log) renameToDeleted(dropped []*segment) error {
 				return err
 			}
 		}
-		l.event(Event{Kind: EventDeleted, Segment: s.base, Offset: s.base, Bytes: s.size})
 	}
 	return nil
 }

@@ -1,31 +1,52 @@
 package commitlog
 
 import (
+	"context"
+	"errors"
+
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
 
-// Scan calls each with every batch from the one that holds offset `from` up to the current log end offset. The
-// batch is valid only during the call. An error from each ends the scan and is returned unchanged.
+// Scan calls each with every batch from the one that holds offset `from` up to the current log end offset, after
+// verifying it as [Log.ReadVerified] does. The batch is valid only during the call. An error from each ends the scan and
+// is returned unchanged.
 func (l *Log) Scan(from model.Offset, each func(record.Batch) error) error {
-	return l.scan(from, l.End(), l.Read, each)
+	return l.ScanBelow(from, l.End(), each)
 }
 
 // ScanBelow is [Log.Scan] for the batches below end.
 func (l *Log) ScanBelow(from, end model.Offset, each func(record.Batch) error) error {
-	return l.scan(from, end, l.Read, each)
+	return l.scan(&from, end, each)
 }
 
-// ScanChecked is [Log.Scan] with the verification of [Log.ReadChecked].
-func (l *Log) ScanChecked(from model.Offset, each func(record.Batch) error) error {
-	return l.scan(from, l.End(), l.ReadChecked, each)
+// Replay is [Log.Scan], but it skips damaged records. It reports whether there were none.
+func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete bool, err error) {
+	complete = true
+	for scrubbedAt := model.NoOffset; ; {
+		if err = l.scan(&from, l.End(), each); !errors.Is(err, ErrDamaged) {
+			return complete, err
+		}
+		if end, ok := l.damagedEnd(from); ok {
+			from, complete = end, false
+			continue
+		}
+		if scrubbedAt == from {
+			return false, err
+		}
+		// Find out how far the damage reaches.
+		if scrubbedAt, err = from, l.Scrub(context.Background(), ScrubOptions{SuspectOnly: true}); err != nil {
+			return false, err
+		}
+	}
 }
 
-func (l *Log) scan(from, end model.Offset, read func(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error), each func(record.Batch) error) error {
+// scan advances *from past the batches that each has taken.
+func (l *Log) scan(from *model.Offset, end model.Offset, each func(record.Batch) error) error {
 	buf := *copyBuffers.Get().(*[]byte)
 	defer func() { copyBuffers.Put(&buf) }()
-	for from < end {
-		v, err := read(from, end, copyBlock, true)
+	for *from < end {
+		v, err := l.ReadVerified(*from, end, copyBlock, true)
 		if err != nil {
 			return err
 		}
@@ -40,7 +61,7 @@ func (l *Log) scan(from, end model.Offset, read func(from, limit model.Offset, m
 		if err := eachBatch(b, each); err != nil {
 			return err
 		}
-		from = v.End()
+		*from = v.End()
 	}
 	return nil
 }

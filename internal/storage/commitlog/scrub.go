@@ -8,7 +8,6 @@ import (
 	"syscall"
 
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/record"
 )
 
 // scrubBlock is how many bytes a scrub reads at once. Pace is called after each block.
@@ -133,7 +132,7 @@ func (x *segmentScrub) publish(err error) (current bool) {
 		h.scrubbedTo = x.end
 	}
 	if len(x.damage) > 0 {
-		l.distrustLocked(x.end)
+		l.appendedFrom.Store(max(l.appendedFrom.Load(), int64(x.end)))
 	}
 	return true
 }
@@ -223,8 +222,7 @@ func (x *segmentScrub) walk() error {
 // ordinary damage, because rewriting it lets the disk remap it.
 func (x *segmentScrub) batchAt(pos int64) (size int64, bad, err error) {
 	c := &x.checker
-	c.pos, c.next = pos, x.segment.base
-	size, bad, err = c.step()
+	size, bad, err = c.batchAt(pos)
 	if isMalformed(err) || errors.Is(err, syscall.EIO) {
 		c.filled = 0
 		return 0, err, nil
@@ -297,39 +295,7 @@ func (x *segmentScrub) skipDamage(pos, size int64) (int64, error) {
 	if size > 0 {
 		return pos + size, nil
 	}
-	// The length field is tried first, because a search could stop at a batch that is the
-	// payload of a record.
-	if n := x.plausibleSize(pos); n > 0 {
-		if pos+n == x.size {
-			return x.size, nil
-		}
-		if _, bad, err := x.batchAt(pos + n); bad == nil {
-			return pos + n, err
-		}
-	}
-	for pos++; pos+record.HeaderSize <= x.size; pos++ {
-		head, err := x.checker.bytes(pos, record.HeaderSize)
-		if err != nil {
-			x.checker.filled = 0
-			pos += scrubBlock / 16 // An unreadable page, or the file ends early.
-		} else if b := record.Batch(head); b.BaseOffset() >= x.summary.end && b.BaseOffset() < x.end && (b.Magic() == record.MagicV2 || record.IsOld(b)) {
-			if _, bad, err := x.batchAt(pos); bad == nil {
-				return pos, err
-			}
-		}
-		if err := x.paceTo(pos); err != nil {
-			return 0, err
-		}
-	}
-	return x.size, nil
-}
-
-// plausibleSize returns the size that the header at a position claims, or 0.
-func (x *segmentScrub) plausibleSize(pos int64) int64 {
-	sc := newScanner(x.checker.file, pos, x.size)
-	defer sc.close()
-	sc.next()
-	return sc.size
+	return x.checker.findBatch(pos, x.summary.end, x.end, x.batchAt, x.paceTo)
 }
 
 // baseAt returns the base offset that the header at a position claims, or where the segment ends.
@@ -350,9 +316,7 @@ func (x *segmentScrub) checkEnd() error {
 	}
 	from, missing := x.summary.end, x.summary.end < x.end
 	if x.sealed {
-		if ok, err := l.checkOffsetSum(s, x.size, x.summary); err != nil {
-			return err
-		} else if !ok && n == 0 {
+		if n == 0 && !l.matchesRecord(s, x.size, x.summary) {
 			x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errOffsetSum}}
 			return nil
 		}

@@ -75,64 +75,21 @@ func (i *indexScrub) finish(x *segmentScrub) error {
 	return indexError(x.segment, i.wrong)
 }
 
-// txnScrub follows the transactions of a log from its first segment on, and compares the
-// abort markers with the transaction indexes. A nil *txnScrub checks nothing.
+// txnScrub compares the abort markers of a log with its transaction indexes. A nil *txnScrub checks nothing.
 type txnScrub struct {
-	start model.Offset // The log start offset when the scrub began.
-	// open maps each producer to the first offset of its open transaction. ended maps each producer to the offset of its
-	// last marker.
-	open, ended map[model.ProducerID]model.Offset
-	// segments are the segments read so far. markers are the abort markers of the current segment.
+	*txnTracker
+	// segments are the segments read so far.
 	segments []*segment
-	markers  []abortMarker
 }
 
-// abortMarker is an abort marker, with the index entry that the batches before it imply.
-// First is model.NoOffset if compaction or retention has removed the transaction's records.
-type abortMarker struct {
-	AbortedTxn
-	// notBefore is the lowest offset at which the transaction can have started.
-	notBefore model.Offset
-}
-
-func newTxnScrub(l *Log) *txnScrub {
-	return &txnScrub{start: l.Start(), open: map[model.ProducerID]model.Offset{}, ended: map[model.ProducerID]model.Offset{}}
-}
+func newTxnScrub(l *Log) *txnScrub { return &txnScrub{txnTracker: newTxnTracker(l.Start())} }
 
 // batch takes the batch that the scrub has just verified.
 func (t *txnScrub) batch(x *segmentScrub, pos, size int64) error {
-	b := x.checker.header
-	if t == nil || !b.IsTransactional() {
+	if t == nil {
 		return nil
 	}
-	id := b.ProducerID()
-	first, open := t.open[id]
-	if !b.IsControl() {
-		if !open && b.Count() > 0 && b.BaseOffset() >= t.start {
-			t.open[id] = b.BaseOffset()
-		}
-		return nil
-	}
-	m := abortMarker{AbortedTxn{id, model.NoOffset, b.BaseOffset(), b.End()}, t.ended[id]}
-	delete(t.open, id)
-	t.ended[id] = b.End()
-	whole, err := x.checker.bytes(pos, int(min(size, scrubBlock)))
-	if err != nil || !isAbortMarker(whole) {
-		return err
-	}
-	if open {
-		m.First = first
-	}
-	for _, first := range t.open {
-		m.LastStable = min(m.LastStable, first)
-	}
-	t.markers = append(t.markers, m)
-	return nil
-}
-
-func isAbortMarker(b record.Batch) bool {
-	c, err := b.Control()
-	return err == nil && c.Type == record.Abort
+	return t.add(&x.checker, pos, size)
 }
 
 // finish returns the correct entries if the segment's transaction index is wrong. In that case the result is never
@@ -156,7 +113,7 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 			correct = append(correct, stored[i])
 		case m.First != model.NoOffset:
 			// The entry of a marker that was just appended may not be written yet.
-			wrong = wrong || x.sealed || int64(m.Last) < l.recentFrom.Load()
+			wrong = wrong || x.sealed || m.Last < l.state.Load().TxnsEnd
 			correct = append(correct, m.AbortedTxn)
 		}
 	}

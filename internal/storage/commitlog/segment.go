@@ -52,7 +52,9 @@ type segment struct {
 	// hasTxns is set if there is a .txnindex, and aborted is its content once txnsKnown is set. Guarded by mu.
 	hasTxns, txnsKnown bool
 	aborted            []AbortedTxn
-	txnsDirty          bool
+	// txnsDirty is set if the file is not synced, txnsUnwritten if aborted was rebuilt and is not in the file, and
+	// txnsUnsummed if the state lacks its checksum. Guarded by mu.
+	txnsDirty, txnsUnwritten, txnsUnsummed bool
 
 	// snapshotDirty is set while the producer snapshot at base is not synced. Guarded by mu.
 	snapshotDirty bool
@@ -212,102 +214,6 @@ func (l *Log) loadIndexes(s *segment) error {
 		return err
 	}
 	return s.times.loadFloor(l.fs)
-}
-
-// loadTimes finds the greatest timestamp of a segment. Callers need not hold a lock, but unless timesKnown is set,
-// the segment must not grow during the call.
-func (l *Log) loadTimes(s *segment) error {
-	l.mu.Lock()
-	known, size, times, offsets := s.timesKnown, s.size, &s.times, &s.offsets
-	l.mu.Unlock()
-	if known {
-		return nil
-	}
-	if err := l.loadIndex(offsets, isValidOffsetEntry); err != nil {
-		return err
-	}
-	if err := l.loadIndex(times, isValidTimeEntry); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	offs, tms := s.offsets, s.times
-	l.mu.Unlock()
-	ts, at, err := l.findTimes(s, offs, tms, size)
-	if err != nil {
-		return err
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !s.timesKnown {
-		s.timesKnown, s.maxTime, s.maxTimeOffset = true, ts, at
-	}
-	return nil
-}
-
-// findTimes returns the largest timestamp, from the last time index entry and the batches after the last indexed
-// one. Without a time index it scans all headers.
-func (l *Log) findTimes(s *segment, offsets, times sparseIndex, size int64) (maxTime int64, at model.Offset, err error) {
-	maxTime, at = record.NoTimestamp, s.base
-	pos := int64(0)
-	var e [timeWidth]byte
-	hasTime, err := times.last(l.fs, &e)
-	if err != nil {
-		return 0, 0, err
-	}
-	if hasTime {
-		ts, rel := entryTime(e[:])
-		maxTime, at = ts, s.base+model.Offset(rel)
-	}
-	if ok, err := offsets.last(l.fs, &e); err != nil {
-		return 0, 0, err
-	} else if ok && hasTime {
-		_, p := entryOffset(e[:])
-		pos = int64(p)
-	}
-	h, err := l.openFile(s)
-	if err != nil {
-		return 0, 0, err
-	}
-	defer h.release()
-	sc := newScanner(h, pos, size)
-	defer sc.close()
-	for sc.next() {
-		if ts := sc.header.MaxTimestamp(); ts > maxTime {
-			maxTime, at = ts, sc.header.LastOffset()
-		}
-	}
-	return maxTime, at, unlessMalformed(sc.err)
-}
-
-// loadFirstTime finds the max timestamp of the first batch.
-func (l *Log) loadFirstTime(s *segment) error {
-	if s.firstKnown || s.size == 0 {
-		return nil
-	}
-	h, err := l.openFile(s)
-	if err != nil {
-		return err
-	}
-	defer h.release()
-	ts, err := firstTime(h)
-	if err == nil {
-		s.firstKnown, s.firstTime = true, ts
-	}
-	return unlessMalformed(err)
-}
-
-// firstTime is the max timestamp of the first batch of a file.
-func firstTime(h *handle) (int64, error) {
-	size, err := h.Size()
-	if err != nil {
-		return 0, err
-	}
-	sc := newScanner(h, 0, size)
-	defer sc.close()
-	if !sc.next() {
-		return 0, noEOF(sc.err)
-	}
-	return sc.header.MaxTimestamp(), nil
 }
 
 // errInvalidHeader reports a batch header whose offsets are impossible at its position.

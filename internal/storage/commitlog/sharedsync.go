@@ -118,13 +118,21 @@ func (m *PendingRecoveryPoint) finishSynced(stageErr error) (RecoveryPoint, erro
 	if err := l.FinishSync(m.sync, nil); err != nil || stageErr != nil {
 		return RecoveryPoint{}, errors.Join(err, stageErr)
 	}
+	if err := m.finishEpochs(); err != nil {
+		return RecoveryPoint{}, l.wrap("recovery point", err)
+	}
+	return m.complete()
+}
+
+func (m *PendingRecoveryPoint) finishEpochs() error {
+	l := m.log
 	l.epochs.mu.Lock()
 	defer l.epochs.mu.Unlock()
 	if m.stagedEpochsLocked() {
 		l.epochs.mu.unflushed = !slices.Equal(m.staged.epochs, l.epochs.mu.list)
-		return m.recoveryPoint, nil
+		return nil
 	}
-	return m.recoveryPoint, l.wrap("recovery point", l.flushEpochsLocked())
+	return l.flushEpochsLocked()
 }
 
 func (m *PendingRecoveryPoint) snapshotFile() string {

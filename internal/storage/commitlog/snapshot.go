@@ -12,6 +12,10 @@ import (
 // maxSnapshot limits how many bytes of a snapshot are read. Each entry of each producer takes 66 bytes.
 const maxSnapshot = 1 << 30
 
+// NoSnapshot stands for a producer state that is not known. Unlike nil, which stands for an empty one, it makes the next
+// startup replay the log from an earlier snapshot.
+func NoSnapshot() []byte { return []byte{} }
+
 // WriteSnapshot writes the producer snapshot for an offset. It is not durable until the next recovery point; its
 // checksum shows whether it survived a crash.
 func (l *Log) WriteSnapshot(at model.Offset, b []byte) error {
@@ -137,6 +141,7 @@ func (l *Log) RecoveryPointStored(m RecoveryPoint) {
 	if l.Err() != nil {
 		return // Another log may now own the directory.
 	}
+	l.forgetGaps(m)
 	list, err := l.snapshots()
 	if err != nil {
 		return // The cleanup is optional.

@@ -170,11 +170,12 @@ type PendingRecoveryPoint struct {
 	snapshot      []byte
 	sync          PendingSync
 	indexes       []string
+	txns          unsummedTxns
 	staged        staged
 }
 
 // BeginRecoveryPoint captures the state for a new recovery point, without syncing anything. snapshot is the encoded
-// producer state at the log end offset, or nil if it is empty. The caller must not move the log end offset until
+// producer state at the log end offset, nil if it is empty, or [NoSnapshot]. The caller must not move the log end offset until
 // BeginRecoveryPoint returns.
 func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error) {
 	l.append.Lock()
@@ -189,11 +190,20 @@ func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error)
 	if err := l.flushIndexes(active); err != nil {
 		return nil, l.wrap("recovery point", err)
 	}
+	l.rebuilt.Store(false)
+	txns, err := l.collectUnsummedTxns()
+	if err != nil {
+		return nil, l.wrap("recovery point", err)
+	}
+	epochs, err := l.localEpochs()
+	if err != nil {
+		return nil, l.wrap("recovery point", err)
+	}
 	sync, err := l.BeginSync()
 	if err != nil {
 		return nil, l.wrap("recovery point", err)
 	}
-	m := &PendingRecoveryPoint{log: l, snapshot: slices.Clone(snapshot), sync: sync}
+	m := &PendingRecoveryPoint{log: l, sync: sync, txns: txns}
 	l.pendingRecoveryPoints.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -201,12 +211,12 @@ func (l *Log) BeginRecoveryPoint(snapshot []byte) (*PendingRecoveryPoint, error)
 		Offset: l.mu.end, Segment: active.base, Position: active.size, Start: l.mu.start,
 		MaxTimestamp: active.maxTime, MaxTimestampOffset: active.maxTimeOffset,
 		IndexEntries: int32(active.offsets.count()), TimeEntries: int32(active.times.count()),
-		Producers: snapshot != nil, Generation: l.mu.generation,
+		Producers: snapshot != nil, Generation: l.mu.generation, EpochSum: epochSum(epochs, l.mu.start, l.mu.end),
 	}
 	m.collectIndexesLocked()
 	l.snapshotOffset = model.NoOffset
-	if snapshot != nil {
-		l.snapshotOffset = m.recoveryPoint.Offset
+	if len(snapshot) > 0 {
+		m.snapshot, l.snapshotOffset = slices.Clone(snapshot), m.recoveryPoint.Offset
 	}
 	return m, nil
 }
@@ -244,6 +254,15 @@ func (m *PendingRecoveryPoint) Finish() (RecoveryPoint, error) {
 	if stageErr != nil {
 		return RecoveryPoint{}, m.log.wrap("recovery point", stageErr)
 	}
+	return m.complete()
+}
+
+// complete is the last step, once all files are durable.
+func (m *PendingRecoveryPoint) complete() (RecoveryPoint, error) {
+	if err := m.storeTxnSums(); err != nil {
+		return RecoveryPoint{}, m.log.wrap("recovery point", err)
+	}
+	m.recoveryPoint.Revision = m.log.state.Load().Revision
 	return m.recoveryPoint, nil
 }
 

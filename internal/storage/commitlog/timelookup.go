@@ -89,7 +89,7 @@ func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 		t, _ := entryTime(e)
 		return t >= ts
 	})
-	if err == nil && n > 0 {
+	if err == nil && n > 0 && l.isTimeEntryConfirmed(s, e[:]) {
 		_, rel := entryTime(e[:])
 		start = max(start, s.base+model.Offset(rel))
 	}
@@ -117,6 +117,19 @@ func (l *Log) searchSegment(s *segment, ts int64) (TimePoint, error) {
 		err = nil
 	}
 	return point, err
+}
+
+func (l *Log) isTimeEntryConfirmed(s *segment, entry []byte) bool {
+	l.mu.Lock()
+	h, err := l.openLocked(s)
+	r := readState{file: h, segment: s, base: s.base, size: s.size, offsets: s.offsets}
+	l.mu.Unlock()
+	if err != nil {
+		return false
+	}
+	defer h.release()
+	_, confirmed := l.confirmTimeEntry(r, entry)
+	return confirmed
 }
 
 // walkSegment calls each for every batch header, starting with the batch that holds an offset.

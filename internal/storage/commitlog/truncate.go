@@ -10,15 +10,15 @@ import (
 // Truncate removes every batch that reaches to or past the given offset. When it returns, both the truncation and
 // the remaining data are durable. An offset at or above the log end offset changes nothing. An offset at or below
 // the base of the first segment empties the log and restarts it there.
-func (l *Log) Truncate(to model.Offset) error {
+func (l *Log) Truncate(to model.Offset, why Reason) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	l.append.Lock()
 	defer l.append.Unlock()
-	return l.wrap("truncate", l.truncate(to))
+	return l.wrap("truncate", l.truncate(to, why))
 }
 
-func (l *Log) truncate(to model.Offset) error {
+func (l *Log) truncate(to model.Offset, why Reason) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
@@ -26,24 +26,27 @@ func (l *Log) truncate(to model.Offset) error {
 		return nil
 	}
 	if to <= l.mu.segments[0].base {
-		return l.restartTruncated(to)
+		return l.restartTruncated(to, why)
 	}
 	keep := l.segmentIndexOf(to - 1)
 	s := l.mu.segments[keep]
-	pos, end, err := l.truncationPoint(s, to)
+	pos, end, err := l.intactEndBelow(s, to)
 	if err != nil {
 		return err
 	}
-	if err := l.dropSegmentRecords(end); err != nil {
+	aborted, err := l.abortedIn(s)
+	if err != nil {
 		return err
 	}
-	if err := l.recordTruncation(truncation{offset: end, segment: s.base}); err != nil {
+	if err := l.release(EventTruncated, why, l.removalsFrom(keep, pos, end)...); err != nil {
+		return err
+	}
+	if err := l.recordTruncation(truncation{Offset: end, Segment: s.base}, aborted); err != nil {
 		return err
 	}
 	if err := l.truncateSegments(keep+1, s, pos, end); err != nil {
 		return l.fail(err) // The truncation is half done. Only reopening the log recovers its state.
 	}
-	l.event(Event{Kind: EventTruncated, Segment: s.base, Offset: end})
 	return nil
 }
 
@@ -53,22 +56,38 @@ func (l *Log) segmentIndexOf(o model.Offset) int {
 	return l.segmentIndexLocked(o)
 }
 
-// truncationPoint returns the file position at which the batches below an offset end, and the end offset of the last of
-// them.
-func (l *Log) truncationPoint(s *segment, to model.Offset) (pos int64, end model.Offset, err error) {
+// intactEndBelow returns the position and offset at which the last intact batch below an offset ends in a segment.
+func (l *Log) intactEndBelow(s *segment, to model.Offset) (pos int64, end model.Offset, err error) {
 	h, err := l.openFile(s)
 	if err != nil {
 		return 0, 0, err
 	}
 	defer h.release()
 	r := readState{segment: s, base: s.base, size: s.size, offsets: s.offsets, generation: l.mu.generation}
-	sc := newScanner(h, l.lastBefore(&r, to, s.size), s.size)
-	defer sc.close()
-	end = s.base
-	for sc.next() && sc.header.LastOffset() < to {
-		end = sc.header.End()
+	for from := l.lastBefore(&r, to, s.size); ; from = 0 { // If the indexed batch is not usable, read the whole segment.
+		pos, end = 0, s.base
+		w, first := newWalk(h, s.base, s.size, from, s.base), int64(-1)
+		w.sparse = true
+		err := w.run(func(b record.Batch, position, size int64) bool {
+			if b.LastOffset() >= to {
+				return false
+			}
+			if pos, end = position+size, b.End(); first < 0 {
+				first = position
+			}
+			return true
+		})
+		if err != nil || first == from || from == 0 {
+			return pos, end, err
+		}
 	}
-	return sc.pos, end, sc.err
+}
+
+func (l *Log) truncateFile(h *handle, size int64) error {
+	if err := h.Truncate(size); err != nil {
+		return err
+	}
+	return l.syncGuard.Do(h.Sync)
 }
 
 // truncateSegments removes the segments from index firstRemoved on and shortens s.
@@ -82,8 +101,9 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	l.mu.start, l.mu.synced, l.mu.journaled = min(l.mu.start, end), min(l.mu.synced, end), min(l.mu.journaled, end)
 	shrunk := pos < s.size
 	s.size = pos
-	s.health = segmentHealth{suspect: len(s.health.damage) > 0}
-	l.recentFrom.Store(min(l.recentFrom.Load(), int64(end)))
+	remaining := slices.DeleteFunc(slices.Clone(s.health.damage), func(d DamagedRange) bool { return d.End >= pos })
+	s.health = segmentHealth{suspect: len(s.health.damage) > 0, damage: remaining}
+	l.forgetRecoveryLocked(end)
 	l.mu.Unlock()
 	for _, r := range slices.Backward(removed) {
 		l.mu.Lock()
@@ -116,6 +136,15 @@ func (l *Log) truncateSegments(firstRemoved int, s *segment, pos int64, end mode
 	}
 	l.activeReady = false
 	return l.fs.SyncDir(l.dir)
+}
+
+// forgetRecoveryLocked withdraws what Open found out about the records from end on. The caller also holds append.
+func (l *Log) forgetRecoveryLocked(end model.Offset) {
+	l.trustedEnd, l.mu.unconfirmed = min(l.trustedEnd, end), model.NoOffset
+	l.appendedFrom.Store(int64(end))
+	if l.recoveryPoint.Offset > end {
+		l.recoveryPoint = RecoveryPoint{Producers: true}
+	}
 }
 
 // truncateSegment truncates a segment file and its indexes.
@@ -179,7 +208,7 @@ func (l *Log) syncAfterTruncation() error {
 
 // TruncateFullyAndStartAt removes all records and restarts the empty log at an offset. The change is durable when
 // it returns.
-func (l *Log) TruncateFullyAndStartAt(o model.Offset) error {
+func (l *Log) TruncateFullyAndStartAt(o model.Offset, why Reason) error {
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	l.append.Lock()
@@ -187,20 +216,19 @@ func (l *Log) TruncateFullyAndStartAt(o model.Offset) error {
 	if err := l.Err(); err != nil {
 		return err
 	}
-	return l.wrap("truncate", l.restartWithoutRemote(o))
+	return l.wrap("truncate", l.restartWithoutRemote(o, why))
 }
 
-func (l *Log) restart(o model.Offset) error {
-	if err := l.dropSegmentRecords(0); err != nil {
+func (l *Log) restart(o model.Offset, why Reason) error {
+	if err := l.release(EventTruncated, why, l.removalsFrom(0, 0, 0)...); err != nil {
 		return err
 	}
-	if err := l.recordTruncation(truncation{offset: o, segment: o, restart: true, pending: true}); err != nil {
+	if err := l.recordTruncation(truncation{Offset: o, Segment: o, Restart: true, Pending: true}, nil); err != nil {
 		return err
 	}
 	if err := l.restartAt(o); err != nil {
 		return l.fail(err)
 	}
-	l.event(Event{Kind: EventTruncated, Segment: o, Offset: o})
 	return nil
 }
 
@@ -213,7 +241,7 @@ func (l *Log) restartAt(o model.Offset) error {
 	l.mu.generation++
 	l.mu.positions.reset()
 	l.mu.start, l.mu.end, l.mu.synced, l.mu.journaled = o, o, o, o
-	l.recentFrom.Store(int64(o))
+	l.forgetRecoveryLocked(o)
 	l.mu.Unlock()
 	for _, s := range slices.Backward(removed) {
 		if err := l.removeFiles(s.base); err != nil {

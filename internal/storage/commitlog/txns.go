@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -62,8 +63,8 @@ func appendAborted(b []byte, t AbortedTxn) []byte {
 	return binary.BigEndian.AppendUint64(b, uint64(t.LastStable))
 }
 
-// AppendAborted adds an aborted transaction to the transaction index of the segment that holds its marker. A marker
-// that is already indexed is ignored, so replay is idempotent.
+// AppendAborted adds an aborted transaction to the transaction index of the segment that holds its marker. If the marker
+// is already indexed, its entry is replaced, because a replay that skipped damaged records may have made it.
 func (l *Log) AppendAborted(t AbortedTxn) error {
 	l.append.Lock()
 	defer l.append.Unlock()
@@ -71,20 +72,29 @@ func (l *Log) AppendAborted(t AbortedTxn) error {
 		return err
 	}
 	s := l.mu.segments[l.segmentIndexOf(t.Last)]
-	if err := l.loadAborted(s); err != nil {
+	list, err := l.abortedIn(s)
+	if err != nil {
 		return l.wrap("aborted", err)
 	}
-	list := s.aborted
-	if n := len(list); n > 0 && list[n-1].Last >= t.Last {
-		return nil
+	i, found := slices.BinarySearchFunc(list, t.Last, func(e AbortedTxn, o model.Offset) int { return cmp.Compare(e.Last, o) })
+	switch {
+	case i == len(list):
+		// Appending in place is safe: readers see only the length they captured, and truncated entries are never
+		// overwritten.
+		if err = l.flushAborted(s); err == nil {
+			err = l.writeAborted(s, append(list, t), i)
+		}
+	case !found:
+		err = l.writeAborted(s, slices.Insert(slices.Clone(list), i, t), 0)
+	case list[i] != t && list[i].First >= l.Start(): // A replay does not see what lies below the log start offset.
+		err = l.writeAborted(s, slices.Replace(slices.Clone(list), i, i+1, t), 0)
 	}
-	// Appending in place is safe: readers see only the length they captured, and truncated entries are never
-	// overwritten.
-	return l.wrap("aborted", l.writeAborted(s, append(list, t)))
+	return l.wrap("aborted", err)
 }
 
-// writeAborted writes the last entry of list to the transaction index, and installs list as the segment's entries.
-func (l *Log) writeAborted(s *segment, list []AbortedTxn) error {
+// writeAborted writes the entries of list from index at on to the transaction index, and installs list as the
+// segment's entries. The caller holds append.
+func (l *Log) writeAborted(s *segment, list []AbortedTxn, at int) error {
 	path := l.path(s.base, txnSuffix)
 	f, err := l.fs.OpenWrite(path)
 	created := errors.Is(err, fs.ErrNotExist)
@@ -95,9 +105,13 @@ func (l *Log) writeAborted(s *segment, list []AbortedTxn) error {
 		return err
 	}
 	defer f.Close()
-	at := len(list) - 1
-	if _, err := f.WriteAt(appendAborted(nil, list[at]), int64(at*txnWidth)); err != nil {
+	if _, err := f.WriteAt(FormatAborted(list[at:]), int64(at*txnWidth)); err != nil {
 		return err
+	}
+	if at == 0 && !created {
+		if err := f.Truncate(int64(len(list) * txnWidth)); err != nil {
+			return err
+		}
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -105,38 +119,64 @@ func (l *Log) writeAborted(s *segment, list []AbortedTxn) error {
 		l.mu.dirChanges++
 	}
 	s.aborted, s.hasTxns, s.txnsKnown, s.txnsDirty = list, true, true, true
+	s.txnsUnsummed, s.txnsUnwritten = true, false
 	return nil
 }
 
-// loadAborted reads the transaction index of a segment, once.
-func (l *Log) loadAborted(s *segment) error {
+// flushAborted writes a transaction index that was rebuilt in memory. The caller holds append.
+func (l *Log) flushAborted(s *segment) error {
 	l.mu.Lock()
-	need := s.hasTxns && !s.txnsKnown
+	list, unwritten := s.aborted, s.txnsUnwritten
+	l.mu.Unlock()
+	if !unwritten {
+		return nil
+	}
+	return l.writeAborted(s, list, 0)
+}
+
+// abortedIn returns the entries of a segment's transaction index. It reads the file on first use, and rebuilds the
+// entries if the file is damaged.
+func (l *Log) abortedIn(s *segment) ([]AbortedTxn, error) {
+	l.mu.Lock()
+	list, known, generation := s.aborted, !s.hasTxns || s.txnsKnown, l.mu.generation
 	s.used = true
 	l.mu.Unlock()
-	if !need {
-		return nil
+	if known {
+		return list, nil
 	}
-	b, err := vfs.ReadFile(l.fs, l.path(s.base, txnSuffix), maxTxnIndex)
-	if l.isGone(s) {
-		return errGone // The file that was read may belong to a replacement segment.
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+	list, intact, err := l.readAborted(s)
+	if err == nil && !intact {
+		list, err = l.rebuildAborted(s)
 	}
 	if err != nil {
-		return err
-	}
-	list, err := ParseAborted(b)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if !s.txnsKnown {
-		s.aborted, s.txnsKnown = list, true
+	first := !s.txnsKnown && l.mu.generation == generation
+	if first {
+		s.aborted, s.txnsKnown, s.txnsUnwritten, s.txnsUnsummed = list, true, !intact, !intact || len(abortedBelow(list, l.state.Load().TxnsEnd)) < len(list)
 	}
-	return nil
+	l.mu.Unlock()
+	if !first {
+		return l.abortedIn(s)
+	}
+	if !intact {
+		l.rebuilt.Store(true)
+		l.event(Event{Kind: EventFileRebuilt, Segment: s.base, File: FileName(s.base, txnSuffix), Err: errIndex})
+	}
+	return list, nil
+}
+
+func (l *Log) readAborted(s *segment) (list []AbortedTxn, intact bool, err error) {
+	b, err := vfs.ReadFile(l.fs, l.path(s.base, txnSuffix), maxTxnIndex)
+	if l.isGone(s) {
+		return nil, false, errGone // The file that was read may belong to a replacement segment.
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, false, err
+	}
+	list, intact = l.state.Load().checkedAborted(s.base, b)
+	return list, intact, nil
 }
 
 // Aborted returns the aborted transactions that overlap [from, upper), for read_committed consumers.
@@ -152,12 +192,10 @@ func (l *Log) abortedBetween(from, upper model.Offset) ([]AbortedTxn, error) {
 	l.mu.Unlock()
 	var out []AbortedTxn
 	for s := l.nextWithTxns(&segments); s != nil; s = l.nextWithTxns(&segments) {
-		if err := l.loadAborted(s); err != nil {
+		list, err := l.abortedIn(s)
+		if err != nil {
 			return nil, err
 		}
-		l.mu.Lock()
-		list := s.aborted
-		l.mu.Unlock()
 		past := sort.Search(len(list), func(i int) bool { return list[i].Last >= from })
 		for _, t := range list[past:] {
 			if t.First < upper {
@@ -187,62 +225,45 @@ func (l *Log) nextWithTxns(list *[]*segment) *segment {
 	return nil
 }
 
-// truncateTxns drops the entries whose marker lies at or after an offset.
+// truncateTxns durably drops the entries whose marker lies at or after an offset. It must be durable because another
+// marker may reuse a removed entry's offset, and after a crash that marker must not be mistaken for an abort.
 func (l *Log) truncateTxns(s *segment, end model.Offset) error {
 	if !s.hasTxns {
 		return nil
 	}
-	if err := l.loadAborted(s); err != nil {
-		return err
-	}
-	n := slices.IndexFunc(s.aborted, func(t AbortedTxn) bool { return t.Last >= end })
-	if n < 0 {
-		n = len(s.aborted)
-	}
-	return l.truncateTxnFile(s, n)
-}
-
-// truncateTxnFile durably truncates the transaction index to n entries. It must be durable because another marker
-// may reuse a removed entry's offset, and after a crash that marker must not be mistaken for an abort.
-func (l *Log) truncateTxnFile(s *segment, n int) error {
-	f, err := l.fs.OpenWrite(l.path(s.base, txnSuffix))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
+	list, err := l.abortedIn(s)
 	if err != nil {
 		return err
 	}
-	defer f.Close()
-	size, err := f.Size()
-	if err != nil || size == int64(n*txnWidth) {
-		return err
+	if kept := abortedBelow(list, end); len(kept) < len(list) {
+		return l.replaceAborted(s, kept)
 	}
-	if err := f.Truncate(int64(n * txnWidth)); err != nil {
-		return err
-	}
-	l.mu.Lock()
-	s.aborted = s.aborted[:n:n]
-	l.mu.Unlock()
-	return f.Sync()
+	return nil
 }
 
-// recoverTxns truncates the segment's aborted transaction index at the first entry that is invalid or whose abort
-// marker is at or after trustedEnd. The caller restores the later entries by replaying the recovered batches.
-func (l *Log) recoverTxns(s *segment, trustedEnd model.Offset) error {
+// recoverTxns is truncateTxns after a crash, which may have torn the entries from end on.
+func (l *Log) recoverTxns(s *segment, end model.Offset) error {
 	if !s.hasTxns {
 		return nil
 	}
-	if err := l.loadAborted(s); err != nil {
-		s.aborted, s.txnsKnown = nil, true
+	list, intact, err := l.readAborted(s)
+	switch kept := abortedBelow(list, end); {
+	case err != nil:
+		return err
+	case end <= s.base:
+		return l.replaceAborted(s, nil)
+	case list == nil:
+		return l.truncateTxns(s, end) // An entry that the checksum covers is damaged.
+	case !intact || len(kept) < len(list):
+		return l.replaceAborted(s, kept)
 	}
-	// The zeros of a lost page parse as entries. In valid entries, offsets increase and the marker follows the
-	// transaction's first record.
-	n := 0
-	for i, t := range s.aborted {
-		if t.Last >= trustedEnd || t.Last < s.base || t.First >= t.Last || i > 0 && t.Last <= s.aborted[i-1].Last {
-			break
-		}
-		n++
+	_, err = l.abortedIn(s)
+	return err
+}
+
+func (l *Log) replaceAborted(s *segment, list []AbortedTxn) error {
+	if err := l.writeAborted(s, list, 0); err != nil {
+		return err
 	}
-	return l.truncateTxnFile(s, n)
+	return vfs.SyncFile(l.fs, l.path(s.base, txnSuffix))
 }

@@ -76,9 +76,16 @@ func sortedPartitions[V any](m map[model.Partition]V) []model.Partition {
 	return keys
 }
 
-// Checkpoint reads one of the checkpoint files. A missing file is treated as empty, and a malformed one yields
-// ErrDamaged.
+// Checkpoint reads one of the checkpoint files, or its checksummed copy in MarksFile. A missing file is treated as
+// empty, and a malformed one yields ErrDamaged.
 func (d *Dir) Checkpoint(file string) (Offsets, error) {
+	if o, err := d.markedOffsets(file); o != nil || err != nil {
+		return o, err
+	}
+	return d.readCheckpointFile(file)
+}
+
+func (d *Dir) readCheckpointFile(file string) (Offsets, error) {
 	b, err := d.readText(file)
 	if err != nil {
 		return nil, err
@@ -90,8 +97,15 @@ func (d *Dir) Checkpoint(file string) (Offsets, error) {
 	return offsets, nil
 }
 
-// WriteCheckpoint replaces one of the checkpoint files, durably.
+// WriteCheckpoint durably replaces one of the checkpoint files, and its copy in MarksFile.
 func (d *Dir) WriteCheckpoint(file string, o Offsets) error {
+	if err := d.markOffsets(file, o); err != nil {
+		return err
+	}
+	return d.writeCheckpointFile(file, o)
+}
+
+func (d *Dir) writeCheckpointFile(file string, o Offsets) error {
 	return d.WithReserve(func() error { return vfs.WriteFile(d.fs, filepath.Join(d.path, file), o.Format()) })
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	iofs "io/fs"
+	"maps"
 	"strings"
 	"syscall"
 	"testing"
@@ -236,7 +237,7 @@ func TestReserveIsSpentAndRestored(t *testing.T) {
 func FuzzFiles(f *testing.F) {
 	f.Add([]byte("0\n1\nt 0 5\n"))
 	f.Add(Meta{1, "c", model.UUID{1}}.Format())
-	f.Add(formatRecoveryPoints(RecoveryPoints{{Topic: "t"}: {Offset: 1}}, fingerprint{[2]uint32{1, 2}, 3}))
+	f.Add((&marks{points: RecoveryPoints{{Topic: "t"}: {Offset: 1}}, cleaned: Offsets{{Topic: "u"}: 4}}).format())
 	f.Add(FormatTopicID(model.UUID{5}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if o, err := ParseOffsets(b); err == nil && len(b) > 0 {
@@ -249,8 +250,8 @@ func FuzzFiles(f *testing.F) {
 				t.Fatalf("%+v: %v", m, err)
 			}
 		}
-		if m, w, err := parseRecoveryPoints(b); err == nil {
-			if again, _, err := parseRecoveryPoints(formatRecoveryPoints(m, w)); err != nil || len(again) != len(m) {
+		if m, err := parseMarks(b); err == nil {
+			if again, err := parseMarks(m.format()); err != nil || !maps.Equal(again.points, m.points) {
 				t.Fatalf("%v: %v", m, err)
 			}
 		}
@@ -288,6 +289,28 @@ func TestDamagedCheckpointFailsStartupOnlyIfNeeded(t *testing.T) {
 	f(RecoveryPointFile, false, "")
 	f(HighWatermarkFile, false, "")
 	f(LogStartFile, false, "log-start-offset-checkpoint: damaged: ")
-	f(HighWatermarkFile, true, "")
 	f(LogStartFile, true, "")
+}
+
+// Kafka's checkpoints have no checksum, so they count only if the marks file does not.
+func TestMarksReplaceKafkasCheckpoints(t *testing.T) {
+	p := model.Partition{Topic: "t"}
+	for _, file := range []string{HighWatermarkFile, CleanerFile} {
+		fs := vfs.NewMem()
+		d := mustOpen(t, fs, Identity{Node: 1})
+		if err := errors.Join(
+			d.WriteRecoveryPoints(RecoveryPoints{}, true), d.WriteCheckpoint(file, Offsets{p: 5}), d.Close(),
+			vfs.WriteFile(fs, "/data/"+file, Offsets{p: 7}.Format()),
+		); err != nil {
+			t.Fatal(err)
+		}
+		for _, want := range []model.Offset{5, 7} {
+			d = mustOpen(t, fs, Identity{Node: 1})
+			if got, err := d.Checkpoint(file); err != nil || got[p] != want {
+				t.Errorf("%s: %v, %v; want %d", file, got, err, want)
+			}
+			d.Close()
+			fs.Remove("/data/" + MarksFile)
+		}
+	}
 }

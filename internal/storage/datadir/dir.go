@@ -22,8 +22,10 @@ type Dir struct {
 	path string
 	lock io.Closer
 	meta Meta
-	// recoveryPointsMu is held while MarksFile and RecoveryPointFile are replaced.
+	// recoveryPointsMu is held while MarksFile and RecoveryPointFile are replaced. It guards marks, which is nil
+	// until MarksFile has been read.
 	recoveryPointsMu lockorder.Mutex[lockorder.RecoveryPointFile]
+	marks            *marks
 	// noSyncFS is set if syncfs is unavailable or has failed, so that files must be synced individually.
 	noSyncFS atomic.Bool
 	// syncGuard is used for every syncfs, because they share the descriptor of the lock file.

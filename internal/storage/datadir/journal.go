@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -9,7 +8,6 @@ import (
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -201,82 +199,4 @@ func (d *Dir) RemoveJournal() error {
 		return nil
 	}
 	return d.SyncEntries()
-}
-
-// JournalKey identifies a log in the journal. The topic id distinguishes it from earlier or later topics of the same
-// name.
-type JournalKey struct {
-	model.Partition
-	TopicID model.TopicID
-}
-
-// JournalContents is what a journal holds.
-type JournalContents struct {
-	// Entries are the intact entries of each log, the oldest first.
-	Entries map[JournalKey][]commitlog.JournalEntry
-	// Damage names the places where entries that were once durable are missing. They may belong to any log. A frame
-	// that a crash tore before it was acknowledged is not damage.
-	Damage error
-}
-
-// ReadJournal reads the journal. It fails only if a file cannot be read or was written by a later release.
-func (d *Dir) ReadJournal() (JournalContents, error) {
-	var files [2][]byte
-	for i := range files {
-		var err error
-		if files[i], err = vfs.ReadFile(d.fs, d.journalPath(i), 2*MaxJournalBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return JournalContents{}, fmt.Errorf("datadir: %w", err)
-		}
-	}
-	entries, err := parseJournal(files[:]...)
-	if err != nil {
-		return JournalContents{}, fmt.Errorf("datadir: %s: %w", filepath.Join(d.path, journalFile+"*"), err)
-	}
-	return JournalContents{Entries: entries}, nil
-}
-
-func parseJournal(files ...[]byte) (map[JournalKey][]commitlog.JournalEntry, error) {
-	var frames [][]byte
-	number := func(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHeaderBytes+1:]) }
-	for _, b := range files {
-		for first := true; len(b) >= frameEntriesOffset; first = false {
-			n := frameHeaderBytes + int64(binary.BigEndian.Uint32(b))
-			if n < frameEntriesOffset || n > int64(len(b)) || crc32.Checksum(b[frameHeaderBytes:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
-				break // These are the zeros after the last frame, or a crash tore this frame before it was acknowledged.
-			}
-			if !first && number(b)-number(frames[len(frames)-1])-1 >= maxNumberGap {
-				break // This frame is from before the file was recycled. A torn write has lost the zeros that preceded it.
-			}
-			if b[frameHeaderBytes] != journalVersion {
-				return nil, fmt.Errorf("unsupported journal version %d: run the release that wrote it", b[frameHeaderBytes])
-			}
-			frames, b = append(frames, b[:n]), b[n:]
-		}
-	}
-	slices.SortFunc(frames, func(a, b []byte) int { return cmp.Compare(number(a), number(b)) })
-	all := map[JournalKey][]commitlog.JournalEntry{}
-	for _, frame := range frames {
-		for b := frame[frameEntriesOffset:]; len(b) > 0; {
-			key, t, rest, ok := cutEntry(b)
-			if !ok {
-				return nil, ErrDamaged
-			}
-			all[key], b = append(all[key], t), rest
-		}
-	}
-	return all, nil
-}
-
-func cutEntry(b []byte) (key JournalKey, t commitlog.JournalEntry, rest []byte, ok bool) {
-	if len(b) < entryHeaderBytes {
-		return key, t, nil, false
-	}
-	batches := entryHeaderBytes + int64(binary.BigEndian.Uint16(b[32:]))
-	end := batches + int64(binary.BigEndian.Uint32(b[34:]))
-	if end > int64(len(b)) {
-		return key, t, nil, false
-	}
-	key = JournalKey{model.Partition{Topic: string(b[entryHeaderBytes:batches]), Index: int32(binary.BigEndian.Uint32(b[16:]))}, model.TopicID(b[:16])}
-	t = commitlog.JournalEntry{From: model.Offset(binary.BigEndian.Uint64(b[20:])), Epoch: model.Epoch(binary.BigEndian.Uint32(b[28:])), Batches: b[batches:end]}
-	return key, t, b[end:], true
 }

@@ -34,7 +34,7 @@ func frameOf(version, number string) []byte {
 func TestParseJournal(t *testing.T) {
 	f := func(want []byte, wantErr string, files ...[]byte) {
 		t.Helper()
-		got, err := parseJournal(files...)
+		got, _, err := parseJournal(files...)
 		if err != nil && (wantErr == "" || !strings.Contains(err.Error(), wantErr)) || err == nil && wantErr != "" {
 			t.Fatalf("%v, want %q", err, wantErr)
 		}
@@ -55,12 +55,27 @@ func TestParseJournal(t *testing.T) {
 	// What is left over in a recycled file does not continue the numbers: an older frame, or a record that imitates one.
 	imitation := slices.Clone(three[frameHeaderBytes:])
 	imitation[2] = 1
-	f([]byte{2}, "", slices.Concat(two, one, three))
+	f([]byte{2}, "", slices.Concat(two, one))
 	f([]byte{2}, "", slices.Concat(two, two))
 	f([]byte{2}, "", slices.Concat(two, framed(imitation)))
 	f([]byte{1, 3}, "", slices.Concat(one, three))
 	f(nil, "unsupported journal version 2", frameOf("02", "01"))
 	f(nil, ErrDamaged.Error(), framed(one[frameHeaderBytes:len(one)-1]))
+}
+
+// A damaged frame does not hide the later ones, and is told apart from a torn last frame.
+func TestDamagedJournal(t *testing.T) {
+	one, two, three := frameOf("01", "01"), frameOf("01", "02"), frameOf("01", "03")
+	whole := slices.Concat(one, two, three)
+	for bit := 8 * len(one); bit < 8*len(whole); bit++ {
+		b := slices.Clone(whole)
+		b[bit/8] ^= 1 << (bit % 8)
+		got, damage, err := parseJournal(b)
+		entries := got[JournalKey{model.Partition{Topic: "x", Index: 3}, model.TopicID{0: 7, 15: 0xff}}]
+		if isLast := bit/8 >= len(one)+len(two); err != nil || len(entries) != 2 || (damage == nil) != isLast {
+			t.Fatalf("bit %d: %d entries, damage %v, error %v", bit, len(entries), damage, err)
+		}
+	}
 }
 
 // Frames are written as whole blocks, directly where the file system allows it. They must follow each other without a
@@ -97,7 +112,7 @@ func FuzzJournal(f *testing.F) {
 	f.Add(frameOf("01", "01")[frameHeaderBytes:])
 	f.Add(frameOf("01", "01"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		all, _ := parseJournal(framed(b), b)
+		all, _, _ := parseJournal(framed(b), b)
 		n := 0
 		for key, entries := range all {
 			for _, entry := range entries {

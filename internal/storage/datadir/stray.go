@@ -58,7 +58,7 @@ func (d *Dir) StrayCheckpoint(name string) (c StrayCheckpoint, ok bool, err erro
 	}
 	_, badFields := fmt.Sscanf(string(lines[1]), strayFileFields,
 		&c.Log.Start, &c.HighWatermark, &c.Log.CleanedTo, &c.Log.KafkaRecoveryPoint, &c.Log.Clean, &c.Log.WrittenByKafka)
-	_, point, badPoint := parseRecoveryPoint(lines[2])
+	_, point, _, badPoint := parseRecoveryPoint(lines[2])
 	if badFields != nil || badPoint != nil {
 		return StrayCheckpoint{}, false, nil
 	}

@@ -31,6 +31,8 @@ type Options struct {
 	Rules  controller.Rules
 	// Disks receives the brokers' disk reports; Rules.Storage should read from it. It may be nil.
 	Disks     *Disks
+	// Elections, if not nil, is what Rules.OnLeaderDecision reports to. The controller logs its decisions.
+	Elections *Elections
 	Self      model.NodeID
 	ClusterID string
 	// SessionTimeout is how long a broker may miss heartbeats before it is fenced (broker.session.timeout.ms).
@@ -161,6 +163,7 @@ func (c *Controller) register(image *metadata.Image, q *wire.BrokerRegistrationR
 // decide proposes the records that compute returns for the latest image. If a new term has begun, it first
 // initializes the per-term state.
 func (c *Controller) decide(ctx context.Context, compute func(*metadata.Image) []metadata.Record) error {
+	defer c.logElections()
 	return c.opts.Quorum.Decide(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
 		if term, _ := c.opts.Quorum.Leads(); c.liveness == nil || term != c.term {
 			c.term, c.registeredAt, c.heartbeatConns = term, map[model.NodeID]time.Time{}, map[model.NodeID]heartbeatConn{}

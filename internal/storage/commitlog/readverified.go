@@ -8,30 +8,15 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// ReadChecked is [Log.Read] for records that leave the broker. Recently appended records were verified when they
-// were appended, and are returned without being read. That preserves zero-copy for followers and for consumers at
-// the end of the log. Older records go through [Log.ReadVerified].
-func (l *Log) ReadChecked(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
-	if int64(from) >= l.recentFrom.Load() {
+// ReadUncommitted is [Log.Read] for a follower that fetches records above the high watermark. Those were verified when
+// they were appended moments ago, and the follower verifies them again, so they are returned without being read.
+func (l *Log) ReadUncommitted(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
+	if int64(from) >= l.appendedFrom.Load() {
 		if v, err := l.Read(from, limit, maxBytes, minOneBatch); !isMalformed(err) && !errors.Is(err, fs.ErrNotExist) {
 			return v, err
 		}
 	}
 	return l.ReadVerified(from, limit, maxBytes, minOneBatch)
-}
-
-// AgeAppends makes [Log.ReadChecked] verify the records that were appended before the previous call of AgeAppends.
-// The log's owner calls it at a fixed interval.
-func (l *Log) AgeAppends() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.distrustLocked(min(l.mu.endAtLastAging, l.mu.end))
-	l.mu.endAtLastAging = l.mu.end
-}
-
-// distrustLocked makes ReadChecked verify everything below an offset.
-func (l *Log) distrustLocked(below model.Offset) {
-	l.recentFrom.Store(max(l.recentFrom.Load(), int64(below)))
 }
 
 // ReadVerified is [Log.Read], but it verifies the checksums, offsets and leader epochs of
@@ -180,8 +165,7 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 
 // verify verifies the checksum of the batch at a position.
 func (c *batchChecker) verify(pos int64) error {
-	c.pos, c.next = pos, c.base
-	_, bad, err := c.step()
+	_, bad, err := c.batchAt(pos)
 	if bad != nil {
 		return &Damage{FileName(c.base, logSuffix), pos, bad}
 	}

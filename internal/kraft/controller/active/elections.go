@@ -1,0 +1,140 @@
+package active
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// maxRecentElections limits the elections that are kept for display. A failover has one for each partition.
+const maxRecentElections = 100
+
+// Elections holds this controller's decisions about leaders. The zero value is ready for concurrent use.
+type Elections struct {
+	mu struct {
+		lockorder.Mutex[lockorder.Elections]
+		// proposed are the decisions whose records may not be committed yet.
+		proposed map[proposal]controller.LeaderDecision
+		// offline holds why each partition without a leader has none.
+		offline map[partitionID]controller.LeaderDecision
+		recent  []controller.LeaderDecision
+	}
+}
+
+type partitionID struct {
+	topic model.TopicID
+	index int32
+}
+
+type proposal struct {
+	partitionID
+	epoch model.Epoch
+}
+
+// Propose implements [controller.Rules.OnLeaderDecision].
+func (e *Elections) Propose(d controller.LeaderDecision) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	id := partitionID{d.Topic, d.Partition}
+	if e.mu.offline[id] == d {
+		return
+	}
+	if e.mu.proposed == nil {
+		e.mu.proposed = map[proposal]controller.LeaderDecision{}
+	}
+	e.mu.proposed[proposal{id, d.Epoch}] = d
+}
+
+// partitionOf returns the partition that a decision is about, or nil if it was deleted.
+func partitionOf(image *metadata.Image, d controller.LeaderDecision) *metadata.Partition {
+	if t := image.TopicByID(d.Topic); t != nil && int(d.Partition) < len(t.Partitions) {
+		return t.Partitions[d.Partition]
+	}
+	return nil
+}
+
+// commit returns the proposed decisions that have taken effect in an image, in the order of their epochs.
+func (e *Elections) commit(image *metadata.Image) (done []controller.LeaderDecision) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for key, d := range e.mu.proposed {
+		p := partitionOf(image, d)
+		if p != nil && p.LeaderEpoch < d.Epoch {
+			continue
+		}
+		if delete(e.mu.proposed, key); p != nil && (p.LeaderEpoch > d.Epoch || p.Leader == d.Leader) {
+			done = append(done, d)
+		}
+	}
+	if len(done) == 0 {
+		return nil
+	}
+	slices.SortFunc(done, compareDecisions)
+	if e.mu.offline == nil {
+		e.mu.offline = map[partitionID]controller.LeaderDecision{}
+	}
+	for _, d := range done {
+		if id := (partitionID{d.Topic, d.Partition}); d.Leader == model.NoNode {
+			e.mu.offline[id] = d
+		} else {
+			delete(e.mu.offline, id)
+			e.mu.recent = append(e.mu.recent, d)
+		}
+	}
+	e.mu.recent = slices.Clone(e.mu.recent[max(0, len(e.mu.recent)-maxRecentElections):])
+	return done
+}
+
+func compareDecisions(a, b controller.LeaderDecision) int {
+	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), bytes.Compare(a.Topic[:], b.Topic[:]), cmp.Compare(a.Partition, b.Partition))
+}
+
+// Decisions returns why partitions are without a leader in an image, for a limited number of them, and then the most
+// recent elections.
+func (e *Elections) Decisions(image *metadata.Image) []controller.LeaderDecision {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.mu.offline, func(_ partitionID, d controller.LeaderDecision) bool {
+		p := partitionOf(image, d)
+		return p == nil || p.Leader != model.NoNode
+	})
+	offline := slices.SortedFunc(maps.Values(e.mu.offline), compareDecisions)
+	return slices.Concat(offline[:min(len(offline), maxRecentElections)], e.mu.recent)
+}
+
+// logElections logs the decisions that have taken effect, with one line for all that have the same outcome and reason.
+func (c *Controller) logElections() {
+	if c.opts.Elections == nil {
+		return
+	}
+	image := c.opts.Quorum.Image()
+	var outcomes []controller.LeaderDecision
+	partitions := map[controller.LeaderDecision][]string{}
+	for _, d := range c.opts.Elections.commit(image) {
+		outcome := controller.LeaderDecision{Leader: d.Leader, Unclean: d.Unclean, Reason: d.Reason}
+		if partitions[outcome] == nil {
+			outcomes = append(outcomes, outcome)
+		}
+		partitions[outcome] = append(partitions[outcome], model.Partition{Topic: image.TopicByID(d.Topic).Name, Index: d.Partition}.String())
+	}
+	for _, d := range outcomes {
+		const maxNamed = 10
+		names := partitions[d]
+		log := c.opts.Log.With("reason", d.Reason, "count", len(names), "partitions", strings.Join(names[:min(len(names), maxNamed)], ","))
+		switch {
+		case d.Leader == model.NoNode:
+			log.Info("no leader elected")
+		case d.Unclean:
+			log.Warn("unclean leader election, committed records may be lost", "leader", d.Leader)
+		default:
+			log.Info("leader elected", "leader", d.Leader)
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package replicas
+
+import (
+	"errors"
+	"io/fs"
+	"maps"
+
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// A replica can fail although its disk works, for example if its directory has no readable topic id. Once another
+// replica leads and this one cannot be elected, its directory is renamed to -stray, and it is replicated again.
+
+// markBroken notes a replica that failed with err.
+func (d *disk) markBroken(p model.Partition, err error) {
+	if isShortage(err) || d.failure() != nil {
+		return
+	}
+	d.mu.Lock()
+	_, known := d.mu.broken[p]
+	if !known { // A replica is rebuilt only once per start, so that a lasting fault does not fill the disk with strays.
+		d.mu.broken[p] = true
+	}
+	d.mu.Unlock()
+	d.owner.requestLogReport()
+}
+
+// awaitsRebuild reports whether a replica is broken and has not been rebuilt yet.
+func (d *disk) awaitsRebuild(p model.Partition) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mu.broken[p]
+}
+
+// rebuildFailed rebuilds the broken replicas that may start empty.
+func (d *disk) rebuildFailed() error {
+	d.mu.Lock()
+	broken := maps.Clone(d.mu.broken)
+	d.mu.Unlock()
+	var errs []error
+	for p, due := range broken {
+		if due {
+			errs = append(errs, d.rebuild(p))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func (d *disk) rebuild(p model.Partition) error {
+	r := d.owner
+	r.changing.Lock()
+	defer r.changing.Unlock()
+	image := r.image.Load()
+	x, t := r.lookupOpen(p), image.Topic(p.Topic)
+	gone := x == nil || t == nil || x.id != t.ID || x.disk != d || x.failure() == nil
+	if !gone && !r.mayStartEmpty(t.Partitions[p.Index]) {
+		return nil
+	}
+	d.mu.Lock()
+	if d.mu.broken[p] = false; gone {
+		delete(d.mu.broken, p)
+	}
+	d.mu.Unlock()
+	if gone {
+		return nil
+	}
+	defer r.fetchers.Apply()
+	cause := x.failure()
+	if x.Partition != nil {
+		r.put(p, &replica{id: x.id, disk: d, err: cause})
+		r.stopReplication(p, x)
+		d.closeRetired(x)
+	}
+	name, err := d.dir.RenameLog(p, datadir.Stray, r.opts.Random)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	r.opts.Log.Warn("rebuilding a failed replica from its leader; its old directory is kept and can be deleted once the replica is in sync",
+		"topic", p.Topic, "partition", p.Index, "dir", d.dir.LogPath(name), "err", cause)
+	r.create(image, d, p, t.ID)
+	r.wakeDirReporter()
+	return nil
+}
+
+// failure returns why a replica is offline, or nil.
+func (x *replica) failure() error {
+	if x.err != nil {
+		return x.err
+	}
+	return x.Err()
+}

@@ -1,0 +1,189 @@
+package commitlog
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// checkBlock is the read size of recovery.
+const checkBlock = 1 << 20
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// crcFrom is the position in a batch at which the checksummed part begins.
+const crcFrom = 21
+
+// batchChecker iterates over the batches of a file like a scanner, but also verifies their checksums. Its memory use
+// does not depend on their length fields.
+type batchChecker struct {
+	file     vfs.File
+	pos, end int64
+	next     model.Offset // The lowest offset allowed for the next batch.
+	base     model.Offset // The segment's base offset.
+	header   record.Batch
+	buf      []byte
+	at       int64
+	filled   int
+}
+
+// step verifies the batch at pos and advances past it. bad reports why the data is not a valid batch, and err
+// reports an I/O error.
+func (c *batchChecker) step() (size int64, bad, err error) {
+	head, err := c.bytes(c.pos, int(min(record.HeaderSize, c.end-c.pos)))
+	if err != nil {
+		return 0, nil, err
+	}
+	if record.IsOld(head) {
+		return c.stepLegacy(int64(record.OldSize(head)))
+	}
+	if len(head) < record.HeaderSize {
+		return 0, record.ErrShort, nil
+	}
+	c.header = append(c.header[:0], head...)
+	n, bad := record.Size(c.header)
+	if bad != nil {
+		return 0, bad, nil
+	}
+	size = int64(n)
+	if size > c.end-c.pos {
+		return 0, record.ErrShort, nil
+	}
+	if bad := c.checkOffsets(); bad != nil {
+		return 0, bad, nil
+	}
+	crc, err := c.crc(castagnoli, c.pos+crcFrom, c.pos+size)
+	if err != nil {
+		return 0, nil, err
+	}
+	if crc != c.header.CRC() {
+		return 0, fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, c.header.CRC()), nil
+	}
+	c.pos += size
+	c.next = c.header.End()
+	return size, nil, nil
+}
+
+// legacyCRCFrom is the position in a legacy message at which the checksummed part begins. The checksum immediately
+// precedes it.
+const legacyCRCFrom = 16
+
+// stepLegacy is step for a legacy message. It verifies the checksum before it trusts the length.
+func (c *batchChecker) stepLegacy(size int64) (_ int64, bad, err error) {
+	if size > c.end-c.pos {
+		return 0, record.ErrShort, nil
+	}
+	head, err := c.bytes(c.pos, legacyCRCFrom)
+	if err != nil {
+		return 0, nil, err
+	}
+	stored := binary.BigEndian.Uint32(head[legacyCRCFrom-4:])
+	crc, err := c.crc(crc32.IEEETable, c.pos+legacyCRCFrom, c.pos+size)
+	if err != nil {
+		return 0, nil, err
+	}
+	if crc != stored {
+		return 0, fmt.Errorf("%w: checksum %08x, stored %08x", record.ErrCorrupt, crc, stored), nil
+	}
+	entry := make([]byte, size)
+	if n, err := c.file.ReadAt(entry, c.pos); n < len(entry) {
+		return 0, nil, noEOF(err)
+	}
+	b, bad := record.Upgrade(entry)
+	if bad != nil {
+		return 0, bad, nil
+	}
+	c.header = append(c.header[:0], b[:record.HeaderSize]...)
+	if bad := c.checkOffsets(); bad != nil {
+		return 0, bad, nil
+	}
+	c.pos += size
+	c.next = c.header.End()
+	return size, nil, nil
+}
+
+func (c *batchChecker) checkOffsets() error {
+	b := c.header
+	if b.BaseOffset() < c.next || b.LastOffsetDelta() < 0 || b.LastOffset() < b.BaseOffset() ||
+		b.LastOffset()-c.base > maxRelative {
+		return fmt.Errorf("%w: offsets %d+%d after %d", errInvalidHeader, b.BaseOffset(), b.LastOffsetDelta(), c.next)
+	}
+	return nil
+}
+
+// bytes returns [pos, pos+n) of the file, n no larger than a block.
+func (c *batchChecker) bytes(pos int64, n int) ([]byte, error) {
+	if pos < c.at || pos+int64(n) > c.at+int64(c.filled) {
+		want := min(int64(len(c.buf)), c.end-pos)
+		got, err := c.file.ReadAt(c.buf[:want], pos)
+		if got < n {
+			return nil, noEOF(err)
+		}
+		c.at, c.filled = pos, got
+	}
+	return c.buf[pos-c.at:][:n], nil
+}
+
+func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
+	crc := uint32(0)
+	for from < to {
+		n := min(to-from, int64(len(c.buf)))
+		if have := c.at + int64(c.filled) - from; from >= c.at && have > 0 {
+			n = min(n, have)
+		}
+		b, err := c.bytes(from, int(n))
+		if err != nil {
+			return 0, err
+		}
+		crc = crc32.Update(crc, table, b)
+		from += n
+	}
+	return crc, nil
+}
+
+// batchAt verifies the batch at a position, without regard to its neighbours.
+func (c *batchChecker) batchAt(pos int64) (size int64, bad, err error) {
+	c.pos, c.next = pos, c.base
+	return c.step()
+}
+
+// claimedSize returns the size that the header at a position claims, or 0 if no such batch fits.
+func (c *batchChecker) claimedSize(pos int64) int64 {
+	sc := newScanner(c.file, pos, c.end)
+	defer sc.close()
+	sc.next()
+	return sc.size
+}
+
+// findBatch returns the position of the first intact batch after the damaged one at pos, or c.end. Its base offset must
+// lie in [from, to). verify is batchAt or a stricter form of it, and pace is called as the search advances.
+func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(int64) (int64, error, error), pace func(int64) error) (int64, error) {
+	// The length field is tried first, because a search could stop at a batch that is the payload of a record.
+	if n := c.claimedSize(pos); n > 0 {
+		if pos+n == c.end {
+			return c.end, nil
+		}
+		if _, bad, err := verify(pos + n); bad == nil {
+			return pos + n, err
+		}
+	}
+	for pos++; pos+record.HeaderSize <= c.end; pos++ {
+		head, err := c.bytes(pos, record.HeaderSize)
+		if err != nil {
+			c.filled = 0
+			pos += scrubBlock / 16 // An unreadable page, or the file ends early.
+		} else if b := record.Batch(head); b.BaseOffset() >= from && b.BaseOffset() < to && (b.Magic() == record.MagicV2 || record.IsOld(b)) {
+			if _, bad, err := verify(pos); bad == nil {
+				return pos, err
+			}
+		}
+		if err := pace(pos); err != nil {
+			return 0, err
+		}
+	}
+	return c.end, nil
+}

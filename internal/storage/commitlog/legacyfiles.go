@@ -1,0 +1,151 @@
+package commitlog
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/barnabas-log/barnabas/internal/lib/invariant"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Earlier releases kept a log's state in four files. Open moves their content to StateFile.
+
+// LegacyRevision is the [RecoveryPoint.Revision] of a recovery point that an earlier release stored.
+const LegacyRevision = -1
+
+const (
+	truncationFile = "barnabas-truncation"
+	compactionFile = "barnabas-compaction"
+	lostFile       = "barnabas-lost"
+	// RemoteFile is still written, as a copy of the state's [Remote]. After a downgrade, an earlier release would
+	// otherwise take the local segments for the whole log, and delete the others from remote storage.
+	RemoteFile = "barnabas-remote"
+)
+
+// readLegacyFiles adds the content of the files that exist to s. It returns the doubt that a damaged one raises.
+func (l *Log) readLegacyFiles(ls dirListing, s *state) (doubt string, err error) {
+	for _, file := range [...]struct {
+		name  string
+		parse func([]byte, *state) bool
+	}{
+		{truncationFile, parseTruncationFile},
+		{compactionFile, parseCompactionFile},
+		{RemoteFile, parseRemoteFile},
+		{lostFile, func(_ []byte, s *state) bool { s.Lost = true; return true }},
+	} {
+		if !ls.private[file.name] {
+			continue
+		}
+		b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, file.name), maxStateFile)
+		if err != nil {
+			return "", err
+		}
+		if !file.parse(b, s) {
+			doubt = file.name + " was damaged"
+		}
+	}
+	return doubt, nil
+}
+
+// removeLegacyFiles need not sync, because the files are not read again once there is a state.
+func (l *Log) removeLegacyFiles(ls dirListing) error {
+	for _, name := range [...]string{truncationFile, compactionFile, lostFile} {
+		if ls.private[name] {
+			if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func parseTruncationFile(b []byte, s *state) bool {
+	in := bytes.NewReader(b)
+	var n int
+	if _, err := fmt.Fscanf(in, "0\n%d\n", &n); err != nil || n < 0 || n > maxTruncations {
+		return false
+	}
+	list := make([]truncation, n)
+	for i := range list {
+		t := &list[i]
+		if _, err := fmt.Fscanf(in, "%d %d %d %t %t\n", &t.Generation, &t.Offset, &t.Segment, &t.Restart, &t.Pending); err != nil {
+			return false
+		}
+	}
+	s.Truncations = list
+	return true
+}
+
+func parseCompactionFile(b []byte, s *state) bool {
+	in := bytes.NewReader(b)
+	var removedEnd model.Offset
+	var n int
+	if _, err := fmt.Fscanf(in, "0\n%d\n%d\n", &removedEnd, &n); err != nil {
+		return false
+	}
+	var records []segmentRecord
+	for range n {
+		// The file does not say whether the last swap was completed.
+		r := segmentRecord{Pending: true}
+		if _, err := fmt.Fscanf(in, "%d %d %d %d\n", &r.Base, &r.Size, &r.Next, &r.OffsetSum); err != nil {
+			return false
+		}
+		records = append(records, r)
+	}
+	body := b[:len(b)-in.Len()]
+	if string(b[len(body):]) != fmt.Sprintln(crc32.Checksum(body, castagnoli)) {
+		return false
+	}
+	s.RemovedEnd, s.Segments = max(s.RemovedEnd, removedEnd), records
+	return true
+}
+
+func remoteFileHeader(body []byte) []byte {
+	return fmt.Appendf(nil, "0 %08x", crc32.Checksum(body, castagnoli))
+}
+
+func formatRemoteFile(r *remoteRecord) []byte {
+	body, err := json.Marshal(r)
+	invariant.Must(err == nil, "the remote range is not JSON")
+	return fmt.Appendf(nil, "%s\n%s", remoteFileHeader(body), body)
+}
+
+func parseRemoteFile(b []byte, s *state) bool {
+	header, body, _ := bytes.Cut(b, []byte("\n"))
+	var r remoteRecord
+	if !bytes.Equal(header, remoteFileHeader(body)) || json.Unmarshal(body, &r) != nil || r.validate() != nil {
+		return false
+	}
+	s.Remote = &r
+	return true
+}
+
+// writeRemoteFile replaces RemoteFile, or removes it if r is nil.
+func (l *Log) writeRemoteFile(r *remoteRecord) error {
+	path := filepath.Join(l.dir, RemoteFile)
+	if r != nil {
+		return vfs.WriteFile(l.fs, path, formatRemoteFile(r))
+	}
+	if err := l.fs.Remove(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// restoreRemoteFile writes RemoteFile again if it differs from the state.
+func (l *Log) restoreRemoteFile(ls dirListing) error {
+	r := l.state.Load().Remote
+	if r == nil && !ls.private[RemoteFile] {
+		return nil
+	}
+	if b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, RemoteFile), maxStateFile); err == nil && r != nil && bytes.Equal(b, formatRemoteFile(r)) {
+		return nil
+	}
+	return l.writeRemoteFile(r)
+}

@@ -1,0 +1,48 @@
+package commitlog
+
+import (
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Lost reports whether the log lacks records that it once held durably. That outlives the recovery point that revealed
+// the loss, so that a second restart does not make the log look complete.
+func (l *Log) Lost() bool { return l.state.Load().Lost }
+
+// Doubt returns why the log may lack its newest records although no loss is proven, or "".
+func (l *Log) Doubt() string { return l.state.Load().Doubt }
+
+// ClearLoss durably resets Lost and Doubt, once the log has caught up or its loss has been accepted.
+func (l *Log) ClearLoss() error {
+	return l.wrap("forget loss", l.updateState(func(s *state) { s.Lost, s.Doubt = false, "" }))
+}
+
+// recordLostRecoveryPoint handles a log that ends below its recovery point. It records the loss as a truncation.
+// Otherwise, after a crash before the next recovery point, the old one would wrongly cover the records appended since,
+// whose leader epochs and indexes may be unwritten.
+func (l *Log) recordLostRecoveryPoint() error {
+	point, s := l.recoveryPoint, l.active()
+	if l.mu.end >= point.Offset {
+		return nil
+	}
+	missing := point.Position
+	if s.base == point.Segment {
+		missing -= s.size
+	}
+	l.event(Event{Kind: EventSyncedDataLost, Segment: point.Segment, Offset: point.Offset, Bytes: missing})
+	if err := l.updateState(func(s *state) { s.Lost = true }); err != nil {
+		return err
+	}
+	if err := l.recordTruncation(truncation{Offset: l.mu.end, Segment: s.base}, s.aborted); err != nil {
+		return err
+	}
+	l.mu.generation++
+	return nil
+}
+
+// UnconfirmedFrom returns the offset of the last batch that Open found, if nothing confirmed its base offset or leader
+// epoch. No checksum covers those, so a disagreement with the leader about that batch is no sign of a loss there.
+func (l *Log) UnconfirmedFrom() (at model.Offset, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.mu.unconfirmed, l.mu.unconfirmed >= 0
+}

@@ -1,0 +1,133 @@
+package commitlog
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Recovery has three steps. The survey reads the part of the log that the recovery point does not cover, and changes
+// nothing. planRecovery, a pure function, decides what to do about the findings. Then the plan is applied.
+// docs/decisions/0012-recovery-by-design.md has the reasoning.
+
+// finding is what the survey found in one segment.
+type finding struct {
+	base model.Offset
+	size int64
+	// end is the end offset of the last intact batch. It is model.NoOffset if the segment was trusted without being read.
+	end   model.Offset
+	holes []hole
+	// gapExplained is set if the next segment need not begin at end, because compaction may have left a gap.
+	gapExplained bool
+	// unconfirmed is set if nothing confirms the gap before the last batch.
+	unconfirmed bool
+}
+
+// evidence is all that recovery decides from.
+type evidence struct {
+	segments []finding
+	// durable is an offset below which all records were once synced. No hole below it is a torn write.
+	durable model.Offset
+	journal journalChain
+}
+
+// plan is what recovery does to a log.
+type plan struct {
+	// fills restore holes from the journal.
+	fills []fill
+	// holes stay in the log, between intact batches, until they are repaired.
+	holes []DamagedRange
+	// redundant are the indexes of segments whose records an earlier segment has too.
+	redundant []int
+	// cut, if not nil, is where the log ends.
+	cut *cut
+	// doubt is why the log may lack acknowledged records at its end, or "".
+	doubt string
+}
+
+// fill overwrites a hole. If atEnd is set, the file ends after the batches.
+type fill struct {
+	segment  int
+	position int64
+	batches  []byte
+	atEnd    bool
+}
+
+// cut removes everything from a position in a segment on.
+type cut struct {
+	segment  int
+	position int64
+	offset   model.Offset
+	reason   Reason
+}
+
+// planRecovery decides where the log ends, and what becomes of each hole before that.
+func planRecovery(e evidence) (p plan) {
+	for i := 0; i < len(e.segments); {
+		s, next := e.segments[i], i+1
+		// A directory that was copied during a compaction has both a merged segment and its originals.
+		for ; next < len(e.segments) && e.segments[next].isWithin(s.end); next++ {
+			p.redundant = append(p.redundant, next)
+		}
+		nextBase := model.NoOffset
+		if next < len(e.segments) && e.segments[next].base >= s.end {
+			nextBase = e.segments[next].base
+		}
+		for _, h := range s.holesBefore(nextBase) {
+			if !p.decide(e, i, h) {
+				return p
+			}
+		}
+		if next < len(e.segments) && nextBase < 0 {
+			// The next segment overlaps this one. It was active when it was copied, so the records after it are lost.
+			p.cut = &cut{i, s.size, s.end, ReasonUnreachable}
+			return p
+		}
+		if s.unconfirmed && nextBase < 0 {
+			p.doubt = fmt.Sprintf("nothing confirms the base offset of the last batch in %s", FileName(s.base, logSuffix))
+		}
+		i = next
+	}
+	return p
+}
+
+// isWithin reports whether the segment has records, and none at or after end.
+func (f finding) isWithin(end model.Offset) bool {
+	return f.size > 0 && f.base < end && f.end >= 0 && f.end <= end && len(f.holes) == 0
+}
+
+// holesBefore returns the segment's holes, including the offsets that are missing before the next segment.
+func (f finding) holesBefore(nextBase model.Offset) []hole {
+	holes := slices.Clone(f.holes)
+	if n := len(holes); n > 0 && holes[n-1].To < 0 {
+		holes[n-1].To = nextBase
+	} else if f.end >= 0 && f.end < nextBase && !f.gapExplained {
+		holes = append(holes, hole{DamagedRange{f.base, f.end, nextBase, f.size, f.size, errMissing}, true})
+	}
+	return holes
+}
+
+// decide plans for a hole in the i-th segment, and reports whether the log continues after it.
+func (p *plan) decide(e evidence, i int, h hole) (continues bool) {
+	atEnd := h.End == e.segments[i].size
+	batches, reach := e.journal.between(h.From, h.To)
+	switch {
+	case reach == h.To && (atEnd || int64(len(batches)) == h.End-h.Position):
+		p.fills = append(p.fills, fill{i, h.Position, batches, atEnd})
+		return true
+	case h.To >= 0 && (!h.torn || reach < e.durable):
+		p.holes = append(p.holes, h.DamagedRange)
+		return true
+	}
+	// A power failure loses unsynced sectors in any order. If it made this hole, then no batch after it was acknowledged,
+	// unless the journal has that batch too. The batches are still set aside, because damage can look the same.
+	p.cut = &cut{i, h.Position, h.From, ReasonUnreachable}
+	switch {
+	case !h.torn:
+		p.doubt = fmt.Sprintf("%s was damaged at its end, from offset %d", h.File(), h.From)
+	case atEnd && !slices.ContainsFunc(e.segments[i+1:], func(f finding) bool { return f.size > 0 }):
+		p.cut.reason = ReasonTorn
+	}
+	return false
+}

@@ -1,0 +1,138 @@
+package commitlog
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// finishSwaps completes interrupted swaps at startup, like Kafka's LogLoader. A .cleaned file is incomplete, and so
+// is any .swap file at or after its offset; both are removed. The other .swap files are complete and replace the
+// segments in their offset range.
+func (l *Log) finishSwaps() error {
+	files, err := l.dropUnfinished()
+	if err != nil {
+		return err
+	}
+	from, to, err := l.swapRange(files)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		if isSegmentFile(f.suffix) && f.base >= from && f.base < to {
+			if err := l.fs.Remove(l.path(f.base, f.suffix)); err != nil {
+				return err
+			}
+		}
+	}
+	// A crash must not leave a new segment next to one that it replaced.
+	if err := l.fs.SyncDir(l.dir); err != nil {
+		return err
+	}
+	for _, f := range files {
+		plain, swap := cutSuffix(f.suffix, swapSuffix)
+		if !swap {
+			continue
+		}
+		if err := l.fs.Rename(l.path(f.base, f.suffix), l.path(f.base, plain)); err != nil {
+			return err
+		}
+	}
+	return nil // The caller syncs the directory.
+}
+
+// swapFile is a file in the directory whose name is an offset and a suffix.
+type swapFile struct {
+	base   model.Offset
+	suffix string
+}
+
+func cutSuffix(suffix, last string) (plain string, ok bool) {
+	n := len(suffix) - len(last)
+	if n <= 0 || suffix[n:] != last {
+		return suffix, false
+	}
+	return suffix[:n], true
+}
+
+func isSegmentFile(suffix string) bool { return slices.Contains(segmentSuffixes[:], suffix) }
+
+// dropUnfinished removes the files of incomplete compactions and returns the remaining files.
+func (l *Log) dropUnfinished() ([]swapFile, error) {
+	infos, err := l.fs.ReadDir(l.dir)
+	if err != nil {
+		return nil, err
+	}
+	var files []swapFile
+	unfinished := model.Offset(1<<63 - 1)
+	for _, info := range infos {
+		base, suffix, ok := ParseFileName(info.Name)
+		if !ok || info.Dir {
+			continue
+		}
+		if _, cleaned := cutSuffix(suffix, cleanedSuffix); cleaned {
+			unfinished = min(unfinished, base)
+		}
+		files = append(files, swapFile{base, suffix})
+	}
+	// Remove the .swap files first. Without the .cleaned file they would look complete.
+	drop := func(last string) (err error) {
+		files = slices.DeleteFunc(files, func(f swapFile) bool {
+			_, is := cutSuffix(f.suffix, last)
+			if err != nil || !is || f.base < unfinished {
+				return false
+			}
+			err = l.fs.Remove(l.path(f.base, f.suffix))
+			return err == nil
+		})
+		return err
+	}
+	if err := drop(swapSuffix); err != nil {
+		return nil, err
+	}
+	if unfinished < 1<<63-1 {
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return nil, err
+		}
+	}
+	return files, drop(cleanedSuffix)
+}
+
+// swapRange returns the offset range that the complete swaps cover, which is empty if there are none.
+func (l *Log) swapRange(files []swapFile) (from, to model.Offset, err error) {
+	from, to = 1<<63-1, -1
+	for _, f := range files {
+		if f.suffix != logSuffix+swapSuffix {
+			continue
+		}
+		end, err := l.endOfFile(f)
+		if err != nil {
+			return 0, 0, err
+		}
+		from, to = min(from, f.base), max(to, end)
+	}
+	return from, to, nil
+}
+
+func (l *Log) endOfFile(f swapFile) (model.Offset, error) {
+	h, err := l.fs.Open(l.path(f.base, f.suffix))
+	if err != nil {
+		return 0, err
+	}
+	defer h.Close()
+	size, err := h.Size()
+	if err != nil {
+		return 0, err
+	}
+	sc := newScanner(h, 0, size)
+	defer sc.close()
+	end := f.base
+	for sc.next() {
+		end = max(end, sc.header.End())
+	}
+	if sc.err != nil {
+		return 0, fmt.Errorf("%s: %w", FileName(f.base, f.suffix), sc.err)
+	}
+	return end, nil
+}

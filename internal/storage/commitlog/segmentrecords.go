@@ -1,0 +1,135 @@
+package commitlog
+
+import (
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// segmentRecord describes a segment that the cleaner or a repair has verified or written. Offset gaps are normal in
+// such a segment. Only this record can distinguish a normal gap from a lost segment or from a flipped bit in a base
+// offset.
+type segmentRecord struct {
+	Base model.Offset
+	Size int64
+	// Next is the base offset of the following segment.
+	Next model.Offset
+	// OffsetSum is the checksum of the base offsets of all batches.
+	OffsetSum uint32
+	// Pending is set if the file may not have replaced its original yet. Otherwise a file of another size is damaged.
+	Pending bool `json:",omitzero"`
+}
+
+// segment returns the record of a segment file. If there is none, recordedSize is the size that the file should have,
+// or -1 if that is unknown.
+func (s *state) segment(base model.Offset, size int64) (r segmentRecord, recordedSize int64, ok bool) {
+	recordedSize = -1
+	for _, r := range slices.Backward(s.Segments) {
+		switch {
+		case r.Base != base:
+		case r.Size == size:
+			return r, size, true
+		case !r.Pending:
+			recordedSize = r.Size
+		}
+	}
+	return r, recordedSize, false
+}
+
+// segmentSizes returns the size of each segment by its base offset.
+func (l *Log) segmentSizes() map[model.Offset]int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	sizes := make(map[model.Offset]int64, len(l.mu.segments))
+	for _, s := range l.mu.segments {
+		sizes[s.base] = s.size
+	}
+	return sizes
+}
+
+func (s *state) hasPendingRecords() bool {
+	return slices.ContainsFunc(s.Segments, func(r segmentRecord) bool { return r.Pending })
+}
+
+// settleRecords decides the pending records by the sizes of the segments that exist. With all, it treats every record
+// as pending.
+func (s *state) settleRecords(sizes map[model.Offset]int64, all bool) {
+	settled := map[model.Offset]bool{}
+	var kept []segmentRecord
+	for _, r := range slices.Backward(s.Segments) {
+		if size, exists := sizes[r.Base]; exists && !settled[r.Base] && (size == r.Size || !r.Pending && !all) {
+			r.Pending, settled[r.Base] = false, true
+			kept = append(kept, r)
+		}
+	}
+	slices.Reverse(kept)
+	s.Segments = kept
+}
+
+// recordSegments adds pending segment records and raises the removed end. It runs before a swap, and keeps the records
+// of the segments that are about to be replaced, because a crash may leave those segments in place. The caller holds
+// l.removal.
+func (l *Log) recordSegments(add []segmentRecord, removedEnd model.Offset) error {
+	sizes := l.segmentSizes()
+	return l.updateState(func(s *state) {
+		s.RemovedEnd = max(s.RemovedEnd, removedEnd)
+		for _, r := range add {
+			if old, _, ok := s.segment(r.Base, r.Size); !ok || old != r {
+				r.Pending = sizes[r.Base] != r.Size
+				s.Segments = append(s.Segments, r)
+			}
+		}
+	})
+}
+
+// recordSwapped records that a new segment is in place. The caller holds l.removal.
+func (l *Log) recordSwapped(added *segment, aborted []AbortedTxn) error {
+	sizes := l.segmentSizes()
+	return l.updateState(func(s *state) {
+		s.settleRecords(sizes, false)
+		s.dropTxnSums(sizes)
+		s.setTxnSum(added.base, aborted)
+	})
+}
+
+// recordGap must precede an append that has an offset gap and ends at end. Recovery would otherwise take the gap for a
+// damaged base offset.
+func (l *Log) recordGap(end model.Offset) error {
+	l.mu.Lock()
+	l.mu.gapEnd = end
+	l.mu.Unlock()
+	if l.state.Load().Sparse {
+		return nil
+	}
+	return l.updateState(func(s *state) { s.Sparse = true })
+}
+
+// forgetGaps undoes recordGap once a stored recovery point covers all gaps. The caller holds removal.
+func (l *Log) forgetGaps(stored RecoveryPoint) {
+	if !l.state.Load().Sparse {
+		return
+	}
+	l.append.Lock()
+	defer l.append.Unlock()
+	if l.mu.generation == stored.Generation && l.mu.gapEnd <= stored.Offset {
+		l.updateState(func(s *state) { s.Sparse = false }) // Best effort: recovery is only more lenient without it.
+	}
+}
+
+// RemovedEnd returns the offset below which the log may lack tombstones and transaction markers. Compaction removed
+// them, either here or on the replica that this log was fetched from. The records that those tombstones deleted are
+// gone as well. RemovedEnd returns 0 if no tombstone or marker was removed.
+//
+// The offset is raised durably before a removal becomes visible. A value that is read after [Log.Read] therefore
+// covers everything that the returned view lacks.
+func (l *Log) RemovedEnd() model.Offset { return l.state.Load().RemovedEnd }
+
+// SetRemovedEnd durably sets what [Log.RemovedEnd] returns.
+func (l *Log) SetRemovedEnd(end model.Offset) error {
+	l.removal.Lock()
+	defer l.removal.Unlock()
+	if err := l.Err(); err != nil {
+		return err
+	}
+	return l.wrap("store removed end", l.updateState(func(s *state) { s.RemovedEnd = end }))
+}

@@ -1,0 +1,135 @@
+package commitlog
+
+import (
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// survey is the first step of recovery. It reads the segments that the recovery point does not cover, and builds their
+// indexes in memory. It changes no file.
+type survey struct {
+	log      *Log
+	listing  dirListing
+	evidence evidence
+	// from holds the position from which each segment was read, or -1 if it was trusted.
+	from   []int64
+	epochs epochFinder
+	// unconfirmed is where the gap before the last batch begins, if nothing confirms it, or else model.NoOffset.
+	unconfirmed model.Offset
+}
+
+func (l *Log) survey(ls dirListing, durable model.Offset, journal journalChain) (*survey, error) {
+	v := &survey{log: l, listing: ls, evidence: evidence{durable: durable, journal: journal}, unconfirmed: model.NoOffset}
+	if !l.opts.WrittenByKafka { // In a copy, the metadata may be older than the log.
+		v.epochs.unassigned = l.opts.NextEpoch
+	}
+	for i := range l.mu.segments {
+		from := v.startOf(i)
+		f, err := v.segment(i, from)
+		if err == nil && from > 0 && len(f.holes) > 0 && f.holes[0].Position == from && !f.holes[0].torn {
+			from = 0 // The recovery point may be older than a truncation, and no longer lie between two batches.
+			v.epochs = epochFinder{unassigned: v.epochs.unassigned}
+			f, err = v.segment(i, from)
+		}
+		if err != nil {
+			return nil, err
+		}
+		v.from, v.evidence.segments = append(v.from, from), append(v.evidence.segments, f)
+	}
+	return v, nil
+}
+
+// startOf returns the position from which the i-th segment must be read, or -1 if it is trusted.
+func (v *survey) startOf(i int) int64 {
+	l := v.log
+	s, point := l.mu.segments[i], l.recoveryPoint
+	switch {
+	case point.IsZero():
+		if l.opts.Clean || i+1 < len(l.mu.segments) && l.mu.segments[i+1].base <= l.opts.KafkaRecoveryPoint {
+			return -1
+		}
+		return 0
+	case s.base < point.Segment:
+		return -1
+	case s.base > point.Segment, s.size < point.Position, !v.hasIndexesOf(s, point):
+		return 0
+	case v.isRecorded(s):
+		return 0 // The segment was compacted after a later recovery point than this one.
+	case s.size == point.Position:
+		return -1
+	}
+	return point.Position
+}
+
+func (v *survey) isRecorded(s *segment) bool {
+	_, _, ok := v.log.state.Load().segment(s.base, s.size)
+	return ok
+}
+
+// hasIndexesOf reports whether a segment's index files have as many entries as the recovery point says.
+func (v *survey) hasIndexesOf(s *segment, point RecoveryPoint) bool {
+	isShorter := func(suffix string, size int64) bool {
+		if size == 0 {
+			return false
+		}
+		info, err := v.log.fs.Stat(v.log.path(s.base, suffix))
+		return err == nil && info.Size < size
+	}
+	return v.listing.indexed(s) &&
+		!isShorter(indexSuffix, int64(point.IndexEntries)*offsetWidth) && !isShorter(timeSuffix, int64(point.TimeEntries)*timeWidth)
+}
+
+// segment reads the i-th segment from a position on.
+func (v *survey) segment(i int, from int64) (finding, error) {
+	l := v.log
+	s, point, size := l.mu.segments[i], l.recoveryPoint, l.mu.segments[i].size
+	f := finding{base: s.base, size: size, end: s.base, gapExplained: l.opts.WrittenByKafka || v.isRecorded(s)}
+	nextBase := model.NoOffset
+	if i+1 < len(l.mu.segments) {
+		nextBase = l.mu.segments[i+1].base
+		// Offsets that are too far apart for one segment leave a gap too. The earlier segment is synced before that roll.
+		f.gapExplained = f.gapExplained || nextBase-s.base > maxRelative
+	}
+	if from >= 0 {
+		s.setEmpty()
+		defer func() { s.size = size }()
+	}
+	switch {
+	case from != 0 && !point.IsZero() && s.base == point.Segment:
+		s.adoptRecoveryPoint(point)
+		f.end, s.synced = point.Offset, point.Position
+	case from < 0:
+		f.end, s.synced = model.NoOffset, size
+	}
+	if from < 0 || size == 0 {
+		return f, nil
+	}
+	if err := s.times.loadFloor(l.fs); err != nil {
+		return f, err
+	}
+	h, err := l.openFile(s)
+	if err != nil {
+		return f, err
+	}
+	defer s.closeLocked() // The log is not shared yet, so no lock is needed.
+	defer h.release()
+	w := newWalk(h, s.base, size, from, f.end)
+	w.durable, w.sparse = v.evidence.durable, f.gapExplained || l.state.Load().Sparse || l.opts.RecoveryPoint.Revision == LegacyRevision
+	if !l.opts.WrittenByKafka { // In a copy, a merged segment may reach into the next one.
+		w.nextBase = nextBase
+	}
+	err = w.run(func(b record.Batch, position, size int64) bool {
+		s.indexHeader(b, position, size, l.opts.IndexInterval)
+		v.epochs.add(b)
+		return true
+	})
+	f.end, f.holes, f.unconfirmed, v.unconfirmed = w.offset, w.holes, w.unconfirmed >= 0, w.unconfirmed
+	return f, err
+}
+
+// adoptRecoveryPoint takes the index state from the recovery point instead of reading the indexes.
+func (s *segment) adoptRecoveryPoint(point RecoveryPoint) {
+	s.offsets.reset(int(point.IndexEntries))
+	s.times.reset(int(point.TimeEntries))
+	s.timesKnown, s.maxTime, s.maxTimeOffset = true, point.MaxTimestamp, point.MaxTimestampOffset
+}

@@ -1,0 +1,184 @@
+package commitlog
+
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// A transaction index has no checksum, and one wrong entry exposes aborted records. The state therefore has a checksum
+// for each, as of the last recovery point. An index that fails it is rebuilt from the batches.
+
+// txnSum is the checksum of a segment's transaction index. A segment without entries has none.
+type txnSum struct {
+	Base model.Offset
+	Sum  uint32
+}
+
+// abortedBelow returns the leading entries whose marker lies below an offset.
+func abortedBelow(list []AbortedTxn, end model.Offset) []AbortedTxn {
+	if n := slices.IndexFunc(list, func(t AbortedTxn) bool { return t.Last >= end }); n >= 0 {
+		return list[:n:n]
+	}
+	return list
+}
+
+func (s *state) txnSum(base model.Offset) (sum uint32, ok bool) {
+	if i := slices.IndexFunc(s.TxnSums, func(x txnSum) bool { return x.Base == base }); i >= 0 {
+		return s.TxnSums[i].Sum, true
+	}
+	return 0, false
+}
+
+func (s *state) setTxnSum(base model.Offset, list []AbortedTxn) {
+	s.TxnSums = slices.DeleteFunc(s.TxnSums, func(x txnSum) bool { return x.Base == base })
+	if list = abortedBelow(list, s.TxnsEnd); len(list) > 0 {
+		s.TxnSums = append(s.TxnSums, txnSum{base, crc32.Checksum(FormatAborted(list), castagnoli)})
+	}
+	slices.SortFunc(s.TxnSums, func(a, b txnSum) int { return cmp.Compare(a.Base, b.Base) })
+}
+
+// dropTxnSums drops the checksums of the segments that no longer exist.
+func (s *state) dropTxnSums(sizes map[model.Offset]int64) {
+	s.TxnSums = slices.DeleteFunc(s.TxnSums, func(x txnSum) bool {
+		_, exists := sizes[x.Base]
+		return !exists
+	})
+}
+
+// checkedAborted parses a segment's transaction index, and reports whether it is intact.
+func (s *state) checkedAborted(base model.Offset, b []byte) (list []AbortedTxn, intact bool) {
+	list, err := ParseAborted(b)
+	// The zeros of a lost page parse as entries. In valid entries, offsets increase and the marker follows the
+	// transaction's first record.
+	for i, t := range list {
+		if t.Last < base || t.First >= t.Last || i > 0 && t.Last <= list[i-1].Last {
+			list, err = list[:i:i], errIndex
+			break
+		}
+	}
+	sum, _ := s.txnSum(base)
+	if base < s.TxnsEnd && sum != crc32.Checksum(FormatAborted(abortedBelow(list, s.TxnsEnd)), castagnoli) {
+		return nil, false
+	}
+	return list, err == nil && len(b)%txnWidth == 0
+}
+
+// unsummedTxns is the transaction indexes that a recovery point has to record a checksum for.
+type unsummedTxns map[*segment][]AbortedTxn
+
+// collectUnsummedTxns writes the transaction indexes that were rebuilt in memory, and returns those whose checksum is
+// out of date. The caller holds append.
+func (l *Log) collectUnsummedTxns() (unsummedTxns, error) {
+	var all unsummedTxns
+	state := l.state.Load()
+	for _, s := range l.mu.segments {
+		l.mu.Lock()
+		due := s.txnsUnsummed || s.hasTxns && s.base >= state.TxnsEnd && !s.swapping
+		l.mu.Unlock()
+		if !due {
+			continue
+		}
+		list, err := l.abortedIn(s)
+		if err == nil {
+			err = l.flushAborted(s)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if all == nil {
+			all = unsummedTxns{}
+		}
+		all[s] = list
+	}
+	return all, nil
+}
+
+// storeTxnSums records the checksums once the indexes are durable.
+func (m *PendingRecoveryPoint) storeTxnSums() error {
+	l := m.log
+	if len(m.txns) == 0 {
+		return nil
+	}
+	sizes, current := l.segmentSizes(), false
+	err := l.updateState(func(state *state) {
+		// A truncation is in the state before it is in l.mu.generation.
+		if n := len(state.Truncations); n > 0 && state.Truncations[n-1].Generation > m.recoveryPoint.Generation {
+			return
+		}
+		state.TxnsEnd, current = m.recoveryPoint.Offset, true
+		state.dropTxnSums(sizes)
+		for s, list := range m.txns {
+			if !l.isGone(s) {
+				state.setTxnSum(s.base, list)
+			}
+		}
+	})
+	if err != nil || !current {
+		return err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for s, list := range m.txns {
+		s.txnsUnsummed = !slices.Equal(list, s.aborted)
+	}
+	return nil
+}
+
+// rebuildAborted derives the entries of a segment's transaction index by following the transactions from the start of
+// the log. Damage in the log can hide a marker, so it yields ErrDamaged.
+func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
+	l.mu.Lock()
+	segments, generation := l.mu.segments, l.mu.generation
+	l.mu.Unlock()
+	txns := newTxnTracker(segments[0].base)
+	for _, s := range segments {
+		if txns.markers = nil; s.base > target.base {
+			break
+		}
+		if err := l.followTxns(s, txns); err != nil {
+			return nil, err
+		}
+		if s != target {
+			continue
+		}
+		var list []AbortedTxn
+		for _, m := range txns.markers {
+			if m.First != model.NoOffset {
+				list = append(list, m.AbortedTxn)
+			}
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		if l.mu.generation == generation && !target.gone {
+			return list, nil
+		}
+		break
+	}
+	return nil, errGone
+}
+
+func (l *Log) followTxns(s *segment, txns *txnTracker) error {
+	l.mu.Lock()
+	size := s.size
+	h, err := l.openLocked(s)
+	l.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	defer h.release()
+	w := newWalk(h, s.base, size, 0, s.base)
+	w.sparse = true
+	var readErr error
+	err = w.run(func(_ record.Batch, position, size int64) bool {
+		readErr = txns.add(&w.batchChecker, position, size)
+		return readErr == nil
+	})
+	if err = cmp.Or(err, readErr); err == nil && len(w.holes) > 0 {
+		return l.markSuspect(s, w.holes[0].Err)
+	}
+	return err
+}

@@ -1,0 +1,64 @@
+package commitlog
+
+import (
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// txnTracker follows the transactions of a log from its first segment on.
+type txnTracker struct {
+	start model.Offset // Records below this offset are ignored.
+	// open maps each producer to the first offset of its open transaction. ended maps each producer to the offset of its
+	// last marker.
+	open, ended map[model.ProducerID]model.Offset
+	// markers are the abort markers since the caller last cleared them.
+	markers []abortMarker
+}
+
+// abortMarker is an abort marker, with the index entry that the batches before it imply.
+// First is model.NoOffset if compaction or retention has removed the transaction's records.
+type abortMarker struct {
+	AbortedTxn
+	// notBefore is the lowest offset at which the transaction can have started.
+	notBefore model.Offset
+}
+
+func newTxnTracker(start model.Offset) *txnTracker {
+	return &txnTracker{start: start, open: map[model.ProducerID]model.Offset{}, ended: map[model.ProducerID]model.Offset{}}
+}
+
+// add takes the batch that c has just verified.
+func (t *txnTracker) add(c *batchChecker, pos, size int64) error {
+	b := c.header
+	if !b.IsTransactional() {
+		return nil
+	}
+	id := b.ProducerID()
+	first, open := t.open[id]
+	if !b.IsControl() {
+		if !open && b.Count() > 0 && b.BaseOffset() >= t.start {
+			t.open[id] = b.BaseOffset()
+		}
+		return nil
+	}
+	m := abortMarker{AbortedTxn{id, model.NoOffset, b.BaseOffset(), b.End()}, t.ended[id]}
+	delete(t.open, id)
+	t.ended[id] = b.End()
+	whole, err := c.bytes(pos, int(min(size, scrubBlock)))
+	if err != nil || !isAbortMarker(whole) {
+		return err
+	}
+	if open {
+		m.First = first
+	}
+	for _, first := range t.open {
+		m.LastStable = min(m.LastStable, first)
+	}
+	t.markers = append(t.markers, m)
+	return nil
+}
+
+func isAbortMarker(b record.Batch) bool {
+	c, err := b.Control()
+	return err == nil && c.Type == record.Abort
+}

@@ -1,0 +1,168 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// sectorBytes is the unit in which a power failure loses unsynced writes.
+const sectorBytes = 512
+
+// hole is a range of a segment file that holds no usable batch.
+type hole struct {
+	DamagedRange
+	// torn is set if a crash during the write can explain the hole: the file ends too early, or a sector is zero.
+	torn bool
+}
+
+// walk visits the intact batches of a segment, and collects the holes between them.
+type walk struct {
+	batchChecker
+	// offset is the end offset of the last intact batch.
+	offset model.Offset
+	// nextBase is the base offset of the next segment, or model.NoOffset if that does not limit this one.
+	nextBase model.Offset
+	// A batch that follows a gap is plausible if sparse is set, or if it ends at or below durable.
+	sparse  bool
+	durable model.Offset
+
+	// holes are in file order. If the last one reaches the end of the file, its To is model.NoOffset.
+	holes []hole
+	// unconfirmed is where a gap before the last batch begins, if nothing confirms that gap. Otherwise it is model.NoOffset.
+	unconfirmed model.Offset
+}
+
+// newWalk prepares a walk over a file of the given size, from a position at which the given offset is expected.
+func newWalk(file vfs.File, base model.Offset, size, position int64, offset model.Offset) *walk {
+	c := batchChecker{file: file, pos: position, end: size, base: base}
+	c.buf = make([]byte, min(checkBlock, max(size-position, record.HeaderSize)))
+	return &walk{batchChecker: c, offset: offset, nextBase: model.NoOffset, unconfirmed: model.NoOffset}
+}
+
+// run calls visit with the header, position and size of each intact batch, until visit returns false.
+func (w *walk) run(visit func(header record.Batch, position, size int64) bool) error {
+	for pos := w.pos; pos < w.end; {
+		size, bad, err := w.batchAt(pos)
+		if bad == nil && err == nil {
+			bad, err = w.checkBaseOffset(pos, size)
+		}
+		if err != nil {
+			return err
+		}
+		if bad != nil {
+			if pos, err = w.skip(pos, size, bad); err != nil {
+				return err
+			}
+			continue
+		}
+		if h := w.holeBefore(pos); h != nil {
+			h.To = w.header.BaseOffset()
+		}
+		if w.offset = w.header.End(); !visit(w.header, pos, size) {
+			break
+		}
+		pos += size
+	}
+	return nil
+}
+
+// holeBefore returns the hole that ends at a position, or nil.
+func (w *walk) holeBefore(pos int64) *hole {
+	if n := len(w.holes); n > 0 && w.holes[n-1].End == pos {
+		return &w.holes[n-1]
+	}
+	return nil
+}
+
+// checkBaseOffset judges the base offset of the batch that was just verified, which its checksum does not cover.
+func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
+	base, end := w.header.BaseOffset(), w.header.End()
+	if base == w.offset {
+		return nil, nil
+	}
+	bad = fmt.Errorf("%w: base offset %d after %d", errInvalidHeader, base, w.offset)
+	if base < w.offset {
+		return bad, nil
+	}
+	// If the base offset is too high, the batch overlaps whatever follows it.
+	following := w.nextBase
+	if pos+size < w.end {
+		own := slices.Clone(w.header)
+		_, damaged, err := w.batchAt(pos + size)
+		if err != nil {
+			return nil, err
+		}
+		if damaged == nil {
+			following = w.header.BaseOffset()
+		}
+		w.header = own
+	}
+	switch {
+	case following >= end, following < 0 && (end <= w.durable || w.holeBefore(pos) != nil):
+	case following >= 0, !w.sparse:
+		return bad, nil
+	default:
+		w.unconfirmed = w.offset
+	}
+	return nil, nil
+}
+
+// skip records a hole at pos and returns its end. size is that of the batch there if its checksum is right, or else 0.
+func (w *walk) skip(pos, size int64, bad error) (end int64, err error) {
+	end, cutOff := pos+size, false
+	if size == 0 {
+		if end, err = w.findBatch(pos, w.offset, w.base+maxRelative+1, w.batchAt, func(int64) error { return nil }); err != nil {
+			return 0, err
+		}
+		// A batch that claims to reach past the end of the file was cut off, and what the search found is part of its
+		// records. If the batch is complete up to there, however, only its length field is damaged.
+		if cutOff = errors.Is(bad, record.ErrShort) && !w.hasChecksum(pos, end); cutOff {
+			end = w.end
+		}
+	}
+	zeroed, err := w.hasLostSector(pos, end)
+	h := w.holeBefore(pos)
+	if h == nil {
+		w.holes = append(w.holes, hole{DamagedRange: DamagedRange{Segment: w.base, From: w.offset, To: model.NoOffset, Position: pos, Err: bad}})
+		h = &w.holes[len(w.holes)-1]
+	}
+	h.End, h.torn = end, h.torn || cutOff || zeroed
+	return end, err
+}
+
+// hasChecksum reports whether the bytes in [pos, end) have the checksum that the header at pos holds.
+func (w *walk) hasChecksum(pos, end int64) bool {
+	if end-pos < record.HeaderSize {
+		return false
+	}
+	head, err := w.bytes(pos, record.HeaderSize)
+	if err != nil {
+		return false
+	}
+	stored := record.Batch(head).CRC()
+	sum, err := w.crc(castagnoli, pos+crcFrom, end)
+	return err == nil && sum == stored
+}
+
+// hasLostSector reports whether a sector that overlaps [pos, end) is zero from pos on, as if it had not been written.
+func (w *walk) hasLostSector(pos, end int64) (bool, error) {
+	for from := pos; from < end; {
+		to := min(from-from%sectorBytes+sectorBytes, w.end)
+		b, err := w.bytes(from, int(to-from))
+		if err != nil {
+			return false, err
+		}
+		// A batch begins with the high bytes of its base offset, which are zero anyway.
+		naturallyZero := from == pos && len(b) <= 8 && uint64(w.offset)>>(64-8*len(b)) == 0
+		if !naturallyZero && !slices.ContainsFunc(b, func(c byte) bool { return c != 0 }) {
+			return true, nil
+		}
+		from = to
+	}
+	return false, nil
+}
