@@ -13,6 +13,8 @@ import (
 	"hash/crc32"
 	"io"
 	"strconv"
+
+	"github.com/barnabas-log/barnabas/model"
 )
 
 // Errors of decoding.
@@ -46,6 +48,10 @@ type Backup struct {
 	Secrets *Secrets `json:"secrets,omitempty"`
 	// NodeSettings counts the dynamic settings of individual nodes, which are left out.
 	NodeSettings int `json:"nodeSettings,omitempty"`
+	// Brokers lists, in the cluster metadata, the nodes that have replicas. Each of them has a backup with its Defaults,
+	// which are the settings that decide what is deleted or compacted. Earlier releases wrote neither.
+	Brokers  []model.NodeID    `json:"brokers,omitempty"`
+	Defaults map[string]string `json:"defaults,omitempty"`
 	// Signature is set by [Decode] if the object is signed. It has not been verified.
 	Signature *Signature `json:"-"`
 }

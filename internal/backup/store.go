@@ -29,6 +29,9 @@ const Metadata Series = "metadata"
 // SeriesOf returns the series of a partition of a state topic.
 func SeriesOf(p model.Partition) Series { return Series(p.Topic + "-" + strconv.Itoa(int(p.Index))) }
 
+// DefaultsOf returns the series of a broker's retention defaults.
+func DefaultsOf(id model.NodeID) Series { return Series("defaults/" + strconv.Itoa(int(id))) }
+
 // Prefix returns the prefix of the series' keys. It is outside the versioned layout, so that every release finds the
 // newest backup, and can say so if it cannot read it.
 func (s Series) Prefix() string { return "backups/" + string(s) + "/" }

@@ -65,7 +65,7 @@ func (b *Broker) startBackups(ctx context.Context) {
 	if m := r.Tiering(); m != nil {
 		o := uploader.Options{
 			Store: m.Store(), CheckOwner: m.CheckOwner, ClusterID: b.ClusterID(), Self: b.NodeID(), Config: &b.config.RemoteStorage, Image: b.quorum.Image,
-			IsController: b.client.IsController, Partition: r.Partition, Counters: &b.backups, Now: b.opts.Now, Log: b.log("replicas"),
+			ConfigFor: b.configFor, IsController: b.client.IsController, Partition: r.Partition, Counters: &b.backups, Now: b.opts.Now, Log: b.log("replicas"),
 		}
 		b.running.Go(func() { uploader.Run(ctx, o) })
 	}

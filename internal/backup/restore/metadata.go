@@ -38,7 +38,7 @@ func (p *Plan) readMetadata(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.Report.MetadataTime = p.use(b)
+	p.metadata, p.Report.MetadataTime = b.Backup, p.use(b)
 	secrets, err := p.secretsOf(b.Secrets)
 	if err != nil {
 		return err
@@ -92,6 +92,7 @@ func (p *Plan) checkFeatures() error {
 // buildImage makes the metadata of the new cluster.
 func (p *Plan) buildImage() error {
 	records := slices.DeleteFunc(p.old.Snapshot(), func(r metadata.Record) bool { return !p.isKept(r) })
+	records = append(records, p.defaultsRecords()...)
 	ids := wire.NewProducerIDsRecord()
 	ids.BrokerID, ids.BrokerEpoch, ids.NextProducerID = -1, -1, int64(p.old.NextProducerID())
 	for _, name := range slices.Sorted(maps.Keys(p.topics)) {

@@ -22,6 +22,8 @@ type Report struct {
 	ACLs             int           `json:"acls"`
 	Groups           int           `json:"groups"`
 	ShareGroups      int           `json:"shareGroups"`
+	// Defaults are the old brokers' retention defaults that have become cluster-wide settings.
+	Defaults map[string]string `json:"defaults"`
 	// Topics does not list the state topics.
 	Topics  []TopicReport   `json:"topics"`
 	Lowered []LoweredOffset `json:"loweredOffsets"`

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -35,7 +36,9 @@ type Options struct {
 	WithoutSecrets bool
 	// RequireSignatures makes a backup without a verified signature an error instead of a warning.
 	RequireSignatures bool
-	Now               time.Time
+	// Defaults replace retention defaults of the old cluster. They have passed [CheckDefaults].
+	Defaults map[string]string
+	Now      time.Time
 }
 
 // Plan is a restored cluster in memory.
@@ -45,6 +48,11 @@ type Plan struct {
 	opts  Options
 	meta  datadir.Meta
 	owner remote.Owner
+	// metadata is the newest metadata backup.
+	metadata *backup.Backup
+	// defaults are those of the new cluster. knowsRetention is false if their log.retention.ms may be too short.
+	defaults       config.RetentionDefaults
+	knowsRetention bool
 	// old is the image in the metadata backup, and image that of the new cluster.
 	old, image *metadata.Image
 	topics     map[string]*topic
@@ -72,13 +80,14 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 	}
 	p.Report = Report{
 		Node: o.Node, Cluster: p.meta.Cluster, PreviousCluster: p.owner.ClusterID,
-		Topics: []TopicReport{}, Lowered: []LoweredOffset{}, Warnings: []string{},
+		Defaults: map[string]string{}, Topics: []TopicReport{}, Lowered: []LoweredOffset{}, Warnings: []string{},
 	}
-	for _, step := range []func(context.Context) error{p.readMetadata, p.readTopics, p.readStateTopics} {
+	for _, step := range []func(context.Context) error{p.readMetadata, p.readDefaults, p.readTopics, p.readStateTopics} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
 	}
+	p.suspendUnknownRetention()
 	if err := p.buildImage(); err != nil {
 		return nil, err
 	}

@@ -117,10 +117,12 @@ func (p *Plan) addNewerTopic(storageID model.UUID, stored []partition) {
 		t = &topic{name: newest.topic, id: id, replaces: t != nil}
 	}
 	// The topic's retention is unknown, and the default could delete its records at once.
-	settings := map[string]string{}
-	maps.Copy(settings, t.settings)
-	maps.Copy(settings, map[string]string{"remote.storage.enable": "true", "cleanup.policy": "delete", "retention.ms": "-1", "retention.bytes": "-1"})
-	t.storageID, t.settings, p.topics[t.name] = storageID, settings, t
+	t.set("remote.storage.enable", "true")
+	t.set("cleanup.policy", "delete")
+	t.set("retention.ms", "-1")
+	t.set("retention.bytes", "-1")
+	t.set("retention.topic.bytes", "-1")
+	t.storageID, p.topics[t.name] = storageID, t
 	t.setRecords(stored)
 	p.warn("topic %s was created or became tiered after the metadata backup: it has unlimited retention now; check its settings and its number of partitions", t.name)
 }

@@ -2,11 +2,14 @@ package uploader
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -15,6 +18,7 @@ type metadataContent struct {
 	Public, Secret []backup.Record
 	Counts         backup.Secrets
 	NodeSettings   int
+	Brokers        []model.NodeID
 }
 
 // epochMask rounds leader epochs down, so that an election is no reason for a new backup. The gap that a restore adds to
@@ -27,7 +31,7 @@ func (u *uploader) uploadMetadata(ctx context.Context, s *series, image *metadat
 		return err
 	}
 	return u.putIfChanged(ctx, s, c, backup.Position{Metadata: image.End()}, func() (b *backup.Backup, err error) {
-		b = &backup.Backup{Time: now.UnixMilli(), Records: c.Public, NodeSettings: c.NodeSettings}
+		b = &backup.Backup{Time: now.UnixMilli(), Records: c.Public, NodeSettings: c.NodeSettings, Brokers: c.Brokers}
 		if len(c.Secret) == 0 {
 			return b, nil
 		}
@@ -40,6 +44,7 @@ func (u *uploader) uploadMetadata(ctx context.Context, s *series, image *metadat
 
 // contentOf selects records by type, so that a type that is added later is not uploaded in the clear by default.
 func contentOf(image *metadata.Image) (c metadataContent, err error) {
+	brokers := map[model.NodeID]bool{}
 	for _, r := range image.Snapshot() {
 		to := &c.Public
 		switch m := r.Message.(type) {
@@ -48,6 +53,9 @@ func contentOf(image *metadata.Image) (c metadataContent, err error) {
 			p := wire.NewPartitionRecord()
 			p.TopicID, p.PartitionID, p.Replicas, p.LeaderEpoch = m.TopicID, m.PartitionID, m.Replicas, m.LeaderEpoch&^epochMask
 			r.Message = p
+			for _, id := range m.Replicas {
+				brokers[model.NodeID(id)] = true
+			}
 		case *wire.ConfigRecord:
 			if to = c.listFor(m); to == nil {
 				continue
@@ -67,6 +75,7 @@ func contentOf(image *metadata.Image) (c metadataContent, err error) {
 		}
 		*to = append(*to, backup.Record{Value: value})
 	}
+	c.Brokers = slices.Sorted(maps.Keys(brokers))
 	return c, nil
 }
 

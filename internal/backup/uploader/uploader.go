@@ -47,6 +47,7 @@ type Options struct {
 	Config     *config.RemoteStorage
 	// Image returns the latest committed metadata.
 	Image        func() *metadata.Image
+	ConfigFor    func(*metadata.Image) *config.Broker
 	IsController func() bool
 	Partition    func(model.Partition) (*partition.Partition, error)
 	Counters     *Counters
@@ -150,6 +151,9 @@ func (u *uploader) step(ctx context.Context) (failure error) {
 	}
 	// A storage id is new until the cluster is known to own the store.
 	if slices.ContainsFunc(image.RemoteTopics(), func(t metadata.RemoteTopic) bool { return t.State != metadata.RemoteNew }) {
+		if image.Broker(u.Self) != nil {
+			run(backup.DefaultsOf(u.Self), func(s *series) error { return u.uploadDefaults(ctx, s, image, now) })
+		}
 		if isController {
 			run(backup.Metadata, func(s *series) error { return u.uploadMetadata(ctx, s, image, now) })
 		}

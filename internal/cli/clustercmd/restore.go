@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -31,6 +32,7 @@ type restoreFlags struct {
 	bucket                                    bucket.Flags
 	from, dir, passwordFile                   string
 	node                                      int32
+	defaults                                  []string
 	withoutSecrets, requireSignatures, dryRun bool
 }
 
@@ -62,6 +64,7 @@ The password decrypts the secrets, and verifies that the backups have not been a
 	flags.StringVar(&r.passwordFile, "password-file", "", "`file` with the old cluster's remote.storage.backup.password")
 	flags.BoolVar(&r.withoutSecrets, "without-secrets", false, "leave out SCRAM credentials, delegation tokens and password settings")
 	flags.BoolVar(&r.requireSignatures, "require-signatures", false, "fail instead of warning if a backup is not signed with the password")
+	flags.StringArrayVar(&r.defaults, "default", nil, "replace a retention default of the old brokers, as `KEY=VALUE`, such as log.retention.ms=-1 (repeatable)")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "only report what would be restored")
 	r.bucket.Add(cmd)
 	return cmd
@@ -98,6 +101,9 @@ func (r *restoreFlags) run(cmd *cobra.Command, f *connect.Flags) (err error) {
 	if o.RequireSignatures = r.requireSignatures; o.RequireSignatures && (o.Password == "" || o.WithoutSecrets) {
 		return usage.Errorf("--require-signatures needs the password, and cannot be combined with --without-secrets")
 	}
+	if o.Defaults, err = parseDefaults(r.defaults); err != nil {
+		return err
+	}
 	if o.Store, err = r.bucket.Open(r.from); err != nil {
 		return err
 	}
@@ -114,6 +120,21 @@ func (r *restoreFlags) run(cmd *cobra.Command, f *connect.Flags) (err error) {
 		return err
 	}
 	return f.Print(cmd.OutOrStdout(), plan.Report, func(out io.Writer) error { return r.print(out, &plan.Report, o.Now) })
+}
+
+func parseDefaults(args []string) (map[string]string, error) {
+	defaults := map[string]string{}
+	for _, arg := range args {
+		name, value, ok := strings.Cut(arg, "=")
+		if !ok {
+			return nil, usage.Errorf("--default %s: want KEY=VALUE", arg)
+		}
+		defaults[name] = value
+	}
+	if err := restore.CheckDefaults(defaults); err != nil {
+		return nil, usage.Errorf("--default: %v", err)
+	}
+	return defaults, nil
 }
 
 // maxLoweredRows keeps the warnings and the next steps on the screen.
@@ -167,6 +188,9 @@ func printLowered(out io.Writer, lowered []restore.LoweredOffset) error {
 func (r *restoreFlags) printNextSteps(out io.Writer, report *restore.Report) error {
 	var text strings.Builder
 	text.WriteString("\n")
+	for _, name := range slices.Sorted(maps.Keys(report.Defaults)) {
+		fmt.Fprintf(&text, "%s=%s is now a cluster-wide setting, which takes precedence over configuration files\n", name, report.Defaults[name])
+	}
 	for _, w := range report.Warnings {
 		fmt.Fprintf(&text, "warning: %s\n", phrase.Printable(w))
 	}
