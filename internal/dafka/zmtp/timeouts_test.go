@@ -70,7 +70,7 @@ func TestReconnectBackoffDoubles(t *testing.T) {
 		for _, pause := range []time.Duration{100, 200, 400, 800, 1600, 2000, 2000} {
 			pause *= time.Millisecond
 			before := m.dials.Load()
-			time.Sleep(pause - 1)
+			time.Sleep(pause - time.Millisecond) // The loop below notices a dial up to a millisecond late.
 			if synctest.Wait(); m.dials.Load() != before {
 				t.Errorf("dialled before %v", pause)
 			}
