@@ -71,6 +71,11 @@ type member struct {
 	assigned []kmsg.ConsumerGroupHeartbeatRequestTopic
 }
 
+// isCoordinatorStarting reports whether a client would retry.
+func isCoordinatorStarting(code int16) bool {
+	return code == kerr.CoordinatorLoadInProgress.Code || code == kerr.CoordinatorNotAvailable.Code
+}
+
 // heartbeat sends a heartbeat, and takes what is assigned.
 func (m *member) heartbeat(s *fixture) error {
 	q := kmsg.NewPtrConsumerGroupHeartbeatRequest()
@@ -80,6 +85,9 @@ func (m *member) heartbeat(s *fixture) error {
 		q.RebalanceTimeoutMillis, q.SubscribedTopicRegex, q.Topics = 300_000, &expression, []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 	}
 	r, err := q.RequestWith(s.ctx, s.kgo)
+	for ; err == nil && isCoordinatorStarting(r.ErrorCode); r, err = q.RequestWith(s.ctx, s.kgo) {
+		time.Sleep(10 * time.Millisecond)
+	}
 	s.must(err)
 	if r.ErrorCode != 0 {
 		return kerr.ErrorForCode(r.ErrorCode)
@@ -119,6 +127,9 @@ func checkSubscribed(s *fixture, n int) {
 	q := kmsg.NewPtrConsumerGroupDescribeRequest()
 	q.Groups = []string{"g"}
 	r, err := q.RequestWith(s.ctx, s.kgo)
+	for ; err == nil && isCoordinatorStarting(r.Groups[0].ErrorCode); r, err = q.RequestWith(s.ctx, s.kgo) {
+		time.Sleep(10 * time.Millisecond)
+	}
 	s.must(err)
 	has := 0
 	for _, m := range r.Groups[0].Members {
