@@ -31,7 +31,8 @@
 // # Damage
 //
 // ReadVerified and Scrub find corrupt and missing batches, Damaged lists them, and Repair replaces them with batches
-// that the caller fetches from another replica. Damage does not take the log offline.
+// that the caller fetches from another replica. Damage does not take the log offline, or keep it from opening; see
+// planRecovery. What Kafka's files lack is in StateFile, and records are removed only with a Reason.
 //
 // # Locks
 //
