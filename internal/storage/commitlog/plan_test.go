@@ -1,0 +1,101 @@
+package commitlog
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+func TestPlanRecovery(t *testing.T) {
+	const damaged, torn, unknown = false, true, model.NoOffset
+	// Each offset takes 100 bytes, and the first segment begins at offset 0.
+	gap := func(from, to model.Offset, isTorn bool) []hole {
+		h := hole{DamagedRange{From: from, To: to, Position: 100 * int64(from), End: 100 * int64(to)}, isTorn}
+		if to == unknown {
+			h.End = 1000
+		}
+		return []hole{h}
+	}
+	journal := func(from, to model.Offset) (chain journalChain) {
+		for o := from; o < to; o++ {
+			b := makeBatch(1, 100-record.HeaderSize, 1, 1)
+			b.SetBaseOffset(o)
+			chain = append(chain, JournalEntry{From: o, Batches: b})
+		}
+		return chain
+	}
+	one := func(end model.Offset, holes []hole) []finding { return []finding{{size: 1000, end: end, holes: holes}} }
+	then := func(first finding, base, end model.Offset) []finding {
+		return []finding{first, {base: base, size: 100, end: end}}
+	}
+	short := finding{size: 800, end: 8}
+	for name, c := range map[string]struct {
+		evidence
+		want string
+	}{
+		"intact":                       {evidence{segments: one(10, nil)}, ""},
+		"torn tail":                    {evidence{segments: one(9, gap(9, unknown, torn))}, "cut at 9: torn write"},
+		"damaged tail":                 {evidence{segments: one(9, gap(9, unknown, damaged))}, "cut at 9: damage or lost records; unsure"},
+		"damage inside":                {evidence{segments: one(10, gap(3, 4, damaged))}, "keep 3-4"},
+		"lost sector, never synced":    {evidence{segments: one(10, gap(3, 6, torn)), durable: 3}, "cut at 3: damage or lost records"},
+		"lost sector, once synced":     {evidence{segments: one(10, gap(3, 6, torn)), durable: 4}, "keep 3-6"},
+		"journal has the hole":         {evidence{segments: one(10, gap(3, 6, torn)), durable: 9, journal: journal(0, 9)}, "fill 300 bytes"},
+		"journal has what was synced":  {evidence{segments: one(10, gap(3, 6, torn)), durable: 5, journal: journal(0, 5)}, "cut at 3: damage or lost records"},
+		"journal lacks synced records": {evidence{segments: one(10, gap(3, 6, torn)), durable: 9, journal: journal(0, 5)}, "keep 3-6"},
+		"short segment, never synced":  {evidence{segments: then(short, 10, 11)}, "cut at 8: damage or lost records"},
+		"short segment, once synced":   {evidence{segments: then(short, 10, 11), durable: 11}, "keep 8-10"},
+		"compacted segment":            {evidence{segments: then(finding{size: 800, end: 8, gapExplained: true}, 10, 11)}, ""},
+		"copy during a compaction":     {evidence{segments: then(short, 5, 8)}, "drop segment 1"},
+		"overlapping segment":          {evidence{segments: then(short, 5, 9)}, "cut at 8: damage or lost records"},
+		"unconfirmed last batch":       {evidence{segments: []finding{{size: 800, end: 99, unconfirmed: true}}}, "unsure"},
+	} {
+		p := planRecovery(c.evidence)
+		var steps []string
+		for _, f := range p.fills {
+			steps = append(steps, fmt.Sprintf("fill %d bytes", len(f.batches)))
+		}
+		for _, h := range p.holes {
+			steps = append(steps, fmt.Sprintf("keep %d-%d", h.From, h.To))
+		}
+		for _, i := range p.redundant {
+			steps = append(steps, fmt.Sprint("drop segment ", i))
+		}
+		if p.cut != nil {
+			steps = append(steps, fmt.Sprintf("cut at %d: %s", p.cut.offset, p.cut.reason))
+		}
+		if p.doubt != "" {
+			steps = append(steps, "unsure")
+		}
+		if got := strings.Join(steps, "; "); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+// Without a recovery point, the whole log is recovered. A flipped bit costs no other batch, and never lengthens the log.
+func TestRecoveryOfAnyFlippedBit(t *testing.T) {
+	intact := plainLog(t)
+	intact.recoveryPoint = RecoveryPoint{}
+	for _, base := range []model.Offset{16, 24} {
+		for bit := range 4 * batchBytes * 8 {
+			s := intact.clone()
+			s.flip(t, FileName(base, logSuffix), bit)
+			l := s.open(t)
+			hit := base + model.Offset(bit/8/batchBytes*2)
+			var others []model.Offset
+			_, err := l.Replay(0, func(b record.Batch) error {
+				if b.BaseOffset() != hit {
+					others = append(others, b.BaseOffset())
+				}
+				return nil
+			})
+			if err != nil || len(others) != 15 || l.End() != 32 && (l.End() != 30 || l.Doubt() == "") {
+				t.Fatalf("segment %d, bit %d: batches at %v, end %d, doubt %q: %v", base, bit, others, l.End(), l.Doubt(), err)
+			}
+			l.Close()
+		}
+	}
+}
