@@ -105,8 +105,8 @@ func (n *normalizer) fields(v reflect.Value) any {
 	m := map[string]any{}
 	for i := range v.NumField() {
 		f, field := v.Field(i), v.Type().Field(i).Name
-		// CleanedEndOffset is a tagged field that only Barnabas has. It is -1 when it was not sent.
-		if f.IsZero() || field == "CleanedEndOffset" && f.Int() == -1 {
+		// These are tagged fields that only Barnabas has. They are -1 when they were not sent.
+		if f.IsZero() || (field == "CleanedEndOffset" || field == "PartitionCount") && f.Int() == -1 {
 			continue
 		}
 		m[field] = n.value(field, f)
