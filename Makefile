@@ -8,6 +8,7 @@ FUZZTIME  ?= 10s
 COUNT     ?= 1
 DAYS      ?= 30
 SOAK      ?= 10m
+CASES     ?= 1-2000
 BYTES     ?= 1e9
 PKG       ?= ./...
 REPORT     = bin/testreport
@@ -29,7 +30,7 @@ MACHINES   = $(shell grep -v '^\#' internal/test/lint/layers.txt | grep -o '[^ ]
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 .PHONY: help run build static release test test-all test-unit test-clients tidy golden actionlint check vet cross staticcheck fmt lint race race-build bench bench-go bench-kafka fuzz \
-	test-worlds test-slow test-later test-cluster cluster soak record-kafka generate clean barnabas
+	test-worlds test-slow test-later test-cluster cluster soak sweep record-kafka generate clean barnabas
 
 help:
 	@echo 'make run           build ./barnabas and start one broker on $(LISTEN), data in $(DATA)'
@@ -48,6 +49,7 @@ help:
 	@echo 'make test-slow     the black-box tests with many more rounds'
 	@echo 'make test-cluster  fault injection on clusters of real processes; needs root'
 	@echo 'make soak          the same for SOAK=$(SOAK) each'
+	@echo 'make sweep         damage one file of a simulated cluster in each of CASES=$(CASES)'
 	@echo 'make test-later    run every test as if it were $(DAYS) days later; needs libfaketime'
 	@echo 'make record-kafka  record the responses of a real Apache Kafka again; needs Java and Maven'
 	@echo 'make generate      regenerate the protocol code; needs Java and Maven'
@@ -58,6 +60,7 @@ help:
 build: barnabas
 
 barnabas:
+	@test -e barnabas || echo 'Compiling ./barnabas. The first build takes a few minutes.' >&2
 	@$(GO) build -o barnabas ./cmd/barnabas
 
 # A static binary, for any Linux and for a scratch container.
@@ -109,6 +112,9 @@ test-cluster: $(REPORT)
 
 soak:
 	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test $(ALL_TAGS) -count 1 -timeout 0 -v ./cluster
+
+sweep:
+	@$(GO) test -vet off -count 1 -timeout 0 -v -run '^TestSweep$$' ./internal/test/sweep -cases $(CASES)
 
 # No test may depend on the day on which it runs.
 test-later: $(REPORT)

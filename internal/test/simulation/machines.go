@@ -163,6 +163,12 @@ func (s *attachedStore) Delete(ctx context.Context, key string) error {
 // bucketLatency lets virtual time pass in a broker that reads in a loop.
 const bucketLatency = 5 * time.Millisecond
 
+// List implements [objstore.Store].
+func (s *attachedStore) List(ctx context.Context, prefix, after string) ([]objstore.Object, error) {
+	time.Sleep(bucketLatency)
+	return s.Store.List(ctx, prefix, after)
+}
+
 // Get implements [objstore.Store].
 func (s *attachedStore) Get(ctx context.Context, key string, offset, limit int64) ([]byte, error) {
 	time.Sleep(bucketLatency)

@@ -1,0 +1,239 @@
+package sweep
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Topic settings.
+const (
+	compact       = "cleanup.policy=compact"
+	tier          = "remote.storage.enable=true"
+	smallSegments = "internal.segment.bytes=2000"
+	denseIndex    = "index.interval.bytes=300"
+)
+
+func replicated(name string, transactional bool, first int32, more ...string) *topic {
+	return &topic{
+		name: name, transactional: transactional, replicas: []int32{first, first%3 + 1, (first+1)%3 + 1},
+		settings: append([]string{smallSegments, denseIndex, "min.insync.replicas=2"}, more...),
+	}
+}
+
+func standardTopics() []*topic {
+	eager := []string{compact, "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=20000"}
+	return []*topic{
+		replicated("plain", false, 1),
+		replicated("compacted", false, 2, eager...),
+		replicated("transactions", true, 3),
+		replicated("ledger", true, 1, eager...),
+		replicated("tiered", true, 2, tier, "local.retention.bytes=1"),
+		replicated(controller.SchemasTopic, false, 3, compact),
+		replicated("doomed", false, 1),
+	}
+}
+
+// variant is a property of a loaded cluster.
+type variant string
+
+const (
+	inSync variant = "in sync"
+	// lagging means that one node was down during the last writes, so only two nodes have them.
+	lagging variant = "one node lagging"
+	// journaled means that the last records are in the journal, and not synced in their segments.
+	journaled variant = "journaled"
+	secured   variant = "secured"
+)
+
+// snapshot is the files of a cluster at one moment. Nothing may change them.
+type snapshot struct {
+	disks  []*vfs.Mem
+	bucket map[string][]byte
+}
+
+func (c *cluster) snapshot() snapshot {
+	synctest.Wait()
+	s := snapshot{bucket: objectsOf(c.bucket)}
+	for i := range nodeCount {
+		s.disks = append(s.disks, c.machines.Disk(i).KillClone())
+	}
+	return s
+}
+
+// loaded is a cluster that was loaded once, and from which many cases start.
+type loaded struct {
+	*history
+	// older are snapshots from during the load. At its end, the nodes were either killed or stopped.
+	older           []snapshot
+	killed, stopped snapshot
+	endedAt         time.Time
+	// leaders maps the directory of each log to the node that led it last.
+	leaders map[string]int
+	// written has the kind of every file that a node has created.
+	written sync.Map
+}
+
+// load runs a workload on a new cluster.
+func load(t *testing.T, seed uint64, workload func(*cluster, *loaded) error) *loaded {
+	t.Helper()
+	l := &loaded{history: &history{}}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(seed, []*vfs.Mem{vfs.NewMem(), vfs.NewMem(), vfs.NewMem()}, faultystore.New(seed), l.history)
+		defer c.close()
+		for i := range nodeCount {
+			c.machines.SetFault(i, func(op vfs.Op) error {
+				if op.Kind == vfs.OpCreate || op.Kind == vfs.OpRename {
+					l.written.Store(kindOf(op.Path), true)
+				}
+				return nil
+			})
+		}
+		c.start(allNodes...)
+		err := inOrder(
+			func() error { return retry(c.checkHealthy) },
+			func() error { return workload(c, l) },
+			func() (err error) { l.leaders, err = c.leaders(); return err },
+		)
+		if err != nil {
+			t.Fatalf("loading cluster %d: %v\n%s", seed, err, c.log.String())
+		}
+		l.killed = c.snapshot()
+		c.end(stop, allNodes...)
+		l.stopped, l.endedAt = c.snapshot(), time.Now()
+	})
+	return l
+}
+
+// standardWorkload leaves logs that have several leader epochs, and were compacted, trimmed and uploaded. Its last
+// records and metadata changes are above the recovery points.
+func standardWorkload(v variant) func(*cluster, *loaded) error {
+	return func(c *cluster, l *loaded) error {
+		var steps []func() error
+		if v == secured {
+			steps = append(steps, c.secure)
+		}
+		for _, t := range standardTopics() {
+			steps = append(steps, func() error { return c.create(t) })
+		}
+		write := func(batches int) func() error { return func() error { return c.write(batches) } }
+		remember := func(after time.Duration) func() error {
+			return func() error { time.Sleep(after); l.older = append(l.older, c.snapshot()); return nil }
+		}
+		return inOrder(append(steps,
+			write(6), c.shrinkInternalSegments, remember(6*time.Second),
+			func() error { return c.lead(c.rng.IntN(nodeCount)) }, write(6), c.trim,
+			func() error {
+				c.end(stop, allNodes...)
+				l.older = append(l.older, c.snapshot())
+				c.start(allNodes...)
+				return c.awaitISR()
+			},
+			write(6), remember(65*time.Second), write(4), remember(6*time.Second),
+			func() error {
+				if v == journaled {
+					return c.useJournals()
+				}
+				if v == lagging {
+					c.end(stop, c.rng.IntN(nodeCount))
+				}
+				return nil
+			},
+			func() error { return c.deleteTopic("doomed") },
+			func() error { return c.create(replicated("recent", false, 2)) },
+			write(2), remember(0), c.trim, write(3), c.check,
+		)...)
+	}
+}
+
+// useJournals makes each node sync many logs at once. For the next minute, all its small appends go to the journal.
+func (c *cluster) useJournals() error {
+	const logs = 10
+	name := func(i int) string { return fmt.Sprint("doomed", i) }
+	for i := range logs {
+		if err := c.create(replicated(name(i), false, 1)); err != nil {
+			return err
+		}
+	}
+	for i := range nodeCount {
+		c.machines.SetFault(i, func(op vfs.Op) error {
+			if op.Matches(vfs.OpSync, "*.log") || op.Kind == vfs.OpSyncFS {
+				time.Sleep(20 * time.Millisecond)
+			}
+			return nil
+		})
+		defer c.machines.SetFault(i, func(vfs.Op) error { return nil })
+	}
+	err := inOrder(c.awaitISR, func() error { return c.lead(0) }, func() error { return c.write(3) })
+	for i := 0; i < logs && err == nil; i++ {
+		err = c.deleteTopic(name(i))
+	}
+	time.Sleep(6 * time.Second)
+	return err
+}
+
+func (c *cluster) shrinkInternalSegments() error {
+	key, value, _ := strings.Cut(smallSegments, "=")
+	for _, name := range []string{controller.OffsetsTopic, controller.TransactionsTopic, controller.ShareStateTopic} {
+		if err := c.configure(name, key, value); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// trim deletes a few of the oldest records of the topics that are not compacted.
+func (c *cluster) trim() error {
+	return c.eachTopic(func(t *topic, rng *rand.Rand) error {
+		if t.isCompacted() || t.end() < 12 {
+			return nil
+		}
+		return c.deleteRecords(t, t.start+model.Offset(1+rng.IntN(10)))
+	})
+}
+
+// leaders maps the directory of each log to the node that leads it.
+func (c *cluster) leaders() (map[string]int, error) {
+	h, err := c.status()
+	if err != nil {
+		return nil, err
+	}
+	leaders := map[string]int{datadir.MetadataLog: int(h.Controller - 1)}
+	all, err := c.partitions()
+	for name, p := range all {
+		leaders[name+"-0"] = int(p.LeaderID - 1)
+	}
+	return leaders, err
+}
+
+// resume returns a copy of the loaded cluster, whose nodes went down in the given way. It must be called in a bubble.
+func (l *loaded) resume(seed uint64, how ending, settings ...string) *cluster {
+	time.Sleep(time.Until(l.endedAt.Add(time.Second)))
+	from, rng := l.killed, rand.New(rand.NewPCG(seed, 3))
+	if how == stop {
+		from = l.stopped
+	}
+	var disks []*vfs.Mem
+	for _, disk := range from.disks {
+		if how == powerCut {
+			disks = append(disks, disk.CrashClone(rng))
+		} else {
+			disks = append(disks, disk.KillClone())
+		}
+	}
+	bucket := faultystore.New(seed)
+	for key, content := range from.bucket {
+		putObject(bucket, key, content)
+	}
+	return newCluster(seed, disks, bucket, l.history.clone(), settings...)
+}

@@ -1,0 +1,225 @@
+package sweep
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/test/seeds"
+)
+
+var (
+	caseRange = flag.String("cases", "", "the cases to run, as FROM-TO")
+	fileKinds = flag.String("files", "", "a regular expression for the kinds of files to damage")
+	logDir    = flag.String("logs", "", "a directory for the logs of failed cases")
+)
+
+const (
+	// sampleCases is the number of cases in CI. "make test" runs a tenth of them.
+	sampleCases = 40
+	// casesPerLoad is how many consecutive cases start from the same loaded clusters.
+	casesPerLoad = 500
+	// lateBy exceeds the session timeout, so the other nodes decide without the late one.
+	lateBy = 15 * time.Second
+	// abandonedAfter is long enough for a leader to delete the objects that it takes for abandoned.
+	abandonedAfter = 11 * time.Minute
+)
+
+func TestMain(m *testing.M) {
+	// The simulated nodes mostly wait for each other, so a second processor would only spin.
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(400)
+	os.Exit(m.Run())
+}
+
+// loads holds the standard clusters of the current cases.
+type loads struct {
+	seed     uint64
+	clusters map[variant]*loaded
+}
+
+var standardLoads loads
+
+func (l *loads) get(t *testing.T, seed uint64, v variant) *loaded {
+	t.Helper()
+	if l.clusters == nil || l.seed != seed {
+		*l = loads{seed, map[variant]*loaded{}}
+	}
+	if l.clusters[v] == nil {
+		l.clusters[v] = load(t, seed, standardWorkload(v))
+	}
+	return l.clusters[v]
+}
+
+// sweepCase is one damaged file, and what became of it.
+type sweepCase struct {
+	seed    uint64
+	rng     *rand.Rand
+	variant variant
+	// running means that the file is damaged before the ending, and not after it.
+	running bool
+	ending  ending
+	late    bool
+
+	file         file
+	role, damage string
+}
+
+func newCase(seed uint64) *sweepCase {
+	rng := rand.New(rand.NewPCG(seed, 4))
+	return &sweepCase{
+		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, journaled, journaled, journaled, lagging, lagging, secured}[rng.IntN(8)],
+		running: rng.IntN(4) == 0, ending: [...]ending{stop, kill, powerCut}[rng.IntN(3)], late: rng.IntN(6) == 0,
+	}
+}
+
+func (s *sweepCase) String() string {
+	moment := "after " + string(s.ending)
+	if s.running {
+		moment = "while running, before " + string(s.ending)
+	}
+	if s.late {
+		moment += ", an intact node late"
+	}
+	return fmt.Sprintf("case %d: %v (%s): %s %s (%s)", s.seed, s.file, s.role, s.damage, moment, s.variant)
+}
+
+// run returns no outcome if the cluster has no file of the wanted kinds.
+func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome, err error) {
+	leaders := l.leaders
+	if s.running {
+		c.start(allNodes...)
+		err := inOrder(c.awaitISR, func() error { return c.write(2) }, func() (err error) { leaders, err = c.leaders(); return err })
+		if err != nil {
+			return failed, fmt.Errorf("before the damage: %w", err)
+		}
+		synctest.Wait()
+	}
+	var ok bool
+	if s.file, ok = chooseFile(s.rng, kinds, leaders, c.current(), l.older); !ok {
+		return "", nil
+	}
+	s.role = "follower"
+	if s.file.node == inBucket {
+		s.role = "bucket"
+	} else if leaders[s.file.logDir()] == s.file.node {
+		s.role = "leader"
+	}
+	s.damage = c.damage(s.rng, s.file, l.older)
+	c.note("%v", s)
+	c.sacrifice(s.file)
+	damaged := c.snapshot()
+	if s.running {
+		pause := time.Duration(s.rng.IntN(2)) * 6 * time.Second // Long enough for a checkpoint and a cleaner pass, or nothing.
+		err := inOrder(c.check, func() error { return c.write(2) }, func() error { time.Sleep(pause); return c.check() })
+		if err != nil {
+			return failed, fmt.Errorf("before the restart: %w", err)
+		}
+		c.end(s.ending, allNodes...)
+	}
+	s.restart(c)
+	if (s.file.node == inBucket || s.file.logDir() == "tiered-0") && s.rng.IntN(16) == 0 {
+		time.Sleep(abandonedAfter)
+	}
+	return c.judge(s.file, damaged)
+}
+
+func (s *sweepCase) restart(c *cluster) {
+	order := s.rng.Perm(nodeCount)
+	if order[2] == s.file.node {
+		slices.Reverse(order)
+	}
+	c.start(order[:2]...)
+	if s.late {
+		time.Sleep(lateBy)
+	}
+	c.start(order[2])
+}
+
+// runCase reports a failure without ending the test.
+func runCase(t *testing.T, seed uint64, kinds *regexp.Regexp) (kind string, result outcome) {
+	s := newCase(seed)
+	l := standardLoads.get(t, seed/casesPerLoad, s.variant)
+	var err error
+	var log string
+	synctest.Test(t, func(*testing.T) {
+		c := l.resume(seed, s.ending)
+		defer c.close()
+		result, err = s.run(c, l, kinds)
+		log = c.log.String()
+	})
+	if seeds.Single() {
+		t.Logf("%v: %s\n%s", s, result, log)
+	}
+	if err != nil {
+		t.Errorf("%v: %s", s, strings.ReplaceAll(err.Error(), "\n", "; "))
+		if *logDir != "" {
+			must(os.MkdirAll(*logDir, 0o755), os.WriteFile(filepath.Join(*logDir, fmt.Sprint(seed, ".log")), []byte(log), 0o644))
+		}
+	}
+	return kindOf(s.file.path), result
+}
+
+func TestSweep(t *testing.T) {
+	kinds := regexp.MustCompile(*fileKinds)
+	if *caseRange == "" {
+		for seed := range seeds.Each(t, sampleCases) {
+			runCase(t, seed, kinds)
+		}
+		return
+	}
+	var from, to uint64
+	if _, err := fmt.Sscanf(*caseRange, "%d-%d", &from, &to); err != nil {
+		t.Fatalf("-cases %s: want FROM-TO: %v", *caseRange, err)
+	}
+	byKind, total := map[string]map[outcome]int{}, map[outcome]int{}
+	for seed := from; seed <= to; seed++ {
+		if kind, result := runCase(t, seed, kinds); result != "" {
+			if byKind[kind] == nil {
+				byKind[kind] = map[outcome]int{}
+			}
+			byKind[kind][result]++
+			total[result]++
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		t.Logf("%-55s %v", kind, byKind[kind])
+	}
+	t.Logf("%d healed, %d named, %d failed", total[healed], total[named], total[failed])
+}
+
+// The sweep damages only files that are in a snapshot. A kind of file that is missing from all snapshots would escape it.
+func TestSweepReachesEveryKindOfFile(t *testing.T) {
+	l := standardLoads.get(t, 0, secured)
+	files := standardLoads.get(t, 0, journaled).killed.files()
+	for _, s := range append([]snapshot{l.killed, l.stopped}, l.older...) {
+		files = append(files, s.files()...)
+	}
+	reached := groupByKind(files)
+	// These names exist only between two steps of one operation, which the crash tests of their packages cover.
+	transient := regexp.MustCompile(`\.(tmp|cleaned|swap|deleted)$|-delete$`)
+	for kind := range l.written.Range {
+		if kind := kind.(string); reached[kind] == nil && !transient.MatchString(kind) {
+			t.Errorf("the nodes write %s, but no snapshot has it", kind)
+		}
+	}
+	for _, kind := range []string{
+		"barnabas-cluster.key", "barnabas-journal-N", "__cluster_metadata-0/N.checkpoint", "ledger-0/N.txnindex", "plain-0/N.snapshot",
+		"bucket/topics/segments/N.log", "bucket/topics/segments/N.txnindex", "bucket/owners/owner", "bucket/backups/metadata/N",
+	} {
+		if reached[kind] == nil {
+			t.Errorf("the workload no longer writes %s", kind)
+		}
+	}
+}
