@@ -593,6 +593,7 @@ func TestTieringNeedsEveryNode(t *testing.T) {
 		n.options = with
 		must(t, c.startAll(0, n), c.Settle(), w.configure("remote.storage.enable", "true"), w.configure("local.retention.bytes", "1"))
 		c.fill(w, 1)
+		time.Sleep(2 * time.Minute) // A follower whose first looks find no uploads waits longer for the next.
 		if c.checkReplicas(w); n.logOf(t, w, 0).Start() == 0 {
 			t.Error("the records from before tiering was enabled were not evicted")
 		}
