@@ -82,7 +82,7 @@ type Broker struct {
 	quorum         *quorum.Quorum
 	configs        *kafkaapi.Configs
 	logReports     *controller.LogReports
-	elections active.Elections
+	elections      active.Elections
 	diskReports    active.Disks // The disk reports that brokers have sent to this node while it was the active controller.
 	controller     *active.Controller
 	member         *lifecycle.Member

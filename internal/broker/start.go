@@ -287,7 +287,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Self: b.NodeID(), ClusterID: b.ClusterID(), Config: b.config, Configs: b.configs, Metadata: b.quorum, Rules: b.rules(),
 		Replicas: replicasAdapter{r}, Disks: r, Tiering: r.Tiering(), YieldTime: r.YieldTime, LogDirReport: b.logDirReport,
 		LeaderDecisions: b.elections.Decisions,
-		Groups: b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
+		Groups:          b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable, ServeHTTP: b.serveForwardedHTTP,
 		ServeSchemaLog: b.serveSchemaLog, ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,

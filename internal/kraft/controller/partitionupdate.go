@@ -40,7 +40,7 @@ type electionPolicy struct {
 	followerFetching bool // Clients may fetch from followers.
 	synced           bool // Records are committed only after they are synced (durability=fsync).
 	reports          *LogReports
-	onDecision func(LeaderDecision)
+	onDecision       func(LeaderDecision)
 }
 
 // policies returns a function that resolves a topic's policy. Resolving the broker defaults is the expensive part,

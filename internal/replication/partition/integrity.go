@@ -178,7 +178,7 @@ func (p *Partition) LogReport() (LogReport, error) {
 	r := LogReport{
 		LeaderEpoch: p.mu.replica.Epoch(), PartitionEpoch: i.partitionEpoch, Start: log.LogStart(), End: log.End(),
 		Lost: i.lost, Doubt: i.doubt, Repairing: i.repairing && !p.mu.replica.IsLeader(),
- Verified: i.verified, Conflict: i.conflict,
+		Verified: i.verified, Conflict: i.conflict,
 	}
 	if p.Config().FsyncAcks {
 		r.End = max(r.Start, log.SyncedEnd())

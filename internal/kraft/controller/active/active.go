@@ -30,7 +30,7 @@ type Options struct {
 	Quorum Quorum
 	Rules  controller.Rules
 	// Disks receives the brokers' disk reports; Rules.Storage should read from it. It may be nil.
-	Disks     *Disks
+	Disks *Disks
 	// Elections, if not nil, is what Rules.OnLeaderDecision reports to. The controller logs its decisions.
 	Elections *Elections
 	Self      model.NodeID
