@@ -36,7 +36,7 @@ func OpenOffline(fsys vfs.FS, dir string, c *config.Topic) (*OfflineLog, error) 
 }
 
 // OpenForRepair is like OpenOffline, but skips recovery for a log that has no recovery point, such as a copy outside
-// its data directory. Recovery would truncate that log at the first damaged batch.
+// its data directory. Recovery would remove a damaged end of that log before a backup could repair it.
 func OpenForRepair(fsys vfs.FS, dir string, c *config.Topic) (*OfflineLog, error) {
 	return openOffline(fsys, dir, c, true)
 }

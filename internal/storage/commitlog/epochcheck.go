@@ -119,12 +119,12 @@ func (l *Log) rebuildEpochs() ([]EpochStart, error) {
 	for i, s := range segments {
 		if i+1 < len(segments) && len(f.found) > 0 {
 			next := model.NoEpoch
-			err := l.walkIntact(segments[i+1], func(b record.Batch, _, _ int64) bool { next = b.LeaderEpoch(); return false })
+			_, err := l.walkIntact(segments[i+1], func(c *batchChecker, _, _ int64) bool { next = c.header.LeaderEpoch(); return false })
 			if err == nil && next == lastEpoch(f.found) && next == f.last.Epoch {
 				continue
 			}
 		}
-		if err := l.walkIntact(s, func(b record.Batch, _, _ int64) bool { f.add(b); return true }); unlessMalformed(err) != nil {
+		if _, err := l.walkIntact(s, func(c *batchChecker, _, _ int64) bool { f.add(c.header); return true }); unlessMalformed(err) != nil {
 			return nil, err
 		}
 	}
@@ -133,19 +133,4 @@ func (l *Log) rebuildEpochs() ([]EpochStart, error) {
 		found = []EpochStart{{lastEpoch(r.Epochs), segments[0].base}}
 	}
 	return found, nil
-}
-
-// walkIntact calls visit with the intact batches of a segment, as [walk.run] does.
-func (l *Log) walkIntact(s *segment, visit func(header record.Batch, position, size int64) bool) error {
-	l.mu.Lock()
-	size := s.size
-	h, err := l.openLocked(s)
-	l.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	defer h.release()
-	w := newWalk(h, s.base, size, 0, s.base)
-	w.sparse = true
-	return w.run(visit)
 }

@@ -43,7 +43,7 @@ const (
 	ReasonUnreachable Reason = "damage or lost records"
 )
 
-// setsAside reports whether the records may have been acknowledged, although nobody asked to delete them.
+// setsAside reports whether the records may have been acknowledged, although no request or policy deletes them.
 func (r Reason) setsAside() bool { return r == ReasonElection || r == ReasonUnreachable }
 
 // AsideTime is how long records that were set aside are kept. It leaves an operator a week to notice a loss.

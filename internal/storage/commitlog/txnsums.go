@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
-	"github.com/barnabas-log/barnabas/record"
 )
 
 // A transaction index has no checksum, and one wrong entry exposes aborted records. The state therefore has a checksum
@@ -162,23 +161,13 @@ func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
 }
 
 func (l *Log) followTxns(s *segment, txns *txnTracker) error {
-	l.mu.Lock()
-	size := s.size
-	h, err := l.openLocked(s)
-	l.mu.Unlock()
-	if err != nil {
-		return err
-	}
-	defer h.release()
-	w := newWalk(h, s.base, size, 0, s.base)
-	w.sparse = true
 	var readErr error
-	err = w.run(func(_ record.Batch, position, size int64) bool {
-		readErr = txns.add(&w.batchChecker, position, size)
+	holes, err := l.walkIntact(s, func(c *batchChecker, position, size int64) bool {
+		readErr = txns.add(c, position, size)
 		return readErr == nil
 	})
-	if err = cmp.Or(err, readErr); err == nil && len(w.holes) > 0 {
-		return l.markSuspect(s, w.holes[0].Err)
+	if err = cmp.Or(err, readErr); err == nil && len(holes) > 0 {
+		return l.markSuspect(s, holes[0].Err)
 	}
 	return err
 }

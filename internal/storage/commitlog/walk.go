@@ -166,3 +166,20 @@ func (w *walk) hasLostSector(pos, end int64) (bool, error) {
 	}
 	return false, nil
 }
+
+// walkIntact walks a whole segment that may have offset gaps, and returns its holes. visit is as in [walk.run], but gets
+// the checker, which holds the batch's header and can read the rest.
+func (l *Log) walkIntact(s *segment, visit func(c *batchChecker, position, size int64) bool) ([]hole, error) {
+	l.mu.Lock()
+	size := s.size
+	h, err := l.openLocked(s)
+	l.mu.Unlock()
+	if err != nil {
+		return nil, err
+	}
+	defer h.release()
+	w := newWalk(h, s.base, size, 0, s.base)
+	w.sparse = true
+	err = w.run(func(_ record.Batch, position, size int64) bool { return visit(&w.batchChecker, position, size) })
+	return w.holes, err
+}
