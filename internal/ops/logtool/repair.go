@@ -24,7 +24,7 @@ type RepairOptions struct {
 func Repair(ctx context.Context, dir string, o RepairOptions) error {
 	return offlineLog{dir: dir, forRepair: true}.use(func(offline *replicas.OfflineLog) error {
 		log := offline.Log()
-		if err := log.Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
+		if err := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
 			return err
 		}
 		for _, d := range log.Damaged() {
@@ -37,7 +37,7 @@ func Repair(ctx context.Context, dir string, o RepairOptions) error {
 		// If the backup is unusable, do not discard anything, because the backup may still hold the records.
 		if err != nil && o.ConfirmDiscard != nil && !errors.Is(err, replicas.ErrBadBackup) {
 			if err = o.ConfirmDiscard(log.Damaged()); err == nil {
-				err = offline.Repair(ctx, log.Placeholder)
+				err = offline.Repair(ctx, commitlog.NewRepairer(log).Placeholder)
 			}
 		}
 		if errors.Is(err, commitlog.ErrNoReplica) {

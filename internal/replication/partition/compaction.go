@@ -34,7 +34,7 @@ func (p *Partition) Dirt(now time.Time, cleaned model.Offset, recoveryPoint comm
 	}
 	d.MinRatio = cfg.MinCleanableRatio
 	lagging := cfg.MaxCompactionLag.Milliseconds() < now.UnixMilli() // If max.compaction.lag.ms reaches back before 1970, no record can be overdue.
-	d.CleanStats, err = log.CleanStats(scope, now, cfg.MinCompactionLag, lagging)
+	d.CleanStats, err = commitlog.NewCleaner(log).Stats(scope, now, cfg.MinCompactionLag, lagging)
 	if lagging && d.Oldest >= 0 {
 		d.Delay = max(0, now.Add(-max(cfg.MaxCompactionLag, 0)).Sub(time.UnixMilli(d.Oldest)))
 	}
@@ -71,7 +71,7 @@ func (p *Partition) Clean(ctx context.Context, now time.Time, d Dirt, recoveryPo
 		return commitlog.CleanResult{End: d.From}, ErrNotLeader
 	}
 	scope.From, scope.Limit = d.From, min(scope.Limit, d.Limit)
-	done, err := log.Clean(ctx, commitlog.CleanOptions{
+	done, err := commitlog.NewCleaner(log).Clean(ctx, commitlog.CleanOptions{
 		CleanScope: scope, HighWatermark: committed, Now: now, DeleteRetention: p.config.Load().DeleteRetention,
 		RemovalLimit: func() model.Offset { return p.tombstoneRemovalLimit(now) },
 		Producers:    p.lastBatches, Map: t.Map, BufferBytes: t.BufferBytes, Pace: t.Pace, HasSpace: t.Space, KeysRequired: t.KeysRequired,
@@ -94,7 +94,7 @@ func (p *Partition) lastBatches() map[model.ProducerID]commitlog.LastBatch {
 	return last
 }
 
-// Reindex rebuilds the log's indexes from its batches. See [commitlog.Log.Reindex].
+// Reindex rebuilds the log's indexes from its batches. See [commitlog.Repairer.Reindex].
 func (p *Partition) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
 	log := p.Log()
 	state := producerstate.New(producerstate.Options{})
@@ -108,7 +108,7 @@ func (p *Partition) Reindex(ctx context.Context, progress func(bytes int)) (comm
 	if err != nil {
 		return commitlog.Reindexed{}, err
 	}
-	return log.Reindex(ctx, aborted, progress)
+	return commitlog.NewRepairer(log).Reindex(ctx, aborted, progress)
 }
 
 func abortedTxn(done producerstate.CompletedTxn) commitlog.AbortedTxn {

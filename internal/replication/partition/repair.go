@@ -17,7 +17,7 @@ func (p *Partition) ReadForRepair(from model.Offset, maxBytes int) (r commitlog.
 		return r, 0, err
 	}
 	log := p.Log()
-	r, err = log.ReadReplacement(from, maxBytes)
+	r, err = commitlog.NewRepairer(log).ReadReplacement(from, maxBytes)
 	if errors.Is(err, commitlog.ErrOutOfRange) {
 		return r, 0, ErrOutOfRange
 	}

@@ -31,11 +31,13 @@ func (o *OfflineLog) Repair(ctx context.Context, fetch func(context.Context, mod
 		if err != nil {
 			return err
 		}
-		err = log.Repair(ctx, commitlog.RepairOptions{Fetch: fetch, RecoveryPoint: point, Compacted: log.RemovedEnd() > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now()})
+		err = commitlog.NewRepairer(log).Repair(ctx, commitlog.RepairOptions{
+			Fetch: fetch, RecoveryPoint: point, Compacted: log.RemovedEnd() > 0 || o.cleanedEnd(o.ID) > 0, Now: time.Now(),
+		})
 		if errors.Is(err, commitlog.ErrNotSealed) {
 			err = o.Roll()
 		}
-		if err = errors.Join(err, log.Scrub(ctx, commitlog.ScrubOptions{})); err != nil {
+		if err = errors.Join(err, commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{})); err != nil {
 			return err
 		}
 	}
@@ -61,7 +63,7 @@ func (o *OfflineLog) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir stri
 		return fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	defer backup.Close()
-	if err := backup.Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
+	if err := commitlog.NewScrubber(backup).Scrub(ctx, commitlog.ScrubOptions{}); err != nil {
 		return fmt.Errorf("%w: %w", ErrBadBackup, err)
 	}
 	ownRemoved, theirRemoved := o.Log().RemovedEnd(), backup.RemovedEnd()
@@ -75,7 +77,7 @@ func (o *OfflineLog) RepairFromBackup(ctx context.Context, fsys vfs.FS, dir stri
 				return commitlog.Replacement{}, err
 			}
 		}
-		return backup.ReadReplacement(from, repairBytes)
+		return commitlog.NewRepairer(backup).ReadReplacement(from, repairBytes)
 	})
 }
 

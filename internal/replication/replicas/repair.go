@@ -34,7 +34,7 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 	for round := 0; ; round++ {
 		// This also runs after a failed repair, which may have restored some of the ranges.
 		log := x.Log()
-		if serr := log.Scrub(ctx, commitlog.ScrubOptions{SuspectOnly: true, Pace: pace}); serr != nil {
+		if serr := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{SuspectOnly: true, Pace: pace}); serr != nil {
 			err = serr
 			break
 		}
@@ -127,7 +127,7 @@ func (s *scrubber) repair(ctx context.Context, x *replica, pace func(context.Con
 		if len(source.replicas) > 0 {
 			o.Fetch = source.fetch
 		}
-		err := x.Log().Repair(ctx, o)
+		err := commitlog.NewRepairer(x.Log()).Repair(ctx, o)
 		if source.diverged != nil && err != nil {
 			err = source.resync(ctx, o)
 		}

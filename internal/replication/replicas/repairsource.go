@@ -147,9 +147,9 @@ func (s *repairSource) resync(ctx context.Context, o commitlog.RepairOptions) er
 		return got, s.adopt(theirs, from, to)
 	}
 	if d.removedEnd > own.removedEnd {
-		return log.Resync(ctx, 0, d.to, false, o)
+		return commitlog.NewRepairer(log).Resync(ctx, 0, d.to, false, o)
 	}
-	if err := log.Resync(ctx, d.from, max(d.to, own.removedEnd), true, o); err != nil {
+	if err := commitlog.NewRepairer(log).Resync(ctx, d.from, max(d.to, own.removedEnd), true, o); err != nil {
 		return err
 	}
 	return log.SetRemovedEnd(max(d.from, d.removedEnd))

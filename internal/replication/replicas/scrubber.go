@@ -156,7 +156,7 @@ func (s *scrubber) scrubAll(ctx context.Context) (finished bool) {
 		if x.Err() != nil || log.Size() == 0 && log.Start() == log.End() {
 			continue
 		}
-		err := log.Scrub(ctx, commitlog.ScrubOptions{
+		err := commitlog.NewScrubber(log).Scrub(ctx, commitlog.ScrubOptions{
 			Found: func() { s.schedule(x.ID) },
 			Pace: func(ctx context.Context, bytes int) error {
 				s.stats.Bytes.Add(uint64(bytes))

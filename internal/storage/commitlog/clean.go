@@ -8,10 +8,15 @@ import (
 	"slices"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
+
+// Cleaner compacts a log. It keeps nothing between passes.
+type Cleaner struct{ log *Log }
+
+// NewCleaner returns a cleaner for l.
+func NewCleaner(l *Log) Cleaner { return Cleaner{l} }
 
 // CleanScope bounds the part of a log that may be compacted.
 type CleanScope struct {
@@ -26,6 +31,14 @@ type CleanScope struct {
 	// it points into and all later segments are left unchanged. If a truncation has invalidated the recovery point,
 	// nothing may be compacted.
 	RecoveryPoint RecoveryPoint
+}
+
+// firstExcludedLocked returns the index of the first segment that may not be compacted. The caller holds l.mu.
+func (s CleanScope) firstExcludedLocked(l *Log) int {
+	if s.RecoveryPoint.Generation != l.mu.generation {
+		return 0
+	}
+	return l.segmentIndexLocked(min(s.Limit, s.RecoveryPoint.Segment))
 }
 
 // CleanOptions configure one compaction pass.
@@ -93,49 +106,6 @@ var (
 // defaultCleanBuffer is half of Kafka's log.cleaner.io.buffer.size.
 const defaultCleanBuffer = 256 << 10
 
-// cleaning ensures that one pass runs at a time, and none after Close.
-type cleaning struct {
-	mu struct {
-		lockorder.Mutex[lockorder.Cleaning]
-		closed bool
-		cancel context.CancelFunc // Cancels the running pass.
-		done   chan struct{}
-	}
-}
-
-func (c *cleaning) begin(ctx context.Context) (context.Context, func(), error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	switch {
-	case c.mu.closed:
-		return nil, nil, ErrClosed
-	case c.mu.cancel != nil:
-		return nil, nil, errors.New("commitlog: compaction is already in progress")
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	c.mu.cancel, c.mu.done = cancel, done
-	return ctx, func() {
-		cancel()
-		c.mu.Lock()
-		c.mu.cancel, c.mu.done = nil, nil
-		c.mu.Unlock()
-		close(done)
-	}, nil
-}
-
-// close cancels the running pass, waits for it, and prevents new ones.
-func (c *cleaning) close() {
-	c.mu.Lock()
-	c.mu.closed = true
-	cancel, done := c.mu.cancel, c.mu.done
-	c.mu.Unlock()
-	if cancel != nil {
-		cancel()
-		<-done
-	}
-}
-
 // Clean runs one compaction pass. It removes records superseded by a later record with the same key, expired
 // tombstones and transaction markers, and aborted records. Offsets never change. The pass covers as much of the log
 // as the offset map has room for, and reports how far it got.
@@ -143,19 +113,21 @@ func (c *cleaning) close() {
 // Appends, reads and retention continue meanwhile, and segments that retention deletes are skipped. Truncate ends
 // the pass with ErrChanged, and Close with ErrClosed. If a pass ends early, replaced segments stay replaced and a
 // later pass does the rest.
-func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
-	ctx, end, err := l.cleaning.begin(ctx)
+func (c Cleaner) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
+	l := c.log
+	ctx, end, err := l.rewrites.begin(ctx)
 	if err != nil {
 		return CleanResult{End: o.From}, l.wrap("clean", err)
 	}
 	defer end()
-	p, err := l.newPass(o)
+	p, err := c.newPass(o)
 	if err != nil {
 		return CleanResult{End: o.From}, l.wrap("clean", err)
 	}
 	if err = p.run(ctx); err != nil {
 		err = p.translateError(err)
 	}
+	p.result.BytesWritten = p.bytesWritten
 	return p.result, l.wrap("clean", err)
 }
 
@@ -170,82 +142,38 @@ func (p *cleanPass) translateError(err error) error {
 		return l.mu.err
 	case l.mu.generation != p.generation, errors.Is(err, errGone):
 		return ErrChanged
-	case errors.Is(err, context.Canceled) && l.cleaning.isClosed():
+	case errors.Is(err, context.Canceled) && l.rewrites.isClosed():
 		return ErrClosed
 	}
 	return err
 }
 
-func (c *cleaning) isClosed() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.mu.closed
-}
-
 // cleanPass is the state of one compaction pass.
 type cleanPass struct {
-	l      *Log
+	*rewriter
 	o      CleanOptions
 	result CleanResult
+	// cleanedTo is where the previous pass ended, and latest is the highest offset that the offset map covers.
+	cleanedTo, latest model.Offset
+	// keepFrom is the current RemovalLimit.
+	keepFrom model.Offset
 
-	generation int64
-	// segments are those of the log when the pass began.
-	segments []*segment
-	// latest is the highest offset that the offset map covers.
-	latest model.Offset
-
-	segmentBytes            int64
-	maxIndex, indexInterval int
-	// maxSegmentBytes is the largest segment size that index positions can address.
-	maxSegmentBytes int64
-
-	reader cleanReader
-	sieve  record.Sieve
-	// out is the write buffer, and filtered is the buffer for one filtered batch.
-	out, filtered []byte
-	txns          *cleanTxns
-	producers     map[model.ProducerID]LastBatch
-	// sourceAborted are the aborted transactions of the segments being cleaned.
-	sourceAborted []AbortedTxn
-
-	// cleanedTo is where the previous pass ended.
-	cleanedTo model.Offset
-	// keepFrom is the current RemovalLimit; removedEnd is one past the last tombstone or
-	// marker that this pass removed.
-	keepFrom, removedEnd model.Offset
-	// records are the segment records that are not yet stored in the state.
-	records []segmentRecord
+	sieve record.Sieve
+	// filtered is the buffer for one filtered batch.
+	filtered  []byte
+	txns      *cleanTxns
+	producers map[model.ProducerID]LastBatch
 }
 
-func (l *Log) newPass(o CleanOptions) (*cleanPass, error) {
-	if o.BufferBytes <= 0 {
-		o.BufferBytes = defaultCleanBuffer
+func (c Cleaner) newPass(o CleanOptions) (*cleanPass, error) {
+	r, err := newRewriter(c.log, o.CleanScope, o.BufferBytes, o.Now, o.Pace)
+	if err != nil {
+		return nil, err
 	}
-	o.BufferBytes = max(o.BufferBytes, record.HeaderSize)
-	l.append.Lock()
-	defer l.append.Unlock()
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.mu.err != nil {
-		return nil, l.mu.err
-	}
-	p := &cleanPass{
-		l: l, o: o, cleanedTo: o.From, generation: l.mu.generation, segments: l.mu.segments,
-		segmentBytes: l.opts.SegmentBytes, maxIndex: l.opts.MaxIndexBytes, indexInterval: l.opts.IndexInterval, maxSegmentBytes: maxRelative,
-		reader: cleanReader{buf: make([]byte, o.BufferBytes)}, out: make([]byte, 0, o.BufferBytes),
-	}
-	p.o.From = max(o.From, l.mu.segments[0].base)
-	p.o.Limit = l.mu.segments[l.cleanableLocked(o.CleanScope)].base
+	p := &cleanPass{rewriter: r, o: o, cleanedTo: o.From}
+	p.o.From, p.o.Limit = max(o.From, r.segments[0].base), r.limit
 	p.result.End = p.o.From
 	return p, nil
-}
-
-// cleanableLocked returns the index of the first segment that may not be compacted.
-func (l *Log) cleanableLocked(s CleanScope) int {
-	if s.RecoveryPoint.Generation != l.mu.generation {
-		return 0
-	}
-	return l.segmentIndexLocked(min(s.Limit, s.RecoveryPoint.Segment))
 }
 
 func (p *cleanPass) run(ctx context.Context) error {
@@ -270,36 +198,6 @@ func (p *cleanPass) run(ctx context.Context) error {
 	}
 	p.result.End = p.latest + 1
 	return nil
-}
-
-// throttle throttles the pass through Pace, and returns an error if the pass was canceled.
-func (p *cleanPass) throttle(ctx context.Context, bytes int) error {
-	if p.o.Pace != nil && bytes > 0 {
-		if err := p.o.Pace(ctx, bytes); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
-}
-
-// segmentsBetween returns the segments that hold offsets in [from, to).
-func (p *cleanPass) segmentsBetween(from, to model.Offset) []*segment {
-	var list []*segment
-	for i, s := range p.segments {
-		if s.base < to && (i+1 == len(p.segments) || p.segments[i+1].base > from) {
-			list = append(list, s)
-		}
-	}
-	return list
-}
-
-// endOf returns the end offset of a segment, which must not be the last one.
-func (p *cleanPass) endOf(s *segment) model.Offset {
-	i, found := slices.BinarySearchFunc(p.segments, s.base, func(s *segment, o model.Offset) int { return cmp.Compare(s.base, o) })
-	if !found {
-		return s.base
-	}
-	return p.segments[i+1].base
 }
 
 // fillMap records the latest offset of every key in the dirty section, until the map is full.
@@ -424,7 +322,7 @@ func (p *cleanPass) groups() [][]*segment {
 	for _, s := range p.segmentsBetween(0, p.latest+1) {
 		offsetsBytes, timesBytes := p.indexSizes(s)
 		last := len(groups) - 1
-		if last >= 0 && size+s.size <= p.segmentBytes && index+offsetsBytes <= p.maxIndex && times+timesBytes <= p.maxIndex &&
+		if last >= 0 && size+s.size <= p.settings.SegmentBytes && max(index+offsetsBytes, times+timesBytes) <= p.settings.MaxIndexBytes &&
 			(s.size == 0 || p.endOf(s)-1-groups[last][0].base <= maxRelative) {
 			groups[last] = append(groups[last], s)
 		} else {
@@ -479,7 +377,7 @@ func (p *cleanPass) cleanGroup(ctx context.Context, group []*segment) error {
 		p.records = append(p.records, w.record(p.endOf(group[len(group)-1])))
 	}
 	if err == nil && changed {
-		err = p.l.swap(group, w, p.generation, p.o.Now)
+		err = p.swap(group, w)
 	}
 	p.result.Segments += len(group)
 	if err != nil || !changed {
@@ -502,7 +400,6 @@ func (p *cleanPass) cleanInto(ctx context.Context, w *cleanWriter, group []*segm
 		}
 		defer w.source.release()
 	}
-	p.sourceAborted = p.sourceAborted[:0]
 	for _, s := range group {
 		if err := p.cleanSegment(ctx, w, s); err != nil {
 			return false, err
@@ -520,7 +417,7 @@ func (p *cleanPass) cleanSegment(ctx context.Context, w *cleanWriter, s *segment
 	p.txns.add(aborted)
 	for _, t := range aborted {
 		if t.Last >= s.base && t.Last < p.endOf(s) {
-			p.sourceAborted = append(p.sourceAborted, t)
+			w.sourceAborted++
 		}
 	}
 	summary := segmentSummary{end: s.base}

@@ -58,7 +58,7 @@ func benchClean(b *testing.B, repeats int) {
 		}
 		b.SetBytes(l.Size())
 		b.StartTimer()
-		_, err = l.Clean(b.Context(), CleanOptions{
+		_, err = NewCleaner(l).Clean(b.Context(), CleanOptions{
 			CleanScope: CleanScope{Limit: l.End(), RecoveryPoint: permissiveRecoveryPoint(l)}, HighWatermark: l.End(), Now: testNow, DeleteRetention: time.Hour, Map: m,
 		})
 		if err != nil {

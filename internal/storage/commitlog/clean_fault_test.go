@@ -38,7 +38,7 @@ func TestCleanerReadsBatchLargerThanBuffer(t *testing.T) {
 	f.WriteAt([]byte{'!'}, 1000)
 	l = mustOpen(t, mem, Options{Clean: true})
 	put(t, l, "c=1")
-	_, err = l.Clean(t.Context(), cleanOptions(t, l))
+	_, err = NewCleaner(l).Clean(t.Context(), cleanOptions(t, l))
 	var d *Damage
 	if !errors.As(err, &d) || d.Position != 0 {
 		t.Errorf("%v", err)
@@ -62,7 +62,7 @@ func TestCompactionStopsAtCorruptBatch(t *testing.T) {
 		b[0] ^= 0x41
 		file.WriteAt(b[:], position)
 		before, _ := vfs.ReadFile(mem, "/d/"+FileName(2, logSuffix), 1<<20)
-		done, err := l.Clean(t.Context(), cleanOptions(t, l))
+		done, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l))
 		var d *Damage
 		if !errors.As(err, &d) || d.File != FileName(2, logSuffix) || done.End > 0 || l.Err() != nil {
 			t.Errorf("%s: %v %+v, log: %v", name, err, done, l.Err())
@@ -98,7 +98,7 @@ func TestCompactionSurvivesIOErrors(t *testing.T) {
 		put(t, l, "a=1", "a=2")
 		put(t, l, "b=1", "a=3", "b=2")
 		failing.Store(true)
-		_, err := l.Clean(t.Context(), cleanOptions(t, l))
+		_, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l))
 		if !errors.Is(err, failure) || (l.Err() != nil) != offline {
 			t.Errorf("%s: %v, log: %v", name, err, l.Err())
 		}
@@ -143,7 +143,7 @@ func TestConcurrentChangeEndsCompaction(t *testing.T) {
 		put(t, l, "c=1")
 		var once sync.Once
 		finished := make(chan error, 1)
-		done, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
+		done, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
 			o.Pace = func(ctx context.Context, _ int) error {
 				once.Do(func() { go func() { finished <- meanwhile(l) }() })
 				// The pass stops before its next read, or when it has nothing left to read.
@@ -172,11 +172,11 @@ func TestConcurrentChangeEndsCompaction(t *testing.T) {
 	l := mustOpen(t, vfs.NewMem(), Options{})
 	put(t, l, "a=1", "a=2")
 	cancel()
-	if _, err := l.Clean(ctx, cleanOptions(t, l)); !errors.Is(err, context.Canceled) {
+	if _, err := NewCleaner(l).Clean(ctx, cleanOptions(t, l)); !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	l.Close()
-	if _, err := l.Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, ErrClosed) {
+	if _, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, ErrClosed) {
 		t.Error(err)
 	}
 }
@@ -187,12 +187,12 @@ func TestCleanFailsWithoutKeyOrSpace(t *testing.T) {
 	l := mustOpen(t, mem, Options{})
 	put(t, l, "a=1", "=keyless", "a=2")
 	before := fileNames(t, mem)
-	_, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) { o.KeysRequired = true }))
+	_, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) { o.KeysRequired = true }))
 	if !errors.Is(err, ErrNoKey) || !slices.Equal(fileNames(t, mem), before) {
 		t.Error(err, fileNames(t, mem))
 	}
 	var asked int64
-	_, err = l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
+	_, err = NewCleaner(l).Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
 		o.HasSpace = func(n int64) bool { asked = n; return false }
 	}))
 	if !errors.Is(err, ErrNoSpace) || asked != l.Size() {
@@ -281,7 +281,7 @@ func TestCleanStartsWritebackIncrementally(t *testing.T) {
 	}
 	before := contents(t, l)
 	failure = syscall.EIO
-	if _, err := l.Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, failure) {
+	if _, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, failure) {
 		t.Error(err)
 	}
 	expectContents(t, l, before)
@@ -349,7 +349,7 @@ func TestCompactionRunsBesideAppendsAndReads(t *testing.T) {
 			if _, err := l.Aborted(from, l.End()); err != nil {
 				t.Error(err)
 			}
-			if _, err := l.CleanStats(CleanScope{from, l.End(), permissiveRecoveryPoint(l)}, testNow, time.Millisecond, true); err != nil {
+			if _, err := NewCleaner(l).Stats(CleanScope{from, l.End(), permissiveRecoveryPoint(l)}, testNow, time.Millisecond, true); err != nil {
 				t.Error(err)
 			}
 		}
@@ -372,7 +372,9 @@ func TestCompactionRunsBesideAppendsAndReads(t *testing.T) {
 	})
 	passes := 0
 	for !done.Load() {
-		_, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) { o.Limit, o.HighWatermark = l.SyncedEnd(), l.SyncedEnd() }))
+		_, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
+			o.Limit, o.HighWatermark = l.SyncedEnd(), l.SyncedEnd()
+		}))
 		if err != nil && !errors.Is(err, ErrChanged) {
 			t.Fatal(err)
 		}

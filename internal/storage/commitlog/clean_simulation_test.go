@@ -287,7 +287,7 @@ func (w *compactionSim) clean() {
 			return nil
 		}
 	}
-	done, err := w.l.Clean(w.t.Context(), o)
+	done, err := NewCleaner(w.l).Clean(w.t.Context(), o)
 	w.logf("cleaned %+v, %v", done, err)
 	if !w.succeeded(err, "clean") {
 		return
@@ -747,7 +747,7 @@ func (w *compactionSim) cleanAndCrashAt(n int) {
 		w.t.Fatal(err)
 	}
 	w.crashAt = n
-	_, err = w.l.Clean(w.t.Context(), CleanOptions{
+	_, err = NewCleaner(w.l).Clean(w.t.Context(), CleanOptions{
 		CleanScope: CleanScope{From: model.NoOffset, Limit: w.lastStable(), RecoveryPoint: w.recoveryPoint}, HighWatermark: w.synced,
 		Now: time.UnixMilli(w.now), DeleteRetention: w.retention, Producers: w.lastBatches, Map: m,
 	})

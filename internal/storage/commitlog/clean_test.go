@@ -151,7 +151,7 @@ func permissiveRecoveryPoint(l *Log) RecoveryPoint {
 
 func mustClean(t testing.TB, l *Log, change ...func(*CleanOptions)) CleanResult {
 	t.Helper()
-	done, err := l.Clean(t.Context(), cleanOptions(t, l, change...))
+	done, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l, change...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -424,7 +424,7 @@ func TestDirtyRatioIsMeasuredAsInKafka(t *testing.T) {
 	mustAppend(t, l, keyedBatch(t, record.BuilderOptions{}, 400, "k=active"), 0)
 	f := func(from, limit model.Offset, now int64, minLag time.Duration, want CleanStats) {
 		t.Helper()
-		d, err := l.CleanStats(CleanScope{from, limit, permissiveRecoveryPoint(l)}, time.UnixMilli(now), minLag, true)
+		d, err := NewCleaner(l).Stats(CleanScope{from, limit, permissiveRecoveryPoint(l)}, time.UnixMilli(now), minLag, true)
 		if err != nil || d != want {
 			t.Errorf("from %d to %d: %+v %v, want %+v", from, limit, d, err, want)
 		}

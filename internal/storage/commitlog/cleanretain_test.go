@@ -39,7 +39,7 @@ func TestCompactionToleratesConcurrentRetention(t *testing.T) {
 			}
 		}
 		what := fmt.Sprintf("segments of %d bytes, deleted below %d at piece %d", segmentBytes, below, pace)
-		done, err := l.Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
+		done, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l, func(o *CleanOptions) {
 			o.BufferBytes = record.HeaderSize
 			o.Pace = func(context.Context, int) error {
 				if paces++; paces == pace {
@@ -82,7 +82,7 @@ func TestMaximumSizeSegmentIsCompacted(t *testing.T) {
 	size := l.Size()
 	run := func(limit int64, now time.Time) {
 		t.Helper()
-		p, err := l.newPass(cleanOptions(t, l, at(now)))
+		p, err := NewCleaner(l).newPass(cleanOptions(t, l, at(now)))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -27,26 +27,20 @@ func (d CleanStats) Ratio() float64 {
 	return float64(d.Dirty) / float64(d.Clean+d.Dirty)
 }
 
-// ActiveBase returns the base offset of the active segment. Everything below it is sealed.
-func (l *Log) ActiveBase() model.Offset {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.active().base
-}
-
-// CleanStats measures how much of the log may be compacted. It excludes the first segment with a record younger than
+// Stats measures how much of the log may be compacted. It excludes the first segment with a record younger than
 // minLag (min.compaction.lag.ms), and all later segments. If oldest is set, it also fills in CleanStats.Oldest,
 // which may cost one read per segment.
-func (l *Log) CleanStats(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (CleanStats, error) {
-	d, err := retryIfReplaced(l, func() (CleanStats, error) { return l.cleanStats(scope, now, minLag, oldest) })
-	return d, l.wrap("dirt", err)
+func (c Cleaner) Stats(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (CleanStats, error) {
+	d, err := retryIfReplaced(c.log, func() (CleanStats, error) { return c.stats(scope, now, minLag, oldest) })
+	return d, c.log.wrap("dirt", err)
 }
 
-func (l *Log) cleanStats(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (CleanStats, error) {
+func (c Cleaner) stats(scope CleanScope, now time.Time, minLag time.Duration, oldest bool) (CleanStats, error) {
+	l := c.log
 	l.mu.Lock()
 	segments, err := l.mu.segments, l.mu.err
 	from := max(scope.From, segments[0].base)
-	first, uncleanable := l.segmentIndexLocked(from), l.cleanableLocked(scope)
+	first, uncleanable := l.segmentIndexLocked(from), scope.firstExcludedLocked(l)
 	l.mu.Unlock()
 	d := CleanStats{From: from, Oldest: record.NoTimestamp}
 	if err != nil {
@@ -64,29 +58,29 @@ func (l *Log) cleanStats(scope CleanScope, now time.Time, minLag time.Duration, 
 	}
 	uncleanable = max(uncleanable, first)
 	d.Limit = segments[uncleanable].base
-	d.Dirty = l.sizesOf(segments[first:uncleanable])
+	d.Dirty = c.sizesOf(segments[first:uncleanable])
 	clean := first
 	if segments[first].base < from {
 		clean++
 	}
-	d.Clean = l.sizesOf(segments[:clean])
+	d.Clean = c.sizesOf(segments[:clean])
 	if oldest {
-		d.Oldest, err = l.firstTimes(sealed[min(first, len(sealed)):])
+		d.Oldest, err = c.firstTimes(sealed[min(first, len(sealed)):])
 	}
 	return d, err
 }
 
-func (l *Log) sizesOf(segments []*segment) (n int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (c Cleaner) sizesOf(segments []*segment) (n int64) {
+	c.log.mu.Lock()
+	defer c.log.mu.Unlock()
 	return sizeOf(segments)
 }
 
 // firstTimes returns the earliest positive first-batch timestamp among the segments.
-func (l *Log) firstTimes(segments []*segment) (int64, error) {
+func (c Cleaner) firstTimes(segments []*segment) (int64, error) {
 	least := record.NoTimestamp
 	for _, s := range segments {
-		ts, err := l.firstTimeOf(s)
+		ts, err := c.firstTimeOf(s)
 		if err != nil {
 			return least, err
 		}
@@ -98,7 +92,8 @@ func (l *Log) firstTimes(segments []*segment) (int64, error) {
 }
 
 // firstTimeOf is like loadFirstTime, but for a sealed segment. The caller holds no lock.
-func (l *Log) firstTimeOf(s *segment) (int64, error) {
+func (c Cleaner) firstTimeOf(s *segment) (int64, error) {
+	l := c.log
 	l.mu.Lock()
 	known, ts, empty := s.firstKnown, s.firstTime, s.size == 0
 	l.mu.Unlock()

@@ -42,16 +42,6 @@ func (w *cleanWriter) record(next model.Offset) segmentRecord {
 	return segmentRecord{Base: w.base, Size: w.segment.size, Next: next, OffsetSum: w.summary.offsetSum}
 }
 
-// storeRecords durably stores the pass's segment records and removed end. The caller holds l.removal.
-func (p *cleanPass) storeRecords() error {
-	if len(p.records) == 0 {
-		return nil
-	}
-	err := p.l.recordSegments(p.records, p.removedEnd)
-	p.records = nil
-	return err
-}
-
 // storeLastRecords stores the segment records of the unchanged segments that follow the last swap.
 func (p *cleanPass) storeLastRecords() error {
 	l := p.l

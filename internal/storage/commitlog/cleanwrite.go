@@ -24,7 +24,7 @@ var errSegmentOverflow = errors.New("commitlog: compacted segment would be too l
 // cleanWriter writes a replacement segment to .cleaned files. If it replaces a single segment, it writes nothing
 // until a batch differs.
 type cleanWriter struct {
-	pass *cleanPass
+	owner *rewriter
 	// segment is the new segment. Both of its indexes stay in memory.
 	segment *segment
 	base    model.Offset
@@ -37,13 +37,15 @@ type cleanWriter struct {
 	buf                                      []byte
 	written, writebackStarted, writebackDone int64
 	aborted                                  []AbortedTxn
+	// sourceAborted counts the entries in the transaction indexes of the originals.
+	sourceAborted int
 	// unread is how many bytes of the originals were not read yet.
 	unread  int64
 	summary segmentSummary
 }
 
-func (p *cleanPass) newWriter(base model.Offset) *cleanWriter {
-	w := &cleanWriter{pass: p, base: base, segment: p.l.newSegment(base), buf: p.out[:0]}
+func (r *rewriter) newWriter(base model.Offset) *cleanWriter {
+	w := &cleanWriter{owner: r, base: base, segment: r.l.newSegment(base), buf: r.out[:0]}
 	w.segment.setEmpty()
 	w.segment.offsets.untrimmed, w.segment.times.untrimmed = false, false
 	w.segment.offsets.dirty, w.segment.times.dirty = false, false
@@ -51,7 +53,7 @@ func (p *cleanPass) newWriter(base model.Offset) *cleanWriter {
 }
 
 func (w *cleanWriter) path(suffix string) string {
-	return w.pass.l.path(w.base, suffix) + cleanedSuffix
+	return w.owner.l.path(w.base, suffix) + cleanedSuffix
 }
 
 // addBatch adds the filtered form of the batch that was at pos: nothing, the unchanged batch (same), or a new batch.
@@ -64,11 +66,11 @@ func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, s
 			return err
 		}
 	}
-	if w.segment.size+int64(len(b)) > w.pass.maxSegmentBytes || b.LastOffset()-w.base > maxRelative {
+	if w.segment.size+int64(len(b)) > w.owner.maxSegmentBytes || b.LastOffset()-w.base > maxRelative {
 		return errSegmentOverflow
 	}
-	interval := w.pass.indexInterval
-	if w.segment.offsets.bytes()+offsetWidth > w.pass.maxIndex {
+	interval := w.owner.settings.IndexInterval
+	if w.segment.offsets.bytes()+offsetWidth > w.owner.settings.MaxIndexBytes {
 		interval = maxRelative // The index is full, so readers scan a little further.
 	}
 	w.segment.indexBatch(b, w.segment.size, interval)
@@ -90,7 +92,7 @@ func (w *cleanWriter) addBatch(ctx context.Context, b record.Batch, pos int64, s
 
 // create creates the file and copies the unchanged prefix of the source into it.
 func (w *cleanWriter) create(ctx context.Context) error {
-	f, err := w.pass.l.fs.Create(w.path(logSuffix))
+	f, err := w.owner.l.fs.Create(w.path(logSuffix))
 	if err != nil {
 		return err
 	}
@@ -98,7 +100,7 @@ func (w *cleanWriter) create(ctx context.Context) error {
 	if w.source == nil {
 		return nil
 	}
-	buf := make([]byte, len(w.pass.reader.buf))
+	buf := make([]byte, len(w.owner.reader.buf))
 	for w.written < w.segment.size {
 		n, err := w.source.ReadAt(buf[:min(int64(len(buf)), w.segment.size-w.written)], w.written)
 		if n == 0 {
@@ -125,13 +127,13 @@ func (w *cleanWriter) write(ctx context.Context, b []byte) error {
 		return err
 	}
 	w.written += int64(len(b))
-	w.pass.result.BytesWritten += int64(len(b))
+	w.owner.bytesWritten += int64(len(b))
 	if w.written-w.writebackStarted >= writebackChunk {
 		if err := w.writeOut(); err != nil {
 			return err
 		}
 	}
-	return w.pass.throttle(ctx, len(b))
+	return w.owner.throttle(ctx, len(b))
 }
 
 // writeOut starts writeback of the new bytes and waits for the previous writeback.
@@ -152,7 +154,7 @@ func (w *cleanWriter) writeOut() error {
 // replaced.
 func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) {
 	if w.file == nil {
-		if w.source != nil && w.segment.size == old[0].size && len(w.aborted) == len(w.pass.sourceAborted) {
+		if w.source != nil && w.segment.size == old[0].size && len(w.aborted) == w.sourceAborted {
 			return false, nil
 		}
 		if err := w.create(ctx); err != nil {
@@ -169,20 +171,20 @@ func (w *cleanWriter) finish(ctx context.Context, old []*segment) (bool, error) 
 	if err := w.writeIndexes(); err != nil {
 		return false, err
 	}
-	info, err := w.pass.l.fs.Stat(w.pass.l.path(old[len(old)-1].base, logSuffix))
+	info, err := w.owner.l.fs.Stat(w.owner.l.path(old[len(old)-1].base, logSuffix))
 	if errors.Is(err, fs.ErrNotExist) { // The old file may be missing if this is a repair.
-		info, err = w.pass.l.fs.Stat(w.path(logSuffix))
+		info, err = w.owner.l.fs.Stat(w.path(logSuffix))
 	}
 	if err != nil {
 		return false, err
 	}
 	// Retention uses the modification time if the records have no timestamps.
 	w.segment.modTime = info.ModTime
-	if err := w.pass.l.fs.SetModTime(w.path(logSuffix), info.ModTime); err != nil {
+	if err := w.owner.l.fs.SetModTime(w.path(logSuffix), info.ModTime); err != nil {
 		return false, err
 	}
 	// Sync the directory, so that a crash during the renames cannot leave a .log file without its indexes.
-	return true, w.pass.l.fs.SyncDir(w.pass.l.dir)
+	return true, w.owner.l.fs.SyncDir(w.owner.l.dir)
 }
 
 func (w *cleanWriter) writeIndexes() error {
@@ -199,7 +201,7 @@ func (w *cleanWriter) writeIndexes() error {
 		if !ok {
 			continue
 		}
-		if err := writeSynced(w.pass.l.fs, w.path(suffix), b); err != nil {
+		if err := writeSynced(w.owner.l.fs, w.path(suffix), b); err != nil {
 			return err
 		}
 	}
@@ -227,7 +229,7 @@ func (w *cleanWriter) discard() error {
 	}
 	errs := []error{w.file.Close()}
 	for _, suffix := range segmentSuffixes {
-		if err := w.pass.l.fs.Remove(w.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := w.owner.l.fs.Remove(w.path(suffix)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			errs = append(errs, err)
 		}
 	}
@@ -239,7 +241,7 @@ func (w *cleanWriter) discard() error {
 func (w *cleanWriter) sealed() *segment {
 	s := w.segment
 	s.synced = s.size
-	s.file, s.used, s.swapping = w.pass.l.newHandle(w.file), true, true
+	s.file, s.used, s.swapping = w.owner.l.newHandle(w.file), true, true
 	w.file = nil
 	s.hasTxns, s.txnsKnown, s.aborted = len(w.aborted) > 0, true, slices.Clip(w.aborted)
 	return s

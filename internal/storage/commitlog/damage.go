@@ -26,7 +26,7 @@ var (
 	errIndex       = errors.New("index does not match the segment")
 )
 
-// DamagedRange is a part of a segment that [Log.Scrub] found to be damaged.
+// DamagedRange is a part of a segment that [Scrubber.Scrub] found to be damaged.
 type DamagedRange struct {
 	// Segment is the base offset of the segment.
 	Segment model.Offset

@@ -24,13 +24,13 @@
 //
 // # Compaction
 //
-// Clean runs one pass. As in Kafka, it finds the latest offset of each key, writes segments without the obsolete
+// A Cleaner runs passes. As in Kafka, each finds the latest offset of each key, writes segments without the obsolete
 // records, and swaps them for the originals in a crash-safe way. The caller sets the range, the rate and the
 // memory. One pass runs at a time, and Close cancels it.
 //
 // # Damage
 //
-// ReadVerified and Scrub find corrupt and missing batches, Damaged lists them, and Repair replaces them with batches
+// ReadVerified and a Scrubber find corrupt and missing batches, Damaged lists them, and a Repairer replaces them with batches
 // that the caller fetches from another replica. Damage does not take the log offline, or keep it from opening; see
 // planRecovery. What Kafka's files lack is in StateFile, and records are removed only with a Reason.
 //

@@ -77,20 +77,20 @@ func (f *epochFinder) agreesWith(checkpoint epochHistory) bool {
 }
 
 // adoptEpochs makes the leader epochs of the recovered range those of its batches.
-func (l *Log) adoptEpochs(f *epochFinder) error {
+func (o *opener) adoptEpochs(f *epochFinder) error {
 	if f.batches == 0 {
 		return nil
 	}
-	l.epochs.mu.Lock()
-	defer l.epochs.mu.Unlock()
-	if err := l.loadEpochsLocked(); err != nil {
+	o.epochs.mu.Lock()
+	defer o.epochs.mu.Unlock()
+	if err := o.loadEpochsLocked(); err != nil {
 		return err
 	}
-	stored := l.epochs.mu.list
+	stored := o.epochs.mu.list
 	list := stored
 	// The checkpoint is right if the batches agree with it. It may also know epochs without records.
 	if !f.agreesWith(stored) {
-		list = slices.DeleteFunc(slices.Clone(stored), func(e EpochStart) bool { return e.Start >= l.trustedEnd })
+		list = slices.DeleteFunc(slices.Clone(stored), func(e EpochStart) bool { return e.Start >= o.trustedEnd })
 	}
 	for _, e := range f.finish() {
 		if e.Epoch > lastEpoch(list) {
@@ -98,15 +98,15 @@ func (l *Log) adoptEpochs(f *epochFinder) error {
 		}
 	}
 	if before := epochHistory(list).at(f.last.Start - 1); before != model.NoEpoch && before != f.last.Epoch && !slices.Contains(stored, f.last) {
-		l.mu.unconfirmed = f.last.Start
+		o.mu.unconfirmed = f.last.Start
 	}
 	if slices.Equal(list, stored) {
 		return nil
 	}
-	if l.epochs.mu.stale {
-		return l.storeEpochsLocked(list)
+	if o.epochs.mu.stale {
+		return o.storeEpochsLocked(list)
 	}
-	l.epochs.mu.list, l.epochs.mu.unflushed = list, true
+	o.epochs.mu.list, o.epochs.mu.unflushed = list, true
 	return nil
 }
 

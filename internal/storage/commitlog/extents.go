@@ -99,3 +99,10 @@ func (l *Log) DurableSnapshot(at model.Offset, build func() ([]byte, error)) ([]
 	}
 	return snapshot, l.wrap("snapshot", l.fs.SyncDir(l.dir))
 }
+
+// ActiveBase returns the base offset of the active segment. Everything below it is sealed.
+func (l *Log) ActiveBase() model.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.active().base
+}

@@ -52,7 +52,7 @@ func (l *Log) recordTruncation(t truncation, aborted []AbortedTxn) error {
 	l.mu.Unlock()
 	return l.updateState(func(s *state) {
 		// The caller has stored a recovery point after these, and will never pass an older one.
-		s.Truncations = slices.DeleteFunc(s.Truncations, func(t truncation) bool { return t.Generation <= l.opts.RecoveryPoint.Generation })
+		s.Truncations = slices.DeleteFunc(s.Truncations, func(t truncation) bool { return t.Generation <= l.generationAtOpen })
 		s.Truncations = addTruncation(s.Truncations, t)
 		if t.Restart {
 			s.Start, s.Segments, s.TxnsEnd, s.TxnSums = 0, nil, 0, nil

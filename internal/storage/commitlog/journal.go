@@ -109,26 +109,26 @@ func (c journalChain) between(from, to model.Offset) (batches []byte, end model.
 
 // appendJournal appends the batches that continue the log. Truncated records may reappear if nothing has replaced them,
 // as if the crash had preceded the truncation.
-func (l *Log) appendJournal(chain journalChain) error {
-	from, bytes := l.End(), 0
+func (o *opener) appendJournal(chain journalChain) error {
+	from, bytes := o.End(), 0
 	for _, t := range chain {
-		if t.From != l.End() {
+		if t.From != o.End() {
 			continue
 		}
-		last, err := l.EpochAt(t.From - 1)
+		last, err := o.EpochAt(t.From - 1)
 		if err != nil {
 			return err
 		}
 		if last != t.Epoch && last != model.NoEpoch && t.Epoch != model.NoEpoch {
 			continue
 		}
-		if _, err := l.AppendAt(t.Batches); err != nil {
+		if _, err := o.AppendAt(t.Batches); err != nil {
 			return err
 		}
 		bytes += len(t.Batches)
 	}
 	if bytes > 0 {
-		l.event(Event{Kind: EventRestored, Offset: from, End: l.End(), Bytes: int64(bytes)})
+		o.event(Event{Kind: EventRestored, Offset: from, End: o.End(), Bytes: int64(bytes)})
 	}
 	return nil
 }

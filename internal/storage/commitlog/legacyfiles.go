@@ -29,7 +29,7 @@ const (
 )
 
 // readLegacyFiles adds the content of the files that exist to s. It returns the doubt that a damaged one raises.
-func (l *Log) readLegacyFiles(ls dirListing, s *state) (doubt string, err error) {
+func (o *opener) readLegacyFiles(ls dirListing, s *state) (doubt string, err error) {
 	for _, file := range [...]struct {
 		name  string
 		parse func([]byte, *state) bool
@@ -42,7 +42,7 @@ func (l *Log) readLegacyFiles(ls dirListing, s *state) (doubt string, err error)
 		if !ls.private[file.name] {
 			continue
 		}
-		b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, file.name), maxStateFile)
+		b, err := vfs.ReadFile(o.fs, filepath.Join(o.dir, file.name), maxStateFile)
 		if err != nil {
 			return "", err
 		}
@@ -54,10 +54,10 @@ func (l *Log) readLegacyFiles(ls dirListing, s *state) (doubt string, err error)
 }
 
 // removeLegacyFiles need not sync, because the files are not read again once there is a state.
-func (l *Log) removeLegacyFiles(ls dirListing) error {
+func (o *opener) removeLegacyFiles(ls dirListing) error {
 	for _, name := range [...]string{truncationFile, compactionFile, lostFile} {
 		if ls.private[name] {
-			if err := l.fs.Remove(filepath.Join(l.dir, name)); err != nil {
+			if err := o.fs.Remove(filepath.Join(o.dir, name)); err != nil {
 				return err
 			}
 		}
@@ -139,13 +139,14 @@ func (l *Log) writeRemoteFile(r *remoteRecord) error {
 }
 
 // restoreRemoteFile writes RemoteFile again if it differs from the state.
-func (l *Log) restoreRemoteFile(ls dirListing) error {
-	r := l.state.Load().Remote
+func (o *opener) restoreRemoteFile(ls dirListing) error {
+	r := o.state.Load().Remote
 	if r == nil && !ls.private[RemoteFile] {
 		return nil
 	}
-	if b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, RemoteFile), maxStateFile); err == nil && r != nil && bytes.Equal(b, formatRemoteFile(r)) {
+	b, err := vfs.ReadFile(o.fs, filepath.Join(o.dir, RemoteFile), maxStateFile)
+	if err == nil && r != nil && bytes.Equal(b, formatRemoteFile(r)) {
 		return nil
 	}
-	return l.writeRemoteFile(r)
+	return o.writeRemoteFile(r)
 }

@@ -23,7 +23,7 @@ type Log struct {
 	// files limits the number of open segment files. If it is nil, there is no limit.
 	files *Files
 	dir   string
-	opts  Options // Changed by Reconfigure only, guarded by append.
+	opts  settings
 
 	// removal is held while segments are deleted or replaced, including the disk I/O.
 	removal lockorder.Mutex[lockorder.Removal]
@@ -33,8 +33,8 @@ type Log struct {
 	pendingRecoveryPoints sync.WaitGroup
 	// syncGuard is used for every sync of a segment file, because the flusher and background work share its descriptor.
 	syncGuard vfs.SyncGuard
-	// cleaning tracks the running compaction pass.
-	cleaning cleaning
+	// rewrites admits the Cleaner and the Repairer.
+	rewrites rewriteGate
 
 	mu struct {
 		lockorder.Mutex[lockorder.Log]
@@ -72,15 +72,15 @@ type Log struct {
 	appendedFrom atomic.Int64
 	// rebuilt is set if a damaged file was rebuilt in memory since the last recovery point.
 	rebuilt atomic.Bool
-	// cleanedAtOpen is Options.CleanedTo.
-	cleanedAtOpen model.Offset
+	// cleanedAtOpen is Options.CleanedTo, and generationAtOpen is the generation of Options.RecoveryPoint.
+	cleanedAtOpen    model.Offset
+	generationAtOpen int64
 
 	epochs epochs
 	// recoveryPoint is the recovery point at open, and trustedEnd is the offset below which open did not have to recover.
 	// Guarded by append.
 	recoveryPoint RecoveryPoint
 	trustedEnd    model.Offset
-	storedStart   model.Offset // The log start offset that the caller stored.
 	// snapshotOffset is the offset of the latest recovery point's producer snapshot, if it has one. Guarded by append.
 	snapshotOffset model.Offset
 	// activeReady is set once the state that appends need has been loaded for the active segment. lastNow is the
@@ -570,7 +570,7 @@ func (l *Log) Idle() {
 // first. Close cancels compaction and waits for any recovery point or deletion in progress. Afterwards the log no
 // longer touches the directory, which may be renamed and recreated.
 func (l *Log) Close() error {
-	l.cleaning.close()
+	l.rewrites.close()
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	err := l.close()

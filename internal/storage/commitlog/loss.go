@@ -19,23 +19,23 @@ func (l *Log) ClearLoss() error {
 // recordLostRecoveryPoint handles a log that ends below its recovery point. It records the loss as a truncation.
 // Otherwise, after a crash before the next recovery point, the old one would wrongly cover the records appended since,
 // whose leader epochs and indexes may be unwritten.
-func (l *Log) recordLostRecoveryPoint() error {
-	point, s := l.recoveryPoint, l.active()
-	if l.mu.end >= point.Offset {
+func (o *opener) recordLostRecoveryPoint() error {
+	point, s := o.recoveryPoint, o.active()
+	if o.mu.end >= point.Offset {
 		return nil
 	}
 	missing := point.Position
 	if s.base == point.Segment {
 		missing -= s.size
 	}
-	l.event(Event{Kind: EventSyncedDataLost, Segment: point.Segment, Offset: point.Offset, Bytes: missing})
-	if err := l.updateState(func(s *state) { s.Lost = true }); err != nil {
+	o.event(Event{Kind: EventSyncedDataLost, Segment: point.Segment, Offset: point.Offset, Bytes: missing})
+	if err := o.updateState(func(s *state) { s.Lost = true }); err != nil {
 		return err
 	}
-	if err := l.recordTruncation(truncation{Offset: l.mu.end, Segment: s.base}, s.aborted); err != nil {
+	if err := o.recordTruncation(truncation{Offset: o.mu.end, Segment: s.base}, s.aborted); err != nil {
 		return err
 	}
-	l.mu.generation++
+	o.mu.generation++
 	return nil
 }
 

@@ -15,12 +15,12 @@ const maxBatchSpan = 1 << 20
 // treated as the result of retention, this replica's followers would delete the same records. Instead, an empty
 // placeholder segment replaces the missing segments. It counts as damaged until a repair fills it or finds that the
 // other replicas have deleted those records too. retired is the result of hasDeletedSegments.
-func (l *Log) handleLostFirstSegments(retired bool) error {
-	if len(l.mu.segments) == 0 {
+func (o *opener) handleLostFirstSegments(retired bool) error {
+	if len(o.mu.segments) == 0 {
 		return nil
 	}
-	first, stored := l.mu.segments[0].base, l.state.Load()
-	start, deleted, uploaded := max(l.storedStart, stored.Start), retired || !l.opts.Replicated, model.Offset(0)
+	first, stored := o.mu.segments[0].base, o.state.Load()
+	start, deleted, uploaded := max(o.storedStart, stored.Start), retired || !o.given.Replicated, model.Offset(0)
 	if r := stored.Remote; r != nil {
 		// Missing first segments were evicted if they are uploaded, and deleted if they are below the log start offset. Any
 		// others are lost, even without other replicas: taking them for deleted would delete all remote records too.
@@ -31,24 +31,24 @@ func (l *Log) handleLostFirstSegments(retired bool) error {
 			uploaded = r.End
 		}
 	}
-	if first <= start || l.opts.WrittenByKafka && first > l.recoveryPoint.Segment || deleted {
+	if first <= start || o.given.WrittenByKafka && first > o.recoveryPoint.Segment || deleted {
 		return nil
 	}
-	l.storedStart = start
-	base := max(uploaded, l.storedStart-maxBatchSpan)
-	err := l.updateState(func(s *state) {
+	o.storedStart = start
+	base := max(uploaded, o.storedStart-maxBatchSpan)
+	err := o.updateState(func(s *state) {
 		s.Segments = slices.DeleteFunc(s.Segments, func(r segmentRecord) bool { return r.Base < first })
 		s.Segments = append(s.Segments, segmentRecord{Base: base, Next: base})
 	})
 	if err != nil {
 		return err
 	}
-	s, err := l.createSegment(base)
+	s, err := o.createSegment(base)
 	if err != nil {
 		return err
 	}
-	l.mu.segments = slices.Insert(l.mu.segments, 0, s)
-	return l.fs.SyncDir(l.dir)
+	o.mu.segments = slices.Insert(o.mu.segments, 0, s)
+	return o.fs.SyncDir(o.dir)
 }
 
 // hasDeletedSegments reports whether retention was deleting segments when the log was last open.

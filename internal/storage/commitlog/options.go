@@ -111,15 +111,32 @@ func (o *Options) setDefaults() {
 	}
 }
 
+// settings are the Options that an open log needs.
+type settings struct {
+	segmentSettings // Guarded by the log's append.
+	Snapshot        func() []byte
+	Events          func(Event)
+}
+
+// segmentSettings are the Options that Reconfigure changes.
+type segmentSettings struct {
+	SegmentBytes, RollBytes      int64
+	SegmentAge, SegmentJitter    time.Duration
+	IndexInterval, MaxIndexBytes int
+	Preallocate                  bool
+}
+
+func (o Options) segmentSettings() segmentSettings {
+	o.setDefaults()
+	return segmentSettings{o.SegmentBytes, o.RollBytes, o.SegmentAge, o.SegmentJitter, o.IndexInterval, o.MaxIndexBytes, o.Preallocate}
+}
+
 // Reconfigure applies the segment and index options, which may change while the log is open. It ignores the other
 // fields of o.
 func (l *Log) Reconfigure(o Options) {
 	l.append.Lock()
 	defer l.append.Unlock()
-	l.opts.SegmentBytes, l.opts.SegmentAge, l.opts.SegmentJitter = o.SegmentBytes, o.SegmentAge, o.SegmentJitter
-	l.opts.RollBytes = o.RollBytes
-	l.opts.IndexInterval, l.opts.MaxIndexBytes, l.opts.Preallocate = o.IndexInterval, o.MaxIndexBytes, o.Preallocate
-	l.opts.setDefaults()
+	l.opts.segmentSettings = o.segmentSettings()
 }
 
 // RecoveryPoint is a recovery point: everything in the directory below this position is durable and verified. With

@@ -7,10 +7,10 @@ import (
 )
 
 // OpenReadOnly opens a log directory, such as a backup, without recovering or changing it.
-// Only [Log.Scrub], [Log.ReadReplacement], [Log.RemovedEnd] and [Log.Close] may be called.
+// Only [Scrubber.Scrub], [Repairer.ReadReplacement], [Log.RemovedEnd] and [Log.Close] may be called.
 func OpenReadOnly(fsys vfs.FS, dir string) (*Log, error) {
-	l := &Log{fs: readOnlyFS{fsys}, dir: dir}
-	l.opts.setDefaults()
+	o := newOpener(readOnlyFS{fsys}, dir, Options{})
+	l := o.Log
 	ls, err := l.list()
 	if err == nil && len(ls.logs) == 0 {
 		err = errors.New("no segment files")
@@ -18,17 +18,17 @@ func OpenReadOnly(fsys vfs.FS, dir string) (*Log, error) {
 	if err != nil {
 		return nil, l.wrap("open", err)
 	}
-	_, state, err := l.readState(ls)
+	_, state, err := o.readState(ls)
 	if err == nil {
 		l.state.Store(state)
-		err = l.adoptListing(ls)
+		err = o.adoptListing(ls)
 	}
 	if err != nil {
 		return nil, l.wrap("open", err)
 	}
 	state.settleRecords(l.segmentSizes(), true) // The state may have been copied before or after the segments.
 	// A copy of a running broker's directory may end with an incomplete batch.
-	end, err := l.readEnd(l.active())
+	end, err := o.readEnd(l.active())
 	l.mu.start, l.mu.end = ls.logs[0], max(end, l.active().base)
 	if err := unlessMalformed(err); err != nil {
 		l.Close()

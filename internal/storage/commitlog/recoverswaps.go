@@ -10,24 +10,24 @@ import (
 // finishSwaps completes interrupted swaps at startup, like Kafka's LogLoader. A .cleaned file is incomplete, and so
 // is any .swap file at or after its offset; both are removed. The other .swap files are complete and replace the
 // segments in their offset range.
-func (l *Log) finishSwaps() error {
-	files, err := l.dropUnfinished()
+func (o *opener) finishSwaps() error {
+	files, err := o.dropUnfinished()
 	if err != nil {
 		return err
 	}
-	from, to, err := l.swapRange(files)
+	from, to, err := o.swapRange(files)
 	if err != nil {
 		return err
 	}
 	for _, f := range files {
 		if isSegmentFile(f.suffix) && f.base >= from && f.base < to {
-			if err := l.fs.Remove(l.path(f.base, f.suffix)); err != nil {
+			if err := o.fs.Remove(o.path(f.base, f.suffix)); err != nil {
 				return err
 			}
 		}
 	}
 	// A crash must not leave a new segment next to one that it replaced.
-	if err := l.fs.SyncDir(l.dir); err != nil {
+	if err := o.fs.SyncDir(o.dir); err != nil {
 		return err
 	}
 	for _, f := range files {
@@ -35,7 +35,7 @@ func (l *Log) finishSwaps() error {
 		if !swap {
 			continue
 		}
-		if err := l.fs.Rename(l.path(f.base, f.suffix), l.path(f.base, plain)); err != nil {
+		if err := o.fs.Rename(o.path(f.base, f.suffix), o.path(f.base, plain)); err != nil {
 			return err
 		}
 	}
@@ -59,8 +59,8 @@ func cutSuffix(suffix, last string) (plain string, ok bool) {
 func isSegmentFile(suffix string) bool { return slices.Contains(segmentSuffixes[:], suffix) }
 
 // dropUnfinished removes the files of incomplete compactions and returns the remaining files.
-func (l *Log) dropUnfinished() ([]swapFile, error) {
-	infos, err := l.fs.ReadDir(l.dir)
+func (o *opener) dropUnfinished() ([]swapFile, error) {
+	infos, err := o.fs.ReadDir(o.dir)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +83,7 @@ func (l *Log) dropUnfinished() ([]swapFile, error) {
 			if err != nil || !is || f.base < unfinished {
 				return false
 			}
-			err = l.fs.Remove(l.path(f.base, f.suffix))
+			err = o.fs.Remove(o.path(f.base, f.suffix))
 			return err == nil
 		})
 		return err
@@ -92,7 +92,7 @@ func (l *Log) dropUnfinished() ([]swapFile, error) {
 		return nil, err
 	}
 	if unfinished < 1<<63-1 {
-		if err := l.fs.SyncDir(l.dir); err != nil {
+		if err := o.fs.SyncDir(o.dir); err != nil {
 			return nil, err
 		}
 	}
@@ -100,13 +100,13 @@ func (l *Log) dropUnfinished() ([]swapFile, error) {
 }
 
 // swapRange returns the offset range that the complete swaps cover, which is empty if there are none.
-func (l *Log) swapRange(files []swapFile) (from, to model.Offset, err error) {
+func (o *opener) swapRange(files []swapFile) (from, to model.Offset, err error) {
 	from, to = 1<<63-1, -1
 	for _, f := range files {
 		if f.suffix != logSuffix+swapSuffix {
 			continue
 		}
-		end, err := l.endOfFile(f)
+		end, err := o.endOfFile(f)
 		if err != nil {
 			return 0, 0, err
 		}
@@ -115,8 +115,8 @@ func (l *Log) swapRange(files []swapFile) (from, to model.Offset, err error) {
 	return from, to, nil
 }
 
-func (l *Log) endOfFile(f swapFile) (model.Offset, error) {
-	h, err := l.fs.Open(l.path(f.base, f.suffix))
+func (o *opener) endOfFile(f swapFile) (model.Offset, error) {
+	h, err := o.fs.Open(o.path(f.base, f.suffix))
 	if err != nil {
 		return 0, err
 	}

@@ -21,7 +21,8 @@ type Reindexed struct {
 // been reindexed. progress is called with the number of bytes read.
 //
 // An earlier recovery point counts the entries of the old indexes, so the caller must discard it first.
-func (l *Log) Reindex(ctx context.Context, aborted []AbortedTxn, progress func(bytes int)) (done Reindexed, err error) {
+func (p Repairer) Reindex(ctx context.Context, aborted []AbortedTxn, progress func(bytes int)) (done Reindexed, err error) {
+	l := p.log
 	l.removal.Lock()
 	defer l.removal.Unlock()
 	l.append.Lock()
@@ -39,7 +40,7 @@ func (l *Log) Reindex(ctx context.Context, aborted []AbortedTxn, progress func(b
 		for n < len(aborted) && aborted[n].Last < end {
 			n++
 		}
-		if err := l.reindex(ctx, r, s, aborted[:n:n], progress, &done); err != nil {
+		if err := p.reindex(ctx, r, s, aborted[:n:n], progress, &done); err != nil {
 			return done, l.wrap("reindex", err)
 		}
 		aborted = aborted[n:]
@@ -47,10 +48,12 @@ func (l *Log) Reindex(ctx context.Context, aborted []AbortedTxn, progress func(b
 	return done, nil
 }
 
-func (l *Log) reindex(ctx context.Context, r *cleanReader, s *segment, aborted []AbortedTxn, progress func(int), done *Reindexed) error {
-	fresh := l.newSegment(s.base)
+func (p Repairer) reindex(
+	ctx context.Context, r *cleanReader, s *segment, aborted []AbortedTxn, progress func(int), done *Reindexed,
+) error {
+	fresh := p.log.newSegment(s.base)
 	fresh.setEmpty()
-	h, err := l.openFile(s)
+	h, err := p.log.openFile(s)
 	if err != nil {
 		return err
 	}
@@ -62,7 +65,7 @@ func (l *Log) reindex(ctx context.Context, r *cleanReader, s *segment, aborted [
 			return err
 		}
 		size := r.pos - pos
-		fresh.indexHeader(b, pos, size, l.opts.IndexInterval)
+		fresh.indexHeader(b, pos, size, p.log.opts.IndexInterval)
 		done.Batches++
 		progress(int(size))
 		if ctx.Err() != nil {
@@ -75,11 +78,12 @@ func (l *Log) reindex(ctx context.Context, r *cleanReader, s *segment, aborted [
 	done.Offsets += int64(fresh.offsets.count())
 	done.Times += int64(fresh.times.count())
 	done.Aborted += int64(len(aborted))
-	return l.putIndexes(s, fresh, aborted)
+	return p.putIndexes(s, fresh, aborted)
 }
 
 // putIndexes replaces the index files of a segment.
-func (l *Log) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
+func (p Repairer) putIndexes(s, fresh *segment, aborted []AbortedTxn) error {
+	l := p.log
 	var txns []byte
 	for _, t := range aborted {
 		txns = appendAborted(txns, t)

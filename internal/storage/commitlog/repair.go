@@ -22,6 +22,12 @@ var ErrNotSealed = errors.New("commitlog: segment to rewrite is not below the re
 // whole replacement in memory.
 const maxOverwrite = 32 << 20
 
+// Repairer replaces the damaged parts of a log, and supplies replacements to other replicas.
+type Repairer struct{ log *Log }
+
+// NewRepairer returns a repairer for l.
+func NewRepairer(l *Log) Repairer { return Repairer{l} }
+
 // Replacement holds intact batches from another replica.
 type Replacement struct {
 	// Batches are all that the replica has from the requested offset up to End.
@@ -32,8 +38,8 @@ type Replacement struct {
 }
 
 // ReadReplacement returns verified batches starting at an offset. It returns at least one batch, if there is any.
-func (l *Log) ReadReplacement(from model.Offset, maxBytes int) (r Replacement, err error) {
-	v, err := l.ReadVerified(from, l.End(), maxBytes, true)
+func (p Repairer) ReadReplacement(from model.Offset, maxBytes int) (r Replacement, err error) {
+	v, err := p.log.ReadVerified(from, p.log.End(), maxBytes, true)
 	if err != nil {
 		return r, err
 	}
@@ -42,13 +48,13 @@ func (l *Log) ReadReplacement(from model.Offset, maxBytes int) (r Replacement, e
 		return r, err
 	}
 	r.End = v.End()
-	if r.Aborted, err = l.Aborted(from, r.End); err != nil {
+	if r.Aborted, err = p.log.Aborted(from, r.End); err != nil {
 		return r, fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return r, nil
 }
 
-// RepairOptions configure [Log.Repair] and [Log.Resync].
+// RepairOptions configure [Repairer.Repair] and [Repairer.Resync].
 type RepairOptions struct {
 	// Fetch returns the first batches of an offset range, starting with the one that holds
 	// from. If it is nil, only damage that needs no other replica is repaired.
@@ -71,14 +77,15 @@ var ErrNoReplica = errors.New("commitlog: no other replica")
 // If the replacement has the same size as the damaged bytes, Repair overwrites them in place. A crash during that
 // write can affect only bytes that were already damaged. Otherwise Repair rewrites the segment and swaps it in, as
 // the cleaner does. If a range cannot be repaired, Repair continues with the next and returns all errors. It cannot
-// run concurrently with [Log.Clean].
-func (l *Log) Repair(ctx context.Context, o RepairOptions) error {
-	ctx, end, err := l.cleaning.begin(ctx)
+// run concurrently with [Cleaner.Clean].
+func (p Repairer) Repair(ctx context.Context, o RepairOptions) error {
+	l := p.log
+	ctx, end, err := l.rewrites.begin(ctx)
 	if err != nil {
 		return l.wrap("repair", err)
 	}
 	defer end()
-	r, err := l.newRepair(o)
+	r, err := p.newRepair(o)
 	if err != nil {
 		return l.wrap("repair", err)
 	}
@@ -91,13 +98,14 @@ func (l *Log) Repair(ctx context.Context, o RepairOptions) error {
 
 // Resync replaces all segments that hold offsets of a range with the batches of another
 // replica, one segment at a time, in the given order. It stops at the first error.
-func (l *Log) Resync(ctx context.Context, from, to model.Offset, descending bool, o RepairOptions) error {
-	ctx, end, err := l.cleaning.begin(ctx)
+func (p Repairer) Resync(ctx context.Context, from, to model.Offset, descending bool, o RepairOptions) error {
+	l := p.log
+	ctx, end, err := l.rewrites.begin(ctx)
 	if err != nil {
 		return l.wrap("resync", err)
 	}
 	defer end()
-	r, err := l.newRepair(o)
+	r, err := p.newRepair(o)
 	if err != nil {
 		return l.wrap("resync", err)
 	}
@@ -116,19 +124,19 @@ func (l *Log) Resync(ctx context.Context, from, to model.Offset, descending bool
 	return nil
 }
 
-// repair borrows the segment list, the reader and the writer of a compaction pass.
+// repair is the state of one call of Repair or Resync.
 type repair struct {
-	*cleanPass
+	*rewriter
 	opts   RepairOptions
 	epochs epochHistory
 }
 
-func (l *Log) newRepair(o RepairOptions) (*repair, error) {
-	p, err := l.newPass(CleanOptions{CleanScope: CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, Pace: o.Pace})
-	return &repair{p, o, l.epochHistory()}, err
+func (p Repairer) newRepair(o RepairOptions) (*repair, error) {
+	r, err := newRewriter(p.log, CleanScope{Limit: math.MaxInt64, RecoveryPoint: o.RecoveryPoint}, defaultCleanBuffer, o.Now, o.Pace)
+	return &repair{r, o, p.log.epochHistory()}, err
 }
 
-func (r *repair) mayRewrite(s *segment) bool { return s.base < r.o.Limit }
+func (r *repair) mayRewrite(s *segment) bool { return s.base < r.limit }
 
 func (r *repair) segment(ctx context.Context, s *segment) error {
 	r.l.mu.Lock()

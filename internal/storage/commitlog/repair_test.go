@@ -85,7 +85,7 @@ func plainLog(t *testing.T) storedLog {
 func fetchFrom(logs ...*Log) func(context.Context, model.Offset, model.Offset) (Replacement, error) {
 	return func(_ context.Context, from, _ model.Offset) (r Replacement, err error) {
 		for _, l := range logs {
-			if r, err = l.ReadReplacement(from, batchBytes); err == nil {
+			if r, err = NewRepairer(l).ReadReplacement(from, batchBytes); err == nil {
 				break
 			}
 		}
@@ -112,7 +112,7 @@ func consume(l *Log, maxBytes int) (all []byte, _ error) {
 
 func mustScrub(t *testing.T, l *Log) []DamagedRange {
 	t.Helper()
-	if err := l.Scrub(t.Context(), ScrubOptions{}); err != nil {
+	if err := NewScrubber(l).Scrub(t.Context(), ScrubOptions{}); err != nil {
 		t.Fatal(err)
 	}
 	return l.Damaged()
@@ -127,11 +127,11 @@ func mustBeUndamaged(t testing.TB, l *Log, txns bool) {
 		s.health.suspect = true
 	}
 	l.mu.Unlock()
-	if err := l.Scrub(t.Context(), ScrubOptions{SuspectOnly: !txns}); err != nil || len(l.Damaged()) > 0 {
+	if err := NewScrubber(l).Scrub(t.Context(), ScrubOptions{SuspectOnly: !txns}); err != nil || len(l.Damaged()) > 0 {
 		t.Fatalf("scrub: %+v, %v", l.Damaged(), err)
 	}
 	for from := l.Start(); from < l.End(); {
-		r, err := l.ReadReplacement(from, 1000)
+		r, err := NewRepairer(l).ReadReplacement(from, 1000)
 		if err != nil {
 			t.Fatalf("verified read from %d: %v", from, err)
 		}
@@ -151,7 +151,7 @@ func mustRepair(t *testing.T, l *Log, o RepairOptions) {
 		}
 		var err error
 		if o.RecoveryPoint, err = l.Checkpoint(nil); err == nil {
-			err = l.Repair(t.Context(), o)
+			err = NewRepairer(l).Repair(t.Context(), o)
 		}
 		if errors.Is(err, ErrNotSealed) {
 			err = l.Roll()
@@ -267,7 +267,7 @@ func TestRepairLostSegments(t *testing.T) {
 				t.Fatalf("a consumer got %d bytes and %v", len(got), err)
 			}
 			compacted := s.clone().open(t)
-			if _, err := compacted.Clean(t.Context(), cleanOptions(t, compacted)); !errors.Is(err, ErrDamaged) {
+			if _, err := NewCleaner(compacted).Clean(t.Context(), cleanOptions(t, compacted)); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("the cleaner: %v", err)
 			}
 			mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
@@ -364,7 +364,7 @@ func TestRepairFindsLossesInCompactedLog(t *testing.T) {
 			s := pair[0].clone()
 			damage(s)
 			l := s.open(t)
-			if _, err := l.Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, ErrDamaged) {
+			if _, err := NewCleaner(l).Clean(t.Context(), cleanOptions(t, l)); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("%s: the cleaner: %v", name, err)
 			}
 			mustRepair(t, l, RepairOptions{Fetch: fetchFrom(pair[1].clone().open(t)), Compacted: true})
@@ -392,10 +392,10 @@ func TestSoleReplicaIsRepairedOrDiscardsDamage(t *testing.T) {
 		damage(t, s)
 		l := s.clone().open(t)
 		d := mustScrub(t, l)[0]
-		if err := l.Repair(t.Context(), RepairOptions{RecoveryPoint: s.recoveryPoint}); !errors.Is(err, ErrNoReplica) {
+		if err := NewRepairer(l).Repair(t.Context(), RepairOptions{RecoveryPoint: s.recoveryPoint}); !errors.Is(err, ErrNoReplica) {
 			t.Fatalf("%s: %v", name, err)
 		}
-		mustRepair(t, l, RepairOptions{Fetch: l.Placeholder})
+		mustRepair(t, l, RepairOptions{Fetch: NewRepairer(l).Placeholder})
 		if got := strings.Fields(contents(t, l)); len(got) != int(33-d.To+d.From) || !slices.Contains(got, fmt.Sprintf("[%d,%d)", d.From, d.To)) {
 			t.Errorf("%s: %v", name, got)
 		}
@@ -405,7 +405,7 @@ func TestSoleReplicaIsRepairedOrDiscardsDamage(t *testing.T) {
 			t.Fatal(err)
 		}
 		mustScrub(t, l)
-		if err := l.Repair(t.Context(), RepairOptions{RecoveryPoint: s.recoveryPoint}); err != nil {
+		if err := NewRepairer(l).Repair(t.Context(), RepairOptions{RecoveryPoint: s.recoveryPoint}); err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
 		mustEqual(t, l, want[d.To/2*batchBytes:])
@@ -422,7 +422,7 @@ func TestScrubWithDamagedEpochCheckpoint(t *testing.T) {
 		s.edit(t, EpochFile, func(b []byte) []byte { return bytes.Replace(b, []byte("3 12"), []byte(wrong), 1) })
 		l := s.open(t)
 		mustScrub(t, l)
-		if err := l.Repair(t.Context(), RepairOptions{Fetch: fetchFrom(peer)}); err != nil || len(mustScrub(t, l)) > 0 {
+		if err := NewRepairer(l).Repair(t.Context(), RepairOptions{Fetch: fetchFrom(peer)}); err != nil || len(mustScrub(t, l)) > 0 {
 			t.Fatalf("%s: %v, %v", wrong, err, l.Damaged())
 		}
 		mustEqual(t, l, want)
@@ -461,7 +461,7 @@ func TestTruncationDoesNotMakeScrubSkipSegment(t *testing.T) {
 	s := plainLog(t)
 	s.flip(t, FileName(0, logSuffix), 70*8)
 	l := s.open(t)
-	err := l.Scrub(t.Context(), ScrubOptions{Pace: func(context.Context, int) error { return l.Truncate(30, ReasonElection) }})
+	err := NewScrubber(l).Scrub(t.Context(), ScrubOptions{Pace: func(context.Context, int) error { return l.Truncate(30, ReasonElection) }})
 	if err != nil || len(l.Damaged()) != 1 {
 		t.Errorf("damage %v, %v", l.Damaged(), err)
 	}

@@ -39,7 +39,7 @@ func (r *repair) rewriteSegment(ctx context.Context, s *segment, damage []Damage
 		if insert {
 			err = r.insertAfter(s, x.writer)
 		} else {
-			err = r.l.swap([]*segment{s}, x.writer, r.generation, r.opts.Now)
+			err = r.swap([]*segment{s}, x.writer)
 		}
 	}
 	if err != nil {
@@ -79,7 +79,7 @@ func (x *segmentRewrite) fill(ctx context.Context, s *segment, damage []DamagedR
 		}
 		pos = d.End
 		reached, err := x.fetch(ctx, d, func(b record.Batch, txn *AbortedTxn) (bool, error) {
-			return d.To < end || x.writer.segment.size < max(s.size, x.segmentBytes-int64(len(b))), x.addFetched(ctx, b, txn)
+			return d.To < end || x.writer.segment.size < max(s.size, x.settings.SegmentBytes-int64(len(b))), x.addFetched(ctx, b, txn)
 		})
 		if err != nil || reached < d.To {
 			return reached, err
@@ -143,15 +143,15 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	l := r.l
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if err := l.mayReplace([]*segment{s}, r.generation); err != nil {
+	if err := r.mayReplace([]*segment{s}); err != nil {
 		return err
 	}
 	if err := r.storeRecords(); err != nil {
 		return err
 	}
 	suffixes := w.suffixes()
-	if err := l.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
-		return l.rollBackSwap(w, err)
+	if err := r.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
+		return r.rollBackSwap(w, err)
 	}
 	added := w.sealed()
 	l.append.Lock()
@@ -163,15 +163,15 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	s.health.damage, s.health.suspect = nil, true // The indexes of s may refer to the lost batches.
 	l.mu.Unlock()
 	l.append.Unlock()
-	if err := l.completeSwap(nil, added, suffixes); err != nil {
+	if err := r.completeSwap(nil, added, suffixes); err != nil {
 		return l.fail(err)
 	}
-	return l.recordSwapped(added, w.aborted)
+	return r.recordSwapped(added, w.aborted)
 }
 
 // Placeholder is a [RepairOptions.Fetch] that discards the damaged records. It covers their offsets with an empty
 // batch, so that consumers and followers move past them.
-func (l *Log) Placeholder(_ context.Context, from, to model.Offset) (Replacement, error) {
+func (p Repairer) Placeholder(_ context.Context, from, to model.Offset) (Replacement, error) {
 	to = min(to, from+maxRelative)
 	builder := record.NewBuilder(record.BuilderOptions{BaseOffset: from})
 	if err := builder.AddAt(record.Record{Offset: to - 1, Timestamp: record.NoTimestamp}); err != nil {
@@ -182,6 +182,6 @@ func (l *Log) Placeholder(_ context.Context, from, to model.Offset) (Replacement
 		return Replacement{}, err
 	}
 	b := record.Batch(record.AppendEmptied(nil, full))
-	b.SetLeaderEpoch(l.epochHistory().at(from))
+	b.SetLeaderEpoch(p.log.epochHistory().at(from))
 	return Replacement{Batches: b, End: to}, nil
 }

@@ -35,7 +35,7 @@ func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete
 			return false, err
 		}
 		// Find out how far the damage reaches.
-		if scrubbedAt, err = from, l.Scrub(context.Background(), ScrubOptions{SuspectOnly: true}); err != nil {
+		if scrubbedAt, err = from, NewScrubber(l).Scrub(context.Background(), ScrubOptions{SuspectOnly: true}); err != nil {
 			return false, err
 		}
 	}

@@ -20,7 +20,13 @@ const maxScrubRetries = 2
 // errFileMissing reports a segment whose file was deleted while the log was open.
 var errFileMissing = errors.New("the segment file was deleted")
 
-// ScrubOptions configure [Log.Scrub].
+// Scrubber verifies a log. Its findings are stored with the segments, because readers must avoid the damage.
+type Scrubber struct{ log *Log }
+
+// NewScrubber returns a scrubber for l.
+func NewScrubber(l *Log) Scrubber { return Scrubber{l} }
+
+// ScrubOptions configure [Scrubber.Scrub].
 type ScrubOptions struct {
 	// SuspectOnly restricts the scrub to the segments for which [EventSuspect] was raised.
 	SuspectOnly bool
@@ -34,16 +40,16 @@ type ScrubOptions struct {
 // batch, that no records are missing between segments, and the indexes. [Log.Damaged]
 // returns the result; the error only reports why the scrub could not finish. All other
 // operations continue meanwhile.
-func (l *Log) Scrub(ctx context.Context, o ScrubOptions) error {
+func (c Scrubber) Scrub(ctx context.Context, o ScrubOptions) error {
 	var txns *txnScrub // Transactions span segments, so only a full scrub can follow them.
 	if !o.SuspectOnly {
-		txns = newTxnScrub(l)
+		txns = newTxnScrub(c.log)
 	}
 	buf, retries := make([]byte, scrubBlock), 0
-	for at, end := model.NoOffset, l.End(); at <= end; {
-		x, err := l.nextScrub(at, o.SuspectOnly)
+	for at, end := model.NoOffset, c.log.End(); at <= end; {
+		x, err := c.nextScrub(at, o.SuspectOnly)
 		if x == nil {
-			return l.wrap("scrub", err)
+			return c.log.wrap("scrub", err)
 		}
 		x.ctx, x.pace, x.txns, x.checker.buf = ctx, o.Pace, txns, buf
 		err = x.run()
@@ -54,7 +60,7 @@ func (l *Log) Scrub(ctx context.Context, o ScrubOptions) error {
 				continue
 			}
 		case err != nil:
-			return l.wrap("scrub", err)
+			return c.log.wrap("scrub", err)
 		case len(x.damage) > 0 && o.Found != nil:
 			o.Found()
 		}
@@ -92,7 +98,8 @@ type segmentScrub struct {
 }
 
 // nextScrub prepares the scrub of the first segment whose base offset is at least from.
-func (l *Log) nextScrub(from model.Offset, suspectOnly bool) (*segmentScrub, error) {
+func (c Scrubber) nextScrub(from model.Offset, suspectOnly bool) (*segmentScrub, error) {
+	l := c.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.err != nil {

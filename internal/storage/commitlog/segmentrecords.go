@@ -66,32 +66,6 @@ func (s *state) settleRecords(sizes map[model.Offset]int64, all bool) {
 	s.Segments = kept
 }
 
-// recordSegments adds pending segment records and raises the removed end. It runs before a swap, and keeps the records
-// of the segments that are about to be replaced, because a crash may leave those segments in place. The caller holds
-// l.removal.
-func (l *Log) recordSegments(add []segmentRecord, removedEnd model.Offset) error {
-	sizes := l.segmentSizes()
-	return l.updateState(func(s *state) {
-		s.RemovedEnd = max(s.RemovedEnd, removedEnd)
-		for _, r := range add {
-			if old, _, ok := s.segment(r.Base, r.Size); !ok || old != r {
-				r.Pending = sizes[r.Base] != r.Size
-				s.Segments = append(s.Segments, r)
-			}
-		}
-	})
-}
-
-// recordSwapped records that a new segment is in place. The caller holds l.removal.
-func (l *Log) recordSwapped(added *segment, aborted []AbortedTxn) error {
-	sizes := l.segmentSizes()
-	return l.updateState(func(s *state) {
-		s.settleRecords(sizes, false)
-		s.dropTxnSums(sizes)
-		s.setTxnSum(added.base, aborted)
-	})
-}
-
 // recordGap must precede an append that has an offset gap and ends at end. Recovery would otherwise take the gap for a
 // damaged base offset.
 func (l *Log) recordGap(end model.Offset) error {

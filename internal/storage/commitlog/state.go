@@ -98,11 +98,11 @@ func parseState(b []byte) (*state, error) {
 
 // readState reads StateFile or, if an earlier release ran last, that release's files. It changes nothing. If a file
 // is damaged, missing or older than the recovery point says, the result has a Doubt.
-func (l *Log) readState(ls dirListing) (stored, current *state, err error) {
+func (o *opener) readState(ls dirListing) (stored, current *state, err error) {
 	stored = &state{Version: stateVersion}
-	point, problem := l.opts.RecoveryPoint, ""
+	point, problem := o.given.RecoveryPoint, ""
 	if ls.private[StateFile] {
-		b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, StateFile), maxStateFile)
+		b, err := vfs.ReadFile(o.fs, filepath.Join(o.dir, StateFile), maxStateFile)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -128,29 +128,29 @@ func (l *Log) readState(ls dirListing) (stored, current *state, err error) {
 	} else if stored.Revision > 0 && problem == "" {
 		return stored, current, nil
 	}
-	damaged, err := l.readLegacyFiles(ls, current)
+	damaged, err := o.readLegacyFiles(ls, current)
 	if problem = cmp.Or(problem, damaged); problem != "" {
 		// Assume that all tombstones below the cleaner checkpoint were removed. At worst a lagging replica is rebuilt.
-		current.Doubt, current.RemovedEnd = problem, max(current.RemovedEnd, l.cleanedAtOpen)
+		current.Doubt, current.RemovedEnd = problem, max(current.RemovedEnd, o.cleanedAtOpen)
 		current.Revision, current.Sparse, current.Segments = max(current.Revision, point.Revision), true, nil
 	}
 	return stored, current, err
 }
 
 // loadState reads the state, and stores it if it was migrated or repaired.
-func (l *Log) loadState(ls dirListing) error {
-	stored, current, err := l.readState(ls)
+func (o *opener) loadState(ls dirListing) error {
+	stored, current, err := o.readState(ls)
 	if err != nil {
 		return err
 	}
-	l.state.Store(stored)
-	if err := l.updateState(func(s *state) { *s = *current }); err != nil {
+	o.state.Store(stored)
+	if err := o.updateState(func(s *state) { *s = *current }); err != nil {
 		return err
 	}
-	if err := l.removeLegacyFiles(ls); err != nil {
+	if err := o.removeLegacyFiles(ls); err != nil {
 		return err
 	}
-	return l.restoreRemoteFile(ls)
+	return o.restoreRemoteFile(ls)
 }
 
 // updateState changes the state durably. change gets a copy, and must not block.

@@ -8,7 +8,7 @@ import (
 // survey is the first step of recovery. It reads the segments that the recovery point does not cover, and builds their
 // indexes in memory. It changes no file.
 type survey struct {
-	log      *Log
+	opener   *opener
 	listing  dirListing
 	evidence evidence
 	// from holds the position from which each segment was read, or -1 if it was trusted.
@@ -18,12 +18,12 @@ type survey struct {
 	unconfirmed model.Offset
 }
 
-func (l *Log) survey(ls dirListing, durable model.Offset, journal journalChain) (*survey, error) {
-	v := &survey{log: l, listing: ls, evidence: evidence{durable: durable, journal: journal}, unconfirmed: model.NoOffset}
-	if !l.opts.WrittenByKafka { // In a copy, the metadata may be older than the log.
-		v.epochs.unassigned = l.opts.NextEpoch
+func (o *opener) survey(ls dirListing, durable model.Offset, journal journalChain) (*survey, error) {
+	v := &survey{opener: o, listing: ls, evidence: evidence{durable: durable, journal: journal}, unconfirmed: model.NoOffset}
+	if !o.given.WrittenByKafka { // In a copy, the metadata may be older than the log.
+		v.epochs.unassigned = o.given.NextEpoch
 	}
-	for i := range l.mu.segments {
+	for i := range o.mu.segments {
 		from := v.startOf(i)
 		f, err := v.segment(i, from)
 		if err == nil && from > 0 && len(f.holes) > 0 && f.holes[0].Position == from && !f.holes[0].torn {
@@ -41,11 +41,11 @@ func (l *Log) survey(ls dirListing, durable model.Offset, journal journalChain) 
 
 // startOf returns the position from which the i-th segment must be read, or -1 if it is trusted.
 func (v *survey) startOf(i int) int64 {
-	l := v.log
-	s, point := l.mu.segments[i], l.recoveryPoint
+	o := v.opener
+	s, point := o.mu.segments[i], o.recoveryPoint
 	switch {
 	case point.IsZero():
-		if l.opts.Clean || i+1 < len(l.mu.segments) && l.mu.segments[i+1].base <= l.opts.KafkaRecoveryPoint {
+		if o.given.Clean || i+1 < len(o.mu.segments) && o.mu.segments[i+1].base <= o.given.KafkaRecoveryPoint {
 			return -1
 		}
 		return 0
@@ -62,7 +62,7 @@ func (v *survey) startOf(i int) int64 {
 }
 
 func (v *survey) isRecorded(s *segment) bool {
-	_, _, ok := v.log.state.Load().segment(s.base, s.size)
+	_, _, ok := v.opener.state.Load().segment(s.base, s.size)
 	return ok
 }
 
@@ -72,7 +72,7 @@ func (v *survey) hasIndexesOf(s *segment, point RecoveryPoint) bool {
 		if size == 0 {
 			return false
 		}
-		info, err := v.log.fs.Stat(v.log.path(s.base, suffix))
+		info, err := v.opener.fs.Stat(v.opener.path(s.base, suffix))
 		return err == nil && info.Size < size
 	}
 	return v.listing.indexed(s) &&
@@ -81,12 +81,12 @@ func (v *survey) hasIndexesOf(s *segment, point RecoveryPoint) bool {
 
 // segment reads the i-th segment from a position on.
 func (v *survey) segment(i int, from int64) (finding, error) {
-	l := v.log
-	s, point, size := l.mu.segments[i], l.recoveryPoint, l.mu.segments[i].size
-	f := finding{base: s.base, size: size, end: s.base, gapExplained: l.opts.WrittenByKafka || v.isRecorded(s)}
+	o := v.opener
+	s, point, size := o.mu.segments[i], o.recoveryPoint, o.mu.segments[i].size
+	f := finding{base: s.base, size: size, end: s.base, gapExplained: o.given.WrittenByKafka || v.isRecorded(s)}
 	nextBase := model.NoOffset
-	if i+1 < len(l.mu.segments) {
-		nextBase = l.mu.segments[i+1].base
+	if i+1 < len(o.mu.segments) {
+		nextBase = o.mu.segments[i+1].base
 		// Offsets that are too far apart for one segment leave a gap too. The earlier segment is synced before that roll.
 		f.gapExplained = f.gapExplained || nextBase-s.base > maxRelative
 	}
@@ -104,22 +104,22 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	if from < 0 || size == 0 {
 		return f, nil
 	}
-	if err := s.times.loadFloor(l.fs); err != nil {
+	if err := s.times.loadFloor(o.fs); err != nil {
 		return f, err
 	}
-	h, err := l.openFile(s)
+	h, err := o.openFile(s)
 	if err != nil {
 		return f, err
 	}
-	defer s.closeLocked() // The log is not shared yet, so no lock is needed.
+	defer s.closeLocked()
 	defer h.release()
 	w := newWalk(h, s.base, size, from, f.end)
-	w.durable, w.sparse = v.evidence.durable, f.gapExplained || l.state.Load().Sparse || l.opts.RecoveryPoint.Revision == LegacyRevision
-	if !l.opts.WrittenByKafka { // In a copy, a merged segment may reach into the next one.
+	w.durable, w.sparse = v.evidence.durable, f.gapExplained || o.state.Load().Sparse || o.given.RecoveryPoint.Revision == LegacyRevision
+	if !o.given.WrittenByKafka { // In a copy, a merged segment may reach into the next one.
 		w.nextBase = nextBase
 	}
 	err = w.run(func(b record.Batch, position, size int64) bool {
-		s.indexHeader(b, position, size, l.opts.IndexInterval)
+		s.indexHeader(b, position, size, o.given.IndexInterval)
 		v.epochs.add(b)
 		return true
 	})

@@ -242,22 +242,22 @@ func (l *Log) truncateTxns(s *segment, end model.Offset) error {
 }
 
 // recoverTxns is truncateTxns after a crash, which may have torn the entries from end on.
-func (l *Log) recoverTxns(s *segment, end model.Offset) error {
+func (o *opener) recoverTxns(s *segment, end model.Offset) error {
 	if !s.hasTxns {
 		return nil
 	}
-	list, intact, err := l.readAborted(s)
+	list, intact, err := o.readAborted(s)
 	switch kept := abortedBelow(list, end); {
 	case err != nil:
 		return err
 	case end <= s.base:
-		return l.replaceAborted(s, nil)
+		return o.replaceAborted(s, nil)
 	case list == nil:
-		return l.truncateTxns(s, end) // An entry that the checksum covers is damaged.
+		return o.truncateTxns(s, end) // An entry that the checksum covers is damaged.
 	case !intact || len(kept) < len(list):
-		return l.replaceAborted(s, kept)
+		return o.replaceAborted(s, kept)
 	}
-	_, err = l.abortedIn(s)
+	_, err = o.abortedIn(s)
 	return err
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
-	"time"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -50,26 +49,27 @@ func (l *Log) isGone(s *segment) bool {
 
 // swap replaces consecutive segments with a compacted one. If they have changed since they were read, it does
 // nothing and returns ErrChanged.
-func (l *Log) swap(old []*segment, w *cleanWriter, generation int64, now time.Time) error {
+func (r *rewriter) swap(old []*segment, w *cleanWriter) error {
+	l := r.l
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if err := l.mayReplace(old, generation); err != nil {
+	if err := r.mayReplace(old); err != nil {
 		return err
 	}
-	if err := w.pass.storeRecords(); err != nil {
+	if err := r.storeRecords(); err != nil {
 		return err
 	}
 	suffixes := w.suffixes()
-	if err := l.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
-		return l.rollBackSwap(w, err)
+	if err := r.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
+		return r.rollBackSwap(w, err)
 	}
 	s := w.sealed()
-	l.replace(old, s, now)
-	if err := l.completeSwap(old, s, suffixes); err != nil {
+	r.replace(old, s)
+	if err := r.completeSwap(old, s, suffixes); err != nil {
 		return l.fail(err) // Only reopening the log recovers its state.
 	}
 	l.event(Event{Kind: EventCleaned, Segment: s.base, Offset: s.base, Bytes: sizeOf(old) - s.size})
-	return l.recordSwapped(s, w.aborted)
+	return r.recordSwapped(s, w.aborted)
 }
 
 func sizeOf(segments []*segment) (n int64) {
@@ -88,21 +88,23 @@ func (w *cleanWriter) suffixes() []string {
 }
 
 // mayReplace checks that the old segments are still in the log and sealed.
-func (l *Log) mayReplace(old []*segment, generation int64) error {
+func (r *rewriter) mayReplace(old []*segment) error {
+	l := r.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.mu.err != nil {
 		return l.mu.err
 	}
 	first := slices.Index(l.mu.segments, old[0])
-	if l.mu.generation != generation || first < 0 || first+len(old) >= len(l.mu.segments) ||
+	if l.mu.generation != r.generation || first < 0 || first+len(old) >= len(l.mu.segments) ||
 		!slices.Equal(l.mu.segments[first:first+len(old)], old) {
 		return ErrChanged
 	}
 	return nil
 }
 
-func (l *Log) renameAll(base model.Offset, suffixes []string, from, to string) error {
+func (r *rewriter) renameAll(base model.Offset, suffixes []string, from, to string) error {
+	l := r.l
 	for _, suffix := range suffixes {
 		path := l.path(base, suffix)
 		if err := l.fs.Rename(path+from, path+to); err != nil {
@@ -113,7 +115,8 @@ func (l *Log) renameAll(base model.Offset, suffixes []string, from, to string) e
 }
 
 // rollBackSwap rolls back a swap that is not yet committed. If that fails, it takes the log offline.
-func (l *Log) rollBackSwap(w *cleanWriter, err error) error {
+func (r *rewriter) rollBackSwap(w *cleanWriter, err error) error {
+	l := r.l
 	for _, suffix := range segmentSuffixes {
 		rerr := l.fs.Remove(l.path(w.base, suffix) + swapSuffix)
 		if rerr != nil && !errors.Is(rerr, fs.ErrNotExist) {
@@ -127,7 +130,8 @@ func (l *Log) rollBackSwap(w *cleanWriter, err error) error {
 }
 
 // replace makes readers see the new segment.
-func (l *Log) replace(old []*segment, s *segment, now time.Time) {
+func (r *rewriter) replace(old []*segment, s *segment) {
+	l := r.l
 	l.append.Lock()
 	defer l.append.Unlock()
 	l.mu.Lock()
@@ -137,12 +141,13 @@ func (l *Log) replace(old []*segment, s *segment, now time.Time) {
 	l.mu.positions.reset()
 	for _, o := range old {
 		o.gone, o.replaced = true, true
-		l.mu.deleted = append(l.mu.deleted, deletedSegment{o.base, now, o.file, o.size})
+		l.mu.deleted = append(l.mu.deleted, deletedSegment{o.base, r.now, o.file, o.size})
 		o.closeLocked()
 	}
 }
 
-func (l *Log) completeSwap(old []*segment, s *segment, suffixes []string) error {
+func (r *rewriter) completeSwap(old []*segment, s *segment, suffixes []string) error {
+	l := r.l
 	for _, o := range old {
 		for _, suffix := range segmentSuffixes {
 			if err := l.renameFileToDeleted(o, suffix); err != nil {
@@ -156,7 +161,7 @@ func (l *Log) completeSwap(old []*segment, s *segment, suffixes []string) error 
 	// As long as the .log file has the suffix .swap, startup removes the files with plain names. It can rebuild the other
 	// indexes, but would not miss a transaction index, so that is renamed only when the rest is durable.
 	for some := range slices.Chunk(suffixes, len(segmentSuffixes)-1) {
-		if err := l.renameAll(s.base, some, swapSuffix, ""); err != nil {
+		if err := r.renameAll(s.base, some, swapSuffix, ""); err != nil {
 			return err
 		}
 	}
@@ -167,4 +172,35 @@ func (l *Log) completeSwap(old []*segment, s *segment, suffixes []string) error 
 		l.files.register(s.file) // The file has its final name, so it can be closed and reopened.
 	}
 	return nil
+}
+
+// storeRecords adds pending segment records and raises the removed end. It runs before a swap, and keeps the records
+// of the segments that are about to be replaced, because a crash may leave those segments in place. The caller holds
+// l.removal.
+func (r *rewriter) storeRecords() error {
+	if len(r.records) == 0 {
+		return nil
+	}
+	l, add, removedEnd := r.l, r.records, r.removedEnd
+	r.records = nil
+	sizes := l.segmentSizes()
+	return l.updateState(func(s *state) {
+		s.RemovedEnd = max(s.RemovedEnd, removedEnd)
+		for _, added := range add {
+			if old, _, ok := s.segment(added.Base, added.Size); !ok || old != added {
+				added.Pending = sizes[added.Base] != added.Size
+				s.Segments = append(s.Segments, added)
+			}
+		}
+	})
+}
+
+// recordSwapped records that a new segment is in place. The caller holds l.removal.
+func (r *rewriter) recordSwapped(added *segment, aborted []AbortedTxn) error {
+	sizes := r.l.segmentSizes()
+	return r.l.updateState(func(s *state) {
+		s.settleRecords(sizes, false)
+		s.dropTxnSums(sizes)
+		s.setTxnSum(added.base, aborted)
+	})
 }
