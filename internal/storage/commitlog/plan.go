@@ -1,10 +1,12 @@
 package commitlog
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
 )
 
 // Recovery has three steps. The survey reads the part of the log that the recovery point does not cover, and changes
@@ -18,6 +20,8 @@ type finding struct {
 	// end is the end offset of the last intact batch. It is model.NoOffset if the segment was trusted without being read.
 	end   model.Offset
 	holes []hole
+	// firstEpoch is the leader epoch of the first intact batch, if end is above base.
+	firstEpoch model.Epoch
 	// gapExplained is set if the next segment need not begin at end, because compaction may have left a gap.
 	gapExplained bool
 	// unconfirmed is set if nothing confirms the gap before the last batch.
@@ -103,7 +107,7 @@ func (f finding) holesBefore(nextBase model.Offset) []hole {
 	if n := len(holes); n > 0 && holes[n-1].To < 0 {
 		holes[n-1].To = nextBase
 	} else if f.end >= 0 && f.end < nextBase && !f.gapExplained {
-		holes = append(holes, hole{DamagedRange{f.base, f.end, nextBase, f.size, f.size, errMissing}, true})
+		holes = append(holes, hole{DamagedRange: DamagedRange{f.base, f.end, nextBase, f.size, f.size, errMissing}, torn: true})
 	}
 	return holes
 }
@@ -113,7 +117,7 @@ func (p *plan) decide(e evidence, i int, h hole) (continues bool) {
 	atEnd := h.End == e.segments[i].size
 	batches, reach := e.journal.between(h.From, h.To)
 	switch {
-	case reach == h.To && (atEnd || int64(len(batches)) == h.End-h.Position):
+	case reach == h.To && (atEnd || int64(len(batches)) == h.End-h.Position) && e.confirmsJournal(i, h):
 		p.fills = append(p.fills, fill{i, h.Position, batches, atEnd})
 		return true
 	case h.To >= 0 && (!h.torn || reach < e.durable):
@@ -128,6 +132,35 @@ func (p *plan) decide(e evidence, i int, h hole) (continues bool) {
 		p.doubt = fmt.Sprintf("%s was damaged at its end, from offset %d", h.File(), h.From)
 	case atEnd && !slices.ContainsFunc(e.segments[i+1:], func(f finding) bool { return f.size > 0 }):
 		p.cut.reason = ReasonTorn
+	}
+	return false
+}
+
+// confirmsJournal reports whether the journal's batches for a hole in the i-th segment are those that the log had there.
+// The journal may instead hold batches that a truncation removed. Two histories that lead to the same leader epoch are
+// both prefixes of that leader's log, so the epoch of the first intact batch after the hole decides.
+func (e evidence) confirmsJournal(i int, h hole) bool {
+	if h.End < e.segments[i].size {
+		return e.journal.leadsTo(h.From, h.To, h.nextEpoch)
+	}
+	later := e.segments[i+1:]
+	next := slices.IndexFunc(later, func(f finding) bool { return f.end > f.base })
+	return next >= 0 && e.journal.leadsTo(h.From, h.To, later[next].firstEpoch)
+}
+
+// leadsTo reports whether the batches from an offset on are one history, which has a batch of the given leader epoch
+// that ends at or after to.
+func (c journalChain) leadsTo(from, to model.Offset, epoch model.Epoch) bool {
+	last := model.NoEpoch
+	i, _ := slices.BinarySearchFunc(c, from, func(t JournalEntry, o model.Offset) int { return cmp.Compare(t.From, o) })
+	for _, t := range c[i:] {
+		if t.From != from || t.Epoch != last && t.Epoch != model.NoEpoch && last != model.NoEpoch {
+			break
+		}
+		b := record.Batch(t.Batches)
+		if from, last = b.End(), b.LeaderEpoch(); from >= to && last == epoch {
+			return true
+		}
 	}
 	return false
 }

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,7 +14,7 @@ func TestPlanRecovery(t *testing.T) {
 	const damaged, torn, unknown = false, true, model.NoOffset
 	// Each offset takes 100 bytes, and the first segment begins at offset 0.
 	gap := func(from, to model.Offset, isTorn bool) []hole {
-		h := hole{DamagedRange{From: from, To: to, Position: 100 * int64(from), End: 100 * int64(to)}, isTorn}
+		h := hole{DamagedRange{From: from, To: to, Position: 100 * int64(from), End: 100 * int64(to)}, isTorn, 0}
 		if to == unknown {
 			h.End = 1000
 		}
@@ -23,6 +24,7 @@ func TestPlanRecovery(t *testing.T) {
 		for o := from; o < to; o++ {
 			b := makeBatch(1, 100-record.HeaderSize, 1, 1)
 			b.SetBaseOffset(o)
+			b.SetLeaderEpoch(0)
 			chain = append(chain, JournalEntry{From: o, Batches: b})
 		}
 		return chain
@@ -98,4 +100,31 @@ func TestRecoveryOfAnyFlippedBit(t *testing.T) {
 			l.Close()
 		}
 	}
+}
+
+// The journal keeps a batch that a truncation removed. It must not take the place of the batch that replaced it.
+func TestTruncatedBatchFillsNoHole(t *testing.T) {
+	f := func(truncate bool, wantHoles int) {
+		t.Helper()
+		mem := durableDir(t)
+		l := mustOpen(t, mem, Options{})
+		mustAppend(t, l, makeBatch(1, 100, 1, 1), 0)
+		mustAppend(t, l, makeBatch(1, 100, 2, 1), 0)
+		entries := syncToJournal(t, l, nil)
+		if truncate {
+			err := l.Truncate(1, ReasonElection)
+			mustAppend(t, l, makeBatch(1, 100, 3, 1), 1)
+			if err = errors.Join(err, l.Sync()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		mustAppend(t, l, makeBatch(1, 100, 4, 1), 1)
+		entries = syncToJournal(t, l, entries)
+		storedLog{fs: mem}.flip(t, FileName(0, logSuffix), int(l.Size()/2*8))
+		if l = mustOpen(t, mem.KillClone(), Options{Journal: entries}); l.End() != 3 || len(l.Damaged()) != wantHoles {
+			t.Errorf("end %d and damage %v, want 3 and %d holes", l.End(), l.Damaged(), wantHoles)
+		}
+	}
+	f(false, 0)
+	f(true, 1)
 }

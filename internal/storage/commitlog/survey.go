@@ -121,6 +121,9 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	err = w.run(func(b record.Batch, position, size int64) bool {
 		s.indexHeader(b, position, size, o.given.IndexInterval)
 		v.epochs.add(b)
+		if f.end == s.base {
+			f.end, f.firstEpoch = b.End(), b.LeaderEpoch()
+		}
 		return true
 	})
 	f.end, f.holes, f.unconfirmed, v.unconfirmed = w.offset, w.holes, w.unconfirmed >= 0, w.unconfirmed

@@ -18,6 +18,8 @@ type hole struct {
 	DamagedRange
 	// torn is set if a crash during the write can explain the hole: the file ends too early, or a sector is zero.
 	torn bool
+	// nextEpoch is the leader epoch of the batch after the hole, unless the hole reaches the end of the file.
+	nextEpoch model.Epoch
 }
 
 // walk visits the intact batches of a segment, and collects the holes between them.
@@ -61,7 +63,7 @@ func (w *walk) run(visit func(header record.Batch, position, size int64) bool) e
 			continue
 		}
 		if h := w.holeBefore(pos); h != nil {
-			h.To = w.header.BaseOffset()
+			h.To, h.nextEpoch = w.header.BaseOffset(), w.header.LeaderEpoch()
 		}
 		if w.offset = w.header.End(); !visit(w.header, pos, size) {
 			break
