@@ -27,6 +27,7 @@ type leaderState struct {
 	sweepAt, lastSweep time.Time
 	// awaitsFullISR postpones the sweep until every replica is in the ISR.
 	awaitsFullISR bool
+	rebuilt       rebuildAttempt
 }
 
 func (l *leaderState) dropCatalog() { l.catalog, l.lastUsed = catalog.Catalog{}, time.Time{} }
@@ -90,7 +91,7 @@ func (t *task) leadLocally(state partition.TieringState) (wait time.Duration, er
 	return t.rollIfDue()
 }
 
-// leadRemotely deletes, uploads and sweeps. A failure of one does not stop the others.
+// leadRemotely repairs, deletes, uploads and sweeps. A failure of one does not stop the others.
 func (t *task) leadRemotely(ctx context.Context, state partition.TieringState) error {
 	if err := t.CheckOwner(ctx); err != nil {
 		return err
@@ -102,10 +103,11 @@ func (t *task) leadRemotely(ctx context.Context, state partition.TieringState) e
 		}
 	}
 	l.lastUsed = time.Now()
+	rebuildErr := t.rebuildManifests(ctx)
 	if err := t.recordCatalog(ctx, state); err != nil {
 		return err
 	}
-	errs := []error{t.applyRetention(ctx, state, nil), t.upload(ctx, state)}
+	errs := []error{rebuildErr, t.applyRetention(ctx, state, nil), t.upload(ctx, state)}
 	if l.isSweepDue(state) {
 		errs = append(errs, t.sweep(ctx, state))
 	}

@@ -25,8 +25,8 @@ type view struct {
 // viewKey identifies the load of a task's view in the cache.
 type viewKey struct{ *task }
 
-// The interval between listings of a partition whose objects stay missing doubles from minRelist to maxRelist, because a
-// consumer may retry for days.
+// The first read that finds an object missing lists the partition at once. If it stays missing, the interval doubles from
+// minRelist to maxRelist, because a consumer may retry for days.
 const (
 	minRelist = 5 * time.Second
 	maxRelist = 2 * time.Minute
@@ -37,7 +37,9 @@ func (t *task) viewUpTo(end model.Offset, w remote.Waker) (*view, error) {
 	if v := t.view.Load(); t.isCurrent(v) && v.history.End >= end {
 		return v, nil
 	}
-	_, _, err := t.cache.Get(remote.Item{Key: viewKey{t}, Load: t.loadView}, w)
+	_, _, err := t.cache.Get(remote.Item{Key: viewKey{t}, Load: func(ctx context.Context) (any, int64, error) {
+		return nil, 0, t.loadView(ctx, end)
+	}}, w)
 	return nil, err
 }
 
@@ -51,14 +53,15 @@ func (t *task) isCurrent(v *view) bool {
 	return err == nil && epoch == v.history.EpochAt(last)
 }
 
-// loadView lists the segments that the task's view lacks.
-func (t *task) loadView(ctx context.Context) (any, int64, error) {
+// loadView lists the segments that the task's view lacks. It fails unless the new view is current and reaches needed. The
+// cache remembers an error for a moment, whereas after a success the woken readers would list again in a tight loop.
+func (t *task) loadView(ctx context.Context, needed model.Offset) error {
 	end := t.partition.Log().Remote().End
 	h, err := t.history(model.NoEpoch)
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
-	v := &view{history: h.Below(end), listed: time.Now(), relistAfter: minRelist}
+	v := &view{history: h.Below(end), listed: time.Now()}
 	switch old := t.view.Load(); {
 	case t.isCurrent(old):
 		v.catalog, err = t.objects.List(ctx, old.history.End)
@@ -66,7 +69,7 @@ func (t *task) loadView(ctx context.Context) (any, int64, error) {
 		v.catalog = v.catalog.Without(v.catalog.Expired(catalog.Leader{Epoch: v.catalog.HighestWriter(), History: h}))
 	default:
 		if old != nil && old.suspect && time.Since(old.listed) < 2*maxRelist {
-			v.relistAfter = min(2*old.relistAfter, maxRelist)
+			v.relistAfter = min(max(2*old.relistAfter, minRelist), maxRelist)
 		}
 		v.catalog, err = t.objects.List(ctx, h.Start)
 	}
@@ -74,14 +77,14 @@ func (t *task) loadView(ctx context.Context) (any, int64, error) {
 		v.catalog, err = t.objects.Resolve(ctx, v.catalog, v.history)
 	}
 	if err != nil {
-		return nil, 0, err
+		return err
 	}
 	v.chain = t.damage.markIn(v.catalog).ChainForReads(v.history)
-	if !t.isCurrent(v) { // The cache remembers an error for a moment, which keeps the readers from listing in a tight loop.
-		return nil, 0, remote.ErrPending
+	if !t.isCurrent(v) || v.history.End < needed {
+		return remote.ErrPending
 	}
 	t.view.Store(v)
-	return nil, 0, nil
+	return nil
 }
 
 // requestRelist makes a leader compare its log with remote storage again.

@@ -156,6 +156,15 @@ func (c *Cache) Finish(key any) {
 	}
 }
 
+// ForgetFailure lets the next Get repeat a load that has failed.
+func (c *Cache) ForgetFailure(key any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if e := c.entries[key]; e != nil && e.err != nil {
+		c.removeLocked(e)
+	}
+}
+
 // Bytes returns the memory that the cache accounts for.
 func (c *Cache) Bytes() int64 {
 	c.mu.Lock()

@@ -337,3 +337,35 @@ func TestCacheKeepsItsLimits(t *testing.T) {
 		}
 	})
 }
+
+type channelWaker chan struct{}
+
+func (w channelWaker) Wake() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
+}
+
+// A reader repeats its read as soon as it is woken. That must not repeat the load, even if the value exceeds the cache.
+func TestCacheDoesNotSpinOnALoad(t *testing.T) {
+	for result, want := range map[error]int32{nil: 1, ErrPending: 20, objstore.ErrNotFound: 20, context.Canceled: 20, ErrCorrupt: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			c := NewCache(func() CacheLimits { return CacheLimits{Bytes: 100, Loads: 1} })
+			go c.Run(t.Context())
+			var loads atomic.Int32
+			item := Item{Key: 1, Size: 1000, Load: func(context.Context) (any, int64, error) { loads.Add(1); return "value", 5000, result }}
+			woken := make(channelWaker, 1)
+			for began := time.Now(); time.Since(began) < keepDamage && loads.Load() <= want; {
+				c.Get(item, woken)
+				select {
+				case <-woken:
+				case <-time.After(100 * time.Millisecond):
+				}
+			}
+			if n := loads.Load(); n != want {
+				t.Errorf("a load that returns %v ran %d times, want %d", result, n, want)
+			}
+		})
+	}
+}

@@ -63,7 +63,7 @@ func Prepare(src Source, index int32, now time.Time) (*Upload, error) {
 	}
 	s := catalog.Segment{
 		Base: src.Base, End: h.End, LastEpoch: h.EpochAt(h.End - 1), Writer: src.Writer, MaxTimestamp: record.NoTimestamp,
-		Size: src.Size, AbortedFrom: model.NoOffset, Attempt: rand.Uint64(),
+		Size: src.Size, AbortedFrom: lowestFirst(src.Aborted), Attempt: rand.Uint64(),
 	}
 	for _, c := range chunks {
 		s.MaxTimestamp = max(s.MaxTimestamp, c.MaxTimestamp)
@@ -71,19 +71,8 @@ func Prepare(src Source, index int32, now time.Time) (*Upload, error) {
 	if s.MaxTimestamp < 0 {
 		s.MaxTimestamp = src.Time
 	}
-	for i, t := range src.Aborted {
-		if i == 0 || t.First < s.AbortedFrom {
-			s.AbortedFrom = t.First
-		}
-	}
-	aborted := commitlog.FormatAborted(src.Aborted)
-	m := &Manifest{
-		Segment: s, Name: s.Name(), Topic: src.Topic, TopicID: src.TopicID.String(), Partition: index, UploadedAt: now.UnixMilli(),
-		LogStart: h.Start, Epochs: []Epoch{}, Chunks: chunks, TxnIndex: checksumOf(aborted), Snapshot: checksumOf(src.Producers),
-	}
-	for _, e := range h.Epochs {
-		m.Epochs = append(m.Epochs, Epoch(e))
-	}
+	m, aborted := newManifest(s, src, index, now), commitlog.FormatAborted(src.Aborted)
+	m.Chunks, m.TxnIndex, m.Snapshot = chunks, checksumOf(aborted), checksumOf(src.Producers)
 	if s.End <= s.Base || !m.isConsistent() {
 		return nil, fmt.Errorf("remote: the batches and leader epochs do not fit the offsets %d to %d", s.Base, s.End-1)
 	}
@@ -94,6 +83,39 @@ func Prepare(src Source, index int32, now time.Time) (*Upload, error) {
 		}
 	}
 	return u, nil
+}
+
+// newManifest returns a manifest without chunks and checksums.
+func newManifest(s catalog.Segment, src Source, index int32, now time.Time) *Manifest {
+	m := &Manifest{
+		Segment: s, Name: s.Name(), Topic: src.Topic, TopicID: src.TopicID.String(), Partition: index, UploadedAt: now.UnixMilli(),
+		LogStart: min(src.History.Start, s.Base), Epochs: []Epoch{},
+	}
+	for _, e := range src.History.Below(s.End).Epochs {
+		m.Epochs = append(m.Epochs, Epoch(e))
+	}
+	return m
+}
+
+// lowestFirst returns the first offset of the earliest transaction, or model.NoOffset.
+func lowestFirst(aborted []commitlog.AbortedTxn) model.Offset {
+	lowest := model.NoOffset
+	for i, t := range aborted {
+		if i == 0 || t.First < lowest {
+			lowest = t.First
+		}
+	}
+	return lowest
+}
+
+// extendChunks adds a batch to the last chunk or to a new one. The caller updates that chunk's checksum.
+func extendChunks(chunks []Chunk, header record.Batch, position int64, size int) []Chunk {
+	if len(chunks) == 0 || chunks[len(chunks)-1].Size+int64(size) > ChunkBytes {
+		chunks = append(chunks, Chunk{Position: position, MaxTimestamp: record.NoTimestamp})
+	}
+	c := &chunks[len(chunks)-1]
+	c.End, c.MaxTimestamp, c.Size = header.End(), max(c.MaxTimestamp, header.MaxTimestamp()), c.Size+int64(size)
+	return chunks
 }
 
 // indexBuffer is all that an upload holds of a segment in memory, however large its batches are.
@@ -113,11 +135,8 @@ func indexBatches(batches io.ReaderAt, size int64) (chunks []Chunk, sum [md5.Siz
 		if err != nil {
 			return nil, sum, err
 		}
-		if len(chunks) == 0 || chunks[len(chunks)-1].Size+int64(left) > ChunkBytes {
-			chunks = append(chunks, Chunk{Position: position, MaxTimestamp: record.NoTimestamp})
-		}
-		c, batch := &chunks[len(chunks)-1], record.Batch(header)
-		c.End, c.MaxTimestamp, c.Size = batch.End(), max(c.MaxTimestamp, batch.MaxTimestamp()), c.Size+int64(left)
+		chunks = extendChunks(chunks, header, position, left)
+		c := &chunks[len(chunks)-1]
 		for position += int64(left); left > 0; {
 			b, err := r.Peek(min(left, r.Size()))
 			if err != nil {
@@ -141,7 +160,7 @@ func (p Partition) PutData(ctx context.Context, u *Upload) error {
 	return inParallel(requests)
 }
 
-// PutManifest completes an upload for which PutData has succeeded.
+// PutManifest completes an upload for which PutData has succeeded, or that RebuildManifest has returned.
 func (p Partition) PutManifest(ctx context.Context, u *Upload) error {
 	manifest, err := u.Manifest.encode()
 	if err != nil {

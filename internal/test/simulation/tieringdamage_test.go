@@ -172,3 +172,64 @@ func TestLostObjectHoldsBackOnlyUndecidedTransactions(t *testing.T) {
 		})
 	}
 }
+
+// All replicas have evicted the records, and then every manifest is deleted or damaged. Each segment holds one batch, so each
+// transaction ends in another segment than it began.
+func TestLostManifestsAreRebuilt(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, x := c.t, &transactor{writer: c.addTopic(1, "internal.segment.bytes=100")}
+		must(t, x.begin(), x.transact(true), x.transact(false), x.transact(true), x.transact(false), x.transact(true))
+		time.Sleep(15 * time.Second)
+		objects := c.segmentKeys(x.writer)
+		for i, key := range c.keysEndingIn(x.writer, ".json") {
+			if i%4 == 2 {
+				c.changeObject(key, cutInHalf)
+			} else {
+				c.takeObjects(key)
+			}
+		}
+		var read []string
+		for from, began := 0, time.Now(); from < 10 && time.Since(began) < time.Minute; {
+			if r, err := x.poll(0, from, readCommitted); err == nil && len(r.Records) > 0 {
+				read, from, err = appendCommitted(read, r)
+				must(t, err)
+			}
+		}
+		if !slices.Equal(read, x.committed) {
+			t.Errorf("the consumer has %q, want %q", read, x.committed)
+		}
+		c.expectProblem("[]")
+		if time.Sleep(sweepTime); !slices.Equal(c.segmentKeys(x.writer), objects) {
+			t.Errorf("the store has %q, want %q", c.segmentKeys(x.writer), objects)
+		}
+	})
+}
+
+// A manifest cannot be rebuilt from damaged batches. The leader names both objects and keeps what is left.
+func TestSegmentWithoutManifestAndIntactBatchesIsNamed(t *testing.T) {
+	withTiering(t, seeds.One(t), 3, nil, func(c *tieredCluster) {
+		t, store := c.t, &denyingStore{Store: c.store}
+		c.useStore(store)
+		w := c.addTopic(1)
+		log := c.replicasOf(w)[1].restartLogging(t)
+		must(t, c.Settle())
+		w.electNextReplica(t)
+		c.fill(w, 30)
+		manifest, batches := c.keysEndingIn(w, ".json")[0], c.keysEndingIn(w, ".log")[0]
+		c.takeObjects(manifest)
+		c.changeObject(batches, flipMiddleBit)
+		left, reads := c.segmentKeys(w), store.reads.Load()
+		for began := time.Now(); time.Since(began) < sweepTime; time.Sleep(10 * time.Second) {
+			if r, _ := w.poll(0, 0, readUncommitted); len(r.Records) > 0 {
+				t.Fatal("a fetch has returned records of a damaged segment")
+			}
+		}
+		if !strings.Contains(log.String(), manifest) || !strings.Contains(log.String(), batches) {
+			t.Errorf("the log does not name both %s and %s", manifest, batches)
+		}
+		if reads = store.reads.Load() - reads; reads > 3 || c.countStored(left) != len(left) {
+			t.Errorf("after %d downloads, %d of %d objects are left", reads, c.countStored(left), len(left))
+		}
+		c.expectProblem("offset 0")
+	})
+}

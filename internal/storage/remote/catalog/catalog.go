@@ -163,6 +163,17 @@ func (c Chain) CoveredFrom(o model.Offset) model.Offset {
 	return o
 }
 
+// Missing returns how many offsets in [from, end) no piece has.
+func (c Chain) Missing(from, end model.Offset) (n model.Offset) {
+	for _, p := range c.From(from) {
+		if p.From >= end {
+			break
+		}
+		n, from = n+max(0, p.From-from), p.To
+	}
+	return n + max(0, end-from)
+}
+
 // Start returns the log start offset that the start markers prove for h. It may be above h.End. A marker does not
 // apply to the records of later epochs, which replace the marked ones after an unclean election.
 func (c Catalog) Start(h History) (start model.Offset) {
