@@ -73,6 +73,9 @@ func listOwnership(ctx context.Context, store objstore.Store) (Ownership, error)
 			claims[object.Key] = o
 		case strings.HasPrefix(fields[2], termKind):
 			terms[o] = append(terms[o], Term(strings.TrimPrefix(fields[2], termKind)))
+			if generation > owner.Generation { // Only an owner writes terms, so they stand in for a deleted owner object.
+				owner = o
+			}
 		}
 	}
 	return Ownership{owner, claims, terms[owner]}, err
