@@ -383,6 +383,7 @@ type FetchRequestFetchPartition struct {
 	PartitionMaxBytes  int32 // versions 4+
 	ReplicaDirectoryID UUID  // versions 17+, tag 0, ignorable
 	HighWatermark      int64 // versions 18+, default 9223372036854775807, tag 1, ignorable
+	UnsyncedOffsets    int64 // versions 12+, tag 10000
 }
 
 // Reset sets all fields to Kafka's defaults and keeps the memory of slices.
@@ -395,6 +396,7 @@ func (m *FetchRequestFetchPartition) Reset() {
 	m.PartitionMaxBytes = 0
 	m.ReplicaDirectoryID = UUID{}
 	m.HighWatermark = 9223372036854775807
+	m.UnsyncedOffsets = 0
 }
 
 func (m *FetchRequestFetchPartition) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -413,12 +415,18 @@ func (m *FetchRequestFetchPartition) appendTo(dst []byte, version int16) ([]byte
 		dst = AppendInt64(dst, m.LogStartOffset)
 	}
 	dst = AppendInt32(dst, m.PartitionMaxBytes)
+	if !(version >= 12) && m.UnsyncedOffsets != 0 {
+		return dst, errAbsent("FetchRequestFetchPartition", "UnsyncedOffsets", version)
+	}
 	if flexible {
 		tags := uint32(0)
 		if version >= 17 && m.ReplicaDirectoryID != (UUID{}) {
 			tags++
 		}
 		if version >= 18 && m.HighWatermark != 9223372036854775807 {
+			tags++
+		}
+		if m.UnsyncedOffsets != 0 {
 			tags++
 		}
 		dst = AppendUvarint(dst, tags)
@@ -429,6 +437,10 @@ func (m *FetchRequestFetchPartition) appendTo(dst []byte, version int16) ([]byte
 		if version >= 18 && m.HighWatermark != 9223372036854775807 {
 			dst = AppendTag(dst, 1, 8)
 			dst = AppendInt64(dst, m.HighWatermark)
+		}
+		if m.UnsyncedOffsets != 0 {
+			dst = AppendTag(dst, 10000, 8)
+			dst = AppendInt64(dst, m.UnsyncedOffsets)
 		}
 	}
 	return dst, nil
@@ -456,6 +468,7 @@ func (m *FetchRequestFetchPartition) readFrom(r *Reader, version int16) {
 	m.PartitionMaxBytes = r.Int32()
 	m.ReplicaDirectoryID = UUID{}
 	m.HighWatermark = 9223372036854775807
+	m.UnsyncedOffsets = 0
 	if flexible {
 		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 			tag, size := r.tag()
@@ -475,6 +488,10 @@ func (m *FetchRequestFetchPartition) readFrom(r *Reader, version int16) {
 				}
 				end := r.enter(size)
 				m.HighWatermark = r.Int64()
+				r.leave(end)
+			case 10000:
+				end := r.enter(size)
+				m.UnsyncedOffsets = r.Int64()
 				r.leave(end)
 			default:
 				r.skip(size)
@@ -567,12 +584,13 @@ func (m *FetchRequestForgottenTopic) omits(version int16) bool {
 
 // FetchResponse is Kafka's Fetch response, key 1: versions 4-18, flexible from 12.
 type FetchResponse struct {
-	ThrottleTimeMs int32                                 // versions 4+, ignorable
-	ErrorCode      int16                                 // versions 7+, ignorable
-	SessionID      int32                                 // versions 7+
-	Responses      []FetchResponseFetchableTopicResponse // versions 4+
-	NodeEndpoints  []FetchResponseNodeEndpoint           // versions 16+, tag 0
-	BusyMs         int32                                 // versions 12+, tag 10000
+	ThrottleTimeMs  int32                                 // versions 4+, ignorable
+	ErrorCode       int16                                 // versions 7+, ignorable
+	SessionID       int32                                 // versions 7+
+	Responses       []FetchResponseFetchableTopicResponse // versions 4+
+	NodeEndpoints   []FetchResponseNodeEndpoint           // versions 16+, tag 0
+	BusyMs          int32                                 // versions 12+, tag 10000
+	AcceptsUnsynced bool                                  // versions 12+, tag 10001
 }
 
 // NewFetchResponse returns a FetchResponse with Kafka's defaults.
@@ -610,6 +628,7 @@ func (m *FetchResponse) Reset() {
 	m.Responses = m.Responses[:0]
 	m.NodeEndpoints = m.NodeEndpoints[:0]
 	m.BusyMs = 0
+	m.AcceptsUnsynced = false
 }
 
 func (m *FetchResponse) appendTo(dst []byte, version int16) ([]byte, error) {
@@ -636,12 +655,18 @@ func (m *FetchResponse) appendTo(dst []byte, version int16) ([]byte, error) {
 	if !(version >= 12) && m.BusyMs != 0 {
 		return dst, errAbsent("FetchResponse", "BusyMs", version)
 	}
+	if !(version >= 12) && m.AcceptsUnsynced {
+		return dst, errAbsent("FetchResponse", "AcceptsUnsynced", version)
+	}
 	if flexible {
 		tags := uint32(0)
 		if version >= 16 && len(m.NodeEndpoints) != 0 {
 			tags++
 		}
 		if m.BusyMs != 0 {
+			tags++
+		}
+		if m.AcceptsUnsynced {
 			tags++
 		}
 		dst = AppendUvarint(dst, tags)
@@ -659,6 +684,10 @@ func (m *FetchResponse) appendTo(dst []byte, version int16) ([]byte, error) {
 		if m.BusyMs != 0 {
 			dst = AppendTag(dst, 10000, 4)
 			dst = AppendInt32(dst, m.BusyMs)
+		}
+		if m.AcceptsUnsynced {
+			dst = AppendTag(dst, 10001, 1)
+			dst = AppendBool(dst, m.AcceptsUnsynced)
 		}
 	}
 	return dst, nil
@@ -686,6 +715,7 @@ func (m *FetchResponse) readFrom(r *Reader, version int16) {
 	}
 	m.NodeEndpoints = m.NodeEndpoints[:0]
 	m.BusyMs = 0
+	m.AcceptsUnsynced = false
 	if flexible {
 		for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 			tag, size := r.tag()
@@ -707,6 +737,10 @@ func (m *FetchResponse) readFrom(r *Reader, version int16) {
 			case 10000:
 				end := r.enter(size)
 				m.BusyMs = r.Int32()
+				r.leave(end)
+			case 10001:
+				end := r.enter(size)
+				m.AcceptsUnsynced = r.Bool()
 				r.leave(end)
 			default:
 				r.skip(size)

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -98,7 +97,7 @@ func TestCommitTimeoutSettings(t *testing.T) {
 		defer close(hangs)
 		w.mu.Lock()
 		w.mu.hook = func(o vfs.Op) error {
-			if o.Kind == vfs.OpSync && strings.HasPrefix(o.Path, "/a/__consumer_offsets-") {
+			if o.Matches(vfs.OpSync, "barnabas-journal-*") {
 				<-hangs
 			}
 			return nil

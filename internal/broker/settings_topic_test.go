@@ -218,7 +218,7 @@ func TestSegmentSettings(t *testing.T) {
 
 // syncCount returns how often partition t-0 was synced since resetDiskOps.
 func (w *fixture) syncCount() int {
-	return w.countDiskOps(vfs.OpSync, "/a/t-0/*.log") + w.countDiskOps(vfs.OpSyncFS, "/a*")
+	return w.countDiskOps(vfs.OpSync, "/a/t-0/*.log") + w.countDiskOps(vfs.OpSync, "/a/barnabas-journal-*") + w.countDiskOps(vfs.OpSyncFS, "/a*")
 }
 
 func TestFlushSettings(t *testing.T) {

@@ -88,6 +88,7 @@ func (c *Cluster) Joins() bool {
 
 // ReplicaFetch configures the replica fetchers.
 type ReplicaFetch struct {
+	Fetchers      int           // num.replica.fetchers
 	Wait          time.Duration // replica.fetch.wait.max.ms
 	MinBytes      int           // replica.fetch.min.bytes
 	MaxBytes      int           // replica.fetch.max.bytes, per partition
@@ -115,7 +116,7 @@ func (b *Broker) fillCluster() {
 		Fetch: ReplicaFetch{
 			Wait: b.millis("replica.fetch.wait.max.ms"), MinBytes: int(b.int("replica.fetch.min.bytes")), MaxBytes: int(b.int("replica.fetch.max.bytes")),
 			ResponseBytes: int(b.int("replica.fetch.response.max.bytes")), Backoff: b.millis("replica.fetch.backoff.ms"),
-			Timeout: b.millis("replica.socket.timeout.ms"),
+			Timeout: b.millis("replica.socket.timeout.ms"), Fetchers: int(b.int("num.replica.fetchers")),
 		},
 		Throttle: Throttle{Leader: b.int("leader.replication.throttled.rate"), Follower: b.int("follower.replication.throttled.rate")},
 		Lag:      b.millis("replica.lag.time.max.ms"), Replacement: b.millis("replica.replacement.delay.ms"),

@@ -45,7 +45,7 @@ func TestDefaults(t *testing.T) {
 			Listener: "PLAINTEXT", SessionTimeout: 9 * time.Second, HeartbeatInterval: 2 * time.Second, Rebalance: 5 * time.Minute, UncleanInterval: 5 * time.Minute, Replacement: 10 * time.Minute,
 			ElectionTimeout: time.Second, QuorumFetch: 2 * time.Second,
 			Lag: 30 * time.Second, Throttle: Throttle{Unlimited, Unlimited},
-			Fetch: ReplicaFetch{500 * time.Millisecond, 1, 1 << 20, 10 << 20, time.Second, 30 * time.Second},
+			Fetch: ReplicaFetch{1, 500 * time.Millisecond, 1, 1 << 20, 10 << 20, time.Second, 30 * time.Second},
 		},
 		Cleaner: Cleaner{
 			Enabled: true, Threads: 1, MapBytes: 128 << 20, MapLoad: 0.9, BufferBytes: 512 << 10,

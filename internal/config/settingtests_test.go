@@ -90,6 +90,7 @@ func proofs() map[string]string {
 		"kraft/controller.TestDrainedSetting":     "cluster.drained",
 		"kraft/controller.TestMaintenanceSetting": "cluster.maintenance",
 		"kraft/controller.TestChainsSetting":      "cluster.chains",
+		"replication/replicas.TestFetcherCount":   "num.replica.fetchers",
 		"replication/replicas.TestLagSetting":     "replica.lag.time.max.ms",
 
 		"security/keystore.TestProtocolSetting":         "ssl.protocol",

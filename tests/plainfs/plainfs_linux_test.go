@@ -50,17 +50,15 @@ func TestPlainFileSystem(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	// The first size is too large for the journal until the broker has measured the disk, which takes about 30 syncs.
-	for _, size := range []int{17 << 10, 1} {
-		for round := range rounds { // Whatever a segment has not synced must be in the journal.
-			before := disk.journalSyncs.Load()
-			write(size)
-			if dirty := disk.unsynced(); len(dirty) > 0 && disk.journalSyncs.Load() == before {
-				t.Fatalf("size %d, round %d: acknowledged, and neither synced nor in the journal: %v", size, round, dirty)
-			}
-			if size > 1 && round == 5 && disk.journalSyncs.Load() > 0 {
-				t.Fatal("the first rounds used the journal, so they do not test the syncs of single files")
-			}
+	write(300 << 10) // Too large for the journal.
+	if dirty := disk.unsynced(); len(dirty) > 0 {
+		t.Fatalf("acknowledged and not synced: %v", dirty)
+	}
+	for round := 1; round < rounds; round++ { // Whatever a segment has not synced must be in the journal.
+		before := disk.journalSyncs.Load()
+		write(1)
+		if dirty := disk.unsynced(); len(dirty) > 0 && disk.journalSyncs.Load() == before {
+			t.Fatalf("round %d: acknowledged, and neither synced nor in the journal: %v", round, dirty)
 		}
 	}
 	n.Kill()
@@ -73,7 +71,7 @@ func TestPlainFileSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer reader.Close()
-	for seen := 0; seen < 2*partitions*rounds; {
+	for seen := 0; seen < partitions*rounds; {
 		fetches := reader.PollFetches(t.Context())
 		if err := fetches.Err(); err != nil {
 			t.Fatal(err)

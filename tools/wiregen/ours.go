@@ -74,12 +74,16 @@ const ours = `{
 		{"name": "Repair", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10000, "ignorable": true},
 		{"name": "DurableLogStart", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10001, "ignorable": true}
 	],
+	"FetchRequest.Topics.Partitions": [
+		{"name": "UnsyncedOffsets", "type": "int64", "versions": "12+", "taggedVersions": "12+", "tag": 10000}
+	],
 	"FetchResponse.Responses.Partitions": [
 		{"name": "RemovedEndOffset", "type": "int64", "versions": "12+", "taggedVersions": "12+", "tag": 10000},
 		{"name": "CleanedEndOffset", "type": "int64", "versions": "12+", "taggedVersions": "12+", "tag": 10001, "default": "-1"}
 	],
 	"FetchResponse": [
-		{"name": "BusyMs", "type": "int32", "versions": "12+", "taggedVersions": "12+", "tag": 10000}
+		{"name": "BusyMs", "type": "int32", "versions": "12+", "taggedVersions": "12+", "tag": 10000},
+		{"name": "AcceptsUnsynced", "type": "bool", "versions": "12+", "taggedVersions": "12+", "tag": 10001}
 	]
 }`
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -32,7 +31,6 @@ type appender struct {
 	touched    []*Partition
 	failed     map[rfc46.Partition]bool // Partitions that failed in this call.
 	createdDir bool
-	choice     datadir.SyncStrategy
 	failure    failureState
 }
 
@@ -300,22 +298,20 @@ func (l *Logs) sync(parts []*Partition) (failed []error) {
 		return failed
 	}
 	l.stat.syncs.Add(1)
-	began := l.opts.Now()
-	together := l.dir.HasSyncFS() && l.appender.choice.UseSyncFS(len(syncs))
+	syncFS := l.dir.SyncFor(len(syncs))
 	var all error
-	if together {
-		all = l.dir.SyncFS()
+	if syncFS != nil {
+		all = syncFS()
 	}
 	for _, x := range syncs {
 		err := all
-		if !together {
+		if syncFS == nil {
 			err = x.s.Flush()
 		}
 		if err := x.log.FinishSync(x.s, err); err != nil {
 			failed = append(failed, err)
 		}
 	}
-	l.appender.choice.Observe(together, len(syncs), l.opts.Now().Sub(began))
 	return failed
 }
 

@@ -144,6 +144,9 @@ func (r Rules) create(image *metadata.Image, s TopicSpec, c *TopicCreated) ([]me
 	if s.Name == metadata.LogTopic {
 		return nil, metadataTopicError()
 	}
+	if s.Name == "barnabas-journal" { // Its partition directories would have the names of the journal's files.
+		return nil, reject(ErrInvalidRequest, "The topic name %s is reserved.", s.Name)
+	}
 	if image.Topic(s.Name) != nil {
 		return nil, reject(ErrTopicExists, "Topic '%s' already exists.", s.Name)
 	}

@@ -122,12 +122,15 @@ func errorText(err error) string {
 
 func TestExistingAndDuplicateTopics(t *testing.T) {
 	c := newCluster(t, 1)
-	created := c.create(topicSpec("twice"), topicSpec("once"), topicSpec("twice"), topicSpec("__cluster_metadata"))
+	created := c.create(topicSpec("twice"), topicSpec("once"), topicSpec("twice"), topicSpec("__cluster_metadata"), topicSpec("barnabas-journal"))
 	var got []string
 	for _, x := range created {
 		got = append(got, x.Name+": "+errorText(x.Err))
 	}
-	want := []string{"once: ", "twice: Duplicate topic name.", "__cluster_metadata: Creation of internal topic __cluster_metadata is prohibited."}
+	want := []string{
+		"once: ", "barnabas-journal: The topic name barnabas-journal is reserved.", "twice: Duplicate topic name.",
+		"__cluster_metadata: Creation of internal topic __cluster_metadata is prohibited.",
+	}
 	if d := cmp.Diff(want, got); d != "" {
 		t.Error(d)
 	}

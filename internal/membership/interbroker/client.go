@@ -28,10 +28,9 @@ type Client struct {
 	self   model.NodeID
 	config *config.Broker
 	dialer *Dialer
-	// control carries everything except replica fetches. Replica fetches use the fetch pool, because they long-poll and
-	// would delay the responses behind them. Replicas that are catching up use catchUp, so that their large fetches do
-	// not delay other fetches.
-	control, fetch, catchUp *peers.Peers
+	// control carries everything except replica fetches, which long-poll and would delay the responses behind them.
+	control *peers.Peers
+	fetch   fetchPools
 	// monitoring carries lag queries, so that a slow one delays no other request.
 	monitoring *peers.Peers
 	// spare holds the idle connection pools that SendAlone reuses.
@@ -53,8 +52,6 @@ func NewClient(self model.NodeID, cfg *config.Broker, dialer *Dialer) *Client {
 	o.RequestTimeout = cfg.Cluster.Fetch.Timeout
 	c := &Client{self: self, config: cfg, dialer: dialer, control: peers.New(o), monitoring: peers.New(o)}
 	c.peerOptions, c.spare = o, make(chan *peers.Peers, maxSparePools)
-	o.Reuse = true // Each node has a single replica fetcher.
-	c.fetch, c.catchUp = peers.New(o), peers.New(o)
 	c.epoch.Store(-1)
 	return c
 }
@@ -86,7 +83,7 @@ func (c *Client) Redial() {
 }
 
 func (c *Client) pools() []*peers.Peers {
-	return []*peers.Peers{c.control, c.fetch, c.catchUp, c.monitoring}
+	return append(c.fetch.all(), c.control, c.monitoring)
 }
 
 // IsController reports whether this node is the active controller.
@@ -150,16 +147,6 @@ func (c *Client) SendToNode(ctx context.Context, id model.NodeID, req wire.Reque
 	return c.send(ctx, c.control, id, req)
 }
 
-// SendFetch sends a replica fetcher's request to a partition leader.
-func (c *Client) SendFetch(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
-	return c.send(ctx, c.fetch, id, req)
-}
-
-// SendCatchUpFetch is SendFetch for partitions that have to catch up.
-func (c *Client) SendCatchUpFetch(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
-	return c.send(ctx, c.catchUp, id, req)
-}
-
 // SendMonitoring sends a request that a metrics scrape needs.
 func (c *Client) SendMonitoring(ctx context.Context, id model.NodeID, req wire.Request) (wire.Response, error) {
 	return c.send(ctx, c.monitoring, id, req)
@@ -187,8 +174,9 @@ func (c *Client) ForgetRestarted(before, after *metadata.Image) {
 		if next := after.Broker(old.ID); err != nil || next != nil && next.Epoch == old.Epoch {
 			continue
 		}
-		c.fetch.Forget(address)
-		c.catchUp.Forget(address)
+		for _, p := range c.fetch.all() {
+			p.Forget(address)
+		}
 		c.monitoring.Forget(address)
 		if now, err := NodeAddress(after, old.ID, listeners); err != nil || now != address {
 			c.control.Forget(address)

@@ -100,9 +100,7 @@ func (r *chainReporter) run(ctx context.Context) {
 // sendReport sends the positions of the partitions in open. It removes from open the partitions that are fully
 // committed or are fetched from the leader again. It returns whether to wait before reporting the rest again.
 func (r *chainReporter) sendReport(ctx context.Context, open map[partitionID]*partitionState) (wait bool) {
-	q := wire.NewFetchRequest()
-	q.ReplicaState.ReplicaID, q.ReplicaState.ReplicaEpoch = int32(r.manager.opts.Self), r.manager.opts.BrokerEpoch()
-	q.MaxWaitMs, q.MinBytes, q.SessionEpoch, q.DurableLogStart = 0, 0, -1, true
+	q := r.manager.newReport()
 	reported, now := map[partitionID]partition.Position{}, time.Now()
 	topics := map[model.TopicID]int{}
 	for id, x := range open {
@@ -119,7 +117,7 @@ func (r *chainReporter) sendReport(ctx context.Context, open map[partitionID]*pa
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.manager.opts.Config().Cluster.Fetch.Timeout)
 	defer cancel()
-	resp, err := peers.As[*wire.FetchResponse](r.manager.opts.Send(ctx, r.leader, q))
+	resp, err := peers.As[*wire.FetchResponse](r.manager.opts.Send(ctx, r.leader, 0, q))
 	if err != nil || resp.ErrorCode != 0 {
 		return true
 	}

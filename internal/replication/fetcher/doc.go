@@ -1,6 +1,6 @@
 // Package fetcher implements the replica fetchers, with which followers replicate partitions from other brokers.
 //
-// A [Manager] runs one fetcher per source broker, with one connection and one fetch session for all its partitions.
+// A [Manager] runs num.replica.fetchers fetchers per source broker, each with one connection and one fetch session.
 // Partitions that are catching up get a second fetcher, which yields to producers and obeys the replication throttle.
 // With chain replication a follower also fetches from its predecessor, and reports its offsets to the leader.
 //

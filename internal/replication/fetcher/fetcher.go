@@ -30,7 +30,7 @@ const (
 // that are catching up have a separate fetcher; see [fetcher.handOver].
 //
 // A fetch offset acknowledges all records before it, which with durability=fsync must be on disk. The fetcher
-// therefore waits for the sync before it fetches again.
+// therefore either waits for the sync before it fetches again, or fetches ahead; see fetchahead.go.
 type fetcher struct {
 	source
 	manager *Manager
@@ -62,6 +62,10 @@ type fetcher struct {
 	// pendingStarts are the partitions whose log start offset is being written; see schedulePendingStarts.
 	pendingStarts map[*partitionState]struct{}
 	startWait     time.Duration
+	// acceptsUnsynced means that the peer understands UnsyncedOffsets for as long as this fetch session lasts.
+	acceptsUnsynced bool
+	unsynced        []*partitionState // Partitions whose last position had unsynced records.
+	reporter        syncReporter
 }
 
 // assignment describes a partition assigned to a fetcher.
@@ -78,6 +82,7 @@ type partitionState struct {
 	position          partition.Position // The position last sent to the peer.
 	inSession         bool               // The partition is in the fetch session.
 	due               bool
+	fetchesAhead      bool // The next fetch need not wait until the records are synced.
 	failures          int
 	retryAt           time.Time    // When its backoff ends.
 	caughtUp          bool         // The replica has reached the high watermark.
@@ -141,6 +146,7 @@ func (f *fetcher) run(ctx context.Context) {
 		f.handleResponse(resp)
 		f.resetOutOfRange(ctx)
 		f.restartAboveRemote(ctx)
+		f.fetchAhead()
 		f.pacer.synced = f.awaitSync(ctx)
 		if len(f.toReport) > 0 {
 			f.manager.report(f.toReport)
@@ -160,7 +166,7 @@ func (f *fetcher) send(ctx context.Context, q wire.Request) (wire.Response, erro
 	if f.catchUp && f.manager.opts.SendBulk != nil {
 		send = f.manager.opts.SendBulk
 	}
-	return send(ctx, f.peer, q)
+	return send(ctx, f.peer, f.number, q)
 }
 
 // applyUpdates applies the pending changes. If no partitions are left, it unregisters the fetcher and returns false.
@@ -270,7 +276,7 @@ func (f *fetcher) buildRequest() *wire.FetchRequest {
 		clear(f.forgotten)
 		f.sessionSize = 0
 		for _, x := range f.partitions {
-			x.inSession = false
+			x.inSession, x.fetchesAhead = false, false
 			f.schedule(x)
 		}
 	}
@@ -331,6 +337,7 @@ func (x *partitionState) addToRequest(all []wire.FetchRequestFetchTopic, indexes
 	p.Reset()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = x.id.index, int64(at.End), maxBytes
 	p.CurrentLeaderEpoch, p.LastFetchedEpoch, p.LogStartOffset = int32(at.Epoch), int32(at.LastEpoch), int64(at.DurableStart)
+	p.UnsyncedOffsets = int64(max(at.End-at.Synced, 0))
 	all[n].Partitions = append(all[n].Partitions, p)
 	return all
 }
@@ -347,6 +354,9 @@ func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 		wait = max(wait, x.link.leaderFetchDelay(now))
 	}
 	at, err := position()
+	if !x.Config().FsyncAcks || x.chained {
+		at.Synced = at.End // The peer does not care what is synced.
+	}
 	switch {
 	case x.endsReplication(err):
 		f.removeFromSession(x)
@@ -356,11 +366,15 @@ func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 		x.retryAt = now.Add(wait)
 		f.backingOff = append(f.backingOff, x)
 		return false
-	case err != nil || x.Config().FsyncAcks && !x.chained && at.Synced < at.End:
+	case err != nil || at.Synced < at.End && !x.fetchesAhead:
 		f.backOff(x, err)
 		return false
 	}
-	known := x.inSession && at.Epoch == x.position.Epoch && at.LastEpoch == x.position.LastEpoch && at.End == x.position.End && at.DurableStart == x.position.DurableStart
+	known := x.inSession && at.Epoch == x.position.Epoch && at.LastEpoch == x.position.LastEpoch && at.End == x.position.End &&
+		at.Synced == x.position.Synced && at.DurableStart == x.position.DurableStart
+	if at.Synced < at.End {
+		f.unsynced = append(f.unsynced, x)
+	}
 	if at.StartPending && !x.chained {
 		f.pendingStarts[x] = struct{}{}
 	}
@@ -373,7 +387,7 @@ func (f *fetcher) updatePosition(x *partitionState, now time.Time) bool {
 
 // handleResponse applies a fetch response to the partitions.
 func (f *fetcher) handleResponse(resp *wire.FetchResponse) {
-	f.failures = 0
+	f.failures, f.acceptsUnsynced = 0, resp.AcceptsUnsynced && resp.SessionID != 0
 	switch f.sessionID = resp.SessionID; {
 	case f.sessionID == 0: // The leader's fetch session cache is full.
 		f.sessionEpoch = 0
@@ -515,34 +529,4 @@ func (f *fetcher) resetOutOfRange(ctx context.Context) {
 			f.finishPartition(x, f.manager.replicas.Truncate(x.Partition, func() error { return x.RestartAt(x.position, model.Offset(start.Offset)) }), true)
 		}
 	}
-}
-
-// awaitSync waits until the fetched records are on disk, for topics with durability=fsync, and reports whether it
-// had to wait. A disk that takes too long delays only its own partitions.
-func (f *fetcher) awaitSync(ctx context.Context) (waited bool) {
-	if !slices.ContainsFunc(f.duePartitions, (*partitionState).needsSync) {
-		return false
-	}
-	timeout, cancel := context.WithTimeout(ctx, f.manager.opts.Config().Cluster.Fetch.Wait)
-	defer cancel()
-	for _, x := range f.duePartitions {
-		for timeout.Err() == nil && x.needsSync() {
-			synced := f.manager.replicas.NextSync(x.Partition)
-			if synced == nil || !x.needsSync() { // The sync may have ended just before NextSync.
-				break
-			}
-			waited = true
-			select {
-			case <-synced:
-			case <-timeout.Done():
-			}
-		}
-	}
-	return waited
-}
-
-// needsSync reports whether the partition has records that it may not acknowledge yet.
-func (x *partitionState) needsSync() bool {
-	l := x.Log()
-	return x.Config().FsyncAcks && x.Err() == nil && l.SyncedEnd() < l.End()
 }

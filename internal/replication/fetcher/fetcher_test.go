@@ -33,7 +33,7 @@ func newFixture(t *testing.T, options ...string) *fixture {
 	}
 	m := NewManager(Options{
 		Self: 1, Config: func() *config.Broker { return cfg }, BrokerEpoch: func() int64 { return 1 },
-		Send: func(context.Context, model.NodeID, wire.Request) (wire.Response, error) {
+		Send: func(context.Context, model.NodeID, int, wire.Request) (wire.Response, error) {
 			return nil, errors.New("unreachable")
 		},
 		Go: func(func(context.Context)) {}, Now: time.Now, Log: slog.New(slog.DiscardHandler),
@@ -143,7 +143,7 @@ func TestFetchSettings(t *testing.T) {
 		var sent []*wire.FetchRequest
 		var times []time.Duration
 		began := time.Now()
-		w.opts.Send = func(ctx context.Context, _ model.NodeID, q wire.Request) (wire.Response, error) {
+		w.opts.Send = func(ctx context.Context, _ model.NodeID, _ int, q wire.Request) (wire.Response, error) {
 			sent = append(sent, q.(*wire.FetchRequest))
 			times = append(times, time.Since(began))
 			<-ctx.Done()

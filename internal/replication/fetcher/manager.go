@@ -2,6 +2,7 @@ package fetcher
 
 import (
 	"context"
+	"encoding/binary"
 	"log/slog"
 	"time"
 
@@ -20,6 +21,8 @@ type Replicas interface {
 	// NextSync returns a channel that is closed when the partition's disk has finished its current or next sync, which
 	// may not cover the latest appends. It returns nil if nothing syncs the partition.
 	NextSync(p *partition.Partition) <-chan struct{}
+	// SyncLatency returns how long a small sync takes on the partition's disk, or 0 if that is not known.
+	SyncLatency(p *partition.Partition) time.Duration
 	// Truncate calls do, which must truncate the partition's log. It then handles the consequences of the truncation and
 	// returns the error from do.
 	Truncate(p *partition.Partition, do func() error) error
@@ -29,8 +32,9 @@ type Replicas interface {
 	ReplicaDiscarded()
 }
 
-// SendFunc sends a request to another broker and waits for the response.
-type SendFunc func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
+// SendFunc sends a request to another broker and waits for the response. fetcher is below num.replica.fetchers, and selects
+// the connections.
+type SendFunc func(ctx context.Context, to model.NodeID, fetcher int, q wire.Request) (wire.Response, error)
 
 // Options configure a [Manager].
 type Options struct {
@@ -50,8 +54,8 @@ type Options struct {
 	Log *slog.Logger
 }
 
-// Manager tracks which partitions are fetched from which broker. It runs one fetcher per source broker, and a second
-// while some partitions are catching up. It is safe for concurrent use.
+// Manager tracks which partitions are fetched from which broker. It runs up to num.replica.fetchers fetchers per source
+// broker, and as many again while some partitions are catching up. It is safe for concurrent use.
 type Manager struct {
 	opts     Options
 	replicas Replicas
@@ -105,9 +109,18 @@ type partitionID struct {
 	index int32
 }
 
+// fetcherNumber returns which of a peer's fetchers replicates the partition. It is a hash, because a peer often leads
+// every third partition, and a remainder would give all of those to one of three fetchers.
+func (id partitionID) fetcherNumber(fetchers int) int {
+	const goldenRatio = 0x9e3779b9
+	hash := (binary.BigEndian.Uint32(id.topic[:]) + uint32(id.index)) * goldenRatio
+	return int(uint64(hash) * uint64(fetchers) >> 32)
+}
+
 // source identifies a fetcher by its peer and its class of partitions.
 type source struct {
-	peer model.NodeID
+	peer   model.NodeID
+	number int // See fetcherNumber.
 	// catchUp selects partitions that are catching up. They are kept apart so that in-sync partitions, which producers
 	// wait for, do not wait behind large responses.
 	catchUp bool
@@ -172,11 +185,12 @@ func (m *Manager) Apply() {
 }
 
 func (m *Manager) applyChangeLocked(x leaderChange) {
-	if was := m.mu.chains[x.id]; was != nil && was.predecessor != x.predecessor {
+	number := x.id.fetcherNumber(m.opts.Config().Cluster.Fetch.Fetchers)
+	if was := m.mu.chains[x.id]; was != nil && (was.predecessor != x.predecessor || was.fetcher.number != number) {
 		delete(m.mu.chains, x.id)
 		was.fetcher.queueUpdate(x.id, assignment{})
 	}
-	if was := m.mu.byPartition[x.id]; was != nil && was.peer != x.leader {
+	if was := m.mu.byPartition[x.id]; was != nil && (was.peer != x.leader || was.number != number) {
 		delete(m.mu.byPartition, x.id)
 		was.queueUpdate(x.id, assignment{})
 	}
@@ -186,14 +200,14 @@ func (m *Manager) applyChangeLocked(x leaderChange) {
 	if x.predecessor != model.NoNode {
 		l := m.mu.chains[x.id]
 		if l == nil {
-			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(source{x.predecessor, !x.partition.IsInSync()})}
+			l = &chainLink{predecessor: x.predecessor, fetcher: m.fetcherLocked(source{x.predecessor, number, !x.partition.IsInSync()})}
 			m.mu.chains[x.id] = l
 		}
 		l.lastDelivery.Store(nil) // The chain starts over in a new epoch.
 		l.fetcher.queueUpdate(x.id, assignment{x.partition, l, true})
 	}
 	if m.mu.byPartition[x.id] == nil {
-		m.mu.byPartition[x.id] = m.fetcherLocked(source{x.leader, !x.partition.IsInSync()})
+		m.mu.byPartition[x.id] = m.fetcherLocked(source{x.leader, number, !x.partition.IsInSync()})
 	}
 	m.mu.byPartition[x.id].queueUpdate(x.id, assignment{x.partition, m.mu.chains[x.id], false})
 }
@@ -218,7 +232,7 @@ func (f *fetcher) handOver(x *partitionState) {
 	}
 	f.removeFromSession(x)
 	delete(f.partitions, x.id)
-	next := f.manager.fetcherLocked(source{f.peer, !f.catchUp})
+	next := f.manager.fetcherLocked(source{f.peer, f.number, !f.catchUp})
 	if x.chained {
 		x.link.fetcher = next
 	} else {

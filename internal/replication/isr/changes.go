@@ -107,6 +107,9 @@ func (r *Replica) recordFetch(in FollowerFetched) {
 		return
 	}
 	p := &r.followers[i]
+	if in.Unordered && in.Epoch == p.Epoch {
+		in.End, in.Synced = max(in.End, p.end), max(in.Synced, p.synced)
+	}
 	p.Epoch, p.end, p.synced, p.lastReport = in.Epoch, in.End, in.Synced, in.Now
 	switch has := r.replicatedEnd(in.End, in.Synced); {
 	case has >= r.end:

@@ -11,10 +11,13 @@ import "github.com/barnabas-log/barnabas/model"
 func (r *Replica) RequireLogStart(start model.Offset) { r.minLogStart = start }
 
 // RecordLogStart records a follower's durable log start offset. Call it before passing the follower's
-// [FollowerFetched] to Handle.
-func (r *Replica) RecordLogStart(f Follower, start model.Offset) {
+// [FollowerFetched] to Handle, which also explains unordered.
+func (r *Replica) RecordLogStart(f Follower, start model.Offset, unordered bool) {
 	for i := range r.followers {
 		if p := &r.followers[i]; p.ID == f.ID && (f.Epoch < 0 || f.Epoch >= p.Epoch) {
+			if unordered && f.Epoch == p.Epoch {
+				start = max(start, p.start)
+			}
 			p.start = start
 		}
 	}

@@ -66,6 +66,8 @@ type FollowerFetched struct {
 	Follower
 	End, Synced model.Offset
 	Now         time.Time
+	// Unordered means that a later report may have arrived first on another connection, so this one lowers no offset.
+	Unordered bool
 }
 
 // LeaderHighWatermark gives a follower its leader's high watermark.

@@ -82,7 +82,7 @@ func (r *leaderTester) advance(d time.Duration) { r.now = r.now.Add(d) }
 
 func (r *leaderTester) fetch(id model.NodeID, end, synced, committed model.Offset, rose bool) {
 	r.Helper()
-	r.expect(FollowerFetched{Follower{id, 7}, end, synced, r.now}, committed, rose)
+	r.expect(FollowerFetched{Follower{id, 7}, end, synced, r.now, false}, committed, rose)
 }
 
 func (r *leaderTester) expectProposal(want ...model.NodeID) Change {
@@ -223,7 +223,7 @@ func TestSlightlyLaggingFollowerStaysInISR(t *testing.T) {
 	for i := range model.Offset(100) {
 		r.advance(time.Second)
 		r.Handle(Appended{i + 1, r.now})
-		r.Handle(FollowerFetched{Follower{2, 7}, max(0, i-4), 0, r.now})
+		r.Handle(FollowerFetched{Follower{2, 7}, max(0, i-4), 0, r.now, false})
 		r.expectProposal()
 	}
 	r.advance(7 * time.Second)
@@ -235,10 +235,22 @@ func TestIgnoresStaleBrokerEpochsAndNonReplicas(t *testing.T) {
 	r := newLeaderTester(t, Settings{MinInSync: 1, MaxLag: 30 * time.Second})
 	r.assign(0, 10, 0, false, 1, 2)
 	r.fetch(2, 5, 0, 5, true)
-	r.expect(FollowerFetched{Follower{2, 6}, 10, 10, r.now}, 5, false)
-	r.expect(FollowerFetched{Follower{4, 7}, 10, 10, r.now}, 5, false)
-	r.expect(FollowerFetched{Follower{2, 8}, 7, 0, r.now}, 7, true)
+	r.expect(FollowerFetched{Follower{2, 6}, 10, 10, r.now, false}, 5, false)
+	r.expect(FollowerFetched{Follower{4, 7}, 10, 10, r.now, false}, 5, false)
+	r.expect(FollowerFetched{Follower{2, 8}, 7, 0, r.now, false}, 7, true)
 	if r.HasReplicaOn(4) || !r.HasReplicaOn(3) {
 		t.Error("Replicates disagrees with the assignment")
 	}
+}
+
+// A fetch that was overtaken by a later report does not take back what that report acknowledged.
+func TestUnorderedReportsLowerNothing(t *testing.T) {
+	r := newLeaderTester(t, Settings{Fsync: true, MinInSync: 1, MaxLag: 30 * time.Second})
+	r.assign(0, 0, 0, false, 1, 2)
+	r.Handle(Appended{10, r.now})
+	r.expect(FollowerFetched{Follower{2, 7}, 8, 8, r.now, true}, 0, false)
+	r.expect(FollowerFetched{Follower{2, 7}, 10, 2, r.now, true}, 0, false)
+	r.expect(Synced{5}, 5, true)
+	r.expect(FollowerFetched{Follower{2, 8}, 10, 6, r.now, true}, 5, false) // The follower has restarted.
+	r.expect(Synced{10}, 6, true)
 }

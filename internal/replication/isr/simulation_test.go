@@ -433,7 +433,7 @@ func (w *simulation) handleFetch(q fetchRequest) {
 			brokerEpoch = -1
 		}
 		w.logf("%d learns in epoch %d that %d has %d, synced %d", n.id, n.r.Epoch(), q.from.id, q.end, q.synced)
-		w.handle(n, FollowerFetched{Follower{q.from.id, brokerEpoch}, model.Offset(q.end), model.Offset(q.synced), w.now})
+		w.handle(n, FollowerFetched{Follower{q.from.id, brokerEpoch}, model.Offset(q.end), model.Offset(q.synced), w.now, false})
 	}
 	if !a.diverged && q.end < len(n.log) {
 		to := q.end + 1 + w.rng.IntN(len(n.log)-q.end)

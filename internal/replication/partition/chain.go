@@ -42,16 +42,18 @@ func (p *Partition) ChainPosition() (Position, error) {
 	return at, p.checkAlignedLocked(at.Epoch)
 }
 
-// ReportablePosition returns the position that this follower reports to its leader while it fetches from another follower. With
+// ReportablePosition returns the position that this follower reports to its leader apart from its fetches. With
 // durability=fsync it covers only synced records, even if more have been appended.
 //
 // It fails with ErrNotAligned, ErrNotFollower or ErrOffline.
 func (p *Partition) ReportablePosition() (Position, error) {
 	at, err := p.ChainPosition()
 	if err != nil || !p.Config().FsyncAcks || at.Synced >= at.End {
+		at.Synced = at.End
 		return at, err
 	}
 	at.End = max(at.Synced, at.Start)
+	at.Synced = at.End
 	at.LastEpoch, err = p.Log().EpochAt(at.End - 1)
 	return at, err
 }

@@ -39,8 +39,8 @@ func (p *Partition) recordFollowerFetchLocked(w *ReadRequest) (rose bool, err er
 	case w.CurrentEpoch == model.NoEpoch:
 		return false, ErrFencedEpoch // A follower's offsets are valid only within a known leader epoch.
 	}
-	p.mu.replica.RecordLogStart(w.Follower, w.Start)
-	r := isr.FollowerFetched{Follower: w.Follower, End: w.From, Synced: w.Synced, Now: w.Now}
+	p.mu.replica.RecordLogStart(w.Follower, w.Start, w.Unordered)
+	r := isr.FollowerFetched{Follower: w.Follower, End: w.From, Synced: w.Synced, Now: w.Now, Unordered: w.Unordered}
 	if r.Synced == model.NoOffset {
 		r.Synced = r.End
 	}

@@ -207,8 +207,14 @@ func (p *Partition) Configure(c *config.Topic) {
 	if p.mu.replica.Handle(isr.Configured{Settings: p.settings(c)}) {
 		p.highWatermarkRoseLocked(&w)
 	}
+	// After a change from durability=os, the records must be synced even if no append follows.
+	dirty := c.FsyncAcks && p.Log().SyncedEnd() < p.Log().End() && p.markDirtyLocked()
+	disk := p.Disk()
 	p.mu.Unlock()
 	w.wake()
+	if dirty {
+		disk.NeedsSync(p)
+	}
 }
 
 // Config returns the configuration in force.

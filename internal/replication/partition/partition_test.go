@@ -426,6 +426,7 @@ func TestEveryWaiterIsWoken(t *testing.T) {
 		})
 		fsync, os := topicConfig(t), topicConfig(t, "durability", "os")
 		helpers.Go(func() {
+			defer close(work)
 			for !done.Load() {
 				p.Configure(os)
 				p.Configure(fsync)
@@ -467,7 +468,6 @@ func TestEveryWaiterIsWoken(t *testing.T) {
 		}
 		clients.Wait()
 		done.Store(true)
-		close(work)
 		helpers.Wait()
 		p.mu.Lock()
 		left := len(p.mu.waiters.commits) + len(p.mu.waiters.consumerFetches)

@@ -138,6 +138,8 @@ type ReadRequest struct {
 	Synced   model.Offset
 	Start    model.Offset // The follower's log start offset.
 	Now      time.Time
+	// Unordered is [isr.FollowerFetched.Unordered].
+	Unordered bool
 }
 
 // Read returns whole batches, from the one that contains the fetch offset up to the limit of the isolation level. A

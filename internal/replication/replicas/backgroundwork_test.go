@@ -210,7 +210,7 @@ func TestRunningOutOfDescriptorsKeepsPartitionsOnline(t *testing.T) {
 	w.put("x", "k1=1")
 	w.cleaner.cleanOne(t.Context(), w.cleanResources())
 	d.LogGrew(w.mustPartition("x", 0))
-	for _, do := range []func() error{d.journal.rotate, d.retention.remove, d.checkpoints.writeLogStarts, d.checkpoints.writeHighWatermarks} {
+	for _, do := range []func() error{d.emptyJournal, d.retention.remove, d.checkpoints.writeLogStarts, d.checkpoints.writeHighWatermarks} {
 		d.checkDiskError(do())
 	}
 	w.create("y", 1)
@@ -223,7 +223,7 @@ func TestRunningOutOfDescriptorsKeepsPartitionsOnline(t *testing.T) {
 	}
 	out.Store(false)
 	w.ok(d.recoverFromFullDisk())
-	w.ok(d.recoveryPoints.takeDue())
+	w.ok(d.takeRecoveryPoints())
 	w.fill("x", 10, 7)
 	w.mustAppend("y", 0, 100, 1)
 	w.now = w.now.Add(time.Hour)

@@ -231,7 +231,7 @@ func TestRecoveryPointIsTakenEarlyForCompaction(t *testing.T) {
 	f := func(name string, n int, marked bool) {
 		t.Helper()
 		w.fill(name, n, 7)
-		w.ok(w.disks[0].recoveryPoints.takeDue())
+		w.ok(w.disks[0].takeRecoveryPoints())
 		p := model.Partition{Topic: name}
 		if got := w.disks[0].recoveryPoints.written(p).Offset == w.mustPartition(name, 0).Log().End(); got != marked {
 			t.Errorf("%d more records of %s: new recovery point: %v", n, name, got)

@@ -157,11 +157,10 @@ func (c *testCluster) start(id model.NodeID) {
 	}
 	x.Replicas, err = Open(Options{
 		Self: id, Dirs: []*datadir.Dir{x.dir}, Config: x.cfg, Now: time.Now, Log: slog.New(slog.DiscardHandler), Random: random,
-		JournalMinLogs: int(id) % 3, // One node in three gets 0, the default, and has too few logs to use the journal.
-		SendToBroker: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
+		SendToBroker: func(ctx context.Context, to model.NodeID, _ int, q wire.Request) (wire.Response, error) {
 			return c.callBroker(ctx, x, to, q)
 		},
-		SendBulk: func(ctx context.Context, to model.NodeID, q wire.Request) (wire.Response, error) {
+		SendBulk: func(ctx context.Context, to model.NodeID, _ int, q wire.Request) (wire.Response, error) {
 			c.catchUpRequests.Add(1)
 			return c.callBroker(ctx, x, to, q)
 		},
@@ -416,7 +415,7 @@ func (c *testCluster) fetch(ctx context.Context, n *testNode, q *wire.FetchReque
 			delete(s.highWatermarks, partitionID{t.TopicID, p})
 		}
 	}
-	resp.SessionID = s.id
+	resp.SessionID, resp.AcceptsUnsynced = s.id, n.id != 2 // Node 2 leads as Kafka and earlier releases do.
 	late := time.Now().Add(time.Duration(q.MaxWaitMs) * time.Millisecond)
 	for {
 		wake := make(chanWaker, 1)
@@ -468,7 +467,8 @@ func (c *testCluster) read(
 	}
 	r, err := x.Read(partition.ReadRequest{
 		From: model.Offset(p.FetchOffset), MaxBytes: int(p.PartitionMaxBytes), MinOneBatch: p.PartitionMaxBytes > 0, Isolation: partition.ReadToLogEnd,
-		CurrentEpoch: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Synced: model.NoOffset, Start: model.Offset(p.LogStartOffset), Now: time.Now(),
+		CurrentEpoch: model.Epoch(p.CurrentLeaderEpoch), LastEpoch: model.Epoch(p.LastFetchedEpoch), Start: model.Offset(p.LogStartOffset), Now: time.Now(),
+		Synced: model.Offset(p.FetchOffset - p.UnsyncedOffsets), Unordered: p.UnsyncedOffsets > 0 || p.PartitionMaxBytes == 0,
 		Follower: isr.Follower{ID: from, Epoch: q.ReplicaState.ReplicaEpoch},
 	})
 	defer func() { r.View.Close() }() // The view is empty after an error.

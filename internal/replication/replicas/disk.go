@@ -50,7 +50,9 @@ type disk struct {
 	wake              chan struct{} // Wakes the maintenance loop.
 	heartbeat         chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
 	recoveryPoints    recoveryPoints
+	recoveryRound     recoveryRound
 	journal           journal
+	writeback         writeback
 	retention         retention
 	trimmer           *trimmer
 	cleanerCheckpoint cleanerCheckpoint
@@ -60,6 +62,8 @@ type disk struct {
 func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	k := &disk{owner: r, dir: d, wake: make(chan struct{}, 1), heartbeat: make(chan struct{})}
 	k.journal.init(k)
+	k.writeback.init(k)
+	k.recoveryRound = recoveryRound{disk: k, lastFull: r.opts.Now()}
 	k.trimmer = newTrimmer(k)
 	k.trimmer.reconfigure(r.config.Load())
 	k.retention.init(k)

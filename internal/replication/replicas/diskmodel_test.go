@@ -66,7 +66,6 @@ func newDiskModel(t *testing.T, seed uint64, options ...string) *diskModel {
 	}
 	m.crash.rng = rand.New(rand.NewPCG(seed, 4))
 	m.optionHooks = append(m.optionHooks, func(o *Options) {
-		o.JournalMinLogs = []int{0, 1, 3}[seed%3]
 		m.crashAfter(m.startupCrashAfter)
 	})
 	return m

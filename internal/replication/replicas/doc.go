@@ -4,8 +4,9 @@
 //
 // # Goroutines
 //
-// Each log directory has three. The flusher makes appends durable by group commit, using the journal for small
-// ones. The maintenance loop writes recovery points and checkpoints, applies retention and removes deleted files. The
+// Each log directory has four. The flusher makes appends durable by group commit, using the journal for small
+// ones. The writeback syncs their logs later, and prepares the journal's files.
+// The maintenance loop writes recovery points and checkpoints, applies retention and removes deleted files. The
 // trimmer keeps the file system below log.retention.disk.percent. Partitions have no goroutines of their own.
 // Movers copy partitions between log directories. One log cleaner serves all directories: its workers compact the
 // dirtiest log and record their progress in the directory's cleaner-offset-checkpoint. A partition is not compacted
@@ -13,7 +14,7 @@
 //
 // # Replication
 //
-// Followers use one replica fetcher per leader, with one connection and one fetch session for all partitions
+// Followers use num.replica.fetchers replica fetchers per leader, each with one connection and one fetch session
 // (package fetcher). ISR changes of all local leaders are batched (package alterisr). A single-node cluster runs none of these
 // goroutines.
 //

@@ -3,11 +3,13 @@ package replicas
 import (
 	"context"
 	"errors"
+	"math"
+	"slices"
+	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
-	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 )
 
 // flusher makes one disk's appends durable by group commit. It takes all dirty partitions, syncs them and releases
@@ -21,10 +23,11 @@ type flusher struct {
 	}
 	wake      chan struct{}
 	heartbeat chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
-	choice    datadir.SyncStrategy
+	// latency is about the shortest time in nanoseconds that recent groups took, or 0 before the first.
+	latency atomic.Int64
 	// Reused for the next group.
-	group []*partition.Partition
-	syncs []pendingSync
+	group              []*partition.Partition
+	syncs, unjournaled []pendingSync
 }
 
 type pendingSync struct {
@@ -108,10 +111,22 @@ func (f *flusher) flush() {
 	}
 	clear(f.group)
 	began := f.disk.owner.opts.Now()
-	f.syncFiles(f.disk.journal.sync(f.syncs))
-	f.disk.owner.stats.recordFlush(f.disk.owner.opts.Now().Sub(began), newBytes, len(f.syncs))
+	f.unjournaled = f.disk.journal.sync(f.syncs, f.unjournaled[:0])
+	f.syncFiles(f.unjournaled)
+	took := f.disk.owner.opts.Now().Sub(began)
+	f.observeLatency(int64(took))
+	f.disk.owner.stats.recordFlush(took, newBytes, len(f.syncs))
 	clear(f.syncs)
+	clear(f.unjournaled)
 	f.disk.recoveryPoints.addSyncedBytes(newBytes)
+}
+
+// observeLatency lets the latency fall at once and rise slowly, so that it describes the disk and not the load.
+func (f *flusher) observeLatency(took int64) {
+	if old := f.latency.Load(); old > 0 {
+		took = min(took, old+old/64+1)
+	}
+	f.latency.Store(took)
 }
 
 func (f *flusher) notifyWaiters() {
@@ -123,27 +138,39 @@ func (f *flusher) notifyWaiters() {
 	}
 }
 
-// syncFiles syncs the given logs, either one by one or with a single sync of the file system.
+// syncFiles syncs logs in their own files.
 func (f *flusher) syncFiles(some []pendingSync) {
 	if len(some) == 0 {
 		return
 	}
-	began := f.disk.owner.opts.Now()
-	together := f.disk.dir.HasSyncFS() && f.choice.UseSyncFS(len(some))
-	var err error
-	if together {
-		err = f.disk.dir.SyncFS()
-	}
-	bytes := int64(0)
+	syncs := make([]*commitlog.PendingSync, len(some))
 	for i := range some {
-		x := &some[i]
-		bytes += x.syncing.NewBytes
-		if !together {
-			err = x.syncing.Flush()
-		}
-		x.partition.FinishSync(x.syncing, err)
+		syncs[i] = &some[i].syncing.PendingSync
 	}
-	took := f.disk.owner.opts.Now().Sub(began)
-	f.choice.Observe(together, len(some), took)
-	f.disk.journal.observeFileSyncs(len(some), bytes, took)
+	for i, err := range f.disk.flushAtOnce(syncs) {
+		some[i].partition.FinishSync(some[i].syncing, err)
+	}
+}
+
+// syncFSLogs is the number of logs from which flushAtOnce syncs the whole file system. That also writes everything that
+// waits for the writeback or has durability=os, so it pays only if the syncs of single files would take long.
+const syncFSLogs = 128
+
+// flushAtOnce makes logs durable as fast as it can, and returns an error or nil for each.
+func (d *disk) flushAtOnce(syncs []*commitlog.PendingSync) []error {
+	switch {
+	case len(syncs) == 1:
+		return []error{syncs[0].Flush()}
+	case len(syncs) >= syncFSLogs && d.dir.HasSyncFS():
+		return slices.Repeat([]error{d.syncFS()}, len(syncs))
+	}
+	return commitlog.FlushAll(syncs, &commitlog.Pacer{Window: func() int64 { return math.MaxInt64 }})
+}
+
+// syncFS syncs the whole file system. It handles an error at once, because later syncs of single files may not report it
+// again, and the writeback would then recycle journal files that are still needed.
+func (d *disk) syncFS() error {
+	err := d.dir.SyncFS()
+	d.checkDiskError(err)
+	return err
 }

@@ -1,8 +1,7 @@
 package replicas
 
 import (
-	"cmp"
-	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -13,177 +12,174 @@ import (
 )
 
 const (
-	// journalMinLogs is the number of logs in one group from which the journal is used. Smaller groups use it once it would
-	// have saved journalMinSavings syncs within a second. Below both limits, the logs' own files are always complete, which is
-	// worth more than the time saved.
-	journalMinLogs    = 8
-	journalMinSavings = 200
-	// maxFrame limits the memory of one group. It allows 100 bytes for each of 40,000 logs.
+	// largeAppend is the size from which a log's new bytes are synced in its own file. Writing them a second time would
+	// take longer than the two writes of file system metadata that the journal saves.
+	largeAppend = 256 << 10
+	// maxFrame is the size at which a frame is written although the group has more entries. It limits memory.
 	maxFrame = 4 << 20
-	// rotateInterval determines when the logs that rely on the journal get recovery points. For thousands of logs, taking
-	// them costs a second of disk and CPU time, and saves reading a few pages per log at startup.
-	rotateInterval = time.Minute
-	// rotateBytes is the size at which a half is emptied sooner. The other half fills meanwhile.
-	rotateBytes = datadir.MaxJournalBytes / 2
 )
 
-// journal makes small appends to many logs durable with one write and one sync. Syncing the logs themselves would
-// write a page and an inode per log, so that is deferred for up to a minute.
+// journal is the write-ahead log of a disk. It makes the small appends of a group durable with one write, and
+// [writeback] syncs their logs later. Each of its files goes round in a cycle:
 //
-// The journal has two halves. The flusher writes to one half. When that half is large or old, the flusher is switched
-// to the other half, and the maintenance loop syncs the logs and empties the first half.
+//	free ──the flusher needs room──▶ current ──it is full or old──▶ used ──its logs are synced──▶ free
 type journal struct {
-	disk *disk
-	mu   struct {
+	disk  *disk
+	limit int64 // The most bytes that all files may have.
+	mu    struct {
 		lockorder.Mutex[lockorder.Journal]
-		current, old *journalHalf
+		// used are the files with frames, the oldest first. current is the last of them, or nil.
+		free, used []*journalFile
+		current    *journalFile
+		// writing is the file that the flusher is writing, which may have stopped being current since it began.
+		writing   *journalFile
+		lastWrite time.Time
+		// large are logs with at least writebackBytes that only the journal has made durable.
+		large map[*commitlog.Log]struct{}
 	}
+	lastFrameBytes atomic.Int64
 	// These are written only at startup. incomplete means that not all entries could be restored, so the files are left
 	// unchanged for the next startup. unrestored holds those entries.
 	incomplete bool
 	unrestored map[datadir.JournalKey][]commitlog.JournalEntry
 	// damage is why any log may lack entries of the journal that startup found, or "".
-	damage    string
-	rotatedAt time.Time // Owned by the maintenance loop: the earliest time at which the current half began to fill.
-	// releaseCredit is how many bytes releaseFilled may sync now. The flusher adds to it as it writes the current half.
-	releaseCredit atomic.Int64
+	damage string
 	// Owned by the flusher.
-	frame  datadir.Frame
-	frames uint64
-	cost   datadir.SyncCost
-	// savings counts the syncs that the journal would have saved since savingsSince.
-	savings      int
-	savingsSince time.Time
+	frame   datadir.Frame
+	inFrame []pendingSync
 }
 
-// journalHalf is one of the journal's two files. The flusher owns it while writing; otherwise the maintenance loop owns the old
-// half.
-type journalHalf struct {
-	file       *datadir.JournalFile
+// journalFile belongs to the flusher while it is current or being written, and to the writeback while it is only used.
+type journalFile struct {
+	*datadir.JournalFile
 	endOffsets map[*commitlog.Log]model.Offset // End offsets of the logs that rely on it.
-	// The journal's lock guards these. filled means that the half has reached rotateBytes and awaits releaseFilled. recycled
-	// means that the file was emptied without freeing its blocks.
-	writing, used, filled, recycled bool
+	since      time.Time                       // When it became current or free. The journal's lock guards it.
 }
 
 func (j *journal) init(d *disk) {
-	files := d.dir.JournalFiles()
-	j.disk, j.rotatedAt, j.frames = d, d.owner.opts.Now(), datadir.FirstFrameNumber()
-	j.mu.current = &journalHalf{file: &files[0], endOffsets: map[*commitlog.Log]model.Offset{}}
-	j.mu.old = &journalHalf{file: &files[1], endOffsets: map[*commitlog.Log]model.Offset{}}
+	j.disk, j.limit, j.mu.large = d, d.dir.JournalLimit(), map[*commitlog.Log]struct{}{}
 }
 
-// observeFileSyncs records how long the flusher took to sync logs without the journal.
-func (j *journal) observeFileSyncs(logs int, bytes int64, d time.Duration) {
-	j.cost.ObserveFiles(logs, bytes, d, logs >= journalMinLogs)
-}
-
-// sync completes the syncs of a group that fit in the journal, and returns the others.
-func (j *journal) sync(group []pendingSync) (rest []pendingSync) {
-	h := j.begin(group)
-	if h == nil {
-		return group
-	}
-	defer j.end(h)
-	j.frame.Reset(h.file)
-	taken := 0 // Journaled syncs are moved to the front.
+// sync completes the syncs of a group that belong in the journal, and appends the others to rest.
+func (j *journal) sync(group, rest []pendingSync) []pendingSync {
+	var f *journalFile
+	usable := j.isUsable()
 	for i := range group {
-		x, r := &group[i], j.disk.replicaOf(group[i].partition)
-		if r != nil && j.isCheaperFor(x) && j.frame.Size() < maxFrame && j.frame.Add(r.ID, r.id, &x.syncing.PendingSync, datadir.MaxBreakEven) {
-			group[taken], group[i] = group[i], group[taken]
-			taken++
+		x := &group[i]
+		r := j.disk.replicaOf(x.partition)
+		if !usable || r == nil || !j.suits(x) {
+			rest = append(rest, *x)
+			continue
+		}
+		if size := datadir.EntrySize(r.ID, x.syncing.NewBytes); f == nil || size > j.frame.Room() || j.frame.Size() >= maxFrame {
+			rest = j.finishFrame(f, rest)
+			f = j.beginFrame(size)
+		}
+		if usable = f != nil; usable && j.frame.Add(r.ID, r.id, &x.syncing.PendingSync) {
+			j.inFrame = append(j.inFrame, *x)
+		} else {
+			rest = append(rest, *x)
 		}
 	}
-	if taken == 0 {
-		return group
+	return j.finishFrame(f, rest)
+}
+
+func (j *journal) isUsable() bool { return !j.incomplete && j.disk.failure() == nil }
+
+// suits reports whether a log's new bytes belong in the journal. That includes a burst on a log that already has much
+// journaled data, because a sync of its file would make the producers wait for all that data.
+func (j *journal) suits(x *pendingSync) bool {
+	n := x.syncing.NewBytes
+	return n < j.maxFileBytes()/4 && (n < largeAppend || x.syncing.Log.UnsyncedBytes() >= 4*n)
+}
+
+// beginFrame starts a frame with room for an entry of the given size, and returns its file or nil. If the writeback has
+// fallen behind, it waits for a file, which slows the producers to what the disk can take.
+func (j *journal) beginFrame(size int64) *journalFile {
+	f := j.claimFile(size)
+	if f == nil {
+		f = j.disk.writeback.makeRoom(size)
 	}
-	j.frames++
-	began := j.disk.owner.opts.Now()
-	if err := h.file.Write(&j.frame, j.frames); err != nil {
+	if f != nil {
+		j.frame.Reset(f.JournalFile)
+	}
+	return f
+}
+
+// claimFile returns a file with room for an entry of the given size for the flusher to write, or nil.
+func (j *journal) claimFile(size int64) *journalFile {
+	now := j.disk.owner.opts.Now()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.mu.current == nil || j.mu.current.Room() < size {
+		j.mu.current = nil
+		if i := slices.IndexFunc(j.mu.free, func(f *journalFile) bool { return f.Room() >= size }); i >= 0 {
+			f := j.mu.free[i]
+			j.mu.free, j.mu.used, j.mu.current, f.since = slices.Delete(j.mu.free, i, i+1), append(j.mu.used, f), f, now
+			j.disk.writeback.signal()
+		}
+	}
+	j.mu.writing, j.mu.lastWrite = j.mu.current, now
+	return j.mu.current
+}
+
+// finishFrame writes the frame that was begun in f, if any, and completes its syncs. If that fails, it appends them to rest.
+func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync {
+	if f == nil {
+		return rest
+	}
+	var large []*commitlog.Log
+	defer func() { j.releaseFile(large) }()
+	if len(j.inFrame) == 0 {
+		return rest
+	}
+	j.lastFrameBytes.Store(j.frame.Size())
+	if err := f.Write(&j.frame); err != nil {
 		j.disk.checkDiskError(err) // On a full disk the logs may still sync, as their space is already allocated.
-		return group
+		return append(rest, j.inFrame...)
 	}
-	j.cost.ObserveJournal(int64(j.frame.Size()), j.disk.owner.opts.Now().Sub(began))
-	for _, x := range group[:taken] {
-		h.endOffsets[x.syncing.Log] = x.syncing.End()
+	for _, x := range j.inFrame {
+		l := x.syncing.Log
+		f.endOffsets[l] = x.syncing.End()
 		x.syncing.Journaled()
 		x.partition.FinishSync(x.syncing, nil)
-	}
-	return group[taken:]
-}
-
-// isCheaperFor reports whether a log's new bytes should be journaled. That includes a burst on a log that already has much
-// journaled data, because a sync of its file would make the producers wait for all that data.
-func (j *journal) isCheaperFor(x *pendingSync) bool {
-	n := x.syncing.NewBytes
-	return n < j.cost.BreakEven() || n < datadir.MaxBreakEven && x.syncing.Log.UnsyncedBytes() >= 4*n
-}
-
-// begin returns the half to write to, or nil if the group should bypass the journal. While any logs rely on the
-// journal, small groups use it too. Otherwise a file system sync would write out everything that those logs have in
-// the page cache.
-func (j *journal) begin(group []pendingSync) *journalHalf {
-	small := 0
-	for i := range group {
-		if j.isCheaperFor(&group[i]) {
-			small++
+		if l.UnsyncedBytes() >= writebackBytes {
+			large = append(large, l)
 		}
 	}
-	worthwhile := j.isWorthwhile(small)
+	return rest
+}
+
+// releaseFile ends what claimFile began, and queues large logs for the writeback.
+func (j *journal) releaseFile(large []*commitlog.Log) {
+	clear(j.inFrame)
+	j.inFrame = j.inFrame[:0]
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.mu.current.file.Size() >= rotateBytes && j.switchHalvesLocked() {
-		j.mu.old.filled = true
-		j.releaseCredit.Store(0)
-	}
-	h := j.mu.current
-	if j.incomplete || j.disk.dir.ReserveSpent() || h.file.Size() > datadir.MaxJournalBytes-2*maxFrame ||
-		!worthwhile && !h.used && !j.mu.old.used {
-		return nil
-	}
-	h.writing = true
-	return h
-}
-
-// switchHalvesLocked makes the flusher write to the other half, and reports false if that half is not empty.
-func (j *journal) switchHalvesLocked() bool {
-	old := j.mu.old
-	if old.used || old.writing {
-		return false
-	}
-	j.mu.current, j.mu.old = old, j.mu.current
-	return true
-}
-
-// isWorthwhile reports whether a group with that many small appends should start to use the journal.
-func (j *journal) isWorthwhile(small int) bool {
-	if now := j.disk.owner.opts.Now(); now.Sub(j.savingsSince).Abs() >= time.Second {
-		j.savings, j.savingsSince = 0, now
-	}
-	j.savings += max(small-1, 0)
-	return small >= cmp.Or(j.disk.owner.opts.JournalMinLogs, journalMinLogs) || small > 1 && j.savings >= journalMinSavings
-}
-
-func (j *journal) end(h *journalHalf) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	h.writing, h.used = false, len(h.endOffsets) > 0
-	if j.mu.old.filled && j.releaseCredit.Add(releaseSpeed*int64(j.frame.Size())) >= releaseStep {
-		j.disk.wakeMaintenance()
+	j.mu.writing = nil
+	for _, l := range large {
+		j.mu.large[l] = struct{}{}
+		j.disk.writeback.signal()
 	}
 }
 
 // close removes the journal at shutdown, unless a log relies on it. The logs must still be open.
 func (j *journal) close() error {
-	defer j.abandon()
-	if err := errors.Join(j.release(j.mu.old, freeBlocks), j.release(j.mu.current, freeBlocks)); err != nil || j.incomplete || j.mu.old.used || j.mu.current.used {
-		return err
+	j.abandon()
+	for _, f := range j.mu.used {
+		if err := j.disk.writeback.syncAtOnce(f.unsyncedLogs(len(f.endOffsets))); err != nil {
+			return err
+		}
+	}
+	if !j.isUsable() || slices.ContainsFunc(j.mu.used, (*journalFile).isNeeded) {
+		return nil
 	}
 	return j.disk.dir.RemoveJournal()
 }
 
 // abandon closes the files as they are.
 func (j *journal) abandon() {
-	j.mu.old.file.Close()
-	j.mu.current.file.Close()
+	for _, f := range slices.Concat(j.mu.free, j.mu.used) {
+		f.Close()
+	}
 }

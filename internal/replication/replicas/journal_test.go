@@ -1,26 +1,25 @@
 package replicas
 
 import (
+	"bytes"
+	"cmp"
+	"context"
 	"errors"
-	"math"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// journalFixture has a topic with many partitions, on a disk that counts its syncs and fails on demand.
+// journalFixture has a topic with many partitions, on a disk that fails on demand.
 type journalFixture struct {
 	*fixture
 	mem   *vfs.Mem
-	syncs atomic.Int64
 	fault func(vfs.Op) error
 }
 
@@ -37,9 +36,6 @@ func (w *journalFixture) startOn(mem *vfs.Mem) {
 	w.t.Helper()
 	w.mem = mem
 	w.fs = vfs.NewFaulty(mem, func(o vfs.Op) error {
-		if o.Kind == vfs.OpSync || o.Kind == vfs.OpSyncFS {
-			w.syncs.Add(1)
-		}
 		if w.fault != nil {
 			return w.fault(o)
 		}
@@ -57,13 +53,47 @@ func (w *journalFixture) write() {
 	w.flush()
 }
 
-// writeLarge is write for the last n partitions, with appends that are just small enough for the journal.
-func (w *journalFixture) writeLarge(n int32) {
+// writeLarge is write with 16 KiB for each partition.
+func (w *journalFixture) writeLarge() {
 	w.t.Helper()
-	for i := journalParts - n; i < journalParts; i++ {
-		w.mustAppend("x", i, datadir.MinBreakEven-200, 1)
+	for i := range int32(journalParts) {
+		w.mustAppend("x", i, 16<<10, 1)
 	}
 	w.flush()
+}
+
+// pass lets time pass, and then runs the writeback.
+func (w *journalFixture) pass(d time.Duration) {
+	w.now = w.now.Add(d)
+	w.disks[0].writeback.catchUp(w.t.Context(), w.opts.Now)
+}
+
+// takeRecoveryPoints completes a round of recovery points, however many logs have grown.
+func (d *disk) takeRecoveryPoints() error {
+	d.recoveryRound.lastFull = time.Time{}
+	err := d.recoveryRound.run()
+	for len(d.recoveryRound.pending) > 0 {
+		err = errors.Join(err, d.recoveryRound.run())
+	}
+	return err
+}
+
+// emptyJournal does the writeback and takes the recovery points that are due after a minute.
+func (d *disk) emptyJournal() error {
+	later := d.owner.opts.Now().Add(journalMaxAge)
+	d.writeback.catchUp(context.Background(), func() time.Time { return later })
+	return cmp.Or(d.failure(), d.takeRecoveryPoints())
+}
+
+func (w *journalFixture) unsyncedBytes(index int32) int64 {
+	return w.mustPartition("x", index).Log().UnsyncedBytes()
+}
+
+// journaledLogs returns the number of logs that have entries in the journal.
+func (w *journalFixture) journaledLogs() int {
+	c, err := w.disks[0].dir.ReadJournal()
+	w.ok(errors.Join(err, c.Damage))
+	return len(c.Entries)
 }
 
 // loseAllUnsynced is a random source with which a power failure loses all unsynced data.
@@ -98,16 +128,12 @@ func (w *journalFixture) journalBytes() int64 {
 	return bytes
 }
 
-// Small appends to many logs cost one sync of one file and survive a power failure. Recovery points empty the
-// journal, and both startup and shutdown remove it.
+// Small appends survive a power failure although their logs are not synced. The journal is empty after a minute, and
+// both startup and shutdown remove it.
 func TestJournalMakesSmallAppendsDurable(t *testing.T) {
 	w := newJournalFixture(t)
-	before := w.syncs.Load()
 	w.write()
 	w.write()
-	if n := w.syncs.Load() - before; n != 2 {
-		t.Errorf("%d syncs for two groups", n)
-	}
 	w.expectRecords(0, 2)
 	if info, _ := w.mem.CrashClone(rand.New(loseAllUnsynced{})).Stat("/a/x-0/00000000000000000000.log"); info.Size > 0 {
 		t.Fatal("the logs were synced, so this test shows nothing")
@@ -118,9 +144,8 @@ func TestJournalMakesSmallAppendsDurable(t *testing.T) {
 	}
 	w.powerCut()
 	w.write()
-	w.ok(w.disks[0].journal.rotate())
-	if n := w.journalBytes(); n != 0 {
-		t.Errorf("%d bytes after the recovery points", n)
+	if w.pass(journalMaxAge); w.journaledLogs() != 0 {
+		t.Errorf("%d logs are in the journal after a minute", w.journaledLogs())
 	}
 	w.powerCut()
 	w.expectRecords(0, 3)
@@ -134,256 +159,132 @@ func TestJournalMakesSmallAppendsDurable(t *testing.T) {
 	w.expectRecords(0, 4)
 }
 
-// Logs that rely on the journal get recovery points after a minute. Other logs get
-// them at the usual interval.
-func TestJournaledLogsGetEarlierRecoveryPoints(t *testing.T) {
+// From a node's first append on, a group costs one write and one sync, and does not extend a file.
+func TestGroupCostsOneWrite(t *testing.T) {
 	w := newJournalFixture(t)
-	w.create("large", 1)
-	d := w.disks[0]
-	marked := func(topic string) model.Offset { return d.recoveryPoints.written(model.Partition{Topic: topic}).Offset }
-	w.mustAppend("large", 0, datadir.MinBreakEven, 1)
-	w.write()
-	w.now = w.now.Add(recoveryPointInterval)
-	w.ok(d.journal.takeDueRecoveryPoints())
-	if marked("x") != 0 || marked("large") != 1 {
-		t.Errorf("recovery points at %d and %d, want 0 and 1", marked("x"), marked("large"))
-	}
-	w.now = w.now.Add(rotateInterval)
-	w.ok(d.journal.takeDueRecoveryPoints())
-	if marked("x") != 1 || w.journalBytes() != 0 {
-		t.Errorf("after a minute: recovery point at %d, journal of %d bytes", marked("x"), w.journalBytes())
-	}
-}
-
-// Many logs get their recovery points once a minute even if they bypass the journal.
-func TestManyLogsGetRecoveryPointsLessOften(t *testing.T) {
-	w := newJournalFixture(t)
-	d := w.disks[0]
-	for i := range int32(maxFrequentRecoveryPoints + 1) {
-		w.mustAppend("x", i, datadir.MinBreakEven, 1)
-	}
-	w.flush()
-	for i, wait := range []time.Duration{recoveryPointInterval, rotateInterval} {
-		w.now = w.now.Add(wait)
-		w.ok(d.journal.takeDueRecoveryPoints())
-		if got := d.recoveryPoints.written(model.Partition{Topic: "x"}).Offset; got != model.Offset(i) {
-			t.Errorf("after %v: recovery point at %d", wait, got)
+	for _, logs := range []int32{1, 6, 100} {
+		w.pass(0)
+		for i := range logs {
+			w.mustAppend("x", i, 100, 1)
 		}
-	}
-}
-
-// A half that fills is emptied step by step while the other half fills. Its logs get no recovery points. They are
-// synced one by one, unless there are many with little data. Either way, a power failure loses nothing.
-func TestFilledJournalIsReleased(t *testing.T) {
-	f := func(name string, busyLogs, otherLogs int32, wantSyncFS bool) {
-		w := newJournalFixture(t)
-		j := &w.disks[0].journal
-		w.create("other", int(otherLogs))
-		for i := range otherLogs {
-			w.mustAppend("other", i, 100, 1)
-		}
-		w.write()
-		rounds := model.Offset(1)
-		writeRound := func() {
-			w.writeLarge(busyLogs)
-			rounds++
-		}
-		for !j.mu.old.filled {
-			writeRound()
-		}
-		type powerCut struct {
-			left   *vfs.Mem
-			rounds model.Offset
-		}
-		var syncFS, steps int
-		var cuts []powerCut
+		size := w.journalBytes()
+		var ops []vfs.OpKind
 		w.fault = func(o vfs.Op) error {
-			if o.Kind == vfs.OpSyncFS {
-				syncFS++
-			}
-			if o.Matches(vfs.OpSync, "barnabas-journal-0") { // The half is being recycled.
-				cuts = append(cuts, powerCut{w.mem.CrashClone(rand.New(rand.NewPCG(1, 1))), rounds})
+			if o.Kind == vfs.OpWrite || o.Durable() {
+				ops = append(ops, o.Kind)
 			}
 			return nil
 		}
-		for ; j.mu.old.used && j.mu.current.file.Size() < rotateBytes; steps++ {
-			writeRound()
-			w.ok(j.releaseFilled())
-		}
-		w.fault = nil
-		if j.mu.old.used || steps < 3 || (syncFS > 0) != wantSyncFS {
-			t.Errorf("%s: after %d steps and %d syncs of the file system, the half is in use: %t", name, steps, syncFS, j.mu.old.used)
-		}
-		if point := w.disks[0].recoveryPoints.written(model.Partition{Topic: "other"}); point.Offset != 0 {
-			t.Errorf("%s: emptying the half took a recovery point at offset %d", name, point.Offset)
-		}
-		if len(cuts) != 1 || w.journalBytes() < rotateBytes {
-			t.Errorf("%s: the half was recycled %d times, and the journal has %d bytes", name, len(cuts), w.journalBytes())
-		}
-		for _, cut := range append(cuts, powerCut{w.mem.CrashClone(rand.New(loseAllUnsynced{})), rounds}) {
-			w.kill()
-			w.startOn(cut.left)
-			w.expectRecords(journalParts-busyLogs, cut.rounds)
-			if w.highWatermark("other", otherLogs-1) == 0 {
-				t.Errorf("%s: an idle log has lost its record", name)
-			}
-		}
-	}
-	f("all logs are busy", journalParts, 1, false)
-	f("most logs are idle", 20, maxSingleSyncs, true)
-}
-
-// A round of recovery points syncs the file system, and producers wait for all that it writes. So logs with much journaled
-// data are synced one by one first, whichever half they rely on and whatever the flusher is doing.
-func TestRecoveryPointsLeaveLittleForTheFileSystemSync(t *testing.T) {
-	for _, state := range []string{"idle", "writing", "releasing", "other logs are due"} {
-		w := newJournalFixture(t)
-		j := &w.disks[0].journal
-		for state == "releasing" && !j.mu.old.filled {
-			w.writeLarge(journalParts)
-		}
-		for i := range int32(journalParts) { // From here on, the logs rely only on the current half.
-			w.ok(w.lookupOpen(model.Partition{Topic: "x", Index: i}).Log().Sync())
-		}
-		for range largeLogBytes/datadir.MinBreakEven + 1 {
-			w.writeLarge(journalParts)
-		}
-		takeRecoveryPoints := j.rotate
-		if state == "other logs are due" { // They bypass the journal, and are enough to share a sync of the file system.
-			w.create("large", maxFrequentRecoveryPoints)
-			for i := range int32(maxFrequentRecoveryPoints) {
-				w.mustAppend("large", i, datadir.MaxBreakEven, 1)
-			}
-			w.flush()
-			takeRecoveryPoints = j.takeDueRecoveryPoints
-		}
-		unsynced := func() (bytes int64) {
-			w.disks[0].each(func(x *replica) { bytes += x.Log().UnsyncedBytes() })
-			return bytes
-		}
-		before, atSyncFS := unsynced(), int64(-1)
-		w.fault = func(o vfs.Op) error {
-			if o.Kind == vfs.OpSyncFS {
-				atSyncFS = max(atSyncFS, unsynced())
-			}
-			return nil
-		}
-		half := j.mu.current
-		half.writing = state == "writing"
-		w.ok(takeRecoveryPoints())
-		half.writing, w.fault = false, nil
-		if before < journalParts*largeLogBytes || atSyncFS != 0 {
-			t.Errorf("%s: the sync of the file system had to write %d of %d bytes", state, atSyncFS, before)
-		}
-	}
-}
-
-// Frames in a recycled half survive a power failure. When the load ends, rotations free both halves.
-func TestRecycledJournalIsReusedAndFreed(t *testing.T) {
-	w := newJournalFixture(t)
-	j := &w.disks[0].journal
-	var rounds model.Offset
-	for first := j.mu.current; !first.recycled || first.file.Size() == 0; rounds++ {
-		w.writeLarge(journalParts)
-		w.ok(j.releaseFilled())
-	}
-	left := w.mem.CrashClone(rand.New(loseAllUnsynced{}))
-	j.releaseCredit.Store(math.MaxInt32)
-	w.ok(j.releaseFilled())
-	if !j.mu.old.recycled || j.mu.old.used {
-		t.Fatal("the second half was not recycled")
-	}
-	w.ok(j.rotate())
-	w.ok(j.rotate())
-	if n := w.journalBytes(); n != 0 {
-		t.Errorf("the idle journal has %d bytes", n)
-	}
-	w.kill()
-	w.startOn(left)
-	w.expectRecords(0, rounds)
-}
-
-// A burst on a log whose earlier data is only in the journal goes there too. On a synced log it does not.
-func TestBurstOnJournaledLogIsJournaled(t *testing.T) {
-	w := newJournalFixture(t)
-	w.write()
-	for range 20 {
-		w.mustAppend("x", 0, datadir.MinBreakEven/2, 1)
 		w.flush()
-	}
-	w.mustAppend("x", 0, 2*datadir.MinBreakEven, 1)
-	w.mustAppend("x", 1, 2*datadir.MinBreakEven, 1)
-	w.flush()
-	unsynced := func(index int32) int64 {
-		return w.lookupOpen(model.Partition{Topic: "x", Index: index}).Log().UnsyncedBytes()
-	}
-	if unsynced(0) == 0 || unsynced(1) != 0 {
-		t.Errorf("%d and %d bytes rely on the journal", unsynced(0), unsynced(1))
+		if w.fault = nil; !slices.Equal(ops, []vfs.OpKind{vfs.OpWrite, vfs.OpSync}) || w.journalBytes() != size {
+			t.Errorf("%d logs: %v, and the journal grew from %d to %d bytes", logs, ops, size, w.journalBytes())
+		}
 	}
 }
 
-// Groups of a few logs use the journal only under sustained load.
-func TestJournalIsUsedForFrequentSmallGroups(t *testing.T) {
-	w := newJournalFixture(t)
-	writeTwoLogs := func(gap time.Duration) {
-		for range journalMinSavings {
-			w.mustAppend("x", journalParts-2, 100, 1)
-			w.mustAppend("x", journalParts-1, 100, 1)
-			w.flush()
-			w.now = w.now.Add(gap)
-		}
+func TestEmptyNodeHasNoJournal(t *testing.T) {
+	w := &journalFixture{fixture: newFixture(t, nil)}
+	w.startOn(vfs.NewMem())
+	if w.pass(time.Hour); w.journalBytes() >= 0 {
+		t.Errorf("the journal has %d bytes", w.journalBytes())
 	}
-	if writeTwoLogs(10 * time.Millisecond); w.journalBytes() >= 0 {
-		t.Error("100 groups per second went to the journal")
-	}
-	if writeTwoLogs(time.Millisecond); w.journalBytes() <= 0 {
-		t.Error("1,000 groups per second bypassed the journal")
-	}
-	w.powerCut()
-	w.expectRecords(journalParts-2, 2*journalMinSavings)
 }
 
-// Larger appends move to the journal on a disk where a sync per file is expensive, and only there.
-func TestJournalFollowsMeasuredCost(t *testing.T) {
-	const logs, rounds = 2 * journalMinLogs, 35
-	f := func(perSync time.Duration, want bool) {
-		w := newJournalFixture(t)
-		w.fault = func(o vfs.Op) error {
-			switch o.Kind {
-			case vfs.OpSync:
-				w.now = w.now.Add(perSync)
-			case vfs.OpSyncFS:
-				w.now = w.now.Add(logs * perSync)
-			}
-			return nil
-		}
+// Under load the files are reused within the disk's share, without a sync of the file system, and a power failure loses
+// nothing. If the writeback does not keep up, the flusher does its work.
+func TestJournalIsRecycled(t *testing.T) {
+	const capacity = 256 << 20
+	for _, keepsUp := range []bool{true, false} {
+		w, mem := &journalFixture{fixture: newFixture(t, nil)}, vfs.NewMem()
+		mem.SetCapacity(capacity)
+		w.startOn(mem)
+		w.create("x", journalParts)
+		w.fault = vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)
+		const rounds = 7 // They fill the journal almost three times.
 		for range rounds {
-			for i := range int32(logs) {
-				w.mustAppend("x", journalParts-1-i, 20<<10, 1)
+			if w.writeLarge(); w.unsyncedBytes(journalParts-1) == 0 && keepsUp {
+				t.Fatal("a log bypassed the journal")
 			}
-			w.flush()
+			if keepsUp {
+				w.pass(0)
+			}
 		}
-		if used := w.journalBytes() > 0; used != want {
-			t.Errorf("%v per sync: the journal is used: %t", perSync, used)
+		w.ok(w.disks[0].failure())
+		if n := w.journalBytes(); n > capacity/32 || w.journaledLogs() == 0 && !keepsUp {
+			t.Errorf("the journal has %d bytes", n)
 		}
 		w.fault = nil
 		w.powerCut()
-		w.expectRecords(journalParts-logs, rounds)
+		w.expectRecords(0, rounds)
 	}
-	f(50*time.Microsecond, false)
-	f(time.Millisecond, true)
 }
 
-// Groups with few logs or with large appends bypass the journal.
-func TestJournalIsForManySmallAppends(t *testing.T) {
+// Records leave the journal's files within five minutes, whether the node then idles or goes on with less load.
+func TestRecordsLeaveTheJournal(t *testing.T) {
+	for _, idle := range []bool{true, false} {
+		w := newJournalFixture(t)
+		w.create("secret", 1)
+		for range 300 {
+			w.mustAppend("secret", 0, 1000, 1)
+			w.flush()
+		}
+		w.remove("secret")
+		hasSecret := func(name string) bool {
+			b, _ := vfs.ReadFile(w.mem, "/a/"+name, 1<<20)
+			return strings.HasPrefix(name, "barnabas-journal") && bytes.Contains(b, []byte("secret"))
+		}
+		if !slices.ContainsFunc(w.files("/a"), hasSecret) {
+			t.Fatal("the records bypassed the journal")
+		}
+		for range 30 {
+			if w.pass(10 * time.Second); !idle {
+				w.mustAppend("x", 0, 100, 1)
+				w.flush()
+			}
+		}
+		if slices.ContainsFunc(w.files("/a"), hasSecret) {
+			t.Errorf("idle %t: the journal still has entries of the deleted topic", idle)
+		}
+	}
+}
+
+// Many logs get their recovery points once a minute. While producers wait for the disk, that takes several steps and no
+// sync of the file system.
+func TestRecoveryPointsOfManyLogsArePaced(t *testing.T) {
 	w := newJournalFixture(t)
-	for _, load := range []struct{ logs, bytes int }{{journalMinLogs - 1, 100}, {2 * journalMinLogs, datadir.MinBreakEven}} {
-		for i := range int32(load.logs) {
-			w.mustAppend("x", i, load.bytes, 1)
+	d := w.disks[0]
+	w.fault = vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)
+	for i, wait := range []time.Duration{recoveryPointInterval, slowRecoveryPointInterval} {
+		w.now = w.now.Add(wait)
+		w.write()
+		steps := 1
+		for w.ok(d.recoveryRound.run()); len(d.recoveryRound.pending) > 0; steps++ {
+			w.ok(d.recoveryRound.run())
 		}
-		if w.flush(); w.journalBytes() >= 0 {
-			t.Errorf("%+v went to the journal", load)
+		if got := d.recoveryPoints.written(model.Partition{Topic: "x"}).Offset; got != model.Offset(2*i) || (steps > 1) != (i > 0) {
+			t.Errorf("after %v and %d steps: recovery point at %d", wait, steps, got)
 		}
+	}
+	w.fault = nil
+	w.ok(d.dir.RemoveJournal()) // The recovery points vouch for the logs' own files.
+	w.powerCut()
+	w.expectRecords(0, 2)
+}
+
+// A large append is synced in its own file, unless that would write much journaled data too. The writeback limits that data.
+func TestLargeAppends(t *testing.T) {
+	w := newJournalFixture(t)
+	for range writebackBytes / largeAppend * 2 {
+		w.mustAppend("x", 0, largeAppend/2, 1)
+		w.flush()
+	}
+	w.mustAppend("x", 0, largeAppend, 1)
+	w.mustAppend("x", 1, largeAppend, 1)
+	if w.flush(); w.unsyncedBytes(0) < writebackBytes || w.unsyncedBytes(1) != 0 {
+		t.Errorf("%d and %d bytes rely on the journal", w.unsyncedBytes(0), w.unsyncedBytes(1))
+	}
+	if w.pass(0); w.unsyncedBytes(0) != 0 {
+		t.Errorf("the writeback left %d bytes", w.unsyncedBytes(0))
 	}
 }
 
@@ -393,9 +294,8 @@ func TestJournalSyncsLogsWithoutRecoveryPoint(t *testing.T) {
 	w.remove("x")
 	w.create("x", journalParts, "durability=os", "flush.messages=1")
 	w.write()
-	w.ok(w.disks[0].journal.rotate())
-	if n := w.journalBytes(); n != 0 {
-		t.Errorf("%d bytes are left", n)
+	if w.pass(journalMaxAge); w.journaledLogs() != 0 {
+		t.Errorf("%d logs are left", w.journaledLogs())
 	}
 	w.powerCut()
 	w.expectRecords(0, 1)
@@ -423,20 +323,19 @@ func TestLogsAreSyncedIfJournalHasNoSpace(t *testing.T) {
 	w.expectRecords(0, 3)
 }
 
-// On a full copy-on-write file system even a truncation can fail. The half is then emptied later, although no append
+// On a full copy-on-write file system even an overwrite can fail. The file is then recycled later, although no append
 // follows.
-func TestJournalIsEmptiedAfterFailedTruncation(t *testing.T) {
+func TestJournalIsEmptiedAfterFailedRecycling(t *testing.T) {
 	w := newJournalFixture(t)
-	j := &w.disks[0].journal
 	w.write()
-	w.fault = vfs.FailAt(vfs.OpTruncate, "barnabas-journal-*", 1, syscall.ENOSPC)
-	if err := j.rotate(); !errors.Is(err, syscall.ENOSPC) {
-		t.Fatalf("%v, want ENOSPC", err)
+	w.pass(0)
+	w.fault = vfs.FailAt(vfs.OpWrite, "barnabas-journal-*", 1, syscall.ENOSPC)
+	if w.pass(journalMaxAge); w.journaledLogs() == 0 {
+		t.Fatal("the journal was emptied without a write")
 	}
 	w.fault = nil
-	w.ok(j.takeDueRecoveryPoints())
-	if n := w.journalBytes(); n != 0 {
-		t.Errorf("%d bytes are left", n)
+	if w.pass(time.Second); w.journaledLogs() != 0 {
+		t.Errorf("%d logs are left", w.journaledLogs())
 	}
 	w.powerCut()
 	w.expectRecords(0, 1)
@@ -462,7 +361,7 @@ func TestJournalIsKeptUntilRestored(t *testing.T) {
 		if w.fault = nil; isShortage(cause) {
 			w.ok(w.disks[0].recoverFromFullDisk())
 		} else {
-			w.ok(w.disks[0].journal.rotate())
+			w.ok(w.disks[0].emptyJournal())
 			w.ok(w.Close(1))
 			w.Replicas = nil
 			w.powerCut()
@@ -485,24 +384,32 @@ func TestUnreadableJournalFailsStartup(t *testing.T) {
 	}
 }
 
-// After a failed file system sync, syncs of single files may falsely succeed, so the journal must be kept.
+// After a failed sync, later syncs may falsely succeed, so the journal must be kept.
 func TestJournalIsKeptAfterFailedSync(t *testing.T) {
-	f := func(name string, point func(w *journalFixture) error) {
+	f := func(name string, kind vfs.OpKind, pattern string, do func(w *journalFixture, d *disk)) {
 		w := newJournalFixture(t)
+		d := w.disks[0]
 		w.write()
-		w.fault = vfs.FailAt(vfs.OpSyncFS, "*", 1, syscall.EIO)
-		if err := point(w); !errors.Is(err, syscall.EIO) || w.journalBytes() <= 0 {
-			t.Errorf("%s: the journal has %d bytes after %.100v", name, w.journalBytes(), err)
+		w.fault = vfs.FailAt(kind, pattern, 1, syscall.EIO)
+		if do(w, d); !errors.Is(d.failure(), syscall.EIO) {
+			t.Errorf("%s: the disk's failure is %.100v", name, d.failure())
 		}
+		if w.fault = nil; w.Replicas != nil {
+			w.pass(time.Hour)
+		}
+		w.powerCut()
+		w.expectRecords(0, 1)
 	}
-	f("keeper", func(w *journalFixture) error { return w.disks[0].journal.rotate() })
-	f("release", func(w *journalFixture) error {
-		j := &w.disks[0].journal
-		return j.release(j.mu.current, keepBlocks)
+	f("paced write", vfs.OpWriteOut, "*.log", func(_ *journalFixture, d *disk) { _ = d.emptyJournal() })
+	f("paced sync", vfs.OpSync, "*.log", func(_ *journalFixture, d *disk) { _ = d.emptyJournal() })
+	f("idle", vfs.OpSyncFS, "*", func(w *journalFixture, _ *disk) { w.pass(journalMaxAge) })
+	f("recovery points", vfs.OpSyncFS, "*", func(w *journalFixture, d *disk) {
+		w.now = w.now.Add(time.Second)
+		_ = d.takeRecoveryPoints()
 	})
-	f("stop", func(w *journalFixture) error {
-		defer func() { w.Replicas = nil }()
-		return w.Close(1)
+	f("stop", vfs.OpSyncFS, "*", func(w *journalFixture, _ *disk) {
+		_ = w.Close(1)
+		w.Replicas = nil
 	})
 }
 
@@ -521,7 +428,6 @@ func TestInterruptedMoveWaitsForSourceJournal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := &journalFixture{fixture: newFixture(t, nil)}
 			w.paths = []string{"/a", "/b"}
-			w.optionHooks = append(w.optionHooks, func(o *Options) { o.JournalMinLogs = 1 })
 			w.startOn(vfs.NewMem())
 			w.create("x", 1)
 			w.mustAppend("x", 0, 100, 1)
@@ -542,4 +448,16 @@ func TestInterruptedMoveWaitsForSourceJournal(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The tools for stopped brokers see the records that a power failure left only in the journal.
+func TestOfflineLogIncludesJournal(t *testing.T) {
+	w := newJournalFixture(t)
+	w.write()
+	left := w.mem.CrashClone(rand.New(loseAllUnsynced{}))
+	o, err := OpenOffline(left, "/a/x-0", w.offlineTopic())
+	if w.ok(err); o.End() != 1 {
+		t.Errorf("%d records", o.End())
+	}
+	w.ok(o.Close())
 }

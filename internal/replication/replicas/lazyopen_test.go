@@ -27,7 +27,7 @@ func killedFixture(t *testing.T) (w *fixture, b []model.Partition) {
 	}
 	w.mustAppend("a", 0, 100, 1)
 	w.flush()
-	w.ok(w.disks[0].recoveryPoints.takeDue())
+	w.ok(w.disks[0].takeRecoveryPoints())
 	w.mustAppend("a", 0, 100, 1)
 	w.fs = mem.KillClone()
 	w.kill()

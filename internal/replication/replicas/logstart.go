@@ -107,7 +107,7 @@ func (d *disk) writeLogStarts(moved []*replica) []error {
 		for i, x := range moved { // The logs' states come first, so that the recovery points name their revisions.
 			stored[i] = ignoreClosed(d.dir.WithReserve(x.StoreRemoteStart))
 		}
-		errs = d.recoveryPoints.takeBatch(moved)
+		errs = d.recoveryPoints.takeBatch(moved, d.recoveryPoints.finishAtOnce)
 		err = errors.Join(d.recoveryPoints.write(false), d.checkpoints.writeLogStarts())
 	}
 	for i, x := range moved {

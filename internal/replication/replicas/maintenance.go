@@ -26,8 +26,7 @@ const (
 func (d *disk) runMaintenance(ctx context.Context) {
 	c := d.owner.config.Load()
 	jobs := []*maintenanceJob{
-		jobJournal:        {every: time.Second, do: d.journal.releaseFilled},
-		jobRecoveryPoints: {every: recoveryPointInterval, do: d.journal.takeDueRecoveryPoints},
+		jobRecoveryPoints: {every: recoveryPointInterval, do: d.recoveryRound.run},
 		jobRetention:      {every: c.RetentionCheck, first: c.FirstTask, do: d.retention.check},
 		jobLogStarts:      {every: time.Second, do: d.persistPendingLogStarts},
 		{every: flushCheckInterval(c), do: d.flushDue},
@@ -56,6 +55,7 @@ func (d *disk) runMaintenance(ctx context.Context) {
 		case d.heartbeat <- struct{}{}:
 			continue
 		case <-tick.C:
+			d.writeback.signal()
 		case <-d.wake:
 			d.expediteJobs(jobs)
 		}
@@ -73,10 +73,10 @@ func flushCheckInterval(c *config.Broker) time.Duration {
 
 // expediteJobs makes the urgent jobs due immediately.
 func (d *disk) expediteJobs(jobs []*maintenanceJob) {
-	if d.recoveryPoints.dueByBytes() {
+	if d.recoveryPoints.dueByBytes() || len(d.recoveryRound.pending) > 0 {
 		jobs[jobRecoveryPoints].due = time.Time{}
 	}
-	jobs[jobJournal].due, jobs[jobLogStarts].due = time.Time{}, time.Time{}
+	jobs[jobLogStarts].due = time.Time{}
 	if d.retention.continueNow.Swap(false) { // A retention check is in progress.
 		jobs[jobRetention].due = time.Time{}
 	}
@@ -84,8 +84,7 @@ func (d *disk) expediteJobs(jobs []*maintenanceJob) {
 
 // Indexes of the jobs that may run ahead of schedule.
 const (
-	jobJournal = iota
-	jobRecoveryPoints
+	jobRecoveryPoints = iota
 	jobRetention
 	jobLogStarts
 )

@@ -83,7 +83,7 @@ func TestPartitionStaysUsableDuringLogDirMove(t *testing.T) {
 	}
 	w.ok(errors.Join(w.PersistLogStarts([]model.Partition{partitionX0()})...))
 	w.ok(w.disks[0].retention.deleteBelowLogStart())
-	w.ok(w.disks[0].recoveryPoints.takeDue())
+	w.ok(w.disks[0].takeRecoveryPoints())
 	before := w.readAll(partitionX0())
 
 	w.ok(w.Move(partitionX0(), "/b"))
@@ -528,7 +528,7 @@ func (m *moveModel) step() {
 		}
 	case 11:
 		for _, d := range m.disks {
-			err := errors.Join(d.journal.rotate(), d.retention.deleteBelowLogStart(), d.retention.remove())
+			err := errors.Join(d.emptyJournal(), d.retention.deleteBelowLogStart(), d.retention.remove())
 			if err != nil && !m.crashed() {
 				m.t.Error(err)
 			}

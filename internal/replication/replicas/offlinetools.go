@@ -68,6 +68,9 @@ func openOffline(fsys vfs.FS, dir string, c *config.Topic, skipRecovery bool) (*
 func (o *OfflineLog) open(fsys vfs.FS, dir string, p model.Partition, c *config.Topic, skipRecovery bool) (err error) {
 	log := o.recovery.Options(p, commitlog.Options{CleanedTo: o.cleanedEnd(p)})
 	log.Clean = log.Clean || skipRecovery
+	if log.Journal, err = o.journalEntries(p); err != nil {
+		return err
+	}
 	o.Partition, err = partition.Open(partition.Options{
 		FS: fsys, Dir: dir, ID: p, Self: 0, Log: log, Config: c, ProducerExpiry: time.Hour,
 	})
@@ -81,6 +84,19 @@ func (o *OfflineLog) open(fsys vfs.FS, dir string, p model.Partition, c *config.
 	o.FinishSync(s, s.Flush())
 	o.Assign(isr.Assignment{Leader: 0, ISR: []model.NodeID{0}, Replicas: []model.NodeID{0}})
 	return o.Err()
+}
+
+// journalEntries returns the records that a power failure may have left only in the journal.
+func (o *OfflineLog) journalEntries(p model.Partition) ([]commitlog.JournalEntry, error) {
+	if o.data == nil {
+		return nil, nil
+	}
+	contents, err := o.data.ReadJournal()
+	if err != nil || len(contents.Entries) == 0 {
+		return nil, err
+	}
+	id, _, err := o.data.TopicID(p.String())
+	return contents.Entries[datadir.JournalKey{Partition: p, TopicID: id}], err
 }
 
 func (o *OfflineLog) release() error {

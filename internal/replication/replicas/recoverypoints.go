@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -129,28 +128,6 @@ func (m *recoveryPoints) dueByBytes() bool {
 	return bytes >= min(int64(len(m.mu.grown))*recoveryPointBytesPerLog, maxRecoveryPointBytes)
 }
 
-// takeDue takes recovery points for the logs that have grown. For logs that are not synced on append, a recovery
-// point costs a sync, so it is taken rarely unless compaction is waiting for it.
-func (m *recoveryPoints) takeDue() error {
-	m.bytesSince.Store(0)
-	return m.takeDueWith(func(x *replica) bool { return x.Config().FsyncAcks })
-}
-
-// takeDueWith is takeDue with a predicate for the logs that are already synced.
-func (m *recoveryPoints) takeDueWith(isSynced func(*replica) bool) error {
-	now := m.disk.owner.opts.Now()
-	var due []*replica
-	m.eachGrown(func(x *replica) {
-		if isSynced(x) || m.cleanerWaits(x) || now.Sub(time.Unix(0, x.lastRecoveryPoint.Load())) >= m.disk.owner.config.Load().RecoveryCheckpoint {
-			due = append(due, x)
-		}
-	})
-	if len(due) == 0 {
-		return nil
-	}
-	return errors.Join(m.take(due, recoveryPointBatch), m.write(false))
-}
-
 // cleanerWaits reports whether a log has segments that need only a recovery point to become compactable.
 func (m *recoveryPoints) cleanerWaits(x *replica) bool {
 	return x.Config().Compact && x.Log().ActiveBase() > m.written(x.ID).Segment
@@ -165,15 +142,29 @@ const recoveryPointBatch = 256
 func (m *recoveryPoints) take(logs []*replica, together int) error {
 	var errs []error
 	for some := range slices.Chunk(logs, max(together, 1)) {
-		m.taking.Lock()
-		errs = append(errs, m.takeBatch(some)...)
-		m.taking.Unlock()
+		errs = append(errs, m.takeWith(some, m.finishAtOnce))
 	}
 	return errors.Join(errs...)
 }
 
+// finishFunc is [commitlog.FinishAll] or one of its variants.
+type finishFunc func([]*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error)
+
+func (m *recoveryPoints) finishAtOnce(pending []*commitlog.PendingRecoveryPoint) ([]commitlog.RecoveryPoint, []error) {
+	if m.disk.dir.SyncFor(len(pending)) == nil {
+		return commitlog.FinishAll(pending, nil)
+	}
+	return commitlog.FinishAll(pending, m.disk.syncFS)
+}
+
+func (m *recoveryPoints) takeWith(batch []*replica, finish finishFunc) error {
+	m.taking.Lock()
+	defer m.taking.Unlock()
+	return errors.Join(m.takeBatch(batch, finish)...)
+}
+
 // takeBatch takes recovery points for logs and returns an error or nil for each. The caller holds m.taking.
-func (m *recoveryPoints) takeBatch(logs []*replica) []error {
+func (m *recoveryPoints) takeBatch(logs []*replica, finish finishFunc) []error {
 	errs := make([]error, len(logs))
 	var begun []int // Indexes into logs.
 	var pending []*commitlog.PendingRecoveryPoint
@@ -189,7 +180,7 @@ func (m *recoveryPoints) takeBatch(logs []*replica) []error {
 		x.lastRecoveryPoint.Store(m.disk.owner.opts.Now().UnixNano())
 		begun, pending = append(begun, i), append(pending, marking)
 	}
-	taken, failed := commitlog.FinishAll(pending, m.disk.dir.SyncFor(len(pending)))
+	taken, failed := finish(pending)
 	for j, i := range begun {
 		if failed[j] != nil {
 			errs[i] = m.retryLater(logs[i], failed[j])

@@ -191,7 +191,7 @@ func (r *Replicas) fetchForRepair(ctx context.Context, node model.NodeID, topic 
 	if ask == nil {
 		ask = r.opts.SendToBroker
 	}
-	response, err := peers.As[*wire.FetchResponse](ask(ctx, node, q))
+	response, err := peers.As[*wire.FetchResponse](ask(ctx, node, 0, q))
 	switch {
 	case err != nil:
 		return nil, err

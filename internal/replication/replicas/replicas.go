@@ -51,15 +51,13 @@ type Options struct {
 	DeletedTopics map[model.TopicID]struct{}
 	// RenameStrays lets startup rename the logs of unknown topics to -stray even if that affects nearly all logs.
 	RenameStrays bool
-	// JournalMinLogs is the number of logs in one group from which the journal is used. 0 selects the default.
-	JournalMinLogs int
 	// Config is the effective configuration: see Reconfigure.
 	Config *config.Broker
 	// SendToBroker sends a request to another broker. It is nil in a single-node cluster.
-	SendToBroker func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
+	SendToBroker fetcher.SendFunc
 	// SendBulk is like SendToBroker but uses a separate connection, so that large responses do not delay other requests.
 	// If it is nil, SendToBroker is used.
-	SendBulk func(context.Context, model.NodeID, wire.Request) (wire.Response, error)
+	SendBulk fetcher.SendFunc
 	// SendToController sends a request to the active controller, for ISR changes and log directory reports. If it is nil, none
 	// are sent.
 	SendToController func(context.Context, wire.Request) (wire.Response, error)
@@ -439,6 +437,7 @@ func (r *Replicas) createAll(image *metadata.Image, add []newPartition) {
 			d.failUnlessTransient("create", d.dir.SyncAll())
 		}
 		d.failUnlessTransient("applied", d.writeApplied(image.End()))
+		d.writeback.signal() // The first append should find the journal ready.
 	}
 }
 
@@ -612,6 +611,7 @@ func (r *Replicas) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, d := range r.disks {
 		all.Go(func() { d.flusher.run(ctx) })
+		all.Go(func() { d.writeback.run(ctx) })
 		all.Go(func() { d.runMaintenance(ctx) })
 		all.Go(func() { d.trimmer.run(ctx) })
 	}

@@ -245,7 +245,7 @@ func TestRecoveryPointIsDeletedWithTopic(t *testing.T) {
 		w.create("x", 1)
 		w.mustAppend("x", 0, 400_000, 4) // Two segments.
 		w.flush()
-		w.ok(w.disks[0].recoveryPoints.takeDue())
+		w.ok(w.disks[0].takeRecoveryPoints())
 		between(w, mem)
 		w.create("x", 1)
 		p := w.mustPartition("x", 0)
@@ -570,17 +570,17 @@ func TestRecoveryPointsOnlyForGrownLogs(t *testing.T) {
 	w.mustAppend("os", 0, 10, 1)
 	w.flush()
 	clear(syncs)
-	w.ok(w.disks[0].recoveryPoints.takeDue())
+	w.ok(w.disks[0].takeRecoveryPoints())
 	if syncs["fsync-0"] == 0 || syncs["os-0"] != 0 || len(w.disks[0].recoveryPoints.mu.newest) != 1 {
 		t.Errorf("after 10 s: %v", syncs)
 	}
 	w.now = w.now.Add(time.Minute)
-	w.ok(w.disks[0].recoveryPoints.takeDue())
+	w.ok(w.disks[0].takeRecoveryPoints())
 	if syncs["os-0"] == 0 {
 		t.Errorf("after a minute: %v", syncs)
 	}
 	clear(syncs)
-	w.ok(w.disks[0].recoveryPoints.takeDue())
+	w.ok(w.disks[0].takeRecoveryPoints())
 	if len(syncs) != 0 {
 		t.Errorf("nothing grew: %v", syncs)
 	}
@@ -618,7 +618,7 @@ func TestRecoveryPointsAreTakenEarlyAfterManyBytes(t *testing.T) {
 	if !early() {
 		t.Error("no early recovery point was requested")
 	}
-	w.ok(w.disks[0].recoveryPoints.takeDue())
+	w.ok(w.disks[0].takeRecoveryPoints())
 	if w.disks[0].recoveryPoints.bytesSince.Load() != 0 {
 		t.Error("the byte count was not reset")
 	}

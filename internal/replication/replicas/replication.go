@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"context"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
@@ -29,6 +30,13 @@ func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
 		return d.flusher.nextFlush()
 	}
 	return nil
+}
+
+func (fetcherHost) SyncLatency(p *partition.Partition) time.Duration {
+	if d, ok := p.Disk().(*disk); ok {
+		return time.Duration(d.flusher.latency.Load())
+	}
+	return 0
 }
 
 func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {

@@ -30,3 +30,26 @@ func TestLagSetting(t *testing.T) {
 		}
 	}, "replica.lag.time.max.ms=4000")
 }
+
+// A leader's partitions are spread over num.replica.fetchers fetchers, also after a change at runtime.
+func TestFetcherCount(t *testing.T) {
+	const partitions = 24
+	withCluster(t, 3, func(c *testCluster) {
+		c.create("x", partitions, nil)
+		for _, fetchers := range []int{3, 2} {
+			if fetchers == 2 {
+				changed := c.config(1)
+				changed.Cluster.Fetch.Fetchers = fetchers
+				c.node(1).Reconfigure(changed)
+			}
+			for i := range int32(partitions) {
+				c.append("x", i, "a")
+			}
+			c.awaitConvergence("x", 10*time.Second)
+			time.Sleep(time.Second)
+			if got := c.node(1).fetchers.Status().Fetchers; got != 2*fetchers {
+				t.Errorf("%d fetchers for two leaders, want %d for each", got, fetchers)
+			}
+		}
+	}, "num.replica.fetchers=3")
+}

@@ -59,7 +59,7 @@ func TestStartupFailsIfNearlyAllLogsAreStray(t *testing.T) {
 	w, check, right, wrong := strayFixture(t, vfs.NewMem())
 	logs := func() (names []string) {
 		for _, name := range append(w.files("/a"), w.files("/b")...) {
-			if _, ok := datadir.ParseLogDir(name); ok {
+			if _, ok := datadir.ParseLogDir(name); ok && !strings.HasPrefix(name, "barnabas-journal") {
 				names = append(names, name)
 			}
 		}

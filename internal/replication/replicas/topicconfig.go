@@ -16,7 +16,7 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 	r.changing.Lock()
 	defer r.changing.Unlock()
 	defer r.fetchers.Apply()
-	r.config.Store(b)
+	before := r.config.Swap(b)
 	for _, d := range r.disks {
 		d.trimmer.reconfigure(b)
 	}
@@ -26,6 +26,13 @@ func (r *Replicas) Reconfigure(b *config.Broker) {
 		r.configure(image, t.Name)
 		return true
 	})
+	if before.Cluster.Fetch.Fetchers != b.Cluster.Fetch.Fetchers {
+		r.eachOpened(func(x *replica) {
+			if t := image.TopicByID(x.id); t != nil {
+				r.fetchers.Follow(x.Partition, x.id, t.Partitions[x.ID.Index])
+			}
+		})
+	}
 }
 
 // topicConfigCache caches topic configurations for one image and one broker configuration. All partitions of a topic share

@@ -228,6 +228,7 @@ func newFetchPart(name string, id model.TopicID, q *wire.FetchRequestFetchPartit
 	return fetchPart{topic: name, id: id, index: q.Partition, preferredReplica: model.NoNode, request: partition.ReadRequest{
 		From: model.Offset(q.FetchOffset), MaxBytes: int(q.PartitionMaxBytes), Start: model.Offset(q.LogStartOffset),
 		CurrentEpoch: max(model.NoEpoch, model.Epoch(q.CurrentLeaderEpoch)), LastEpoch: max(model.NoEpoch, model.Epoch(q.LastFetchedEpoch)),
+		Synced: model.Offset(max(q.FetchOffset-max(q.UnsyncedOffsets, 0), 0)), Unordered: q.UnsyncedOffsets > 0 || q.PartitionMaxBytes == 0,
 	}}
 }
 
@@ -313,7 +314,7 @@ func (f *fetchOp) readPartition(p *fetchPart, t *metadata.Topic, denied error, l
 		f.throttledFor = max(f.throttledFor, held)
 		want.MaxBytes, want.MinOneBatch = 0, false
 	}
-	want.Follower, want.Synced, want.Now = f.follower, model.NoOffset, f.session.opts.Now()
+	want.Follower, want.Now = f.follower, f.session.opts.Now()
 	if !f.durableStart && p.cached != nil && p.cached.known {
 		// A follower on an earlier release reports a new log start offset only with its next records. But when it fetches
 		// again, it has applied the log start offset from the previous response.

@@ -112,7 +112,7 @@ func (f *fetchOp) encodeTags(out []byte, p *fetchPart) []byte {
 }
 
 // encodeResponseTags appends the response's tagged fields: the endpoints of the named leaders and, for a follower,
-// for how long it should keep yielding to producers (BusyMs).
+// for how long it should keep yielding to producers (BusyMs) and that it may fetch ahead of its disk (AcceptsUnsynced).
 func (f *fetchOp) encodeResponseTags(out []byte) []byte {
 	busy := int32(f.yield.Milliseconds())
 	tags := uint32(0)
@@ -122,6 +122,10 @@ func (f *fetchOp) encodeResponseTags(out []byte) []byte {
 	if busy != 0 {
 		tags++
 	}
+	acceptsUnsynced := f.durableStart && f.watch() != nil // Only Barnabas followers set durableStart.
+	if acceptsUnsynced {
+		tags++
+	}
 	out = wire.AppendUvarint(out, tags)
 	if len(f.endpoints) > 0 {
 		out = f.encodeEndpoints(out)
@@ -129,6 +133,10 @@ func (f *fetchOp) encodeResponseTags(out []byte) []byte {
 	if busy != 0 {
 		out = wire.AppendTag(out, 10000, 4)
 		out = wire.AppendInt32(out, busy)
+	}
+	if acceptsUnsynced {
+		out = wire.AppendTag(out, 10001, 1)
+		out = wire.AppendBool(out, true)
 	}
 	return out
 }

@@ -51,13 +51,6 @@ func (s *PendingSync) JournalEntry(buf []byte, maxBytes int) (JournalEntry, bool
 // files to a later sync.
 func (s *PendingSync) Journaled() { s.journaled = true }
 
-// JournaledEnd returns the end offset of the last entry that was passed to Journaled.
-func (l *Log) JournaledEnd() model.Offset {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.mu.journaled
-}
-
 // IsSyncedBelow reports whether the log's own files are durable below an offset, so that the journal is no longer
 // needed for that range.
 func (l *Log) IsSyncedBelow(end model.Offset) bool {

@@ -19,7 +19,7 @@ func FinishAll(pendingPoints []*PendingRecoveryPoint, sync func() error) (points
 	}
 	for i, m := range pendingPoints {
 		if sync != nil && err == nil {
-			points[i], errs[i] = m.finishSynced(errs[i])
+			points[i], errs[i] = m.finishSynced(nil, errs[i])
 			continue
 		}
 		rp, own := m.Finish() // If the shared sync failed, each log syncs its own files.
@@ -38,7 +38,7 @@ func syncAll(pendingPoints []*PendingRecoveryPoint, errs []error, sync func() er
 	}
 	placed := false
 	for i, m := range pendingPoints {
-		if errs[i] == nil && (m.staged.snapshot || m.staged.epochs != nil) {
+		if errs[i] == nil && m.staged.hasFiles() {
 			placed, errs[i] = true, m.renameStaged()
 		}
 	}
@@ -54,6 +54,8 @@ type staged struct {
 	epochs   []EpochStart
 	stored   int // The write count of the leader epoch checkpoint at staging time.
 }
+
+func (s staged) hasFiles() bool { return s.snapshot || s.epochs != nil }
 
 // stage writes the leader epoch checkpoint and the producer snapshot to temporary files, without syncing.
 func (m *PendingRecoveryPoint) stage() error {
@@ -111,11 +113,12 @@ func (m *PendingRecoveryPoint) stagedEpochsLocked() bool {
 	return m.staged.epochs != nil && m.staged.stored == m.log.epochs.mu.stored
 }
 
-// finishSynced is Finish after a shared sync. stageErr is the error from staging and renaming this log's files.
-func (m *PendingRecoveryPoint) finishSynced(stageErr error) (RecoveryPoint, error) {
+// finishSynced is Finish after a shared sync. syncErr is the error from syncing this log's segments, and stageErr the error
+// from staging and renaming its other files.
+func (m *PendingRecoveryPoint) finishSynced(syncErr, stageErr error) (RecoveryPoint, error) {
 	l := m.log
 	defer l.pendingRecoveryPoints.Done()
-	if err := l.FinishSync(m.sync, nil); err != nil || stageErr != nil {
+	if err := l.FinishSync(m.sync, syncErr); err != nil || stageErr != nil {
 		return RecoveryPoint{}, errors.Join(err, stageErr)
 	}
 	if err := m.finishEpochs(); err != nil {

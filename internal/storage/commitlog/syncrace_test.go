@@ -25,11 +25,14 @@ func TestWriteErrorReachesOverlappingSync(t *testing.T) {
 				return nil
 			}), Options{})
 			for range 20 {
-				mustAppend(t, l, makeBatch(1, pacedSyncBytes/10, 1, 1), 0)
+				mustAppend(t, l, makeBatch(1, MinWindow/10, 1, 1), 0)
 			}
 			armed.Store(true)
 			background := make(chan error, 1)
-			go func() { background <- l.SyncPaced() }()
+			go func() {
+				s, _ := l.BeginSync()
+				background <- l.FinishSync(s, FlushAll([]*PendingSync{&s}, &Pacer{Window: func() int64 { return MinWindow }})[0])
+			}()
 			synctest.Wait()
 			if err := l.Sync(); !errors.Is(err, syscall.EIO) || l.SyncedEnd() != 0 {
 				t.Errorf("after a failed %s, the other sync returned %v and reached offset %d", failing, err, l.SyncedEnd())

@@ -1,202 +1,212 @@
 package datadir
 
 import (
-	"encoding/binary"
+	"cmp"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
 
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/model"
 )
 
-// The journal temporarily holds the new batches of many logs, so that one sync makes them all durable; see
-// docs/formats/data-directory.md. It alternates between two files. While one file is being written, the logs that
-// rely on the other file are synced.
+// The journal is the write-ahead log of a data directory; see docs/decisions/0008-journal.md. Its files are filled with
+// zeros before their first use and never grow, so a frame overwrites allocated blocks, and its sync writes no file
+// system metadata.
 
 const (
-	journalFile    = "barnabas-journal-"
-	journalVersion = 1
-	// frameHeaderBytes is the size of a frame's length and checksum. frameEntriesOffset is where its entries begin, after the version
-	// and frame number.
-	frameHeaderBytes, frameEntriesOffset = 8, 17
-	// entryHeaderBytes is the size of the header before an entry's topic name and batches.
-	entryHeaderBytes = 16 + 4 + 8 + 4 + 2 + 4
-	// MaxJournalBytes limits each of the two files, and hence how much startup reads into memory.
-	MaxJournalBytes = 64 << 20
-	// A frame of less than smallFrame bytes that reaches the end of the file extends the file with zeroFill zero bytes. The
-	// following frames then overwrite allocated blocks, so their syncs write no file system metadata and take half as long.
-	smallFrame, zeroFill = 16 << 10, 128 << 10
-	// maxNumberGap is how far the number of a frame may exceed that of the previous frame in its file. Failed writes cause
-	// gaps.
-	maxNumberGap = 1 << 24
+	journalFile = "barnabas-journal-"
+	// MaxJournalFiles limits the number of files, which all stay open.
+	MaxJournalFiles = 32
+	// maxJournalBytes limits the total size of the files, and hence how much startup reads into memory.
+	maxJournalBytes = 128 << 20
+	// journalShare is the inverse of the part of a small disk that the journal may take.
+	journalShare = 32
+	// maxZeroWrite limits the buffer of zeros.
+	maxZeroWrite = 1 << 20
 )
 
-// Frame is a group of entries that are written together.
-type Frame struct {
-	// b begins at a block boundary of the file, so b[:start] repeats the end of the previous frame.
-	b     []byte
-	start int
-}
-
-// Reset empties the frame and prepares it to be the next one in file j. It must be called before the first Add.
-func (f *Frame) Reset(j *JournalFile) {
-	f.b = append(append(f.b[:0], j.lastBlock...), make([]byte, frameEntriesOffset)...)
-	f.start = len(j.lastBlock)
-}
-
-// Size returns the frame's size in bytes.
-func (f *Frame) Size() int { return len(f.b) - f.start }
-
-// Add adds the entry of a sync. It reports false if the entry is unavailable or exceeds maxBytes.
-func (f *Frame) Add(p model.Partition, topic model.TopicID, s *commitlog.PendingSync, maxBytes int) bool {
-	at := len(f.b)
-	b := append(append(f.b, make([]byte, entryHeaderBytes)...), p.Topic...)
-	t, ok := s.JournalEntry(b, maxBytes)
-	if !ok {
-		return false
+// JournalLimit returns the total size in bytes up to which the journal may grow.
+func (d *Dir) JournalLimit() int64 {
+	if _, total, err := d.Free(); err == nil && total > 0 {
+		return min(total/journalShare, maxJournalBytes)
 	}
-	f.b = t.Batches
-	head := f.b[at:]
-	copy(head, topic[:])
-	binary.BigEndian.PutUint32(head[16:], uint32(p.Index))
-	binary.BigEndian.PutUint64(head[20:], uint64(t.From))
-	binary.BigEndian.PutUint32(head[28:], uint32(t.Epoch))
-	binary.BigEndian.PutUint16(head[32:], uint16(len(p.Topic)))
-	binary.BigEndian.PutUint32(head[34:], uint32(len(f.b)-len(b)))
-	return true
+	return maxJournalBytes
 }
 
-// JournalFile is one of the two journal files. It is created on the first write. It is not safe for concurrent use.
+// JournalFile is one file of the journal. It is not safe for concurrent use, except for Size.
 type JournalFile struct {
 	dir  *Dir
 	path string
+	size int64
 	file vfs.File
 	// writer writes whole blocks, so each write repeats lastBlock, the part of the last block that holds frames.
 	writer    *vfs.DirectWriter
 	lastBlock []byte
-	size      int64 // The total size of the frames.
-	allocated int64 // The size of the file, including what follows the frames.
+	salt      uint64
+	// end is the position of the next frame. From usedEnd on, the file holds only zeros.
+	end, usedEnd int64
 }
 
-// JournalFiles returns the two journal files. The directory must have no journal yet, or it must have been removed.
-func (d *Dir) JournalFiles() [2]JournalFile {
-	return [2]JournalFile{{dir: d, path: d.journalPath(0)}, {dir: d, path: d.journalPath(1)}}
+// CreateJournalFile adds a file of at least size bytes to a journal that has index files. See Recycle for writeSize.
+func (d *Dir) CreateJournalFile(index int, size int64, writeSize func() int64) (*JournalFile, error) {
+	j := &JournalFile{dir: d, path: d.journalPath(index), size: wholeBlocks(size), end: vfs.BlockSize}
+	if err := j.Recycle(index+1, writeSize); err != nil {
+		j.Close()
+		d.fs.Remove(j.path) // This only frees space. No other file counts this one yet.
+		return nil, err
+	}
+	return j, nil
 }
 
 func (d *Dir) journalPath(i int) string { return filepath.Join(d.path, fmt.Sprint(journalFile, i)) }
 
-// Size returns the total size of the file's frames in bytes.
+func wholeBlocks(n int64) int64 { return (n + vfs.BlockSize - 1) &^ (vfs.BlockSize - 1) }
+
+// Size returns the size of the file in bytes.
 func (j *JournalFile) Size() int64 { return j.size }
 
-// FirstFrameNumber returns a number from which to count the frames of a new journal. It is unpredictable, so that no
-// record that is left over in a recycled file can pass for the next frame, even if a producer made it look like one.
-func FirstFrameNumber() uint64 { return rand.Uint64() >> 1 }
+// Room returns how many bytes of entries the next frame can have.
+func (j *JournalFile) Room() int64 { return j.size - j.end - entriesAt }
 
-// Write durably appends a frame. Its number must be 1 to maxNumberGap above that of the previous frame.
-func (j *JournalFile) Write(f *Frame, number uint64) error {
-	if err := j.create(); err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	f.seal(number)
-	from := j.size - int64(f.start)
-	// Leave room for a header of zeros, which marks the end of the frames.
-	n := (len(f.b) + frameHeaderBytes + vfs.BlockSize - 1) &^ (vfs.BlockSize - 1)
-	if from+int64(n) > j.allocated && f.Size() < smallFrame {
-		n += zeroFill
-	}
-	f.b = vfs.AlignedBuffer(f.b, n)
+// IsErased reports whether the file holds no records, not even discarded ones.
+func (j *JournalFile) IsErased() bool { return j.usedEnd <= vfs.BlockSize }
+
+// Write durably appends a frame. After a failure, the next frame takes the same position.
+func (j *JournalFile) Write(f *Frame) error {
+	f.number++
+	sealFrame(f.b[f.start:], j.salt, f.number, f.lastDurable)
+	from, n := j.end-int64(f.start), wholeBlocks(int64(len(f.b)))
+	f.b = vfs.AlignedBuffer(f.b, int(n))
 	clear(f.b[len(f.b):n])
-	_, err := j.writer.WriteAt(f.b[:n], from)
-	if err == nil {
-		err = j.file.Sync()
+	j.usedEnd = max(j.usedEnd, from+n)
+	if err := j.writeDurably(f.b[:n], from); err != nil {
+		return fmt.Errorf("datadir: journal: %w", err)
 	}
-	if err != nil {
-		_ = j.file.Truncate(j.size) // This only frees space; the next frame overwrites the position anyway.
-		j.allocated = j.size
-		return fmt.Errorf("datadir: %w", err)
-	}
-	j.size += int64(f.Size())
-	j.allocated = max(j.allocated, from+int64(n))
+	f.lastDurable = f.number
+	j.end += f.Size()
 	j.lastBlock = append(j.lastBlock[:0], f.b[len(f.b)&^(vfs.BlockSize-1):]...)
 	return nil
 }
 
-// seal fills in the frame's header.
-func (f *Frame) seal(number uint64) {
-	b := f.b[f.start:]
-	b[frameHeaderBytes] = journalVersion
-	binary.BigEndian.PutUint64(b[frameHeaderBytes+1:], number)
-	binary.BigEndian.PutUint32(b, uint32(len(b)-frameHeaderBytes))
-	binary.BigEndian.PutUint32(b[4:], crc32.Checksum(b[frameHeaderBytes:], castagnoli))
+func (j *JournalFile) writeDurably(blocks []byte, at int64) error {
+	if _, err := j.writer.WriteAt(blocks, at); err != nil {
+		return err
+	}
+	return j.file.Sync()
 }
 
-func (j *JournalFile) create() error {
+// Recycle durably discards the file's frames, and leaves their bytes for the next frames to overwrite. It erases what is
+// left of the frames that the previous call discarded, so a second call erases the whole file. files is the number of
+// files in the journal, and writeSize returns how many bytes of zeros to write at once. After an error, the file must
+// not be written until Recycle succeeds.
+func (j *JournalFile) Recycle(files int, writeSize func() int64) error {
+	if err := j.recycle(files, writeSize); err != nil {
+		return fmt.Errorf("datadir: journal: %w", err)
+	}
+	return nil
+}
+
+func (j *JournalFile) recycle(files int, writeSize func() int64) error {
+	if err := j.allocate(writeSize); err != nil {
+		return err
+	}
+	if err := j.writeZeros(wholeBlocks(j.end), j.usedEnd, writeSize); err != nil {
+		return err
+	}
+	j.salt = rand.Uint64()
+	block := vfs.AlignedBuffer(nil, vfs.BlockSize)[:vfs.BlockSize]
+	journalHeader{j.salt, uint64(j.size), uint64(files)}.put(block)
+	if err := j.writeDurably(block, 0); err != nil {
+		return err
+	}
+	j.end, j.usedEnd, j.lastBlock = vfs.BlockSize, wholeBlocks(j.end), nil
+	return nil
+}
+
+// allocate creates the file, also if it was deleted or shortened while in use. The file is durable before it gets a
+// header, so a header that does not match it is never the result of a crash.
+func (j *JournalFile) allocate(writeSize func() int64) error {
 	if j.file != nil {
-		return nil
+		if info, err := j.dir.fs.Stat(j.path); !errors.Is(err, fs.ErrNotExist) && (err != nil || info.Size == j.size) {
+			return err
+		}
+		j.Close()
 	}
 	f, err := j.dir.fs.Create(j.path)
 	if err != nil {
 		return err
 	}
-	if err := j.dir.fs.SyncDir(j.dir.path); err != nil {
-		return errors.Join(err, f.Close())
-	}
 	j.file, j.writer = f, vfs.NewDirectWriter(f)
+	f.Reserve(j.size) // Best effort: a contiguous file takes each frame in one operation.
+	if err := cmp.Or(j.writeZeros(0, j.size, writeSize), f.Sync(), j.dir.fs.SyncDir(j.dir.path)); err != nil {
+		j.Close()
+		return err
+	}
 	return nil
 }
 
-// Recycle discards all frames like Truncate, but keeps the file's blocks for the next frames to overwrite. Freeing them
-// can stall the disk for tens of milliseconds, especially if it is mounted with the discard option.
-func (j *JournalFile) Recycle() error {
-	if j.file == nil {
-		return nil
-	}
-	if _, err := j.writer.WriteAt(vfs.AlignedBuffer(nil, vfs.BlockSize)[:vfs.BlockSize], 0); err != nil {
-		return j.Truncate() // On a copy-on-write file system, even an overwrite needs space.
-	}
-	j.size, j.lastBlock = 0, nil
-	return j.file.Sync()
-}
-
-// Truncate discards all frames. It keeps the file, because a vanishing file would break a concurrent copy of the
-// directory.
-func (j *JournalFile) Truncate() error {
-	if j.file == nil {
-		return nil
-	}
-	if err := j.file.Truncate(0); err != nil {
-		return fmt.Errorf("datadir: %w", err)
-	}
-	j.size, j.allocated, j.lastBlock = 0, 0, nil
-	return errors.Join(j.file.Sync(), j.Close())
-}
-
-// Close closes the file. Only an empty file may be written again.
-func (j *JournalFile) Close() error {
-	f := j.file
-	if j.file = nil; f == nil {
-		return nil
-	}
-	return f.Close()
-}
-
-// RemoveJournal removes both files, durably.
-func (d *Dir) RemoveJournal() error {
-	removed := false
-	for i := range 2 {
-		err := d.fs.Remove(d.journalPath(i))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("datadir: %w", err)
+func (j *JournalFile) writeZeros(from, to int64, writeSize func() int64) error {
+	var zeros []byte
+	for from < to {
+		n := min(to-from, wholeBlocks(writeSize()), maxZeroWrite)
+		zeros = vfs.AlignedBuffer(zeros, int(n))
+		if _, err := j.writer.WriteAt(zeros[:n], from); err != nil {
+			return err
 		}
-		removed = removed || err == nil
+		from += n
+	}
+	return nil
+}
+
+// Close closes the file. There is no error to report, because every write was synced.
+func (j *JournalFile) Close() {
+	if j.file != nil {
+		j.file.Close()
+		j.file = nil
+	}
+}
+
+// RemoveJournal durably removes the journal, which no log may rely on. The first file announces the removal and goes
+// last, so that a crash in between does not look like the loss of a file.
+func (d *Dir) RemoveJournal() error {
+	err := d.announceJournalRemoval()
+	if err == nil || errors.Is(err, fs.ErrNotExist) || vfs.IsNoSpace(err) {
+		if err = d.removeJournalFiles(1, MaxJournalFiles); err == nil {
+			err = d.removeJournalFiles(0, 1)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("datadir: journal: %w", err)
+	}
+	return nil
+}
+
+func (d *Dir) announceJournalRemoval() error {
+	f, err := d.fs.OpenWrite(d.journalPath(0))
+	if err != nil {
+		return err
+	}
+	header := make([]byte, entriesAt)
+	journalHeader{}.put(header)
+	_, err = f.WriteAt(header, 0)
+	return cmp.Or(err, f.Sync(), f.Close())
+}
+
+func (d *Dir) removeJournalFiles(from, to int) error {
+	removed := false
+	for i := from; i < to; i++ {
+		if _, err := d.fs.Stat(d.journalPath(i)); errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if err := d.fs.Remove(d.journalPath(i)); err != nil {
+			return err
+		}
+		removed = true
 	}
 	if !removed {
 		return nil
 	}
-	return d.SyncEntries()
+	return d.fs.SyncDir(d.path)
 }

@@ -6,7 +6,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -27,120 +26,110 @@ type JournalKey struct {
 type JournalContents struct {
 	// Entries are the intact entries of each log, the oldest first.
 	Entries map[JournalKey][]commitlog.JournalEntry
-	// Damage names the places where entries that were once durable are missing. They may belong to any log. A frame
+	// Damage names a place where entries that were once durable may be missing. They may belong to any log. A frame
 	// that a crash tore before it was acknowledged is not damage.
 	Damage error
 }
 
 // ReadJournal reads the journal. It fails only if a file cannot be read or was written by a later release.
 func (d *Dir) ReadJournal() (JournalContents, error) {
-	var files [2][]byte
+	files := make([][]byte, MaxJournalFiles)
 	for i := range files {
 		var err error
-		if files[i], err = vfs.ReadFile(d.fs, d.journalPath(i), 2*MaxJournalBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if files[i], err = vfs.ReadFile(d.fs, d.journalPath(i), maxJournalBytes); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return JournalContents{}, fmt.Errorf("datadir: %w", err)
 		}
 	}
-	entries, damage, err := parseJournal(files[:]...)
+	contents, err := parseJournal(files...)
 	if err != nil {
 		return JournalContents{}, fmt.Errorf("datadir: %s: %w", filepath.Join(d.path, journalFile+"*"), err)
 	}
-	return JournalContents{entries, damage}, nil
+	return contents, nil
 }
 
-func frameNumber(frame []byte) uint64 { return binary.BigEndian.Uint64(frame[frameHeaderBytes+1:]) }
-
-// frameAt returns the intact frame at the start of b, or nil.
-func frameAt(b []byte) []byte {
-	if len(b) < frameEntriesOffset {
-		return nil
-	}
-	n := frameHeaderBytes + int64(binary.BigEndian.Uint32(b))
-	if n < frameEntriesOffset || n > int64(len(b)) || crc32.Checksum(b[frameHeaderBytes:n], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
-		return nil
-	}
-	return b[:n]
-}
-
-// follows reports whether a frame was written after the one with the given number. Otherwise it is from before the file
-// was recycled.
-func follows(frame []byte, number uint64) bool { return frameNumber(frame)-number-1 < maxNumberGap }
-
-// findFrame returns the position of the first frame in b that follows the one with the given number, or -1.
-func findFrame(b []byte, number uint64) int {
-	// Nearby numbers have the same high bytes, but for a carry.
-	for _, n := range slices.Compact([]uint64{number >> 32, (number + maxNumberGap) >> 32}) {
-		mark := binary.BigEndian.AppendUint32([]byte{journalVersion}, uint32(n))
-		for at := frameHeaderBytes; at < len(b); at++ {
-			i := bytes.Index(b[at:], mark)
-			if i < 0 {
-				break
-			}
-			at += i
-			if rest := b[at-frameHeaderBytes:]; len(rest) >= frameEntriesOffset && follows(rest, number) && frameAt(rest) != nil {
-				return at - frameHeaderBytes
-			}
+// parseJournal takes the contents of the files by index, with nil for a missing one.
+func parseJournal(files ...[]byte) (JournalContents, error) {
+	read := legacyFramesOf
+	count := uint64(0)
+	for _, b := range files {
+		if first := checksummed(b); first != nil && first[versionAt] > journalVersion {
+			return JournalContents{}, fmt.Errorf("unsupported journal version %d: run the release that wrote it", first[versionAt])
 		}
+		h, ok := headerOf(b)
+		if ok && h.files == 0 {
+			return JournalContents{}, nil
+		}
+		count = max(count, h.files)
 	}
-	return -1
+	if count > 0 || !slices.ContainsFunc(files, isLegacyJournalFile) {
+		read = framesOf
+	}
+	var frames []storedFrame
+	var damage error
+	for i, b := range files {
+		some, damaged := read(b)
+		if _, hasHeader := headerOf(b); damaged || !hasHeader && uint64(i) < count {
+			damage = fmt.Errorf("%s%d was %w", journalFile, i, ErrDamaged)
+		}
+		frames = append(frames, some...)
+	}
+	slices.SortFunc(frames, func(a, b storedFrame) int { return cmp.Compare(a.number, b.number) })
+	entries, err := entriesOf(frames)
+	return JournalContents{entries, cmp.Or(damage, missingFrame(frames))}, err
 }
 
 // framesOf returns the frames of one file. A frame is synced before the next is written, so anything but a frame before
 // the last one is damage.
-func framesOf(b []byte) (frames [][]byte, damaged bool) {
-	for len(b) >= frameEntriesOffset {
-		last := frameNumber(b) // Before the first intact frame, only this header tells which numbers are current.
-		if len(frames) > 0 {
-			last = frameNumber(frames[len(frames)-1])
+func framesOf(file []byte) (frames []storedFrame, damaged bool) {
+	h, ok := headerOf(file)
+	b := file[min(len(file), vfs.BlockSize):]
+	if !ok {
+		first, ok := frameAt(b)
+		if !ok {
+			return nil, false // A crash may have interrupted the creation of the file.
 		}
-		if frame := frameAt(b); frame != nil && (len(frames) == 0 || follows(frame, last)) {
-			frames, b = append(frames, frame), b[len(frame):]
+		h.salt = first.salt
+	}
+	damaged = h.size != uint64(len(file))
+	mark := binary.BigEndian.AppendUint64([]byte{journalVersion}, h.salt)
+	for at, expected := 0, 0; at+entriesAt <= len(b); {
+		skipped := bytes.Index(b[at+versionAt:], mark)
+		if skipped < 0 {
+			break
+		}
+		at += skipped
+		f, ok := frameAt(b[at:])
+		if !ok {
+			at++
 			continue
 		}
-		next := findFrame(b, last)
-		if next < 0 {
-			break // These are the zeros after the last frame, or a crash tore this frame before it was acknowledged.
-		}
-		b, damaged = b[next:], true
+		frames, damaged = append(frames, f), damaged || at != expected
+		at += entriesAt + len(f.entries)
+		expected = at
 	}
 	return frames, damaged
 }
 
-func parseJournal(files ...[]byte) (entries map[JournalKey][]commitlog.JournalEntry, damage, err error) {
-	var frames [][]byte
-	for i, b := range files {
-		some, damaged := framesOf(b)
-		if frames = append(frames, some...); damaged {
-			damage = fmt.Errorf("%s%d was %w", journalFile, i, ErrDamaged)
+// missingFrame finds a gap in sorted frames. Files are recycled in the order of their use, so an intact journal has none.
+func missingFrame(frames []storedFrame) error {
+	for i := 1; i < len(frames); i++ {
+		if frames[i].previous > frames[i-1].number {
+			return fmt.Errorf("%s* was %w: frame %d is missing", journalFile, ErrDamaged, frames[i].previous)
 		}
 	}
-	slices.SortFunc(frames, func(a, b []byte) int { return cmp.Compare(frameNumber(a), frameNumber(b)) })
+	return nil
+}
+
+func entriesOf(frames []storedFrame) (map[JournalKey][]commitlog.JournalEntry, error) {
 	all := map[JournalKey][]commitlog.JournalEntry{}
-	for _, frame := range frames {
-		if version := frame[frameHeaderBytes]; version != journalVersion {
-			return nil, nil, fmt.Errorf("unsupported journal version %d: run the release that wrote it", version)
-		}
-		for b := frame[frameEntriesOffset:]; len(b) > 0; {
+	for _, f := range frames {
+		for b := f.entries; len(b) > 0; {
 			key, t, rest, ok := cutEntry(b)
 			if !ok {
-				return nil, nil, ErrDamaged
+				return nil, ErrDamaged
 			}
 			all[key], b = append(all[key], t), rest
 		}
 	}
-	return all, damage, nil
-}
-
-func cutEntry(b []byte) (key JournalKey, t commitlog.JournalEntry, rest []byte, ok bool) {
-	if len(b) < entryHeaderBytes {
-		return key, t, nil, false
-	}
-	batches := entryHeaderBytes + int64(binary.BigEndian.Uint16(b[32:]))
-	end := batches + int64(binary.BigEndian.Uint32(b[34:]))
-	if end > int64(len(b)) {
-		return key, t, nil, false
-	}
-	key = JournalKey{model.Partition{Topic: string(b[entryHeaderBytes:batches]), Index: int32(binary.BigEndian.Uint32(b[16:]))}, model.TopicID(b[:16])}
-	t = commitlog.JournalEntry{From: model.Offset(binary.BigEndian.Uint64(b[20:])), Epoch: model.Epoch(binary.BigEndian.Uint32(b[28:])), Batches: b[batches:end]}
-	return key, t, b[end:], true
+	return all, nil
 }

@@ -4,147 +4,189 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/hex"
-	"hash/crc32"
-	"os"
+	"math/rand/v2"
 	"slices"
-	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
-	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/vfs"
-	"github.com/barnabas-log/barnabas/model"
 )
 
-// framed prefixes a body with its length and checksum.
-func framed(body []byte) []byte {
-	b := binary.BigEndian.AppendUint32(nil, uint32(len(body)))
-	return append(binary.BigEndian.AppendUint32(b, crc32.Checksum(body, castagnoli)), body...)
+// testJournal writes entries for the log with the zero JournalKey.
+type testJournal struct {
+	*Dir
+	t     testing.TB
+	files []*JournalFile
+	frame Frame
 }
 
-// frameOf builds a frame as docs/formats specifies it: a version, a number, and a one-byte entry for x-3 that holds
-// that number.
-func frameOf(version, number string) []byte {
-	body, _ := hex.DecodeString(version + "00000000000000" + number +
-		"070000000000000000000000000000ff" + "00000003" + "0000000000000009" + "ffffffff" + "0001" + "00000001" + "78" + number)
-	return framed(body)
-}
+func oneBlock() int64 { return vfs.BlockSize }
 
-func TestParseJournal(t *testing.T) {
-	f := func(want []byte, wantErr string, files ...[]byte) {
-		t.Helper()
-		got, _, err := parseJournal(files...)
-		if err != nil && (wantErr == "" || !strings.Contains(err.Error(), wantErr)) || err == nil && wantErr != "" {
-			t.Fatalf("%v, want %q", err, wantErr)
-		}
-		var entries []commitlog.JournalEntry
-		for _, n := range want {
-			entries = append(entries, commitlog.JournalEntry{From: 9, Epoch: model.NoEpoch, Batches: []byte{n}})
-		}
-		if diff := cmp.Diff(entries, got[JournalKey{model.Partition{Topic: "x", Index: 3}, model.TopicID{0: 7, 15: 0xff}}]); diff != "" {
-			t.Error(diff)
-		}
-	}
-	one, two, three := frameOf("01", "01"), frameOf("01", "02"), frameOf("01", "03")
-	f([]byte{1, 2, 3}, "", three, slices.Concat(one, two))
-	for n := range two {
-		f([]byte{1}, "", slices.Concat(one, two[:n]))
-		f([]byte{1}, "", slices.Concat(one, two[:n], make([]byte, 100)))
-	}
-	// What is left over in a recycled file does not continue the numbers: an older frame, or a record that imitates one.
-	imitation := slices.Clone(three[frameHeaderBytes:])
-	imitation[2] = 1
-	f([]byte{2}, "", slices.Concat(two, one))
-	f([]byte{2}, "", slices.Concat(two, two))
-	f([]byte{2}, "", slices.Concat(two, framed(imitation)))
-	f([]byte{1, 3}, "", slices.Concat(one, three))
-	f(nil, "unsupported journal version 2", frameOf("02", "01"))
-	f(nil, ErrDamaged.Error(), framed(one[frameHeaderBytes:len(one)-1]))
-}
-
-// A damaged frame does not hide the later ones, and is told apart from a torn last frame.
-func TestDamagedJournal(t *testing.T) {
-	one, two, three := frameOf("01", "01"), frameOf("01", "02"), frameOf("01", "03")
-	whole := slices.Concat(one, two, three)
-	for bit := 8 * len(one); bit < 8*len(whole); bit++ {
-		b := slices.Clone(whole)
-		b[bit/8] ^= 1 << (bit % 8)
-		got, damage, err := parseJournal(b)
-		entries := got[JournalKey{model.Partition{Topic: "x", Index: 3}, model.TopicID{0: 7, 15: 0xff}}]
-		if isLast := bit/8 >= len(one)+len(two); err != nil || len(entries) != 2 || (damage == nil) != isLast {
-			t.Fatalf("bit %d: %d entries, damage %v, error %v", bit, len(entries), damage, err)
-		}
+func (j *testJournal) ok(err error) {
+	j.t.Helper()
+	if err != nil {
+		j.t.Fatal(err)
 	}
 }
 
-// Frames are written as whole blocks, directly where the file system allows it. They must follow each other without a
-// gap, whatever their sizes, also after the file was emptied.
+func newTestJournal(t testing.TB, fs vfs.FS, path string, files int, size int64) *testJournal {
+	j := &testJournal{Dir: &Dir{fs: fs, path: path}, t: t}
+	for i := range files {
+		f, err := j.CreateJournalFile(i, size, oneBlock)
+		j.ok(err)
+		t.Cleanup(f.Close)
+		j.files = append(j.files, f)
+	}
+	return j
+}
+
+func (j *testJournal) write(file int, batches string) {
+	j.frame.Reset(j.files[file])
+	j.frame.b = append(j.frame.b, make([]byte, entryHeaderBytes-4)...)
+	j.frame.b = append(binary.BigEndian.AppendUint32(j.frame.b, uint32(len(batches))), batches...)
+	j.ok(j.files[file].Write(&j.frame))
+}
+
+func (j *testJournal) contents() (files [][]byte) {
+	for _, f := range j.files {
+		b, err := vfs.ReadFile(j.fs, f.path, maxJournalBytes)
+		j.ok(err)
+		files = append(files, b)
+	}
+	return files
+}
+
+// parse returns the concatenated batches, and whether the journal is damaged.
+func (j *testJournal) parse(files [][]byte) (batches string, damaged bool) {
+	c, err := parseJournal(files...)
+	j.ok(err)
+	for _, e := range c.Entries[JournalKey{}] {
+		batches += string(e.Batches)
+	}
+	return batches, c.Damage != nil
+}
+
+// The files have the bytes that docs/formats/data-directory.md specifies.
+func TestJournalFormat(t *testing.T) {
+	j := newTestJournal(t, vfs.NewMem(), "/", 1, 2*vfs.BlockSize)
+	j.write(0, "a")
+	file := j.contents()[0]
+	frame := func(fields string) []byte {
+		b, _ := hex.DecodeString("02" + hex.EncodeToString(file[9:17]) + fields)
+		return append(framed(b), make([]byte, vfs.BlockSize-8-len(b))...)
+	}
+	entry := hex.EncodeToString(make([]byte, 34)) + "00000001" + "61"
+	if !bytes.Equal(file, slices.Concat(frame("0000000000002000"+"0000000000000001"), frame("0000000000000001"+"0000000000000000"+entry))) {
+		t.Errorf("header %x, frame %x", file[:40], file[vfs.BlockSize:][:80])
+	}
+}
+
+// Frames are written as whole blocks, directly where the file system allows it. They follow each other whatever their
+// sizes. Recycling discards them, and recycling again erases them.
 func TestJournalFileOnRealDisk(t *testing.T) {
-	d := &Dir{fs: vfs.OS{}, path: t.TempDir()}
-	files := d.JournalFiles()
-	file := &files[0]
-	defer file.Close()
-	var frame Frame
-	for range 2 {
-		var want []byte
-		for i, size := range []int{1, 100, vfs.BlockSize - 3*frameEntriesOffset - 101, vfs.BlockSize, 7, zeroFill + 1, smallFrame, 1 << 20, 3} {
-			frame.Reset(file)
-			frame.b = append(frame.b, bytes.Repeat([]byte{byte(i + 1)}, size)...)
-			if err := file.Write(&frame, uint64(i)); err != nil {
-				t.Fatal(err)
-			}
-			body := append([]byte{journalVersion, 0, 0, 0, 0, 0, 0, 0, byte(i)}, bytes.Repeat([]byte{byte(i + 1)}, size)...)
-			want = append(want, framed(body)...)
-			got, err := os.ReadFile(file.path)
-			if err != nil || !bytes.Equal(bytes.TrimRight(got, "\x00"), want) || file.Size() != int64(len(want)) {
-				t.Fatalf("frame %d: the file has %d bytes, want %d and then zeros; error %v", i, len(got), len(want), err)
+	const overhead = entriesAt + entryHeaderBytes
+	j := newTestJournal(t, vfs.OS{}, t.TempDir(), 1, 256<<10)
+	for _, sizes := range [][]int{{1, 100, vfs.BlockSize - 3*overhead - 101, vfs.BlockSize, 7, 200 << 10, 3}, {1}, {}} {
+		want := ""
+		for i, size := range sizes {
+			batches := string(bytes.Repeat([]byte{byte('a' + i)}, size))
+			j.write(0, batches)
+			want += batches
+		}
+		if got, damaged := j.parse(j.contents()); got != want || damaged {
+			t.Fatalf("%d bytes, want %d; damaged: %t", len(got), len(want), damaged)
+		}
+		j.ok(j.files[0].Recycle(1, oneBlock))
+	}
+	if b := j.contents()[0]; len(b) != 256<<10 || len(bytes.TrimRight(b, "\x00")) > entriesAt || !j.files[0].IsErased() {
+		t.Errorf("the file has %d bytes, and is not erased", len(b))
+	}
+}
+
+// Whatever happens to one file, the loss of any frame but the last is reported, and the other frames are used.
+func TestDamagedJournal(t *testing.T) {
+	j := newTestJournal(t, vfs.NewMem(), "/", 4, 2*vfs.BlockSize)
+	unused := j.contents()
+	for i, file := range []int{1, 1, 0, 0, 2, 2} {
+		j.write(file, "abcdef"[i:][:1])
+	}
+	intact := j.contents()
+	with := func(file int, b []byte) (string, bool) {
+		return j.parse(slices.Replace(slices.Clone(intact), file, file+1, b))
+	}
+	for file := range 3 {
+		for _, span := range [][2]int{{0, entriesAt}, {vfs.BlockSize, int(j.files[file].end)}} {
+			for bit := 8 * span[0]; bit < 8*span[1]; bit++ {
+				b := slices.Clone(intact[file])
+				b[bit/8] ^= 1 << (bit % 8)
+				if got, damaged := with(file, b); len(got) < 5 || damaged == (got == "abcde") {
+					t.Fatalf("file %d, bit %d: entries %q, damaged: %t", file, bit, got, damaged)
+				}
 			}
 		}
-		if err := file.Truncate(); err != nil {
-			t.Fatal(err)
+		for _, b := range [][]byte{nil, {}, intact[file][:vfs.BlockSize+10]} {
+			if got, damaged := with(file, b); len(got) != 4 || !damaged {
+				t.Errorf("file %d with %d bytes: entries %q, damaged: %t", file, len(b), got, damaged)
+			}
 		}
+	}
+	if got, damaged := with(0, unused[0]); got != "abef" || !damaged {
+		t.Errorf("with an older version of a file: entries %q, damaged: %t", got, damaged)
+	}
+}
+
+// No power failure looks like damage, whether files are being created, written, recycled or removed.
+func TestPowerFailureDoesNotDamageJournal(t *testing.T) {
+	mem, rng := vfs.NewMem(), rand.New(rand.NewPCG(1, 1))
+	j := newTestJournal(t, vfs.NewFaulty(mem, func(o vfs.Op) error {
+		for range 10 {
+			if c, err := (&Dir{fs: mem.CrashClone(rng), path: "/"}).ReadJournal(); err != nil || c.Damage != nil {
+				t.Fatalf("before %s %s: %v, %v", o.Kind, o.Path, err, c.Damage)
+			}
+		}
+		return nil
+	}), "/", 3, 5*vfs.BlockSize)
+	for i := range 7 {
+		j.ok(j.files[i%3].Recycle(3, oneBlock))
+		j.write(i%3, string(bytes.Repeat([]byte("a"), 7000-1000*i)))
+		j.write(i%3, string(bytes.Repeat([]byte("b"), 5000)))
+	}
+	j.ok(j.RemoveJournal())
+	if left, _ := mem.CrashClone(rng).ReadDir("/"); len(left) > 0 {
+		t.Errorf("%v are left", left)
+	}
+}
+
+// A file that is deleted while the broker runs exists again for its next frames.
+func TestDeletedJournalFileIsRecreated(t *testing.T) {
+	j := newTestJournal(t, vfs.NewMem(), "/", 1, 2*vfs.BlockSize)
+	j.ok(j.fs.Remove(j.files[0].path))
+	j.ok(j.files[0].Recycle(1, oneBlock))
+	j.write(0, "a")
+	if got, damaged := j.parse(j.contents()); got != "a" || damaged {
+		t.Errorf("entries %q, damaged: %t", got, damaged)
 	}
 }
 
 // Whether or not its checksums are right, a journal never yields more bytes than it has.
 func FuzzJournal(f *testing.F) {
-	f.Add(frameOf("01", "01")[frameHeaderBytes:])
+	j := newTestJournal(f, vfs.NewMem(), "/", 1, 2*vfs.BlockSize)
+	j.write(0, "a")
+	f.Add(j.contents()[0])
+	f.Add(j.contents()[0][vfs.BlockSize+versionAt : j.files[0].end])
+	f.Add(frameOf("01", "01")[versionAt:])
 	f.Add(frameOf("01", "01"))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		all, _, _ := parseJournal(framed(b), b)
-		n := 0
-		for key, entries := range all {
-			for _, entry := range entries {
-				n += entryHeaderBytes + len(key.Topic) + len(entry.Batches)
+		for _, file := range [][]byte{b, framed(b), append(make([]byte, vfs.BlockSize), framed(b)...)} {
+			c, _ := parseJournal(file)
+			n := 0
+			for key, entries := range c.Entries {
+				for _, entry := range entries {
+					n += entryHeaderBytes + len(key.Topic) + len(entry.Batches)
+				}
 			}
-		}
-		if n > 2*len(b) {
-			t.Errorf("%d bytes of %d", n, len(b))
+			if n > len(b) {
+				t.Errorf("%d bytes of %d", n, len(b))
+			}
 		}
 	})
-}
-
-// In a recycled file, zeros must follow the last frame wherever it ends, because earlier releases rely on them.
-func TestRecycledJournalFileEndsWithZeros(t *testing.T) {
-	files := (&Dir{fs: vfs.OS{}, path: t.TempDir()}).JournalFiles()
-	file := &files[0]
-	defer file.Close()
-	var frame Frame
-	for _, size := range []int{1 << 20, 0, 100, vfs.BlockSize - 1, vfs.BlockSize, 64 << 10} {
-		if size > 0 {
-			frame.Reset(file)
-			frame.b = append(frame.b, bytes.Repeat([]byte{0xff}, size-frameEntriesOffset)...)
-			if err := file.Write(&frame, 1); err != nil {
-				t.Fatal(err)
-			}
-		}
-		got, err := os.ReadFile(file.path)
-		if err != nil || len(got) < 1<<20 || file.Size() != int64(size) || !bytes.Equal(got[size:][:frameHeaderBytes], make([]byte, frameHeaderBytes)) {
-			t.Fatalf("a frame of %d bytes in a file of %d is not followed by zeros; error %v", size, len(got), err)
-		}
-		if err := file.Recycle(); err != nil {
-			t.Fatal(err)
-		}
-	}
 }

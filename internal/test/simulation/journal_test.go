@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -22,15 +21,13 @@ import (
 
 var powerFailureSeeds = flag.Int("blackouts", 2, "number of seeds for TestJournalsSurvivePowerFailures, multiplied by $BARNABAS_WORLDS")
 
-// journalPartitions is enough partitions for one produce request to be synced through the journal.
+// journalPartitions is enough partitions for startup to sync the restored logs together.
 const journalPartitions = 30
 
 // All nodes lose power at once while the latest acknowledged records are only in their journals, and one loses power
 // again during startup. No record is lost, no retried record is duplicated, and transactions, including open ones,
 // end as requested.
 func TestJournalsSurvivePowerFailures(t *testing.T) {
-	// Use one core. Syncs take no time here, so a flusher with its own core might never find many dirty logs at once.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	restored := &restoreCounter{}
 	for seed := range seeds.Each(t, *powerFailureSeeds) {
 		synctest.Test(t, func(t *testing.T) {

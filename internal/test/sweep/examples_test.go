@@ -75,6 +75,17 @@ func (c *cluster) flipInBatch(segment file, batch, at int, bit byte) (offsets of
 	return offsets
 }
 
+// removeJournals leaves the recent batches of killed nodes only in their segments, where large batches are too.
+func (c *cluster) removeJournals() {
+	for node := range nodeCount {
+		for _, name := range walk(c.machines.Disk(node), dataDir) {
+			if strings.HasPrefix(path.Base(name), "barnabas-journal-") {
+				c.remove(file{node, name})
+			}
+		}
+	}
+}
+
 func (c *cluster) startAndHeal() error {
 	c.start(allNodes...)
 	return c.mustHeal()
@@ -88,6 +99,7 @@ func TestKnownDamage(t *testing.T) {
 	t.Run("UnopenableReplicaIsRebuilt", testUnopenableReplicaIsRebuilt)
 	t.Run("TransactionIndexBit", testTransactionIndexBit)
 	t.Run("FailedWritebackThenPowerCut", testFailedWritebackThenPowerCut)
+	t.Run("SoleReplicaIsRepairedFromJournal", testSoleReplicaIsRepairedFromJournal)
 	t.Run("SoleReplicaKeepsIntactBatches", testSoleReplicaKeepsIntactBatches)
 	t.Run("RemoteStateRemoved", testRemoteStateRemoved)
 }
@@ -97,6 +109,7 @@ func testBaseOffsetBitOnFollower(t *testing.T) {
 	l := loadEvents(t, 1, 2, 3)
 	for _, batch := range []int{12, 24} {
 		example(t, l, kill, func(c *cluster) error {
+			c.removeJournals()
 			c.flipInBatch(eventsSegment(0), batch, inBaseOffset, 1)
 			return c.startAndHeal()
 		})
@@ -106,6 +119,7 @@ func testBaseOffsetBitOnFollower(t *testing.T) {
 // No replica is intact, but every batch is intact on two of them.
 func testOneBitPerNode(t *testing.T) {
 	example(t, loadEvents(t, 1, 2, 3), kill, func(c *cluster) error {
+		c.removeJournals()
 		for node := range nodeCount {
 			c.flipInBatch(eventsSegment(node), 8+4*node, inRecords, 1)
 		}
@@ -117,6 +131,7 @@ func testIntactReplicaIsLate(t *testing.T) {
 	l := loadEvents(t, 1, 2)
 	for damaged := range 2 {
 		example(t, l, kill, func(c *cluster) error {
+			c.removeJournals()
 			c.flipInBatch(eventsSegment(damaged), 8, inRecords, 1)
 			c.start(damaged, 2)
 			time.Sleep(30 * time.Second)
@@ -203,25 +218,30 @@ func testTransactionIndexBit(t *testing.T) {
 
 // After the restart, the page cache still has the batch that never reached the disk.
 func testFailedWritebackThenPowerCut(t *testing.T) {
-	example(t, loadEvents(t, 1), stop, func(c *cluster) error {
+	l := loadEvents(t, 1)
+	failSyncThenCutPower(t, l, path.Join(dataDir, "barnabas-journal-"))
+	failSyncThenCutPower(t, l, eventsSegment(0).path) // This sync follows the acknowledgement by up to 5 s.
+}
+
+func failSyncThenCutPower(t *testing.T, l *loaded, pathPrefix string) {
+	example(t, l, stop, func(c *cluster) error {
 		c.start(allNodes...)
 		if err := c.awaitISR(); err != nil {
 			return err
 		}
 		var written, failed atomic.Bool
 		c.machines.SetFault(0, func(op vfs.Op) error {
-			inSegment := op.Path == eventsSegment(0).path
-			if inSegment && op.Kind == vfs.OpWrite {
+			if op.Path == eventsSegment(0).path && op.Kind == vfs.OpWrite {
 				written.Store(true)
 			}
-			if (inSegment && op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncFS) && written.Load() && !failed.Swap(true) {
+			if (strings.HasPrefix(op.Path, pathPrefix) && op.Kind == vfs.OpSync || op.Kind == vfs.OpSyncFS) && written.Load() && !failed.Swap(true) {
 				return vfs.ErrWriteback
 			}
 			return nil
 		})
 		var restart sync.WaitGroup
 		restart.Go(func() {
-			time.Sleep(2 * time.Second)
+			time.Sleep(7 * time.Second)
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.end(kill, 0)
@@ -239,12 +259,26 @@ func testFailedWritebackThenPowerCut(t *testing.T) {
 	})
 }
 
+func testSoleReplicaIsRepairedFromJournal(t *testing.T) {
+	example(t, loadEvents(t, 1), kill, func(c *cluster) error {
+		c.flipInBatch(eventsSegment(0), 8, inRecords, 1)
+		c.start(allNodes...)
+		return inOrder(c.awaitISR, c.check)
+	})
+}
+
 // The damaged batch is lost. The node says so, and serves the batches around it.
 func testSoleReplicaKeepsIntactBatches(t *testing.T) {
 	l := loadEvents(t, 1)
 	for _, how := range []ending{kill, powerCut, stop} {
 		example(t, l, how, func(c *cluster) error {
-			c.topics[0].sacrificed = c.flipInBatch(eventsSegment(0), 8, inRecords, 1)
+			batch := 8
+			if how == powerCut {
+				batch = 2 // The recent batches may be only in the journal.
+			} else {
+				c.removeJournals()
+			}
+			c.topics[0].sacrificed = c.flipInBatch(eventsSegment(0), batch, inRecords, 1)
 			c.start(allNodes...)
 			if err := inOrder(c.awaitISR, c.check, func() error { return c.write(1) }, c.check); err != nil {
 				return err

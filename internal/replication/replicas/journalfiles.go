@@ -1,0 +1,133 @@
+package replicas
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// This file has the writeback's side of the journal: it adds files and recycles them.
+
+const (
+	// The first file has minJournalFileBytes, so that it is ready at once. Each further file doubles the journal, until the
+	// files are so large that fullJournalFiles of them would reach the limit.
+	minJournalFileBytes = 32 << 10
+	fullJournalFiles    = 16
+	// journalMaxAge is how long after its first frame the logs of a file are synced at the latest.
+	journalMaxAge = time.Minute
+	// journalEraseAge is how long a free file keeps its discarded records, which may have been deleted from their logs.
+	// Under load, new frames overwrite them sooner.
+	journalEraseAge = 2 * time.Minute
+)
+
+func (j *journal) maxFileBytes() int64 { return max(j.limit/fullJournalFiles, minJournalFileBytes) }
+
+// usage returns the sizes in bytes of the used and the free files, and the number of all files.
+func (j *journal) usage() (used, free int64, files int) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, f := range j.mu.used {
+		used += f.Size()
+	}
+	for _, f := range j.mu.free {
+		free += f.Size()
+	}
+	return used, free, len(j.mu.used) + len(j.mu.free)
+}
+
+// grow adds a file if the free ones are running out, or if an entry of the given size is waiting for one. It reports
+// whether it did.
+func (j *journal) grow(waitingBytes int64) (bool, error) {
+	d := j.disk
+	used, free, files := j.usage()
+	size := min(max(used+free, minJournalFileBytes, 2*waitingBytes), j.maxFileBytes())
+	wanted := waitingBytes > 0 || free < size/2 && d.partitionCount.Load() > 0
+	if !wanted || used+free+size > j.limit || files == datadir.MaxJournalFiles || d.dir.RejectsAppends() || d.dir.LowOnSpace() {
+		return false, nil
+	}
+	f, err := d.dir.CreateJournalFile(files, size, d.writeback.window)
+	if err != nil {
+		return false, err
+	}
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.mu.free = append(j.mu.free, &journalFile{JournalFile: f, endOffsets: map[*commitlog.Log]model.Offset{}})
+	return true, nil
+}
+
+// oldest returns the file to recycle next, or nil, and whether it has reached journalMaxAge.
+func (j *journal) oldest(now time.Time) (f *journalFile, aged bool) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	mustErase := func(f *journalFile) bool { return !f.IsErased() && now.Sub(f.since).Abs() >= journalEraseAge }
+	if i := slices.IndexFunc(j.mu.free, mustErase); i >= 0 { // Recycling a file again erases it.
+		j.mu.used = slices.Insert(j.mu.used, 0, j.mu.free[i])
+		j.mu.free = slices.Delete(j.mu.free, i, i+1)
+	}
+	if len(j.mu.used) == 0 {
+		return nil, false
+	}
+	f = j.mu.used[0]
+	if aged = now.Sub(f.since).Abs() >= journalMaxAge; aged && f == j.mu.current {
+		j.mu.current = nil
+	}
+	if f == j.mu.current || f == j.mu.writing {
+		return nil, false
+	}
+	return f, aged
+}
+
+// recycle frees the file that oldest returned.
+func (j *journal) recycle(f *journalFile) error {
+	_, _, files := j.usage()
+	if err := f.Recycle(files, j.disk.writeback.window); err != nil {
+		return err
+	}
+	now := j.disk.owner.opts.Now()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	f.since, f.endOffsets = now, map[*commitlog.Log]model.Offset{}
+	j.mu.used, j.mu.free = slices.Delete(j.mu.used, 0, 1), append(j.mu.free, f)
+	return nil
+}
+
+// unsyncedLogs returns up to n logs that rely on the file and can be synced.
+func (f *journalFile) unsyncedLogs(n int) (logs []*commitlog.Log) {
+	for l, end := range f.endOffsets {
+		switch err := l.Err(); {
+		case len(logs) == n:
+			return logs
+		case l.IsSyncedBelow(end) || errors.Is(err, commitlog.ErrClosed): // A closed log was deleted, or has moved.
+			delete(f.endOffsets, l)
+		case err == nil:
+			logs = append(logs, l)
+		}
+	}
+	return logs
+}
+
+// isNeeded reports whether any log relies on the file. An offline log does until it is rebuilt or the broker restarts.
+func (f *journalFile) isNeeded() bool { return len(f.unsyncedLogs(1)) > 0 || len(f.endOffsets) > 0 }
+
+// takeLargeLog returns one of the logs that the flusher found large, or nil.
+func (j *journal) takeLargeLog() *commitlog.Log {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for l := range j.mu.large {
+		delete(j.mu.large, l)
+		return l
+	}
+	return nil
+}
+
+// isBusy reports whether producers are using the journal, so that background writes must be paced.
+func (j *journal) isBusy() bool {
+	now := j.disk.owner.opts.Now()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return now.Sub(j.mu.lastWrite).Abs() < time.Second
+}

@@ -1,0 +1,167 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+)
+
+const (
+	// writebackBytes is how much journaled data a log collects before it is synced on its own. It limits the wait of
+	// producers when the log rolls, because that syncs it too.
+	writebackBytes = 4 << 20
+	// pacedLogs is how many logs share one commit of the file system's metadata at the smallest window. With more, the
+	// first would have grown again by the time that the last is written, and would need a commit of their own.
+	pacedLogs = 8
+	// The window doubles windowDoublings times while the second half of the journal fills.
+	windowDoublings = 5
+	maxWindow       = commitlog.MinWindow << windowDoublings
+)
+
+// writeback keeps free files ready for a disk's journal. It syncs the logs that rely on the journal as late as it can, so
+// that their writes are large, and paces those writes so that acknowledgements go first.
+type writeback struct {
+	disk *disk
+	wake chan struct{}
+	// turn holds a value during each step. The flusher takes steps itself if it runs out of room, and then sets urgent.
+	turn   chan struct{}
+	urgent atomic.Bool
+}
+
+func (w *writeback) init(d *disk) {
+	w.disk, w.wake, w.turn = d, make(chan struct{}, 1), make(chan struct{}, 1)
+}
+
+func (w *writeback) signal() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// run does the work that is due whenever it is signaled, until ctx ends.
+func (w *writeback) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.wake:
+			w.catchUp(ctx, w.disk.owner.opts.Now)
+		}
+	}
+}
+
+func (w *writeback) catchUp(ctx context.Context, now func() time.Time) {
+	for progress := true; progress && ctx.Err() == nil; {
+		w.turn <- struct{}{}
+		progress = w.step(now(), 0)
+		<-w.turn
+	}
+}
+
+// makeRoom is [journal.claimFile] for when no file is free. It returns nil if none can be freed or added.
+func (w *writeback) makeRoom(size int64) *journalFile {
+	w.urgent.Store(true)
+	defer w.urgent.Store(false)
+	w.turn <- struct{}{}
+	defer func() { <-w.turn }()
+	for {
+		if f := w.disk.journal.claimFile(size); f != nil || !w.step(w.disk.owner.opts.Now(), size) {
+			return f
+		}
+	}
+}
+
+// step does one piece of work, and reports whether there was one. waitingBytes is the size of an entry that has no room.
+func (w *writeback) step(now time.Time, waitingBytes int64) bool {
+	j := &w.disk.journal
+	oldest, aged := j.oldest(now)
+	recyclable := oldest != nil && !oldest.isNeeded()
+	if !j.isUsable() { // Checked after the logs, because a sync that follows a failed one may falsely succeed.
+		return false
+	}
+	if recyclable {
+		return w.succeeded(j.recycle(oldest))
+	}
+	if grew, err := j.grow(waitingBytes); w.succeeded(err) && grew {
+		return true
+	}
+	if used, _, _ := j.usage(); oldest != nil && (aged || used > j.limit/2 || waitingBytes > 0) && w.syncSomeLogs(oldest) {
+		return true
+	}
+	l := j.takeLargeLog()
+	if l != nil && l.UnsyncedBytes() >= writebackBytes { // The flusher queues a log again while it is being synced.
+		w.succeeded(w.syncPaced([]*commitlog.Log{l}))
+	}
+	return l != nil
+}
+
+// succeeded reports whether err is nil, and otherwise handles it. The work is tried again within a second.
+func (w *writeback) succeeded(err error) bool {
+	if err != nil && !isShortage(err) && w.disk.failure() == nil {
+		w.disk.owner.opts.Log.Error("cannot maintain the journal", "dir", w.disk.dir.Path(), "err", err)
+		w.disk.checkDiskError(err)
+	}
+	return err == nil
+}
+
+// syncSomeLogs syncs the next logs that rely on a file, and reports whether it did.
+func (w *writeback) syncSomeLogs(f *journalFile) bool {
+	if !w.disk.journal.isBusy() {
+		logs := f.unsyncedLogs(len(f.endOffsets))
+		return len(logs) > 0 && w.succeeded(w.syncAtOnce(logs))
+	}
+	logs := f.unsyncedLogs(w.batchSize())
+	n := 0
+	for bytes := int64(0); n < len(logs) && bytes < writebackBytes; n++ { // No file is added or recycled meanwhile.
+		bytes += logs[n].UnsyncedBytes()
+	}
+	return n > 0 && w.succeeded(w.syncPaced(logs[:n]))
+}
+
+// window returns how many bytes of background writes may be queued at the disk. They must outpace the frames, and take
+// precedence as the journal fills up.
+func (w *writeback) window() int64 {
+	if w.urgent.Load() {
+		return maxWindow
+	}
+	j := &w.disk.journal
+	used, _, _ := j.usage()
+	doublings := max(2*used-j.limit, 0) * windowDoublings / max(j.limit, 1)
+	return min(max(commitlog.MinWindow<<doublings, 2*j.lastFrameBytes.Load()), maxWindow)
+}
+
+// batchSize returns how many logs to sync together while the journal is busy.
+func (w *writeback) batchSize() int { return pacedLogs * int(w.window()/commitlog.MinWindow) }
+
+func (w *writeback) pacer() *commitlog.Pacer { return &commitlog.Pacer{Window: w.window} }
+
+func (w *writeback) syncPaced(logs []*commitlog.Log) error {
+	return syncLogs(logs, func(syncs []*commitlog.PendingSync) []error { return commitlog.FlushAll(syncs, w.pacer()) })
+}
+
+func (w *writeback) syncAtOnce(logs []*commitlog.Log) error {
+	err := syncLogs(logs, w.disk.flushAtOnce)
+	w.disk.checkDiskError(err)
+	return err
+}
+
+// syncLogs syncs the logs that are online, and returns one of the errors. A log whose sync fails goes offline.
+func syncLogs(logs []*commitlog.Log, flush func([]*commitlog.PendingSync) []error) (failure error) {
+	var online []*commitlog.Log
+	var syncs []*commitlog.PendingSync
+	for _, l := range logs {
+		if s, err := l.BeginSync(); err == nil {
+			online, syncs = append(online, l), append(syncs, &s)
+		}
+	}
+	for i, err := range flush(syncs) {
+		if err := online[i].FinishSync(*syncs[i], err); err != nil && !errors.Is(err, commitlog.ErrClosed) {
+			failure = err
+		}
+	}
+	return failure
+}
