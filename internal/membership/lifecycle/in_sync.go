@@ -43,6 +43,8 @@ func (m *Member) trackInSync(ctx context.Context) {
 			reason = fmt.Sprintf("replicas of this node that are not back in their ISR: %d", behind)
 		} else if m.hasStaleVoter() {
 			reason = "the metadata quorum still lists this node's previous disk as a voter"
+		} else if m.mayFillVacancy() {
+			reason = "the metadata quorum is one voter short, and has not added this node yet"
 		}
 		if m.notInSync.Store(&reason); reason == "" {
 			return
@@ -72,6 +74,15 @@ func (m *Member) hasStaleVoter() bool {
 	return !m.Config.Cluster.Observer && slices.ContainsFunc(m.Quorum.Voters(), func(v raft.Voter) bool {
 		return v.ID == m.self && !v.Directory.IsZero() && v.Directory != m.Dirs.Metadata.Meta().Directory
 	})
+}
+
+// mayFillVacancy reports whether the quorum waits for another voter, and this node could be it. A stale voter is removed
+// before its replacement is added, which leaves an even number of voters in between. A static quorum has no directory
+// IDs, and never changes.
+func (m *Member) mayFillVacancy() bool {
+	voters := m.Quorum.Voters()
+	return !m.Config.Cluster.Observer && len(voters) > 0 && len(voters)%2 == 0 &&
+		!slices.ContainsFunc(voters, func(v raft.Voter) bool { return v.ID == m.self || v.Directory.IsZero() })
 }
 
 // replicaKey identifies a partition by topic ID, so a re-created topic has different keys.

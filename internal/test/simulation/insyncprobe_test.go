@@ -118,11 +118,19 @@ func TestInSyncProbeIgnoresWhatARestartDidNotCause(t *testing.T) {
 // A voter with a new disk reports in sync only when the new directory has replaced the old one in the quorum. The
 // next voter can then be stopped.
 func TestInSyncProbeWaitsForTheVote(t *testing.T) {
+	// The downtime decides how long the quorum has two voters, between the removal and the addition.
+	for downtime := range 3 {
+		replaceDiskAndStopNextVoter(t, time.Duration(downtime)*time.Second)
+	}
+}
+
+func replaceDiskAndStopNextVoter(t *testing.T, downtime time.Duration) {
 	withNetwork(t, func(t *testing.T, c *Cluster) {
 		for i := range 3 {
 			c.prepare(t, append(threeNodeBootstrap(), c.nodeListener("PLAINTEXT", "inter.broker.listener.name=NODES", fmt.Sprint("node.id=", i+1))...))
 		}
 		must(t, c.startTogether(), c.nodes[2].stop())
+		time.Sleep(downtime)
 		c.nodes[2].disk = vfs.NewMem()
 		c.nodes[2].start(1)
 		must(t, c.nodes[2].await())
