@@ -45,6 +45,7 @@ type testCluster struct {
 		nodes   map[model.NodeID]*testNode
 		tracker *metadata.Tracker
 		live    *controller.Liveness
+		rules   controller.Rules
 		fault   func(from, to model.NodeID) error // Nil means no network faults. Called under the lock.
 		fetches int
 		listed  int                  // The number of partitions listed in fetch requests.
@@ -100,7 +101,8 @@ func withCluster(t *testing.T, n int, do func(*testCluster), options ...string) 
 		elr := wire.NewFeatureLevelRecord()
 		elr.Name, elr.FeatureLevel = controller.ELRVersion, 1
 		c.apply(metadata.Record{Message: elr})
-		c.mu.live = controller.NewLiveness(controller.Rules{Config: c.config(1)}, c.mu.tracker.Image(), controllerID, 9*time.Second, time.Now())
+		c.mu.rules = controller.Rules{Config: c.config(1), Logs: controller.NewLogReports(9 * time.Second)}
+		c.mu.live = controller.NewLiveness(c.mu.rules, c.mu.tracker.Image(), controllerID, 9*time.Second, time.Now())
 		ctx, cancel := context.WithCancel(context.Background())
 		c.clock.Go(func() { c.expire(ctx) })
 		defer func() {
@@ -126,12 +128,13 @@ func (c *testCluster) config(id model.NodeID) *config.Broker {
 	return cfg
 }
 
-// expire fences nodes whose heartbeats have stopped.
+// expire fences nodes whose heartbeats have stopped, and elects leaders by the reported logs.
 func (c *testCluster) expire(ctx context.Context) {
 	for ctx.Err() == nil {
 		backoff.Sleep(ctx, 500*time.Millisecond)
 		c.mu.Lock()
 		c.applyLocked(c.mu.live.Expire(c.mu.tracker.Image(), time.Now())...)
+		c.applyLocked(c.mu.rules.ActOnLogReports(c.mu.tracker.Image(), time.Now())...)
 		c.mu.Unlock()
 	}
 }
@@ -253,6 +256,7 @@ func (c *testCluster) sendHeartbeats(ctx context.Context, x *testNode) {
 		q := wire.NewBrokerHeartbeatRequest()
 		q.BrokerID, q.BrokerEpoch, q.CurrentMetadataOffset = int32(x.id), x.epoch, x.metadataEnd.Load()-1
 		if x.alive.Load() {
+			q.ReplicaLogs = x.LogReports()
 			_, _ = c.callController(x, q)
 		}
 		backoff.Sleep(ctx, time.Second)
@@ -327,7 +331,7 @@ func (c *testCluster) callController(from *testNode, q wire.Request) (resp wire.
 		return nil, err
 	}
 	c.mu.Lock()
-	image, rules, now := c.mu.tracker.Image(), controller.Rules{Config: from.cfg}, time.Now()
+	image, rules, now := c.mu.tracker.Image(), c.mu.rules, time.Now()
 	var records []metadata.Record
 	switch q := q.(type) {
 	case *wire.BrokerRegistrationRequest:
@@ -530,7 +534,7 @@ func (c *testCluster) create(name string, partitions int, configs map[string]str
 func (c *testCluster) reassignTo(name string, index int32, to ...model.NodeID) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	records, errs := controller.Rules{Config: c.mu.nodes[1].cfg}.Reassign(c.mu.tracker.Image(), []controller.Reassignment{
+	records, errs := c.mu.rules.Reassign(c.mu.tracker.Image(), []controller.Reassignment{
 		{Partition: model.Partition{Topic: name, Index: index}, Replicas: to},
 	}, false)
 	c.applyLocked(records...)
