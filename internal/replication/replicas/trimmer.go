@@ -57,7 +57,9 @@ type trimmer struct {
 	// begun and done count the bytes of started and completed appends. limit is the value of begun at which the disk
 	// reaches its usage limit. A disk usage check already includes the appends that completed before it. All other
 	// appends are added to its result, so none is missed.
-	begun, done, limit   atomic.Int64
+	begun, done, limit atomic.Int64
+	// blocked is the part of begun whose appends wait for the trimmer, and so have written nothing yet.
+	blocked              atomic.Int64
 	compactedAppendBytes atomic.Int64 // The part of begun that went to compacted logs, for the cleaner.
 	wake                 chan struct{}
 	mu                   struct {
@@ -122,7 +124,11 @@ func (t *trimmer) nextRound() {
 func (t *trimmer) headroom() int64 { return t.limit.Load() - t.begun.Load() }
 
 // endAppend records the end of an append announced by beginAppend.
-func (t *trimmer) endAppend(bytes int) { t.done.Add(int64(bytes)) }
+func (t *trimmer) endAppend(bytes int) {
+	if t.done.Add(int64(bytes)); t.headroom() < 0 {
+		t.signal()
+	}
+}
 
 // compactedAppendBytes returns the bytes of appends to compacted logs since startup, across all disks.
 func (r *Replicas) compactedAppendBytes() (sum int64) {
@@ -140,24 +146,28 @@ func (t *trimmer) beginAppend(cfg *config.Topic, bytes int) {
 		t.compactedAppendBytes.Add(int64(bytes))
 	}
 	left := t.limit.Load() - t.begun.Add(int64(bytes))
-	t.checkHeadroom(left, cfg.SegmentBytes, cfg.Delete)
+	t.checkHeadroom(left, cfg.SegmentBytes, int64(bytes), cfg.Delete)
 }
 
 // addMovedBytes counts the bytes that a move copied to this disk as if they had been appended.
 func (t *trimmer) addMovedBytes(cfg *config.Topic, bytes int) {
 	left := t.limit.Add(-int64(bytes)) - t.begun.Load()
-	t.checkHeadroom(left, cfg.SegmentBytes, true)
+	t.checkHeadroom(left, cfg.SegmentBytes, 0, true)
 }
 
-// checkHeadroom wakes the trimmer when no headroom is left, and may wait for it.
-func (t *trimmer) checkHeadroom(left, segment int64, mayWait bool) {
+// checkHeadroom wakes the trimmer when no headroom is left, and may wait for it to make room for unwritten bytes.
+func (t *trimmer) checkHeadroom(left, segment, unwritten int64, mayWait bool) {
 	if left > 0 || t.percent.Load() == 0 {
 		return
 	}
-	t.signal()
-	if mayWait && left < -segment/2 {
-		t.await(context.Background(), func() bool { return t.headroom() >= -segment/2 })
+	if !mayWait || left >= -segment/2 {
+		t.signal()
+		return
 	}
+	t.blocked.Add(unwritten)
+	defer t.blocked.Add(-unwritten)
+	t.signal()
+	t.await(context.Background(), func() bool { return t.headroom() >= -segment/2 })
 }
 
 // await waits for the trimmer until enough returns true. It reports false on timeout.
@@ -227,7 +237,7 @@ func (t *trimmer) run(ctx context.Context) {
 	}
 }
 
-// enforceLimit deletes segments until usage, including appends in progress, is within the limit and the cleaner has the
+// enforceLimit deletes segments until usage, including the appends that wait, is within the limit and the cleaner has the
 // space it is waiting for.
 func (t *trimmer) enforceLimit(ctx context.Context) {
 	if t.percent.Load() == 0 || t.disk.failure() != nil {
@@ -246,8 +256,10 @@ func (t *trimmer) enforceLimit(ctx context.Context) {
 			return
 		}
 		t.limit.Store(done - over)
+		// The usage may already include an append in progress. The headroom then counts it twice, which may delay another
+		// append but must not delete records. endAppend asks for another check.
+		left := -over - t.blocked.Load()
 		t.nextRound()
-		left := t.headroom()
 		if left >= 0 {
 			t.stuck.Store(false)
 		}

@@ -102,6 +102,24 @@ func TestTrimmerDeletesOldestSegmentsFirst(t *testing.T) {
 	}
 }
 
+// An append that has written its records but has not returned yet counts once.
+func TestTrimmerCountsAppendInProgressOnce(t *testing.T) {
+	w, mems := trimmerFixture(t, 50, "/a")
+	w.start()
+	w.create("x", 1, smallSegments)
+	for range 3 {
+		w.mustAppend("x", 0, 90_000, 1)
+	}
+	w.flush()
+	w.disks[0].trimmer.beginAppend(w.mustPartition("x", 0).Config(), 90_000)
+	u, err := mems["/a"].DiskUsage("/")
+	w.ok(err)
+	mems["/a"].SetCapacity(2 * (u.Used - 45_000))
+	if w.runTrimmers(); w.logStarts("x")[0] != 1 {
+		t.Errorf("%d segments were deleted, want 1", w.logStarts("x")[0])
+	}
+}
+
 // When no sealed segment is left, the trimmer rolls active ones, largest first. It never touches compacted or
 // internal topics.
 func TestTrimmerRollsLargestActiveSegmentFirst(t *testing.T) {
