@@ -43,6 +43,9 @@ func (l *Log) Replay(from model.Offset, each func(record.Batch) error) (complete
 
 // scan advances *from past the batches that each has taken.
 func (l *Log) scan(from *model.Offset, end model.Offset, each func(record.Batch) error) error {
+	if *from >= end {
+		return nil // Most logs have nothing to replay when they open, and need no buffer.
+	}
 	buf := *copyBuffers.Get().(*[]byte)
 	defer func() { copyBuffers.Put(&buf) }()
 	for *from < end {
