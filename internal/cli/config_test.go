@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
 // A script that lowers the limit gets a warning but no prompt. Raising the limit prints no warning.
@@ -24,7 +25,11 @@ func TestDiskPercentWarning(t *testing.T) {
 			}
 		}
 	}
-	f("1", "from -1 to 1 deletes the oldest records", "this immediately deletes ALL records")
+	want := []string{"from -1 to 1 deletes the oldest records"}
+	if u, err := (vfs.OS{}).DiskUsage(t.TempDir()); err == nil && u.Total-u.Free > u.Total/100 {
+		want = append(want, "this immediately deletes")
+	}
+	f("1", want...)
 	f("2")
 	f("-1")
 }

@@ -75,8 +75,9 @@ func TestCommandsAndConsoleWithApacheKafka(t *testing.T) {
 	}
 
 	console := startStandalone(t, "-b", k.Addr)
+	// The rest of the overview's sentence depends on the free space of the host.
 	for path, want := range map[string]string{
-		"": "The node is up", "/offsets": `"records"`, "/topics?sort=size": "letters", "/topics/letters?q=CASTLE": "to the castle",
+		"": "very partition is ", "/offsets": `"records"`, "/topics?sort=size": "letters", "/topics/letters?q=CASTLE": "to the castle",
 		"/topics/letters/partitions": "Partition 0", "/topics/letters/settings": "retention.ms", "/topics/letters/consumers": "readers",
 		"/groups": "readers", "/group?id=readers": "letters", "/transactions": "</html>", "/transactions/hanging?idle=0s": "No transaction hangs",
 		"/group?id=gophers": "lag 1", "/group/reset?id=gophers&to=earliest": "Start offset", "/group?id=totals": "1_0",

@@ -91,12 +91,19 @@ func startCluster(t testing.TB, nodes int, settings ...string) *testCluster {
 	return c
 }
 
+// halfFullDisk hides the host's disk usage, which the console would report as a problem.
+type halfFullDisk struct{ vfs.OS }
+
+func (halfFullDisk) DiskUsage(string) (vfs.Usage, error) {
+	return vfs.Usage{Free: 50 << 30, Used: 50 << 30, Total: 100 << 30}, nil
+}
+
 func startNode(t testing.TB, settings []string) *testNode {
 	t.Helper()
 	cfg, _, err := config.Load(config.Sources{Options: settings})
 	must(t, err)
 	n := &testNode{t: t, log: new(lockedBuffer), settings: settings}
-	n.Broker, err = broker.Start(broker.Options{Config: cfg, FS: vfs.OS{}, Now: time.Now, Log: slog.New(slog.NewTextHandler(n.log, nil))})
+	n.Broker, err = broker.Start(broker.Options{Config: cfg, FS: halfFullDisk{}, Now: time.Now, Log: slog.New(slog.NewTextHandler(n.log, nil))})
 	must(t, err)
 	n.stop = sync.OnceFunc(func() {
 		if err := n.Stop(); err != nil {

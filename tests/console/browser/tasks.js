@@ -52,7 +52,8 @@ const tasks = (page, problems) => {
     },
     async "watch the overview"() {
       await open("");
-      for (const text of ["All 3 nodes are up", /^produced [\d.]+ (Ki)?B\/s/, /^p99 [\d.]+ m?s/]) await see(text);
+      // The rest of the first sentence depends on the free space of the host.
+      for (const text of [/every partition is in sync/i, /^produced [\d.]+ (Ki)?B\/s/, /^p99 [\d.]+ m?s/]) await see(text);
       if (process.env.BARNABAS_SCREENSHOTS) await page.waitForTimeout(20_000); // The charts need some history.
       await page.waitForResponse(base);
       await check("overview");
