@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"bytes"
+	"errors"
 	"testing"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -46,7 +47,7 @@ func TestBackupWithOriginalAndMergedSegment(t *testing.T) {
 			dropped = append(dropped, e.Segment)
 		}
 	}})
-	if l.End() != 60 || len(dropped) != 1 || dropped[0] != 20 {
+	if l.End() != 60 || len(dropped) != 1 || dropped[0] != 20 || len(l.mu.aside) != 1 {
 		t.Errorf("ends at %d, dropped %v", l.End(), dropped)
 	}
 	if got := readAll(t, l, 0, 60, 1<<20); !bytes.Equal(got, want) {
@@ -72,5 +73,44 @@ func TestOverlapIsDropped(t *testing.T) {
 	}
 	if l := mustOpen(t, small, Options{WrittenByKafka: true}); l.End() != 30 {
 		t.Errorf("ends at %d", l.End())
+	}
+}
+
+// In a copy or in Kafka's directory, a base offset that is too high must not make a segment pass for a merged one.
+func TestHighBaseOffsetDropsNoSegment(t *testing.T) {
+	s := plainLog(t)
+	s.flip(t, FileName(8, logSuffix), (3*batchBytes+6)*8)
+	l := mustOpen(t, s.fs, Options{WrittenByKafka: true})
+	if d := l.Damaged(); l.End() != 32 || l.Segments() != 4 || len(d) != 1 || d[0].From != 14 || d[0].To != 16 {
+		t.Errorf("end %d, %d segments, damage %v", l.End(), l.Segments(), d)
+	}
+}
+
+// After Kafka's clean shutdown, the last base offset determines the log end offset. If it is too high, this replica must
+// not win an election as the longest.
+func TestHighBaseOffsetAfterCleanShutdownRaisesDoubt(t *testing.T) {
+	for _, flipped := range []bool{false, true} {
+		s := plainLog(t)
+		if flipped {
+			s.flip(t, FileName(24, logSuffix), (3*batchBytes+6)*8)
+		}
+		l := mustOpen(t, s.fs, Options{WrittenByKafka: true, Clean: true, KafkaRecoveryPoint: 32})
+		if (l.Doubt() != "") != flipped {
+			t.Errorf("flipped %v: end %d, doubt %q", flipped, l.End(), l.Doubt())
+		}
+	}
+}
+
+// A swap that a crash interrupted replaces only the segments that it was made from.
+func TestHighBaseOffsetInSwapDropsNoSegment(t *testing.T) {
+	s := plainLog(t)
+	l, name := s.open(t), FileName(8, logSuffix)
+	err := l.updateState(func(s *state) { s.Segments = []segmentRecord{{Base: 8, Size: 4 * batchBytes, Next: 16, Pending: true}} })
+	if err = errors.Join(err, l.Close(), s.fs.Rename("/d/"+name, "/d/"+name+swapSuffix)); err != nil {
+		t.Fatal(err)
+	}
+	s.flip(t, name+swapSuffix, (batchBytes+6)*8)
+	if l = s.open(t); l.End() != 32 || l.Segments() != 4 {
+		t.Errorf("end %d, %d segments", l.End(), l.Segments())
 	}
 }

@@ -47,7 +47,7 @@ func (o *opener) applyPlan(p plan) error {
 	var dropped []*segment
 	for _, i := range p.redundant {
 		dropped = append(dropped, segments[i])
-		if err := o.release(EventDropped, ReasonSuperseded, removal{segments[i], 0, segments[i].base, model.NoOffset}); err != nil {
+		if err := o.release(EventDropped, ReasonOverlap, removal{segments[i], 0, segments[i].base, model.NoOffset}); err != nil {
 			return err
 		}
 	}

@@ -134,5 +134,8 @@ func (o *opener) endOfFile(f swapFile) (model.Offset, error) {
 	if sc.err != nil {
 		return 0, fmt.Errorf("%s: %w", FileName(f.base, f.suffix), sc.err)
 	}
+	if r, _, ok := o.state.Load().segment(f.base, size); ok {
+		end = min(end, r.Next) // A damaged base offset must not make the swap replace later segments.
+	}
 	return end, nil
 }

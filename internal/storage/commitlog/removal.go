@@ -41,10 +41,14 @@ const (
 	ReasonElection Reason = "leader election"
 	// ReasonUnreachable: the records are damaged, or follow records that are lost. They are set aside.
 	ReasonUnreachable Reason = "damage or lost records"
+	// ReasonOverlap: an earlier segment claims the same offsets. No checksum covers that claim, so the records are set aside.
+	ReasonOverlap Reason = "overlaps an earlier segment"
 )
 
 // setsAside reports whether the records may have been acknowledged, although no request or policy deletes them.
-func (r Reason) setsAside() bool { return r == ReasonElection || r == ReasonUnreachable }
+func (r Reason) setsAside() bool {
+	return r == ReasonElection || r == ReasonUnreachable || r == ReasonOverlap
+}
 
 // AsideTime is how long records that were set aside are kept. It leaves an operator a week to notice a loss.
 const AsideTime = 7 * 24 * time.Hour

@@ -101,6 +101,11 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	case from < 0:
 		f.end, s.synced = model.NoOffset, size
 	}
+	if from < 0 && f.end < 0 && nextBase < 0 {
+		err := v.checkTrustedEnd(s)
+		f.unconfirmed = v.unconfirmed >= 0
+		return f, err
+	}
 	if from < 0 || size == 0 {
 		return f, nil
 	}
@@ -115,9 +120,7 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	defer h.release()
 	w := newWalk(h, s.base, size, from, f.end)
 	w.durable, w.sparse = v.evidence.durable, f.gapExplained || o.state.Load().Sparse || o.given.RecoveryPoint.Revision == LegacyRevision
-	if !o.given.WrittenByKafka { // In a copy, a merged segment may reach into the next one.
-		w.nextBase = nextBase
-	}
+	w.nextBase, w.mayOverlap = nextBase, o.given.WrittenByKafka // In a copy, a merged segment may reach into the next one.
 	err = w.run(func(b record.Batch, position, size int64) bool {
 		s.indexHeader(b, position, size, o.given.IndexInterval)
 		v.epochs.add(b)
@@ -128,6 +131,28 @@ func (v *survey) segment(i int, from int64) (finding, error) {
 	})
 	f.end, f.holes, f.unconfirmed, v.unconfirmed = w.offset, w.holes, w.unconfirmed >= 0, w.unconfirmed
 	return f, err
+}
+
+// checkTrustedEnd looks at the last segment after a clean shutdown, when Kafka's recovery point is the log end offset. If
+// the log ends later, the base offset of its last batch may be damaged.
+func (v *survey) checkTrustedEnd(s *segment) error {
+	o := v.opener
+	if o.given.KafkaRecoveryPoint <= 0 {
+		return nil
+	}
+	end, err := o.readEnd(s)
+	if err != nil || end <= o.given.KafkaRecoveryPoint {
+		return err
+	}
+	next := s.base
+	_, err = o.walkIntact(s, func(c *batchChecker, _, _ int64) bool {
+		if v.unconfirmed = model.NoOffset; c.header.BaseOffset() > next {
+			v.unconfirmed = next
+		}
+		next = c.header.End()
+		return true
+	})
+	return err
 }
 
 // adoptRecoveryPoint takes the index state from the recovery point instead of reading the indexes.

@@ -27,8 +27,9 @@ type walk struct {
 	batchChecker
 	// offset is the end offset of the last intact batch.
 	offset model.Offset
-	// nextBase is the base offset of the next segment, or model.NoOffset if that does not limit this one.
-	nextBase model.Offset
+	// nextBase is the base offset of the next segment, or model.NoOffset. mayOverlap is set if this one may reach into it.
+	nextBase   model.Offset
+	mayOverlap bool
 	// A batch that follows a gap is plausible if sparse is set, or if it ends at or below durable.
 	sparse  bool
 	durable model.Offset
@@ -93,6 +94,9 @@ func (w *walk) checkBaseOffset(pos, size int64) (bad, err error) {
 	}
 	// If the base offset is too high, the batch overlaps whatever follows it.
 	following := w.nextBase
+	if fillsGap := w.offset+(end-base) == w.nextBase; w.mayOverlap && !fillsGap {
+		following = model.NoOffset
+	}
 	if pos+size < w.end {
 		own := slices.Clone(w.header)
 		_, damaged, err := w.batchAt(pos + size)
