@@ -97,9 +97,12 @@ func (p *Partition) lastBatches() map[model.ProducerID]commitlog.LastBatch {
 // Reindex rebuilds the log's indexes from its batches. See [commitlog.Repairer.Reindex].
 func (p *Partition) Reindex(ctx context.Context, progress func(bytes int)) (commitlog.Reindexed, error) {
 	log := p.Log()
-	state := producerstate.New(producerstate.Options{})
+	state, from, err := producersAtSnapshot(log, log.Start()) // A transaction may have begun in an evicted segment.
+	if err != nil {
+		return commitlog.Reindexed{}, err
+	}
 	var aborted []commitlog.AbortedTxn
-	err := log.Scan(log.Start(), func(b record.Batch) error {
+	err = log.Scan(from, func(b record.Batch) error {
 		if done, ok := state.Apply(b); ok && done.Aborted {
 			aborted = append(aborted, abortedTxn(done))
 		}

@@ -69,6 +69,7 @@ type Options struct {
 func (o *Options) openLog(snapshot func() []byte) (*commitlog.Log, error) {
 	l := withTopicConfig(o.Log, o.Config)
 	l.Snapshot, l.HighWatermark, l.CommittedIsSynced = snapshot, o.HighWatermark, o.Config.FsyncAcks
+	l.OpenTxns = openTxnsOf
 	return commitlog.Open(o.FS, o.Dir, l)
 }
 

@@ -101,3 +101,18 @@ func producersBelow(log *commitlog.Log, end model.Offset) (*producerstate.State,
 		return nil
 	})
 }
+
+// openTxnsOf implements [commitlog.Options.OpenTxns].
+func openTxnsOf(snapshot []byte) (map[model.ProducerID]model.Offset, error) {
+	state := producerstate.New(producerstate.Options{})
+	if err := state.Load(snapshot); err != nil {
+		return nil, err
+	}
+	open := map[model.ProducerID]model.Offset{}
+	for _, p := range state.Active() {
+		if p.TxnFirst != model.NoOffset {
+			open[p.ID] = p.TxnFirst
+		}
+	}
+	return open, nil
+}

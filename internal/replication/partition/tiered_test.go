@@ -126,3 +126,48 @@ func TestPlaceholderDoesNotHideUploadedRecords(t *testing.T) {
 		must(p.Close())
 	}
 }
+
+// The records of an aborted transaction are evicted, and the index entry beside its marker is damaged. Every way of
+// rebuilding that index must keep the entry, or consumers would get the aborted records from remote storage.
+func TestRebuiltTransactionIndexCoversEvictedRecords(t *testing.T) {
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, way := range []string{"read", "scrub", "reindex"} {
+		mem, cfg := vfs.NewMem(), tieredConfig(t)
+		p := open(t, mem, cfg)
+		must(p.AdoptRemote(1, RemotePrefix{StorageID: cfg.Tiering.StorageID}))
+		p.Assign(soleLeader(1))
+		appendInTransaction(t, p, record.Producer{ID: 7}, "aborted")
+		must(p.Roll())
+		endTransaction(t, p, Marker{ProducerID: 7})
+		must(p.Roll())
+		log := p.Log()
+		must(log.UpdateRemote(func(r *commitlog.Remote) bool { r.End = 1; return true }))
+		p.ConfirmEviction(1)
+		if evicted, err := p.DeleteOldestSegment(now); !evicted || err != nil {
+			t.Fatal(evicted, err)
+		}
+		point, err := log.Checkpoint(nil)
+		must(err)
+		must(vfs.WriteFile(mem, "/data/x-0/"+commitlog.FileName(1, ".txnindex"), commitlog.FormatAborted([]commitlog.AbortedTxn{{Last: 1}})))
+		switch way {
+		case "reindex":
+			_, err = p.Reindex(t.Context(), func(int) {})
+			must(err)
+			point, err = log.Checkpoint(nil)
+			must(err)
+		case "scrub":
+			must(commitlog.NewScrubber(log).Scrub(t.Context(), commitlog.ScrubOptions{}))
+			must(commitlog.NewRepairer(log).Repair(t.Context(), commitlog.RepairOptions{RecoveryPoint: point}))
+		}
+		must(p.Close())
+		p = open(t, mem, cfg, func(o *Options) { o.Log.RecoveryPoint = point })
+		if list, err := p.Log().Aborted(0, 1); err != nil || len(list) != 1 || list[0].ProducerID != 7 {
+			t.Errorf("%s: aborted transactions %v, %v", way, list, err)
+		}
+	}
+}

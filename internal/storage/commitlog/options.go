@@ -84,6 +84,9 @@ type Options struct {
 	// Snapshot returns the encoded producer state at the log end offset, or nil if the state is empty. The log calls it
 	// when an append rolls a segment, before any of that append is written.
 	Snapshot func() []byte
+	// OpenTxns decodes a snapshot, and returns the first offset of each open transaction. A tiered log needs it to rebuild
+	// a transaction index, because a transaction may begin in an evicted segment.
+	OpenTxns func(snapshot []byte) (map[model.ProducerID]model.Offset, error)
 	// Events receives the log's events. It may be called with locks held, so it must not call the log.
 	Events func(Event)
 }
@@ -115,6 +118,7 @@ func (o *Options) setDefaults() {
 type settings struct {
 	segmentSettings // Guarded by the log's append.
 	Snapshot        func() []byte
+	OpenTxns        func([]byte) (map[model.ProducerID]model.Offset, error)
 	Events          func(Event)
 }
 

@@ -82,7 +82,13 @@ type txnScrub struct {
 	segments []*segment
 }
 
-func newTxnScrub(l *Log) *txnScrub { return &txnScrub{txnTracker: newTxnTracker(l.Start())} }
+func newTxnScrub(l *Log) *txnScrub {
+	t, err := newTxnTracker(l, l.firstBase(), l.Start())
+	if err != nil {
+		return nil // No correct index could be derived. The checksums still protect the readers.
+	}
+	return &txnScrub{txnTracker: t}
+}
 
 // batch takes the batch that the scrub has just verified.
 func (t *txnScrub) batch(x *segmentScrub, pos, size int64) error {
@@ -114,7 +120,9 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 		case m.First != model.NoOffset:
 			// The entry of a marker that was just appended may not be written yet.
 			wrong = wrong || x.sealed || m.Last < l.state.Load().TxnsEnd
-			correct = append(correct, m.AbortedTxn)
+			correct = append(correct, m.entry)
+		case m.entry.First != model.NoOffset:
+			correct = append(correct, m.entry)
 		}
 	}
 	for _, e := range stored {

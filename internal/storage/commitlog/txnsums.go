@@ -133,7 +133,10 @@ func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
 	l.mu.Lock()
 	segments, generation := l.mu.segments, l.mu.generation
 	l.mu.Unlock()
-	txns := newTxnTracker(segments[0].base)
+	txns, err := newTxnTracker(l, segments[0].base, segments[0].base)
+	if err != nil {
+		return nil, err
+	}
 	for _, s := range segments {
 		if txns.markers = nil; s.base > target.base {
 			break
@@ -146,8 +149,8 @@ func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
 		}
 		var list []AbortedTxn
 		for _, m := range txns.markers {
-			if m.First != model.NoOffset {
-				list = append(list, m.AbortedTxn)
+			if m.entry.First != model.NoOffset {
+				list = append(list, m.entry)
 			}
 		}
 		l.mu.Lock()

@@ -1,6 +1,10 @@
 package commitlog
 
 import (
+	"errors"
+	"fmt"
+	"io/fs"
+
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -11,6 +15,8 @@ type txnTracker struct {
 	// open maps each producer to the first offset of its open transaction. ended maps each producer to the offset of its
 	// last marker.
 	open, ended map[model.ProducerID]model.Offset
+	// evicted is like open, for the transactions that began in remote storage.
+	evicted map[model.ProducerID]model.Offset
 	// markers are the abort markers since the caller last cleared them.
 	markers []abortMarker
 }
@@ -21,10 +27,26 @@ type abortMarker struct {
 	AbortedTxn
 	// notBefore is the lowest offset at which the transaction can have started.
 	notBefore model.Offset
+	// entry is what a rebuilt index gets. It also covers evicted records.
+	entry AbortedTxn
 }
 
-func newTxnTracker(start model.Offset) *txnTracker {
-	return &txnTracker{start: start, open: map[model.ProducerID]model.Offset{}, ended: map[model.ProducerID]model.Offset{}}
+// newTxnTracker returns a tracker for a log whose first segment begins at base.
+func newTxnTracker(l *Log, base, start model.Offset) (*txnTracker, error) {
+	t := &txnTracker{start: start, open: map[model.ProducerID]model.Offset{}, ended: map[model.ProducerID]model.Offset{}}
+	if r := l.state.Load().Remote; r == nil || r.Start >= base || l.opts.OpenTxns == nil {
+		return t, nil
+	}
+	snapshot, err := l.readSnapshot(base)
+	if errors.Is(err, fs.ErrNotExist) {
+		return t, nil // The segment was rolled while there were no producers.
+	} else if err != nil {
+		return nil, err
+	}
+	if t.evicted, err = l.opts.OpenTxns(snapshot); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrDamaged, FileName(base, snapshotSuffix), err)
+	}
+	return t, nil
 }
 
 // add takes the batch that c has just verified.
@@ -41,7 +63,9 @@ func (t *txnTracker) add(c *batchChecker, pos, size int64) error {
 		}
 		return nil
 	}
-	m := abortMarker{AbortedTxn{id, model.NoOffset, b.BaseOffset(), b.End()}, t.ended[id]}
+	m := abortMarker{AbortedTxn: AbortedTxn{id, model.NoOffset, b.BaseOffset(), b.End()}, notBefore: t.ended[id]}
+	evictedFirst, evicted := t.evicted[id]
+	delete(t.evicted, id)
 	delete(t.open, id)
 	t.ended[id] = b.End()
 	whole, err := c.bytes(pos, int(min(size, scrubBlock)))
@@ -53,6 +77,12 @@ func (t *txnTracker) add(c *batchChecker, pos, size int64) error {
 	}
 	for _, first := range t.open {
 		m.LastStable = min(m.LastStable, first)
+	}
+	if m.entry = m.AbortedTxn; evicted {
+		m.entry.First = evictedFirst
+	}
+	for _, first := range t.evicted {
+		m.entry.LastStable = min(m.entry.LastStable, first)
 	}
 	t.markers = append(t.markers, m)
 	return nil
