@@ -1,4 +1,5 @@
-// Package process controls how the barnabas process and its children react to signals, and disables core dumps.
+// Package process controls how the barnabas process and its children react to signals. It also disables core dumps, and
+// releases the memory that only startup needed.
 package process
 
 import (

@@ -211,6 +211,7 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	}
 	warnUnreachable(log, cfg)
 	announce(cmd.OutOrStdout(), b, cfg, time.Since(began))
+	process.ReleaseStartupPages()
 	select {
 	case <-stopping:
 		return b.Stop()
