@@ -38,12 +38,13 @@ func (s system) measureEndToEnd(partitions int) error {
 			"-c", "min.insync.replicas=2", "-c", s.configs[i]); err != nil {
 			return err
 		}
-		client, err := kgo.NewClient(kgo.SeedBrokers(c[0].addr), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic),
-			kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
+		client, err := endToEndClient(c[0].addr, topic)
 		if err != nil {
 			return err
 		}
-		run := func() (workloadResult, error) { return c.runEndToEnd(client) }
+		run := func() (workloadResult, error) {
+			return c.runEndToEnd(client, endToEndLoad{rate: endToEndRate, seconds: *seconds})
+		}
 		r, err := run() // Warm-up.
 		if err == nil {
 			r, err = c.processes().medianRun(run)
@@ -56,23 +57,38 @@ func (s system) measureEndToEnd(partitions int) error {
 	return nil
 }
 
+func endToEndClient(addr, topic string) (*kgo.Client, error) {
+	return kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic),
+		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))
+}
+
+type endToEndLoad struct {
+	rate    int // Records per second.
+	seconds float64
+	keyed   bool // Each record has its own key, so that all partitions are written at once.
+}
+
 // runEndToEnd produces records of 1 KiB and consumes them. Each carries the time at which it was due, so a stall counts for
 // every record that it delays.
-func (c cluster) runEndToEnd(client *kgo.Client) (r workloadResult, err error) {
+func (c cluster) runEndToEnd(client *kgo.Client, l endToEndLoad) (r workloadResult, err error) {
 	before, err := c.cpu()
 	if err != nil {
 		return r, err
 	}
 	ctx, fail := context.WithCancelCause(context.Background())
 	defer fail(nil)
-	records, began := int(*seconds*endToEndRate), time.Now()
+	records, began := int(l.seconds*float64(l.rate)), time.Now()
 	go func() {
 		for i := range records {
-			due := time.Duration(i) * time.Second / endToEndRate
+			due := time.Duration(i) * time.Second / time.Duration(l.rate)
 			time.Sleep(due - time.Since(began))
 			value := make([]byte, 1024)
 			binary.BigEndian.PutUint64(value, uint64(due))
-			client.Produce(ctx, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
+			record := &kgo.Record{Value: value}
+			if l.keyed {
+				record.Key = fmt.Append(nil, i)
+			}
+			client.Produce(ctx, record, func(_ *kgo.Record, err error) {
 				if err != nil {
 					fail(err)
 				}
@@ -94,6 +110,6 @@ func (c cluster) runEndToEnd(client *kgo.Client) (r workloadResult, err error) {
 	slices.Sort(ms)
 	r.P50, r.P99 = ms[records/2], ms[records*99/100]
 	after, err := c.cpu()
-	r.derive(after-before, endToEndRate)
+	r.derive(after-before, l.rate)
 	return r, err
 }

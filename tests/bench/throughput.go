@@ -60,20 +60,27 @@ func (s *session) produce(l produceLoad) error {
 	return err
 }
 
+func (l produceLoad) run(addr, topic string) (row, error) {
+	rows, err := bench("produce", "-b", addr, "--topic", topic, "--bytes", fmt.Sprint(l.bytes**scale),
+		"--batch", strconv.Itoa(l.batch), "--connections", strconv.Itoa(l.connections))
+	if err != nil || len(rows) != 1 {
+		return row{}, fmt.Errorf("%d rows: %w", len(rows), err)
+	}
+	return rows[0], nil
+}
+
 func (c cluster) produce(l produceLoad) (throughput, error) {
 	cpuBefore, cpuErr := c.stat()
 	diskBefore, diskErr := readDiskStat(*dir)
 	if err := errors.Join(cpuErr, diskErr); err != nil {
 		return throughput{}, err
 	}
-	rows, err := bench("produce", "-b", c[0].addr, "--topic", topicWith(l.partitions), "--bytes", fmt.Sprint(l.bytes**scale),
-		"--batch", strconv.Itoa(l.batch), "--connections", strconv.Itoa(l.connections))
-	if err != nil || len(rows) != 1 {
-		return throughput{}, fmt.Errorf("%d rows: %w", len(rows), err)
+	r, err := l.run(c[0].addr, topicWith(l.partitions))
+	if err != nil {
+		return throughput{}, err
 	}
 	cpu, cpuErr := c.stat()
 	disk, diskErr := readDiskStat(*dir)
-	r := rows[0]
 	gb := r.MBps * r.Seconds / 1e3
 	user, kernel := (cpu.user - cpuBefore.user).Seconds(), (cpu.kernel - cpuBefore.kernel).Seconds()
 	return throughput{

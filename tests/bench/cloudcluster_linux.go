@@ -1,0 +1,162 @@
+package main
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/tests/kafka"
+)
+
+// zoneRoundTrip is the round trip between availability zones, in real time.
+const zoneRoundTrip = time.Millisecond
+
+func stretched(d time.Duration) time.Duration { return d * time.Duration(*stretch) }
+
+// cloudCluster has a volume for each node, and a link between zones in front of each listener.
+type cloudCluster struct {
+	cluster
+	volumes []*volume
+	links   []net.Listener
+}
+
+// start starts three nodes of a Barnabas binary, or of Kafka if binary is empty. The caller must call remove.
+func (c *cloudCluster) start(binary string) (err error) {
+	// The first half is for clients and replication, the second for the controllers.
+	var ports [2 * clusterSize]int
+	var advertised [2 * clusterSize]string
+	for i := range ports {
+		if ports[i], advertised[i], err = c.addLink(); err != nil {
+			return err
+		}
+	}
+	var voters []string
+	for i, addr := range advertised[clusterSize:] {
+		voters = append(voters, fmt.Sprintf("%d@%s", i+1, addr))
+	}
+	for i := range clusterSize {
+		home := filepath.Join(*dir, fmt.Sprint("cloud-", i))
+		v := &volume{dir: filepath.Join(home, "volume")}
+		c.volumes = append(c.volumes, v)
+		if err := v.create(*cloud); err != nil {
+			return err
+		}
+		cmd, err := nodeCommand(binary, home, ports[i], ports[clusterSize+i], []string{
+			fmt.Sprint("node.id=", i+1), "controller.quorum.voters=" + strings.Join(voters, ","), "log.dirs=" + filepath.Join(v.dir, "data"),
+			fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,CONTROLLER://%s", advertised[i], advertised[clusterSize+i]),
+		})
+		if err == nil {
+			err = cmd.Start()
+		}
+		if err != nil {
+			return err
+		}
+		c.cluster = append(c.cluster, &broker{"cloud", advertised[i], cmd, binary != ""})
+	}
+	return c.awaitHealthy()
+}
+
+func nodeCommand(binary, home string, port, controller int, settings []string) (*exec.Cmd, error) {
+	if binary == "" {
+		return kafkaNode(home, port, controller, settings)
+	}
+	file := filepath.Join(home, "server.properties")
+	err := os.WriteFile(file, []byte(kafka.Properties(home, port, controller, settings...)), 0o644)
+	return exec.Command(binary, "serve", "--config", file, "--http", "off"), err
+}
+
+func (c *cloudCluster) awaitHealthy() error {
+	for _, b := range c.cluster {
+		if err := barnabas("cluster", "status", "--wait", "5m", "-b", b.addr); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addLink returns a free port, and an address at which it is a round trip between zones away.
+func (c *cloudCluster) addLink() (port int, addr string, err error) {
+	if port, err = kafka.FreePort(); err != nil {
+		return 0, "", err
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return 0, "", err
+	}
+	c.links = append(c.links, l)
+	go func() {
+		for near, err := l.Accept(); err == nil; near, err = l.Accept() {
+			if far, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port)); err != nil {
+				near.Close()
+			} else {
+				go relay(near, far)
+				go relay(far, near)
+			}
+		}
+	}()
+	return port, l.Addr().String(), nil
+}
+
+// relay delivers what it reads half a round trip later, and goes on reading meanwhile.
+func relay(from, to net.Conn) {
+	buf, previous := make([]byte, 256<<10), make(chan struct{})
+	close(previous)
+	for err := error(nil); err == nil; {
+		var n int
+		n, err = from.Read(buf)
+		data, turn, done := slices.Clone(buf[:n]), previous, make(chan struct{})
+		time.AfterFunc(stretched(zoneRoundTrip/2), func() {
+			<-turn
+			_, _ = to.Write(data) // The relay for the other direction sees the error too.
+			close(done)
+		})
+		previous = done
+	}
+	<-previous
+	to.Close()
+}
+
+func (c *cloudCluster) kill() {
+	for _, b := range c.cluster {
+		_ = b.process.Process.Kill()
+		_ = b.process.Wait()
+	}
+}
+
+// cutPower cuts the power of all nodes, and returns the time from their start until all partitions are in sync.
+func (c *cloudCluster) cutPower() (time.Duration, error) {
+	for _, v := range c.volumes {
+		v.poweredOff.Store(true)
+	}
+	c.kill()
+	for _, v := range c.volumes {
+		if err := v.powerOn(); err != nil {
+			return 0, err
+		}
+	}
+	began := time.Now()
+	for _, b := range c.cluster {
+		cmd := b.command()
+		if err := cmd.Start(); err != nil {
+			return 0, err
+		}
+		b.process = cmd
+	}
+	err := c.awaitHealthy()
+	return time.Since(began), err
+}
+
+func (c *cloudCluster) remove() {
+	c.kill()
+	for _, l := range c.links {
+		l.Close()
+	}
+	for _, v := range c.volumes {
+		v.remove()
+	}
+}
