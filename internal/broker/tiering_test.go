@@ -32,6 +32,12 @@ func TestRemoteStorageSettings(t *testing.T) {
 	var authorization atomic.Value
 	s3 := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		authorization.Store(r.Header.Get("Authorization"))
+		if r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/bucket/a/") {
+			class, sse := r.Header.Get("X-Amz-Storage-Class"), r.Header.Get("X-Amz-Server-Side-Encryption")
+			if sse != "aws:kms" || (class == "STANDARD_IA") != strings.HasSuffix(r.URL.Path, ".log") {
+				t.Errorf("%s has the storage class %q and the encryption %q", r.URL.Path, class, sse)
+			}
+		}
 		fake.ServeHTTP(w, r)
 	}))
 	defer s3.Close()
@@ -53,7 +59,11 @@ func TestRemoteStorageSettings(t *testing.T) {
 		options        []string
 		records        int
 	}{
-		{"keys", "s3://bucket/a?region=test&endpoint=" + s3.URL, "test-key", []string{"remote.storage.access.key.id=test-key", "remote.storage.secret.access.key=" + secret}, 40},
+		{
+			"keys", "s3://bucket/a?region=test&sse=aws:kms&storage-class=STANDARD_IA&endpoint=" + s3.URL, "test-key",
+			[]string{"remote.storage.access.key.id=test-key", "remote.storage.secret.access.key=" + secret},
+			40,
+		},
 		{"role", "s3://bucket/b?region=test&endpoint=" + s3.URL, "role-key", []string{"remote.storage.instance.role.enable=true"}, 3},
 		{"directory", "file:///" + strings.TrimPrefix(filepath.ToSlash(t.TempDir()), "/"), "", nil, 3},
 	} {

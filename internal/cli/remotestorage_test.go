@@ -106,6 +106,7 @@ func TestLogCommandsReadRemoteStorage(t *testing.T) {
 	b.must(os.Remove(manifests[1]))
 	b.expect(false, "events-0: offsets 1 to 1 are missing", "log", "verify", b.url())
 	b.expect(false, filepath.Base(logs[1]), "log", "verify", "--json", b.url())
+	b.expect(false, "keep them", "log", "verify", b.url())
 	b.must(os.Truncate(logs[0], 10))
 	b.expect(false, "do not match the manifest", "log", "verify", b.url())
 	b.expect(false, `value="three"`, "log", "dump", "--records", b.url())

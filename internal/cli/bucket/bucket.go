@@ -2,7 +2,9 @@
 package bucket
 
 import (
+	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -15,11 +17,15 @@ const Help = `S3 credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_K
 role of this machine.`
 
 // Flags are the flags that say how to authenticate.
-type Flags struct{ instanceRole bool }
+type Flags struct {
+	InstanceRole bool
+	cmd          *cobra.Command
+}
 
 // Add adds the flags to a command.
 func (f *Flags) Add(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.instanceRole, "instance-role", false, "get S3 credentials from the cloud's metadata service")
+	f.cmd = cmd
+	cmd.Flags().BoolVar(&f.InstanceRole, "instance-role", false, "get S3 credentials from the cloud's metadata service")
 }
 
 // IsURL reports whether an argument names remote storage rather than a path.
@@ -27,9 +33,23 @@ func IsURL(arg string) bool {
 	return strings.HasPrefix(arg, "s3://") || strings.HasPrefix(arg, "file://")
 }
 
-// Open returns the store at a remote.storage.url. Its requests have timeouts.
+// Open returns the store at a remote.storage.url. Its requests have timeouts, and are repeated after transient errors.
 func (f *Flags) Open(url string) (objstore.Store, error) {
-	store, err := objstore.Open(url, objstore.Credentials{InstanceRole: f.instanceRole})
+	store, err := f.OpenWithoutRetries(url)
+	if err != nil {
+		return nil, err
+	}
+	var warn sync.Once
+	return objstore.Retry(store, func(err error) {
+		warn.Do(func() {
+			fmt.Fprintf(f.cmd.ErrOrStderr(), "warning: a request to remote storage failed, retrying: %q\n", err)
+		})
+	}), nil
+}
+
+// OpenWithoutRetries is like Open, for a command whose job is to report failures.
+func (f *Flags) OpenWithoutRetries(url string) (objstore.Store, error) {
+	store, err := objstore.Open(url, objstore.Credentials{InstanceRole: f.InstanceRole})
 	if err != nil {
 		return nil, usage.Errorf("%v", err)
 	}

@@ -64,7 +64,7 @@ func (f *doctorFlags) run(cmd *cobra.Command) error {
 	findings := doctor.Run(cmd.Context(), admin.New(m), doctor.Options{
 		Brokers: f.Brokers, BrokersGiven: f.BrokersGiven,
 		Conn: f.Conn, Timeout: f.Timeout, DataDirs: f.dataDirs, Progress: status,
-		RemoteStorageURL: f.remoteStorageURL, OpenRemoteStorage: f.bucket.Open,
+		RemoteStorageURL: f.remoteStorageURL, OpenRemoteStorage: f.bucket.OpenWithoutRetries,
 	})
 	status("")
 	changes := 0

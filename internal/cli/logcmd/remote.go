@@ -24,7 +24,7 @@ func (f *remoteFlags) add(cmd *cobra.Command) {
 // open returns nil if the arguments are paths.
 func (f *remoteFlags) open(args []string) (*logtool.Bucket, error) {
 	switch isRemote := slices.ContainsFunc(args, bucket.IsURL); {
-	case !isRemote && *f != remoteFlags{}:
+	case !isRemote && (f.topic != "" || f.InstanceRole):
 		return nil, usage.Errorf("--topic and --instance-role need the URL of remote storage, such as s3://my-bucket/production")
 	case !isRemote:
 		return nil, nil

@@ -88,6 +88,12 @@ func (l *remoteLog) verify(ctx context.Context, r *Verified) error {
 			return err
 		}
 	}
+	for _, s := range l.Incomplete { // An operator may delete orphans, and these objects may be the last copy.
+		if lineage.Chain.Missing(max(s.Base, r.Start), min(s.End, r.End)) > 0 {
+			used[s] = true
+			r.Problems = append(r.Problems, fmt.Sprintf("a segment with missing offsets has only the objects %q: keep them", l.Keys[s]))
+		}
+	}
 	r.Orphans = l.keysExcept(used)
 	return nil
 }

@@ -1,6 +1,6 @@
 // Package objstore stores whole objects under keys, in an S3 bucket or in a directory. It does not know what the
-// objects mean, and it never retries: a store is slow and fails for a while as a matter of course, so its callers
-// decide when to try again.
+// objects mean. A store is slow and fails for a while as a matter of course, so its callers decide when to try again,
+// or ask for [Retry].
 package objstore
 
 import (
@@ -50,10 +50,14 @@ type Body struct {
 	Size int64
 	// MD5 lets the store reject bytes that changed on their way. It is the one checksum that every S3 server verifies.
 	MD5 [md5.Size]byte
+	// LongLived allows the URL's storage class, which may bill a minimum duration and each read.
+	LongLived bool
 }
 
 // Bytes returns a Body with the content b.
-func Bytes(b []byte) Body { return Body{bytes.NewReader(b), int64(len(b)), md5.Sum(b)} }
+func Bytes(b []byte) Body {
+	return Body{Data: bytes.NewReader(b), Size: int64(len(b)), MD5: md5.Sum(b)}
+}
 
 // Reader returns a new reader of the content.
 func (b Body) Reader() *io.SectionReader { return io.NewSectionReader(b.Data, 0, b.Size) }

@@ -154,6 +154,11 @@ func TestInvalidURLs(t *testing.T) {
 		"file://archive/x":                          "absolute path",
 		"file:archive":                              "absolute path",
 		"s3://":                                     "invalid bucket name",
+		"s3://bucket--usw2-az1--x-s3":               "directory buckets",
+		"s3://bucket?sse=kms":                       "sse must be",
+		"s3://bucket?sse-kms-key-id=hidden":         "sse=aws:kms",
+		"s3://bucket?sse=aws:kms&sse-kms-key-id=":   "needs a value",
+		"s3://bucket?storage-class=GLACIER":         "use GLACIER_IR",
 		"s3://bucket/a//b":                          "invalid prefix",
 		"s3://key:hidden@bucket":                    "must not contain credentials",
 		"s3://key:hidden%@bucket":                   "malformed URL",
@@ -173,20 +178,10 @@ func TestCredentialSources(t *testing.T) {
 	var authorization atomic.Value
 	url := startS3(t, func(r *http.Request) { authorization.Store(r.Header.Get("Authorization")) })
 	var roleRequests atomic.Int32
-	role := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	file := isolateCredentials(t, func(w http.ResponseWriter, _ *http.Request) {
 		roleRequests.Add(1)
 		fmt.Fprint(w, `{"AccessKeyId": "role-key", "SecretAccessKey": "s", "Expiration": "2100-01-01T00:00:00Z"}`)
-	}))
-	defer role.Close()
-	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "AWS_") {
-			t.Setenv(name, "")
-		}
-	}
-	file := filepath.Join(t.TempDir(), "credentials")
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
-	t.Setenv("AWS_CONFIG_FILE", file+".none")
-	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", role.URL)
+	})
 	check := func(c objstore.Credentials, want string) {
 		t.Helper()
 		s, err := objstore.Open(url, c)

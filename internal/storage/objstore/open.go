@@ -10,17 +10,9 @@ import (
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
-// Credentials say how to authenticate to S3. The first of these sources that has a key applies: the fields below, the
-// variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS's shared credentials file, and the instance role.
-type Credentials struct {
-	AccessKeyID, SecretAccessKey string
-	// InstanceRole allows requests to the cloud's metadata and token services.
-	InstanceRole bool
-}
-
 // Open returns the store at a URL, without contacting it. The URL is one of:
 //
-//	s3://BUCKET[/PREFIX][?endpoint=URL][&region=NAME]
+//	s3://BUCKET[/PREFIX][?endpoint=URL][&region=NAME][&sse=aws:kms|AES256][&sse-kms-key-id=KEY][&storage-class=CLASS]
 //	file:///DIRECTORY
 //
 // Errors do not quote the URL, in case it holds a secret.

@@ -1,8 +1,8 @@
 package objstore
 
 import (
-	"cmp"
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"errors"
 	"fmt"
@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -20,12 +19,14 @@ import (
 
 // s3 is a prefix of an S3 bucket.
 type s3 struct {
-	client *minio.Core
-	bucket string
-	prefix string // Empty, or ends with a slash.
+	s3Options
+	credentials *credentialChain
+	client      *minio.Core
+	bucket      string
+	prefix      string // Empty, or ends with a slash.
 }
 
-func openS3(u *url.URL, c Credentials) (Store, error) {
+func openS3(u *url.URL, c Credentials) (_ Store, err error) {
 	s := &s3{bucket: u.Host}
 	if err := s3utils.CheckValidBucketName(s.bucket); err != nil {
 		return nil, fmt.Errorf("objstore: invalid bucket name %q: %w", s.bucket, err)
@@ -36,17 +37,20 @@ func openS3(u *url.URL, c Credentials) (Store, error) {
 		}
 		s.prefix = prefix + "/"
 	}
-	endpoint, region, err := parseS3Query(u.RawQuery)
-	if err != nil {
+	if strings.HasSuffix(s.bucket, "--x-s3") {
+		return nil, errors.New("objstore: directory buckets (S3 Express One Zone) do not list in order: use a general purpose bucket")
+	}
+	if s.s3Options, err = parseS3Options(u.RawQuery); err != nil {
 		return nil, err
 	}
-	secure := endpoint.Scheme == "https"
+	s.credentials = newCredentialChain(c, !s3utils.IsAmazonEndpoint(*s.endpoint))
+	secure := s.endpoint.Scheme == "https"
 	transport, err := minio.DefaultTransport(secure)
 	if err != nil {
 		return nil, fmt.Errorf("objstore: %w", err)
 	}
-	s.client, err = minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: credentials.NewChainCredentials(c.providers()), Secure: secure, Transport: transport, Region: region, MaxRetries: 1,
+	s.client, err = minio.NewCore(s.endpoint.Host, &minio.Options{
+		Creds: credentials.New(s.credentials), Secure: secure, Transport: transport, Region: s.region, MaxRetries: 1,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("objstore: invalid endpoint: %w", err)
@@ -54,57 +58,33 @@ func openS3(u *url.URL, c Credentials) (Store, error) {
 	return s, nil
 }
 
-func parseS3Query(raw string) (endpoint *url.URL, region string, err error) {
-	query, err := url.ParseQuery(raw)
-	if err != nil {
-		return nil, "", errors.New("objstore: malformed URL parameters")
-	}
-	for name := range query {
-		if name != "endpoint" && name != "region" {
-			return nil, "", fmt.Errorf("objstore: unknown URL parameter %q: only endpoint and region are supported", name)
-		}
-	}
-	endpoint, err = url.Parse(cmp.Or(query.Get("endpoint"), "https://s3.amazonaws.com"))
-	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" || endpoint.User != nil || strings.Trim(endpoint.Path, "/") != "" {
-		return nil, "", errors.New("objstore: the endpoint must be https://HOST[:PORT] or http://HOST[:PORT]")
-	}
-	return endpoint, cmp.Or(query.Get("region"), os.Getenv("AWS_REGION")), nil
-}
-
-func (c Credentials) providers() []credentials.Provider {
-	if c.AccessKeyID != "" {
-		return []credentials.Provider{&credentials.Static{Value: credentials.Value{
-			AccessKeyID: c.AccessKeyID, SecretAccessKey: c.SecretAccessKey, SignerType: credentials.SignatureV4,
-		}}}
-	}
-	list := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	if c.InstanceRole {
-		list = append(list, &credentials.IAM{})
-	}
-	return list
-}
+// minClassBytes is the size for which S3's cheaper storage classes bill any smaller object.
+const minClassBytes = 128 << 10
 
 // Put sends one request. A segment is at most 2 GiB and S3 accepts 5 GiB, so there are no multipart uploads, which
 // would be billed and invisible if they were abandoned.
 func (s *s3) Put(ctx context.Context, key string, body Body) error {
 	sum := base64.StdEncoding.EncodeToString(body.MD5[:])
 	// The signature covers the MD5, so a second hash of the content would add nothing.
-	options := minio.PutObjectOptions{DisableContentSha256: true}
+	options := minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption}
+	if body.LongLived && body.Size >= minClassBytes {
+		options.StorageClass = s.storageClass
+	}
 	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+key, body.Reader(), body.Size, sum, "", options)
-	return s3Error("put", key, err)
+	return s.wrap("put", key, err)
 }
 
 func (s *s3) Get(ctx context.Context, key string, offset, limit int64) ([]byte, error) {
 	var options minio.GetObjectOptions
 	if err := options.SetRange(offset, offset+max(limit, 1)-1); err != nil {
-		return nil, s3Error("get", key, err)
+		return nil, s.wrap("get", key, err)
 	}
 	body, info, _, err := s.client.GetObject(ctx, s.bucket, s.prefix+key, options)
 	if minio.ToErrorResponse(err).StatusCode == http.StatusRequestedRangeNotSatisfiable {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, s3Error("get", key, err)
+		return nil, s.wrap("get", key, err)
 	}
 	defer body.Close()
 	var b []byte
@@ -114,7 +94,7 @@ func (s *s3) Get(ctx context.Context, key string, offset, limit int64) ([]byte, 
 		b = make([]byte, min(info.Size, limit))
 		_, err = io.ReadFull(body, b)
 	}
-	return b, s3Error("get", key, err)
+	return b, s.wrap("get", key, err)
 }
 
 func (s *s3) List(ctx context.Context, prefix, after string) ([]Object, error) {
@@ -125,7 +105,7 @@ func (s *s3) List(ctx context.Context, prefix, after string) ([]Object, error) {
 	var page []Object
 	for o := range s.client.ListObjectsIter(ctx, s.bucket, options) {
 		if o.Err != nil {
-			return nil, s3Error("list", prefix, o.Err)
+			return nil, s.wrap("list", prefix, o.Err)
 		}
 		if strings.HasSuffix(o.Key, "/") { // Some servers and consoles create such objects to stand for directories.
 			continue
@@ -135,22 +115,23 @@ func (s *s3) List(ctx context.Context, prefix, after string) ([]Object, error) {
 		}
 	}
 	// The iterator ends silently when ctx does, and a partial listing must not pass for a complete one.
-	return page, s3Error("list", prefix, ctx.Err())
+	return page, s.wrap("list", prefix, ctx.Err())
 }
 
 func (s *s3) Delete(ctx context.Context, key string) error {
-	err := s3Error("delete", key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
+	err := s.wrap("delete", key, s.client.RemoveObject(ctx, s.bucket, s.prefix+key, minio.RemoveObjectOptions{}))
 	if errors.Is(err, ErrNotFound) {
 		return nil
 	}
 	return err
 }
 
-func s3Error(operation, key string, err error) error {
+func (s *s3) wrap(operation, key string, err error) error {
 	if err == nil {
 		return nil
 	}
-	switch code := minio.ToErrorResponse(err).Code; code {
+	response := minio.ToErrorResponse(err)
+	switch code := response.Code; code {
 	case "":
 	case "NoSuchKey":
 		err = ErrNotFound
@@ -159,5 +140,22 @@ func s3Error(operation, key string, err error) error {
 	default:
 		err = fmt.Errorf("%s: %w", code, err)
 	}
+	if response.StatusCode == http.StatusForbidden && s.credentials.isAnonymous.Load() {
+		err = fmt.Errorf("%w (the request was unsigned, because %w)", err, errNoCredentials)
+	}
+	if isRejection(response) || errors.As(err, new(*tls.CertificateVerificationError)) {
+		err = permanent{err}
+	}
 	return fmt.Errorf("%s %q: %w", operation, key, err)
+}
+
+// isRejection reports whether the server would fail the same request again.
+func isRejection(r minio.ErrorResponse) bool {
+	switch r.StatusCode {
+	case http.StatusRequestTimeout, http.StatusConflict, http.StatusTooManyRequests:
+		return false
+	case http.StatusBadRequest: // S3 also uses this status for a broken transfer, and KMS for its quota.
+		return r.Code != "RequestTimeout" && r.Code != "BadDigest" && !strings.Contains(r.Code, "Throttl")
+	}
+	return r.StatusCode >= 300 && r.StatusCode < 500 || r.StatusCode == http.StatusNotImplemented
 }

@@ -76,7 +76,7 @@ func Prepare(src Source, index int32, now time.Time) (*Upload, error) {
 	if s.End <= s.Base || !m.isConsistent() {
 		return nil, fmt.Errorf("remote: the batches and leader epochs do not fit the offsets %d to %d", s.Base, s.End-1)
 	}
-	u := &Upload{m, map[string]objstore.Body{logSuffix: {Data: src.Batches, Size: src.Size, MD5: sum}}}
+	u := &Upload{m, map[string]objstore.Body{logSuffix: {Data: src.Batches, Size: src.Size, MD5: sum, LongLived: true}}}
 	for suffix, b := range map[string][]byte{txnSuffix: aborted, snapshotSuffix: src.Producers} {
 		if len(b) > 0 {
 			u.objects[suffix] = objstore.Bytes(b)
