@@ -119,7 +119,9 @@ type eviction struct {
 // evictionRequest is the trimmer's request to evict the segments below end.
 type evictionRequest struct {
 	end model.Offset
-	at  time.Time
+	// uploadedEnd is the end of the uploaded segments. It does not fall if their objects turn out to be lost.
+	uploadedEnd model.Offset
+	at          time.Time
 }
 
 // keepEvictionRequest is how long a request counts unless the trimmer repeats it. Its confirmation is withdrawn with it, so
@@ -166,23 +168,29 @@ func (p *Partition) RequestEviction(bytes int64) (isConfirmed bool, err error) {
 	if err != nil || len(sealed) == 0 || p.mayEvict(sealed[0].End) {
 		return err == nil, err
 	}
-	end := sealed[0].End
+	r, remoteEnd := evictionRequest{sealed[0].End, sealed[0].End, time.Now()}, log.Remote().End
 	for _, e := range sealed {
-		if bytes > 0 && e.End <= log.Remote().End {
-			end, bytes = e.End, bytes-e.Bytes
+		if e.End > remoteEnd {
+			break
+		}
+		if r.uploadedEnd = e.End; bytes > 0 {
+			r.end, bytes = e.End, bytes-e.Bytes
 		}
 	}
-	if before := p.eviction.request.Swap(&evictionRequest{end, time.Now()}); before == nil || before.end != end || time.Since(before.at) > time.Second {
+	if p.HasEvictionRequest() {
+		r.uploadedEnd = max(r.uploadedEnd, p.eviction.request.Load().uploadedEnd)
+	}
+	if before := p.eviction.request.Swap(&r); before == nil || before.end != r.end || time.Since(before.at) > time.Second {
 		p.eviction.notifyDue()
 	}
 	return false, nil
 }
 
-// HasEvictionRequest reports whether the trimmer is waiting for the oldest segment. That stays so if the segment's objects
-// turn out to be lost, while it is uploaded again.
+// HasEvictionRequest reports whether the trimmer is waiting for the oldest segment. That stays so if objects turn out to
+// be lost, until all their segments have been uploaded again. Otherwise it would delete records of other topics meanwhile.
 func (p *Partition) HasEvictionRequest() bool {
 	r := p.eviction.request.Load()
-	return r != nil && time.Since(r.at) < keepEvictionRequest && r.end > p.Log().Start() && !p.Config().Tiering.CopyDisabled
+	return r != nil && time.Since(r.at) < keepEvictionRequest && r.uploadedEnd > p.Log().Start() && !p.Config().Tiering.CopyDisabled
 }
 
 func (p *Partition) mayEvict(end model.Offset) bool {

@@ -644,7 +644,8 @@ func TestOnlyTheOwnerWrites(t *testing.T) {
 // The trimmer evicts uploaded segments before it deletes anything, and only those that it can read back. While the store is
 // down, it neither evicts them nor deletes other records in their place.
 func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
-	withTiering(t, seeds.One(t), 3, []string{"log.retention.disk.percent=50"}, func(c *tieredCluster) {
+	options := []string{"log.retention.disk.percent=50", "remote.log.manager.copier.thread.pool.size=1"}
+	withTiering(t, seeds.One(t), 3, options, func(c *tieredCluster) {
 		t, plain, w := c.t, c.addTopic(1, "remote.storage.enable=", "local.retention.bytes="), c.addTopic(1, "local.retention.bytes=")
 		c.fill(plain, 30)
 		c.fill(w, 150)
@@ -669,11 +670,12 @@ func TestTrimmerEvictsUploadedSegmentsFirst(t *testing.T) {
 		if overLimit(60_000); n.logOf(t, w, 0).Start() != start || n.logOf(t, plain, 0).Start() != 0 {
 			t.Errorf("during an outage, the local logs start at %d and %d, want %d and 0", n.logOf(t, w, 0).Start(), n.logOf(t, plain, 0).Start(), start)
 		}
-		c.store.SetFaults(faultystore.Faults{})
+		c.store.SetFaults(faultystore.Faults{Latency: 300 * time.Millisecond}) // The trimmer evicts faster than the leader uploads.
 		if time.Sleep(time.Minute); n.logOf(t, w, 0).Start() == start || n.logOf(t, plain, 0).Start() != 0 {
 			t.Errorf("after the outage, the local logs start at %d and %d", n.logOf(t, w, 0).Start(), n.logOf(t, plain, 0).Start())
 		}
 		n.disk.SetCapacity(0)
+		c.store.SetFaults(faultystore.Faults{})
 		c.checkReplicas(w)
 	})
 }
