@@ -4,8 +4,8 @@ package wire
 
 // UnregisterBrokerRequest is Kafka's UnregisterBroker request, key 64: versions 0, flexible from 0.
 type UnregisterBrokerRequest struct {
-	BrokerID    int32 // versions 0+
-	MaxReplicas int32 // versions 0+, default -1, tag 10020
+	BrokerID        int32 // versions 0+
+	IfReplicasBelow int32 // versions 0+, tag 10020
 }
 
 // NewUnregisterBrokerRequest returns a UnregisterBrokerRequest with Kafka's defaults.
@@ -41,32 +41,32 @@ func (m *UnregisterBrokerRequest) ReadFrom(r *Reader, version int16) error {
 // Reset implements [Message].
 func (m *UnregisterBrokerRequest) Reset() {
 	m.BrokerID = 0
-	m.MaxReplicas = -1
+	m.IfReplicasBelow = 0
 }
 
 func (m *UnregisterBrokerRequest) appendTo(dst []byte, version int16) ([]byte, error) {
 	dst = AppendInt32(dst, m.BrokerID)
 	tags := uint32(0)
-	if m.MaxReplicas != -1 {
+	if m.IfReplicasBelow != 0 {
 		tags++
 	}
 	dst = AppendUvarint(dst, tags)
-	if m.MaxReplicas != -1 {
+	if m.IfReplicasBelow != 0 {
 		dst = AppendTag(dst, 10020, 4)
-		dst = AppendInt32(dst, m.MaxReplicas)
+		dst = AppendInt32(dst, m.IfReplicasBelow)
 	}
 	return dst, nil
 }
 
 func (m *UnregisterBrokerRequest) readFrom(r *Reader, version int16) {
 	m.BrokerID = r.Int32()
-	m.MaxReplicas = -1
+	m.IfReplicasBelow = 0
 	for n := r.tagCount(); n > 0 && !r.failed(); n-- {
 		tag, size := r.tag()
 		switch tag {
 		case 10020:
 			end := r.enter(size)
-			m.MaxReplicas = r.Int32()
+			m.IfReplicasBelow = r.Int32()
 			r.leave(end)
 		default:
 			r.skip(size)

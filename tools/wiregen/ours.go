@@ -36,7 +36,7 @@ const ours = `{
 		{"name": "UncleanEpoch", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10000}
 	],
 	"UnregisterBrokerRequest": [
-		{"name": "MaxReplicas", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10020, "default": "-1"}
+		{"name": "IfReplicasBelow", "type": "int32", "versions": "0+", "taggedVersions": "0+", "tag": 10020}
 	],
 	"DescribeQuorumRequest": [
 		{"name": "IncludeLogDirReports", "type": "bool", "versions": "0+", "taggedVersions": "0+", "tag": 10000},

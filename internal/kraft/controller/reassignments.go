@@ -91,19 +91,10 @@ func toInt32s(list []model.NodeID) []int32 {
 	return out
 }
 
-// CheckDrained rejects the removal of a broker that has more replicas than the operator has agreed to give up. A
-// negative limit allows any number, as Kafka does.
-func CheckDrained(image *metadata.Image, id model.NodeID, maxReplicas int) error {
-	replicas := 0
-	image.Topics("", func(t *metadata.Topic) bool {
-		for _, p := range t.Partitions {
-			if slices.Contains(p.Replicas, id) {
-				replicas++
-			}
-		}
-		return true
-	})
-	if maxReplicas >= 0 && replicas > maxReplicas {
+// CheckDrained rejects the removal of a broker unless it has fewer replicas than a limit. The limit 0, which is that of every
+// request that does not set one, allows any number, as Kafka does.
+func CheckDrained(image *metadata.Image, id model.NodeID, limit int) error {
+	if replicas := ReplicaCount(image, id); limit > 0 && replicas >= limit {
 		return reject(ErrPolicy, "Broker ID %d still has replicas of %d partitions: drain it before it is unregistered", id, replicas)
 	}
 	return nil

@@ -110,7 +110,7 @@ func (r *Removal) unregister(ctx context.Context, a *admin.Client, maxReplicas i
 			return adminerr.Cause(a.UnregisterController(ctx, r.node))
 		}
 		q := wire.NewUnregisterBrokerRequest()
-		q.BrokerID, q.MaxReplicas = int32(r.node), int32(maxReplicas)
+		q.BrokerID, q.IfReplicasBelow = int32(r.node), int32(maxReplicas)+1
 		response, err := cluster.Request[*wire.UnregisterBrokerResponse](ctx, a.Cluster(), q)
 		if err != nil {
 			return err

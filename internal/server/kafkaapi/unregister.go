@@ -12,7 +12,7 @@ func (s *session) unregisterBroker(c *call, q *wire.UnregisterBrokerRequest) wir
 	r := wire.NewUnregisterBrokerResponse()
 	id := model.NodeID(q.BrokerID)
 	err := s.propose(configTimeoutMillis, func(image *metadata.Image) ([]metadata.Record, error) {
-		if err := controller.CheckDrained(image, id, int(q.MaxReplicas)); err != nil {
+		if err := controller.CheckDrained(image, id, int(q.IfReplicasBelow)); err != nil {
 			return nil, err
 		}
 		return s.opts.Rules.Unregister(image, id)

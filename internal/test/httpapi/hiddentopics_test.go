@@ -56,11 +56,16 @@ func TestClusterCommandsCountTopicsThatTheUserMayNotDescribe(t *testing.T) {
 	expect("remove --force", err, hidden)
 
 	q := wire.NewUnregisterBrokerRequest()
-	q.BrokerID, q.MaxReplicas = 3, 1
+	q.BrokerID, q.IfReplicasBelow = 3, 2
 	r, err := cluster.Request[*wire.UnregisterBrokerResponse](ctx, olga.Cluster(), q)
 	must(t, err)
 	if err = cluster.ResponseError(r.ErrorCode, r.ErrorMessage); !errors.Is(err, wire.PolicyViolation) {
 		t.Errorf("UnregisterBroker: %v", err)
 	}
 	expect("UnregisterBroker", err, "replicas of 2 partitions")
+
+	// A program that builds the request without its constructor gets Kafka's behavior.
+	r, err = cluster.Request[*wire.UnregisterBrokerResponse](ctx, olga.Cluster(), &wire.UnregisterBrokerRequest{BrokerID: 3})
+	must(t, err)
+	must(t, cluster.ResponseError(r.ErrorCode, r.ErrorMessage))
 }
