@@ -136,6 +136,9 @@ func (b *Broker) checkDirs(metadataDir string) error {
 	if err := nodeauth.CheckPlugins(b.config, b.opts.FS, metadataDir); err != nil {
 		return err
 	}
+	if err := lifecycle.CheckKafkaDirectory(b.opts.FS, metadataDir); err != nil {
+		return err
+	}
 	return lifecycle.CheckNotWiped(b.opts.FS, metadataDir)
 }
 

@@ -40,12 +40,12 @@ func freePorts(t *testing.T, n int) []int {
 }
 
 // startKafka starts one that can be killed and started again.
-func startKafka(t *testing.T, dir string, port int, properties string) *kafka.Broker {
+func startKafka(t *testing.T, dir string, port int, properties string, plugins ...string) *kafka.Broker {
 	t.Helper()
 	if node.Peer() {
 		t.Skip("needs Barnabas as well")
 	}
-	k, err := kafka.Start(dir, port, properties)
+	k, err := kafka.Start(dir, port, properties, plugins...)
 	if errors.Is(err, kafka.ErrMissing) {
 		node.Missing(t, "Java or Maven")
 	}
@@ -113,6 +113,8 @@ func TestKafkaJoinsBarnabasCluster(t *testing.T) {
 	l := ledger.Open(t, 3, append(seeds, k.Addr)...)
 	l.AwaitInSync("a node of Kafka's has joined")
 	leadsSome(t, l)
+	l.CreateWithDefaults()
+	l.CheckDefaultMinISR(joiningNode)
 	l.Chain(0) // The Kafka node fetches from leaders, and ours fetch from it only where it leads.
 	l.GoesOn("others copy in chains")
 	if err := k.Kill(); err != nil {
@@ -133,10 +135,7 @@ func TestKafkaJoinsBarnabasCluster(t *testing.T) {
 func TestMigratesFromKafka(t *testing.T) {
 	ports := freePorts(t, 6)
 	dir := t.TempDir()
-	properties := kafka.Properties(dir, ports[0], ports[1], fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]),
-		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[0], ports[1]))
-	properties = regexp.MustCompile("(?m)^controller.quorum.voters=.*\n").ReplaceAllString(properties, "")
-	formatStandalone(t, dir, properties)
+	properties := formatDynamic(t, dir, ports[0], ports[1])
 	k := startKafka(t, dir, ports[0], properties)
 	seeds := []string{k.Addr, fmt.Sprintf("127.0.0.1:%d", ports[2]), fmt.Sprintf("127.0.0.1:%d", ports[4])} // The others are not there yet.
 	l := ledger.Open(t, 1, seeds...)
@@ -155,6 +154,17 @@ func TestMigratesFromKafka(t *testing.T) {
 	}
 	l.GoesOn("Kafka is gone")
 	l.Close()
+}
+
+// formatDynamic formats a Kafka node that is the only voter of a dynamic quorum, and returns its properties.
+func formatDynamic(t *testing.T, dir string, port, controllerPort int, further ...string) string {
+	t.Helper()
+	further = append(further, fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", controllerPort),
+		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", port, controllerPort))
+	properties := kafka.Properties(dir, port, controllerPort, further...)
+	properties = regexp.MustCompile("(?m)^controller.quorum.voters=.*\n").ReplaceAllString(properties, "")
+	formatStandalone(t, dir, properties)
+	return properties
 }
 
 // formatStandalone formats a Kafka node with a dynamic quorum.

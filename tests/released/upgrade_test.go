@@ -50,8 +50,13 @@ func upgradeAndDowngrade(t *testing.T, old string) {
 			n.Again()
 			l.GoesOn("with nodes of both")
 		}
+		if to.program == "" {
+			l.AwaitInSync("after the upgrade")
+			l.CreateWithDefaults()
+		}
 	}
 	l.AwaitInSync("in the end")
+	l.CheckDefaultMinISR(1)
 	l.Close()
 	for _, n := range nodes {
 		n.Kill() // The last one would wait for the others.

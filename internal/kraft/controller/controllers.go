@@ -101,6 +101,10 @@ func (r Rules) UnfenceLegacySoleBroker(image *metadata.Image) []metadata.Record 
 // controllers. Such a broker sends no heartbeats if it is the only broker. If it is the active controller, it would
 // enable inter-node TLS without giving dedicated controllers the cluster key.
 func PredatesDedicatedControllers(b *metadata.Broker) bool {
-	return b != nil && !b.Supports(metadata.ControllerVersion) &&
-		slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
+	return b != nil && !b.Supports(metadata.ControllerVersion) && !RunsKafka(b)
+}
+
+// RunsKafka reports whether a registration, which may be nil, is that of an Apache Kafka broker.
+func RunsKafka(b *metadata.Broker) bool {
+	return b != nil && !slices.ContainsFunc(b.Features, func(f metadata.Feature) bool { return strings.HasPrefix(f.Name, "barnabas.") })
 }

@@ -144,6 +144,13 @@ func removeLostReplicas(m *wire.PartitionRecord, isLost func(int32) bool) {
 	}
 }
 
+// ReadImage returns the metadata in a data directory, committed or not. It changes nothing.
+func ReadImage(fsys vfs.FS, dataDir string) (*metadata.Image, error) {
+	q := &Quorum{opts: Options{Log: slog.New(slog.DiscardHandler)}, fs: fsys, dir: filepath.Join(dataDir, datadir.MetadataLog)}
+	image, _, err := q.replayWholeLog()
+	return image, err
+}
+
 // replayWholeLog returns the image and voter set from the directory's whole log, committed or not.
 func (q *Quorum) replayWholeLog() (*metadata.Image, []raft.Voter, error) {
 	s, err := q.loadSnapshot()

@@ -114,11 +114,11 @@ func (m *Member) keepControllerRegistered(ctx context.Context) {
 	}
 }
 
-// MayVote implements [quorum.Options.MayVote]. A dedicated controller asks to become a voter only after it has
+// MayVote implements [quorum.Options.MayVote]. A node asks to become a voter only after it has
 // registered. Otherwise a rejected registration would leave the quorum with a dead voter.
 func (m *Member) MayVote(id model.NodeID) bool {
 	if id == m.self {
-		return !m.Config.Cluster.ControllerOnly || m.Client.BrokerEpoch() >= 0
+		return m.Client.BrokerEpoch() >= 0
 	}
 	image := m.Quorum.Image()
 	return !image.HasControllers() || !controller.PredatesDedicatedControllers(image.Broker(id))

@@ -94,6 +94,9 @@ func (m *Member) Publish(d *metadata.Delta, image *metadata.Image) {
 	if err := m.ApplyTLSStep(image); err != nil {
 		m.Log.Error("cannot apply a step of barnabas cluster secure", "err", err)
 	}
+	if m.Client.BrokerEpoch() >= 0 && enablesTiering(d, image) {
+		m.reportKafkaTiering(image)
+	}
 	if d.Brokers {
 		m.Client.ForgetRestarted(d.From, image)
 	}

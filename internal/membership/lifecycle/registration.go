@@ -29,12 +29,18 @@ import (
 // other nodes may need its vote to elect a controller.
 func (m *Member) Register(ctx context.Context, acceptNodes func()) error {
 	if m.isAlone() && !m.Config.Cluster.ControllerOnly {
+		if err := m.checkKafkaTiering(ctx); err != nil {
+			return err
+		}
 		return m.registerAlone(ctx)
 	}
 	acceptNodes()
 	ctx, cancel := m.abortable(ctx)
 	defer cancel()
 	if err := m.retryUntilDone(ctx, "the other voters of the metadata quorum", m.awaitQuorum); err != nil {
+		return err
+	}
+	if err := m.checkKafkaTiering(ctx); err != nil {
 		return err
 	}
 	if err := m.checkClock(ctx); err != nil {

@@ -49,6 +49,12 @@ func (d *Dir) ReadRecoveryPoints() (m RecoveryPoints, known bool, err error) {
 	return maps.Clone(d.marks.points), d.marks.valid, nil
 }
 
+// WasLastUsedByBarnabas reports whether a directory that is not open has valid recovery points. It changes nothing.
+func WasLastUsedByBarnabas(fsys vfs.FS, path string) bool {
+	_, known, err := (&Dir{fs: fsys, path: path}).ReadRecoveryPoints()
+	return err == nil && known
+}
+
 func (d *Dir) loadMarksLocked() error {
 	if d.marks != nil {
 		return nil
