@@ -53,12 +53,10 @@ func chooseFile(rng *rand.Rand, kinds *regexp.Regexp, leaders map[string]int, no
 }
 
 func groupByKind(files []file) map[string][]file {
-	byKind, kinds := map[string][]file{}, map[string]string{}
+	byKind := map[string][]file{}
 	for _, f := range files {
-		if kinds[f.path] == "" {
-			kinds[f.path] = kindOf(f.path)
-		}
-		byKind[kinds[f.path]] = append(byKind[kinds[f.path]], f)
+		kind := kindOf(f.path)
+		byKind[kind] = append(byKind[kind], f)
 	}
 	return byKind
 }

@@ -7,6 +7,7 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
@@ -56,6 +57,18 @@ var variableNames = []struct {
 
 // kindOf returns a path without offsets and ids, such as "plain-0/N.log" or "bucket/topics/index/N.json".
 func kindOf(name string) string {
+	kind, ok := knownKinds.Load(name)
+	if !ok {
+		kind = withoutVariableNames(name)
+		knownKinds.Store(name, kind)
+	}
+	return kind.(string)
+}
+
+// knownKinds caches kindOf, which each case calls for every file.
+var knownKinds sync.Map
+
+func withoutVariableNames(name string) string {
 	name, local := strings.CutPrefix(name, dataDir+"/")
 	for _, v := range variableNames {
 		name = v.pattern.ReplaceAllString(name, v.with)

@@ -3,7 +3,6 @@ package sweep
 import (
 	"flag"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -11,7 +10,6 @@ import (
 	"runtime"
 	"runtime/debug"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -29,7 +27,7 @@ const (
 	// sampleCases is the number of cases in CI. "make test" runs a tenth of them.
 	sampleCases = 40
 	// casesPerLoad is how many consecutive cases start from the same loaded clusters.
-	casesPerLoad = 500
+	casesPerLoad = 250
 	// lateBy exceeds the session timeout, so the other nodes decide without the late one.
 	lateBy = 15 * time.Second
 	// abandonedAfter is long enough for a leader to delete the objects that it takes for abandoned.
@@ -147,8 +145,14 @@ func (s *sweepCase) restart(c *cluster) {
 	c.start(order[2])
 }
 
-// runCase reports a failure without ending the test.
-func runCase(t *testing.T, seed uint64, kinds *regexp.Regexp) (kind string, result outcome) {
+// result is what became of a case.
+type result struct {
+	Kind    string
+	Outcome outcome
+	Failure string
+}
+
+func runCase(t *testing.T, seed uint64) (r result) {
 	s := newCase(seed)
 	l := standardLoads.get(t, seed/casesPerLoad, s.variant)
 	var err error
@@ -156,47 +160,43 @@ func runCase(t *testing.T, seed uint64, kinds *regexp.Regexp) (kind string, resu
 	synctest.Test(t, func(*testing.T) {
 		c := l.resume(seed, s.ending)
 		defer c.close()
-		result, err = s.run(c, l, kinds)
+		r.Outcome, err = s.run(c, l, regexp.MustCompile(*fileKinds))
 		log = c.log.String()
 	})
 	if seeds.Single() {
-		t.Logf("%v: %s\n%s", s, result, log)
+		t.Logf("%v: %s\n%s", s, r.Outcome, log)
 	}
-	if err != nil {
-		t.Errorf("%v: %s", s, strings.ReplaceAll(err.Error(), "\n", "; "))
-		if *logDir != "" {
-			must(os.MkdirAll(*logDir, 0o755), os.WriteFile(filepath.Join(*logDir, fmt.Sprint(seed, ".log")), []byte(log), 0o644))
-		}
+	if r.Kind = kindOf(s.file.path); err != nil {
+		r.Failure = fmt.Sprintf("%v: %v", s, err)
+		saveLog(seed, log)
 	}
-	return kindOf(s.file.path), result
+	return r
+}
+
+func saveLog(seed uint64, log string) {
+	if *logDir != "" {
+		must(os.MkdirAll(*logDir, 0o755), os.WriteFile(filepath.Join(*logDir, fmt.Sprint(seed, ".log")), []byte(log), 0o644))
+	}
 }
 
 func TestSweep(t *testing.T) {
-	kinds := regexp.MustCompile(*fileKinds)
 	if *caseRange == "" {
 		for seed := range seeds.Each(t, sampleCases) {
-			runCase(t, seed, kinds)
+			if r := runCase(t, seed); r.Outcome == failed {
+				t.Error(r.Failure)
+			}
 		}
 		return
 	}
 	var from, to uint64
-	if _, err := fmt.Sscanf(*caseRange, "%d-%d", &from, &to); err != nil {
-		t.Fatalf("-cases %s: want FROM-TO: %v", *caseRange, err)
+	if _, err := fmt.Sscanf(*caseRange, "%d-%d", &from, &to); err != nil || from > to {
+		t.Fatalf("-cases %s: want FROM-TO", *caseRange)
 	}
-	byKind, total := map[string]map[outcome]int{}, map[outcome]int{}
-	for seed := from; seed <= to; seed++ {
-		if kind, result := runCase(t, seed, kinds); result != "" {
-			if byKind[kind] == nil {
-				byKind[kind] = map[outcome]int{}
-			}
-			byKind[kind][result]++
-			total[result]++
-		}
+	if *isChild {
+		runAsChild(t, from, to)
+	} else {
+		runRange(t, from, to)
 	}
-	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
-		t.Logf("%-55s %v", kind, byKind[kind])
-	}
-	t.Logf("%d healed, %d named, %d failed", total[healed], total[named], total[failed])
 }
 
 // The sweep damages only files that are in a snapshot. A kind of file that is missing from all snapshots would escape it.
