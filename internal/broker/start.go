@@ -90,6 +90,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.startBridge(); err != nil {
 		return err
 	}
+	b.dirs.AddMetaChecksums()
 	b.member.StartHeartbeats(ctx)
 	b.startBackgroundTasks(ctx)
 	return nil

@@ -91,6 +91,8 @@ func TestTroubleshootingPageQuotesRealMessages(t *testing.T) {
 	editFile(t, filepath.Join(other, "meta.properties"), func(b []byte) []byte {
 		return regexp.MustCompile(`(?m)^cluster.id=.*$`).ReplaceAll(b, []byte("cluster.id=AAAAAAAAAAAAAAAAAAAAAQ"))
 	})
+	all.expectFromServe(t, other)
+	editFile(t, filepath.Join(other, "meta.properties"), func(b []byte) []byte { return b[len("#crc32c=01234567\n"):] })
 	all.expectFromServe(t, n.Data+","+other)
 
 	all.expectInCluster(t, n.Data)

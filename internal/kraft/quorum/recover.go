@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/lib/jsonsum"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -74,7 +74,7 @@ func WriteRestored(fsys vfs.FS, dataDir string, meta datadir.Meta, image *metada
 	const epoch = 1
 	dir, voter := filepath.Join(dataDir, datadir.MetadataLog), raft.Voter{Replica: raft.Replica{ID: meta.Node, Directory: meta.Directory}}
 	snapshot, err := encodeSnapshot(image.Snapshot(), []raft.Voter{voter}, epoch, now.UnixMilli(), now.UnixMilli())
-	state, stateErr := json.Marshal(stateWithoutVote(epoch))
+	state, stateErr := jsonsum.Marshal(stateWithoutVote(epoch))
 	if err := cmp.Or(err, stateErr, datadir.MakeDir(fsys, dir)); err != nil {
 		return err
 	}

@@ -1,13 +1,13 @@
 package quorum
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/lib/jsonsum"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -62,8 +62,9 @@ func (q *Quorum) readState() (h raft.PersistentState, alone bool, err error) {
 		staticQuorumState
 		VotedDirectoryID string `json:"votedDirectoryId"`
 	}
-	if err := json.Unmarshal(b, &s); err != nil {
-		return h, false, fmt.Errorf("%s: damaged: delete it, and the epoch will be recovered from the metadata log: %w", q.path(stateFile), err)
+	if err := jsonsum.Unmarshal(b, &s); err != nil {
+		return h, false, fmt.Errorf("%s: damaged: delete it if this node is the only voter, "+
+			"or else rejoin the cluster with an empty data directory: %w", q.path(stateFile), err)
 	}
 	for _, v := range s.CurrentVoters {
 		if v.VoterID != int32(q.opts.Self) {
@@ -107,7 +108,7 @@ func (q *Quorum) persistState() error {
 }
 
 func (q *Quorum) writeState(s any) error {
-	b, err := json.Marshal(s)
+	b, err := jsonsum.Marshal(s)
 	if err != nil {
 		return err
 	}

@@ -101,7 +101,8 @@ func (n *node) join(ctx context.Context, want datadir.Identity) (datadir.Identit
 // explainNotAccepted adds advice to the error if the node at address treats this node as a client.
 func explainNotAccepted(err error, address string) error {
 	if errors.Is(err, conn.ErrUnsupported) {
-		return fmt.Errorf("%s did not accept this node as a cluster member: a secured cluster requires its cluster.key; with authentication or an "+
+		return fmt.Errorf("%s did not accept this node as a cluster member: a secured cluster requires its cluster.key, "+
+			"as a setting or as the file barnabas-cluster.key; with authentication or an "+
 			"authorizer, nodes need that key, a principal that may act as a node, or a listener that only nodes use; nodes on different "+
 			"machines always need a dedicated listener (inter.broker.listener.name), and must join through it", address)
 	}

@@ -1,12 +1,12 @@
 package clustertls
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"path/filepath"
 
+	"github.com/barnabas-log/barnabas/internal/lib/jsonsum"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 
@@ -15,7 +15,7 @@ const (
 	// that log.
 	keyFile      = "barnabas-cluster" + vfs.SecretSuffix
 	fileVersion  = 1
-	maxFileBytes = 1 << 12 // The file has about 80 bytes.
+	maxFileBytes = 1 << 12 // The file has about 100 bytes.
 )
 
 // Stored is the state kept in a data directory. The zero value describes a cluster that was never secured.
@@ -40,7 +40,7 @@ func Read(fsys vfs.FS, dir string) (Stored, error) {
 		return Stored{}, fmt.Errorf("cluster TLS: %w", err)
 	}
 	var v versioned
-	err = json.Unmarshal(b, &v) // Never report this error: it may quote the key.
+	err = jsonsum.Unmarshal(b, &v) // Never report this error: it may quote the key.
 	switch {
 	case v.Version > fileVersion:
 		return Stored{}, fmt.Errorf("cluster TLS: %s has version %d: install a newer release", path, v.Version)
@@ -55,7 +55,7 @@ func (s Stored) isValid() bool {
 }
 
 func (s Stored) write(fsys vfs.FS, dir string) error {
-	b, err := json.Marshal(versioned{fileVersion, s})
+	b, err := jsonsum.Marshal(versioned{fileVersion, s})
 	if err != nil {
 		return err
 	}

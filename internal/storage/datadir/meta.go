@@ -1,8 +1,10 @@
 package datadir
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
 	"path/filepath"
 	"strconv"
@@ -67,11 +69,25 @@ func ParseMeta(b []byte) (Meta, error) {
 			return m, fmt.Errorf("datadir: %s: damaged, directory.id: %w: restore it from a backup", MetaFile, err)
 		}
 	}
+	if bytes.HasPrefix(b, []byte(checksumPrefix)) && !bytes.HasPrefix(b, m.checksumComment()) {
+		return m, fmt.Errorf("datadir: %s: damaged, its ids do not match its checksum: restore it from a backup or, "+
+			"if you changed them on purpose, delete its first line", MetaFile)
+	}
 	return m, nil
 }
 
+// checksumPrefix begins a meta.properties that has a checksum. The checksum is in a comment, so that Kafka and earlier
+// releases ignore it, and drop it if they change the file. It comes first, so that a truncated file still has it.
+const checksumPrefix = "#crc32c="
+
+func (m Meta) checksumComment() []byte {
+	return fmt.Appendf(nil, "%s%08x", checksumPrefix, crc32.Checksum(m.properties(), crc32.MakeTable(crc32.Castagnoli)))
+}
+
 // Format is the reverse of ParseMeta.
-func (m Meta) Format() []byte {
+func (m Meta) Format() []byte { return fmt.Appendf(nil, "%s\n%s", m.checksumComment(), m.properties()) }
+
+func (m Meta) properties() []byte {
 	escape := strings.NewReplacer(`\`, `\\`, `=`, `\=`, `:`, `\:`, `#`, `\#`, `!`, `\!`, " ", `\ `, "\t", `\t`, "\f", `\f`, "\n", `\n`, "\r", `\r`)
 	return fmt.Appendf(nil, "node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.Node, m.Directory, escape.Replace(m.Cluster))
 }
@@ -125,6 +141,16 @@ func WriteMeta(fsys vfs.FS, path string, m Meta) error {
 		return fmt.Errorf("datadir: %w", err)
 	}
 	return nil
+}
+
+// AddMetaChecksum adds the checksum to a meta.properties that Kafka, an earlier release or an operator wrote. Call it once
+// the cluster has accepted the node's ids.
+func (d *Dir) AddMetaChecksum() error {
+	b, err := d.readText(MetaFile)
+	if err != nil || b == nil || bytes.HasPrefix(b, []byte(checksumPrefix)) {
+		return err
+	}
+	return WriteMeta(d.fs, d.path, d.meta)
 }
 
 // SetClusterID changes the directory's cluster id. Its node must be stopped.

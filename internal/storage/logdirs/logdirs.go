@@ -103,6 +103,15 @@ func (s *Set) openDir(path string, want datadir.Identity) (*datadir.Dir, error) 
 	return d, ExplainError(path, err)
 }
 
+// AddMetaChecksums calls [datadir.Dir.AddMetaChecksum] for each directory. After a failure, the next start tries again.
+func (s *Set) AddMetaChecksums() {
+	for _, d := range append([]*datadir.Dir{s.Metadata}, s.Logs...) {
+		if err := d.AddMetaChecksum(); err != nil {
+			s.log.Warn("cannot add a checksum to "+datadir.MetaFile, "dir", d.Path(), "err", err)
+		}
+	}
+}
+
 // ExplainError adds advice to data directory errors that an administrator can fix.
 func ExplainError(path string, err error) error {
 	switch {
