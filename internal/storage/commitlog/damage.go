@@ -145,14 +145,29 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	return m.end, beyond, err
 }
 
-// matchesRecord compares the batches of a sealed segment with its record, if it has one. A file that is too large is
-// a version from before a compaction, and may hold records whose tombstones are gone.
+// matchesRecord compares the batches of a sealed segment with its record, if it has one.
 func (l *Log) matchesRecord(s *segment, size int64, m segmentSummary) bool {
-	r, recordedSize, ok := l.state.Load().segment(s.base, size)
-	if ok {
+	if r, _, ok := l.state.Load().segment(s.base, size); ok {
 		return r.OffsetSum == m.offsetSum
 	}
-	return recordedSize < 0 || size < recordedSize
+	return !l.isOtherVersion(s, size)
+}
+
+// isOtherVersion reports whether a sealed segment's file may be from before a compaction. None of its batches can then be
+// used, because it may hold records whose tombstones or abort markers are gone. A file that is too small may also just have
+// been shortened, which is assumed if there is no other replica to repair it from.
+func (l *Log) isOtherVersion(s *segment, fileSize int64) bool {
+	_, recordedSize, ok := l.state.Load().segment(s.base, fileSize)
+	return !ok && recordedSize >= 0 && (fileSize > recordedSize || l.replicated)
+}
+
+// wasOverwritten is isOtherVersion for a file that has changed since the log found it to have a size.
+func (l *Log) wasOverwritten(s *segment, file vfs.File, size int64) bool {
+	if len(l.state.Load().Segments) == 0 {
+		return false
+	}
+	fileSize, err := file.Size()
+	return err == nil && fileSize != size && l.isOtherVersion(s, fileSize)
 }
 
 // readIndexes returns all entries of a segment's offset index and time index.

@@ -73,7 +73,9 @@ type Log struct {
 	// rebuilt is set if a damaged file was rebuilt in memory since the last recovery point.
 	rebuilt atomic.Bool
 	// cleanedAtOpen is Options.CleanedTo, and generationAtOpen is the generation of Options.RecoveryPoint.
-	cleanedAtOpen    model.Offset
+	cleanedAtOpen model.Offset
+	// replicated is [Options.Replicated].
+	replicated       bool
 	generationAtOpen int64
 
 	epochs epochs

@@ -11,9 +11,13 @@ func (l *Log) Lost() bool { return l.state.Load().Lost }
 // Doubt returns why the log may lack its newest records although no loss is proven, or "".
 func (l *Log) Doubt() string { return l.state.Load().Doubt }
 
-// ClearLoss durably resets Lost and Doubt, once the log has caught up or its loss has been accepted.
+// Unverifiable reports whether the log has lost its state. Nothing then tells the gaps that compaction left from lost
+// records, or a transaction index from an outdated one.
+func (l *Log) Unverifiable() bool { return l.state.Load().Unverifiable }
+
+// ClearLoss durably resets Lost, Doubt and Unverifiable, once the log has caught up or its loss has been accepted.
 func (l *Log) ClearLoss() error {
-	return l.wrap("forget loss", l.updateState(func(s *state) { s.Lost, s.Doubt = false, "" }))
+	return l.wrap("forget loss", l.updateState(func(s *state) { s.Lost, s.Doubt, s.Unverifiable = false, "", false }))
 }
 
 // recordLostRecoveryPoint handles a log that ends below its recovery point. It records the loss as a truncation.

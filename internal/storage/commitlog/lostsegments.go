@@ -2,7 +2,6 @@ package commitlog
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -51,10 +50,16 @@ func (o *opener) handleLostFirstSegments(retired bool) error {
 	return o.fs.SyncDir(o.dir)
 }
 
-// hasDeletedSegments reports whether retention was deleting segments when the log was last open.
-func (ls *dirListing) hasDeletedSegments() bool {
-	return len(ls.logs) > 0 && slices.ContainsFunc(ls.stale, func(name string) bool {
-		base, _, _ := ParseFileName(name)
-		return base < ls.logs[0] && strings.HasSuffix(name, logSuffix+deletedSuffix)
-	})
+// hasDeletedSegments reports whether retention was deleting the segments before the first when the log was last open.
+func (ls *dirListing) hasDeletedSegments(stored *state) (deleted bool) {
+	// Compaction renames segments to .deleted too, and records their replacement.
+	if len(ls.logs) == 0 || slices.ContainsFunc(stored.Segments, func(r segmentRecord) bool { return r.Base < ls.logs[0] }) {
+		return false
+	}
+	for _, name := range ls.stale { // The names are sorted, so the last segment of which any file remains decides.
+		if base, _, _ := ParseFileName(name); base < ls.logs[0] {
+			_, deleted = slices.BinarySearch(ls.stale, FileName(base, logSuffix)+deletedSuffix)
+		}
+	}
+	return deleted
 }

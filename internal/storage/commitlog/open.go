@@ -38,6 +38,7 @@ func newOpener(fs vfs.FS, dir string, opts Options) *opener {
 	opts.setDefaults()
 	l := &Log{fs: fs, dir: dir, cleanedAtOpen: max(0, opts.CleanedTo), generationAtOpen: opts.RecoveryPoint.Generation}
 	l.opts = settings{opts.segmentSettings(), opts.Snapshot, opts.OpenTxns, opts.Events}
+	l.replicated = opts.Replicated
 	l.files, _ = fs.(*Files)
 	l.mu.unconfirmed = model.NoOffset
 	return &opener{Log: l, given: opts}
@@ -75,7 +76,7 @@ func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 	t := trustOf(o.given, o.state.Load())
 	o.recoveryPoint, o.storedStart, o.snapshotOffset, o.mu.generation = t.point, t.start, t.point.Offset, t.generation
 	o.epochs.checked = t.point
-	retired := ls.hasDeletedSegments()
+	retired := ls.hasDeletedSegments(o.state.Load())
 	if ls.swapped || len(ls.stale) > 0 {
 		if ls, err = o.finishInterruptedWork(ls); err != nil {
 			return err
@@ -94,6 +95,9 @@ func (o *opener) openSegments(ls dirListing, journal journalChain) (err error) {
 			s.settleRecords(sizes, o.given.WrittenByKafka)
 		}
 	}); err != nil {
+		return err
+	}
+	if err := o.dropMergedSegments(); err != nil {
 		return err
 	}
 	if err := o.handleLostFirstSegments(retired); err != nil {

@@ -101,6 +101,9 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 		epochs = l.epochHistory()
 	}
 	bad := func(pos int64, err error) (View, error) { return v, &Damage{FileName(r.base, logSuffix), pos, err} }
+	if !r.last && l.wasOverwritten(r.segment, r.file, r.size) {
+		return bad(0, errOffsetSum)
+	}
 
 	// The loop also checks the header of the first batch that does not fit the view.
 	buf := copyBuffers.Get().(*[]byte)

@@ -190,7 +190,15 @@ func (o *opener) adoptSegment(v *survey, i int, holes []DamagedRange) error {
 			o.markSuspect(s, h.Err)
 		}
 	}
-	if _, recordedSize, _ := o.state.Load().segment(s.base, s.size); sealed && recordedSize >= 0 && s.size > recordedSize {
+	// The cleaner has not worked above the recovery point, so it has not emptied this segment. Only the indexes would still
+	// show that later, and they are about to be rebuilt.
+	if s.size == 0 && len(s.health.damage) > 0 && !o.recoveryPoint.IsZero() {
+		emptied := segmentRecord{Base: s.base, Next: s.base}
+		if err := o.updateState(func(x *state) { x.Segments = append(x.Segments, emptied) }); err != nil {
+			return err
+		}
+	}
+	if sealed && o.isOtherVersion(s, s.size) {
 		s.health.damage = []DamagedRange{{s.base, s.base, o.mu.segments[i+1].base, 0, s.size, errOffsetSum}}
 		o.markSuspect(s, errOffsetSum)
 	}

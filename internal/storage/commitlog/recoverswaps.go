@@ -139,3 +139,32 @@ func (o *opener) endOfFile(f swapFile) (model.Offset, error) {
 	}
 	return end, nil
 }
+
+// dropMergedSegments removes the segments that compaction has merged into an earlier one, but that exist again, for example
+// after a restore. They may hold records whose tombstones are gone.
+func (o *opener) dropMergedSegments() error {
+	for i := 1; i+1 < len(o.mu.segments); {
+		merged, s := o.mu.segments[i-1], o.mu.segments[i]
+		r, _, ok := o.state.Load().segment(merged.base, merged.size)
+		if !ok || o.mu.segments[i+1].base > r.Next || !o.hasOffsetSum(merged, r.OffsetSum) {
+			i++
+			continue
+		}
+		if err := o.release(EventDropped, ReasonSuperseded, removal{s, 0, s.base, model.NoOffset}); err != nil {
+			return err
+		}
+		if err := o.removeFiles(s.base); err != nil {
+			return err
+		}
+		o.mu.segments = slices.Delete(o.mu.segments, i, i+1)
+		o.mu.dirChanges++
+	}
+	return nil
+}
+
+// hasOffsetSum tells a merged segment from an original that has the same size.
+func (o *opener) hasOffsetSum(s *segment, want uint32) bool {
+	var m segmentSummary
+	holes, err := o.walkIntact(s, func(c *batchChecker, _, _ int64) bool { m.add(c.header); return true })
+	return err == nil && len(holes) == 0 && m.offsetSum == want
+}

@@ -69,6 +69,10 @@ type RepairOptions struct {
 	Now time.Time
 }
 
+// ErrOtherEpoch reports that a replacement does not fit the log's leader epochs. That happens if the damage hid the start
+// of an epoch from recovery.
+var ErrOtherEpoch = fmt.Errorf("commitlog: its %w", errLeaderEpoch)
+
 // ErrNoReplica reports that a repair needs records and has no replica to fetch them from.
 var ErrNoReplica = errors.New("commitlog: no other replica")
 
@@ -170,7 +174,7 @@ func (r *repair) segment(ctx context.Context, s *segment) error {
 // original batches, because the indexes would then no longer match.
 func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (done bool, err error) {
 	size := d.End - d.Position
-	if size == 0 || size > maxOverwrite || d.From == d.To || errors.Is(d.Err, errFileMissing) {
+	if size == 0 || size > maxOverwrite || d.From == d.To || errors.Is(d.Err, errFileMissing) || errors.Is(d.Err, errOffsetSum) {
 		return false, nil
 	}
 	h, err := r.l.openFile(s)
@@ -202,7 +206,7 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 	case int64(len(fetched)) != size || summary.compacted || summary.end != d.To:
 		return false, nil
 	case !epochsMatch:
-		return false, fmt.Errorf("replacement for offsets %d to %d: %w", d.From, d.To-1, errLeaderEpoch)
+		return false, fmt.Errorf("replacement for offsets %d to %d: %w", d.From, d.To-1, ErrOtherEpoch)
 	}
 	return true, r.write(s, h, d, fetched)
 }

@@ -113,7 +113,7 @@ func (x *segmentRewrite) copyIntact(ctx context.Context, s *segment, from, to in
 
 func (x *segmentRewrite) addFetched(ctx context.Context, b record.Batch, txn *AbortedTxn) error {
 	if !x.epochs.matches(b) {
-		return fmt.Errorf("replacement at offset %d: %w", b.BaseOffset(), errLeaderEpoch)
+		return fmt.Errorf("replacement at offset %d: %w", b.BaseOffset(), ErrOtherEpoch)
 	}
 	if x.opts.Compacted && txn != nil && !b.IsControl() {
 		// The local cleaner may already have removed these aborted records and their transaction index entry. Restoring the

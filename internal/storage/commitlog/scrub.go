@@ -157,6 +157,10 @@ func (x *segmentScrub) run() error {
 		return err
 	}
 	defer h.release()
+	if x.sealed && (l.isOtherVersion(s, x.size) || l.wasOverwritten(s, h, x.size)) {
+		x.damage = []DamagedRange{{s.base, s.base, x.end, 0, x.size, errOffsetSum}}
+		return nil
+	}
 	x.checker.file, x.checker.end, x.checker.base = h, x.size, s.base
 	if err := x.indexes.load(x); err != nil {
 		return err

@@ -131,6 +131,9 @@ func (t *txnScrub) finish(x *segmentScrub) ([]AbortedTxn, error) {
 	if !wrong || !t.isCurrent(x) {
 		return nil, nil
 	}
+	if !t.knowsStartOf(markers) {
+		return nil, l.markSuspect(x.segment, l.fail(errTxnStart))
+	}
 	return correct, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -43,6 +44,8 @@ type state struct {
 	// Lost and Doubt are returned by [Log.Lost] and [Log.Doubt].
 	Lost  bool   `json:",omitzero"`
 	Doubt string `json:",omitzero"`
+	// Unverifiable is returned by [Log.Unverifiable].
+	Unverifiable bool `json:",omitzero"`
 	// Sparse is set if batches above the recovery point may follow a gap that another replica's cleaner left.
 	Sparse bool `json:",omitzero"`
 	// RemovedEnd is returned by [Log.RemovedEnd].
@@ -133,6 +136,7 @@ func (o *opener) readState(ls dirListing) (stored, current *state, err error) {
 		// Assume that all tombstones below the cleaner checkpoint were removed. At worst a lagging replica is rebuilt.
 		current.Doubt, current.RemovedEnd = problem, max(current.RemovedEnd, o.cleanedAtOpen)
 		current.Revision, current.Sparse, current.Segments = max(current.Revision, point.Revision), true, nil
+		current.Unverifiable = true
 	}
 	return stored, current, err
 }
@@ -162,6 +166,9 @@ func (l *Log) updateState(change func(*state)) error {
 	if change(s); s.equal(old) {
 		return nil
 	}
+	if old.Revision > 0 && l.isStateFileBelow(old.Revision) { // The new file must not vouch for a directory that was replaced.
+		s.Unverifiable, s.Doubt = true, StateFile+" was replaced while the log was open"
+	}
 	s.Revision++
 	if err := vfs.WriteFile(l.fs, filepath.Join(l.dir, StateFile), s.format()); err != nil {
 		return err
@@ -171,6 +178,16 @@ func (l *Log) updateState(change func(*state)) error {
 		return nil
 	}
 	return l.writeRemoteFile(s.Remote)
+}
+
+// isStateFileBelow reports whether StateFile is missing, or is intact and older than a revision.
+func (l *Log) isStateFileBelow(revision int64) bool {
+	b, err := vfs.ReadFile(l.fs, filepath.Join(l.dir, StateFile), maxStateFile)
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	s, err := parseState(b)
+	return err == nil && s.Revision < revision
 }
 
 // IsCoveredBy reports whether a recovery point describes the log as it is, so that a new one would add nothing.

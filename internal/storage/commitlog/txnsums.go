@@ -2,7 +2,9 @@ package commitlog
 
 import (
 	"cmp"
+	"errors"
 	"hash/crc32"
+	"io/fs"
 	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
@@ -147,6 +149,12 @@ func (l *Log) rebuildAborted(target *segment) ([]AbortedTxn, error) {
 		if s != target {
 			continue
 		}
+		if !txns.knowsStartOf(txns.markers) {
+			if l.isGone(segments[0]) {
+				break
+			}
+			return nil, l.markSuspect(s, l.fail(errTxnStart))
+		}
 		var list []AbortedTxn
 		for _, m := range txns.markers {
 			if m.entry.First != model.NoOffset {
@@ -171,6 +179,9 @@ func (l *Log) followTxns(s *segment, txns *txnTracker) error {
 	})
 	if err = cmp.Or(err, readErr); err == nil && len(holes) > 0 {
 		return l.markSuspect(s, holes[0].Err)
+	}
+	if errors.Is(err, fs.ErrNotExist) || isMalformed(err) {
+		return l.markSuspect(s, err)
 	}
 	return err
 }

@@ -2,8 +2,8 @@ package commitlog
 
 import (
 	"errors"
-	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -17,6 +17,8 @@ type txnTracker struct {
 	open, ended map[model.ProducerID]model.Offset
 	// evicted is like open, for the transactions that began in remote storage.
 	evicted map[model.ProducerID]model.Offset
+	// evictedUnknown is set if the producer snapshot that lists those is missing or damaged.
+	evictedUnknown bool
 	// markers are the abort markers since the caller last cleared them.
 	markers []abortMarker
 }
@@ -38,15 +40,21 @@ func newTxnTracker(l *Log, base, start model.Offset) (*txnTracker, error) {
 		return t, nil
 	}
 	snapshot, err := l.readSnapshot(base)
-	if errors.Is(err, fs.ErrNotExist) {
-		return t, nil // The segment was rolled while there were no producers.
-	} else if err != nil {
+	if err == nil {
+		t.evicted, err = l.opts.OpenTxns(snapshot)
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
-	if t.evicted, err = l.opts.OpenTxns(snapshot); err != nil {
-		return nil, fmt.Errorf("%w: %s: %w", ErrDamaged, FileName(base, snapshotSuffix), err)
-	}
+	t.evictedUnknown = err != nil
 	return t, nil
+}
+
+// errTxnStart takes a log offline, so that it is rebuilt from another replica.
+var errTxnStart = errors.New("cannot rebuild a transaction index: the producer snapshot of the first local segment is missing or damaged")
+
+// knowsStartOf reports whether the tracker knows where the transactions of all the markers began.
+func (t *txnTracker) knowsStartOf(markers []abortMarker) bool {
+	return !t.evictedUnknown || !slices.ContainsFunc(markers, func(m abortMarker) bool { return m.notBefore == 0 })
 }
 
 // add takes the batch that c has just verified.
