@@ -3,6 +3,7 @@ package quorum
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -29,7 +30,8 @@ func (q *Quorum) checkIntegrity(snapshot model.Offset) error {
 	if !q.opts.FromBackup {
 		what = fmt.Sprintf("damaged: it was synced up to offset %d, and is whole up to %d", q.opts.Synced, max(s.end, snapshot))
 	}
-	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.location)
+	return fmt.Errorf("%s: %s (%s): restore the directory from a backup, or rejoin the cluster with an empty one; on a single node, "+
+		"delete barnabas-applied to continue without the lost topics and settings", q.dir, what, s.location)
 }
 
 // scanResult is the result of a log scan.
@@ -49,14 +51,22 @@ func (q *Quorum) scanSegments(snapshot model.Offset) (s scanResult, err error) {
 	}
 	s.end = segments[0]
 	broken := false
+	// No checksum covers a batch's epoch. Epochs never decrease, and none is above that of the stored quorum state.
+	minEpoch, maxEpoch := model.NoEpoch, model.Epoch(math.MaxInt32)
+	if state, _, err := q.readState(); err == nil && state.Epoch > 0 { // The error is reported when the state is used.
+		maxEpoch = state.Epoch
+	}
 	for _, base := range segments {
 		name := commitlog.FileName(base, ".log")
 		err := commitlog.EachBatch(q.fs, q.path(name), func(pos, _ int64, b record.Batch) error {
 			switch complete := b.CRC() == b.ComputeCRC(); {
 			case !complete || !q.opts.FromBackup && b.BaseOffset() != s.end:
 				broken, s.location = true, fmt.Sprintf("%s, byte %d", name, pos)
+			case !q.opts.FromBackup && (b.LeaderEpoch() < minEpoch || b.LeaderEpoch() > maxEpoch):
+				broken = true
+				s.location = fmt.Sprintf("%s, byte %d: epoch %d contradicts the previous batch or %s", name, pos, b.LeaderEpoch(), stateFile)
 			case !broken:
-				s.end = b.End()
+				s.end, minEpoch = b.End(), b.LeaderEpoch()
 			case b.BaseOffset() >= snapshot:
 				s.validAfterGap = true
 			}

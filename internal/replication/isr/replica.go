@@ -22,8 +22,10 @@ type Assignment struct {
 	UncleanEpoch model.Epoch
 	// OnlyReplica says that no other broker in the cluster has a replica.
 	OnlyReplica bool
-	// Eligible are the eligible leader replicas (ELR), if the controller can compare their logs.
+	// Eligible are the eligible leader replicas (ELR).
 	Eligible []model.NodeID
+	// ComparesLogs says that the controller can repeat an election, and compare the logs of all replicas in it.
+	ComparesLogs bool
 }
 
 // Settings are the topic and broker settings that affect replication.

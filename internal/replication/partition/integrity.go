@@ -18,6 +18,9 @@ import (
 // ErrLeaderLacksCommitted says that following the leader would truncate committed records.
 var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed records")
 
+// errUnverifiable takes a follower offline, so that it is rebuilt from its leader.
+var errUnverifiable = errors.New("the log cannot be verified, because its " + commitlog.StateFile + " was lost")
+
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
 	lost     bool // The log has lost durable records; see [commitlog.Log.Lost].
@@ -29,7 +32,8 @@ type integrity struct {
 	unverifiedEpoch model.Epoch
 	// conflict is the first leader epoch in which this replica found that the leader may lack committed records, or NoEpoch.
 	conflict model.Epoch
-	// eligible, unclean and partitionEpoch are those of the latest assignment.
+	// eligible, comparesLogs, unclean and partitionEpoch are those of the latest assignment.
+	comparesLogs   bool
 	eligible       []model.NodeID
 	unclean        model.Epoch
 	partitionEpoch int32
@@ -59,7 +63,7 @@ func (p *Partition) HasLossOrConflict() bool { return p.mu.integrity.hasLoss.Loa
 // effectiveAssignmentLocked returns the assignment that this replica acts on, and whether it resolves a loss of records.
 func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignment, resolved bool) {
 	i := &p.mu.integrity
-	i.eligible, i.unclean, i.partitionEpoch = a.Eligible, a.UncleanEpoch, a.PartitionEpoch
+	i.eligible, i.comparesLogs, i.unclean, i.partitionEpoch = a.Eligible, a.ComparesLogs, a.UncleanEpoch, a.PartitionEpoch
 	inSync := a.Leader != model.NoNode && slices.Contains(a.ISR, p.self)
 	accepted := a.OnlyReplica || a.Leader == p.self && a.UncleanEpoch == a.Epoch && a.Epoch > 0
 	if a.Leader == p.self && (i.lost || i.repairing) && !accepted && !p.mu.replica.IsLeader() {
@@ -119,11 +123,12 @@ func (p *Partition) checkTruncationLocked(from model.Offset) error {
 //
 // After a crash, a replica cannot tell records that its disk lost from records that it never wrote, and it is elected if
 // no other returns in time. A follower in the ELR has every committed record, and nothing has been committed since it
-// left the ISR. So if it has records that this log lacks, it is the safer leader.
-func (p *Partition) yieldsTo(follower model.NodeID) bool {
+// left the ISR. So if it has records that this log lacks, it is the safer leader. So is any follower whose log
+// continues this one, which is possible until this leader appends.
+func (p *Partition) yieldsTo(follower model.NodeID, continuesLog bool) bool {
 	p.mu.Lock()
 	i, epoch := &p.mu.integrity, p.mu.replica.Epoch()
-	yields := epoch > 0 && i.unverifiedEpoch == epoch && slices.Contains(i.eligible, follower)
+	yields := epoch > 0 && i.unverifiedEpoch == epoch && i.comparesLogs && (continuesLog || slices.Contains(i.eligible, follower))
 	first := yields && i.conflict != epoch
 	if first {
 		i.doubt = fmt.Sprintf("after a crash, it lacks records that node %d has", follower)

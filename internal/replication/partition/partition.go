@@ -69,7 +69,7 @@ type Options struct {
 func (o *Options) openLog(snapshot func() []byte) (*commitlog.Log, error) {
 	l := withTopicConfig(o.Log, o.Config)
 	l.Snapshot, l.HighWatermark, l.CommittedIsSynced = snapshot, o.HighWatermark, o.Config.FsyncAcks
-	l.OpenTxns = openTxnsOf
+	l.OpenTxns = OpenTxnsOf
 	return commitlog.Open(o.FS, o.Dir, l)
 }
 
@@ -153,7 +153,9 @@ func (p *Partition) Assign(a isr.Assignment) {
 	var w wakeList
 	p.mu.Lock()
 	a, resolved := p.effectiveAssignmentLocked(a)
-	if resolved {
+	if p.Log().Unverifiable() && a.Leader != model.NoNode && a.Leader != p.self {
+		p.failLocked(errUnverifiable, &w)
+	} else if resolved && p.mu.failed == nil {
 		if err := p.Log().ClearLoss(); err != nil {
 			p.failLocked(err, &w)
 		}

@@ -102,8 +102,8 @@ func producersBelow(log *commitlog.Log, end model.Offset) (*producerstate.State,
 	})
 }
 
-// openTxnsOf implements [commitlog.Options.OpenTxns].
-func openTxnsOf(snapshot []byte) (map[model.ProducerID]model.Offset, error) {
+// OpenTxnsOf implements [commitlog.Options.OpenTxns].
+func OpenTxnsOf(snapshot []byte) (map[model.ProducerID]model.Offset, error) {
 	state := producerstate.New(producerstate.Options{})
 	if err := state.Load(snapshot); err != nil {
 		return nil, err

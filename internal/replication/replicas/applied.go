@@ -1,10 +1,12 @@
 package replicas
 
 import (
+	"context"
 	"fmt"
 	"hash/crc32"
 	"maps"
 	"path/filepath"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -81,7 +83,35 @@ func (d *disk) writeApplied(end model.Offset) error {
 	if !d.allCreated() {
 		return nil
 	}
+	end = max(end, <-d.appliedTurn)
+	defer func() { d.appliedTurn <- end }()
 	return d.dir.WriteCheckpoint(appliedFile, appliedEntries(end))
+}
+
+// notePublished hands runAppliedWriter an image whose partitions have been created. The caller holds changing.
+func (r *Replicas) notePublished(image *metadata.Image) {
+	select {
+	case <-r.published:
+	default:
+	}
+	r.published <- image
+}
+
+// runAppliedWriter stores the applied offset after every metadata change, without delaying the change. A metadata log that
+// has lost its last records otherwise looks as if it never had them. Its node could then elect a lagging voter, which
+// would make the intact voter truncate those records too.
+func (r *Replicas) runAppliedWriter(ctx context.Context) {
+	for {
+		select {
+		case image := <-r.published:
+			i := slices.IndexFunc(r.disks, func(d *disk) bool { return d.failure() == nil })
+			if i >= 0 && len(image.Nodes()) > 1 {
+				r.disks[i].checkDiskError(r.disks[i].writeApplied(image.End()))
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // allCreated reports whether every partition assigned to this disk has been created.

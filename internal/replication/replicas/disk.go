@@ -31,6 +31,8 @@ type disk struct {
 	loggedFull      bool         // The maintenance loop has logged that the disk is full.
 	recovery        datadir.Recovery
 	appliedOffset   model.Offset // The metadata offset up to which partition directories exist; math.MaxInt64 if unknown.
+	// appliedTurn holds the highest offset passed to writeApplied, except during a write.
+	appliedTurn chan model.Offset
 	// failed is nil while the disk is usable. It is atomic because it is also read under the partition table's
 	// lock.
 	failed atomic.Pointer[error]
@@ -81,6 +83,8 @@ func openDisk(r *Replicas, d *datadir.Dir) (*disk, error) {
 	k.recoveryPoints.load(k, k.recovery.Points)
 	k.checkpoints.loaded = maps.Clone(k.recovery.HighWatermarks)
 	k.loadCleanerCheckpoint()
+	k.appliedTurn = make(chan model.Offset, 1)
+	k.appliedTurn <- 0
 	switch k.appliedOffset, err = readAppliedFile(d); {
 	case err == nil:
 	case errors.Is(err, datadir.ErrDamaged): // Assume that all partitions were created, so that a missing one is not treated as new.
@@ -138,7 +142,7 @@ func (d *disk) partitionOptions(p model.Partition, cfg *config.Topic, log commit
 
 // logOptions returns the commitlog options for a partition. found means that its directory already existed.
 func (d *disk) logOptions(p model.Partition, found bool) commitlog.Options {
-	o := commitlog.Options{Events: d.logEventHandler(p)}
+	o := commitlog.Options{Events: d.logEventHandler(p), OpenTxns: partition.OpenTxnsOf}
 	if !found {
 		return o
 	}

@@ -45,7 +45,7 @@ func (d *disk) PartitionFailed(p *partition.Partition, err error) {
 
 // LeaderInDoubt implements [partition.Disk].
 func (d *disk) LeaderInDoubt(p *partition.Partition, follower model.NodeID) {
-	d.owner.opts.Log.Warn("an eligible leader replica has records that this leader may have lost in a crash, asking for another election",
+	d.owner.opts.Log.Warn("another replica has records that this leader may have lost in a crash, asking for another election",
 		"topic", p.ID.Topic, "partition", p.ID.Index, "node", follower)
 	d.owner.requestLogReport()
 }

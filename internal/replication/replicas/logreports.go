@@ -79,15 +79,12 @@ func (r *Replicas) isOnlyReplica(p *metadata.Partition) bool {
 	return !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool { return n != r.opts.Self && image.Broker(n) != nil })
 }
 
-// comparableELR returns a partition's ELR if the controller can compare the logs of all replicas, and nil otherwise.
-func (r *Replicas) comparableELR(p *metadata.Partition) []model.NodeID {
+// comparesLogs reports whether the controller can take a partition offline and compare the logs of all its replicas.
+func (r *Replicas) comparesLogs(p *metadata.Partition) bool {
 	image := r.image.Load()
-	if len(p.ELR) == 0 || slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
+	return image.Feature(controller.ELRVersion) > 0 && !slices.ContainsFunc(p.Replicas, func(n model.NodeID) bool {
 		return image.Broker(n) != nil && !image.Broker(n).Supports(controller.LogReportsVersion)
-	}) {
-		return nil
-	}
-	return p.ELR
+	})
 }
 
 // logLoss logs the consequences if a log that was just opened has lost records, or may have.

@@ -4,7 +4,9 @@ import (
 	"errors"
 	"io/fs"
 	"maps"
+	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -24,6 +26,18 @@ func (d *disk) markBroken(p model.Partition, err error) {
 	}
 	d.mu.Unlock()
 	d.owner.requestLogReport()
+}
+
+// needsRebuild reports whether a repair that failed with err cannot be expected to succeed, and another replica is in sync.
+func (r *Replicas) needsRebuild(x *replica, err error, failures int) bool {
+	t, isOther := r.image.Load().TopicByID(x.id), func(n model.NodeID) bool { return n != r.opts.Self }
+	if err == nil || isInterruption(err) || t == nil || !slices.ContainsFunc(t.Partitions[x.ID.Index].ISR, isOther) {
+		return false
+	}
+	// Records that the other replicas have evicted are normally evicted here too, but the damage itself can prevent that.
+	evicted := x.Config().Tiering.IsOn() && errors.As(err, new(deletedError)) && failures > reportRepairAfter
+	_, dirErr := x.disk.dir.FS().Stat(x.Log().Dir())
+	return evicted || errors.Is(dirErr, fs.ErrNotExist) || errors.Is(err, commitlog.ErrOtherEpoch)
 }
 
 // awaitsRebuild reports whether a replica is broken and has not been rebuilt yet.

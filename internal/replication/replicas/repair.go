@@ -49,6 +49,8 @@ func (s *scrubber) verifyAndRepair(ctx context.Context, p model.Partition, failu
 	}
 	if logErr := x.Log().Err(); errors.Is(logErr, commitlog.ErrOffline) {
 		x.Fail(logErr)
+	} else if s.owner.needsRebuild(x, err, failures) {
+		x.Fail(err)
 	}
 	if failures == reportRepairAfter && ctx.Err() == nil && !errors.Is(err, commitlog.ErrNoReplica) {
 		s.owner.opts.Log.Error("cannot repair damaged log yet, retrying", "topic", p.Topic, "partition", p.Index, "err", err,

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
@@ -84,6 +85,7 @@ type Replicas struct {
 	config       atomic.Pointer[config.Broker]
 	topicConfigs atomic.Pointer[topicConfigCache]
 	image        atomic.Pointer[metadata.Image] // The latest published image.
+	published    chan *metadata.Image           // The latest image that runAppliedWriter has not seen.
 	reportWake   chan struct{}                  // Signals that there is something to report to the controller.
 	// hasReports is false while LogReports is known to return nothing.
 	hasReports atomic.Bool
@@ -125,7 +127,7 @@ type replica struct {
 
 // Open opens the replicas that the image assigns to this node.
 func Open(o Options, image *metadata.Image) (*Replicas, error) {
-	r := &Replicas{opts: o, reportWake: make(chan struct{}, 1)}
+	r := &Replicas{opts: o, reportWake: make(chan struct{}, 1), published: make(chan *metadata.Image, 1)}
 	r.config.Store(o.Config)
 	r.image.Store(image)
 	r.hasReports.Store(true) // A missing log gets no assignment that would trigger its report.
@@ -351,6 +353,7 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		toCreate = append(toCreate, r.applyTopicChange(delta.From.TopicByID(id), image.TopicByID(id), image)...)
 	}
 	r.createAll(image, toCreate)
+	r.notePublished(image)
 	for _, id := range delta.Topics {
 		if from, to := delta.From.TopicByID(id), image.TopicByID(id); from != nil && to != nil && len(from.Partitions) != len(to.Partitions) {
 			r.configure(image, to.Name) // Limits shared across the topic's partitions must be divided again.
@@ -536,9 +539,12 @@ func (r *Replicas) assign(x *replica, p *metadata.Partition) {
 	if x.err != nil {
 		return
 	}
+	if r.assignedDir(p) == controller.LostDirectory { // The replica may have been rebuilt since it was reported as lost.
+		r.wakeDirReporter()
+	}
 	x.Assign(isr.Assignment{
 		Epoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, Leader: p.Leader, ISR: p.ISR, Replicas: p.Replicas, Adding: len(p.Adding),
-		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), Eligible: r.comparableELR(p),
+		UncleanEpoch: p.UncleanEpoch, OnlyReplica: r.isOnlyReplica(p), Eligible: p.ELR, ComparesLogs: r.comparesLogs(p),
 	})
 	r.fetchers.Follow(x.Partition, x.id, p)
 	r.isrChanges.Track(x.Partition, x.id, p)
@@ -617,6 +623,7 @@ func (r *Replicas) Run(ctx context.Context) {
 	}
 	all.Go(r.openAllDeferred)
 	all.Go(func() { r.runDirReporter(ctx) })
+	all.Go(func() { r.runAppliedWriter(ctx) })
 	all.Go(func() { r.cleaner.run(ctx) })
 	all.Go(func() { r.scrubber.run(ctx) })
 	if len(r.disks) > 1 {
