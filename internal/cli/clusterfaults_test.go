@@ -133,6 +133,25 @@ func stopNode(t *testing.T, node *broker.Broker, address string) {
 	t.Fatal("the stopped node was not fenced")
 }
 
+func TestStatusExplainsElections(t *testing.T) {
+	t.Parallel()
+	nodes := barnabastest.Cluster(t, 3)
+	at := nodes[0].Address()
+	mustRun(t, at, "topic create single -p 3 --replicas 1")
+	mustRun(t, at, "topic create triple -p 3 --replicas 3")
+	stopNode(t, nodes[2], at)
+	out, _ := runAt(t, at, "cluster status")
+	for _, row := range []string{
+		`PARTITION +ELECTED +REASON`,
+		`single-\d +none +no replica that has every committed record is live`,
+		`triple-\d +[12] +it is the first live replica that has every committed record`,
+	} {
+		if !regexp.MustCompile(`(?m)^` + row).MatchString(out) {
+			t.Errorf("want %q in:\n%s", row, out)
+		}
+	}
+}
+
 func TestSpreadReportsLeaderlessPartitions(t *testing.T) {
 	t.Parallel()
 	nodes := barnabastest.Cluster(t, 3)
