@@ -9,6 +9,7 @@ COUNT     ?= 1
 DAYS      ?= 30
 SOAK      ?= 10m
 CASES     ?= 1-2000
+JOBS      ?= 1
 BYTES     ?= 1e9
 PKG       ?= ./...
 REPORT     = bin/testreport
@@ -114,7 +115,7 @@ soak:
 	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test $(ALL_TAGS) -count 1 -timeout 0 -v ./cluster
 
 sweep:
-	@$(GO) test -vet off -count 1 -timeout 0 -v -run '^TestSweep$$' ./internal/test/sweep -cases $(CASES)
+	@$(GO) test -vet off -count 1 -timeout 0 -v -run '^TestSweep$$' ./internal/test/sweep -cases $(CASES) -jobs $(JOBS)
 
 # No test may depend on the day on which it runs.
 test-later: $(REPORT)

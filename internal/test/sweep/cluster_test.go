@@ -27,7 +27,11 @@ const (
 	requestTimeout  = 4 * time.Second
 	// maxStarts is how often a node that fails is started, as by a supervisor. A second start must not make things worse.
 	maxStarts = 2
+	// startTimeout is when a node that does not serve is given up. Its log must then say what it waits for.
+	startTimeout = time.Minute
 )
+
+var errStillStarting = errors.New("the node does not finish starting")
 
 var allNodes = []int{0, 1, 2}
 
@@ -50,10 +54,11 @@ type cluster struct {
 	machines *simulation.Machines
 
 	// mu guards the fields below, and machines while several goroutines send requests.
-	mu       sync.Mutex
-	starts   [nodeCount]int   // 0 while a node is down.
-	failures [nodeCount]error // Why a node is down although it was started.
-	turn     int
+	mu        sync.Mutex
+	starts    [nodeCount]int   // 0 while a node is down.
+	failures  [nodeCount]error // Why a node is down although it was started.
+	startedAt [nodeCount]time.Time
+	turn      int
 }
 
 // newCluster returns a cluster whose nodes are down.
@@ -86,7 +91,7 @@ func (c *cluster) note(format string, args ...any) {
 func (c *cluster) start(nodes ...int) {
 	for _, i := range nodes {
 		c.note("starting node %d", i+1)
-		c.starts[i], c.failures[i] = 1, nil
+		c.starts[i], c.startedAt[i], c.failures[i] = 1, time.Now(), nil
 		c.machines.Start(i)
 	}
 }
@@ -123,6 +128,9 @@ func (c *cluster) supervise() (up, serving []int) {
 	defer c.mu.Unlock()
 	for i := range nodeCount {
 		ok, err := c.machines.State(i)
+		if err == nil && !ok && c.starts[i] > 0 && time.Since(c.startedAt[i]) > startTimeout {
+			c.starts[i], err = maxStarts, errStillStarting
+		}
 		if err != nil {
 			c.note("node %d has failed: %v", i+1, err)
 			c.machines.Kill(i)

@@ -7,7 +7,6 @@ import (
 	"hash/fnv"
 	"math"
 	"math/rand/v2"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -22,7 +21,7 @@ const (
 
 // chooseFile picks a kind of file, and then a file of that kind on a leader or a follower. Files that only older
 // snapshots have are candidates, too, because they can be put back.
-func chooseFile(rng *rand.Rand, kinds *regexp.Regexp, leaders map[string]int, now snapshot, older []snapshot) (f file, ok bool) {
+func chooseFile(rng *rand.Rand, isWanted func(kind string) bool, leaders map[string]int, now snapshot, older []snapshot) (f file, ok bool) {
 	salt, onLeader, newest, pick := rng.Uint64(), rng.IntN(2) == 0, rng.IntN(2) == 0, rng.Float64()
 	candidates := now.files()
 	if rng.IntN(10) == 0 {
@@ -33,7 +32,7 @@ func chooseFile(rng *rand.Rand, kinds *regexp.Regexp, leaders map[string]int, no
 	var files []file
 	best := math.Inf(1)
 	for kind, some := range groupByKind(candidates) {
-		if rank := rankOf(kind, salt); rank < best && kinds.MatchString(kind) {
+		if rank := rankOf(kind, salt); rank < best && isWanted(kind) {
 			best, files = rank, some
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
@@ -49,8 +50,7 @@ var variableNames = []struct {
 	{regexp.MustCompile(`^v1/topics/[^/]+/\d+/`), "topics/"},
 	{regexp.MustCompile(`^owners/.*\.(claim|owner|term)(-.*)?$`), "owners/$1"},
 	{regexp.MustCompile(`^(backups/.*/).*`), "${1}N"},
-	{regexp.MustCompile(`^doomed\d+`), "doomed"},
-	{regexp.MustCompile(`^barnabas-journal-\d`), "barnabas-journal-N"},
+	{regexp.MustCompile(`^barnabas-journal-\d+`), "barnabas-journal-N"},
 	{regexp.MustCompile(`[0-9a-f]{32}-(delete|stray)`), "N-$1"},
 	{regexp.MustCompile(`\d{10}[-_0-9a-f]*|[0-9a-f]{32}`), "N"},
 }
@@ -122,6 +122,21 @@ func (s snapshot) read(f file) (content []byte, exists bool) {
 // current is like snapshot, but its disks are the nodes' own.
 func (c *cluster) current() snapshot {
 	return snapshot{[]*vfs.Mem{c.machines.Disk(0), c.machines.Disk(1), c.machines.Disk(2)}, objectsOf(c.bucket)}
+}
+
+// noteFilesBeside logs the sizes of the files in the directory of a damaged log, and the log's state.
+func (c *cluster) noteFilesBeside(f file) {
+	if f.node == inBucket {
+		return
+	}
+	var list []string
+	for _, name := range walk(c.machines.Disk(f.node), path.Join(dataDir, f.logDir())) {
+		content, _ := vfs.ReadFile(c.machines.Disk(f.node), name, math.MaxInt32) // The node may have deleted it.
+		if list = append(list, fmt.Sprint(path.Base(name), ":", len(content))); path.Base(name) == commitlog.StateFile {
+			c.note("state: %s", strings.ReplaceAll(string(content), "\n", " "))
+		}
+	}
+	c.note("files: %v", list)
 }
 
 // overwrite changes a file in place, so that a node that has it open sees the change.

@@ -51,9 +51,9 @@ const (
 	inSync variant = "in sync"
 	// lagging means that one node was down during the last writes, so only two nodes have them.
 	lagging variant = "one node lagging"
-	// journaled means that the last records are in the journal, and not synced in their segments.
-	journaled variant = "journaled"
-	secured   variant = "secured"
+	secured variant = "secured"
+	// paired adds a topic with two replicas and min.insync.replicas=1. Only files that hold its records or state are damaged.
+	paired variant = "two replicas"
 )
 
 // snapshot is the files of a cluster at one moment. Nothing may change them.
@@ -126,6 +126,10 @@ func standardWorkload(v variant) func(*cluster, *loaded) error {
 		for _, t := range standardTopics() {
 			steps = append(steps, func() error { return c.create(t) })
 		}
+		if v == paired {
+			pair := &topic{name: "pair", replicas: []int32{1, 2}, settings: []string{smallSegments, denseIndex, "min.insync.replicas=1"}}
+			steps = append(steps, func() error { return c.create(pair) })
+		}
 		write := func(batches int) func() error { return func() error { return c.write(batches) } }
 		remember := func(after time.Duration) func() error {
 			return func() error { time.Sleep(after); l.older = append(l.older, c.snapshot()); return nil }
@@ -141,9 +145,6 @@ func standardWorkload(v variant) func(*cluster, *loaded) error {
 			},
 			write(6), remember(65*time.Second), write(4), remember(6*time.Second),
 			func() error {
-				if v == journaled {
-					return c.useJournals()
-				}
 				if v == lagging {
 					c.end(stop, c.rng.IntN(nodeCount))
 				}
@@ -154,32 +155,6 @@ func standardWorkload(v variant) func(*cluster, *loaded) error {
 			write(2), remember(0), c.trim, write(3), c.check,
 		)...)
 	}
-}
-
-// useJournals makes each node sync many logs at once. For the next minute, all its small appends go to the journal.
-func (c *cluster) useJournals() error {
-	const logs = 10
-	name := func(i int) string { return fmt.Sprint("doomed", i) }
-	for i := range logs {
-		if err := c.create(replicated(name(i), false, 1)); err != nil {
-			return err
-		}
-	}
-	for i := range nodeCount {
-		c.machines.SetFault(i, func(op vfs.Op) error {
-			if op.Matches(vfs.OpSync, "*.log") || op.Kind == vfs.OpSyncFS {
-				time.Sleep(20 * time.Millisecond)
-			}
-			return nil
-		})
-		defer c.machines.SetFault(i, func(vfs.Op) error { return nil })
-	}
-	err := inOrder(c.awaitISR, func() error { return c.lead(0) }, func() error { return c.write(3) })
-	for i := 0; i < logs && err == nil; i++ {
-		err = c.deleteTopic(name(i))
-	}
-	time.Sleep(6 * time.Second)
-	return err
 }
 
 func (c *cluster) shrinkInternalSegments() error {

@@ -77,7 +77,7 @@ type sweepCase struct {
 func newCase(seed uint64) *sweepCase {
 	rng := rand.New(rand.NewPCG(seed, 4))
 	return &sweepCase{
-		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, journaled, journaled, journaled, lagging, lagging, secured}[rng.IntN(8)],
+		seed: seed, rng: rng, variant: [...]variant{inSync, inSync, inSync, paired, lagging, lagging, lagging, secured}[rng.IntN(8)],
 		running: rng.IntN(4) == 0, ending: [...]ending{stop, kill, powerCut}[rng.IntN(3)], late: rng.IntN(6) == 0,
 	}
 }
@@ -93,6 +93,8 @@ func (s *sweepCase) String() string {
 	return fmt.Sprintf("case %d: %v (%s): %s %s (%s)", s.seed, s.file, s.role, s.damage, moment, s.variant)
 }
 
+var pairKinds = regexp.MustCompile(`^(pair-0/|barnabas-(journal|marks))`)
+
 // run returns no outcome if the cluster has no file of the wanted kinds.
 func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome, err error) {
 	leaders := l.leaders
@@ -104,8 +106,11 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 		}
 		synctest.Wait()
 	}
+	isWanted := func(kind string) bool {
+		return kinds.MatchString(kind) && (s.variant != paired || pairKinds.MatchString(kind))
+	}
 	var ok bool
-	if s.file, ok = chooseFile(s.rng, kinds, leaders, c.current(), l.older); !ok {
+	if s.file, ok = chooseFile(s.rng, isWanted, leaders, c.current(), l.older); !ok {
 		return "", nil
 	}
 	s.role = "follower"
@@ -126,6 +131,7 @@ func (s *sweepCase) run(c *cluster, l *loaded, kinds *regexp.Regexp) (_ outcome,
 		}
 		c.end(s.ending, allNodes...)
 	}
+	c.noteFilesBeside(s.file)
 	s.restart(c)
 	if (s.file.node == inBucket || s.file.logDir() == "tiered-0") && s.rng.IntN(16) == 0 {
 		time.Sleep(abandonedAfter)
@@ -161,6 +167,9 @@ func runCase(t *testing.T, seed uint64) (r result) {
 		c := l.resume(seed, s.ending)
 		defer c.close()
 		r.Outcome, err = s.run(c, l, regexp.MustCompile(*fileKinds))
+		if err != nil {
+			c.noteFilesBeside(s.file)
+		}
 		log = c.log.String()
 	})
 	if seeds.Single() {
@@ -202,7 +211,7 @@ func TestSweep(t *testing.T) {
 // The sweep damages only files that are in a snapshot. A kind of file that is missing from all snapshots would escape it.
 func TestSweepReachesEveryKindOfFile(t *testing.T) {
 	l := standardLoads.get(t, 0, secured)
-	files := standardLoads.get(t, 0, journaled).killed.files()
+	files := standardLoads.get(t, 0, inSync).killed.files()
 	for _, s := range append([]snapshot{l.killed, l.stopped}, l.older...) {
 		files = append(files, s.files()...)
 	}

@@ -114,7 +114,7 @@ func (c *cluster) hasNamed(f file) bool {
 	} else if strings.Contains(f.path, datadir.MetadataLog) {
 		name = datadir.MetadataLog
 	}
-	if f.node != inBucket && c.failures[f.node] != nil {
+	if f.node != inBucket && c.failures[f.node] != nil && c.failures[f.node] != errStillStarting {
 		return strings.Contains(c.failures[f.node].Error(), name)
 	}
 	for line := range strings.Lines(c.log.String()) {

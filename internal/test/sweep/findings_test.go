@@ -1,0 +1,274 @@
+package sweep
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
+	"github.com/barnabas-log/barnabas/internal/storage/datadir"
+)
+
+// Each test in this file is a fault that the sweep has found.
+
+// filesOf returns a node's files of one kind, in order.
+func (s snapshot) filesOf(node int, kind string) []file {
+	return slices.DeleteFunc(s.files(), func(f file) bool { return f.node != node || kindOf(f.path) != kind })
+}
+
+func (c *cluster) newest(node int, kind string) file {
+	files := c.current().filesOf(node, kind)
+	return files[len(files)-1]
+}
+
+// dropLastBatch shortens a segment as a power failure during a write would.
+func (c *cluster) dropLastBatch(segment file) {
+	content, _ := c.current().read(segment)
+	c.overwrite(segment, content[:slices.Max(batchPositions(content))])
+}
+
+// startAndName fails unless the node with a damaged file names it and stays down, and the others serve everything.
+func (c *cluster) startAndName(f file) error {
+	damaged := c.snapshot()
+	c.start(allNodes...)
+	result, err := c.judge(f, damaged)
+	if err == nil && result != named {
+		return fmt.Errorf("the damage in %v went unnoticed", f)
+	}
+	return err
+}
+
+func TestDirectoryDeletedUnderLeader(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
+		c.start(allNodes...)
+		if err := inOrder(c.awaitISR, func() error { return c.lead(0) }); err != nil {
+			return err
+		}
+		time.Sleep(2 * time.Minute) // The idle files are closed.
+		c.remove(file{0, dataDir + "/plain-0/"})
+		return c.mustHeal()
+	})
+}
+
+// Each of these files is still well-formed after the damage.
+func TestWrongValueInIdentityFile(t *testing.T) {
+	for _, x := range []struct{ name, before string }{
+		{datadir.MetaFile, "cluster.id="},
+		{datadir.MetaFile, "directory.id="},
+		{datadir.MetadataLog + "/quorum-state", `"leaderEpoch":`},
+		{"barnabas-cluster.key", `"key":"`},
+	} {
+		example(t, standardLoads.get(t, 0, secured), kill, func(c *cluster) error {
+			f := file{1, path.Join(dataDir, x.name)}
+			c.edit(f, func(content []byte) {
+				_, value, _ := bytes.Cut(content, []byte(x.before))
+				if value[0] == '9' {
+					value[0] = '8'
+				} else {
+					value[0] = '9'
+				}
+			})
+			return c.startAndName(f)
+		})
+	}
+}
+
+func TestMetaPropertiesGainsChecksum(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
+		f := file{0, path.Join(dataDir, datadir.MetaFile)}
+		want, _ := c.current().read(f)
+		c.overwrite(f, want[bytes.IndexByte(want, '\n')+1:])
+		err := c.startAndHeal()
+		if got, _ := c.current().read(f); !bytes.Equal(got, want) {
+			return fmt.Errorf("%v holds %q", f, got)
+		}
+		return err
+	})
+}
+
+func TestClusterKeyDeleted(t *testing.T) {
+	example(t, standardLoads.get(t, 0, secured), kill, func(c *cluster) error {
+		f := c.newest(1, "barnabas-cluster.key")
+		c.remove(f)
+		return c.startAndName(f)
+	})
+}
+
+func TestOwnerObjectDeleted(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), kill, func(c *cluster) error {
+		c.remove(c.newest(inBucket, "bucket/owners/owner"))
+		c.start(allNodes...)
+		time.Sleep(time.Minute)
+		return c.mustHeal()
+	})
+}
+
+// The damaged voter and the lagging one are a majority, which must not overrule the intact voter.
+func TestMetadataTailDamagedWhileVoterLags(t *testing.T) {
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		write := func() error { return c.write(1) }
+		return inOrder(
+			func() error { return c.create(replicated("events", false, 1)) }, write,
+			func() error { c.end(stop, 2); return nil }, write, write, c.check,
+		)
+	})
+	example(t, l, kill, func(c *cluster) error {
+		for _, f := range slices.Backward(c.current().filesOf(0, datadir.MetadataLog+"/N.log")) {
+			if content, _ := c.current().read(f); len(content) > 0 {
+				c.dropLastBatch(f)
+				break
+			}
+		}
+		c.start(0, 2)
+		time.Sleep(lateBy)
+		c.start(1)
+		_, err := c.recover()
+		return err
+	})
+}
+
+// A whole node is rolled back, so nothing on it reveals the loss. It leads until the intact replica returns.
+func TestUndetectedTailLossWithLateReplica(t *testing.T) {
+	l := load(t, 1, func(c *cluster, l *loaded) error {
+		events := &topic{name: "events", replicas: []int32{1, 2}, settings: []string{"min.insync.replicas=1"}}
+		return inOrder(
+			func() error { return c.create(events) }, func() error { return c.write(3) },
+			func() error { l.older = append(l.older, c.snapshot()); return c.produce(events, c.rng, 3) },
+		)
+	})
+	l.killed.disks[0] = l.older[0].disks[0]
+	example(t, l, powerCut, func(c *cluster) error {
+		c.start(0, 2)
+		if err := c.awaitISR(); err != nil {
+			return err
+		}
+		c.start(1)
+		return inOrder(c.awaitISR, c.mustHeal)
+	})
+}
+
+// Recovery cannot see that the damaged batch begins a leader epoch, so its replacement does not seem to fit.
+func TestDamageHidesStartOfEpoch(t *testing.T) {
+	example(t, loadEvents(t, 1, 2, 3), stop, func(c *cluster) error {
+		c.flipInBatch(eventsSegment(0), 5, inRecords, 1)
+		c.remove(eventsFile(0, commitlog.EpochFile))
+		return c.startAndHeal()
+	})
+}
+
+// The aborted transaction begins in the bucket, and its marker is in a local segment.
+func TestTransactionIndexRebuiltAboveBucket(t *testing.T) {
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		events := replicated("events", true, 1, tier, "local.retention.bytes=1")
+		add := func(value string) func() error {
+			return func() error { return c.append(events, []acknowledged{{key: "key", value: value}}) }
+		}
+		return inOrder(
+			func() error { return c.create(events) }, func() error { return c.initProducer(events) },
+			add(strings.Repeat("<remote>", 235)), add("<local>"), func() error { return c.endTransaction(events, false) },
+			add("<committed>"), func() error { return c.endTransaction(events, true) }, func() error { return c.write(1) },
+			func() error { time.Sleep(2 * time.Minute); return nil },
+		)
+	})
+	for _, snapshotToo := range []bool{false, true} {
+		example(t, l, stop, func(c *cluster) error {
+			if _, exists := c.current().read(eventsSegment(0)); exists {
+				return errors.New("the first segment was not evicted")
+			}
+			if c.remove(c.newest(0, "events-0/N.txnindex")); snapshotToo {
+				c.remove(c.current().filesOf(0, "events-0/N.snapshot")[0])
+			}
+			return c.startAndHeal()
+		})
+	}
+}
+
+// Without its state, a compacted log cannot tell a lost segment from a gap.
+func TestStateLostWithSegment(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
+		c.remove(c.newest(0, "compacted-0/"+commitlog.StateFile))
+		c.remove(c.current().filesOf(0, "compacted-0/N.log")[1])
+		return c.startAndHeal()
+	})
+}
+
+// A segment that compaction has merged into its predecessor is restored from a backup.
+func TestMergedSegmentReturns(t *testing.T) {
+	l := load(t, 1, func(c *cluster, l *loaded) error {
+		events := replicated("events", false, 1, "min.cleanable.dirty.ratio=0.01")
+		return inOrder(
+			func() error { return c.create(events) }, func() error { return c.write(30) },
+			func() error {
+				l.older, events.settings = append(l.older, c.snapshot()), []string{compact}
+				return c.configure("events", "internal.segment.bytes", "100000")
+			},
+			func() error { return c.configure("events", "cleanup.policy", "compact") },
+			func() error { time.Sleep(time.Minute); return nil },
+		)
+	})
+	example(t, l, stop, func(c *cluster) error {
+		f := l.older[0].filesOf(0, "events-0/N.log")[1]
+		if _, exists := c.current().read(f); exists {
+			return errors.New("compaction has merged no segments")
+		}
+		c.putBack(f, l.older[0], nil, false)
+		err := c.startAndHeal()
+		if err == nil && strings.Contains(c.log.String(), "corrupt records") {
+			return fmt.Errorf("%v made an intact segment look corrupt", f)
+		}
+		return err
+	})
+}
+
+// Compaction has left .deleted files, as retention does.
+func TestFirstCompactedSegmentDeleted(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
+		first := c.current().filesOf(0, "compacted-0/N.log")[0]
+		c.remove(first)
+		c.overwrite(file{0, first.path + ".deleted"}, nil)
+		return c.startAndHeal()
+	})
+}
+
+// The old files hold aborted and deleted records, whose markers and tombstones compaction has removed since.
+func TestCompactedFilesPutBack(t *testing.T) {
+	l := standardLoads.get(t, 2, inSync)
+	for _, name := range []string{"/ledger-0/00000000000000000000.log", "/ledger-0/"} {
+		for _, running := range []bool{false, true} {
+			example(t, l, stop, func(c *cluster) error {
+				if running {
+					c.start(allNodes...)
+					if err := inOrder(c.awaitISR, func() error { return c.lead(0) }, c.check); err != nil {
+						return err
+					}
+				}
+				if c.putBack(file{0, dataDir + name}, l.older[0], nil, false); running {
+					if err := inOrder(c.check, func() error { return c.write(2) }); err != nil {
+						return err
+					}
+					c.end(stop, allNodes...)
+				}
+				return c.startAndHeal()
+			})
+		}
+	}
+}
+
+// The segment of the recovery point looks as if compaction had removed all its records.
+func TestRecentSegmentEmptied(t *testing.T) {
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		return inOrder(
+			func() error { return c.create(replicated("events", false, 1)) }, func() error { return c.write(2) },
+			func() error { c.end(stop, allNodes...); c.start(allNodes...); return c.awaitISR() }, func() error { return c.write(12) },
+		)
+	})
+	example(t, l, kill, func(c *cluster) error {
+		c.overwrite(eventsSegment(0), nil)
+		return c.startAndHeal()
+	})
+}
