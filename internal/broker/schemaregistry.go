@@ -29,7 +29,7 @@ func (b *Broker) schemas() *schemaRegistry {
 			Nodes: b.client, Envelope: kafkaapi.SchemaLogEnvelope, Now: b.opts.Now,
 		})
 		s.registry = registry.New(registry.Options{
-			Topic: s.topic, Now: b.opts.Now, Log: b.log("api"),
+			Topic: s.topic, ClusterID: b.ClusterID(), Now: b.opts.Now, Log: b.log("api"),
 			MayDescribe: func(client gateway.Identity, topic string) bool {
 				return b.api.MayDescribeTopic(acl.Client(client), topic)
 			},

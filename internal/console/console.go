@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
@@ -53,7 +54,7 @@ func Register(g *gateway.Gateway, o Options) *Console {
 	c := &Console{opts: o, gateway: g, assets: newAssets()}
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	for _, pattern := range []string{"GET /{$}", "GET /console/{$}"} {
-		g.HandlePublic(pattern, http.RedirectHandler("/console", http.StatusFound).ServeHTTP)
+		g.HandlePublic(pattern, serveRoot)
 	}
 	g.HandlePublic("GET /console/static/{version}/{file...}", c.assets.serveStatic)
 	g.HandlePublic("GET /console/login", c.showLogin)
@@ -63,6 +64,17 @@ func Register(g *gateway.Gateway, o Options) *Console {
 		g.HandlePage(pattern, c.handler(serve), c.showError)
 	}
 	return c
+}
+
+// serveRoot leads to the console. Clients of Confluent's APIs request the root as a health check, and expect {}.
+func serveRoot(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Vary", "Accept")
+	if !strings.Contains(r.Header.Get("Accept"), "json") {
+		http.Redirect(w, r, "/console", http.StatusFound)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write([]byte("{}")) // It fails only if the client has disconnected.
 }
 
 // Stop ends the running requests and the background job. Reassignments that the job has started continue.

@@ -3,8 +3,11 @@ package jsonschema
 import (
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"math/bits"
 	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/schema/jsontree"
 )
 
 const (
@@ -22,6 +25,9 @@ const (
 func Incompatibilities(reader, writer *Schema, lenient bool) []string {
 	c := &comparison{lenient: lenient, numbers: map[*node]uint64{}, results: map[string][]problem{}}
 	problems := c.child("", reader.root, valuesOf(writer.root))
+	if (len(problems) > 0 || c.steps > maxSteps) && differOnlyInProse(reader, writer) {
+		return nil
+	}
 	if c.steps > maxSteps {
 		return []string{"TOO_COMPLEX at #: the schemas have too many alternatives or levels to be compared"}
 	}
@@ -30,6 +36,36 @@ func Incompatibilities(reader, writer *Schema, lenient bool) []string {
 		reasons = append(reasons, fmt.Sprintf("%s at #%s: %s", p.kind, p.path, p.text))
 	}
 	return reasons
+}
+
+// differOnlyInProse proves compatibility where the comparison cannot, because the schemas are too complex.
+func differOnlyInProse(a, b *Schema) bool {
+	text := func(s *Schema) string { return jsontree.Format(jsontree.Sorted(withoutProse(s.tree))) }
+	return maps.Equal(a.references, b.references) && text(a) == text(b)
+}
+
+// withoutProse removes titles, descriptions and comments. A property of such a name stays, because its schema is no string.
+func withoutProse(value any) any {
+	switch v := value.(type) {
+	case []any:
+		items := make([]any, len(v))
+		for i := range v {
+			items[i] = withoutProse(v[i])
+		}
+		return items
+	case jsontree.Object:
+		kept := jsontree.Object{}
+		for _, m := range v {
+			switch _, isText := m.Value.(string); {
+			case m.Name == "const" || m.Name == "enum":
+				kept = append(kept, m)
+			case !isText || m.Name != "description" && m.Name != "title" && m.Name != "$comment":
+				kept = kept.With(m.Name, withoutProse(m.Value))
+			}
+		}
+		return kept
+	}
+	return value
 }
 
 type problem struct{ kind, path, text string }

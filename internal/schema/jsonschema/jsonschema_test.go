@@ -2,6 +2,7 @@ package jsonschema
 
 import (
 	"encoding/json"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
@@ -165,4 +166,21 @@ func FuzzParse(f *testing.F) {
 			_ = r.Validate([]byte(writer))
 		}
 	})
+}
+
+func TestChangedDescriptionIsCompatibleInASchemaTooComplexToCompare(t *testing.T) {
+	schema := func(leaf string) *Schema {
+		var text strings.Builder
+		for i := range 2 * maxDepth {
+			fmt.Fprintf(&text, `"d%d":{"items":{"$ref":"#/definitions/d%d"}},`, i, i+1)
+		}
+		return mustParse(t, fmt.Sprintf(`{"$ref":"#/definitions/d0","definitions":{%s"d%d":%s}}`, &text, 2*maxDepth, leaf))
+	}
+	old := schema(`{"description":"a","const":{"title":"a"}}`)
+	if got := Incompatibilities(schema(`{"description":"b","const":{"title":"a"}}`), old, false); got != nil {
+		t.Error(got)
+	}
+	if got := Incompatibilities(schema(`{"description":"a","const":{"title":"b"}}`), old, false); got == nil {
+		t.Error("another constant is compatible")
+	}
 }

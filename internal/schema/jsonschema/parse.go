@@ -30,7 +30,7 @@ func Parse(text string, references map[string]string) (*Schema, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Schema{tree: tree, root: p.node(root)}
+	s := &Schema{tree: tree, references: references, root: p.node(root)}
 	for len(p.unresolved) > 0 && p.err == nil { // Resolve references in a loop instead of recursively, so that a long chain does not deepen the stack.
 		next := p.unresolved[0]
 		p.unresolved = p.unresolved[1:]

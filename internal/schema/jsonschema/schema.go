@@ -13,6 +13,7 @@ import (
 // Schema is a parsed JSON Schema. It is immutable.
 type Schema struct {
 	tree       any
+	references map[string]string
 	root       *node
 	subschemas int
 }

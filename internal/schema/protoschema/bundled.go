@@ -2,6 +2,9 @@ package protoschema
 
 import "strings"
 
+// metaFile is the only bundled file that declares options.
+const metaFile = "confluent/meta.proto"
+
 // bundledFile returns the source of a file that schemas import without a reference, because every client bundles it.
 // These are wire-compatible definitions of the Google API and Confluent serializer types.
 func bundledFile(path string) (text string, ok bool) {
@@ -13,7 +16,7 @@ func bundledFile(path string) (text string, ok bool) {
 	switch path {
 	case "confluent/type/decimal.proto", "confluent/types/decimal.proto":
 		return begin + "package confluent.type;\nmessage Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }", true
-	case "confluent/meta.proto":
+	case metaFile:
 		text = begin + `package confluent;
 import "google/protobuf/descriptor.proto";
 message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; repeated Rule rules = 4; }

@@ -31,6 +31,10 @@ type Schema struct {
 	// Types resolves extensions and google.protobuf.Any. It has the types of the file, of its imports and of this
 	// program.
 	Types *dynamicpb.Types
+	// undeclared describes the custom options that File lacks, because no extension declares them. If there are any, source
+	// is the schema's text.
+	undeclared []string
+	source     string
 }
 
 // Compile compiles a schema. text and each value of imports is either source text or a FileDescriptorProto in
@@ -39,6 +43,14 @@ func Compile(text string, imports map[string]string) (*Schema, error) {
 	if err := checkTotalSize(text, imports); err != nil {
 		return nil, err
 	}
+	schema, err := compile(text, imports, load)
+	if err != nil && strings.Contains(err.Error(), "unknown extension") {
+		return compileLeniently(text, imports)
+	}
+	return schema, err
+}
+
+func compile(text string, imports map[string]string, load func(path, source string) (protocompile.SearchResult, error)) (*Schema, error) {
 	resolver := protocompile.ResolverFunc(func(path string) (protocompile.SearchResult, error) {
 		if path == fileName {
 			return load(path, text)
@@ -67,7 +79,7 @@ func Compile(text string, imports map[string]string) (*Schema, error) {
 		register(all, f)
 		return true
 	})
-	return &Schema{compiled[0], dynamicpb.NewTypes(all)}, nil
+	return &Schema{File: compiled[0], Types: dynamicpb.NewTypes(all)}, nil
 }
 
 func decodeDescriptor(text string) ([]byte, bool) {

@@ -35,7 +35,14 @@ func (p *printer) options(options proto.Message) []string {
 	if err != nil || (proto.UnmarshalOptions{AllowPartial: true, Resolver: p.schema.Types}).Unmarshal(raw, decoded.Interface()) != nil {
 		decoded = options.ProtoReflect()
 	}
-	return assignments(decoded, "(%s)", " = ")
+	list := assignments(decoded, "(%s)", " = ")
+	// In the package io.confluent.x, the name confluent.field_meta would mean io.confluent.field_meta.
+	for i, option := range list {
+		if first, _, _ := strings.Cut(option[1:], "."); option[0] == '(' && strings.Contains(string(p.schema.File.Package())+".", "."+first+".") {
+			list[i] = "(." + option[1:]
+		}
+	}
+	return list
 }
 
 // assignments lists the fields that are set, with one entry for each element of a list or map.

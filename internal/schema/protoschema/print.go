@@ -18,19 +18,26 @@ type (
 )
 
 // Canonical returns the schema as source text that depends only on its descriptor, so that a file and the descriptor
-// that protoc makes of it print alike. Comments are dropped, and type names are fully qualified.
-func (s *Schema) Canonical() string { return s.print(false) }
+// that protoc makes of it print alike. Comments are dropped, and type names are fully qualified. A schema with
+// undeclared options stays as it was written, because its descriptor lacks them.
+func (s *Schema) Canonical() string { return cmp.Or(s.source, s.print(&printer{})) }
 
 // Normalized is like Canonical, and also sorts imports, fields and enum values. It keeps the order of messages,
 // because records identify their message by its position.
-func (s *Schema) Normalized() string { return s.print(true) }
+func (s *Schema) Normalized() string { return cmp.Or(s.source, s.print(&printer{normalize: true})) }
+
+// LookupKey is equal for a schema and for the text that Confluent's registry stores for it, which has the oneofs of each
+// message last. It is valid only within this process.
+func (s *Schema) LookupKey() string {
+	return s.print(&printer{oneofsLast: true}) + strings.Join(s.undeclared, "\n")
+}
 
 type printer struct {
-	schema    *Schema
-	normalize bool
-	syntax    string
-	out       strings.Builder
-	depth     int
+	schema                *Schema
+	normalize, oneofsLast bool
+	syntax                string
+	out                   strings.Builder
+	depth                 int
 }
 
 func (p *printer) line(format string, args ...any) {
@@ -49,9 +56,9 @@ func (p *printer) block(head string, body func()) {
 	p.line("}")
 }
 
-func (s *Schema) print(normalize bool) string {
+func (s *Schema) print(p *printer) string {
 	f := protoutil.ProtoFromFileDescriptor(s.File)
-	p := &printer{schema: s, normalize: normalize, syntax: cmp.Or(f.GetSyntax(), "proto2")}
+	p.schema, p.syntax = s, cmp.Or(f.GetSyntax(), "proto2")
 	if p.syntax == "editions" {
 		p.line("edition = %q;", strings.TrimPrefix(f.GetEdition().String(), "EDITION_"))
 	} else {
@@ -147,6 +154,10 @@ func (p *printer) messageBody(name string, m *messageProto) {
 	s, fields := newScope(name, m.NestedType, slices.Concat(m.Field, m.Extension)), slices.Clone(m.Field)
 	if p.normalize {
 		slices.SortFunc(fields, func(a, b *fieldProto) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) })
+	}
+	if p.oneofsLast {
+		plain := slices.DeleteFunc(slices.Clone(fields), inOneof)
+		fields = append(plain, slices.DeleteFunc(fields, func(f *fieldProto) bool { return !inOneof(f) })...)
 	}
 	oneofs := map[int32][]*fieldProto{}
 	for _, f := range fields {

@@ -2,13 +2,8 @@ package registry
 
 import (
 	"cmp"
-	"crypto/md5"
-	"encoding/binary"
-	"io"
 	"maps"
 	"slices"
-
-	"github.com/barnabas-log/barnabas/internal/schema/serde"
 )
 
 // The schema types. Avro is the default, and is stored as the empty string.
@@ -115,15 +110,28 @@ func (c *content) hasSameAnnotations(other *content) bool {
 	return !c.hasAnnotations() && !other.hasAnnotations() || c.annotations() == other.annotations()
 }
 
-// guid returns the schema's GUID, which is the same in every context. It uses MD5 only to match Confluent's GUIDs.
-func (c *content) guid() string {
-	digest := md5.New()
-	_, _ = io.WriteString(digest, c.Text)
-	for _, r := range c.References {
-		digest.Write(binary.BigEndian.AppendUint32([]byte(r.Name+r.Subject), uint32(r.Version)))
+// versionProperty is a metadata property that the registry keeps equal to the number of the version that has it.
+const versionProperty = "confluent:version"
+
+// withVersionProperty returns c with another value of versionProperty, or without it if value is empty.
+func (c content) withVersionProperty(value string) *content {
+	c.Metadata = mergeMetadata(c.Metadata, &metadata{Properties: map[string]string{versionProperty: value}})
+	if value == "" {
+		delete(c.Metadata.Properties, versionProperty)
+		c.Metadata = mergeMetadata(c.Metadata)
 	}
-	if c.hasAnnotations() {
-		_, _ = io.WriteString(digest, c.annotations())
+	return &c
+}
+
+// rules returns the rules of all phases.
+func (r ruleSet) rules() (all []map[string]any) {
+	for _, phase := range []string{"migrationRules", "domainRules", "encodingRules"} {
+		list, _ := r[phase].([]any)
+		for _, rule := range list {
+			if fields, ok := rule.(map[string]any); ok {
+				all = append(all, fields)
+			}
+		}
 	}
-	return serde.FormatGUID(digest.Sum(nil))
+	return all
 }

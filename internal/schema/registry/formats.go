@@ -162,7 +162,7 @@ func (v *version) encoded() []byte {
 	return e.text
 }
 
-type digests struct{ canonical, normalized [sha256.Size]byte }
+type digests struct{ canonical, normalized, lookup [sha256.Size]byte }
 
 // digestsOf returns the digests that identify v's schema. Another registry may have formatted the stored text
 // differently, so the text is parsed and printed again first.
@@ -171,7 +171,7 @@ func (s *state) digestsOf(v *version) *digests {
 	if d == nil {
 		d = new(digests)
 		if p, err := s.parseStored(v); err == nil {
-			d = &digests{sha256.Sum256([]byte(p.Canonical())), sha256.Sum256([]byte(p.Normalized()))}
+			d = &digests{sha256.Sum256([]byte(p.Canonical())), sha256.Sum256([]byte(p.Normalized())), lookupDigest(p)}
 		}
 		v.derived.digests.Store(d)
 	}
@@ -207,24 +207,4 @@ func sortedReferences(references []reference) []reference {
 	return slices.Compact(slices.SortedFunc(slices.Values(references), func(a, b reference) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
 	}))
-}
-
-// match returns the last of the versions that has the candidate's schema and references, or nil. It prefers one with
-// the same text, so that the answer does not change when an equivalent version is added.
-func (s *state) match(c *candidate, versions []*version) *version {
-	for _, exact := range []bool{true, false} {
-		for _, v := range slices.Backward(versions) {
-			switch {
-			case v.Type != c.Type:
-			case exact && v.Text == c.Text && slices.Equal(v.References, c.References):
-				return v
-			case exact:
-			case !c.normalize && slices.Equal(v.References, c.References) && s.digestsOf(v).canonical == c.digest:
-				return v
-			case c.normalize && slices.Equal(sortedReferences(v.References), c.References) && s.digestsOf(v).normalized == c.digest:
-				return v
-			}
-		}
-	}
-	return nil
 }

@@ -32,6 +32,12 @@ func (q *request) reserveForSubmission(c *content) error {
 
 // formatted returns v in the format that the request asks for, and charges the memory for the conversion.
 func (q *request) formatted(s *state, v *version) (*version, error) {
+	if err := q.rejectParameters("findTags"); err != nil {
+		return nil, err
+	}
+	if q.params.Get("referenceFormat") == "qualified" {
+		v = v.withQualifiedReferences()
+	}
 	format := q.params.Get("format")
 	if v.hasFormat(format) {
 		if err := q.caller.Reserve(q.http.Context(), s.compileBytes(contextOf(v.Subject), &v.content)); err != nil {

@@ -186,10 +186,10 @@ func (s *state) applySchema(subject string, number int32, value []byte) error {
 	if v.Subject, v.Version = subject, number; subject == "" || number < 1 || v.ID < 0 {
 		return errors.New("the schema lacks a subject, a version or an ID")
 	}
-	v.content.tidy()
 	if v.GUID == "" {
 		v.GUID = v.guid()
 	}
+	v.content.tidy()
 	s.setVersion(v)
 	return nil
 }

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"math"
@@ -18,7 +19,15 @@ type submission struct {
 	ID      int32 `json:"id"`
 	Version int32 `json:"version"`
 
-	normalize bool
+	// The registry does not edit the tags inside a schema, and rejects these.
+	TagsToAdd     []any `json:"schemaTagsToAdd"`
+	TagsToRemove  []any `json:"schemaTagsToRemove"`
+	PropagateTags bool  `json:"propagateSchemaTags"`
+
+	// force skips the compatibility check.
+	normalize, force bool
+	// clearsMetadata and clearsRules are set if the member is an empty object, which inherits nothing.
+	clearsMetadata, clearsRules bool
 }
 
 // pinReferences replaces each reference to the latest version with that version's number.
@@ -44,8 +53,13 @@ func (s *state) identify(subject string, q submission, versions []*version) (fou
 	}
 	settings := s.configFor(subject)
 	if q.hasAnnotations() {
-		annotated := s.annotate(subject, q.content)
-		versions = slices.DeleteFunc(slices.Clone(versions), func(v *version) bool { return !v.hasSameAnnotations(&q.content) && !v.hasSameAnnotations(&annotated) })
+		own, annotated := q.withVersionProperty(""), s.annotate(subject, q).withVersionProperty("")
+		number := q.Metadata.property(versionProperty)
+		versions = slices.DeleteFunc(slices.Clone(versions), func(v *version) bool {
+			stored := v.withVersionProperty("")
+			return !stored.hasSameAnnotations(own) && !stored.hasSameAnnotations(annotated) ||
+				number != "" && number != "0" && number != cmp.Or(v.Metadata.property(versionProperty), fmt.Sprint(v.Version))
+		})
 	}
 	for _, v := range slices.Backward(versions) {
 		if v.Type == q.Type && v.Text == q.Text && slices.Equal(v.References, q.References) {
@@ -55,17 +69,21 @@ func (s *state) identify(subject string, q submission, versions []*version) (fou
 	if c, err = s.newCandidate(subject, q.content, q.normalize || settings.Normalize != nil && *settings.Normalize); err != nil {
 		return nil, nil, err
 	}
-	return s.match(c, versions), c, nil
+	if found = s.match(c, versions); found == nil {
+		found = s.matchSerializerForm(c, versions)
+	}
+	return found, c, nil
 }
 
 // annotate fills in the metadata and rules of a new version. A version that has none inherits those of the latest
 // version. Otherwise a serializer that registers a new schema could drop a rule that encrypts a field.
-func (s *state) annotate(subject string, c content) content {
+func (s *state) annotate(subject string, q submission) content {
+	c := q.content
 	if latest, err := s.find(subject, latestVersion, false); err == nil {
-		if c.Metadata == nil {
+		if c.Metadata == nil && !q.clearsMetadata {
 			c.Metadata = latest.Metadata
 		}
-		if c.RuleSet == nil {
+		if c.RuleSet == nil && !q.clearsRules {
 			c.RuleSet = latest.RuleSet
 		}
 	}
@@ -89,9 +107,17 @@ func (s *state) lookUp(subject string, q submission, withDeleted bool) (*version
 
 func (s *state) register(subject string, q submission) (change, error) {
 	live := s.versionsOf(subject, false)
-	if q.Text == "" && q.hasAnnotations() && len(live) > 0 { // Only the metadata or the rules change.
+	clears := q.clearsMetadata || q.clearsRules
+	if q.Text == "" && (q.hasAnnotations() || clears) && len(live) > 0 { // Only the metadata or the rules change.
 		latest := live[len(live)-1]
 		q.Type, q.Text, q.References = latest.Type, latest.Text, latest.References
+	}
+	if annotated := s.annotate(subject, q); clears && len(live) > 0 && s.modeFor(subject) != importMode {
+		latest := live[len(live)-1]
+		if (q.clearsMetadata && latest.Metadata != nil || q.clearsRules && latest.RuleSet != nil) &&
+			!latest.withVersionProperty("").hasSameAnnotations(annotated.withVersionProperty("")) {
+			live = nil // Only a new version can change what later ones inherit.
+		}
 	}
 	found, c, err := s.identify(subject, q, slices.DeleteFunc(slices.Clone(live), func(v *version) bool {
 		return q.ID > 0 && v.ID != q.ID || q.Version > 0 && v.Version != q.Version
@@ -114,8 +140,12 @@ func (s *state) register(subject string, q submission) (change, error) {
 	case q.ID > 0:
 		return change{}, gateway.Errorf(codeNotPermitted, `the subject %s is not in IMPORT mode, so the registry chooses the "id"`, subject)
 	default:
-		c.content = s.annotate(subject, c.content)
-		if reasons := s.checkCompatibility(subject, c, s.comparedVersions(subject, c)); len(reasons) > 0 {
+		q.content = c.content
+		if c.content = s.annotate(subject, q); c.Metadata.property(versionProperty) != "" {
+			next, _ := s.assignVersion(subject, 0, 0) // The call below reports the error.
+			c.content = *c.withVersionProperty(fmt.Sprint(next))
+		}
+		if reasons := s.checkCompatibility(subject, c, s.comparedVersions(subject, c)); len(reasons) > 0 && !q.force {
 			return change{}, gateway.Errorf(codeIncompatible, "the schema is incompatible with an earlier version of the subject %s: %s", subject, strings.Join(reasons, "; "))
 		}
 		v.ID, err = s.assignID(contextOf(subject), c)
@@ -142,7 +172,7 @@ func (s *state) withSameContent(c *candidate, versions []*version) *version {
 }
 
 func (s *state) assignID(context string, c *candidate) (int32, error) {
-	if same := s.withSameContent(c, s.versionsIn(context)); same != nil {
+	if same := s.withSameContent(c, withWordsOf(c, s.versionsIn(context))); same != nil {
 		return same.ID, nil
 	}
 	if s.highestID(context) == math.MaxInt32 {

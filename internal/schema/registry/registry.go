@@ -39,7 +39,8 @@ type Log interface {
 
 // Options configure a Registry.
 type Options struct {
-	Topic Log
+	Topic     Log
+	ClusterID string
 	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log entry,
 	// so it is used to filter listings.
 	MayDescribe func(client gateway.Identity, topic string) bool

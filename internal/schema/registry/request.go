@@ -54,6 +54,16 @@ func (r *Registry) serve(h handler) gateway.Handler {
 // flag returns a boolean parameter. Python clients capitalize the value.
 func (q *request) flag(name string) bool { return strings.EqualFold(q.params.Get(name), "true") }
 
+// rejectParameters fails if the request uses one of the parameters, which Confluent's registry has and this one lacks.
+func (q *request) rejectParameters(names ...string) error {
+	for _, name := range names {
+		if value := q.params.Get(name); value != "" && !strings.EqualFold(value, "false") {
+			return gateway.Errorf(codeBadRequest, "the parameter %s is not supported", name)
+		}
+	}
+	return nil
+}
+
 func (q *request) versionNumber() (int32, error) {
 	text := q.http.PathValue("version")
 	if strings.EqualFold(text, "latest") || text == "-1" {
@@ -73,7 +83,7 @@ func (q *request) readBody(into any) (err error) {
 	if err := q.caller.ReserveDecoded(q.http.Context(), q.body); err != nil {
 		return err
 	}
-	if err := json.Unmarshal(bytes.TrimPrefix(q.body, []byte("\ufeff")), into); err != nil {
+	if err := gateway.DecodeQuotedNumbers(bytes.TrimPrefix(q.body, []byte("\ufeff")), into, json.Unmarshal); err != nil {
 		return gateway.Errorf(codeBadRequest, "invalid JSON in the request body: %v", err)
 	}
 	return nil
@@ -89,7 +99,12 @@ func (q *request) readSubmission() (s submission, err error) {
 	if err := checkAnnotationSize(s.Metadata, s.RuleSet); err != nil {
 		return s, err
 	}
+	if len(s.TagsToAdd)+len(s.TagsToRemove) > 0 || s.PropagateTags {
+		return s, gateway.Errorf(codeInvalidSchema, "schemaTagsToAdd, schemaTagsToRemove and propagateSchemaTags are not supported")
+	}
+	sent := s.content
 	s.tidy()
+	s.clearsMetadata, s.clearsRules = sent.Metadata != nil && s.Metadata == nil, sent.RuleSet != nil && s.RuleSet == nil
 	s.normalize = q.flag("normalize")
 	if err := checkSubject(q.subject); err != nil {
 		return s, err

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"runtime/debug"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/server/gateway"
@@ -29,7 +30,7 @@ func (r *Registry) Register(g *gateway.Gateway) {
 		{"POST /compatibility/subjects/{subject}/versions/{version}", (*request).checkCompatibility},
 		{"GET /schemas", (*request).listSchemas},
 		{"GET /schemas/types", (*request).listTypes},
-		{"GET /schemas/ids/{id}", (*request).getSchema},
+		{"GET /schemas/ids/{id}", (*request).getSchemaByID},
 		{"GET /schemas/ids/{id}/schema", textOnly((*request).getSchema)},
 		{"GET /schemas/ids/{id}/subjects", (*request).listSubjectsOfID},
 		{"GET /schemas/ids/{id}/versions", (*request).listVersionsOfID},
@@ -48,6 +49,27 @@ func (r *Registry) Register(g *gateway.Gateway) {
 		r.handle(g, "DELETE /mode"+scope, (*request).deleteMode)
 	}
 	g.Handle("GET /contexts", r.serve((*request).listContexts))
+	g.Handle("GET /v1/metadata/id", r.serve((*request).getClusterID))
+	g.Handle("GET /v1/metadata/version", r.serve((*request).getServerVersion))
+}
+
+// getClusterID names the registry as Confluent's does by default, because a cluster has only one.
+func (q *request) getClusterID() (any, error) {
+	clusters := map[string]string{"kafka-cluster": q.opts.ClusterID, "schema-registry-cluster": "schema-registry"}
+	return map[string]any{"id": "", "scope": map[string]any{"path": []string{}, "clusters": clusters}}, nil
+}
+
+func (*request) getServerVersion() (any, error) {
+	out := map[string]string{"version": "unknown", "commitId": "unknown"}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		out["version"] = info.Main.Version
+		for _, s := range info.Settings {
+			if s.Key == "vcs.revision" {
+				out["commitId"] = s.Value
+			}
+		}
+	}
+	return out, nil
 }
 
 // handle adds a route, both at the root and below /contexts/NAME. Clients use the latter as their base URL to work

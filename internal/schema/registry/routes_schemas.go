@@ -17,12 +17,20 @@ func (*request) listTypes() (any, error) { return []string{jsonType, protobufTyp
 func (*request) listAssociations() (any, error) { return []any{}, nil }
 
 func (q *request) listSchemas() (any, error) {
+	if err := q.rejectParameters("aliases", "resourceType", "associationType", "lifecycle"); err != nil {
+		return nil, err
+	}
 	return q.read(func(s *state) (any, error) {
 		versions := q.selectDeleted(q.listed(s))
 		if q.flag("latestOnly") {
 			slices.Reverse(versions)
 			versions = slices.CompactFunc(versions, func(a, b *version) bool { return a.Subject == b.Subject })
 			slices.Reverse(versions)
+		}
+		if wanted := q.params.Get("ruleType"); wanted != "" {
+			versions = slices.DeleteFunc(versions, func(v *version) bool {
+				return !slices.ContainsFunc(v.RuleSet.rules(), func(rule map[string]any) bool { return rule["type"] == wanted })
+			})
 		}
 		return page(q, versions)
 	})
@@ -57,6 +65,21 @@ func (q *request) getSchema() (any, error) {
 		_, wanted := splitSubject(q.params.Get("subject"))
 		i := slices.IndexFunc(versions, func(v *version) bool { return v.Subject == contextOf(v.Subject)+wanted })
 		return q.formatted(s, versions[max(i, 0)])
+	})
+}
+
+// getSchemaByID is getSchema with the parameter fetchMaxId.
+func (q *request) getSchemaByID() (any, error) {
+	found, err := q.getSchema()
+	if err != nil || !q.flag("fetchMaxId") {
+		return found, err
+	}
+	v := found.(*version)
+	return q.read(func(s *state) (any, error) {
+		return struct {
+			*version
+			MaxID int32 `json:"maxId"`
+		}{v, s.highestID(contextOf(v.Subject))}, nil
 	})
 }
 

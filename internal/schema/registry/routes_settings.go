@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/gateway"
 )
 
 func (q *request) getConfig() (any, error) {
@@ -72,5 +73,23 @@ func (q *request) deleteMode() (any, error) {
 	if err := q.authorize(acl.AlterConfigs, q.subject); err != nil {
 		return nil, err
 	}
+	if q.flag("recursive") && q.subject == contextOf(q.subject) {
+		return q.write(q.deleteModesInContext)
+	}
 	return q.write(func(s *state) (change, error) { return s.deleteMode(q.subject) })
+}
+
+// deleteModesInContext deletes the modes of a context and of all its subjects, or none if the caller lacks a right.
+func (q *request) deleteModesInContext(s *state) (change, error) {
+	c := change{response: modeValue{Mode: s.modeFor(q.subject)}}
+	for _, scope := range s.modes.Keys() {
+		if contextOf(scope) != q.subject {
+			continue
+		}
+		if q.authorize(acl.AlterConfigs, scope) != nil { // The caller may not be allowed to know the subject's name.
+			return change{}, gateway.Errorf(codeForbidden, "recursive=true needs the ACL ALTER_CONFIGS on the topic of each subject with a mode")
+		}
+		c.records = append(c.records, s.remove(newKey(modeKey, scope, 0))...)
+	}
+	return c, nil
 }

@@ -55,6 +55,7 @@ func (q *request) listContexts() (any, error) {
 		for _, v := range q.visible(s.versionsWithPrefix(anyContext)) {
 			names = append(names, cmp.Or(strings.Trim(contextOf(v.Subject), ":"), "."))
 		}
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, q.params.Get("contextPrefix")) })
 		slices.Sort(names)
 		return page(q, slices.Compact(names))
 	})
@@ -66,10 +67,22 @@ func (q *request) listVersions() (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, err := s.find(subject, latestVersion, q.flag("deleted") || q.flag("deletedOnly")); err != nil {
+		asNegative := q.flag("deletedAsNegative")
+		withDeleted := asNegative || q.flag("deleted") || q.flag("deletedOnly")
+		if _, err := s.find(subject, latestVersion, withDeleted); err != nil {
 			return nil, err
 		}
-		return page(q, numbersOf(q.selectDeleted(s.versionsOf(subject, true))))
+		versions := s.versionsOf(subject, true)
+		if !asNegative {
+			versions = q.selectDeleted(versions)
+		}
+		numbers := numbersOf(versions)
+		for i, v := range versions {
+			if v.Deleted && asNegative {
+				numbers[i] = -v.Version
+			}
+		}
+		return page(q, numbers)
 	})
 }
 
@@ -100,7 +113,7 @@ func (q *request) listReferrers() (any, error) {
 			return nil, err
 		}
 		var ids []int32
-		for _, referrer := range q.visible(withoutDeleted(s.referrers(v))) {
+		for _, referrer := range q.visible(q.selectDeleted(s.referrers(v))) {
 			ids = append(ids, referrer.ID)
 		}
 		slices.Sort(ids)
@@ -153,6 +166,11 @@ func (q *request) registerSchema() (any, error) {
 		if err := cmp.Or(err, bodyErr, checkSubject(subject)); err != nil {
 			return change{}, err
 		}
+		if body.force = q.flag("force"); body.force { // It has the effect of the compatibility level NONE.
+			if err := q.authorize(acl.AlterConfigs, subject); err != nil {
+				return change{}, err
+			}
+		}
 		c, err := s.register(subject, body)
 		if err == nil {
 			c.response, err = s.formatted(c.response.(*version), q.params.Get("format"))
@@ -173,11 +191,11 @@ func (q *request) checkCompatibility() (any, error) {
 		if err := cmp.Or(err, bodyErr); err != nil {
 			return nil, err
 		}
-		pinned, err := s.pinReferences(subject, body.content)
+		pinned, err := s.pinReferences(subject, s.annotate(subject, body))
 		if err != nil {
 			return nil, err
 		}
-		c, err := s.newCandidate(subject, s.annotate(subject, pinned), body.normalize)
+		c, err := s.newCandidate(subject, pinned, body.normalize)
 		if err != nil {
 			return nil, err
 		}

@@ -33,6 +33,15 @@ func (v *version) asDeleted() *version {
 	return &deleted
 }
 
+func (v *version) withQualifiedReferences() *version {
+	out := *v
+	out.References = slices.Clone(v.References)
+	for i, r := range out.References {
+		out.References[i].Subject = qualify(contextOf(v.Subject), r.Subject)
+	}
+	return &out
+}
+
 // state is the content of _schemas. Its trees are copy-on-write, so a snapshot is cheap and needs no lock.
 type state struct {
 	bySubject, byID, byGUID *btree.BTreeG[*version]

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
@@ -110,7 +111,13 @@ func (g *Gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		WriteError(w, err)
 		return
 	}
-	if unmatched, pattern := g.mux.Handler(r); pattern == "" {
+	unmatched, pattern := g.mux.Handler(r)
+	if pattern == "" && r.URL.Path != "/" && strings.HasSuffix(r.URL.EscapedPath(), "/") { // Confluent's servers ignore a trailing slash.
+		r = r.Clone(r.Context())
+		r.URL.Path, r.URL.RawPath = strings.TrimSuffix(r.URL.Path, "/"), strings.TrimSuffix(r.URL.RawPath, "/")
+		unmatched, pattern = g.mux.Handler(r)
+	}
+	if pattern == "" {
 		writeRoutingError(w, r, unmatched)
 		return
 	}

@@ -142,6 +142,7 @@ func TestConsoleManagesTopics(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
 	n := c.nodes[0]
+	n.do("", "GET /", "", "Accept: application/vnd.schemaregistry.v1+json").expect(t, 200, "{}")
 	n.do("", "GET /", "").expect(t, 200, "The node is up")
 	n.page("", "/topics").expect(t, 200, "No topics yet")
 	n.submit("", "/topics", "name", "a b").expect(t, 400, "INVALID_TOPIC")

@@ -101,6 +101,7 @@ func TestSubjectsHaveTheACLsOfTheirTopics(t *testing.T) {
 		}
 	}
 	n.do("olga", "PUT /mode/letters-value?force=true", `{"mode":"IMPORT"}`).expect(t, 403, "kafka-cluster")
+	n.do("olga", "POST /subjects/letters-value/versions?force=true", schemaBody(`"int"`)).expect(t, 403, "")
 	n.do("olga", "DELETE /subjects/letters-value", "").expect(t, 403, "")
 
 	g, err := n.Gateway()
