@@ -9,7 +9,8 @@ import (
 func (b *Broker) registerRESTProxy(g *gateway.Gateway) *restproxy.Proxy {
 	return restproxy.Register(g, restproxy.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), AutoCreateTopics: b.config.AutoCreateTopics,
-		MaxConsumers: b.config.HTTPAPI.MaxConsumers, ConsumerIdleTimeout: b.config.HTTPAPI.ConsumerIdleTimeout,
+		ConfluentDialect: b.config.HTTPAPI.ConfluentDialect,
+		MaxConsumers:     b.config.HTTPAPI.MaxConsumers, ConsumerIdleTimeout: b.config.HTTPAPI.ConsumerIdleTimeout,
 		Brokers: func() (live []model.NodeID) {
 			for _, broker := range b.quorum.Image().Brokers() {
 				if !broker.Fenced {

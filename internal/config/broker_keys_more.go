@@ -467,6 +467,8 @@ func moreBrokerRows() []row {
 			"Address of the HTTP listener, which serves metrics, health probes and the HTTP API; empty turns it off."},
 		{"http.api.enable", String, "auto", oneOf("auto", "true", "false"), readOnly | ours, works,
 			"Serves the REST proxy, the schema registry and the console on http.listen. With auto, only if that is a loopback address."},
+		{"http.api.dialect", String, "barnabas", oneOf("barnabas", "confluent"), readOnly | ours, works,
+			"With confluent, the REST proxy converts JSON as Confluent's does. A change can move JSON keys to other partitions."},
 		{"http.api.hosts", List, "", nil, readOnly | ours, works,
 			"Host names under which the HTTP API serves unauthenticated requests, besides IP addresses, localhost and the node's own names; * is any. This prevents DNS rebinding."},
 		{"http.api.max.body.bytes", Int, "33554432", atLeast(1024), readOnly | ours, works,

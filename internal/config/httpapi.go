@@ -12,6 +12,7 @@ type HTTPAPI struct {
 	Hosts        []string // http.api.hosts
 	MaxBodyBytes int64    // http.api.max.body.bytes
 
+	ConfluentDialect    bool          // http.api.dialect is confluent
 	MaxConsumers        int           // http.api.max.consumers
 	ConsumerIdleTimeout time.Duration // http.api.consumer.idle.timeout.ms
 	ConsoleReadOnly     bool          // http.console.read.only
@@ -21,12 +22,14 @@ type HTTPAPI struct {
 // listener that was opened for Prometheus must not start to serve records after an upgrade.
 func (b *Broker) fillHTTPAPI() {
 	enable, _ := b.value("http.api.enable")
+	dialect, _ := b.value("http.api.dialect")
 	hosts, _ := b.value("http.api.hosts")
 	host, _, _ := net.SplitHostPort(b.HTTPListen)
 	b.HTTPAPI = HTTPAPI{
 		Enabled: enable.text == "true" || enable.text == "auto" && isLoopback(host), MaxBodyBytes: b.int("http.api.max.body.bytes"),
 		Hosts: append([]string(nil), hosts.list...), Explicit: enable.text == "true",
 		MaxConsumers: int(b.int("http.api.max.consumers")), ConsumerIdleTimeout: time.Duration(b.int("http.api.consumer.idle.timeout.ms")) * time.Millisecond,
+		ConfluentDialect: dialect.text == "confluent",
 		ConsoleReadOnly: b.bool("http.console.read.only"),
 	}
 }

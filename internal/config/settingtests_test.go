@@ -53,6 +53,7 @@ func proofs() map[string]string {
 		"broker.TestSocketSettings":                               "socket.send.buffer.bytes socket.receive.buffer.bytes socket.listen.backlog.size",
 		"test/httpapi.TestGatewayGuards":                          "http.api.enable http.api.hosts http.api.max.body.bytes",
 		"test/httpapi.TestProducedRecordsAreValidated":            "key.schema.validation value.schema.validation schema.validation.subjects",
+		"test/httpapi.TestDialects":                               "http.api.dialect",
 		"test/httpapi.TestConsumerLimits":                         "http.api.max.consumers http.api.consumer.idle.timeout.ms",
 		"test/httpapi.TestConsoleReadOnly":                        "http.console.read.only",
 		"broker.TestHTTPListener":                                 "http.listen http.tls http.login",

@@ -18,6 +18,8 @@ type avroCodec struct {
 	schema *avro.Schema
 	// isRaw means that the schema is "bytes". Confluent's serializers write such values without a length prefix.
 	isRaw bool
+	// dropsUnknown accepts JSON with fields that the schema lacks.
+	dropsUnknown bool
 	// shape measures values before the library decodes them.
 	shape         *avroschema.Schema
 	schemaBytes   int
@@ -161,7 +163,11 @@ func (a avroCodec) fromJSON(text []byte) ([]byte, error) {
 		return nil, err
 	}
 	var value any
-	if err := a.schema.DecodeJSON(text, &value, avro.TaggedUnions(), avro.RejectUnknownKeys()); err != nil {
+	options := []avro.Opt{avro.TaggedUnions()}
+	if !a.dropsUnknown {
+		options = append(options, avro.RejectUnknownKeys())
+	}
+	if err := a.schema.DecodeJSON(text, &value, options...); err != nil {
 		return nil, err
 	}
 	if raw, ok := value.([]byte); ok && a.isRaw {

@@ -21,6 +21,7 @@ type protobuf struct {
 	file        protoreflect.FileDescriptor
 	types       *dynamicpb.Types // From the file and all its imports, for extensions and google.protobuf.Any.
 	schemaBytes int
+	camelCase   bool // JSON has firstName instead of first_name.
 }
 
 func newProtobuf(text string, others map[string]string) (codec, error) {
@@ -35,7 +36,7 @@ func newProtobuf(text string, others map[string]string) (codec, error) {
 	for _, source := range others {
 		size += len(source)
 	}
-	return protobuf{schema.File, schema.Types, size}, nil
+	return protobuf{file: schema.File, types: schema.Types, schemaBytes: size}, nil
 }
 
 // decode parses a value. forJSON includes the value's JSON form in the limit on its size.
@@ -66,7 +67,7 @@ func (p protobuf) toJSON(data []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: p.types}.Marshal(m)
+	text, err := protojson.MarshalOptions{UseProtoNames: !p.camelCase, EmitDefaultValues: true, Resolver: p.types}.Marshal(m)
 	if err != nil {
 		return nil, err
 	}

@@ -25,6 +25,10 @@ const (
 
 // Registry is a client of a schema registry that speaks Confluent's REST interface. It is safe for concurrent use.
 type Registry struct {
+	// ConfluentJSON converts as Confluent's REST Proxy does: Protobuf fields get their JSON names, and fields that an Avro
+	// schema lacks are dropped. It must be set before the first use.
+	ConfluentJSON bool
+
 	bases     []*url.URL
 	preferred atomic.Int32 // An index into bases.
 	http      *http.Client
@@ -202,7 +206,16 @@ func (r *Registry) compile(ctx context.Context, s *Schema) (codec, error) {
 	if err := r.collect(ctx, s, source); err != nil {
 		return nil, err
 	}
-	return source.compile()
+	compiled, err := source.compile()
+	switch c := compiled.(type) {
+	case avroCodec:
+		c.dropsUnknown = r.ConfluentJSON
+		return c, err
+	case protobuf:
+		c.camelCase = r.ConfluentJSON
+		return c, err
+	}
+	return compiled, err
 }
 
 // collect fetches the schemas that s references, directly or not.

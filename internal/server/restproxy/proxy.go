@@ -22,6 +22,8 @@ type Options struct {
 	Brokers func() []model.NodeID
 	// AutoCreateTopics is auto.create.topics.enable.
 	AutoCreateTopics bool
+	// ConfluentDialect is set if http.api.dialect is confluent.
+	ConfluentDialect bool
 	// MaxConsumers limits the consumer instances, event streams and partition reads on this node.
 	MaxConsumers int
 	// ConsumerIdleTimeout is how long a consumer instance lives without a request.
@@ -49,7 +51,8 @@ func Register(g *gateway.Gateway, o Options) *Proxy {
 }
 
 func (p *Proxy) routes() []route {
-	return slices.Concat(p.v2MetadataRoutes(), p.v2ProduceRoutes(), p.v2ConsumerRoutes(), p.readRoutes(), p.shareRoutes(), p.v3Routes(), p.openAPIRoutes())
+	return slices.Concat(p.withDialectErrors(p.v2MetadataRoutes()), p.v2ProduceRoutes(), p.v2ConsumerRoutes(), p.readRoutes(), p.shareRoutes(),
+		p.withDialectErrors(p.v3Routes()), p.openAPIRoutes())
 }
 
 func (p *Proxy) handler(r route) gateway.Handler {

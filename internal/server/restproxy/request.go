@@ -101,9 +101,11 @@ func (q *request) decodeBody(v any) error {
 
 // decodeStrictly rejects unknown fields, because a misspelled one would otherwise change what a request does.
 func decodeStrictly(text []byte, v any) error {
-	d := json.NewDecoder(bytes.NewReader(text))
-	d.DisallowUnknownFields()
-	err := d.Decode(v)
+	err := gateway.DecodeQuotedNumbers(text, v, func(text []byte, v any) error {
+		d := json.NewDecoder(bytes.NewReader(text))
+		d.DisallowUnknownFields()
+		return d.Decode(v)
+	})
 	if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		return invalid("the field %q cannot be a JSON %s", mismatch.Field, mismatch.Value)
 	} else if err != nil {

@@ -30,8 +30,9 @@ type resolvedSchema struct {
 }
 
 // resolveSchema looks a schema up as the caller, and registers it first if it is given as text.
-func resolveSchema(ctx context.Context, caller *gateway.Caller, c schemaChoice) (r resolvedSchema, err error) {
+func (p *Proxy) resolveSchema(ctx context.Context, caller *gateway.Caller, c schemaChoice) (r resolvedSchema, err error) {
 	registry, versions := serde.NewWithClient(caller.HTTPClient()), serde.Path("subjects", c.subject, "versions")
+	registry.ConfluentJSON = p.opts.ConfluentDialect
 	s := serde.Schema{ID: uint32(c.id)}
 	if err := caller.Reserve(ctx, serde.CompileBytes(c.format.schemaType(), len(c.text))); err != nil {
 		return r, err
@@ -70,12 +71,12 @@ func resolveSchema(ctx context.Context, caller *gateway.Caller, c schemaChoice) 
 	if err != nil {
 		return r, schemaError(err)
 	}
-	r.encode = func(text []byte) ([]byte, error) {
+	r.encode = p.inDialect(r.format, func(text []byte) ([]byte, error) {
 		if !json.Valid(text) {
 			return nil, errMalformedJSON
 		}
 		return encode(text)
-	}
+	})
 	return r, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,7 +40,7 @@ func (p *Proxy) v2ConsumerRoutes() []route {
 		{"DELETE" + instance + "/subscription", "Unsubscribe, and drop assigned partitions", p.onInstance(returns(unsubscribe))},
 		{"POST" + instance + "/assignments", "Assign partitions without joining the group", p.onInstance(takes(assign))},
 		{"GET" + instance + "/assignments", "Get the assigned partitions", p.onInstance(returns(getAssignment))},
-		{"POST" + instance + "/positions", "Seek to offsets", p.onInstance(takes(seek))},
+		{"POST" + instance + "/positions", "Seek to offsets or timestamps", p.onInstance(takes(seek))},
 		{"POST" + instance + "/positions/beginning", "Seek to the first offsets", p.onInstance(takes(seekTo(consume.Earliest)))},
 		{"POST" + instance + "/positions/end", "Seek to the end of partitions", p.onInstance(takes(seekTo(consume.Latest)))},
 		{"POST" + instance + "/offsets", "Commit the given records, or all that were polled", p.onInstance(takes(commitOffsets))},
@@ -163,6 +164,7 @@ func (p *Proxy) createInstance(q *request) error {
 	if in.reader, err = p.newReader(q.caller, f, f); err != nil {
 		return err
 	}
+	in.schemas.ConfluentJSON = p.opts.ConfluentDialect
 	in.ctx, in.cancel = context.WithCancel(context.Background())
 	if err := p.instances.add(in, p.opts.ConsumerIdleTimeout); err != nil {
 		_ = in.close(q.ctx, false) // The instance has no consumer yet.
@@ -345,17 +347,48 @@ func errNotConsuming() error {
 	return errIllegalState("the instance has no subscription and no assigned partitions")
 }
 
-func seek(q *request, list offsetList) (none noContent, err error) {
+type positionList struct {
+	offsetList
+	Timestamps []partitionTimestamp `json:"timestamps,omitzero"`
+}
+
+type partitionTimestamp struct {
+	Topic     string    `json:"topic"`
+	Partition int32     `json:"partition"`
+	Timestamp time.Time `json:"timestamp"`
+	Metadata  *string   `json:"metadata,omitempty"`
+}
+
+func (t partitionTimestamp) model() model.Partition {
+	return model.Partition{Topic: t.Topic, Index: t.Partition}
+}
+
+func (l positionList) validate() error {
+	lacksTime := func(t partitionTimestamp) bool { return t.Timestamp.IsZero() }
+	if len(l.Timestamps) > maxListLength || slices.ContainsFunc(l.Timestamps, lacksTime) {
+		return invalid("timestamps takes at most %d entries, each with a topic, a partition and a timestamp", maxListLength)
+	}
+	if l.Offsets == nil && l.Timestamps != nil {
+		return nil
+	}
+	return l.offsetList.validate()
+}
+
+func seek(q *request, list positionList) (none noContent, err error) {
 	in := q.instance
 	if err := list.validate(); err != nil {
 		return none, err
 	}
-	if err := in.checkAssigned(mapSlice(list.Offsets, partitionOffset.model)); err != nil {
+	partitions := append(mapSlice(list.Offsets, partitionOffset.model), mapSlice(list.Timestamps, partitionTimestamp.model)...)
+	if err := in.checkAssigned(partitions); err != nil {
 		return none, err
 	}
 	in.starting, in.lastPoll = true, nil
 	for _, o := range list.Offsets {
 		err = errors.Join(err, in.consumer.Seek(o.model(), *o.Offset))
+	}
+	for _, t := range list.Timestamps {
+		err = errors.Join(err, in.consumer.SeekTo(consume.Since(t.Timestamp), t.model()))
 	}
 	return none, err
 }

@@ -277,12 +277,12 @@ func (q *request) newFieldEncoder(field string, noSchemaCode int, c schemaChoice
 	case c.format.schemaType() == "" && hasSchema:
 		return e, invalid("the %s format takes no %s schema: name the schema's format in the Content-Type", c.format, field)
 	case c.format.schemaType() == "":
-		e.encode = plainEncoder(c.format)
+		e.encode = q.proxy.inDialect(c.format, plainEncoder(c.format))
 	case hasSchema:
 		if c.id != 0 {
 			c.text = "" // The id takes precedence, as at Confluent.
 		}
-		s, err := resolveSchema(q.ctx, q.caller, c)
+		s, err := q.proxy.resolveSchema(q.ctx, q.caller, c)
 		e.encode, e.schemaID = s.encode, &s.id
 		return e, err
 	}

@@ -211,7 +211,7 @@ func (s *produceStream) encode(field string, in *typedData) ([]byte, *storedData
 	}
 	f, known := parseFormat(in.Type)
 	choice := schemaChoice{format: f, subject: in.Subject, text: in.Schema, id: in.SchemaID, version: in.SchemaVersion}
-	schema, stored := resolvedSchema{format: f, encode: plainEncoder(f)}, new(storedData)
+	schema, stored := resolvedSchema{format: f, encode: s.q.proxy.inDialect(f, plainEncoder(f))}, new(storedData)
 	switch plain := known && f.schemaType() == ""; {
 	case !known && in.Type != "":
 		return nil, nil, invalid("the type of the %s must be one of %s", field, strings.ToUpper(strings.Join(formatNames(), ", ")))
@@ -245,7 +245,7 @@ func (s *produceStream) resolve(choice schemaChoice) (resolvedSchema, error) {
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, requestTimeout)
 	defer cancel()
-	schema, err := resolveSchema(ctx, s.q.caller, choice)
+	schema, err := s.q.proxy.resolveSchema(ctx, s.q.caller, choice)
 	if err == nil {
 		if len(s.schemas) == maxStreamSchemas {
 			clear(s.schemas)

@@ -2,6 +2,7 @@ package restproxy
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -130,12 +131,28 @@ func describeTopicV3(q *request) (topicData, error) {
 }
 
 type newTopic struct {
-	TopicName           string              `json:"topic_name"`
-	PartitionsCount     *int32              `json:"partitions_count,omitempty"`
-	ReplicationFactor   *int16              `json:"replication_factor,omitempty"`
-	ReplicasAssignments []replicaAssignment `json:"replicas_assignments,omitempty"`
-	Configs             []newConfig         `json:"configs,omitempty"`
-	ValidateOnly        bool                `json:"validate_only,omitempty"`
+	TopicName           string             `json:"topic_name"`
+	PartitionsCount     *int32             `json:"partitions_count,omitempty"`
+	ReplicationFactor   *int16             `json:"replication_factor,omitempty"`
+	ReplicasAssignments replicaAssignments `json:"replicas_assignments,omitempty"`
+	Configs             []newConfig        `json:"configs,omitempty"`
+	ValidateOnly        bool               `json:"validate_only,omitempty"`
+}
+
+// replicaAssignments is a list, as Confluent documents it. It also accepts what Confluent's proxy takes: a map by partition.
+type replicaAssignments []replicaAssignment
+
+// UnmarshalJSON implements [json.Unmarshaler].
+func (a *replicaAssignments) UnmarshalJSON(text []byte) error {
+	if *a = nil; text[0] != '{' {
+		return decodeStrictly(text, (*[]replicaAssignment)(a))
+	}
+	var byPartition map[int][]model.NodeID
+	err := json.Unmarshal(text, &byPartition)
+	for partition, brokers := range byPartition {
+		*a = append(*a, replicaAssignment{partition, brokers})
+	}
+	return err
 }
 
 type replicaAssignment struct {

@@ -101,7 +101,8 @@ func TestSubjectsHaveTheACLsOfTheirTopics(t *testing.T) {
 		}
 	}
 	n.do("olga", "PUT /mode/letters-value?force=true", `{"mode":"IMPORT"}`).expect(t, 403, "kafka-cluster")
-	n.do("olga", "POST /subjects/letters-value/versions?force=true", schemaBody(`"int"`)).expect(t, 403, "")
+	c.allow(admin.ACL{Resource: topic, Name: "notes", Principal: "User:olga", Host: "*", Operation: write})
+	n.do("olga", "POST /subjects/notes-value/versions?force=true", schemaBody(`"int"`)).expect(t, 403, "ALTER_CONFIGS")
 	n.do("olga", "DELETE /subjects/letters-value", "").expect(t, 403, "")
 
 	g, err := n.Gateway()

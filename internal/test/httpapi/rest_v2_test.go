@@ -160,6 +160,9 @@ func TestConsumerInstanceOnEveryNode(t *testing.T) {
 	do("GET"+k+"/records?timeout=1", "").expectValues(t, "2 3 4")
 	do("POST"+k+"/positions", `{"offsets":[{"topic":"letters","partition":0,"offset":3}]}`).expect(t, 204, "")
 	do("GET"+k+"/records?timeout=1", "").expectValues(t, "4")
+	do("POST"+k+"/positions", `{"timestamps":[{"topic":"letters","partition":"0","timestamp":"1970-01-01T00:00:00Z"}]}`).expect(t, 204, "")
+	do("GET"+k+"/records?timeout=1", "").expectValues(t, "1 2 3 4")
+	do("POST"+k+"/positions", `{"timestamps":[{"topic":"letters","partition":0}]}`).expect(t, 422, "a timestamp")
 	do("POST"+k+"/positions/beginning", partition).expect(t, 204, "")
 	do("GET"+k+"/records?timeout=1&count=1", "").expectValues(t, "1")
 	do("POST"+k+"/positions/end", partition).expect(t, 204, "")
@@ -369,4 +372,34 @@ func TestConsumerSkipsNothingWhenTheForwardingNodeStops(t *testing.T) {
 	polling.Wait()
 	produce("3")
 	host.do("", "GET "+poll, "").expectValues(t, "3")
+}
+
+func TestDialects(t *testing.T) {
+	t.Parallel()
+	f := func(dialect, storedKey, fieldName, unknownTopic string, extraFieldStatus int) {
+		c := startCluster(t, 1, "http.api.dialect="+dialect)
+		n := c.nodes[0]
+		topics := " /v3/clusters/" + n.ClusterID() + "/topics"
+		produce := func(format, body string) response {
+			n.do("", "POST"+topics+"/", `{"topic_name":"`+format+`","replicas_assignments":{"0":[1]}}`).expect(t, 201, "")
+			return n.do("", "POST /topics/"+format, body, "Content-Type: application/vnd.kafka."+format+".v2+json")
+		}
+		consume := func(format string) response {
+			instance := " /consumers/g/instances/" + format
+			n.do("", "POST /consumers/g", `{"name":"`+format+`","format":"`+format+`","auto.offset.reset":"earliest"}`).expect(t, 200, "")
+			n.do("", "POST"+instance+"/assignments", `{"partitions":[{"topic":"`+format+`","partition":0}]}`).expect(t, 204, "")
+			return n.do("", "GET"+instance+"/records?timeout=30000", "")
+		}
+		produce("json", `{"records":[{"key":"M\u00fcller","value":1,"partition":"0"}]}`).expect(t, 200, "")
+		consume("json").expect(t, 200, storedKey)
+		produce("protobuf", `{"value_schema":"message A { optional string first_name = 1; }","records":[{"value":{"first_name":"K"}}]}`).
+			expect(t, 200, "")
+		consume("protobuf").expect(t, 200, fieldName)
+		produce("avro", `{"value_schema":"{\"type\":\"record\",\"name\":\"A\",\"fields\":[]}","records":[{"value":{"extra":1}}]}`).
+			expect(t, extraFieldStatus, "")
+		n.do("", "GET"+topics+"/missing", "").expect(t, 404, unknownTopic)
+		n.do("", "GET /topics/missing", "").expect(t, 404, unknownTopic)
+	}
+	f("barnabas", `"M\u00fcller"`, "first_name", "40401", 422)
+	f("confluent", `"Müller"`, "firstName", "40403", 200)
 }
