@@ -30,6 +30,6 @@ func (b *Broker) fillHTTPAPI() {
 		Hosts: append([]string(nil), hosts.list...), Explicit: enable.text == "true",
 		MaxConsumers: int(b.int("http.api.max.consumers")), ConsumerIdleTimeout: time.Duration(b.int("http.api.consumer.idle.timeout.ms")) * time.Millisecond,
 		ConfluentDialect: dialect.text == "confluent",
-		ConsoleReadOnly: b.bool("http.console.read.only"),
+		ConsoleReadOnly:  b.bool("http.console.read.only"),
 	}
 }

@@ -55,3 +55,15 @@ func (in *instance) settleLastPoll(ctx context.Context) {
 	in.rewind(in.lastPoll)
 	in.lastPoll = nil
 }
+
+// settleIfIdle is settleLastPoll for a caller that must not wait for a running poll.
+func (in *instance) settleIfIdle(ctx context.Context) {
+	select {
+	case in.turn <- struct{}{}:
+		defer in.release()
+		if in.ctx.Err() == nil {
+			in.settleLastPoll(ctx)
+		}
+	default:
+	}
+}

@@ -188,6 +188,7 @@ func (q *request) instanceExists(k instanceKey) bool {
 }
 
 func (p *Proxy) deleteInstance(q *request) (noContent, error) {
+	q.instance.settleIfIdle(q.ctx) // A confirmation reaches the instance only while it is in the table.
 	if !p.instances.remove(q.instance) {
 		return noContent{}, errNoInstance(q.instance.key)
 	}
