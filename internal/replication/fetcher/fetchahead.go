@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/model"
@@ -15,12 +14,8 @@ import (
 // with UnsyncedOffsets that those are not acknowledged yet. Later fetches acknowledge them. Because a fetch may be waiting
 // at the leader when the sync ends, the follower also sends a report then. A lost report only delays the acknowledgement.
 
-const (
-	// fastSync is the latency below which waiting for the disk costs less than the additional requests.
-	fastSync = 500 * time.Microsecond
-	// maxReportsInFlight lets reports follow each other at the disk's pace on a link whose round trip is longer.
-	maxReportsInFlight = 4
-)
+// maxReportsInFlight lets reports follow each other at the disk's pace on a link whose round trip is longer.
+const maxReportsInFlight = 4
 
 // syncReporter holds the partitions for which a fetcher has to send reports. reportSyncs runs while there are any.
 type syncReporter struct {
@@ -39,8 +34,7 @@ func (f *fetcher) fetchAhead() {
 	}
 	f.unsynced = nil
 	for _, x := range f.duePartitions {
-		latency := f.manager.replicas.SyncLatency(x.Partition)
-		x.fetchesAhead = f.acceptsUnsynced && !f.catchUp && !x.chained && (latency == 0 || latency >= fastSync)
+		x.fetchesAhead = f.acceptsUnsynced && !f.catchUp && !x.chained && !f.manager.replicas.HasFastDisk(x.Partition)
 		if x.fetchesAhead && x.needsSync() && f.reporter.add(x) {
 			f.manager.opts.Go(f.reportSyncs)
 		}

@@ -21,8 +21,8 @@ type Replicas interface {
 	// NextSync returns a channel that is closed when the partition's disk has finished its current or next sync, which
 	// may not cover the latest appends. It returns nil if nothing syncs the partition.
 	NextSync(p *partition.Partition) <-chan struct{}
-	// SyncLatency returns how long a small sync takes on the partition's disk, or 0 if that is not known.
-	SyncLatency(p *partition.Partition) time.Duration
+	// HasFastDisk reports whether waiting for the partition's disk costs less than the additional requests of fetching ahead.
+	HasFastDisk(p *partition.Partition) bool
 	// Truncate calls do, which must truncate the partition's log. It then handles the consequences of the truncation and
 	// returns the error from do.
 	Truncate(p *partition.Partition, do func() error) error

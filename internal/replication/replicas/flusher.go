@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math"
 	"slices"
-	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
@@ -23,8 +22,6 @@ type flusher struct {
 	}
 	wake      chan struct{}
 	heartbeat chan struct{} // The loop sends on this channel while it is idle; see LoopProbe.
-	// latency is about the shortest time in nanoseconds that recent groups took, or 0 before the first.
-	latency atomic.Int64
 	// Reused for the next group.
 	group              []*partition.Partition
 	syncs, unjournaled []pendingSync
@@ -113,20 +110,10 @@ func (f *flusher) flush() {
 	began := f.disk.owner.opts.Now()
 	f.unjournaled = f.disk.journal.sync(f.syncs, f.unjournaled[:0])
 	f.syncFiles(f.unjournaled)
-	took := f.disk.owner.opts.Now().Sub(began)
-	f.observeLatency(int64(took))
-	f.disk.owner.stats.recordFlush(took, newBytes, len(f.syncs))
+	f.disk.owner.stats.recordFlush(f.disk.owner.opts.Now().Sub(began), newBytes, len(f.syncs))
 	clear(f.syncs)
 	clear(f.unjournaled)
 	f.disk.recoveryPoints.addSyncedBytes(newBytes)
-}
-
-// observeLatency lets the latency fall at once and rise slowly, so that it describes the disk and not the load.
-func (f *flusher) observeLatency(took int64) {
-	if old := f.latency.Load(); old > 0 {
-		took = min(took, old+old/64+1)
-	}
-	f.latency.Store(took)
 }
 
 func (f *flusher) notifyWaiters() {

@@ -17,6 +17,8 @@ const (
 	largeAppend = 256 << 10
 	// maxFrame is the size at which a frame is written although the group has more entries. It limits memory.
 	maxFrame = 4 << 20
+	// fastWrite lies between the latencies of a local SSD and of a cloud volume.
+	fastWrite = 400 * time.Microsecond
 )
 
 // journal is the write-ahead log of a disk. It makes the small appends of a group durable with one write, and
@@ -38,6 +40,8 @@ type journal struct {
 		large map[*commitlog.Log]struct{}
 	}
 	lastFrameBytes atomic.Int64
+	// fast is set once a write has taken less than fastWrite. Only the best time describes the disk and not the load.
+	fast atomic.Bool
 	// These are written only at startup. incomplete means that not all entries could be restored, so the files are left
 	// unchanged for the next startup. unrestored holds those entries.
 	incomplete bool
@@ -134,7 +138,7 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 		return rest
 	}
 	j.lastFrameBytes.Store(j.frame.Size())
-	if err := f.Write(&j.frame); err != nil {
+	if err := j.timeWrite(func() error { return f.Write(&j.frame) }); err != nil {
 		j.disk.checkDiskError(err) // On a full disk the logs may still sync, as their space is already allocated.
 		return append(rest, j.inFrame...)
 	}
@@ -148,6 +152,16 @@ func (j *journal) finishFrame(f *journalFile, rest []pendingSync) []pendingSync 
 		}
 	}
 	return rest
+}
+
+// timeWrite learns from a durable write whether the disk is fast.
+func (j *journal) timeWrite(write func() error) error {
+	began := j.disk.owner.opts.Now()
+	err := write()
+	if took := j.disk.owner.opts.Now().Sub(began); err == nil && took > 0 && took < fastWrite {
+		j.fast.Store(true)
+	}
+	return err
 }
 
 // releaseFile ends what claimFile began, and queues large logs for the writeback.

@@ -461,3 +461,22 @@ func TestOfflineLogIncludesJournal(t *testing.T) {
 	}
 	w.ok(o.Close())
 }
+
+// Only a fast disk syncs many small logs at once while producers are waiting.
+func TestWritebackFollowsTheDisk(t *testing.T) {
+	for latency, wantSyncFS := range map[time.Duration]bool{fastWrite / 2: true, time.Millisecond: false} {
+		w, syncFS := newJournalFixture(t), false
+		w.fault = func(o vfs.Op) error {
+			if o.Matches(vfs.OpSync, "barnabas-journal-*") {
+				w.now = w.now.Add(latency)
+			} else if o.Kind == vfs.OpSyncFS {
+				syncFS = true
+			}
+			return nil
+		}
+		w.write()
+		if w.ok(w.disks[0].emptyJournal()); syncFS != wantSyncFS || w.journaledLogs() > 0 {
+			t.Errorf("%v per write: syncfs %t, %d logs are left", latency, syncFS, w.journaledLogs())
+		}
+	}
+}

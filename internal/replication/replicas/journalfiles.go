@@ -17,6 +17,8 @@ const (
 	// files are so large that fullJournalFiles of them would reach the limit.
 	minJournalFileBytes = 32 << 10
 	fullJournalFiles    = 16
+	// speedProbes is how often the first file's header is rewritten to time the disk, because large appends write no frames.
+	speedProbes = 3
 	// journalMaxAge is how long after its first frame the logs of a file are synced at the latest.
 	journalMaxAge = time.Minute
 	// journalEraseAge is how long a free file keeps its discarded records, which may have been deleted from their logs.
@@ -52,6 +54,12 @@ func (j *journal) grow(waitingBytes int64) (bool, error) {
 	f, err := d.dir.CreateJournalFile(files, size, d.writeback.window)
 	if err != nil {
 		return false, err
+	}
+	for i := 0; files == 0 && i < speedProbes && !j.fast.Load(); i++ {
+		if err := j.timeWrite(func() error { return f.Recycle(1, d.writeback.window) }); err != nil {
+			f.Close()
+			return false, err
+		}
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -2,7 +2,6 @@ package replicas
 
 import (
 	"context"
-	"time"
 
 	"github.com/barnabas-log/barnabas/internal/replication/alterisr"
 	"github.com/barnabas-log/barnabas/internal/replication/fetcher"
@@ -32,11 +31,9 @@ func (fetcherHost) NextSync(p *partition.Partition) <-chan struct{} {
 	return nil
 }
 
-func (fetcherHost) SyncLatency(p *partition.Partition) time.Duration {
-	if d, ok := p.Disk().(*disk); ok {
-		return time.Duration(d.flusher.latency.Load())
-	}
-	return 0
+func (fetcherHost) HasFastDisk(p *partition.Partition) bool {
+	d, ok := p.Disk().(*disk)
+	return ok && d.journal.fast.Load()
 }
 
 func (h fetcherHost) Truncate(p *partition.Partition, do func() error) error {

@@ -13,6 +13,7 @@ const (
 	// writebackBytes is how much journaled data a log collects before it is synced on its own. It limits the wait of
 	// producers when the log rolls, because that syncs it too.
 	writebackBytes = 4 << 20
+	smallLogBytes  = 64 << 10
 	// pacedLogs is how many logs share one commit of the file system's metadata at the smallest window. With more, the
 	// first would have grown again by the time that the last is written, and would need a commit of their own.
 	pacedLogs = 8
@@ -110,14 +111,14 @@ func (w *writeback) succeeded(err error) bool {
 
 // syncSomeLogs syncs the next logs that rely on a file, and reports whether it did.
 func (w *writeback) syncSomeLogs(f *journalFile) bool {
-	if !w.disk.journal.isBusy() {
-		logs := f.unsyncedLogs(len(f.endOffsets))
-		return len(logs) > 0 && w.succeeded(w.syncAtOnce(logs))
-	}
 	logs := f.unsyncedLogs(w.batchSize())
-	n := 0
-	for bytes := int64(0); n < len(logs) && bytes < writebackBytes; n++ { // No file is added or recycled meanwhile.
+	n, bytes := 0, int64(0)
+	for ; n < len(logs) && bytes < writebackBytes; n++ { // No file is added or recycled meanwhile.
 		bytes += logs[n].UnsyncedBytes()
+	}
+	// A fast disk takes the writes of many small logs in less time than the system calls to pace them would need.
+	if !w.disk.journal.isBusy() || w.disk.journal.fast.Load() && len(f.endOffsets) >= syncFSLogs && bytes < int64(n)*smallLogBytes {
+		return n > 0 && w.succeeded(w.syncAtOnce(f.unsyncedLogs(len(f.endOffsets))))
 	}
 	return n > 0 && w.succeeded(w.syncPaced(logs[:n]))
 }

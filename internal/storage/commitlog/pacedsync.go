@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
@@ -31,6 +32,10 @@ func (p *Pacer) charge(bytes int64) (wait bool) {
 	return true
 }
 
+// maxParallelSyncs is how many logs FlushAll syncs at a time. Concurrent syncs share the flush of the disk's cache, and
+// another commit if their logs have grown meanwhile. Each takes a thread.
+const maxParallelSyncs = 16
+
 // FlushAll is [PendingSync.Flush] for several logs, and returns an error or nil for each. It writes the data of all logs
 // before it syncs the first, so that they share one commit of the file system's metadata. Unlike a sync of the whole file
 // system, it writes nothing of other logs.
@@ -43,11 +48,17 @@ func FlushAll(syncs []*PendingSync, p *Pacer) []error {
 			}
 		})
 	}
-	for i, s := range syncs {
-		if errs[i] == nil { // The kernel reports a write error once, so one from writeOut fails the sync.
-			errs[i] = s.Flush()
-		}
+	var workers sync.WaitGroup
+	for first := range min(len(syncs), maxParallelSyncs) {
+		workers.Go(func() {
+			for i := first; i < len(syncs); i += maxParallelSyncs {
+				if errs[i] == nil { // The kernel reports a write error once, so one from writeOut fails the sync.
+					errs[i] = syncs[i].Flush()
+				}
+			}
+		})
 	}
+	workers.Wait()
 	return errs
 }
 
