@@ -1,4 +1,4 @@
-// Package backup defines the backups of cluster metadata and coordinator state in remote storage, as
+// Package backup defines the backups of cluster metadata, coordinator state and compacted topics in remote storage, as
 // docs/formats/remote-storage.md specifies them. It knows their names, encoding, encryption and signatures, but not what their records
 // mean. Package uploader writes backups, and package restore makes a new cluster of them.
 package backup
@@ -34,7 +34,7 @@ const (
 // OffsetVersion is the version of the committed offsets in a backup, which is the first with a topic id.
 const OffsetVersion = 4
 
-// Backup is the content of the cluster metadata, or of one partition of a state topic, at one time.
+// Backup is the content of the cluster metadata, or of one partition, at one time.
 type Backup struct {
 	// Key is the key under which the backup was stored. [Put] sets it.
 	Key       string `json:"key"`
@@ -52,6 +52,8 @@ type Backup struct {
 	// which are the settings that decide what is deleted or compacted. Earlier releases wrote neither.
 	Brokers  []model.NodeID    `json:"brokers,omitempty"`
 	Defaults map[string]string `json:"defaults,omitempty"`
+	// Log is set, instead of Records, for a partition of a compacted topic.
+	Log *Log `json:"log,omitempty"`
 	// Signature is set by [Decode] if the object is signed. It has not been verified.
 	Signature *Signature `json:"-"`
 }
@@ -115,6 +117,9 @@ func Decode(object []byte) (*Backup, error) {
 	b := new(Backup)
 	if err == nil {
 		err = json.Unmarshal(text, b)
+	}
+	if err == nil && b.Log != nil {
+		err = b.Log.validate()
 	}
 	if err == nil && r.Comment != "" {
 		b.Signature, err = parseSignature(r.Comment, text)

@@ -131,6 +131,7 @@ func FuzzDecode(f *testing.F) {
 	signed, _ := example().encode(k)
 	f.Add(signed)
 	f.Add([]byte(`{"key":"a","records":[{"key":"","value":null}],"secrets":{"salt":"AA==","iterations":1,"encrypted":"AAAA"}}`))
+	f.Add([]byte(`{"log":{"start":1,"end":9,"chunks":[{"base":0,"end":9,"size":70,"sha256":"` + Checksum(nil) + `"}]}}`))
 	f.Fuzz(func(t *testing.T, input []byte) {
 		wrapped := bytes.NewBufferString("barnabas backup 1\n")
 		w, _ := gzip.NewWriterLevel(wrapped, gzip.NoCompression)

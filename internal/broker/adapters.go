@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
@@ -85,6 +86,8 @@ func (c clusterAdapter) serveEnvelope(req *wire.EnvelopeRequest) wire.Response {
 	switch {
 	case kafkaapi.IsLagQuery(req.RequestData):
 		return metrics.ServeLagQuery(c.b.replicas.Load(), req.RequestData)
+	case uploader.IsQuery(req.RequestData):
+		return &wire.EnvelopeResponse{ResponseData: c.b.backupCoverage.Serve(req.RequestData)}
 	case clustertls.IsRequest(req.RequestData):
 		return &wire.EnvelopeResponse{ResponseData: c.b.member.HandleTLSRequest(req.RequestData)}
 	}

@@ -69,6 +69,7 @@ type Broker struct {
 	localAddress   discovery.LocalAddress
 	listeners      listeners
 	backups        uploader.Counters
+	backupCoverage uploader.Coverage
 	remoteStore    objstore.Store  // Nil without remote.storage.url.
 	http           *httpapi.Server // Nil without an HTTP listener.
 	httpGateway    httpGateway

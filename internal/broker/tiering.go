@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/model"
@@ -64,9 +65,15 @@ func (b *Broker) startBackups(ctx context.Context) {
 	r := b.replicas.Load()
 	if m := r.Tiering(); m != nil {
 		o := uploader.Options{
-			Store: m.Store(), CheckOwner: m.CheckOwner, ClusterID: b.ClusterID(), Self: b.NodeID(), Config: &b.config.RemoteStorage, Image: b.quorum.Image,
+			Store: m.Store(), CheckOwner: m.OwnedGeneration, ClusterID: b.ClusterID(), Self: b.NodeID(), Config: &b.config.RemoteStorage,
+			Image: b.quorum.Image, Coverage: &b.backupCoverage, Ask: b.askNode,
 			ConfigFor: b.configFor, IsController: b.client.IsController, Partition: r.Partition, Counters: &b.backups, Now: b.opts.Now, Log: b.log("replicas"),
 		}
 		b.running.Go(func() { uploader.Run(ctx, o) })
 	}
+}
+
+// askNode sends the data of an envelope to another node, and returns that of the response.
+func (b *Broker) askNode(ctx context.Context, id model.NodeID, query []byte) ([]byte, error) {
+	return interbroker.EnvelopePayload(b.client.SendMonitoring(ctx, id, interbroker.Envelope(query)))
 }

@@ -1,12 +1,17 @@
 package cli_test
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
 )
 
 func TestClusterRestore(t *testing.T) {
@@ -49,6 +54,8 @@ func TestClusterRestore(t *testing.T) {
 		expect(0, "", `"string"`, "schema register names-value - --type avro"+b)
 		expect(0, "", "", "topic create letters -c remote.storage.enable=true"+b)
 		expect(0, "", "", "topic create notes"+b)
+		expect(0, "", "", "topic create counts -c cleanup.policy=compact"+b)
+		expect(0, "", "1000\n", "produce counts --key letters"+b)
 		for _, topic := range []string{"letters", "notes"} {
 			expect(0, "", "one\ntwo\n", "produce "+topic+b)
 			expect(0, "one", "", "consume "+topic+" --from-beginning -n 1 --group readers"+b)
@@ -64,13 +71,35 @@ func TestClusterRestore(t *testing.T) {
 	}()
 
 	expect(1, "not empty", "", restore+" --data-dir "+filepath.Join(oldDir, "data"))
+	var report struct{ PreviousCluster string }
+	if err := json.Unmarshal([]byte(expect(0, "", "", restore+" --json --without-secrets --data-dir "+t.TempDir())), &report); err != nil {
+		t.Fatal(err)
+	}
+	reclaim := "cluster reclaim --from " + url + " --cluster-id=" + report.PreviousCluster
+	dir := t.TempDir()
+	expect(0, "only reads", "", restore+" --read-only --without-secrets --data-dir "+filepath.Join(dir, "data"))
+	expect(0, "one\ntwo\n", "", "consume letters --from-beginning -n 2 -b "+serveProcess(t, t.Cleanup, dir, flags...))
+	expect(1, "no cluster has taken", "", reclaim)
+	if runtime.GOOS == "linux" { // The script needs a pseudo-terminal.
+		t.Run("terminal", func(t *testing.T) {
+			setup := func(env *testscript.Env) error { env.Setenv("URL", url); return nil }
+			testscript.Run(t, testscript.Params{Files: []string{"testdata/restore.txt"}, Setup: setup})
+		})
+	}
 	restore += " --data-dir " + filepath.Join(newDir, "data")
 	expect(1, "--password-file", "", restore)
 	expect(2, "needs the password", "", restore+" --require-signatures")
 	t.Log(expect(0, "is gone for good", "", restore+" --node-id 5 --require-signatures --password-file "+password))
-	b = " -b " + serveProcess(t, t.Cleanup, newDir, flags...)
+	b = " -b " + serveProcess(t, func(f func()) { stop = sync.OnceFunc(f); t.Cleanup(stop) }, newDir, flags...)
+	expect(0, "1000", "", "consume counts --from-beginning -n 1"+b)
 	expect(0, "", "three\n", "produce letters"+b)
 	expect(0, "two\nthree\n", "", "consume letters -n 2 --group readers"+b)
 	expect(0, "olga", "", "user list"+b)
 	expect(0, `"string"`, "", "schema get names-value"+b)
+
+	stop()
+	expect(2, "--cluster-id", "", "cluster reclaim --from "+url)
+	expect(1, "check its id", "", reclaim+"x")
+	t.Log(expect(0, "owns the remote storage again", "", reclaim))
+	expect(0, report.PreviousCluster, "", "cluster restore --dry-run --json --without-secrets --from "+url)
 }

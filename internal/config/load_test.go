@@ -53,7 +53,7 @@ func TestDefaults(t *testing.T) {
 		},
 		Scrub: Scrub{BytesPerSecond: 8 << 20, Interval: 24 * time.Hour},
 		RemoteStorage: RemoteStorage{
-			ReadBack: true, AsideRetention: 7 * 24 * time.Hour,
+			ReadBack: true, BackupCompactedBytes: 4 << 30, AsideRetention: 7 * 24 * time.Hour,
 			CacheBytes: 256 << 20, BackupInterval: time.Minute, Interval: 30 * time.Second, Uploaders: 10, Readers: 10, PendingReads: 100,
 			CopyRate: math.MaxInt64, FetchRate: math.MaxInt64, FetchWait: 500 * time.Millisecond, ListOffsetsTimeout: 30 * time.Second,
 		},

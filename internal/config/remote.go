@@ -20,8 +20,9 @@ type RemoteStorage struct {
 	ReadBack                     bool          // remote.storage.read.back.enable
 	AsideRetention               time.Duration // remote.storage.aside.retention.ms
 	// BackupInterval is negative if backups are off. Without BackupPassword, they leave secrets out.
-	BackupInterval time.Duration
-	BackupPassword string
+	BackupInterval       time.Duration
+	BackupPassword       string
+	BackupCompactedBytes int64 // remote.storage.backup.compacted.max.bytes
 
 	Interval     time.Duration // remote.log.manager.task.interval.ms
 	Uploaders    int           // remote.log.manager.copier.thread.pool.size
@@ -53,7 +54,8 @@ func (b *Broker) fillRemoteStorage() {
 		CopyRate: b.int("remote.log.manager.copy.max.bytes.per.second"), FetchRate: b.int("remote.log.manager.fetch.max.bytes.per.second"),
 		FetchWait: b.millis("remote.fetch.max.wait.ms"), ListOffsetsTimeout: b.millis("remote.list.offsets.request.timeout.ms"),
 		BackupInterval: b.millis("remote.storage.backup.interval.ms"), BackupPassword: text("remote.storage.backup.password"),
-		ReadBack: isSet("remote.storage.read.back.enable"), AsideRetention: b.millis("remote.storage.aside.retention.ms"),
+		BackupCompactedBytes: b.int("remote.storage.backup.compacted.max.bytes"),
+		ReadBack:             isSet("remote.storage.read.back.enable"), AsideRetention: b.millis("remote.storage.aside.retention.ms"),
 		FromLastTiered: isSet("follower.fetch.last.tiered.offset.enable"),
 	}
 }

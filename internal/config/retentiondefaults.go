@@ -15,7 +15,7 @@ func retentionDefaultNames() []string {
 	return []string{
 		"log.cleanup.policy", "log.message.timestamp.type",
 		"log.retention.ms", "log.retention.bytes", "log.retention.topic.bytes", "log.retention.disk.percent",
-		"log.local.retention.ms", "log.local.retention.bytes",
+		"log.local.retention.ms", "log.local.retention.bytes", "remote.storage.aside.retention.ms",
 		"log.cleaner.delete.retention.ms", "log.cleaner.min.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", "log.cleaner.min.cleanable.ratio",
 		"offsets.retention.minutes",
 	}

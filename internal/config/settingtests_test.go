@@ -150,6 +150,7 @@ func proofs() map[string]string {
 		"test/simulation.TestDisablingAndDeletingRemoveTheObjects": "remote.log.delete.on.disable",
 		"test/simulation.TestCopyLagAndCopyDisableSettings": "remote.copy.lag.ms remote.copy.lag.bytes log.remote.copy.lag.ms log.remote.copy.lag.bytes " +
 			"log.local.retention.bytes local.retention.ms remote.log.copy.disable remote.log.manager.task.interval.ms",
+		"test/simulation.TestCompactedTopicAboveTheLimit":    "remote.storage.backup.compacted.max.bytes",
 		"test/simulation.TestRestoreOfADestroyedCluster":     "remote.storage.backup.interval.ms remote.storage.backup.password",
 		"test/simulation.TestDamagedObjectsAreUploadedAgain": "remote.storage.read.back.enable",
 		"test/simulation.TestDroppedSegmentsAreSetAside":     "remote.storage.aside.retention.ms",

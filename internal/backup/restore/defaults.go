@@ -19,6 +19,8 @@ import (
 // defaultRetention is the only one of the retention defaults whose built-in value deletes records.
 const defaultRetention = "log.retention.ms"
 
+const defaultPolicy = "log.cleanup.policy"
+
 var allBrokers = metadata.Resource{Type: metadata.ResourceBroker}
 
 // CheckDefaults validates [Options.Defaults].
@@ -44,8 +46,8 @@ func (p *Plan) readDefaults(ctx context.Context) error {
 	p.defaults, p.knowsRetention = config.RetentionDefaults{}, len(brokers) > 0
 	for _, id := range brokers {
 		b, err := p.newest(ctx, backup.DefaultsOf(id))
-		// In an earlier generation, the id was that of another cluster's node.
-		if errors.Is(err, backup.ErrNone) || errors.Is(err, backup.ErrCorrupt) || err == nil && b.Generation() != p.metadata.Generation() {
+		// Before the last restore, the id was that of another cluster's node.
+		if errors.Is(err, backup.ErrNone) || errors.Is(err, backup.ErrCorrupt) || err == nil && b.ClusterID != p.metadata.ClusterID {
 			p.knowsRetention = false
 			continue
 		}
@@ -65,6 +67,7 @@ func (p *Plan) readDefaults(ctx context.Context) error {
 	if err := p.defaults.KeepMore(clusterWide); err != nil {
 		return err
 	}
+	p.oldPolicy = p.defaults[defaultPolicy]
 	maps.Copy(p.defaults, p.opts.Defaults)
 	if p.opts.Defaults[defaultRetention] != "" || clusterWide[defaultRetention] != "" && p.metadata.NodeSettings == 0 {
 		p.knowsRetention = true
@@ -97,7 +100,8 @@ func (p *Plan) suspendUnknownRetention() {
 	}
 	var names []string
 	for name, t := range p.topics {
-		if _, isSet := t.settings["retention.ms"]; !isSet && t.hasRecords() && !controller.IsInternalTopic(name) {
+		if _, isSet := t.settings["retention.ms"]; !isSet && t.hasRecords() && t.settings["cleanup.policy"] != "compact" &&
+			!controller.IsInternalTopic(name) {
 			t.set("retention.ms", "-1")
 			names = append(names, name)
 		}

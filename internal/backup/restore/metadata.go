@@ -112,7 +112,11 @@ func (p *Plan) buildImage() error {
 		}
 	}
 	ids.NextProducerID += producerIDGap
-	records = append(records, metadata.Record{Message: ids}, metadata.PreviousOwnerRecord(p.owner.ClusterID, true))
+	access := metadata.PreviousOwnerRecord(p.owner.ClusterID, true)
+	if p.opts.ReadOnly {
+		access = metadata.RemoteReadOnlyRecord()
+	}
+	records = append(records, metadata.Record{Message: ids}, access)
 	var err error
 	p.image, err = metadata.FromSnapshot(firstOffset, records)
 	return err

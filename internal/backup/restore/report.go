@@ -15,6 +15,9 @@ type Report struct {
 	Node            model.NodeID `json:"node"`
 	Cluster         string       `json:"cluster"`
 	PreviousCluster string       `json:"previousCluster"`
+	ReadOnly        bool         `json:"readOnly"`
+	// LastWrite is the time of the newest backup or upload.
+	LastWrite time.Time `json:"lastWrite"`
 	// MetadataTime is when the metadata backup was made. There is no newer one if nothing has changed since.
 	MetadataTime     time.Time     `json:"metadataTime"`
 	State            []StateReport `json:"stateTopics,omitempty"`
@@ -39,10 +42,11 @@ type StateReport struct {
 	Time time.Time `json:"time,omitzero"`
 }
 
-// TopicReport describes a topic. One that is not tiered is empty.
+// TopicReport describes a topic. One that is neither tiered nor compacted is empty.
 type TopicReport struct {
-	Name   string `json:"name"`
-	Tiered bool   `json:"tiered"`
+	Name      string `json:"name"`
+	Tiered    bool   `json:"tiered"`
+	Compacted bool   `json:"compacted"`
 	// PreviousReplicas is the old replication factor, or 0 if it is unknown.
 	PreviousReplicas int               `json:"previousReplicationFactor,omitempty"`
 	Partitions       []PartitionReport `json:"partitions"`
@@ -80,7 +84,7 @@ func (p *Plan) reportTopics() {
 		if controller.IsInternalTopic(name) || name == controller.SchemasTopic && t.storageID.IsZero() {
 			continue
 		}
-		r := TopicReport{Name: name, Tiered: !t.storageID.IsZero(), PreviousReplicas: t.replicas}
+		r := TopicReport{Name: name, Tiered: !t.storageID.IsZero(), Compacted: t.compacted, PreviousReplicas: t.replicas}
 		for i, part := range t.partitions {
 			part.Index = int32(i)
 			r.Partitions = append(r.Partitions, part.PartitionReport)

@@ -1,6 +1,6 @@
 // Package restore prepares the data directory of a new cluster's first node from the backups and segments in remote
-// storage. It never writes there. The node takes the storage over when it starts, and each tiered partition then continues
-// from its uploaded records, as after an unclean election.
+// storage. A restore never writes there. The node takes the storage over when it starts, and each tiered partition then continues
+// from its uploaded records, as after an unclean election. [Reclaim] undoes the takeover.
 package restore
 
 import (
@@ -38,6 +38,8 @@ type Options struct {
 	RequireSignatures bool
 	// Defaults replace retention defaults of the old cluster. They have passed [CheckDefaults].
 	Defaults map[string]string
+	// ReadOnly makes a cluster that leaves the store to its owner, and only reads it.
+	ReadOnly bool
 	Now      time.Time
 }
 
@@ -53,9 +55,13 @@ type Plan struct {
 	// defaults are those of the new cluster. knowsRetention is false if their log.retention.ms may be too short.
 	defaults       config.RetentionDefaults
 	knowsRetention bool
+	// oldPolicy is the log.cleanup.policy that all old brokers applied, or empty.
+	oldPolicy string
 	// old is the image in the metadata backup, and image that of the new cluster.
 	old, image *metadata.Image
 	topics     map[string]*topic
+	// state holds the backups of the state topics, by partition.
+	state map[string][]found
 	// logs holds the records of the state topics.
 	logs map[model.Partition][]backup.Record
 	// verifier is nil without a password. unverified counts the backups that were used although it could not check them.
@@ -65,7 +71,7 @@ type Plan struct {
 
 // Prepare reads the store. It fails with remote.ErrNoOwner, ErrNeedsPassword, ErrUnsigned, or the errors of package backup.
 func Prepare(ctx context.Context, o Options) (*Plan, error) {
-	p := &Plan{opts: o, topics: map[string]*topic{}, logs: map[model.Partition][]backup.Record{}}
+	p := &Plan{opts: o, topics: map[string]*topic{}, state: map[string][]found{}, logs: map[model.Partition][]backup.Record{}}
 	if o.Password != "" && !o.WithoutSecrets {
 		p.verifier = backup.NewVerifier(o.Password)
 	}
@@ -79,13 +85,17 @@ func Prepare(ctx context.Context, o Options) (*Plan, error) {
 		return nil, err
 	}
 	p.Report = Report{
-		Node: o.Node, Cluster: p.meta.Cluster, PreviousCluster: p.owner.ClusterID,
+		Node: o.Node, Cluster: p.meta.Cluster, PreviousCluster: p.owner.ClusterID, ReadOnly: o.ReadOnly,
 		Defaults: map[string]string{}, Topics: []TopicReport{}, Lowered: []LoweredOffset{}, Warnings: []string{},
 	}
-	for _, step := range []func(context.Context) error{p.readMetadata, p.readDefaults, p.readTopics, p.readStateTopics} {
+	// The owner may still run, so the offsets are read before the compacted topics, which must not be older.
+	for _, step := range []func(context.Context) error{p.readMetadata, p.readDefaults, p.readStateTopics, p.readTopics, p.readCompacted} {
 		if err := step(ctx); err != nil {
 			return nil, err
 		}
+	}
+	if err := p.convertStateTopics(); err != nil {
+		return nil, err
 	}
 	p.suspendUnknownRetention()
 	if err := p.buildImage(); err != nil {
@@ -139,7 +149,23 @@ func (p *Plan) use(f found) time.Time {
 	for _, key := range f.corrupt {
 		p.warn("%s is corrupt, so an older backup is used", key)
 	}
+	p.noteWrite(f.Time)
 	return time.UnixMilli(f.Time).UTC()
+}
+
+func (p *Plan) noteWrite(millis int64) {
+	if at := time.UnixMilli(min(millis, maxTimestamp)).UTC(); millis > 0 && at.After(p.Report.LastWrite) {
+		p.Report.LastWrite = at
+	}
+}
+
+// aliveWindow covers several backup intervals, and clocks that differ by minutes.
+const aliveWindow = 10 * time.Minute
+
+// DisplacesLiveOwner reports whether the new cluster would take the store from one that has just written to it. An idle
+// cluster writes nothing, so false does not prove that the owner is gone.
+func (p *Plan) DisplacesLiveOwner() bool {
+	return !p.opts.ReadOnly && p.opts.Now.Sub(p.Report.LastWrite) < aliveWindow
 }
 
 // parallelism is the number of concurrent requests, which hides the latency of a store with thousands of partitions.

@@ -25,43 +25,61 @@ type stateRestore struct {
 	shareGroups    map[string]map[model.TopicID][]int32
 }
 
-func (p *Plan) readStateTopics(ctx context.Context) error {
+func (p *Plan) readStateTopics(ctx context.Context) (err error) {
+	for _, name := range []string{controller.SchemasTopic, controller.OffsetsTopic, controller.ShareStateTopic} {
+		t := p.old.Topic(name)
+		if t == nil || !p.old.StorageID(t.ID).IsZero() {
+			continue
+		}
+		series := func(i int) backup.Series { return backup.SeriesOf(model.Partition{Topic: name, Index: int32(i)}) }
+		if p.state[name], err = p.newestOfPartitions(ctx, len(t.Partitions), series); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// newestOfPartitions returns the newest backup of each partition of a topic, which is nil if there is none.
+func (p *Plan) newestOfPartitions(ctx context.Context, n int, series func(int) backup.Series) ([]found, error) {
+	backups := make([]found, n)
+	return backups, forEach(ctx, n, func(ctx context.Context, i int) (err error) {
+		if backups[i], err = p.newest(ctx, series(i)); errors.Is(err, backup.ErrNone) {
+			return nil
+		}
+		return explainCorruption(err, series(i))
+	})
+}
+
+func explainCorruption(err error, s backup.Series) error {
+	if errors.Is(err, backup.ErrCorrupt) {
+		return fmt.Errorf("%w; to restore without that partition, delete the objects below %s", err, s.Prefix())
+	}
+	return err
+}
+
+func (p *Plan) convertStateTopics() error {
 	s := &stateRestore{p, map[model.TopicID]*topic{}, map[string]bool{}, map[string]map[model.TopicID][]int32{}}
 	for _, t := range p.topics {
 		s.byID[t.id] = t
 	}
-	if err := s.readTopic(ctx, controller.SchemasTopic, func(r []backup.Record) ([]backup.Record, error) { return r, nil }); err != nil {
+	if err := s.convertTopic(controller.SchemasTopic, func(r []backup.Record) ([]backup.Record, error) { return r, nil }); err != nil {
 		return err
 	}
-	if err := s.readTopic(ctx, controller.OffsetsTopic, s.lowerOffsets); err != nil {
+	if err := s.convertTopic(controller.OffsetsTopic, s.lowerOffsets); err != nil {
 		return err
 	}
-	if err := s.readTopic(ctx, controller.ShareStateTopic, s.lowerShareState); err != nil {
+	if err := s.convertTopic(controller.ShareStateTopic, s.lowerShareState); err != nil {
 		return err
 	}
 	p.Report.Groups, p.Report.ShareGroups = len(s.consumerGroups), len(s.shareGroups)
 	return s.addShareGroups()
 }
 
-// readTopic fills the logs of a state topic with the converted records of its backups.
-func (s *stateRestore) readTopic(ctx context.Context, name string, convert func([]backup.Record) ([]backup.Record, error)) error {
-	t := s.topics[name]
+// convertTopic fills the logs of a state topic with the converted records of its backups.
+func (s *stateRestore) convertTopic(name string, convert func([]backup.Record) ([]backup.Record, error)) (err error) {
+	t, backups := s.topics[name], s.state[name]
 	if t == nil || !t.storageID.IsZero() {
 		return nil
-	}
-	backups := make([]found, len(t.partitions))
-	err := forEach(ctx, len(backups), func(ctx context.Context, i int) (err error) {
-		series := backup.SeriesOf(model.Partition{Topic: name, Index: int32(i)})
-		switch backups[i], err = s.newest(ctx, series); {
-		case errors.Is(err, backup.ErrNone):
-			return nil
-		case errors.Is(err, backup.ErrCorrupt):
-			return fmt.Errorf("%w; to restore without that partition, delete the objects below %s", err, series.Prefix())
-		}
-		return err
-	})
-	if err != nil {
-		return err
 	}
 	report, missing, outdated := StateReport{Topic: name}, []string(nil), []string(nil)
 	for i, b := range backups {
@@ -73,7 +91,7 @@ func (s *stateRestore) readTopic(ctx context.Context, name string, convert func(
 		if err := s.authenticate(b.Backup); err != nil {
 			return err
 		}
-		if b.Generation() < s.owner.Generation && name != controller.SchemasTopic && len(b.Records) > 0 {
+		if b.ClusterID != s.owner.ClusterID && name != controller.SchemasTopic && len(b.Records) > 0 {
 			outdated = append(outdated, id.String())
 		}
 		if s.logs[id], err = convert(b.Records); err != nil {

@@ -36,6 +36,8 @@ type topic struct {
 	replicas int
 	// replaces is set if the backup has another topic of this name.
 	replaces bool
+	// compacted is set if the records come from backups of the partitions.
+	compacted bool
 }
 
 // partition is what is left of a partition. The zero value is an empty one.
@@ -44,6 +46,8 @@ type partition struct {
 	// lastEpoch is the highest leader epoch that is known to have been used.
 	lastEpoch   model.Epoch
 	maxProducer model.ProducerID
+	// log is the backup of a compacted partition, or nil.
+	log *backup.Log
 	// The other fields come from the newest manifest, if there is one.
 	topic, topicID string
 	uploadedAt     int64
@@ -56,6 +60,11 @@ func (p *Plan) readTopics(ctx context.Context) error {
 	stored, err := readPartitions(ctx, p.opts)
 	if err != nil {
 		return err
+	}
+	for _, partitions := range stored {
+		for _, part := range partitions {
+			p.noteWrite(part.uploadedAt)
+		}
 	}
 	p.old.Topics("", func(old *metadata.Topic) bool {
 		if old.Name == controller.TransactionsTopic { // No transaction survives, and the first producer creates the topic again.

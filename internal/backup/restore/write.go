@@ -2,6 +2,7 @@ package restore
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -50,9 +51,11 @@ func leftovers(fsys vfs.FS, dir string) (names []string, err error) {
 	return names, nil
 }
 
-// Write creates the data directory. The node's identity is written first, under a name that marks the directory as
+// Write creates the data directory, and downloads the compacted topics into it.
+//
+// The node's identity is written first, under a name that marks the directory as
 // incomplete, and is renamed last. After a crash, no node starts on the directory, and a restore can be repeated.
-func (p *Plan) Write(fsys vfs.FS, dir string) error {
+func (p *Plan) Write(ctx context.Context, fsys vfs.FS, dir string) error {
 	if err := CheckDir(fsys, dir); err != nil {
 		return err
 	}
@@ -72,9 +75,12 @@ func (p *Plan) Write(fsys vfs.FS, dir string) error {
 		return err
 	}
 	for id, records := range p.logs {
-		if err := p.writeLog(fsys, filepath.Join(dir, datadir.DirName(id, datadir.Live, model.UUID{})), id, records); err != nil {
+		if err := p.writeLog(fsys, dir, id, records); err != nil {
 			return err
 		}
+	}
+	if err := p.writeCompacted(ctx, fsys, dir); err != nil {
+		return err
 	}
 	if err := quorum.WriteRestored(fsys, dir, p.meta, p.image, p.opts.Now); err != nil {
 		return err
@@ -117,11 +123,17 @@ func (p *Plan) writeLog(fsys vfs.FS, dir string, id model.Partition, records []b
 			b.Reset(options)
 		}
 	}
-	if err := fsys.MkdirAll(dir); err != nil {
-		return err
-	}
-	if err := vfs.WriteFile(fsys, filepath.Join(dir, datadir.PartitionMetaFile), datadir.FormatTopicID(t.id)); err != nil {
+	if dir, err = t.makeLogDir(fsys, dir, id.Index); err != nil {
 		return err
 	}
 	return vfs.WriteFile(fsys, filepath.Join(dir, commitlog.FileName(0, ".log")), segment)
+}
+
+// makeLogDir creates the directory of a partition, and returns its path.
+func (t *topic) makeLogDir(fsys vfs.FS, dataDir string, index int32) (string, error) {
+	dir := filepath.Join(dataDir, datadir.DirName(model.Partition{Topic: t.name, Index: index}, datadir.Live, model.UUID{}))
+	if err := fsys.MkdirAll(dir); err != nil {
+		return "", err
+	}
+	return dir, vfs.WriteFile(fsys, filepath.Join(dir, datadir.PartitionMetaFile), datadir.FormatTopicID(t.id))
 }

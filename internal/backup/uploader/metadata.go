@@ -35,10 +35,11 @@ func (u *uploader) uploadMetadata(ctx context.Context, s *series, image *metadat
 		if len(c.Secret) == 0 {
 			return b, nil
 		}
-		if b.Secrets = &c.Counts; u.key == nil {
-			return b, nil
+		key, err := u.key()
+		if b.Secrets = &c.Counts; key == nil {
+			return b, err
 		}
-		return b, b.Secrets.Encrypt(u.key, c.Secret)
+		return b, b.Secrets.Encrypt(key, c.Secret)
 	})
 }
 

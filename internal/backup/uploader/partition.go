@@ -2,10 +2,12 @@ package uploader
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/backup"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
@@ -24,7 +26,32 @@ type partitionState struct {
 	content content
 }
 
+// heldBackup is a backup of a state topic that has been read, but not uploaded.
+type heldBackup struct {
+	*backup.Backup
+	digest [sha256.Size]byte
+	at     backup.Position
+	epoch  model.Epoch
+	// read is not earlier than any commit in the backup.
+	read time.Time
+}
+
 func (u *uploader) uploadPartition(ctx context.Context, s *series, image *metadata.Image, t *metadata.Topic, id model.Partition) error {
+	if s.held == nil || s.held.epoch != t.Partitions[id.Index].LeaderEpoch { // Another leader may have made a backup since.
+		if err := u.readPartition(ctx, s, image, t, id); err != nil || s.held.digest == s.digest {
+			return err
+		}
+	}
+	if id.Topic != controller.SchemasTopic && len(s.held.Records) > 0 {
+		if err := u.gate.check(ctx, s.held.read); err != nil {
+			return err
+		}
+	}
+	return u.replace(ctx, s, s.held.digest, s.held.at, s.held.Backup)
+}
+
+// readPartition sets s.held.
+func (u *uploader) readPartition(ctx context.Context, s *series, image *metadata.Image, t *metadata.Topic, id model.Partition) error {
 	p, err := u.Partition(id)
 	if err != nil {
 		return errNotReady // An offline replica is reported elsewhere, and loses its leadership.
@@ -44,9 +71,12 @@ func (u *uploader) uploadPartition(ctx context.Context, s *series, image *metada
 	if err != nil {
 		return err
 	}
-	return u.putIfChanged(ctx, s, []any{t.ID, records}, backup.Position{Metadata: image.End(), Log: state.next}, func() (*backup.Backup, error) {
-		return &backup.Backup{Time: now.UnixMilli(), TopicID: t.ID.String(), Records: records}, nil
-	})
+	digest, err := digestOf([]any{t.ID, records})
+	if err == nil {
+		b := &backup.Backup{Time: now.UnixMilli(), TopicID: t.ID.String(), Records: records}
+		s.held = &heldBackup{b, digest, backup.Position{Metadata: image.End(), Log: state.next}, epoch, time.Now()}
+	}
+	return err
 }
 
 // catchUp reads up to the high watermark. If the log rolls meanwhile, the cleaner may remove a record before it is read,

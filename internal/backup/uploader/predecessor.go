@@ -17,8 +17,8 @@ var errForeignBackups = errors.New("the backups are those of another cluster wit
 // checkPredecessor returns nil if this cluster may replace the backups of a generation. A cluster that was rolled back
 // or formatted again passes the check of the owner if no term has begun since, or an operator has deleted the terms. Its
 // backups would either delete those that a restore needs, or sort before them and be deleted at once.
-func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error {
-	b, _, err := backup.Newest(ctx, u.Store, backup.Metadata)
+func (d *destination) checkPredecessor(ctx context.Context, generation int64) error {
+	b, _, err := backup.Newest(ctx, d.Store, backup.Metadata)
 	switch {
 	case errors.Is(err, backup.ErrNone), errors.Is(err, backup.ErrCorrupt), errors.Is(err, backup.ErrVersion):
 		return nil
@@ -28,7 +28,7 @@ func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error
 		return nil
 	}
 	foreign := fmt.Errorf("%w: restore from them, or delete the objects below backups/ to give them up (newest: %s)", errForeignBackups, b.Key)
-	image := u.Image() // It is read after the backup, so that it is not older.
+	image := d.Image() // It is read after the backup, so that it is not older.
 	if b.MetadataEnd() > image.End() {
 		return foreign
 	}
@@ -38,7 +38,7 @@ func (u *uploader) checkPredecessor(ctx context.Context, generation int64) error
 			continue
 		}
 		// A cluster forgets a storage id only after it has deleted the objects.
-		if objects, err := u.Store.List(ctx, remote.TopicPrefix(t.StorageID), ""); err != nil {
+		if objects, err := d.Store.List(ctx, remote.TopicPrefix(t.StorageID), ""); err != nil {
 			return err
 		} else if len(objects) > 0 {
 			return foreign

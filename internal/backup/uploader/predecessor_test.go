@@ -52,11 +52,11 @@ func backUpOnce(t *testing.T, store objstore.Store, topic byte, end model.Offset
 		{Message: m}, metadata.RemoteTopic{Topic: m.TopicID, StorageID: model.UUID{topic}, State: metadata.RemoteLive}.Record(),
 	})
 	check(t, err)
-	u := &uploader{series: map[backup.Series]*series{}, Options: Options{
+	u := newUploader(Options{
 		Store: store, ClusterID: "castle", Config: &config.RemoteStorage{BackupInterval: time.Minute}, Counters: new(Counters), Now: time.Now,
-		CheckOwner:   func(ctx context.Context) error { return remote.CheckOwner(ctx, store, "castle") },
+		CheckOwner:   func(ctx context.Context) (int64, error) { return 1, remote.CheckOwner(ctx, store, "castle") },
 		Image:        func() *metadata.Image { return image },
 		IsController: func() bool { return true },
-	}}
+	})
 	return u.step(context.Background())
 }

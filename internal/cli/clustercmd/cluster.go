@@ -20,6 +20,6 @@ func New() *cobra.Command {
 	}
 	f.Add(cmd)
 	cmd.AddCommand(newClusterStatusCmd(f), newClusterHealthCmd(f), newClusterSpreadCmd(f), newClusterDrainCmd(f), newClusterRemoveCmd(f), newClusterMaintenanceCmd(f), newClusterRebalanceCmd(f), newClusterVotersCmd(f), newClusterRecoverCmd(f),
-		newClusterRestoreCmd(f), newClusterSecureCmd(f), newClusterKeyCmd(f), newClusterFeaturesCmd(f))
+		newClusterRestoreCmd(f), newClusterReclaimCmd(f), newClusterSecureCmd(f), newClusterKeyCmd(f), newClusterFeaturesCmd(f))
 	return cmd
 }

@@ -34,6 +34,7 @@ type restoreFlags struct {
 	node                                      int32
 	defaults                                  []string
 	withoutSecrets, requireSignatures, dryRun bool
+	readOnly, yes                             bool
 }
 
 func newClusterRestoreCmd(f *connect.Flags) *cobra.Command {
@@ -42,17 +43,23 @@ func newClusterRestoreCmd(f *connect.Flags) *cobra.Command {
 		Use:   "restore",
 		Short: "Restore a lost cluster from its remote storage",
 		Long: `Prepare the data directory of a new cluster's first node from the remote storage of a lost cluster. The new cluster has the old
-one's topics, settings, users, ACLs, quotas, schemas and group offsets. Tiered topics have the records that were uploaded, and
-other topics are empty. The command downloads no records and writes nothing to the remote storage.
+one's topics, settings, users, ACLs, quotas, schemas and group offsets. Tiered topics have the records that were uploaded,
+compacted topics those of their last backup, and other topics are empty. The command downloads only the compacted topics, and
+writes nothing to the remote storage.
 
 The node takes the remote storage over when it starts. The old cluster must be gone by then: it could no longer upload, and the new
-cluster's retention would delete records that it still serves.
+cluster's retention would delete records that it still serves. If the old cluster has written in the last 10 minutes, the command
+warns, and asks on a terminal. 'barnabas cluster reclaim' gives the remote storage back.
+
+With --read-only, the new cluster never changes the remote storage and needs only read access, so you can rehearse a restore while
+the old cluster runs.
 
 If the old cluster had remote.storage.backup.password, give it in --password-file or ` + passwordVariable + `.
 The password decrypts the secrets, and verifies that the backups have not been altered.
 
 ` + bucket.Help,
 		Example: `  barnabas cluster restore --from s3://my-bucket/production --dry-run
+  barnabas cluster restore --from s3://my-bucket/production --data-dir /tmp/rehearsal --read-only
   barnabas cluster restore --from s3://my-bucket/production --data-dir /var/lib/barnabas --password-file /run/secrets/backup`,
 		Args: cmdline.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.run(cmd, f) },
@@ -66,6 +73,8 @@ The password decrypts the secrets, and verifies that the backups have not been a
 	flags.BoolVar(&r.requireSignatures, "require-signatures", false, "fail instead of warning if a backup is not signed with the password")
 	flags.StringArrayVar(&r.defaults, "default", nil, "replace a retention default of the old brokers, as `KEY=VALUE`, such as log.retention.ms=-1 (repeatable)")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "only report what would be restored")
+	flags.BoolVar(&r.readOnly, "read-only", false, "rehearse: the new cluster reads the remote storage, and leaves it to the old one")
+	flags.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
 	r.bucket.Add(cmd)
 	return cmd
 }
@@ -91,6 +100,7 @@ func (r *restoreFlags) run(cmd *cobra.Command, f *connect.Flags) (err error) {
 		return err
 	}
 	o := restore.Options{Node: model.NodeID(r.node), Password: os.Getenv(passwordVariable), WithoutSecrets: r.withoutSecrets, Now: time.Now()}
+	o.ReadOnly = r.readOnly
 	if r.passwordFile != "" {
 		text, err := os.ReadFile(r.passwordFile)
 		if err != nil {
@@ -114,12 +124,25 @@ func (r *restoreFlags) run(cmd *cobra.Command, f *connect.Flags) (err error) {
 	case errors.Is(err, restore.ErrNeedsPassword):
 		return fmt.Errorf("%w: give the old cluster's remote.storage.backup.password in --password-file, or use --without-secrets", err)
 	case err == nil && !r.dryRun:
-		err = plan.Write(vfs.OS{}, r.dir)
+		err = r.write(cmd, plan, f.JSON)
 	}
 	if err != nil {
 		return err
 	}
 	return f.Print(cmd.OutOrStdout(), plan.Report, func(out io.Writer) error { return r.print(out, &plan.Report, o.Now) })
+}
+
+func (r *restoreFlags) write(cmd *cobra.Command, plan *restore.Plan, isJSON bool) error {
+	// A script may parse stdout and stderr together. The JSON has the time of the last write.
+	if plan.DisplacesLiveOwner() && (!isJSON || cmdline.WillAsk(cmd, r.yes)) {
+		effect := fmt.Sprintf("cluster %s wrote to the remote storage %s ago and may still be running; "+
+			"the new node locks it out when it starts (to rehearse, use --read-only)",
+			phrase.Printable(plan.Report.PreviousCluster), max(0, time.Since(plan.Report.LastWrite).Round(time.Second)))
+		if err := cmdline.ConfirmDestructive(cmd, r.yes, effect); err != nil {
+			return err
+		}
+	}
+	return plan.Write(cmd.Context(), vfs.OS{}, r.dir)
 }
 
 func parseDefaults(args []string) (map[string]string, error) {
@@ -164,7 +187,7 @@ func (r *restoreFlags) print(out io.Writer, report *restore.Report, now time.Tim
 				}
 			}
 			fmt.Fprintf(w, "%s\t%d\t%s\t%d%s\t%s\n", t.Name, len(t.Partitions), output.OrDash(phrase.If(t.PreviousReplicas > 0, fmt.Sprint(t.PreviousReplicas))),
-				offsets, phrase.If(!t.Tiered, " (not tiered)"), age(newest))
+				offsets, phrase.If(t.Compacted, " (compacted)")+phrase.If(!t.Tiered && !t.Compacted, " (not tiered)"), age(newest))
 		}
 	}))
 	return errors.Join(err, printLowered(out, report.Lowered), r.printNextSteps(out, report))
@@ -194,9 +217,15 @@ func (r *restoreFlags) printNextSteps(out io.Writer, report *restore.Report) err
 	for _, w := range report.Warnings {
 		fmt.Fprintf(&text, "warning: %s\n", phrase.Printable(w))
 	}
-	if r.dryRun {
+	switch {
+	case r.dryRun:
 		text.WriteString("nothing was written (--dry-run)\n")
-	} else {
+	case r.readOnly:
+		fmt.Fprintf(&text, "restored node %d of the new cluster %s in %s, which only reads the remote storage; next:\n",
+			report.Node, report.Cluster, r.dir)
+		fmt.Fprintf(&text, "  1. Start the node: barnabas serve --data-dir %s -o 'remote.storage.url=%s'\n", r.dir, r.from)
+		text.WriteString("  2. After the rehearsal, stop the node and delete its directory.\n")
+	default:
 		fmt.Fprintf(&text, "restored node %d of the new cluster %s in %s; next:\n", report.Node, report.Cluster, r.dir)
 		fmt.Fprintf(&text, "  1. Make sure that the old cluster %s is gone for good. The node takes its remote storage over.\n", phrase.Printable(report.PreviousCluster))
 		fmt.Fprintf(&text, "  2. Start the node with your other settings: barnabas serve --data-dir %s -o 'remote.storage.url=%s'\n", r.dir, r.from)

@@ -91,6 +91,15 @@ func PreviousOwnerRecord(clusterID string, add bool) Record {
 	return memberRecord(previousOwners, clusterID, add)
 }
 
+// remoteAccess has the key read-only in a cluster that rehearses a restore.
+var remoteAccess = Resource{ResourceRemoteTopic, "access"}
+
+// IsRemoteReadOnly reports whether the cluster reads another cluster's remote storage, and must never change it.
+func (i *Image) IsRemoteReadOnly() bool { return i.Config(remoteAccess)["read-only"] != "" }
+
+// RemoteReadOnlyRecord returns the record that sets [Image.IsRemoteReadOnly].
+func RemoteReadOnlyRecord() Record { return memberRecord(remoteAccess, "read-only", true) }
+
 // ownerTerms lists, as its keys, the terms in which this cluster owns the remote storage.
 var ownerTerms = Resource{ResourceRemoteTopic, "owner-terms"}
 

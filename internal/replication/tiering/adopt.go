@@ -79,7 +79,7 @@ func (t *task) hasMoreThan(ctx context.Context, local catalog.History) bool {
 // that the replica knows its log start offset.
 func (t *task) findContinuation(ctx context.Context, state partition.TieringState, local catalog.History, prefix *partition.RemotePrefix) error {
 	// A location that no cluster owns may be a directory that is not mounted, and would show no records.
-	if err := t.CheckOwner(ctx); err != nil {
+	if err := t.checkReadable(ctx); err != nil {
 		return err
 	}
 	v, err := t.objects.Inventory(ctx)

@@ -42,7 +42,7 @@ func (m *Manager) RunController(ctx context.Context, q Quorum, isActive func() b
 			return
 		}
 		var err error
-		if isActive() {
+		if isActive() && !q.Image().IsRemoteReadOnly() {
 			err = c.step(ctx)
 		} else {
 			c.terms.writes = nil

@@ -123,7 +123,7 @@ func (t *task) repairAsFollower(ctx context.Context, state partition.TieringStat
 // listUploaded lists the segments that end above an offset, and returns them with the history that they were compared with.
 func (t *task) listUploaded(ctx context.Context, epoch model.Epoch, above model.Offset) (c catalog.Catalog, h catalog.History, err error) {
 	// After a takeover the new owner deletes what it does not need, so this cluster must not rely on the objects.
-	if err := t.CheckOwner(ctx); err != nil {
+	if err := t.checkReadable(ctx); err != nil {
 		return c, h, err
 	}
 	if h, err = t.history(epoch); err != nil {

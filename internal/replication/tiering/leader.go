@@ -47,6 +47,9 @@ func (t *task) lead(ctx context.Context, state partition.TieringState) (wait tim
 	if wait, err = t.leadLocally(state); err != nil {
 		return wait, err
 	}
+	if t.isReadOnly() {
+		return wait, t.leadReadOnly(ctx, state, relist)
+	}
 	next, retryIn, err := t.nextUpload(state)
 	if err != nil {
 		return wait, err
@@ -237,7 +240,7 @@ func (t *task) rollIfDue() (wait time.Duration, err error) {
 	wait = t.config().Interval
 	cfg := &t.partition.Config().Tiering
 	active, since, err := t.observeActive()
-	if err != nil || cfg.UploadInterval < 0 || cfg.CopyDisabled {
+	if err != nil || cfg.UploadInterval < 0 || t.isCopyDisabled() {
 		return wait, err
 	}
 	if left := cfg.UploadInterval - time.Since(since); left > 0 || active.Bytes == 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -16,7 +17,10 @@ const ownerLease = 30 * time.Second
 
 // ownerCheck shares one check of the owner among a node's workers.
 type ownerCheck struct {
-	turn    chan struct{} // Holds a token during a check, and guards the other fields.
+	watch      remote.OwnerWatch
+	generation atomic.Int64 // That of the last check that succeeded.
+
+	turn    chan struct{} // Holds a token during a check, and guards the fields below.
 	expires time.Time
 	err     error
 }
@@ -24,6 +28,9 @@ type ownerCheck struct {
 // CheckOwner returns nil if this cluster owned the remote storage a moment ago. It must precede every write and
 // deletion. It fails with [remote.ErrNoOwner] or [remote.ErrOtherOwner].
 func (m *Manager) CheckOwner(ctx context.Context) error {
+	if m.isReadOnly() {
+		return errReadOnly
+	}
 	c := &m.owner
 	select {
 	case c.turn <- struct{}{}:
@@ -44,15 +51,22 @@ func (m *Manager) CheckOwner(ctx context.Context) error {
 	switch c.err = err; {
 	case err == nil:
 		c.expires = began.Add(ownerLease)
+		c.generation.Store(o.Owner.Generation)
 	case ctx.Err() == nil:
 		c.expires = time.Now().Add(tick)
 	}
 	return err
 }
 
+// OwnedGeneration is [Manager.CheckOwner], and also returns the generation of the ownership.
+func (m *Manager) OwnedGeneration(ctx context.Context) (int64, error) {
+	err := m.CheckOwner(ctx)
+	return m.owner.generation.Load(), err
+}
+
 // ownership lists the owner of the remote storage. It fails unless that has this cluster's id and no foreign term.
 func (m *Manager) ownership(ctx context.Context) (remote.Ownership, error) {
-	o, err := remote.OwnershipOf(ctx, m.store, m.opts.ClusterID)
+	o, err := m.owner.watch.OwnershipOf(ctx, m.store, m.opts.ClusterID)
 	if err != nil {
 		return o, err
 	}

@@ -79,7 +79,7 @@ func (m *Manager) Status() Status {
 		}
 		log := t.partition.Log()
 		r := log.Remote()
-		if s.RemoteBytes += r.Summary.Bytes; !t.partition.Config().Tiering.CopyDisabled {
+		if s.RemoteBytes += r.Summary.Bytes; !t.isCopyDisabled() {
 			s.PendingBytes += log.SealedBytesAbove(r.End)
 		}
 		if since := t.behindSince.Load(); since != 0 {

@@ -30,7 +30,7 @@ func (t *task) nextUploadAbove(state partition.TieringState, from model.Offset) 
 	log, cfg := t.partition.Log(), &t.partition.Config().Tiering
 	sealed, active, err := log.Extents()
 	i := slices.IndexFunc(sealed, func(e commitlog.Extent) bool { return e.End > from })
-	if err != nil || i < 0 || cfg.CopyDisabled {
+	if err != nil || i < 0 || t.isCopyDisabled() {
 		return 0, math.MaxInt64, err
 	}
 	newer := active.Bytes

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"net/netip"
 
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/wire"
@@ -19,7 +20,8 @@ func (s *session) serveEnvelope(c *call) {
 	if s.serveClientEnvelope(c, q) || s.serveSchemaLogEnvelope(c, q) || s.serveRemotePrefixEnvelope(c, q) {
 		return
 	}
-	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) {
+	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) ||
+		uploader.IsQuery(q.RequestData) {
 		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
 		return
 	}

@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 )
@@ -51,13 +52,18 @@ const (
 type Ownership struct {
 	// Owner is zero if there is none.
 	Owner  Owner
+	owners map[int64]string // The cluster ids, by generation.
 	claims map[string]Owner // By key.
 	terms  []Term           // Those of Owner, the oldest first.
 }
 
 func listOwnership(ctx context.Context, store objstore.Store) (Ownership, error) {
-	objects, err := objstore.ListAll(ctx, store, ownersPrefix, "")
-	owner, claims, terms := Owner{}, map[string]Owner{}, map[Owner][]Term{}
+	return listOwnershipAfter(ctx, store, "")
+}
+
+func listOwnershipAfter(ctx context.Context, store objstore.Store, after string) (Ownership, error) {
+	objects, err := objstore.ListAll(ctx, store, ownersPrefix, after)
+	owner, owners, claims, terms := Owner{}, map[int64]string{}, map[string]Owner{}, map[Owner][]Term{}
 	for _, object := range objects {
 		fields := strings.Split(strings.TrimPrefix(object.Key, ownersPrefix), ".")
 		if len(fields) != 3 {
@@ -68,17 +74,17 @@ func listOwnership(ctx context.Context, store objstore.Store) (Ownership, error)
 		switch o := (Owner{cluster, generation}); {
 		case numberErr != nil || escapeErr != nil:
 		case fields[2] == ownerKind && generation > owner.Generation:
-			owner = o
+			owner, owners[generation] = o, cluster
 		case strings.HasPrefix(fields[2], claimKind):
 			claims[object.Key] = o
 		case strings.HasPrefix(fields[2], termKind):
 			terms[o] = append(terms[o], Term(strings.TrimPrefix(fields[2], termKind)))
 			if generation > owner.Generation { // Only an owner writes terms, so they stand in for a deleted owner object.
-				owner = o
+				owner, owners[generation] = o, cluster
 			}
 		}
 	}
-	return Ownership{owner, claims, terms[owner]}, err
+	return Ownership{owner, owners, claims, terms[owner]}, err
 }
 
 // CurrentOwner returns the store's owner. It fails with ErrNoOwner.
@@ -92,13 +98,34 @@ func CurrentOwner(ctx context.Context, store objstore.Store) (Owner, error) {
 
 // CheckOwner returns nil if the store's owner has a cluster id. It fails with ErrNoOwner or ErrOtherOwner.
 func CheckOwner(ctx context.Context, store objstore.Store, clusterID string) error {
-	_, err := OwnershipOf(ctx, store, clusterID)
+	_, err := new(OwnerWatch).OwnershipOf(ctx, store, clusterID)
 	return err
 }
 
+// OwnerWatch lists the owner of one store repeatedly. In a versioned bucket, every past term has left a delete marker that a
+// listing has to pass, so each listing begins at the terms that the previous one found. Later terms and generations sort
+// after them. The zero value is ready, and safe for concurrent use.
+type OwnerWatch struct{ last atomic.Pointer[Ownership] }
+
+func (w *OwnerWatch) list(ctx context.Context, store objstore.Store) (Ownership, error) {
+	last := w.last.Load()
+	if last == nil || len(last.terms) == 0 {
+		return listOwnership(ctx, store)
+	}
+	oldest, _, _ := strings.Cut(string(last.terms[0]), "-")
+	o, err := listOwnershipAfter(ctx, store, last.Owner.key(termKind+oldest))
+	if err == nil && len(o.terms) == 0 { // An operator may have deleted the terms.
+		return listOwnership(ctx, store)
+	}
+	return o, err
+}
+
 // OwnershipOf is like [CheckOwner], and also returns the listing, in which the caller can check the term.
-func OwnershipOf(ctx context.Context, store objstore.Store, clusterID string) (Ownership, error) {
-	o, err := listOwnership(ctx, store)
+func (w *OwnerWatch) OwnershipOf(ctx context.Context, store objstore.Store, clusterID string) (Ownership, error) {
+	o, err := w.list(ctx, store)
+	if err == nil {
+		w.last.Store(&o)
+	}
 	switch {
 	case err != nil:
 	case o.Owner.Generation == 0:

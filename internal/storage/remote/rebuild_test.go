@@ -99,7 +99,7 @@ func FuzzRebuildManifest(f *testing.F) {
 func TestDeletedOwnerObjectDoesNotReturnTheStoreToTheFormerOwner(t *testing.T) {
 	store, ctx := faultystore.New(1), t.Context()
 	must(t, errors.Join(Claim(ctx, store, "old"), TakeOver(ctx, store, Owner{"old", 1}, "new")))
-	o, err := OwnershipOf(ctx, store, "new")
+	o, err := new(OwnerWatch).OwnershipOf(ctx, store, "new")
 	must(t, errors.Join(err, o.Begin(ctx, store, NewTerm("")), store.Delete(ctx, o.Owner.key(ownerKind))))
 	if owner, err := CurrentOwner(ctx, store); owner != o.Owner {
 		t.Errorf("the owner is %v, %v", owner, err)

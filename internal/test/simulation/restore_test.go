@@ -63,13 +63,17 @@ func (c *tieredCluster) prepareRestore(o restore.Options) (*restore.Plan, error)
 	return restore.Prepare(context.Background(), o)
 }
 
+func (c *tieredCluster) putBackup(s backup.Series, at backup.Position, b *backup.Backup, k *backup.Key) error {
+	return (&backup.Listing{Store: c.store, Series: s}).Put(context.Background(), at, b, k)
+}
+
 // restoreFirstNode restores and starts the first node, and points the clients at it.
 func (c *tieredCluster) restoreFirstNode(password string) restore.Report {
 	c.t.Helper()
 	before := c.store.Keys("")
 	plan, err := c.prepareRestore(restore.Options{Password: password})
 	must(c.t, err)
-	if must(c.t, plan.Write(c.nodes[0].disk, "/data")); !slices.Equal(c.store.Keys(""), before) {
+	if must(c.t, plan.Write(context.Background(), c.nodes[0].disk, "/data")); !slices.Equal(c.store.Keys(""), before) {
 		c.t.Error("the restore has changed the store")
 	}
 	c.nodes[0].disk = c.nodes[0].disk.CrashClone(c.rng)
@@ -173,6 +177,7 @@ func TestRestoreOfADestroyedCluster(t *testing.T) {
 			Ops:    []wire.AlterClientQuotasRequestOpData{{Key: "producer_byte_rate", Value: 1e6}},
 		}}
 		must(t, events.succeed(c.seeds[0], allowRequest("olga", acl.Read, acl.Topic, "letters")), events.succeed(c.seeds[0], quota))
+		must(t, c.alterBroker(c.seeds[0], "", "remote.storage.aside.retention.ms", "60000"))
 		must(t, c.alterBroker(c.seeds[0], "", "log.retention.ms", "999999999"), c.alterBroker(c.seeds[0], "1", "log.retention.ms", "888888888"))
 
 		// These records are uploaded. The last transaction is committed too, but its marker stays in the active segment.
@@ -372,7 +377,7 @@ func TestRestoreOfAnIncompleteStore(t *testing.T) {
 		for crashAt, done := 1, false; !done; crashAt++ {
 			disk, left := vfs.NewMem(), crashAt
 			var crashed *vfs.Mem
-			must(t, rival.Write(vfs.NewFaulty(disk, func(op vfs.Op) error {
+			must(t, rival.Write(ctx, vfs.NewFaulty(disk, func(op vfs.Op) error {
 				if left--; left == 0 {
 					crashed = disk.CrashClone(c.rng)
 				}
@@ -387,7 +392,7 @@ func TestRestoreOfAnIncompleteStore(t *testing.T) {
 					t.Fatalf("opening an incomplete directory: %v", err)
 				}
 			}
-			if err := rival.Write(crashed, "/data"); (contents.Meta.Cluster != "") != errors.Is(err, restore.ErrNotEmpty) || contents.Meta.Cluster == "" && err != nil {
+			if err := rival.Write(ctx, crashed, "/data"); (contents.Meta.Cluster != "") != errors.Is(err, restore.ErrNotEmpty) || contents.Meta.Cluster == "" && err != nil {
 				t.Fatalf("after a crash at operation %d, with %+v: %v", crashAt, contents, err)
 			}
 			c.nodes[1].disk = crashed

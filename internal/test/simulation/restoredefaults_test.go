@@ -37,12 +37,13 @@ func TestRestoreKeepsTheRetentionOfTheOldBrokers(t *testing.T) {
 			time.Sleep(30 * 24 * time.Hour)
 			c.nodes[0].options = slices.DeleteFunc(c.nodes[0].options, func(o string) bool { return slices.Contains(inFiles, o) })
 			want := map[string]string{"log.retention.ms": "31536000000", "log.cleaner.delete.retention.ms": "999999999", "log.retention.bytes": "9000000"}
+			want["remote.storage.aside.retention.ms"] = "60000"
 			warning := "the old cluster had offsets.retention.minutes=99999"
 			if isEarlierRelease {
 				b, _, err := backup.Newest(ctx, c.store, backup.Metadata)
 				must(t, err)
 				b.Brokers, want, warning = nil, nil, "so "+w.topic+" got retention.ms=-1"
-				must(t, backup.Put(ctx, c.store, backup.Metadata, backup.Position{Generation: 1, Metadata: b.MetadataEnd() + 1}, b, nil))
+				must(t, c.putBackup(backup.Metadata, backup.Position{Generation: 1, Metadata: b.MetadataEnd() + 1}, b, nil))
 				given := map[string]string{"log.retention.ms": "604800000"}
 				plan, err := c.prepareRestore(restore.Options{Defaults: given})
 				if must(t, err); !maps.Equal(plan.Report.Defaults, given) || strings.Contains(fmt.Sprint(plan.Report.Warnings), warning) {

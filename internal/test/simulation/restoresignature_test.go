@@ -36,9 +36,9 @@ func TestRestoreVerifiesEveryBackup(t *testing.T) {
 		must(t, err)
 		for _, series := range []backup.Series{backup.Metadata, backup.SeriesOf(model.Partition{Topic: controller.OffsetsTopic})} {
 			b, _, err := backup.Newest(ctx, c.store, series)
-			must(t, err, backup.Put(ctx, c.store, series, backup.Position{Generation: 2}, b, otherKey))
+			must(t, err, c.putBackup(series, backup.Position{Generation: 2}, b, otherKey))
 			expect(restore.Options{Password: "castle"}, backup.ErrPassword, "")
-			must(t, c.store.Delete(ctx, b.Key), backup.Put(ctx, c.store, series, backup.Position{Generation: 2}, b, nil))
+			must(t, c.store.Delete(ctx, b.Key), c.putBackup(series, backup.Position{Generation: 2}, b, nil))
 			expect(strict, restore.ErrUnsigned, "")
 			expect(restore.Options{Password: "castle"}, nil, "1 backup without a signature")
 			must(t, c.store.Delete(ctx, b.Key))

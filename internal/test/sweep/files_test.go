@@ -49,6 +49,8 @@ var variableNames = []struct {
 }{
 	{regexp.MustCompile(`^v1/topics/[^/]+/\d+/`), "topics/"},
 	{regexp.MustCompile(`^owners/.*\.(claim|owner|term)(-.*)?$`), "owners/$1"},
+	{regexp.MustCompile(`^backups/records/[^/]+/topics/`), "backups/topics/"},
+	{regexp.MustCompile(`^(backups/(compacted|records)/).*`), "$1"},
 	{regexp.MustCompile(`^(backups/.*/).*`), "${1}N"},
 	{regexp.MustCompile(`^barnabas-journal-\d+`), "barnabas-journal-N"},
 	{regexp.MustCompile(`[0-9a-f]{32}-(delete|stray)`), "N-$1"},

@@ -226,6 +226,7 @@ func TestSweepReachesEveryKindOfFile(t *testing.T) {
 	for _, kind := range []string{
 		"barnabas-cluster.key", "barnabas-journal-N", "__cluster_metadata-0/N.checkpoint", "ledger-0/N.txnindex", "plain-0/N.snapshot",
 		"bucket/topics/segments/N.log", "bucket/topics/segments/N.txnindex", "bucket/owners/owner", "bucket/backups/metadata/N",
+		"bucket/backups/compacted/N", "bucket/backups/records/N",
 	} {
 		if reached[kind] == nil {
 			t.Errorf("the workload no longer writes %s", kind)
