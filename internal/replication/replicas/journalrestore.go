@@ -93,7 +93,7 @@ func (j *journal) restoreRemaining(p model.Partition) error {
 
 func (j *journal) restoreOne(of datadir.JournalKey, gains []commitlog.JournalEntry, sync bool) (bytes int, err error) {
 	d, name := j.disk, of.Partition.String()
-	if id, known, err := d.dir.TopicID(name); err != nil || !known || id != of.TopicID {
+	if id, known, err := d.topicID(of.Partition); err != nil || !known || id != of.TopicID {
 		return 0, err // If err is nil, the log was deleted or moved to another disk.
 	}
 	o := d.logOptions(of.Partition, true)

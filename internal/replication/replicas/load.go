@@ -63,13 +63,14 @@ func parallelFor(workers, n int, do func(i int)) {
 // nil if the partition is not assigned to this broker.
 func (d *disk) loadOne(image *metadata.Image, t *metadata.Topic, l datadir.LogDir) {
 	log := d.owner.opts.Log
-	id, known, err := d.dir.TopicID(l.Name)
 	if l.Kind != datadir.Live {
+		id, known, _ := d.dir.TopicID(l.Name) // A stray log without a readable id is kept.
 		if l.Kind == datadir.Deleted || l.Kind == datadir.Stray && known && d.owner.wasRemoved(id) {
 			d.retention.removeLater(l.Name)
 		}
 		return
 	}
+	id, known, err := d.topicID(l.Partition)
 	switch {
 	case err != nil && t != nil && !d.shouldExist(t.Partitions[l.Partition.Index].Created) && d.isEmptyLog(l.Name):
 		// The power failed while the directory was being created, so it never held a record.

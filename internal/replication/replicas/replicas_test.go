@@ -494,7 +494,8 @@ func TestDeleteTopicWithOfflinePartition(t *testing.T) {
 	w.start()
 	w.create("x", 1)
 	w.kill()
-	w.ok(vfs.WriteFile(mem, "/a/x-0/partition.metadata", []byte("rubbish")))
+	w.ok(mem.Remove("/a/x-0/partition.metadata"))
+	w.ok(mem.MkdirAll("/a/x-0/partition.metadata"))
 	w.start()
 	if _, err := w.Partition(model.Partition{Topic: "x"}); !errors.Is(err, partition.ErrOffline) {
 		t.Fatal(err)

@@ -276,6 +276,11 @@ func (d *Dir) createLog(p model.Partition, id model.TopicID, sync bool) error {
 	return d.SyncEntries()
 }
 
+// RestoreTopicID durably replaces the topic id of an existing log.
+func (d *Dir) RestoreTopicID(p model.Partition, id model.TopicID) error {
+	return d.WithReserve(func() error { return d.writeTopicID(d.LogPath(p.String()), id, true) })
+}
+
 func (d *Dir) writeTopicID(dir string, id model.TopicID, sync bool) error {
 	path := filepath.Join(dir, PartitionMetaFile)
 	if sync {
@@ -342,7 +347,7 @@ func (d *Dir) TopicID(name string) (id model.TopicID, ok bool, err error) {
 		return id, false, err
 	}
 	if id, err = ParseTopicID(b); err != nil {
-		return id, false, fmt.Errorf("datadir: %s: %w", d.LogPath(name), err)
+		return id, false, fmt.Errorf("datadir: %s: %w: %w", d.LogPath(name), ErrDamaged, err)
 	}
 	return id, true, nil
 }

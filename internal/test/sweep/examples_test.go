@@ -171,9 +171,10 @@ func testLeaderEpochBit(t *testing.T) {
 
 func testUnopenableReplicaIsRebuilt(t *testing.T) {
 	l := loadEvents(t, 1, 2, 3)
-	for node, name := range []string{"partition.metadata", "leader-epoch-checkpoint"} {
+	for node, name := range []string{"partition.metadata", "barnabas-state"} {
 		example(t, l, stop, func(c *cluster) error {
-			c.edit(eventsFile(node, name), func(content []byte) { clear(content) })
+			c.remove(eventsFile(node, name))
+			must(c.machines.Disk(node).MkdirAll(eventsFile(node, name).path))
 			return c.startAndHeal()
 		})
 	}

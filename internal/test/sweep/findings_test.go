@@ -272,3 +272,19 @@ func TestRecentSegmentEmptied(t *testing.T) {
 		return c.startAndHeal()
 	})
 }
+
+// The replica is the only complete one, and its newest records are only in the journal, under its topic id.
+func TestTopicIDOfOnlyReplicaDamaged(t *testing.T) {
+	l, f := loadEvents(t, 1), eventsFile(0, datadir.PartitionMetaFile)
+	for _, damage := range []func(*cluster){
+		func(c *cluster) { c.remove(f) },
+		func(c *cluster) { c.overwrite(f, []byte("version: 0\nto")) },
+		func(c *cluster) { c.edit(f, func(content []byte) { content[30] ^= 1 }) },
+	} {
+		example(t, l, kill, func(c *cluster) error {
+			damage(c)
+			c.dropLastBatch(eventsSegment(0))
+			return c.startAndHeal()
+		})
+	}
+}
