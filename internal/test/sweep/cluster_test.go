@@ -42,6 +42,7 @@ var settings = []string{
 	"log.retention.check.interval.ms=5000", "log.initial.task.delay.ms=0", "log.segment.delete.delay.ms=0",
 	"log.cleaner.backoff.ms=2000", "log.cleaner.dedupe.buffer.size=1048577", "log.cleaner.io.buffer.size=16384",
 	"replica.fetch.wait.max.ms=5000", "auto.leader.rebalance.enable=false", "metadata.log.max.record.bytes.between.snapshots=6000",
+	"controller.quorum.election.timeout.ms=250",
 }
 
 // cluster is three running nodes, a client, and what that client was told.

@@ -7,6 +7,7 @@
 //
 //	-cases FROM-TO  run these cases, and print a summary by kind of file
 //	-files REGEXP   damage only files whose kind matches, such as 'plain-0/N.log'
+//	-when REGEXP    run only the cases whose circumstances match, such as 'power cut.*late.*lagging'
 //	-jobs N         run the cases in N processes; a case that hangs or panics fails, and the run continues
 //	-logs DIR       write the nodes' logs of each failed case to DIR
 //

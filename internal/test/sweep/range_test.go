@@ -40,7 +40,7 @@ func runAsChild(t *testing.T, from, to uint64) {
 // runChild reports the results of one child process, and returns the first case that is still to be run.
 func runChild(from, to uint64, report func(result)) (next uint64) {
 	child := exec.Command(os.Args[0], "-test.run=^TestSweep$", "-child", fmt.Sprintf("-cases=%d-%d", from, to),
-		"-files="+*fileKinds, "-logs="+*logDir)
+		"-files="+*fileKinds, "-when="+*moments, "-logs="+*logDir)
 	out, err := child.StdoutPipe()
 	child.Stderr = child.Stdout
 	must(err, child.Start())

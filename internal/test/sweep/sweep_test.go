@@ -20,6 +20,7 @@ import (
 var (
 	caseRange = flag.String("cases", "", "the cases to run, as FROM-TO")
 	fileKinds = flag.String("files", "", "a regular expression for the kinds of files to damage")
+	moments   = flag.String("when", "", "a regular expression for the circumstances of the damage")
 	logDir    = flag.String("logs", "", "a directory for the logs of failed cases")
 )
 
@@ -83,6 +84,10 @@ func newCase(seed uint64) *sweepCase {
 }
 
 func (s *sweepCase) String() string {
+	return fmt.Sprintf("case %d: %v (%s): %s %s", s.seed, s.file, s.role, s.damage, s.circumstances())
+}
+
+func (s *sweepCase) circumstances() string {
 	moment := "after " + string(s.ending)
 	if s.running {
 		moment = "while running, before " + string(s.ending)
@@ -90,7 +95,7 @@ func (s *sweepCase) String() string {
 	if s.late {
 		moment += ", an intact node late"
 	}
-	return fmt.Sprintf("case %d: %v (%s): %s %s (%s)", s.seed, s.file, s.role, s.damage, moment, s.variant)
+	return fmt.Sprintf("%s (%s)", moment, s.variant)
 }
 
 var pairKinds = regexp.MustCompile(`^(pair-0/|barnabas-(journal|marks))`)
@@ -160,6 +165,9 @@ type result struct {
 
 func runCase(t *testing.T, seed uint64) (r result) {
 	s := newCase(seed)
+	if !regexp.MustCompile(*moments).MatchString(s.circumstances()) {
+		return r
+	}
 	l := standardLoads.get(t, seed/casesPerLoad, s.variant)
 	var err error
 	var log string
