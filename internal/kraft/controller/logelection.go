@@ -117,8 +117,17 @@ func (v *partitionUpdate) electEligible(eligible []model.NodeID) choice {
 	isEligible := func(l replicaLog) bool { return slices.Contains(eligible, l.broker) }
 	base, isSure := v.bestLog(func(l replicaLog) bool { return isEligible(l) && l.isSure() })
 	reason := "its log has every committed record"
+	absent := slices.DeleteFunc(slices.Clone(eligible), v.hasReported)
+	// A disk that lost its last writes looks like one that lost power before them. So a crashed replica commits nothing
+	// until a second eligible one has confirmed its log. Below min.insync.replicas it can serve reads meanwhile.
+	if isSure && !base.Verified && len(absent) > 0 && len(absent) == len(eligible)-1 && !v.unclean {
+		unconfirmed := fmt.Sprintf("node %d has crashed, and only nodes %v can confirm that its log is complete", base.broker, absent)
+		if min(v.minISR, v.ReplicationFactor()) <= 1 {
+			return wait("%s", unconfirmed)
+		}
+		reason = unconfirmed + "; the ISR cannot grow until one of them returns, or unclean.leader.election.enable is set"
+	}
 	if !isSure {
-		absent := slices.DeleteFunc(slices.Clone(eligible), v.hasReported)
 		var ok bool
 		switch base, ok = v.bestLog(isEligible); {
 		case !ok:

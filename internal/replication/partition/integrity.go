@@ -23,8 +23,9 @@ var errUnverifiable = errors.New("the log cannot be verified, because its " + co
 
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
-	lost     bool // The log has lost durable records; see [commitlog.Log.Lost].
-	verified bool // The log cannot have lost its last records without detection; see [LogReport.Verified].
+	lost        bool // The log has lost durable records; see [commitlog.Log.Lost].
+	verified    bool // The log cannot have lost its last records without detection; see [LogReport.Verified].
+	unconfirmed bool // See [Partition.IsUnconfirmed].
 	// doubt is why the log may lack its newest records, or "". repairing is set while the producer state lacks damaged batches.
 	doubt     string
 	repairing bool
@@ -84,10 +85,27 @@ func (p *Partition) effectiveAssignmentLocked(a isr.Assignment) (_ isr.Assignmen
 		i.unverifiedEpoch = a.Epoch
 	}
 	if inSync && i.doubt == "" {
-		i.verified, i.conflict = true, model.NoEpoch
+		i.verified, i.conflict = i.verified || len(a.ISR) > 1 || len(a.Eligible) == 0, model.NoEpoch
 	}
+	// A reassignment is a recorded decision to go on without the replicas that are down.
+	i.unconfirmed = !i.verified && a.Adding == 0 && (inSync && len(a.Eligible) > 0 || slices.Contains(a.Eligible, p.self) && len(a.Eligible) > 1)
 	i.publish()
 	return a, resolved
+}
+
+// IsUnconfirmed reports whether this replica counts as complete although it has crashed, and no other eligible replica has
+// confirmed its log since.
+func (p *Partition) IsUnconfirmed() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.mu.integrity.unconfirmed
+}
+
+// mayJoinLocked reports whether this leader may let a follower into the ISR. With a follower that was lagging, an
+// unconfirmed leader could commit new records at offsets that its disk has lost.
+func (p *Partition) mayJoinLocked(follower model.NodeID) bool {
+	i := &p.mu.integrity
+	return !i.unconfirmed || slices.Contains(i.eligible, follower) || p.Config().UncleanElection
 }
 
 // protectedOffsetLocked returns the offset below which records must not be truncated. That is the high watermark, or
@@ -163,7 +181,7 @@ type LogReport struct {
 	Doubt     string
 	Repairing bool
 	// Verified says that the log cannot have lost its last records without detection. That holds if the broker was shut
-	// down cleanly, or the replica has been in the ISR since the broker started.
+	// down cleanly, or the replica has since been in an ISR that had another member or left no other replica eligible.
 	Verified bool
 	// Conflict is the first leader epoch in which the replica found that the leader may lack committed records, or NoEpoch.
 	Conflict model.Epoch

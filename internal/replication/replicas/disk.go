@@ -232,7 +232,9 @@ func (d *disk) close(brokerEpoch int64) error {
 	}
 	var stale []*replica
 	var failed error
+	unconfirmed := false // A clean shutdown would vouch for logs that an earlier crash has left in doubt.
 	d.each(func(x *replica) {
+		unconfirmed = unconfirmed || x.IsUnconfirmed()
 		if err := x.Err(); err != nil {
 			failed = err
 		} else if d.recoveryPoints.isStale(x) {
@@ -250,7 +252,7 @@ func (d *disk) close(brokerEpoch int64) error {
 	d.checkDiskError(err)
 	err = errors.Join(err, d.journal.close())
 	d.each(func(x *replica) { err = errors.Join(err, x.Close()) })
-	if err == nil && failed == nil && d.failure() == nil {
+	if err == nil && failed == nil && !unconfirmed && d.failure() == nil {
 		err = d.dir.WriteCleanShutdown(brokerEpoch)
 	}
 	if err = errors.Join(err, d.dir.Close()); err != nil {

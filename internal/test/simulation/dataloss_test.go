@@ -133,6 +133,29 @@ func TestLateFollowerKeepsCommittedRecords(t *testing.T) {
 	})
 }
 
+// A crashed replica commits nothing together with one that was lagging, even after a clean restart, because only the replica
+// that is still down can show what its disk has lost.
+func TestUnconfirmedLeaderCommitsNothing(t *testing.T) {
+	for _, unclean := range []bool{false, true} {
+		settings := map[string]string{"min.insync.replicas": "2", "unclean.leader.election.enable": fmt.Sprint(unclean)}
+		withLastInSync(t, settings, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
+			crashed, intact, lagging := replicas[0], replicas[1], replicas[2]
+			must(t, lagging.stop())
+			earlier := crashed.disk.KillClone()
+			must(t, w.produceAll(2), intact.stop())
+			if crashed.crash(powerCut, 0); !unclean {
+				must(t, c.loseData(crashed, rollBackSnapshot, earlier))
+			}
+			must(t, c.startAll(time.Minute, crashed), crashed.stop(), c.startAll(time.Minute, crashed, lagging))
+			if err := w.produce(0); (err == nil) != unclean {
+				t.Errorf("with unclean elections %t, a write returned %v", unclean, err)
+			}
+			w.parts[0].sent = w.parts[0].sent[:w.parts[0].acked]
+			must(t, c.startAll(time.Second, intact))
+		})
+	}
+}
+
 // A node remembers a data loss across restarts, although each start writes a new recovery point.
 func TestLossSurvivesRestarts(t *testing.T) {
 	withLastInSync(t, map[string]string{"min.insync.replicas": "1"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
@@ -160,10 +183,11 @@ func TestHighWatermarkSurvivesRestart(t *testing.T) {
 	}
 }
 
-// Five nodes lose power and three return. Every partition has a replica on one of them, and gets a leader.
+// Five nodes lose power and three return. Every partition has a replica on one of them, and gets a leader. If that replica
+// could commit alone, the topic has to allow it.
 func TestPartialReturnAfterPowerFailure(t *testing.T) {
-	for _, minISR := range []string{"1", "2"} {
-		withReplicatedTopic(t, 5, 10, map[string]string{"min.insync.replicas": minISR}, nil, func(c *Cluster, w *writer) {
+	for _, settings := range []map[string]string{{"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}, {"min.insync.replicas": "2"}} {
+		withReplicatedTopic(t, 5, 10, settings, nil, func(c *Cluster, w *writer) {
 			must(t, w.produceAll(2))
 			time.Sleep(10 * time.Second)
 			must(t, stopAll(c.nodes, powerCut), c.startAll(time.Second, c.nodes[:3]...))

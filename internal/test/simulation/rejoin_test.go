@@ -49,7 +49,7 @@ func TestCorruptLeaderEpochAfterCrash(t *testing.T) {
 // records arrive.
 func TestLongerLogDoesNotUndoDeleteRecords(t *testing.T) {
 	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
-		must(t, stopAll(replicas[1:], kill))
+		must(t, stopAll(replicas[1:], stop)) // After a crash, they would wait for the first replica to confirm their logs.
 		w.produceUnreplicated(t, replicas[0].address())
 		must(t, stopAll(replicas[:1], kill), c.startAll(20*time.Second, replicas[1:]...))
 		to := w.parts[0].acked - 1

@@ -132,7 +132,7 @@ func TestMetadataTailDamagedWhileVoterLags(t *testing.T) {
 	})
 }
 
-// A whole node is rolled back, so nothing on it reveals the loss. It leads until the intact replica returns.
+// A whole node is rolled back, so nothing on it reveals the loss. It could commit alone, so it must not lead.
 func TestUndetectedTailLossWithLateReplica(t *testing.T) {
 	l := load(t, 1, func(c *cluster, l *loaded) error {
 		events := &topic{name: "events", replicas: []int32{1, 2}, settings: []string{"min.insync.replicas=1"}}
@@ -144,8 +144,8 @@ func TestUndetectedTailLossWithLateReplica(t *testing.T) {
 	l.killed.disks[0] = l.older[0].disks[0]
 	example(t, l, powerCut, func(c *cluster) error {
 		c.start(0, 2)
-		if err := c.awaitISR(); err != nil {
-			return err
+		if c.awaitISR() == nil {
+			return errors.New("the partition got a leader without the intact replica")
 		}
 		c.start(1)
 		return inOrder(c.awaitISR, c.mustHeal)

@@ -28,10 +28,10 @@ const (
 // recover checks a cluster that has just been started. It reads from the first leaders, before any repair, and then lets
 // each node lead, write and serve. unhealed says why the cluster is not whole again.
 func (c *cluster) recover() (unhealed, err error) {
-	if err := c.check(); err != nil {
+	if err := c.withoutFailedNode(c.check); err != nil {
 		return nil, fmt.Errorf("with the first leaders: %w", err)
 	}
-	unhealed = c.awaitISR()
+	unhealed = c.withoutFailedNode(c.awaitISR)
 	for _, node := range c.rng.Perm(nodeCount) {
 		if _, serving := c.supervise(); !slices.Contains(serving, node) {
 			continue
@@ -48,6 +48,19 @@ func (c *cluster) recover() (unhealed, err error) {
 		unhealed = retry(func() error { return inOrder(c.checkReplicas, c.checkHealthy) })
 	}
 	return unhealed, nil
+}
+
+// withoutFailedNode runs a step. Crashed replicas may be waiting for a node that refuses to start, so if the step times
+// out, it lets the topics go on without that node as the manual says, and repeats the step.
+func (c *cluster) withoutFailedNode(step func() error) error {
+	if err := step(); err == nil || isViolation(err) || errors.Join(c.failures[:]...) == nil {
+		return err
+	}
+	all, err := c.partitions()
+	for name := range all {
+		err = cmp.Or(err, c.configure(name, "unclean.leader.election.enable", "true"))
+	}
+	return cmp.Or(err, step())
 }
 
 // mustHeal is recover for a cluster that has an intact copy of everything.
