@@ -91,6 +91,7 @@ type Broker struct {
 	limits         atomic.Pointer[connectionLimits]
 	replicas       atomic.Pointer[replicas.Replicas]
 	coordinators   *shardhost.Host
+	events         *active.EventLog
 	api            *kafkaapi.API
 	bridge         *bridge.Bridge // Nil without dafka.enable.
 	metricSources  atomic.Pointer[metrics.Sources]

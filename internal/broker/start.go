@@ -279,8 +279,8 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 	b.serveClients(ctx, image)
 	audit := b.auth.NewAuditor(b.NodeID(), b.quorum.Image(), b.configFor)
 	audit(nil, image)
-	events := active.NewEventLog(b.log("broker"), b.client.IsController)
-	b.subscribers = append(b.subscribers, audit, r.Publish, b.reconfigure, b.api.Publish, b.coordinators.Publish, b.applyLimitsAndACLs, events.Publish)
+	b.events = active.NewEventLog(b.NodeID(), b.log("broker"), b.client.IsController)
+	b.subscribers = append(b.subscribers, audit, r.Publish, b.reconfigure, b.api.Publish, b.coordinators.Publish, b.applyLimitsAndACLs, b.events.Publish)
 	return nil
 }
 
@@ -325,10 +325,11 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	b.member.StartBackgroundTasks(ctx)
 	b.startTieringController(ctx)
 	b.startBackups(ctx)
+	b.running.Go(func() { b.warnOfOutages(ctx) })
 	r := b.replicas.Load()
 	b.metricSources.Store(&metrics.Sources{
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
-		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups,
+		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups, Partitions: &b.events.Counters,
 	})
 	var steps []watchdog.Step
 	for _, s := range append(r.Probes(), replicas.LoopProbe("metadata log", b.quorum.Beat()), replicas.LoopProbe("metadata images", b.quorum.PublishBeat())) {

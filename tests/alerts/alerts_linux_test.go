@@ -49,6 +49,7 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 		t.Fatal("the group has no lag metric")
 	}
 	p.expectQuiet()
+	p.expectKafkaNames()
 	healthy.stop()
 
 	faults := newLoad(t)

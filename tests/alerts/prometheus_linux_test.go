@@ -27,9 +27,10 @@ const (
 
 // prometheus is a running server and the names of the rules it has loaded.
 type prometheus struct {
-	t     *testing.T
-	rules []string
-	fired map[string]bool
+	t        *testing.T
+	rules    []string
+	fired    map[string]bool
+	jmxRules []byte
 }
 
 // startPrometheus runs Prometheus with the shipped rules. Only durations are changed: expressions and thresholds stay.
@@ -42,13 +43,16 @@ func startPrometheus(t *testing.T, targets []string) *prometheus {
 	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
 		p.rules = append(p.rules, m[1])
 	}
+	p.jmxRules, err = os.ReadFile("../../deploy/jmx-rules.yml")
+	must(t, err)
 	dir := t.TempDir()
 	// The scrape timeout cannot exceed the interval, and a scrape may wait a second for a node that is down.
 	config := fmt.Sprintf(`global: {scrape_interval: 1500ms, scrape_timeout: 1500ms, evaluation_interval: 500ms}
-rule_files: [alerts.yml]
+rule_files: [alerts.yml, jmx-rules.yml]
 scrape_configs: [{job_name: barnabas, static_configs: [{targets: [%s]}]}]
 `, strings.Join(targets, ", "))
 	must(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), []byte(rules), 0o644))
+	must(t, os.WriteFile(filepath.Join(dir, "jmx-rules.yml"), p.jmxRules, 0o644))
 	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o644))
 	cmd := exec.Command(node.Tool(t, "prometheus"), "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+prometheusAddress, "--log.level=warn")
 	cmd.Dir, cmd.Stderr = dir, t.Output()
@@ -86,6 +90,18 @@ func (p *prometheus) await(expr string) bool {
 		}
 	}
 	return false
+}
+
+// expectKafkaNames waits until every recording rule, and every query of a Kafka dashboard, has data.
+func (p *prometheus) expectKafkaNames() {
+	p.t.Helper()
+	queries, err := os.ReadFile("testdata/jmx-queries.txt")
+	must(p.t, err)
+	for _, m := range regexp.MustCompile(`(?m)record: (\w+)|^(max.*)`).FindAllStringSubmatch(string(p.jmxRules)+string(queries), -1) {
+		if !p.await(m[1] + m[2]) {
+			p.t.Fatalf("%s%s has no data", m[1], m[2])
+		}
+	}
 }
 
 // expectQuiet waits for a period in which all three nodes were scraped and no alert was pending or firing. It does not insist

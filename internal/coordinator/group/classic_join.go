@@ -368,6 +368,7 @@ func (m *classicManager) completeIfAllJoined(c *classicGroup) {
 
 // prepareRebalance begins a rebalance.
 func (m *classicManager) prepareRebalance(c *classicGroup) {
+	m.note(Rebalance, c.group.id, "")
 	if c.state == completing {
 		for _, id := range c.ids() {
 			member := c.members[id]
@@ -417,6 +418,7 @@ func (m *classicManager) completeJoin(c *classicGroup) {
 	c.initialRebalance = false
 	for _, id := range c.ids() {
 		if member := c.members[id]; member.join == nil && member.instance == nil {
+			m.note(MemberExpired, c.group.id, id)
 			m.remove(c, id)
 		}
 	}
@@ -494,6 +496,7 @@ func (m *classicManager) expireSession(g *group, id string) {
 	if c == nil || c.members[id] == nil || c.members[id].awaitsCoordinator() {
 		return
 	}
+	m.note(MemberExpired, g.id, id)
 	m.remove(c, id)
 	m.afterRemoval(c)
 }

@@ -98,6 +98,7 @@ func (m *classicManager) syncTimeout(g *group) {
 		return
 	}
 	for _, id := range sortedKeys(c.unsynced) {
+		m.note(MemberExpired, g.id, id)
 		m.remove(c, id)
 	}
 	m.prepareRebalance(c)

@@ -362,6 +362,7 @@ func (m *consumerManager) maybeBumpEpoch(s *memberUpdate, g *group, bump bool) {
 	if bump || hash != s.c.hash {
 		s.epoch++
 		m.writer.groupEpoch(s.id, s.epoch, hash)
+		m.note(Rebalance, s.id, "")
 	}
 	if s.c.hasLegacyTopicRecord {
 		m.writer.deleteLegacyTopics(s.id)

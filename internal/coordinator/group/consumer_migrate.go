@@ -156,6 +156,7 @@ func (m *consumerManager) removeMembers(g *group, members ...*member) {
 		}
 	}
 	m.writer.groupEpoch(g.id, c.epoch+1, m.hashOfTopics(sortedKeys(counts)))
+	m.note(Rebalance, g.id, "")
 	if len(members) == len(c.members) {
 		m.writer.targetEpoch(g.id, c.epoch+1, 0)
 	}

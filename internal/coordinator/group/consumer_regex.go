@@ -241,6 +241,7 @@ func (m *consumerManager) writeMatches(g *group, j *regexJob) {
 	hash := m.hashOfTopics(sortedKeys(counts))
 	if bump || hash != c.hash {
 		m.writer.groupEpoch(g.id, c.epoch+1, hash)
+		m.note(Rebalance, g.id, "")
 	}
 	if !m.eachRecordFits(g.id) || !m.hasMemory(g, grown) {
 		m.writer.rewind(before) // The matches do not fit a record or the memory budget. Resolution is retried later.

@@ -149,6 +149,7 @@ func (m *consumerManager) expireSession(g *group, id string) {
 		return
 	}
 	if member := g.consumer.members[id]; member != nil {
+		m.note(MemberExpired, g.id, id)
 		m.removeMembers(g, member)
 	}
 }

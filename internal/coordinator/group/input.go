@@ -64,6 +64,8 @@ type MetadataUpdate struct {
 type Options struct {
 	// Shard is the partition of __consumer_offsets.
 	Shard int32
+	// Observe, if not nil, is called with each event of an input, before its records are committed.
+	Observe func(Event)
 	// Settings are the broker's group settings. Per-group configs are in Image.
 	Settings config.Groups
 	Image    *metadata.Image

@@ -147,6 +147,7 @@ func earlier(a, b time.Time) time.Time {
 // Handle implements [coordinator.Machine]. The returned batches are valid until the next call.
 func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinator.Effects {
 	m.begin(now)
+	m.cause = in
 	switch in := in.(type) {
 	case nil:
 		m.fireTimers()
@@ -158,6 +159,12 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 		m.updateMetadata(in)
 	case ShareStateCall:
 		m.share.callReturned(in)
+	}
+	m.cause = nil
+	if m.opts.Observe != nil {
+		for _, e := range m.writer.events {
+			m.opts.Observe(e)
+		}
 	}
 	return m.finish()
 }
@@ -200,6 +207,7 @@ func (m *Machine) fireTimers() {
 
 // fire dispatches a timer that has fired.
 func (m *Machine) fire(t *timer) {
+	m.cause = t
 	if t.kind == sweepStep {
 		m.sweep()
 		return

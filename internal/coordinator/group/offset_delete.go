@@ -57,6 +57,7 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 	if !ok {
 		return 0, remaining || len(g.offsets) > 0
 	}
+	written := len(m.writer.records)
 	for _, name := range g.offsets.topics() {
 		topic := g.offsets[name]
 		examined += len(topic.list)
@@ -71,6 +72,9 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 				remaining = true
 			}
 		}
+	}
+	if len(m.writer.records) > written {
+		m.note(OffsetsExpired, g.id, "")
 	}
 	return examined, remaining
 }

@@ -16,6 +16,7 @@ const (
 // recordWriter collects the records produced by one input. Keys and values point into its buffer and are valid until
 // the next input.
 type recordWriter struct {
+	events  []Event
 	records []coordinator.Record
 	buffer  []byte
 	bytes   int // The total size of the records, including overhead.

@@ -36,6 +36,8 @@ type shard struct {
 	expiryMillis int64         // The time used for offset expiry, in milliseconds since 1970.
 	timers       timers
 
+	cause any // The input or the *timer that is being handled.
+
 	// The output of the current input, and the buffers behind it.
 	writer   recordWriter
 	producer *record.Producer

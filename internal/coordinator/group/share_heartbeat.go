@@ -164,6 +164,7 @@ func (m *shareManager) maybeBumpEpoch(s *shareUpdate, resubscribed bool) {
 	hash := m.hashOfTopics(sortedKeys(s.subscribers))
 	if resubscribed || hash != s.c.hash || s.c.assignmentEpoch >= s.epoch && m.hasUnassigned(s.c) {
 		s.epoch++
+		m.note(Rebalance, s.id, "")
 		m.writer.shareEpoch(s.id, s.epoch, hash)
 	}
 }
@@ -319,6 +320,7 @@ func (m *shareManager) removeMember(g *group, id string) {
 	c := g.share
 	m.writer.deleteShareMember(g.id, id)
 	m.writer.shareEpoch(g.id, c.epoch+1, m.hashOfTopics(sortedKeys(c.subscribersWith(id, nil))))
+	m.note(Rebalance, g.id, "")
 	if len(c.members) == 1 {
 		m.writer.shareTargetEpoch(g.id, c.epoch+1, 0) // The next member to join is assigned at once.
 	}

@@ -72,6 +72,7 @@ func (m *shareManager) resume(g *group) {
 
 func (m *shareManager) expireSession(g *group, member string) {
 	if g.share.members[member] != nil {
+		m.note(MemberExpired, g.id, member)
 		m.removeMember(g, member)
 	}
 }

@@ -270,6 +270,7 @@ func (m *streamsManager) maybeBumpEpoch(s *streamsUpdate, memberChanged bool) {
 	if memberChanged || next.MetadataHash != old.MetadataHash || next.ValidatedTopologyEpoch != old.ValidatedTopologyEpoch ||
 		!slices.Equal(next.LastAssignmentConfigs, old.LastAssignmentConfigs) {
 		next.Epoch++
+		m.note(Rebalance, s.id, "")
 		m.writer.streamsMetadata(s.id, next)
 	}
 }
@@ -372,6 +373,7 @@ func (m *streamsManager) leave(body *wire.StreamsGroupHeartbeatRequest, r *wire.
 func (m *streamsManager) removeMember(g *group, id string) {
 	next := g.streams.metadata
 	next.Epoch++
+	m.note(Rebalance, g.id, "")
 	m.writer.deleteStreamsMember(g.id, id)
 	m.writer.streamsMetadata(g.id, &next)
 	if len(g.streams.members) == 1 {

@@ -102,6 +102,7 @@ func (m *streamsManager) resume(g *group) {
 
 func (m *streamsManager) expireSession(g *group, member string) {
 	if g.streams.members[member] != nil {
+		m.note(MemberExpired, g.id, member)
 		m.removeMember(g, member)
 	}
 }

@@ -67,6 +67,7 @@ type Host struct {
 	Groups, Transactions *coordinator.Runtime
 	Memory               *coordinator.Memory // Shared by all coordinators.
 	Shares               *coordinator.Runtime
+	GroupEvents          GroupEvents
 
 	opts            Options
 	api             API // api and remote are set by Start.
@@ -106,6 +107,7 @@ func (h *Host) newGroupMachine(shard int32, share *coordinator.Share) coordinato
 	image := h.opts.Image()
 	return group.New(group.Options{
 		Shard: shard, Settings: h.opts.ConfigFor(image).Coordinators.Groups, Image: image, Rand: newRand(), MaxBatch: maxBatchBytes, Memory: share,
+		Observe: h.observeGroup,
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
@@ -23,6 +24,7 @@ type pendingChange struct {
 	epoch     model.Epoch     // The leader epoch of the last batch applied.
 	voters    []raft.Voter    // The voter set at end, if the log stores one.
 	proposal  *proposal       // The waiting proposal, or nil.
+	appended  time.Time       // When this node appended the change as the leader, or zero.
 }
 
 // newChange returns a pendingChange for the tracker's current position, reached through delta.
@@ -102,6 +104,9 @@ func (q *Quorum) queueCommitted() {
 			break
 		}
 		n++
+		if !s.appended.IsZero() {
+			q.commitTimes.Observe(q.opts.Now().Sub(s.appended))
+		}
 		if s.image != nil {
 			q.lastQueued = s.image
 			q.noteRemoved(s)

@@ -355,7 +355,7 @@ func (q *Quorum) appendChange(records []metadata.Record, p *proposal) error {
 	}
 	q.trackBatch(batch)
 	s := q.newChange(delta)
-	s.proposal = p
+	s.proposal, s.appended = p, q.opts.Now()
 	q.pending = append(q.pending, s)
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/raft"
+	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
@@ -110,6 +111,7 @@ type Quorum struct {
 	view              atomic.Pointer[view]
 	members           atomic.Pointer[[]Member] // The quorum's members; valid only while this node leads.
 	queue             chan *proposal
+	commitTimes       histogram.Durations
 	calls             chan loopCall
 	publishQueue      chan pendingChange
 	publishQueueSpace chan struct{} // Signalled when publishQueue has shrunk.
@@ -344,3 +346,6 @@ func (q *Quorum) Size() int64 { return q.log.Size() }
 
 // path returns the path of a file in the metadata log's directory.
 func (q *Quorum) path(name string) string { return filepath.Join(q.dir, name) }
+
+// CommitTimes returns how long the changes that this node appended as the leader took to be committed.
+func (q *Quorum) CommitTimes() histogram.Counts { return q.commitTimes.Counts() }

@@ -410,6 +410,7 @@ func (f *fetcher) handleResponse(resp *wire.FetchResponse) {
 func (f *fetcher) handlePartition(x *partitionState, p *wire.FetchResponsePartitionData) {
 	var err error
 	moved := true
+	f.manager.ReceivedBytes.Add(uint64(len(p.Records)))
 	switch code := wire.ErrorCode(p.ErrorCode); {
 	case x.chained:
 		err = f.handleChainPartition(x, p)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -57,6 +58,9 @@ type Options struct {
 // Manager tracks which partitions are fetched from which broker. It runs up to num.replica.fetchers fetchers per source
 // broker, and as many again while some partitions are catching up. It is safe for concurrent use.
 type Manager struct {
+	// ReceivedBytes counts the records in all fetch responses.
+	ReceivedBytes atomic.Uint64
+
 	opts     Options
 	replicas Replicas
 	throttle throttle

@@ -177,6 +177,7 @@ func (p *Partition) appendFetchedLocked(b []byte, now time.Time, w *wakeList) er
 
 // applyProgressLocked applies the leader's high watermark and log start offset.
 func (p *Partition) applyProgressLocked(leader LeaderProgress, w *wakeList) error {
+	p.mu.leaderCommitted = leader.HighWatermark
 	if p.mu.replica.Handle(isr.LeaderHighWatermark{Offset: leader.HighWatermark}) {
 		p.highWatermarkRoseLocked(w)
 	}

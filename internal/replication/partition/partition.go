@@ -113,7 +113,9 @@ type Partition struct {
 		uncommitted       appendSizes // Bytes appended above the high watermark.
 		followerReads     bool        // A copy of State.FollowerReads.
 		alignedEpoch      model.Epoch // The epoch in which this log is known not to diverge from the leader's.
-		since             model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
+		// leaderCommitted is the high watermark in the last fetch response.
+		leaderCommitted model.Offset
+		since           model.Epoch // The epoch since which this replica has led; see ledSinceLocked.
 		// The last stable offset when the high watermark last rose, and whether an open transaction held it back.
 		stable   model.Offset
 		heldBack bool

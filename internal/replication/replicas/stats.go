@@ -27,6 +27,9 @@ func (s *Stats) recordFlush(took time.Duration, bytes int64, partitions int) {
 // Stats returns the counters.
 func (r *Replicas) Stats() *Stats { return &r.stats }
 
+// ReceivedBytes returns how many bytes of records the followers have fetched.
+func (r *Replicas) ReceivedBytes() uint64 { return r.fetchers.ReceivedBytes.Load() }
+
 // Totals are sums over all partitions.
 type Totals struct {
 	Partitions, Offline int
@@ -34,6 +37,8 @@ type Totals struct {
 	Segments, Producers int
 	// Unsynced is how many records are appended and not durable yet.
 	Unsynced int64
+	// MaxLag is the highest [partition.Stats.Lag].
+	MaxLag int64
 	// OldestTxn is the timestamp of the oldest open transaction, in milliseconds
 	// since 1970; 0 if none is open.
 	OldestTxn int64
@@ -57,6 +62,7 @@ func (r *Replicas) Totals() Totals {
 			t.Offline++
 		}
 		t.Bytes += n.Bytes
+		t.MaxLag = max(t.MaxLag, n.Lag)
 		t.Segments += n.Segments
 		t.Producers += n.Producers
 		if n.OldestTxn > 0 && (t.OldestTxn == 0 || n.OldestTxn < t.OldestTxn) {

@@ -76,6 +76,18 @@ func (k *Reloader) Config() *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return k.currentConfig(), nil }}
 }
 
+// Chains returns the certificates that the listener presents, including those of intermediate authorities.
+func (k *Reloader) Chains() (all []*x509.Certificate) {
+	for _, chain := range k.currentConfig().Certificates {
+		for _, der := range chain.Certificate {
+			if c, err := x509.ParseCertificate(der); err == nil {
+				all = append(all, c)
+			}
+		}
+	}
+	return all
+}
+
 func (k *Reloader) currentConfig() *tls.Config {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/coordinator/share/stateclient"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
@@ -129,7 +130,7 @@ type API struct {
 	stats               Stats
 	secret              []byte                         // The random secret that is passed to [authn.Users].
 	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // The authorizer for the current ACLs.
-	denials             denialLog
+	denials, changes    loglimit.PerKey
 	passwords           authn.PasswordVerifier
 	httpAuthCache       atomic.Pointer[httpAuth]
 	tokens              sync.Map // Maps a listener name to its *issuer.
@@ -162,6 +163,9 @@ func (a *API) Publish(d *metadata.Delta, image *metadata.Image) {
 	isMetrics := func(r metadata.Resource) bool { return r.Type == metadata.ResourceClientMetrics }
 	if d == nil || slices.ContainsFunc(d.Configs, isMetrics) {
 		a.subscribe(image)
+	}
+	if d != nil && d.Removed {
+		a.stats.topics.forgetDeleted(image)
 	}
 	a.shareLeader.Publish(d, image)
 }

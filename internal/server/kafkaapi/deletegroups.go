@@ -1,6 +1,7 @@
 package kafkaapi
 
 import (
+	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -20,10 +21,14 @@ func (s *session) deleteGroups(c *call, q *wire.DeleteGroupsRequest) {
 		}
 		parts[i].in = s.groupInput(c, one)
 	}
+	sender := &call{user: c.user, host: c.host} // c is reused before the shards respond.
 	s.gather(c, parts, func(p shardPart, got any, e wire.ErrorCode) {
 		for n, at := range p.groupIndexes {
 			if r.Results[at].ErrorCode = int16(e); e == wire.None {
 				r.Results[at] = got.(*wire.DeleteGroupsResponse).Results[n]
+			}
+			if r.Results[at].ErrorCode == 0 {
+				s.auditFrequent(sender, "group deleted", "group", loglimit.Shorten(r.Results[at].GroupID))
 			}
 		}
 	}, func() wire.Response { return r })

@@ -45,6 +45,7 @@ func (s *session) deleteRecords(c *call, q *wire.DeleteRecordsRequest) wire.Resp
 		}
 		if t.start, t.err = s.deletePartitionRecords(image.Topic(t.partition.Topic), t, late); t.err == nil {
 			moved = append(moved, t.partition)
+			s.auditFrequent(c, "records deleted", "topic", t.replica.ID.Topic, "partition", t.partition.Index, "before", t.start)
 		}
 	}
 	s.persistLogStarts(deletions, moved)

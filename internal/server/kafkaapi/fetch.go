@@ -528,8 +528,8 @@ func (f *fetchOp) send() {
 	}
 	f.missingLast()
 	f.nameLeaders()
+	f.countSent()
 	out := f.encode(a.Buffer())
-	s.stats.FetchedBytes.Add(uint64(f.bytes))
 	s.stats.responded(&f.call, now, len(out)+f.bytes)
 	f.releaseSession()
 	a.Send(out)

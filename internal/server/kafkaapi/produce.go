@@ -260,6 +260,9 @@ func (p *produceOp) append(c *call, x *produceScratch, t *metadata.Topic, in *wi
 	s.stats.ProducedBatches.Add(1)
 	s.stats.ProducedBytes.Add(uint64(size))
 	s.stats.ProducedRecords.Add(uint64(at.End - at.Base))
+	traffic := s.stats.topics.of(t.Name)
+	traffic.ProducedBytes.Add(uint64(size))
+	traffic.ProducedRecords.Add(uint64(at.End - at.Base))
 	if p.acks == 0 || p.acks != acksAll && !replica.Config().SyncEach {
 		return nil
 	}

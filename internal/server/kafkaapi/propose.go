@@ -15,7 +15,17 @@ func (s *session) propose(timeoutMs int32, decide func(*metadata.Image) ([]metad
 	timeout := min(time.Duration(timeoutMs)*time.Millisecond, adminTimeout)
 	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
-	return s.opts.Metadata.Propose(ctx, decide)
+	var before *metadata.Image
+	var records []metadata.Record
+	err := s.opts.Metadata.Propose(ctx, func(image *metadata.Image) (_ []metadata.Record, err error) {
+		before = image
+		records, err = decide(image)
+		return records, err
+	})
+	if err == nil {
+		s.auditMetadata(&s.call, before, records)
+	}
+	return err
 }
 
 // controllerImage returns the controller's latest image, for reads before a proposal or response. The applied image

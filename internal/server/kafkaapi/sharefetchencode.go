@@ -27,6 +27,7 @@ func (f *shareFetchOp) send() {
 	}
 	r.ThrottleTimeMs = int32(c.throttleTime.Milliseconds())
 	r.EachError(func(e wire.ErrorCode) { s.stats.failed(c.Key, e) })
+	s.countShared(r)
 	buffer := f.buffer // The first view takes it over.
 	out, viewBytes := appendShareFetchResponse(c.response.Buffer(), c.RequestHeader, r, func(at int, records []byte) {
 		c.response.Insert(at, bufferView{records, buffer})

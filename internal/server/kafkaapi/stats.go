@@ -1,11 +1,11 @@
 package kafkaapi
 
 import (
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
+	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -16,9 +16,12 @@ type Stats struct {
 	// ProducedBytes, ProducedRecords and ProducedBatches count what was appended;
 	// FetchedBytes counts record bytes handed to readers.
 	ProducedBytes, ProducedRecords, ProducedBatches, FetchedBytes atomic.Uint64
+	// ReplicatedBytes is the part of FetchedBytes that went to followers.
+	ReplicatedBytes atomic.Uint64
 	// ProduceErrors and FetchErrors count partitions that returned an error.
 	ProduceErrors, FetchErrors atomic.Uint64
 
+	topics topicStats
 	// apis and errors are indexed by API key. Out-of-range keys share the last slot, which is not exported.
 	apis [apiSlots]apiStats
 	// errors counts returned errors by API and error code.
@@ -136,25 +139,12 @@ func isCritical(e wire.ErrorCode) bool {
 // logLimit rate-limits log lines that clients can trigger.
 type logLimit struct {
 	now func() time.Time
-	mu  sync.Mutex
-	// left is the number of lines still allowed in the current window.
-	left  int
-	until time.Time
+	all loglimit.PerKey
 }
-
-const (
-	logWindow   = 10 * time.Second
-	logInWindow = 10
-)
 
 func newLogLimit(now func() time.Time) *logLimit { return &logLimit{now: now} }
 
 func (l *logLimit) allow() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if now := l.now(); now.After(l.until) {
-		l.until, l.left = now.Add(logWindow), logInWindow
-	}
-	l.left--
-	return l.left >= 0
+	allowed, _ := l.all.Allow("", l.now())
+	return allowed
 }

@@ -20,6 +20,8 @@ func clusterMetrics() []metric {
 		{"metadata_under_replicated_partitions", gauge, "Under-replicated partitions that this node leads. If it stays above 0, a broker is down or slow.", nil},
 		{"metadata_under_min_isr_partitions", gauge, "Partitions that this node leads whose ISR is smaller than min.insync.replicas. They reject acks=all: bring the missing replicas back.", nil},
 		{"metadata_at_min_isr_partitions", gauge, "Partitions that this node leads whose ISR has shrunk to exactly min.insync.replicas. After one more failure they reject acks=all.", nil},
+		{"metadata_nonpreferred_leaders", gauge, "Partitions that this node leads although it is not their preferred replica. If it stays above 0, run barnabas partition elect.", nil},
+		{"metadata_reassigning_partitions", gauge, "Partitions that this node leads and that are being reassigned. If it does not fall, check the replication throttle.", nil},
 		{"metadata_chain_partitions", gauge, "Partitions replicated in chains (replication.mode=chain) in which this node is in sync, by its role: solo, head, middle or " +
 			"tail. If many are solo, their other replicas are down or lagging: check cluster status.", []string{"role"}},
 	}
@@ -41,6 +43,8 @@ func (c *scrape) collectCluster(s sink) {
 	s.gauge("metadata_under_replicated_partitions", h.underReplicated)
 	s.gauge("metadata_under_min_isr_partitions", h.underMinISR)
 	s.gauge("metadata_at_min_isr_partitions", h.atMinISR)
+	s.gauge("metadata_nonpreferred_leaders", h.nonpreferred)
+	s.gauge("metadata_reassigning_partitions", h.reassigning)
 	s.gauge("metadata_chain_partitions", int64(h.roles.Solo), metadata.Solo)
 	s.gauge("metadata_chain_partitions", int64(h.roles.Head), metadata.Head)
 	s.gauge("metadata_chain_partitions", int64(h.roles.Middle), metadata.Middle)
@@ -50,6 +54,7 @@ func (c *scrape) collectCluster(s sink) {
 // partitionCounts counts partitions by replication health.
 type partitionCounts struct {
 	leaders, leaderless, underReplicated, underMinISR, atMinISR int64
+	nonpreferred, reassigning                                   int64
 	roles                                                       health.Roles
 }
 
@@ -85,6 +90,8 @@ func (h *partitionCounts) add(p *metadata.Partition, self model.NodeID, minISR i
 		return
 	}
 	h.leaders++
+	h.nonpreferred += boolToInt(p.Replicas[0] != self)
+	h.reassigning += boolToInt(len(p.Adding)+len(p.Removing) > 0)
 	replicationFactor := p.ReplicationFactor() // Replicas that a reassignment is still adding do not count as missing, as in Kafka.
 	minISR = min(minISR, replicationFactor)
 	switch n := len(p.ISR); {

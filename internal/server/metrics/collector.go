@@ -12,6 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
 	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
@@ -43,10 +44,11 @@ type Sources struct {
 	Coordinators *shardhost.Host
 	API          *kafkaapi.API
 	// Listeners returns the running servers by listener name.
-	Listeners func() iter.Seq2[string, *listener.Server]
-	Budget    *listener.Budget
-	Bridge    *bridge.Bridge // Nil without dafka.enable.
-	Backups   *uploader.Counters
+	Listeners  func() iter.Seq2[string, *listener.Server]
+	Budget     *listener.Budget
+	Bridge     *bridge.Bridge // Nil without dafka.enable.
+	Backups    *uploader.Counters
+	Partitions *active.Counters
 }
 
 // Collector is the Prometheus collector of a node.
@@ -98,6 +100,7 @@ func (c *scrape) collect(s sink) {
 	c.collectBridge(s)
 	c.collectDisks(s)
 	c.collectCluster(s)
+	c.collectActivity(s)
 }
 
 // age returns the seconds since a time in Unix milliseconds, or 0 if that time is unset.

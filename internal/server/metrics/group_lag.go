@@ -40,7 +40,13 @@ type position struct {
 }
 
 func (c *scrape) collectGroups(s sink) {
-	lags := c.lags()
+	requests := map[int32]wire.Request{}
+	for _, shard := range c.Coordinators.Groups.Shards() {
+		requests[shard] = wire.NewListGroupsRequest()
+	}
+	lists := queryGroupShards[*wire.ListGroupsResponse](c, requests)
+	collectGroupStates(s, lists)
+	lags := c.lags(lists)
 	slices.SortFunc(lags, func(a, b lag) int {
 		return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
 	})
@@ -67,13 +73,8 @@ func (c *scrape) collectGroups(s sink) {
 
 // committedOffsets returns the offsets of the groups that this node coordinates, and the names of its share groups, which
 // commit none.
-func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup, shareGroups []string) {
+func (c *scrape) committedOffsets(lists map[int32]*wire.ListGroupsResponse) (groups []wire.OffsetFetchResponseGroup, shareGroups []string) {
 	requests := map[int32]wire.Request{}
-	for _, shard := range c.Coordinators.Groups.Shards() {
-		requests[shard] = wire.NewListGroupsRequest()
-	}
-	lists := queryGroupShards[*wire.ListGroupsResponse](c, requests)
-	clear(requests)
 	for shard, list := range lists {
 		req := wire.NewOffsetFetchRequest()
 		for _, g := range list.Groups {
@@ -92,8 +93,8 @@ func (c *scrape) committedOffsets() (groups []wire.OffsetFetchResponseGroup, sha
 }
 
 // lags compares the offsets of the groups that this node coordinates with the high watermarks at the partitions' leaders.
-func (c *scrape) lags() (all []lag) {
-	groups, shareGroups := c.committedOffsets()
+func (c *scrape) lags(lists map[int32]*wire.ListGroupsResponse) (all []lag) {
+	groups, shareGroups := c.committedOffsets(lists)
 	all = c.shareLags(shareGroups)
 	probes := map[lagProbe]bool{}
 	for _, g := range groups {

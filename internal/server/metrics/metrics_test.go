@@ -49,7 +49,7 @@ func TestPartitionCounts(t *testing.T) {
 func TestReassignmentIsNotUnderReplication(t *testing.T) {
 	var h partitionCounts
 	h.add(&metadata.Partition{Leader: 1, Replicas: []model.NodeID{1, 2, 3}, Adding: []model.NodeID{2, 3}, ISR: []model.NodeID{1}}, 1, 2)
-	if h != (partitionCounts{leaders: 1}) {
+	if h != (partitionCounts{leaders: 1, reassigning: 1}) {
 		t.Errorf("%+v", h)
 	}
 }

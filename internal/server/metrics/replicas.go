@@ -55,6 +55,7 @@ func (c *scrape) collectReplicas(s sink) {
 	s.gauge("replicas_producers", int64(t.Producers))
 	s.send("replicas_oldest_transaction_seconds", c.age(t.OldestTxn))
 	s.gauge("replicas_unsynced_records", t.Unsynced)
+	s.gauge("replication_max_lag_records", t.MaxLag)
 	st := r.Stats()
 	s.histogram("replicas_flush_seconds", st.Flushes.Counts())
 	s.counter("replicas_flushed_bytes_total", st.FlushedBytes.Load())

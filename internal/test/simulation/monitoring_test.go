@@ -194,6 +194,8 @@ func TestMetricsOnThreeNodes(t *testing.T) {
 				"replicas_producers": 18, "api_produced_records_total": records, "api_produced_batches_total": 6, "partition_end_offset": 3 * records,
 				"partition_committed_offset": 3 * records, "partition_stable_offset": 3 * records, "partition_start_offset": 0,
 				"replicas_log_bytes": 3 * int(all.sum("api_produced_bytes_total", "")), "partition_log_bytes": int(all.sum("replicas_log_bytes", "")),
+				"topic_produced_records_total": records, "topic_produced_bytes_total": int(all.sum("api_produced_bytes_total", "")),
+				"topic_consumed_bytes_total": 0, "replication_received_bytes_total": int(all.sum("replication_sent_bytes_total", "")),
 				`metadata_chain_partitions "head"`: chained, `metadata_chain_partitions "middle"`: chained, `metadata_chain_partitions "tail"`: chained,
 			})
 
@@ -218,6 +220,36 @@ func TestMetricsOnThreeNodes(t *testing.T) {
 			scrapeAll(t, c).expect(t, mode+", two nodes down", map[string]int{"metadata_controller": 0})
 		})
 	}
+}
+
+// An outage of one broker can be followed in the log and the metrics.
+func TestIncidentIsLoggedAndCounted(t *testing.T) {
+	withMonitoredCluster(t, "isr", func(t *testing.T, c *Cluster, w *writer, log *capturedLog) {
+		expectLogged := func(patterns ...string) {
+			t.Helper()
+			text := log.take()
+			for _, p := range patterns {
+				if !regexp.MustCompile(p).MatchString(text) {
+					t.Errorf("no line matches %s in:\n%s", p, text)
+				}
+			}
+		}
+		expectLogged(`topic created" .*user=\S*ANONYMOUS host=\S+ topic=t-0 partitions=6`)
+		all := scrapeAll(t, c)
+		victim := c.nodes[all[slices.IndexFunc(all, func(s sample) bool { return s.name == "metadata_controller" && s.value == 0 })].node]
+		victim.crash(kill, 0)
+		time.Sleep(time.Minute)
+		must(t, w.readAll(0), c.startAll(time.Minute, victim))
+		expectLogged(`ISR shrank" .*reason="the broker is down.* count=6`, `ISR expanded`)
+		all = scrapeAll(t, c)
+		all.expect(t, "after the outage", map[string]int{
+			"replication_isr_shrinks_total": 6, "replication_isr_expands_total": 6, "metadata_leader_elections_total": 2,
+			"metadata_nonpreferred_leaders": 2, "metadata_unclean_elections_total": 0, "replication_max_lag_records": 0,
+		})
+		if all.sum("topic_consumed_bytes_total", "") == 0 {
+			t.Error("no consumed bytes were counted")
+		}
+	})
 }
 
 func TestGroupLagCoversAllPartitions(t *testing.T) {

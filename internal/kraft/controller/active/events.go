@@ -11,11 +11,14 @@ import (
 )
 
 // EventLog logs the changes in availability that an operator follows during an outage: partitions that go offline or
-// come back, and brokers that return and catch up.
+// come back, ISR changes, and brokers that return and catch up.
 //
 // It compares committed metadata images, so it does not matter which decision caused a change. Every node tracks the
 // state and only the active controller logs, so a controller failover in the middle of an outage loses no event.
 type EventLog struct {
+	Counters Counters
+
+	self     model.NodeID
 	log      *slog.Logger
 	isActive func() bool
 	// down has the brokers that were fenced or restarted. It is nil before the first image.
@@ -25,8 +28,8 @@ type EventLog struct {
 }
 
 // NewEventLog returns an EventLog that logs while isActive reports true.
-func NewEventLog(log *slog.Logger, isActive func() bool) *EventLog {
-	return &EventLog{log: log, isActive: isActive, catchingUp: map[model.NodeID]bool{}}
+func NewEventLog(self model.NodeID, log *slog.Logger, isActive func() bool) *EventLog {
+	return &EventLog{self: self, log: log, isActive: isActive, catchingUp: map[model.NodeID]bool{}}
 }
 
 // Publish must be called with every image, in order and by one goroutine at a time.
@@ -37,10 +40,9 @@ func (e *EventLog) Publish(d *metadata.Delta, image *metadata.Image) {
 			e.down[b.ID] = b.Fenced
 		}
 	}
-	log := e.log
-	if e.isActive() {
-		defer logPartitionChanges(log, d, image)
-	} else {
+	log, active := e.log, e.isActive()
+	defer e.observePartitions(active, d, image)
+	if !active {
 		log = slog.New(slog.DiscardHandler)
 	}
 	if d.Brokers {
@@ -82,31 +84,6 @@ func isInEveryISR(image *metadata.Image, id model.NodeID) bool {
 		return inSync
 	})
 	return inSync
-}
-
-func logPartitionChanges(log *slog.Logger, d *metadata.Delta, image *metadata.Image) {
-	var offline, online []model.Partition
-	for _, id := range d.Topics {
-		before, after := d.From.TopicByID(id), image.TopicByID(id)
-		if before == nil || after == nil {
-			continue
-		}
-		for i := range min(len(before.Partitions), len(after.Partitions)) {
-			partition := model.Partition{Topic: after.Name, Index: int32(i)}
-			switch had, has := before.Partitions[i].Leader != model.NoNode, after.Partitions[i].Leader != model.NoNode; {
-			case had && !has:
-				offline = append(offline, partition)
-			case has && !had:
-				online = append(online, partition)
-			}
-		}
-	}
-	if len(offline) > 0 {
-		log.Warn("partitions are offline: no in-sync replica is available to become leader", "count", len(offline), "partitions", listPartitions(offline))
-	}
-	if len(online) > 0 {
-		log.Info("partitions are back online", "count", len(online), "partitions", listPartitions(online))
-	}
 }
 
 // maxListed keeps the log line short when a broker with thousands of partitions fails.

@@ -1,0 +1,97 @@
+package broker
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// expectLogged returns the log, in which each pattern must match a line.
+func (w *fixture) expectLogged(patterns ...string) string {
+	w.t.Helper()
+	w.stop()
+	defer w.start()
+	for _, p := range patterns {
+		if !regexp.MustCompile(p).MatchString(w.log.String()) {
+			w.t.Errorf("no line matches %s in:\n%s", p, w.log.String())
+		}
+	}
+	return w.log.String()
+}
+
+func TestChangesAreLoggedWithoutAnAuthorizer(t *testing.T) {
+	withBroker(t, nil, func(w *fixture) {
+		w.createTopic("t", "retention.ms=5000000")
+		w.alterConfigs(topicResource, "t", "retention.ms=1000")
+		w.alterConfigs(brokerResource, "1", "listener.name.ssl.ssl.keystore.password=hunter2")
+		w.awaitCoordinator(groupCoordinator, "g")
+		w.commitAt("g", "t", 0)
+		groups := wire.NewDeleteGroupsRequest()
+		groups.GroupsNames = []string{"g", "unknown"}
+		roundTrip[*wire.DeleteGroupsResponse](w.mainClient(), groups)
+		w.produceValues("t", "a")
+		records := wire.NewDeleteRecordsRequest()
+		topic := wire.Extend(&records.Topics)
+		topic.Name, wire.Extend(&topic.Partitions).Offset = "t", 1
+		for range 3 * loglimit.LinesPerWindow {
+			roundTrip[*wire.DeleteRecordsResponse](w.mainClient(), records)
+		}
+		w.deleteTopic("t")
+		if _, page := httpGet(t, w.b, "/metrics"); strings.Contains(page, `topic="t"`) {
+			t.Error("the deleted topic still has metrics")
+		}
+		const who = `" .*user=\S*ANONYMOUS host=` + clientIP
+		log := w.expectLogged("topic created"+who+" topic=t partitions=1", "topic deleted"+who+" topic=t", "group deleted"+who+" group=g",
+			"setting changed"+who+" topic=t setting=retention.ms from=5000000 to=1000", `keystore.password from=\(default\) to=\(hidden\)`)
+		deletions := strings.Count(log, "topic=t partition=0 before=1")
+		if strings.Contains(log, "hunter2") || strings.Contains(log, "group=unknown") || deletions != loglimit.LinesPerWindow {
+			t.Error(log)
+		}
+	})
+}
+
+func TestRebalancesAndExpiredMembersAreLogged(t *testing.T) {
+	for protocol, join := range map[string]func(*fixture){
+		"classic":  func(w *fixture) { w.joinGroup(10 * time.Second) },
+		"consumer": func(w *fixture) { w.sendHeartbeat(joiningHeartbeat("m")) },
+	} {
+		withBroker(t, []string{"offsets.retention.minutes=3"}, func(w *fixture) {
+			w.createTopic("t")
+			w.awaitCoordinator(groupCoordinator, "g")
+			w.commitAt("g", "t", 0)
+			join(w)
+			time.Sleep(2 * time.Minute)
+			_, page := httpGet(t, w.b, "/metrics")
+			for _, want := range []string{"group_rebalances_total 2", "group_expired_members_total 1", `groups{protocol="` + protocol + `",state="Empty"} 1`} {
+				if !strings.Contains(page, "\nbarnabas_"+want+"\n") {
+					t.Errorf("%s: there is no %s", protocol, want)
+				}
+			}
+			time.Sleep(11 * time.Minute)
+			w.expectLogged(`group is rebalancing" .*group=g reason="a member has joined.* host=`+clientIP,
+				`group member expired" .*group=g reason="no \w+ within .* member=`, `committed offsets expired" .*group=g`)
+		})
+	}
+}
+
+func TestExpiringCertificateIsLogged(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "broker.pem")
+	withBroker(t, nil, func(w *fixture) {
+		_, text := shortLivedCertificate(w.t, "castle", 70*time.Minute, nil)
+		if err := os.WriteFile(file, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		w.alterConfigs(brokerResource, "1", "listener.name.ssl.ssl.keystore.location="+file)
+		w.alterConfigs(brokerResource, "1", "listeners=PLAINTEXT://"+defaultListener+",SSL://127.0.0.1:9093")
+		time.Sleep(firstOutageCheck + outageCheckInterval + time.Minute)
+		if log := w.expectLogged(`expires soon.*listener=SSL subject=.*castle`); strings.Count(log, "expires soon") != 1 {
+			t.Errorf("the certificate was reported while it was new:\n%s", log)
+		}
+	})
+}

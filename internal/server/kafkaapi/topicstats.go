@@ -1,0 +1,85 @@
+package kafkaapi
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+const (
+	// MaxCountedTopics bounds the topics that have counters of their own, because each series has a cost in Prometheus.
+	MaxCountedTopics = 2000
+	// OtherTopics stands for all further topics. It is not a valid topic name.
+	OtherTopics = "(other)"
+)
+
+// TopicTraffic counts what clients have written to a topic and read from it on this node.
+type TopicTraffic struct {
+	ProducedBytes, ProducedRecords, ConsumedBytes atomic.Uint64
+}
+
+// topicStats maps the names of the topics with traffic to their counters.
+type topicStats struct {
+	byName sync.Map
+	count  atomic.Int64
+}
+
+// of returns the counters of an existing topic. name must not alias a request.
+func (s *topicStats) of(name string) *TopicTraffic {
+	if t, ok := s.byName.Load(name); ok {
+		return t.(*TopicTraffic)
+	}
+	if s.count.Load() >= MaxCountedTopics && name != OtherTopics {
+		return s.of(OtherTopics)
+	}
+	t, known := s.byName.LoadOrStore(name, new(TopicTraffic))
+	if !known {
+		s.count.Add(1)
+	}
+	return t.(*TopicTraffic)
+}
+
+func (s *topicStats) forgetDeleted(image *metadata.Image) {
+	for name := range s.byName.Range {
+		if name != OtherTopics && image.Topic(name.(string)) == nil {
+			s.byName.Delete(name)
+			s.count.Add(-1)
+		}
+	}
+}
+
+// Topics calls each for every topic that has had traffic.
+func (s *Stats) Topics(each func(name string, t *TopicTraffic)) {
+	for name, t := range s.topics.byName.Range {
+		each(name.(string), t.(*TopicTraffic))
+	}
+}
+
+// countSent counts the records of a Fetch response.
+func (f *fetchOp) countSent() {
+	stats := &f.session.stats
+	stats.FetchedBytes.Add(uint64(f.bytes))
+	if f.follower.ID >= 0 {
+		stats.ReplicatedBytes.Add(uint64(f.bytes))
+		return
+	}
+	for i := range f.parts {
+		if p := &f.parts[i]; p.read.View.Size() > 0 {
+			stats.topics.of(p.partition.ID.Topic).ConsumedBytes.Add(uint64(p.read.View.Size()))
+		}
+	}
+}
+
+// countShared counts the records of a ShareFetch response by topic.
+func (s *session) countShared(r *wire.ShareFetchResponse) {
+	for _, sent := range r.Responses {
+		t := s.opts.Metadata.Image().TopicByID(sent.TopicID)
+		for i := range sent.Partitions {
+			if n := len(sent.Partitions[i].Records); n > 0 && t != nil {
+				s.stats.topics.of(t.Name).ConsumedBytes.Add(uint64(n))
+			}
+		}
+	}
+}
