@@ -18,9 +18,6 @@ import (
 // ErrLeaderLacksCommitted says that following the leader would truncate committed records.
 var ErrLeaderLacksCommitted = errors.New("partition: the leader lacks committed records")
 
-// errUnverifiable takes a follower offline, so that it is rebuilt from its leader.
-var errUnverifiable = errors.New("the log cannot be verified, because its " + commitlog.StateFile + " was lost")
-
 // integrity is what a replica knows about the completeness of its log. The partition's lock guards it.
 type integrity struct {
 	lost        bool // The log has lost durable records; see [commitlog.Log.Lost].

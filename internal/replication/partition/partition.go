@@ -139,12 +139,13 @@ func Open(o Options) (*Partition, error) {
 		return nil, fmt.Errorf("partition: open %s: %w", o.ID, err)
 	}
 	p.location.Store(newLocation(&o, log))
-	p.mu.integrity.lost, p.mu.integrity.doubt, p.mu.integrity.conflict = log.Lost(), log.Doubt(), model.NoEpoch
+	p.mu.integrity.lost, p.mu.integrity.conflict = log.Lost(), model.NoEpoch
 	if err := p.replayRecoveredLocked(); err != nil {
 		log.Close()
 		return nil, fmt.Errorf("partition: replay %s: %w", o.ID, err)
 	}
-	p.mu.integrity.verified = o.Verified
+	p.mu.integrity.verified, p.mu.integrity.doubt = o.Verified, log.Doubt() // The replay may have added a doubt.
+	p.mu.integrity.publish()
 	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.LogStart()
 	p.mu.replica = isr.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil
@@ -156,7 +157,7 @@ func (p *Partition) Assign(a isr.Assignment) {
 	p.mu.Lock()
 	a, resolved := p.effectiveAssignmentLocked(a)
 	if p.Log().Unverifiable() && a.Leader != model.NoNode && a.Leader != p.self {
-		p.failLocked(errUnverifiable, &w)
+		p.failLocked(fmt.Errorf("the log must be rebuilt from its leader: %s", p.Log().Doubt()), &w)
 	} else if resolved && p.mu.failed == nil {
 		if err := p.Log().ClearLoss(); err != nil {
 			p.failLocked(err, &w)

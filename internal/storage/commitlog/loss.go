@@ -11,8 +11,8 @@ func (l *Log) Lost() bool { return l.state.Load().Lost }
 // Doubt returns why the log may lack its newest records although no loss is proven, or "".
 func (l *Log) Doubt() string { return l.state.Load().Doubt }
 
-// Unverifiable reports whether the log has lost its state. Nothing then tells the gaps that compaction left from lost
-// records, or a transaction index from an outdated one.
+// Unverifiable reports whether the log has lost what its batches cannot replace: its state, which tells the gaps that
+// compaction left from lost records, or the producer state of its evicted segments. [Log.Doubt] says which.
 func (l *Log) Unverifiable() bool { return l.state.Load().Unverifiable }
 
 // ClearLoss durably resets Lost, Doubt and Unverifiable, once the log has caught up or its loss has been accepted.

@@ -136,7 +136,7 @@ func (o *opener) startEmpty(ls dirListing) error {
 		return err
 	}
 	o.mu.segments, o.activeReady = []*segment{s}, true
-	o.mu.start, o.mu.end, o.mu.synced = start, start, start
+	o.mu.start, o.mu.end, o.mu.synced, o.trustedEnd = start, start, start, start
 	if err := o.recordLostRecoveryPoint(); err != nil {
 		return err
 	}

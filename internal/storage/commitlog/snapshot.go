@@ -76,13 +76,27 @@ func (l *Log) ReplayFrom(load func(snapshot []byte) error) (model.Offset, error)
 		switch {
 		case err != nil:
 			return 0, err
-		case !ok || at < from:
+		case (!ok || at < from) && empty:
 			return from, nil
+		case !ok || at < from:
+			return from, l.doubtEvictedTxns(below < from)
 		case load(b) == nil:
 			return at, nil
 		}
 		below = at - 1
 	}
+}
+
+// doubtEvictedTxns makes a tiered log without a usable producer snapshot unverifiable, because a replay cannot find the
+// transactions that began in evicted segments. Unless the snapshot is damaged or the log has had aborted transactions,
+// there may just have been no producers.
+func (l *Log) doubtEvictedTxns(damaged bool) error {
+	if l.LogStart() >= l.Start() || !damaged && l.state.Load().TxnsEnd == 0 {
+		return nil
+	}
+	return l.wrap("snapshot", l.updateState(func(s *state) {
+		s.Unverifiable, s.Doubt = true, "the producer snapshot of its first local segment was lost"
+	}))
 }
 
 // RecoveredFrom returns the offset below which Open trusted the log without recovery.

@@ -162,7 +162,7 @@ func TestDamageHidesStartOfEpoch(t *testing.T) {
 }
 
 // The aborted transaction begins in the bucket, and its marker is in a local segment.
-func TestTransactionIndexRebuiltAboveBucket(t *testing.T) {
+func TestAbortedTransactionBeginsInBucket(t *testing.T) {
 	l := load(t, 1, func(c *cluster, _ *loaded) error {
 		events := replicated("events", true, 1, tier, "local.retention.bytes=1")
 		add := func(value string) func() error {
@@ -175,13 +175,13 @@ func TestTransactionIndexRebuiltAboveBucket(t *testing.T) {
 			func() error { time.Sleep(2 * time.Minute); return nil },
 		)
 	})
-	for _, snapshotToo := range []bool{false, true} {
+	for _, suffixes := range [][]string{{".txnindex"}, {".txnindex", ".snapshot"}, {".log"}, {".log", ".snapshot"}} {
 		example(t, l, stop, func(c *cluster) error {
 			if _, exists := c.current().read(eventsSegment(0)); exists {
 				return errors.New("the first segment was not evicted")
 			}
-			if c.remove(c.newest(0, "events-0/N.txnindex")); snapshotToo {
-				c.remove(c.current().filesOf(0, "events-0/N.snapshot")[0])
+			for _, suffix := range suffixes {
+				c.remove(c.current().filesOf(0, "events-0/N"+suffix)[0])
 			}
 			return c.startAndHeal()
 		})
