@@ -66,7 +66,7 @@ func (t *txnTracker) add(c *batchChecker, pos, size int64) error {
 	id := b.ProducerID()
 	first, open := t.open[id]
 	if !b.IsControl() {
-		if !open && b.Count() > 0 && b.BaseOffset() >= t.start {
+		if !open && b.Count() > 0 && b.End() > t.start {
 			t.open[id] = b.BaseOffset()
 		}
 		return nil
