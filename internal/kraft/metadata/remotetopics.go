@@ -103,7 +103,7 @@ func RemoteReadOnlyRecord() Record { return memberRecord(remoteAccess, "read-onl
 // ownerTerms lists, as its keys, the terms in which this cluster owns the remote storage.
 var ownerTerms = Resource{ResourceRemoteTopic, "owner-terms"}
 
-// OwnerTerms returns, in order, the cluster's latest term in remote storage and any that it is about to write there.
+// OwnerTerms returns, in order, the cluster's latest terms in remote storage and any that it is about to write there.
 func (i *Image) OwnerTerms() []string { return slices.Sorted(maps.Keys(i.Config(ownerTerms))) }
 
 // OwnerTermRecord returns the record that adds a term to [Image.OwnerTerms], or removes it.

@@ -56,7 +56,7 @@ func (c *controllerTasks) beginTerm(ctx context.Context) error {
 	}
 	err = c.quorum.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
 		for _, term := range image.OwnerTerms() {
-			if remote.Term(term) < o.Term() {
+			if remote.Term(term) < o.Term() && !o.HasTerm(remote.Term(term)) {
 				records = append(records, metadata.OwnerTermRecord(term, false))
 			}
 		}

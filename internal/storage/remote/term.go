@@ -37,6 +37,9 @@ func (o Ownership) Term() Term {
 	return o.terms[len(o.terms)-1]
 }
 
+// HasTerm reports whether the store holds the object of a term. That term is the latest again if the later ones are lost.
+func (o Ownership) HasTerm(t Term) bool { return slices.Contains(o.terms, t) }
+
 // IsHeld reports whether a cluster holds the latest term.
 func (o Ownership) IsHeld() bool { return o.Term() != "" && !strings.HasSuffix(string(o.Term()), "-") }
 

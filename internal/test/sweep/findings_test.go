@@ -288,3 +288,45 @@ func TestTopicIDOfOnlyReplicaDamaged(t *testing.T) {
 		})
 	}
 }
+
+// The log start offset lies inside the only batch of an aborted transaction.
+func TestAbortedBatchAtLogStart(t *testing.T) {
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		events := replicated("events", true, 1)
+		return inOrder(
+			func() error { return c.create(events) }, func() error { return c.initProducer(events) },
+			func() error {
+				return c.append(events, []acknowledged{{key: "a", value: "<deleted>"}, {key: "b", value: "<aborted>"}})
+			},
+			func() error { return c.endTransaction(events, false) }, func() error { return c.write(15) },
+			func() error { return c.deleteRecords(events, 1) },
+		)
+	})
+	example(t, l, stop, func(c *cluster) error {
+		const inLastOffset = 21
+		c.edit(eventsFile(0, "00000000000000000000.txnindex"), func(content []byte) { content[inLastOffset] ^= 8 })
+		return c.startAndHeal()
+	})
+}
+
+// The controller has committed a term but not written it, and the object of the term before is lost.
+func TestLatestTermObjectDeleted(t *testing.T) {
+	example(t, standardLoads.get(t, 0, inSync), stop, func(c *cluster) error {
+		terms := func() []string {
+			keys := slices.DeleteFunc(c.bucket.Keys("owners/"), func(key string) bool { return kindOf(key) != "bucket/owners/term" })
+			return slices.Sorted(slices.Values(keys))
+		}
+		oldest := terms()[0]
+		c.start(allNodes...)
+		for began := time.Now(); terms()[0] == oldest; time.Sleep(10 * time.Second) {
+			if err := c.write(4); err != nil || time.Since(began) > 5*time.Minute {
+				return errors.Join(errors.New("no term has begun"), err)
+			}
+		}
+		for _, key := range terms() {
+			c.remove(file{inBucket, key})
+		}
+		c.overwrite(file{inBucket, oldest}, nil)
+		return inOrder(func() error { return c.write(8) }, func() error { time.Sleep(2 * time.Minute); return c.mustHeal() })
+	})
+}
