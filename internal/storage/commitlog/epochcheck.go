@@ -110,6 +110,21 @@ func (o *opener) adoptEpochs(f *epochFinder) error {
 	return nil
 }
 
+// lowerEpochStart corrects the history if e is the first epoch that begins after an offset, and another replica has
+// confirmed that the batch there has it. If an epoch's second batch is damaged, recovery may have blamed the first.
+func (l *Log) lowerEpochStart(e model.Epoch, to model.Offset) (moved bool, err error) {
+	l.epochs.mu.Lock()
+	defer l.epochs.mu.Unlock()
+	list := slices.Clone(l.epochs.mu.list)
+	i := slices.IndexFunc(list, func(x EpochStart) bool { return x.Start >= to })
+	if i < 0 || list[i].Epoch != e {
+		return false, nil
+	}
+	list[i].Start = to
+	l.rebuilt.Store(true)
+	return true, l.storeEpochsLocked(list)
+}
+
 // rebuildEpochs derives the leader epochs from the batches. It reads only the segments in which the epoch may change.
 func (l *Log) rebuildEpochs() ([]EpochStart, error) {
 	l.mu.Lock()

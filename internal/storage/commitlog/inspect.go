@@ -139,6 +139,12 @@ func Verify(fsys vfs.FS, dir string) (*Report, error) {
 	if err := v.loadEpochs(); err != nil {
 		return nil, err
 	}
+	b, _ := v.read(StateFile) // Without a usable state, all batches count as readable.
+	if s, err := parseState(b); err == nil {
+		if v.deletedBelow = s.Start; s.Remote != nil {
+			v.deletedBelow = max(s.Start, s.Remote.Start)
+		}
+	}
 	if len(ls.logs) > 0 {
 		r.Start, r.End = ls.logs[0], ls.logs[0]
 	}
@@ -161,6 +167,8 @@ type verifier struct {
 	report     *Report
 	epochs     []EpochStart
 	maxRecords int
+	// deletedBelow is the log start offset, as far as the state has it.
+	deletedBelow model.Offset
 
 	base, next, limit model.Offset
 	log               string
@@ -311,6 +319,7 @@ func (v *verifier) epoch(pos int64, b record.Batch) {
 		i--
 	}
 	switch {
+	case b.End() <= v.deletedBelow: // Nothing uses or repairs the leader epochs of deleted records.
 	case i < 0 || b.LeaderEpoch() == model.NoEpoch || b.LeaderEpoch() == v.epochs[i].Epoch:
 	case i == len(v.epochs)-1 && b.LeaderEpoch() > v.epochs[i].Epoch: // A newer epoch is valid: the next recovery point would add it to the checkpoint.
 		v.epochs = append(v.epochs, EpochStart{b.LeaderEpoch(), b.BaseOffset()})

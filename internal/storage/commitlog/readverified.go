@@ -129,6 +129,15 @@ func (l *Log) readVerified(r readState, from, limit model.Offset, maxBytes int, 
 				skipped = -1
 			}
 		}
+		if b.LastOffset() >= limit && v.size == 0 { // If damage has moved the batch past the limit, the reader would wait in vain.
+			if err := c.verify(sc.pos); err != nil {
+				return v, err
+			}
+			if sc.next() && sc.header.BaseOffset() < next {
+				return bad(sc.pos, errInvalidHeader)
+			}
+			break
+		}
 		if b.LastOffset() >= limit || int64(v.size)+sc.size > int64(maxBytes) && (v.size > 0 || !minOneBatch) {
 			break
 		}

@@ -201,7 +201,10 @@ func (r *repair) overwrite(ctx context.Context, s *segment, d DamagedRange) (don
 	switch {
 	case err != nil:
 		return false, err
-	case errors.Is(d.Err, errLeaderEpoch) && bytes.Equal(fetched, old[:n]):
+	case errors.Is(d.Err, errLeaderEpoch) && n > 0 && bytes.Equal(fetched, old[:n]):
+		if moved, err := r.l.lowerEpochStart(record.Batch(fetched).LeaderEpoch(), d.From); moved || err != nil {
+			return true, cmp.Or(err, r.write(s, h, d, fetched))
+		}
 		return true, r.write(s, h, d, nil)
 	case int64(len(fetched)) != size || summary.compacted || summary.end != d.To:
 		return false, nil

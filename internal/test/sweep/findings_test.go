@@ -330,3 +330,47 @@ func TestLatestTermObjectDeleted(t *testing.T) {
 		return inOrder(func() error { return c.write(8) }, func() error { time.Sleep(2 * time.Minute); return c.mustHeal() })
 	})
 }
+
+// The second batch of a leader epoch has the previous epoch, so the first one seems to be wrong.
+func TestEpochOfSecondBatchDamaged(t *testing.T) {
+	example(t, loadEvents(t, 1, 2, 3), stop, func(c *cluster) error {
+		c.edit(eventsSegment(0), func(content []byte) {
+			at := batchPositions(content)
+			copy(content[at[6]+inLeaderEpoch:][:4], content[at[4]+inLeaderEpoch:])
+		})
+		c.remove(eventsFile(0, commitlog.EpochFile))
+		return c.startAndHeal()
+	})
+}
+
+func TestEpochOfDeletedBatchDamaged(t *testing.T) {
+	example(t, loadEvents(t, 1, 2, 3), stop, func(c *cluster) error {
+		c.start(allNodes...)
+		err := inOrder(c.awaitISR, func() error { return c.deleteRecords(c.topics[0], 20) })
+		c.flipInBatch(eventsSegment(0), 1, inLeaderEpoch, 4)
+		return errors.Join(err, c.mustHeal())
+	})
+}
+
+// The damaged batch seems to lie above the last stable offset, so no fetch would return it.
+func TestDamageMovesBatchPastReadLimit(t *testing.T) {
+	l := load(t, 1, func(c *cluster, _ *loaded) error {
+		events := replicated("events", true, 1)
+		records := slices.Repeat([]acknowledged{{key: "key", value: "<value>"}}, 8)
+		return inOrder(
+			func() error { return c.create(events) }, func() error { return c.initProducer(events) },
+			func() error { return c.append(events, records[:1]) }, func() error { return c.endTransaction(events, true) },
+			func() error { return c.append(events, records) },
+		)
+	})
+	const lowBaseOffset, lowLastOffsetDelta = 7, 26
+	for _, at := range []int{lowBaseOffset, lowLastOffsetDelta} {
+		example(t, l, stop, func(c *cluster) error {
+			c.start(allNodes...)
+			err := inOrder(c.awaitISR, func() error { return c.lead(0) })
+			time.Sleep(20 * time.Second) // The scrubber's first pass is over.
+			c.flipInBatch(eventsSegment(0), 0, at, 4)
+			return errors.Join(err, c.consume(c.topics[0]))
+		})
+	}
+}
