@@ -98,6 +98,7 @@ func routes() map[string]func(*request) error {
 		"POST /console/topics":                    (*request).createTopic,
 		"POST /console/topics/{topic}/delete":     (*request).deleteTopic,
 		"GET /console/topics/{topic}/partitions":  (*request).showPartitions,
+		"POST /console/topics/{topic}/trim":       (*request).deleteRecords,
 		"POST /console/topics/{topic}/partitions": (*request).addPartitions,
 		"GET /console/topics/{topic}/consumers":   (*request).showTopicConsumers,
 		"GET /console/topics/{topic}/settings":    (*request).showTopicSettings,

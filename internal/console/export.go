@@ -92,7 +92,7 @@ type exportedHeader struct {
 }
 
 func exportOf(d *decoder, x *cluster.Record) exportedRecord {
-	key, value := fieldOf(d.key(x)), fieldOf(d.value(x))
+	key, value := fieldOf(d.keys.editable(x)), fieldOf(d.values.editable(x))
 	e := exportedRecord{x.Partition, int64(x.Offset), "", key.Text, key.Format, value.Text, value.Format, []exportedHeader{}}
 	if !x.Timestamp.IsZero() {
 		e.Timestamp = x.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z")

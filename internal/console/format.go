@@ -28,7 +28,7 @@ func templateFuncs() template.FuncMap {
 			return formatNumber(toInt64(n)) + " " + noun + phrase.If(toInt64(n) != 1, "s")
 		},
 		"time": formatTime, "age": formatAge, "name": phrase.Printable, "humanSetting": humanSetting, "tone": toneOf,
-		"lower": strings.ToLower, "join": strings.Join, "hasNode": slices.Contains[[]model.NodeID],
+		"decoders": decoderNames, "lower": strings.ToLower, "join": strings.Join, "hasNode": slices.Contains[[]model.NodeID],
 		"url": withQuery, "topicURL": topicURL, "groupURL": groupURL, "post": postAttributes, "refresh": refreshAttributes,
 		"list": func(items ...any) []any { return items },
 	}

@@ -3,13 +3,15 @@ package console
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"encoding/base64"
 	"errors"
-	"fmt"
 	"math"
+	"net/http"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/produce"
 	"github.com/barnabas-log/barnabas/record"
@@ -20,6 +22,8 @@ type produceTab struct {
 	Key, Value  payloadField
 	Headers     string
 	HasRegistry bool
+	// Original is the record that is being copied, or nil.
+	Original *cluster.Record
 }
 
 type payloadField struct{ Text, Format string }
@@ -31,26 +35,31 @@ func (r *request) showProduce() error {
 		return err
 	}
 	tab := produceTab{HasRegistry: r.opts.Registry != nil}
-	if r.form.Has("offset") {
-		x, err := r.recordAt(t, r.field("partition"), r.field("offset"))
-		if err != nil {
-			return err
-		}
-		d := r.newDecoder()
-		tab.Key, tab.Value = fieldOf(d.key(x)), fieldOf(d.value(x))
-		for _, h := range x.Headers {
-			if h.Key == "__key_schema_id" && tab.Key.Format == "schema" || h.Key == "__value_schema_id" && tab.Value.Format == "schema" {
-				continue // The copy gets the id of the latest schema, in its first bytes.
-			}
-			line := h.Key + "=" + string(h.Value)
-			if h.Value == nil || strings.Contains(h.Key, "=") || strings.ContainsAny(line, "\r\n") || !rawPayload([]byte(line)).isText() {
-				r.warn("A header is left out", fmt.Errorf("%q is not a line of text. To keep it, resend the record unchanged", h.Key))
-				continue
-			}
-			tab.Headers += line + "\n"
-		}
+	original, err := r.original("partition", "offset")
+	if err != nil {
+		return err
+	}
+	if original != nil {
+		tab.Original, tab.Headers = original.Record, r.headerLines(original)
+		tab.Key, tab.Value = original.key.payloadField, original.value.payloadField
+	} else if tab.HasRegistry {
+		tab.Key.Format, tab.Value.Format = r.defaultFormat(t.Name+"-key"), r.defaultFormat(t.Name+"-value")
 	}
 	return r.showForm("produce", t.Name+": produce", topicPage[produceTab]{t, tab})
+}
+
+// defaultFormat returns the format with which an empty form starts.
+func (r *request) defaultFormat(subject string) string {
+	ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
+	defer cancel()
+	err := r.opts.Registry(r.caller).Do(ctx, http.MethodGet, serde.Path("subjects", subject, "versions", "latest"), nil, new(serde.Schema))
+	if err == nil {
+		return "schema"
+	}
+	if e, ok := errors.AsType[*serde.ResponseError](err); !ok || e.Status != http.StatusNotFound && e.Status != http.StatusForbidden {
+		r.warn("Cannot tell whether the subject "+subject+" has a schema", err)
+	}
+	return "text"
 }
 
 // fieldOf returns p as a form field, in a format that yields the same payload when the form is submitted.
@@ -58,7 +67,7 @@ func fieldOf(p payload) payloadField {
 	switch {
 	case p.bytes == nil:
 		return payloadField{Format: "null"}
-	case p.isDecoded:
+	case p.decodedAs == "schema":
 		return payloadField{string(p.bytes), "schema"}
 	case p.isText() && !bytes.ContainsRune(p.bytes, '\r'):
 		return payloadField{string(p.bytes), "text"}
@@ -68,8 +77,12 @@ func fieldOf(p payload) payloadField {
 
 func (r *request) produceRecord() error {
 	topic := r.http.PathValue("topic")
-	key, err1 := r.encodeField(topic, "key")
-	value, err2 := r.encodeField(topic, "value")
+	original, err := r.original("original-partition", "original-offset")
+	if err != nil {
+		return err
+	}
+	key, err1 := r.encodeField(topic, "key", original)
+	value, err2 := r.encodeField(topic, "value", original)
 	headers, err3 := parseHeaders(r.form.Get("headers"))
 	partition, err4 := r.number("partition", produce.AnyPartition, math.MaxInt32)
 	if err := cmp.Or(err1, err2, err3, err4); err != nil {
@@ -78,9 +91,11 @@ func (r *request) produceRecord() error {
 	if len(key) == 0 { // Otherwise all records without a key would go to one partition.
 		key = nil
 	}
-	send := func() error {
-		return r.send(cluster.Record{Topic: topic, Partition: int32(partition), Key: key, Value: value, Headers: headers})
+	x := cluster.Record{Topic: topic, Partition: int32(partition), Key: key, Value: value, Headers: headers}
+	if original != nil {
+		r.completeCopy(&x, original)
 	}
+	send := func() error { return r.send(x) }
 	if value != nil {
 		return send()
 	}
@@ -88,9 +103,9 @@ func (r *request) produceRecord() error {
 	return r.confirm(confirmation{Title: "Send a tombstone?", Button: "Send tombstone", Effects: effects}, send)
 }
 
-// encodeField returns the bytes of the form's key or value.
-func (r *request) encodeField(topic, name string) ([]byte, error) {
-	format, err := r.choice(name+"-format", "text", "base64", "schema", "null")
+// encodeField returns the bytes of the form's key or value. original may be nil.
+func (r *request) encodeField(topic, name string, original *original) ([]byte, error) {
+	format, err := r.choice(name+"-format", "text", "base64", "schema", "null", originalFormat)
 	text := strings.ReplaceAll(r.form.Get(name), "\r\n", "\n") // Browsers send every line break as CRLF.
 	var encoded []byte
 	switch {
@@ -98,6 +113,9 @@ func (r *request) encodeField(topic, name string) ([]byte, error) {
 		return nil, err
 	case format == "null" && text != "":
 		err = errors.New("it must be empty to be null")
+	case format == originalFormat:
+		encoded, err = r.encodeLike(original, name, text)
+	case format == "schema" && name == "key" && text == "": // The form starts with this format if the keys have a subject.
 	case format == "text":
 		encoded = append([]byte{}, text...)
 	case format == "base64":

@@ -79,12 +79,19 @@ func (r *request) showRecord() error {
 	if err != nil {
 		return err
 	}
-	d := r.newDecoder()
-	tab := recordTab{Record: x, Key: d.key(x).fullText(maxShownBytes), Value: d.value(x).fullText(maxShownBytes)}
+	d, err := r.newDecoder()
+	if err != nil {
+		return err
+	}
+	tab := recordTab{Record: x, Key: d.keys.display(x).fullText(maxShownBytes), Value: d.values.display(x).fullText(maxShownBytes)}
 	for _, h := range x.Headers[:min(len(x.Headers), maxShownHeaders)] {
 		tab.Headers = append(tab.Headers, headerRow{rawPayload([]byte(h.Key)).text(previewBytes), rawPayload(h.Value).text(10 * previewBytes)})
 	}
-	return r.show("record", fmt.Sprintf("%s-%d at %d", t.Name, x.Partition, x.Offset), topicPage[recordTab]{t, tab})
+	block := "layout"
+	if r.field("inline") != "" {
+		block = "expanded"
+	}
+	return r.showBlock("record", block, fmt.Sprintf("%s-%d at %d", t.Name, x.Partition, x.Offset), topicPage[recordTab]{t, tab})
 }
 
 // downloadRecord sends the stored bytes of a key or value.

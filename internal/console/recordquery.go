@@ -24,6 +24,8 @@ type recordQuery struct {
 	// from is newest, oldest, offset, time or live.
 	from    string
 	decoder *decoder
+	// undecoded is set if a record did not match, but might have with a schema that could not be looked up.
+	undecoded bool
 	// match is nil if there is no search text.
 	match func(*cluster.Record) bool
 }
@@ -33,11 +35,12 @@ func (r *request) recordQuery() (*recordQuery, error) {
 	from, err2 := r.choice("from", "newest", "oldest", "offset", "time", "live")
 	in, err3 := r.choice("in", "all", "key", "value", "headers")
 	partition, err4 := r.number("partition", -1, math.MaxInt32)
-	if err := cmp.Or(err1, err2, err3, err4); err != nil {
+	d, err5 := r.newDecoder()
+	if err := cmp.Or(err1, err2, err3, err4, err5); err != nil {
 		return nil, err
 	}
 	q := &recordQuery{
-		Source: browse.Source{Cluster: r.caller.Cluster(), Topic: t.Name}, topic: t, partitions: partitionsOf(t.Topic), from: from, decoder: r.newDecoder(),
+		Source: browse.Source{Cluster: r.caller.Cluster(), Topic: t.Name}, topic: t, partitions: partitionsOf(t.Topic), from: from, decoder: d,
 	}
 	if partition >= int64(len(q.partitions)) {
 		return nil, badInput("topic %s has no partition %d", t.Name, partition)
@@ -48,17 +51,26 @@ func (r *request) recordQuery() (*recordQuery, error) {
 		q.Isolation = consume.ReadCommitted
 	}
 	if text := r.form.Get("q"); text != "" {
-		q.match = q.decoder.matcher(browse.NewSearch(text), in)
+		q.match = q.matcher(browse.NewSearch(text), in)
 	}
 	return q, nil
 }
 
-// matcher searches the decoded form of keys and values that have a schema, and otherwise their bytes.
-func (d *decoder) matcher(s *browse.Search, in string) func(*cluster.Record) bool {
+// matcher searches the decoded form of keys and values, or else their bytes.
+func (q *recordQuery) matcher(s *browse.Search, in string) func(*cluster.Record) bool {
 	inKey, inValue, inHeaders := in == "all" || in == "key", in == "all" || in == "value", in == "all" || in == "headers"
 	return func(x *cluster.Record) bool {
-		return inKey && s.In(d.key(x).bytes) || inValue && s.In(d.value(x).bytes) ||
+		var key, value payload
+		if inKey {
+			key = q.decoder.keys.display(x)
+		}
+		if inValue {
+			value = q.decoder.values.display(x)
+		}
+		matches := s.In(key.bytes) || s.In(value.bytes) ||
 			inHeaders && slices.ContainsFunc(x.Headers, func(h record.Header) bool { return s.In([]byte(h.Key)) || s.In(h.Value) })
+		q.undecoded = q.undecoded || !matches && (key.mayHaveSchema || value.mayHaveSchema)
+		return matches
 	}
 }
 

@@ -37,6 +37,8 @@ type recordsTab struct {
 	Wanted int
 	// Scanned counts the records examined in all steps of a search so far. Left counts the offsets that remain.
 	Scanned, Left int64
+	// Undecoded is set if any step of a search may have missed a match for lack of a schema.
+	Undecoded bool
 	// Skipped counts the offsets that the live tail has passed over to keep up.
 	Skipped int64
 	// IsEmptyTopic distinguishes a topic without records from a search without matches.
@@ -47,7 +49,8 @@ func (r *request) readRecords(q *recordQuery, ranges []browse.Range, limit int, 
 	return browse.Read(r.ctx, browse.Query[recordRow]{
 		Source: q.Source, Ranges: ranges, NewestFirst: q.from == "newest" || q.from == "live", Limit: limit, Budget: budget, Match: q.match,
 		Convert: func(x *cluster.Record) recordRow {
-			return recordRow{x.Partition, x.Offset, x.Timestamp, q.decoder.key(x).text(previewBytes), q.decoder.value(x).text(previewBytes), len(x.Headers)}
+			key, value := q.decoder.keys.display(x), q.decoder.values.display(x)
+			return recordRow{x.Partition, x.Offset, x.Timestamp, key.text(previewBytes), value.text(previewBytes), len(x.Headers)}
 		},
 	})
 }
@@ -76,7 +79,7 @@ func (r *request) showRecordPage(block string, budget time.Duration) error {
 	}
 	tab := recordsTab{
 		From: q.from, Rows: page.Records, Position: formatRanges(page.Rest), Wanted: max(int(wanted)-len(page.Records), 0),
-		Scanned: scanned + page.Scanned, Left: totalLen(page.Rest),
+		Scanned: scanned + page.Scanned, Left: totalLen(page.Rest), Undecoded: q.undecoded || r.field("undecoded") == "true",
 		IsEmptyTopic: totalLen(ranges) == 0 && q.from != "offset" && q.from != "time" && len(r.warnings) == 0,
 	}
 	if q.from == "live" {

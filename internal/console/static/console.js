@@ -1,4 +1,4 @@
-// What the pages need besides htmx: the dialog, the controls of search and live tail, and keyboard shortcuts.
+// What the pages need besides htmx: the dialog, the controls of search and live tail, the details of records, and keyboard shortcuts.
 "use strict";
 
 /**
@@ -43,6 +43,38 @@
     for (const row of [...document.querySelectorAll("#records > tr")].slice(maxTailRows)) row.remove();
   });
 
+  /** @type {(button: Element) => Element | null} */
+  const detailsOf = (button) => {
+    const next = button.closest("tr")?.nextElementSibling;
+    return next?.matches(".expanded") ? next : null;
+  };
+
+  // The button that loads a record's details also closes them.
+  onHtmx("htmx:before:request", (ctx, event) => {
+    const details = ctx.sourceElement.matches(".expand") && detailsOf(ctx.sourceElement);
+    if (!details) return;
+    event.preventDefault();
+    details.remove();
+  });
+
+  /** Splitting at this pattern puts strings and literals at the odd indexes. A name includes its colon. */
+  const jsonToken = /("(?:[^"\\]|\\.)*"?:?|-?\d[\d.eE+-]*|true|false|null)/;
+
+  const decorateRecords = () => {
+    for (const button of document.querySelectorAll(".expand")) button.setAttribute("aria-expanded", String(detailsOf(button) !== null));
+    for (const block of document.querySelectorAll("pre[data-json]")) {
+      const parts = document.createDocumentFragment();
+      (block.textContent ?? "").split(jsonToken).forEach((textContent, i) => {
+        const className = textContent.endsWith(":") ? "json-name" : textContent.startsWith('"') ? "json-string" : "json-literal";
+        parts.append(i % 2 ? Object.assign(document.createElement("span"), { className, textContent }) : textContent);
+      });
+      block.removeAttribute("data-json");
+      block.replaceChildren(parts);
+    }
+  };
+  decorateRecords();
+  for (const rows of document.querySelectorAll("#records")) new MutationObserver(decorateRecords).observe(rows, { childList: true });
+
   new MutationObserver(() => {
     if (!dialog.firstElementChild) return;
     if (!dialog.open) dialog.showModal();
@@ -71,8 +103,8 @@
       target.closest("tr")?.dispatchEvent(new CustomEvent("htmx:abort"));
     } else if (target.id === "pause") {
       togglePause(target);
-    } else if (!target.closest("a") && getSelection()?.isCollapsed) {
-      target.closest("tr.record")?.querySelector("a")?.click();
+    } else if (!target.closest("a, button") && getSelection()?.isCollapsed) {
+      target.closest("tr.record")?.querySelector("button")?.click();
     }
   });
 

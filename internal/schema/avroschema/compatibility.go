@@ -44,7 +44,7 @@ func (r *resolver) resolve(reader, writer *Schema) (problems []problem) {
 		if isPromotion(writer.kind, reader.kind) {
 			return nil
 		}
-		return []problem{{"TYPE_MISMATCH", "", fmt.Sprintf("%s cannot be read as %s", writer.typeName(), reader.typeName())}}
+		return []problem{{"TYPE_MISMATCH", "", fmt.Sprintf("%s cannot be read as %s", writer.TypeName(), reader.TypeName())}}
 	case reader.element != nil:
 		return below(elementKey(reader.kind), r.resolve(reader.element, writer.element))
 	case !namesMatch(reader, writer):
@@ -83,7 +83,7 @@ func (r *resolver) resolveBranch(union, writer *Schema) []problem {
 	if closest != nil {
 		return closest
 	}
-	return []problem{{"MISSING_UNION_BRANCH", "", fmt.Sprintf("the reader's union has no branch for %s", writer.typeName())}}
+	return []problem{{"MISSING_UNION_BRANCH", "", fmt.Sprintf("the reader's union has no branch for %s", writer.TypeName())}}
 }
 
 func resolveSymbols(reader, writer *Schema) []problem {

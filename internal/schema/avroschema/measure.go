@@ -221,7 +221,7 @@ func (m *meter) jsonUnion(s *Schema, value any) {
 	}
 	for _, branch := range s.branches {
 		m.charge(1)
-		if len(object) == 1 && (object[0].Name == branch.name.simple || object[0].Name == branch.typeName()) {
+		if len(object) == 1 && (object[0].Name == branch.name.simple || object[0].Name == branch.TypeName()) {
 			m.json(branch, object[0].Value)
 		}
 		if isArray && branch.kind == "array" || isObject && (branch.kind == "map" || branch.kind == "record" && m.mayStart(branch, object)) {

@@ -64,8 +64,8 @@ func isPrimitive(kind string) bool {
 
 func (s *Schema) isNamed() bool { return s.name.simple != "" }
 
-// typeName returns the name by which a union tells its branches apart.
-func (s *Schema) typeName() string {
+// TypeName returns the name by which a union tells its branches apart.
+func (s *Schema) TypeName() string {
 	if s.isNamed() {
 		return s.name.String()
 	}
@@ -139,10 +139,10 @@ func (p *parser) parseUnion(branches []any, space string) (*Schema, error) {
 			return nil, err
 		case branch.kind == "union":
 			return nil, errors.New("a union cannot directly contain another union")
-		case seen[branch.typeName()]:
-			return nil, fmt.Errorf("a union contains %s twice", branch.typeName())
+		case seen[branch.TypeName()]:
+			return nil, fmt.Errorf("a union contains %s twice", branch.TypeName())
 		}
-		s.branches, seen[branch.typeName()] = append(s.branches, branch), true
+		s.branches, seen[branch.TypeName()] = append(s.branches, branch), true
 	}
 	return s, nil
 }

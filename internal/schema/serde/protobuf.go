@@ -77,14 +77,18 @@ func (p protobuf) toJSON(data []byte) ([]byte, error) {
 }
 
 func (p protobuf) fromJSON(text []byte) ([]byte, error) {
+	return p.appendMessage([]byte{0}, p.file.Messages().Get(0), text)
+}
+
+func (p protobuf) appendMessage(dst []byte, kind protoreflect.MessageDescriptor, text []byte) ([]byte, error) {
 	if _, err := countJSON(text); err != nil {
 		return nil, err
 	}
-	m := dynamicpb.NewMessage(p.file.Messages().Get(0))
+	m := dynamicpb.NewMessage(kind)
 	if err := (protojson.UnmarshalOptions{Resolver: p.types}).Unmarshal(text, m); err != nil {
 		return nil, err
 	}
-	return proto.MarshalOptions{}.MarshalAppend([]byte{0}, m)
+	return proto.MarshalOptions{}.MarshalAppend(dst, m)
 }
 
 // message reads the message indexes: a count, an index into the file's messages, an index into that message's

@@ -92,7 +92,7 @@ func (r *Registry) Decode(ctx context.Context, value []byte) ([]byte, error) {
 func (r *Registry) DecodePayload(ctx context.Context, p Payload) ([]byte, error) {
 	id, data, ok := p.Split()
 	if !ok {
-		return nil, errors.New("it names no schema")
+		return nil, errNoSchema
 	}
 	c, err := r.codec(ctx, cacheKey{id, p.Subject()})
 	if err != nil {

@@ -104,6 +104,14 @@ const tasks = (page, problems) => {
       assert.match(await fs.readFile(await download.path(), "utf8"), /^partition,.*\r\n.*order-7123.*\r\n$/);
       await rows.locator(".value").click();
       await see('"customer": "klamm"');
+      await page.locator(".expanded .json-string", { hasText: "klamm" }).first().waitFor();
+      await check("record-expanded");
+      await rows.getByRole("button", { expanded: true }).press("Enter");
+      await page.locator(".expanded").waitFor({ state: "detached" });
+      await rows.getByRole("button", { expanded: false }).click();
+      await page.locator(".expanded").waitFor();
+      await rows.getByRole("link").click();
+      await see("Edit a copy");
       await check("record");
       await open("/topics/orders?from=live");
       await rows.nth(55).waitFor();
@@ -159,7 +167,6 @@ const tasks = (page, problems) => {
       await check("schema");
       await open("/topics/payments/produce");
       await fill("value", '{"cents": 1250, "currency": "CZK"}');
-      await choose("value-format", "schema");
       await check("produce");
       await press("Send");
       await see('"cents": 1250');
