@@ -59,6 +59,7 @@ type Broker struct {
 
 	ProducerExpiration      time.Duration
 	ProducerExpirationCheck time.Duration
+	ProducerStateBytes      int64 // producer.state.memory.max.bytes, or a sixteenth of the memory
 
 	FirstTask            time.Duration // log.initial.task.delay.ms
 	RetentionCheck       time.Duration
@@ -291,6 +292,9 @@ func (b *Broker) fillNumbers() {
 func (b *Broker) fillTimes() {
 	b.ConnectionsMaxIdle = b.millis("connections.max.idle.ms")
 	b.ProducerExpiration = b.millis("producer.id.expiration.ms")
+	if b.ProducerStateBytes = b.int("producer.state.memory.max.bytes"); b.ProducerStateBytes < 0 {
+		b.ProducerStateBytes = b.memoryBytes / 16
+	}
 	b.ProducerExpirationCheck = b.millis("producer.id.expiration.check.interval.ms")
 	b.RetentionCheck = b.millis("log.retention.check.interval.ms")
 	b.FirstTask = b.millis("log.initial.task.delay.ms")

@@ -419,6 +419,8 @@ func moreBrokerRows() []row {
 			"When writes with acks=all are acknowledged: after fsync (fsync), or once they are in the page cache (os)."},
 		{"replication.mode", String, "isr", oneOf("isr", "chain"), ours, works,
 			"How followers replicate: all from the leader (isr), or each from its predecessor (chain), so that the leader sends each record once for any replication factor."},
+		{"producer.state.memory.max.bytes", Long, "-1", atLeast(-1), readOnly | ours, works,
+			"Approximate memory limit for the producer ids of all partitions; -1 means a sixteenth of the memory. Above it, idle ones expire early."},
 		{"coordinator.memory.max.bytes", Long, "-1", nil, readOnly | ours, works,
 			"Approximate memory limit for groups, committed offsets and transactional ids together; -1 means an eighth of the memory. At 80 percent new ones are rejected. The rest lets existing ones grow, and they keep working at the limit."},
 		{"leader.replication.throttled.rate", Long, "9223372036854775807", atLeast(0), internal, works,

@@ -33,6 +33,7 @@ func TestDefaults(t *testing.T) {
 		ListenerLimits: map[string]ListenerLimits{"PLAINTEXT": {1<<31 - 1, 1<<31 - 1}},
 		QuotaSamples:   11, QuotaSample: time.Second, MutationSamples: 11, MutationSample: time.Second,
 		TelemetryMaxBytes: 1 << 20, LogFormat: "text", LogLevels: "info",
+		ProducerStateBytes: 512 << 20,
 		ProducerExpiration: 24 * time.Hour, ProducerExpirationCheck: 10 * time.Minute, RetentionCheck: 5 * time.Minute,
 		FirstTask: 30 * time.Second, FlushCheck: 1<<63 - 1, RecoveryCheckpoint: time.Minute, StartCheckpoint: time.Minute, WatermarkCheckpoint: 5 * time.Second,
 		LogDirFailureTimeout: 30 * time.Second, LogDirStallTimeout: 5 * time.Second, RecoveryThreads: 2, HTTPListen: "127.0.0.1:9644",

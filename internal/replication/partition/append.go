@@ -173,6 +173,7 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 
 // afterAppendLocked updates counters, waiters and replication state after an append.
 func (p *Partition) afterAppendLocked(end model.Offset, bytes, records int64, now time.Time, w *wakeList) {
+	p.countProducersLocked()
 	p.mu.appended += bytes
 	p.mu.uncommitted.add(end, bytes)
 	p.lastAppend.Store(now.UnixNano())

@@ -57,6 +57,8 @@ type Options struct {
 	Config *config.Topic
 	// ProducerExpiry is how long the state of an idle producer is kept (producer.id.expiration.ms).
 	ProducerExpiry time.Duration
+	// ProducerBudget is shared by the partitions of a node, or nil.
+	ProducerBudget *ProducerBudget
 	// MaxLag is how long a follower may lag and stay in the ISR (replica.lag.time.max.ms).
 	MaxLag time.Duration
 	// Unverified disables transaction verification. See SetUnverified.
@@ -96,6 +98,8 @@ type Partition struct {
 	lastAppend atomic.Int64
 	eviction   eviction
 
+	producerBudget *ProducerBudget
+
 	mu struct {
 		lockorder.Mutex[lockorder.Partition]
 		producers *producerstate.State
@@ -123,6 +127,8 @@ type Partition struct {
 		// flush.ms with durability=os.
 		unflushed   int64
 		unflushedAt time.Time
+		// countedProducers is the number of producers when the budget was last charged.
+		countedProducers int
 		// catchUps are the followers for which the cleaner keeps tombstones.
 		catchUps map[model.NodeID]catchUp
 	}
@@ -130,7 +136,7 @@ type Partition struct {
 
 // Open opens the log and rebuilds the producer state. The partition has no role until Assign is called.
 func Open(o Options) (*Partition, error) {
-	p := &Partition{ID: o.ID, name: o.ID.String(), self: o.Self, maxLag: o.MaxLag}
+	p := &Partition{ID: o.ID, name: o.ID.String(), self: o.Self, maxLag: o.MaxLag, producerBudget: o.ProducerBudget}
 	p.SetProducerExpiry(o.ProducerExpiry)
 	p.SetUnverified(o.Unverified)
 	p.config.Store(o.Config)
@@ -146,6 +152,7 @@ func Open(o Options) (*Partition, error) {
 	}
 	p.mu.integrity.verified, p.mu.integrity.doubt = o.Verified, log.Doubt() // The replay may have added a doubt.
 	p.mu.integrity.publish()
+	p.admitLoadedProducersLocked()
 	p.mu.alignedEpoch, p.mu.start.durable = model.NoEpoch, log.LogStart()
 	p.mu.replica = isr.New(o.Self, p.settings(o.Config), max(log.Start(), min(o.HighWatermark, log.End())))
 	return p, nil

@@ -136,7 +136,7 @@ func (d *disk) partitionOptions(p model.Partition, cfg *config.Topic, log commit
 	return partition.Options{
 		FS: d.dir.FS(), Dir: d.dir.LogPath(p.String()), ID: p, Self: r.opts.Self,
 		Log: log, Config: cfg, ProducerExpiry: r.config.Load().ProducerExpiration, MaxLag: r.config.Load().Cluster.Lag,
-		Unverified: !r.config.Load().Coordinators.Txn.Verify, Disk: d,
+		Unverified: !r.config.Load().Coordinators.Txn.Verify, Disk: d, ProducerBudget: r.producers,
 	}
 }
 

@@ -81,6 +81,7 @@ type Options struct {
 type Replicas struct {
 	opts         Options
 	disks        []*disk
+	producers    *partition.ProducerBudget
 	stats        Stats
 	config       atomic.Pointer[config.Broker]
 	topicConfigs atomic.Pointer[topicConfigCache]
@@ -129,6 +130,7 @@ type replica struct {
 func Open(o Options, image *metadata.Image) (*Replicas, error) {
 	r := &Replicas{opts: o, reportWake: make(chan struct{}, 1), published: make(chan *metadata.Image, 1)}
 	r.config.Store(o.Config)
+	r.producers = partition.NewProducerBudget(o.Config.ProducerStateBytes)
 	r.image.Store(image)
 	r.hasReports.Store(true) // A missing log gets no assignment that would trigger its report.
 	r.mu.parts, r.mu.deferred = map[model.Partition]*replica{}, map[model.Partition]*deferredLog{}
@@ -622,6 +624,7 @@ func (r *Replicas) Run(ctx context.Context) {
 		all.Go(func() { d.trimmer.run(ctx) })
 	}
 	all.Go(r.openAllDeferred)
+	all.Go(func() { r.limitProducers(ctx) })
 	all.Go(func() { r.runDirReporter(ctx) })
 	all.Go(func() { r.runAppliedWriter(ctx) })
 	all.Go(func() { r.cleaner.run(ctx) })

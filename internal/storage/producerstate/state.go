@@ -3,6 +3,7 @@ package producerstate
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"time"
 
@@ -136,6 +137,7 @@ func (p *producer) setEpoch(epoch int16) {
 type State struct {
 	max       int
 	producers map[model.ProducerID]*producer
+	peak      int // The most entries that the map has had.
 	// oldest and newest are the ends of the list. oldest is evicted first.
 	oldest, newest *producer
 	open           []txn // the open transactions, sorted by first offset
@@ -337,10 +339,11 @@ func (s *State) touch(id model.ProducerID) *producer {
 	p := s.producers[id]
 	if p == nil {
 		if len(s.producers) >= s.max {
-			s.evictOldest()
+			s.EvictDownTo(s.max - 1)
 		}
 		p = &producer{id: id, txnFirst: model.NoOffset, epoch: noEpoch, coordinatorEpoch: -1, lastTimestamp: record.NoTimestamp}
 		s.producers[id] = p
+		s.peak = max(s.peak, len(s.producers))
 	} else {
 		s.unlink(p)
 	}
@@ -372,12 +375,23 @@ func (s *State) remove(p *producer) {
 	delete(s.producers, p.id)
 }
 
-func (s *State) evictOldest() {
-	for p := s.oldest; p != nil; p = p.newer {
+// EvictDownTo removes the least recently active producers until keep are left, and returns how many it removed. Producers with an
+// open transaction stay.
+func (s *State) EvictDownTo(keep int) (evicted int) {
+	for p := s.oldest; p != nil && len(s.producers) > keep; p = p.newer {
 		if p.txnFirst == model.NoOffset {
 			s.remove(p)
-			return
+			evicted++
 		}
+	}
+	s.shrink()
+	return evicted
+}
+
+// shrink replaces a map that is mostly empty, because a Go map never returns its memory.
+func (s *State) shrink() {
+	if len(s.producers) < s.peak/2 {
+		s.producers, s.peak = maps.Collect(maps.All(s.producers)), len(s.producers)
 	}
 }
 
@@ -394,6 +408,7 @@ func (s *State) Expire(now time.Time, after time.Duration) int {
 		}
 		p = newer
 	}
+	s.shrink()
 	s.expireVerifying(limit)
 	return n
 }

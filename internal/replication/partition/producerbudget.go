@@ -1,0 +1,94 @@
+package partition
+
+import (
+	"slices"
+	"sync/atomic"
+)
+
+const (
+	// producerBytes is the approximate memory of one producer's state in one partition.
+	producerBytes = 256
+	// minProducers is how many producers a partition keeps regardless of the budget. The most recent ones may have requests in
+	// flight, whose retries would be appended twice.
+	minProducers = 100
+	// maxLoadedProducers is how many a partition keeps if it is opened while the budget is exceeded. Snapshots still have the
+	// producers that were evicted after they were written, so together they may far exceed the budget.
+	maxLoadedProducers = 1000
+)
+
+// ProducerBudget limits the producer state of a node's partitions together. It is safe for concurrent use.
+type ProducerBudget struct {
+	limit int64
+	// counted is the result of the last Enforce plus the producers added since. Removals need not be reported.
+	counted  atomic.Int64
+	exceeded chan struct{}
+}
+
+// NewProducerBudget returns a budget of about that many bytes.
+func NewProducerBudget(bytes int64) *ProducerBudget {
+	return &ProducerBudget{limit: bytes / producerBytes, exceeded: make(chan struct{}, 1)}
+}
+
+// Exceeded receives a value when Enforce should be called.
+func (b *ProducerBudget) Exceeded() <-chan struct{} { return b.exceeded }
+
+// Enforce evicts producers if the partitions exceed the budget. It takes them from the partitions that have the most, so that a
+// client that leaks producer ids does not affect other topics. largest is one of those.
+func (b *ProducerBudget) Enforce(all []*Partition) (evicted int, largest *Partition) {
+	b.counted.Store(0)
+	counts, total := make([]int, len(all)), int64(0)
+	for i, p := range all {
+		p.mu.Lock()
+		counts[i] = p.mu.producers.Len()
+		p.mu.Unlock()
+		total += int64(counts[i])
+	}
+	if total > b.limit {
+		largest = all[slices.Index(counts, slices.Max(counts))]
+		keep := max(minProducers, fairShare(counts, int(b.limit-b.limit/10))) // The margin keeps the next call away for a while.
+		for i, p := range all {
+			if counts[i] > keep {
+				evicted += p.evictProducers(keep)
+			}
+		}
+	}
+	b.counted.Add(total - int64(evicted))
+	return evicted, largest
+}
+
+// fairShare returns the highest cap under which counts add up to at most total. They must exceed it.
+func fairShare(counts []int, total int) (share int) {
+	for i, n := range slices.Sorted(slices.Values(counts)) {
+		if share = total / (len(counts) - i); n > share {
+			break
+		}
+		total -= n
+	}
+	return share
+}
+
+func (p *Partition) evictProducers(keep int) int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	defer p.countProducersLocked()
+	return p.mu.producers.EvictDownTo(keep)
+}
+
+// countProducersLocked charges the budget for the producers that were added since the last call.
+func (p *Partition) countProducersLocked() {
+	b, added := p.producerBudget, p.mu.producers.Len()-p.mu.countedProducers
+	if p.mu.countedProducers += added; b != nil && added > 0 && b.counted.Add(int64(added)) > b.limit {
+		select {
+		case b.exceeded <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// admitLoadedProducersLocked charges the budget for a partition that is being opened.
+func (p *Partition) admitLoadedProducersLocked() {
+	if b := p.producerBudget; b != nil && b.counted.Load() > b.limit {
+		p.mu.producers.EvictDownTo(maxLoadedProducers)
+	}
+	p.countProducersLocked()
+}
