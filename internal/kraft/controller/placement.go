@@ -18,6 +18,7 @@ type placer struct {
 	racks   []rack
 	live    int
 	ordinal int // The ordinal of the next partition to place.
+	placed  int // The partitions that this placer has placed.
 	round   int // The round of the last shuffle.
 }
 
@@ -64,10 +65,11 @@ func (p *placer) shuffle(round int) {
 // next places one partition. replicationFactor must not exceed the number of brokers.
 func (p *placer) next(replicationFactor int) []model.NodeID {
 	turn := p.ordinal % p.live
-	if round := p.ordinal / p.live; round != p.round {
+	// A topic may begin in the middle of a round. Every broker leads one of its partitions before the order changes.
+	if round := p.ordinal / p.live; round != p.round && p.placed%p.live == 0 {
 		p.shuffle(round)
 	}
-	p.ordinal++
+	p.ordinal, p.placed = p.ordinal+1, p.placed+1
 	queues, first := make([][]model.NodeID, len(p.racks)), -1
 	for i := range queues {
 		r := p.racks[(turn+i)%len(p.racks)]

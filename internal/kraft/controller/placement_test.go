@@ -62,6 +62,21 @@ func TestPlacement(t *testing.T) {
 	f("aBC", 3, 60, 60)
 }
 
+// A topic's leaders are balanced however many partitions the cluster already has.
+func TestPlacementBalancesEachTopic(t *testing.T) {
+	for _, racks := range []string{"aaa", "abc", "aaaaa", "aabbcc"} {
+		for existing := range 60 {
+			p, leaders := newPlacer(brokersInRacks(racks), existing), map[model.NodeID]int{}
+			for i := range 3 * len(racks) {
+				leader := p.next(3)[0]
+				if leaders[leader]++; leaders[leader] > i/len(racks)+1 {
+					t.Fatalf("%s with %d partitions: the leaders of a new topic are %v", racks, existing, leaders)
+				}
+			}
+		}
+	}
+}
+
 // The partitions that a failed broker led fail over evenly to the other brokers.
 func TestPlacementSpreadsFailover(t *testing.T) {
 	p := newPlacer(brokersInRacks("aaaa"), 0)
