@@ -327,6 +327,10 @@ func (r Rules) checkConfig(image *metadata.Image, of metadata.Resource, before, 
 			return &config.InvalidError{Message: "Broker-level min.insync.replicas cannot be altered while ELR is enabled."}
 		case key == minISR && of.Type == metadata.ResourceBroker && isELREnabled(image) && !set:
 			return &config.InvalidError{Message: "Cluster-level min.insync.replicas cannot be removed while ELR is enabled."}
+		case key == "cordoned.log.dirs" && of.Type == metadata.ResourceBroker && set && image.Feature(metadata.MetadataVersion) < cordonLevel:
+			return &config.InvalidError{
+				Message: "The cordoned.log.dirs configuration value cannot be set because it requires metadata.version >= 4.3-IV0",
+			}
 		case key == deletionProtection && of.Type == metadata.ResourceBroker && of.Name != "" && set: // It would lapse when the controller changes.
 			return &config.InvalidError{Message: "deletion.protection cannot be set for one broker: set it for the cluster or for a topic."}
 		case set && len(value) > maxValueLength:

@@ -12,6 +12,7 @@ const (
 	scramLevel                = 11 // 3.5-IV2
 	tokenLevel                = 14 // 3.6-IV2
 	elrLevel                  = 23 // 4.0-IV1
+	cordonLevel               = 30 // 4.3-IV0
 	cidrACLLevel              = 32 // 4.4-IV1
 	unregisterControllerLevel = 33 // 4.4-IV2
 )

@@ -57,6 +57,10 @@ func TestOperationsRequireMinimumMetadataVersion(t *testing.T) {
 			_, err := r.UpdateFeatures(image, []FeatureUpdate{{ELRVersion, 1, Upgrade}})
 			return err
 		},
+		30: func(r Rules, image *metadata.Image) error {
+			broker := metadata.Resource{Type: metadata.ResourceBroker, Name: "1"}
+			return r.checkConfig(image, broker, nil, map[string]string{"cordoned.log.dirs": "*"}, []string{"cordoned.log.dirs"})
+		},
 		32: func(r Rules, image *metadata.Image) error {
 			rule := acl.Binding{Type: acl.Topic, Pattern: acl.Literal, Name: "a", Principal: "User:a", Host: "10.0.0.0/8", Operation: acl.Read, Permission: acl.Allow}
 			_, errs, _ := CreateACLs(image, []acl.Binding{rule}, r.Random)

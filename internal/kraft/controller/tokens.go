@@ -63,15 +63,19 @@ func removedToken(id string) metadata.Record {
 // default renewal interval or immediate expiry, respectively.
 func ChangeToken(image *metadata.Image, id, by string, renew bool, d time.Duration, l TokenLifetime, now time.Time) ([]metadata.Record, int64, error) {
 	old := image.Token(id)
-	switch {
-	case old == nil:
+	if old == nil {
 		return nil, 0, wire.DelegationTokenNotFound
+	}
+	// Kafka's order of the checks differs between the two requests.
+	switch isExpired := min(old.MaxTimestamp, old.ExpirationTimestamp) < now.UnixMilli(); {
+	case isExpired && renew:
+		return nil, 0, wire.DelegationTokenExpired
 	case !OwnsToken(old, by):
 		return nil, 0, wire.DelegationTokenOwnerMismatch
-	case old.MaxTimestamp < now.UnixMilli() || old.ExpirationTimestamp < now.UnixMilli():
-		return nil, 0, wire.DelegationTokenExpired
 	case d < 0 && !renew:
 		return []metadata.Record{removedToken(id)}, now.UnixMilli(), nil
+	case isExpired:
+		return nil, 0, wire.DelegationTokenExpired
 	case d < 0:
 		d = l.Renewal
 	}

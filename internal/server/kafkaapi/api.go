@@ -86,6 +86,8 @@ type Options struct {
 	// Isolated reports whether this node is isolated: no controller has acknowledged its heartbeats for a session
 	// timeout. Nil means never.
 	Isolated func() bool
+	// Starting is set for the API that serves a node before it has loaded its metadata and opened its partitions.
+	Starting bool
 	// Stalled reports whether a hung disk may be keeping this node's metadata out of date; nil is never.
 	Stalled func() bool
 	// LogDirReport returns what the active controller knows of a broker's log directories, or nil.

@@ -355,6 +355,8 @@ func (f *fetchOp) topic(image *metadata.Image, p *fetchPart) *metadata.Topic {
 // find looks up the local replica, and distinguishes an unknown topic ID from an unknown partition.
 func (f *fetchOp) find(p *fetchPart, t *metadata.Topic) error {
 	switch {
+	case f.session.opts.Starting: // The topic may exist, and a client would take an unknown one for deleted.
+		return ErrNoReplica
 	case t == nil && f.byID():
 		p.missing = true
 		return wire.UnknownTopicID

@@ -168,7 +168,26 @@ func (s *session) topicMetadata(r *wire.MetadataResponse, c *call, q *wire.Metad
 		y.LeaderID, y.LeaderEpoch = int32(leader), int32(p.LeaderEpoch)
 		y.ReplicaNodes, y.IsrNodes = ints(p.Replicas), ints(p.ISR)
 		y.OfflineReplicas = s.offline(t, i)
+		if c.Version == 0 {
+			s.omitUnreachableReplicas(y)
+		}
 	}
+}
+
+// omitUnreachableReplicas is for version 0, whose clients expect every replica to be among the response's brokers.
+func (s *session) omitUnreachableReplicas(p *wire.MetadataResponsePartition) {
+	isUnreachable := func(id int32) bool {
+		b := s.opts.Metadata.Image().Broker(model.NodeID(id))
+		if b == nil || b.Fenced {
+			return true
+		}
+		_, ok := s.address(b)
+		return !ok
+	}
+	if p.ErrorCode == 0 && slices.ContainsFunc(p.ReplicaNodes, isUnreachable) {
+		p.ErrorCode = int16(wire.ReplicaNotAvailable)
+	}
+	p.ReplicaNodes, p.IsrNodes = slices.DeleteFunc(p.ReplicaNodes, isUnreachable), slices.DeleteFunc(p.IsrNodes, isUnreachable)
 }
 
 // leader returns the leader to report for a partition, or an error code.
