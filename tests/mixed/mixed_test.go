@@ -130,6 +130,24 @@ func TestKafkaJoinsBarnabasCluster(t *testing.T) {
 	l.Close()
 }
 
+// A Kafka broker takes the controller's address from the voter set, which a sole voter does not otherwise store.
+func TestKafkaFindsASingleBarnabasController(t *testing.T) {
+	ports, dir := freePorts(t, 3), t.TempDir()
+	listeners := fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", ports[0], ports[1])
+	n := node.Start(t, append(controllerSASL(), listeners)...)
+	format(t, filepath.Join(dir, "data"), awaitNodes(t, []string{n.Addr}, 1))
+	k := startKafka(t, dir, ports[2], strings.Join(append(controllerSASL(),
+		"process.roles=broker", fmt.Sprint("node.id=", joiningNode), fmt.Sprintf("controller.quorum.bootstrap.servers=127.0.0.1:%d", ports[1]),
+		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d", ports[2]), "log.dirs="+filepath.Join(dir, "data"),
+	), "\n"))
+	defer k.Kill()
+	awaitNodes(t, []string{k.Addr}, 2)
+	n.Kill()
+	n.Again()
+	awaitNodes(t, []string{n.Addr}, 2)
+	n.Kill()
+}
+
 // A cluster migrates from Kafka to Barnabas under load: Barnabas nodes join, get replicas and become voters, and the
 // Kafka node leaves.
 func TestMigratesFromKafka(t *testing.T) {

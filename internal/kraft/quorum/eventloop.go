@@ -182,7 +182,7 @@ func (q *Quorum) resignIfOverdue() error {
 // nextDeadline returns the next timer deadline, or the zero time if there is none.
 func (q *Quorum) nextDeadline() time.Time {
 	due := q.raft.NextDeadline()
-	if at := q.votersCheckedAt.Add(voterCheckInterval); !due.IsZero() && at.Before(due) {
+	if at := q.votersCheckedAt.Add(voterCheckInterval); at.Before(due) || due.IsZero() && q.isActive && q.mayServeKafka() {
 		return at
 	}
 	return due

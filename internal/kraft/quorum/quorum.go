@@ -153,6 +153,7 @@ type Quorum struct {
 	isShrinking       bool         // The last voter change of this node removed a voter that has no replacement.
 	preferred         raft.Replica // The preferred next voter, if any.
 	membersReportedAt time.Time    // When members was last updated.
+	membersReported   int          // How many of them were fetching then.
 	votersCheckedAt   time.Time    // When maintainVoters last checked the voter set.
 	inFlight          sync.WaitGroup
 

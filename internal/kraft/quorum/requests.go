@@ -286,6 +286,16 @@ func (q *Quorum) installSnapshot(at raft.Position, b []byte) error {
 	return nil
 }
 
+// mayServeKafka reports whether a replica fetches that has not registered as a Barnabas node. Even a sole voter must then store
+// the voter set, because that is where a Kafka broker looks up the controller's address.
+func (q *Quorum) mayServeKafka() (found bool) {
+	q.raft.Members(func(r raft.Replica, _ raft.Member) {
+		n := q.tracker.Image().Node(r.ID)
+		found = found || r.ID != q.self.ID && (n == nil || !n.Supports(metadata.ControllerVersion))
+	})
+	return found
+}
+
 // maintainVoters maintains the voter set. The leader changes it, and followers ask the leader to add or update them.
 func (q *Quorum) maintainVoters(ctx context.Context) error {
 	now := q.opts.Now()
@@ -295,7 +305,7 @@ func (q *Quorum) maintainVoters(ctx context.Context) error {
 	q.votersCheckedAt = now
 	me := raft.Voter{Replica: q.self, Endpoints: q.endpoints()}
 	if q.isActive {
-		if len(q.raft.Voters()) > 1 && q.raft.IsVoter(q.self) {
+		if (len(q.raft.Voters()) > 1 || q.mayServeKafka()) && q.raft.IsVoter(q.self) {
 			if _, err := q.recordVoterRequest(me); err != nil {
 				return err
 			}

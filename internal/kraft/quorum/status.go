@@ -59,16 +59,25 @@ func (q *Quorum) Status() Status {
 	return s
 }
 
-// memberReportInterval is the minimum interval between updates of the replica progress in Status.
-const memberReportInterval = 500 * time.Millisecond
+// Every fetch updates the replica progress in Status, so the cost is quadratic in the number of replicas. Above maxExactMembers,
+// updates are therefore memberReportInterval apart, unless a replica has begun to fetch.
+const (
+	maxExactMembers      = 16
+	memberReportInterval = 500 * time.Millisecond
+)
 
 // reportMembers publishes the progress of the other replicas.
 func (q *Quorum) reportMembers() {
-	now := q.opts.Now()
-	if now.Sub(q.membersReportedAt) < memberReportInterval {
+	now, fetching := q.opts.Now(), 0
+	q.raft.Members(func(_ raft.Replica, m raft.Member) {
+		if m.End != model.NoOffset && now.Sub(m.LastFetch) <= raft.ObserverSessionTimeout {
+			fetching++
+		}
+	})
+	if fetching > maxExactMembers && fetching == q.membersReported && now.Sub(q.membersReportedAt) < memberReportInterval {
 		return
 	}
-	q.membersReportedAt = now
+	q.membersReportedAt, q.membersReported = now, fetching
 	var list []Member
 	q.raft.Members(func(r raft.Replica, m raft.Member) {
 		list = append(list, Member{ID: r.ID, Directory: r.Directory, End: m.End, LastFetch: m.LastFetch, LastCaughtUp: m.LastCaughtUp})
