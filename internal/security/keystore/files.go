@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"crypto"
-	"crypto/sha1"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -14,9 +13,6 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-
-	jks "github.com/pavlo-v-chernykh/keystore-go/v4"
-	"golang.org/x/text/encoding/charmap"
 
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 )
@@ -121,51 +117,6 @@ func (r *reader) keys(text []byte, password, keyPassword string) (usable []tls.C
 	return usable, nil
 }
 
-func (r *reader) keysOfJKS(text []byte, password, keyPassword string) (all []tls.Certificate, err error) {
-	store, err := openJKS(text, password)
-	if err != nil {
-		return nil, err
-	}
-	for _, alias := range store.Aliases() {
-		if !store.IsPrivateKeyEntry(alias) {
-			continue
-		}
-		var c tls.Certificate
-		e, err := store.GetPrivateKeyEntry(alias, jksPassword(keyPassword))
-		if err == nil {
-			c.PrivateKey, err = x509.ParsePKCS8PrivateKey(e.PrivateKey)
-		}
-		if err != nil {
-			r.skip("the key "+alias, err)
-			continue
-		}
-		for _, x := range e.CertificateChain {
-			c.Certificate = append(c.Certificate, x.Content)
-		}
-		all = append(all, c)
-	}
-	return all, nil
-}
-
-// jksPassword encodes a password in Latin-1, because the JKS library converts each byte to one Java character.
-func jksPassword(password string) []byte {
-	if latin1, err := charmap.ISO8859_1.NewEncoder().Bytes([]byte(password)); err == nil {
-		return latin1
-	}
-	return []byte(password)
-}
-
-// openJKS reads a JKS store. Its trailing digest verifies the password and the contents. Without a password Java
-// skips that check, and many Kafka truststores are used that way.
-func openJKS(text []byte, password string) (jks.KeyStore, error) {
-	store := jks.New(jks.WithOrderedAliases())
-	if at := len(text) - sha1.Size; password == "" && at > 0 {
-		proof := sha1.Sum(append([]byte("Mighty Aphrodite"), text[:at]...)) // The JKS format includes this phrase in the digest.
-		text = append(text[:at:at], proof[:]...)
-	}
-	return store, store.Load(bytes.NewReader(text), jksPassword(password))
-}
-
 var block = regexp.MustCompile(`-----BEGIN ([A-Z0-9 ]+)-----([A-Za-z0-9+/=\s]*)-----END `)
 
 // blocks extracts PEM blocks more leniently than pem.Decode, which requires line breaks. In a properties file, PEM
@@ -249,11 +200,9 @@ func (r *reader) trusted(text []byte, password string) (all []*x509.Certificate,
 		if err != nil {
 			return nil, err
 		}
-		for _, alias := range store.Aliases() {
-			if chain, err := store.GetPrivateKeyEntryCertificateChain(alias); err == nil && len(chain) > 0 {
-				all = append(all, r.parseCertificates(alias, chain[0].Content)...)
-			} else if entry, err := store.GetTrustedCertificateEntry(alias); err == nil {
-				all = append(all, r.parseCertificates(alias, entry.Certificate.Content)...)
+		for _, e := range store {
+			if len(e.chain) > 0 {
+				all = append(all, r.parseCertificates(e.alias, e.chain[0])...)
 			}
 		}
 	default:

@@ -44,6 +44,18 @@ func TestUnusualEntriesDoNotFailAStore(t *testing.T) {
 	}
 }
 
+// keytool has copied server.jks to both files. For bytewise.jks it got each byte of the password as one character.
+func TestJKSPasswordBeyondLatin1(t *testing.T) {
+	for _, file := range []string{"testdata/unicode.jks", "testdata/bytewise.jks"} {
+		if keys, err := ReadKeys([]byte(readText(t, file)), "замок€🔑", ""); err != nil || len(keys) != 1 {
+			t.Errorf("%s: %d keys, %v", file, len(keys), err)
+		}
+		if _, err := ReadKeys([]byte(readText(t, file)), "замок€", ""); err == nil || !strings.Contains(err.Error(), "password is incorrect") {
+			t.Errorf("%s with a wrong password: %v", file, err)
+		}
+	}
+}
+
 func trustedNames(t *testing.T, store []byte, password string) (names []string) {
 	t.Helper()
 	all, err := new(reader).trusted(store, password)
