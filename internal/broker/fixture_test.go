@@ -188,7 +188,7 @@ type pipeListener struct {
 
 // listen replaces net.Listen. Port 6666 is always in use.
 func (w *fixture) listen(_, address string) (net.Listener, error) {
-	at, err := netip.ParseAddrPort(address)
+	at, err := netip.ParseAddrPort(strings.Replace(address, "castle:", "10.0.0.7:", 1)) // The name in the test certificate.
 	if err != nil {
 		return nil, err
 	}

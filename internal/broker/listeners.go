@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"net"
+	"os"
 	"reflect"
 	"slices"
 	"strconv"
@@ -44,6 +45,7 @@ type openListener struct {
 	certificates   *keystore.Reloader // Nil without TLS.
 	tls            *config.TLS        // The reloader's current settings.
 	server         *listener.Server   // Nil until connections are accepted.
+	certifiedName  string             // The default of the advertised host, or empty.
 	cancelRequests func()             // Cancels waiting requests.
 }
 
@@ -128,6 +130,10 @@ func (l *listeners) bind(c *config.Broker, w config.Listener) (*openListener, er
 	if err := listener.SetBacklog(n, l.b.config.ListenBacklog); err != nil {
 		l.b.log("broker").Warn("cannot apply socket.listen.backlog.size", "listener", w.Name, "err", err)
 	}
+	if tcp, ok := n.Addr().(*net.TCPAddr); ok && w.Encrypted() && !slices.Contains(l.b.config.ControllerListeners, w) {
+		machine, _ := os.Hostname() // No certificate matches an empty name.
+		d.certifiedName = d.certificates.NameToAdvertise(w.Host, tcp.IP, machine)
+	}
 	d.socket = n
 	return d, nil
 }
@@ -165,6 +171,7 @@ func (l *listeners) advertised() map[string]kafkaapi.Address {
 // advertisedAddress returns a listener's advertised address. An empty host means the address that the client connected to.
 func (l *listeners) advertisedAddress(d *openListener) kafkaapi.Address {
 	host, port := l.b.config.AdvertisedAddress(d.Listener)
+	host = cmp.Or(host, d.certifiedName)
 	if l.listedAddress != "" && d.Name == l.b.config.InterBrokerListener().Name {
 		var portText string
 		host, portText, _ = net.SplitHostPort(l.listedAddress) // The address was validated with the configuration.

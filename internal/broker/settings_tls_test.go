@@ -207,3 +207,14 @@ func TestPrincipalMappingRulesChange(t *testing.T) {
 		f("127.0.0.1:9093", wire.None)
 	})
 }
+
+// The certificate has the listener's name and not its IP address, so clients and other nodes must be given the name.
+func TestTLSListenerAdvertisesItsName(t *testing.T) {
+	options := []string{"listeners=PLAINTEXT://127.0.0.1:9092,SSL://castle:9093", "ssl.keystore.location=" + testCertificates + "server.pem"}
+	withBroker(t, options, func(w *fixture) {
+		r := roundTrip[*wire.MetadataResponse](w.dialTLS("castle:9093", &tls.Config{}), wire.NewMetadataRequest())
+		if registered := w.b.Image().Broker(1).Endpoints[1]; r.Brokers[0].Host != "castle" || registered.Host != "castle" {
+			t.Errorf("the listener is advertised as %+v, and registered as %+v", r.Brokers[0], registered)
+		}
+	})
+}

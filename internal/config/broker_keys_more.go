@@ -348,7 +348,7 @@ func moreBrokerRows() []row {
 		{"group.streams.min.heartbeat.interval.ms", Int, "5000", atLeast(1), readOnly, works,
 			"Lower bound of a streams group's own heartbeat interval."},
 		{"advertised.listeners", List, null, distinct(), readOnly, works,
-			"Addresses advertised to clients. If unset, a client is given the address that it connected to."},
+			"Addresses advertised to clients. If unset, a client gets the address that it connected to, or the host name that TLS needs."},
 		{"group.coordinator.cached.buffer.max.bytes", Int, "1048588", atLeast(524288), 0, notApplicable,
 			"Largest write buffer that Kafka's group coordinator keeps for reuse."},
 		{"queued.max.request.bytes", Long, "-1", nil, readOnly, works,

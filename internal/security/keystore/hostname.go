@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 )
 
 // verifyServer verifies a server's certificate chain and, unless anyHost is set, that it is for one of the hosts.
@@ -34,4 +35,27 @@ func VerifyHost(chain []*x509.Certificate, host string) error {
 		leaf.DNSNames = []string{leaf.Subject.CommonName}
 	}
 	return leaf.VerifyHostname(host)
+}
+
+// NameToAdvertise returns the name under which clients can verify a listener, or "" if its IP address does as well or no name does.
+// host is the listener's configured host and bound its address. As in Kafka, the machine's name stands in for a wildcard.
+func (k *Reloader) NameToAdvertise(host string, bound net.IP, machine string) string {
+	return nameToAdvertise(k.currentConfig().Certificates[0].Leaf, host, bound, machine)
+}
+
+func nameToAdvertise(leaf *x509.Certificate, host string, bound net.IP, machine string) string {
+	if slices.ContainsFunc(leaf.IPAddresses, func(ip net.IP) bool { return ip.Equal(bound) || bound.IsUnspecified() }) {
+		return ""
+	}
+	candidates := []string{host}
+	if bound.IsUnspecified() { // The certificate shows the machine's domain without a DNS lookup.
+		isOther := func(name string) bool { return !strings.HasPrefix(strings.ToLower(name), strings.ToLower(machine)+".") }
+		candidates = append(slices.DeleteFunc(slices.Concat(leaf.DNSNames, []string{leaf.Subject.CommonName}), isOther), machine)
+	}
+	for _, name := range candidates {
+		if VerifyHost([]*x509.Certificate{leaf}, name) == nil {
+			return name
+		}
+	}
+	return ""
 }
