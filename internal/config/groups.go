@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// groupRows returns Kafka 4.4.0's group configs in DescribeConfigs order, followed by the internal ones.
+// groupRows returns Kafka 4.4.0's group configs in DescribeConfigs order, followed by Barnabas's own and the internal ones.
 func groupRows() []row {
 	return []row{
 		{
@@ -93,6 +93,14 @@ func groupRows() []row {
 		{
 			"errors.deadletterqueue.copy.record.enable", Boolean, "false", nil, 0, works,
 			"Copies the record itself to the dead-letter topic, not only its origin.",
+		},
+		{
+			"share.redelivery.backoff.ms", Int, "0", atLeast(0), ours, works,
+			"Time before a share group's record is delivered for the second time. It doubles with each further attempt.",
+		},
+		{
+			"share.redelivery.backoff.max.ms", Int, "300000", atLeast(0), ours, works,
+			"Upper limit of share.redelivery.backoff.ms as it doubles.",
 		},
 		{
 			"consumer.assignor.offload.enable", Boolean, "true", nil, internal, notApplicable,

@@ -45,6 +45,8 @@ type ShareDelivery struct {
 	ResetAge      time.Duration // the duration of ResetByDuration
 	ReadCommitted bool          // share.isolation.level
 	Renew         bool          // share.renew.acknowledge.enable
+	Backoff       time.Duration // share.redelivery.backoff.ms
+	MaxBackoff    time.Duration // share.redelivery.backoff.max.ms
 	DeadLetters   DeadLetters
 }
 
@@ -94,6 +96,7 @@ func (b *Broker) ShareDelivery(overrides map[string]string) ShareDelivery {
 		LockDuration: Millis(bounded("record.lock.duration.ms")), DeliveryLimit: int16(bounded("delivery.count.limit")),
 		MaxLocks:      int(bounded("partition.max.record.locks")),
 		ReadCommitted: get("share.isolation.level").text == "read_committed", Renew: get("share.renew.acknowledge.enable").bool,
+		Backoff: Millis(get("share.redelivery.backoff.ms").int), MaxBackoff: Millis(get("share.redelivery.backoff.max.ms").int),
 		DeadLetters: DeadLetters{
 			Topic: get("errors.deadletterqueue.topic.name").text, CopyRecord: get("errors.deadletterqueue.copy.record.enable").bool,
 			Prefix: prefix.text, AutoCreate: b.bool("errors.deadletterqueue.auto.create.topics.enable"),

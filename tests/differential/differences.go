@@ -226,7 +226,8 @@ func isKafkaConfig(c map[string]any) bool {
 	name, _ := c["Name"].(string)
 	broker, _ := config.LookupBrokerKey(name)
 	topic, _ := config.LookupTopicKey(name)
-	return !broker.Ours && !topic.Ours
+	group, _ := config.LookupGroupKey(name)
+	return !broker.Ours && !topic.Ours && !group.Ours
 }
 
 // eachConfig filters the configs of a response.

@@ -28,6 +28,8 @@ type Fetched struct {
 	// Records holds the whole batches that have acquired offsets. It points into the fetch's Buffer.
 	Records  []byte
 	Acquired []sharepartition.Acquired
+	// Alone is set for the last attempt of a record. The response must then have no other record.
+	Alone bool
 }
 
 // Fetch acquires records if there are some and it is the waiter's turn. Otherwise the waiter stays queued until
@@ -70,6 +72,7 @@ func (p *Partition) Fetch(w *Waiter, q Fetch, buffer *Buffer) (Fetched, error) {
 		acquired = machine.Acquire(nil, now, q.Request, from, got.batches)
 		p.settleLocked(w, want, got, len(acquired) > 0)
 	}
+	alone := len(acquired) > 0 && machine.IsLastAttempt(acquired[0].Count)
 	if len(acquired) > 0 {
 		p.mu.locksEnd = earliest(p.mu.locksEnd, now.Add(settings.LockDuration))
 	}
@@ -77,7 +80,7 @@ func (p *Partition) Fetch(w *Waiter, q Fetch, buffer *Buffer) (Fetched, error) {
 		p.dequeueLocked(w)
 	}
 	p.unlockAndAct()
-	return Fetched{buffer.keep(got, acquired), acquired}, err
+	return Fetched{buffer.keep(got, acquired), acquired, alone}, err
 }
 
 // settleLocked decides what becomes of a waiter after its turn. One that stays first in the queue is called again at

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
@@ -64,8 +65,9 @@ type pendingAck struct {
 	done  func(error)
 }
 
-// load reads the state, which also fences the partition's earlier leaders.
-func (p *Partition) load() {
+// load reads the state, which also fences the partition's earlier leaders. atFirstFetch is the replica's state now. A new group
+// starts from that, because the fetch may not wait for the load, and the next one would skip the records that arrive in between.
+func (p *Partition) load(atFirstFetch partition.State) {
 	p.store(wire.ReadShareGroupStateKey, share.State{}, func(r share.Result) {
 		p.mu.Lock()
 		defer p.unlockAndAct()
@@ -75,6 +77,9 @@ func (p *Partition) load() {
 		}
 		p.mu.machine, p.mu.stateEpoch = sharepartition.New(p.group.settings.Load(), r.State), r.StateEpoch
 		p.mu.stored = r.Start
+		if p.group.settings.Load().Reset == config.ResetLatest {
+			p.mu.machine.Begin(atFirstFetch.HighWatermark)
+		}
 	})
 }
 
@@ -169,6 +174,8 @@ func (p *Partition) written(r share.Result) {
 		p.mu.locksEnd, p.mu.writeAt = p.mu.machine.Expire(now), now.Add(retryPause)
 	} else if err != nil {
 		p.failLocked(err)
+	} else if p.group.settings.Load().Backoff > 0 { // The timer must end the backoff of records that the write has released.
+		p.mu.locksEnd = p.mu.machine.Expire(p.manager.opts.Now())
 	}
 	p.unlockAndAct()
 	for _, a := range finished {

@@ -204,7 +204,7 @@ func (m *Manager) Attach(s *Session, slot *Slot, replica *partition.Partition) (
 		return nil, partition.ErrNotLeader
 	}
 	if isNew {
-		p.load()
+		p.load(state)
 	} else {
 		p.verify()
 	}

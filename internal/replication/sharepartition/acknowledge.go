@@ -118,7 +118,7 @@ func (p *Partition) acknowledge(now time.Time, s *span, kind int8) {
 	case Accept:
 		p.stage(s, share.Acknowledged, true)
 	case Release:
-		p.release(s, true)
+		p.release(now, s, true)
 	case Reject:
 		p.stage(s, p.archiveState(), true)
 	case Renew:
@@ -127,13 +127,25 @@ func (p *Partition) acknowledge(now time.Time, s *span, kind int8) {
 }
 
 // release makes acquired records available again, unless they have reached the delivery limit.
-func (p *Partition) release(s *span, byMember bool) {
+func (p *Partition) release(now time.Time, s *span, byMember bool) {
 	if s.rejected = false; s.count < p.settings.DeliveryLimit {
+		if wait := p.backoff(s.count); wait > 0 {
+			s.notBefore = now.Add(wait)
+		}
 		p.stage(s, share.Available, byMember)
 		return
 	}
 	p.counts.Exhausted += s.len()
 	p.stage(s, p.archiveState(), byMember)
+}
+
+// backoff returns how long records wait after a number of deliveries.
+func (p *Partition) backoff(deliveries int16) time.Duration {
+	wait := p.settings.Backoff
+	for ; deliveries > 1 && wait < p.settings.MaxBackoff; deliveries-- {
+		wait *= 2
+	}
+	return min(wait, p.settings.MaxBackoff)
 }
 
 func (p *Partition) archiveState() share.DeliveryState {
@@ -151,22 +163,29 @@ func (p *Partition) ReleaseAll(now time.Time, member string) {
 			continue
 		}
 		if s.expires = now; s.write == 0 { // If a staged acknowledgement is undone, its lock has ended.
-			p.release(s, false)
+			p.release(now, s, false)
 		}
 	}
 }
 
-// Expire releases the records whose locks have ended. It returns when the next lock ends, or zero if none is held.
-// Call it at that time, and after a failed write.
+// Expire releases the records whose locks have ended, and ends backoffs. It returns when the next of either ends, or zero. Call it
+// at that time, after a failed write, and after every write if the group has a backoff.
 func (p *Partition) Expire(now time.Time) (next time.Time) {
 	for i := range p.spans {
-		switch s := &p.spans[i]; {
-		case !s.is(share.Acquired):
-		case !s.expires.After(now):
+		s := &p.spans[i]
+		if s.is(share.Acquired) && !s.expires.After(now) {
 			p.counts.Expired += s.len()
-			p.release(s, false)
-		case next.IsZero() || s.expires.Before(next):
-			next = s.expires
+			p.release(now, s, false)
+		}
+		if s.is(share.Acquired) || !s.notBefore.After(now) { // The release may have been undone.
+			s.notBefore = time.Time{}
+		}
+		at := s.notBefore
+		if s.is(share.Acquired) {
+			at = s.expires
+		}
+		if !at.IsZero() && (next.IsZero() || at.Before(next)) {
+			next = at
 		}
 	}
 	return next

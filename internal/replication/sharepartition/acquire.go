@@ -17,6 +17,8 @@ type Request struct {
 	Strict     bool
 	// BatchSize is the size of the ranges in which new records are acquired, and later redelivered.
 	BatchSize int64
+	// HasRecords is set if the response has records of other partitions, which rules out a last attempt.
+	HasRecords bool
 }
 
 // LogBatch describes a record batch of the log.
@@ -43,7 +45,7 @@ func (p *Partition) lockLimit() model.Offset {
 
 // isAcquirable reports whether a member may acquire a span's first record. Redeliveries are exempt from the lock limit.
 func (p *Partition) isAcquirable(s *span) bool {
-	return s.is(share.Available) && (s.count > 0 || s.first < p.lockLimit())
+	return s.isReady() && (s.count > 0 || s.first < p.lockLimit())
 }
 
 // Next returns the offset at which the next acquisition begins, if there are records there. ok is false if nothing
@@ -207,6 +209,12 @@ func (p *Partition) throttleCount() int16 { return max(2, (p.settings.DeliveryLi
 
 func (p *Partition) isThrottled(s *span) bool { return s.count >= p.throttleCount() }
 
+// IsLastAttempt reports whether the delivery with a count is a record's last, in which it is alone. As in Kafka, a delivery limit
+// of 2 is exempt, because every redelivery would be a single record.
+func (p *Partition) IsLastAttempt(count int16) bool {
+	return p.settings.DeliveryLimit > 2 && count >= p.settings.DeliveryLimit
+}
+
 // redeliver acquires the available records that were first delivered together with the span at index i. As in
 // Kafka, throttled records are not mixed with records of other ranges, their number halves with each attempt, and
 // the last attempt delivers a record alone.
@@ -217,7 +225,7 @@ func (a *acquisition) redeliver(i int) model.Offset {
 	}
 	throttled := false
 	for j := i; belongs(j); j++ {
-		throttled = throttled || a.spans[j].is(share.Available) && a.isThrottled(&a.spans[j])
+		throttled = throttled || a.spans[j].isReady() && a.isThrottled(&a.spans[j])
 	}
 	if throttled && before > 0 {
 		return a.readEnd
@@ -228,10 +236,13 @@ func (a *acquisition) redeliver(i int) model.Offset {
 	}
 	for ; belongs(i); i++ {
 		s, taken := &a.spans[i], a.taken-before
-		if !s.is(share.Available) {
+		if !s.isReady() {
 			continue
 		}
-		if limit := a.settings.DeliveryLimit; limit > 2 && s.count >= limit-1 {
+		if a.IsLastAttempt(min(s.count, math.MaxInt16-1) + 1) {
+			if a.HasRecords {
+				return a.readEnd
+			}
 			most = 1
 		} else if a.isThrottled(s) && !halved {
 			most, halved = min(most, max(1, s.size>>(s.count-a.throttleCount()+1))), true

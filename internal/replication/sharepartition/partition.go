@@ -41,6 +41,9 @@ type span struct {
 	member  string
 	expires time.Time
 
+	// notBefore is the end of the redelivery backoff, until Expire has seen it pass. It is not stored.
+	notBefore time.Time
+
 	// A staged transition.
 	write    WriteID // 0 if there is none.
 	next     share.DeliveryState
@@ -52,6 +55,8 @@ type span struct {
 func (s *span) len() int64 { return int64(s.last-s.first) + 1 }
 
 func (s *span) is(state share.DeliveryState) bool { return s.state == state && s.write == 0 }
+
+func (s *span) isReady() bool { return s.is(share.Available) && s.notBefore.IsZero() }
 
 // Counts holds numbers of records, for metrics.
 type Counts struct {
@@ -117,9 +122,10 @@ func (p *Partition) SkipTo(start model.Offset) {
 	p.advance()
 }
 
-// IsIdle reports whether the partition can be discarded without losing a lock or a change.
+// IsIdle reports whether the partition can be discarded without losing a lock, a backoff or a change.
 func (p *Partition) IsIdle() bool {
-	return !p.dirty && !p.inFlight && p.archiving == 0 && !slices.ContainsFunc(p.spans, func(s span) bool { return s.state == share.Acquired })
+	isTimed := func(s span) bool { return s.state == share.Acquired || !s.notBefore.IsZero() }
+	return !p.dirty && !p.inFlight && p.archiving == 0 && !slices.ContainsFunc(p.spans, isTimed)
 }
 
 // TakeCounts returns what has happened since the last call.

@@ -227,6 +227,9 @@ func (f *shareFetchOp) acquire() {
 		}
 		f.bytes += len(p.fetched.Records)
 		f.want.MaxBytes, f.want.MinOneBatch = f.want.MaxBytes-len(p.fetched.Records), f.bytes == 0
+		if f.want.HasRecords = f.bytes > 0; p.fetched.Alone {
+			break
+		}
 	}
 	if f.bytes == 0 && f.buffer != nil { // A waiting fetch holds no buffer.
 		f.buffer.Release()

@@ -282,3 +282,27 @@ func TestShareConsumerReportsWhyItCannotJoin(t *testing.T) {
 		}
 	})
 }
+
+// A worker fails every poll that has the poison record. The records of other partitions must not reach the delivery limit with it.
+func TestShareLastAttemptIsAloneAcrossPartitions(t *testing.T) {
+	withQueue(t, func(q queue) {
+		createTopic(q.T, q.m, "wide", 4)
+		c := q.join(consume.ShareOptions{Topics: []string{"wide"}})
+		q.expect(c, "")
+		for i, value := range []string{"a", "poison", "b", "c"} {
+			produceValues(q.T, q.m, "wide", int32(i), value)
+		}
+		for accepted := 0; accepted < 3; {
+			deliveries, err := c.Poll(testContext(q))
+			q.check(err)
+			if len(deliveries) > 1 && slices.ContainsFunc(deliveries, func(d consume.Delivery) bool { return d.Count == 5 }) {
+				q.Fatalf("a last attempt is one of %d records", len(deliveries))
+			}
+			if slices.ContainsFunc(deliveries, func(d consume.Delivery) bool { return string(d.Value) == "poison" }) {
+				q.check(c.Acknowledge(q.Context(), consume.Release, deliveries...))
+			} else {
+				accepted += len(deliveries)
+			}
+		}
+	})
+}
