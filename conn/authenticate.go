@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/tlsname"
@@ -15,8 +16,8 @@ import (
 // ErrAuthentication means that the broker rejected the credentials.
 var ErrAuthentication = errors.New("conn: authentication failed")
 
-// errRetired ends a session whose authentication is about to expire. Requests in flight complete, and new ones use
-// the next session.
+// errRetired ends a session whose authentication could not be renewed. Requests in flight have completed, and new
+// ones use the next session.
 var errRetired = errors.New("conn: the SASL session is about to expire")
 
 // dial opens a connection, with TLS if it is configured.
@@ -90,7 +91,7 @@ func (s *session) authenticate(ctx context.Context) error {
 			return s.authenticationError(responseError(code, resp.ErrorMessage))
 		}
 		if resp.SessionLifetimeMs > 0 {
-			s.expires = began.Add(time.Duration(resp.SessionLifetimeMs) * time.Millisecond * 9 / 10)
+			s.expires = began.Add(time.Duration(min(resp.SessionLifetimeMs, maxLifetime.Milliseconds())) * time.Millisecond * 9 / 10)
 		}
 		if challenge = resp.AuthBytes; done && len(challenge) == 0 { // A further message rejects a token or proves the broker's identity.
 			return nil
@@ -108,35 +109,69 @@ func responseError(code wire.ErrorCode, message *string) error {
 // expired reports whether the SASL session is about to expire (KIP-368).
 func (s *session) expired() bool { return !s.expires.IsZero() && time.Now().After(s.expires) }
 
-// retireTimeout limits the wait for the last responses of an expiring session.
-const retireTimeout = time.Minute
+// drainTimeout limits the wait for the last responses of an expiring session.
+const drainTimeout = time.Minute
 
-// retireLocked closes a session after its last response. No new request is sent until then, which preserves the
-// order.
-func (c *Conn) retireLocked() {
-	old, connecting := c.mu.session, make(chan struct{})
-	c.mu.session, c.mu.old, c.mu.connecting = nil, old, connecting
-	c.retiring.Go(func() {
-		old.retire()
+// maxLifetime keeps the expiry of a session from overflowing, as it would for a token that never expires.
+const maxLifetime = 365 * 24 * time.Hour
+
+// renewLocked authenticates an expiring session again, or closes it if that fails. No new request is sent meanwhile, which
+// preserves the order. The connection stays because the broker ties state to it, such as the locks of a share consumer.
+func (c *Conn) renewLocked() {
+	s, connecting := c.mu.session, make(chan struct{})
+	c.mu.session, c.mu.old, c.mu.connecting = nil, s, connecting
+	c.renewing.Go(func() {
+		if !s.drain() || s.reauthenticate() != nil {
+			s.fail(errRetired) // The next request dials, and reports the error if it recurs.
+			s.wait()
+		}
 		c.mu.Lock()
-		c.mu.old, c.mu.connecting = nil, nil
+		if c.mu.old, c.mu.connecting = nil, nil; !c.mu.closed {
+			c.mu.session = s
+		}
 		c.mu.Unlock()
 		close(connecting)
 	})
 }
 
-func (s *session) retire() {
-	defer s.wait()
-	late := time.After(retireTimeout)
+// drain takes all slots for requests in flight. It reports false if the session has ended.
+func (s *session) drain() bool {
+	late := time.After(drainTimeout)
 	for range maxInFlight {
 		select {
 		case s.inFlightSlots <- struct{}{}:
 		case <-s.dead:
-			return
+			return false
 		case <-late:
 			s.fail(errors.New("the broker did not respond before the SASL session expired"))
-			return
+			return false
 		}
 	}
-	s.fail(errRetired)
+	return true
+}
+
+// reauthenticate repeats the SASL exchange on a drained session, and returns the slots if it succeeds.
+func (s *session) reauthenticate() error {
+	ctx, cancel := context.WithTimeout(context.Background(), s.opts.ConnectTimeout)
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	defer cancel()
+	watcher.Go(func() { // Close must not wait for a mechanism that is fetching a token.
+		select {
+		case <-s.dead:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	s.expires = time.Time{}
+	if err := s.authenticate(ctx); err != nil {
+		return err
+	}
+	if s.expired() { // The lifetime is shorter than the exchange, so the callers would renew for ever.
+		return errRetired
+	}
+	for range maxInFlight {
+		<-s.inFlightSlots
+	}
+	return nil
 }

@@ -30,6 +30,9 @@ func saslBroker(nc net.Conn) {
 		resp := req.NewResponse()
 		switch q := req.(type) {
 		case *wire.SaslHandshakeRequest:
+			if known {
+				return
+			}
 			if q.Mechanism != "PLAIN" {
 				r := resp.(*wire.SaslHandshakeResponse)
 				r.ErrorCode, r.Mechanisms = int16(wire.UnsupportedSaslMechanism), []string{"PLAIN"}
@@ -52,7 +55,7 @@ func saslBroker(nc net.Conn) {
 	}
 }
 
-// A new connection takes over before the SASL session expires, and no request fails.
+// This broker does not renew sessions, so a new connection takes over, and no request fails.
 func TestReauthenticationLosesNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := &fakeBroker{serve: saslBroker}

@@ -103,14 +103,14 @@ type Exchange struct {
 type Conn struct {
 	address     string
 	opts        Options
-	retiring    sync.WaitGroup
+	renewing    sync.WaitGroup
 	expected    atomic.Pointer[func() (string, model.NodeID)] // Returns the cluster id and node id that a new connection must reach; set by ExpectBroker.
 	disconnects atomic.Uint64
 	mu          struct {
 		sync.Mutex
 		closed     bool
 		session    *session      // Nil while disconnected or connecting.
-		old        *session      // An expiring session that awaits its last responses, or nil.
+		old        *session      // An expiring session that is being renewed, or nil.
 		connecting chan struct{} // Closed when the current connection attempt ends.
 	}
 }
@@ -241,7 +241,7 @@ func (c *Conn) session(ctx context.Context) (*session, error) {
 			c.mu.Unlock()
 			return s, nil
 		case c.mu.session != nil && c.mu.session.alive() && c.mu.connecting == nil:
-			c.retireLocked()
+			c.renewLocked()
 		case c.mu.connecting == nil:
 			connecting, dead := make(chan struct{}), c.mu.session
 			c.mu.session, c.mu.connecting = nil, connecting
@@ -313,6 +313,6 @@ func (c *Conn) Close() error {
 			s.wait()
 		}
 	}
-	c.retiring.Wait()
+	c.renewing.Wait()
 	return nil
 }

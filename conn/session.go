@@ -68,6 +68,7 @@ type call struct {
 	version        int16
 	resp           wire.Response
 	noResponse     bool // The broker sends no response (acks=0).
+	isHandshake    bool // The call has the session to itself, and takes no slot.
 	// deadline is the deadline of the response, after which the session is closed; zero means none.
 	deadline time.Time
 	timeout  time.Duration // The time from the call of Send to the deadline.
@@ -159,13 +160,13 @@ func (s *session) negotiate(ctx context.Context, version int16, expected brokerI
 	return false, fmt.Errorf("%w: the broker and the client have no ApiVersions version in common", ErrProtocol)
 }
 
-// exchange sends the request in a given version and waits for the response.
+// exchange sends a request of the handshake in a given version and waits for the response.
 func (s *session) exchange(ctx context.Context, req wire.Request, version int16, resp wire.Response) error {
 	frame, err := wire.AppendRequest(nil, s.header(version), req)
 	if err != nil {
 		return err
 	}
-	return s.await(ctx, &call{frame: frame, key: req.Key(), version: version, resp: resp})
+	return s.await(ctx, &call{frame: frame, key: req.Key(), version: version, resp: resp, isHandshake: true})
 }
 
 // await sends c and waits for its result or for the end of ctx.
@@ -186,20 +187,30 @@ func (s *session) await(ctx context.Context, c *call) error {
 	}
 }
 
+func (s *session) takeSlot(ctx context.Context) error {
+	select {
+	case s.inFlightSlots <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case s.inFlightSlots <- struct{}{}:
+		return nil
+	case <-s.dead:
+		return s.cause()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
 // send queues c. After an error, c is not sent and done is not called.
 func (s *session) send(ctx context.Context, c *call) error {
 	if ctx.Err() != nil { // The broker would process the request, and an expired deadline would close the session.
 		return context.Cause(ctx)
 	}
-	select {
-	case s.inFlightSlots <- struct{}{}:
-	default:
-		select {
-		case s.inFlightSlots <- struct{}{}:
-		case <-s.dead:
-			return s.cause()
-		case <-ctx.Done():
-			return context.Cause(ctx)
+	if !c.isHandshake {
+		if err := s.takeSlot(ctx); err != nil {
+			return err
 		}
 	}
 	s.mu.Lock()
@@ -312,7 +323,9 @@ func (s *session) readLoop() {
 
 // finish completes a call.
 func (s *session) finish(c *call, err error) {
-	<-s.inFlightSlots
+	if !c.isHandshake {
+		<-s.inFlightSlots
+	}
 	if s.opts.observed() {
 		e := Exchange{s.address, c.key, c.version, c.sent, c.received, time.Since(c.began), err}
 		if s.opts.Observe != nil {

@@ -212,8 +212,7 @@ func TestWaitingCostsNoQuota(t *testing.T) {
 	})
 }
 
-// reauthenticate repeats SCRAM authentication on a connection, as the Java client does. The Barnabas client
-// reconnects instead.
+// reauthenticate repeats SCRAM authentication on a connection before its session expires.
 func (v *saslCluster) reauthenticate(c *conn.Conn, m sasl.Mechanism) {
 	v.expect(wire.None, c, &wire.SaslHandshakeRequest{Mechanism: m.Name()})
 	exchange, err := m.Begin(v.t.Context())
