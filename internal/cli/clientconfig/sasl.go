@@ -40,7 +40,8 @@ func (s *Settings) mechanism(prompt func(user string) (string, error)) (sasl.Mec
 		}
 	}
 	if s.User == "" {
-		return nil, usage.Errorf("SASL needs a user: set --user, sasl.jaas.config or sasl.username, or name a JAAS file with a KafkaClient section in KAFKA_OPTS")
+		return nil, usage.Errorf("SASL needs a user: set --user (--sasl-user in quota commands), sasl.jaas.config or sasl.username, " +
+			"or name a JAAS file with a KafkaClient section in KAFKA_OPTS")
 	}
 	password, err := s.password(prompt)
 	switch {

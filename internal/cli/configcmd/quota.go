@@ -61,7 +61,7 @@ func NewQuota() *cobra.Command {
 controller_mutation_rate and connections above connection_creation_rate are rejected.
 
 --user and --client together select one client id of one user. --default client selects clients without their own quota, so --user
-alice --default client applies to each client of alice.`,
+alice --default client applies to each client of alice. To authenticate with SASL, use --sasl-user.`,
 		Example: `  barnabas quota set --client loader producer_byte_rate=10MiB
   barnabas quota list`,
 		Args: cmdline.Args(cobra.NoArgs),
@@ -75,7 +75,7 @@ alice --default client applies to each client of alice.`,
 func (f *quotaFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	f.given = flags
-	flags.StringVar(&f.user, "user", "", "this user")
+	flags.StringVar(&f.user, "user", "", "this user; to authenticate, use --sasl-user")
 	flags.StringVar(&f.client, "client", "", "clients with this client.id")
 	flags.StringVar(&f.ip, "ip", "", "connections from this address")
 	flags.StringArrayVar(&f.defaults, "default", nil, "select the default quota of this `kind`: user, client or ip; may be repeated")

@@ -101,7 +101,7 @@ func PrintAdvice(err error) {
 func handshakeAdvice(err error) string {
 	switch {
 	case errors.Is(err, wire.SaslAuthenticationFailed):
-		return "check the credentials and the mechanism (--user, --sasl)"
+		return "check the credentials and the mechanism (--sasl, and --user, which quota commands call --sasl-user)"
 	case errors.Is(err, wire.UnsupportedSaslMechanism):
 		return "choose one of the broker's mechanisms with --sasl or sasl.mechanism"
 	case errors.Is(err, conn.ErrTLS) && errors.As(err, new(x509.UnknownAuthorityError)):
@@ -112,8 +112,12 @@ func handshakeAdvice(err error) string {
 		return "name a certificate that the broker's truststore accepts with --cert and --key, or with ssl.keystore.location"
 	case errors.Is(err, conn.ErrTLS):
 		return ""
-	case errors.Is(err, cluster.ErrNoBroker) && (errors.Is(err, io.EOF) || errors.Is(err, conn.ErrProtocol)):
-		return "the broker closed the connection: check whether its listener requires TLS (--tls) or SASL authentication (--user)"
+	case !errors.Is(err, cluster.ErrNoBroker):
+	case errors.Is(err, conn.ErrProtocol) || strings.Contains(err.Error(), "may want TLS"):
+		return "the broker did not respond in Kafka's protocol: check the port, and whether its listener requires TLS (--tls)"
+	case errors.Is(err, io.EOF): // The broker has responded to ApiVersions, so TLS is not the cause.
+		return "the broker responded and then closed the connection: either its listener requires SASL authentication (--user, " +
+			"which quota commands call --sasl-user), or it is starting and waits for a controller; its log says which"
 	}
 	return ""
 }

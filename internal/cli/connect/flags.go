@@ -74,6 +74,7 @@ func (f *Flags) Add(cmd *cobra.Command) {
 	cmdline.Alias(flags, "brokers", "bootstrap-server", "broker-list", "bootstrap-controller")
 	cmdline.Alias(flags, "command-config", "F", "consumer.config", "producer.config")
 	cmdline.Alias(flags, "client-property", "command-property", "consumer-property", "producer-property")
+	cmdline.Alias(flags, "user", "sasl-user") // For commands that have a --user of their own.
 	cmdline.Alias(flags, "sasl", "sasl-mechanism")
 	cmdline.Alias(flags, "tls", "tls-enabled")
 	cmdline.Alias(flags, "ca", "tls-truststore")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
@@ -41,7 +42,8 @@ type Cluster struct {
 	elections []wire.DescribeQuorumResponseElection
 	voters    int // Size of the quorum, including controller-only nodes.
 	// isCounted means that the counts come from the controller, and so cover all topics.
-	isCounted bool
+	isCounted    bool
+	hasZooKeeper bool
 }
 
 // Node is one node in the report.
@@ -160,7 +162,7 @@ func Summarize(ctx context.Context, b cluster.Broker, meta *wire.MetadataRespons
 	if err := h.readSecureStep(ctx, b); err != nil {
 		return nil, err
 	}
-	if err := h.readControllerState(ctx, b); err != nil {
+	if err := h.readControllerState(ctx, b, meta); err != nil {
 		return nil, err
 	}
 	if !h.isCounted {
@@ -207,6 +209,9 @@ func Nodes(ctx context.Context, b cluster.Broker, now time.Time) ([]*Node, error
 	q := wire.NewDescribeClusterRequest()
 	q.IncludeFencedBrokers = true
 	r, err := cluster.Ask[*wire.DescribeClusterResponse](ctx, b, q)
+	if errors.As(err, new(*wire.EncodeError)) { // Kafka lists fenced brokers only from 4.0 on.
+		r, err = cluster.Ask[*wire.DescribeClusterResponse](ctx, b, wire.NewDescribeClusterRequest())
+	}
 	if err == nil {
 		err = responseError("describe cluster", r.ErrorCode)
 	}
@@ -297,10 +302,13 @@ const controllerTimeout = 5 * time.Second
 
 // readControllerState fetches what only the active controller knows. A missing controller is not an error: the rest of
 // the report matters most when a majority of voters is down.
-func (h *Cluster) readControllerState(ctx context.Context, b cluster.Broker) error {
+func (h *Cluster) readControllerState(ctx context.Context, b cluster.Broker, meta *wire.MetadataResponse) error {
 	bounded, cancel := context.WithTimeout(ctx, controllerTimeout)
 	defer cancel()
 	err := h.readQuorum(bounded, b)
+	if errors.Is(err, conn.ErrUnsupported) { // Kafka with ZooKeeper has no quorum, and its Metadata names the real controller.
+		h.Controller, h.hasZooKeeper, err = model.NodeID(meta.ControllerID), true, nil
+	}
 	if err == nil {
 		err = h.readReassignments(bounded, b)
 	}
@@ -493,7 +501,8 @@ func (h *Cluster) findProblems() {
 	if eligible == 0 || slices.ContainsFunc(h.Nodes, func(n *Node) bool { return n.Votes }) {
 		eligible += len(h.Nodes)
 	}
-	report(h.Controller >= 0 && eligible >= 3 && h.voters < 3, "the metadata quorum has only %s; more voters are added within seconds", phrase.Count(h.voters, "node"))
+	report(h.Controller >= 0 && eligible >= 3 && !h.hasZooKeeper && h.voters < 3,
+		"the metadata quorum has only %s; more voters are added within seconds", phrase.Count(h.voters, "node"))
 	report(h.Secure != "" && !h.IsSecured(), "cluster secure stopped at step %q: run it again", h.Secure)
 	h.findPartitionProblems()
 }

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -59,4 +60,31 @@ func TestReportWithoutQuorumIsPartial(t *testing.T) {
 			t.Errorf("after a second: %+v", h)
 		}
 	})
+}
+
+// zooKeeperKafka is Kafka 2.8 to 3.9 with three brokers.
+type zooKeeperKafka struct{}
+
+func (zooKeeperKafka) Do(_ context.Context, q wire.Request) (wire.Response, error) {
+	switch q.(type) {
+	case *wire.MetadataRequest:
+		return &wire.MetadataResponse{ControllerID: 2}, nil
+	case *wire.DescribeClusterRequest:
+		r := wire.NewDescribeClusterResponse()
+		for id := range int32(3) {
+			wire.Extend(&r.Brokers).BrokerID = id + 1
+		}
+		_, err := q.AppendTo(nil, 0)
+		return r, err
+	case *wire.DescribeQuorumRequest:
+		return nil, conn.ErrUnsupported
+	}
+	return q.NewResponse(), nil
+}
+
+func TestReportOfKafkaWithZooKeeper(t *testing.T) {
+	h, err := Examine(t.Context(), zooKeeperKafka{}, time.Now())
+	if err != nil || h.Controller != 2 || len(h.Nodes) != 3 || len(h.Problems) > 0 {
+		t.Errorf("%+v, %v", h, err)
+	}
 }

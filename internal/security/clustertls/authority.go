@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 )
@@ -102,6 +103,8 @@ func (a *authority) handshake(ctx context.Context, c net.Conn) (net.Conn, error)
 	}
 	c.Close()
 	switch {
+	case ctx.Err() != nil || errors.Is(err, os.ErrDeadlineExceeded): // A node without the key closes the connection at once.
+		return nil, fmt.Errorf("cluster TLS: the other node accepted the connection but did not respond; it may be frozen or overloaded: %w", err)
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return nil, errors.New("cluster TLS: the other node has another cluster.key")
 	case errors.As(err, new(x509.CertificateInvalidError)):

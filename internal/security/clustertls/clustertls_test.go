@@ -2,6 +2,7 @@ package clustertls
 
 import (
 	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -195,4 +196,14 @@ func FuzzHandle(f *testing.F) {
 			t.Error("a key was stored that was not encrypted for this node")
 		}
 	})
+}
+
+func TestFrozenNodeIsNotSaidToLackTheKey(t *testing.T) {
+	near, frozen := net.Pipe()
+	defer frozen.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	if _, err := open(t, Options{Key: keyOf(1)}).WrapClient(ctx, near); err == nil || !strings.Contains(err.Error(), "did not respond") {
+		t.Error(err)
+	}
 }
