@@ -7,6 +7,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
+	"github.com/barnabas-log/barnabas/wire"
 )
 
 // Clients leak producer ids on two topics. The limit of 1,000 holds, also after a restart. A third topic keeps its older producers,
@@ -15,7 +16,11 @@ func TestProducerStateLimit(t *testing.T) {
 	withBroker(t, []string{"producer.state.memory.max.bytes=256000", "transaction.partition.verification.enable=false"}, func(w *fixture) {
 		produce := func(topic string, id int) int64 {
 			o := record.BuilderOptions{Producer: &record.Producer{ID: model.ProducerID(id)}, Transactional: id == 0}
-			return w.produce(topic, w.batch(o, "x")).BaseOffset
+			q := produceRequest(topic, w.batch(o, "x"))
+			if o.Transactional {
+				q.TransactionalID = new("open")
+			}
+			return roundTripVersion[*wire.ProduceResponse](w.mainClient(), q, 9).Responses[0].PartitionResponses[0].BaseOffset
 		}
 		topics, producers := []string{"quiet", "leaky", "leakier"}, []int{150, 700, 1200}
 		for i, topic := range topics {
