@@ -32,7 +32,7 @@ func brokerRows() []row {
 		{"group.consumer.max.session.timeout.ms", Int, "60000", atLeast(1), readOnly, works,
 			"Upper bound of a consumer group's own session timeout."},
 		{"num.recovery.threads.per.data.dir", Int, "2", atLeast(1), 0, works,
-			"Number of logs per log directory that are loaded in parallel. A change applies at the next start."},
+			"Number of logs per log directory that are loaded in parallel; four times as many after a crash. A change applies at the next start."},
 		{"ssl.keystore.type", String, "JKS", nil, perBroker, partial,
 			"Format of the keystore. It is detected from the file, regardless of this setting."},
 		{"sasl.oauthbearer.assertion.private.key.file", String, null, nil, readOnly, later,

@@ -10,10 +10,6 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// restoresPerThread multiplies num.recovery.threads.per.data.dir. Restoring a log is a series of small reads from a cold
-// disk, and a cloud volume reaches its limit only with many of those in flight.
-const restoresPerThread = 4
-
 // restore replays the journal into the logs, before anything else opens them, and then removes it.
 func (j *journal) restore() error {
 	d := j.disk
@@ -30,7 +26,7 @@ func (j *journal) restore() error {
 	}
 	all, syncAll := slices.Collect(maps.Keys(j.unrestored)), d.dir.SyncFor(len(j.unrestored))
 	newBytes, errs := make([]int, len(all)), make([]error, len(all))
-	parallelFor(restoresPerThread*d.owner.config.Load().RecoveryThreads, len(all), func(i int) {
+	parallelFor(d.recoveryWorkers(), len(all), func(i int) {
 		newBytes[i], errs[i] = j.restoreOne(all[i], j.unrestored[all[i]], syncAll == nil)
 	})
 	logs, bytes := 0, 0

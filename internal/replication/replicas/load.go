@@ -15,7 +15,7 @@ import (
 // load opens the partitions whose directories are here.
 func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadata.Topic, logs []datadir.LogDir) error {
 	began := d.owner.opts.Now()
-	parallelFor(d.owner.config.Load().RecoveryThreads, len(logs), func(i int) {
+	parallelFor(d.recoveryWorkers(), len(logs), func(i int) {
 		if t := assigned[logs[i].Partition]; !d.deferOpen(t, logs[i]) {
 			d.loadOne(image, t, logs[i])
 		}
@@ -43,6 +43,16 @@ func (d *disk) load(image *metadata.Image, assigned map[model.Partition]*metadat
 	logAtLevel("logs opened", "dir", d.dir.Path(), "logs", len(logs), "clean", d.recovery.Clean,
 		"took", d.owner.opts.Now().Sub(began))
 	return nil
+}
+
+// recoveryWorkers returns how many logs to open at a time. After a crash, each takes a series of small reads from a cold
+// disk, and a cloud volume reaches its limit only with many of those in flight.
+func (d *disk) recoveryWorkers() int {
+	const logsPerThread = 4
+	if d.recovery.Clean {
+		return d.owner.config.Load().RecoveryThreads
+	}
+	return logsPerThread * d.owner.config.Load().RecoveryThreads
 }
 
 // parallelFor calls do for each index below n, on up to workers goroutines but at least one.

@@ -23,6 +23,7 @@ func TestErrorMapIsComplete(t *testing.T) {
 		"partition.ErrInvalidPrefix":        "met by replica fetchers and by tiering",
 		"partition.ErrNotAligned":           "met by those who copy from other nodes",
 		"partition.ErrMissedTombstones":     "met by replica fetchers",
+		"commitlog.ErrOtherEpoch":           "met by repairs",
 		"commitlog.ErrNotSealed":            "met by repairs",
 		"commitlog.ErrNoReplica":            "met by repairs",
 		"replicas.ErrBadBackup":             "met by commands on a broker that is stopped",
