@@ -122,7 +122,8 @@ func (v *partitionUpdate) electEligible(eligible []model.NodeID) choice {
 	// until a second eligible one has confirmed its log. Below min.insync.replicas it can serve reads meanwhile.
 	if isSure && !base.Verified && len(absent) > 0 && len(absent) == len(eligible)-1 && !v.unclean {
 		unconfirmed := fmt.Sprintf("node %d has crashed, and only nodes %v can confirm that its log is complete", base.broker, absent)
-		if min(v.minISR, v.ReplicationFactor()) <= 1 {
+		// Any other leader would take the crashed replica into its ISR, and the two would commit.
+		if min(v.minISR, v.ReplicationFactor()) <= 1 || v.longestExtension(base, eligible) != base.broker {
 			return wait("%s", unconfirmed)
 		}
 		reason = unconfirmed + "; the ISR cannot grow until one of them returns, or unclean.leader.election.enable is set"

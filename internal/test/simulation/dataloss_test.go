@@ -59,6 +59,14 @@ func (w *writer) leaderID(t *testing.T, at *node) int32 {
 	return m.Topics[0].Partitions[0].LeaderID
 }
 
+// inSyncIDs is leaderID for the ISR.
+func (w *writer) inSyncIDs(t *testing.T, at *node) []int32 {
+	t.Helper()
+	m, err := w.describe(at.address())
+	must(t, err)
+	return m.Topics[0].Partitions[0].IsrNodes
+}
+
 func without(nodes []*node, gone ...*node) []*node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return slices.Contains(gone, n) })
 }
@@ -147,6 +155,10 @@ func TestUnconfirmedLeaderCommitsNothing(t *testing.T) {
 				must(t, c.loseData(crashed, rollBackSnapshot, earlier))
 			}
 			must(t, c.startAll(time.Minute, crashed), crashed.stop(), c.startAll(time.Minute, crashed, lagging))
+			// After a loss, the write below would also fail for its sequence number.
+			if isr := w.inSyncIDs(t, crashed); (len(isr) > 1) != unclean {
+				t.Errorf("with unclean elections %t, the ISR is %v", unclean, isr)
+			}
 			if err := w.produce(0); (err == nil) != unclean {
 				t.Errorf("with unclean elections %t, a write returned %v", unclean, err)
 			}
@@ -154,6 +166,24 @@ func TestUnconfirmedLeaderCommitsNothing(t *testing.T) {
 			must(t, c.startAll(time.Second, intact))
 		})
 	}
+}
+
+// A crashed replica has lost so much that a lagging one has the longer log. That log is not complete either.
+func TestLaggingReplicaDoesNotConfirmCrashedOne(t *testing.T) {
+	withLastInSync(t, map[string]string{"min.insync.replicas": "2"}, nil, func(c *Cluster, w *writer, replicas []*node, _ *vfs.Mem) {
+		crashed, intact, lagging := replicas[0], replicas[1], replicas[2]
+		earlier := crashed.disk.KillClone()
+		must(t, w.produceAll(1))
+		lagging.crash(powerCut, 0) // It has not stored the high watermark, which would reveal the loss.
+		time.Sleep(time.Minute)
+		must(t, w.produceAll(2), intact.stop())
+		crashed.crash(powerCut, 0)
+		must(t, c.loseData(crashed, rollBackSnapshot, earlier), c.startAll(time.Minute, lagging, crashed))
+		if isr := w.inSyncIDs(t, crashed); len(isr) > 1 {
+			t.Errorf("nodes %v can commit without the intact replica", isr)
+		}
+		must(t, c.startAll(time.Second, intact))
+	})
 }
 
 // A node remembers a data loss across restarts, although each start writes a new recovery point.
