@@ -198,6 +198,7 @@ func TestLostManifestsAreRebuilt(t *testing.T) {
 		if !slices.Equal(read, x.committed) {
 			t.Errorf("the consumer has %q, want %q", read, x.committed)
 		}
+		time.Sleep(10 * time.Second) // The controller learns of the recovery with a heartbeat.
 		c.expectProblem("[]")
 		if time.Sleep(sweepTime); !slices.Equal(c.segmentKeys(x.writer), objects) {
 			t.Errorf("the store has %q, want %q", c.segmentKeys(x.writer), objects)
