@@ -148,6 +148,11 @@ func (c *batchChecker) crc(table *crc32.Table, from, to int64) (uint32, error) {
 // batchAt verifies the batch at a position, without regard to its neighbours.
 func (c *batchChecker) batchAt(pos int64) (size int64, bad, err error) {
 	c.pos, c.next = pos, c.base
+	if pos > 0 {
+		// A zeroed sector can end between a batch's base offset and its length, which leaves the checksum valid. Only the first
+		// batch of a file can begin at offset 0.
+		c.next = max(c.base, 1)
+	}
 	return c.step()
 }
 

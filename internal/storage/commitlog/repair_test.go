@@ -207,6 +207,21 @@ func TestRepairAnyFlippedBit(t *testing.T) {
 	}
 }
 
+// The zeros end after the base offset of the third batch, which then seems to be the first one of the log.
+func TestRepairZeroedBaseOffset(t *testing.T) {
+	good := plainLog(t)
+	peer := good.clone().open(t)
+	want, _ := consume(peer, 1<<20)
+	s := good.clone()
+	s.edit(t, FileName(0, logSuffix), func(b []byte) []byte { clear(b[:2*batchBytes+8]); return b })
+	l := s.open(t)
+	if d := mustScrub(t, l); len(d) != 1 || d[0].From != 0 || d[0].To != 6 {
+		t.Fatalf("damage: %+v", d)
+	}
+	mustRepair(t, l, RepairOptions{Fetch: fetchFrom(peer)})
+	mustEqual(t, l, want)
+}
+
 // Replicas can repair each other even if they have damaged length fields in neighbouring batches.
 func TestDamagedReplicasRepairEachOther(t *testing.T) {
 	good := plainLog(t)
