@@ -26,7 +26,7 @@ func (l *Log) ReadUncommitted(from, limit model.Offset, maxBytes int, minOneBatc
 func (l *Log) ReadVerified(from, limit model.Offset, maxBytes int, minOneBatch bool) (View, error) {
 	for at := from; ; {
 		r, ok, err := l.captureReadState(at, from, limit)
-		if errors.Is(err, fs.ErrNotExist) {
+		if errors.Is(err, fs.ErrNotExist) && r.segment != nil { // Without a segment, err is why the log is offline.
 			err = l.markSuspect(r.segment, errFileMissing)
 		}
 		if err != nil || !ok {

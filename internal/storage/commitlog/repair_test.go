@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -544,5 +545,13 @@ func TestOldTruncationDoesNotOverrideCleanShutdown(t *testing.T) {
 	}
 	if next := store(t, s.fs, l).recoveryPoint; next.Generation != s.recoveryPoint.Generation {
 		t.Errorf("generation %d follows %d, so the truncation would apply again", next.Generation, s.recoveryPoint.Generation)
+	}
+}
+
+func TestReadAfterMissingFileTookLogOffline(t *testing.T) {
+	l := plainLog(t).open(t)
+	want := l.fail(os.ErrNotExist)
+	if _, err := consume(l, 1<<20); !errors.Is(err, want) {
+		t.Fatalf("got %v, want %v", err, want)
 	}
 }
