@@ -136,7 +136,11 @@ func (l *Log) missingTail(s *segment, size int64, m segmentSummary, next, cleane
 	} else if recordedSize >= 0 {
 		return m.end, true, nil
 	}
-	if !m.compacted && size > 0 && s.base >= max(cleanedTo, l.cleanedAtOpen) {
+	// A pass records every segment that it covers. So beyond the last record, the cleaner checkpoint explains no gap: the
+	// log's directory may be older than that checkpoint. Another replica can show whether anything is missing.
+	afterRecords := l.replicated && len(state.Segments) > 0 &&
+		!slices.ContainsFunc(state.Segments, func(r segmentRecord) bool { return r.Base > s.base })
+	if !m.compacted && size > 0 && (afterRecords || s.base >= max(cleanedTo, l.cleanedAtOpen)) {
 		return m.end, true, nil
 	}
 	offsets, times, err := l.readIndexes(s)

@@ -555,3 +555,24 @@ func TestReadAfterMissingFileTookLogOffline(t *testing.T) {
 		t.Fatalf("got %v, want %v", err, want)
 	}
 }
+
+// The cleaner checkpoint is newer than the log's directory, so it must not excuse a gap after the last recorded segment.
+func TestGapAfterLastRecordedSegmentIsDamage(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	for range 4 {
+		mustAppend(t, l, makeBatch(2, 10, 1, 1), 0)
+		if err := l.Roll(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	err := l.updateState(func(s *state) { s.Segments = []segmentRecord{{Size: l.mu.segments[0].size, Next: 2}} })
+	point, pointErr := l.Checkpoint(nil)
+	if err := errors.Join(err, pointErr, l.Close(), l.removeFiles(4)); err != nil {
+		t.Fatal(err)
+	}
+	l = mustOpen(t, fs, Options{RecoveryPoint: point, CleanedTo: 4, Replicated: true})
+	if v, err := l.ReadVerified(4, 8, 1<<20, true); !errors.Is(err, ErrDamaged) {
+		t.Errorf("the read ends at offset %d with error %v", v.End(), err)
+	}
+}
