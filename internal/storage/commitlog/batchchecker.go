@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
@@ -172,7 +173,7 @@ func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(i
 		if pos+n == c.end {
 			return c.end, nil
 		}
-		if _, bad, err := verify(pos + n); bad == nil {
+		if size, bad, err := verify(pos + n); bad == nil && (err != nil || !c.mayBePartlyZeroed(pos+n, size)) {
 			return pos + n, err
 		}
 	}
@@ -182,7 +183,7 @@ func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(i
 			c.filled = 0
 			pos += scrubBlock / 16 // An unreadable page, or the file ends early.
 		} else if b := record.Batch(head); b.BaseOffset() >= from && b.BaseOffset() < to && (b.Magic() == record.MagicV2 || record.IsOld(b)) {
-			if _, bad, err := verify(pos); bad == nil {
+			if size, bad, err := verify(pos); bad == nil && (err != nil || !c.mayBePartlyZeroed(pos, size)) {
 				return pos, err
 			}
 		}
@@ -191,4 +192,22 @@ func (c *batchChecker) findBatch(pos int64, from, to model.Offset, verify func(i
 		}
 	}
 	return c.end, nil
+}
+
+// mayBePartlyZeroed reports whether a sector of zeros ends inside the base offset of the batch at pos, and the next batch
+// does not confirm that offset. The checksum does not cover it, and its low bytes alone can be plausible.
+func (c *batchChecker) mayBePartlyZeroed(pos, size int64) bool {
+	const baseOffsetBytes = 8
+	boundary := pos - pos%sectorBytes + sectorBytes
+	if boundary >= pos+baseOffsetBytes {
+		return false
+	}
+	b := make([]byte, sectorBytes+record.HeaderSize)
+	start := pos % sectorBytes
+	if _, err := c.file.ReadAt(b[:start+record.HeaderSize], pos-start); err != nil || slices.Max(b[:sectorBytes]) != 0 {
+		return false
+	}
+	next := make(record.Batch, record.HeaderSize)
+	_, err := c.file.ReadAt(next, pos+size)
+	return err != nil || next.BaseOffset() != record.Batch(b[start:]).End()
 }

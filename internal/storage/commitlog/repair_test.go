@@ -576,3 +576,29 @@ func TestGapAfterLastRecordedSegmentIsDamage(t *testing.T) {
 		t.Errorf("the read ends at offset %d with error %v", v.End(), err)
 	}
 }
+
+// A zeroed sector that ends inside a base offset turns 260 into 4, which leaves the batch's checksum valid.
+func TestPartlyZeroedBaseOffsetIsDamage(t *testing.T) {
+	fs := vfs.NewMem()
+	l := mustOpen(t, fs, Options{})
+	mustAppend(t, l, makeBatch(259, 1, 1, 1), 0)
+	valueBytes := 100
+	for (l.Size()+int64(len(makeBatch(1, valueBytes, 1, 1)))+7)%sectorBytes != 0 {
+		valueBytes++
+	}
+	mustAppend(t, l, makeBatch(1, valueBytes, 1, 1), 0)
+	zeros := make([]byte, l.Size()+7)
+	for range 2 {
+		mustAppend(t, l, makeBatch(1, 1, 1, 1), 0)
+	}
+	f, err := fs.OpenWrite(l.path(0, logSuffix))
+	if err == nil {
+		_, err = f.WriteAt(zeros, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d := mustScrub(t, l); len(d) != 1 || d[0].From != 0 || d[0].To != 261 {
+		t.Errorf("damage: %+v", d)
+	}
+}
