@@ -143,15 +143,8 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	l := r.l
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if err := r.mayReplace([]*segment{s}); err != nil {
+	if err := r.beginSwap([]*segment{s}, w); err != nil {
 		return err
-	}
-	if err := r.storeRecords(); err != nil {
-		return err
-	}
-	suffixes := w.suffixes()
-	if err := r.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
-		return r.rollBackSwap(w, err)
 	}
 	added := w.sealed()
 	l.append.Lock()
@@ -163,7 +156,7 @@ func (r *repair) insertAfter(s *segment, w *cleanWriter) error {
 	s.health.damage, s.health.suspect = nil, true // The indexes of s may refer to the lost batches.
 	l.mu.Unlock()
 	l.append.Unlock()
-	if err := r.completeSwap(nil, added, suffixes); err != nil {
+	if err := r.completeSwap(nil, added, w.suffixes()); err != nil {
 		return l.fail(err)
 	}
 	return r.recordSwapped(added, w.aborted)

@@ -53,23 +53,31 @@ func (r *rewriter) swap(old []*segment, w *cleanWriter) error {
 	l := r.l
 	l.removal.Lock()
 	defer l.removal.Unlock()
-	if err := r.mayReplace(old); err != nil {
+	if err := r.beginSwap(old, w); err != nil {
+		return err
+	}
+	s := w.sealed()
+	r.replace(old, s)
+	if err := r.completeSwap(old, s, w.suffixes()); err != nil {
+		return l.fail(err) // Only reopening the log recovers its state.
+	}
+	l.event(Event{Kind: EventCleaned, Segment: s.base, Offset: s.base, Bytes: sizeOf(old) - s.size})
+	return r.recordSwapped(s, w.aborted)
+}
+
+// beginSwap renames the writer's files from .cleaned to .swap, unless the segments that were read for them have
+// changed. The caller holds l.removal.
+func (r *rewriter) beginSwap(read []*segment, w *cleanWriter) error {
+	if err := r.mayReplace(read); err != nil {
 		return err
 	}
 	if err := r.storeRecords(); err != nil {
 		return err
 	}
-	suffixes := w.suffixes()
-	if err := r.renameAll(w.base, suffixes, cleanedSuffix, swapSuffix); err != nil {
+	if err := r.renameAll(w.base, w.suffixes(), cleanedSuffix, swapSuffix); err != nil {
 		return r.rollBackSwap(w, err)
 	}
-	s := w.sealed()
-	r.replace(old, s)
-	if err := r.completeSwap(old, s, suffixes); err != nil {
-		return l.fail(err) // Only reopening the log recovers its state.
-	}
-	l.event(Event{Kind: EventCleaned, Segment: s.base, Offset: s.base, Bytes: sizeOf(old) - s.size})
-	return r.recordSwapped(s, w.aborted)
+	return nil
 }
 
 func sizeOf(segments []*segment) (n int64) {
