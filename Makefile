@@ -109,10 +109,10 @@ test-slow: $(REPORT)
 	@{ (export $(SLOW); $(BLACK_BOX) -timeout 120m -count 1 ./...) $(FAILED); } 2>&1 | $(REPORT) $(SLOW)
 
 test-cluster: $(REPORT)
-	@{ ($(BLACK_BOX) ./cluster) $(FAILED); } 2>&1 | $(REPORT)
+	@{ ($(BLACK_BOX) ./faults/cluster) $(FAILED); } 2>&1 | $(REPORT)
 
 soak:
-	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test $(ALL_TAGS) -count 1 -timeout 0 -v ./cluster
+	@cd tests && BARNABAS_SOAK=$(SOAK) $(GO) test $(ALL_TAGS) -count 1 -timeout 0 -v ./faults/cluster
 
 sweep:
 	@$(GO) test -vet off -count 1 -timeout 0 -v -run '^TestSweep$$' ./internal/test/sweep -cases $(CASES) -jobs $(JOBS)
@@ -172,7 +172,7 @@ golden:
 
 bench: barnabas
 	@cd tests && $(GO) run ./bench
-	@cd tests && BARNABAS_TEST_BINARY=$(CURDIR)/barnabas $(GO) test -tags integration ./growth -count 1 -timeout 2h -measure
+	@cd tests && BARNABAS_TEST_BINARY=$(CURDIR)/barnabas $(GO) test -tags integration ./faults/growth -count 1 -timeout 2h -measure
 
 bench-kafka: barnabas
 	@cd tests && $(GO) run ./bench -kafka
@@ -191,7 +191,7 @@ fuzz:
 # Generated from Apache Kafka
 
 record-kafka:
-	@cd tests && $(GO) test -tags integration ./differential -record -count 1 -timeout 30m
+	@cd tests && $(GO) test -tags integration ./compat/differential -record -count 1 -timeout 30m
 
 generate:
 	@$(GO) generate ./...

@@ -10,8 +10,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
-	"github.com/barnabas-log/barnabas/internal/server/quota"
 	"github.com/barnabas-log/barnabas/model"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

@@ -4,10 +4,10 @@ import (
 	"net"
 	"strconv"
 
-	"github.com/barnabas-log/barnabas/internal/console"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/web/console"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

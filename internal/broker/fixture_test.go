@@ -21,8 +21,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/node/loggers"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/server/loggers"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"

@@ -8,8 +8,8 @@ import (
 	"sync"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
-	"github.com/barnabas-log/barnabas/internal/server/httpbackend"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/httpbackend"
 )
 
 // httpGateway holds the REST proxy, the schema registry and the console. The first request creates them, so they

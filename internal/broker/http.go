@@ -12,12 +12,12 @@ import (
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
-	"github.com/barnabas-log/barnabas/internal/server/httpapi"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
-	"github.com/barnabas-log/barnabas/internal/server/metrics"
-	"github.com/barnabas-log/barnabas/internal/storage/logdirs"
+	"github.com/barnabas-log/barnabas/internal/web/httpapi"
 )
 
 // startHTTP opens the HTTP listener, if there is one.

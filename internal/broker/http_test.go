@@ -11,8 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/barnabas-log/barnabas/internal/server/httpapi"
-	"github.com/barnabas-log/barnabas/internal/server/loggers"
+	"github.com/barnabas-log/barnabas/internal/node/loggers"
+	"github.com/barnabas-log/barnabas/internal/web/httpapi"
 )
 
 // A plaintext request to an HTTPS listener appears in the node's log, at DEBUG level.

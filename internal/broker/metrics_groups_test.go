@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/node/metrics"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/server/metrics"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

@@ -1,8 +1,8 @@
 package broker
 
 import (
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
-	"github.com/barnabas-log/barnabas/internal/server/restproxy"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/restproxy"
 	"github.com/barnabas-log/barnabas/model"
 )
 

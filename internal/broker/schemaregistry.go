@@ -8,8 +8,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/record"
 )
 

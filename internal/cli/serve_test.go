@@ -18,7 +18,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/cli/servecmd"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/server/loggers"
+	"github.com/barnabas-log/barnabas/internal/node/loggers"
 )
 
 // A starting broker prints only its address and a command to try, with or without existing data, and that command works.

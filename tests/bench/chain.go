@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
 
 // compareChains measures the leader's cost of additional replicas when all followers fetch from the leader, and when

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/barnabas-log/barnabas/tests/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
 
 // zoneRoundTrip is the round trip between availability zones, in real time.

@@ -17,7 +17,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/barnabas-log/barnabas/tests/node"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 // The limits of a baseline cloud volume, such as gp3, in real time.

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
 
 // clusterSize is the number of nodes in a measured cluster, and the replication factor of its topics.

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/barnabas-log/barnabas/tests/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
 )
 
 var (

@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/barnabas-log/barnabas/tests/kafka"
-	"github.com/barnabas-log/barnabas/tests/many"
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/many"
 )
 
 // idleTime exceeds the two minutes after which Go forces a garbage collection in an idle process.

@@ -4,8 +4,8 @@ package smoke
 import (
 	"testing"
 
-	"github.com/barnabas-log/barnabas/tests/ledger"
-	"github.com/barnabas-log/barnabas/tests/node"
+	"github.com/barnabas-log/barnabas/tests/harness/ledger"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
 )
 
 func TestMain(m *testing.M) { node.Main(m) }

@@ -40,8 +40,8 @@ func TestReportSummarizesTestEvents(t *testing.T) {
 	f(`{"Action":"build-output","ImportPath":"p","Output":"undefined: q\n"}`+"\n"+`{"Action":"build-fail","ImportPath":"p"}`+"\n"+ok, false, false, "undefined: q")
 	f(`{"Action":"fail","Package":"p","Test":"TestX/one+1"}`+"\n"+fail+`{"Action":"fail","Package":"p"}`+"\n"+ok, false, false,
 		"0 tests not run\nFAILED p TestX/one+1\n       SLOW=1 go test -tags ranked -count 1 -race .p -run '^TestX$/^one\\+1$'\n<end>")
-	f(`{"Action":"fail","Package":"github.com/barnabas-log/barnabas/tests/crash"}`+"\n"+ok, false, false,
-		"FAILED tests/crash\n       cd tests && SLOW=1 go test -tags ranked,integration -count 1 -race ./crash\n<end>")
+	f(`{"Action":"fail","Package":"github.com/barnabas-log/barnabas/tests/faults/crash"}`+"\n"+ok, false, false,
+		"FAILED tests/faults/crash\n       cd tests && SLOW=1 go test -tags ranked,integration -count 1 -race ./faults/crash\n<end>")
 	f(`{"Action":"pause","Package":"p","Test":"TestP"}`+"\n"+`{"Action":"output","Package":"p","Test":"TestP","Output":"=== PAUSE"}`+"\n"+died+ok, false, false,
 		"0 tests not run\nFAILED p TestZ\n")
 	f("go: downloading p v1.0.0\n"+ok, false, true)

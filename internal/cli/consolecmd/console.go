@@ -16,12 +16,12 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
-	"github.com/barnabas-log/barnabas/internal/console"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/ops/nodestatus"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
-	"github.com/barnabas-log/barnabas/internal/server/httpapi"
+	"github.com/barnabas-log/barnabas/internal/web/console"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/httpapi"
 )
 
 const (

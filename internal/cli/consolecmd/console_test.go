@@ -4,7 +4,7 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 func TestOnlyLoopbackNeedsNoLogin(t *testing.T) {

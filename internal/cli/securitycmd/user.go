@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/cli/clientconfig"
 	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/clientconfig"
 	"github.com/barnabas-log/barnabas/internal/lib/bom"
 	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/kraft/format"
+	"github.com/barnabas-log/barnabas/internal/node/format"
+	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
-	"github.com/barnabas-log/barnabas/internal/storage/logdirs"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 

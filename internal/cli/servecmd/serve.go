@@ -24,8 +24,8 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/sdnotify"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
+	"github.com/barnabas-log/barnabas/internal/node/loggers"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
-	"github.com/barnabas-log/barnabas/internal/server/loggers"
 	"github.com/barnabas-log/barnabas/internal/vfs"
 )
 

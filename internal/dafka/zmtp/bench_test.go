@@ -7,7 +7,7 @@ import (
 )
 
 // BenchmarkPublish measures one message from Send to Receive over loopback TCP, with both sockets in this process:
-// 100 bytes, and 57+100 bytes in two frames like a Dafka RECORD. tests/zmtp has the same benchmark for libzmq.
+// 100 bytes, and 57+100 bytes in two frames like a Dafka RECORD. tests/compat/zmtp has the same benchmark for libzmq.
 func BenchmarkPublish(b *testing.B) {
 	one := Message{bytes.Repeat([]byte("m"), 100)}
 	two := Message{bytes.Repeat([]byte("m"), 57), bytes.Repeat([]byte("x"), 100)}

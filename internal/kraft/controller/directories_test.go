@@ -70,7 +70,7 @@ func (c *testCluster) assignDirectories(id model.NodeID, where []Placement) (rec
 }
 
 // The metadata of partitions whose directory fails, at run time or at startup, and then returns matches Kafka 4.4.0.
-// Its responses are recorded in the testdata of tests/differential.
+// Its responses are recorded in the testdata of tests/compat/differential.
 func TestDirectoryFailureMatchesKafka(t *testing.T) {
 	a, b := model.UUID{1}, model.UUID{2}
 	me := []model.NodeID{1}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/internal/quota"
 )
 
 // QuotaName is one component of a quota entity: a type and a name, or nil for the default entity.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/internal/quota"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/lib/lockorder"
-	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/internal/quota"
 )
 
 // throttle limits catch-up replication to follower.replication.throttled.rate across all fetchers (KIP-73). In-sync

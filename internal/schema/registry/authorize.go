@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // authorize checks an operation on scope. A subject uses the ACLs of its topic. A context or the whole registry uses

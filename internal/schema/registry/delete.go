@@ -3,7 +3,7 @@ package registry
 import (
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/record"
 )
 

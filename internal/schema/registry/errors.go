@@ -1,6 +1,6 @@
 package registry
 
-import "github.com/barnabas-log/barnabas/internal/server/gateway"
+import "github.com/barnabas-log/barnabas/internal/web/gateway"
 
 // The error codes of Confluent's API.
 const (

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/record"
 )
 

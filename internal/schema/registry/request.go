@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 const mediaType = "application/vnd.schemaregistry.v1+json"

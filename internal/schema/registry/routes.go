@@ -4,7 +4,7 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // Register adds the registry's routes to a gateway.

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 func (*request) listTypes() (any, error) { return []string{jsonType, protobufType, avroType}, nil }

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 func (q *request) getConfig() (any, error) {

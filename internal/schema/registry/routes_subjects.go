@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // selectDeleted applies the parameters deleted and deletedOnly.

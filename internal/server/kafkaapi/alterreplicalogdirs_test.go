@@ -6,7 +6,7 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Replicas are moved to the requested directories, and absent ones get an error. tests/differential covers the
+// Replicas are moved to the requested directories, and absent ones get an error. tests/compat/differential covers the
 // rest.
 func TestAlterReplicaLogDirsMovesReplicas(t *testing.T) {
 	n := newNode(t)

@@ -31,11 +31,11 @@ func TestClusterAuthorizationFailedResponses(t *testing.T) {
 	}
 }
 
-// A script in tests/differential compares each API with Kafka for users who have one permission each. An API that
+// A script in tests/compat/differential compares each API with Kafka for users who have one permission each. An API that
 // is missing from it could omit its ACL check, or check the wrong operation.
 func TestEveryAPIIsInAuthorizationScript(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../../tests/differential/testdata/scripts/access-each.txt")
+	text, err := os.ReadFile("../../../tests/compat/differential/testdata/scripts/access-each.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,9 +7,9 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
-	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
-	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/share/shareleader"
+	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

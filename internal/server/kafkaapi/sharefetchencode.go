@@ -4,7 +4,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
+	"github.com/barnabas-log/barnabas/internal/share/shareleader"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )

@@ -6,10 +6,10 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
-	"github.com/barnabas-log/barnabas/internal/replication/shareleader"
-	"github.com/barnabas-log/barnabas/internal/replication/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/share/shareleader"
+	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/internal/quota"
 )
 
 // Unlimited is a limit that is never reached.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
-	"github.com/barnabas-log/barnabas/internal/server/quota"
+	"github.com/barnabas-log/barnabas/internal/quota"
 )
 
 // Options say how a server treats its connections.

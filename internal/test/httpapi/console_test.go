@@ -12,7 +12,7 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/config"
-	"github.com/barnabas-log/barnabas/internal/console"
+	"github.com/barnabas-log/barnabas/internal/web/console"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/produce"
 )

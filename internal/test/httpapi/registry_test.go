@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/barnabas-log/barnabas/admin"
-	"github.com/barnabas-log/barnabas/internal/server/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // schemaBody returns the body that submits a schema. members are further JSON members.

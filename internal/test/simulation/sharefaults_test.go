@@ -15,7 +15,7 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/share"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
-	sp "github.com/barnabas-log/barnabas/internal/replication/sharepartition"
+	sp "github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/test/seeds"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/conn"
-	sp "github.com/barnabas-log/barnabas/internal/replication/sharepartition"
+	sp "github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/sasl"
 	"github.com/barnabas-log/barnabas/wire"
 )

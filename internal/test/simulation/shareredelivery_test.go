@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	sp "github.com/barnabas-log/barnabas/internal/replication/sharepartition"
+	sp "github.com/barnabas-log/barnabas/internal/share/sharepartition"
 )
 
 func TestFirstShareFetchFixesTheStartWithoutWaiting(t *testing.T) {

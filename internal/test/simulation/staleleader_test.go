@@ -11,8 +11,8 @@ import (
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
-	sp "github.com/barnabas-log/barnabas/internal/replication/sharepartition"
 	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	sp "github.com/barnabas-log/barnabas/internal/share/sharepartition"
 	"github.com/barnabas-log/barnabas/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/barnabas-log/barnabas/internal/kraft/format"
+	"github.com/barnabas-log/barnabas/internal/node/format"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
 	"github.com/barnabas-log/barnabas/internal/storage/remote"

@@ -113,7 +113,7 @@ func exhaustQuota(n *node) func() {
 }
 
 // hangDisk blocks every sync, like a device that no longer responds. Writes cannot be blocked
-// here: they hold mutexes, which stops virtual time. tests/cluster freezes a real file system.
+// here: they hold mutexes, which stops virtual time. tests/faults/cluster freezes a real file system.
 func hangDisk(n *node) func() {
 	thawed := make(chan struct{})
 	n.fault.Store(new(func(op vfs.Op) error {

@@ -1,0 +1,103 @@
+// Package clientconfig reads the connection settings of a client from Kafka's client properties, kcat's
+// configuration and the clusters file. Its errors never quote a value that may be a password.
+package clientconfig
+
+import (
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strconv"
+
+	"github.com/barnabas-log/barnabas/conn"
+)
+
+// Settings holds a cluster's TLS and SASL settings. The YAML names are those of an entry in the clusters file.
+type Settings struct {
+	Brokers  []string `yaml:"brokers"`
+	ClientID string   `yaml:"-"`
+	TLS      bool     `yaml:"tls"`
+	// CA, Cert and Key are PEM, PKCS12 or JKS files. Each implies TLS. CA may also be a directory of PEM files.
+	CA   string `yaml:"ca"`
+	Cert string `yaml:"cert"`
+	Key  string `yaml:"key"`
+	// The passwords of those files come from properties.
+	CAPassword, StorePassword, KeyPassword string `yaml:"-"`
+	// CAText and KeyText are inline PEM from properties, used in place of those files. KeyText holds the key and
+	// its certificates.
+	CAText, KeyText string `yaml:"-"`
+	// AnyHost disables hostname verification, and Unverified all verification of the broker's certificate.
+	AnyHost    bool `yaml:"any-host"`
+	Unverified bool `yaml:"-"`
+	// Protocols and CipherSuites restrict TLS, with Java's names. CRL is a file of revoked certificates.
+	Protocols, CipherSuites []string `yaml:"-"`
+	CRL                     string   `yaml:"-"`
+
+	SASL     string `yaml:"sasl"`
+	User     string `yaml:"user"`
+	Password string `yaml:"password"`
+	Token    string `yaml:"token"`
+	// Delegated makes SCRAM use User and Password as the id and secret of a delegation token.
+	Delegated bool  `yaml:"-"`
+	OAuth     OAuth `yaml:"-"`
+
+	// Registry is the address of the cluster's schema registry, with its own user and password.
+	Registry string `yaml:"registry"`
+	// RegistryTLS holds the certificate files for that registry, or is nil.
+	RegistryTLS    *Settings       `yaml:"-"`
+	RegistryBearer *RegistryBearer `yaml:"-"`
+	// Acks, Compression and Isolation are defaults for the flags of those names. Group is group.id.
+	Acks, Compression, Isolation, Group string `yaml:"-"`
+}
+
+// Over returns a copy of base, overridden by the fields that are set in s. It drops the credentials of base if s
+// names another user or registry.
+func (s *Settings) Over(base *Settings) *Settings {
+	merged := *base
+	if s.User != "" && s.User != base.User {
+		merged.Password, merged.Token, merged.Delegated = "", "", false
+	}
+	if s.Registry != "" && s.Registry != base.Registry {
+		merged.RegistryBearer = nil
+	}
+	from, to := reflect.ValueOf(s).Elem(), reflect.ValueOf(&merged).Elem()
+	for i := range from.NumField() {
+		if !from.Field(i).IsZero() {
+			to.Field(i).Set(from.Field(i))
+		}
+	}
+	return &merged
+}
+
+// Apply sets the TLS and SASL options of o. prompt asks for the password, and is nil if prompting is impossible.
+func (s *Settings) Apply(o *conn.Options, prompt func(user string) (string, error)) (err error) {
+	o.ClientID = s.ClientID
+	if s.TLS || s.CA != "" || s.Cert != "" || s.Key != "" {
+		if o.TLS, err = s.tlsConfig(); err != nil {
+			return err
+		}
+	}
+	if s.User != "" || s.Token != "" || s.SASL != "" {
+		o.SASL, err = s.mechanism(prompt)
+	}
+	return err
+}
+
+// resolvePaths resolves relative file names with a function.
+func (s *Settings) resolvePaths(resolve func(path string) string) {
+	for _, path := range []*string{&s.CA, &s.Cert, &s.Key, &s.CRL} {
+		if *path != "" && !filepath.IsAbs(*path) {
+			*path = resolve(*path)
+		}
+	}
+}
+
+var plainWord = regexp.MustCompile(`^[\w.-]{1,40}$`)
+
+// quoteWord quotes a value that should be a single word. Anything else may hold a password, for example if a stray
+// backslash joined two lines.
+func quoteWord(value string) string {
+	if plainWord.MatchString(value) {
+		return strconv.Quote(value)
+	}
+	return "(value not shown)"
+}

@@ -1,0 +1,160 @@
+package lifecycle
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Listeners are a node's open listeners.
+type Listeners interface {
+	// Endpoints returns their advertised addresses, in the order of the configuration.
+	Endpoints() []metadata.Endpoint
+	// IsBoundTo reports whether a listener accepts connections at the given local address.
+	IsBoundTo(name string, ip net.IP, port int) bool
+	// DisconnectAll closes every connection, for the given reason.
+	DisconnectAll(reason error)
+}
+
+// Components are the parts of a node that exist once its data directories are open.
+type Components struct {
+	Dirs       *logdirs.Set
+	Disks      *logdirs.Monitor
+	Quorum     *quorum.Quorum
+	Controller *active.Controller
+	Client     *interbroker.Client
+	Listeners  Listeners
+	// Replicas returns nil until the replicas are open.
+	Replicas func() *replicas.Replicas
+	// NewCluster means that this process has bootstrapped a cluster of its own.
+	NewCluster bool
+	// Go starts a goroutine that the node waits for when it stops.
+	Go func(func())
+	// Fail reports an error that must stop the node.
+	Fail func(error)
+}
+
+// Member is a node's membership in its cluster.
+type Member struct {
+	node
+	Components
+	self      model.NodeID
+	clusterID string
+
+	otherNodes     chan struct{}     // Signalled when the cluster has other nodes.
+	heartbeatAfter chan model.Offset // Requests a heartbeat once the metadata is applied up to this offset.
+	stopHeartbeats context.CancelFunc
+	// lastHeartbeat is the send time of the last heartbeat that a controller acknowledged, or nil.
+	lastHeartbeat atomic.Pointer[time.Time]
+	notInSync     atomic.Pointer[string] // What the node has yet to catch up on since startup.
+	diskBlocked   atomic.Bool            // A stalled or full disk may be keeping the metadata out of date.
+	mayBeWiped    atomic.Bool            // Enables the check in detectWipedDisk.
+	restored      atomic.Bool            // Set by detectRestoredBackup if the directory is a restored backup.
+}
+
+// NewMember returns a Member that has not registered yet.
+func NewMember(o Options, c Components) *Member {
+	m := &Member{
+		node: node{o}, Components: c, self: c.Dirs.NodeID(), clusterID: c.Dirs.ClusterID(),
+		otherNodes: make(chan struct{}, 1), heartbeatAfter: make(chan model.Offset, 1),
+	}
+	m.mayBeWiped.Store(c.NewCluster)
+	return m
+}
+
+// StartBackgroundTasks starts what a registered node keeps doing besides heartbeats, until ctx ends.
+func (m *Member) StartBackgroundTasks(ctx context.Context) {
+	m.warnOfUnusedFormat()
+	if m.Config.Cluster.Joins() {
+		m.Go(func() { m.warnOfForeignSeeds(ctx) })
+	}
+	if m.Config.Cluster.Key != nil {
+		m.Go(func() { m.persistClusterKey(ctx) })
+	}
+	m.Go(func() { m.Quorum.RequestToBecomeVoter(ctx) })
+	m.Go(func() { m.trackInSync(ctx) })
+}
+
+// Publish applies a new metadata image.
+func (m *Member) Publish(d *metadata.Delta, image *metadata.Image) {
+	if err := m.ApplyTLSStep(image); err != nil {
+		m.Log.Error("cannot apply a step of barnabas cluster secure", "err", err)
+	}
+	if m.Client.BrokerEpoch() >= 0 && enablesTiering(d, image) {
+		m.reportKafkaTiering(image)
+	}
+	if d.Brokers {
+		m.Client.ForgetRestarted(d.From, image)
+	}
+	if interbroker.HasOtherNodes(image) {
+		select {
+		case m.otherNodes <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// ServeQuorum handles a request for the metadata quorum. Such a request can reveal that this node's data directory
+// was wiped or restored from a backup.
+func (m *Member) ServeQuorum(ctx context.Context, req wire.Request) wire.Response {
+	m.detectWipedDisk(req)
+	resp := m.Quorum.Serve(ctx, req)
+	m.detectRestoredBackup(req, resp)
+	return resp
+}
+
+// ServeStatus responds to a status query from another node.
+func (m *Member) ServeStatus(req *wire.EnvelopeRequest) wire.Response {
+	return statusResponse(req, func(bootstrap.Status) bootstrap.Status { return m.status() })
+}
+
+// status returns this node's status as a cluster member.
+func (m *Member) status() bootstrap.Status {
+	name, host, port := m.interBrokerEndpoint()
+	return bootstrap.Status{
+		Incarnation: m.Dirs.Metadata.Meta().Directory.String(), Listener: name, Address: net.JoinHostPort(host, strconv.Itoa(int(port))),
+		Node: m.self, Cluster: m.clusterID, NowMillis: m.Now().UnixMilli(),
+		Joining: len(m.Quorum.Voters()) == 0 && m.Quorum.HintImage().End() == 0,
+	}
+}
+
+// isAlone reports whether this node is the only one in its cluster.
+func (m *Member) isAlone() bool {
+	return m.Client.IsController() && m.Quorum.IsSoleVoter() && !interbroker.HasOtherNodes(m.Quorum.Image())
+}
+
+// interBrokerEndpoint returns where other nodes reach this one.
+func (m *Member) interBrokerEndpoint() (listener, host string, port uint16) {
+	e, _ := interbroker.FirstEndpoint(m.Listeners.Endpoints(), m.Config.Cluster.NodeListenerNames())
+	return e.Listener, e.Host, e.Port
+}
+
+// AnnounceByGossip announces this node's cluster, id and address. The listeners must be open.
+func (m *Member) AnnounceByGossip() error {
+	if m.Discovery.gossip == nil {
+		return nil
+	}
+	return m.Discovery.gossip.Announce(discovery.Tags{Address: m.status().Address, Node: m.self, Cluster: m.clusterID})
+}
+
+// Seeds returns the possible addresses of other nodes. It filters out this node's own address, which a shared DNS
+// name also resolves to.
+func (m *Member) Seeds() []string {
+	_, host, port := m.interBrokerEndpoint()
+	self := net.JoinHostPort(host, strconv.Itoa(int(port)))
+	return slices.DeleteFunc(slices.Clone(m.Discovery.finder.Cached()), func(a string) bool { return a == self })
+}

@@ -1,0 +1,128 @@
+package metrics
+
+import (
+	"iter"
+	"runtime"
+	"runtime/debug"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/barnabas-log/barnabas/internal/backup/uploader"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
+	"github.com/barnabas-log/barnabas/internal/dafka/bridge"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller/active"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/replication/replicas"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+)
+
+// Node is the node that a Collector describes. Its methods may be called from the beginning of startup.
+type Node interface {
+	// NotReadyReason returns why the node is not ready, or "".
+	NotReadyReason() string
+	// DiskMonitor returns nil until the data directories are open.
+	DiskMonitor() *logdirs.Monitor
+	// MetricSources returns nil until the node has started.
+	MetricSources() *Sources
+}
+
+// Sources are the components whose counters become metrics.
+type Sources struct {
+	Config *config.Broker
+	// ConfigFor returns the effective configuration for an image.
+	ConfigFor    func(*metadata.Image) *config.Broker
+	Dirs         *logdirs.Set
+	Quorum       *quorum.Quorum
+	Client       *interbroker.Client
+	Replicas     *replicas.Replicas
+	Coordinators *shardhost.Host
+	API          *kafkaapi.API
+	// Listeners returns the running servers by listener name.
+	Listeners  func() iter.Seq2[string, *listener.Server]
+	Budget     *listener.Budget
+	Bridge     *bridge.Bridge // Nil without dafka.enable.
+	Backups    *uploader.Counters
+	Partitions *active.Counters
+}
+
+// Collector is the Prometheus collector of a node.
+type Collector struct {
+	node Node
+	now  func() time.Time
+}
+
+// NewCollector returns the Collector of a node.
+func NewCollector(node Node, now func() time.Time) *Collector { return &Collector{node, now} }
+
+// scrape collects the metrics of a node that has started.
+type scrape struct {
+	*Sources
+	now func() time.Time
+}
+
+// Describe sends nothing, which makes the Collector unchecked.
+func (c *Collector) Describe(chan<- *prometheus.Desc) {}
+
+// Collect reads the counters. During startup most are absent, and ready is 0.
+func (c *Collector) Collect(out chan<- prometheus.Metric) {
+	s := sink{out, descriptors()}
+	c.collectNode(s)
+	if disks := c.node.DiskMonitor(); disks != nil {
+		for path, stalled := range disks.Stalled() {
+			s.gauge("datadir_stalled", boolToInt(stalled), escapeLabel(path))
+		}
+		if disks.BlockedDir(1) != "" {
+			return // The other metrics need a partition's lock or the disk.
+		}
+	}
+	if sources := c.node.MetricSources(); sources != nil {
+		(&scrape{sources, c.now}).collect(s)
+	}
+}
+
+func (c *scrape) collect(s sink) {
+	c.collectListeners(s)
+	c.collectAPI(s)
+	c.collectGroups(s)
+	c.collectShares(s)
+	c.collectQuotas(s)
+	c.collectClients(s)
+	c.collectReplicas(s)
+	c.collectCleaner(s)
+	c.collectScrubber(s)
+	c.collectTiering(s)
+	c.collectBridge(s)
+	c.collectDisks(s)
+	c.collectCluster(s)
+	c.collectActivity(s)
+}
+
+// age returns the seconds since a time in Unix milliseconds, or 0 if that time is unset.
+func (c *scrape) age(since int64) float64 {
+	if since <= 0 {
+		return 0
+	}
+	return max(0, float64(c.now().UnixMilli()-since)/1000)
+}
+
+func nodeMetrics() []metric {
+	return []metric{
+		{"build_info", gauge, "Always 1; the labels give the version. If a cluster runs two versions for long, finish the upgrade.", []string{"version", "goversion"}},
+		{"ready", gauge, "1 while the node serves clients and has no offline replicas, as /ready reports. If it stays 0 after startup, check the log.", nil},
+	}
+}
+
+func (c *Collector) collectNode(s sink) {
+	version := "dev"
+	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" && info.Main.Version != "(devel)" {
+		version = info.Main.Version
+	}
+	s.gauge("build_info", 1, version, runtime.Version())
+	s.gauge("ready", boolToInt(c.node.NotReadyReason() == ""))
+}

@@ -1,0 +1,229 @@
+package shareleader
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/internal/share/sharepartition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// DeadLetterTopics writes to dead-letter topics (KIP-1191). Errors are retried, unless they wrap [ErrUnusableTopic].
+type DeadLetterTopics interface {
+	// Prepare checks that the group may use the topic, creates it if the settings say so, and returns the size of the
+	// largest batch that it accepts.
+	Prepare(ctx context.Context, d config.DeadLetters) (maxBatchBytes int, err error)
+	// Produce writes a batch to the topic's partition for a source partition, and returns when it is committed.
+	Produce(ctx context.Context, topic string, source int32, b record.Batch) error
+}
+
+// ErrUnusableTopic means that dead letters cannot be written until an operator changes a setting. As in Kafka, the
+// records are then archived without them, so that the queue does not stop.
+var ErrUnusableTopic = errors.New("cannot use the dead-letter topic")
+
+const (
+	// maxDeadLetters and maxDeadLetterBytes limit one batch of dead letters.
+	maxDeadLetters     = 1000
+	maxDeadLetterBytes = 1 << 20
+	// maxWriters limits the goroutines that write dead letters. Each mostly waits for a commit.
+	maxWriters = 16
+	// deadLetterTimeout limits one attempt, so that an unavailable topic does not keep a writer from the others.
+	deadLetterTimeout = 10 * time.Second
+)
+
+// deadLetterJob is one attempt to write dead letters. A partition has at most one.
+type deadLetterJob struct {
+	partition *Partition
+	letters   []sharepartition.DeadLetter
+}
+
+func (m *Manager) queueDeadLetters(job deadLetterJob) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ctx.Err() != nil {
+		return
+	}
+	if m.mu.jobs = append(m.mu.jobs, job); m.mu.writers < maxWriters {
+		m.mu.writers++
+		m.running.Go(m.runDeadLetterJobs)
+	}
+}
+
+func (m *Manager) runDeadLetterJobs() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for len(m.mu.jobs) > 0 {
+		job := m.mu.jobs[0]
+		m.mu.jobs[0], m.mu.jobs = deadLetterJob{}, m.mu.jobs[1:]
+		m.mu.Unlock()
+		if !job.partition.closed.Load() {
+			job.run()
+		}
+		m.mu.Lock()
+	}
+	m.mu.writers--
+}
+
+// run writes as many of the letters as fit in a batch, and archives their records.
+func (j deadLetterJob) run() {
+	p, m := j.partition, j.partition.manager
+	settings := p.group.settings.Load().DeadLetters
+	below, err := j.write(settings)
+	if errors.Is(err, ErrUnusableTopic) {
+		below = j.letters[len(j.letters)-1].Last + 1
+		for _, l := range j.letters {
+			m.stats.LostDeadLetters.Add(uint64(l.Last - l.First + 1))
+		}
+		j.warn("archiving records without writing them to the dead-letter topic", settings.Topic, err)
+	} else if err != nil {
+		below = model.NoOffset
+		j.warn("cannot write to the dead-letter topic, retrying", settings.Topic, err)
+	}
+	p.mu.Lock()
+	defer p.unlockAndAct()
+	p.mu.deadLettering = false
+	if p.mu.machine.Archive(j.letters, below); below == model.NoOffset {
+		p.mu.deadLetterAt = m.opts.Now().Add(retryPause)
+	}
+}
+
+func (j deadLetterJob) warn(message, topic string, err error) {
+	if p := j.partition; !p.closed.Load() && p.manager.opts.MayWarn() {
+		p.manager.opts.Log.Warn(message, "group", p.key.Group, "partition", p.replica.ID, "topic", topic, "err", err)
+	}
+}
+
+// write writes one batch, and returns the offset after the last record that has its dead letter.
+func (j deadLetterJob) write(settings config.DeadLetters) (below model.Offset, err error) {
+	p, m := j.partition, j.partition.manager
+	ctx, cancel := context.WithTimeout(m.ctx, deadLetterTimeout)
+	defer cancel()
+	limit, err := m.opts.DeadLetters.Prepare(ctx, settings)
+	if err != nil {
+		return 0, err
+	}
+	b := record.NewBuilder(record.BuilderOptions{})
+	if below, err = j.build(b, settings.CopyRecord, limit); err != nil {
+		return 0, err
+	}
+	count := b.Count()
+	_, batch, err := b.Build(nil)
+	if err == nil {
+		err = m.opts.DeadLetters.Produce(ctx, settings.Topic, p.key.Partition, batch)
+	}
+	if err == nil {
+		m.stats.DeadLetters.Add(uint64(count))
+	}
+	return below, err
+}
+
+// build adds dead letters to a batch until it is full. A record that is too large for the topic, or that is no longer
+// in the log, gets a dead letter without key and value.
+func (j deadLetterJob) build(b *record.Builder, copyRecords bool, limit int) (below model.Offset, err error) {
+	source := sourceReader{partition: j.partition, buffer: NewBuffer()}
+	defer source.buffer.Release()
+	now := j.partition.manager.opts.Now().UnixMilli()
+	for _, l := range j.letters {
+		for o := l.First; o <= l.Last; o++ {
+			r := record.Record{Timestamp: now, Headers: j.headers(l, o)}
+			if copyRecords {
+				if r.Key, r.Value, err = source.at(o, l.Last+1); err != nil {
+					return 0, err
+				}
+			}
+			size := max(b.Size(), record.HeaderSize) + sizeBound(r)
+			if b.Count() > 0 && size > min(limit, maxDeadLetterBytes) {
+				return o, nil
+			}
+			if size > limit {
+				r.Key, r.Value = nil, nil
+			}
+			if err := b.Add(r); err != nil {
+				return 0, err
+			}
+			below = o + 1
+		}
+	}
+	return below, nil
+}
+
+// sizeBound returns at least the encoded size of a record.
+func sizeBound(r record.Record) int {
+	const recordOverhead, headerOverhead = 32, 6
+	size := recordOverhead + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += headerOverhead + len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// headers returns the headers of a dead letter. Their names and values are Kafka's, because consumers of the topic
+// match on them.
+func (j deadLetterJob) headers(l sharepartition.DeadLetter, o model.Offset) []record.Header {
+	p, cause := j.partition, "Offset delivery count exceeded the threshold."
+	if l.Rejected {
+		cause = "Offset rejected by client."
+	}
+	return []record.Header{
+		{Key: "__dlq.errors.topic", Value: []byte(p.replica.ID.Topic)},
+		{Key: "__dlq.errors.partition", Value: strconv.AppendInt(nil, int64(p.key.Partition), 10)},
+		{Key: "__dlq.errors.offset", Value: strconv.AppendInt(nil, int64(o), 10)},
+		{Key: "__dlq.errors.group", Value: []byte(p.key.Group)},
+		{Key: "__dlq.errors.delivery.count", Value: strconv.AppendInt(nil, int64(l.Count), 10)},
+		{Key: "__dlq.errors.message", Value: []byte(cause)},
+	}
+}
+
+// sourceReader looks up records by ascending offsets. It decodes one batch at a time.
+type sourceReader struct {
+	partition *Partition
+	buffer    *Buffer
+	records   []record.Record // The rest of the current batch.
+	end       model.Offset    // The offset up to which records is complete.
+}
+
+// at returns a record's key and value, or nil if it is gone or cannot be decoded. They are valid until the next call.
+func (s *sourceReader) at(o, until model.Offset) (key, value []byte, err error) {
+	if o >= s.end {
+		if err := s.load(o, until); err != nil {
+			return nil, nil, err
+		}
+	}
+	for len(s.records) > 0 && s.records[0].Offset < o {
+		s.records = s.records[1:]
+	}
+	if len(s.records) == 0 || s.records[0].Offset != o {
+		return nil, nil, nil
+	}
+	return s.records[0].Key, s.records[0].Value, nil
+}
+
+// load reads the batch that holds an offset. A new leader's high watermark may still be below it.
+func (s *sourceReader) load(o, until model.Offset) error {
+	s.buffer.bytes, s.records, s.end = s.buffer.bytes[:0], nil, o+1
+	got, err := s.partition.read(readRange{from: o, until: o + 1, minOneBatch: true, isolation: partition.ReadUncommitted}, s.buffer)
+	switch {
+	case err != nil:
+		return err
+	case len(got.batches) == 0 && got.state.HighWatermark <= o && o < got.state.End:
+		return errNotCommitted
+	case len(got.batches) == 0:
+		s.end = max(s.end, min(until, got.state.Start))
+		return nil
+	}
+	batch := record.Batch(s.buffer.bytes)
+	s.end = batch.End()
+	for r, err := range batch.Records(0) {
+		if err == nil && !batch.IsControl() && r.Offset >= o {
+			s.records = append(s.records, r)
+		}
+	}
+	return nil
+}
+
+var errNotCommitted = errors.New("shareleader: the record is above the high watermark")

@@ -1,0 +1,104 @@
+package console
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/ops/chains"
+	"github.com/barnabas-log/barnabas/internal/ops/dynconfig"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+type clusterPage struct {
+	*clusterStatus
+	Quorum  admin.Quorum
+	Members []quorumRow
+}
+
+type quorumRow struct {
+	admin.QuorumNode
+	Role string
+	Lag  int64
+}
+
+func (r *request) showCluster() error {
+	s, err := r.clusterStatus()
+	if err != nil {
+		return err
+	}
+	page := clusterPage{clusterStatus: s}
+	if s.IsComplete && s.Controller >= 0 {
+		page.Quorum, err = r.reader().Quorum(r.ctx)
+		r.warn("The quorum is unknown", err)
+	}
+	for i, n := range slices.Concat(page.Quorum.Voters, page.Quorum.Observers) {
+		row := quorumRow{n, "observer", -1}
+		if n.ID == page.Quorum.Leader {
+			row.Role = "leader"
+		} else if i < len(page.Quorum.Voters) {
+			row.Role = "voter"
+		}
+		if n.End >= 0 {
+			row.Lag = max(int64(page.Quorum.HighWatermark-n.End), 0)
+		}
+		page.Members = append(page.Members, row)
+	}
+	return r.show("cluster", "Cluster", page)
+}
+
+func (r *request) nodeID() (model.NodeID, error) {
+	id, err := parseNumber("node", r.http.PathValue("node"), math.MaxInt32)
+	return model.NodeID(id), err
+}
+
+type nodePage struct {
+	nodeRow
+	Settings listing[settingRow]
+}
+
+func (r *request) showNode() error {
+	id, err := r.nodeID()
+	if err != nil {
+		return err
+	}
+	s, err := r.clusterStatus()
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(s.Rows, func(n nodeRow) bool { return n.ID == id })
+	if i < 0 {
+		return gateway.Errorf(404, "the cluster has no node %d", id)
+	}
+	page := nodePage{nodeRow: s.Rows[i]}
+	if !page.Fenced && page.Role == "" {
+		settings, err := r.settings(dynconfig.OfBroker(id))
+		r.warn("The settings are unknown", err)
+		page.Settings = paginate(r, settings)
+	}
+	return r.show("node", fmt.Sprint("Node ", id), page)
+}
+
+func (r *request) showChains() error {
+	list, err := chains.List(r.ctx, r.reader())
+	if err != nil {
+		return err
+	}
+	return r.show("chains", "Chains", list)
+}
+
+func (r *request) showDafka() error {
+	if r.opts.Dafka == nil {
+		return gateway.Errorf(404, "this console has no Dafka bridge: see dafka.enable")
+	}
+	if err := r.requireOnCluster(acl.Describe); err != nil {
+		return err
+	}
+	return r.show("dafka", "Dafka", struct {
+		Dafka
+		Node model.NodeID
+	}{r.opts.Dafka(), r.opts.Node})
+}

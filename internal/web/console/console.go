@@ -1,0 +1,161 @@
+// Package console is the web console: pages rendered on the server, with htmx for partial updates and uPlot for
+// charts. It reaches the cluster only through the caller's Kafka client, so it works with any Kafka cluster and the
+// brokers authorize each action. The console itself authorizes access only to the data that [Options] supplies and
+// to the progress of its background jobs.
+package console
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Options configure a Console.
+type Options struct {
+	// ReadOnly rejects all changes, and hides their controls.
+	ReadOnly bool
+	// Registry returns a schema registry client for one request. It is nil if there is no schema registry.
+	Registry func(*gateway.Caller) *serde.Registry
+	// Traffic returns the counters of Node, which hosts the console. It is nil outside a broker.
+	Traffic func() Traffic
+	Node    model.NodeID
+	// Dafka describes the Dafka bridge of Node. It is nil if there is no bridge.
+	Dafka func() Dafka
+}
+
+// Dafka is the state of a node's Dafka bridge.
+type Dafka struct {
+	Peers                       []rfc46.Peer
+	Partitions                  int
+	Stored, Published, Rejected uint64
+}
+
+// Console serves the routes / and /console.
+type Console struct {
+	opts    Options
+	gateway *gateway.Gateway
+	assets  *assets
+	jobs    jobRunner
+	plans   planStore
+	// stopping is canceled by Stop, which ends the running requests.
+	stopping context.Context
+	stop     context.CancelFunc
+}
+
+// Register adds the console's routes to a gateway.
+func Register(g *gateway.Gateway, o Options) *Console {
+	c := &Console{opts: o, gateway: g, assets: newAssets()}
+	c.stopping, c.stop = context.WithCancel(context.Background())
+	for _, pattern := range []string{"GET /{$}", "GET /console/{$}"} {
+		g.HandlePublic(pattern, serveRoot)
+	}
+	g.HandlePublic("GET /console/static/{version}/{file...}", c.assets.serveStatic)
+	g.HandlePublic("GET /console/login", c.showLogin)
+	g.HandlePublic("POST /console/login", c.login)
+	g.HandlePublic("POST /console/logout", c.logout)
+	for pattern, serve := range routes() {
+		g.HandlePage(pattern, c.handler(serve), c.showError)
+	}
+	return c
+}
+
+// serveRoot leads to the console. Clients of Confluent's APIs request the root as a health check, and expect {}.
+func serveRoot(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Vary", "Accept")
+	if !strings.Contains(r.Header.Get("Accept"), "json") {
+		http.Redirect(w, r, "/console", http.StatusFound)
+		return
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write([]byte("{}")) // It fails only if the client has disconnected.
+}
+
+// Stop ends the running requests and the background job. Reassignments that the job has started continue.
+func (c *Console) Stop(context.Context) {
+	c.stop()
+	c.jobs.cancel()
+}
+
+// routes returns the routes that need authentication. A GET route never changes anything, and any POST route may.
+// Group and subject names are passed as query parameters, because they can be any text, such as "..".
+func routes() map[string]func(*request) error {
+	return map[string]func(*request) error{
+		"GET /console":              (*request).showOverview,
+		"GET /console/":             (*request).showNotFound,
+		"GET /console/traffic":      (*request).sampleClusterTraffic,
+		"GET /console/traffic/node": (*request).sampleNodeTraffic,
+		"GET /console/offsets":      (*request).sampleEndOffsets,
+
+		"GET /console/topics":                     (*request).showTopics,
+		"GET /console/new-topic":                  (*request).showNewTopic,
+		"POST /console/topics":                    (*request).createTopic,
+		"POST /console/topics/{topic}/delete":     (*request).deleteTopic,
+		"GET /console/topics/{topic}/partitions":  (*request).showPartitions,
+		"POST /console/topics/{topic}/trim":       (*request).deleteRecords,
+		"POST /console/topics/{topic}/partitions": (*request).addPartitions,
+		"GET /console/topics/{topic}/consumers":   (*request).showTopicConsumers,
+		"GET /console/topics/{topic}/settings":    (*request).showTopicSettings,
+		"POST /console/topics/{topic}/settings":   (*request).alterTopicSetting,
+
+		"GET /console/topics/{topic}":                                     (*request).showRecords,
+		"GET /console/topics/{topic}/more":                                (*request).showMoreRecords,
+		"GET /console/topics/{topic}/tail":                                (*request).showNewRecords,
+		"GET /console/topics/{topic}/export":                              (*request).exportRecords,
+		"GET /console/topics/{topic}/produce":                             (*request).showProduce,
+		"POST /console/topics/{topic}/produce":                            (*request).produceRecord,
+		"GET /console/topics/{topic}/records/{partition}/{offset}":        (*request).showRecord,
+		"GET /console/topics/{topic}/records/{partition}/{offset}/{part}": (*request).downloadRecord,
+		"POST /console/topics/{topic}/records/{partition}/{offset}":       (*request).resendRecord,
+
+		"GET /console/groups":        (*request).showGroups,
+		"GET /console/group":         (*request).showGroup,
+		"GET /console/group/lag":     (*request).sampleGroupLag,
+		"POST /console/group/delete": (*request).deleteGroup,
+		"GET /console/group/reset":   (*request).showOffsetReset,
+		"POST /console/group/reset":  (*request).resetOffsets,
+
+		"GET /console/transactions":         (*request).showTransactions,
+		"GET /console/transactions/hanging": (*request).showHangingTransactions,
+		"POST /console/transactions/abort":  (*request).abortHangingTransaction,
+
+		"GET /console/cluster":                       (*request).showCluster,
+		"GET /console/cluster/chains":                (*request).showChains,
+		"GET /console/cluster/dafka":                 (*request).showDafka,
+		"GET /console/cluster/nodes/{node}":          (*request).showNode,
+		"GET /console/cluster/nodes/{node}/drain":    (*request).showDrainPlan,
+		"POST /console/cluster/nodes/{node}/drain":   (*request).startDrain,
+		"POST /console/cluster/nodes/{node}/undrain": (*request).endDrain,
+		"GET /console/cluster/rebalance":             (*request).showRebalancePlan,
+		"POST /console/cluster/rebalance":            (*request).startRebalance,
+		"GET /console/cluster/reassignments":         (*request).showReassignments,
+		"POST /console/cluster/reassignments/cancel": (*request).cancelReassignments,
+
+		"GET /console/schemas":               (*request).showSubjects,
+		"GET /console/schema":                (*request).showSubject,
+		"GET /console/new-schema":            (*request).showNewSchema,
+		"POST /console/schemas":              (*request).registerSchema,
+		"POST /console/schema/compatibility": (*request).setCompatibility,
+		"POST /console/schema/delete":        (*request).deleteSubject,
+
+		"GET /console/users":          (*request).showUsers,
+		"POST /console/users":         (*request).setPassword,
+		"POST /console/users/delete":  (*request).deleteUser,
+		"GET /console/acls":           (*request).showACLs,
+		"POST /console/acls":          (*request).addACL,
+		"POST /console/acls/delete":   (*request).deleteACL,
+		"GET /console/acls/check":     (*request).showAccessCheck,
+		"GET /console/quotas":         (*request).showQuotas,
+		"POST /console/quotas":        (*request).setQuota,
+		"POST /console/quotas/delete": (*request).deleteQuota,
+	}
+}
+
+// Patterns returns the console's routes that need authentication.
+func Patterns() []string { return slices.Sorted(maps.Keys(routes())) }

@@ -1,0 +1,131 @@
+package console
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+)
+
+// exportWriteTimeout is how long a browser may take to accept each part of an export.
+const exportWriteTimeout = 30 * time.Second
+
+// exportRecords streams all records that the query selects, oldest first within each partition.
+func (r *request) exportRecords() error {
+	q, err1 := r.recordQuery()
+	format, err2 := r.choice("format", "jsonl", "csv")
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	ranges, err := r.ranges(q)
+	if err != nil {
+		return err
+	}
+	if len(r.warnings) > 0 {
+		return gateway.Errorf(503, "the export would be incomplete. %s", r.warnings[0])
+	}
+	ctx, cancel := r.caller.WhileAuthenticated(r.http.Context())
+	defer cancel()
+	download := &download{request: r, name: q.Topic + "." + format, contentType: "application/jsonl"}
+	out := bufio.NewWriterSize(download, 64<<10)
+	write := jsonLineWriter(out)
+	if format == "csv" {
+		download.contentType, write = "text/csv; charset=utf-8", csvWriter(out)
+	}
+	err = q.Scan(ctx, ranges, func(x *cluster.Record) error {
+		if q.match != nil && !q.match(x) {
+			return nil
+		}
+		return write(exportOf(q.decoder, x))
+	})
+	if err == nil {
+		_, _ = download.Write(nil) // Send the headers even if no record matched, so that the browser saves an empty file.
+		err = out.Flush()
+	}
+	if err != nil && download.started {
+		panic(http.ErrAbortHandler) // Abort the connection, which is the only way to tell the browser that the file is incomplete.
+	}
+	return err
+}
+
+// download delays its HTTP headers until the first write, so that an earlier error can still be shown as a page.
+type download struct {
+	*request
+	name, contentType string
+	started           bool
+}
+
+func (d *download) Write(p []byte) (int, error) {
+	if !d.started {
+		d.startDownload(d.contentType, d.name)
+		d.started = true
+	}
+	connection := http.NewResponseController(d.w)
+	_ = connection.SetWriteDeadline(time.Now().Add(exportWriteTimeout))
+	defer connection.SetWriteDeadline(time.Time{}) // Clear the deadline afterwards, because a search may take long to find the next match.
+	return d.w.Write(p)
+}
+
+type exportedRecord struct {
+	Partition     int32            `json:"partition"`
+	Offset        int64            `json:"offset"`
+	Timestamp     string           `json:"timestamp"`
+	Key           string           `json:"key"`
+	KeyEncoding   string           `json:"keyEncoding"`
+	Value         string           `json:"value"`
+	ValueEncoding string           `json:"valueEncoding"`
+	Headers       []exportedHeader `json:"headers"`
+}
+
+type exportedHeader struct {
+	Key      string `json:"key"`
+	Value    string `json:"value"`
+	Encoding string `json:"encoding"`
+}
+
+func exportOf(d *decoder, x *cluster.Record) exportedRecord {
+	key, value := fieldOf(d.keys.editable(x)), fieldOf(d.values.editable(x))
+	e := exportedRecord{x.Partition, int64(x.Offset), "", key.Text, key.Format, value.Text, value.Format, []exportedHeader{}}
+	if !x.Timestamp.IsZero() {
+		e.Timestamp = x.Timestamp.UTC().Format("2006-01-02T15:04:05.000Z")
+	}
+	for _, h := range x.Headers {
+		field := fieldOf(rawPayload(h.Value))
+		e.Headers = append(e.Headers, exportedHeader{h.Key, field.Text, field.Format})
+	}
+	return e
+}
+
+func jsonLineWriter(out io.Writer) func(exportedRecord) error {
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	return func(e exportedRecord) error { return encoder.Encode(e) }
+}
+
+// csvWriter quotes every text field, which encoding/csv cannot do. Without quotes, a spreadsheet that splits at
+// semicolons or tabs could start a new cell in the middle of a value, and evaluate that cell as a formula.
+func csvWriter(out *bufio.Writer) func(exportedRecord) error {
+	out.WriteString("partition,offset,timestamp,key,keyEncoding,value,valueEncoding,headers\r\n")
+	return func(e exportedRecord) error {
+		headers, _ := json.Marshal(e.Headers)
+		_, err := fmt.Fprintf(out, "%d,%d,%s,%s,%s,%s,%s,%s\r\n",
+			e.Partition, e.Offset, e.Timestamp, csvCell(e.Key), e.KeyEncoding, csvCell(e.Value), e.ValueEncoding, csvCell(string(headers)))
+		return err
+	}
+}
+
+// csvCell puts an apostrophe before text that a spreadsheet would evaluate as a formula.
+func csvCell(text string) string {
+	if strings.IndexAny(strings.TrimLeftFunc(text, unicode.IsSpace), "=+-@＝＋－＠") == 0 || strings.IndexAny(text, "\t\r\n") == 0 {
+		text = "'" + text
+	}
+	return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+}

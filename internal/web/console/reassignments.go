@@ -1,0 +1,219 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/ops/reassign"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	reassignmentsURL = "/console/cluster/reassignments"
+	// trafficWindow is the same as the default in the barnabas cluster rebalance command.
+	trafficWindow = 15 * time.Minute
+)
+
+type reassignmentsPage struct {
+	listing[*reassignmentRow]
+	Job job
+}
+
+type reassignmentRow struct {
+	model.Partition
+	admin.Reassignment
+	// Bytes is the size of the largest replica.
+	Bytes int64
+	sizes map[model.NodeID]int64
+}
+
+// Percent is how much the smallest of the new replicas has copied.
+func (x *reassignmentRow) Percent() int64 {
+	copied := x.Bytes
+	for _, id := range x.Adding {
+		copied = min(copied, x.sizes[id])
+	}
+	return 100 * copied / max(x.Bytes, 1)
+}
+
+func (r *request) showReassignments() error {
+	if err := r.requireOnCluster(acl.Describe); err != nil {
+		return err
+	}
+	moving, err := r.reader().Reassignments(r.ctx)
+	if err != nil {
+		return err
+	}
+	var rows []*reassignmentRow
+	for _, p := range slices.SortedFunc(maps.Keys(moving), comparePartitions) {
+		rows = append(rows, &reassignmentRow{Partition: p, Reassignment: moving[p], sizes: map[model.NodeID]int64{}})
+	}
+	page, byID := reassignmentsPage{paginate(r, rows), r.jobs.status()}, map[model.Partition]*reassignmentRow{}
+	for _, row := range page.Rows {
+		byID[row.Partition] = row
+	}
+	r.eachReplicaSize(slices.Collect(maps.Keys(byID)), func(p model.Partition, node model.NodeID, size replicaSize) {
+		if row := byID[p]; row != nil {
+			row.sizes[node], row.Bytes = size.local, max(row.Bytes, size.local)
+		}
+	})
+	return r.show("reassignments", "Reassignments", page)
+}
+
+func (r *request) cancelReassignments() error {
+	if err := r.requireOnCluster(acl.Alter); err != nil {
+		return err
+	}
+	effects := []string{"This cancels all reassignments in progress, including those that other tools started, and removes their throttle."}
+	return r.confirm(confirmation{Title: "Cancel all reassignments?", Button: "Cancel reassignments", Effects: effects}, func() error {
+		r.jobs.cancel()
+		if _, err := reassign.Cancel(r.ctx, r.writer()); err != nil {
+			return err
+		}
+		return r.done(reassignmentsURL, "canceled")
+	})
+}
+
+type rebalancePage struct {
+	*reassign.RebalancePlan
+	ID   string
+	Rows listing[reassign.PlannedMove]
+}
+
+func (r *request) showRebalancePlan() error {
+	if err := r.requireOnCluster(acl.Describe); err != nil {
+		return err
+	}
+	plan, err := reassign.PlanRebalance(r.ctx, r.reader(), trafficWindow)
+	if err != nil {
+		return err
+	}
+	page := rebalancePage{RebalancePlan: plan, Rows: paginate(r, plan.Moves)}
+	if !r.opts.ReadOnly && !plan.IsBalanced() {
+		page.ID = r.plans.add(plan)
+	}
+	return r.show("rebalance", "Rebalance", page)
+}
+
+func (r *request) startRebalance() error {
+	if err := r.requireOnCluster(acl.Alter); err != nil {
+		return err
+	}
+	stored := r.plans.get(r.field("plan"))
+	if stored == nil {
+		return gateway.Errorf(409, "the plan has expired: reload the page for a new one")
+	}
+	plan := *stored // Copy the plan, because Rebalance modifies it while a page may still show the original.
+	question := confirmation{Title: "Rebalance the cluster", Button: "Start rebalance", Effects: []string{fmt.Sprintf(
+		"This creates %s with %s, and changes the leader of %s.",
+		phrase.Count(plan.NewReplicas, "replica"), formatBytes(plan.Bytes), phrase.Count(plan.NewLeaders, "partition"))}}
+	return r.startJob(question, func(ctx context.Context, a *admin.Client, o reassign.Options) error {
+		return reassign.Rebalance(ctx, a, &plan, o)
+	})
+}
+
+type drainPage struct {
+	*reassign.DrainReport
+	Rows    listing[reassign.PlannedMove]
+	Bytes   int64
+	Problem error
+}
+
+// dropReplicasOption is the command that drains a node whose replicas cannot be placed elsewhere. The console does
+// not offer this option.
+const dropReplicasOption = "barnabas cluster drain --fewer-copies"
+
+// existingNode returns the broker that the URL path names, if the caller may perform operation o on the cluster.
+func (r *request) existingNode(o acl.Operation) (model.NodeID, error) {
+	id, err := r.nodeID()
+	if err = cmp.Or(err, r.requireOnCluster(o)); err != nil {
+		return 0, err
+	}
+	nodes, err := health.Nodes(r.ctx, r.caller.Cluster(), time.Now())
+	if err == nil && !slices.ContainsFunc(nodes, func(n *health.Node) bool { return n.ID == id }) {
+		err = gateway.Errorf(404, "the cluster has no node %d", id)
+	}
+	return id, err
+}
+
+func (r *request) showDrainPlan() error {
+	id, err := r.existingNode(acl.Describe)
+	if err != nil {
+		return err
+	}
+	plan, report, err := reassign.PlanDrain(r.ctx, r.reader(), id)
+	if err != nil {
+		return err
+	}
+	page := drainPage{DrainReport: report, Problem: report.Incomplete(dropReplicasOption)}
+	var moves []reassign.PlannedMove
+	for _, m := range plan.Moves {
+		moves = append(moves, reassign.PlannedMove{Topic: m.Topic, Partition: m.Index, From: m.From, To: m.Replicas, Bytes: m.Bytes})
+		page.Bytes += m.Bytes * int64(len(m.New()))
+	}
+	page.Rows = paginate(r, moves)
+	return r.show("drain", fmt.Sprint("Drain node ", id), page)
+}
+
+func (r *request) startDrain() error {
+	id, err := r.existingNode(acl.Alter)
+	if err != nil {
+		return err
+	}
+	question := confirmation{Title: fmt.Sprint("Drain node ", id), Button: "Start drain", Effects: []string{
+		"This moves the node's replicas and leadership to other nodes. It gets no new replicas until you end the drain.",
+	}}
+	return r.startJob(question, func(ctx context.Context, a *admin.Client, o reassign.Options) error {
+		report, err := reassign.Drain(ctx, a, id, false, o)
+		if err != nil {
+			return err
+		}
+		return report.Incomplete(dropReplicasOption)
+	})
+}
+
+func (r *request) endDrain() error {
+	id, err := r.existingNode(acl.Alter)
+	if err == nil {
+		err = reassign.EndDrain(r.ctx, r.writer(), id)
+	}
+	if err != nil {
+		return err
+	}
+	return r.done("/console/cluster", "saved")
+}
+
+// startJob asks the user for confirmation, and then calls run in the background with the caller's permissions. The
+// title of question becomes the name of the job.
+func (r *request) startJob(question confirmation, run func(context.Context, *admin.Client, reassign.Options) error) error {
+	throttle, err := units.ParseBytes(cmp.Or(r.field("throttle"), "0"))
+	if err != nil || throttle < 0 || throttle > math.MaxInt64/2 || r.field("throttle") != "" && throttle < 1 {
+		return badInput("throttle %q: want bytes per second, such as 50MB", r.field("throttle"))
+	}
+	title := question.Title
+	question.Title += "?"
+	return r.confirm(question, func() error {
+		client := r.caller.Connect()
+		err := r.jobs.start(r.stopping, title, r.caller.User, func(ctx context.Context, progress func(reassign.Progress)) error {
+			defer client.Close()
+			return run(ctx, admin.New(client), reassign.Options{Throttle: int64(throttle), Progress: progress})
+		})
+		if err != nil {
+			client.Close()
+			return err
+		}
+		r.plans.clear()
+		return r.done(reassignmentsURL, "started")
+	})
+}

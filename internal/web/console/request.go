@@ -1,0 +1,195 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/ops/adminerr"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+)
+
+// requestTimeout leaves time to send an error page within the HTTP server's write timeout.
+const requestTimeout = 20 * time.Second
+
+var errReadOnly = gateway.Errorf(40304, "this console is read-only")
+
+// request is one authenticated request. Each route is one of its methods.
+type request struct {
+	*Console
+	w      http.ResponseWriter
+	http   *http.Request
+	caller *gateway.Caller
+	// ctx expires after requestTimeout. In contrast, r.http.Context() has no timeout: it ends only when the browser
+	// disconnects or the console stops.
+	ctx context.Context
+	// form holds the query parameters and the posted fields. posted holds only the posted fields.
+	form, posted url.Values
+	// warnings say what is missing from a page, and why.
+	warnings []string
+}
+
+func (c *Console) handler(serve func(*request) error) gateway.Handler {
+	return func(w http.ResponseWriter, q *http.Request, caller *gateway.Caller) error {
+		connected, cancel := context.WithCancel(q.Context())
+		defer cancel()
+		defer context.AfterFunc(c.stopping, cancel)()
+		ctx, cancel := context.WithTimeout(connected, requestTimeout)
+		defer cancel()
+		setSecurityHeaders(w)
+		r := &request{Console: c, w: w, http: q.WithContext(connected), caller: caller, ctx: ctx, form: q.URL.Query()}
+		err := r.readPostedForm()
+		if err == nil {
+			err = serve(r)
+		}
+		if err != nil {
+			c.showErrorTo(caller, w, q, err)
+		}
+		return nil
+	}
+}
+
+func (r *request) readPostedForm() error {
+	if r.http.Method != http.MethodPost {
+		return nil
+	}
+	if r.opts.ReadOnly {
+		return errReadOnly
+	}
+	body, err := r.caller.ReadBody(r.w, r.http)
+	if err != nil {
+		return err
+	}
+	if r.posted, err = url.ParseQuery(string(body)); err != nil {
+		return badInput("invalid form: %v", err)
+	}
+	maps.Copy(r.form, r.posted)
+	return nil
+}
+
+// reader returns a client that does not retry, so that a page shows what is available at once.
+func (r *request) reader() *admin.Client { return r.writer().Once() }
+
+// writer returns a client that retries until the request timeout.
+func (r *request) writer() *admin.Client { return admin.New(r.caller.Cluster()) }
+
+// warn notes on the page that a part of it is missing, if err is not nil.
+func (r *request) warn(what string, err error) {
+	if err != nil {
+		r.warnings = append(r.warnings, what+": "+adminerr.First(err).Error())
+	}
+}
+
+func (r *request) mayOnCluster(o acl.Operation) bool {
+	return r.caller.Authorize(o, acl.Cluster, acl.ClusterName)
+}
+
+func (r *request) requireOnCluster(o acl.Operation) error {
+	if !r.mayOnCluster(o) {
+		return gateway.Errorf(40301, "this needs the permission %s on the cluster", o)
+	}
+	return nil
+}
+
+// field returns a form field without surrounding space.
+func (r *request) field(name string) string { return strings.TrimSpace(r.form.Get(name)) }
+
+// number returns a field in the range from 0 to most, or fallback if it is empty.
+func (r *request) number(name string, fallback, most int64) (int64, error) {
+	if r.field(name) == "" {
+		return fallback, nil
+	}
+	return parseNumber(name, r.field(name), most)
+}
+
+// choice returns a field that must be one of the choices. The first is the default.
+func (r *request) choice(name string, choices ...string) (string, error) {
+	switch value := r.field(name); {
+	case value == "":
+		return choices[0], nil
+	case slices.Contains(choices, value):
+		return value, nil
+	default:
+		return "", badInput("%s %q: want one of %s", name, value, strings.Join(choices, ", "))
+	}
+}
+
+func parseNumber(name, text string, most int64) (int64, error) {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n < 0 || n > most {
+		return 0, badInput("%s %q: want a whole number from 0 to %d", name, text, most)
+	}
+	return n, nil
+}
+
+// parseTime reads a time, which is in UTC unless it names a zone, or an age such as -90m.
+func parseTime(text string) (time.Time, error) {
+	if age, ok := strings.CutPrefix(text, "-"); ok {
+		if d, err := units.ParseDuration(age); err == nil {
+			return time.Now().Add(-d), nil
+		}
+	}
+	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if t, err := time.Parse(layout, text); err == nil && t.Unix() >= 0 {
+			return t, nil
+		}
+	}
+	return time.Time{}, badInput("time %q: want a time in UTC such as 2026-03-01 14:30, or an age such as -90m", text)
+}
+
+func badInput(format string, args ...any) error { return gateway.Errorf(400, format, args...) }
+
+// isPartial reports whether htmx sent the request, to update a part of a page.
+func isPartial(q *http.Request) bool { return q.Header.Get("HX-Request") == "true" }
+
+func redirect(w http.ResponseWriter, q *http.Request, to string) {
+	if isPartial(q) {
+		w.Header().Set("HX-Redirect", to)
+		return
+	}
+	http.Redirect(w, q, to, http.StatusSeeOther)
+}
+
+// done ends a successful change by redirecting to a page, which shows the message that doneMessages has for key.
+func (r *request) done(to, key string) error {
+	redirect(r.w, r.http, withQuery(to, "done", key))
+	return nil
+}
+
+// doneMessages are the success messages by key. A URL carries only the key, so a crafted link cannot make the
+// console show arbitrary text.
+var doneMessages = map[string]string{
+	"created": "Created.", "deleted": "Deleted.", "saved": "Saved.", "sent": "The record was sent.", "reset": "The offsets were reset.",
+	"aborted": "The transaction was aborted.", "started": "Started.", "canceled": "The reassignments were canceled.",
+}
+
+// confirmation is the question before a destructive action.
+type confirmation struct {
+	Title, Button string
+	Effects       []string
+	// Phrase, if set, must be typed to confirm.
+	Phrase string
+
+	Action string
+	Fields url.Values
+}
+
+// confirm runs the action if the user has confirmed it. Otherwise it asks, with a form that repeats the request.
+func (r *request) confirm(c confirmation, action func() error) error {
+	switch {
+	case !r.posted.Has("confirm"):
+		c.Action, c.Fields = r.http.URL.RequestURI(), r.posted
+		return r.show("confirm", c.Title, c)
+	case c.Phrase != "" && r.field("confirm") != c.Phrase:
+		return badInput("nothing was changed, because the confirmation is not %q", c.Phrase)
+	}
+	return action()
+}

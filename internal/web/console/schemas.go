@@ -1,0 +1,205 @@
+package console
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/rogpeppe/go-internal/diff"
+
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+)
+
+var errNoRegistry = gateway.Errorf(404, "there is no schema registry: start barnabas console with --registry URL")
+
+var compatibilityLevels = []string{"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE"}
+
+func (r *request) callRegistry(method, path string, in, out any) error {
+	if r.opts.Registry == nil {
+		return errNoRegistry
+	}
+	if out == nil {
+		out = new(json.RawMessage)
+	}
+	err := r.opts.Registry(r.caller).Do(r.ctx, method, path, in, out)
+	if e, ok := errors.AsType[*serde.ResponseError](err); ok && e.Status >= 400 && e.Status != http.StatusUnauthorized {
+		return gateway.Errorf(e.Status, "%s", cmp.Or(e.Message, e.Error()))
+	}
+	return err
+}
+
+func subjectURL(subject string) string { return withQuery("/console/schema", "subject", subject) }
+
+// subject returns the subject that the form names.
+func (r *request) subject() (string, error) {
+	if r.form.Get("subject") == "" { // An empty path element would address the whole registry.
+		return "", badInput("name a subject")
+	}
+	return r.form.Get("subject"), nil
+}
+
+// schemaVersion fetches a version, which is a number or "latest", and formats its text.
+func (r *request) schemaVersion(subject string, version any) (v serde.Schema, err error) {
+	err = r.callRegistry(http.MethodGet, serde.Path("subjects", subject, "versions", fmt.Sprint(version)), nil, &v)
+	v.Type = cmp.Or(v.Type, "AVRO")
+	v.Text, _ = indentJSON(v.Text)
+	return v, err
+}
+
+type subjectsPage struct {
+	listing[string]
+	Latest      map[string]serde.Schema
+	HasRegistry bool
+}
+
+func (r *request) showSubjects() error {
+	page := subjectsPage{Latest: map[string]serde.Schema{}, HasRegistry: r.opts.Registry != nil}
+	var subjects []string
+	if err := r.callRegistry(http.MethodGet, "subjects", nil, &subjects); err != nil && page.HasRegistry {
+		return err
+	}
+	slices.Sort(subjects)
+	page.listing = paginate(r, filter(r, subjects, func(s string) string { return s }))
+	for _, subject := range page.Rows {
+		v, err := r.schemaVersion(subject, "latest")
+		if err == nil {
+			page.Latest[subject] = v
+		} else if len(r.warnings) == 0 {
+			r.warn("Some versions are unknown", err)
+		}
+	}
+	return r.show("schemas", "Schemas", page)
+}
+
+type subjectPage struct {
+	Subject  string
+	Versions []int64
+	Shown    serde.Schema
+	// Base is the version that Diff starts from, or 0.
+	Base          int64
+	Diff          []diffLine
+	Compatibility string
+	Levels        []string
+}
+
+type diffLine struct{ Kind, Text string }
+
+func (r *request) showSubject() error {
+	subject, err := r.subject()
+	page := subjectPage{Subject: subject, Levels: compatibilityLevels}
+	if err == nil {
+		err = r.callRegistry(http.MethodGet, serde.Path("subjects", subject, "versions"), nil, &page.Versions)
+	}
+	if err != nil {
+		return err
+	}
+	if len(page.Versions) == 0 {
+		return gateway.Errorf(404, "the subject %q has no versions", subject)
+	}
+	slices.Sort(page.Versions)
+	version, err := r.number("version", page.Versions[len(page.Versions)-1], math.MaxInt32)
+	if err == nil {
+		page.Shown, err = r.schemaVersion(subject, version)
+	}
+	if err == nil {
+		err = r.addDiff(&page)
+	}
+	if err != nil {
+		return err
+	}
+	var config struct{ CompatibilityLevel string }
+	r.warn("The compatibility level is unknown", r.callRegistry(http.MethodGet, serde.Path("config", subject)+"?defaultToGlobal=true", nil, &config))
+	page.Compatibility = config.CompatibilityLevel
+	return r.show("schema", phrase.Printable(subject), page)
+}
+
+// addDiff compares the shown version with the one that the request names, or else with its predecessor.
+func (r *request) addDiff(page *subjectPage) (err error) {
+	if i := slices.Index(page.Versions, int64(page.Shown.Version)); i > 0 {
+		page.Base = page.Versions[i-1]
+	}
+	if page.Base, err = r.number("base", page.Base, math.MaxInt32); err != nil || page.Base == 0 {
+		return err
+	}
+	base, err := r.schemaVersion(page.Subject, page.Base)
+	page.Diff = diffLines(base.Text, page.Shown.Text)
+	return err
+}
+
+func diffLines(before, after string) (lines []diffLine) {
+	withNewline := func(text string) []byte { return []byte(strings.TrimSuffix(text, "\n") + "\n") }
+	kinds := map[byte]string{'+': "added", '-': "removed", '@': "hunk"}
+	for line := range strings.Lines(string(diff.Diff("a", withNewline(before), "b", withNewline(after)))) {
+		if lines != nil || line[0] == '@' { // The lines before the first hunk name files.
+			lines = append(lines, diffLine{kinds[line[0]], strings.TrimSuffix(line, "\n")})
+		}
+	}
+	return lines
+}
+
+// showNewSchema shows an empty form, or the latest version of the subject that the query names.
+func (r *request) showNewSchema() (err error) {
+	var latest serde.Schema
+	if subject := r.form.Get("subject"); subject != "" {
+		if latest, err = r.schemaVersion(subject, "latest"); err != nil {
+			return err
+		}
+	}
+	return r.showForm("new-schema", "Register a schema", latest)
+}
+
+func (r *request) registerSchema() error {
+	subject, err1 := r.subject()
+	kind, err2 := r.choice("type", "AVRO", "PROTOBUF", "JSON")
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	v := serde.Schema{Type: kind, Text: strings.ReplaceAll(r.field("schema"), "\r\n", "\n")}
+	for line := range strings.Lines(r.field("references")) {
+		var x serde.Reference
+		if _, err := fmt.Sscan(line, &x.Name, &x.Subject, &x.Version); err != nil {
+			return badInput("reference %q: want NAME SUBJECT VERSION", strings.TrimSpace(line))
+		}
+		v.References = append(v.References, x)
+	}
+	if err := r.caller.Reserve(r.ctx, serde.CompileBytes(kind, len(v.Text))); err != nil {
+		return err
+	}
+	if err := r.callRegistry(http.MethodPost, serde.Path("subjects", subject, "versions"), v, nil); err != nil {
+		return err
+	}
+	return r.done(subjectURL(subject), "saved")
+}
+
+func (r *request) setCompatibility() error {
+	subject, err1 := r.subject()
+	level, err2 := r.choice("level", compatibilityLevels...)
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	if err := r.callRegistry(http.MethodPut, serde.Path("config", subject), map[string]string{"compatibility": level}, nil); err != nil {
+		return err
+	}
+	return r.done(subjectURL(subject), "saved")
+}
+
+func (r *request) deleteSubject() error {
+	subject, err := r.subject()
+	if err != nil {
+		return err
+	}
+	effects := []string{"This soft-deletes all its versions. Their ids still resolve, so existing records stay readable."}
+	return r.confirm(confirmation{Title: "Delete subject " + phrase.Printable(subject) + "?", Button: "Delete subject", Effects: effects}, func() error {
+		if err := r.callRegistry(http.MethodDelete, serde.Path("subjects", subject), nil, nil); err != nil {
+			return err
+		}
+		return r.done("/console/schemas", "deleted")
+	})
+}

@@ -1,0 +1,77 @@
+package console
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+)
+
+var scramNames = map[admin.Scram]string{admin.ScramSHA256: "SCRAM-SHA-256", admin.ScramSHA512: "SCRAM-SHA-512"}
+
+type userRow struct {
+	Name       string
+	Mechanisms []string
+}
+
+func (r *request) showUsers() error {
+	users, err := r.reader().ScramUsers(r.ctx)
+	if err != nil {
+		return err
+	}
+	var rows []userRow
+	for _, name := range slices.Sorted(maps.Keys(users)) {
+		row := userRow{Name: name}
+		for _, m := range users[name] {
+			row.Mechanisms = append(row.Mechanisms, scramNames[m])
+		}
+		rows = append(rows, row)
+	}
+	return r.show("users", "Users", paginate(r, filter(r, rows, func(u userRow) string { return u.Name })))
+}
+
+// setPassword sets the password for both SCRAM mechanisms, so that an old password does not stay valid in one of
+// them.
+func (r *request) setPassword() error {
+	user, password := r.field("user"), r.form.Get("password")
+	if user == "" || password == "" {
+		return badInput("enter a user name and a password")
+	}
+	users, err := r.reader().ScramUsers(r.ctx)
+	if err != nil {
+		return err
+	}
+	if exists := users[user] != nil; exists && !r.form.Has("replace") { // Do not use a confirmation form, because it would contain the password.
+		return gateway.Errorf(409, "the user %q exists: to change its password, select \"Replace the password\"", user)
+	}
+	for _, m := range []admin.Scram{admin.ScramSHA512, admin.ScramSHA256} {
+		if err := r.writer().SetPassword(r.ctx, user, password, m); err != nil {
+			return err
+		}
+	}
+	r.awaitMetadata(func() bool { users, err := r.reader().ScramUsers(r.ctx); return err != nil || len(users[user]) == 2 })
+	return r.done("/console/users", "saved")
+}
+
+func (r *request) deleteUser() error {
+	user := r.form.Get("user")
+	users, err := r.reader().ScramUsers(r.ctx)
+	if err != nil {
+		return err
+	}
+	if users[user] == nil {
+		return gateway.Errorf(404, "there is no SCRAM user %q", user)
+	}
+	effects := []string{"Its clients can no longer authenticate. Its ACLs and quotas stay."}
+	return r.confirm(confirmation{Title: "Delete user " + phrase.Printable(user) + "?", Button: "Delete user", Effects: effects}, func() error {
+		for _, m := range users[user] {
+			if err := r.writer().RemovePassword(r.ctx, user, m); err != nil {
+				return err
+			}
+		}
+		r.awaitMetadata(func() bool { users, _ := r.reader().ScramUsers(r.ctx); return users[user] == nil })
+		return r.done("/console/users", "deleted")
+	})
+}

@@ -1,0 +1,90 @@
+package httpapi
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/pprof"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/membership/discovery"
+	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+)
+
+// Node is what the routes need from a node. Its methods may be called from the beginning of startup.
+type Node interface {
+	// StallReason returns why the node should be restarted, or "".
+	StallReason() string
+	// NotReadyReason returns why the node is not ready, or "".
+	NotReadyReason() string
+	// NotInSyncReason returns what the node has yet to catch up on since its startup, or "". The node must be ready.
+	NotInSyncReason() string
+	// FullDirs returns the data directories that reject records for lack of space. The node must be ready.
+	FullDirs() []string
+	// GossipMembers returns the members of the gossip group, or nil if the node does not gossip.
+	GossipMembers() []discovery.Member
+	// ExamineCluster returns the report of barnabas cluster status, or an error if the node cannot produce it.
+	ExamineCluster(ctx context.Context) (*health.Cluster, error)
+}
+
+// Options configure the HTTP listener and its routes.
+type Options struct {
+	Config    *config.Broker
+	Node      Node
+	Collector prometheus.Collector
+	// Gateway returns the handler of all other routes, or the reason why there is none yet.
+	Gateway func() (*gateway.Gateway, error)
+	// CertificatesReloaded receives the result of each reload of the listener's certificates.
+	CertificatesReloaded func(error)
+	Log                  *slog.Logger
+}
+
+// NewHandler returns all routes, without authentication. It avoids the default mux, on which any package can register handlers.
+func NewHandler(o Options) http.Handler {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), o.Collector)
+	mux := http.NewServeMux()
+	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: MaxScrapes}))
+	mux.HandleFunc("GET /live", liveHandler(o.Node))
+	mux.HandleFunc("GET /ready", readyHandler(o.Node))
+	mux.HandleFunc("GET /ready/in-sync", inSyncHandler(o.Node))
+	mux.HandleFunc("GET /cluster", clusterHandler(o.Node))
+	mux.HandleFunc("GET /cluster/gossip", gossipHandler(o.Node))
+	if o.Config.HTTPPprof {
+		mux.HandleFunc("GET /debug/pprof/", pprof.Index)
+		mux.HandleFunc("GET /debug/pprof/cmdline", pprof.Cmdline)
+		mux.HandleFunc("GET /debug/pprof/profile", pprof.Profile)
+		mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
+		mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
+	}
+	return mux
+}
+
+// withGateway passes the requests that are not for monitoring to the gateway, if it is enabled. The monitoring routes
+// keep their own authentication.
+func withGateway(o Options, monitoring http.Handler) http.Handler {
+	if !o.Config.HTTPAPI.Enabled {
+		return monitoring
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		first, _, _ := strings.Cut(strings.TrimPrefix(path.Clean(r.URL.Path), "/"), "/")
+		if slices.Contains([]string{"metrics", "live", "ready", "cluster", "debug"}, first) {
+			monitoring.ServeHTTP(w, r)
+			return
+		}
+		g, err := o.Gateway()
+		if err != nil {
+			gateway.WriteError(w, gateway.Errorf(50301, "%v", err))
+			return
+		}
+		g.ServeHTTP(w, r)
+	})
+}

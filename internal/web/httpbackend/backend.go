@@ -1,0 +1,166 @@
+// Package httpbackend connects the HTTP gateway to a node: it checks credentials against the node's listeners, and opens
+// Kafka connections that act as an HTTP client, in process to this node and over inter-broker connections to the others.
+package httpbackend
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/subtle"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"strconv"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
+	"github.com/barnabas-log/barnabas/internal/server/listener"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// ClientID is the client.id of HTTP clients in quotas and logs.
+const ClientID = "barnabas-http"
+
+// localAddress is the bootstrap address of every client, and stands for this node.
+const localAddress = "this-node:0"
+
+// Options are what a Backend needs of a node that serves clients.
+type Options struct {
+	Self   model.NodeID
+	Config *config.Broker
+	// Listener names the client listener that HTTP clients appear to use, which determines their view of the cluster.
+	Listener string
+	API      *kafkaapi.API
+	Image    func() *metadata.Image
+	Nodes    *interbroker.Client
+	Budget   *listener.Budget
+}
+
+// Backend implements [gateway.Backend].
+type Backend struct {
+	opts  Options
+	local *listener.Server
+}
+
+// New returns a Backend. ctx ends when the node stops.
+func New(ctx context.Context, o Options) *Backend {
+	clientOf := func(c *listener.Conn) acl.Client { return acl.Client(c.RemoteAddr().(clientAddress)) }
+	return &Backend{opts: o, local: listener.NewServer(listener.Options{
+		Budget: o.Budget, MaxFrame: int(o.Config.RequestMaxBytes), Name: o.Listener, Lane: kafkaapi.Lane,
+		Open: o.API.DelegatedSessionFactory(ctx, o.Listener, clientOf), Dropped: o.API.Dropped,
+	})}
+}
+
+// Stop closes the in-process connections.
+func (b *Backend) Stop(ctx context.Context) { b.local.Stop(ctx) }
+
+// Authenticate implements [gateway.Backend]. If Kafka clients need no credentials, HTTP clients need none either,
+// unless http.login is set.
+func (b *Backend) Authenticate(ctx context.Context, c gateway.Credentials) (user string, until time.Time, err error) {
+	api := b.opts.API
+	switch required := api.RequiresAuthentication(); {
+	case required && c.Token != "":
+		user, until, err = api.CheckToken(ctx, c.Token)
+	case required && c.User != "":
+		ok, delay := api.CheckPassword(c.User, c.Password)
+		if user = c.User; !ok {
+			backoff.Sleep(ctx, delay)
+			err = fmt.Errorf("wrong password for the user %.64q, or no such user", c.User)
+		}
+	case c.Certificate != nil && api.AcceptsCertificates():
+		user, err = api.CertificateUser(c.Certificate)
+		until = c.Certificate.NotAfter
+	case required:
+		return "", until, fmt.Errorf("%w: send a Kafka user's name and password, a bearer token, or a client certificate", gateway.ErrUnauthenticated)
+	case b.opts.Config.HTTPLogin != "" && !equalSecrets(c.User+":"+c.Password, b.opts.Config.HTTPLogin):
+		return "", until, fmt.Errorf("%w: send the name and password of http.login", gateway.ErrUnauthenticated)
+	default:
+		user = gateway.Anonymous
+	}
+	if err != nil { // The cause may reveal the expected issuer or audience, so only the log gets it.
+		api.LogFailedAuthentication(err)
+		return "", time.Time{}, fmt.Errorf("%w: invalid credentials", gateway.ErrUnauthenticated)
+	}
+	return user, until, nil
+}
+
+func equalSecrets(a, b string) bool {
+	x, y := sha256.Sum256([]byte(a)), sha256.Sum256([]byte(b))
+	return subtle.ConstantTimeCompare(x[:], y[:]) == 1
+}
+
+// Authorize implements [gateway.Backend].
+func (b *Backend) Authorize(id gateway.Identity, o acl.Operation, t acl.ResourceType, name string) bool {
+	return b.opts.API.Authorize(id.User, id.Host, o, t, name)
+}
+
+// Connect implements [gateway.Backend].
+func (b *Backend) Connect(id gateway.Identity) *cluster.Map {
+	return cluster.New([]string{localAddress}, func(address string) cluster.Conn {
+		return conn.New(address, conn.Options{ClientID: ClientID, Dial: func(ctx context.Context, address string) (net.Conn, error) {
+			return b.dial(ctx, id, address)
+		}})
+	})
+}
+
+// dial connects to the broker that advertises address. It uses the address only to identify the broker. This node
+// may be unable to reach that address, and would need the client's credentials there.
+func (b *Backend) dial(ctx context.Context, id gateway.Identity, address string) (net.Conn, error) {
+	node, ok := b.nodeAt(address)
+	switch {
+	case !ok:
+		return nil, errors.New("no broker advertises this address any more")
+	case node != b.opts.Self:
+		return b.opts.Nodes.DialAndHandOver(ctx, node, kafkaapi.ActAsEnvelope(acl.Client(id), b.opts.Listener))
+	}
+	client, server := net.Pipe()
+	b.local.Admit(clientPipe{server, clientAddress(id)})
+	return client, nil
+}
+
+func (b *Backend) nodeAt(address string) (model.NodeID, bool) {
+	if address == localAddress {
+		return b.opts.Self, true
+	}
+	for _, broker := range b.opts.Image().Brokers() {
+		if at := kafkaapi.DelegatedAddress(broker, b.opts.Listener); !broker.Fenced && net.JoinHostPort(at.Host, strconv.Itoa(int(at.Port))) == address {
+			return broker.ID, true
+		}
+	}
+	return 0, false
+}
+
+// Forward implements [gateway.Backend].
+func (b *Backend) Forward(ctx context.Context, to model.NodeID, id gateway.Identity, request []byte) ([]byte, error) {
+	response, err := b.opts.Nodes.SendAlone(ctx, to, kafkaapi.HTTPEnvelope(acl.Client(id), request))
+	if err != nil {
+		return nil, err
+	}
+	envelope := response.(*wire.EnvelopeResponse)
+	return envelope.ResponseData, interbroker.DelegationError(envelope)
+}
+
+// clientPipe is the server's end of an in-process connection. Its remote address carries the client's identity.
+type clientPipe struct {
+	net.Conn
+	client clientAddress
+}
+
+func (p clientPipe) RemoteAddr() net.Addr { return p.client }
+
+type clientAddress struct {
+	User string
+	Host netip.Addr
+}
+
+func (clientAddress) Network() string  { return "http" }
+func (a clientAddress) String() string { return a.Host.String() }

@@ -1,0 +1,102 @@
+package restproxy
+
+import (
+	"cmp"
+	"reflect"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// readRoutes consume without an instance and without a group. Confluent's proxy does not have them.
+func (p *Proxy) readRoutes() []route {
+	common := func(more ...parameter) []parameter {
+		return append(append(more, formatParameters()...),
+			parameter{"isolation_level", "string", "Whether to skip aborted and open transactions.", []string{"read_uncommitted", "read_committed"}},
+		)
+	}
+	offset := parameter{name: "offset", jsonType: "integer", description: "Offset of the first record. The default is the log start offset."}
+	from := parameter{"from", "string", "Where to start without a Last-Event-ID header. The default is latest.", []string{"earliest", "latest"}}
+	return []route{
+		{"GET /topics/{topic}/partitions/{partition}/records", "Read a partition from an offset", endpoint{
+			out: reflect.TypeFor[[]consumedRecord](), serve: p.readPartition, query: common(append(pollParameters(), offset)...), responseTypes: recordMediaTypes(),
+		}},
+		{"GET /topics/{topic}/events", "Stream the records of a topic as server-sent events", endpoint{
+			out: reflect.TypeFor[string](), serve: p.streamEvents, query: common(from), responseTypes: []string{mediaTypeEvents},
+		}},
+	}
+}
+
+func formatParameters() []parameter {
+	return []parameter{
+		{"format", "string", "Format of keys and values. The default is that of the Accept header, or binary.", formatNames()},
+		{"key_format", "string", "Format of the keys, if it differs.", formatNames()},
+	}
+}
+
+// formats returns the formats that the query or the Accept header asks for.
+func (q *request) formats() (keyFormat, valueFormat format, err error) {
+	query := q.URL.Query()
+	accepted, _ := formatIn(q.Header.Get("Accept"))
+	valueFormat, valueOK := parseFormat(cmp.Or(query.Get("format"), string(accepted), "binary"))
+	keyFormat, keyOK := parseFormat(cmp.Or(query.Get("key_format"), string(valueFormat)))
+	if !valueOK || !keyOK {
+		return "", "", gateway.Errorf(400, "format and key_format must be one of %s", strings.Join(formatNames(), ", "))
+	}
+	return keyFormat, valueFormat, nil
+}
+
+// openReader returns a started reader without partitions, configured by the query.
+func (p *Proxy) openReader(q *request) (*reader, error) {
+	keyFormat, valueFormat, err := q.formats()
+	if err != nil {
+		return nil, err
+	}
+	isolation, ok := parseIsolation(q.URL.Query().Get("isolation_level"))
+	if !ok {
+		return nil, gateway.Errorf(400, "isolation_level must be read_committed or read_uncommitted")
+	}
+	r, err := p.newReader(q.caller, keyFormat, valueFormat)
+	if err == nil {
+		r.start(consume.Options{Start: consume.Earliest, Isolation: isolation})
+	}
+	return r, err
+}
+
+func (p *Proxy) readPartition(q *request) error {
+	if err := q.authorizeRead(q.PathValue("topic")); err != nil {
+		return err
+	}
+	t, partition, err := q.partition()
+	if err != nil {
+		return err
+	}
+	at := model.Partition{Topic: t.Name, Index: partition.Index}
+	start, end, err := q.offsetRange(at)
+	if err != nil {
+		return err
+	}
+	offset, err := q.queryInt("offset", int64(start))
+	if err != nil {
+		return err
+	}
+	if offset < int64(start) || offset > int64(end) {
+		return gateway.Errorf(41601, "offset %d is out of range: %s begins at %d and ends at %d", offset, at, start, end)
+	}
+	limits, err := q.pollLimits(0)
+	if err != nil {
+		return err
+	}
+	r, err := p.openReader(q)
+	if err != nil {
+		return err
+	}
+	defer r.close(p.ctx)
+	if err := cmp.Or(r.consumer.Assign(at), r.consumer.Seek(at, model.Offset(offset))); err != nil {
+		return err
+	}
+	_, err = r.respond(q, limits)
+	return err
+}

@@ -1,0 +1,100 @@
+package restproxy
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+)
+
+// schemaChoice selects the schema of keys or values: by text, by id, by version, or else the latest of the subject.
+type schemaChoice struct {
+	format  format // May be empty unless text is set.
+	subject string
+	text    string
+	id      int32
+	version int32
+}
+
+// resolvedSchema is a registered schema with its encoder.
+type resolvedSchema struct {
+	format      format
+	id, version int32 // version is 0 if the schema was not selected by version.
+	encode      encoder
+}
+
+// resolveSchema looks a schema up as the caller, and registers it first if it is given as text.
+func (p *Proxy) resolveSchema(ctx context.Context, caller *gateway.Caller, c schemaChoice) (r resolvedSchema, err error) {
+	registry, versions := serde.NewWithClient(caller.HTTPClient()), serde.Path("subjects", c.subject, "versions")
+	registry.ConfluentJSON = p.opts.ConfluentDialect
+	s := serde.Schema{ID: uint32(c.id)}
+	if err := caller.Reserve(ctx, serde.CompileBytes(c.format.schemaType(), len(c.text))); err != nil {
+		return r, err
+	}
+	switch {
+	case strings.HasPrefix(c.subject, ":."): // Each schema registry context has its own ids, and the encoder would use the default context.
+		return r, invalid("subjects in a schema context are not supported")
+	case c.text != "":
+		s = serde.Schema{Type: c.format.schemaType(), Text: c.text}
+		err = registry.Do(ctx, http.MethodPost, versions, s, &s)
+	case c.id != 0:
+		err = registry.Do(ctx, http.MethodGet, serde.Path("schemas", "ids", fmt.Sprint(c.id)), nil, &s)
+	case c.version != 0:
+		err = registry.Do(ctx, http.MethodGet, fmt.Sprint(versions, "/", c.version), nil, &s)
+	default:
+		err = registry.Do(ctx, http.MethodGet, versions+"/latest", nil, &s)
+	}
+	if err != nil {
+		return r, schemaError(err)
+	}
+	r = resolvedSchema{id: int32(s.ID), version: s.Version}
+	for _, f := range []format{formatAvro, formatProtobuf, formatJSONSchema} {
+		if f.schemaType() == cmp.Or(s.Type, "AVRO") {
+			r.format = f
+		}
+	}
+	if c.format != "" && c.format != r.format {
+		return r, gateway.Errorf(42205, "schema %d has the format %s, not %s", s.ID, r.format, c.format)
+	}
+	if c.text == "" {
+		if err := caller.Reserve(ctx, serde.CompileBytes(s.Type, len(s.Text))); err != nil {
+			return r, err
+		}
+	}
+	encode, err := registry.EncoderByID(ctx, s.ID)
+	if err != nil {
+		return r, schemaError(err)
+	}
+	r.encode = p.inDialect(r.format, func(text []byte) ([]byte, error) {
+		if !json.Valid(text) {
+			return nil, errMalformedJSON
+		}
+		return encode(text)
+	})
+	return r, nil
+}
+
+// schemaError translates the schema registry's error codes, which have other meanings in the REST proxy. For
+// example, 40401 from the registry does not mean a missing topic.
+func schemaError(err error) error {
+	response, ok := errors.AsType[*serde.ResponseError](err)
+	switch {
+	case ok && response.Status == http.StatusForbidden:
+		return gateway.Errorf(40301, "%v", err)
+	case isRegistryFailure(err):
+		return gateway.Errorf(50003, "%v", err)
+	}
+	return gateway.Errorf(42205, "%v", err)
+}
+
+// isRegistryFailure reports whether a schema lookup failed for a reason that a retry can fix.
+func isRegistryFailure(err error) bool {
+	response, ok := errors.AsType[*serde.ResponseError](err)
+	return ok && response.Status >= 500 || errors.Is(err, context.DeadlineExceeded)
+}

@@ -1,0 +1,140 @@
+//go:build integration
+
+package dafka
+
+import (
+	"bytes"
+	"errors"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+const namespaceEnv = "BARNABAS_TEST_NETWORK" // Set in the process that has its own network namespace.
+
+// inOwnNetwork reruns a test in a network namespace with only a loopback interface, and returns true only in that
+// process.
+func inOwnNetwork(t *testing.T) bool {
+	if os.Getenv(namespaceEnv) != "" {
+		if err := loopbackUp(); err != nil {
+			t.Fatal(err)
+		}
+		return true
+	}
+	again := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
+	again.Env = append(os.Environ(), namespaceEnv+"=1", "BARNABAS_TEST_BINARY="+node.Binary(t))
+	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET}
+	out, err := again.CombinedOutput()
+	if errors.Is(err, syscall.EPERM) {
+		node.Missing(t, "permission to create a network namespace (root)")
+	}
+	t.Logf("%s", out)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return false
+}
+
+func loopbackUp() error {
+	s, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(s)
+	lo, err := unix.NewIfreq("lo")
+	if err != nil {
+		return err
+	}
+	lo.SetUint16(unix.IFF_UP | unix.IFF_RUNNING)
+	return unix.IoctlIfreq(s, unix.SIOCSIFFLAGS, lo)
+}
+
+// The four commands in the documentation work without any option, on a machine without a network. Each process is
+// killed once.
+func TestCommandsWorkWithDefaults(t *testing.T) {
+	if !inOwnNetwork(t) {
+		return
+	}
+	tower := spawn(t, "tower")
+	store := spawn(t, "store", "--data-dir", t.TempDir())
+	produce := func(line string) {
+		t.Helper()
+		cmd := exec.CommandContext(testContext(t), node.Binary(t), "dafka", "produce", "letters")
+		cmd.Stdin = strings.NewReader(line + "\n")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", line, err, out)
+		}
+	}
+	consume := func(n string) string {
+		t.Helper()
+		out, err := exec.CommandContext(testContext(t), node.Binary(t), "dafka", "consume", "letters", "--from-beginning", "-n", n).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(out)
+	}
+	produce("one")
+	if got := consume("1"); !strings.HasSuffix(got, " one\n") || !strings.HasPrefix(got, "letters ") {
+		t.Errorf("%q", got)
+	}
+	for _, p := range []*process{tower, store} {
+		p.kill()
+		p.start()
+	}
+	produce("two")
+	if got := consume("2"); !strings.Contains(got, " one\n") || !strings.Contains(got, " two\n") {
+		t.Errorf("%q", got)
+	}
+	// A producer that is killed before a store appears guarantees nothing. One that keeps running waits for the store.
+	store.kill()
+	for _, killed := range []bool{true, false} {
+		cmd := exec.Command(node.Binary(t), "dafka", "produce", "letters")
+		var out bytes.Buffer
+		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader("three\n"), &out, &out
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		if killed {
+			time.Sleep(100 * time.Millisecond)
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+			continue
+		}
+		store.start()
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("%v\n%s", err, &out)
+		}
+	}
+	if got := consume("3"); strings.Count(got, " three\n") != 1 {
+		t.Errorf("%q", got)
+	}
+}
+
+// A mesh works on IPv6 alone. On a kernel without IPv6 there is nothing to test; package zmtp tests the endpoints
+// themselves.
+func TestMeshWorksOnIPv6(t *testing.T) {
+	if !inOwnNetwork(t) {
+		return
+	}
+	l, err := net.Listen("tcp", "[::1]:0")
+	if err != nil {
+		t.Logf("this machine has no IPv6: %v", err)
+		return
+	}
+	_ = l.Close()
+	m := newMesh(t)
+	m.config.Tower.Sub, m.config.Tower.Pub = "tcp://[::1]:*", "tcp://[::1]:*"
+	m.startTower()
+	m.config.Beacon.Bind, m.config.Beacon.Address = "tcp://[::1]:*", ""
+	p, c := m.producer("letters"), m.consumer("letters")
+	m.publish(p, 0, 10)
+	m.expect(c, p, 0, 10)
+}

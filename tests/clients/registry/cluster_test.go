@@ -1,0 +1,47 @@
+// Package registry tests the schema registry with other projects' clients, and against Apache Avro.
+package registry
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+func TestMain(m *testing.M) { node.Main(m) }
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startCluster starts three nodes, and returns the URLs of their registries.
+func startCluster(t *testing.T) (urls []string) {
+	options := []string{"durability=os"}
+	for i := range 3 {
+		port, err := kafka.FreePort()
+		must(t, err)
+		n := node.Start(t, append([]string{fmt.Sprint("http.listen=127.0.0.1:", port)}, options...)...)
+		if urls = append(urls, fmt.Sprint("http://127.0.0.1:", port)); i == 0 {
+			options = append(options, "cluster.join="+n.Addr)
+		}
+	}
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+		response, err := http.Get(urls[0] + "/cluster")
+		must(t, err)
+		status, err := io.ReadAll(response.Body)
+		response.Body.Close()
+		if err == nil && strings.Count(string(status), `"fenced":false`) == 3 {
+			return urls
+		}
+	}
+	t.Fatal("the cluster has not formed")
+	return nil
+}

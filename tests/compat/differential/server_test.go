@@ -1,0 +1,280 @@
+//go:build integration
+
+package differential
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+)
+
+// builtBinary builds barnabas once; the go command's cache makes that cheap from one run to the next.
+var builtBinary = sync.OnceValues(func() (string, error) {
+	dir := filepath.Join(os.TempDir(), fmt.Sprintf("barnabas-differential-%d", os.Getuid()))
+	file := filepath.Join(dir, "barnabas")
+	build := exec.Command("go", "build", "-tags", "ranked", "-o", file, "./cmd/barnabas")
+	build.Dir = "../../.."
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%w\n%s", err, out)
+	}
+	return file, nil
+})
+
+// recordedDirs holds the data directories that this run has recorded.
+var recordedDirs sync.Map
+
+// process is a running broker, Kafka's or ours.
+type process interface {
+	Stop() error
+	Kill() error
+}
+
+// server is the broker that a script is played on.
+type server struct {
+	t                    *testing.T
+	kafka                bool
+	dir                  string
+	port, controllerPort int
+	usersPort            int
+	properties           string
+	plugin               string
+	running              process
+}
+
+func newServer(t *testing.T, s *script, useKafka bool) *server {
+	b := &server{t: t, kafka: useKafka, dir: t.TempDir(), port: freePort(t), controllerPort: freePort(t), usersPort: freePort(t), plugin: s.plugin}
+	properties := strings.Join(s.properties, "\n")
+	if strings.Contains(properties, "${deaf}") {
+		properties = strings.ReplaceAll(properties, "${deaf}", strconv.Itoa(unresponsivePort(t)))
+	}
+	properties = strings.NewReplacer("${dir}", b.dir, "${port}", strconv.Itoa(b.port), "${controller}", strconv.Itoa(b.controllerPort), "${users}", strconv.Itoa(b.usersPort)).Replace(properties)
+	b.properties = kafka.Properties(b.dir, b.port, b.controllerPort, properties)
+	return b
+}
+
+// unresponsivePort returns a local port that accepts connections and never responds.
+func unresponsivePort(t *testing.T) int {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return l.Addr().(*net.TCPAddr).Port
+}
+
+// begin starts the broker for the first time, and stops it at the end of the test.
+func (b *server) begin() {
+	b.t.Helper()
+	if err := b.start(); err != nil {
+		b.t.Fatal(err)
+	}
+	b.t.Cleanup(func() {
+		if err := b.running.Stop(); err != nil {
+			b.t.Error(err)
+		}
+	})
+}
+
+func (b *server) start() (err error) {
+	if b.kafka {
+		classes := filepath.Join(b.dir, "classes")
+		if b.plugin != "" {
+			if err := kafka.Compile(kafka.Server, filepath.Join("java", b.plugin+".java"), classes); err != nil {
+				return err
+			}
+		}
+		plugins := []string{classes}
+		if strings.Contains(b.properties, "LocalTieredStorage") {
+			jars, err := kafka.Jars(kafka.TieredStorage)
+			if err != nil {
+				return err
+			}
+			plugins = append(plugins, filepath.Join(jars, "*"))
+		}
+		b.running, err = kafka.Start(b.dir, b.port, b.properties, plugins...)
+		return err
+	}
+	b.running, err = startBarnabas(b.t, b.dir, b.properties)
+	return err
+}
+
+func (b *server) address() string { return fmt.Sprintf("127.0.0.1:%d", b.port) }
+
+func (b *server) usersAddress() string { return fmt.Sprintf("127.0.0.1:%d", b.usersPort) }
+
+// settle gives Kafka's broker time to apply metadata that the controller has already acknowledged. There is no event
+// to wait for.
+func (b *server) settle() {
+	if b.kafka {
+		time.Sleep(500 * time.Millisecond)
+	}
+}
+
+// restart stops or kills the broker and starts it again.
+func (b *server) restart(kill bool) error {
+	end := b.running.Stop
+	if kill {
+		end = b.running.Kill
+	}
+	if err := end(); err != nil {
+		return err
+	}
+	return b.start()
+}
+
+// breakDir replaces a data directory with a file.
+func (b *server) breakDir(dir string, running bool) error {
+	at := filepath.Join(b.dir, dir)
+	replace := func() error { return errors.Join(os.Rename(at, at+".kept"), os.WriteFile(at, nil, 0o644)) }
+	if running {
+		return replace()
+	}
+	if err := errors.Join(b.running.Stop(), replace()); err != nil {
+		return err
+	}
+	return b.start()
+}
+
+// restoreDir undoes breakDir.
+func (b *server) restoreDir(dir string) error {
+	at := filepath.Join(b.dir, dir)
+	if err := errors.Join(b.running.Stop(), os.Remove(at), os.Rename(at+".kept", at)); err != nil {
+		return err
+	}
+	return b.start()
+}
+
+// barnabasProcess is a running Barnabas.
+type barnabasProcess struct {
+	cmd  *exec.Cmd
+	done chan error
+}
+
+func startBarnabas(t *testing.T, dir, properties string) (*barnabasProcess, error) {
+	exe, err := builtBinary()
+	if err != nil {
+		return nil, err
+	}
+	file := filepath.Join(dir, "server.properties")
+	if err := os.WriteFile(file, []byte(properties), 0o644); err != nil {
+		return nil, err
+	}
+	log, err := os.OpenFile(filepath.Join(dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	timesReady := func() int {
+		out, _ := os.ReadFile(log.Name()) // The log has the output of all starts.
+		return strings.Count(string(out), "barnabas is ready on ")
+	}
+	before := timesReady()
+	o := &barnabasProcess{exec.Command(exe, "serve", "--config", file, "--http", ""), make(chan error, 1)}
+	o.cmd.Stdout, o.cmd.Stderr = log, log
+	if err := o.cmd.Start(); err != nil {
+		return nil, err
+	}
+	go func() { o.done <- o.cmd.Wait(); log.Close() }()
+	t.Cleanup(func() {
+		if out, err := os.ReadFile(log.Name()); t.Failed() && err == nil {
+			t.Logf("its log:\n%s", out)
+		}
+	})
+	for end := time.Now().Add(waitTimeout); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if timesReady() > before { // One listener may accept connections before the others are bound.
+			return o, nil
+		}
+	}
+	return o, errors.Join(errors.New("barnabas has not become ready"), o.Kill())
+}
+
+// Stop ends it cleanly. If it hangs, its stacks are in the log.
+func (o *barnabasProcess) Stop() error {
+	o.cmd.Process.Signal(syscall.SIGTERM)
+	hang := time.AfterFunc(waitTimeout, func() { o.cmd.Process.Signal(syscall.SIGQUIT) })
+	defer hang.Stop()
+	if err := <-o.done; err != nil {
+		return fmt.Errorf("barnabas exited with an error: %w", err)
+	}
+	return nil
+}
+
+// Kill ends it as kill -9 does.
+func (o *barnabasProcess) Kill() error {
+	err := o.cmd.Process.Kill()
+	<-o.done
+	return err
+}
+
+// makeData lets Kafka write a data directory for scripts to start from, once per run, as testdata/data/NAME.txt
+// describes.
+func makeData(t *testing.T, name string) {
+	t.Helper()
+	if _, done := recordedDirs.LoadOrStore(name, true); done {
+		return
+	}
+	s, err := parseScript(filepath.Join("testdata", "data", name+".txt"), name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b := newServer(t, s, true)
+	b.begin()
+	outcomes, err := play(s, b, newNormalizer(b.dir, b.port, b.controllerPort))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, o := range outcomes {
+		t.Logf("%s: %v", o.step, o.response)
+	}
+	if err := b.running.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	to := filepath.Join("testdata", "data", name)
+	if err := os.RemoveAll(to); err != nil {
+		t.Fatal(err)
+	}
+	if err := copyData(filepath.Join(b.dir, "data"), to, false); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// cleanFile is Kafka's clean shutdown marker.
+const cleanFile = ".kafka_cleanshutdown"
+
+// copyData copies a data directory without the lock file and the indexes. If unclean is set, it also omits the clean
+// shutdown marker.
+func copyData(from, to string, unclean bool) error {
+	return filepath.WalkDir(from, func(path string, d os.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		rel, err := filepath.Rel(from, path)
+		if err != nil {
+			return err
+		}
+		at := filepath.Join(to, rel)
+		name := d.Name()
+		switch {
+		case d.IsDir():
+			return os.MkdirAll(at, 0o755)
+		case name == ".lock" || strings.HasSuffix(name, ".index") || strings.HasSuffix(name, ".timeindex") || unclean && name == cleanFile:
+			return nil
+		}
+		b, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(at, b, 0o644)
+	})
+}

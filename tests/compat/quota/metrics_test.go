@@ -1,0 +1,43 @@
+//go:build integration
+
+package quota
+
+import (
+	"bufio"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+)
+
+func freePort(t *testing.T) string {
+	t.Helper()
+	port, err := kafka.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprintf("127.0.0.1:%d", port)
+}
+
+// metric reads one series from a broker's metrics.
+func metric(t *testing.T, addr, series string) float64 {
+	t.Helper()
+	r, err := http.Get("http://" + addr + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	for lines := bufio.NewScanner(r.Body); lines.Scan(); {
+		if value, ok := strings.CutPrefix(lines.Text(), series+" "); ok {
+			v, err := strconv.ParseFloat(value, 64)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return v
+		}
+	}
+	return 0 // Nothing was counted yet.
+}

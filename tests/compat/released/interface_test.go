@@ -1,0 +1,256 @@
+//go:build integration
+
+package released
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+// The commands, flags, settings, routes, metrics and JSON fields of released binaries still exist. interface.txt
+// lists one per line.
+func TestInterface(t *testing.T) {
+	lines := describeInterface(t)
+	if *write != "" {
+		if err := os.WriteFile(filepath.Join("testdata", *write, "interface.txt"), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		return
+	}
+	files, err := filepath.Glob("testdata/*/interface.txt")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("nothing to compare with: %v", err)
+	}
+	for _, file := range files {
+		want, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for w := range strings.Lines(string(want)) {
+			if w = strings.TrimSuffix(w, "\n"); !slices.Contains(lines, w) {
+				t.Errorf("%s had: %s", filepath.Base(filepath.Dir(file)), w)
+			}
+		}
+	}
+}
+
+func describeInterface(t *testing.T) []string {
+	i := &inventory{t: t, lines: map[string]struct{}{}}
+	i.command("barnabas")
+	archives, err := filepath.Glob("testdata/*/broker.tar.gz")
+	if err != nil || len(archives) == 0 {
+		t.Fatalf("no broker to look at: %v", err)
+	}
+	port, err := kafka.FreePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	http := fmt.Sprintf("127.0.0.1:%d", port)
+	n := node.Start(t, settings(unpack(t, archives[0]), "http.listen="+http, "metrics.partitions=true")...)
+	i.settings(n.Addr)
+	i.pages("http://" + http)
+	stopped := unpack(t, archives[0])
+	member := (&load{t: t, node: n}).client(kgo.ConsumerGroup("present"), kgo.ConsumeTopics("letters"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	member.PollFetches(t.Context())
+	for _, c := range []string{
+		"topic list", "topic describe letters", "config describe topic letters", "config describe broker", "group list", "group describe reader",
+		"txn list", "txn describe writer", "quota list", "node status", "consume letters --from-beginning -n 5", "tail letters -n 5", "version",
+		"log dump --records " + filepath.Join(stopped, "a", "__cluster_metadata-0"), "log verify " + filepath.Join(stopped, "a"),
+	} {
+		i.json(n.Addr, strings.Fields(c))
+	}
+	for _, c := range []string{ // Each command depends on the previous ones.
+		"doctor", "group lag reader", "group members reader", "dafka keys", "log reindex " + filepath.Join(stopped, "a", "letters-2"),
+		"log compact " + filepath.Join(stopped, "b", "keyed-0"), "group members present",
+		"bench produce --bytes 1000000", "bench consume --bytes 1000000", "bench latency --seconds 0.3",
+		"topic create parcels", "topic alter parcels -c retention.ms=1000", "topic add-partitions parcels -p 3", "produce parcels",
+		"config set topic parcels retention.ms=5", "config unset topic parcels retention.ms", "topic trim parcels --all --yes",
+		"quota set --client x producer_byte_rate=5", "quota unset --client x producer_byte_rate", "txn find-hanging parcels",
+		"group reset-offsets reader --topic letters --to-earliest", "rollback letters --group reader --to-time -90m", "group delete reader", "topic delete parcels",
+	} {
+		i.json(n.Addr, strings.Fields(c))
+	}
+	i.mesh()
+	i.cluster()
+	var lines []string
+	for l := range i.lines {
+		lines = append(lines, l)
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// inventory collects the public interface of a binary.
+type inventory struct {
+	t     *testing.T
+	lines map[string]struct{}
+}
+
+func (s *inventory) add(format string, args ...any) {
+	s.lines[fmt.Sprintf(format, args...)] = struct{}{}
+}
+
+var (
+	subcommand = regexp.MustCompile(`(?m)^  ([a-z-]+) +[A-Z]`)
+	flagLine   = regexp.MustCompile(`(?m)^ +(?:-(\w), )?--([\w-]+)`)
+)
+
+// command notes a command, its flags, and those below it, as help shows them.
+func (s *inventory) command(name string) {
+	words := strings.Fields(name)
+	out, err := exec.Command(node.Binary(s.t), append(words[1:], "--help")...).Output()
+	if err != nil {
+		s.t.Fatalf("%s --help: %v", name, err)
+	}
+	help := string(out)
+	s.add("command %s", name)
+	for _, below := range regexp.MustCompile(`(?m)^\w[\w ]* [Cc]ommands:\n`).Split(help, -1)[1:] {
+		below, _, _ = strings.Cut(below, "\n\n")
+		for _, m := range subcommand.FindAllStringSubmatch(below, -1) {
+			if m[1] != "help" && m[1] != "completion" {
+				s.command(name + " " + m[1])
+			}
+		}
+	}
+	if _, flags, ok := strings.Cut(help, "\nFlags:\n"); ok {
+		for _, m := range flagLine.FindAllStringSubmatch(flags, -1) {
+			s.add("flag %s --%s", name, m[2])
+			if m[1] != "" {
+				s.add("flag %s -%s", name, m[1])
+			}
+		}
+	}
+}
+
+// settings notes the keys of brokers and topics.
+func (s *inventory) settings(address string) {
+	l := &load{t: s.t, node: &node.Node{Addr: address}}
+	adm := kadm.NewClient(l.client())
+	broker, err := adm.DescribeBrokerConfigs(s.t.Context(), 7)
+	l.ok(err)
+	topic, err := adm.DescribeTopicConfigs(s.t.Context(), "letters")
+	l.ok(err)
+	for what, all := range map[string]kadm.ResourceConfigs{"broker": broker, "topic": topic} {
+		for _, r := range all {
+			for _, c := range r.Configs {
+				s.add("setting %s %s", what, c.Key)
+			}
+		}
+	}
+}
+
+var metric = regexp.MustCompile(`(?m)^(\w+)(?:\{([^}]*)\})? `)
+
+// pages notes what is served over HTTP.
+func (s *inventory) pages(at string) {
+	for _, path := range []string{"/live", "/ready", "/metrics"} {
+		r, err := http.Get(at + path)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		body, err := io.ReadAll(r.Body)
+		r.Body.Close()
+		if err != nil || r.StatusCode != http.StatusOK {
+			s.t.Fatalf("%s: %s %v", path, r.Status, err)
+		}
+		s.add("page %s", path)
+		if path != "/metrics" {
+			continue
+		}
+		for _, m := range metric.FindAllStringSubmatch(string(body), -1) {
+			var labels []string
+			for _, l := range regexp.MustCompile(`(\w+)="`).FindAllStringSubmatch(m[2], -1) {
+				labels = append(labels, l[1])
+			}
+			s.add("metric %s{%s}", m[1], strings.Join(labels, ","))
+		}
+	}
+}
+
+// cluster notes what the commands print for three nodes.
+func (s *inventory) cluster() {
+	archives, err := filepath.Glob("testdata/*/cluster.tar.gz")
+	if err != nil || len(archives) == 0 {
+		s.t.Fatalf("no cluster archive: %v", err)
+	}
+	c := openCluster(s.t, unpack(s.t, archives[0]))
+	for _, command := range []string{"cluster status", "cluster voters", "chain list", "chain describe tail", "acl list", "user list"} {
+		s.json(c.node.Addr, strings.Fields(command))
+	}
+}
+
+// mesh notes what the commands of a mesh print.
+func (s *inventory) mesh() {
+	m := newMesh(s.t, s.t.TempDir())
+	m.startStore()
+	if err := m.produce("letters", "one\n\xff\n"); err != nil {
+		s.t.Fatal(err)
+	}
+	m.start("consume", "letters", "--from-beginning")
+	s.json("", slices.Concat([]string{"dafka", "produce", "letters"}, m.flags))
+	s.json("", slices.Concat([]string{"dafka", "consume", "letters", "--from-beginning", "-n", "2"}, m.flags))
+	s.json("", []string{"dafka", "bench", "store", "--alone", "--count", "100", "--dir", s.t.TempDir()})
+	for m.ctx.Err() == nil { // The store and the consumer announce themselves periodically.
+		s.json("", slices.Concat([]string{"dafka", "status"}, m.flags))
+		_, stored := s.lines["json dafka status .partitions[].stored.ADDRESS float64"]
+		_, topics := s.lines["json dafka status .nodes[].topics[] string"]
+		if stored && topics {
+			return
+		}
+	}
+}
+
+// json notes the fields that a command prints, and their types.
+func (s *inventory) json(address string, args []string) {
+	cmd := exec.Command(node.Binary(s.t), append(args, "--json")...)
+	cmd.Env = append(os.Environ(), "BARNABAS_BROKERS="+address)
+	out, err := cmd.Output()
+	if err != nil && len(out) == 0 { // doctor also fails when it finds a problem.
+		s.t.Errorf("%v --json: %v", args, err)
+		return
+	}
+	name := strings.Join(args[:min(2, len(args))], " ")
+	for d := json.NewDecoder(strings.NewReader(string(out))); d.More(); {
+		var v any
+		if err := d.Decode(&v); err != nil {
+			s.t.Errorf("%v --json: %v", args, err)
+			return
+		}
+		s.fields("json "+name+" ", v)
+	}
+}
+
+// meshAddress matches the random address of a mesh node.
+var meshAddress = regexp.MustCompile(`^[0-9A-F]{32}$`)
+
+func (s *inventory) fields(at string, v any) {
+	switch v := v.(type) {
+	case map[string]any:
+		for key, x := range v {
+			key = meshAddress.ReplaceAllString(key, "ADDRESS")
+			s.fields(at+"."+key, x)
+		}
+	case []any:
+		for _, x := range v {
+			s.fields(at+"[]", x)
+		}
+	case nil: // Another record shows its type.
+	default:
+		s.add("%s %T", at, v)
+	}
+}

@@ -1,0 +1,119 @@
+//go:build integration
+
+package released
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+// mesh is a tower and a store, with the files of a durable producer and a consumer: DIR/store, DIR/producer and
+// DIR/positions.
+type mesh struct {
+	t     *testing.T
+	dir   string
+	flags []string
+	ctx   context.Context
+}
+
+func newMesh(t *testing.T, dir string) *mesh {
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	t.Cleanup(cancel)
+	var ports [2]int
+	for i := range ports {
+		port, err := kafka.FreePort()
+		if err != nil {
+			t.Fatal(err)
+		}
+		ports[i] = port
+	}
+	m := &mesh{t: t, dir: dir, ctx: ctx}
+	m.flags = []string{"--pub", fmt.Sprintf("tcp://127.0.0.1:%d", ports[0]), "--sub", fmt.Sprintf("tcp://127.0.0.1:%d", ports[1])}
+	m.start("tower")
+	return m
+}
+
+func (m *mesh) command(args ...string) *exec.Cmd {
+	return exec.CommandContext(m.ctx, node.Binary(m.t), slices.Concat([]string{"dafka"}, args, m.flags)...)
+}
+
+// start starts a tower or a store, and returns what stops it.
+func (m *mesh) start(args ...string) (stop func()) {
+	m.t.Helper()
+	cmd := m.command(args...)
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	stop = func() {
+		_ = cmd.Process.Signal(syscall.SIGTERM)
+		_ = cmd.Wait()
+	}
+	m.t.Cleanup(stop)
+	if !bufio.NewScanner(out).Scan() {
+		m.t.Fatalf("%v ended", args)
+	}
+	return stop
+}
+
+func (m *mesh) startStore() (stop func()) {
+	return m.start("store", "--data-dir", filepath.Join(m.dir, "store"))
+}
+
+// produce publishes as the existing durable producer, which also resends its unacknowledged records.
+func (m *mesh) produce(topic, lines string, more ...string) error {
+	cmd := m.command(append([]string{"produce", topic, "-o", "producer/dir=" + filepath.Join(m.dir, "producer")}, more...)...)
+	cmd.Stdin = strings.NewReader(lines)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
+}
+
+func (m *mesh) consume(args ...string) string {
+	m.t.Helper()
+	out, err := m.command(append([]string{"consume", "letters"}, args...)...).Output()
+	if err != nil {
+		m.t.Fatalf("consume %v: %v: %s", args, err, out)
+	}
+	return string(out)
+}
+
+func (m *mesh) positions() string { return "--positions=" + filepath.Join(m.dir, "positions") }
+
+func fillMesh(t *testing.T, dir string) {
+	m := newMesh(t, dir)
+	stop := m.startStore()
+	if err := m.produce("letters", "one\ntwo\n\nfour\nfive\nsix\n"); err != nil {
+		t.Fatal(err)
+	}
+	m.consume(m.positions(), "--from-beginning", "-n", "4")
+	stop()
+	if m.produce("letters", "seven\neight\n", "--timeout", "1s") == nil {
+		t.Fatal("who has stored these?")
+	}
+}
+
+func describeMesh(t *testing.T, dir string) string {
+	m := newMesh(t, dir)
+	m.startStore()
+	if err := m.produce("letters", "nine\n"); err != nil {
+		t.Fatal(err)
+	}
+	return "from the position:\n" + m.consume(m.positions(), "-n", "5") + "from the beginning:\n" + m.consume("--from-beginning", "--json", "-n", "9")
+}

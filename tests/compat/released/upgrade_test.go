@@ -1,0 +1,106 @@
+//go:build integration
+
+package released
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/ledger"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+// TestClusterUpgrades performs a rolling upgrade from each released commit, and a rolling downgrade back to it, under load.
+func TestClusterUpgrades(t *testing.T) {
+	for _, commit := range []string{"77ae142", "ce34421", "27af88d9"} {
+		t.Run("from "+commit, func(t *testing.T) {
+			t.Parallel()
+			upgradeAndDowngrade(t, build(t, commit))
+		})
+	}
+}
+
+func upgradeAndDowngrade(t *testing.T, old string) {
+	var nodes []*node.Node
+	var seeds []string
+	for i := range 3 {
+		options := []string{"broker.session.timeout.ms=2000", "broker.heartbeat.interval.ms=300"}
+		if i > 0 {
+			options = append(options, "cluster.join="+seeds[0])
+		}
+		n := node.New(t, options...)
+		n.Program = old
+		n.Again()
+		nodes, seeds = append(nodes, n), append(seeds, n.Addr)
+	}
+	l := ledger.Open(t, 3, seeds...)
+	l.AwaitVoters(3)
+	for _, to := range []struct{ name, program string }{{"today's release", ""}, {"the old one", old}} {
+		for i, n := range nodes {
+			l.AwaitInSync("before a node is stopped")
+			t.Logf("%s node %d gets %s", time.Now().Format(time.TimeOnly), i+1, to.name)
+			n.Stop()
+			l.GoesOn("while a node is away")
+			n.Program = to.program
+			n.Again()
+			l.GoesOn("with nodes of both")
+		}
+		if to.program == "" {
+			l.AwaitInSync("after the upgrade")
+			l.CreateWithDefaults()
+		}
+	}
+	l.AwaitInSync("in the end")
+	l.CheckDefaultMinISR(1)
+	l.Close()
+	for _, n := range nodes {
+		n.Kill() // The last one would wait for the others.
+	}
+}
+
+// build builds and caches the binary of a commit from the Git history. A clone without history uses the current
+// build instead, so the test is only a rolling restart.
+func build(t *testing.T, commit string) string {
+	t.Helper()
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	file := filepath.Join(cache, "barnabas", "released", commit)
+	if strings.Contains(os.Getenv("GOFLAGS"), "-overlay") { // A build by tools/later has a shifted clock, and must not be cached.
+		file = filepath.Join(t.TempDir(), commit)
+	}
+	if _, err := os.Stat(file); err == nil {
+		return file
+	}
+	if err := exec.Command("git", "-C", "../../..", "cat-file", "-e", commit+"^{commit}").Run(); err != nil {
+		t.Logf("the clone has no commit %s: today's release takes its place", commit)
+		return ""
+	}
+	dir := t.TempDir()
+	run := func(in, name string, args ...string) {
+		t.Helper()
+		cmd := exec.Command(name, args...)
+		cmd.Dir = in
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s %v: %v\n%s", name, args, err, out)
+		}
+	}
+	run("../../..", "git", "archive", "-o", filepath.Join(dir, "source.tar"), commit)
+	run(dir, "tar", "-xf", "source.tar")
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	// A partial binary must never have the final name.
+	half := fmt.Sprintf("%s.%d", file, os.Getpid())
+	run(dir, "go", "build", "-buildvcs=false", "-o", half, "./cmd/barnabas")
+	if err := os.Rename(half, file); err != nil {
+		t.Fatal(err)
+	}
+	return file
+}

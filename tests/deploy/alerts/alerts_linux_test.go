@@ -1,0 +1,287 @@
+//go:build integration
+
+package alerts
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// TestAlertsFireOnRealFaults injects real faults, several at a time where they are independent, and ends with those that destroy the cluster.
+func TestAlertsFireOnRealFaults(t *testing.T) {
+	node.Tool(t, "prometheus")
+	if !node.OwnNetwork(t) {
+		return
+	}
+	p := startPrometheus(t, []string{metricsAddress(1), metricsAddress(2), metricsAddress(3)})
+	c := startCluster(t)
+	c.createTopic("ordinary", 3, map[string]string{"min.insync.replicas": "2"}, 1, 2, 3)
+	c.createTopic("strict", 1, map[string]string{"min.insync.replicas": "2"}, 1, 3)
+	c.createTopic("only-on-2", 1, nil, 2)
+	c.createTopic("only-on-3", 4, nil, 3)
+	healthy := newLoad(t)
+	c.write(healthy, "ordinary", 3)
+	healthy.repeat(func(ctx context.Context) {
+		for range c.client.Consume(ctx, "ordinary", barnabas.Group("diligent")) {
+		}
+	})
+	if !p.await(`barnabas_group_lag_records{group="diligent"}`) {
+		t.Fatal("the group has no lag metric")
+	}
+	p.expectQuiet()
+	p.expectKafkaNames()
+	healthy.stop()
+
+	faults := newLoad(t)
+	p.expectFiring(func() {
+		c.write(faults, "only-on-3", 4)
+		c.faulty.slow.Store(true)
+		c.sendBadRequests(faults)
+		c.exceedConnectionLimits(faults)
+		c.exceedQuota(faults)
+		c.exhaustRequestMemory(faults)
+		c.exhaustFiles(faults)
+		c.publishDafkaToKafkaTopic()
+		c.stallCompaction()
+		c.corruptCompactedLog()
+		c.breakRemoteStorage(faults)
+	}, at(3, "FlushSlow"), at(3, "ProduceSlow"), `ServerErrors api="ListOffsets"`, "MalformedRequests", at(1, "ConnectionsRefused"), at(1, "NobodyLetIn"),
+		`ClientsThrottled key="producer_byte_rate"`, at(2, "RequestMemoryShort"), at(1, "FilesShort"), at(1, "DafkaRefuses"),
+		at(1, "CompactionStands"), at(1, "CompactionLate"), at(2, "CompactionFails"), at(2, "LogDamaged"), at(2, "RemoteStorageFails"), at(2, "RemoteRecordsMissing"),
+		at(2, "RemoteReadsFail"), "RemoteBackupsFail")
+	c.faulty.slow.Store(false)
+	faults.stop()
+
+	faults = newLoad(t)
+	p.expectFiring(func() {
+		c.leaveOldRecordsUnread()
+		c.fillCoordinatorMemory()
+		c.write(faults, "only-on-3", 4)
+		c.faulty.hanging.Store(true)
+		c.fillDisk(faults, 2, 0.93)
+	}, `GroupBehind group="lazy",topic="old"`, at(2, "TransactionHangs"), "CoordinatorsFull", at(2, "DiskAlmostFull"), at(2, "DiskFullSoon"), at(3, "DiskStalled"))
+	p.expectFiring(func() {
+		c.faulty.broken.Store(true)
+		c.faulty.hanging.Store(false)
+		c.run("config set broker 2 log.retention.disk.percent=80")
+		c.fillDisk(faults, 2, 2)
+		c.write(faults, "only-on-2", 1)
+	}, at(2, "DiskPercentStuck"), at(2, "DiskFull"), "StorageErrors", at(3, "DirectoryFailed"), at(3, "PartitionsOffline"), at(3, "NotReady"))
+	faults.stop()
+	must(t, os.Truncate(c.dirs[2]+"/filler", 0))
+
+	p.expectFiring(c.nodes[3].Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR")
+	p.expectFiring(c.nodes[2].Kill, "NoController")
+	p.expectAllFired()
+}
+
+// write keeps producing to every partition of a topic.
+func (c *testCluster) write(l *load, topic string, partitions int32) {
+	for partition := range partitions {
+		producer := c.dial().Producer(produce.Options{Partitioner: produce.ByHand})
+		l.repeat(func(ctx context.Context) {
+			_ = producer.Produce(ctx, barnabas.Record{Topic: topic, Partition: partition, Value: make([]byte, 5000)})
+		})
+	}
+}
+
+func (c *testCluster) sendBadRequests(l *load) {
+	broker := conn.New(brokerAddress(1), conn.Options{})
+	req := wire.NewListOffsetsRequest()
+	req.ReplicaID, req.IsolationLevel = -1, 7 // Kafka, too, responds to an unknown level with UNKNOWN_SERVER_ERROR.
+	topic := wire.Extend(&req.Topics)
+	topic.Name = "ordinary"
+	wire.Extend(&topic.Partitions).Timestamp = -1
+	l.repeat(func(ctx context.Context) {
+		_, _ = broker.Do(ctx, req)
+		if socket, err := net.Dial("tcp", brokerAddress(1)); err == nil {
+			_, _ = socket.Write(append(binary.BigEndian.AppendUint32(nil, 16), "no Kafka request"...))
+			socket.Close()
+		}
+	})
+}
+
+func (c *testCluster) exceedConnectionLimits(l *load) {
+	c.holdConnections(l, spareAddress(1), 2)
+	banned := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(bannedAddress)}}
+	l.repeat(func(ctx context.Context) {
+		if socket, err := banned.DialContext(ctx, "tcp", brokerAddress(1)); err == nil {
+			socket.Close()
+		}
+	})
+}
+
+func (c *testCluster) holdConnections(l *load, address string, n int) {
+	for range n {
+		socket, err := net.Dial("tcp", address)
+		must(c.t, err)
+		context.AfterFunc(l.ctx, func() { socket.Close() })
+	}
+}
+
+// exceedQuota has several connections share a quota that one of them would already exceed.
+func (c *testCluster) exceedQuota(l *load) {
+	c.run("config set client greedy producer_byte_rate=1000")
+	c.createTopic("throttled", 1, nil, 1)
+	for range 4 {
+		client := c.dial(barnabas.ClientID("greedy"))
+		l.repeat(func(ctx context.Context) {
+			_ = client.Produce(ctx, barnabas.Record{Topic: "throttled", Value: make([]byte, 2000)})
+		})
+	}
+}
+
+// exhaustRequestMemory slowly sends more large requests at once than queued.max.request.bytes allows.
+func (c *testCluster) exhaustRequestMemory(l *load) {
+	req := wire.NewProduceRequest()
+	req.Acks = 1
+	topic := wire.Extend(&req.TopicData)
+	topic.Name = "missing"
+	wire.Extend(&topic.PartitionData).Records = make([]byte, 1<<20)
+	frame, err := wire.AppendRequest(nil, wire.RequestHeader{Version: 9}, req)
+	must(c.t, err)
+	for range 8 {
+		l.repeat(func(context.Context) {
+			socket, err := net.Dial("tcp", brokerAddress(2))
+			if err != nil {
+				return
+			}
+			defer socket.Close()
+			_ = socket.SetDeadline(time.Now().Add(5 * time.Second))
+			_, _ = socket.Write(frame[:len(frame)-1])
+			time.Sleep(300 * time.Millisecond)
+			_, _ = socket.Write(frame[len(frame)-1:])
+			_, _ = io.ReadFull(socket, make([]byte, 4))
+		})
+	}
+}
+
+// exhaustFiles makes node 1 use over 80% of its file descriptors.
+func (c *testCluster) exhaustFiles(l *load) {
+	const limit = 1500
+	must(c.t, unix.Prlimit(c.nodes[1].PID(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: limit}, nil))
+	c.holdConnections(l, brokerAddress(1), limit*8/10)
+}
+
+func (c *testCluster) publishDafkaToKafkaTopic() {
+	cmd := exec.Command(node.Binary(c.t), "dafka", "produce", "ordinary", "-o", "producer/head_interval=200")
+	cmd.Stdin = strings.NewReader("this topic belongs to Kafka producers\n")
+	background(c.t, cmd)
+}
+
+// longAgo is a timestamp beyond the one-hour thresholds of the rules.
+func longAgo() time.Time { return time.Now().Add(-3 * time.Hour) }
+
+// fillSegments writes old records with keys until a topic with the smallest segment size has sealed segments.
+func (c *testCluster) fillSegments(topic string, id model.NodeID) {
+	c.createTopic(topic, 1, map[string]string{"segment.bytes": "1048576"}, id)
+	for range 5 {
+		must(c.t, c.client.Produce(c.t.Context(), barnabas.Record{Topic: topic, Timestamp: longAgo(), Key: []byte("key"), Value: make([]byte, 500_000)}))
+	}
+}
+
+func (c *testCluster) stallCompaction() {
+	c.run("config set broker 1 log.cleaner.io.max.bytes.per.second=1")
+	c.fillSegments("overdue", 1)
+	c.run("topic alter overdue -c cleanup.policy=compact -c max.compaction.lag.ms=1000")
+}
+
+// corruptCompactedLog damages the only replica of a partition, so that nothing can repair it.
+func (c *testCluster) corruptCompactedLog() {
+	c.fillSegments("corrupt", 2)
+	segment, err := os.OpenFile(filepath.Join(c.dirs[2], "data/corrupt-0/00000000000000000000.log"), os.O_WRONLY, 0)
+	must(c.t, err)
+	_, err = segment.WriteAt([]byte("bit rot"), 1000)
+	must(c.t, errors.Join(err, segment.Close()))
+	c.run("topic alter corrupt -c cleanup.policy=compact")
+}
+
+// loseRemoteObjects creates a tiered topic, and deletes its remote segments, but not their manifests, once they are
+// evicted. It returns their directory.
+func (c *testCluster) loseRemoteObjects(topic string) string {
+	c.fillSegments(topic, 2)
+	c.run("topic alter " + topic + " -c remote.storage.enable=true -c local.retention.bytes=1")
+	for evicted := error(nil); evicted == nil; time.Sleep(50 * time.Millisecond) {
+		_, evicted = os.Stat(filepath.Join(c.dirs[2], "data", topic+"-0", "00000000000000000002.log"))
+	}
+	segments, err := filepath.Glob(c.bucket + "/v1/topics/*/0/segments/*.log")
+	must(c.t, err)
+	dir := filepath.Dir(segments[0])
+	must(c.t, os.RemoveAll(dir))
+	return dir
+}
+
+// breakRemoteStorage makes the backups and the uploads of one topic fail, and reads the lost records of another.
+func (c *testCluster) breakRemoteStorage(l *load) {
+	must(c.t, os.WriteFile(filepath.Join(c.bucket, "backups"), nil, 0o600))
+	must(c.t, os.WriteFile(c.loseRemoteObjects("unwritable"), nil, 0o600))
+	c.run("topic alter unwritable -c remote.upload.interval.ms=500")
+	c.write(l, "unwritable", 1)
+	c.loseRemoteObjects("lost")
+	l.repeat(func(ctx context.Context) {
+		for range c.client.Consume(ctx, "lost", barnabas.FromOffset(0)) {
+		}
+	})
+}
+
+// leaveOldRecordsUnread gives a group an old unread record on a node that is not its coordinator, and leaves an old transaction open.
+func (c *testCluster) leaveOldRecordsUnread() {
+	ctx := c.t.Context()
+	coordinator, err := c.client.Cluster().Coordinator(ctx, cluster.OfGroup, "lazy")
+	must(c.t, err)
+	leader := model.NodeID(1)
+	if coordinator.(*conn.Conn).Address() == brokerAddress(1) {
+		leader = 2
+	}
+	c.createTopic("old", 1, nil, leader)
+	must(c.t, c.client.Produce(ctx, barnabas.Record{Topic: "old", Timestamp: longAgo()}))
+	must(c.t, c.client.Admin().Commit(ctx, "lazy", map[model.Partition]model.Offset{{Topic: "old"}: 0}))
+	producer := c.client.Producer(produce.Options{TransactionalID: "forgetful", TransactionTimeout: 10 * time.Minute})
+	must(c.t, producer.Begin(ctx))
+	must(c.t, producer.Produce(ctx, barnabas.Record{Topic: "only-on-2", Timestamp: longAgo()}))
+}
+
+// fillCoordinatorMemory creates groups with long names until the coordinator rejects one.
+func (c *testCluster) fillCoordinatorMemory() {
+	for i := range 1000 {
+		name := fmt.Sprint(strings.Repeat("g", 10_000), i)
+		if c.client.Admin().Once().Commit(c.t.Context(), name, map[model.Partition]model.Offset{{Topic: "ordinary"}: 0}) != nil {
+			return
+		}
+	}
+}
+
+// fillDisk fills a node's file system to a ratio at once, and a little further every moment after that.
+func (c *testCluster) fillDisk(l *load, id int, ratio float64) {
+	filler, err := os.OpenFile(c.dirs[id]+"/filler", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	must(c.t, err)
+	c.t.Cleanup(func() { _ = filler.Close() })
+	for chunk := make([]byte, 1<<20); ; {
+		var stat unix.Statfs_t
+		must(c.t, unix.Statfs(c.dirs[id], &stat))
+		if _, err := filler.Write(chunk); err != nil || 1-float64(stat.Bavail)/float64(stat.Blocks) > ratio {
+			break
+		}
+	}
+	l.repeat(func(context.Context) { _, _ = filler.Write(make([]byte, 8<<10)) })
+}

@@ -1,0 +1,149 @@
+//go:build integration
+
+package alerts
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+const (
+	prometheusAddress = "127.0.0.1:9090"
+	// timeout bounds every wait. It is only reached when the test fails.
+	timeout = 90 * time.Second
+)
+
+// prometheus is a running server and the names of the rules it has loaded.
+type prometheus struct {
+	t        *testing.T
+	rules    []string
+	fired    map[string]bool
+	jmxRules []byte
+}
+
+// startPrometheus runs Prometheus with the shipped rules. Only durations are changed: expressions and thresholds stay.
+func startPrometheus(t *testing.T, targets []string) *prometheus {
+	shipped, err := os.ReadFile("../../../deploy/alerts.yml")
+	must(t, err)
+	rules := regexp.MustCompile(`(?m)^(\s+for:) \w+$`).ReplaceAllString(string(shipped), "$1 1s")
+	rules = regexp.MustCompile(`\[\d+[mhd]\]`).ReplaceAllString(rules, "[4s]")
+	p := &prometheus{t: t, fired: map[string]bool{}}
+	for _, m := range regexp.MustCompile(`- alert: (\w+)`).FindAllStringSubmatch(rules, -1) {
+		p.rules = append(p.rules, m[1])
+	}
+	p.jmxRules, err = os.ReadFile("../../../deploy/jmx-rules.yml")
+	must(t, err)
+	dir := t.TempDir()
+	// The scrape timeout cannot exceed the interval, and a scrape may wait a second for a node that is down.
+	config := fmt.Sprintf(`global: {scrape_interval: 1500ms, scrape_timeout: 1500ms, evaluation_interval: 500ms}
+rule_files: [alerts.yml, jmx-rules.yml]
+scrape_configs: [{job_name: barnabas, static_configs: [{targets: [%s]}]}]
+`, strings.Join(targets, ", "))
+	must(t, os.WriteFile(filepath.Join(dir, "alerts.yml"), []byte(rules), 0o644))
+	must(t, os.WriteFile(filepath.Join(dir, "jmx-rules.yml"), p.jmxRules, 0o644))
+	must(t, os.WriteFile(filepath.Join(dir, "prometheus.yml"), []byte(config), 0o644))
+	cmd := exec.Command(node.Tool(t, "prometheus"), "--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address="+prometheusAddress, "--log.level=warn")
+	cmd.Dir, cmd.Stderr = dir, t.Output()
+	background(t, cmd)
+	return p
+}
+
+// query returns the label sets of an instant query's result.
+func (p *prometheus) query(expr string) (series []map[string]string, _ error) {
+	r, err := http.PostForm("http://"+prometheusAddress+"/api/v1/query", url.Values{"query": {expr}})
+	if err != nil {
+		return nil, err
+	}
+	defer r.Body.Close()
+	var body struct {
+		Error string
+		Data  struct {
+			Result []struct{ Metric map[string]string }
+		}
+	}
+	if err := json.NewDecoder(r.Body).Decode(&body); err != nil || body.Error != "" {
+		return nil, fmt.Errorf("query %s: %v %s", expr, err, body.Error)
+	}
+	for _, x := range body.Data.Result {
+		series = append(series, x.Metric)
+	}
+	return series, nil
+}
+
+// await waits until a query has a result.
+func (p *prometheus) await(expr string) bool {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		if series, _ := p.query(expr); len(series) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// expectKafkaNames waits until every recording rule, and every query of a Kafka dashboard, has data.
+func (p *prometheus) expectKafkaNames() {
+	p.t.Helper()
+	queries, err := os.ReadFile("testdata/jmx-queries.txt")
+	must(p.t, err)
+	for _, m := range regexp.MustCompile(`(?m)record: (\w+)|^(max.*)`).FindAllStringSubmatch(string(p.jmxRules)+string(queries), -1) {
+		if !p.await(m[1] + m[2]) {
+			p.t.Fatalf("%s%s has no data", m[1], m[2])
+		}
+	}
+}
+
+// expectQuiet waits for a period in which all three nodes were scraped and no alert was pending or firing. It does not insist
+// on the first such period, because an overloaded test machine can really be slow enough for the latency alerts.
+func (p *prometheus) expectQuiet() {
+	p.t.Helper()
+	if !p.await(`count(sum_over_time(up[5s]) >= 3) == 3 and on () absent(count_over_time(ALERTS[5s]))`) {
+		alerts, err := p.query("ALERTS")
+		p.t.Fatalf("a healthy cluster has alerts: %v %v", alerts, err)
+	}
+}
+
+// expectFiring injects a fault and waits until each alert has fired since then. An alert is a name without the prefix
+// Barnabas, optionally followed by a space and label matchers.
+func (p *prometheus) expectFiring(inject func(), alerts ...string) {
+	p.t.Helper()
+	began := time.Now()
+	inject()
+	for end := began.Add(timeout); len(alerts) > 0; time.Sleep(200 * time.Millisecond) {
+		if time.Now().After(end) {
+			active, err := p.query("ALERTS")
+			p.t.Fatalf("these alerts did not fire: %q\nactive alerts: %v %v", alerts, active, err)
+		}
+		alerts = slices.DeleteFunc(alerts, func(alert string) bool {
+			name, matchers, _ := strings.Cut(alert, " ")
+			name = "Barnabas" + name
+			series, _ := p.query(fmt.Sprintf(`count_over_time(ALERTS{alertstate="firing",alertname=%q,%s}[%dms])`, name, matchers, time.Since(began).Milliseconds()+1))
+			if len(series) > 0 {
+				p.fired[name] = true
+				p.t.Logf("%s fired after %v", name, time.Since(began).Round(100*time.Millisecond))
+			}
+			return len(series) > 0
+		})
+	}
+}
+
+// expectAllFired fails for a shipped rule that has no fault in the test.
+func (p *prometheus) expectAllFired() {
+	p.t.Helper()
+	for _, name := range p.rules {
+		if !p.fired[name] {
+			p.t.Errorf("no fault in this test makes %s fire", name)
+		}
+	}
+}

@@ -1,0 +1,322 @@
+//go:build integration
+
+package manual
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/tests/harness/kafka"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+func TestReadmeCommandsWork(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	var stop func()
+	o.follow("README.md", "Run and test", steps{
+		"make run":  func(command) { _, stop = o.start("./barnabas serve --data-dir barnabas-data", "is ready") },
+		"make test": func(command) {}, // CI runs it before this package.
+	})
+	o.follow("README.md", "Produce and consume with curl", nil)
+	o.follow("README.md", "Everyday commands", steps{
+		"tail audit": func(c command) {
+			o.sh("seq 9 | ./barnabas produce audit")
+			_, interrupt := o.start(c.line, "9")
+			interrupt()
+		},
+		"consume audit": func(c command) {
+			_, interrupt := o.start(c.line, "9")
+			interrupt()
+		},
+		"--config": func(c command) {
+			stop()
+			o.sh("echo log.dirs=barnabas-data > server.properties")
+			_, stop = o.start(c.line, "is ready")
+			stop()
+		},
+	})
+
+	var started string
+	o.follow("README.md", "Watch a failover", steps{
+		"dev cluster": func(c command) { started, _ = o.start(c.line, "nodes ready") },
+		"seq 1001": func(c command) {
+			leader := o.replicas("orders")[0]
+			o.sh("kill -9 " + regexp.MustCompile(fmt.Sprintf(`:%d\b.*process (\d+)`, 9091+leader)).FindStringSubmatch(started)[1])
+			o.run(c)
+		},
+	})
+	o.await("./barnabas consume orders --from-beginning -n 2000 | uniq | wc -l", "2000")
+}
+
+// replicas returns the replicas of a topic's first partition, starting with the preferred leader.
+func (o *operator) replicas(topic string) (ids []int) {
+	described, err := o.output("barnabas topic describe " + topic)
+	must(o.t, err)
+	for _, id := range strings.Fields(regexp.MustCompile(`(?m)^0 .*?\[([\d ]+)\]`).FindStringSubmatch(described)[1]) {
+		n, err := strconv.Atoi(id)
+		must(o.t, err)
+		ids = append(ids, n)
+	}
+	return ids
+}
+
+// deploy bootstraps the cluster that the other pages start from.
+func (o *operator) deploy(more ...string) {
+	for id := 1; id <= 3; id++ {
+		o.nodes[id] = node.New(o.t, o.settings(id, more...)...)
+	}
+	o.follow("deploy.md", "Bootstrap three nodes", steps{
+		"doctor":    func(c command) { o.run(inDataDir(c, o.nodes[1])) },
+		"systemctl": func(command) { node.StartAll(o.nodes[1], o.nodes[2], o.nodes[3]) },
+	})
+}
+
+func (o *operator) restart(id int) {
+	o.nodes[id].Stop()
+	o.nodes[id].Again()
+}
+
+// killAll saves the time that controlled shutdowns would wait for each other.
+func (o *operator) killAll() {
+	for _, n := range o.nodes {
+		n.Kill()
+	}
+	for _, p := range o.started {
+		_ = p.Kill() // The process may have ended already.
+	}
+}
+
+func (o *operator) checkOrders() {
+	o.await("barnabas consume orders --from-beginning -n 1000 | sort -u | wc -l", "1000")
+}
+
+func TestOperatingProceduresWork(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	http := o.section("observability.md", "Scrape metrics").settings
+	o.deploy(append(http, "group.initial.rebalance.delay.ms=0")...)
+
+	o.follow("observability.md", "Scrape metrics", steps{
+		"curl": func(c command) { o.run(command{strings.ReplaceAll(c.line, "127.0.0.1", "10.0.0.1"), c.output}) },
+	})
+	o.sh("barnabas consume orders --group billing --from-beginning -n 400")
+	o.follow("observability.md", "Check from the command line", steps{
+		"barnabas top": func(c command) {
+			_, interrupt := o.start(c.line, "orders")
+			interrupt()
+		},
+	})
+	o.follow("observability.md", "Logs", nil)
+
+	o.follow("upgrade.md", "Perform a rolling restart", steps{"systemctl": func(command) { o.restart(3) }})
+	o.follow("upgrade.md", "Perform a rolling upgrade", steps{"dpkg": func(command) { // tests/compat/released starts from an old binary.
+		o.restart(1)
+		o.sh("barnabas cluster status --wait 1m")
+	}})
+	o.follow("upgrade.md", "Enable share groups and streams groups", nil)
+	o.follow("upgrade.md", "Take a node down for longer", nil)
+	o.sh("barnabas cluster maintenance 3 --end")
+	o.follow("upgrade.md", "min.insync.replicas after an upgrade", nil)
+
+	o.follow("replace-disk.md", "Replace a disk", steps{"systemctl": func(command) {
+		o.nodes[2].Stop()
+		must(t, os.RemoveAll(o.nodes[2].Data))
+		o.nodes[2].Again()
+	}})
+
+	o.nodes[4] = node.Start(t, o.settings(4)...)
+	o.follow("deploy.md", "Add a node", nil)
+	o.follow("decommission.md", "Decommission a node", steps{"systemctl": func(command) { o.nodes[3].Stop() }})
+	o.checkOrders()
+}
+
+func TestShrinkAndRestore(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.deploy("group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=3")
+	o.sh("barnabas consume orders --group billing --from-beginning -n 1")
+	o.follow("decommission.md", "Shrink below the replication factor", steps{
+		"remove 3": func(c command) {
+			o.nodes[3].Stop()
+			o.run(c)
+			o.nodes[4] = node.Start(t, o.settings(4)...)
+		},
+	})
+	o.sh("barnabas cluster status --wait 1m")
+	o.checkOrders()
+}
+
+func TestGrowASingleNode(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.start("barnabas serve --data-dir a", "is ready")
+	o.sh("seq 1000 | barnabas produce orders")
+	o.follow("deploy.md", "Grow a single node into a cluster", steps{"serve": func(c command) { o.start(c.line, "is ready") }})
+	o.await("barnabas topic describe orders", "[1 2 3]")
+}
+
+func TestSecuringProcedureWorks(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.deploy("group.initial.rebalance.delay.ms=0")
+	forEachNode := func(c command) {
+		for id := 1; id <= 3; id++ {
+			o.sh(strings.NewReplacer("kafka-1", fmt.Sprint("kafka-", id), "node1", fmt.Sprint("node", id)).Replace(c.line))
+		}
+	}
+	o.follow("secure.md", "Secure a cluster", steps{
+		"node1.crt":    forEachNode,
+		"sudo install": func(command) {}, // The settings name each node's file where it is.
+		"user add":     func(c command) { o.sh("echo secret | " + c.line + " --password-stdin") },
+		"systemctl": func(command) {
+			for id := 1; id <= 3; id++ {
+				o.nodes[id].Set(o.settings(id, append(o.section("secure.md", "Secure a cluster").settings, "group.initial.rebalance.delay.ms=0")...)...)
+				o.restart(id)
+			}
+			o.sh("export BARNABAS_PASSWORD=secret")
+		},
+	})
+}
+
+func TestRecoverOfflinePartitions(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.deploy()
+	o.sh("barnabas topic create events -r 2 -c min.insync.replicas=1 && seq 1000 | barnabas produce events")
+	replicas := o.replicas("events")
+	leader, follower := o.nodes[replicas[0]], o.nodes[replicas[1]]
+	follower.Stop()
+	o.sh("seq 10 | barnabas produce events")
+	leader.Kill()
+	follower.Again()
+	o.await("barnabas partition elect --unclean --dry-run", ": 1000")
+	o.follow("recovery.md", "Recover offline partitions", nil)
+	o.await("barnabas consume events --from-beginning -n 1000 | wc -l", "1000")
+}
+
+func TestRecoverFromQuorumLoss(t *testing.T) {
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	o.deploy()
+	o.nodes[4] = node.Start(t, o.settings(4)...)
+	o.sh("barnabas cluster status --wait 1m")
+	o.nodes[1].Kill()
+	o.nodes[2].Kill()
+	o.sh("export BARNABAS_BROKERS=kafka-4.example.com:9092")
+	joining := func(id int, join ...string) []string {
+		return append(slices.DeleteFunc(o.settings(id), func(s string) bool { return strings.HasPrefix(s, "cluster.") }), join...)
+	}
+	o.follow("recovery.md", "Recover from quorum loss", steps{
+		"cluster status": func(c command) {
+			if c.output == "" {
+				o.run(c)
+				return
+			}
+			o.await(c.line, "no controller") // Without a controller, the command exits with an error.
+			o.killAll()
+		},
+		"--lost": func(c command) {
+			o.run(inDataDir(c, o.nodes[4]))
+			o.nodes[4].Set(joining(4)...)
+			o.nodes[4].Again()
+		},
+		"--join": func(c command) {
+			o.run(inDataDir(c, o.nodes[3]))
+			o.nodes[3].Set(joining(3, "cluster.join=10.0.0.4:9093")...)
+			o.nodes[3].Again()
+			o.nodes[5] = node.Start(t, joining(5, "cluster.join=10.0.0.4:9093")...)
+		},
+	})
+	o.checkOrders()
+}
+
+// startKafka starts Apache Kafka as node 1 with a dynamic quorum, and writes the topic orders to it.
+func (o *operator) startKafka() (k *kafka.Broker, file string) {
+	dir := o.t.TempDir()
+	properties := strings.Join([]string{
+		"process.roles=broker,controller", "node.id=1", "controller.quorum.bootstrap.servers=10.0.0.1:9093", "controller.listener.names=CONTROLLER",
+		"listeners=PLAINTEXT://0.0.0.0:19092,CONTROLLER://10.0.0.1:9093", "advertised.listeners=PLAINTEXT://10.0.0.1:19092,CONTROLLER://10.0.0.1:9093",
+		"log.dirs=" + dir + "/data", "offsets.topic.replication.factor=1", "offsets.topic.num.partitions=1", "group.initial.rebalance.delay.ms=0",
+	}, "\n")
+	file = filepath.Join(dir, "server.properties")
+	must(o.t, os.WriteFile(file, []byte(properties), 0o644))
+	format, err := kafka.Java(kafka.Server, "kafka.tools.StorageTool", "format", "--standalone", "-t", "AAAAAAAAAAAAAAAAAAAAAQ", "-c", file)
+	must(o.t, err)
+	must(o.t, format.Run())
+	k, err = kafka.Start(dir, 19092, properties)
+	must(o.t, err)
+	o.sh("export BARNABAS_BROKERS=10.0.0.1:19092")
+	o.sh("barnabas topic create orders --timeout 2m && seq 1000 | barnabas produce orders")
+	o.sh("barnabas consume orders --group billing --from-beginning -n 400 --timeout 2m")
+	return k, file
+}
+
+// fetchKafka downloads Kafka while the test can still reach the network.
+func fetchKafka(t *testing.T) {
+	_, err := kafka.Jars(kafka.Server)
+	must(t, err)
+}
+
+func TestMigrateAClusterFromKafka(t *testing.T) {
+	fetchKafka(t)
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	defer o.killAll()
+	k, _ := o.startKafka()
+	o.follow("migrate.md", "Migrate a cluster without downtime", steps{
+		"serve": func(c command) {
+			for _, id := range []string{"12", "13", "14"} {
+				o.start(strings.NewReplacer("12", id, "/var/lib/barnabas", id).Replace(c.line), "is ready")
+			}
+		},
+		"remove 1": func(c command) {
+			must(t, k.Stop())
+			o.run(c)
+		},
+	})
+	o.checkOrders()
+}
+
+func TestMigrateANodeInPlace(t *testing.T) {
+	fetchKafka(t)
+	o := newOperator(t)
+	if o == nil {
+		return
+	}
+	k, file := o.startKafka()
+	must(t, k.Stop())
+	o.follow("migrate.md", "Migrate a single node in place", steps{
+		"serve": func(c command) { o.start(strings.ReplaceAll(c.line, "/etc/kafka/server.properties", file), "is ready") },
+	})
+	o.checkOrders()
+	o.await("barnabas group lag billing", "600")
+}

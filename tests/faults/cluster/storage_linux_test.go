@@ -1,0 +1,120 @@
+//go:build integration
+
+package cluster
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+const httpPort = 9644
+
+// run runs a program that must succeed.
+func (c *cluster) run(program string, args ...string) {
+	c.t.Helper()
+	if out, err := exec.Command(node.Tool(c.t, program), args...).CombinedOutput(); err != nil {
+		c.t.Fatalf("%s %v: %v\n%s", program, args, err, out)
+	}
+}
+
+// mountExt4 puts ext4, which unlike tmpfs can be frozen, over a directory. The image lies in the
+// directory that it hides.
+func (c *cluster) mountExt4(at string) {
+	c.t.Helper()
+	image := filepath.Join(at, "ext4.img")
+	c.run("mkfs.ext4", "-q", "-m", "0", "-b", "4096", image, diskSize)
+	c.run("mount", "-t", "ext4", "-o", "loop", image, at)
+}
+
+// freezeDisk blocks every write to a node's disk, and returns when the cluster has reacted.
+func (c *cluster) freezeDisk(id int) {
+	c.faults++
+	at := filepath.Dir(c.nodes[id].Data)
+	c.run("fsfreeze", "--freeze", at)
+	// A process that waits for a frozen file system cannot be killed, so every exit must thaw it.
+	reacted := false
+	defer func() {
+		if !reacted {
+			c.thawDisk(id)
+		}
+	}()
+	c.ledger.AwaitOutOfISR(int32(id))
+	c.ledger.GoesOn(fmt.Sprintf("while the disk of node %d is frozen", id))
+	c.awaitStatus(id, "stalled")
+	c.awaitPage(id, "/live", http.StatusServiceUnavailable, "is stalled")
+	c.awaitPage(id, "/metrics", http.StatusOK, fmt.Sprintf("barnabas_datadir_stalled{dir=%q} 1", c.nodes[id].Data))
+	reacted = true
+}
+
+func (c *cluster) thawDisk(id int) { c.run("fsfreeze", "--unfreeze", filepath.Dir(c.nodes[id].Data)) }
+
+// fillDiskOfLeader returns when other nodes have taken over from a node whose disk is full.
+func (c *cluster) fillDiskOfLeader(id int) {
+	c.fillDisk(id)
+	c.ledger.AwaitOutOfISR(int32(id))
+	c.awaitStatus(id, "full")
+}
+
+// awaitStatus waits until cluster status, asked of another node, shows the state of a node's disk.
+func (c *cluster) awaitStatus(id int, state string) {
+	c.t.Helper()
+	other := fmt.Sprintf("%v:%d", c.net.address(id%len(c.nodes)+1), clientsPort)
+	c.awaitOutput(fmt.Sprintf("log directory %s of node %d is %s", c.nodes[id].Data, id, state), func() string {
+		out, _ := exec.Command(node.Binary(c.t), "cluster", "status", "--brokers", other).CombinedOutput()
+		return string(out)
+	})
+}
+
+// awaitPage waits until a node serves an HTTP page with that status and text.
+func (c *cluster) awaitPage(id int, path string, status int, text string) {
+	c.t.Helper()
+	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 5 * time.Second}
+	c.awaitOutput(text, func() string {
+		r, err := client.Get(fmt.Sprintf("http://%v:%d%s", c.net.address(id), httpPort, path))
+		if err != nil {
+			return err.Error()
+		}
+		defer r.Body.Close()
+		if r.StatusCode != status {
+			return r.Status
+		}
+		body, _ := io.ReadAll(r.Body)
+		return string(body)
+	})
+}
+
+func (c *cluster) awaitOutput(want string, output func() string) {
+	c.t.Helper()
+	for end := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+		got := output()
+		if strings.Contains(got, want) {
+			return
+		}
+		if time.Now().After(end) {
+			c.t.Fatalf("want %q in:\n%s", want, got)
+		}
+	}
+}
+
+func (c *cluster) trimmedLeader() int { return int(c.ledger.TrimmedLeader()) }
+
+// killAfterTrim kills a leader right after it has acknowledged DeleteRecords. It then trims again,
+// so that the node must catch up with a log that starts inside a batch.
+func (c *cluster) killAfterTrim(id int) {
+	start := c.ledger.Trim()
+	c.kill(id)
+	c.ledger.CheckTrimmed(start)
+	c.ledger.Trim()
+}
+
+func (c *cluster) startAndCatchUp(id int) {
+	c.start(id)
+	c.ledger.AwaitInSync("after DeleteRecords")
+}

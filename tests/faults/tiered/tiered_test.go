@@ -1,0 +1,156 @@
+//go:build integration
+
+package tiered
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas"
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/tests/harness/node"
+)
+
+// History survives on a node that never had it: the node copies the local tail, and reads the rest from the bucket.
+func TestMovedPartitionReadsItsHistoryFromS3(t *testing.T) {
+	if *measure {
+		printFigures(t)
+		return
+	}
+	const segmentBytes, records = 2 << 20, 40 << 20 / recordBytes
+	c := startCluster(t, startSeaweed(t), 3)
+	c.fill("events", segmentBytes, records)
+	c.run("topic alter events -c remote.storage.enable=true -c local.retention.bytes=1")
+	c.awaitEviction("events", 2*segmentBytes)
+	c.readAll("events", records)
+
+	if copied := c.moveToNode2("events"); copied > 2*segmentBytes {
+		t.Errorf("the new replica holds %d bytes", copied)
+	}
+	c.nodes[1].Stop()
+	c.nodes[1].Again()
+	c.readAll("events", records)
+
+	c.run("topic delete events --yes")
+	await(t, "the segments are deleted", func() bool { return len(c.store.segments()) == 0 })
+	for _, n := range c.nodes {
+		if strings.Contains(n.Log(), secretKey) {
+			t.Error("a log has the secret key")
+		}
+	}
+}
+
+const recordBytes = 16 << 10
+
+type testCluster struct {
+	t      *testing.T
+	store  *seaweed
+	nodes  []*node.Node // Node 1 comes first.
+	client *barnabas.Client
+	// noise follows the offset in each record's value. It does not compress.
+	noise []byte
+}
+
+func startCluster(t *testing.T, store *seaweed, nodes int) *testCluster {
+	c := &testCluster{t: t, store: store, noise: make([]byte, 4<<20)}
+	_, _ = rand.NewChaCha8([32]byte{}).Read(c.noise)
+	for id := 1; id <= nodes; id++ {
+		options := []string{
+			fmt.Sprint("node.id=", id), "log.initial.task.delay.ms=0", "log.retention.check.interval.ms=200", "remote.log.manager.task.interval.ms=500",
+			"remote.storage.url=s3://" + bucket + "/cluster?region=test&endpoint=" + store.endpoint,
+			"remote.storage.access.key.id=" + accessKey, "remote.storage.secret.access.key=" + secretKey,
+		}
+		if id > 1 {
+			options = append(options, "cluster.join="+c.nodes[0].Addr)
+		}
+		c.nodes = append(c.nodes, node.Start(t, options...))
+	}
+	var err error
+	c.client, err = barnabas.Dial(t.Context(), c.nodes[0].Addr)
+	must(t, err)
+	t.Cleanup(func() { _ = c.client.Close() })
+	return c
+}
+
+// run runs a barnabas command line.
+func (c *testCluster) run(line string) {
+	c.t.Helper()
+	if out, err := exec.Command(node.Binary(c.t), append(strings.Fields(line), "-b", c.nodes[0].Addr)...).CombinedOutput(); err != nil {
+		c.t.Fatalf("barnabas %s: %v\n%s", line, err, out)
+	}
+}
+
+func (c *testCluster) noiseAt(offset int) []byte {
+	return c.noise[offset%256*recordBytes:][8:recordBytes]
+}
+
+// fill creates a topic with one replica, on node 1, and writes to it.
+func (c *testCluster) fill(topic string, segmentBytes, records int) {
+	ctx := c.t.Context()
+	must(c.t, c.client.Admin().CreateTopics(ctx, admin.NewTopic{
+		Name: topic, Placed: [][]model.NodeID{{1}}, Config: map[string]string{"segment.bytes": fmt.Sprint(segmentBytes)},
+	}))
+	producer := c.client.Producer(produce.Options{})
+	for i := range records {
+		value := append(binary.BigEndian.AppendUint64(nil, uint64(i)), c.noiseAt(i)...)
+		must(c.t, producer.Send(ctx, barnabas.Record{Topic: topic, Value: value}, func(produce.Result) {}))
+	}
+	must(c.t, producer.Flush(ctx))
+}
+
+// readAll reads and checks the records that fill wrote.
+func (c *testCluster) readAll(topic string, records int) {
+	ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Minute)
+	defer cancel()
+	i := 0
+	for r, err := range c.client.Consume(ctx, topic, barnabas.FromOffset(0)) {
+		if must(c.t, err); binary.BigEndian.Uint64(r.Value) != uint64(i) || !bytes.Equal(r.Value[8:], c.noiseAt(i)) {
+			c.t.Fatalf("record %d is wrong", i)
+		}
+		if i++; i == records {
+			return
+		}
+	}
+	c.t.Fatalf("read %d of %d records", i, records)
+}
+
+// localSegments returns the number and total size of a topic's segments on a node.
+func (c *testCluster) localSegments(n *node.Node, topic string) (count int, size int64) {
+	names, err := filepath.Glob(filepath.Join(n.Data, topic+"-0", "*.log"))
+	must(c.t, err)
+	for _, name := range names {
+		if info, err := os.Stat(name); err == nil {
+			size += info.Size()
+		}
+	}
+	return len(names), size
+}
+
+func (c *testCluster) awaitEviction(topic string, atMost int64) {
+	await(c.t, "the segments are evicted", func() bool {
+		_, size := c.localSegments(c.nodes[0], topic)
+		return size <= atMost
+	})
+}
+
+// moveToNode2 moves a topic's only replica, and returns its size on node 2.
+func (c *testCluster) moveToNode2(topic string) int64 {
+	c.run("partition move " + topic + " -p 0 --to 2 --yes")
+	await(c.t, "the partition has moved", func() bool {
+		count, _ := c.localSegments(c.nodes[0], topic)
+		return count == 0
+	})
+	_, size := c.localSegments(c.nodes[1], topic)
+	return size
+}
