@@ -191,7 +191,7 @@ var (
 		return t
 	})
 	clientMetricsTable = sync.OnceValue(func() *table { return newTable(clientMetricsRows()) })
-	brokerTable        = sync.OnceValue(func() *table { return newTable(append(brokerRows(), moreBrokerRows()...)) })
+	brokerTable        = sync.OnceValue(func() *table { return newTable(brokerRows()) })
 )
 
 func newTable(rows []row) *table {
