@@ -37,7 +37,7 @@ func TestFailedAuthenticationsAreContained(t *testing.T) {
 	const users = `.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_olga="castle";`
 	t.Setenv("GOGC", "50")
 	n := node.Start(t, "listeners=PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SASL_SSL://127.0.0.1:0",
-		"ssl.keystore.location=../../internal/security/keystore/testdata/server.pem", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER",
+		"ssl.keystore.location=../../../internal/security/keystore/testdata/server.pem", "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,OAUTHBEARER",
 		"listener.name.sasl_plaintext"+users, "listener.name.sasl_ssl"+users, "connection.failed.authentication.delay.ms=0",
 		"sasl.oauthbearer.jwks.endpoint.url=file://"+os.DevNull, "sasl.oauthbearer.expected.issuer=castle", "sasl.oauthbearer.expected.audience=letters",
 		"socket.listen.backlog.size=4096", "queued.max.request.bytes=104857600", "durability=os", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1")
