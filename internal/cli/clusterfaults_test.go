@@ -228,6 +228,11 @@ func TestDevClusterIsReadyWithAllVoters(t *testing.T) {
 	if err := cmd.Wait(); err != nil || voters != 3 {
 		t.Errorf("reported ready with %d voters, exit: %v\n%s", voters, err, &log)
 	}
+	for _, want := range []string{"ready as node 1, process ", "ready as node 3, process ", "console at http://127.0.0.1:"} {
+		if !strings.Contains(log.String(), want) {
+			t.Errorf("the output lacks %q:\n%s", want, &log)
+		}
+	}
 }
 
 // checkFailover kills the first node of a development cluster, and continues with the addresses that the cluster printed.

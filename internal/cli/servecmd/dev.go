@@ -89,7 +89,7 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 		addresses[i] = net.JoinHostPort(host, strconv.Itoa(int(port)+i))
 	}
 	for i := range f.nodes {
-		args := []string{"serve", "--data-dir", filepath.Join(f.dataDir, strconv.Itoa(i+1)), "--listen", addresses[i], "--http", "off"}
+		args := []string{"serve", "--data-dir", filepath.Join(f.dataDir, strconv.Itoa(i+1)), "--listen", addresses[i], "--http", f.httpAddress(i)}
 		if i > 0 {
 			args = append(args, "--join", addresses[0])
 		}
@@ -101,6 +101,19 @@ func (f *devFlags) run(cmd *cobra.Command) error {
 		}
 	}
 	return d.await(cmd.Context(), addresses)
+}
+
+// httpAddress returns where the node with an index serves the console. Every node does, because the user may kill any of them.
+// A cluster on the default Kafka ports gets the default HTTP port and those after it, as far as they are free.
+func (f *devFlags) httpAddress(index int) string {
+	const defaultPort = 9644
+	if f.listen == config.DefaultListen {
+		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", defaultPort+index)); err == nil {
+			defer l.Close()
+			return l.Addr().String()
+		}
+	}
+	return "127.0.0.1:0"
 }
 
 // devCluster holds the processes of a development cluster.
@@ -133,7 +146,13 @@ func (d *devCluster) start(node *exec.Cmd, name string) error {
 		for lines := bufio.NewScanner(out); lines.Scan(); {
 			switch line := lines.Text(); {
 			case strings.HasPrefix(line, "barnabas is ready"):
+				// The cluster assigns the ids in the order in which the nodes join, which need not be that of their ports.
+				_, rest, _ := strings.Cut(line, "(node ")
+				id, _, _ := strings.Cut(rest, ",")
+				d.printf("%s: ready as node %s, process %d", name, id, node.Process.Pid)
 				d.ready <- struct{}{}
+			case strings.HasPrefix(line, consolePrefix):
+				d.printf("%s: console at %s", name, strings.TrimSpace(line[len(consolePrefix):]))
 			case !strings.HasPrefix(line, "Try in another terminal"):
 				d.printf("%s: %s", name, line)
 			}

@@ -220,6 +220,9 @@ func serve(cmd *cobra.Command, f *Flags) error {
 	}
 }
 
+// consolePrefix starts the line with the console's URL, which "dev cluster" looks for.
+const consolePrefix = "Open the console:"
+
 // announce prints one line saying that the broker is ready, one with a command to try, and one with the
 // URL of the console.
 func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Duration) {
@@ -237,7 +240,7 @@ func announce(w io.Writer, b *broker.Broker, cfg *config.Broker, took time.Durat
 	fmt.Fprintf(w, "barnabas is ready on %s (node %d, cluster %s, after %d ms)\nTry in another terminal:  %s\n",
 		strings.Join(addrs, ","), b.NodeID(), b.ClusterID(), took.Milliseconds(), output.Styled(w, output.Bold, try))
 	if url := b.ConsoleURL(); url != "" {
-		fmt.Fprintf(w, "Open the console:         %s\n", output.Styled(w, output.Bold, url))
+		fmt.Fprintf(w, "%s         %s\n", consolePrefix, output.Styled(w, output.Bold, url))
 	}
 }
 

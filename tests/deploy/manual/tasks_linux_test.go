@@ -50,7 +50,7 @@ func TestReadmeCommandsWork(t *testing.T) {
 		"dev cluster": func(c command) { started, _ = o.start(c.line, "nodes ready") },
 		"seq 1001": func(c command) {
 			leader := o.replicas("orders")[0]
-			o.sh("kill -9 " + regexp.MustCompile(fmt.Sprintf(`:%d\b.*process (\d+)`, 9091+leader)).FindStringSubmatch(started)[1])
+			o.sh("kill -9 " + regexp.MustCompile(fmt.Sprintf(`node %d, process (\d+)`, leader)).FindStringSubmatch(started)[1])
 			o.run(c)
 		},
 	})
