@@ -53,7 +53,7 @@ func (b *Broker) Gateway() (*gateway.Gateway, error) {
 		NewClaim: func() gateway.Claim { return b.budget.NewBodyClaim() }, ReauthInterval: b.api.ReauthInterval,
 	})
 	h.stops = append(h.stops, backend.Stop, func(context.Context) { h.gateway.Close() })
-	b.schemas().registry.Register(h.gateway)
+	b.registerSchemaRegistry(h.gateway)
 	h.stops = append(h.stops, b.registerRESTProxy(h.gateway).Stop)
 	h.stops = append(h.stops, b.registerConsole(h.gateway).Stop)
 	return h.gateway, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/internal/web/registryapi"
 	"github.com/barnabas-log/barnabas/record"
 )
 
@@ -29,13 +30,20 @@ func (b *Broker) schemas() *schemaRegistry {
 			Nodes: b.client, Envelope: kafkaapi.SchemaLogEnvelope, Now: b.opts.Now,
 		})
 		s.registry = registry.New(registry.Options{
-			Topic: s.topic, ClusterID: b.ClusterID(), Now: b.opts.Now, Log: b.log("api"),
-			MayDescribe: func(client gateway.Identity, topic string) bool {
-				return b.api.MayDescribeTopic(acl.Client(client), topic)
-			},
+			Topic: s.topic, Now: b.opts.Now, Log: b.log("api"),
 		})
 	})
 	return s
+}
+
+func (b *Broker) registerSchemaRegistry(g *gateway.Gateway) {
+	api := &registryapi.API{
+		Registry: b.schemas().registry, ClusterID: b.ClusterID(),
+		MayDescribe: func(client gateway.Identity, topic string) bool {
+			return b.api.MayDescribeTopic(acl.Client(client), topic)
+		},
+	}
+	api.Register(g)
 }
 
 func (b *Broker) serveSchemaLog(ctx context.Context, request []byte) []byte {

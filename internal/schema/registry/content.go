@@ -8,21 +8,22 @@ import (
 
 // The schema types. Avro is the default, and is stored as the empty string.
 const (
-	avroType     = "AVRO"
-	jsonType     = "JSON"
-	protobufType = "PROTOBUF"
+	AvroType     = "AVRO"
+	JsonType     = "JSON"
+	ProtobufType = "PROTOBUF"
 )
 
-// content is everything that a schema ID identifies.
-type content struct {
+// Content is everything that a schema ID identifies.
+type Content struct {
 	Type       string      `json:"schemaType,omitempty"`
-	References []reference `json:"references,omitempty"`
+	References []Reference `json:"references,omitempty"`
 	Metadata   *metadata   `json:"metadata,omitempty"`
 	RuleSet    ruleSet     `json:"ruleSet,omitempty"`
 	Text       string      `json:"schema"`
 }
 
-type reference struct {
+// Reference names a version that a schema imports.
+type Reference struct {
 	Name    string `json:"name"`
 	Subject string `json:"subject"`
 	Version int32  `json:"version"`
@@ -38,11 +39,11 @@ type metadata struct {
 // ruleSet holds lists of rules, such as domainRules, which clients run. The registry only stores them.
 type ruleSet map[string]any
 
-func (c *content) typeName() string { return cmp.Or(c.Type, avroType) }
+func (c *Content) typeName() string { return cmp.Or(c.Type, AvroType) }
 
 // tidy normalizes absent values, which clients encode in different ways.
-func (c *content) tidy() {
-	if c.Type == avroType {
+func (c *Content) tidy() {
+	if c.Type == AvroType {
 		c.Type = ""
 	}
 	c.Metadata, c.RuleSet = mergeMetadata(c.Metadata), mergeRuleSets(c.RuleSet)
@@ -95,18 +96,18 @@ func mergeRuleSets(layers ...ruleSet) ruleSet {
 	return merged
 }
 
-func (m *metadata) property(name string) string {
+func (m *metadata) Property(name string) string {
 	if m == nil {
 		return ""
 	}
 	return m.Properties[name]
 }
 
-func (c *content) hasAnnotations() bool { return c.Metadata != nil || c.RuleSet != nil }
+func (c *Content) hasAnnotations() bool { return c.Metadata != nil || c.RuleSet != nil }
 
-func (c *content) annotations() string { return string(marshal([]any{c.Metadata, c.RuleSet})) }
+func (c *Content) annotations() string { return string(marshal([]any{c.Metadata, c.RuleSet})) }
 
-func (c *content) hasSameAnnotations(other *content) bool {
+func (c *Content) hasSameAnnotations(other *Content) bool {
 	return !c.hasAnnotations() && !other.hasAnnotations() || c.annotations() == other.annotations()
 }
 
@@ -114,7 +115,7 @@ func (c *content) hasSameAnnotations(other *content) bool {
 const versionProperty = "confluent:version"
 
 // withVersionProperty returns c with another value of versionProperty, or without it if value is empty.
-func (c content) withVersionProperty(value string) *content {
+func (c Content) withVersionProperty(value string) *Content {
 	c.Metadata = mergeMetadata(c.Metadata, &metadata{Properties: map[string]string{versionProperty: value}})
 	if value == "" {
 		delete(c.Metadata.Properties, versionProperty)
@@ -123,8 +124,8 @@ func (c content) withVersionProperty(value string) *content {
 	return &c
 }
 
-// rules returns the rules of all phases.
-func (r ruleSet) rules() (all []map[string]any) {
+// Rules returns the rules of all phases.
+func (r ruleSet) Rules() (all []map[string]any) {
 	for _, phase := range []string{"migrationRules", "domainRules", "encodingRules"} {
 		list, _ := r[phase].([]any)
 		for _, rule := range list {

@@ -35,18 +35,18 @@ type parsed interface {
 // dependencies are the schemas that a schema references, directly or not.
 type dependencies struct {
 	serde.Source
-	seen  map[*version]bool
+	seen  map[*Version]bool
 	bytes int
 }
 
-func (s *state) sourceOf(context string, c *content) (*serde.Source, error) {
-	d := &dependencies{Source: serde.Source{Type: c.Type, Text: c.Text, ByName: map[string]string{}}, seen: map[*version]bool{}}
+func (s *State) sourceOf(context string, c *Content) (*serde.Source, error) {
+	d := &dependencies{Source: serde.Source{Type: c.Type, Text: c.Text, ByName: map[string]string{}}, seen: map[*Version]bool{}}
 	return &d.Source, d.add(s, context, c)
 }
 
-func (d *dependencies) add(s *state, context string, c *content) error {
+func (d *dependencies) add(s *State, context string, c *Content) error {
 	for _, r := range c.References {
-		v, err := s.find(qualify(context, r.Subject), r.Version, true)
+		v, err := s.Find(Qualify(context, r.Subject), r.Version, true)
 		if err != nil {
 			return fmt.Errorf("the reference %q: %s", r.Name, err.Error()) // Do not wrap err, because a missing reference must not become a 404 response.
 		}
@@ -57,7 +57,7 @@ func (d *dependencies) add(s *state, context string, c *content) error {
 			if d.seen[v], d.bytes = true, d.bytes+len(v.Text); len(d.seen) > maxReferences || d.bytes > maxReferencedBytes {
 				return fmt.Errorf("it references more than %d schemas or %d bytes", maxReferences, maxReferencedBytes)
 			}
-			if err := d.add(s, contextOf(v.Subject), &v.content); err != nil {
+			if err := d.add(s, ContextOf(v.Subject), &v.Content); err != nil {
 				return err
 			}
 			d.Ordered = append(d.Ordered, v.Text)
@@ -69,7 +69,7 @@ func (d *dependencies) add(s *state, context string, c *content) error {
 
 // parse parses a schema with its references. isNew enables checks that a schema stored by another registry might
 // fail.
-func (s *state) parse(context string, c *content, isNew bool) (parsed, error) {
+func (s *State) parse(context string, c *Content, isNew bool) (parsed, error) {
 	if strings.TrimSpace(c.Text) == "" {
 		return nil, errors.New(`"schema" is empty`)
 	}
@@ -78,11 +78,11 @@ func (s *state) parse(context string, c *content, isNew bool) (parsed, error) {
 		return nil, err
 	}
 	switch c.typeName() {
-	case avroType:
+	case AvroType:
 		return avroschema.Parse(c.Text, d.Ordered, isNew)
-	case jsonType:
+	case JsonType:
 		return jsonschema.Parse(c.Text, d.ByName)
-	case protobufType:
+	case ProtobufType:
 		schema, err := protoschema.Compile(c.Text, d.ByName)
 		if err != nil || !isNew {
 			return schema, err
@@ -92,8 +92,8 @@ func (s *state) parse(context string, c *content, isNew bool) (parsed, error) {
 	return nil, fmt.Errorf("the schemaType %q is not AVRO, JSON or PROTOBUF", c.Type)
 }
 
-func (s *state) parseStored(v *version) (parsed, error) {
-	p, err := s.parse(contextOf(v.Subject), &v.content, false)
+func (s *State) parseStored(v *Version) (parsed, error) {
+	p, err := s.parse(ContextOf(v.Subject), &v.Content, false)
 	if err != nil {
 		return nil, fmt.Errorf("version %d of %s cannot be parsed: %w", v.Version, v.Subject, err)
 	}
@@ -111,14 +111,15 @@ func incompatibilities(reader, writer parsed, lenient bool) []string {
 	return jsonschema.Incompatibilities(reader.(*jsonschema.Schema), writer.(*jsonschema.Schema), lenient)
 }
 
-func (c *content) hasFormat(format string) bool {
-	return format == "serialized" && c.Type == protobufType || format == "resolved" && c.typeName() == avroType
+// HasFormat reports whether a format applies to the type of the schema.
+func (c *Content) HasFormat(format string) bool {
+	return format == "serialized" && c.Type == ProtobufType || format == "resolved" && c.typeName() == AvroType
 }
 
-// formatted returns v with its text in the format that the "format" query parameter requests. A format for another
+// Formatted returns v with its text in the format that the "format" query parameter requests. A format for another
 // schema type has no effect.
-func (s *state) formatted(v *version, format string) (*version, error) {
-	if !v.hasFormat(format) {
+func (s *State) Formatted(v *Version, format string) (*Version, error) {
+	if !v.HasFormat(format) {
 		return v, nil
 	}
 	p, err := s.parseStored(v)
@@ -145,12 +146,12 @@ type derived struct {
 // encodedVersion is the JSON of a version. Deleted and reformatted copies of a version share its derived values, so the
 // text applies only to the copy that it names.
 type encodedVersion struct {
-	of   *version
+	of   *Version
 	text []byte
 }
 
-// encoded returns v as a response. Encoding would otherwise be the largest cost of a lookup by ID.
-func (v *version) encoded() []byte {
+// Encoded returns v as a response. Encoding would otherwise be the largest cost of a lookup by ID.
+func (v *Version) Encoded() []byte {
 	if v.derived == nil {
 		return append(marshal(v), '\n')
 	}
@@ -166,7 +167,7 @@ type digests struct{ canonical, normalized, lookup [sha256.Size]byte }
 
 // digestsOf returns the digests that identify v's schema. Another registry may have formatted the stored text
 // differently, so the text is parsed and printed again first.
-func (s *state) digestsOf(v *version) *digests {
+func (s *State) digestsOf(v *Version) *digests {
 	d := v.derived.digests.Load()
 	if d == nil {
 		d = new(digests)
@@ -179,32 +180,32 @@ func (s *state) digestsOf(v *version) *digests {
 }
 
 // fingerprint identifies how a schema reads data, given the digest of its normalized text. It is stored in _schemas.
-func fingerprint(c *content, normalized [sha256.Size]byte) string {
+func fingerprint(c *Content, normalized [sha256.Size]byte) string {
 	sum := sha256.Sum256(slices.Concat(normalized[:], marshal([]any{c.Type, sortedReferences(c.References)})))
 	return hex.EncodeToString(sum[:16])
 }
 
-// candidate is a schema from a request, with its text as it would be stored.
-type candidate struct {
-	content
+// Candidate is a schema from a request, with its text as it would be stored.
+type Candidate struct {
+	Content
 	parsed    parsed
 	normalize bool
 	digest    [sha256.Size]byte
 }
 
-func (s *state) newCandidate(subject string, c content, normalize bool) (*candidate, error) {
-	p, err := s.parse(contextOf(subject), &c, true)
+func (s *State) newCandidate(subject string, c Content, normalize bool) (*Candidate, error) {
+	p, err := s.parse(ContextOf(subject), &c, true)
 	if err != nil {
 		return nil, errInvalidSchema(err)
 	}
 	if c.Text = p.Canonical(); normalize {
 		c.Text, c.References = p.Normalized(), sortedReferences(c.References)
 	}
-	return &candidate{c, p, normalize, sha256.Sum256([]byte(c.Text))}, nil
+	return &Candidate{c, p, normalize, sha256.Sum256([]byte(c.Text))}, nil
 }
 
-func sortedReferences(references []reference) []reference {
-	return slices.Compact(slices.SortedFunc(slices.Values(references), func(a, b reference) int {
+func sortedReferences(references []Reference) []Reference {
+	return slices.Compact(slices.SortedFunc(slices.Values(references), func(a, b Reference) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Version, b.Version))
 	}))
 }

@@ -13,7 +13,7 @@ import (
 
 // guid returns the schema's GUID, which is the same in every context. Records may carry the GUID that Confluent's registry
 // computed, so this hashes the same bytes, with MD5. Empty metadata or rules count differently from absent ones.
-func (c *content) guid() string {
+func (c *Content) guid() string {
 	const present = "\x01"
 	parts := []string{c.Text}
 	for _, r := range c.References {
@@ -25,7 +25,7 @@ func (c *content) guid() string {
 	}
 	if c.RuleSet != nil {
 		parts = append(parts, present)
-		for _, r := range c.RuleSet.rules() {
+		for _, r := range c.RuleSet.Rules() {
 			parts = append(parts, flatten(r["name"]), flatten(r["doc"]))
 			parts = append(parts, cmp.Or(flatten(r["kind"]), "TRANSFORM"), cmp.Or(flatten(r["mode"]), "WRITEREAD"))
 			for _, field := range []string{"type", "tags", "params", "expr", "onSuccess", "onFailure"} {

@@ -12,7 +12,7 @@ import (
 
 // match returns the last of the versions that has the candidate's schema and references, or nil. It prefers one with
 // the same text, so that the answer does not change when an equivalent version is added.
-func (s *state) match(c *candidate, versions []*version) *version {
+func (s *State) match(c *Candidate, versions []*Version) *Version {
 	for _, exact := range []bool{true, false} {
 		for _, v := range slices.Backward(versions) {
 			switch {
@@ -32,8 +32,8 @@ func (s *state) match(c *candidate, versions []*version) *version {
 
 // matchSerializerForm is like match, for the ways in which a serializer's text differs from the registered one. Java's Avro
 // serializer sends referenced types inline, and Confluent's registry reorders the oneofs of a Protobuf schema.
-func (s *state) matchSerializerForm(c *candidate, versions []*version) *version {
-	digest, inlined := lookupDigest(c.parsed), c.typeName() == avroType && len(c.References) == 0
+func (s *State) matchSerializerForm(c *Candidate, versions []*Version) *Version {
+	digest, inlined := lookupDigest(c.parsed), c.typeName() == AvroType && len(c.References) == 0
 	for _, v := range slices.Backward(versions) {
 		if v.Type == c.Type && (inlined || slices.Equal(v.References, c.References)) && s.digestsOf(v).lookup == digest {
 			return v
@@ -63,13 +63,13 @@ var (
 
 // withWordsOf drops the versions that cannot have the candidate's schema, because they lack one of its words. Parsing all
 // schemas of a large registry instead would outlast a request.
-func withWordsOf(c *candidate, versions []*version) []*version {
+func withWordsOf(c *Candidate, versions []*Version) []*Version {
 	words := word.FindAllString(c.Text, -1)
 	slices.Sort(words)
 	words = slices.DeleteFunc(slices.Compact(words), respelled.MatchString)
 	words = words[:min(len(words), maxSampledWords)]
-	return slices.DeleteFunc(versions, func(v *version) bool {
-		if isDescriptor := v.Type == protobufType && !strings.ContainsAny(v.Text, ";{"); isDescriptor {
+	return slices.DeleteFunc(versions, func(v *Version) bool {
+		if isDescriptor := v.Type == ProtobufType && !strings.ContainsAny(v.Text, ";{"); isDescriptor {
 			return false
 		}
 		i := slices.IndexFunc(words, func(w string) bool { return !strings.Contains(v.Text, w) })

@@ -12,7 +12,7 @@ import (
 
 // reader is a node's position in _schemas. The position survives the timeout of a request.
 type reader struct {
-	state      *state
+	state      *State
 	topic      model.TopicID
 	next       model.Offset
 	removedEnd model.Offset // Chunk.RemovedEnd from the leader's last response.

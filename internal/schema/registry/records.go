@@ -39,14 +39,15 @@ func newKey(keyType, subject string, version int32) key {
 	return k
 }
 
-type modeValue struct {
+// ModeValue is both the value of a MODE record and the API's representation of a mode.
+type ModeValue struct {
 	Subject string `json:"subject,omitempty"`
 	Mode    string `json:"mode"`
 }
 
 type configValue struct {
 	Subject string `json:"subject,omitempty"`
-	scopeConfig
+	ScopeConfig
 }
 
 type deleteSubjectValue struct {
@@ -57,6 +58,7 @@ type deleteSubjectValue struct {
 // highestIDValue preserves the highest ID of a context when the schema with that ID is permanently deleted. Its
 // record has the key type NOOP, which other registries ignore.
 type highestIDValue struct {
+	// HighestID returns the highest ID that a context has ever used.
 	HighestID int32 `json:"highestId"`
 }
 
@@ -85,7 +87,7 @@ func put(k key, value any) record.Record {
 // remove returns a tombstone for each encoding of k that occurs in _schemas. Another registry may have encoded the
 // key differently. Without a matching tombstone, compaction would keep that registry's record, and the deleted entry
 // would reappear.
-func (s *state) remove(k key) []record.Record {
+func (s *State) remove(k key) []record.Record {
 	own := marshal(k)
 	records := []record.Record{{Key: own}}
 	others, _ := s.spellings.Get(string(own))
@@ -96,14 +98,14 @@ func (s *state) remove(k key) []record.Record {
 }
 
 // apply applies one record. It ignores the key types that it does not know.
-func (s *state) apply(rawKey, value []byte) error {
+func (s *State) apply(rawKey, value []byte) error {
 	var k key
 	if err := json.Unmarshal(rawKey, &k); err != nil {
 		return err
 	}
 	var subject string
 	if k.Subject != nil {
-		subject = qualify("", *k.Subject)
+		subject = Qualify("", *k.Subject)
 	}
 	s.noteSpelling(string(marshal(newKey(k.Type, subject, k.Version))), string(rawKey), value == nil)
 	switch {
@@ -112,14 +114,14 @@ func (s *state) apply(rawKey, value []byte) error {
 	case k.Type == schemaKey:
 		return s.applySchema(subject, k.Version, value)
 	case k.Type == configKey:
-		return decodeThen(value, func(v configValue) { s.configs.Set(subject, v.scopeConfig) })
+		return decodeThen(value, func(v configValue) { s.configs.Set(subject, v.ScopeConfig) })
 	case k.Type == modeKey:
-		return decodeThen(value, func(v modeValue) { s.modes.Set(subject, v.Mode) })
+		return decodeThen(value, func(v ModeValue) { s.modes.Set(subject, v.Mode) })
 	case k.Type == noopKey:
 		return s.applyNoop(subject, value)
 	case k.Type == deleteSubjectKey:
 		return decodeThen(value, func(v deleteSubjectValue) {
-			for _, old := range s.versionsOf(subject, false) {
+			for _, old := range s.VersionsOf(subject, false) {
 				if old.Version <= v.Version {
 					s.setVersion(old.asDeleted())
 				}
@@ -135,8 +137,8 @@ func (s *state) apply(rawKey, value []byte) error {
 	return nil
 }
 
-func (s *state) applyNoop(subject string, value []byte) error {
-	if subject == contextOf(subject) {
+func (s *State) applyNoop(subject string, value []byte) error {
+	if subject == ContextOf(subject) {
 		return decodeThen(value, func(v highestIDValue) { s.noteID(subject, v.HighestID) })
 	}
 	return decodeThen(value, func(v retiredID) {
@@ -155,7 +157,7 @@ func decodeThen[T any](value []byte, use func(T)) error {
 	return err
 }
 
-func (s *state) noteSpelling(own, actual string, isTombstone bool) {
+func (s *State) noteSpelling(own, actual string, isTombstone bool) {
 	if own == actual {
 		return
 	}
@@ -167,7 +169,7 @@ func (s *state) noteSpelling(own, actual string, isTombstone bool) {
 	s.spellings.Set(own, others)
 }
 
-func (s *state) applyTombstone(keyType, subject string, number int32) {
+func (s *State) applyTombstone(keyType, subject string, number int32) {
 	switch keyType {
 	case schemaKey:
 		s.removeVersion(subject, number)
@@ -178,8 +180,8 @@ func (s *state) applyTombstone(keyType, subject string, number int32) {
 	}
 }
 
-func (s *state) applySchema(subject string, number int32, value []byte) error {
-	v := &version{derived: new(derived)}
+func (s *State) applySchema(subject string, number int32, value []byte) error {
+	v := &Version{derived: new(derived)}
 	if err := json.Unmarshal(value, v); err != nil {
 		return err
 	}
@@ -189,7 +191,7 @@ func (s *state) applySchema(subject string, number int32, value []byte) error {
 	if v.GUID == "" {
 		v.GUID = v.guid()
 	}
-	v.content.tidy()
+	v.Content.tidy()
 	s.setVersion(v)
 	return nil
 }

@@ -1,5 +1,6 @@
-// Package registry is a schema registry with Confluent's HTTP API and record format. Every node replays the topic
-// _schemas into memory on demand, and the leader of its partition is the only writer. A Registry has no goroutines.
+// Package registry is a schema registry with Confluent's rules and record format. Every node replays the topic
+// _schemas into memory on demand, and the leader of its partition is the only writer. A Registry has no goroutines,
+// and does not know HTTP or ACLs.
 package registry
 
 import (
@@ -11,7 +12,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
-	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -39,20 +39,16 @@ type Log interface {
 
 // Options configure a Registry.
 type Options struct {
-	Topic     Log
-	ClusterID string
-	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log entry,
-	// so it is used to filter listings.
-	MayDescribe func(client gateway.Identity, topic string) bool
-	Now         func() time.Time
-	Log         *slog.Logger
+	Topic Log
+	Now   func() time.Time
+	Log   *slog.Logger
 }
 
 // Registry is the schema registry of one node. It is safe for concurrent use.
 type Registry struct {
 	opts Options
 	// current is the latest complete state, or nil. It is never modified.
-	current   atomic.Pointer[state]
+	current   atomic.Pointer[State]
 	checkedAt atomic.Pointer[time.Time]
 	// catchUps counts the attempts to catch up that have started.
 	catchUps atomic.Uint64
@@ -97,19 +93,19 @@ func retry(ctx context.Context, f func() error) error {
 
 func unavailable(err error) error {
 	if errors.Is(err, schemalog.ErrUnsuitable) {
-		return gateway.Errorf(codeStore, "%v", err)
+		return Errorf(CodeStore, "%v", err)
 	}
-	return gateway.Errorf(codeUnavailable, "the schema registry is not available: %v", err)
+	return Errorf(CodeUnavailable, "the schema registry is not available: %v", err)
 }
 
-// query runs f on a state that includes every write acknowledged before the call. If the leader is unreachable,
-// query may return a successful result or an authorization error from a stale state, but no other error of f.
-func query[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
+// Query runs f on a state that includes every write acknowledged before the call. If the leader is unreachable,
+// Query may return a successful result or an authorization error from a stale state, but no other error of f.
+func Query[T any](ctx context.Context, r *Registry, f func(*State) (T, error)) (T, error) {
 	if r.current.Load() != nil && r.knowsTopic() {
 		brief, cancel := context.WithTimeout(ctx, staleAfter)
 		_ = retry(brief, func() error { return r.catchUp(brief) }) // A failure is reported below, if it matters.
 		cancel()
-		if result, err := f(r.current.Load()); err == nil || gateway.AsError(err).Code == codeForbidden {
+		if result, err := f(r.current.Load()); err == nil || hasCode(err, CodeForbidden) {
 			return result, err
 		}
 	}
@@ -121,10 +117,10 @@ func (r *Registry) knowsTopic() bool {
 	return !errors.Is(err, schemalog.ErrNoTopic)
 }
 
-// queryLatest is like query, but first refreshes the metadata from the controller. A node that has not learned of a
+// queryLatest is like Query, but first refreshes the metadata from the controller. A node that has not learned of a
 // leader election would otherwise miss the new leader's writes. If expectsTopic is set, _schemas counts as missing
 // only if the controller confirms it.
-func queryLatest[T any](ctx context.Context, r *Registry, expectsTopic bool, f func(*state) (T, error)) (result T, err error) {
+func queryLatest[T any](ctx context.Context, r *Registry, expectsTopic bool, f func(*State) (T, error)) (result T, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err = retry(ctx, func() error {
@@ -142,9 +138,9 @@ func queryLatest[T any](ctx context.Context, r *Registry, expectsTopic bool, f f
 	return f(r.current.Load())
 }
 
-// queryImmutable is like query, for results that only a permanent deletion can change. It catches up with the leader
+// QueryImmutable is like Query, for results that only a permanent deletion can change. It catches up with the leader
 // if f fails, and otherwise once per recheckInterval.
-func queryImmutable[T any](ctx context.Context, r *Registry, f func(*state) (T, error)) (T, error) {
+func QueryImmutable[T any](ctx context.Context, r *Registry, f func(*State) (T, error)) (T, error) {
 	if r.current.Load() != nil {
 		now := r.opts.Now()
 		if last := r.checkedAt.Load(); (last == nil || now.Sub(*last) > recheckInterval) && r.checkedAt.CompareAndSwap(last, new(now)) {
@@ -159,10 +155,38 @@ func queryImmutable[T any](ctx context.Context, r *Registry, f func(*state) (T, 
 	return queryLatest(ctx, r, true, f)
 }
 
-// change is the outcome of a write request: the records to append, and the response once they are committed.
-type change struct {
+// Change is the outcome of a write request: the records to append, and the response once they are committed.
+type Change struct {
 	records  []record.Record
-	response any
+	Response any
+}
+
+// Write makes a change if this node is the leader, and otherwise calls forward with the leader. isForwarded says that
+// another node has done that.
+//
+// Write first tries decide on this node's state. A rejected request or an already registered schema therefore does not
+// create _schemas, and does not need the topic to be writable.
+func (r *Registry) Write(
+	ctx context.Context, isForwarded bool, decide func(*State) (Change, error), forward func(context.Context, model.NodeID) error,
+) (response any, err error) {
+	if !isForwarded {
+		if c, err := Query(ctx, r, decide); err != nil || len(c.records) == 0 {
+			return c.Response, err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if _, isSelf, _ := r.opts.Topic.Leader(); isForwarded && !isSelf {
+		_ = r.opts.Topic.RefreshMetadata(ctx) // The forwarding node may have learned of a leader election before this node.
+	}
+	leader, isSelf, err := r.findLeader(ctx)
+	switch {
+	case err != nil:
+		return nil, unavailable(err)
+	case isSelf:
+		return r.commit(ctx, decide)
+	}
+	return nil, forward(ctx, leader)
 }
 
 // findLeader returns the leader of _schemas, and creates the topic if necessary.
@@ -180,14 +204,14 @@ func (r *Registry) findLeader(ctx context.Context) (leader model.NodeID, isSelf 
 }
 
 // commit calls decide and appends the resulting records. This node must be the leader.
-func (r *Registry) commit(ctx context.Context, decide func(*state) (change, error)) (response any, err error) {
+func (r *Registry) commit(ctx context.Context, decide func(*State) (Change, error)) (response any, err error) {
 	if err := r.writing.take(ctx); err != nil {
 		return nil, unavailable(err)
 	}
 	defer r.writing.release()
 	// An earlier leader, or a write that timed out, may have left uncommitted records. Those records already use IDs and
 	// version numbers, so wait until they are committed before calling decide.
-	var s *state
+	var s *State
 	if err := retry(ctx, func() error {
 		if err := r.catchUp(ctx); err != nil {
 			return err
@@ -201,7 +225,7 @@ func (r *Registry) commit(ctx context.Context, decide func(*state) (change, erro
 	}
 	c, err := decide(s)
 	if err != nil || len(c.records) == 0 {
-		return c.response, err
+		return c.Response, err
 	}
 	batch, err := buildBatch(c.records, r.opts.Now())
 	if err != nil {
@@ -210,12 +234,12 @@ func (r *Registry) commit(ctx context.Context, decide func(*state) (change, erro
 	// Pass the leader epoch at which s was read, so that the append fails if another node has been the leader since.
 	err = r.opts.Topic.Append(ctx, s.epoch, batch)
 	if rejected, ok := errors.AsType[*record.Error](err); ok && rejected.Kind == record.TooLarge {
-		return nil, gateway.Errorf(codeTooLarge, "the change has %d bytes, more than max.message.bytes of the topic _schemas", len(batch))
+		return nil, Errorf(CodeTooLarge, "the change has %d bytes, more than max.message.bytes of the topic _schemas", len(batch))
 	} else if err != nil {
 		return nil, unavailable(err)
 	}
 	_ = r.catchUp(ctx) // This only makes the change visible at once to lookups by ID on this node.
-	return c.response, nil
+	return c.Response, nil
 }
 
 func buildBatch(records []record.Record, now time.Time) (record.Batch, error) {

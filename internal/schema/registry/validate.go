@@ -8,7 +8,6 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
-	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -18,8 +17,8 @@ import (
 func (r *Registry) ValidateBatch(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error {
 	parts := []struct {
 		name, level string
-		known       map[serde.SchemaID]*version
-	}{{"key", rules.Key, map[serde.SchemaID]*version{}}, {"value", rules.Value, map[serde.SchemaID]*version{}}}
+		known       map[serde.SchemaID]*Version
+	}{{"key", rules.Key, map[serde.SchemaID]*Version{}}, {"value", rules.Value, map[serde.SchemaID]*Version{}}}
 	var index int32
 	for rec, err := range batch.Records(0) {
 		if err != nil {
@@ -31,7 +30,7 @@ func (r *Registry) ValidateBatch(ctx context.Context, topic string, rules config
 				continue
 			}
 			err := r.validatePayload(ctx, serde.Payload{Topic: topic, IsKey: i == 0, Data: data, Headers: rec.Headers}, part.level, rules.AnySubject, part.known)
-			if _, isUnavailable := errors.AsType[*gateway.Error](err); isUnavailable {
+			if _, isUnavailable := errors.AsType[*Error](err); isUnavailable {
 				return fmt.Errorf("%w: %w", wire.RequestTimedOut, err)
 			} else if err != nil {
 				text := fmt.Sprintf("The %s fails %s.schema.validation of the topic %s: %.500s", part.name, part.name, topic, err)
@@ -44,7 +43,7 @@ func (r *Registry) ValidateBatch(ctx context.Context, topic string, rules config
 }
 
 // validatePayload checks one key or value. known caches the schemas that the batch has used.
-func (r *Registry) validatePayload(ctx context.Context, p serde.Payload, level string, anySubject bool, known map[serde.SchemaID]*version) error {
+func (r *Registry) validatePayload(ctx context.Context, p serde.Payload, level string, anySubject bool, known map[serde.SchemaID]*Version) error {
 	id, data, ok := p.Split()
 	if !ok {
 		return errors.New("it has no schema ID")
@@ -52,7 +51,7 @@ func (r *Registry) validatePayload(ctx context.Context, p serde.Payload, level s
 	v := known[id]
 	if v == nil {
 		var err error
-		v, err = queryImmutable(ctx, r, func(s *state) (*version, error) {
+		v, err = QueryImmutable(ctx, r, func(s *State) (*Version, error) {
 			v, err := s.findForTopic(id, p.Subject(), anySubject)
 			if err == nil && level == config.ValidatePayload {
 				err = r.compileValidator(ctx, s, v)
@@ -74,15 +73,15 @@ func (r *Registry) validatePayload(ctx context.Context, p serde.Payload, level s
 
 // findForTopic returns the schema that a consumer of the topic would get for an ID. Soft-deleted versions count, because
 // consumers can still read their records.
-func (s *state) findForTopic(id serde.SchemaID, subject string, anySubject bool) (*version, error) {
-	subject = s.resolveAlias(subject)
-	var versions []*version
+func (s *State) findForTopic(id serde.SchemaID, subject string, anySubject bool) (*Version, error) {
+	subject = s.ResolveAlias(subject)
+	var versions []*Version
 	if id.GUID != "" {
-		versions = s.versionsWithGUID(id.GUID)
+		versions = s.VersionsWithGUID(id.GUID)
 	} else {
-		versions = s.resolveID(int32(id.Number), subject)
+		versions = s.ResolveID(int32(id.Number), subject)
 	}
-	i := slices.IndexFunc(versions, func(v *version) bool { return anySubject || v.Subject == qualify(contextOf(v.Subject), subject) })
+	i := slices.IndexFunc(versions, func(v *Version) bool { return anySubject || v.Subject == Qualify(ContextOf(v.Subject), subject) })
 	switch {
 	case i >= 0:
 		return versions[i], nil
@@ -92,7 +91,7 @@ func (s *state) findForTopic(id serde.SchemaID, subject string, anySubject bool)
 	return nil, fmt.Errorf("schema %v is not registered under the subject %s", id, subject)
 }
 
-func (r *Registry) compileValidator(ctx context.Context, s *state, v *version) error {
+func (r *Registry) compileValidator(ctx context.Context, s *State, v *Version) error {
 	if v.derived.validator.Load() != nil {
 		return nil
 	}
@@ -103,7 +102,7 @@ func (r *Registry) compileValidator(ctx context.Context, s *state, v *version) e
 	if v.derived.validator.Load() != nil {
 		return nil
 	}
-	source, err := s.sourceOf(contextOf(v.Subject), &v.content)
+	source, err := s.sourceOf(ContextOf(v.Subject), &v.Content)
 	if err != nil {
 		return err
 	}

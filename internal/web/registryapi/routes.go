@@ -1,14 +1,26 @@
-package registry
+// Package registryapi serves the schema registry with Confluent's HTTP API: routes, parameters and ACLs. It does not
+// know how schemas are compared or stored.
+package registryapi
 
 import (
 	"runtime/debug"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
+// API serves a registry.
+type API struct {
+	Registry  *registry.Registry
+	ClusterID string
+	// MayDescribe reports whether a client may describe a topic. Unlike Caller.Authorize it writes no audit log entry,
+	// so it is used to filter listings.
+	MayDescribe func(client gateway.Identity, topic string) bool
+}
+
 // Register adds the registry's routes to a gateway.
-func (r *Registry) Register(g *gateway.Gateway) {
+func (a *API) Register(g *gateway.Gateway) {
 	for _, route := range []struct {
 		pattern string
 		handler handler
@@ -38,24 +50,24 @@ func (r *Registry) Register(g *gateway.Gateway) {
 		{"GET /schemas/guids/{guid}/ids", (*request).listIDsOfGUID},
 		{"GET /associations/resources/{namespace}/{name}", (*request).listAssociations},
 	} {
-		r.handle(g, route.pattern, route.handler)
+		a.handle(g, route.pattern, route.handler)
 	}
 	for _, scope := range []string{"", "/{$}", "/{subject}"} {
-		r.handle(g, "GET /config"+scope, (*request).getConfig)
-		r.handle(g, "PUT /config"+scope, (*request).setConfig)
-		r.handle(g, "DELETE /config"+scope, (*request).deleteConfig)
-		r.handle(g, "GET /mode"+scope, (*request).getMode)
-		r.handle(g, "PUT /mode"+scope, (*request).setMode)
-		r.handle(g, "DELETE /mode"+scope, (*request).deleteMode)
+		a.handle(g, "GET /config"+scope, (*request).getConfig)
+		a.handle(g, "PUT /config"+scope, (*request).setConfig)
+		a.handle(g, "DELETE /config"+scope, (*request).deleteConfig)
+		a.handle(g, "GET /mode"+scope, (*request).getMode)
+		a.handle(g, "PUT /mode"+scope, (*request).setMode)
+		a.handle(g, "DELETE /mode"+scope, (*request).deleteMode)
 	}
-	g.Handle("GET /contexts", r.serve((*request).listContexts))
-	g.Handle("GET /v1/metadata/id", r.serve((*request).getClusterID))
-	g.Handle("GET /v1/metadata/version", r.serve((*request).getServerVersion))
+	g.Handle("GET /contexts", a.serve((*request).listContexts))
+	g.Handle("GET /v1/metadata/id", a.serve((*request).getClusterID))
+	g.Handle("GET /v1/metadata/version", a.serve((*request).getServerVersion))
 }
 
 // getClusterID names the registry as Confluent's does by default, because a cluster has only one.
 func (q *request) getClusterID() (any, error) {
-	clusters := map[string]string{"kafka-cluster": q.opts.ClusterID, "schema-registry-cluster": "schema-registry"}
+	clusters := map[string]string{"kafka-cluster": q.ClusterID, "schema-registry-cluster": "schema-registry"}
 	return map[string]any{"id": "", "scope": map[string]any{"path": []string{}, "clusters": clusters}}, nil
 }
 
@@ -74,9 +86,9 @@ func (*request) getServerVersion() (any, error) {
 
 // handle adds a route, both at the root and below /contexts/NAME. Clients use the latter as their base URL to work
 // in one context.
-func (r *Registry) handle(g *gateway.Gateway, pattern string, h handler) {
-	g.Handle(pattern, r.serve(h))
-	g.Handle(strings.Replace(pattern, " ", " /contexts/{context}", 1), r.serve(h))
+func (a *API) handle(g *gateway.Gateway, pattern string, h handler) {
+	g.Handle(pattern, a.serve(h))
+	g.Handle(strings.Replace(pattern, " ", " /contexts/{context}", 1), a.serve(h))
 }
 
 // textOnly sends only the text of the version that h returns.
@@ -85,7 +97,7 @@ func textOnly(h handler) handler {
 		found, err := h(q)
 		if err == nil {
 			q.w.Header().Set("Content-Type", mediaType)
-			_, _ = q.w.Write([]byte(found.(*version).Text)) // It fails only if the client has disconnected.
+			_, _ = q.w.Write([]byte(found.(*registry.Version).Text)) // It fails only if the client has disconnected.
 		}
 		return nil, err
 	}

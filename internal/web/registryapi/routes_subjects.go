@@ -1,38 +1,38 @@
-package registry
+package registryapi
 
 import (
 	"cmp"
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // selectDeleted applies the parameters deleted and deletedOnly.
-func (q *request) selectDeleted(versions []*version) []*version {
+func (q *request) selectDeleted(versions []*registry.Version) []*registry.Version {
 	switch {
 	case q.flag("deletedOnly"):
-		return slices.DeleteFunc(versions, func(v *version) bool { return !v.Deleted })
+		return slices.DeleteFunc(versions, func(v *registry.Version) bool { return !v.Deleted })
 	case q.flag("deleted"):
 		return versions
 	}
-	return withoutDeleted(versions)
+	return registry.WithoutDeleted(versions)
 }
 
 // listed returns the visible versions that the parameter subjectPrefix selects.
-func (q *request) listed(s *state) []*version {
+func (q *request) listed(s *registry.State) []*registry.Version {
 	prefix := q.params.Get("subjectPrefix")
 	switch {
 	case q.context != "":
-		prefix = qualify(q.context, strings.TrimPrefix(prefix, anyContext))
+		prefix = registry.Qualify(q.context, strings.TrimPrefix(prefix, registry.AnyContext))
 	case prefix == "":
-		prefix = anyContext
+		prefix = registry.AnyContext
 	}
-	return q.visible(s.versionsWithPrefix(qualify("", prefix)))
+	return q.visible(s.VersionsWithPrefix(registry.Qualify("", prefix)))
 }
 
-func subjectsOf(versions []*version) (subjects []string) {
+func subjectsOf(versions []*registry.Version) (subjects []string) {
 	for _, v := range versions {
 		subjects = append(subjects, v.Subject)
 	}
@@ -40,20 +40,20 @@ func subjectsOf(versions []*version) (subjects []string) {
 }
 
 func (q *request) listSubjects() (any, error) {
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		subjects := subjectsOf(q.selectDeleted(q.listed(s)))
 		if q.flag("deletedOnly") {
-			subjects = slices.DeleteFunc(subjects, func(subject string) bool { return len(s.versionsOf(subject, false)) > 0 })
+			subjects = slices.DeleteFunc(subjects, func(subject string) bool { return len(s.VersionsOf(subject, false)) > 0 })
 		}
 		return page(q, subjects)
 	})
 }
 
 func (q *request) listContexts() (any, error) {
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		names := []string{"."}
-		for _, v := range q.visible(s.versionsWithPrefix(anyContext)) {
-			names = append(names, cmp.Or(strings.Trim(contextOf(v.Subject), ":"), "."))
+		for _, v := range q.visible(s.VersionsWithPrefix(registry.AnyContext)) {
+			names = append(names, cmp.Or(strings.Trim(registry.ContextOf(v.Subject), ":"), "."))
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, q.params.Get("contextPrefix")) })
 		slices.Sort(names)
@@ -62,21 +62,21 @@ func (q *request) listContexts() (any, error) {
 }
 
 func (q *request) listVersions() (any, error) {
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		subject, err := q.authorizeSubmission(s, acl.Describe, nil)
 		if err != nil {
 			return nil, err
 		}
 		asNegative := q.flag("deletedAsNegative")
 		withDeleted := asNegative || q.flag("deleted") || q.flag("deletedOnly")
-		if _, err := s.find(subject, latestVersion, withDeleted); err != nil {
+		if _, err := s.Find(subject, registry.LatestVersion, withDeleted); err != nil {
 			return nil, err
 		}
-		versions := s.versionsOf(subject, true)
+		versions := s.VersionsOf(subject, true)
 		if !asNegative {
 			versions = q.selectDeleted(versions)
 		}
-		numbers := numbersOf(versions)
+		numbers := registry.NumbersOf(versions)
 		for i, v := range versions {
 			if v.Deleted && asNegative {
 				numbers[i] = -v.Version
@@ -87,17 +87,17 @@ func (q *request) listVersions() (any, error) {
 }
 
 // findVersion returns the version that the path names, if the caller may read it.
-func (q *request) findVersion(s *state, withDeleted bool) (*version, error) {
-	subject := s.resolveAlias(q.subject)
+func (q *request) findVersion(s *registry.State, withDeleted bool) (*registry.Version, error) {
+	subject := s.ResolveAlias(q.subject)
 	number, err := q.versionNumber()
 	if err := cmp.Or(q.hideAlias(acl.Describe, q.authorizeVersion(s, subject, number)), err); err != nil {
 		return nil, err
 	}
-	return s.find(subject, number, withDeleted)
+	return s.Find(subject, number, withDeleted)
 }
 
 func (q *request) getVersion() (any, error) {
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		v, err := q.findVersion(s, q.flag("deleted"))
 		if err != nil {
 			return nil, err
@@ -107,13 +107,13 @@ func (q *request) getVersion() (any, error) {
 }
 
 func (q *request) listReferrers() (any, error) {
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		v, err := q.findVersion(s, true)
 		if err != nil {
 			return nil, err
 		}
 		var ids []int32
-		for _, referrer := range q.visible(q.selectDeleted(s.referrers(v))) {
+		for _, referrer := range q.visible(q.selectDeleted(s.Referrers(v))) {
 			ids = append(ids, referrer.ID)
 		}
 		slices.Sort(ids)
@@ -123,57 +123,57 @@ func (q *request) listReferrers() (any, error) {
 
 // getByMetadata returns the latest version that has the given metadata properties.
 func (q *request) getByMetadata() (any, error) {
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		subject, err := q.authorizeSubmission(s, acl.Describe, nil)
 		if err != nil {
 			return nil, err
 		}
-		keys, values, versions := q.params["key"], q.params["value"], s.versionsOf(subject, q.flag("deleted"))
+		keys, values, versions := q.params["key"], q.params["value"], s.VersionsOf(subject, q.flag("deleted"))
 		if len(keys) != len(values) {
-			return nil, gateway.Errorf(codeBadRequest, "each parameter key needs a parameter value")
+			return nil, registry.Errorf(registry.CodeBadRequest, "each parameter key needs a parameter value")
 		}
 		if len(versions) == 0 {
-			return nil, errNoSubject(subject)
+			return nil, registry.SubjectNotFound(subject)
 		}
 		for _, v := range slices.Backward(versions) {
-			if slices.EqualFunc(keys, values, func(key, value string) bool { return v.Metadata.property(key) == value }) {
+			if slices.EqualFunc(keys, values, func(key, value string) bool { return v.Metadata.Property(key) == value }) {
 				return q.formatted(s, v)
 			}
 		}
-		return nil, gateway.Errorf(codeNoSchema, "Schema not found")
+		return nil, registry.Errorf(registry.CodeNoSchema, "Schema not found")
 	})
 }
 
 func (q *request) lookUpSchema() (any, error) {
 	body, bodyErr := q.readSubmission()
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		subject, err := q.authorizeSubmission(s, acl.Describe, body.References)
 		if err := cmp.Or(err, bodyErr); err != nil {
 			return nil, err
 		}
-		v, err := s.lookUp(subject, body, q.flag("deleted"))
+		v, err := s.LookUp(subject, body, q.flag("deleted"))
 		if err != nil {
 			return nil, err
 		}
-		return s.formatted(v, q.params.Get("format"))
+		return s.Formatted(v, q.params.Get("format"))
 	})
 }
 
 func (q *request) registerSchema() (any, error) {
 	body, bodyErr := q.readSubmission()
-	return q.write(func(s *state) (change, error) {
+	return q.write(func(s *registry.State) (registry.Change, error) {
 		subject, err := q.authorizeSubmission(s, acl.Write, body.References)
-		if err := cmp.Or(err, bodyErr, checkSubject(subject)); err != nil {
-			return change{}, err
+		if err := cmp.Or(err, bodyErr, registry.CheckSubject(subject)); err != nil {
+			return registry.Change{}, err
 		}
-		if body.force = q.flag("force"); body.force { // It has the effect of the compatibility level NONE.
+		if body.Force = q.flag("force"); body.Force { // It has the effect of the compatibility level NONE.
 			if err := q.authorize(acl.AlterConfigs, subject); err != nil {
-				return change{}, err
+				return registry.Change{}, err
 			}
 		}
-		c, err := s.register(subject, body)
+		c, err := s.Register(subject, body)
 		if err == nil {
-			c.response, err = s.formatted(c.response.(*version), q.params.Get("format"))
+			c.Response, err = s.Formatted(c.Response.(*registry.Version), q.params.Get("format"))
 		}
 		return c, err
 	})
@@ -186,29 +186,25 @@ type verdict struct {
 
 func (q *request) checkCompatibility() (any, error) {
 	body, bodyErr := q.readSubmission()
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		subject, err := q.authorizeSubmission(s, acl.Describe, body.References)
 		if err := cmp.Or(err, bodyErr); err != nil {
 			return nil, err
 		}
-		pinned, err := s.pinReferences(subject, s.annotate(subject, body))
+		c, err := s.CandidateFor(subject, body)
 		if err != nil {
 			return nil, err
 		}
-		c, err := s.newCandidate(subject, pinned, body.normalize)
-		if err != nil {
-			return nil, err
-		}
-		versions := s.comparedVersions(subject, c)
+		versions := s.ComparedVersions(subject, c)
 		if q.http.PathValue("version") != "" {
 			v, err := q.findVersion(s, false)
 			if number, _ := q.versionNumber(); err == nil {
-				versions = []*version{v}
-			} else if number != latestVersion { // Anything is compatible with the latest version of a new subject.
+				versions = []*registry.Version{v}
+			} else if number != registry.LatestVersion { // Anything is compatible with the latest version of a new subject.
 				return nil, err
 			}
 		}
-		reasons := s.checkCompatibility(subject, c, versions)
+		reasons := s.CheckCompatibility(subject, c, versions)
 		if q.flag("verbose") {
 			return verdict{len(reasons) == 0, append([]string{}, reasons...)}, nil
 		}
@@ -220,7 +216,9 @@ func (q *request) deleteSubject() (any, error) {
 	if err := q.authorize(acl.Delete, q.subject); err != nil {
 		return nil, err
 	}
-	return q.write(func(s *state) (change, error) { return s.deleteSubject(q.subject, q.flag("permanent")) })
+	return q.write(func(s *registry.State) (registry.Change, error) {
+		return s.DeleteSubject(q.subject, q.flag("permanent"))
+	})
 }
 
 func (q *request) deleteVersion() (any, error) {
@@ -228,5 +226,7 @@ func (q *request) deleteVersion() (any, error) {
 	if err := cmp.Or(q.authorize(acl.Delete, q.subject), err); err != nil {
 		return nil, err
 	}
-	return q.write(func(s *state) (change, error) { return s.deleteVersion(q.subject, number, q.flag("permanent")) })
+	return q.write(func(s *registry.State) (registry.Change, error) {
+		return s.DeleteVersion(q.subject, number, q.flag("permanent"))
+	})
 }

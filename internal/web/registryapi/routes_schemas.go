@@ -1,4 +1,4 @@
-package registry
+package registryapi
 
 import (
 	"cmp"
@@ -6,11 +6,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
-func (*request) listTypes() (any, error) { return []string{jsonType, protobufType, avroType}, nil }
+func (*request) listTypes() (any, error) {
+	return []string{registry.JsonType, registry.ProtobufType, registry.AvroType}, nil
+}
 
 // listAssociations returns an empty list. Confluent's serializers request it first, and then fall back to the
 // subject TOPIC-value.
@@ -20,16 +22,16 @@ func (q *request) listSchemas() (any, error) {
 	if err := q.rejectParameters("aliases", "resourceType", "associationType", "lifecycle"); err != nil {
 		return nil, err
 	}
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		versions := q.selectDeleted(q.listed(s))
 		if q.flag("latestOnly") {
 			slices.Reverse(versions)
-			versions = slices.CompactFunc(versions, func(a, b *version) bool { return a.Subject == b.Subject })
+			versions = slices.CompactFunc(versions, func(a, b *registry.Version) bool { return a.Subject == b.Subject })
 			slices.Reverse(versions)
 		}
 		if wanted := q.params.Get("ruleType"); wanted != "" {
-			versions = slices.DeleteFunc(versions, func(v *version) bool {
-				return !slices.ContainsFunc(v.RuleSet.rules(), func(rule map[string]any) bool { return rule["type"] == wanted })
+			versions = slices.DeleteFunc(versions, func(v *registry.Version) bool {
+				return !slices.ContainsFunc(v.RuleSet.Rules(), func(rule map[string]any) bool { return rule["type"] == wanted })
 			})
 		}
 		return page(q, versions)
@@ -37,14 +39,14 @@ func (q *request) listSchemas() (any, error) {
 }
 
 // findByID returns the visible versions that have the ID or GUID of the path. There is at least one.
-func (q *request) findByID(s *state) ([]*version, error) {
-	var versions []*version
+func (q *request) findByID(s *registry.State) ([]*registry.Version, error) {
+	var versions []*registry.Version
 	text := q.http.PathValue("id")
 	if text == "" {
 		text = strings.ToLower(q.http.PathValue("guid"))
-		versions = s.versionsWithGUID(text)
+		versions = s.VersionsWithGUID(text)
 	} else if id, err := strconv.ParseInt(text, 10, 32); err == nil {
-		versions = s.resolveID(int32(id), s.resolveAlias(qualify(q.context, q.params.Get("subject"))))
+		versions = s.ResolveID(int32(id), s.ResolveAlias(registry.Qualify(q.context, q.params.Get("subject"))))
 	}
 	if len(versions) > 0 {
 		first := versions[0]
@@ -53,17 +55,17 @@ func (q *request) findByID(s *state) ([]*version, error) {
 		}
 		_ = q.authorize(acl.Describe, first.Subject) // Only the audit log gets the denial, because it reveals that the ID exists.
 	}
-	return nil, gateway.Errorf(codeNoSchema, "Schema %.40s not found, or you lack the ACL DESCRIBE on the topics of its subjects", text)
+	return nil, registry.Errorf(registry.CodeNoSchema, "Schema %.40s not found, or you lack the ACL DESCRIBE on the topics of its subjects", text)
 }
 
 func (q *request) getSchema() (any, error) {
-	return queryImmutable(q.http.Context(), q.Registry, func(s *state) (any, error) {
+	return registry.QueryImmutable(q.http.Context(), q.Registry, func(s *registry.State) (any, error) {
 		versions, err := q.findByID(s)
 		if err != nil {
 			return nil, err
 		}
-		_, wanted := splitSubject(q.params.Get("subject"))
-		i := slices.IndexFunc(versions, func(v *version) bool { return v.Subject == contextOf(v.Subject)+wanted })
+		_, wanted := registry.SplitSubject(q.params.Get("subject"))
+		i := slices.IndexFunc(versions, func(v *registry.Version) bool { return v.Subject == registry.ContextOf(v.Subject)+wanted })
 		return q.formatted(s, versions[max(i, 0)])
 	})
 }
@@ -74,17 +76,17 @@ func (q *request) getSchemaByID() (any, error) {
 	if err != nil || !q.flag("fetchMaxId") {
 		return found, err
 	}
-	v := found.(*version)
-	return q.read(func(s *state) (any, error) {
+	v := found.(*registry.Version)
+	return q.read(func(s *registry.State) (any, error) {
 		return struct {
-			*version
+			*registry.Version
 			MaxID int32 `json:"maxId"`
-		}{v, s.highestID(contextOf(v.Subject))}, nil
+		}{v, s.HighestID(registry.ContextOf(v.Subject))}, nil
 	})
 }
 
 func (q *request) listSubjectsOfID() (any, error) {
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		versions, err := q.findByID(s)
 		if err != nil {
 			return nil, err
@@ -98,7 +100,7 @@ func (q *request) listVersionsOfID() (any, error) {
 		Subject string `json:"subject"`
 		Version int32  `json:"version"`
 	}
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		versions, err := q.findByID(s)
 		if err != nil {
 			return nil, err
@@ -116,14 +118,14 @@ func (q *request) listIDsOfGUID() (any, error) {
 		Context string `json:"context"`
 		ID      int32  `json:"id"`
 	}
-	return q.read(func(s *state) (any, error) {
+	return q.read(func(s *registry.State) (any, error) {
 		versions, err := q.findByID(s)
 		if err != nil {
 			return nil, err
 		}
 		var list []contextID
 		for _, v := range versions {
-			if id := (contextID{cmp.Or(strings.Trim(contextOf(v.Subject), ":"), "."), v.ID}); !slices.Contains(list, id) {
+			if id := (contextID{cmp.Or(strings.Trim(registry.ContextOf(v.Subject), ":"), "."), v.ID}); !slices.Contains(list, id) {
 				list = append(list, id)
 			}
 		}

@@ -1,10 +1,10 @@
-package registry
+package registryapi
 
 import (
 	"slices"
 
+	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/web/gateway"
 )
 
 // authorize checks an operation on scope. A subject uses the ACLs of its topic. A context or the whole registry uses
@@ -17,7 +17,7 @@ func (q *request) authorize(o acl.Operation, scope string) error {
 }
 
 func resourceOf(scope string) (acl.ResourceType, string) {
-	if topic := topicOf(scope); topic != "" {
+	if topic := registry.TopicOf(scope); topic != "" {
 		return acl.Topic, topic
 	}
 	return acl.Cluster, acl.ClusterName
@@ -25,31 +25,31 @@ func resourceOf(scope string) (acl.ResourceType, string) {
 
 func errForbidden(o acl.Operation, scope string) error {
 	resource, name := resourceOf(scope)
-	return gateway.Errorf(codeForbidden, "access to %s needs the ACL %v on the resource %v %s", describeScope(scope), o, resource, name)
+	return registry.Errorf(registry.CodeForbidden, "access to %s needs the ACL %v on the resource %v %s", registry.DescribeScope(scope), o, resource, name)
 }
 
 // hideAlias words a denial as if the request's subject had no alias, unless the caller may read that setting.
 func (q *request) hideAlias(o acl.Operation, denial error) error {
-	if denial != nil && !q.opts.MayDescribe(q.caller.Identity, topicOf(q.subject)) {
+	if denial != nil && !q.MayDescribe(q.caller.Identity, registry.TopicOf(q.subject)) {
 		return errForbidden(o, q.subject)
 	}
 	return denial
 }
 
-func (q *request) maySee(v *version) bool {
-	return q.opts.MayDescribe(q.caller.Identity, topicOf(v.Subject))
+func (q *request) maySee(v *registry.Version) bool {
+	return q.MayDescribe(q.caller.Identity, registry.TopicOf(v.Subject))
 }
 
-func (q *request) visible(versions []*version) []*version {
-	return slices.DeleteFunc(versions, func(v *version) bool { return !q.maySee(v) })
+func (q *request) visible(versions []*registry.Version) []*registry.Version {
+	return slices.DeleteFunc(versions, func(v *registry.Version) bool { return !q.maySee(v) })
 }
 
 // mayFollowReferenceTo reports whether the caller may see a schema that references v, directly or indirectly. A
 // consumer needs the referenced schemas too, and should not need an ACL for each.
-func (q *request) mayFollowReferenceTo(s *state, v *version) bool {
-	seen := map[*version]bool{}
-	for pending := []*version{v}; len(pending) > 0; pending = pending[1:] {
-		for _, referrer := range s.referrers(pending[0]) {
+func (q *request) mayFollowReferenceTo(s *registry.State, v *registry.Version) bool {
+	seen := map[*registry.Version]bool{}
+	for pending := []*registry.Version{v}; len(pending) > 0; pending = pending[1:] {
+		for _, referrer := range s.Referrers(pending[0]) {
 			if q.maySee(referrer) {
 				return true
 			}
@@ -62,11 +62,11 @@ func (q *request) mayFollowReferenceTo(s *state, v *version) bool {
 }
 
 // authorizeVersion checks that the caller may read a version, whether or not it exists.
-func (q *request) authorizeVersion(s *state, subject string, number int32) error {
-	if q.opts.MayDescribe(q.caller.Identity, topicOf(subject)) {
+func (q *request) authorizeVersion(s *registry.State, subject string, number int32) error {
+	if q.MayDescribe(q.caller.Identity, registry.TopicOf(subject)) {
 		return nil
 	}
-	if v, err := s.find(subject, number, true); err == nil && number != latestVersion && q.mayFollowReferenceTo(s, v) {
+	if v, err := s.Find(subject, number, true); err == nil && number != registry.LatestVersion && q.mayFollowReferenceTo(s, v) {
 		return nil
 	}
 	return q.authorize(acl.Describe, subject)
@@ -75,13 +75,13 @@ func (q *request) authorizeVersion(s *state, subject string, number int32) error
 // authorizeSubmission checks an operation on the request's subject, and returns that subject with any alias
 // resolved. The caller must also be allowed to read the references. Otherwise it could read any schema by
 // referencing it.
-func (q *request) authorizeSubmission(s *state, o acl.Operation, references []reference) (subject string, err error) {
-	subject = s.resolveAlias(q.subject)
+func (q *request) authorizeSubmission(s *registry.State, o acl.Operation, references []registry.Reference) (subject string, err error) {
+	subject = s.ResolveAlias(q.subject)
 	if err := q.authorize(o, subject); err != nil {
 		return "", q.hideAlias(o, err)
 	}
 	for _, r := range references {
-		if err := q.authorizeVersion(s, qualify(contextOf(subject), r.Subject), r.Version); err != nil {
+		if err := q.authorizeVersion(s, registry.Qualify(registry.ContextOf(subject), r.Subject), r.Version); err != nil {
 			return "", err
 		}
 	}
