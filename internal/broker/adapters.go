@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/barnabas-log/barnabas/internal/backup/uploader"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
@@ -59,14 +58,11 @@ func (c clusterAdapter) Secure(ctx context.Context, to clustertls.Step, dryRun b
 	return c.b.controller.Secure(ctx, to, dryRun)
 }
 
-// Serve routes an inter-broker request: an envelope to serveEnvelope, a metadata quorum request to the quorum, a
+// Serve routes an inter-broker request: a metadata quorum request to the quorum, a
 // probe to the inter-broker client, and any other request to the local controller. If this node is not the active
 // controller, it first tries to forward a broker registration there, because a joining node may contact any node.
 func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Response {
 	b := c.b
-	if envelope, ok := req.(*wire.EnvelopeRequest); ok {
-		return c.serveEnvelope(envelope)
-	}
 	if !interbroker.IsControllerRequest(req.Key()) {
 		return b.member.ServeQuorum(ctx, req)
 	}
@@ -81,17 +77,18 @@ func (c clusterAdapter) Serve(ctx context.Context, req wire.Request) wire.Respon
 	return b.controller.Serve(ctx, req)
 }
 
-// serveEnvelope handles the inter-broker messages that Kafka does not have.
-func (c clusterAdapter) serveEnvelope(req *wire.EnvelopeRequest) wire.Response {
-	switch {
-	case kafkaapi.IsLagQuery(req.RequestData):
-		return metrics.ServeLagQuery(c.b.replicas.Load(), req.RequestData)
-	case uploader.IsQuery(req.RequestData):
-		return &wire.EnvelopeResponse{ResponseData: c.b.backupCoverage.Serve(req.RequestData)}
-	case clustertls.IsRequest(req.RequestData):
-		return &wire.EnvelopeResponse{ResponseData: c.b.member.HandleTLSRequest(req.RequestData)}
+// privateHandlers looks up each component when a message arrives, because some do not exist yet during startup.
+func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
+	return kafkaapi.PrivateHandlers{
+		Bootstrap:  func(_ context.Context, body []byte) ([]byte, error) { return b.member.ServeStatus(body) },
+		ClusterTLS: func(_ context.Context, body []byte) ([]byte, error) { return b.member.HandleTLSRequest(body), nil },
+		Lag: func(_ context.Context, body []byte) ([]byte, error) {
+			return metrics.ServeLagQuery(b.replicas.Load(), body)
+		},
+		BackupAges: func(_ context.Context, body []byte) ([]byte, error) { return b.backupCoverage.Serve(body), nil },
+		SchemaLog:  func(ctx context.Context, body []byte) ([]byte, error) { return b.schemas().topic.Serve(ctx, body), nil },
+		HTTP:       b.serveForwardedHTTP,
 	}
-	return c.b.member.ServeStatus(req)
 }
 
 // replicasAdapter implements [kafkaapi.Replicas].

@@ -8,7 +8,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/internal/web/registryapi"
 	"github.com/barnabas-log/barnabas/record"
@@ -27,7 +26,7 @@ func (b *Broker) schemas() *schemaRegistry {
 	s.once.Do(func() {
 		s.topic = schemalog.New(schemalog.Options{
 			Self: b.NodeID(), Image: b.quorum.Image, Replica: b.api.TrustedReplica, Propose: b.quorum.Propose, Rules: b.rules(),
-			Nodes: b.client, Envelope: kafkaapi.SchemaLogEnvelope, Now: b.opts.Now,
+			Nodes: b.client, Now: b.opts.Now,
 		})
 		s.registry = registry.New(registry.Options{
 			Topic: s.topic, Now: b.opts.Now, Log: b.log("api"),
@@ -44,10 +43,6 @@ func (b *Broker) registerSchemaRegistry(g *gateway.Gateway) {
 		},
 	}
 	api.Register(g)
-}
-
-func (b *Broker) serveSchemaLog(ctx context.Context, request []byte) []byte {
-	return b.schemas().topic.Serve(ctx, request)
 }
 
 func (b *Broker) validateSchemas(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error {

@@ -293,8 +293,8 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		LeaderDecisions: b.elections.Decisions,
 		Groups:          b.coordinators.Groups, Transactions: b.coordinators.Transactions, Shares: b.coordinators.Shares,
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
-		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable, ServeHTTP: b.serveForwardedHTTP,
-		ServeSchemaLog: b.serveSchemaLog, ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
+		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
+		Private: b.privateHandlers(), ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)

@@ -9,6 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -75,5 +76,5 @@ func (b *Broker) startBackups(ctx context.Context) {
 
 // askNode sends the data of an envelope to another node, and returns that of the response.
 func (b *Broker) askNode(ctx context.Context, id model.NodeID, query []byte) ([]byte, error) {
-	return interbroker.EnvelopePayload(b.client.SendMonitoring(ctx, id, interbroker.Envelope(query)))
+	return interbroker.EnvelopePayload(b.client.SendMonitoring(ctx, id, private.BackupAges.Envelope(query)))
 }

@@ -1,7 +1,6 @@
 package uploader
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,9 +21,6 @@ import (
 
 var errHeld = errors.New("group offsets wait for the backup of a compacted topic")
 
-// queryMark starts the data of an envelope. No valid request header starts with these bytes.
-const queryMark = "\xffbarnabas backup ages 1\n"
-
 // unknownAge is the response for a partition that the node does not lead, or has not backed up yet.
 const unknownAge time.Duration = -1
 
@@ -41,13 +37,10 @@ type Coverage struct {
 	until atomic.Pointer[map[ledLog]time.Time]
 }
 
-// IsQuery reports whether the data of an envelope is for [Coverage.Serve].
-func IsQuery(data []byte) bool { return bytes.HasPrefix(data, []byte(queryMark)) }
-
 // Serve returns the response to a query, which is empty if that is malformed or the node is still starting.
 func (c *Coverage) Serve(query []byte) []byte {
 	var logs []ledLog
-	if c.options.Load() == nil || json.Unmarshal(bytes.TrimPrefix(query, []byte(queryMark)), &logs) != nil {
+	if c.options.Load() == nil || json.Unmarshal(query, &logs) != nil {
 		return []byte{}
 	}
 	response, _ := json.Marshal(c.ages(logs)) // Numbers always encode.
@@ -159,7 +152,7 @@ func (g *gate) ask(ctx context.Context, leader model.NodeID, logs []ledLog) (age
 	ctx, cancel := context.WithTimeout(ctx, tick)
 	defer cancel()
 	query, _ := json.Marshal(logs) // Ids and numbers always encode.
-	switch response, err := g.Ask(ctx, leader, append([]byte(queryMark), query...)); {
+	switch response, err := g.Ask(ctx, leader, query); {
 	case errors.Is(err, wire.NotController), errors.Is(err, wire.InvalidRequest): // An earlier release backs up no compacted topics.
 		return nil, nil
 	case err != nil:

@@ -50,15 +50,15 @@ func TestWaitingNodeExplainsWhy(t *testing.T) {
 // A status request survives encoding, and a malformed one is rejected.
 func TestStatusRequestSurvivesEncoding(t *testing.T) {
 	me := bootstrap.Status{Incarnation: "a", Address: "10.0.0.1:9092", Promise: &bootstrap.Promise{Cluster: "x", Self: 2}}
-	q, err := bootstrap.EncodeRequest(me)
-	if err != nil || !bootstrap.IsRequest(q) {
+	q, err := bootstrap.EncodeStatus(me)
+	if err != nil {
 		t.Fatalf("%s: %v", q, err)
 	}
-	if s, err := bootstrap.DecodeRequest(q); err != nil || s.Promise.Self != 2 || s.Address != me.Address {
+	if s, err := bootstrap.DecodeStatus(q); err != nil || s.Promise.Self != 2 || s.Address != me.Address {
 		t.Errorf("%+v, %v", s, err)
 	}
-	for _, bad := range []string{"", "{}", "founding {}", "founding", `founding {"life":1}`} {
-		if _, err := bootstrap.DecodeRequest([]byte(bad)); err == nil {
+	for _, bad := range []string{"", "{}", "founding", `{"life":1}`} {
+		if _, err := bootstrap.DecodeStatus([]byte(bad)); err == nil {
 			t.Errorf("%q was accepted", bad)
 		}
 	}

@@ -5,13 +5,6 @@ import (
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// Envelope wraps a Barnabas-specific message in an Envelope request.
-func Envelope(payload []byte) wire.Request {
-	req := wire.NewEnvelopeRequest()
-	req.RequestData, req.ClientHostAddress = payload, []byte{}
-	return req
-}
-
 // EnvelopePayload returns the payload of an Envelope response.
 func EnvelopePayload(resp wire.Response, err error) ([]byte, error) {
 	r, err := peers.As[*wire.EnvelopeResponse](resp, err)

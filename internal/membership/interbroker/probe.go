@@ -78,6 +78,6 @@ func (c *Client) AcceptsPlaintext(ctx context.Context, id model.NodeID) (bool, e
 func CheckAccepted(ctx context.Context, o peers.Options, address string) error {
 	p := peers.New(o)
 	defer p.Close()
-	_, err := p.Send(ctx, address, Envelope([]byte{}))
+	_, err := p.Send(ctx, address, &wire.EnvelopeRequest{RequestData: []byte{}, ClientHostAddress: []byte{}})
 	return err
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/storage/datadir"
 	"github.com/barnabas-log/barnabas/internal/vfs"
@@ -176,15 +177,15 @@ func (c *candidate) poll(ctx context.Context, address string) {
 
 // exchangeStatus sends this node's status to a node and returns that node's status.
 func exchangeStatus(ctx context.Context, p *peers.Peers, address string, self bootstrap.Status) (s bootstrap.Status, err error) {
-	request, err := bootstrap.EncodeRequest(self)
+	request, err := bootstrap.EncodeStatus(self)
 	if err != nil {
 		return s, err
 	}
-	resp, err := interbroker.EnvelopePayload(p.Send(ctx, address, interbroker.Envelope(request)))
+	resp, err := interbroker.EnvelopePayload(p.Send(ctx, address, private.Bootstrap.Envelope(request)))
 	if err != nil {
 		return s, explainNotAccepted(peers.Cause(err), address)
 	}
-	return bootstrap.DecodeResponse(resp)
+	return bootstrap.DecodeStatus(resp)
 }
 
 // next advances the state machine. It returns the address of an existing cluster, or why this node is waiting.
@@ -213,16 +214,12 @@ func (c *candidate) next() (cluster string, reason, failed error) {
 }
 
 // statusResponse responds to a status query from another node.
-func statusResponse(req *wire.EnvelopeRequest, self func(sender bootstrap.Status) bootstrap.Status) wire.Response {
-	r := wire.NewEnvelopeResponse()
-	sender, err := bootstrap.DecodeRequest(req.RequestData)
-	if err == nil {
-		r.ResponseData, err = bootstrap.EncodeResponse(self(sender))
-	}
+func statusResponse(query []byte, self func(sender bootstrap.Status) bootstrap.Status) ([]byte, error) {
+	sender, err := bootstrap.DecodeStatus(query)
 	if err != nil {
-		r.ErrorCode = int16(wire.InvalidRequest)
+		return nil, wire.InvalidRequest
 	}
-	return r
+	return bootstrap.EncodeStatus(self(sender))
 }
 
 // InitialVoters returns the initial voters from the bootstrap promise, or nil if there is no promise for this node's

@@ -13,6 +13,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/security/authn"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/internal/security/keystore"
@@ -181,10 +182,15 @@ func (s *candidateSession) respond(req wire.Request) wire.Response {
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return statusResponse(q, func(sender bootstrap.Status) bootstrap.Status {
+		query, _ := private.Bootstrap.Body(q) // Any other message fails to decode.
+		status, err := statusResponse(query, func(sender bootstrap.Status) bootstrap.Status {
 			s.machine.HandleRequest(sender)
 			return s.machine.Status()
 		})
+		if err != nil {
+			return &wire.EnvelopeResponse{ErrorCode: int16(wire.InvalidRequest)}
+		}
+		return &wire.EnvelopeResponse{ResponseData: status}
 	}
 	return s.authenticate(req)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -47,5 +48,5 @@ func (m *Member) SendTLSRequest(ctx context.Context, id model.NodeID, request []
 	if id == m.self {
 		return m.HandleTLSRequest(request), nil
 	}
-	return interbroker.EnvelopePayload(m.Client.SendToNode(ctx, id, interbroker.Envelope(request)))
+	return interbroker.EnvelopePayload(m.Client.SendToNode(ctx, id, private.ClusterTLS.Envelope(request)))
 }

@@ -118,8 +118,8 @@ func (m *Member) ServeQuorum(ctx context.Context, req wire.Request) wire.Respons
 }
 
 // ServeStatus responds to a status query from another node.
-func (m *Member) ServeStatus(req *wire.EnvelopeRequest) wire.Response {
-	return statusResponse(req, func(bootstrap.Status) bootstrap.Status { return m.status() })
+func (m *Member) ServeStatus(query []byte) ([]byte, error) {
+	return statusResponse(query, func(bootstrap.Status) bootstrap.Status { return m.status() })
 }
 
 // status returns this node's status as a cluster member.

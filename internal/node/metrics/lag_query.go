@@ -1,7 +1,6 @@
 package metrics
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -10,8 +9,8 @@ import (
 	"github.com/barnabas-log/barnabas/conn"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
-	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -73,7 +72,7 @@ func (c *scrape) probeLeader(ctx context.Context, leader model.NodeID, probes []
 		return probeLocally(c.Replicas, probes)
 	}
 	query, _ := json.Marshal(probes) // Strings and numbers always encode.
-	data, err := interbroker.EnvelopePayload(c.Client.SendMonitoring(ctx, leader, interbroker.Envelope(append([]byte(kafkaapi.LagQueryPrefix), query...))))
+	data, err := interbroker.EnvelopePayload(c.Client.SendMonitoring(ctx, leader, private.Lag.Envelope(query)))
 	switch {
 	case errors.As(err, new(wire.ErrorCode)), errors.Is(err, conn.ErrUnsupported):
 		return c.listHighWatermarks(ctx, leader, probes)
@@ -117,15 +116,12 @@ func (c *scrape) listHighWatermarks(ctx context.Context, leader model.NodeID, pr
 }
 
 // ServeLagQuery responds to another node's lag query. local is nil until the replicas are open.
-func ServeLagQuery(local *replicas.Replicas, query []byte) wire.Response {
-	r := wire.NewEnvelopeResponse()
+func ServeLagQuery(local *replicas.Replicas, query []byte) ([]byte, error) {
 	var probes []lagProbe
-	if json.Unmarshal(bytes.TrimPrefix(query, []byte(kafkaapi.LagQueryPrefix)), &probes) != nil {
-		r.ErrorCode = int16(wire.InvalidRequest)
-		return r
+	if json.Unmarshal(query, &probes) != nil {
+		return nil, wire.InvalidRequest
 	}
-	r.ResponseData, _ = json.Marshal(probeLocally(local, probes)) // Numbers always encode.
-	return r
+	return json.Marshal(probeLocally(local, probes))
 }
 
 func probeLocally(local *replicas.Replicas, probes []lagProbe) []lagResult {

@@ -1,12 +1,12 @@
 package fetcher
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
@@ -16,9 +16,6 @@ import (
 // storage. A Barnabas follower asks its leader instead, with JSON in an Envelope request. The leader has both at hand,
 // so a replica can be rebuilt while remote storage is unreachable.
 
-// prefixQueryMark starts the envelope's data. No valid request header starts with these bytes.
-const prefixQueryMark = "\xffbarnabas remote prefix 1\n"
-
 // PrefixQuery holds the arguments of [partition.Partition.RemotePrefix].
 type PrefixQuery struct {
 	Topic       model.TopicID
@@ -27,10 +24,10 @@ type PrefixQuery struct {
 	LastTiered  bool
 }
 
-// ParsePrefixQuery decodes the data of an envelope. It reports false if that is not a PrefixQuery.
-func ParsePrefixQuery(data []byte) (q PrefixQuery, ok bool) {
-	body, ok := bytes.CutPrefix(data, []byte(prefixQueryMark))
-	return q, ok && json.Unmarshal(body, &q) == nil
+// ParsePrefixQuery decodes the body of a private message. It reports false if that is not a PrefixQuery.
+func ParsePrefixQuery(body []byte) (q PrefixQuery, ok bool) {
+	err := json.Unmarshal(body, &q)
+	return q, err == nil
 }
 
 // restartAboveRemote handles the partitions that got OFFSET_MOVED_TO_TIERED_STORAGE.
@@ -57,9 +54,7 @@ func (f *fetcher) askForPrefix(ctx context.Context, x *partitionState) (*wire.En
 	if err != nil {
 		return nil, err
 	}
-	q := wire.NewEnvelopeRequest()
-	q.RequestData, q.ClientHostAddress = append([]byte(prefixQueryMark), query...), []byte{}
-	return peers.As[*wire.EnvelopeResponse](f.send(ctx, q))
+	return peers.As[*wire.EnvelopeResponse](f.send(ctx, private.RemotePrefix.Envelope(query)))
 }
 
 func (f *fetcher) applyPrefix(x *partitionState, response *wire.EnvelopeResponse) error {

@@ -8,12 +8,12 @@ import (
 func FuzzPrefixQuery(f *testing.F) {
 	f.Add([]byte(`{"Topic":"AQAAAAAAAAAAAAAAAAAAAA","Partition":3,"LeaderEpoch":2,"LastTiered":true}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		q, ok := ParsePrefixQuery(append([]byte(prefixQueryMark), body...))
+		q, ok := ParsePrefixQuery(body)
 		if !ok {
 			return
 		}
 		encoded, err := json.Marshal(q)
-		if again, ok := ParsePrefixQuery(append([]byte(prefixQueryMark), encoded...)); err != nil || !ok || again != q {
+		if again, ok := ParsePrefixQuery(encoded); err != nil || !ok || again != q {
 			t.Errorf("%+v becomes %+v: %v", q, again, err)
 		}
 	})

@@ -15,7 +15,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
-	"github.com/barnabas-log/barnabas/wire"
 )
 
 // maxChunkBytes bounds one read, unless a single batch is larger.
@@ -39,9 +38,7 @@ type Options struct {
 	Propose func(context.Context, func(*metadata.Image) ([]metadata.Record, error)) error
 	Rules   controller.Rules
 	Nodes   *interbroker.Client
-	// Envelope returns the request that passes data to [Log.Serve] on another node.
-	Envelope func(data []byte) *wire.EnvelopeRequest
-	Now      func() time.Time
+	Now     func() time.Time
 }
 
 // Log is the only partition of _schemas. It is safe for concurrent use.

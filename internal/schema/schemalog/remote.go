@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -30,7 +31,7 @@ type reply struct {
 
 func (l *Log) envelope(q request) *wire.EnvelopeRequest {
 	data, _ := json.Marshal(q) // Cannot fail: q has only plain fields.
-	return l.opts.Envelope(data)
+	return private.SchemaLog.Envelope(data)
 }
 
 // Serve responds to the request of another node's Log.

@@ -1,7 +1,6 @@
 package clustertls
 
 import (
-	"bytes"
 	"crypto/hpke"
 	"encoding/json"
 	"errors"
@@ -10,11 +9,7 @@ import (
 	"github.com/barnabas-log/barnabas/model"
 )
 
-// prefix marks the controller's requests inside an Envelope request. Kafka's envelopes hold a request that begins
-// with its API key, and no API key matches these bytes. No request makes a node reveal the cluster key.
-const prefix = "trust "
-
-// request is a request for a node's status.
+// request is a request for a node's status. No request makes a node reveal the cluster key.
 type request struct {
 	// Epoch is the controller epoch. It keeps a deposed controller from overwriting the key that its successor has sent.
 	Epoch model.Epoch `json:"epoch"`
@@ -33,9 +28,6 @@ type Status struct {
 	// Error is the error message if the request failed. The other fields are then unset.
 	Error string `json:"refusal,omitempty"`
 }
-
-// IsRequest reports whether an envelope holds a request of this package.
-func IsRequest(b []byte) bool { return bytes.HasPrefix(b, []byte(prefix)) }
 
 // Sender sends a request to one node and returns the result of its [Manager.Handle].
 type Sender func(payload []byte) (response []byte, err error)
@@ -63,7 +55,7 @@ func (l Sender) SendKey(epoch model.Epoch, key []byte) error {
 
 func (l Sender) send(q request) (s Status, err error) {
 	b, _ := json.Marshal(q) // Numbers and bytes always encode.
-	if b, err = l(append([]byte(prefix), b...)); err != nil {
+	if b, err = l(b); err != nil {
 		return s, err
 	}
 	if err = json.Unmarshal(b, &s); err == nil && s.Error != "" {
@@ -90,7 +82,7 @@ func ErrorResponse(cause error) []byte {
 
 func (k *Manager) handle(text []byte, epoch model.Epoch) (s Status, err error) {
 	var q request
-	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte(prefix)), &q); err != nil {
+	if err := json.Unmarshal(text, &q); err != nil {
 		return s, err
 	}
 	if q.Epoch != epoch {

@@ -94,10 +94,8 @@ type Options struct {
 	LogDirReport func(model.NodeID) []byte
 	// LeaderDecisions, if not nil, returns this controller's recent elections, and why partitions have no leader.
 	LeaderDecisions func(*metadata.Image) []controller.LeaderDecision
-	// ServeHTTP serves an HTTP request that another node has forwarded. It is nil during startup.
-	ServeHTTP func(ctx context.Context, client acl.Client, request []byte) []byte
-	// ServeSchemaLog serves the request in a SchemaLogEnvelope. It is nil during startup.
-	ServeSchemaLog func(ctx context.Context, request []byte) []byte
+	// Private serves the messages that only Barnabas nodes exchange.
+	Private PrivateHandlers
 	// ServeRegistry serves a Kafka client's serialized HTTP request to the schema registry. It is nil during startup.
 	ServeRegistry func(ctx context.Context, client acl.Client, request []byte) []byte
 	// ValidateSchemas checks a batch against the schema registry. It is called only for topics that enable schema
@@ -117,6 +115,7 @@ type Address struct {
 type API struct {
 	opts                Options
 	operations          *table
+	privateMessages     []privateMessage
 	configs             *Configs
 	interBrokerListener config.Listener // The listener for inter-broker connections.
 	topicCreations      topicCreations
@@ -141,6 +140,7 @@ type API struct {
 // New returns the API of a node.
 func New(o Options) *API {
 	a := &API{opts: o, operations: newTable(), logLimit: newLogLimit(o.Now), secret: newSecret(), configs: cmp.Or(o.Configs, NewConfigs(o.Config, o.Self))}
+	a.privateMessages = privateMessages(o.Private)
 	a.interBrokerListener = o.Config.InterBrokerListener()
 	a.opts.Rules.Effective = a.configs.In
 	a.opts.Replicas = stallGuard{o.Replicas, a}

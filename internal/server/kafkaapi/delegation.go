@@ -4,63 +4,38 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
-	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/private"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// These prefixes mark the envelopes that a node sends on behalf of an HTTP client. No valid request header starts
-// with these bytes. An older node or a Kafka broker therefore rejects the envelope, instead of serving the client
-// with the sending node's permissions.
-const (
-	// actAsPrefix is followed by a listener name. From then on, the connection permanently acts as the envelope's
-	// principal on that listener.
-	actAsPrefix = "\xffbarnabas act as 1\n"
-	// httpPrefix is followed by an HTTP request of the envelope's principal.
-	httpPrefix = "\xffbarnabas http 1\n"
-)
-
 // ActAsEnvelope returns the request that turns an inter-broker connection into a client connection.
 func ActAsEnvelope(client acl.Client, listenerName string) *wire.EnvelopeRequest {
-	return clientEnvelope(client, []byte(actAsPrefix+listenerName))
+	return clientEnvelope(private.ActAs, client, []byte(listenerName))
 }
 
 // HTTPEnvelope returns the request that forwards a client's serialized HTTP request.
 func HTTPEnvelope(client acl.Client, request []byte) *wire.EnvelopeRequest {
-	return clientEnvelope(client, append([]byte(httpPrefix), request...))
+	return clientEnvelope(private.HTTP, client, request)
 }
 
-func clientEnvelope(client acl.Client, data []byte) *wire.EnvelopeRequest {
-	q := wire.NewEnvelopeRequest()
-	q.RequestData, q.RequestPrincipal, q.ClientHostAddress = data, principal(client.User, false), append([]byte{}, client.Host.AsSlice()...)
+func clientEnvelope(m private.Message, client acl.Client, body []byte) *wire.EnvelopeRequest {
+	q := m.Envelope(body)
+	q.RequestPrincipal, q.ClientHostAddress = principal(client.User, false), append([]byte{}, client.Host.AsSlice()...)
 	return q
 }
 
-// serveClientEnvelope handles q if ActAsEnvelope or HTTPEnvelope built it, and reports whether it did.
-func (s *session) serveClientEnvelope(c *call, q *wire.EnvelopeRequest) bool {
-	head := string(q.RequestData[:min(len(q.RequestData), len(actAsPrefix))])
-	if head != actAsPrefix && !strings.HasPrefix(head, httpPrefix) {
-		return false
-	}
-	user, _, ok := userOf(q.RequestPrincipal)
-	client := acl.Client{User: user, Host: decodeHost(q.ClientHostAddress)}
-	r := wire.NewEnvelopeResponse()
-	c.quotaExempt = true
-	switch {
-	case s.opts.ServeHTTP == nil: // The node is still starting. Its startup session is replaced later, which would give the connection a node's permissions again.
-		r.ErrorCode = int16(wire.BrokerNotAvailable)
-	case !ok:
-		r.ErrorCode = int16(wire.PrincipalDeserializationFailure)
-	case head == actAsPrefix:
-		s.actAs(client, string(q.RequestData[len(actAsPrefix):]))
-	default:
-		r.ResponseData = s.opts.ServeHTTP(s.ctx, client, q.RequestData[len(httpPrefix):])
-	}
-	s.reply(c, r)
-	return true
+// serveActAs makes the connection permanently act as the client, on the listener that the body names.
+func (s *session) serveActAs(c *call, q privateRequest) {
+	s.actAs(q.client, string(q.body))
+	s.reply(c, wire.NewEnvelopeResponse())
+}
+
+func (s *session) serveForwardedHTTP(c *call, q privateRequest) {
+	s.reply(c, &wire.EnvelopeResponse{ResponseData: s.opts.Private.HTTP(s.ctx, q.client, q.body)})
 }
 
 // actAs makes the session act as client, and drops everything that identifies the peer as a node.

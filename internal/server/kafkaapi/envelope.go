@@ -1,29 +1,23 @@
 package kafkaapi
 
 import (
-	"bytes"
 	"net/netip"
 
-	"github.com/barnabas-log/barnabas/internal/backup/uploader"
-	"github.com/barnabas-log/barnabas/internal/membership/bootstrap"
-	"github.com/barnabas-log/barnabas/internal/security/clustertls"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
-// serveEnvelope handles a client request that another node forwarded (KIP-590).
+// serveEnvelope handles a private message, or a client request that another node forwarded (KIP-590).
 func (s *session) serveEnvelope(c *call) {
 	q := wire.NewEnvelopeRequest()
 	if err := q.ReadFrom(&s.reader, c.Version); err != nil {
 		s.malformed(c.response, c.RequestHeader, err)
 		return
 	}
-	if s.serveClientEnvelope(c, q) || s.serveSchemaLogEnvelope(c, q) || s.serveRemotePrefixEnvelope(c, q) {
-		return
-	}
-	if bootstrap.IsRequest(q.RequestData) || clustertls.IsRequest(q.RequestData) || IsLagQuery(q.RequestData) ||
-		uploader.IsQuery(q.RequestData) {
-		s.reply(c, s.opts.Cluster.Serve(s.ctx, q))
-		return
+	for _, m := range s.privateMessages {
+		if body, ok := m.message.Body(q); ok {
+			s.servePrivate(c, m, q, body)
+			return
+		}
 	}
 	if !s.opts.Cluster.Leads() || s.awaitsACLs() {
 		s.rejectEnvelope(c, wire.NotController)
@@ -50,13 +44,6 @@ func (s *session) serveEnvelope(c *call) {
 	}
 	s.run(op, c)
 }
-
-// LagQueryPrefix marks an envelope in which a group coordinator asks a partition leader for the data needed to
-// compute consumer lag. No valid request header starts with these bytes, so an older node rejects the envelope.
-const LagQueryPrefix = "\xffbarnabas lag 1\n"
-
-// IsLagQuery reports whether the data of an envelope is a lag query.
-func IsLagQuery(data []byte) bool { return bytes.HasPrefix(data, []byte(LagQueryPrefix)) }
 
 // decodeHost reads what encodeHost wrote.
 func decodeHost(b []byte) netip.Addr {

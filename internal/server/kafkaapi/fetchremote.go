@@ -50,14 +50,13 @@ func (f *fetchOp) maxWait() time.Duration {
 	return f.wait
 }
 
-// serveRemotePrefixEnvelope responds to a follower that has got OFFSET_MOVED_TO_TIERED_STORAGE, and reports whether the
-// envelope held such a query.
-func (s *session) serveRemotePrefixEnvelope(c *call, envelope *wire.EnvelopeRequest) bool {
-	q, ok := fetcher.ParsePrefixQuery(envelope.RequestData)
+// serveRemotePrefix responds to a follower that has got OFFSET_MOVED_TO_TIERED_STORAGE.
+func (s *session) serveRemotePrefix(c *call, request privateRequest) {
+	q, ok := fetcher.ParsePrefixQuery(request.body)
 	if !ok {
-		return false
+		s.rejectEnvelope(c, wire.InvalidRequest)
+		return
 	}
-	c.quotaExempt = true
 	p := s.newCoordinatorCall(c)
 	s.serving.Go(func() { // The leader syncs a producer snapshot, and may have to rebuild it.
 		r := wire.NewEnvelopeResponse()
@@ -73,5 +72,4 @@ func (s *session) serveRemotePrefixEnvelope(c *call, envelope *wire.EnvelopeRequ
 		p.complete(r)
 	})
 	p.park()
-	return true
 }

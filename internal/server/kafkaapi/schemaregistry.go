@@ -1,7 +1,6 @@
 package kafkaapi
 
 import (
-	"bytes"
 	"errors"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -12,32 +11,6 @@ import (
 	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
-
-// schemaLogPrefix marks an Envelope request that another node's schema registry sends to read or create the _schemas
-// topic. No valid request header starts with these bytes, so a node on an older release rejects the envelope.
-const schemaLogPrefix = "\xffbarnabas schemas 1\n"
-
-// SchemaLogEnvelope returns the request that passes data to Options.ServeSchemaLog on another node.
-func SchemaLogEnvelope(data []byte) *wire.EnvelopeRequest {
-	q := wire.NewEnvelopeRequest()
-	q.RequestData, q.ClientHostAddress = append([]byte(schemaLogPrefix), data...), []byte{}
-	return q
-}
-
-// serveSchemaLogEnvelope handles q if SchemaLogEnvelope built it, and reports whether it did.
-func (s *session) serveSchemaLogEnvelope(c *call, q *wire.EnvelopeRequest) bool {
-	data, ok := bytes.CutPrefix(q.RequestData, []byte(schemaLogPrefix))
-	switch {
-	case !ok:
-	case s.opts.ServeSchemaLog == nil:
-		s.rejectEnvelope(c, wire.BrokerNotAvailable)
-	default:
-		r := wire.NewEnvelopeResponse()
-		r.ResponseData, c.quotaExempt = s.opts.ServeSchemaLog(s.ctx, data), true
-		s.reply(c, r)
-	}
-	return ok
-}
 
 // TrustedReplica returns this node's replica of a partition, unless the node is isolated and the partition may have a
 // leader that it does not know of. An isolated node waits for the next fetch of each follower to find out.

@@ -1,0 +1,89 @@
+package kafkaapi
+
+import (
+	"context"
+
+	"github.com/barnabas-log/barnabas/internal/private"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// PrivateHandler returns the response to the body of a private message. An error becomes the envelope's error code.
+type PrivateHandler func(ctx context.Context, body []byte) ([]byte, error)
+
+// PrivateHandlers serve the private messages that belong to other components of the node.
+type PrivateHandlers struct {
+	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog PrivateHandler
+	// HTTP serves a client's serialized HTTP request.
+	HTTP func(ctx context.Context, client acl.Client, request []byte) []byte
+}
+
+// privateMessage says how a node serves one version of a private message. Only nodes may send Envelope requests at all.
+type privateMessage struct {
+	message private.Message
+	rights  privateRights
+	flags   privateFlags
+	serve   func(*session, *call, privateRequest)
+}
+
+// privateRights says whose permissions apply to a private message.
+type privateRights int8
+
+const (
+	// asNode needs no check beyond that of the Envelope request.
+	asNode privateRights = iota
+	// asClient acts for the principal in the envelope, whom the sending node has authenticated.
+	asClient
+)
+
+type privateFlags uint8
+
+const (
+	// afterStartup makes a starting node respond with BROKER_NOT_AVAILABLE.
+	afterStartup privateFlags = 1 << iota
+	// unmetered exempts the message from the request quota.
+	unmetered
+)
+
+type privateRequest struct {
+	body   []byte
+	client acl.Client // Set only for asClient.
+}
+
+// privateMessages returns all private messages that the node serves.
+func privateMessages(h PrivateHandlers) []privateMessage {
+	return []privateMessage{
+		{private.Bootstrap, asNode, 0, h.Bootstrap.serve},
+		{private.ClusterTLS, asNode, 0, h.ClusterTLS.serve},
+		{private.Lag, asNode, 0, h.Lag.serve},
+		{private.BackupAges, asNode, 0, h.BackupAges.serve},
+		{private.RemotePrefix, asNode, unmetered, (*session).serveRemotePrefix},
+		{private.SchemaLog, asNode, afterStartup | unmetered, h.SchemaLog.serve},
+		// A startup session is replaced later, which would give the connection a node's permissions again.
+		{private.ActAs, asClient, afterStartup | unmetered, (*session).serveActAs},
+		{private.HTTP, asClient, afterStartup | unmetered, (*session).serveForwardedHTTP},
+	}
+}
+
+func (s *session) servePrivate(c *call, m privateMessage, q *wire.EnvelopeRequest, body []byte) {
+	c.quotaExempt = c.quotaExempt || m.flags&unmetered != 0
+	if s.opts.Starting && m.flags&afterStartup != 0 {
+		s.rejectEnvelope(c, wire.BrokerNotAvailable)
+		return
+	}
+	request := privateRequest{body: body}
+	if m.rights == asClient {
+		user, _, ok := userOf(q.RequestPrincipal)
+		if !ok {
+			s.rejectEnvelope(c, wire.PrincipalDeserializationFailure)
+			return
+		}
+		request.client = acl.Client{User: user, Host: decodeHost(q.ClientHostAddress)}
+	}
+	m.serve(s, c, request)
+}
+
+func (h PrivateHandler) serve(s *session, c *call, q privateRequest) {
+	data, err := h(s.ctx, q.body)
+	s.reply(c, &wire.EnvelopeResponse{ResponseData: data, ErrorCode: int16(code(err))})
+}

@@ -1,0 +1,41 @@
+package kafkaapi
+
+import (
+	"encoding/binary"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// The page has the released bytes, so this also fails if a message changes.
+func TestPrivateMessagesAreDocumented(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/formats/private-protocol.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range privateMessages(PrivateHandlers{}) {
+		rights := map[privateRights]string{asNode: "node", asClient: "client"}[m.rights]
+		atStartup := map[bool]string{true: "yes", false: "no"}[m.flags&afterStartup == 0]
+		if row := fmt.Sprintf("| `%q` | %s | %s |", m.message, rights, atStartup); !strings.Contains(string(page), row) {
+			t.Errorf("the page lacks the row %s", row)
+		}
+	}
+}
+
+func TestPrivateMessagesAreUnambiguous(t *testing.T) {
+	all := privateMessages(PrivateHandlers{})
+	for i, m := range all {
+		q := m.message.Envelope(nil)
+		if api, ok := wire.LookupAPI(wire.Key(binary.BigEndian.Uint16(q.RequestData))); ok {
+			t.Errorf("%q starts like a %v request", m.message, api.Key)
+		}
+		for j, other := range all {
+			if _, ok := other.message.Body(q); ok != (i == j) {
+				t.Errorf("%q is taken for %q: %v", m.message, other.message, ok)
+			}
+		}
+	}
+}
