@@ -2,6 +2,7 @@ package lint
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -14,15 +15,22 @@ type Layer struct {
 	Name     string // The layer's name.
 	Machine  bool
 	TestOnly bool
+	// Directory is the position, from 1, of the package's directory in internal/. It is 0 for a public package.
+	Directory int
 }
 
 // ParseLayers reads layers.txt.
 func ParseLayers(text string) (Layers, error) {
 	layers := Layers{}
 	height := 0
+	var directories []string
 	for line := range strings.Lines(text) {
 		words := strings.Fields(line)
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+			continue
+		}
+		if words[0] == "directories" {
+			directories = words[1:]
 			continue
 		}
 		for _, w := range words[1:] {
@@ -30,6 +38,11 @@ func ParseLayers(text string) (Layers, error) {
 			dir := strings.TrimRight(w, "*!")
 			if _, twice := layers[dir]; twice {
 				return nil, fmt.Errorf("lint: layers: %s is in two layers", dir)
+			}
+			if path := strings.Split(dir, "/"); path[0] == "internal" {
+				if p.Directory = slices.Index(directories, path[1]) + 1; p.Directory == 0 {
+					return nil, fmt.Errorf("lint: layers: the line of directories lacks %s", path[1])
+				}
 			}
 			layers[dir] = p
 		}
@@ -70,6 +83,8 @@ func checkImport(f *File, self Layer, imported string, layers Layers) []Finding 
 	switch {
 	case layer.TestOnly && !f.Test && !self.TestOnly:
 		return []Finding{{"layers", f.Path, 0, "imports " + to + ", which only tests may"}}
+	case !f.Test && self.Directory > 0 && layer.Directory > self.Directory:
+		return []Finding{{"layers", f.Path, 0, "imports " + to + " of a higher directory"}}
 	case layer.Height < self.Height, f.Test && (layer.Height == self.Height || layer.TestOnly):
 		return nil
 	case strings.HasSuffix(f.AST.Name.Name, "_test") && (to == "barnabastest" || to == "broker") &&

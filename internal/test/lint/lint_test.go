@@ -57,6 +57,9 @@ func TestEachRuleReportsViolations(t *testing.T) {
 		"record/x_test.go is in layer 1 and imports barnabastest of layer 8 (layers)")
 	f("internal/server/kafkaapi/x.go", doc+`import "`+Module+`/wire/wiretest"`, "internal/server/kafkaapi/x.go imports wire/wiretest, which only tests may (layers)")
 	f("internal/server/kafkaapi/x_test.go", doc+`import "`+Module+`/wire/wiretest"`)
+	f("internal/server/kafkaapi/x.go", doc+`import "`+Module+`/internal/web/gateway"`,
+		"internal/server/kafkaapi/x.go imports internal/web/gateway of a higher directory (layers)")
+	f("internal/web/httpbackend/x.go", doc+`import "`+Module+`/internal/server/kafkaapi"`)
 
 	f("group/x.go", doc+"import \"os\"", "group/x.go:3 imports os (machine)")
 	f("group/x.go", doc+"import \"sync/atomic\"", "group/x.go:3 imports sync/atomic (machine)")
