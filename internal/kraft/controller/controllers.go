@@ -85,18 +85,6 @@ func unregisteredController(id model.NodeID) metadata.Record {
 	return metadata.Record{Message: m}
 }
 
-// UnfenceLegacySoleBroker unfences a cluster's only broker if its release sends no heartbeats when it is the only
-// broker: see [PredatesDedicatedControllers]. This is safe because no other broker could lead its partitions.
-func (r Rules) UnfenceLegacySoleBroker(image *metadata.Image) []metadata.Record {
-	all := image.Brokers()
-	if len(all) != 1 || !PredatesDedicatedControllers(all[0]) {
-		return nil
-	}
-	next := *all[0]
-	next.Fenced = false
-	return r.changeBrokers(image, &next)
-}
-
 // PredatesDedicatedControllers reports whether a broker runs a Barnabas release that is unaware of dedicated
 // controllers. Such a broker sends no heartbeats if it is the only broker. If it is the active controller, it would
 // enable inter-node TLS without giving dedicated controllers the cluster key.

@@ -3,6 +3,7 @@ package controller
 import (
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/barnabas-log/barnabas/internal/config"
@@ -110,4 +111,10 @@ func (r Rules) followClusterMinISR(image *metadata.Image, changes []metadata.Rec
 		return true
 	})
 	return records
+}
+
+// ClusterMinISR returns the cluster-wide min.insync.replicas, or 0 if there is none.
+func ClusterMinISR(image *metadata.Image) int {
+	n, _ := strconv.Atoi(image.Config(allBrokers)[minISR])
+	return n
 }

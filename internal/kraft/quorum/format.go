@@ -21,7 +21,7 @@ import (
 
 // Formatting, by kafka-storage format or barnabas format, leaves a cluster's bootstrap records in the data
 // directory: its feature levels and SCRAM users. Kafka 4.4 puts them into the snapshot at offset 0, next to the
-// initial voters. Earlier releases put them into a separate file.
+// initial voters. Earlier Kafka versions put them into a separate file.
 //
 // The bootstrap records are not replicated state. Each formatted node has its own copy, with its own salts, and
 // brokers have none. The first active controller appends its copy to the log, from which all nodes then get the same

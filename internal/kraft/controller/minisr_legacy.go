@@ -23,12 +23,6 @@ func MinISRMarker() metadata.Record {
 	return metadata.Record{Message: metadata.ConfigRecord(minISRMarkerResource, minISRMarkerKey, new("true"))}
 }
 
-// ClusterMinISR returns the cluster-wide min.insync.replicas, or 0 if there is none.
-func ClusterMinISR(image *metadata.Image) int {
-	n, _ := strconv.Atoi(image.Config(allBrokers)[minISR])
-	return n
-}
-
 // MinISRNeedsRepair reports whether a cluster-wide min.insync.replicas of 1 overrides a higher value in this node's
 // configuration, and no administrator is known to have set it.
 func (r Rules) MinISRNeedsRepair(image *metadata.Image) bool {
