@@ -1,0 +1,127 @@
+// Package jqfilter selects records by a jq expression that may come from any user of a node.
+//
+// gojq can be interrupted between two steps, but one step can take any time and memory, as in "x" * 1e9. This package
+// therefore rewrites an expression so that each such step first pays for its operands from a budget, and rejects the parts of
+// jq whose cost it cannot tell in advance. It does not know how records are read or decoded.
+package jqfilter
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/itchyny/gojq"
+
+	"github.com/barnabas-log/barnabas/cluster"
+)
+
+// maxExpressionBytes bounds the work of the compiler, and the depth of the interpreter's stacks.
+const maxExpressionBytes = 2048
+
+// recordTimeout covers the work that the budget does not see, such as gojq's error messages. The budget lasts well under a second.
+const recordTimeout = 10 * time.Second
+
+// ErrTooCostly means that a record has exhausted its budget.
+var ErrTooCostly = errors.New("the filter needs too much time or memory")
+
+// Filter is a compiled expression. It is not safe for concurrent use.
+type Filter struct {
+	// Failures counts the records for which the expression raised an error, such as a field of a string. They do not match.
+	Failures int64
+	// FirstFailure describes the first of them.
+	FirstFailure string
+
+	code   *gojq.Code
+	budget budget
+}
+
+// Compile checks an expression.
+func Compile(expression string) (*Filter, error) {
+	if len(expression) > maxExpressionBytes {
+		return nil, fmt.Errorf("it is longer than %d bytes", maxExpressionBytes)
+	}
+	query, err := gojq.Parse(expression)
+	if err != nil {
+		return nil, err
+	}
+	var r rewriter
+	metered := r.query(query)
+	if r.err != nil {
+		return nil, r.err
+	}
+	if query, err = gojq.Parse(metered); err != nil {
+		return nil, err
+	}
+	f := &Filter{budget: budget{costs: r.costs, exhausted: make(chan struct{})}}
+	close(f.budget.exhausted)
+	if f.code, err = gojq.Compile(query, gojq.WithFunction(payFunction, 2, 4, f.budget.pay)); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// Match reports whether the expression yields anything but false and null for a record. key and value are the decoded forms,
+// which the expression sees as JSON if they are JSON, and else as strings. The error is [ErrTooCostly] or that of ctx.
+func (f *Filter) Match(ctx context.Context, r *cluster.Record, key, value []byte) (bool, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, recordTimeout, ErrTooCostly)
+	defer cancel()
+	f.budget.Context, f.budget.left = ctx, recordBudget
+	for results := f.code.RunWithContext(&f.budget, f.input(r, key, value)); ; {
+		result, ok := results.Next()
+		if err := f.budget.Err(); err != nil {
+			return false, fmt.Errorf("%s: %w", position(r), err)
+		}
+		if err, failed := result.(error); failed {
+			if f.Failures++; f.Failures == 1 {
+				f.FirstFailure = fmt.Sprintf("%s: %.200v", position(r), err)
+			}
+			return false, nil
+		}
+		if !ok || result != nil && result != false {
+			return ok, nil
+		}
+	}
+}
+
+func position(r *cluster.Record) string {
+	return fmt.Sprintf("%s-%d at %d", r.Topic, r.Partition, r.Offset)
+}
+
+func (f *Filter) input(r *cluster.Record, key, value []byte) map[string]any {
+	headers := map[string]any{}
+	for _, h := range r.Headers {
+		if f.budget.spend(memberCost) {
+			headers[h.Key] = f.text(h.Value)
+		}
+	}
+	input := map[string]any{
+		"topic": r.Topic, "partition": int(r.Partition), "offset": float64(r.Offset),
+		"key": f.parse(key), "value": f.parse(value), "headers": headers,
+	}
+	if !r.Timestamp.IsZero() {
+		input["timestamp"] = float64(r.Timestamp.UnixMilli())
+	}
+	return input
+}
+
+func (f *Filter) text(data []byte) any {
+	if data == nil || !f.budget.spend(int64(len(data))) {
+		return nil
+	}
+	return string(data)
+}
+
+func (f *Filter) parse(data []byte) (value any) {
+	if !json.Valid(data) {
+		return f.text(data)
+	}
+	if f.budget.spend(parseCost(data)) {
+		d := json.NewDecoder(bytes.NewReader(data))
+		d.UseNumber()        // 64-bit ids keep all their digits.
+		_ = d.Decode(&value) // The text is valid.
+	}
+	return value
+}

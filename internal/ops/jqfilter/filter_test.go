@@ -1,0 +1,156 @@
+package jqfilter
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/itchyny/gojq"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+const letter = `{"id":9007199254740993,"to":"Klamm","price":123.45,"tags":["a","b"],"items":[{"n":1},{"n":5}],"inner":"{\"x\":1}"}`
+
+func sample() *cluster.Record {
+	return &cluster.Record{
+		Topic: "letters", Partition: 2, Offset: 7, Timestamp: time.UnixMilli(1000),
+		Headers: []record.Header{{Key: "trace-id", Value: []byte("42")}, {Key: "none"}},
+	}
+}
+
+var expressions = map[string]bool{
+	`.key == "olga" and .partition == 2 and .offset == 7 and .timestamp == 1000 and .topic == "letters"`: true,
+
+	`.headers."trace-id" == "42" and (.headers | has("none")) and .headers.none == null`: true,
+	`.value.id == 9007199254740993`:                                     true,
+	`.value.id == 9007199254740992`:                                     false,
+	`select(.value.price * 2 - 1 > 245)`:                                true,
+	`.value.items[].n > 4`:                                              true,
+	`.value.items | all(.n > 4)`:                                        false,
+	`.value.items | map(.n) | add == 6`:                                 true,
+	`.value.items[.partition - 1].n == 5`:                               true,
+	`.value.to | test("^kl"; "i") and .[1:3] == "la" and .[-1:] == "m"`: true,
+	`.value | contains({tags: ["b"]})`:                                  true,
+	`.value.to as $to | .key | IN("hans", $to)`:                         false,
+	`.value.inner | fromjson.x == 1`:                                    true,
+	`.. | strings | startswith("Kla")`:                                  true,
+	`.key.name? // (.key[]?, (.key | tonumber?))`:                       false,
+	`try .key.name catch true`:                                          true,
+	`if .value.absent then false elif .key then -.offset < 0 end`:       true,
+	`.value.tags | join("-") | split("-") | index("b") == 1`:            true,
+}
+
+func match(t *testing.T, expression, value string) (*Filter, bool, error) {
+	t.Helper()
+	f, err := Compile(expression)
+	if err != nil {
+		t.Fatalf("%s: %v", expression, err)
+	}
+	matches, err := f.Match(t.Context(), sample(), []byte("olga"), []byte(value))
+	return f, matches, err
+}
+
+func TestMatch(t *testing.T) {
+	for expression, want := range expressions {
+		if f, got, err := match(t, expression, letter); got != want || err != nil || f.Failures > 0 {
+			t.Errorf("%s: %v, %v %s", expression, got, err, f.FirstFailure)
+		}
+	}
+	f, got, err := match(t, ".value.to", "plain text")
+	if got || err != nil || f.Failures != 1 || !strings.HasPrefix(f.FirstFailure, "letters-2 at 7: expected an object") {
+		t.Errorf("a field of a string: %v, %v, %q", got, err, f.FirstFailure)
+	}
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	if _, err := f.Match(canceled, sample(), nil, nil); !errors.Is(err, context.Canceled) {
+		t.Errorf("after the context has ended: %v", err)
+	}
+	megabyte := "[" + strings.Repeat(letter+",", 1<<20/len(letter)) + `{"to":"K."}]`
+	if _, got, err := match(t, `.value | any(.to == "K.")`, megabyte); !got || err != nil {
+		t.Errorf("a large record: %v, %v", got, err)
+	}
+}
+
+func TestRejectsWhatItCannotBound(t *testing.T) {
+	for _, expression := range []string{
+		``, `.a ==`, `def f: f; f`, `[range(1e9)]`, `.[1e8] = 1`, `reduce .[] as $x (0; .)`, `env`, `$ENV`, `input`, `halt`, `test(.key)`,
+		`test("(abc){1000}")`, `test("(")`, `_pay(9; .)`, `map($_0)`, `"\(.)"`, `@json`, `{(.key): 1}`, `. as [$a] | $a`, `split("a"; "g")`,
+		`import "a" as a; .`, strings.Repeat(".a", maxExpressionBytes),
+	} {
+		if _, err := Compile(expression); err == nil {
+			t.Errorf("%.40s is accepted", expression)
+		}
+	}
+}
+
+// limitAllocations fails the test if work allocates far more than the budget. The total includes garbage.
+func limitAllocations(t *testing.T, expression string, work func()) {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	work()
+	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 4*recordBudget {
+		t.Errorf("%.60s allocates %d MiB", expression, (after.TotalAlloc-before.TotalAlloc)>>20)
+	}
+}
+
+func TestBudget(t *testing.T) {
+	const many = `("x" * 1e5 / "")`
+	for _, expression := range []string{
+		`"x" * 1e9`,
+		`try (1e9 * "x") catch true`,
+		".key" + strings.Repeat(" | . + .", 40),
+		"3" + strings.Repeat(" | . * .", 40),
+		".key" + strings.Repeat(" | [., .]", 60) + " | . == .",
+		".key" + strings.Repeat(" | tojson", 40),
+		"[1" + strings.Repeat(" | (., .)", 40) + "]",
+		"[1" + strings.Repeat(" | {a: (1, 2)}", 40) + "]",
+		`"1" * 1e6 | tonumber`,
+		`"x" * 1e6 | test("x{500}y")`,
+		`"x" * 1e5 | index("x" * 5e4 + "y")`,
+		`"[" + "{}," * 1e6 + "1]" | fromjson`,
+		many + ` | join("x" * 1e5)`,
+		many + ` | . - .`,
+		many + ` | .[.]`,
+		many + ` | contains(.)`,
+		many + ` | [.[] + "x" * 1e6]`,
+		many + ` as $all | add($all[] | $all)`,
+	} {
+		limitAllocations(t, expression, func() {
+			if _, _, err := match(t, expression, letter); !errors.Is(err, ErrTooCostly) {
+				t.Errorf("%.60s: %v", expression, err)
+			}
+		})
+	}
+	if _, _, err := match(t, "true", "["+strings.Repeat("{},", 1<<18)+"1]"); !errors.Is(err, ErrTooCostly) {
+		t.Errorf("a record with too many objects: %v", err)
+	}
+}
+
+// FuzzMatch checks that the rewritten expression stays in its budget, and agrees with the original.
+func FuzzMatch(f *testing.F) {
+	for expression := range expressions {
+		f.Add(expression, []byte(letter))
+	}
+	f.Fuzz(func(t *testing.T, expression string, value []byte) {
+		filter, err := Compile(expression)
+		if err != nil {
+			return
+		}
+		var got bool
+		limitAllocations(t, expression, func() { got, err = filter.Match(t.Context(), sample(), []byte("olga"), value) })
+		original, parseErr := gojq.Parse("any(" + expression + "\n; .)")
+		if err != nil || parseErr != nil || filter.Failures > 0 || strings.Contains(expression, "now") {
+			return
+		}
+		filter.budget.left = recordBudget
+		want, _ := original.Run(filter.input(sample(), []byte("olga"), value)).Next()
+		if want, ok := want.(bool); ok && got != want {
+			t.Errorf("got %v, but gojq says %v", got, want)
+		}
+	})
+}

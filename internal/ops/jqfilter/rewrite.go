@@ -1,0 +1,176 @@
+package jqfilter
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/itchyny/gojq"
+)
+
+// rewriter turns a syntax tree into the text of an equivalent expression that pays for its steps. It emits only what it
+// knows, so a new version of gojq cannot add anything that is free. Each of its results is a single term.
+type rewriter struct {
+	costs      []cost
+	regexpSize int64
+	err        error
+}
+
+func (r *rewriter) reject(what string) string {
+	r.err = fmt.Errorf("a filter cannot use %s", what)
+	return ""
+}
+
+// paid evaluates step for each combination of the operands' results, after paying for it. step calls them $_0, $_1 and $_2.
+func (r *rewriter) paid(c cost, step string, operands ...string) string {
+	r.costs = append(r.costs, c)
+	names := strings.Join([]string{"$_0", "$_1", "$_2"}[:len(operands)], ", ")
+	return fmt.Sprintf("(%s(%d; %s) as [%s] | %s)", payFunction, len(r.costs)-1, strings.Join(operands, "; "), names, step)
+}
+
+func (r *rewriter) variable(name string) string {
+	if strings.HasPrefix(name, "$_") || name == "$ENV" {
+		return r.reject("the variable " + name)
+	}
+	return name
+}
+
+func (r *rewriter) queries(all []*gojq.Query) (texts []string) {
+	for _, q := range all {
+		texts = append(texts, r.query(q))
+	}
+	return texts
+}
+
+func (r *rewriter) queryOr(q *gojq.Query, absent string) string {
+	if q == nil {
+		return absent
+	}
+	return r.query(q)
+}
+
+func (r *rewriter) query(q *gojq.Query) string {
+	switch {
+	case q.Meta != nil || len(q.Imports) > 0 || len(q.FuncDefs) > 0:
+		return r.reject("def or modules")
+	case q.Term != nil:
+		return r.term(q.Term)
+	case q.Left == nil:
+		return r.reject("an empty expression")
+	case len(q.Patterns) == 0:
+		return r.operator(q.Op, r.query(q.Left), r.query(q.Right))
+	case len(q.Patterns) > 1 || q.Patterns[0].Name == "":
+		return r.reject("destructuring")
+	}
+	return fmt.Sprintf("(%s as %s | %s)", r.query(q.Left), r.variable(q.Patterns[0].Name), r.query(q.Right))
+}
+
+func (r *rewriter) operator(op gojq.Operator, left, right string) string {
+	var c cost
+	switch op {
+	case gojq.OpPipe, gojq.OpComma, gojq.OpAlt, gojq.OpAnd, gojq.OpOr:
+		return fmt.Sprintf("(%s %s %s)", left, op, right)
+	case gojq.OpEq, gojq.OpNe, gojq.OpLt, gojq.OpLe, gojq.OpGt, gojq.OpGe, gojq.OpAdd, gojq.OpMod:
+		c = linear(1)
+	case gojq.OpSub:
+		c = pairwise
+	case gojq.OpMul:
+		c = productCost
+	case gojq.OpDiv:
+		c = perCharacter
+	default:
+		return r.reject(fmt.Sprintf("the assignment %s; to compare, write ==", op))
+	}
+	return r.paid(c, fmt.Sprintf("$_0 %s $_1", op), left, right)
+}
+
+func (r *rewriter) term(t *gojq.Term) string {
+	text, suffixes := ".", t.SuffixList
+	if t.Type == gojq.TermTypeIndex {
+		suffixes = append([]*gojq.Suffix{{Index: t.Index}}, suffixes...)
+	} else {
+		text = r.termWithoutSuffixes(t)
+	}
+	for i := 0; i < len(suffixes); i++ {
+		s, optional := suffixes[i], ""
+		if i+1 < len(suffixes) && suffixes[i+1].Optional { // A question mark covers only the suffix before it.
+			optional = "?"
+			i++
+		}
+		text = r.suffix(text, s, optional)
+	}
+	return text
+}
+
+func (r *rewriter) suffix(of string, s *gojq.Suffix, optional string) string {
+	switch x := s.Index; {
+	case s.Optional:
+		return "(try " + of + ")"
+	case s.Iter:
+		return r.paid(linear(1), "$_0[]"+optional, of)
+	case x.Name != "":
+		return "(" + of + " | ." + x.Name + optional + ")"
+	case x.Str != nil:
+		return r.paid(indexCost, "$_0[$_1]"+optional, of, r.text(x.Str))
+	case x.IsSlice:
+		return r.paid(indexCost, "$_0[$_1:$_2]"+optional, of, r.queryOr(x.Start, "null"), r.queryOr(x.End, "null"))
+	default:
+		return r.paid(indexCost, "$_0[$_1]"+optional, of, r.query(x.Start))
+	}
+}
+
+func (r *rewriter) termWithoutSuffixes(t *gojq.Term) string {
+	switch t.Type {
+	case gojq.TermTypeIdentity, gojq.TermTypeNull, gojq.TermTypeTrue, gojq.TermTypeFalse, gojq.TermTypeNumber:
+		return "(" + (&gojq.Term{Type: t.Type, Number: t.Number}).String() + ")"
+	case gojq.TermTypeRecurse: // It keeps a frame for each level.
+		return r.paid(linear(2), "$_0 | ..", ".")
+	case gojq.TermTypeFunc:
+		return r.function(t.Func)
+	case gojq.TermTypeObject:
+		return r.object(t.Object)
+	case gojq.TermTypeArray:
+		return "[" + r.queryOr(t.Array.Query, "") + "]"
+	case gojq.TermTypeUnary:
+		return r.paid(linear(1), t.Unary.Op.String()+"$_0", r.term(t.Unary.Term))
+	case gojq.TermTypeString:
+		return r.text(t.Str)
+	case gojq.TermTypeIf:
+		text := "(if " + r.query(t.If.Cond) + " then " + r.query(t.If.Then)
+		for _, branch := range t.If.Elif {
+			text += " elif " + r.query(branch.Cond) + " then " + r.query(branch.Then)
+		}
+		return text + " else " + r.queryOr(t.If.Else, ".") + " end)"
+	case gojq.TermTypeTry: // An error message may quote its input.
+		return "(try " + r.query(t.Try.Body) + " catch " + r.paid(linear(1), "$_0 | "+r.queryOr(t.Try.Catch, "empty"), ".") + ")"
+	case gojq.TermTypeQuery:
+		return r.query(t.Query)
+	}
+	return r.reject(fmt.Sprintf("%.40q", t))
+}
+
+func (r *rewriter) text(s *gojq.String) string {
+	if s.Queries != nil {
+		return r.reject("string interpolation; join strings with +")
+	}
+	quoted, _ := json.Marshal(s.Str) // A string can always be encoded.
+	return string(quoted)
+}
+
+func (r *rewriter) object(o *gojq.Object) string {
+	var members []string
+	for _, m := range o.KeyVals {
+		if m.KeyQuery != nil || strings.HasPrefix(m.Key, "$") {
+			return r.reject("a computed key")
+		}
+		member := m.Key
+		if m.KeyString != nil {
+			member = r.text(m.KeyString)
+		}
+		if m.Val != nil {
+			member += ": " + r.query(m.Val)
+		}
+		members = append(members, member)
+	}
+	return r.paid(func([]any) int64 { return objectCost + memberCost*int64(len(members)) }, "$_0", "{"+strings.Join(members, ", ")+"}")
+}
