@@ -85,20 +85,28 @@ func (s *Schema) readableScalar(value any) any {
 	switch {
 	case *logical == "uuid" && s.size == 16 && len(b) == 16:
 		return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
-	case *logical == "decimal" && (err == nil || !hasScale) && digits >= 0 && digits <= maxDecimalScale && len(b) <= maxDecimalBytes:
-		return formatDecimal(b, digits)
+	case *logical == "decimal" && (err == nil || !hasScale) && digits >= 0:
+		if decimal, ok := FormatDecimal(b, int64(digits)); ok {
+			return decimal
+		}
 	}
 	return value
 }
 
-// formatDecimal takes the unscaled value in two's complement.
-func formatDecimal(b []byte, scale int) json.Number {
+// FormatDecimal takes the unscaled value in two's complement. It returns false if that is empty, or the result too long.
+func FormatDecimal(b []byte, scale int64) (json.Number, bool) {
+	if len(b) == 0 || len(b) > maxDecimalBytes || scale < -maxDecimalScale || scale > maxDecimalScale {
+		return "", false
+	}
 	unscaled := new(big.Int).SetBytes(b)
 	if b[0] >= 0x80 {
 		unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))))
 	}
-	divisor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(scale)), nil)
-	return json.Number(new(big.Rat).SetFrac(unscaled, divisor).FloatString(scale))
+	power := new(big.Int).Exp(big.NewInt(10), big.NewInt(max(scale, -scale)), nil)
+	if scale < 0 {
+		return json.Number(unscaled.Mul(unscaled, power).String()), true
+	}
+	return json.Number(new(big.Rat).SetFrac(unscaled, power).FloatString(int(scale))), true
 }
 
 // formatTime returns "" unless kind is a type followed by a logical type for times, and n is in its range.

@@ -28,7 +28,7 @@ func (r *Registry) Display(ctx context.Context, p Payload) (text []byte, typeNam
 		toJSON, typeName = c.toReadableJSON, c.shape.TypeName()
 	case protobuf:
 		if kind, _, err := c.message(data); err == nil { // toJSON reports the error.
-			typeName = string(kind.FullName())
+			toJSON, typeName = c.toReadableJSON, string(kind.FullName())
 		}
 	}
 	if text, err = toJSON(data); err != nil {
