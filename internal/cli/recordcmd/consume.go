@@ -36,6 +36,7 @@ type consumeFlags struct {
 	level          isolation
 	encoding       encoding
 	timeField      timeFieldFilter
+	filter         expressionFilter
 }
 
 // NewConsume returns the consume command.
@@ -76,6 +77,9 @@ deliveryCount. A new share group starts at the end of the log, unless its settin
 
 With --isolation read_committed, it skips records of aborted transactions, and waits or stops at the oldest open transaction.
 
+--filter selects records by a jq expression over .key, .value, .headers, .topic, .partition, .offset and .timestamp. It sees decoded
+keys and values, with decimals as numbers and dates as strings. With --group, the records that it skips are committed too.
+
 With --time-field, it selects records by a timestamp inside their values, from the beginning unless a start position is given.
 --count prints only the number of matches. The encoding of each value is detected automatically for this, wherever the output
 goes.
@@ -101,6 +105,7 @@ JSON values are embedded as JSON.`,
   barnabas consume letters --from-beginning --isolation read_committed
   barnabas consume letters --from-beginning --json | jq .value
   barnabas consume letters --from-beginning --json --encoding auto | jq .value.created_at
+  barnabas consume letters --from-beginning --filter '.headers.from == "Klamm" and .value.pages > 3'
   barnabas consume letters --time-field created_at --start 2026-11-21 --end 2026-11-22 --count`,
 	}, f.run)
 	f.add(cmd, 0, "stop after this many records, 0 for no limit")
@@ -115,6 +120,7 @@ JSON values are embedded as JSON.`,
 	flags.StringVarP(&f.group, "group", "g", "", "read as a member of this consumer group")
 	cmdline.CompleteFlag(cmd, "group", f.CompleteGroups)
 	flags.BoolVarP(&f.follow, "follow", "f", false, "wait for new records at the end")
+	flags.Func("filter", "print only the records for which this jq `expression` is true", f.filter.set)
 	f.share.add(cmd)
 	f.timeField.add(flags)
 	flags.AddFlag(f.FlagSet.Lookup("json"))
@@ -205,6 +211,9 @@ func (f *consumeFlags) run(cmd *cobra.Command, args []string) error {
 	}
 	left := f.number
 	err = d.read(starts, ends, func(rec cluster.Record) error {
+		if matched, err := d.matches(rec); !matched {
+			return err
+		}
 		if matched, err := f.timeField.matches(rec); err != nil || !matched {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/consume"
 	"github.com/barnabas-log/barnabas/internal/cli/process"
 	"github.com/barnabas-log/barnabas/internal/cli/stream"
@@ -58,23 +59,19 @@ func (g *groupMember) read() error {
 			return fmt.Errorf("group %s: %w", phrase.Printable(g.group), err)
 		}
 		g.lookedUp, g.choose = nil, nil
-		if left > 0 && len(records) >= left {
-			records = records[:left]
-		}
-		for i := range records {
-			if err := g.show(records[i]); err != nil {
-				return err
-			}
+		records, shown, err := g.showMatches(records, left)
+		if err != nil {
+			return err
 		}
 		if g.writeErr = g.flush(); errors.Is(g.writeErr, errLimitReached) {
 			return nil
 		} else if g.writeErr != nil {
 			return g.writeErr
 		}
-		if left > 0 && len(records) == left {
+		if left > 0 && shown == left {
 			return g.reader.CommitRecords(g.ctx, records...)
 		}
-		left -= len(records)
+		left -= shown
 		if err := g.reader.Commit(g.ctx); err != nil && !errors.Is(err, consume.ErrNotAssigned) { // If the partitions were reassigned, their new owner reads the records again.
 			return err
 		}
@@ -91,6 +88,20 @@ func (g *groupMember) read() error {
 			return nil
 		}
 	}
+}
+
+// showMatches prints the records that pass --filter, up to limit if that is positive. It returns the records that it has examined.
+func (g *groupMember) showMatches(records []cluster.Record, limit int) (examined []cluster.Record, shown int, err error) {
+	for i, r := range records {
+		matches, err := g.matches(r)
+		if matches {
+			shown, err = shown+1, g.show(r)
+		}
+		if err != nil || matches && shown == limit {
+			return records[:i+1], shown, err
+		}
+	}
+	return records, shown, nil
 }
 
 // seekToStart finds the start offset of a partition without a committed offset.

@@ -53,6 +53,8 @@ func (f *consumeFlags) checkShare(cmd *cobra.Command) error {
 	case f.fromBeginning || f.offset != "" || f.from != "" || f.stored:
 		return usage.Errorf("--share excludes a start position, which is a setting of the group: before its first use, run %q; afterwards, use \"barnabas group reset-offsets\"",
 			groups.StartEarliestCommand(f.group))
+	case f.filter.expression != nil:
+		return usage.Errorf("--share excludes --filter, which would take records from the queue without printing them")
 	case f.exitAtEnd:
 		return usage.Errorf("--share excludes --exit-at-end, because other members may release records at any time: use --idle-timeout")
 	case cmd.Flags().Changed("isolation") || f.level != readUncommitted:

@@ -169,6 +169,7 @@ func (f *produceFlags) run(cmd *cobra.Command, topic string) (err error) {
 	if o.Partition >= int32(len(t.Partitions)) {
 		return fmt.Errorf("topic %s has no partition %d", topic, o.Partition)
 	}
+	schemas.warnIfOutOfReach(cmd.ErrOrStderr(), m, f.encoding)
 	w := stream.NewWriter(cmd.Context(), m, topic, o)
 	stop := showProgress(cmd.ErrOrStderr(), in, w)
 	err = writeLines(w, cmdline.Interruptible(cmd.Context(), in), encode.after(parse))

@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"sync"
 
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/lib/usage"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
 	"github.com/barnabas-log/barnabas/record"
@@ -31,10 +33,12 @@ type schemas struct {
 	flags *connect.Flags
 	// open returns the registry, or nil if there is none. Only its first call asks the broker.
 	open func() (*serde.Registry, error)
+	// readable decodes for people, with decimals and dates spelled out. The result cannot always be encoded again.
+	readable bool
 }
 
 func newSchemas(ctx context.Context, f *connect.Flags, m *cluster.Map) *schemas {
-	return &schemas{ctx, f, sync.OnceValues(func() (*serde.Registry, error) {
+	return &schemas{ctx: ctx, flags: f, open: sync.OnceValues(func() (*serde.Registry, error) {
 		if f.Registry == connect.NoRegistry {
 			return nil, nil
 		}
@@ -65,7 +69,12 @@ func (s *schemas) decode(r cluster.Record, isKey, strict bool) ([]byte, error) {
 	if registry == nil {
 		return nil, err
 	}
-	text, err := registry.DecodePayload(s.ctx, p)
+	var text []byte
+	if s.readable {
+		text, _, err = registry.Display(s.ctx, p)
+	} else {
+		text, err = registry.DecodePayload(s.ctx, p)
+	}
 	_, lacksSchema := errors.AsType[*serde.SchemaError](err)
 	isBuiltIn := s.flags.Registry == ""
 	switch {
@@ -137,6 +146,30 @@ func (s *schemas) checkWritable(e encoding) error {
 		return usage.Errorf("--encoding auto is for reading: want %s", strings.Join(encodings, ", "))
 	}
 	return nil
+}
+
+// warnIfOutOfReach warns if the cluster stores schemas that produce would have used, had the broker offered its registry. Lines
+// without a schema ID would break the consumers of a topic that has a subject.
+func (s *schemas) warnIfOutOfReach(w io.Writer, m *cluster.Map, e encoding) {
+	if e != noEncoding || s.flags.Registry != "" {
+		return
+	}
+	if registry, _ := s.open(); registry != nil {
+		return
+	}
+	ctx, cancel := s.flags.WithTimeout(s.ctx)
+	defer cancel()
+	// A request that names the topic would put a denial into the audit log for most users.
+	all, err := m.Metadata(ctx, nil, false)
+	if err != nil {
+		return
+	}
+	for _, t := range all.Topics {
+		if t.Name != nil && *t.Name == controller.SchemasTopic {
+			fmt.Fprintln(w, "barnabas: warning: cannot reach this cluster's schema registry, so lines are written without a schema; "+
+				"use --registry URL, or --registry none if the topic has no subject")
+		}
+	}
 }
 
 type recordEncoder struct{ key, value encoder }

@@ -104,6 +104,9 @@ func (d *session) choosePrinter(toTerminal bool) error {
 	if f.encoding.allowsSchemas() {
 		d.print = schemas.withKeys(d.print)
 	}
+	if err := f.filter.open(schemas, f.encoding); err != nil {
+		return err
+	}
 	if f.timeField.field != "" {
 		f.timeField.valueOf, err = schemas.newValueReader(cmp.Or(f.encoding, autoEncoding))
 	}
