@@ -30,6 +30,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/server/listener"
 	"github.com/barnabas-log/barnabas/internal/storage/objstore"
 	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/internal/web/console"
 	"github.com/barnabas-log/barnabas/internal/web/httpapi"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -73,6 +74,7 @@ type Broker struct {
 	remoteStore    objstore.Store  // Nil without remote.storage.url.
 	http           *httpapi.Server // Nil without an HTTP listener.
 	httpGateway    httpGateway
+	chartHistory   console.History
 	schemaRegistry schemaRegistry
 	discovery      atomic.Pointer[lifecycle.Discovery]
 	auth           *nodeauth.Auth

@@ -1,10 +1,13 @@
 package broker
 
 import (
+	"context"
 	"net"
 	"strconv"
 
+	"github.com/barnabas-log/barnabas/internal/schema/registry"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/security/oauth"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/internal/web/console"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
@@ -13,13 +16,33 @@ import (
 
 func (b *Broker) registerConsole(g *gateway.Gateway) *console.Console {
 	o := console.Options{
-		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic,
+		ReadOnly: b.config.HTTPAPI.ConsoleReadOnly, Node: b.NodeID(), Traffic: b.traffic, History: &b.chartHistory,
+		Events: b.recentEvents, Permits: b.api.Permits, TopicOfSubject: registry.TopicOf,
 		Registry: func(c *gateway.Caller) *serde.Registry { return serde.NewWithClient(c.HTTPClient()) },
 	}
 	if b.config.Dafka.Enable {
 		o.Dafka = b.dafkaStatus
 	}
+	if oidc := b.config.HTTPAPI.OIDC; oidc.IssuerURL != "" {
+		o.OIDC, o.LoginFailed = oauth.NewLogin(oidc), b.api.LogFailedAuthentication
+	}
 	return console.Register(g, o)
+}
+
+// recordHistory samples the console's charts. Traffic is always sampled, because it is cheap and another node may serve the console.
+func (b *Broker) recordHistory(ctx context.Context) {
+	history := &b.chartHistory
+	b.running.Go(func() { history.RecordTraffic(ctx, b.traffic) })
+	if b.ConsoleURL() != "" {
+		b.running.Go(func() { history.RecordLags(ctx, b.metricSources.Load().EachLag) })
+	}
+}
+
+func (b *Broker) recentEvents() (events []console.Event) {
+	for _, e := range b.loggers.Recent() {
+		events = append(events, console.Event(e))
+	}
+	return events
 }
 
 // ConsoleURL returns where a browser on this machine finds the console, or "" if the node does not serve it.

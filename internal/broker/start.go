@@ -331,6 +331,7 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
 		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups, Partitions: &b.events.Counters,
 	})
+	b.recordHistory(ctx)
 	var steps []watchdog.Step
 	for _, s := range append(r.Probes(), replicas.LoopProbe("metadata log", b.quorum.Beat()), replicas.LoopProbe("metadata images", b.quorum.PublishBeat())) {
 		steps = append(steps, watchdog.Step{Name: s.Name, Disk: s.Disk, Pass: s.Run})

@@ -3,27 +3,66 @@ package config
 // httpRows declares the broker settings for the HTTP API and the console.
 func httpRows() []row {
 	return []row{
-		{"http.api.consumer.idle.timeout.ms", Int, "300000", atLeast(1), readOnly | ours, works,
-			"Time without a request after which a REST consumer instance is deleted."},
-		{"http.api.dialect", String, "barnabas", oneOf("barnabas", "confluent"), readOnly | ours, works,
-			"With confluent, the REST proxy converts JSON as Confluent's does. A change can move JSON keys to other partitions."},
-		{"http.api.enable", String, "auto", oneOf("auto", "true", "false"), readOnly | ours, works,
-			"Serves the REST proxy, the schema registry and the console on http.listen. With auto, only if that is a loopback address."},
-		{"http.api.hosts", List, "", nil, readOnly | ours, works,
-			"Host names under which the HTTP API serves unauthenticated requests, besides IP addresses, localhost and the node's own names; * is any. This prevents DNS rebinding."},
-		{"http.api.max.body.bytes", Int, "33554432", atLeast(1024), readOnly | ours, works,
-			"Maximum size of a request body of the HTTP API."},
-		{"http.api.max.consumers", Int, "256", atLeast(1), readOnly | ours, works,
-			"Maximum number of REST consumer instances, event streams and partition reads on a node. Each buffers up to 4 MiB."},
-		{"http.console.read.only", Boolean, "false", nil, readOnly | ours, works,
-			"Makes this node's console reject all changes. It does not restrict the REST proxy, the schema registry or Kafka clients."},
-		{"http.listen", String, "127.0.0.1:9644", addressOrOff, readOnly | ours, works,
-			"Address of the HTTP listener, which serves metrics, health probes and the HTTP API; empty turns it off."},
-		{"http.login", Password, null, httpLogin, readOnly | ours, works,
-			"NAME:PASSWORD for basic authentication on all HTTP endpoints except /live and /ready."},
-		{"http.pprof", Boolean, "false", nil, readOnly | ours, works,
-			"Serves Go's profiles under /debug/pprof/ at http.listen."},
-		{"http.tls", Boolean, "false", nil, readOnly | ours, works,
-			"Serves the HTTP endpoints over TLS, with the certificate of ssl.keystore.location or listener.name.http.ssl.keystore.location."},
+		{
+			"http.api.consumer.idle.timeout.ms", Int, "300000", atLeast(1), readOnly | ours, works,
+			"Time without a request after which a REST consumer instance is deleted.",
+		},
+		{
+			"http.api.dialect", String, "barnabas", oneOf("barnabas", "confluent"), readOnly | ours, works,
+			"With confluent, the REST proxy converts JSON as Confluent's does. A change can move JSON keys to other partitions.",
+		},
+		{
+			"http.api.enable", String, "auto", oneOf("auto", "true", "false"), readOnly | ours, works,
+			"Serves the REST proxy, the schema registry and the console on http.listen. With auto, only if that is a loopback address.",
+		},
+		{
+			"http.api.hosts", List, "", nil, readOnly | ours, works,
+			"Host names under which the HTTP API serves unauthenticated requests, besides IP addresses, localhost and the node's own names; * is any. This prevents DNS rebinding.",
+		},
+		{
+			"http.api.max.body.bytes", Int, "33554432", atLeast(1024), readOnly | ours, works,
+			"Maximum size of a request body of the HTTP API.",
+		},
+		{
+			"http.api.max.consumers", Int, "256", atLeast(1), readOnly | ours, works,
+			"Maximum number of REST consumer instances, event streams and partition reads on a node. Each buffers up to 4 MiB.",
+		},
+		{
+			"http.console.oidc.client.id", String, "", nil, readOnly | ours, works,
+			"The console's client id at the OpenID Connect issuer.",
+		},
+		{
+			"http.console.oidc.client.secret", Password, null, nil, readOnly | ours, works,
+			"The console's client secret. A public client has none.",
+		},
+		{
+			"http.console.oidc.issuer.url", String, "", nil, readOnly | ours, works,
+			"Lets users log in to the console through this OpenID Connect issuer.",
+		},
+		{
+			"http.console.oidc.user.claim", String, "sub", nil, readOnly | ours, works,
+			"The claim of the ID token that becomes the Kafka principal. Users must not be able to choose its value.",
+		},
+		{
+			"http.console.read.only", Boolean, "false", nil, readOnly | ours, works,
+			"Makes this node's console reject all changes. It does not restrict the REST proxy, the schema registry or Kafka clients.",
+		},
+		{
+			"http.listen", String, "127.0.0.1:9644", addressOrOff, readOnly | ours, works,
+			"Address of the HTTP listener, which serves metrics, health probes and the HTTP API; empty turns it off.",
+		},
+		{
+			"http.login", Password, null, httpLogin, readOnly | ours, works,
+			"NAME:PASSWORD for basic authentication on the HTTP endpoints except /live and /ready. " +
+				"If Kafka clients must authenticate, the HTTP API and the console take their credentials instead.",
+		},
+		{
+			"http.pprof", Boolean, "false", nil, readOnly | ours, works,
+			"Serves Go's profiles under /debug/pprof/ at http.listen.",
+		},
+		{
+			"http.tls", Boolean, "false", nil, readOnly | ours, works,
+			"Serves the HTTP endpoints over TLS, with the certificate of ssl.keystore.location or listener.name.http.ssl.keystore.location.",
+		},
 	}
 }

@@ -2,6 +2,8 @@ package config
 
 import (
 	"net"
+	"net/url"
+	"slices"
 	"time"
 )
 
@@ -16,6 +18,35 @@ type HTTPAPI struct {
 	MaxConsumers        int           // http.api.max.consumers
 	ConsumerIdleTimeout time.Duration // http.api.consumer.idle.timeout.ms
 	ConsoleReadOnly     bool          // http.console.read.only
+	OIDC                OIDC
+}
+
+// OIDC holds the settings http.console.oidc.*. The login is off if IssuerURL is empty.
+type OIDC struct{ IssuerURL, ClientID, ClientSecret, UserClaim string }
+
+// fillOIDC must run after the listeners are set.
+func (b *Broker) fillOIDC() error {
+	const prefix = "http.console.oidc."
+	text := func(name string) string {
+		v, _ := b.value(prefix + name)
+		return v.text
+	}
+	o := OIDC{text("issuer.url"), text("client.id"), text("client.secret"), text("user.claim")}
+	authenticates := func(l Listener) bool {
+		return !slices.Contains(b.Cluster.Controllers, l.Name) && b.AuthenticatesClients(l)
+	}
+	switch issuer, err := url.Parse(o.IssuerURL); {
+	case o.IssuerURL == "" && o.ClientID == "" && o.ClientSecret == "":
+		return nil
+	case err != nil || issuer.Host == "" || issuer.Scheme != "https" && (issuer.Scheme != "http" || !isLoopback(issuer.Hostname())):
+		return invalid(prefix+"issuer.url", o.IssuerURL, "want an https URL, or an http URL on loopback")
+	case o.ClientID == "" || o.UserClaim == "":
+		return &InvalidError{prefix + "issuer.url requires " + prefix + "client.id and " + prefix + "user.claim"}
+	case !b.Cluster.ControllerOnly && !slices.ContainsFunc(b.Listeners, authenticates):
+		return &InvalidError{prefix + "issuer.url requires a listener with SASL or client certificates, or else the console needs no login"}
+	}
+	b.HTTPAPI.OIDC = o
+	return nil
 }
 
 // fillHTTPAPI must run after HTTPListen is set. The API is off by default on a non-loopback address, because an HTTP

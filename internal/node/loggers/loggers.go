@@ -62,7 +62,8 @@ func componentNames() []string {
 // Registry gives each component a logger whose level can change at runtime. A component without its own level
 // inherits the root level.
 type Registry struct {
-	base slog.Handler
+	base   slog.Handler
+	recent recentEvents
 
 	mu         sync.Mutex
 	root       slog.Level
@@ -96,7 +97,8 @@ func New(base slog.Handler, levels string) (*Registry, error) {
 func (l *Registry) Logger(name string) *slog.Logger {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slog.New(&levelHandler{l.base.WithAttrs([]slog.Attr{slog.String("room", name)}), &l.components[name].level})
+	named := l.base.WithAttrs([]slog.Attr{slog.String("room", name)})
+	return slog.New(&levelHandler{&recordingHandler{Handler: named, recent: &l.recent}, &l.components[name].level})
 }
 
 // RootLogger returns a logger for use before a broker runs. It has the root level of levels (log.level) and no

@@ -39,17 +39,36 @@ type position struct {
 	offset  model.Offset
 }
 
-func (c *scrape) collectGroups(s sink) {
+func (c *scrape) listGroups() map[int32]*wire.ListGroupsResponse {
 	requests := map[int32]wire.Request{}
 	for _, shard := range c.Coordinators.Groups.Shards() {
 		requests[shard] = wire.NewListGroupsRequest()
 	}
-	lists := queryGroupShards[*wire.ListGroupsResponse](c, requests)
-	collectGroupStates(s, lists)
+	return queryGroupShards[*wire.ListGroupsResponse](c, requests)
+}
+
+// sortedLags returns the largest lag first.
+func (c *scrape) sortedLags(lists map[int32]*wire.ListGroupsResponse) []lag {
 	lags := c.lags(lists)
 	slices.SortFunc(lags, func(a, b lag) int {
 		return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.group, b.group), cmp.Compare(a.topic, b.topic))
 	})
+	return lags
+}
+
+// EachLag visits the values of the metric group_lag_records.
+func (s *Sources) EachLag(visit func(group, topic string, records int64)) {
+	c := &scrape{Sources: s, now: time.Now}
+	lags := c.sortedLags(c.listGroups())
+	for _, l := range lags[:min(len(lags), MaxLagSeries)] {
+		visit(l.group, l.topic, l.records)
+	}
+}
+
+func (c *scrape) collectGroups(s sink) {
+	lists := c.listGroups()
+	collectGroupStates(s, lists)
+	lags := c.sortedLags(lists)
 	shown := lags[:min(len(lags), MaxLagSeries)]
 	probes := map[lagProbe]bool{}
 	for _, l := range shown {

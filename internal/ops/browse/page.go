@@ -18,8 +18,8 @@ type Query[T any] struct {
 	Limit       int
 	// Budget is the time after which a page is returned even if it is not full. At least one round is read.
 	Budget time.Duration
-	// Match selects records; nil selects all.
-	Match func(*cluster.Record) bool
+	// Match selects records; nil selects all. Its error ends the read.
+	Match func(*cluster.Record) (bool, error)
 	// Convert must copy any bytes that it keeps. It should keep little, because it is called for more records than end
 	// up on the page.
 	Convert func(*cluster.Record) T
@@ -116,8 +116,7 @@ func (c *cursor[T]) rest(newestFirst bool) Range {
 func (r *reader[T]) readRound(ctx context.Context) error {
 	windows, partitionBytes := r.nextWindows()
 	err := r.scan(ctx, windows, partitionBytes, func(record *cluster.Record) error {
-		r.visit(r.byIndex[record.Partition], record)
-		return nil
+		return r.visit(r.byIndex[record.Partition], record)
 	})
 	for _, w := range windows {
 		r.finishWindow(r.byIndex[w.Partition], w)
@@ -144,23 +143,26 @@ func (r *reader[T]) nextWindows() (windows []Range, partitionBytes int) {
 	return windows, int(min(max(largest*recordBytes, minFetchBytes), maxFetchBytes))
 }
 
-func (r *reader[T]) visit(c *cursor[T], record *cluster.Record) {
+func (r *reader[T]) visit(c *cursor[T], record *cluster.Record) error {
 	if !r.NewestFirst && len(c.matches) == r.Limit {
 		c.overflowed = true
-		return
+		return nil
 	}
 	r.page.Scanned++
 	r.page.ScannedBytes += int64(len(record.Key) + len(record.Value))
 	if !r.NewestFirst || c.frontier.IsZero() {
 		c.frontier = record.Timestamp
 	}
-	if r.Match != nil && !r.Match(record) {
-		return
+	if r.Match != nil {
+		if matches, err := r.Match(record); !matches {
+			return err
+		}
 	}
 	if len(c.matches) == r.Limit {
 		c.matches, c.overflowed = c.matches[1:], true
 	}
 	c.matches = append(c.matches, match[T]{record.Offset, record.Timestamp, r.Convert(record)})
+	return nil
 }
 
 // finishWindow removes a window from the unread range, except for the part whose matches were dropped.

@@ -1,5 +1,5 @@
-// Package oauth validates OAUTHBEARER tokens against the issuer's keys (KIP-768) and obtains this node's own token.
-// It knows nothing of connections or authorization.
+// Package oauth validates OAUTHBEARER tokens against the issuer's keys (KIP-768), obtains this node's own token, and
+// logs browsers in with OpenID Connect. It knows nothing of connections or authorization.
 package oauth
 
 import (

@@ -66,6 +66,18 @@ func DelegatedAddress(b *metadata.Broker, listenerName string) Address {
 	return Address{fmt.Sprint("node-", b.ID), 0}
 }
 
+// Permits is like Authorize, but audits nothing. An empty topic name stands for any topic.
+func (a *API) Permits(client acl.Client, o acl.Operation, t acl.ResourceType, name string) bool {
+	switch authorizer := a.authorizer(); {
+	case authorizer == nil:
+		return true
+	case t == acl.Topic && name == "":
+		return authorizer.AuthorizeAny(client, o, t)
+	default:
+		return authorizer.Authorize(client, o, t, name).Allowed
+	}
+}
+
 // Authorize evaluates and audits the ACLs for an HTTP request that does not translate to Kafka requests.
 func (a *API) Authorize(user string, host netip.Addr, o acl.Operation, t acl.ResourceType, name string) bool {
 	s := &session{API: a, delegated: true}

@@ -36,7 +36,7 @@ func TestBrowseMergesPartitionsByTime(t *testing.T) {
 		for _, budget := range []time.Duration{time.Hour, 0} {
 			q := browse.Query[int]{
 				Source: browse.Source{Cluster: c.kafka.Cluster(), Topic: "letters"}, Ranges: ranges, NewestFirst: newestFirst, Limit: 6, Budget: budget,
-				Match:   func(x *cluster.Record) bool { return slices.Contains(want, int(x.Value[0])) },
+				Match:   func(x *cluster.Record) (bool, error) { return slices.Contains(want, int(x.Value[0])), nil },
 				Convert: func(x *cluster.Record) int { return int(x.Value[0]) },
 			}
 			var got []int
@@ -60,7 +60,7 @@ func TestBrowseMergesPartitionsByTime(t *testing.T) {
 	defer leave()
 	_, err := browse.Read(ctx, browse.Query[int]{
 		Source: browse.Source{Cluster: c.kafka.Cluster(), Topic: "letters"}, Ranges: ranges, Limit: 6, Budget: time.Hour,
-		Match: func(*cluster.Record) bool { leave(); return false },
+		Match: func(*cluster.Record) (bool, error) { leave(); return false, nil },
 	})
 	if !errors.Is(err, context.Canceled) {
 		t.Errorf("a search goes on after its context has ended: %v", err)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"html"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -141,4 +142,34 @@ func TestConsoleDeletesRecords(t *testing.T) {
 	trim(3, "before", "2", "confirm", "letters").expect(t, 400, "letters-1 ends at offset 1")
 	trim(2, "partition", "0", "before", "1", "confirm", "letters").expectDone(t)
 	trim(0, "confirm", "letters").expectDone(t)
+}
+
+func TestConsoleFiltersReadableProtobuf(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1)
+	n := c.nodes[0]
+	c.createConsoleTopic("letters", 1, 1, cluster.Record{Key: []byte{1, 2}, Value: []byte("plain")})
+	n.submit("", "/schemas", "subject", "letters-value", "type", "PROTOBUF", "schema", `syntax = "proto3";
+		import "confluent/type/decimal.proto"; import "google/type/date.proto"; import "google/type/timeofday.proto";
+		message Letter { repeated confluent.type.Decimal fees = 1; map<string, google.type.Date> days = 2; google.type.TimeOfDay at = 3; }`,
+	).expectDone(t)
+	for _, value := range []string{
+		`{"fees":[{"value":"MDk=","scale":2},{"value":"/w==","scale":-2}],"days":{"a":{"year":1922,"month":1,"day":27}},"at":{"seconds":10}}`,
+		`{"fees":[{"value":"AQ=="},{"value":"AQ==","scale":2000000000}]}`,
+	} {
+		n.submit("", "/topics/letters/produce", "value-format", "schema", "value", value).expectDone(t)
+	}
+	filtered := func(path, filter string) response {
+		return n.page("", "/topics/letters"+path+"&filter="+url.QueryEscape(filter))
+	}
+	r := filtered("?from=oldest", ".value.fees[0] > 100").expect(t, 200, "Skipped 1 record on which").expect(t, 200, "complete after 3 records")
+	r.expect(t, 200, html.EscapeString(`{"fees":[123.45,-100],"days":{"a":"1922-01-27"},"at":"00:00:10"}`))
+	exported := filtered("/export?format=jsonl", ".value.fees[0] > 100").expect(t, 200, "MDk=")
+	if strings.Count(r.body, `<tr class="record">`) != 1 || strings.Contains(exported.body, "\n") {
+		t.Errorf("more than one record matches: %s\n%s", r.body, exported.body)
+	}
+	filtered("/export?keys=hex", `.key == "0102"`).expect(t, 200, "plain")
+	filtered("/export?keys=integer", `.key == 258`).expect(t, 200, "plain")
+	filtered("?from=oldest", ".value ==").expect(t, 400, "invalid filter")
+	filtered("?from=oldest", ".topic * 1e9").expect(t, 400, "too much time or memory")
 }

@@ -2,13 +2,8 @@ package console
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
-	"math"
-	"net/http"
 	"slices"
 	"time"
 
@@ -16,7 +11,6 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/histogram"
 	"github.com/barnabas-log/barnabas/internal/ops/groups"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
-	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/model"
 )
 
@@ -41,8 +35,7 @@ func (t *Traffic) SetProduceLatency(c histogram.Counts) {
 	t.LatencyCounts = append(t.LatencyCounts, c.Total())
 }
 
-// sample is one point of a page's charts. The browser keeps the history and computes the rates, so the console stores
-// nothing and costs nothing while no page is open.
+// sample is one point of a page's charts. The browser computes the rates.
 type sample struct {
 	Time int64 `json:"time"` // In Unix milliseconds.
 	// Scope identifies the set of nodes or partitions that Values sums over. The browser computes no rate between
@@ -55,38 +48,28 @@ type sample struct {
 
 func (r *request) sendSample(s sample) error {
 	s.Time = time.Now().UnixMilli()
-	gateway.WriteJSON(r.w, http.StatusOK, "application/json", s)
-	return nil
+	return r.sendJSON(s)
 }
 
 func (r *request) requireTraffic() error {
-	if r.opts.Traffic == nil {
-		return gateway.Errorf(404, "only the console of a Barnabas node has traffic counters")
-	}
-	return r.requireOnCluster(acl.Describe)
+	return cmp.Or(r.requireNode(), r.requireOnCluster(acl.Describe))
 }
 
-// sampleNodeTraffic sends the counters of the node named in the query string, or of this node by default.
 func (r *request) sampleNodeTraffic() error {
-	node, err := r.number("node", int64(r.opts.Node), math.MaxInt32)
-	if err = cmp.Or(r.requireTraffic(), err); err != nil {
+	if err := r.requireTraffic(); err != nil {
 		return err
 	}
-	if model.NodeID(node) != r.opts.Node {
-		return r.caller.Forward(r.w, r.http.WithContext(r.ctx), nil, model.NodeID(node))
-	}
-	gateway.WriteJSON(r.w, http.StatusOK, "application/json", r.opts.Traffic())
-	return nil
+	return r.sendFromNode(func() any { return r.opts.Traffic() })
 }
 
 func (r *request) sampleClusterTraffic() error {
 	if err := r.requireTraffic(); err != nil {
 		return err
 	}
-	client := r.caller.HTTPClient()
-	byNode := askEachNode(r, "The traffic", func(ctx context.Context, id model.NodeID) (Traffic, error) {
-		return fetchTraffic(ctx, client, id)
-	})
+	return r.sendSample(sumTraffic(fetchFromEachNode[Traffic](r, "The traffic", "/console/traffic/node")))
+}
+
+func sumTraffic(byNode map[model.NodeID]Traffic) sample {
 	var empty Traffic
 	empty.SetProduceLatency(histogram.Counts{})
 	s := sample{
@@ -103,25 +86,7 @@ func (r *request) sampleClusterTraffic() error {
 			}
 		}
 	}
-	return r.sendSample(s)
-}
-
-// fetchTraffic calls sampleNodeTraffic through the gateway, which forwards it to the node.
-func fetchTraffic(ctx context.Context, client *http.Client, id model.NodeID) (t Traffic, err error) {
-	q, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprint("http://localhost/console/traffic/node?node=", id), nil)
-	if err != nil {
-		return t, err
-	}
-	response, err := client.Do(q)
-	if err != nil {
-		return t, err
-	}
-	defer response.Body.Close()
-	if response.StatusCode != http.StatusOK {
-		return t, errors.New(response.Status)
-	}
-	err = json.NewDecoder(response.Body).Decode(&t)
-	return t, err
+	return s
 }
 
 // sampleEndOffsets sends the sum of all log end offsets. Its rate of change is the only measure of traffic that the

@@ -13,6 +13,8 @@ import (
 
 	"github.com/barnabas-log/barnabas/internal/dafka/rfc46"
 	"github.com/barnabas-log/barnabas/internal/schema/serde"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/security/oauth"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/model"
 )
@@ -26,6 +28,16 @@ type Options struct {
 	// Traffic returns the counters of Node, which hosts the console. It is nil outside a broker.
 	Traffic func() Traffic
 	Node    model.NodeID
+	// History and Events are those of Node, and are set if Traffic is. Events returns the oldest first.
+	History *History
+	Events  func() []Event
+	// Permits evaluates the ACLs without auditing. An empty topic name stands for any topic. If it is nil, the console asks the cluster.
+	Permits func(acl.Client, acl.Operation, acl.ResourceType, string) bool
+	// TopicOfSubject returns the topic whose ACLs apply to a subject. It is nil for an external registry.
+	TopicOfSubject func(string) string
+	// OIDC, if not nil, offers a login through an identity provider. LoginFailed logs its failures.
+	OIDC        *oauth.Login
+	LoginFailed func(error)
 	// Dafka describes the Dafka bridge of Node. It is nil if there is no bridge.
 	Dafka func() Dafka
 }
@@ -44,6 +56,8 @@ type Console struct {
 	assets  *assets
 	jobs    jobRunner
 	plans   planStore
+	// filtering has an element for each record that a jq filter is examining.
+	filtering chan struct{}
 	// stopping is canceled by Stop, which ends the running requests.
 	stopping context.Context
 	stop     context.CancelFunc
@@ -51,7 +65,7 @@ type Console struct {
 
 // Register adds the console's routes to a gateway.
 func Register(g *gateway.Gateway, o Options) *Console {
-	c := &Console{opts: o, gateway: g, assets: newAssets()}
+	c := &Console{opts: o, gateway: g, assets: newAssets(), filtering: make(chan struct{}, maxFiltering)}
 	c.stopping, c.stop = context.WithCancel(context.Background())
 	for _, pattern := range []string{"GET /{$}", "GET /console/{$}"} {
 		g.HandlePublic(pattern, serveRoot)
@@ -60,6 +74,10 @@ func Register(g *gateway.Gateway, o Options) *Console {
 	g.HandlePublic("GET /console/login", c.showLogin)
 	g.HandlePublic("POST /console/login", c.login)
 	g.HandlePublic("POST /console/logout", c.logout)
+	if o.OIDC != nil {
+		g.HandlePublic("GET /console/login/oidc", c.beginOIDC)
+		g.HandlePublic("GET "+oidcCallbackPath, c.finishOIDC)
+	}
 	for pattern, serve := range routes() {
 		g.HandlePage(pattern, c.handler(serve), c.showError)
 	}
@@ -92,6 +110,11 @@ func routes() map[string]func(*request) error {
 		"GET /console/traffic":      (*request).sampleClusterTraffic,
 		"GET /console/traffic/node": (*request).sampleNodeTraffic,
 		"GET /console/offsets":      (*request).sampleEndOffsets,
+
+		"GET /console/traffic/history":        (*request).sendTrafficHistory,
+		"GET /console/traffic/history/node":   (*request).sendNodeTrafficHistory,
+		"GET /console/group/lag/history":      (*request).sendLagHistory,
+		"GET /console/group/lag/history/node": (*request).sendNodeLagHistory,
 
 		"GET /console/topics":                     (*request).showTopics,
 		"GET /console/new-topic":                  (*request).showNewTopic,
@@ -128,6 +151,8 @@ func routes() map[string]func(*request) error {
 		"GET /console/cluster":                       (*request).showCluster,
 		"GET /console/cluster/chains":                (*request).showChains,
 		"GET /console/cluster/dafka":                 (*request).showDafka,
+		"GET /console/cluster/events":                (*request).showEvents,
+		"GET /console/cluster/events/node":           (*request).sendNodeEvents,
 		"GET /console/cluster/nodes/{node}":          (*request).showNode,
 		"GET /console/cluster/nodes/{node}/drain":    (*request).showDrainPlan,
 		"POST /console/cluster/nodes/{node}/drain":   (*request).startDrain,

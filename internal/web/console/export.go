@@ -41,8 +41,8 @@ func (r *request) exportRecords() error {
 		download.contentType, write = "text/csv; charset=utf-8", csvWriter(out)
 	}
 	err = q.Scan(ctx, ranges, func(x *cluster.Record) error {
-		if q.match != nil && !q.match(x) {
-			return nil
+		if matches, err := r.matches(ctx, q, x); !matches {
+			return err
 		}
 		return write(exportOf(q.decoder, x))
 	})

@@ -72,6 +72,7 @@ type overviewPage struct {
 	Sentence, Tone string
 	// HasTraffic selects the charts based on the brokers' counters instead of the chart based on log end offsets.
 	HasTraffic bool
+	Events     []eventRow
 }
 
 func (r *request) showOverview() error {
@@ -81,6 +82,9 @@ func (r *request) showOverview() error {
 	}
 	page := overviewPage{clusterStatus: s, HasTraffic: s.IsComplete && r.opts.Traffic != nil && r.mayOnCluster(acl.Describe)}
 	page.Sentence, page.Tone = s.sentence()
+	if r.hasEvents() {
+		page.Events = r.events(overviewEvents)
+	}
 	return r.show("overview", "Overview", page)
 }
 

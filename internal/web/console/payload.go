@@ -28,6 +28,14 @@ type payload struct {
 
 func rawPayload(b []byte) payload { return payload{bytes: b, size: len(b)} }
 
+// filterInput returns the form that a jq filter sees.
+func (p payload) filterInput() []byte {
+	if p.asHex && p.bytes != nil {
+		return fmt.Appendf(nil, `"%x"`, p.bytes)
+	}
+	return p.bytes
+}
+
 // payloadText is a payload prepared for display.
 type payloadText struct {
 	// Kind is null, empty, text, JSON, binary, or what the payload was decoded as.

@@ -100,7 +100,7 @@ func (r *request) showRebalancePlan() error {
 		return err
 	}
 	page := rebalancePage{RebalancePlan: plan, Rows: paginate(r, plan.Moves)}
-	if !r.opts.ReadOnly && !plan.IsBalanced() {
+	if !r.opts.ReadOnly && !plan.IsBalanced() && r.permits(acl.Alter, acl.Cluster, acl.ClusterName) {
 		page.ID = r.plans.add(plan)
 	}
 	return r.show("rebalance", "Rebalance", page)

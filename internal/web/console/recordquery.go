@@ -2,6 +2,8 @@ package console
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -11,7 +13,9 @@ import (
 	"github.com/barnabas-log/barnabas/admin"
 	"github.com/barnabas-log/barnabas/cluster"
 	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 	"github.com/barnabas-log/barnabas/internal/ops/browse"
+	"github.com/barnabas-log/barnabas/internal/ops/jqfilter"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
 )
@@ -26,8 +30,9 @@ type recordQuery struct {
 	decoder *decoder
 	// undecoded is set if a record did not match, but might have with a schema that could not be looked up.
 	undecoded bool
-	// match is nil if there is no search text.
-	match func(*cluster.Record) bool
+	// search is nil if there is no search text, and filter if there is no jq expression.
+	search func(*cluster.Record) bool
+	filter *jqfilter.Filter
 }
 
 func (r *request) recordQuery() (*recordQuery, error) {
@@ -51,9 +56,46 @@ func (r *request) recordQuery() (*recordQuery, error) {
 		q.Isolation = consume.ReadCommitted
 	}
 	if text := r.form.Get("q"); text != "" {
-		q.match = q.matcher(browse.NewSearch(text), in)
+		q.search = q.matcher(browse.NewSearch(text), in)
+	}
+	if text := r.field("filter"); text != "" {
+		var err error
+		if q.filter, err = jqfilter.Compile(text); err != nil {
+			return nil, badInput("invalid filter: %v", err)
+		}
 	}
 	return q, nil
+}
+
+// maxFiltering is how many records jq filters examine at once. It bounds their memory and CPU for any number of requests.
+const maxFiltering = 2
+
+// matches reports whether a record passes both the search and the filter.
+func (r *request) matches(ctx context.Context, q *recordQuery, x *cluster.Record) (bool, error) {
+	if found := q.search == nil || q.search(x); !found || q.filter == nil {
+		return found, nil
+	}
+	key, value := q.decoder.keys.display(x), q.decoder.values.display(x)
+	select {
+	case r.filtering <- struct{}{}:
+		defer func() { <-r.filtering }()
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+	matches, err := q.filter.Match(ctx, x, key.filterInput(), value.filterInput())
+	if errors.Is(err, jqfilter.ErrTooCostly) {
+		return false, badInput("%v", err)
+	}
+	q.undecoded = q.undecoded || !matches && (key.mayHaveSchema || value.mayHaveSchema)
+	return matches, err
+}
+
+// filterFailure describes the records on which the filter has raised an error, if there are any.
+func (q *recordQuery) filterFailure() string {
+	if q.filter == nil || q.filter.Failures == 0 {
+		return ""
+	}
+	return "Skipped " + phrase.Count(int(q.filter.Failures), "record") + " on which the filter fails, such as " + q.filter.FirstFailure
 }
 
 // matcher searches the decoded form of keys and values, or else their bytes.

@@ -39,6 +39,8 @@ type recordsTab struct {
 	Scanned, Left int64
 	// Undecoded is set if any step of a search may have missed a match for lack of a schema.
 	Undecoded bool
+	// FilterFailure describes the records of this step on which the filter raised an error.
+	FilterFailure string
 	// Skipped counts the offsets that the live tail has passed over to keep up.
 	Skipped int64
 	// IsEmptyTopic distinguishes a topic without records from a search without matches.
@@ -47,7 +49,8 @@ type recordsTab struct {
 
 func (r *request) readRecords(q *recordQuery, ranges []browse.Range, limit int, budget time.Duration) (browse.Page[recordRow], error) {
 	return browse.Read(r.ctx, browse.Query[recordRow]{
-		Source: q.Source, Ranges: ranges, NewestFirst: q.from == "newest" || q.from == "live", Limit: limit, Budget: budget, Match: q.match,
+		Source: q.Source, Ranges: ranges, NewestFirst: q.from == "newest" || q.from == "live", Limit: limit, Budget: budget,
+		Match: func(x *cluster.Record) (bool, error) { return r.matches(r.ctx, q, x) },
 		Convert: func(x *cluster.Record) recordRow {
 			key, value := q.decoder.keys.display(x), q.decoder.values.display(x)
 			return recordRow{x.Partition, x.Offset, x.Timestamp, key.text(previewBytes), value.text(previewBytes), len(x.Headers)}
@@ -80,7 +83,8 @@ func (r *request) showRecordPage(block string, budget time.Duration) error {
 	tab := recordsTab{
 		From: q.from, Rows: page.Records, Position: formatRanges(page.Rest), Wanted: max(int(wanted)-len(page.Records), 0),
 		Scanned: scanned + page.Scanned, Left: totalLen(page.Rest), Undecoded: q.undecoded || r.field("undecoded") == "true",
-		IsEmptyTopic: totalLen(ranges) == 0 && q.from != "offset" && q.from != "time" && len(r.warnings) == 0,
+		IsEmptyTopic:  totalLen(ranges) == 0 && q.from != "offset" && q.from != "time" && len(r.warnings) == 0,
+		FilterFailure: q.filterFailure(),
 	}
 	if q.from == "live" {
 		tab.Position = formatRanges(endsOf(ranges))
@@ -104,7 +108,7 @@ func (r *request) showNewRecords() error {
 	if err != nil {
 		return err
 	}
-	tab := recordsTab{Rows: page.Records, Position: formatRanges(endsOf(ranges)), Skipped: totalLen(page.Rest)}
+	tab := recordsTab{Rows: page.Records, Position: formatRanges(endsOf(ranges)), Skipped: totalLen(page.Rest), FilterFailure: q.filterFailure()}
 	return r.showBlock("records", "tail", q.Topic, topicPage[recordsTab]{q.topic, tab})
 }
 

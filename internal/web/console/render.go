@@ -34,10 +34,12 @@ type view struct {
 	// Static is the path of the static files.
 	Static string
 	// Caller is nil before authentication.
-	Caller             *gateway.Caller
-	Writable, HasDafka bool
-	Done               string
-	Warnings           []string
+	Caller                                  *gateway.Caller
+	Writable, HasDafka, HasHistory, HasOIDC bool
+	Done                                    string
+	Warnings                                []string
+	// request is nil on the login page and on error pages.
+	request *request
 }
 
 // sections maps the first path element after /console to the entry of the navigation.
@@ -62,7 +64,7 @@ func (c *Console) newView(q *http.Request, caller *gateway.Caller, title string,
 	page.RawQuery = query.Encode()
 	return view{
 		Title: title, Data: data, URL: &page, Query: query, Static: c.assets.staticPath(), Caller: caller,
-		Writable: !c.opts.ReadOnly, HasDafka: c.opts.Dafka != nil, Done: done,
+		Writable: !c.opts.ReadOnly, HasDafka: c.opts.Dafka != nil, HasHistory: c.opts.History != nil, HasOIDC: c.opts.OIDC != nil, Done: done,
 	}
 }
 
@@ -103,7 +105,7 @@ func (r *request) showForm(name, title string, data any) error {
 
 func (r *request) showBlock(name, block, title string, data any) error {
 	v := r.newView(r.http, r.caller, title, data)
-	v.Warnings = r.warnings
+	v.Warnings, v.request = r.warnings, r
 	return r.render(r.w, http.StatusOK, name, block, v)
 }
 

@@ -35,6 +35,8 @@ type request struct {
 	form, posted url.Values
 	// warnings say what is missing from a page, and why.
 	warnings []string
+	// operations caches the results of authorizedOperations.
+	operations map[resource]int32
 }
 
 func (c *Console) handler(serve func(*request) error) gateway.Handler {
@@ -46,6 +48,7 @@ func (c *Console) handler(serve func(*request) error) gateway.Handler {
 		defer cancel()
 		setSecurityHeaders(w)
 		r := &request{Console: c, w: w, http: q.WithContext(connected), caller: caller, ctx: ctx, form: q.URL.Query()}
+		r.operations = map[resource]int32{}
 		err := r.readPostedForm()
 		if err == nil {
 			err = serve(r)

@@ -33,6 +33,8 @@ type Credentials struct {
 	User, Password string
 	Token          string            // An OAuth bearer token.
 	Certificate    *x509.Certificate // A verified client certificate.
+	// VerifiedUser is a user whose OpenID Connect login the console has checked. It never comes from a request.
+	VerifiedUser string
 }
 
 // ErrUnauthenticated marks credentials that are missing or wrong.

@@ -49,12 +49,20 @@ func (g *Gateway) StartSession(w http.ResponseWriter, r *http.Request, c Credent
 		return err
 	}
 	g.sessions.remove(sessionSecret(r))
-	secret, ok := g.sessions.add(caller.User, c, time.Now())
+	secret, ok := g.sessions.add(caller.User, c, time.Now(), g.lifetimeOf(c))
 	if !ok {
 		return Errorf(50301, "this node has too many sessions: retry later")
 	}
 	http.SetCookie(w, sessionCookie(r, secret))
 	return nil
+}
+
+// lifetimeOf ends a session at the time for re-authentication if only the identity provider can check its user again.
+func (g *Gateway) lifetimeOf(c Credentials) time.Duration {
+	if c.VerifiedUser != "" && g.opts.ReauthInterval != nil && g.opts.ReauthInterval() > 0 {
+		return min(g.opts.ReauthInterval(), sessionLifetime)
+	}
+	return sessionLifetime
 }
 
 // EndSession ends the request's session, if it has one.
@@ -93,8 +101,13 @@ func sessionCookie(r *http.Request, secret string) *http.Cookie {
 	_, port, _ := net.SplitHostPort(r.Host)
 	return &http.Cookie{
 		Name: "barnabas_session" + port, Value: secret, Path: sessionPath, HttpOnly: true, SameSite: http.SameSiteLaxMode,
-		Secure: r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https",
+		Secure: IsHTTPS(r),
 	}
+}
+
+// IsHTTPS reports whether the browser uses TLS, to this node or to a proxy before it.
+func IsHTTPS(r *http.Request) bool {
+	return r.TLS != nil || r.Header.Get("X-Forwarded-Proto") == "https"
 }
 
 func sessionSecret(r *http.Request) string {
@@ -130,9 +143,9 @@ func cipherOfSession(secret string) cipher.AEAD {
 }
 
 // add returns the secret of a new session, or false if the store is full.
-func (s *sessionStore) add(user string, c Credentials, now time.Time) (secret string, ok bool) {
+func (s *sessionStore) add(user string, c Credentials, now time.Time, lifetime time.Duration) (secret string, ok bool) {
 	secret = rand.Text()
-	plain, _ := json.Marshal([3][]byte{[]byte(c.User), []byte(c.Password), []byte(c.Token)})
+	plain, _ := json.Marshal([4][]byte{[]byte(c.User), []byte(c.Password), []byte(c.Token), []byte(c.VerifiedUser)})
 	sealed := cipherOfSession(secret).Seal(nil, nil, plain, nil)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -144,7 +157,7 @@ func (s *sessionStore) add(user string, c Credentials, now time.Time) (secret st
 	if s.sessions == nil {
 		s.sessions = map[sessionID]session{}
 	}
-	s.sessions[idOfSession(secret)] = session{user, sealed, now.Add(sessionLifetime)}
+	s.sessions[idOfSession(secret)] = session{user, sealed, now.Add(lifetime)}
 	return secret, true
 }
 
@@ -172,12 +185,13 @@ func (s *sessionStore) get(secret string, now time.Time) (c Credentials, expires
 	if !found || !now.Before(x.expires) {
 		return c, expires, false
 	}
-	var fields [3][]byte
+	var fields [4][]byte
 	plain, err := cipherOfSession(secret).Open(nil, nil, x.sealed, nil)
 	if err != nil || json.Unmarshal(plain, &fields) != nil {
 		return c, expires, false
 	}
-	return Credentials{User: string(fields[0]), Password: string(fields[1]), Token: string(fields[2])}, x.expires, true
+	c = Credentials{User: string(fields[0]), Password: string(fields[1]), Token: string(fields[2]), VerifiedUser: string(fields[3])}
+	return c, x.expires, true
 }
 
 func (s *sessionStore) remove(secret string) {

@@ -54,10 +54,10 @@ func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
 func TestUserDisplacesOnlyItsOwnSessions(t *testing.T) {
 	var store sessionStore
 	now := time.Now()
-	other, _ := store.add("hans", Credentials{Password: "hans's password"}, now)
+	other, _ := store.add("hans", Credentials{Password: "hans's password"}, now, sessionLifetime)
 	var own []string
 	for i := range maxSessionsPerUser + 1 {
-		secret, _ := store.add("olga", Credentials{}, now.Add(time.Duration(i)))
+		secret, _ := store.add("olga", Credentials{}, now.Add(time.Duration(i)), sessionLifetime)
 		own = append(own, secret)
 	}
 	isValid := func(secret string) bool { _, _, ok := store.get(secret, now); return ok }
@@ -66,5 +66,13 @@ func TestUserDisplacesOnlyItsOwnSessions(t *testing.T) {
 	}
 	if bytes.Contains(store.sessions[idOfSession(other)].sealed, []byte("aGFucydz")) { // The start of the password in Base64.
 		t.Error("the store holds a readable password")
+	}
+}
+
+func TestVerifiedUsersLogInAgainAtReauthentication(t *testing.T) {
+	g := New(Options{ReauthInterval: func() time.Duration { return time.Hour }})
+	verified, withPassword := g.lifetimeOf(Credentials{VerifiedUser: "olga"}), g.lifetimeOf(Credentials{User: "olga"})
+	if verified != time.Hour || withPassword != sessionLifetime {
+		t.Errorf("sessions last %v and %v", verified, withPassword)
 	}
 }

@@ -68,6 +68,8 @@ func (b *Backend) Stop(ctx context.Context) { b.local.Stop(ctx) }
 func (b *Backend) Authenticate(ctx context.Context, c gateway.Credentials) (user string, until time.Time, err error) {
 	api := b.opts.API
 	switch required := api.RequiresAuthentication(); {
+	case c.VerifiedUser != "":
+		user = c.VerifiedUser
 	case required && c.Token != "":
 		user, until, err = api.CheckToken(ctx, c.Token)
 	case required && c.User != "":

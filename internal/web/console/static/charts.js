@@ -1,4 +1,4 @@
-// Draws the figures in #charts from samples that it polls. The history is kept in the browser tab.
+// Draws the figures in #charts from the nodes' history and from samples that it polls. Without such a history, the browser tab keeps one.
 "use strict";
 
 /**
@@ -20,7 +20,7 @@ const formats = {
   seconds: (/** @type {number} */ n) => scaled(n * 1000, 1000, [" ms", " s"]),
 };
 
-const historyMillis = 15 * 60 * 1000;
+const historyMillis = 60 * 60 * 1000;
 const chartHeight = 150;
 
 /**
@@ -109,6 +109,8 @@ const runCharts = async (container) => {
   let samples = JSON.parse(sessionStorage.getItem(key) ?? "[]");
   const draw = () => charts.forEach((update) => update(samples));
   new MutationObserver(draw).observe(document.documentElement, { attributes: true });
+  const historySource = container.dataset.history;
+  if (historySource) samples = await fetch(historySource).then((response) => (response.ok ? response.json() : [])).catch(() => []);
   for (;;) {
     try {
       const response = await fetch(source);
@@ -117,7 +119,7 @@ const runCharts = async (container) => {
         const now = await response.json();
         samples = [...samples.filter((s) => s.time > now.time - historyMillis && s.time < now.time), now];
         draw();
-        sessionStorage.setItem(key, JSON.stringify(samples));
+        if (!historySource) sessionStorage.setItem(key, JSON.stringify(samples));
       }
     } catch {
       sessionStorage.clear(); // It may be full. The page's own refresh reports an outage.

@@ -268,6 +268,30 @@ const tasks = (page, problems) => {
       await see("MiB/s");
       await check("quotas");
     },
+    async "filter records with jq"() {
+      await open("/topics/orders");
+      await fill("filter", '.key | test("^order-712[34]$")');
+      await press("Show");
+      await see("The search is complete");
+      assert.equal(await rows.count(), 2);
+      await check("filter");
+    },
+    async "open the charts with their history"() {
+      for (const deadline = Date.now() + 60_000; ; await page.waitForTimeout(500)) {
+        const history = await (await page.request.get(`${base}/traffic/history`)).json();
+        if (history.at(-1)?.scope === "[1 2 3]") break;
+        assert(Date.now() < deadline, "the nodes have no common sample");
+      }
+      // A rate needs two samples, and the page gets only one live sample.
+      let polls = 0;
+      await page.route(`${base}/traffic`, (route) => (polls++ ? route.fulfill({ body: "" }) : route.continue()));
+      await open("");
+      await see(/^produced [\d.]+ \w+\/s/);
+      await page.unroute(`${base}/traffic`);
+      await check("history");
+      await follow("All events");
+      await check("events");
+    },
     async "visit the other pages"() {
       for (const [path, text] of [["chains", "1 head"], ["dafka", "tcp://127.0.0.1"]]) {
         await open(`/cluster/${path}`);

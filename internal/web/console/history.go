@@ -1,0 +1,157 @@
+package console
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+	"unique"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	historySpan = time.Hour
+	// trafficInterval gives 240 samples, which take about 150 kB.
+	trafficInterval = 15 * time.Second
+	// lagInterval is longer, because a sample needs a request to each partition leader. 1,000 lags take 1 MB in an hour.
+	lagInterval = time.Minute
+)
+
+// History holds a node's samples of the last hour, with which the charts open. The zero value is empty.
+type History struct {
+	traffic series[Traffic]
+	lags    series[[]topicLag]
+}
+
+type groupTopic struct{ group, topic string }
+
+type topicLag struct {
+	of      unique.Handle[groupTopic]
+	records int64
+}
+
+// RecordTraffic samples the node's counters until ctx ends.
+func (h *History) RecordTraffic(ctx context.Context, read func() Traffic) {
+	h.traffic.record(ctx, trafficInterval, read)
+}
+
+// RecordLags samples the lags of the groups that the node coordinates until ctx ends.
+func (h *History) RecordLags(ctx context.Context, each func(visit func(group, topic string, records int64))) {
+	h.lags.record(ctx, lagInterval, func() (lags []topicLag) {
+		each(func(group, topic string, records int64) {
+			lags = append(lags, topicLag{unique.Make(groupTopic{group, topic}), records})
+		})
+		return lags
+	})
+}
+
+// series holds samples by their time in Unix milliseconds.
+type series[T any] struct {
+	mu      sync.Mutex
+	samples map[int64]T
+}
+
+// record samples at the multiples of interval, so that the samples of different nodes can be added.
+func (s *series[T]) record(ctx context.Context, interval time.Duration, read func() T) {
+	for {
+		if backoff.Sleep(ctx, time.Until(time.Now().Truncate(interval).Add(interval))); ctx.Err() != nil {
+			return
+		}
+		s.add(time.Now().Round(interval).UnixMilli(), read())
+	}
+}
+
+func (s *series[T]) add(now int64, sample T) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.samples == nil {
+		s.samples = map[int64]T{}
+	}
+	maps.DeleteFunc(s.samples, func(at int64, _ T) bool { return at < now-historySpan.Milliseconds() || at > now }) // The clock may go back.
+	s.samples[now] = sample
+}
+
+func (s *series[T]) all() map[int64]T {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.samples)
+}
+
+func (r *request) sendNodeTrafficHistory() error {
+	if err := r.requireTraffic(); err != nil {
+		return err
+	}
+	return r.sendFromNode(func() any { return r.opts.History.traffic.all() })
+}
+
+func (r *request) sendTrafficHistory() error {
+	if err := r.requireTraffic(); err != nil {
+		return err
+	}
+	byNode := fetchFromEachNode[map[int64]Traffic](r, "The traffic", "/console/traffic/history/node")
+	return r.sendJSON(mergeHistories(byNode, sumTraffic))
+}
+
+// mergeHistories combines the samples that the nodes have taken at the same time, oldest first.
+func mergeHistories[T any](byNode map[model.NodeID]map[int64]T, combine func(map[model.NodeID]T) sample) []sample {
+	byTime := map[int64]map[model.NodeID]T{}
+	for node, history := range byNode {
+		for at, value := range history {
+			if byTime[at] == nil {
+				byTime[at] = map[model.NodeID]T{}
+			}
+			byTime[at][node] = value
+		}
+	}
+	samples := []sample{}
+	for _, at := range slices.Sorted(maps.Keys(byTime)) {
+		s := combine(byTime[at])
+		s.Time = at
+		samples = append(samples, s)
+	}
+	return samples
+}
+
+func (r *request) requireLagHistory() error {
+	if !r.caller.Authorize(acl.Describe, acl.Group, r.form.Get("id")) {
+		return gateway.Errorf(40301, "this needs the permission DESCRIBE on the group")
+	}
+	return r.requireNode()
+}
+
+func (r *request) sendNodeLagHistory() error {
+	if err := r.requireLagHistory(); err != nil {
+		return err
+	}
+	isVisible := func(topic string) bool { return r.permits(acl.Describe, acl.Topic, topic) }
+	return r.sendFromNode(func() any { return r.opts.History.lagOf(r.form.Get("id"), isVisible) })
+}
+
+// lagOf sums a group's lag over the topics that the caller may see, as the live samples do.
+func (h *History) lagOf(group string, isVisible func(topic string) bool) map[int64]int64 {
+	sums := map[int64]int64{}
+	for at, lags := range h.lags.all() {
+		for _, l := range lags {
+			if of := l.of.Value(); of.group == group && isVisible(of.topic) {
+				sums[at] += l.records
+			}
+		}
+	}
+	return sums
+}
+
+// sendLagHistory asks all nodes, because the group's coordinator may have changed within the hour.
+func (r *request) sendLagHistory() error {
+	if err := r.requireLagHistory(); err != nil {
+		return err
+	}
+	byNode := fetchFromEachNode[map[int64]int64](r, "The lag", withQuery("/console/group/lag/history/node", "id", r.form.Get("id")))
+	return r.sendJSON(mergeHistories(byNode, func(lags map[model.NodeID]int64) sample {
+		return sample{Values: map[string]int64{"lag": slices.Max(slices.Collect(maps.Values(lags)))}}
+	}))
+}

@@ -1,0 +1,57 @@
+package console
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"math"
+	"net/http"
+
+	"github.com/barnabas-log/barnabas/internal/web/gateway"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// sendFromNode sends what only one node knows: the node named in the query string, or this node by default.
+func (r *request) sendFromNode(local func() any) error {
+	node, err := r.number("node", int64(r.opts.Node), math.MaxInt32)
+	if err != nil {
+		return err
+	}
+	if model.NodeID(node) != r.opts.Node {
+		return r.caller.Forward(r.w, r.http.WithContext(r.ctx), nil, model.NodeID(node))
+	}
+	return r.sendJSON(local())
+}
+
+func (r *request) sendJSON(v any) error {
+	return r.caller.RespondJSON(r.w, r.http, http.StatusOK, "application/json", v)
+}
+
+// requireNode fails in "barnabas console", which knows only what the Kafka protocol tells.
+func (r *request) requireNode() error {
+	if r.opts.Traffic == nil {
+		return gateway.Errorf(404, "only the console of a Barnabas node has traffic counters, their history and events")
+	}
+	return nil
+}
+
+// fetchFromEachNode calls a route that uses sendFromNode, once for each live broker.
+func fetchFromEachNode[T any](r *request, what, path string) map[model.NodeID]T {
+	client := r.caller.HTTPClient()
+	return askEachNode(r, what, func(ctx context.Context, id model.NodeID) (result T, err error) {
+		q, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://localhost"+withQuery(path, "node", id), nil)
+		if err != nil {
+			return result, err
+		}
+		response, err := client.Do(q)
+		if err != nil {
+			return result, err
+		}
+		defer response.Body.Close()
+		if response.StatusCode != http.StatusOK {
+			return result, errors.New(response.Status)
+		}
+		err = json.NewDecoder(response.Body).Decode(&result)
+		return result, err
+	})
+}

@@ -1,0 +1,95 @@
+package console
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// These methods decide which controls a page shows. The brokers still authorize each action.
+
+// May reports whether the user may make a change that needs an operation on a resource, such as "DELETE" "TOPIC" "letters".
+// An empty topic name stands for any topic.
+func (v view) May(operation, resourceType, name string) (bool, error) {
+	o, isOperation := acl.ParseOperation(operation)
+	t, isType := acl.ParseResourceType(resourceType)
+	if !isOperation || !isType {
+		return false, fmt.Errorf("console: there is no permission %s on a %s", operation, resourceType)
+	}
+	return v.Writable && v.request.permits(o, t, name), nil
+}
+
+// MayOnCluster is like May for the cluster.
+func (v view) MayOnCluster(operation string) (bool, error) {
+	return v.May(operation, "CLUSTER", acl.ClusterName)
+}
+
+// MayOnSubject is like May for a subject, or for any subject if it is empty. An external registry has rules of its own.
+func (v view) MayOnSubject(operation, subject string) (bool, error) {
+	if topicOf := v.request.opts.TopicOfSubject; topicOf != nil {
+		return v.May(operation, "TOPIC", topicOf(subject))
+	}
+	return v.Writable, nil
+}
+
+// MayCreateTopics reports whether there is a topic that the user may create.
+func (v view) MayCreateTopics() bool {
+	return v.Writable && (v.request.permits(acl.Create, acl.Topic, "") || v.request.permits(acl.Create, acl.Cluster, acl.ClusterName))
+}
+
+// MayPlan reports whether the user may see the plan of a drain or a rebalance.
+func (v view) MayPlan() bool { return v.request.permits(acl.Describe, acl.Cluster, acl.ClusterName) }
+
+// HasEvents reports whether the user may see events.
+func (v view) HasEvents() bool { return v.request.hasEvents() }
+
+func (r *request) hasEvents() bool {
+	return r.opts.Events != nil &&
+		r.permits(acl.Describe, acl.Cluster, acl.ClusterName) && r.permits(acl.DescribeConfigs, acl.Cluster, acl.ClusterName)
+}
+
+type resource struct {
+	kind acl.ResourceType
+	name string
+}
+
+// permits is not audited, because the user has not tried anything. If the answer is unknown, it is true.
+func (r *request) permits(o acl.Operation, t acl.ResourceType, name string) bool {
+	if r.opts.Permits != nil {
+		return r.opts.Permits(acl.Client(r.caller.Identity), o, t, name)
+	}
+	of := resource{t, name}
+	if _, ok := r.operations[of]; !ok {
+		r.operations[of] = r.authorizedOperations(of)
+	}
+	return r.operations[of] < 0 || r.operations[of]&(1<<o) != 0
+}
+
+// authorizedOperations asks the cluster for the caller's operations as a bit set (KIP-430). It is negative if they are unknown.
+func (r *request) authorizedOperations(of resource) int32 {
+	ctx, cancel := context.WithTimeout(r.ctx, nodeTimeout)
+	defer cancel()
+	brokers := r.caller.Cluster()
+	switch {
+	case of.kind == acl.Cluster:
+		q := wire.NewDescribeClusterRequest()
+		q.IncludeClusterAuthorizedOperations = true
+		if response, err := cluster.Request[*wire.DescribeClusterResponse](ctx, brokers, q); err == nil {
+			if response.ClusterAuthorizedOperations == 0 { // The caller lacks DESCRIBE, and so ALTER, but is told nothing about the rest.
+				return 1<<acl.AlterConfigs | 1<<acl.Create
+			}
+			return response.ClusterAuthorizedOperations
+		}
+	case of.kind == acl.Topic && of.name != "":
+		q := wire.NewMetadataRequest()
+		q.IncludeTopicAuthorizedOperations, q.AllowAutoTopicCreation = true, false
+		wire.Extend(&q.Topics).Name = &of.name
+		if response, err := cluster.Request[*wire.MetadataResponse](ctx, brokers, q); err == nil && len(response.Topics) == 1 {
+			return response.Topics[0].TopicAuthorizedOperations
+		}
+	}
+	return -1
+}
