@@ -87,6 +87,7 @@ func (b *Broker) privateHandlers() kafkaapi.PrivateHandlers {
 		},
 		BackupAges: func(_ context.Context, body []byte) ([]byte, error) { return b.backupCoverage.Serve(body), nil },
 		SchemaLog:  func(ctx context.Context, body []byte) ([]byte, error) { return b.schemas().topic.Serve(ctx, body), nil },
+		Mirror:     func(ctx context.Context, body []byte) ([]byte, error) { return b.mirrors.ServeNode(ctx, body) },
 		HTTP:       b.serveForwardedHTTP,
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/lib/watchdog"
 	"github.com/barnabas-log/barnabas/internal/membership/discovery"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/mirror/control"
 	"github.com/barnabas-log/barnabas/internal/node/lifecycle"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/node/loggers"
@@ -93,6 +94,7 @@ type Broker struct {
 	limits         atomic.Pointer[connectionLimits]
 	replicas       atomic.Pointer[replicas.Replicas]
 	coordinators   *shardhost.Host
+	mirrors        *control.Service
 	events         *active.EventLog
 	api            *kafkaapi.API
 	bridge         *bridge.Bridge // Nil without dafka.enable.

@@ -276,11 +276,13 @@ func (b *Broker) openReplicas(ctx context.Context) error {
 		Self: b.NodeID(), Config: b.config, Image: b.quorum.Image, ConfigFor: b.configFor, Replicas: r, SendToNode: b.client.SendToNode,
 		Go: b.running.Go, Now: b.opts.Now, Log: b.log("coordinator"),
 	})
+	b.startMirrors(ctx, image)
 	b.serveClients(ctx, image)
 	audit := b.auth.NewAuditor(b.NodeID(), b.quorum.Image(), b.configFor)
 	audit(nil, image)
 	b.events = active.NewEventLog(b.NodeID(), b.log("broker"), b.client.IsController)
-	b.subscribers = append(b.subscribers, audit, r.Publish, b.reconfigure, b.api.Publish, b.coordinators.Publish, b.applyLimitsAndACLs, b.events.Publish)
+	b.subscribers = append(b.subscribers, audit, r.Publish, b.reconfigure, b.publishToMirrors,
+		b.api.Publish, b.coordinators.Publish, b.applyLimitsAndACLs, b.events.Publish)
 	return nil
 }
 
@@ -295,6 +297,7 @@ func (b *Broker) serveClients(ctx context.Context, image *metadata.Image) {
 		Cluster: clusterAdapter{b}, ClusterTLS: b.auth.Trust, InterBrokerUsers: b.auth.Users, Isolated: b.member.IsIsolated, Stalled: b.member.MetadataMayBeStale,
 		Now: b.opts.Now, Log: b.log("api"), Loggers: b.loggers, IsHost: isResolvable,
 		Private: b.privateHandlers(), ServeRegistry: b.serveRegistryTunnel, ValidateSchemas: b.validateSchemas,
+		ExecuteMirrorCommand: b.mirrors.Execute,
 	})
 	b.coordinators.Start(ctx, b.api, image)
 	b.api.Publish(nil, image)
@@ -329,7 +332,8 @@ func (b *Broker) startBackgroundTasks(ctx context.Context) {
 	r := b.replicas.Load()
 	b.metricSources.Store(&metrics.Sources{
 		Config: b.config, ConfigFor: b.configFor, Dirs: b.dirs, Quorum: b.quorum, Client: b.client, Replicas: r, Coordinators: b.coordinators,
-		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups, Partitions: &b.events.Counters,
+		API: b.api, Listeners: b.listeners.servers, Budget: b.budget, Bridge: b.bridge, Backups: &b.backups,
+		Mirrors: b.mirrors, Partitions: &b.events.Counters,
 	})
 	b.recordHistory(ctx)
 	var steps []watchdog.Step

@@ -24,6 +24,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/cli/doctorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/groupcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/logcmd"
+	"github.com/barnabas-log/barnabas/internal/cli/mirrorcmd"
 	"github.com/barnabas-log/barnabas/internal/cli/nodecmd"
 	"github.com/barnabas-log/barnabas/internal/cli/output"
 	"github.com/barnabas-log/barnabas/internal/cli/partitioncmd"
@@ -109,7 +110,7 @@ func addCommands(root *cobra.Command) {
 	section("Record", recordcmd.NewProduce(), recordcmd.NewConsume(), recordcmd.NewTail(), shellcmd.New(NewRoot))
 	section("Topic", topic, partitioncmd.New(), topiccmd.NewOffset(), topiccmd.NewMeta(), schemacmd.New())
 	section("Group and transaction", groupcmd.New(), groupcmd.NewRollback(), groupcmd.NewCoord(), txncmd.New())
-	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), configcmd.New())
+	section("Cluster", clustercmd.New(), nodecmd.New(), chaincmd.New(), mirrorcmd.New(), configcmd.New())
 	section("Security", securitycmd.NewUser(), securitycmd.NewACL(), configcmd.NewQuota())
 	section("Diagnostic", consolecmd.New(), topcmd.New(), doctorcmd.New(), logcmd.New(), benchcmd.New())
 	section("Other", newVersionCmd())

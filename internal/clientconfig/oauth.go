@@ -39,14 +39,22 @@ type OAuth struct {
 	UnsecuredClaims map[string]any
 }
 
-// Assertion is read from File, or is signed with the private key in KeyFile.
+// Assertion is read from File, or is signed with the private key in KeyFile. It is part of [Portable], so its JSON must
+// have no file names.
 type Assertion struct {
-	File, KeyFile, Passphrase string
+	File, KeyFile string `json:"-"`
 	// TemplateFile is JSON with further header fields and claims, under "header" and "payload".
-	TemplateFile              string
-	Issuer, Subject, Audience string
-	Lifetime, NotBefore       time.Duration
-	IncludeID                 bool
+	TemplateFile string `json:"-"`
+	// Key and Template are used in place of those files.
+	Key        []byte        `json:"key,omitempty"`
+	Template   []byte        `json:"template,omitempty"`
+	Passphrase string        `json:"passphrase,omitempty"`
+	Issuer     string        `json:"issuer,omitempty"`
+	Subject    string        `json:"subject,omitempty"`
+	Audience   string        `json:"audience,omitempty"`
+	Lifetime   time.Duration `json:"lifetimeNs"`
+	NotBefore  time.Duration `json:"notBeforeNs"`
+	IncludeID  bool          `json:"includeId,omitempty"`
 }
 
 // useJAAS fills in unset fields from the options of Kafka's or Strimzi's login module.
@@ -82,7 +90,9 @@ func put[V any](m *map[string]V, key string, value V) {
 	(*m)[key] = value
 }
 
-func (o *OAuth) hasAssertion() bool { return o.Assertion.File != "" || o.Assertion.KeyFile != "" }
+func (o *OAuth) hasAssertion() bool {
+	return o.Assertion.File != "" || o.Assertion.KeyFile != "" || o.Assertion.Key != nil
+}
 
 // canRequest reports whether the settings are enough to get a token from the endpoint.
 func (o *OAuth) canRequest() bool {
@@ -91,13 +101,13 @@ func (o *OAuth) canRequest() bool {
 
 func (s *Settings) oauthMechanism() (sasl.Mechanism, error) {
 	o := &s.OAuth
-	if s.Token == "" && os.Getenv("BARNABAS_TOKEN") == "" && !o.canRequest() && o.UnsecuredClaims == nil {
+	if s.Token == "" && s.getenv("BARNABAS_TOKEN") == "" && !o.canRequest() && o.UnsecuredClaims == nil {
 		if err := s.useJAASFile(); err != nil {
 			return nil, err
 		}
 	}
 	var token func(context.Context) (string, error)
-	switch fixed := cmp.Or(s.Token, os.Getenv("BARNABAS_TOKEN")); {
+	switch fixed := cmp.Or(s.Token, s.getenv("BARNABAS_TOKEN")); {
 	case fixed != "":
 		token = func(context.Context) (string, error) { return fixed, nil }
 	case o.canRequest():
@@ -183,8 +193,8 @@ func (a *Assertion) create(now time.Time) (string, error) {
 		Header  map[jose.HeaderKey]any
 		Payload map[string]any
 	}{Payload: map[string]any{}}
-	if a.TemplateFile != "" {
-		text, err := os.ReadFile(a.TemplateFile)
+	if a.TemplateFile != "" || a.Template != nil {
+		text, err := fileOr(a.TemplateFile, a.Template)
 		if err == nil {
 			err = json.Unmarshal(text, &template)
 		}
@@ -213,7 +223,7 @@ func (a *Assertion) create(now time.Time) (string, error) {
 }
 
 func (a *Assertion) signingKey() (jose.SigningKey, error) {
-	text, err := os.ReadFile(a.KeyFile)
+	text, err := fileOr(a.KeyFile, a.Key)
 	if err != nil {
 		return jose.SigningKey{}, err
 	}

@@ -65,7 +65,7 @@ func (s *Settings) mechanism(prompt func(user string) (string, error)) (sasl.Mec
 }
 
 func (s *Settings) password(prompt func(user string) (string, error)) (string, error) {
-	if password := cmp.Or(s.Password, os.Getenv("BARNABAS_PASSWORD")); password != "" {
+	if password := cmp.Or(s.Password, s.getenv("BARNABAS_PASSWORD")); password != "" {
 		return password, nil
 	}
 	if prompt == nil {
@@ -76,6 +76,9 @@ func (s *Settings) password(prompt func(user string) (string, error)) (string, e
 
 // useJAASFile takes the credentials from the KafkaClient section of the JAAS file that KAFKA_OPTS names, if there is one.
 func (s *Settings) useJAASFile() error {
+	if s.IgnoreEnvironment {
+		return nil
+	}
 	sections, err := config.ReadJAASFile(os.Environ())
 	for _, entry := range sections["KafkaClient"] {
 		s.useJAAS(entry)

@@ -3,12 +3,14 @@
 package clientconfig
 
 import (
+	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
 	"strconv"
 
 	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
 )
 
 // Settings holds a cluster's TLS and SASL settings. The YAML names are those of an entry in the clusters file.
@@ -31,6 +33,7 @@ type Settings struct {
 	// Protocols and CipherSuites restrict TLS, with Java's names. CRL is a file of revoked certificates.
 	Protocols, CipherSuites []string `yaml:"-"`
 	CRL                     string   `yaml:"-"`
+	CRLContent              []byte   `yaml:"-"` // Used in place of that file.
 
 	SASL     string `yaml:"sasl"`
 	User     string `yaml:"user"`
@@ -39,6 +42,8 @@ type Settings struct {
 	// Delegated makes SCRAM use User and Password as the id and secret of a delegation token.
 	Delegated bool  `yaml:"-"`
 	OAuth     OAuth `yaml:"-"`
+	// IgnoreEnvironment keeps environment variables and the JAAS file from supplying missing credentials.
+	IgnoreEnvironment bool `yaml:"-"`
 
 	// Registry is the address of the cluster's schema registry, with its own user and password.
 	Registry string `yaml:"registry"`
@@ -71,15 +76,23 @@ func (s *Settings) Over(base *Settings) *Settings {
 // Apply sets the TLS and SASL options of o. prompt asks for the password, and is nil if prompting is impossible.
 func (s *Settings) Apply(o *conn.Options, prompt func(user string) (string, error)) (err error) {
 	o.ClientID = s.ClientID
-	if s.TLS || s.CA != "" || s.Cert != "" || s.Key != "" {
+	if s.usesTLS() {
 		if o.TLS, err = s.tlsConfig(); err != nil {
 			return err
 		}
 	}
-	if s.User != "" || s.Token != "" || s.SASL != "" {
+	if s.usesSASL() {
 		o.SASL, err = s.mechanism(prompt)
 	}
 	return err
+}
+
+func (s *Settings) usesTLS() bool { return s.TLS || s.CA != "" || s.Cert != "" || s.Key != "" }
+
+func (s *Settings) usesSASL() bool { return s.User != "" || s.Token != "" || s.SASL != "" }
+
+func (s *Settings) getenv(name string) string {
+	return phrase.If(!s.IgnoreEnvironment, os.Getenv(name))
 }
 
 // resolvePaths resolves relative file names with a function.

@@ -28,7 +28,7 @@ func (s *Settings) tlsConfig() (_ *tls.Config, err error) {
 	if c.Certificates, err = s.certificates(); err != nil {
 		return nil, err
 	}
-	if v.revoked, err = readRevocations(s.CRL); err != nil {
+	if v.revoked, err = readRevocations(s.CRL, s.CRLContent); err != nil {
 		return nil, err
 	}
 	if v.roots = c.RootCAs; !s.Unverified {
@@ -155,11 +155,11 @@ func (s *Settings) restrict(c *tls.Config) error {
 }
 
 // readRevocations reads a certificate revocation list in DER, or several in PEM.
-func readRevocations(file string) (lists []*x509.RevocationList, _ error) {
-	if file == "" {
+func readRevocations(file string, inline []byte) (lists []*x509.RevocationList, _ error) {
+	if file == "" && inline == nil {
 		return nil, nil
 	}
-	text, err := os.ReadFile(file)
+	text, err := fileOr(file, inline)
 	if err != nil {
 		return nil, err
 	}

@@ -51,6 +51,7 @@ type Topic struct {
 
 	Schemas SchemaValidation
 	Tiering Tiering
+	Mirror  Mirroring
 
 	// The replicas subject to [Cluster.Throttle], in the format of [IsThrottled]
 	// (*.replication.throttled.replicas).

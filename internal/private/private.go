@@ -22,6 +22,7 @@ const (
 	SchemaLog    Message = "\xffbarnabas schemas 1\n"
 	ActAs        Message = "\xffbarnabas act as 1\n"
 	HTTP         Message = "\xffbarnabas http 1\n"
+	Mirror       Message = "\xffbarnabas mirror 1\n"
 )
 
 // Envelope returns the request that carries the message with the given body.

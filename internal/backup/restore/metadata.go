@@ -71,7 +71,7 @@ func (p *Plan) secretsOf(s *backup.Secrets) ([]backup.Record, error) {
 }
 
 func (p *Plan) checkFeatures() error {
-	supported := map[string]int16{controller.RemoteStorageVersion: 1, clustertls.Feature: math.MaxInt16}
+	supported := map[string]int16{controller.RemoteStorageVersion: 1, metadata.MirrorVersion: 1, clustertls.Feature: math.MaxInt16}
 	for _, f := range append(controller.Features(), controller.KRaft()) {
 		supported[f.Name] = f.Max
 	}
@@ -82,6 +82,9 @@ func (p *Plan) checkFeatures() error {
 	}
 	if p.old.Feature(metadata.MetadataVersion) == 0 {
 		return fmt.Errorf("%w: it has no %s", backup.ErrCorrupt, metadata.MetadataVersion)
+	}
+	if p.old.Feature(metadata.MirrorVersion) > 0 {
+		p.warn("mirrors are not restored: their topics become writable, and their retention applies")
 	}
 	if p.old.Feature(clustertls.Feature) > 0 {
 		p.warn("the cluster key was on the lost disks, so inter-broker connections are not encrypted unless you set cluster.key or run 'barnabas cluster secure'")
@@ -126,7 +129,7 @@ func (p *Plan) buildImage() error {
 func (p *Plan) isKept(r metadata.Record) bool {
 	switch m := r.Message.(type) {
 	case *wire.FeatureLevelRecord:
-		return m.Name != clustertls.Feature
+		return m.Name != clustertls.Feature && m.Name != metadata.MirrorVersion
 	case *wire.ConfigRecord:
 		kind := metadata.ResourceType(m.ResourceType)
 		if kind == metadata.ResourceBroker {

@@ -85,7 +85,11 @@ func (c *metadataContent) listFor(m *wire.ConfigRecord) *[]backup.Record {
 	if metadata.IsOwnerTerm(m) { // Each backup causes a new term, which must not cause a new backup.
 		return nil
 	}
-	if metadata.ResourceType(m.ResourceType) != metadata.ResourceBroker || m.ResourceName == "-1" { // See controller.MinISRMarker.
+	kind := metadata.ResourceType(m.ResourceType)
+	if kind == metadata.ResourceMirror || kind == metadata.ResourceMirrorTopic { // They hold credentials, and a restore ends mirroring.
+		return nil
+	}
+	if kind != metadata.ResourceBroker || m.ResourceName == "-1" { // See controller.MinISRMarker.
 		return &c.Public
 	}
 	if m.ResourceName != "" { // Its listeners, keystores and directories are lost with the node.

@@ -155,6 +155,8 @@ func (m *Machine) Handle(now time.Time, to coordinator.Token, in any) coordinato
 		m.request(to, &in)
 	case Marker:
 		m.offsets.endTransaction(to, in)
+	case MirroredOffsets:
+		m.mirrorOffsets(to, &in)
 	case MetadataUpdate:
 		m.updateMetadata(in)
 	case ShareStateCall:

@@ -66,7 +66,7 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 			continue
 		}
 		for _, c := range topic.sorted() {
-			if !g.pendingOffsets.has(name, c.partition) && m.expired(&c, since) {
+			if !g.pendingOffsets.has(name, c.partition) && m.expired(name, &c, since) {
 				m.writer.deleteOffset(g.id, name, c.partition)
 			} else {
 				remaining = true
@@ -79,7 +79,10 @@ func (m *offsetManager) expireOffsets(g *group) (examined int, remaining bool) {
 	return examined, remaining
 }
 
-func (m *offsetManager) expired(c *committedOffset, since int64) bool {
+func (m *offsetManager) expired(topic string, c *committedOffset, since int64) bool {
+	if c.expires == mirroredExpiry {
+		return m.mirroredOffsetExpired(topic, since)
+	}
 	if c.expires >= 0 {
 		return m.expiryMillis >= c.expires
 	}

@@ -11,6 +11,7 @@ type PartitionIncrease struct {
 	Topic      string
 	Count      int32
 	Assignment [][]model.NodeID
+	ByMirror   bool // The source of a mirror topic has that many partitions.
 }
 
 // CreatePartitions expands several distinct topics independently. The error slice is parallel to topics; the final
@@ -44,6 +45,8 @@ func (r Rules) addPartitions(image *metadata.Image, m PartitionIncrease) ([]meta
 	have := len(t.Partitions)
 	more := int(m.Count) - have
 	switch {
+	case image.MirrorState(t).IsReadOnly() && !m.ByMirror:
+		return nil, reject(ErrPolicy, "Topic '%s' is a read-only mirror. Add the partitions on its source.", m.Topic)
 	case more == 0:
 		return nil, reject(ErrInvalidPartitions, "Topic already has %d partition(s).", have)
 	case more < 0:

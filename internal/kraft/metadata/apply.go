@@ -28,7 +28,7 @@ type builder struct {
 	owner       *ownerToken
 	ownBrokers  bool
 	ownOthers   bool
-	configured  map[Resource]bool // Resources that the delta already lists.
+	configured  map[Resource]bool // Resources that the delta already lists, and whose maps the builder owns.
 	addedACLs   []acl.Binding     // Queued until flushACLs applies them.
 	removedACLs map[model.UUID]bool
 }
@@ -228,6 +228,7 @@ func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
 	b.byName.Delete(t)
 	b.byID.Delete(t)
 	b.configs.Delete(&configs{resource: Resource{ResourceTopic, t.Name}})
+	b.configs.Delete(&configs{resource: mirrorResourceOf(t)})
 	b.partitionCount -= len(t.Partitions)
 	b.delta.Removed = true
 	b.delta.addTopic(t.ID)
@@ -236,7 +237,10 @@ func (b *builder) removeTopic(m *wire.RemoveTopicRecord) error {
 
 func (b *builder) setConfig(m *wire.ConfigRecord) {
 	r := Resource{ResourceType(m.ResourceType), strings.Clone(m.ResourceName)}
-	values := maps.Clone(b.Config(r))
+	values := b.Config(r)
+	if !b.configured[r] {
+		values = maps.Clone(values)
+	}
 	if m.Value == nil {
 		delete(values, m.Name)
 	} else {

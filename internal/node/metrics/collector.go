@@ -16,6 +16,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/kraft/quorum"
 	"github.com/barnabas-log/barnabas/internal/membership/interbroker"
+	"github.com/barnabas-log/barnabas/internal/mirror/control"
 	"github.com/barnabas-log/barnabas/internal/node/logdirs"
 	"github.com/barnabas-log/barnabas/internal/replication/replicas"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
@@ -47,6 +48,7 @@ type Sources struct {
 	Listeners  func() iter.Seq2[string, *listener.Server]
 	Budget     *listener.Budget
 	Bridge     *bridge.Bridge // Nil without dafka.enable.
+	Mirrors    *control.Service
 	Backups    *uploader.Counters
 	Partitions *active.Counters
 }
@@ -98,6 +100,7 @@ func (c *scrape) collect(s sink) {
 	c.collectScrubber(s)
 	c.collectTiering(s)
 	c.collectBridge(s)
+	c.collectMirrors(s)
 	c.collectDisks(s)
 	c.collectCluster(s)
 	c.collectActivity(s)

@@ -87,22 +87,27 @@ func (p *Partition) append(b record.Batch, t appendConditions, now time.Time) (A
 	t.check.Unverified = p.unverified.Load()
 	var w wakeList
 	p.mu.Lock()
-	disk = p.Disk() // The partition may have moved to another log directory.
 	a, err := p.appendLocked(b, &t, now, &w)
-	var dirty, grown bool
-	if err == nil && !a.Duplicate {
-		dirty, grown = p.markDirtyLocked(), !p.mu.grown
+	p.unlockAfterAppend(err == nil && !a.Duplicate, &w)
+	return a, err
+}
+
+// unlockAfterAppend releases the lock and wakes the waiters. If the log grew, it notifies the disk.
+func (p *Partition) unlockAfterAppend(grew bool, w *wakeList) {
+	disk := p.Disk() // The partition may have moved to another log directory before the lock was taken.
+	var dirty, firstGrowth bool
+	if grew {
+		dirty, firstGrowth = p.markDirtyLocked(), !p.mu.grown
 		p.mu.grown = true
 	}
 	p.mu.Unlock()
 	w.wake()
-	if grown {
+	if firstGrowth {
 		disk.LogGrew(p)
 	}
 	if dirty {
 		disk.NeedsSync(p)
 	}
-	return a, err
 }
 
 // checkOptions returns the topic's validation settings for a client's batch.
@@ -137,6 +142,9 @@ func (p *Partition) appendLocked(b record.Batch, t *appendConditions, now time.T
 	}
 	if err := p.checkEpochLocked(t.epoch); err != nil {
 		return a, err
+	}
+	if p.Config().Mirror.IsReadOnly() {
+		return a, ErrReadOnly
 	}
 	if t.acksAll && p.mu.replica.UnderMinISR() {
 		return a, ErrNotEnoughReplicas

@@ -16,7 +16,7 @@ const ToHighWatermark model.Offset = -1
 // higher. The change is durable only after the log directory has stored a recovery point. The next ApplyRetention deletes
 // the segments below it.
 //
-// It fails with ErrCompactOnly, ErrOutOfRange, ErrNotLeader or ErrOffline.
+// It fails with ErrCompactOnly, ErrReadOnly, ErrOutOfRange, ErrNotLeader or ErrOffline.
 func (p *Partition) DeleteRecords(to model.Offset) (start model.Offset, err error) {
 	var w wakeList
 	defer w.wake()
@@ -27,6 +27,8 @@ func (p *Partition) DeleteRecords(to model.Offset) (start model.Offset, err erro
 	}
 	committed := p.mu.replica.HighWatermark()
 	switch cfg := p.config.Load(); {
+	case cfg.Mirror.IsReadOnly():
+		return model.NoOffset, ErrReadOnly
 	case cfg.Compact && !cfg.Delete:
 		return model.NoOffset, ErrCompactOnly
 	case to == ToHighWatermark:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/replication/isr"
 	"github.com/barnabas-log/barnabas/internal/storage/commitlog"
 	"github.com/barnabas-log/barnabas/model"
@@ -99,29 +100,19 @@ func (p *Partition) applyFetched(at Position, batches []byte, now time.Time, may
 	defer disk.EndAppend(len(batches))
 	var w wakeList
 	p.mu.Lock()
-	disk = p.Disk() // The partition may have moved to another log directory.
 	err = may(at.Epoch)
 	if err == nil && newest > at.Epoch {
 		// The source was truncated and grew again between building the response and sending its data.
 		err = fmt.Errorf("%w: records of epoch %d", ErrUnknownEpoch, newest)
 	}
-	var dirty, grown bool
-	if err == nil && len(batches) > 0 && at.End == p.Log().End() {
+	appends := err == nil && len(batches) > 0 && at.End == p.Log().End()
+	if appends {
 		err = p.appendFetchedLocked(batches, now, &w)
-		dirty, grown = p.markDirtyLocked(), !p.mu.grown
-		p.mu.grown = true
 	}
 	if err == nil || errors.Is(err, ErrDiskFull) { // A follower with a full disk must still apply the leader's log start offset.
 		err = cmp.Or(learn(&w), err)
 	}
-	p.mu.Unlock()
-	w.wake()
-	if grown {
-		disk.LogGrew(p)
-	}
-	if dirty {
-		disk.NeedsSync(p)
-	}
+	p.unlockAfterAppend(appends, &w)
 	return err
 }
 
@@ -274,7 +265,8 @@ func commonPrefixEnd(log *commitlog.Log, other EpochEnd) (model.Offset, error) {
 // afterTruncationLocked updates the producer and replication state after a truncation.
 func (p *Partition) afterTruncationLocked() error {
 	log := p.Log()
-	if p.mu.producers.Len() > 0 || p.mu.integrity.repairing {
+	// In a mirror topic, the truncated records may be the ones that cleared the state.
+	if p.mu.producers.Len() > 0 || p.mu.integrity.repairing || p.Config().Mirror.Mode != config.NeverMirrored {
 		state, from, err := producersAtSnapshot(log, log.End())
 		if err == nil {
 			err = p.replayLocked(state, from)

@@ -131,6 +131,8 @@ type Partition struct {
 		countedProducers int
 		// catchUps are the followers for which the cleaner keeps tombstones.
 		catchUps map[model.NodeID]catchUp
+		// sealed is where the log ends once the latest SealMirror has succeeded.
+		sealed EpochEnd
 	}
 }
 

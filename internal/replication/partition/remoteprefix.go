@@ -107,7 +107,7 @@ func (p *Partition) RestartAboveRemote(at Position, prefix RemotePrefix) error {
 func (p *Partition) AbortOrphanedTransactions(epoch model.Epoch, now time.Time) (n int, err error) {
 	for ; ; n++ {
 		m, ok := p.orphanedTransaction()
-		if !ok {
+		if !ok || p.Config().Mirror.IsReadOnly() { // A mirror fetches the markers again.
 			return n, nil
 		}
 		if _, err := p.append(m.batch(now), appendConditions{epoch: epoch, check: m.check()}, now); err != nil {

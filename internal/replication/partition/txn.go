@@ -19,13 +19,15 @@ func (p *Partition) SetUnverified(v bool) { p.unverified.Store(v) }
 // startAtZero is set for clients that use transaction version 2. For them the broker itself adds the partition to
 // the transaction, so it contacts the coordinator even if verification is disabled.
 //
-// It fails with ErrNotLeader, ErrOffline or [producerstate.ErrInvalidEpoch].
+// It fails with ErrNotLeader, ErrOffline, ErrReadOnly or [producerstate.ErrInvalidEpoch].
 func (p *Partition) VerifyTransaction(pr record.Producer, startAtZero bool, now time.Time) (producerstate.Guard, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch err := p.checkLeaderLocked(); {
 	case err != nil:
 		return producerstate.NoGuard, err
+	case p.Config().Mirror.IsReadOnly():
+		return producerstate.NoGuard, ErrReadOnly
 	case !startAtZero && p.unverified.Load():
 		return producerstate.NoGuard, nil
 	}

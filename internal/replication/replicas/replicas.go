@@ -362,10 +362,11 @@ func (r *Replicas) Publish(delta *metadata.Delta, image *metadata.Image) {
 		}
 	}
 	for _, c := range delta.Configs {
-		if c.Type == metadata.ResourceTopic {
+		switch c.Type {
+		case metadata.ResourceTopic:
 			r.configure(image, c.Name)
-		} else if c.Type == metadata.ResourceRemoteTopic {
-			r.configureRemoteTopic(image, c.Name)
+		case metadata.ResourceRemoteTopic, metadata.ResourceMirrorTopic:
+			r.configureByID(image, c.Name)
 		}
 	}
 }

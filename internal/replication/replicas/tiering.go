@@ -64,8 +64,8 @@ func (r *Replicas) configureTiering(x *replica, p *metadata.Partition) {
 	r.trackTiering(x)
 }
 
-// configureRemoteTopic reconfigures the topic whose storage id has changed.
-func (r *Replicas) configureRemoteTopic(image *metadata.Image, topicID string) {
+// configureByID reconfigures the topic whose storage id or mirror state has changed.
+func (r *Replicas) configureByID(image *metadata.Image, topicID string) {
 	if id, err := model.ParseUUID(topicID); err == nil && image.TopicByID(id) != nil {
 		r.configure(image, image.TopicByID(id).Name)
 	}

@@ -64,7 +64,8 @@ func (r *Replicas) topicConfig(image *metadata.Image, topic string) (*config.Top
 // resolveTopicConfig applies a topic's overrides to the broker defaults. Topics without overrides share one value.
 func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic string) (*config.Topic, error) {
 	set := image.Config(metadata.Resource{Type: metadata.ResourceTopic, Name: topic})
-	if len(set) == 0 && broker.Topic.TopicBytes < 0 {
+	mirrored := image.MirrorTopic(image.Topic(topic))
+	if len(set) == 0 && broker.Topic.TopicBytes < 0 && mirrored == nil {
 		return &broker.Topic, nil
 	}
 	c, err := config.ResolveTopic(broker, set)
@@ -73,6 +74,9 @@ func resolveTopicConfig(image *metadata.Image, broker *config.Broker, topic stri
 	}
 	if topic == controller.ShareStateTopic { // The broker's default size limits would delete state that is still needed.
 		c.RetentionBytes, c.TopicBytes = -1, -1
+	}
+	if mirrored != nil {
+		applyMirroring(&c, mirrored, set)
 	}
 	if t := image.Topic(topic); t != nil {
 		c = c.Shared(len(t.Partitions))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/schema/schemalog"
 	"github.com/barnabas-log/barnabas/model"
 	"github.com/barnabas-log/barnabas/record"
@@ -235,6 +236,8 @@ func (r *Registry) commit(ctx context.Context, decide func(*State) (Change, erro
 	err = r.opts.Topic.Append(ctx, s.epoch, batch)
 	if rejected, ok := errors.AsType[*record.Error](err); ok && rejected.Kind == record.TooLarge {
 		return nil, Errorf(CodeTooLarge, "the change has %d bytes, more than max.message.bytes of the topic _schemas", len(batch))
+	} else if errors.Is(err, partition.ErrReadOnly) {
+		return nil, Errorf(CodeNotPermitted, "The registry is in read-only mode until the mirror of _schemas is promoted.")
 	} else if err != nil {
 		return nil, unavailable(err)
 	}

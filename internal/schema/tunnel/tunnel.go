@@ -67,23 +67,43 @@ func (t transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if err := request.Write(&serialized); err != nil {
 		return nil, err
 	}
-	q := wire.NewDescribeConfigsRequest()
-	resource := wire.Extend(&q.Resources)
-	resource.ResourceType, resource.ConfigurationKeys = ResourceType, Split(serialized.Bytes())
-	r, err := cluster.Request[*wire.DescribeConfigsResponse](request.Context(), t.brokers, q)
-	if err != nil {
+	response, err := Exchange(request.Context(), t.brokers, ResourceType, serialized.Bytes())
+	if errors.As(err, new(wire.ErrorCode)) && !cluster.Retriable(err) {
+		return nil, ErrNotOffered
+	} else if err != nil {
 		return nil, err
 	}
-	if len(r.Results) != 1 || r.Results[0].ErrorCode != 0 {
-		return nil, ErrNotOffered
+	return http.ReadResponse(bufio.NewReader(bytes.NewReader(response)), request)
+}
+
+// Exchange sends a message as the config names of a private resource type, and returns the reply.
+func Exchange(ctx context.Context, b cluster.Broker, resourceType int8, message []byte) ([]byte, error) {
+	q := wire.NewDescribeConfigsRequest()
+	resource := wire.Extend(&q.Resources)
+	resource.ResourceType, resource.ConfigurationKeys = resourceType, Split(message)
+	r, err := cluster.Request[*wire.DescribeConfigsResponse](ctx, b, q)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(r.Results) != 1:
+		return nil, wire.InvalidRequest
+	case r.Results[0].ErrorCode != 0:
+		return nil, wire.ErrorCode(r.Results[0].ErrorCode)
 	}
 	var parts []string
 	for _, c := range r.Results[0].Configs {
 		parts = append(parts, c.Name)
 	}
-	response, err := Join(parts)
-	if err != nil {
-		return nil, err
+	return Join(parts)
+}
+
+// Reply returns the response that carries the reply to an Exchange.
+func Reply(resourceType int8, reply []byte) *wire.DescribeConfigsResponse {
+	r := wire.NewDescribeConfigsResponse()
+	result := wire.Extend(&r.Results)
+	result.ResourceType = resourceType
+	for _, part := range Split(reply) {
+		wire.Extend(&result.Configs).Name = part
 	}
-	return http.ReadResponse(bufio.NewReader(bytes.NewReader(response)), request)
+	return r
 }

@@ -34,15 +34,17 @@ func (s *session) addPartitionsToTxn(c *call, q *wire.AddPartitionsToTxnRequest)
 	s.submitToTxn(c, q.V3AndBelowTransactionalID, txnInput(c, q), rejected)
 }
 
-// unknownPartitions returns per-partition errors if any partition is unknown or unauthorized, in which case none is
+// unknownPartitions returns per-partition errors if any partition is unknown, unauthorized or read-only, in which case none is
 // attempted. Otherwise it returns nil.
 func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnRequestAddPartitionsToTxnTopic) func(string, int32) wire.ErrorCode {
 	image := s.opts.Metadata.Image()
-	denied, missing := map[string]bool{}, false
+	denied, missing := map[string]wire.ErrorCode{}, false
 	for i := range topics {
 		if name := topics[i].Name; c.Version < firstBatchedAdd && (controller.IsInternalTopic(name) || !s.authorizeTopic(c, acl.Write, name)) {
-			denied[name] = true
+			denied[name] = wire.TopicAuthorizationFailed
 			continue
+		} else if image.MirrorState(image.Topic(name)).IsReadOnly() {
+			denied[name] = wire.PolicyViolation
 		}
 		for _, p := range topics[i].Partitions {
 			missing = missing || !exists(image, topics[i].Name, p)
@@ -53,8 +55,8 @@ func (s *session) unknownPartitions(c *call, topics []wire.AddPartitionsToTxnReq
 	}
 	return func(topic string, p int32) wire.ErrorCode {
 		switch {
-		case denied[topic]:
-			return wire.TopicAuthorizationFailed
+		case denied[topic] != wire.None:
+			return denied[topic]
 		case exists(image, topic, p):
 			return wire.OperationNotAttempted
 		}

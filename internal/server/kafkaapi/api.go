@@ -22,6 +22,7 @@ import (
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
 	"github.com/barnabas-log/barnabas/internal/membership/peers"
+	"github.com/barnabas-log/barnabas/internal/mirror"
 	"github.com/barnabas-log/barnabas/internal/replication/partition"
 	"github.com/barnabas-log/barnabas/internal/replication/tiering"
 	"github.com/barnabas-log/barnabas/internal/security/acl"
@@ -98,6 +99,8 @@ type Options struct {
 	Private PrivateHandlers
 	// ServeRegistry serves a Kafka client's serialized HTTP request to the schema registry. It is nil during startup.
 	ServeRegistry func(ctx context.Context, client acl.Client, request []byte) []byte
+	// ExecuteMirrorCommand is nil while the node starts.
+	ExecuteMirrorCommand func(context.Context, *mirror.Command) *mirror.Result
 	// ValidateSchemas checks a batch against the schema registry. It is called only for topics that enable schema
 	// validation.
 	ValidateSchemas func(ctx context.Context, topic string, rules config.SchemaValidation, batch record.Batch) error

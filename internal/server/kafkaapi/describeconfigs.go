@@ -19,6 +19,9 @@ const maxDescribed = 1 << 19
 
 // describeConfigs returns configs with their sources.
 func (s *session) describeConfigs(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if r := s.serveMirrorCommand(c, q); r != nil {
+		return r
+	}
 	if r := s.serveRegistryTunnel(c, q); r != nil {
 		return r
 	}

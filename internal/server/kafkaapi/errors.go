@@ -40,6 +40,7 @@ func sentinels() []sentinel {
 		{tiering.ErrPending, wire.RequestTimedOut},
 		{partition.ErrCompactOnly, wire.PolicyViolation},
 		{partition.ErrWrongProducerType, wire.PolicyViolation},
+		{partition.ErrReadOnly, wire.PolicyViolation},
 		{partition.ErrMoved, wire.NotLeaderOrFollower},
 		{partition.ErrNotEnoughReplicas, wire.NotEnoughReplicas},
 		{partition.ErrTooLargeForSegment, wire.RecordListTooLarge},

@@ -13,7 +13,7 @@ type PrivateHandler func(ctx context.Context, body []byte) ([]byte, error)
 
 // PrivateHandlers serve the private messages that belong to other components of the node.
 type PrivateHandlers struct {
-	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog PrivateHandler
+	Bootstrap, ClusterTLS, Lag, BackupAges, SchemaLog, Mirror PrivateHandler
 	// HTTP serves a client's serialized HTTP request.
 	HTTP func(ctx context.Context, client acl.Client, request []byte) []byte
 }
@@ -59,6 +59,7 @@ func privateMessages(h PrivateHandlers) []privateMessage {
 		{private.BackupAges, asNode, 0, h.BackupAges.serve},
 		{private.RemotePrefix, asNode, unmetered, (*session).serveRemotePrefix},
 		{private.SchemaLog, asNode, afterStartup | unmetered, h.SchemaLog.serve},
+		{private.Mirror, asNode, afterStartup | unmetered, h.Mirror.serve},
 		// A startup session is replaced later, which would give the connection a node's permissions again.
 		{private.ActAs, asClient, afterStartup | unmetered, (*session).serveActAs},
 		{private.HTTP, asClient, afterStartup | unmetered, (*session).serveForwardedHTTP},

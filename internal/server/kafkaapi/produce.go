@@ -317,6 +317,8 @@ func (p *produceOp) reject(c *call, out *wire.ProduceResponsePartitionProduceRes
 		out.ErrorMessage = &v.message
 	case errors.Is(err, partition.ErrWrongProducerType):
 		out.ErrorMessage = new(dafkaTopicMessage)
+	case errors.Is(err, partition.ErrReadOnly):
+		out.ErrorMessage = new(partition.ErrReadOnly.Error())
 	}
 	if !errors.As(err, &r) || !r.Shown {
 		return

@@ -62,11 +62,5 @@ func (s *session) serveRegistryTunnel(c *call, q *wire.DescribeConfigsRequest) w
 	if err != nil {
 		return nil
 	}
-	r := wire.NewDescribeConfigsResponse()
-	result := wire.Extend(&r.Results)
-	result.ResourceType = tunnel.ResourceType
-	for _, part := range tunnel.Split(s.opts.ServeRegistry(s.ctx, c.caller(), request)) {
-		wire.Extend(&result.Configs).Name = part
-	}
-	return r
+	return tunnel.Reply(tunnel.ResourceType, s.opts.ServeRegistry(s.ctx, c.caller(), request))
 }

@@ -310,6 +310,9 @@ func checkMarker(p *producer, b record.Batch, o CheckOptions) error {
 func (s *State) Apply(b record.Batch) (CompletedTxn, bool) {
 	id := b.ProducerID()
 	if id == model.NoProducer {
+		if isReset(b) {
+			s.EvictDownTo(0)
+		}
 		return CompletedTxn{}, false
 	}
 	if b.IsControl() {

@@ -32,13 +32,24 @@ type Machines struct {
 func NewMachines(seed uint64, disks []*vfs.Mem, bucket objstore.Store, log slog.Handler, settings ...string) *Machines {
 	network := newNetwork(seed)
 	network.setMaxLatency(time.Millisecond)
+	return newMachines(network, 0, seed, disks, bucket, log, settings)
+}
+
+// Neighbors returns the machines of a second cluster on the same network. The arguments are those of NewMachines.
+func (m *Machines) Neighbors(disks []*vfs.Mem, bucket objstore.Store, log slog.Handler, settings ...string) *Machines {
+	return newMachines(m.client.net, 1, m.rng.Uint64(), disks, bucket, log, settings)
+}
+
+func newMachines(
+	network *network, subnet int, seed uint64, disks []*vfs.Mem, bucket objstore.Store, log slog.Handler, settings []string,
+) *Machines {
 	m := &Machines{
 		rng: rand.New(rand.NewPCG(seed, 14)), client: network.host("client"), bucket: bucket,
 		stores: make([]*attachedStore, len(disks)), fatal: make([]error, len(disks)),
 	}
 	for i, disk := range disks {
 		m.nodes = append(m.nodes, &node{
-			name: fmt.Sprintf("10.0.0.%d", i+1), net: network, disk: disk, log: slog.New(log).With("at", i+1),
+			name: fmt.Sprintf("10.0.%d.%d", subnet, i+1), net: network, disk: disk, log: slog.New(log).With("at", i+1),
 			options: append(slices.Clone(settings), fmt.Sprint("node.id=", i+1)),
 		})
 	}
@@ -66,8 +77,8 @@ func (m *Machines) Dial(ctx context.Context, address string) (net.Conn, error) {
 // Disk returns the disk of machine i. Kill and CutPower replace it with a clone.
 func (m *Machines) Disk(i int) *vfs.Mem { return m.nodes[i].disk }
 
-// ReplaceDisk gives a stopped machine an empty disk.
-func (m *Machines) ReplaceDisk(i int) { m.nodes[i].disk = vfs.NewMem() }
+// SetDisk gives a stopped machine another disk, such as an earlier clone of its own.
+func (m *Machines) SetDisk(i int, disk *vfs.Mem) { m.nodes[i].disk = disk }
 
 // SetFault makes machine i call a [vfs.Faulty] hook before each disk operation.
 func (m *Machines) SetFault(i int, hook func(vfs.Op) error) { m.nodes[i].fault.Store(&hook) }

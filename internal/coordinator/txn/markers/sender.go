@@ -111,7 +111,8 @@ func (s *Sender) retry(j *job) {
 // handleResult handles the result for one partition.
 func (s *Sender) handleResult(j *job, p model.Partition, err error) {
 	switch {
-	case err == nil:
+	// After a failback, the mirror brings the marker with which the other cluster ended the transaction.
+	case err == nil || errors.Is(err, partition.ErrReadOnly) || errors.Is(err, wire.PolicyViolation):
 		err = s.opts.Written(j.shard, txn.MarkersWritten{TransactionalID: j.request.TransactionalID, Attempt: j.request.Attempt, Partitions: []model.Partition{p}})
 	case isFenced(err):
 		// A newer coordinator or producer epoch owns the transaction now.

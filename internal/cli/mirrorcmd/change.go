@@ -1,0 +1,125 @@
+package mirrorcmd
+
+import (
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/cli/cmdline"
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+)
+
+// changeState returns the function that runs a command and counts its topics.
+func changeState(f *connect.Flags, op mirror.Op, done string) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		r, err := send(cmd, f, mirror.Command{Op: op, Name: args[0], Topics: args[1:]})
+		if err != nil {
+			return err
+		}
+		if op != mirror.Promote {
+			r.Topics = readOnly(r.Topics)
+		}
+		return f.Printf(cmd, r, "mirror %s: %s %s\n", args[0], phrase.Count(len(r.Topics), "topic"), done)
+	}
+}
+
+func readOnly(topics []mirror.TopicStatus) []mirror.TopicStatus {
+	return slices.DeleteFunc(topics, func(t mirror.TopicStatus) bool { return !t.State.IsReadOnly() })
+}
+
+func newPause(f *connect.Flags) *cobra.Command {
+	return withNames(f, &cobra.Command{
+		Use:     "pause NAME [TOPIC...]",
+		Short:   "Stop fetching for a while; the topics stay read-only",
+		Example: "  barnabas mirror pause old",
+		RunE:    changeState(f, mirror.Pause, "paused"),
+	})
+}
+
+func newResume(f *connect.Flags) *cobra.Command {
+	return withNames(f, &cobra.Command{
+		Use:     "resume NAME [TOPIC...]",
+		Short:   "Fetch again after a pause, and retry failed partitions",
+		Example: "  barnabas mirror resume old orders",
+		RunE:    changeState(f, mirror.Resume, "resumed"),
+	})
+}
+
+func newPromote(f *connect.Flags) *cobra.Command {
+	return withNames(f, &cobra.Command{
+		Use:   "promote NAME [TOPIC...]",
+		Short: "Make mirror topics writable once they have caught up",
+		Long: `Make mirror topics writable, in a planned switch. Stop their producers and consumers on the source first. The command fails if the
+source is still written to or has an open transaction. It waits up to --timeout for the last records, and copies the group offsets
+once more. Mirroring cannot be resumed afterwards.`,
+		Example: "  barnabas mirror promote old",
+		RunE:    changeState(f, mirror.Promote, "promoted"),
+	})
+}
+
+func newFailover(f *connect.Flags) *cobra.Command {
+	var yes bool
+	cmd := withNames(f, &cobra.Command{
+		Use:   "failover NAME [TOPIC...]",
+		Short: "Make mirror topics writable without contacting the source",
+		Long: `Make mirror topics writable without contacting the source. Records that have not arrived are left behind, and open transactions are
+aborted. Mirroring cannot be resumed afterwards.`,
+		Example: "  barnabas mirror failover primary",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			const effect = "this ends mirroring for good, without the records that have not arrived, and aborts open transactions"
+			if err := cmdline.ConfirmDestructive(cmd, yes, effect); err != nil {
+				return err
+			}
+			r, err := send(cmd, f, mirror.Command{Op: mirror.Failover, Name: args[0], Topics: args[1:]})
+			if err != nil {
+				return err
+			}
+			return f.Print(cmd.OutOrStdout(), r, func(out io.Writer) error { return writeLosses(out, r.Topics) })
+		},
+	})
+	cmdline.AddYesFlag(cmd, &yes)
+	return cmd
+}
+
+func writeLosses(out io.Writer, topics []mirror.TopicStatus) error {
+	return output.WriteTable(out, "TOPIC\tSTATE\tLAST KNOWN LAG\tABORTED TRANSACTIONS", func(w io.Writer) {
+		for _, t := range topics {
+			s := t.Summary()
+			fmt.Fprintf(w, "%s\t%s\t%s\t%d\n", output.OrDash(t.Name), output.OrDash(string(t.State)), s.LagText(), s.OpenTransactions)
+		}
+	})
+}
+
+func newDelete(f *connect.Flags) *cobra.Command {
+	var yes, deleteTopics bool
+	cmd := withNames(f, &cobra.Command{
+		Use:     "delete NAME",
+		Short:   "Delete a mirror and its stored credentials",
+		Long:    "Delete a mirror and its stored credentials. Writable topics stay. If any topic is still read-only, the command needs --delete-topics.",
+		Example: "  barnabas mirror delete old",
+		Args:    cmdline.Args(cobra.ExactArgs(1)),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			status, err := describe(cmd, f, args)
+			if err == nil && deleteTopics {
+				count := phrase.Count(len(readOnly(status.MirrorTopics)), "read-only topic")
+				err = cmdline.ConfirmDestructive(cmd, yes, "this deletes "+count+" on this cluster, with all records")
+			}
+			if err != nil {
+				return err
+			}
+			r, err := send(cmd, f, mirror.Command{Op: mirror.Delete, Name: args[0], DeleteTopics: deleteTopics})
+			if err != nil {
+				return err
+			}
+			return f.Printf(cmd, r, "mirror %s deleted%s\n", args[0], phrase.If(deleteTopics, " with "+phrase.Count(len(r.Topics), "topic")))
+		},
+	})
+	cmd.Flags().BoolVar(&deleteTopics, "delete-topics", false, "also delete the mirror's read-only topics on this cluster")
+	cmdline.AddYesFlag(cmd, &yes)
+	return cmd
+}

@@ -1,0 +1,86 @@
+package mirrorcmd
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/barnabas-log/barnabas/internal/cli/connect"
+	"github.com/barnabas-log/barnabas/internal/cli/output"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/phrase"
+	"github.com/barnabas-log/barnabas/internal/lib/units"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+)
+
+func newStatus(f *connect.Flags) *cobra.Command {
+	return withNames(f, &cobra.Command{
+		Use:     "status [NAME [TOPIC...]]",
+		Aliases: []string{"list", "describe"},
+		Short:   "Show the state, lag and errors of mirrors",
+		Long:    "Show the state, lag and errors of each topic of a mirror, or of all mirrors. For named topics, show each partition.",
+		Example: "  barnabas mirror status\n  barnabas mirror status old orders",
+		Args:    cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			c := mirror.Command{Op: mirror.Describe}
+			if len(args) > 0 {
+				c.Name, c.Topics = args[0], args[1:]
+			}
+			r, err := send(cmd, f, c)
+			if err != nil {
+				return err
+			}
+			return f.Print(cmd.OutOrStdout(), r.Mirrors, func(out io.Writer) (err error) {
+				if len(r.Mirrors) == 0 {
+					_, err = fmt.Fprintln(out, "no mirrors")
+				}
+				for i := range r.Mirrors {
+					fmt.Fprint(out, phrase.If(i > 0, "\n"))
+					err = cmp.Or(err, writeStatus(out, &r.Mirrors[i], len(c.Topics) > 0))
+				}
+				return err
+			})
+		},
+	})
+}
+
+func writeStatus(out io.Writer, m *mirror.Status, byPartition bool) error {
+	line := func(format string, args ...any) { fmt.Fprintln(out, phrase.Printable(fmt.Sprintf(format, args...))) }
+	throttle := phrase.If(m.Throttle > 0, ", at most "+units.FormatBytes(float64(m.Throttle))+"/s per broker")
+	line("mirror %s of %s: %s%s", m.Name, strings.Join(m.Source, ","), m.State, throttle)
+	if m.State != metadata.MirrorStopped {
+		line("group offsets: %s", m.OffsetsText())
+	}
+	if len(m.LocalGroups) > 0 {
+		line("not copied, because they are in use here: %s", strings.Join(m.LocalGroups, ", "))
+	}
+	for _, text := range m.Errors {
+		line("error: %s", text)
+	}
+	if byPartition {
+		return writePartitions(out, m.MirrorTopics)
+	}
+	return output.WriteTable(out, "TOPIC\tSTATE\tPARTITIONS\tCOPIED\tLAG\tLAG SECONDS\tERROR", func(w io.Writer) {
+		for _, t := range m.MirrorTopics {
+			s := t.Summary()
+			fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\t%d\t%s\n", output.OrDash(t.Name), output.OrDash(s.StateText(t.State)), s.Partitions,
+				s.CopiedText(), s.LagText(), s.LagSeconds, output.OrDash(s.Error))
+		}
+	})
+}
+
+func writePartitions(out io.Writer, topics []mirror.TopicStatus) error {
+	return output.WriteTable(out, "TOPIC\tPARTITION\tSTATE\tEND OFFSET\tLAG\tLAG SECONDS\tERROR", func(w io.Writer) {
+		for _, t := range topics {
+			for _, p := range t.Partitions {
+				var s mirror.Summary
+				s.Add(&p)
+				fmt.Fprintf(w, "%s\t%d\t%s\t%d\t%s\t%d\t%s\n", output.OrDash(t.Name), p.Index, output.OrDash(s.StateText(t.State)), p.End,
+					s.LagText(), p.LagSeconds, output.OrDash(p.Error))
+			}
+		}
+	})
+}

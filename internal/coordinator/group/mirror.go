@@ -1,0 +1,86 @@
+package group
+
+import (
+	"math"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// MirroredOffsets is an input with a group's offsets on the source of a mirror. The reply is a [wire.Response], or
+// [wire.NonEmptyGroup] if the group is in use on this cluster, whose offsets then stay as they are.
+type MirroredOffsets struct {
+	Group   string
+	IsShare bool
+	// Since is the time in Unix milliseconds from which a local commit shows that the group is in use.
+	Since   int64
+	Offsets []MirroredOffset
+}
+
+// MirroredOffset is a committed offset, or a share partition's start offset.
+type MirroredOffset struct {
+	model.Partition
+	TopicID  model.TopicID
+	Offset   model.Offset
+	Metadata string
+}
+
+// mirroredExpiry is the expiry time that marks an offset as mirrored. A record with an expiry time has no leader epoch,
+// which is wanted too: a consumer would wait for the local partition to reach the source's epoch.
+const mirroredExpiry = math.MaxInt64
+
+func (m *Machine) mirrorOffsets(to coordinator.Token, in *MirroredOffsets) {
+	if g := m.group(in.Group); g != nil && m.isUsedLocally(g, in) {
+		m.reply(to, wire.NonEmptyGroup)
+		return
+	}
+	offsets := slices.DeleteFunc(slices.Clone(in.Offsets), func(o MirroredOffset) bool {
+		return m.image.MirrorState(m.image.TopicByID(o.TopicID)) == metadata.MirrorStopped // The input was delayed.
+	})
+	if in.IsShare {
+		q := &wire.AlterShareGroupOffsetsRequest{GroupID: in.Group}
+		for _, o := range offsets {
+			t := wire.Extend(&q.Topics)
+			p := wire.Extend(&t.Partitions)
+			t.TopicName, p.PartitionIndex, p.StartOffset = o.Topic, o.Index, int64(o.Offset)
+		}
+		m.share.alterOffsets(to, q)
+		return
+	}
+	q := wire.NewOffsetCommitRequest()
+	q.GroupID, q.RetentionTimeMs = in.Group, mirroredExpiry-m.millis
+	for _, o := range offsets {
+		t := wire.Extend(&q.Topics)
+		p := wire.Extend(&t.Partitions)
+		t.TopicID, p.PartitionIndex, p.CommittedOffset = o.TopicID, o.Index, int64(o.Offset)
+		p.CommittedMetadata = &o.Metadata
+	}
+	m.reply(to, m.offsets.commit(&Request{Version: commitIDVersion}, q))
+}
+
+func (m *Machine) isUsedLocally(g *group, in *MirroredOffsets) bool {
+	if !m.protocolOf(g).isEmpty(g) || len(g.pendingOffsets) > 0 || in.IsShare != (g.share != nil) {
+		return true
+	}
+	if g.share != nil {
+		return g.share.assignmentEpoch > firstEpoch // It has had members.
+	}
+	for _, topic := range g.offsets {
+		if slices.ContainsFunc(topic.list, func(c committedOffset) bool { return c.expires != mirroredExpiry && c.committedAt >= in.Since }) {
+			return true
+		}
+	}
+	return false
+}
+
+// mirroredOffsetExpired reports whether the retention has passed both since the given time and since the mirror stopped.
+func (m *offsetManager) mirroredOffsetExpired(topic string, since int64) bool {
+	t := m.image.Topic(topic)
+	if m.image.MirrorState(t) != metadata.MirrorStopped {
+		return false
+	}
+	return m.expiryMillis-max(since, m.image.MirrorTopic(t).StoppedAt.UnixMilli()) >= m.settings.OffsetsRetention.Milliseconds()
+}

@@ -1,0 +1,243 @@
+package metadata
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// These resource types are Barnabas's own, and no request can name them. docs/formats/mirrors.md lists their keys.
+const (
+	// ResourceMirror is named after a mirror.
+	ResourceMirror ResourceType = 121
+	// ResourceMirrorTopic is named after the id of a topic that is or was mirrored, and is removed with the topic.
+	ResourceMirrorTopic ResourceType = 122
+)
+
+// Mirror defines what is copied from another cluster.
+type Mirror struct {
+	Name          string   `json:"name"`
+	Source        []string `json:"source"` // Bootstrap addresses.
+	SourceCluster string   `json:"sourceCluster"`
+	// Topics, Exclude and Groups are regular expressions that must match a whole name.
+	Topics  string `json:"topics"`
+	Exclude string `json:"exclude,omitempty"`
+	Groups  string `json:"groups"`
+	ACLs    bool   `json:"acls,omitempty"`
+	Quotas  bool   `json:"quotas,omitempty"`
+	// Replication, unless it is 0, and Settings apply to the topics that the mirror creates.
+	Replication int16             `json:"replicationFactor,omitempty"`
+	Settings    map[string]string `json:"settings,omitempty"`
+	// Throttle limits the bytes per second that each broker fetches, unless it is 0.
+	Throttle int64 `json:"throttle,omitempty"`
+	// FailbackAt is when a failback began. Offsets that were committed locally before then are outdated.
+	FailbackAt time.Time `json:"failbackAt,omitzero"`
+	// State is MirrorRunning, MirrorPaused or MirrorStopped. Only a running mirror adds topics.
+	State MirrorState `json:"state"`
+}
+
+// MirrorState is the state of a mirror topic.
+type MirrorState string
+
+// The states of a mirror topic, in order. Only a stopped topic is writable.
+const (
+	// MirrorAttaching means that a failback has made an existing topic read-only, and waits for its end offsets.
+	MirrorAttaching MirrorState = "attaching"
+	MirrorRunning   MirrorState = "mirroring"
+	MirrorPaused    MirrorState = "paused"
+	// MirrorStopping means that the leaders no longer append, and wait until their logs are committed.
+	MirrorStopping MirrorState = "stopping"
+	// MirrorSealing means that the mirror ends are stored, and that the leaders end the source's transactions and producers.
+	MirrorSealing MirrorState = "sealing"
+	MirrorStopped MirrorState = "stopped"
+)
+
+// IsReadOnly reports whether clients may not change a topic in this state. A topic that was never mirrored has the state "".
+func (s MirrorState) IsReadOnly() bool { return s != "" && s != MirrorStopped }
+
+// IsTransient reports whether the controller moves a topic on from this state by itself.
+func (s MirrorState) IsTransient() bool {
+	return s == MirrorAttaching || s == MirrorStopping || s == MirrorSealing
+}
+
+// MirrorTopic is a topic that is or was mirrored.
+type MirrorTopic struct {
+	*Topic `json:"-"`
+	State  MirrorState `json:"-"`
+	// Mirror is "" once the mirror has been deleted.
+	Mirror        string `json:"mirror"`
+	SourceCluster string `json:"sourceCluster"`
+	SourceID      string `json:"sourceId,omitempty"` // Kafka has topic ids from 2.8 on.
+	// Attempt rises with each resume, which makes the leaders forget their failures.
+	Attempt int `json:"attempt,omitempty"`
+	// CurrentAt is a time at which no partition could have missed a tombstone yet.
+	CurrentAt time.Time `json:"currentAt"`
+	StoppedAt time.Time `json:"stoppedAt,omitzero"`
+
+	values map[string]string
+}
+
+// MirrorPartition is the stored state of a mirror topic's partition.
+type MirrorPartition struct {
+	Failure string `json:"failure,omitempty"`
+	// Diverged means that a failback found records that the source lacks. Such a failure is permanent.
+	Diverged bool `json:"diverged,omitempty"`
+	// End is the mirror end. While the topic is attaching, it is that of the opposite mirror.
+	End model.Offset `json:"end,omitempty"`
+	// SourceEnd and Aborted are the source's last known end offset, or NoOffset, and the open transactions at the stop.
+	SourceEnd model.Offset `json:"sourceEnd,omitempty"`
+	Aborted   int          `json:"aborted,omitempty"`
+}
+
+const (
+	definitionKey    = "definition"
+	stateKey         = "state"
+	credentialsKey   = "credentials."
+	partitionKey     = "partition."
+	sourceSettingKey = "source."
+	// credentialsPart is below the limit of a string in a record.
+	credentialsPart = 32_000
+)
+
+func valueRecord(r Resource, key string, value *string) Record {
+	return Record{Message: ConfigRecord(r, key, value)}
+}
+
+func jsonRecord(r Resource, key string, value any) Record {
+	text, _ := json.Marshal(value) // The types of this file can always be encoded.
+	return valueRecord(r, key, new(string(text)))
+}
+
+// Mirror returns a mirror, or nil. The caller may change the result.
+func (i *Image) Mirror(name string) *Mirror {
+	m := new(Mirror)
+	if json.Unmarshal([]byte(i.Config(Resource{ResourceMirror, name})[definitionKey]), m) != nil {
+		return nil
+	}
+	return m
+}
+
+// Mirrors returns all mirrors, sorted by name.
+func (i *Image) Mirrors() (all []*Mirror) {
+	i.Configs(ResourceMirror, func(name string, _ map[string]string) bool {
+		if m := i.Mirror(name); m != nil {
+			all = append(all, m)
+		}
+		return true
+	})
+	return all
+}
+
+// Resource returns the resource that holds the mirror.
+func (m *Mirror) Resource() Resource { return Resource{ResourceMirror, m.Name} }
+
+// Record returns the record that stores m.
+func (m *Mirror) Record() Record { return jsonRecord(m.Resource(), definitionKey, m) }
+
+// ValueRecord returns the record that sets another key of the mirror's resource, or removes it if value is nil.
+func (m *Mirror) ValueRecord(key string, value *string) Record {
+	return valueRecord(m.Resource(), key, value)
+}
+
+// MirrorCredentials returns the encoded TLS and SASL settings for a mirror's source.
+func (i *Image) MirrorCredentials(m *Mirror) []byte {
+	values := i.Config(m.Resource())
+	var text strings.Builder
+	for n := 0; values[credentialsKey+strconv.Itoa(n)] != ""; n++ {
+		text.WriteString(values[credentialsKey+strconv.Itoa(n)])
+	}
+	credentials, _ := base64.StdEncoding.DecodeString(text.String()) // The caller fails to parse an incomplete result.
+	return credentials
+}
+
+// MirrorCredentialsRecords returns the records that replace [Image.MirrorCredentials].
+func (i *Image) MirrorCredentialsRecords(m *Mirror, credentials []byte) (records []Record) {
+	nextKey := func() string { return credentialsKey + strconv.Itoa(len(records)) }
+	for part := range slices.Chunk(base64.StdEncoding.AppendEncode(nil, credentials), credentialsPart) {
+		records = append(records, m.ValueRecord(nextKey(), new(string(part))))
+	}
+	for i.Config(m.Resource())[nextKey()] != "" {
+		records = append(records, m.ValueRecord(nextKey(), nil))
+	}
+	return records
+}
+
+func mirrorResourceOf(t *Topic) Resource { return Resource{ResourceMirrorTopic, t.ID.String()} }
+
+// MirrorState returns the state of a topic, or "" if it is nil or was never mirrored.
+func (i *Image) MirrorState(t *Topic) MirrorState {
+	if t == nil || i.features[MirrorVersion] == 0 {
+		return ""
+	}
+	return MirrorState(i.Config(mirrorResourceOf(t))[stateKey])
+}
+
+// MirrorVersion is a Barnabas feature. It is finalized while the cluster has a mirror or a topic that was mirrored, which
+// keeps out nodes that would write to mirror topics or confuse the source's producers with local ones.
+const MirrorVersion = "barnabas.mirror.version"
+
+// MirrorTopic returns nil if t is nil or was never mirrored. The caller may change the result.
+func (i *Image) MirrorTopic(t *Topic) *MirrorTopic {
+	state := i.MirrorState(t)
+	if state == "" {
+		return nil
+	}
+	m := &MirrorTopic{Topic: t, State: state, values: i.Config(mirrorResourceOf(t))}
+	_ = json.Unmarshal([]byte(m.values[definitionKey]), m) // Without a definition, the topic belongs to no mirror and keeps its state.
+	return m
+}
+
+// MirrorTopics returns the topics of a mirror, or of all present and deleted mirrors if the name is "", sorted by name.
+func (i *Image) MirrorTopics(mirror string) (all []*MirrorTopic) {
+	i.Configs(ResourceMirrorTopic, func(name string, _ map[string]string) bool {
+		id, _ := model.ParseUUID(name) // No topic has the zero id.
+		if t := i.MirrorTopic(i.TopicByID(id)); t != nil && (mirror == "" || t.Mirror == mirror) {
+			all = append(all, t)
+		}
+		return true
+	})
+	slices.SortFunc(all, func(a, b *MirrorTopic) int { return strings.Compare(a.Name, b.Name) })
+	return all
+}
+
+// Records returns the records that store the exported fields of t.
+func (t *MirrorTopic) Records() []Record {
+	r := mirrorResourceOf(t.Topic)
+	return []Record{jsonRecord(r, definitionKey, t), valueRecord(r, stateKey, new(string(t.State)))}
+}
+
+// Partition returns the stored state of a partition.
+func (t *MirrorTopic) Partition(index int) (p MirrorPartition) {
+	if text := t.values[partitionKey+strconv.Itoa(index)]; text != "" && json.Unmarshal([]byte(text), &p) != nil {
+		p.Failure = "the stored state cannot be decoded"
+	}
+	return p
+}
+
+// PartitionRecord returns the record that sets [MirrorTopic.Partition].
+func (t *MirrorTopic) PartitionRecord(index int, p MirrorPartition) Record {
+	if p == (MirrorPartition{}) {
+		return valueRecord(mirrorResourceOf(t.Topic), partitionKey+strconv.Itoa(index), nil)
+	}
+	return jsonRecord(mirrorResourceOf(t.Topic), partitionKey+strconv.Itoa(index), p)
+}
+
+// SourceSetting returns the last known value of a setting on the source. If the topic has another, the operator has set it.
+func (t *MirrorTopic) SourceSetting(name string) string { return t.values[sourceSettingKey+name] }
+
+// SourceSettingRecord returns the record that sets [MirrorTopic.SourceSetting].
+func (t *MirrorTopic) SourceSettingRecord(name, value string) Record {
+	return valueRecord(mirrorResourceOf(t.Topic), sourceSettingKey+name, &value)
+}
+
+// DeleteRetention returns how long the source keeps tombstones, and whether it compacts the topic at all.
+func (t *MirrorTopic) DeleteRetention() (retention time.Duration, compacted bool) {
+	millis, _ := strconv.ParseInt(t.SourceSetting("delete.retention.ms"), 10, 64) // An unknown retention counts as the shortest.
+	return config.Millis(millis), strings.Contains(t.SourceSetting("cleanup.policy"), "compact")
+}

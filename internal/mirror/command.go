@@ -1,0 +1,102 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// Op is what a Command does.
+type Op string
+
+// The commands. All but Describe and History need ALTER on the cluster.
+const (
+	Describe Op = "describe"
+	History  Op = "history" // Lists the stopped topics of present and deleted mirrors, for a failback.
+	Create   Op = "create"
+	Update   Op = "update"
+	Pause    Op = "pause"
+	Resume   Op = "resume"
+	Promote  Op = "promote"
+	Failover Op = "failover"
+	Delete   Op = "delete"
+	Read     Op = "read" // Returns the digests of a source partition's records.
+)
+
+// OnlyDescribes reports whether DESCRIBE on the cluster is enough for the command.
+func (o Op) OnlyDescribes() bool { return o == Describe || o == History }
+
+// MaxCommandBytes limits an encoded Command. It leaves room for a truststore with all public CAs.
+const MaxCommandBytes = 1 << 20
+
+// Command is an operator's request to the active controller.
+type Command struct {
+	Op   Op     `json:"op"`
+	Name string `json:"name,omitempty"` // If it is "", Describe returns all mirrors.
+	// Topics limits the command to some of the mirror's topics.
+	Topics    []string `json:"topics,omitempty"`
+	TimeoutMs int64    `json:"timeoutMs"`
+	DryRun    bool     `json:"dryRun,omitempty"`
+	// Definition and Credentials are for Create and Update. Credentials is a clientconfig.Portable, which Update may omit.
+	Definition   *metadata.Mirror `json:"definition,omitempty"`
+	Credentials  json.RawMessage  `json:"credentials,omitempty"`
+	Failback     bool             `json:"failback,omitempty"`
+	DeleteTopics bool             `json:"deleteTopics,omitempty"`
+	// Partition and Offset are for Read.
+	Partition int32        `json:"partition,omitempty"`
+	Offset    model.Offset `json:"offset,omitempty"`
+}
+
+// Result is the outcome of a Command.
+type Result struct {
+	Error string `json:"error,omitempty"`
+	// Problems are the reasons why Create or Update changed nothing.
+	Problems []string `json:"problems,omitempty"`
+	Warnings []string `json:"warnings,omitempty"`
+	Mirrors  []Status `json:"mirrors,omitempty"`
+	// Topics are the topics that the command has changed, or would change.
+	Topics []TopicStatus `json:"topics,omitempty"`
+	Chunk  *Chunk        `json:"chunk,omitempty"`
+}
+
+// ResourceType is the config resource type under which a DescribeConfigs request carries a Command.
+const ResourceType = int8(metadata.ResourceMirror)
+
+// ErrNotSupported means that the broker is not a Barnabas release with mirroring.
+var ErrNotSupported = errors.New("the cluster does not support mirrors: it needs a newer release of Barnabas")
+
+// Send sends a command to any broker, which forwards it to the active controller.
+func Send(ctx context.Context, b cluster.Broker, c Command) (*Result, error) {
+	if deadline, ok := ctx.Deadline(); ok { // The controller gives up first, so that its reason arrives.
+		c.TimeoutMs = time.Until(deadline).Milliseconds() * 9 / 10
+	}
+	text, err := json.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	reply, err := tunnel.Exchange(ctx, b, ResourceType, text)
+	switch {
+	case errors.Is(err, wire.ClusterAuthorizationFailed):
+		return nil, fmt.Errorf("%w: mirrors need DESCRIBE on the cluster for their status, and ALTER for everything else", err)
+	case errors.As(err, new(wire.ErrorCode)) && !cluster.Retriable(err):
+		return nil, ErrNotSupported
+	case err != nil:
+		return nil, err
+	}
+	r := new(Result)
+	if err := json.Unmarshal(reply, r); err != nil {
+		return nil, ErrNotSupported
+	}
+	if r.Error != "" {
+		return nil, errors.New(r.Error)
+	}
+	return r, nil
+}

@@ -1,0 +1,175 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// maxDefinitionBytes is below the limit of a string in a metadata record.
+const maxDefinitionBytes = 30_000
+
+// define executes Create and Update. It changes nothing unless the source can be reached and has no problems.
+func (s *Service) define(ctx context.Context, c *mirror.Command, r *mirror.Result) error {
+	def, credentials, err := s.definitionOf(c)
+	if err != nil {
+		return err
+	}
+	if _, err := definitionRecords(s.Quorum.Image(), c, def, credentials); err != nil {
+		return err
+	}
+	source, err := s.inspectSource(ctx, def, credentials, r)
+	if err != nil || c.DryRun || len(r.Problems) > 0 {
+		return err
+	}
+	store := func(image *metadata.Image) ([]metadata.Record, error) {
+		return definitionRecords(image, c, def, credentials)
+	}
+	if err := s.Quorum.Propose(ctx, store); err != nil {
+		return err
+	}
+	v := s.reconcile()[def.Name]
+	if v == nil { // The next controller adds the topics.
+		return nil
+	}
+	if err := cmp.Or(v.addTopics(ctx, def, source), v.settle(ctx, v.topics(isTransient))); err != nil {
+		r.Warnings = append(r.Warnings, "the topics are still being added: "+err.Error())
+	}
+	for _, t := range statusOf(v.topics(isRunning), nil) {
+		if summary := t.Summary(); summary.Failed > 0 {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("topic %s, %s", t.Name, summary.Error))
+		}
+	}
+	return nil
+}
+
+// definitionOf validates a command's definition, and fills in what the operator cannot set.
+func (s *Service) definitionOf(c *mirror.Command) (def *metadata.Mirror, credentials []byte, err error) {
+	if c.Definition == nil {
+		return nil, nil, errors.New("the command has no definition")
+	}
+	def, credentials = new(*c.Definition), c.Credentials
+	def.Name, def.SourceCluster, def.FailbackAt, def.State = c.Name, "", time.Time{}, metadata.MirrorRunning
+	if c.Failback {
+		def.FailbackAt = s.Now()
+	}
+	if old := s.Quorum.Image().Mirror(c.Name); old != nil {
+		if def.SourceCluster, def.FailbackAt = old.SourceCluster, old.FailbackAt; credentials == nil {
+			credentials = s.Quorum.Image().MirrorCredentials(old)
+		}
+		if c.Op == mirror.Update && c.Credentials == nil && !slices.Equal(old.Source, def.Source) && string(credentials) != "{}" {
+			return nil, nil, errors.New("the stored credentials are not sent to a new address: add --source-config")
+		}
+	}
+	if credentials == nil {
+		credentials = []byte("{}")
+	}
+	return def, credentials, s.checkDefinition(def)
+}
+
+func (s *Service) checkDefinition(def *metadata.Mirror) error {
+	text, _ := json.Marshal(def) // It was just decoded.
+	switch {
+	case controller.CheckName(def.Name) != nil:
+		return fmt.Errorf("invalid mirror name %.60q: want up to 249 letters, digits, '.', '_' and '-'", def.Name)
+	case len(text) > maxDefinitionBytes:
+		return fmt.Errorf("the definition has %d bytes, and the limit is %d", len(text), maxDefinitionBytes)
+	case len(def.Source) == 0:
+		return errors.New("the mirror needs the address of a source broker")
+	case def.Throttle < 0 || def.Replication < 0:
+		return errors.New("the throttle and the replication factor must not be negative")
+	case def.ACLs && s.Rules.Config.Authorizer == nil:
+		return errors.New("this cluster would not enforce copied ACLs: set authorizer.class.name first")
+	}
+	for _, pattern := range []string{def.Topics, def.Exclude, def.Groups} {
+		if _, err := wholeName(pattern); err != nil {
+			return fmt.Errorf("%w: want a regular expression, such as 'orders.*'", err)
+		}
+	}
+	_, err := config.CheckTopic(s.Rules.Config, overridesOf(def.Settings))
+	return err
+}
+
+// definitionRecords keeps the state of an existing mirror, and sets it in def.
+func definitionRecords(image *metadata.Image, c *mirror.Command, def *metadata.Mirror, credentials []byte) ([]metadata.Record, error) {
+	switch old := image.Mirror(def.Name); {
+	case old != nil && c.Op == mirror.Create:
+		return nil, fmt.Errorf("mirror %s already exists", def.Name)
+	case old == nil && c.Op == mirror.Update:
+		return nil, errNoMirror(def.Name)
+	case old != nil:
+		def.State = old.State
+	}
+	for _, n := range image.Nodes() {
+		if !n.Supports(metadata.MirrorVersion) {
+			return nil, fmt.Errorf("node %d runs Kafka or a release without mirroring: upgrade or remove it first", n.ID)
+		}
+	}
+	records := []metadata.Record{{Message: metadata.FeatureRecord(metadata.MirrorVersion, 1)}, def.Record()}
+	return append(records, image.MirrorCredentialsRecords(def, credentials)...), nil
+}
+
+// inspectSource sets the source's cluster id in def, and reports what the mirror would add and what prevents it.
+func (s *Service) inspectSource(
+	ctx context.Context, def *metadata.Mirror, credentials []byte, r *mirror.Result,
+) (*sourceclient.Metadata, error) {
+	client, err := sourceclient.New(def, credentials, s.Dial)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	source, err := client.Metadata(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	if def.SourceCluster = source.ClusterID; source.ClusterID == s.ClusterID {
+		return nil, fmt.Errorf("the source has this cluster's id %s: a cluster cannot mirror itself", s.ClusterID)
+	}
+	plan, err := s.planTopics(ctx, client, def, source)
+	if err != nil {
+		return nil, err
+	}
+	r.Problems, r.Warnings = plan.skipped, append(plan.warnings, sourceWarnings(ctx, client, def, source)...)
+	for _, t := range plan.topics {
+		status := mirror.TopicStatus{Name: t.Name, State: metadata.MirrorRunning}
+		for _, p := range t.Partitions {
+			status.Partitions = append(status.Partitions, mirror.PartitionStatus{Index: p.Index, SourceEnd: model.NoOffset})
+		}
+		r.Topics = append(r.Topics, status)
+	}
+	if _, err := readAccess(ctx, client, def); err != nil {
+		r.Problems = append(r.Problems, err.Error())
+	}
+	return source, nil
+}
+
+// sourceWarnings lists what the operator may have overlooked. A source hides what the client may not describe.
+func sourceWarnings(ctx context.Context, client *sourceclient.Client, def *metadata.Mirror, source *sourceclient.Metadata) (all []string) {
+	if names, _ := wantedTopics(metadata.Empty(), def, source); len(names) == 0 || slices.Equal(names, []string{controller.SchemasTopic}) {
+		all = append(all, fmt.Sprintf("no topic matches the regular expression %q yet, or the source does not grant DESCRIBE on it", def.Topics))
+	}
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	if groups, err := client.Admin.Once().Groups(ctx); err != nil {
+		all = append(all, "cannot list the source's groups: "+err.Error())
+	} else if len(groups) == 0 && def.Groups != "" {
+		all = append(all, "the source has no groups yet, or does not grant DESCRIBE on them")
+	}
+	if users, _ := client.Admin.Once().ScramUsers(ctx); len(users) > 0 { // Most sources do not allow this.
+		all = append(all, "passwords cannot be copied, so create these SCRAM users here: "+strings.Join(slices.Sorted(maps.Keys(users)), ", "))
+	}
+	return all
+}

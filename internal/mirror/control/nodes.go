@@ -1,0 +1,198 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/coordinator"
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// nodeTimeout limits a request to a broker, so that one that is down does not hide the reports of the others.
+const nodeTimeout = 5 * time.Second
+
+// message is a request from another node. One field is set.
+type message struct {
+	Command *mirror.Command         `json:",omitempty"`
+	Query   *leaders.Query          `json:",omitempty"`
+	Offsets []group.MirroredOffsets `json:",omitempty"`
+}
+
+// reply has the field that corresponds to its message. Result is nil if the node is not the active controller.
+type reply struct {
+	Result  *mirror.Result   `json:",omitempty"`
+	Reports []leaders.Report `json:",omitempty"`
+	Codes   []wire.ErrorCode `json:",omitempty"`
+}
+
+// ServeNode responds to another node's [Options.Send].
+func (s *Service) ServeNode(ctx context.Context, body []byte) ([]byte, error) {
+	var m message
+	if json.Unmarshal(body, &m) != nil {
+		return nil, wire.InvalidRequest
+	}
+	return json.Marshal(s.serve(ctx, m))
+}
+
+func (s *Service) serve(ctx context.Context, m message) (r reply) {
+	switch {
+	case m.Command != nil:
+		r.Result = s.executeHere(ctx, m.Command)
+	case m.Query != nil:
+		r.Reports = s.Leaders.Poll(*m.Query)
+	default:
+		r.Codes = s.storeOffsets(ctx, m.Offsets)
+	}
+	return r
+}
+
+func (s *Service) ask(ctx context.Context, node model.NodeID, m message) (r reply, _ error) {
+	if node == s.Self {
+		return s.serve(ctx, m), nil
+	}
+	body, err := json.Marshal(m)
+	if err == nil {
+		body, err = s.Send(ctx, node, body)
+	}
+	if err == nil {
+		err = json.Unmarshal(body, &r)
+	}
+	return r, err
+}
+
+// askAll sends messages to several brokers at once. The reply of one that fails is empty.
+func (s *Service) askAll(ctx context.Context, messages map[model.NodeID]message) map[model.NodeID]*reply {
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	replies := map[model.NodeID]*reply{}
+	var asking sync.WaitGroup
+	for node, m := range messages {
+		r := new(reply)
+		replies[node] = r
+		asking.Go(func() { *r, _ = s.ask(ctx, node, m) })
+	}
+	asking.Wait()
+	return replies
+}
+
+// Execute has the active controller execute a command that the caller has authorized.
+func (s *Service) Execute(ctx context.Context, c *mirror.Command) *mirror.Result {
+	deadline := time.Now().Add(timeoutOf(c))
+	ctx, cancel := context.WithDeadline(ctx, deadline.Add(time.Second))
+	defer cancel()
+	for ; time.Now().Before(deadline) && ctx.Err() == nil; backoff.Sleep(ctx, retryPause) {
+		if s.Controller() == model.NoNode {
+			continue
+		}
+		c.TimeoutMs = max(1, time.Until(deadline).Milliseconds())
+		r, err := s.ask(ctx, s.Controller(), message{Command: c})
+		switch {
+		case r.Result != nil:
+			return r.Result
+		case errors.Is(err, wire.InvalidRequest):
+			return &mirror.Result{Error: mirror.ErrNotSupported.Error()}
+		case err != nil && !errors.As(err, new(wire.ErrorCode)) && !c.Op.OnlyDescribes():
+			return &mirror.Result{Error: fmt.Sprintf("the controller did not respond, so check 'barnabas mirror status': %v", err)}
+		}
+	}
+	return &mirror.Result{Error: "the cluster has no active controller"}
+}
+
+func timeoutOf(c *mirror.Command) time.Duration {
+	if c.TimeoutMs <= 0 {
+		return requestTimeout
+	}
+	return min(config.Millis(c.TimeoutMs), maxCommandTimeout)
+}
+
+// storeOffsets passes offsets to this node's group coordinator, and returns a code for each group.
+func (s *Service) storeOffsets(ctx context.Context, groups []group.MirroredOffsets) (codes []wire.ErrorCode) {
+	topic := s.Quorum.Image().Topic(controller.OffsetsTopic)
+	if topic == nil {
+		return nil
+	}
+	var results []chan wire.ErrorCode
+	for _, g := range groups {
+		result := make(chan wire.ErrorCode, 1)
+		results = append(results, result)
+		done := func(response any, err error) { result <- codeOf(response, err) }
+		if err := s.Groups.Submit(coordinator.Partition(g.Group, int32(len(topic.Partitions))), g, done); err != nil {
+			done(nil, err)
+		}
+	}
+	for _, result := range results {
+		select {
+		case code := <-result:
+			codes = append(codes, code)
+		case <-ctx.Done():
+			return codes
+		}
+	}
+	return codes
+}
+
+func codeOf(response any, err error) wire.ErrorCode {
+	if err != nil {
+		return wire.CoordinatorNotAvailable
+	}
+	code, _ := response.(wire.ErrorCode)
+	if r, ok := response.(wire.Response); ok {
+		r.EachError(func(e wire.ErrorCode) { code = cmp.Or(code, e) })
+	}
+	return code
+}
+
+// reports holds what the leaders say about their partitions.
+type reports map[model.Partition]*leaders.Report
+
+// poll asks the brokers about some topics of a mirror, and about new failures in all.
+func (s *Service) poll(ctx context.Context, name string, topics []*metadata.MirrorTopic) reports {
+	image, queries := s.Quorum.Image(), map[model.NodeID]message{}
+	for _, b := range image.Brokers() {
+		if !b.Fenced {
+			queries[b.ID] = message{Query: &leaders.Query{Mirror: name, Topics: namesOf(topics)}}
+		}
+	}
+	all := reports{}
+	for node, answer := range s.askAll(ctx, queries) {
+		for i := range answer.Reports {
+			r := &answer.Reports[i]
+			if t := image.Topic(r.Topic); t != nil && uint(r.Index) < uint(len(t.Partitions)) && t.Partitions[r.Index].Leader == node {
+				all[model.Partition{Topic: r.Topic, Index: r.Index}] = r
+			}
+		}
+	}
+	return all
+}
+
+// of returns the report of a partition, or nil if there is none for the topic's present state.
+func (all reports) of(t *metadata.MirrorTopic, index int) *leaders.Report {
+	r := all[model.Partition{Topic: t.Name, Index: int32(index)}]
+	if r == nil || r.State != t.State || r.Attempt != t.Attempt || r.TopicID != t.ID.String() {
+		return nil
+	}
+	return r
+}
+
+// every reports whether each partition of a topic has a report that meets a condition.
+func (all reports) every(t *metadata.MirrorTopic, meets func(*leaders.Report) bool) bool {
+	for i := range t.Partitions {
+		if r := all.of(t, i); r == nil || !meets(r) {
+			return false
+		}
+	}
+	return true
+}

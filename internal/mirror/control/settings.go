@@ -1,0 +1,144 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// isCopied reports whether a topic setting describes the records, and not the cluster's replication, disks or vendor.
+func isCopied(name string) bool {
+	switch name {
+	case "cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms",
+		"min.compaction.lag.ms", "max.compaction.lag.ms", "min.cleanable.dirty.ratio",
+		"segment.bytes", "segment.ms", "segment.jitter.ms", "segment.index.bytes", "index.interval.bytes",
+		"max.message.bytes", "max.decompressed.message.bytes":
+		return true
+	}
+	return strings.HasPrefix(name, "compression.") || strings.HasPrefix(name, "message.timestamp.")
+}
+
+// describedTopics is how many topics one DescribeConfigs request names.
+const describedTopics = 500
+
+// describeSettings leaves out the topics that the source does not have, or does not let the client describe.
+func describeSettings(ctx context.Context, client *sourceclient.Client, topics []string) (map[string][]admin.Setting, error) {
+	all := map[string][]admin.Setting{}
+	for names := range slices.Chunk(topics, describedTopics) {
+		var resources []admin.Resource
+		for _, name := range names {
+			resources = append(resources, admin.Resource{Kind: admin.TopicResource, Name: name})
+		}
+		found, err := client.Admin.Once().DescribeConfigs(ctx, resources)
+		if err != nil && !errors.Is(err, wire.TopicAuthorizationFailed) && !errors.Is(err, wire.UnknownTopicOrPartition) {
+			return nil, err
+		}
+		for r, settings := range found {
+			all[r.Name] = settings
+		}
+	}
+	return all, nil
+}
+
+// copiedSettings returns the effective values to copy. Copying only overrides would give a topic this cluster's default
+// retention. It also lists the invalid values, and the topic's overrides that are not copied.
+func (s *Service) copiedSettings(described []admin.Setting) (values map[string]string, unsupported []string) {
+	values = map[string]string{}
+	for _, x := range described {
+		if x.Value != nil && isCopied(x.Name) {
+			values[x.Name] = *x.Value
+		} else if x.Source == admin.OfTopic {
+			unsupported = append(unsupported, x.Name)
+		}
+	}
+	const legacyLimit = "message.timestamp.difference.max.ms" // Kafka 3.6 split it in two, and 4.0 removed it.
+	for _, name := range []string{"message.timestamp.before.max.ms", "message.timestamp.after.max.ms"} {
+		if values[legacyLimit] != "" && (values[name] == "" || values[name] == strconv.FormatInt(math.MaxInt64, 10)) {
+			values[name] = values[legacyLimit]
+		}
+	}
+	delete(values, legacyLimit)
+	if config.CheckTopicChange(s.Rules.Config, nil, values) != nil {
+		for name, value := range values {
+			if config.CheckTopicChange(s.Rules.Config, nil, map[string]string{name: value}) != nil {
+				unsupported = append(unsupported, name+"="+value)
+				delete(values, name)
+			}
+		}
+	}
+	slices.Sort(unsupported)
+	return values, unsupported
+}
+
+func overridesOf(settings map[string]string) (overrides []config.Override) {
+	for name, value := range settings {
+		overrides = append(overrides, config.Override{Name: name, Value: &value})
+	}
+	return overrides
+}
+
+// copySettings follows changes of the source's topic settings.
+func (v *supervisor) copySettings(ctx context.Context, topics []*metadata.MirrorTopic) error {
+	described, err := describeSettings(ctx, v.source, namesOf(topics))
+	if err != nil {
+		return err
+	}
+	image, wanted := v.Quorum.Image(), map[string]map[string]string{}
+	topics = filter(topics, func(t *metadata.MirrorTopic) bool {
+		wanted[t.Name], _ = v.copiedSettings(described[t.Name])
+		records, err := v.settingsRecords(image, t, wanted[t.Name])
+		return len(records) > 0 || err != nil
+	})
+	if len(topics) == 0 {
+		return nil
+	}
+	// The settings may be those of a recreated topic, whose cleanup.policy could destroy the copy. The leaders notice such
+	// a topic with their next fetch.
+	backoff.Sleep(ctx, tick)
+	source, err := v.source.Metadata(ctx, namesOf(topics))
+	if err != nil {
+		return err
+	}
+	all := v.poll(ctx, v.name, topics)
+	return v.changeTopics(ctx, topics, func(image *metadata.Image, t *metadata.MirrorTopic) ([]metadata.Record, error) {
+		remote := source.Topics[t.Name]
+		if remote == nil || remote.Replaces(t) || !all.every(t, func(r *leaders.Report) bool { return r.Checked }) {
+			return nil, nil
+		}
+		return v.settingsRecords(image, t, wanted[t.Name])
+	})
+}
+
+// settingsRecords applies the source's values to a topic, except where the operator has set another value.
+func (v *supervisor) settingsRecords(image *metadata.Image, t *metadata.MirrorTopic, wanted map[string]string) ([]metadata.Record, error) {
+	var records []metadata.Record
+	change := controller.ConfigChange{Resource: metadata.Resource{Type: metadata.ResourceTopic, Name: t.Name}}
+	for _, name := range slices.Sorted(maps.Keys(wanted)) {
+		value, copied := wanted[name], t.SourceSetting(name)
+		if value != copied {
+			records = append(records, t.SourceSettingRecord(name, value))
+		}
+		if own, isSet := image.Config(change.Resource)[name]; !isSet || own == copied && own != value {
+			change.Keys = append(change.Keys, controller.KeyChange{Name: name, Value: value})
+		}
+	}
+	if len(change.Keys) == 0 {
+		return records, nil
+	}
+	altered, rejections, err := v.Rules.AlterConfigs(image, []controller.ConfigChange{change})
+	return append(records, altered...), cmp.Or(err, cmp.Or(rejections...))
+}

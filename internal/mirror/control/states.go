@@ -1,0 +1,218 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// releasedKey, followed by a topic name, marks a topic that the mirror has made writable. It is not mirrored again, even
+// if it is deleted.
+const releasedKey = "released."
+
+func (v *supervisor) followLeaders(ctx context.Context) {
+	var (
+		image  *metadata.Image
+		topics []*metadata.MirrorTopic
+		slowAt time.Time
+	)
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, tick) {
+		if latest := v.Quorum.Image(); latest != image {
+			image, topics = latest, v.topics(isReadOnly)
+		}
+		if len(topics) == 0 {
+			continue
+		}
+		isSlowRound := isDue(&slowAt, slowInterval)
+		due := filter(topics, func(t *metadata.MirrorTopic) bool {
+			return isTransient(t) || isSlowRound && isRunning(t) && v.Now().Sub(t.CurrentAt) > currentAtInterval(t)
+		})
+		v.step(ctx, "topic states", func(ctx context.Context) error { return v.advance(ctx, due) })
+	}
+}
+
+// currentAtInterval returns how old the stored CurrentAt of a topic may become. A new leader starts from it.
+func currentAtInterval(t *metadata.MirrorTopic) time.Duration {
+	if retention, compacted := t.DeleteRetention(); compacted {
+		return min(retention/16, time.Hour)
+	}
+	return time.Hour
+}
+
+// advance polls the leaders once, and commits what follows for the given topics and for any with a new failure.
+func (v *supervisor) advance(ctx context.Context, topics []*metadata.MirrorTopic) error {
+	all, image := v.poll(ctx, v.name, topics), v.Quorum.Image()
+	reported := map[string]*metadata.MirrorTopic{}
+	for p := range all {
+		if reported[p.Topic] == nil && image.MirrorState(image.Topic(p.Topic)) != "" {
+			reported[p.Topic] = image.MirrorTopic(image.Topic(p.Topic))
+		}
+	}
+	next := func(_ *metadata.Image, t *metadata.MirrorTopic) ([]metadata.Record, error) {
+		switch {
+		case isAttached(t):
+			return append(v.failureRecords(t, all), currentAtRecords(t, all)...), nil
+		case all.every(t, func(r *leaders.Report) bool { return r.Settled }):
+			return v.nextStateRecords(t, all), nil
+		}
+		return nil, nil
+	}
+	return v.changeTopics(ctx, slices.Collect(maps.Values(reported)), next)
+}
+
+// failureRecords makes failures durable, because the evidence for them can expire on the source.
+func (v *supervisor) failureRecords(t *metadata.MirrorTopic, all reports) (records []metadata.Record) {
+	var first *leaders.Report
+	for i := range t.Partitions {
+		if r := all.of(t, i); r != nil && r.Failed && t.Partition(i).Failure == "" {
+			first, records = cmp.Or(first, r), append(records, t.PartitionRecord(i, metadata.MirrorPartition{Failure: r.Error}))
+		}
+	}
+	if first != nil {
+		v.Log.Error("mirroring failed, the copied records are kept", "mirror", v.name, "topic", t.Name, "partitions", len(records),
+			"partition", first.Index, "reason", first.Error)
+	}
+	return records
+}
+
+func currentAtRecords(t *metadata.MirrorTopic, all reports) []metadata.Record {
+	var oldest time.Time
+	complete := all.every(t, func(r *leaders.Report) bool {
+		if oldest.IsZero() || r.CurrentAt.Before(oldest) {
+			oldest = r.CurrentAt
+		}
+		return true
+	})
+	if !complete || !oldest.After(t.CurrentAt) {
+		return nil
+	}
+	t.CurrentAt = oldest
+	return t.Records()
+}
+
+// nextStateRecords moves on a topic whose partitions have all settled.
+func (v *supervisor) nextStateRecords(t *metadata.MirrorTopic, all reports) (records []metadata.Record) {
+	switch t.State {
+	case metadata.MirrorAttaching:
+		for i := range t.Partitions {
+			records = append(records, t.PartitionRecord(i, attached(t.Partition(i).End, all.of(t, i).End)))
+		}
+		t.State = metadata.MirrorRunning
+	case metadata.MirrorStopping:
+		for i := range t.Partitions {
+			r, p := all.of(t, i), t.Partition(i)
+			p.End, p.SourceEnd, p.Aborted = r.End, r.SourceEnd, r.OpenTransactions
+			if r.Failed {
+				p.Failure = r.Error
+			}
+			records = append(records, t.PartitionRecord(i, p))
+		}
+		t.State = metadata.MirrorSealing
+	case metadata.MirrorSealing:
+		t.State, t.StoppedAt = metadata.MirrorStopped, v.Now()
+		records = append(records, (&metadata.Mirror{Name: v.name}).ValueRecord(releasedKey+t.Name, new("true")))
+	}
+	return append(records, t.Records()...)
+}
+
+// attached returns the state of a partition at a failback. Records past the opposite mirror's end exist only here.
+func attached(mirrorEnd, end model.Offset) metadata.MirrorPartition {
+	if end <= mirrorEnd {
+		return metadata.MirrorPartition{}
+	}
+	return metadata.MirrorPartition{Diverged: true, Failure: fmt.Sprintf("the offsets %d to %d were never mirrored to the source: "+
+		"export them with 'barnabas consume', then delete this topic to copy it again", mirrorEnd, end-1)}
+}
+
+// latest returns the newest metadata of those topics that still exist.
+func (v *supervisor) latest(topics []*metadata.MirrorTopic) (all []*metadata.MirrorTopic) {
+	image := v.Quorum.Image()
+	for _, t := range topics {
+		if t := image.MirrorTopic(image.TopicByID(t.ID)); t != nil {
+			all = append(all, t)
+		}
+	}
+	return all
+}
+
+// settle waits until no topic is in a transient state, and all brokers know it.
+func (v *supervisor) settle(ctx context.Context, topics []*metadata.MirrorTopic) error {
+	err := retry(ctx, func() error {
+		if err := v.advance(ctx, filter(v.latest(topics), isTransient)); err != nil {
+			return err
+		}
+		if waiting := filter(v.latest(topics), isTransient); len(waiting) > 0 {
+			return fmt.Errorf("topic %s is still %s, and continues when each partition has a leader and enough in-sync replicas",
+				waiting[0].Name, waiting[0].State)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return v.AwaitPropagation(ctx)
+}
+
+// setState pauses, resumes or begins to stop topics. If the command names none, it applies to the mirror too.
+func (v *supervisor) setState(ctx context.Context, c *mirror.Command, state metadata.MirrorState) ([]*metadata.MirrorTopic, error) {
+	if len(c.Topics) == 0 {
+		if err := v.setMirrorState(ctx, state); err != nil {
+			return nil, err
+		}
+	}
+	topics, err := v.selected(c) // This comes second, because the mirror may just have added a topic.
+	if err != nil {
+		return nil, err
+	}
+	err = v.changeTopics(ctx, topics, func(_ *metadata.Image, t *metadata.MirrorTopic) (records []metadata.Record, _ error) {
+		if t.State == metadata.MirrorAttaching {
+			return nil, errors.New("the failback is still waiting for the topic's leaders")
+		}
+		if !isAttached(t) {
+			return nil, nil
+		}
+		if t.State = state; state == metadata.MirrorRunning {
+			records = forgetFailures(t)
+		}
+		return append(records, t.Records()...), nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return topics, v.settle(ctx, topics)
+}
+
+func (v *supervisor) setMirrorState(ctx context.Context, state metadata.MirrorState) error {
+	return v.changeMirror(ctx, func(_ *metadata.Image, def *metadata.Mirror) ([]metadata.Record, error) {
+		switch {
+		case state == metadata.MirrorStopping:
+			def.State = metadata.MirrorStopped
+		case def.State == metadata.MirrorStopped:
+			return nil, fmt.Errorf("mirror %s has been stopped for good", v.name)
+		default:
+			def.State = state
+		}
+		return []metadata.Record{def.Record()}, nil
+	})
+}
+
+// forgetFailures makes the leaders check the source again.
+func forgetFailures(t *metadata.MirrorTopic) (records []metadata.Record) {
+	t.Attempt++
+	for i := range t.Partitions {
+		if p := t.Partition(i); p.Failure != "" && !p.Diverged {
+			records = append(records, t.PartitionRecord(i, metadata.MirrorPartition{}))
+		}
+	}
+	return records
+}

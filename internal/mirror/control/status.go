@@ -1,0 +1,56 @@
+package control
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/leaders"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+func (v *supervisor) status(ctx context.Context, def *metadata.Mirror, topics []*metadata.MirrorTopic) mirror.Status {
+	s := mirror.Status{Mirror: *def, OffsetsAgeSeconds: -1, MirrorTopics: v.topicStatus(ctx, topics)}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if s.LocalGroups = slices.Sorted(maps.Keys(v.localGroups)); def.State != metadata.MirrorStopped {
+		s.Errors = slices.Sorted(maps.Values(v.errors))
+	}
+	if !v.offsetsAt.IsZero() {
+		s.OffsetsAgeSeconds = int64(v.Now().Sub(v.offsetsAt).Seconds())
+	}
+	return s
+}
+
+func (v *supervisor) topicStatus(ctx context.Context, topics []*metadata.MirrorTopic) []mirror.TopicStatus {
+	return statusOf(topics, v.poll(ctx, v.name, filter(topics, isReadOnly)))
+}
+
+func statusOf(topics []*metadata.MirrorTopic, all reports) []mirror.TopicStatus {
+	list := make([]mirror.TopicStatus, len(topics))
+	for n, t := range topics {
+		s := mirror.TopicStatus{Name: t.Name, State: t.State, SourceCluster: t.SourceCluster, SourceID: t.SourceID, StoppedAt: t.StoppedAt}
+		_, s.Compacted = t.DeleteRetention()
+		for i := range t.Partitions {
+			s.Partitions = append(s.Partitions, partitionStatus(t, i, all.of(t, i)))
+		}
+		list[n] = s
+	}
+	return list
+}
+
+func partitionStatus(t *metadata.MirrorTopic, index int, r *leaders.Report) mirror.PartitionStatus {
+	stored := t.Partition(index)
+	p := mirror.PartitionStatus{Index: int32(index), End: stored.End, SourceEnd: stored.SourceEnd, OpenTransactions: stored.Aborted}
+	if r != nil {
+		p = r.PartitionStatus
+	} else if isReadOnly(t) {
+		p.SourceEnd, p.Error = model.NoOffset, "no report from the local leader"
+	}
+	if stored.Failure != "" {
+		p.Error, p.Failed = stored.Failure, true
+	}
+	return p
+}

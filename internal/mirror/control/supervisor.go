@@ -1,0 +1,198 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator/group"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+const (
+	// tick is how often the leaders are asked for failures, and how often group offsets that wait for records are tried.
+	tick = time.Second
+	// sourceInterval is how often the source's topics and group offsets are read.
+	sourceInterval = 5 * time.Second
+	// slowInterval is how often its settings, ACLs and quotas are read, and MirrorTopic.CurrentAt is stored.
+	slowInterval = time.Minute
+)
+
+// supervisor looks after one mirror. One goroutine follows the source. Another moves the topics through their states, so
+// that a failover never waits for the source.
+type supervisor struct {
+	*Service
+	name      string
+	source    *sourceclient.Client
+	stop      context.CancelFunc
+	startedAt time.Time
+
+	// turn holds a value while group offsets are copied, so that older ones never overwrite newer ones. It guards pending
+	// and copied.
+	turn    chan struct{}
+	pending *offsetSnapshot
+	copied  map[string][]group.MirroredOffset
+
+	mu sync.Mutex
+	// errors holds the last error of each kind of work.
+	errors      map[string]string
+	offsetsAt   time.Time
+	localGroups map[string]bool
+}
+
+func (s *Service) startSupervisor(name string, source *sourceclient.Client) *supervisor {
+	ctx, stop := context.WithCancel(s.ctx)
+	v := &supervisor{
+		Service: s, name: name, source: source, stop: stop, startedAt: s.Now(), turn: make(chan struct{}, 1),
+		copied: map[string][]group.MirroredOffset{}, errors: map[string]string{}, localGroups: map[string]bool{},
+	}
+	s.running.Go(func() { v.followSource(ctx) })
+	s.running.Go(func() { v.followLeaders(ctx) })
+	return v
+}
+
+// isDue reports whether an interval has passed since the last time that it reported true.
+func isDue(last *time.Time, interval time.Duration) bool {
+	if time.Since(*last) < interval {
+		return false
+	}
+	*last = time.Now()
+	return true
+}
+
+func (v *supervisor) followSource(ctx context.Context) {
+	defer v.source.Close()
+	var readAt, slowAt time.Time
+	for ; ctx.Err() == nil; backoff.Sleep(ctx, tick) {
+		def := v.Quorum.Image().Mirror(v.name)
+		if def == nil || def.State == metadata.MirrorStopped {
+			continue
+		}
+		if isDue(&readAt, sourceInterval) && (def.State == metadata.MirrorRunning || len(v.topics(isRunning)) > 0) {
+			isSlowRound := isDue(&slowAt, slowInterval)
+			v.step(ctx, "topics", func(ctx context.Context) error { return v.copyTopics(ctx, def) })
+			v.step(ctx, "reading group offsets", func(ctx context.Context) error { return v.takeSnapshot(ctx, def, isSlowRound) })
+			if isSlowRound {
+				v.step(ctx, "settings", func(ctx context.Context) error { return v.copySettings(ctx, v.topics(isRunning)) })
+				v.step(ctx, "ACLs and quotas", func(ctx context.Context) error { return v.copyAccess(ctx, def) })
+			}
+		}
+		v.step(ctx, "storing group offsets", v.applySnapshot)
+	}
+}
+
+// step does one kind of work, and keeps its error for the status.
+func (v *supervisor) step(ctx context.Context, kind string, work func(context.Context) error) {
+	limited, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	err := work(limited)
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if err == nil || ctx.Err() != nil {
+		delete(v.errors, kind)
+		return
+	}
+	if v.errors[kind] == "" {
+		v.Log.Warn("mirror cannot follow its source, retrying", "mirror", v.name, "step", kind, "err", err)
+	}
+	v.errors[kind] = fmt.Sprintf("%s: %.2000s", kind, strings.ReplaceAll(err.Error(), "\n", "; "))
+}
+
+// topics returns the mirror's topics that meet a condition.
+func (v *supervisor) topics(meets func(*metadata.MirrorTopic) bool) []*metadata.MirrorTopic {
+	return filter(v.Quorum.Image().MirrorTopics(v.name), meets)
+}
+
+func filter(topics []*metadata.MirrorTopic, meets func(*metadata.MirrorTopic) bool) []*metadata.MirrorTopic {
+	return slices.DeleteFunc(slices.Clone(topics), func(t *metadata.MirrorTopic) bool { return !meets(t) })
+}
+
+func isRunning(t *metadata.MirrorTopic) bool   { return t.State == metadata.MirrorRunning }
+func isReadOnly(t *metadata.MirrorTopic) bool  { return t.State.IsReadOnly() }
+func isTransient(t *metadata.MirrorTopic) bool { return t.State.IsTransient() }
+
+// isAttached reports whether the operator may pause, resume or stop a topic.
+func isAttached(t *metadata.MirrorTopic) bool {
+	return isRunning(t) || t.State == metadata.MirrorPaused
+}
+
+func namesOf(topics []*metadata.MirrorTopic) (names []string) {
+	for _, t := range topics {
+		names = append(names, t.Name)
+	}
+	return names
+}
+
+func partitionsOf(topics []*metadata.MirrorTopic) (all []model.Partition) {
+	for _, t := range topics {
+		for i := range t.Partitions {
+			all = append(all, model.Partition{Topic: t.Name, Index: int32(i)})
+		}
+	}
+	return all
+}
+
+// topicChange returns the records that change a topic.
+type topicChange func(*metadata.Image, *metadata.MirrorTopic) ([]metadata.Record, error)
+
+// changeTopics commits a change for the latest metadata of each topic. A topic that rejects it does not stop the others.
+func (v *supervisor) changeTopics(ctx context.Context, topics []*metadata.MirrorTopic, change topicChange) error {
+	var rejections []error
+	for len(topics) > 0 {
+		err := v.Quorum.Propose(ctx, func(image *metadata.Image) (records []metadata.Record, _ error) {
+			for ; len(topics) > 0 && len(records) < batchRecords; topics = topics[1:] {
+				t := image.MirrorTopic(image.TopicByID(topics[0].ID))
+				if t == nil || t.Mirror != v.name {
+					continue
+				}
+				if more, err := change(image, t); err != nil {
+					rejections = append(rejections, fmt.Errorf("%s: %w", t.Name, err))
+				} else {
+					records = append(records, more...)
+				}
+			}
+			return records, nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return errors.Join(rejections...)
+}
+
+// changeMirror commits a change for the latest definition of the mirror.
+func (v *supervisor) changeMirror(ctx context.Context, change func(*metadata.Image, *metadata.Mirror) ([]metadata.Record, error)) error {
+	return v.Quorum.Propose(ctx, func(image *metadata.Image) ([]metadata.Record, error) {
+		def := image.Mirror(v.name)
+		if def == nil {
+			return nil, errNoMirror(v.name)
+		}
+		return change(image, def)
+	})
+}
+
+func errNoMirror(name string) error {
+	return fmt.Errorf("there is no mirror %q: 'barnabas mirror status' lists them", name)
+}
+
+// retry repeats an attempt until it succeeds or ctx ends, and returns the last error that the end of ctx did not cause.
+func retry(ctx context.Context, attempt func() error) (last error) {
+	for ; ; backoff.Sleep(ctx, retryPause) {
+		err := attempt()
+		if err == nil {
+			return nil
+		}
+		if ctx.Err() != nil {
+			return cmp.Or(last, err)
+		}
+		last = err
+	}
+}

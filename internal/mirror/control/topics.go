@@ -1,0 +1,231 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+)
+
+// wholeName compiles a regular expression that must match a whole name.
+func wholeName(pattern string) (*regexp.Regexp, error) {
+	if _, err := regexp.Compile(pattern); err != nil {
+		return nil, err
+	}
+	return regexp.Compile("^(?:" + pattern + ")$")
+}
+
+// skippedTopics lists the reasons why some of the source's topics cannot be mirrored.
+type skippedTopics []string
+
+func (s skippedTopics) Error() string { return strings.Join(s, "; ") }
+
+// newTopic is a topic of the source that a mirror does not have yet.
+type newTopic struct {
+	*sourceclient.Topic
+	settings map[string]string
+	// opposite is set for a failback. It is the source's account of how it mirrored the local topic.
+	opposite *mirror.TopicStatus
+}
+
+// topicPlan says which topics a mirror adds.
+type topicPlan struct {
+	topics   []*newTopic
+	skipped  skippedTopics
+	warnings []string
+}
+
+func (v *supervisor) copyTopics(ctx context.Context, def *metadata.Mirror) error {
+	source, err := v.source.Metadata(ctx, nil)
+	if err != nil {
+		return err
+	}
+	return errors.Join(v.addPartitions(ctx, source), v.addTopics(ctx, def, source))
+}
+
+func (v *supervisor) addPartitions(ctx context.Context, source *sourceclient.Metadata) error {
+	hasGrown := func(t *metadata.MirrorTopic) bool {
+		remote := source.Topics[t.Name]
+		return isAttached(t) && remote != nil && !remote.Replaces(t) && len(remote.Partitions) > len(t.Partitions)
+	}
+	return v.changeTopics(ctx, v.topics(hasGrown), func(image *metadata.Image, t *metadata.MirrorTopic) ([]metadata.Record, error) {
+		if !hasGrown(t) {
+			return nil, nil
+		}
+		increase := controller.PartitionIncrease{Topic: t.Name, Count: int32(len(source.Topics[t.Name].Partitions)), ByMirror: true}
+		records, rejections, err := v.Rules.CreatePartitions(image, []controller.PartitionIncrease{increase})
+		return records, cmp.Or(err, cmp.Or(rejections...))
+	})
+}
+
+// addTopics returns a skippedTopics if it has added all topics that it can, but not all that match.
+func (v *supervisor) addTopics(ctx context.Context, def *metadata.Mirror, source *sourceclient.Metadata) error {
+	if def.State != metadata.MirrorRunning {
+		return nil
+	}
+	plan, err := v.planTopics(ctx, v.source, def, source)
+	if err != nil {
+		return err
+	}
+	for _, t := range plan.topics { // One proposal for each lets the placement see the previous topics.
+		var records []metadata.Record
+		err := v.changeMirror(ctx, func(image *metadata.Image, def *metadata.Mirror) (_ []metadata.Record, err error) {
+			if def.State == metadata.MirrorRunning && !isKnown(image, def, t.Name) {
+				records, err = v.newTopicRecords(image, def, t)
+			}
+			return records, err
+		})
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", t.Name, err)
+		}
+		if len(records) > 0 {
+			v.Log.Info("mirror topic added", "mirror", v.name, "topic", t.Name, "partitions", len(t.Partitions))
+		}
+	}
+	if len(plan.skipped) > 0 {
+		return plan.skipped
+	}
+	return nil
+}
+
+// isKnown reports whether a mirror has a topic, or has made it writable.
+func isKnown(image *metadata.Image, def *metadata.Mirror, topic string) bool {
+	t := image.MirrorTopic(image.Topic(topic))
+	return t != nil && t.Mirror == def.Name || image.Config(def.Resource())[releasedKey+topic] != ""
+}
+
+// wantedTopics returns the sorted names of the source's topics that a mirror should add.
+func wantedTopics(image *metadata.Image, def *metadata.Mirror, source *sourceclient.Metadata) (names []string, _ error) {
+	include, includeErr := wholeName(def.Topics)
+	exclude, err := wholeName(def.Exclude)
+	if err := cmp.Or(includeErr, err); err != nil {
+		return nil, err
+	}
+	for name, t := range source.Topics {
+		matches := (include.MatchString(name) || name == controller.SchemasTopic) && !exclude.MatchString(name)
+		isInternal := t.Internal || controller.IsInternalTopic(name) || name == "__remote_log_metadata"
+		if matches && !isInternal && len(t.Partitions) > 0 && !isKnown(image, def, name) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+// planTopics finds the topics to add, and checks that each can be read and created. It changes nothing.
+func (s *Service) planTopics(
+	ctx context.Context, client *sourceclient.Client, def *metadata.Mirror, source *sourceclient.Metadata,
+) (plan topicPlan, _ error) {
+	image := s.Quorum.Image()
+	names, err := wantedTopics(image, def, source)
+	if err != nil || len(names) == 0 {
+		return plan, err
+	}
+	unreadable, readErr := client.Unreadable(ctx, names)
+	history, historyErr := s.failbackHistory(ctx, client, def)
+	described, err := describeSettings(ctx, client, names)
+	if err := cmp.Or(readErr, historyErr, err); err != nil {
+		return plan, err
+	}
+	for _, name := range names {
+		t := &newTopic{Topic: source.Topics[name], opposite: history[name]}
+		var unsupported []string
+		if t.settings, unsupported = s.copiedSettings(described[name]); len(unsupported) > 0 {
+			plan.warnings = append(plan.warnings, fmt.Sprintf("topic %s: not copied: %s", name, strings.Join(unsupported, ", ")))
+		}
+		if _, denied := slices.BinarySearch(unreadable, name); denied {
+			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: the source does not grant READ", name))
+		} else if _, err := s.newTopicRecords(image, def, t); err != nil {
+			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: %v", name, err))
+		} else if described[name] != nil {
+			plan.topics = append(plan.topics, t)
+		}
+		if described[name] == nil {
+			plan.skipped = append(plan.skipped, fmt.Sprintf("topic %s: the source does not grant DESCRIBE_CONFIGS", name))
+		}
+	}
+	return plan, nil
+}
+
+// failbackHistory returns the topics that the source once mirrored from this cluster.
+func (s *Service) failbackHistory(
+	ctx context.Context, client *sourceclient.Client, def *metadata.Mirror,
+) (map[string]*mirror.TopicStatus, error) {
+	if def.FailbackAt.IsZero() {
+		return nil, nil
+	}
+	r, err := mirror.Send(ctx, client.Admin.Cluster(), mirror.Command{Op: mirror.History})
+	if err != nil {
+		return nil, fmt.Errorf("a failback needs the mirror ends of the source: %w", err)
+	}
+	history := map[string]*mirror.TopicStatus{}
+	for i, t := range r.Topics {
+		if t.SourceCluster == s.ClusterID {
+			history[t.Name] = &r.Topics[i]
+		}
+	}
+	return history, nil
+}
+
+// newTopicRecords returns the records that create a mirror topic, or that make the local topic one for a failback.
+func (s *Service) newTopicRecords(image *metadata.Image, def *metadata.Mirror, n *newTopic) (records []metadata.Record, err error) {
+	t := &metadata.MirrorTopic{
+		Topic: image.Topic(n.Name), State: metadata.MirrorRunning, Mirror: def.Name, SourceCluster: def.SourceCluster, SourceID: n.IDText(),
+		CurrentAt: s.Now(),
+	}
+	switch {
+	case t.Topic == nil:
+		t.Topic, records, err = s.createTopic(image, def, n)
+	case n.opposite != nil && n.opposite.SourceID == t.ID.String() && !image.MirrorState(t.Topic).IsReadOnly():
+		records, err = attachRecords(image, t, n.opposite)
+	default:
+		err = errors.New("this cluster has a topic of that name: delete it, or leave it out with --exclude")
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range slices.Sorted(maps.Keys(n.settings)) {
+		records = append(records, t.SourceSettingRecord(key, n.settings[key]))
+	}
+	return append(records, t.Records()...), nil
+}
+
+func (s *Service) createTopic(image *metadata.Image, def *metadata.Mirror, n *newTopic) (*metadata.Topic, []metadata.Record, error) {
+	settings := maps.Clone(n.settings)
+	maps.Copy(settings, def.Settings)
+	if strings.Contains(settings["cleanup.policy"], "compact") { // A compacted topic cannot be tiered.
+		delete(settings, "remote.storage.enable")
+	}
+	spec := controller.TopicSpec{Name: n.Name, Partitions: int32(len(n.Partitions)), Replication: cmp.Or(def.Replication, -1)}
+	spec.Configs = overridesOf(settings)
+	records, created, err := s.Rules.CreateTopics(image, []controller.TopicSpec{spec})
+	if err != nil {
+		return nil, nil, err
+	}
+	return &metadata.Topic{Name: n.Name, ID: created[0].ID}, records, created[0].Err
+}
+
+// attachRecords prepares a failback. The topic's own settings stay, as if the operator had set them.
+func attachRecords(image *metadata.Image, t *metadata.MirrorTopic, opposite *mirror.TopicStatus) (records []metadata.Record, _ error) {
+	if earlier := image.MirrorTopic(t.Topic); earlier != nil && earlier.StoppedAt.After(opposite.StoppedAt) {
+		return nil, errors.New("it became writable here after it did on the source, so this cluster has the newer records")
+	}
+	t.State, t.CurrentAt = metadata.MirrorAttaching, opposite.StoppedAt
+	for i := range t.Partitions {
+		var p metadata.MirrorPartition
+		if i < len(opposite.Partitions) && !opposite.Partitions[i].Failed {
+			p.End = opposite.Partitions[i].End
+		}
+		records = append(records, t.PartitionRecord(i, p))
+	}
+	return records, nil
+}

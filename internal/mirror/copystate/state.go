@@ -1,0 +1,209 @@
+// Package copystate decides, for one partition of a mirror topic, what to fetch, what to append and when to stop. It keeps
+// the local log a prefix of the source's, and never truncates it. It knows nothing of connections or logs.
+package copystate
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// Grace is how long a source may seem to have lost a partition or its last records before the partition fails. A new
+// leader's high watermark can lag until its ISR shrinks, and a broker that is starting may not know a topic.
+const Grace = 2 * time.Minute
+
+// Rules are the source's settings that the decisions depend on.
+type Rules struct {
+	Compacted       bool
+	DeleteRetention time.Duration
+}
+
+// Response is the source's part of a Fetch response.
+type Response struct {
+	// SentAt is when the request was sent. The source had no more than End then.
+	SentAt     time.Time
+	Start, End model.Offset
+	Records    []byte
+}
+
+// State is the state of one partition on its local leader.
+type State struct {
+	End                    model.Offset // The local log end offset.
+	SourceStart, SourceEnd model.Offset
+	// Checked means that the end of the local log has been compared with the source since the last interruption.
+	// Unverified means that there was nothing to compare.
+	Checked, Unverified bool
+	// CurrentAt is the last time at which the source had nothing that the local log lacks now, or when the first copy began.
+	CurrentAt time.Time
+	// Error is the last error. It is retried unless the partition has Failed.
+	Error  string
+	Failed bool
+
+	// target is the source's end offset at targetAt, which becomes CurrentAt when the local log reaches it.
+	target       model.Offset
+	targetAt     time.Time
+	suspectSince time.Time
+}
+
+// New returns the state of a partition whose source has not been contacted yet.
+func New(currentAt time.Time) State { return State{SourceEnd: model.NoOffset, CurrentAt: currentAt} }
+
+// Connect begins to fetch from a source broker into a log with the given end.
+func (s *State) Connect(end model.Offset) { s.End, s.Checked = end, false }
+
+// FetchOffset returns the offset to fetch. Until the logs are compared, that is the last mirrored record.
+func (s *State) FetchOffset() model.Offset {
+	if s.Checked {
+		return s.End
+	}
+	return max(s.End-1, s.SourceStart)
+}
+
+// Retry notes an error that says nothing about the source's log.
+func (s *State) Retry(reason string) { s.Checked, s.Error, s.suspectSince = false, reason, time.Time{} }
+
+// Fail stops the partition until the operator resumes it.
+func (s *State) Fail(reason string) { s.Checked, s.Error, s.Failed = false, reason, true }
+
+// Suspect notes that the source seems to have lost data. The partition fails if that lasts for Grace.
+func (s *State) Suspect(now time.Time, reason string) {
+	if s.suspectSince.IsZero() {
+		s.suspectSince = now
+	}
+	s.Checked, s.Error, s.Failed = false, reason, now.Sub(s.suspectSince) >= Grace
+}
+
+// OutOfRange handles OFFSET_OUT_OF_RANGE, given the source's log start offset.
+func (s *State) OutOfRange(now time.Time, start model.Offset) {
+	fetched := s.FetchOffset()
+	s.SourceStart, s.Checked = start, false
+	switch {
+	case start > s.End && s.End > 0:
+		s.Fail(fmt.Sprintf("the source deleted the offsets %d to %d before they were mirrored", s.End, start-1))
+	case start <= fetched && s.End > 0:
+		s.suspectTruncation(now)
+	}
+}
+
+func (s *State) suspectTruncation(now time.Time) {
+	s.Suspect(now, fmt.Sprintf("the source's log ends below the mirror's end offset %d: it was truncated or recreated", s.End))
+}
+
+// Fetched handles the response to a fetch at FetchOffset, and returns the batches to append. Unless the state is Checked,
+// last is the last batch of the local log, or nil if it has been deleted. The caller reconnects if Error is set
+// afterwards, and otherwise calls Appended.
+func (s *State) Fetched(now time.Time, rules Rules, r Response, last record.Batch) []byte {
+	from := s.FetchOffset()
+	s.SourceStart, s.SourceEnd, s.Error = max(r.Start, 0), r.End, ""
+	batches, err := mirror.WholeBatches(r.Records)
+	switch {
+	case err != nil:
+		s.Retry("the source sent a damaged batch: " + err.Error())
+	case r.End < s.End:
+		s.suspectTruncation(now)
+	case s.Checked:
+	case from != s.FetchOffset(): // The source's log start offset was not the expected one.
+		if s.SourceStart > from {
+			s.OutOfRange(now, s.SourceStart)
+		}
+	case s.End == 0:
+		return s.beginFirstCopy(r, batches)
+	case from < s.End && len(batches) == 0: // The response had no room for this partition.
+	default:
+		s.compare(rules, last, batches)
+	}
+	if !s.Checked {
+		return nil
+	}
+	s.suspectSince = time.Time{}
+	return s.newBatches(now, rules, batches)
+}
+
+// beginFirstCopy handles a response for an empty local log, which may begin at any offset.
+func (s *State) beginFirstCopy(r Response, batches []byte) []byte {
+	if r.End == r.Start && r.End > 0 {
+		batches = placeholder(r.End - 1)
+	}
+	s.Checked, s.CurrentAt, s.suspectSince = len(batches) > 0 || r.End == 0, r.SentAt, time.Time{}
+	return batches
+}
+
+// placeholder returns a batch without records. It gives an empty partition its source's end offset through ordinary
+// replication, so that no replica has to restart its log.
+func placeholder(at model.Offset) []byte {
+	b := record.NewBuilder(record.BuilderOptions{BaseOffset: at})
+	_ = b.Add(record.Record{Timestamp: record.NoTimestamp}) // One uncompressed, empty record cannot fail.
+	_, batch, _ := b.Build(nil)
+	return record.AppendEmptied(nil, batch)
+}
+
+// compare checks the last local batch against the first fetched one.
+func (s *State) compare(rules Rules, last record.Batch, batches []byte) {
+	first, _, err := record.Next(batches)
+	if last == nil || err != nil || s.SourceStart >= s.End {
+		s.Checked, s.Unverified = true, s.SourceStart < s.End || last != nil && last.Count() > 0
+		return
+	}
+	if first.BaseOffset() == last.BaseOffset() && first.CRC() == last.CRC() {
+		s.Checked, s.Unverified = true, false
+		return
+	}
+	var local, remote mirror.Chunk
+	if err := cmp.Or(local.Add(last), remote.Add(first)); err != nil {
+		s.Retry("cannot compare the last mirrored batch: " + err.Error())
+		return
+	}
+	equal, differs := mirror.Compare(local.Digests, remote.Digests, max(last.BaseOffset(), s.SourceStart), s.End, rules.Compacted)
+	if differs != model.NoOffset {
+		s.failDiverged(differs)
+		return
+	}
+	s.Checked, s.Unverified = true, equal == 0
+}
+
+func (s *State) failDiverged(at model.Offset) {
+	s.Fail(fmt.Sprintf("the source has other records at offset %d than were mirrored: it was truncated or recreated", at))
+}
+
+// newBatches returns the batches past the local end offset, unless they show that the partition must fail.
+func (s *State) newBatches(now time.Time, rules Rules, batches []byte) []byte {
+	mayMissTombstones := rules.Compacted && s.End > 0 && now.Sub(s.CurrentAt) > rules.DeleteRetention
+	known, end := 0, s.End
+	for b := range mirror.Batches(batches) {
+		switch {
+		case b.End() <= s.End:
+			known += len(b)
+			continue
+		case b.BaseOffset() < s.End:
+			s.failDiverged(b.BaseOffset())
+			return nil
+		case mayMissTombstones && b.End()-end != model.Offset(b.Count()):
+			s.Fail(fmt.Sprintf("the mirror was behind for longer than delete.retention.ms, and the source has compacted the log past "+
+				"offset %d: tombstones or abort markers may be missing", end))
+			return nil
+		}
+		end = b.End()
+	}
+	return batches[known:]
+}
+
+// Appended notes the local log end offset after the response to a request that was sent at sentAt. The response need not
+// have listed this partition.
+func (s *State) Appended(end model.Offset, sentAt time.Time) {
+	if s.End = end; !s.Checked {
+		return
+	}
+	if end >= s.target {
+		if s.targetAt.After(s.CurrentAt) {
+			s.CurrentAt = s.targetAt
+		}
+		s.target, s.targetAt = s.SourceEnd, sentAt
+	}
+	if end >= s.SourceEnd {
+		s.CurrentAt = sentAt
+	}
+}

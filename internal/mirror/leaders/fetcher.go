@@ -1,0 +1,195 @@
+package leaders
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/internal/mirror/copystate"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// pollInterval is the longest wait of a fetch, and so the longest that a new task waits for its first one.
+const pollInterval = 500 * time.Millisecond
+
+// fetcher fetches from one source broker.
+type fetcher struct {
+	link    *link
+	address string
+	inbox   *inbox
+
+	conn    *conn.Conn
+	session session
+	size    responseSize
+	backlog backlog
+	sweptAt time.Time
+}
+
+func (f *fetcher) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-f.inbox.arrived:
+			f.fetchUntilIdle(ctx)
+		case <-ctx.Done():
+		}
+	}
+}
+
+// fetchUntilIdle keeps a connection for as long as the fetcher has tasks.
+func (f *fetcher) fetchUntilIdle(ctx context.Context) {
+	f.conn, f.session, f.size, f.backlog = f.link.source.OpenForFetching(f.address), newSession(), 0, backlog{}
+	defer f.conn.Close()
+	f.link.busyFetchers.Add(1)
+	defer f.link.busyFetchers.Add(-1)
+	for ctx.Err() == nil {
+		for _, t := range f.inbox.take() {
+			f.session.add(t)
+		}
+		if len(f.session.tasks) == 0 {
+			return
+		}
+		if err := f.fetch(ctx); err != nil {
+			for _, t := range f.session.tasks {
+				t.state.Retry(fmt.Sprintf("cannot fetch from the source broker %s: %v", f.address, err))
+				f.release(t)
+			}
+			return
+		}
+		f.backlog.awaitFollowers(ctx)
+		f.link.throttle.wait(ctx)
+	}
+}
+
+func (f *fetcher) release(t *task) {
+	f.session.remove(t)
+	f.link.reroute(t)
+}
+
+func (f *fetcher) fetch(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	maxBytes := f.size.limit(f.link.busyFetchers.Load(), f.link.throttle.rate.Load())
+	sentAt, isFull := f.link.Now(), f.session.epoch == 0
+	r, err := cluster.Request[*wire.FetchResponse](ctx, f.conn, f.session.request(maxBytes))
+	switch {
+	case err != nil:
+		return err
+	case f.conn.Disconnects() > 0: // The broker may have restarted and lost records, so the logs must be compared again.
+		return errors.New("the connection was reopened")
+	case r.ErrorCode != 0 && isFull:
+		return wire.ErrorCode(r.ErrorCode)
+	case !f.session.advance(r):
+		return nil
+	}
+	took := f.link.Now().Sub(sentAt)
+	size, outOfRange := f.applyResponse(r, sentAt)
+	f.size.adapt(size, took)
+	f.link.throttle.charge(size)
+	f.link.fetchedBytes.Add(int64(size))
+	if err := f.resolveOutOfRange(ctx, outOfRange); err != nil {
+		return err
+	}
+	if time.Since(f.sweptAt) >= pollInterval {
+		f.sweep(sentAt)
+	}
+	return nil
+}
+
+func (f *fetcher) applyResponse(r *wire.FetchResponse, sentAt time.Time) (size int, outOfRange []*task) {
+	for i := range r.Responses {
+		for j := range r.Responses[i].Partitions {
+			p := &r.Responses[i].Partitions[j]
+			size += len(p.Records)
+			switch t, code := f.session.taskOf(&r.Responses[i], p.PartitionIndex), wire.ErrorCode(p.ErrorCode); {
+			case t == nil:
+			case t.replaced.Load():
+				f.session.remove(t)
+			case code == wire.OffsetOutOfRange:
+				outOfRange = append(outOfRange, t)
+			case code != wire.None:
+				t.state.Retry("source: " + code.Error())
+				f.release(t)
+			default:
+				f.applyPartition(t, p, sentAt)
+			}
+		}
+	}
+	return size, outOfRange
+}
+
+func (f *fetcher) applyPartition(t *task, p *wire.FetchResponsePartitionData, sentAt time.Time) {
+	r := copystate.Response{SentAt: sentAt, Start: model.Offset(p.LogStartOffset), End: model.Offset(p.HighWatermark), Records: p.Records}
+	if err := t.apply(r, f.link.Now()); err != nil {
+		t.state.Retry("local replica: " + err.Error())
+	}
+	// A session would not repeat the response for a source that has no records, which an unchecked task needs.
+	if t.state.Error != "" || !t.state.Checked && r.Start == r.End {
+		f.release(t)
+		return
+	}
+	t.publish()
+	f.session.changed = append(f.session.changed, t)
+	f.backlog.add(t, len(p.Records))
+}
+
+// resolveOutOfRange asks for the log start offsets, which Kafka leaves out of a response with an error.
+func (f *fetcher) resolveOutOfRange(ctx context.Context, tasks []*task) error {
+	if len(tasks) == 0 {
+		return nil
+	}
+	q := wire.NewListOffsetsRequest()
+	q.ReplicaID, q.TimeoutMs = -1, int32(requestTimeout.Milliseconds())
+	slices.SortFunc(tasks, func(a, b *task) int { return strings.Compare(a.id.Topic, b.id.Topic) })
+	for i, t := range tasks {
+		if i == 0 || tasks[i-1].id.Topic != t.id.Topic {
+			wire.Extend(&q.Topics).Name = t.id.Topic
+		}
+		p := wire.Extend(&q.Topics[len(q.Topics)-1].Partitions)
+		p.PartitionIndex, p.Timestamp = t.id.Index, admin.EarliestTimestamp
+	}
+	r, err := cluster.Request[*wire.ListOffsetsResponse](ctx, f.conn, q)
+	if err != nil {
+		return err
+	}
+	starts := map[model.Partition]model.Offset{}
+	for _, topic := range r.Topics {
+		for _, p := range topic.Partitions {
+			if p.ErrorCode == 0 && p.Offset >= 0 {
+				starts[model.Partition{Topic: topic.Name, Index: p.PartitionIndex}] = model.Offset(p.Offset)
+			}
+		}
+	}
+	for _, t := range tasks {
+		if f.session.tasks[t.id] != t { // The source listed the partition twice.
+			continue
+		}
+		if start, ok := starts[t.id]; ok {
+			t.state.OutOfRange(f.link.Now(), start)
+		} else {
+			t.state.Retry("the source does not report the partition's log start offset")
+		}
+		f.release(t)
+	}
+	return nil
+}
+
+// sweep does the work for the partitions that responses do not list.
+func (f *fetcher) sweep(sentAt time.Time) {
+	f.sweptAt = time.Now()
+	for _, t := range f.session.tasks {
+		if t.replaced.Load() || t.moved.Load() {
+			f.release(t)
+			continue
+		}
+		t.state.Appended(t.state.End, sentAt)
+		t.followStart()
+		t.publish()
+	}
+}

@@ -1,0 +1,107 @@
+// Package leaders copies the mirror partitions that this broker leads. It fetches from the source as a consumer with
+// read_uncommitted, in one fetch session per source broker. It knows nothing of groups or settings, and changes no metadata.
+package leaders
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror/sourceclient"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Options are what a Manager needs of its broker.
+type Options struct {
+	Self    model.NodeID
+	Replica func(model.TopicID, model.Partition) (*partition.Partition, error)
+	Dial    sourceclient.Dial
+	Now     func() time.Time
+	Log     *slog.Logger
+}
+
+// Manager runs one link for each mirror.
+type Manager struct {
+	opts    Options
+	image   atomic.Pointer[metadata.Image]
+	changed signal
+	// links holds the links by mirror name. Run replaces the map instead of changing it.
+	links atomic.Pointer[map[string]*link]
+}
+
+// New returns a Manager.
+func New(o Options) *Manager {
+	m := &Manager{opts: o, changed: newSignal()}
+	m.links.Store(&map[string]*link{})
+	return m
+}
+
+// Publish takes a new image, which the replicas must have applied already. The first call has no delta.
+func (m *Manager) Publish(d *metadata.Delta, image *metadata.Image) {
+	m.image.Store(image)
+	if d == nil || len(d.Topics)+len(d.Configs) > 0 {
+		m.changed.Wake()
+	}
+}
+
+// Run copies partitions until ctx ends.
+func (m *Manager) Run(ctx context.Context) {
+	for {
+		select {
+		case <-m.changed:
+			m.apply(ctx, m.image.Load())
+		case <-ctx.Done():
+			m.apply(ctx, metadata.Empty())
+			return
+		}
+	}
+}
+
+func (m *Manager) apply(ctx context.Context, image *metadata.Image) {
+	links := map[string]*link{}
+	for name, l := range *m.links.Load() {
+		if l.source.Serves(image, image.Mirror(name)) {
+			links[name] = l
+		} else {
+			l.close()
+		}
+	}
+	for _, def := range image.Mirrors() {
+		if links[def.Name] == nil {
+			source, err := sourceclient.New(def, image.MirrorCredentials(def), m.opts.Dial)
+			if err != nil {
+				m.opts.Log.Error("cannot start mirror", "mirror", def.Name, "err", err)
+				continue
+			}
+			links[def.Name] = startLink(ctx, &m.opts, def.Name, source)
+		}
+		links[def.Name].apply(def, image.MirrorTopics(def.Name))
+	}
+	m.links.Store(&links)
+}
+
+// signal wakes one goroutine, and remembers a call that comes before it waits.
+type signal chan struct{}
+
+func newSignal() signal { return make(signal, 1) }
+
+// Wake implements [partition.Waker].
+func (s signal) Wake() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+func (s signal) wait(ctx context.Context, limit time.Duration) {
+	timer := time.NewTimer(limit)
+	defer timer.Stop()
+	select {
+	case <-s:
+	case <-timer.C:
+	case <-ctx.Done():
+	}
+}

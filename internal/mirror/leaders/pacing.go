@@ -1,0 +1,100 @@
+package leaders
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/quota"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+)
+
+const (
+	// linkMemoryBytes limits the responses of one mirror on one broker. Each may exceed its share by one batch.
+	linkMemoryBytes = 64 << 20
+	// maxResponseBytes fills a link of 300 MB/s with a round trip of 50 ms.
+	minResponseBytes, maxResponseBytes = 1 << 20, 16 << 20
+	maxPartitionBytes                  = 8 << 20
+	// slowResponse is well below requestTimeout.
+	slowResponse = 2 * time.Second
+	// maxFollowerWait keeps one partition with a stalled follower from stopping the others.
+	maxFollowerWait = 2 * time.Second
+)
+
+// responseSize is the limit of a fetcher's responses. It starts low, so that a slow link does not time out every request.
+type responseSize int32
+
+func (s responseSize) limit(fetchers int32, rate int64) int32 {
+	n := min(max(int32(s), minResponseBytes), linkMemoryBytes/fetchers)
+	if rate > 0 {
+		n = int32(min(int64(n), rate/4+1))
+	}
+	return n
+}
+
+func (s *responseSize) adapt(size int, took time.Duration) {
+	if took > slowResponse {
+		*s /= 2
+	} else {
+		*s = max(*s, responseSize(min(2*size, maxResponseBytes)))
+	}
+}
+
+// throttle limits the bytes per second of a link's fetchers.
+type throttle struct {
+	rate atomic.Int64 // 0 means no limit.
+	mu   sync.Mutex
+	pace quota.Pacer
+}
+
+func (t *throttle) charge(size int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.pace.Wait(t.rate.Load(), time.Now()) // This sets the rate.
+	t.pace.Spend(size, time.Now())
+}
+
+func (t *throttle) wait(ctx context.Context) {
+	for rate := t.rate.Load(); rate > 0 && ctx.Err() == nil; rate = t.rate.Load() {
+		t.mu.Lock()
+		pause := t.pace.Wait(rate, time.Now())
+		t.mu.Unlock()
+		if pause == 0 {
+			return
+		}
+		backoff.Sleep(ctx, pause)
+	}
+}
+
+// backlog keeps a fetcher from running so far ahead of the local followers that they leave the ISR. After each
+// maxResponseBytes it waits for the bytes before those, so fetching and replication still overlap.
+type backlog struct {
+	bytes             int
+	previous, current map[*partition.Partition]partition.EpochEnd
+}
+
+func (b *backlog) add(t *task, size int) {
+	if size == 0 {
+		return
+	}
+	if b.current == nil {
+		b.current = map[*partition.Partition]partition.EpochEnd{}
+	}
+	b.bytes, b.current[t.replica] = b.bytes+size, partition.EpochEnd{Epoch: t.epoch, End: t.state.End}
+}
+
+func (b *backlog) awaitFollowers(ctx context.Context) {
+	if b.bytes < maxResponseBytes {
+		return
+	}
+	deadline := time.Now().Add(maxFollowerWait)
+	for replica, at := range b.previous {
+		if committed := newSignal(); replica.AwaitCommitted(at.End, at.Epoch, committed) {
+			committed.wait(ctx, time.Until(deadline))
+			replica.CancelAwaitCommitted(committed)
+		}
+	}
+	*b = backlog{previous: b.current}
+}

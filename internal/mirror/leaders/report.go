@@ -1,0 +1,98 @@
+package leaders
+
+import (
+	"slices"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Query asks a broker about the partitions of a mirror that it leads.
+type Query struct {
+	Mirror string
+	// Topics are the topics to report. Partitions whose failure is not in the metadata yet are reported in any case.
+	Topics []string
+}
+
+// Report is a leader's account of one partition.
+type Report struct {
+	mirror.PartitionStatus
+	Topic string
+	// TopicID, State and Attempt say which metadata the report is based on.
+	TopicID    string
+	State      metadata.MirrorState
+	Attempt    int `json:",omitempty"`
+	LastStable model.Offset
+	CurrentAt  time.Time
+	// Checked is [copystate.State.Checked], and Settled is [partition.MirrorProgress.Settled].
+	Checked, Settled bool
+}
+
+// Poll responds to the active controller. It also seals the partitions that are due for it: the controller polls until
+// they are settled, so a failed attempt needs no retry loop here.
+func (m *Manager) Poll(q Query) (reports []Report) {
+	l := (*m.links.Load())[q.Mirror]
+	if l == nil {
+		return nil
+	}
+	slices.Sort(q.Topics)
+	for id, t := range *l.tasks.Load() {
+		_, wanted := slices.BinarySearch(q.Topics, id.Topic)
+		if wanted || t.snapshot().Failed && t.topic.Load().Partition(int(id.Index)).Failure == "" {
+			reports = append(reports, l.report(t, true))
+		}
+	}
+	return reports
+}
+
+func (l *link) report(t *task, seal bool) Report {
+	topic, s := t.topic.Load(), t.snapshot()
+	var progress partition.MirrorProgress
+	replica, err := l.Replica(topic.ID, t.id)
+	if err == nil && seal && topic.State == metadata.MirrorSealing {
+		err = replica.SealMirror(l.Now())
+	}
+	if err == nil {
+		progress, err = replica.MirrorProgress()
+	}
+	r := Report{
+		Topic: topic.Name, TopicID: topic.ID.String(), State: topic.State, Attempt: topic.Attempt,
+		LastStable: progress.LastStable, CurrentAt: s.CurrentAt, Checked: s.Checked && err == nil, Settled: progress.Settled && err == nil,
+		PartitionStatus: mirror.PartitionStatus{
+			Index: t.id.Index, End: progress.HighWatermark, SourceStart: s.SourceStart, SourceEnd: s.SourceEnd,
+			OpenTransactions: progress.OpenTransactions, Unverified: s.Unverified, Error: s.Error, Failed: s.Failed,
+		},
+	}
+	if age := l.Now().Sub(s.CurrentAt); age > 4*pollInterval { // Even an idle partition is confirmed only once per poll.
+		r.LagSeconds = int64(age.Seconds())
+	}
+	if err != nil && !s.Failed {
+		r.Error = "local replica: " + err.Error()
+	}
+	return r
+}
+
+// Stats describes this broker's part of a mirror.
+type Stats struct {
+	Mirror       string
+	FetchedBytes int64
+	// Summary adds up the partitions that this broker leads, except paused ones.
+	mirror.Summary
+}
+
+// Stats returns the figures for metrics.
+func (m *Manager) Stats() (all []Stats) {
+	for name, l := range *m.links.Load() {
+		s := Stats{Mirror: name, FetchedBytes: l.fetchedBytes.Load()}
+		for _, t := range *l.tasks.Load() {
+			if r := l.report(t, false); r.State == metadata.MirrorRunning {
+				s.Add(&r.PartitionStatus)
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}

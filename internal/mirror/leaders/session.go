@@ -1,0 +1,96 @@
+package leaders
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// session is the client's side of a fetch session (KIP-227). A request lists only the partitions that have changed, so
+// that idle ones cost nothing.
+type session struct {
+	id, epoch int32
+	// version is the highest Fetch version of the session, which must not switch between topic names and ids.
+	version   int16
+	tasks     map[model.Partition]*task
+	names     map[model.TopicID]string
+	changed   []*task
+	forgotten map[model.Partition]model.TopicID
+}
+
+func newSession() session {
+	return session{tasks: map[model.Partition]*task{}, names: map[model.TopicID]string{}, forgotten: map[model.Partition]model.TopicID{}}
+}
+
+func (s *session) add(t *task) {
+	_, wasForgotten := s.forgotten[t.id]
+	// The source lists a partition that it already has only if it changes, but the new task needs a response.
+	if wasForgotten || s.tasks[t.id] != nil || t.route.topicID.IsZero() && s.version > mirror.LastFetchByName {
+		s.epoch = 0
+	}
+	s.tasks[t.id], s.names[t.route.topicID], s.changed = t, t.id.Topic, append(s.changed, t)
+}
+
+func (s *session) remove(t *task) {
+	delete(s.tasks, t.id)
+	s.forgotten[t.id] = t.route.topicID
+}
+
+func (s *session) taskOf(topic *wire.FetchResponseFetchableTopicResponse, index int32) *task {
+	return s.tasks[model.Partition{Topic: cmp.Or(topic.Topic, s.names[topic.TopicID]), Index: index}]
+}
+
+// request returns the next request.
+func (s *session) request(maxBytes int32) wire.Request {
+	if s.epoch == 0 {
+		s.restart()
+	}
+	q := wire.NewFetchRequest()
+	q.SessionID, q.SessionEpoch, q.MinBytes, q.MaxBytes, q.MaxWaitMs = s.id, s.epoch, 1, maxBytes, int32(pollInterval.Milliseconds())
+	positions := map[string]int{}
+	for _, t := range s.changed {
+		if s.tasks[t.id] != t || s.epoch != 0 && t.sessionOffset == t.state.FetchOffset() {
+			continue
+		}
+		if _, ok := positions[t.id.Topic]; !ok {
+			positions[t.id.Topic] = len(q.Topics)
+			q.Topics = append(q.Topics, wire.FetchRequestFetchTopic{Topic: t.id.Topic, TopicID: t.route.topicID})
+		}
+		t.sessionOffset = t.state.FetchOffset()
+		p := wire.Extend(&q.Topics[positions[t.id.Topic]].Partitions)
+		p.Partition, p.FetchOffset, p.CurrentLeaderEpoch = t.id.Index, int64(t.sessionOffset), int32(t.route.epoch)
+		p.PartitionMaxBytes = maxPartitionBytes
+	}
+	for p, topicID := range s.forgotten {
+		x := wire.Extend(&q.ForgottenTopicsData)
+		x.Topic, x.TopicID, x.Partitions = p.Topic, topicID, []int32{p.Index}
+	}
+	clear(s.forgotten)
+	s.changed = s.changed[:0]
+	return wire.UpTo{Request: q, Version: s.version}
+}
+
+// restart prepares a full request. A source without room for a session gets only those, and the random order of the map
+// then keeps it from starving a partition.
+func (s *session) restart() {
+	clear(s.forgotten)
+	s.changed, s.version = slices.AppendSeq(s.changed[:0], maps.Values(s.tasks)), math.MaxInt16
+	if slices.ContainsFunc(s.changed, func(t *task) bool { return t.route.topicID.IsZero() }) {
+		s.version = mirror.LastFetchByName
+	}
+}
+
+// advance applies a response, and reports whether it describes the partitions.
+func (s *session) advance(r *wire.FetchResponse) bool {
+	if s.id = r.SessionID; r.ErrorCode != 0 || s.id == 0 {
+		s.epoch = 0
+	} else {
+		s.epoch = max(s.epoch+1, 1) // The epoch wraps to 1.
+	}
+	return r.ErrorCode == 0 && (len(r.Responses) > 0 || r.ThrottleTimeMs == 0 && s.id != 0)
+}

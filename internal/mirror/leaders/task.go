@@ -1,0 +1,140 @@
+package leaders
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/mirror/copystate"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// task copies one partition in one local leader epoch and one state of its topic. It belongs either to its link's
+// router or to one fetcher, and only its owner changes it.
+type task struct {
+	id    model.Partition
+	epoch model.Epoch
+	topic atomic.Pointer[metadata.MirrorTopic]
+	// replaced tells the owner to drop the task. moved tells a fetcher that the source has a new leader.
+	replaced, moved atomic.Bool
+
+	state   copystate.State
+	replica *partition.Partition
+	route   route
+	// sessionOffset is the fetch offset that the source's session has, or NoOffset.
+	sessionOffset model.Offset
+	// followedStart is the source's log start offset that the local log has applied.
+	followedStart model.Offset
+
+	mu        sync.Mutex
+	published copystate.State // A copy of state for other goroutines.
+}
+
+// route is where a partition is fetched from.
+type route struct {
+	address string
+	topicID model.TopicID
+	epoch   model.Epoch
+}
+
+// newTask returns the task for a partition, which succeeds old unless that is nil.
+func newTask(topic *metadata.MirrorTopic, index int, old *task) *task {
+	t := &task{id: model.Partition{Topic: topic.Name, Index: int32(index)}, epoch: topic.Partitions[index].LeaderEpoch}
+	t.state = copystate.New(topic.CurrentAt)
+	if old != nil && old.topic.Load().ID == topic.ID {
+		was := old.snapshot()
+		t.state.SourceEnd = was.SourceEnd // A failover reports the last known lag.
+		if was.Failed && old.topic.Load().Attempt == topic.Attempt {
+			t.state.Fail(was.Error)
+		}
+		if old.epoch == t.epoch { // In another epoch the log may have been truncated.
+			t.state.CurrentAt = was.CurrentAt
+		}
+	}
+	if failure := topic.Partition(index).Failure; failure != "" {
+		t.state.Fail(failure)
+	}
+	t.topic.Store(topic)
+	t.publish()
+	return t
+}
+
+// continuesIn reports whether the task is still valid in newer metadata of its topic.
+func (t *task) continuesIn(topic *metadata.MirrorTopic) bool {
+	was, index := t.topic.Load(), int(t.id.Index)
+	return was.ID == topic.ID && was.State == topic.State && was.Attempt == topic.Attempt &&
+		t.epoch == topic.Partitions[index].LeaderEpoch && was.Partition(index).Failure == topic.Partition(index).Failure
+}
+
+func (t *task) publish() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.published = t.state
+}
+
+func (t *task) snapshot() copystate.State {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.published
+}
+
+// apply appends what the state accepts of a response. It returns an error only if the local replica fails.
+func (t *task) apply(r copystate.Response, now time.Time) (err error) {
+	var last record.Batch
+	if !t.state.Checked {
+		if last, err = t.lastBatch(); err != nil {
+			return err
+		}
+	}
+	var rules copystate.Rules
+	rules.DeleteRetention, rules.Compacted = t.topic.Load().DeleteRetention()
+	batches, end := t.state.Fetched(now, rules, r, last), t.state.End
+	if len(batches) > 0 {
+		if err := t.replica.AppendMirrored(t.epoch, end, batches, now); err != nil {
+			return err
+		}
+	}
+	for b := range mirror.Batches(batches) {
+		end = b.End()
+	}
+	t.state.Appended(end, r.SentAt)
+	return nil
+}
+
+// lastBatch returns the last batch of the local log, or nil if it is no longer on this disk.
+func (t *task) lastBatch() (record.Batch, error) {
+	log, end := t.replica.Log(), t.state.End
+	if end <= log.Start() {
+		return nil, nil
+	}
+	view, err := log.ReadVerified(end-1, end, 1, true)
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	if view.Size() == 0 {
+		return nil, nil
+	}
+	content, err := view.Bytes(nil)
+	if err != nil {
+		return nil, err
+	}
+	last, _, err := record.Next(content)
+	return last, err
+}
+
+// followStart deletes what the source has deleted. An unverified source may be another log, so it deletes nothing until
+// the source moves its log start offset again.
+func (t *task) followStart() {
+	s := &t.state
+	if s.Checked && s.Unverified && t.followedStart == model.NoOffset {
+		t.followedStart = s.SourceStart
+	}
+	if s.Checked && s.SourceStart > t.followedStart && t.replica.FollowSourceStart(t.epoch, s.SourceStart) {
+		t.followedStart = s.SourceStart
+	}
+}

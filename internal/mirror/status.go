@@ -1,0 +1,137 @@
+package mirror
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/model"
+)
+
+// Status describes a mirror.
+type Status struct {
+	metadata.Mirror
+	// Errors say what the controller cannot copy at present.
+	Errors []string `json:"errors,omitempty"`
+	// OffsetsAgeSeconds is how long ago the source had the group offsets that this cluster has, or -1 if that is unknown.
+	OffsetsAgeSeconds int64 `json:"offsetsAgeSeconds"`
+	// LocalGroups are the groups whose offsets are not copied, because they are in use on this cluster.
+	LocalGroups  []string      `json:"localGroups,omitempty"`
+	MirrorTopics []TopicStatus `json:"mirrorTopics"`
+}
+
+// OffsetsText says how current the group offsets are.
+func (s *Status) OffsetsText() string {
+	if s.OffsetsAgeSeconds < 0 {
+		return "not copied yet by this controller"
+	}
+	return fmt.Sprintf("as of %v ago", time.Duration(s.OffsetsAgeSeconds)*time.Second)
+}
+
+// TopicStatus describes a mirror topic.
+type TopicStatus struct {
+	Name          string               `json:"name"`
+	State         metadata.MirrorState `json:"state"`
+	SourceCluster string               `json:"sourceCluster,omitempty"`
+	SourceID      string               `json:"sourceId,omitempty"`
+	StoppedAt     time.Time            `json:"stoppedAt,omitzero"`
+	Compacted     bool                 `json:"compacted,omitempty"`
+	Partitions    []PartitionStatus    `json:"partitions"`
+}
+
+// PartitionStatus describes a partition of a mirror topic.
+type PartitionStatus struct {
+	Index int32 `json:"partition"`
+	// End is the high watermark, or the mirror end of a stopped topic.
+	End model.Offset `json:"end"`
+	// SourceStart and SourceEnd are the source's last known offsets. SourceEnd is NoOffset if they are unknown.
+	SourceStart model.Offset `json:"sourceStart"`
+	SourceEnd   model.Offset `json:"sourceEnd"`
+	// LagSeconds is how long ago the source last had nothing that the mirror lacks now.
+	LagSeconds int64 `json:"lagSeconds"`
+	// OpenTransactions counts the open transactions, or those that were aborted when the topic was stopped.
+	OpenTransactions int `json:"openTransactions,omitempty"`
+	// Unverified means that the two logs had no record in common to compare when the leader last connected.
+	Unverified bool `json:"unverified,omitempty"`
+	// Error is the last error. The leader retries, unless the partition has Failed.
+	Error  string `json:"error,omitempty"`
+	Failed bool   `json:"failed,omitempty"`
+}
+
+// Lag returns how many of the source's offsets the mirror is known to lack.
+func (p *PartitionStatus) Lag() int64 { return int64(max(0, p.SourceEnd-max(p.End, p.SourceStart))) }
+
+// Summary adds up partitions.
+type Summary struct {
+	// Unknown counts the partitions whose source offsets are unknown.
+	Partitions, Failed, Retrying, Unverified, Unknown int
+	OpenTransactions                                  int
+	// Lag and SourceRecords are sums of offsets, and LagSeconds is a maximum.
+	Lag, SourceRecords, LagSeconds int64
+	// Error is that of the first failed partition, or else of the first that has one.
+	Error string
+}
+
+// Add counts a partition.
+func (s *Summary) Add(p *PartitionStatus) {
+	s.Partitions++
+	s.OpenTransactions += p.OpenTransactions
+	s.Lag, s.LagSeconds = s.Lag+p.Lag(), max(s.LagSeconds, p.LagSeconds)
+	if p.Error != "" && (s.Error == "" || p.Failed && s.Failed == 0) {
+		s.Error = fmt.Sprintf("partition %d: %s", p.Index, p.Error)
+	}
+	if p.Failed {
+		s.Failed++
+	} else if p.Error != "" {
+		s.Retrying++
+	}
+	if p.Unverified {
+		s.Unverified++
+	}
+	if p.SourceEnd == model.NoOffset {
+		s.Unknown++
+	} else {
+		s.SourceRecords += int64(max(0, p.SourceEnd-p.SourceStart))
+	}
+}
+
+// CopiedText returns the share of the source's offsets that the mirror has, rounded down.
+func (s *Summary) CopiedText() string {
+	switch {
+	case s.Unknown > 0:
+		return "unknown"
+	case s.Lag == 0:
+		return "100%"
+	}
+	return fmt.Sprintf("%d%%", min(99, int(100*float64(s.SourceRecords-s.Lag)/float64(s.SourceRecords))))
+}
+
+// LagText returns the lag in records.
+func (s *Summary) LagText() string {
+	if s.Unknown > 0 {
+		return "unknown"
+	}
+	return fmt.Sprint(s.Lag)
+}
+
+// StateText returns a topic's state, or that of its worst partition while it is being mirrored.
+func (s *Summary) StateText(state metadata.MirrorState) string {
+	switch {
+	case state != metadata.MirrorRunning:
+	case s.Failed > 0:
+		return "failed"
+	case s.Retrying > 0:
+		return "retrying"
+	case s.Unverified > 0:
+		return "unverified"
+	}
+	return string(state)
+}
+
+// Summary adds up the topic's partitions.
+func (t *TopicStatus) Summary() (s Summary) {
+	for i := range t.Partitions {
+		s.Add(&t.Partitions[i])
+	}
+	return s
+}

@@ -1,0 +1,135 @@
+package partition
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/config"
+	"github.com/barnabas-log/barnabas/internal/storage/producerstate"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+var (
+	// ErrReadOnly means that only the topic's mirror may change the log.
+	ErrReadOnly = errors.New("the topic is a read-only mirror: write to its source, or run 'barnabas mirror promote'")
+	// ErrMirrorStale means that the mirror's state or the log's end has changed since the caller looked.
+	ErrMirrorStale = errors.New("partition: the mirror's position is stale")
+)
+
+// AppendMirrored appends another cluster's batches at their offsets, if this replica leads in epoch and its log ends at
+// end. The caller has verified their checksums. They get the local leader epoch, which is outside the checksum, so that
+// followers, elections and tiered storage treat them like any others.
+func (p *Partition) AppendMirrored(epoch model.Epoch, end model.Offset, batches []byte, now time.Time) error {
+	return p.appendAsMirror(len(batches), func(w *wakeList) error {
+		if err := p.checkMirrorLocked(epoch, config.MirrorCopies); err != nil {
+			return err
+		}
+		if end != p.Log().End() {
+			return ErrMirrorStale
+		}
+		return p.appendMirroredLocked(batches, now, w)
+	})
+}
+
+func (p *Partition) checkMirrorLocked(epoch model.Epoch, mode config.MirrorMode) error {
+	if p.Config().Mirror.Mode != mode {
+		return ErrMirrorStale
+	}
+	return cmp.Or(p.checkLeaderLocked(), p.checkEpochLocked(epoch))
+}
+
+// appendAsMirror calls write under the lock, and has the disk sync whatever it appended.
+func (p *Partition) appendAsMirror(size int, write func(*wakeList) error) error {
+	disk := p.Disk()
+	disk.BeginAppend(p.Config(), size, true)
+	defer disk.EndAppend(size)
+	var w wakeList
+	p.mu.Lock()
+	before := p.Log().End()
+	err := write(&w)
+	p.unlockAfterAppend(p.Log().End() != before, &w)
+	return err
+}
+
+func (p *Partition) appendMirroredLocked(batches []byte, now time.Time, w *wakeList) error {
+	if p.mu.replica.UnderMinISR() {
+		return ErrNotEnoughReplicas
+	}
+	for rest := batches; len(rest) > 0; {
+		b, tail, err := record.Next(rest)
+		if err != nil {
+			return err
+		}
+		b.SetLeaderEpoch(p.mu.replica.Epoch())
+		rest = tail
+	}
+	return p.appendFetchedLocked(batches, now, w)
+}
+
+// FollowSourceStart raises the log start offset towards that of the mirror's source, unless the topic has a local
+// retention. It reports false if the caller must repeat the call.
+func (p *Partition) FollowSourceStart(epoch model.Epoch, start model.Offset) (done bool) {
+	var w wakeList
+	defer w.wake()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.checkMirrorLocked(epoch, config.MirrorCopies) != nil {
+		return false
+	}
+	if !p.Config().Mirror.FollowsLogStart {
+		return true
+	}
+	committed := p.mu.replica.HighWatermark()
+	return p.advanceLogStartLocked(min(start, committed), &w) == nil && start <= committed
+}
+
+// SealMirror aborts the source's open transactions and clears the producer state, unless this leader has done so. A new
+// leader repeats it, which at worst appends a second control record.
+func (p *Partition) SealMirror(now time.Time) error {
+	reset, err := producerstate.ResetBatch(now.UnixMilli())
+	if err != nil {
+		return err
+	}
+	return p.appendAsMirror(len(reset), func(w *wakeList) error {
+		if err := p.checkMirrorLocked(model.NoEpoch, config.MirrorSeals); err != nil || p.isSealedLocked() {
+			return err
+		}
+		var batches []byte
+		end := p.Log().End()
+		add := func(b record.Batch) {
+			b.SetBaseOffset(end)
+			batches, end = append(batches, b...), end+1
+		}
+		for _, x := range p.mu.producers.Active() {
+			if x.TxnFirst != model.NoOffset {
+				add(record.EndTxnMarker(x.ID, x.Epoch, max(0, x.CoordinatorEpoch), record.Abort, now.UnixMilli()))
+			}
+		}
+		add(reset)
+		p.mu.sealed = EpochEnd{p.mu.replica.Epoch(), end}
+		return p.appendMirroredLocked(batches, now, w)
+	})
+}
+
+func (p *Partition) isSealedLocked() bool {
+	return p.mu.sealed.End > 0 && p.mu.sealed == EpochEnd{p.mu.replica.Epoch(), p.Log().End()}
+}
+
+// MirrorProgress is a leader's state as the mirror needs it.
+type MirrorProgress struct {
+	State
+	// Settled means that the log is committed, and that nothing more is appended in the topic's present state.
+	Settled          bool
+	OpenTransactions int
+}
+
+// MirrorProgress fails with ErrNotLeader or ErrOffline.
+func (p *Partition) MirrorProgress() (MirrorProgress, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s, mode := p.stateLocked(), p.Config().Mirror.Mode
+	complete := mode == config.MirrorHolds || mode == config.MirrorSeals && p.isSealedLocked()
+	return MirrorProgress{s, complete && s.HighWatermark == s.End, p.mu.producers.OpenTransactions()}, p.checkLeaderLocked()
+}

@@ -1,0 +1,50 @@
+package kafkaapi
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/schema/tunnel"
+	"github.com/barnabas-log/barnabas/internal/security/acl"
+	"github.com/barnabas-log/barnabas/wire"
+)
+
+// serveMirrorCommand responds to the command in a DescribeConfigs request, or returns nil if there is none. A mirror
+// makes the brokers connect to any address, so changing one needs ALTER on the cluster.
+func (s *session) serveMirrorCommand(c *call, q *wire.DescribeConfigsRequest) wire.Response {
+	if len(q.Resources) != 1 || q.Resources[0].ResourceType != mirror.ResourceType || s.opts.ExecuteMirrorCommand == nil {
+		return nil
+	}
+	if !s.authorizeCluster(c, acl.Describe) {
+		return mirrorDenial()
+	}
+	var command mirror.Command
+	text, err := tunnel.Join(q.Resources[0].ConfigurationKeys)
+	switch {
+	case len(text) > mirror.MaxCommandBytes:
+		return mirrorReply(&mirror.Result{Error: fmt.Sprintf("the command and its certificates exceed %d bytes", mirror.MaxCommandBytes)})
+	case err != nil || json.Unmarshal(text, &command) != nil:
+		return mirrorReply(&mirror.Result{Error: "the mirror command cannot be decoded"})
+	case !command.Op.OnlyDescribes() && !s.authorizeCluster(c, acl.Alter):
+		return mirrorDenial()
+	}
+	began := s.opts.Now()
+	result := s.opts.ExecuteMirrorCommand(s.ctx, &command)
+	c.idle += s.opts.Now().Sub(began)
+	if !command.Op.OnlyDescribes() && command.Op != mirror.Read && !command.DryRun && result.Error == "" && result.Problems == nil {
+		s.auditChange(c, "mirror changed", "mirror", command.Name, "command", command.Op, "topics", len(result.Topics))
+	}
+	return mirrorReply(result)
+}
+
+func mirrorReply(result *mirror.Result) wire.Response {
+	text, _ := json.Marshal(result) // The client fails to decode an empty reply.
+	return tunnel.Reply(mirror.ResourceType, text)
+}
+
+func mirrorDenial() wire.Response {
+	r := tunnel.Reply(mirror.ResourceType, nil)
+	r.Results[0].ErrorCode = int16(wire.ClusterAuthorizationFailed)
+	return r
+}

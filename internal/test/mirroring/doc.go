@@ -1,0 +1,2 @@
+// Package mirroring tests mirrors between two simulated clusters, in virtual time.
+package mirroring

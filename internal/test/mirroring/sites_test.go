@@ -1,0 +1,323 @@
+package mirroring
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/admin"
+	"github.com/barnabas-log/barnabas/cluster"
+	"github.com/barnabas-log/barnabas/conn"
+	"github.com/barnabas-log/barnabas/consume"
+	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/ops/mirrors"
+	"github.com/barnabas-log/barnabas/internal/storage/objstore/faultystore"
+	"github.com/barnabas-log/barnabas/internal/test/simulation"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+	"github.com/barnabas-log/barnabas/model"
+	"github.com/barnabas-log/barnabas/produce"
+	"github.com/barnabas-log/barnabas/record"
+)
+
+// settings make background work prompt, and idle nodes cheap.
+var settings = []string{
+	"offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
+	"log.retention.check.interval.ms=5000", "log.initial.task.delay.ms=0", "log.cleaner.backoff.ms=2000",
+	"log.cleaner.dedupe.buffer.size=1048577", "log.cleaner.io.buffer.size=16384", "replica.fetch.wait.max.ms=5000",
+	"offsets.retention.minutes=5", "offsets.retention.check.interval.ms=10000", "group.initial.rebalance.delay.ms=0",
+}
+
+// site is a cluster and a client of it.
+type site struct {
+	*simulation.Machines
+	t       *testing.T
+	ctx     context.Context
+	brokers *cluster.Map
+	admin   *admin.Client
+}
+
+// layout describes two clusters. Each has one node unless it says otherwise.
+type layout struct {
+	seed                           uint64
+	sourceNodes, targetNodes       int
+	sourceSettings, targetSettings []string
+}
+
+func (l layout) run(t *testing.T, test func(t *testing.T, source, target *site)) {
+	synctest.Test(t, func(t *testing.T) {
+		disks := func(n int) (all []*vfs.Mem) {
+			for range max(n, 1) {
+				all = append(all, vfs.NewMem())
+			}
+			return all
+		}
+		log := func(name string) slog.Handler {
+			return slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}).WithAttrs([]slog.Attr{slog.String("site", name)})
+		}
+		a := simulation.NewMachines(l.seed, disks(l.sourceNodes), faultystore.New(1), log("source"), slices.Concat(settings, l.sourceSettings)...)
+		b := a.Neighbors(disks(l.targetNodes), faultystore.New(1), log("target"), slices.Concat(settings, l.targetSettings)...)
+		test(t, startSite(t, a), startSite(t, b))
+	})
+}
+
+func startSite(t *testing.T, m *simulation.Machines) *site {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	s := &site{Machines: m, t: t, ctx: ctx}
+	s.brokers = cluster.New(m.Addresses(), func(address string) cluster.Conn { return conn.New(address, conn.Options{Dial: m.Dial}) })
+	s.admin = admin.New(s.brokers)
+	t.Cleanup(func() {
+		cancel()
+		s.brokers.Close()
+		must(t, m.Close())
+	})
+	for i := range m.Addresses() {
+		s.start(i)
+	}
+	eventually(t, func() error {
+		q, err := s.admin.Quorum(ctx)
+		return cmp.Or(err, differ("voters", len(q.Voters), len(m.Addresses())))
+	})
+	return s
+}
+
+func (s *site) start(nodes ...int) {
+	s.t.Helper()
+	for _, i := range nodes {
+		s.Start(i)
+	}
+	for _, i := range nodes {
+		eventually(s.t, func() error {
+			serving, err := s.State(i)
+			return cmp.Or(err, differ("serving", serving, true))
+		})
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func differ(what string, got, want any) error {
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		return fmt.Errorf("%s: got %.1000s, want %.1000s", what, fmt.Sprint(got), fmt.Sprint(want))
+	}
+	return nil
+}
+
+func lacks(got any, want string) error {
+	if !strings.Contains(fmt.Sprint(got), want) {
+		return fmt.Errorf("got %v, want %q in it", got, want)
+	}
+	return nil
+}
+
+func eventually(t *testing.T, check func() error) {
+	t.Helper()
+	for began, pause := time.Now(), 50*time.Millisecond; ; pause = min(2*pause, 2*time.Second) {
+		if err := check(); err == nil || time.Since(began) > 4*time.Minute {
+			must(t, err)
+			return
+		}
+		time.Sleep(pause)
+	}
+}
+
+func (s *site) createTopic(name string, partitions int32, overrides ...string) {
+	s.t.Helper()
+	topic := admin.NewTopic{Name: name, Partitions: partitions, Config: map[string]string{}}
+	for _, pair := range overrides {
+		key, value, _ := strings.Cut(pair, "=")
+		topic.Config[key] = value
+	}
+	must(s.t, s.admin.CreateTopics(s.ctx, topic))
+	s.brokers.Forget(name)
+}
+
+func (s *site) configure(topic, key, value string) {
+	s.t.Helper()
+	changes := map[admin.Resource][]admin.Change{{Kind: admin.TopicResource, Name: topic}: {{Name: key, Value: value}}}
+	must(s.t, s.admin.IncrementalAlterConfigs(s.ctx, changes))
+}
+
+func (s *site) hasSetting(topic, key, want string) error {
+	r := admin.Resource{Kind: admin.TopicResource, Name: topic}
+	found, err := s.admin.DescribeConfigs(s.ctx, []admin.Resource{r}, key)
+	if err != nil {
+		return err
+	}
+	return differ(key, *found[r][0].Value, want)
+}
+
+func (s *site) producer(transactionalID string) *produce.Producer {
+	p := produce.New(s.brokers, produce.Options{
+		Partitioner: produce.ManualPartitioner, MustExist: true, TransactionalID: transactionalID, TransactionTimeout: 15 * time.Minute,
+	})
+	s.t.Cleanup(func() { _ = p.Close(s.ctx) }) // The context has ended, so an open transaction stays open.
+	return p
+}
+
+// recordsOf returns records whose keys are the first letters of their values.
+func recordsOf(p model.Partition, values ...string) (records []cluster.Record) {
+	for _, v := range values {
+		headers := []record.Header{{Key: "length", Value: fmt.Append(nil, len(v))}}
+		records = append(records, cluster.Record{Topic: p.Topic, Partition: p.Index, Key: []byte(v[:1]), Value: []byte(v), Headers: headers})
+	}
+	return records
+}
+
+// write writes with a new idempotent producer.
+func (s *site) write(p model.Partition, values ...string) {
+	s.t.Helper()
+	must(s.t, s.producer("").Produce(s.ctx, recordsOf(p, values...)...))
+}
+
+// begin writes in a transaction that stays open.
+func (s *site) begin(p model.Partition, values ...string) *produce.Producer {
+	s.t.Helper()
+	producer := s.producer(values[0])
+	must(s.t, cmp.Or(producer.Begin(s.ctx), producer.Produce(s.ctx, recordsOf(p, values...)...)))
+	return producer
+}
+
+func (s *site) offset(p model.Partition, q admin.OffsetQuery) model.Offset {
+	s.t.Helper()
+	found, err := s.admin.ListOffsets(s.ctx, q, p)
+	must(s.t, err)
+	return found[p]
+}
+
+var (
+	earliest = admin.OffsetQuery{Timestamp: admin.EarliestTimestamp}
+	latest   = admin.OffsetQuery{Timestamp: admin.LatestTimestamp}
+)
+
+// read returns all records that a consumer sees, without their leader epochs.
+func (s *site) read(p model.Partition, isolation consume.Isolation) (records []cluster.Record) {
+	s.t.Helper()
+	end := s.offset(p, admin.OffsetQuery{Timestamp: admin.LatestTimestamp, ReadCommitted: isolation == consume.ReadCommitted})
+	c := consume.New(s.brokers, consume.Options{Isolation: isolation})
+	defer c.Close(s.ctx)
+	must(s.t, c.Assign(p))
+	c.StopAt(map[model.Partition]model.Offset{p: end})
+	for r, err := range c.Records(s.ctx) {
+		must(s.t, err)
+		r.Epoch = 0
+		records = append(records, r)
+	}
+	return records
+}
+
+// expect checks the committed records, which are given as offset:value.
+func (s *site) expect(p model.Partition, want ...string) {
+	s.t.Helper()
+	var got []string
+	for _, r := range s.read(p, consume.ReadCommitted) {
+		got = append(got, fmt.Sprintf("%d:%s", r.Offset, r.Value))
+	}
+	must(s.t, differ(p.String(), got, want))
+}
+
+func (s *site) trim(p model.Partition, start model.Offset) error {
+	_, err := s.admin.DeleteRecords(s.ctx, map[model.Partition]model.Offset{p: start})
+	return err
+}
+
+func (s *site) commit(group string, p model.Partition, next model.Offset) {
+	s.t.Helper()
+	must(s.t, s.admin.Commit(s.ctx, group, map[model.Partition]model.Offset{p: next}))
+}
+
+// hasCommit takes 0 for no commit.
+func (s *site) hasCommit(group string, p model.Partition, want model.Offset) error {
+	found, err := s.admin.Committed(s.ctx, group, false)
+	return cmp.Or(err, differ("offset of "+group, found[p], want))
+}
+
+// send sends a command for the mirror "m".
+func (s *site) send(c mirror.Command) (*mirror.Result, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, 20*time.Second)
+	defer cancel()
+	c.Name = cmp.Or(c.Name, "m")
+	return mirror.Send(ctx, s.brokers, c)
+}
+
+func (s *site) try(op mirror.Op, topics ...string) error {
+	_, err := s.send(mirror.Command{Op: op, Topics: topics})
+	return err
+}
+
+func (s *site) do(c mirror.Command) *mirror.Result {
+	s.t.Helper()
+	r, err := s.send(c)
+	must(s.t, err)
+	must(s.t, differ("problems", r.Problems, "[]"))
+	return r
+}
+
+// mirrorOf returns the command that mirrors all of a cluster.
+func mirrorOf(source *site) mirror.Command {
+	return mirror.Command{Op: mirror.Create, Definition: &metadata.Mirror{Source: source.Addresses(), Topics: ".*", Groups: ".*"}}
+}
+
+func (s *site) status(topics ...string) *mirror.Status {
+	s.t.Helper()
+	return &s.do(mirror.Command{Op: mirror.Describe, Topics: topics}).Mirrors[0]
+}
+
+// awaitCopy waits until consumers cannot tell partitions from the source's.
+func (s *site) awaitCopy(source *site, partitions ...model.Partition) {
+	s.t.Helper()
+	for _, p := range partitions {
+		eventually(s.t, func() error {
+			s.brokers.Forget(p.Topic)
+			if _, err := s.brokers.Leader(s.ctx, p.Topic, p.Index); err != nil {
+				return err
+			}
+			return cmp.Or(differ("end", s.offset(p, latest), source.offset(p, latest)), differ("start", s.offset(p, earliest), source.offset(p, earliest)))
+		})
+		for _, isolation := range []consume.Isolation{consume.ReadUncommitted, consume.ReadCommitted} {
+			must(s.t, differ(p.String(), s.read(p, isolation), source.read(p, isolation)))
+		}
+	}
+}
+
+func (s *site) awaitFailure(p model.Partition, reason string) {
+	s.t.Helper()
+	eventually(s.t, func() error {
+		status := s.status(p.Topic).MirrorTopics[0].Partitions[p.Index]
+		return cmp.Or(lacks(status.Error, reason), differ("failed", status.Failed, true))
+	})
+}
+
+// verify returns the number of equal records, and the problems.
+func (s *site) verify() (equal int64, problems string) {
+	for _, v := range mirrors.Verify(s.ctx, s.admin, s.status(), time.Minute) {
+		equal, problems = equal+v.Equal, problems+v.Problem
+	}
+	return equal, problems
+}
+
+var (
+	orders  = model.Partition{Topic: "orders"}
+	orders1 = model.Partition{Topic: "orders", Index: 1}
+	results = model.Partition{Topic: "results"}
+)
+
+// mirrorOrders mirrors a topic with the records a, b and c.
+func mirrorOrders(source, target *site, overrides ...string) {
+	source.t.Helper()
+	source.createTopic("orders", 1, overrides...)
+	source.write(orders, "a", "b", "c")
+	target.do(mirrorOf(source))
+	target.awaitCopy(source, orders)
+}

@@ -1,0 +1,120 @@
+package mirroring
+
+import (
+	"cmp"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/mirror"
+	"github.com/barnabas-log/barnabas/internal/vfs"
+)
+
+func TestSourceLossKeepsTheCopy(t *testing.T) {
+	rollBack := func(source *site, earlier *vfs.Mem) {
+		source.Kill(0)
+		source.SetDisk(0, earlier)
+		source.start(0)
+	}
+	for reason, lose := range map[string]func(source *site, earlier *vfs.Mem){
+		"log ends below the mirror's end offset 5": rollBack,
+		"other records at offset 3": func(source *site, earlier *vfs.Mem) {
+			rollBack(source, earlier)
+			source.write(orders, "x", "y")
+			source.write(orders, "z")
+		},
+		"was deleted on the source": func(source *site, _ *vfs.Mem) { must(source.t, source.admin.DeleteTopics(source.ctx, "orders")) },
+		"was recreated on the source": func(source *site, _ *vfs.Mem) {
+			must(source.t, source.admin.DeleteTopics(source.ctx, "orders"))
+			source.createTopic("orders", 2, "cleanup.policy=compact,delete")
+			source.write(orders, "u", "v", "w", "x", "y", "z")
+			must(source.t, source.trim(orders, 5))
+		},
+	} {
+		t.Run(reason, func(t *testing.T) {
+			layout{}.run(t, func(t *testing.T, source, target *site) {
+				source.createTopic("results", 1)
+				mirrorOrders(source, target)
+				synctest.Wait()
+				earlier := source.Disk(0).KillClone()
+				source.write(orders, "d", "e")
+				target.awaitCopy(source, orders)
+				lose(source, earlier)
+				target.awaitFailure(orders, reason)
+				source.write(results, "other topics continue")
+				target.awaitCopy(source, results)
+				must(t, lacks(target.try(mirror.Promote), "nothing was promoted"))
+				_, problems := target.verify()
+				must(t, differ("verification fails", problems != "", true))
+				time.Sleep(70 * time.Second)
+				source.Kill(0) // The failure must outlive its evidence.
+				target.CutPower(0)
+				target.start(0)
+				target.awaitFailure(orders, reason)
+				target.expect(orders, "0:a", "1:b", "2:c", "3:d", "4:e")
+				must(t, target.hasSetting("orders", "cleanup.policy", "delete"))
+			})
+		})
+	}
+}
+
+func TestCopyOutlivesRetentionWhileTheSourceIsAway(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target, "retention.ms=30000")
+		must(t, source.Stop(0))
+		original := source.Disk(0)
+		source.SetDisk(0, vfs.NewMem()) // Another cluster takes the address.
+		source.start(0)
+		target.Kill(0)
+		target.start(0)
+		time.Sleep(2 * time.Minute)
+		target.expect(orders, "0:a", "1:b", "2:c")
+		s := target.status().MirrorTopics[0].Summary()
+		must(t, cmp.Or(lacks(s.Error, "belongs to cluster"), differ("lag is reported", s.LagSeconds >= 120, true)))
+		must(t, source.Stop(0))
+		source.SetDisk(0, original)
+		source.start(0)
+		time.Sleep(10 * time.Second)
+		source.write(orders, "d")
+		target.awaitCopy(source, orders)
+	})
+}
+
+func TestSourceDeletesUnreadRecords(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		must(t, target.try(mirror.Pause))
+		source.write(orders, "d", "e", "f")
+		must(t, cmp.Or(source.trim(orders, 5), target.try(mirror.Resume)))
+		target.awaitFailure(orders, "deleted the offsets 3 to 4")
+		target.expect(orders, "0:a", "1:b", "2:c")
+		must(t, target.admin.DeleteTopics(target.ctx, "orders")) // The manual's remedy.
+		target.awaitCopy(source, orders)
+	})
+}
+
+func TestCompactedSource(t *testing.T) {
+	for _, pause := range []time.Duration{30 * time.Second, 3 * time.Minute} {
+		layout{}.run(t, func(t *testing.T, source, target *site) {
+			mirrorOrders(source, target, "cleanup.policy=compact", "delete.retention.ms=120000", "max.compaction.lag.ms=1000")
+			time.Sleep(3 * time.Minute) // Idle time is not lag, even for a new leader.
+			must(t, target.try(mirror.Pause))
+			target.Kill(0)
+			target.start(0)
+			for _, values := range [][]string{{"a1", "b1", "c1"}, {"a2"}, {"z"}} {
+				source.write(orders, values...)
+				time.Sleep(pause / 3)
+			}
+			source.expect(orders, "4:b1", "5:c1", "6:a2", "7:z")
+			must(t, target.try(mirror.Resume))
+			if pause > 2*time.Minute {
+				target.awaitFailure(orders, "delete.retention.ms")
+				target.expect(orders, "0:a", "1:b", "2:c")
+				return
+			}
+			eventually(t, func() error { return differ("verification", fmt.Sprint(target.verify()), 4) })
+			must(t, differ("unverified partitions", target.status().MirrorTopics[0].Summary().Unverified, 1))
+		})
+	}
+}

@@ -1,0 +1,95 @@
+package mirroring
+
+import (
+	"cmp"
+	"testing"
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/mirror"
+)
+
+func TestLocalProducerIsNotTakenForAMirroredOne(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		layout{}.run(t, func(t *testing.T, source, target *site) {
+			mirrorOrders(source, target)
+			must(t, target.try(mirror.Promote))
+			if restart {
+				target.CutPower(0)
+				target.start(0)
+			}
+			target.write(orders, "x", "y", "z")
+			target.expect(orders, "0:a", "1:b", "2:c", "4:x", "5:y", "6:z")
+			remote, remoteErr := source.admin.Producers(source.ctx, orders)
+			local, err := target.admin.Producers(target.ctx, orders)
+			must(t, cmp.Or(remoteErr, err))
+			must(t, differ("the test needs colliding producer ids", local[orders][0].ID, remote[orders][0].ID))
+		})
+	}
+}
+
+func TestPromoteNeedsAnIdleSource(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		open := source.begin(orders, "d")
+		must(t, lacks(target.try(mirror.Promote), "open transaction from offset 3"))
+		time.AfterFunc(500*time.Millisecond, func() { _ = open.Commit(source.ctx) }) // The records below show that it succeeded.
+		must(t, lacks(target.try(mirror.Promote), "is still written to"))
+		must(t, cmp.Or(target.try(mirror.Pause), lacks(target.try(mirror.Promote), "is paused"), target.try(mirror.Resume)))
+		must(t, source.Stop(0))
+		must(t, lacks(target.try(mirror.Promote), "mirror failover"))
+		source.start(0)
+
+		source.createTopic("results", 1)
+		source.write(results, "last")
+		source.commit("g", orders, 4)
+		must(t, cmp.Or(target.try(mirror.Promote), target.hasCommit("g", orders, 4)))
+		target.expect(orders, "0:a", "1:b", "2:c", "3:d")
+		target.expect(results, "0:last")
+		must(t, cmp.Or(target.try(mirror.Promote), lacks(target.try(mirror.Resume), "stopped for good")))
+	})
+}
+
+func TestPromotedTopicIsNotMirroredAgain(t *testing.T) {
+	layout{}.run(t, func(t *testing.T, source, target *site) {
+		mirrorOrders(source, target)
+		must(t, cmp.Or(target.try(mirror.Promote, "orders"), target.admin.DeleteTopics(target.ctx, "orders")))
+		source.createTopic("results", 1)
+		target.awaitCopy(source, results)
+		must(t, differ("topics", len(target.status().MirrorTopics), 1))
+	})
+}
+
+func TestFailoverAndFailback(t *testing.T) {
+	layout{targetNodes: 3}.run(t, func(t *testing.T, primary, standby *site) {
+		primary.createTopic("results", 1)
+		mirrorOrders(primary, standby)
+		primary.commit("g", orders, 1)
+		primary.begin(orders, "open")
+		standby.awaitCopy(primary, orders)
+		must(t, standby.try(mirror.Pause, "results"))
+		primary.write(results, "never mirrored")
+		primary.CutPower(0)
+		r := standby.do(mirror.Command{Op: mirror.Failover})
+		must(t, differ("report", r.Topics[0].Partitions, []mirror.PartitionStatus{{End: 4, SourceEnd: 4, OpenTransactions: 1}}))
+		standby.write(orders, "d")
+		standby.write(results, "new")
+		standby.commit("g", orders, 7)
+		standby.expect(orders, "0:a", "1:b", "2:c", "6:d")
+		must(t, standby.try(mirror.Delete))
+
+		primary.start(0)
+		back := mirrorOf(standby)
+		back.Failback = true
+		primary.do(back)
+		primary.awaitCopy(standby, orders)
+		must(t, primary.producer("open").Begin(primary.ctx)) // The old transaction ends without a marker in the mirror.
+		must(t, primary.try(mirror.Resume))
+		primary.awaitFailure(results, "offsets 0 to 0 were never mirrored")
+		primary.expect(results, "0:never mirrored")
+		must(t, primary.admin.DeleteTopics(primary.ctx, "results"))
+		primary.awaitCopy(standby, orders, results)
+		must(t, cmp.Or(primary.try(mirror.Promote), primary.hasCommit("g", orders, 7)))
+		primary.write(orders, "e")
+		primary.expect(orders, "0:a", "1:b", "2:c", "6:d", "8:e")
+	})
+}
