@@ -58,6 +58,9 @@ func TestScripts(t *testing.T) {
 				address = scriptBroker(env)
 			}
 			env.Setenv("BARNABAS_BROKERS", address)
+			if strings.HasSuffix(env.WorkDir, "script-mirror") {
+				env.Setenv("SOURCE", serveProcess(env.T().(testing.TB), env.Defer, t.TempDir()))
+			}
 			// A line that is too large for a small max.message.bytes.
 			return os.WriteFile(env.WorkDir+"/big", bytes.Repeat([]byte{'x'}, 200_000), 0o644)
 		},
