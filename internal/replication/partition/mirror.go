@@ -14,8 +14,8 @@ import (
 var (
 	// ErrReadOnly means that only the topic's mirror may change the log.
 	ErrReadOnly = errors.New("the topic is a read-only mirror: write to its source, or run 'barnabas mirror promote'")
-	// ErrMirrorStale means that the mirror's state or the log's end has changed since the caller looked.
-	ErrMirrorStale = errors.New("partition: the mirror's position is stale")
+	// errMirrorStale means that the mirror's state or the log's end has changed since the caller looked.
+	errMirrorStale = errors.New("partition: the mirror's position is stale")
 )
 
 // AppendMirrored appends another cluster's batches at their offsets, if this replica leads in epoch and its log ends at
@@ -27,7 +27,7 @@ func (p *Partition) AppendMirrored(epoch model.Epoch, end model.Offset, batches 
 			return err
 		}
 		if end != p.Log().End() {
-			return ErrMirrorStale
+			return errMirrorStale
 		}
 		return p.appendMirroredLocked(batches, now, w)
 	})
@@ -35,7 +35,7 @@ func (p *Partition) AppendMirrored(epoch model.Epoch, end model.Offset, batches 
 
 func (p *Partition) checkMirrorLocked(epoch model.Epoch, mode config.MirrorMode) error {
 	if p.Config().Mirror.Mode != mode {
-		return ErrMirrorStale
+		return errMirrorStale
 	}
 	return cmp.Or(p.checkLeaderLocked(), p.checkEpochLocked(epoch))
 }
