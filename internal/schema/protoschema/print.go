@@ -26,18 +26,18 @@ func (s *Schema) Canonical() string { return cmp.Or(s.source, s.print(&printer{}
 // because records identify their message by its position.
 func (s *Schema) Normalized() string { return cmp.Or(s.source, s.print(&printer{normalize: true})) }
 
-// LookupKey is equal for a schema and for the text that Confluent's registry stores for it, which has the oneofs of each
-// message last. It is valid only within this process.
+// LookupKey is equal for a schema and for the text that Confluent's registry stores for it, which has public imports last, and
+// in each message the fields, then the oneofs, the groups and the nested types. It is valid only within this process.
 func (s *Schema) LookupKey() string {
-	return s.print(&printer{oneofsLast: true}) + strings.Join(s.undeclared, "\n")
+	return s.print(&printer{confluentOrder: true}) + strings.Join(s.undeclared, "\n")
 }
 
 type printer struct {
-	schema                *Schema
-	normalize, oneofsLast bool
-	syntax                string
-	out                   strings.Builder
-	depth                 int
+	schema                    *Schema
+	normalize, confluentOrder bool
+	syntax                    string
+	out                       strings.Builder
+	depth                     int
 }
 
 func (p *printer) line(format string, args ...any) {
@@ -88,7 +88,7 @@ func (p *printer) imports(f *descriptorpb.FileDescriptorProto) {
 		}
 		lines = append(lines, "import "+modifier+quote(path)+";")
 	}
-	if p.normalize {
+	if p.normalize || p.confluentOrder {
 		slices.Sort(lines)
 	}
 	if len(lines) > 0 {
@@ -135,7 +135,7 @@ func (p *printer) messagesBefore(s *scope, end int) {
 // reservePositions prints the explicit messages that precede the messages which fields declare implicitly.
 func (p *printer) reservePositions(s *scope, fields []*fieldProto) {
 	for _, f := range fields {
-		if s.implicit[f.GetTypeName()] != nil {
+		if s.implicit[f.GetTypeName()] != nil && !p.confluentOrder {
 			i := slices.IndexFunc(s.messages[s.next:], func(m *messageProto) bool { return s.implicit[s.fullName(m)] != nil })
 			p.messagesBefore(s, s.next+i+1)
 		}
@@ -155,9 +155,8 @@ func (p *printer) messageBody(name string, m *messageProto) {
 	if p.normalize {
 		slices.SortFunc(fields, func(a, b *fieldProto) int { return cmp.Compare(a.GetNumber(), b.GetNumber()) })
 	}
-	if p.oneofsLast {
-		plain := slices.DeleteFunc(slices.Clone(fields), inOneof)
-		fields = append(plain, slices.DeleteFunc(fields, func(f *fieldProto) bool { return !inOneof(f) })...)
+	if p.confluentOrder {
+		slices.SortStableFunc(fields, func(a, b *fieldProto) int { return confluentRank(a) - confluentRank(b) })
 	}
 	oneofs := map[int32][]*fieldProto{}
 	for _, f := range fields {
@@ -184,6 +183,16 @@ func (p *printer) messageBody(name string, m *messageProto) {
 	p.extensions(s, m.Extension)
 	p.messagesBefore(s, len(s.messages))
 	p.enums(m.EnumType)
+}
+
+func confluentRank(f *fieldProto) int {
+	switch {
+	case inOneof(f):
+		return 1
+	case f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP:
+		return 2
+	}
+	return 0
 }
 
 func inOneof(f *fieldProto) bool { return f.OneofIndex != nil && !f.GetProto3Optional() }
