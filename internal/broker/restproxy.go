@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"github.com/barnabas-log/barnabas/internal/kraft/controller"
 	"github.com/barnabas-log/barnabas/internal/web/gateway"
 	"github.com/barnabas-log/barnabas/internal/web/restproxy"
 	"github.com/barnabas-log/barnabas/model"
@@ -9,7 +10,7 @@ import (
 func (b *Broker) registerRESTProxy(g *gateway.Gateway) *restproxy.Proxy {
 	return restproxy.Register(g, restproxy.Options{
 		Self: b.NodeID(), ClusterID: b.ClusterID(), AutoCreateTopics: b.config.AutoCreateTopics,
-		ConfluentDialect: b.config.HTTPAPI.ConfluentDialect,
+		ConfluentDialect: controller.UsesConfluentDialect(b.Image(), b.config.HTTPAPI.Dialect),
 		MaxConsumers:     b.config.HTTPAPI.MaxConsumers, ConsumerIdleTimeout: b.config.HTTPAPI.ConsumerIdleTimeout,
 		Brokers: func() (live []model.NodeID) {
 			for _, broker := range b.quorum.Image().Brokers() {

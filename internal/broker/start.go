@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"path/filepath"
+	"slices"
 
 	"github.com/barnabas-log/barnabas/internal/coordinator/shardhost"
 	"github.com/barnabas-log/barnabas/internal/kraft/controller"
@@ -182,10 +183,11 @@ func (b *Broker) openQuorum() error {
 		Seeds:            func() []string { return b.member.Seeds() },
 		IsConfiguredSize: b.isConfiguredQuorumSize,
 		CompleteFormat: func(formatted []metadata.Record) ([]metadata.Record, error) {
-			return controller.CompleteFormat(formatted, b.config.Topic.MinISR)
+			records, err := controller.CompleteFormat(formatted, b.config.Topic.MinISR)
+			return append(slices.Clip(records), controller.DialectMarker()), err
 		},
 		MayVote: func(id model.NodeID) bool { return b.member.MayVote(id) },
-	}, controller.Bootstrap(b.config.Topic.MinISR))
+	}, append(controller.Bootstrap(b.config.Topic.MinISR), controller.DialectMarker()))
 	if err != nil {
 		return err
 	}

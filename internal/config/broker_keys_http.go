@@ -8,8 +8,9 @@ func httpRows() []row {
 			"Time without a request after which a REST consumer instance is deleted.",
 		},
 		{
-			"http.api.dialect", String, "barnabas", oneOf("barnabas", "confluent"), readOnly | ours, works,
-			"With confluent, the REST proxy converts JSON as Confluent's does. A change can move JSON keys to other partitions.",
+			"http.api.dialect", String, "auto", oneOf("auto", "barnabas", "confluent"), readOnly | ours, works,
+			"With confluent, the REST proxy converts JSON as Confluent's does. auto is confluent in new clusters, and barnabas " +
+				"in upgraded or migrated ones. A change can move JSON keys to other partitions.",
 		},
 		{
 			"http.api.enable", String, "auto", oneOf("auto", "true", "false"), readOnly | ours, works,

@@ -14,7 +14,7 @@ type HTTPAPI struct {
 	Hosts        []string // http.api.hosts
 	MaxBodyBytes int64    // http.api.max.body.bytes
 
-	ConfluentDialect    bool          // http.api.dialect is confluent
+	Dialect             string        // http.api.dialect
 	MaxConsumers        int           // http.api.max.consumers
 	ConsumerIdleTimeout time.Duration // http.api.consumer.idle.timeout.ms
 	ConsoleReadOnly     bool          // http.console.read.only
@@ -60,7 +60,7 @@ func (b *Broker) fillHTTPAPI() {
 		Enabled: enable.text == "true" || enable.text == "auto" && isLoopback(host), MaxBodyBytes: b.int("http.api.max.body.bytes"),
 		Hosts: append([]string(nil), hosts.list...), Explicit: enable.text == "true",
 		MaxConsumers: int(b.int("http.api.max.consumers")), ConsumerIdleTimeout: time.Duration(b.int("http.api.consumer.idle.timeout.ms")) * time.Millisecond,
-		ConfluentDialect: dialect.text == "confluent",
-		ConsoleReadOnly:  b.bool("http.console.read.only"),
+		Dialect:         dialect.text,
+		ConsoleReadOnly: b.bool("http.console.read.only"),
 	}
 }

@@ -37,8 +37,9 @@ func TestDefaults(t *testing.T) {
 		ProducerExpiration: 24 * time.Hour, ProducerExpirationCheck: 10 * time.Minute, RetentionCheck: 5 * time.Minute,
 		FirstTask: 30 * time.Second, FlushCheck: 1<<63 - 1, RecoveryCheckpoint: time.Minute, StartCheckpoint: time.Minute, WatermarkCheckpoint: 5 * time.Second,
 		LogDirFailureTimeout: 30 * time.Second, LogDirStallTimeout: 5 * time.Second, RecoveryThreads: 2, HTTPListen: "127.0.0.1:9644",
-		Disks: Disks{Cordoned: []string{}, MoveBytesPerSecond: 1<<63 - 1, MoveThreads: 1, Metadata: "barnabas-data"},
-		Dafka: Dafka{MaxPartitions: 10_000}, HTTPAPI: HTTPAPI{Enabled: true, MaxConsumers: 256, ConsumerIdleTimeout: 5 * time.Minute, MaxBodyBytes: 32 << 20},
+		Disks:   Disks{Cordoned: []string{}, MoveBytesPerSecond: 1<<63 - 1, MoveThreads: 1, Metadata: "barnabas-data"},
+		Dafka:   Dafka{MaxPartitions: 10_000},
+		HTTPAPI: HTTPAPI{Dialect: "auto", Enabled: true, MaxConsumers: 256, ConsumerIdleTimeout: 5 * time.Minute, MaxBodyBytes: 32 << 20},
 		MetadataLog: MetadataLog{
 			SegmentBytes: 1 << 30, SegmentAge: 7 * 24 * time.Hour, SnapshotBytes: 20 << 20, SnapshotInterval: time.Hour,
 		},

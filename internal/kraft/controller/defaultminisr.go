@@ -23,7 +23,7 @@ func (r Rules) HasDefaultMinISR(image *metadata.Image, t *metadata.Topic) bool {
 
 // isMinISRConfigured reports whether an administrator has chosen min.insync.replicas for the cluster.
 func (r Rules) isMinISRConfigured(image *metadata.Image) bool {
-	isExplicitOne := ClusterMinISR(image) == 1 && image.Config(minISRMarkerResource)[minISRMarkerKey] != ""
+	isExplicitOne := ClusterMinISR(image) == 1 && image.Config(markerResource)[minISRMarkerKey] != ""
 	return r.Config.MinISRGiven || isExplicitOne || r.effective(image).Topic.MinISR > 1
 }
 

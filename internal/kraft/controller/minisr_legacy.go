@@ -14,19 +14,19 @@ import (
 //
 // A snapshot does not say who wrote a value, so an administrator's 1 is recorded with a marker. The marker is a
 // ConfigRecord for a broker id that cannot exist: Kafka and earlier releases keep it, and neither apply nor list it.
-var minISRMarkerResource = metadata.Resource{Type: metadata.ResourceBroker, Name: "-1"}
+var markerResource = metadata.Resource{Type: metadata.ResourceBroker, Name: "-1"}
 
 const minISRMarkerKey = "barnabas.min.insync.replicas.explicit"
 
 // MinISRMarker returns the record that protects a cluster-wide min.insync.replicas of 1 from [Rules.RepairMinISR].
 func MinISRMarker() metadata.Record {
-	return metadata.Record{Message: metadata.ConfigRecord(minISRMarkerResource, minISRMarkerKey, new("true"))}
+	return metadata.Record{Message: metadata.ConfigRecord(markerResource, minISRMarkerKey, new("true"))}
 }
 
 // MinISRNeedsRepair reports whether a cluster-wide min.insync.replicas of 1 overrides a higher value in this node's
 // configuration, and no administrator is known to have set it.
 func (r Rules) MinISRNeedsRepair(image *metadata.Image) bool {
-	return r.Config.Topic.MinISR > 1 && ClusterMinISR(image) == 1 && image.Config(minISRMarkerResource)[minISRMarkerKey] == ""
+	return r.Config.Topic.MinISR > 1 && ClusterMinISR(image) == 1 && image.Config(markerResource)[minISRMarkerKey] == ""
 }
 
 // RepairMinISR returns the records that make the configured min.insync.replicas the cluster-wide one.

@@ -402,4 +402,5 @@ func TestDialects(t *testing.T) {
 	}
 	f("barnabas", `"M\u00fcller"`, "first_name", "40401", 422)
 	f("confluent", `"Müller"`, "firstName", "40403", 200)
+	f("auto", `"Müller"`, "firstName", "40403", 200)
 }

@@ -161,7 +161,7 @@ func TestEveryOperationMatchesOpenAPI(t *testing.T) {
 func checkV3Topics(api *documentedAPI, v3 string) {
 	topics := v3 + "/topics"
 	api.do("POST"+topics, `{"topic_name":"letters","validate_only":true}`, 200, `"topic_name":"letters"`)
-	api.do("GET"+topics+"/letters", "", 404, "40401")
+	api.do("GET"+topics+"/letters", "", 404, "40403")
 	const letters = `{"topic_name":"letters","replicas_assignments":[{"partition_id":0,"broker_ids":[1,2]}],"configs":[{"name":"retention.ms","value":"5000000"}]}`
 	api.do("POST"+topics, letters, 201, `"replication_factor":2,"partitions_count":1`)
 	api.do("POST"+topics, letters, 400, "40002")
@@ -179,12 +179,12 @@ func checkV3Topics(api *documentedAPI, v3 string) {
 	api.do("GET"+v3+"/brokers/2/partition-replicas", "", 200, `"topic_name":"letters","partition_id":0,"broker_id":2`)
 	api.do("POST"+topics, `{"topic_name":"brief","partitions_count":3,"replication_factor":1}`, 201, `"replication_factor":1,"partitions_count":3`)
 	api.do("DELETE"+topics+"/brief", "", 204, "")
-	api.do("DELETE"+topics+"/brief", "", 404, "40401")
+	api.do("DELETE"+topics+"/brief", "", 404, "40403")
 }
 
 func checkV3Configs(api *documentedAPI, v3 string) {
 	api.do("GET"+v3+"/topics/letters/configs/retention.ms", "", 200, `"value":"5000000","is_default":false`)
-	api.do("GET"+v3+"/topics/missing/configs", "", 404, "40401")
+	api.do("GET"+v3+"/topics/missing/configs", "", 404, "40403")
 	for _, scope := range [][3]string{
 		{"/topics/letters/configs", "max.message.bytes", "DYNAMIC_TOPIC_CONFIG"},
 		{"/brokers/3/configs", "message.max.bytes", "DYNAMIC_BROKER_CONFIG"},
