@@ -43,6 +43,21 @@ groups:
           summary: "Cluster {{ $labels.cluster }} has {{ $value }} active controllers instead of one."
           description: Leaders cannot be elected and topics cannot be changed. Check that a majority of voters are up and can reach each other.
 
+      - alert: BarnabasVoterLags
+        expr: barnabas_metadata_lagging_voters > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value }} voters of the metadata quorum are down or lagging."
+          description: The quorum tolerates fewer failures. barnabas cluster status names the voters.
+
+      - alert: BarnabasUncleanElection
+        expr: increase(barnabas_metadata_unclean_elections_total[15m]) > 0
+        labels: {severity: page}
+        annotations:
+          summary: An unclean leader election may have lost committed records.
+          description: "The log of {{ $labels.instance }} names the partitions. Replicas that return set the lost records aside."
+
       - alert: BarnabasUnderMinISR
         expr: sum by (job) (barnabas_metadata_under_min_isr_partitions) > 0
         for: 2m

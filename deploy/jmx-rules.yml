@@ -42,6 +42,44 @@ groups:
         expr: sum without (protocol, state) (barnabas_groups{protocol="classic",state="CompletingRebalance"})
       - record: kafka_coordinator_group_groupmetadatamanager_numgroupsstable
         expr: sum without (protocol, state) (barnabas_groups{protocol="classic",state="Stable"})
+      - record: kafka_server_raft_metrics_number_of_voters
+        expr: barnabas_metadata_voters
+      - record: kafka_server_broker_metadata_metrics_last_applied_record_offset
+        expr: barnabas_metadata_offset - 1
+      - record: kafka_server_metadataloader_currentmetadataversion
+        expr: barnabas_metadata_feature_level{feature="metadata.version"}
+      - record: kafka_server_group_coordinator_metrics_partition_load_time_avg
+        expr: 1000 * barnabas_coordinator_load_seconds_total{coordinator="group"} / clamp_min(barnabas_coordinator_loads_total, 1)
+      - record: kafka_server_transaction_coordinator_metrics_partition_load_time_avg
+        expr: 1000 * barnabas_coordinator_load_seconds_total{coordinator="transaction"} / clamp_min(barnabas_coordinator_loads_total, 1)
+      - record: kafka_server_socket_server_metrics_connection_creation_total
+        expr: barnabas_listener_connections_accepted_total
+      - record: kafka_server_socket_server_metrics_failed_authentication_total
+        expr: barnabas_api_failed_authentications_total + sum without (listener) (barnabas_listener_failed_handshakes_total)
+      - record: kafka_server_delayedoperationpurgatory_purgatorysize
+        expr: label_replace(barnabas_api_parked_answers{api=~"Produce|Fetch"}, "delayedOperation", "$1", "api", "(.*)")
+      - record: kafka_server_fetchsessioncache_numincrementalfetchsessions
+        expr: barnabas_api_fetch_sessions
+      - record: kafka_server_brokertopicmetrics_remotecopylagbytes
+        expr: barnabas_remote_upload_pending_bytes
+      - record: kafka_server_brokertopicmetrics_remotelogsizebytes
+        expr: barnabas_remote_stored_bytes
+      - record: kafka_log_logcleanermanager_uncleanable_partitions_count
+        expr: barnabas_replicas_cleaner_uncleanable_partitions
+      - record: kafka_log_logcleanermanager_max_dirty_percent
+        expr: 100 * barnabas_replicas_cleaner_dirty_ratio
+      - record: kafka_log_logcleanermanager_time_since_last_run_ms
+        expr: 1000 * barnabas_replicas_cleaner_idle_seconds
+
+      # These need metrics.partitions=true.
+      - record: kafka_log_log_size
+        expr: barnabas_partition_log_bytes
+      - record: kafka_log_log_numlogsegments
+        expr: barnabas_partition_segments
+      - record: kafka_log_log_logstartoffset
+        expr: barnabas_partition_start_offset
+      - record: kafka_log_log_logendoffset
+        expr: barnabas_partition_end_offset
 
       # Only the active controller has a value above 0, so both sum and max give the figure of the cluster.
       - record: kafka_controller_kafkacontroller_activecontrollercount
@@ -108,6 +146,38 @@ groups:
         expr: label_replace(label_replace(barnabas_api_errors_total, "request", "$1", "api", "(.*)"), "error", "$1", "code", "(.*)")
       - record: kafka_network_requestmetrics_errors_total
         expr: kafka_network_requestmetrics_errorspersec
+      - record: kafka_server_brokertopicmetrics_bytesrejectedpersec
+        expr: barnabas_api_rejected_bytes_total
+      - record: kafka_server_brokertopicmetrics_bytesrejected_total
+        expr: kafka_server_brokertopicmetrics_bytesrejectedpersec
+      - record: kafka_server_brokertopicmetrics_totalproducerequestspersec
+        expr: barnabas_api_requests_total{api="Produce"}
+      - record: kafka_server_brokertopicmetrics_totalproducerequests_total
+        expr: kafka_server_brokertopicmetrics_totalproducerequestspersec
+      - record: kafka_server_brokertopicmetrics_totalfetchrequestspersec
+        expr: barnabas_api_requests_total{api="Fetch"}
+      - record: kafka_server_brokertopicmetrics_totalfetchrequests_total
+        expr: kafka_server_brokertopicmetrics_totalfetchrequestspersec
+      - record: kafka_server_brokertopicmetrics_remotecopybytespersec
+        expr: barnabas_remote_written_bytes_total
+      - record: kafka_server_brokertopicmetrics_remotecopybytes_total
+        expr: kafka_server_brokertopicmetrics_remotecopybytespersec
+      - record: kafka_server_brokertopicmetrics_remotefetchbytespersec
+        expr: barnabas_remote_read_bytes_total
+      - record: kafka_server_brokertopicmetrics_remotefetchbytes_total
+        expr: kafka_server_brokertopicmetrics_remotefetchbytespersec
+      - record: kafka_server_brokertopicmetrics_remotecopyerrorspersec
+        expr: barnabas_remote_request_errors_total{operation="put"}
+      - record: kafka_server_brokertopicmetrics_remotecopyerrors_total
+        expr: kafka_server_brokertopicmetrics_remotecopyerrorspersec
+      - record: kafka_server_brokertopicmetrics_remotefetcherrorspersec
+        expr: barnabas_remote_request_errors_total{operation="get"}
+      - record: kafka_server_brokertopicmetrics_remotefetcherrors_total
+        expr: kafka_server_brokertopicmetrics_remotefetcherrorspersec
+      - record: kafka_server_replicamanager_failedisrupdatespersec
+        expr: barnabas_replication_failed_isr_updates_total
+      - record: kafka_server_replicamanager_failedisrupdates_total
+        expr: kafka_server_replicamanager_failedisrupdatespersec
 
       # Percentiles, in milliseconds.
       - record: kafka_network_requestmetrics_totaltimems
@@ -118,4 +188,12 @@ groups:
         labels: {quantile: "0.99"}
       - record: kafka_log_logflushstats_logflushrateandtimems
         expr: 1000 * histogram_quantile(0.99, rate(barnabas_replicas_flush_seconds_bucket[5m]))
+        labels: {quantile: "0.99"}
+      - record: kafka_network_requestmetrics_localtimems
+        expr: >-
+          label_replace(1000 * histogram_quantile(0.99, rate(barnabas_api_request_work_seconds_bucket[5m])), "request", "$1", "api", "(.*)")
+        labels: {quantile: "0.99"}
+      - record: kafka_network_requestmetrics_remotetimems
+        expr: >-
+          label_replace(1000 * histogram_quantile(0.99, rate(barnabas_api_request_wait_seconds_bucket[5m])), "request", "$1", "api", "(.*)")
         labels: {quantile: "0.99"}

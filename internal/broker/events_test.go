@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/loglimit"
+	"github.com/barnabas-log/barnabas/record"
 	"github.com/barnabas-log/barnabas/wire"
 )
 
@@ -94,4 +96,71 @@ func TestExpiringCertificateIsLogged(t *testing.T) {
 			t.Errorf("the certificate was reported while it was new:\n%s", log)
 		}
 	})
+}
+
+func (w *fixture) expectMetric(line string) {
+	w.t.Helper()
+	if _, page := httpGet(w.t, w.b, "/metrics"); !strings.Contains(page, "\nbarnabas_"+line+"\n") {
+		w.t.Errorf("there is no %s", line)
+	}
+}
+
+func TestClientsInTroubleAreNamed(t *testing.T) {
+	withBroker(t, []string{"max.connections.per.ip.overrides=127.0.0.9:0"}, func(w *fixture) {
+		w.createTopic("t", "max.message.bytes=200")
+		large := w.batch(record.BuilderOptions{}, strings.Repeat("x", 300))
+		w.produce("t", large)
+		w.expectMetric(fmt.Sprint("api_rejected_bytes_total ", len(large)))
+
+		fetch := wire.NewFetchRequest()
+		topic := wire.Extend(&fetch.Topics)
+		topic.Topic, wire.Extend(&topic.Partitions).FetchOffset = "t", 7
+		roundTripVersion[*wire.FetchResponse](w.mainClient(), fetch, 12)
+
+		w.joinGroup(time.Millisecond)
+		w.commitAt("g", "t", 0)
+		deletion := wire.NewOffsetDeleteRequest()
+		of := wire.Extend(&deletion.Topics)
+		deletion.GroupID, of.Name, wire.Extend(&of.Partitions).PartitionIndex = "g", "t", 0
+		roundTrip[*wire.OffsetDeleteResponse](w.mainClient(), deletion)
+
+		zombie, _ := w.initProducer(time.Minute)
+		w.initProducer(time.Minute)
+		w.addPartitionToTxn(zombie)
+		w.dialFrom("127.0.0.9", defaultListener).isAlive()
+
+		allUsers := []wire.ClientQuotaRecordEntityData{{EntityType: "user"}}
+		w.propose(&wire.ClientQuotaRecord{Entity: allUsers, Key: "producer_byte_rate", Value: 5})
+		time.Sleep(time.Second)
+		w.produceValues("t", "a")
+		w.produceValues("t", "b")
+
+		const who = `" .*host=` + clientIP + ".* "
+		log := w.expectLogged("records rejected"+who+"topic=t partition=0 .*MESSAGE_TOO_LARGE", "out of range"+who+"offset=7 start=0",
+			"rejected a request"+who+"group=g api=JoinGroup err=INVALID_SESSION_TIMEOUT", "group offsets deleted"+who+"group=g",
+			"rejected a request"+who+"txn=x .*PRODUCER_FENCED", "peer=127.0.0.9.*max.connections.per.ip", "throttled by a quota"+who)
+		if strings.Count(log, "throttled by") != 1 || strings.Count(log, "rejected a request") != 2 {
+			t.Error(log)
+		}
+	})
+}
+
+func TestLateTransactionIsLogged(t *testing.T) {
+	for age, want := range map[time.Duration]bool{0: false, time.Hour: true} {
+		withBroker(t, nil, func(w *fixture) {
+			w.createTopic("t")
+			p, _ := w.initProducer(10 * time.Minute)
+			w.addPartitionToTxn(p)
+			produce := wire.NewProduceRequest()
+			topic := wire.Extend(&produce.TopicData)
+			produce.TransactionalID, produce.Acks, topic.Name = new("x"), -1, "t"
+			in := record.BuilderOptions{Producer: &p, Transactional: true}
+			wire.Extend(&topic.PartitionData).Records = w.batchAt(time.Now().Add(-age), in, "a")
+			roundTripVersion[*wire.ProduceResponse](w.mainClient(), produce, 11)
+			time.Sleep(firstOutageCheck + time.Second)
+			if log := w.expectLogged(); strings.Contains(log, "blocks read_committed") != want {
+				t.Errorf("with an age of %v:\n%s", age, log)
+			}
+		})
+	}
 }

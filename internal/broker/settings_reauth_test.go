@@ -58,6 +58,8 @@ func TestSASLSessionExpires(t *testing.T) {
 		if _, rejection := c.authenticate(sasl.Plain("olga", "castle")); !strings.Contains(rejection, "Invalid username") {
 			t.Errorf("reauthentication with the old password: %q", rejection)
 		}
+		w.expectMetric("api_failed_authentications_total 1")
+		w.expectLogged("the SASL session has expired")
 	})
 }
 

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/lib/backoff"
+	"github.com/barnabas-log/barnabas/internal/replication/partition"
+	"github.com/barnabas-log/barnabas/model"
 )
 
 const (
@@ -16,18 +18,36 @@ const (
 	// of their lifetime.
 	certificateNotice = 14 * 24 * time.Hour
 	almostFullPercent = 90
+	// lateTransactionPadding is the time that Kafka allows a coordinator for aborting a transaction.
+	lateTransactionPadding = 5 * time.Minute
 )
 
 // warnOfOutages logs what will stop the node's clients unless an operator acts, until ctx ends.
 func (b *Broker) warnOfOutages(ctx context.Context) {
 	for backoff.Sleep(ctx, firstOutageCheck); ctx.Err() == nil; backoff.Sleep(ctx, outageCheckInterval) {
 		b.listeners.warnOfExpiry()
+		b.warnOfHangingTransaction()
 		log := b.log("broker")
 		for _, d := range b.dirs.All() {
 			if u, err := d.Usage(); err == nil && u.Percent() >= almostFullPercent {
 				log.Warn("disk is almost full; shorten retention or add space", "dir", d.Path(), "percent", int(u.Percent()), "free", u.Free)
 			}
 		}
+	}
+}
+
+// warnOfHangingTransaction names the oldest transaction that its coordinator should have ended.
+func (b *Broker) warnOfHangingTransaction() {
+	oldest := b.opts.Now().Add(-b.config.Coordinators.Txn.MaxTimeout - lateTransactionPadding).UnixMilli()
+	var in model.Partition
+	b.Replicas().PartitionStats(func(p model.Partition, s partition.Stats) {
+		if s.OldestTxn > 0 && s.OldestTxn < oldest {
+			oldest, in = s.OldestTxn, p
+		}
+	})
+	if in.Topic != "" {
+		b.log("broker").Warn("an open transaction is older than transaction.max.timeout.ms, and blocks read_committed consumers",
+			"topic", in.Topic, "partition", in.Index, "since", time.UnixMilli(oldest))
 	}
 }
 

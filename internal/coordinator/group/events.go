@@ -10,6 +10,7 @@ const (
 	Rebalance EventKind = iota
 	MemberExpired
 	OffsetsExpired
+	ShutdownRequested
 )
 
 // Event is something that happened to a group, and that an operator may have to explain later.
@@ -83,6 +84,9 @@ func reasonOf(q wire.Request) (member, reason string) {
 	case *wire.ShareGroupHeartbeatRequest:
 		return q.MemberID, byEpoch(q.MemberEpoch)
 	case *wire.StreamsGroupHeartbeatRequest:
+		if q.ShutdownApplication {
+			return q.MemberID, "a member has requested the shutdown of the application"
+		}
 		return q.MemberID, byEpoch(q.MemberEpoch)
 	}
 	return "", "a " + q.Key().String() + " request needs a new assignment"

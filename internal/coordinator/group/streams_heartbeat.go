@@ -331,12 +331,13 @@ func (m *streamsManager) commitUpdate(s *streamsUpdate) {
 		live.offsets[timers.session.member] = s.offsets
 		m.charge(growth)
 	}
-	live.requestShutdown(s.body)
+	m.requestShutdown(live, s.body)
 }
 
-func (live *streamsLiveState) requestShutdown(body *wire.StreamsGroupHeartbeatRequest) {
+func (m *streamsManager) requestShutdown(live *streamsLiveState, body *wire.StreamsGroupHeartbeatRequest) {
 	if body.ShutdownApplication && live.shutdownBy == "" {
 		live.shutdownBy = strings.Clone(body.MemberID)
+		m.note(ShutdownRequested, body.GroupID, body.MemberID)
 	}
 }
 
@@ -348,7 +349,7 @@ func (m *streamsManager) leave(body *wire.StreamsGroupHeartbeatRequest, r *wire.
 	}
 	live := m.liveStateOf(g)
 	if g.streams.hasRunningMember("") {
-		live.requestShutdown(body) // A member that has just been fenced may still ask the others to shut down.
+		m.requestShutdown(live, body) // A member that has just been fenced may still ask the others to shut down.
 	}
 	member, rejected := g.streams.sender(g.id, body)
 	if rejected != nil {

@@ -155,7 +155,14 @@ func TestStreamsShutdownEndsWithTheLastRunningMember(t *testing.T) {
 	static(streamsJoin("g", "b", "t"), "2")
 	leave := streamsBeat("g", "a", leaveStaticEpoch)
 	leave.ShutdownApplication = true
+	var requesters []string
+	s.Machine.opts.Observe = func(e Event) {
+		if e.Kind == ShutdownRequested {
+			requesters = append(requesters, e.Member)
+		}
+	}
 	static(leave, "1")
+	expectEqual(t, "who requested the shutdown", strings.Join(requesters, ","), "a")
 	if status := show(static(streamsBeat("g", "b", 3), "2").Status); !strings.Contains(status, "member a encountered a fatal error") {
 		t.Errorf("the other member gets %s", status)
 	}

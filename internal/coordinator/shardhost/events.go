@@ -26,6 +26,8 @@ func (h *Host) observeGroup(e group.Event) {
 		message = "group member expired"
 	case group.OffsetsExpired:
 		message = "committed offsets expired"
+	case group.ShutdownRequested:
+		message = "streams application is shutting down"
 	}
 	name := strings.Clone(loglimit.Shorten(e.Group))
 	attributes := []any{"group", name, "reason", loglimit.Shorten(e.Reason)}

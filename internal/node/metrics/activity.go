@@ -1,6 +1,9 @@
 package metrics
 
 import (
+	"time"
+
+	"github.com/barnabas-log/barnabas/internal/coordinator"
 	"github.com/barnabas-log/barnabas/internal/server/kafkaapi"
 	"github.com/barnabas-log/barnabas/wire"
 )
@@ -20,6 +23,12 @@ func activityMetrics() []metric {
 		{"replication_isr_shrinks_total", counter, "Times that the ISR shrank in a partition that this node leads. If it rises while all brokers " +
 			"are up, the active controller's log names the slow one.", nil},
 		{"replication_isr_expands_total", counter, "Times that the ISR grew in a partition that this node leads. It should follow the shrinks.", nil},
+		{"replication_failed_isr_updates_total", counter, "ISR changes that the controller did not accept. If it " +
+			"keeps rising, this node has stale metadata: check its link to the controller.", nil},
+		{"coordinator_loads_total", counter, "Partitions of the internal topics that a coordinator has loaded. It rises when " +
+			"coordinators move.", []string{"coordinator"}},
+		{"coordinator_load_seconds_total", counter, "Time spent in those loads, during which clients wait. If a load takes seconds, " +
+			"check that the topic is being compacted.", []string{"coordinator"}},
 		{"metadata_leader_elections_total", counter, "Partition leaders that this node elected as the active controller. Its log has the reasons.", nil},
 		{"metadata_unclean_elections_total", counter, "Unclean elections by this node as the active controller. Committed records may be lost: " +
 			"its log names the partitions.", nil},
@@ -45,6 +54,12 @@ func (c *scrape) collectActivity(s sink) {
 	s.counter("replication_received_bytes_total", c.Replicas.ReceivedBytes())
 	s.counter("replication_isr_shrinks_total", c.Partitions.ISRShrinks.Load())
 	s.counter("replication_isr_expands_total", c.Partitions.ISRExpands.Load())
+	s.counter("replication_failed_isr_updates_total", c.Replicas.FailedISRChanges())
+	host := c.Coordinators
+	for name, r := range map[string]*coordinator.Runtime{"group": host.Groups, "transaction": host.Transactions, "share": host.Shares} {
+		s.counter("coordinator_loads_total", r.Stats().Loads.Load(), name)
+		s.send("coordinator_load_seconds_total", time.Duration(r.Stats().LoadNanos.Load()).Seconds(), name)
+	}
 	s.counter("metadata_leader_elections_total", c.Partitions.Elections.Load())
 	s.counter("metadata_unclean_elections_total", c.Partitions.UncleanElections.Load())
 	s.histogram("metadata_commit_seconds", c.Quorum.CommitTimes())

@@ -22,6 +22,9 @@ func apiMetrics() []metric {
 		{"api_produced_records_total", counter, "Records that producers appended. If it does not rise although producers run, check api_produce_errors_total and the producers' logs.", nil},
 		{"api_produced_batches_total", counter, "Batches that producers appended. If they hold few records each, raise linger.ms and batch.size on the producers.", nil},
 		{"api_produce_errors_total", counter, "Partitions in Produce responses that had an error. If it rises, api_errors_total has the error codes.", nil},
+		{"api_rejected_bytes_total", counter, "Bytes of record batches that were not appended. Outside a failover, the log names the " +
+			"producers.", nil},
+		{"api_failed_authentications_total", counter, "Failed SASL and HTTP authentications. The log has the causes.", nil},
 		{"api_fetched_bytes_total", counter, "Bytes of record batches sent to consumers and to followers. If it is far more than replication and the known consumers explain, find the client that keeps re-reading topics.", nil},
 		{"api_fetch_errors_total", counter, "Partitions in Fetch responses that had an error. If it rises, api_errors_total has the error codes.", nil},
 		{"api_fetch_sessions", gauge, "Cached incremental fetch sessions. At max.incremental.fetch.session.cache.slots, further clients send full fetch requests: raise the limit.", nil},
@@ -60,6 +63,8 @@ func (c *scrape) collectAPI(s sink) {
 	s.counter("api_produced_records_total", st.ProducedRecords.Load())
 	s.counter("api_produced_batches_total", st.ProducedBatches.Load())
 	s.counter("api_produce_errors_total", st.ProduceErrors.Load())
+	s.counter("api_rejected_bytes_total", st.RejectedBytes.Load())
+	s.counter("api_failed_authentications_total", st.FailedAuthentications.Load())
 	s.counter("api_fetched_bytes_total", st.FetchedBytes.Load())
 	s.counter("api_fetch_errors_total", st.FetchErrors.Load())
 	s.gauge("api_fetch_sessions", int64(a.FetchSessions()))

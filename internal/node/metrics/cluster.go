@@ -1,6 +1,8 @@
 package metrics
 
 import (
+	"time"
+
 	"github.com/barnabas-log/barnabas/internal/config"
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
 	"github.com/barnabas-log/barnabas/internal/ops/health"
@@ -15,6 +17,11 @@ func clusterMetrics() []metric {
 		{"metadata_offset", gauge, "Log end offset of the metadata log, which grows with every change of topics or configs. If it never stops growing, find the client that makes the changes.", nil},
 		{"metadata_epoch", gauge, "Leader epoch of the metadata log. It rises with every controller election, and with every start of a single node. If it keeps rising, look in the logs for restarts and network trouble.", nil},
 		{"metadata_controller", gauge, "1 on the active controller and 0 on all other nodes. If the sum over a cluster is not 1, check that a majority of voters is up and connected.", []string{"cluster"}},
+		{"metadata_voters", gauge, "Voters of the metadata quorum. With fewer than three, no voter may fail.", nil},
+		{"metadata_lagging_voters", gauge, "On the active controller, the voters that have not caught up for ten seconds. If it is " +
+			"not 0, the quorum tolerates fewer failures: cluster status names them.", nil},
+		{"metadata_feature_level", gauge, "Finalized level of a feature. After an upgrade, raise it with barnabas cluster " +
+			"features.", []string{"feature"}},
 		{"metadata_leaders", gauge, "Partitions that this node leads. If it is 0 in a healthy cluster, the broker is fenced or has just started.", nil},
 		{"metadata_leaderless_partitions", gauge, "Offline partitions, which have no leader. If not 0, start the brokers that have their replicas.", nil},
 		{"metadata_under_replicated_partitions", gauge, "Under-replicated partitions that this node leads. If it stays above 0, a broker is down or slow.", nil},
@@ -37,6 +44,10 @@ func (c *scrape) collectCluster(s sink) {
 	s.gauge("metadata_offset", int64(image.End()))
 	s.gauge("metadata_epoch", int64(c.Quorum.Epoch()))
 	s.gauge("metadata_controller", boolToInt(c.Client.IsController()), c.Dirs.ClusterID())
+	c.collectVoters(s)
+	for name, level := range image.Features() {
+		s.gauge("metadata_feature_level", int64(level), name)
+	}
 	h := c.countPartitions(image)
 	s.gauge("metadata_leaders", h.leaders)
 	s.gauge("metadata_leaderless_partitions", h.leaderless)
@@ -49,6 +60,18 @@ func (c *scrape) collectCluster(s sink) {
 	s.gauge("metadata_chain_partitions", int64(h.roles.Head), metadata.Head)
 	s.gauge("metadata_chain_partitions", int64(h.roles.Middle), metadata.Middle)
 	s.gauge("metadata_chain_partitions", int64(h.roles.Tail), metadata.Tail)
+}
+
+// maxVoterLag is many times the interval at which an idle voter fetches.
+const maxVoterLag = 10 * time.Second
+
+func (c *scrape) collectVoters(s sink) {
+	status, lagging := c.Quorum.Status(), int64(0)
+	for _, v := range status.Voters {
+		lagging += boolToInt(status.Leader == c.Dirs.NodeID() && c.now().Sub(v.LastCaughtUp) > maxVoterLag)
+	}
+	s.gauge("metadata_voters", int64(len(status.Voters)))
+	s.gauge("metadata_lagging_voters", lagging)
 }
 
 // partitionCounts counts partitions by replication health.

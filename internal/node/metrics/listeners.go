@@ -8,6 +8,7 @@ func listenerMetrics() []metric {
 		{"listener_connections_refused_total", counter, "Connections closed at once because of max.connections.per.ip or an IP quota. Raise the limit if the clients are legitimate.", labels},
 		{"listener_connections_throttled_total", counter, "Refused connections that exceeded the connection_creation_rate quota of their IP address. Find the client that reconnects so often.", labels},
 		{"listener_accept_wait_seconds_total", counter, "Time that the acceptor was blocked by max.connections or max.connection.creation.rate. A rate near 1 means that no connection is accepted: raise these limits.", labels},
+		{"listener_failed_handshakes_total", counter, "Failed TLS handshakes. The log names the clients and the causes.", labels},
 		{"listener_sent_bytes_total", counter, "Bytes sent to clients. Compare the rate with the network bandwidth.", labels},
 		{"listener_send_seconds", secondsHistogram, "Time to write a response to the socket. If it is high, clients read slowly or the network is saturated.", labels},
 		{"listener_muted_connections", gauge, "Connections that are muted because their client exceeds a quota. If it stays high, raise the quotas or reduce the load.", labels},
@@ -26,6 +27,7 @@ func (c *scrape) collectListeners(s sink) {
 		s.counter("listener_connections_refused_total", st.Rejected.Load(), name)
 		s.counter("listener_connections_throttled_total", st.Throttled.Load(), name)
 		s.send("listener_accept_wait_seconds_total", st.AcceptWait().Seconds(), name)
+		s.counter("listener_failed_handshakes_total", st.FailedHandshakes.Load(), name)
 		s.counter("listener_sent_bytes_total", st.BytesOut.Load(), name)
 		s.histogram("listener_send_seconds", st.Sends.Counts(), name)
 		s.gauge("listener_muted_connections", st.Muted.Load(), name)

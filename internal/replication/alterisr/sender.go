@@ -7,6 +7,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"sync/atomic"
 	"time"
 
 	"github.com/barnabas-log/barnabas/internal/kraft/metadata"
@@ -42,6 +43,9 @@ type Options struct {
 // Sender batches the pending ISR changes of this broker's leaders, with one request in flight at a time. Accepted
 // changes arrive with the next metadata image. It is safe for concurrent use.
 type Sender struct {
+	// Failures counts the ISR changes that the controller did not accept.
+	Failures atomic.Uint64
+
 	opts Options
 	wake chan struct{}
 	mu   struct {
@@ -182,6 +186,9 @@ func (s *Sender) submit(ctx context.Context, batch []pendingChange) (retry []pen
 	}
 	for _, x := range batch {
 		code, ok := codes[partitionID{x.topic, x.ID.Index}]
+		if !ok || code != wire.None {
+			s.Failures.Add(1)
+		}
 		switch {
 		case err != nil:
 			x.maybeDelivered = true

@@ -30,6 +30,9 @@ func (r *Replicas) Stats() *Stats { return &r.stats }
 // ReceivedBytes returns how many bytes of records the followers have fetched.
 func (r *Replicas) ReceivedBytes() uint64 { return r.fetchers.ReceivedBytes.Load() }
 
+// FailedISRChanges returns [alterisr.Sender.Failures].
+func (r *Replicas) FailedISRChanges() uint64 { return r.isrChanges.Failures.Load() }
+
 // Totals are sums over all partitions.
 type Totals struct {
 	Partitions, Offline int

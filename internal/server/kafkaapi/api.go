@@ -135,6 +135,7 @@ type API struct {
 	secret              []byte                         // The random secret that is passed to [authn.Users].
 	cachedAuthorizer    atomic.Pointer[acl.Authorizer] // The authorizer for the current ACLs.
 	denials, changes    loglimit.PerKey
+	clientEvents        loglimit.PerKey
 	passwords           authn.PasswordVerifier
 	httpAuthCache       atomic.Pointer[httpAuth]
 	tokens              sync.Map // Maps a listener name to its *issuer.
@@ -290,6 +291,9 @@ type session struct {
 
 	produces freeList[produceOp]
 	fetches  freeList[fetchOp]
+
+	// wasThrottled means that the log has named this connection as throttled.
+	wasThrottled atomic.Bool
 }
 
 var errConnectionClosed = errors.New("api: connection closed")
@@ -523,7 +527,7 @@ func (s *session) Handle(frame []byte, a *listener.Response) {
 	c.quotaExempt = s.sasl != nil && !s.sasl.authenticated
 	s.stats.received(h.Key, len(frame))
 	if s.sasl != nil && !s.sasl.admits(h.Key, c.began) {
-		s.malformed(a, h, errUnknownClient)
+		s.malformed(a, h, s.sasl.rejection())
 	} else if h.Key != wire.ApiVersionsKey && s.lacksClusterKey() {
 		s.malformed(a, h, errClusterKeyRequired)
 	} else if op := s.operations.find(h); op != nil && s.isStalled() && !servedWhileStalled(op) {

@@ -24,6 +24,7 @@ type Coordinator interface {
 
 // coordinatorCall is a delayed response that waits for a coordinator.
 type coordinatorCall struct {
+	key     coordinatorKey // Zero unless the request is for one group or transactional id.
 	session *session
 	call    call
 	mu      sync.Mutex
@@ -64,7 +65,11 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 	resp := p.build
 	p.mu.Unlock()
 	if resp != nil {
-		p.session.reply(&p.call, resp())
+		r := resp()
+		if p.key.kind != "" {
+			p.session.auditCoordinated(&p.call, p.key, r)
+		}
+		p.session.reply(&p.call, r)
 	}
 }
 
@@ -72,9 +77,10 @@ func (p *coordinatorCall) Poll(*listener.Response) {
 func (p *coordinatorCall) Cancel() { p.session.stats.unanswered(p.call.Key) }
 
 // submit submits an input to a shard and responds with its result. rejected builds the response for a shard error.
-func (s *session) submit(c *call, of Coordinator, partition int32, in any, rejected func(wire.ErrorCode) wire.Response) {
+func (s *session) submit(c *call, of Coordinator, key coordinatorKey, shard int32, in any, rejected func(wire.ErrorCode) wire.Response) {
 	p := s.newCoordinatorCall(c)
-	err := of.Submit(partition, in, func(resp any, err error) {
+	p.auditAs(key, c.client)
+	err := of.Submit(shard, in, func(resp any, err error) {
 		if err != nil {
 			p.complete(rejected(code(err)))
 			return

@@ -74,7 +74,7 @@ func (s *session) createToken(c *call, q *wire.CreateDelegationTokenRequest) wir
 		r.ErrorCode = s.codeOf(err, c)
 		return r
 	}
-	s.auditChange(c, "delegation token made", "token", t.TokenID, "owner", t.Owner, "until", time.UnixMilli(t.ExpirationTimestamp))
+	s.auditChange(c, "delegation token created", "token", t.TokenID, "owner", t.Owner, "until", time.UnixMilli(t.ExpirationTimestamp))
 	r.IssueTimestampMs, r.ExpiryTimestampMs, r.MaxTimestampMs, r.TokenID, r.Hmac = t.IssueTimestamp, t.ExpirationTimestamp, t.MaxTimestamp, t.TokenID, s.tokenSecret(t.TokenID)
 	return r
 }

@@ -172,6 +172,9 @@ func (f *fetchOp) partCode(p *fetchPart) int16 {
 	if code == int16(wire.KafkaStorageError) && f.call.Version < firstFetchStorageError {
 		code = int16(wire.NotLeaderOrFollower)
 	}
+	if code == int16(wire.OffsetOutOfRange) && f.follower.ID < 0 && p.partition != nil {
+		f.session.logOutOfRange(&f.call, p.partition, &p.request)
+	}
 	f.session.stats.failed(f.call.Key, wire.ErrorCode(code))
 	return code
 }

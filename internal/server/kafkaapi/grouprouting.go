@@ -38,7 +38,7 @@ func (s *session) submitToGroup(c *call, id string, body wire.Request, rejected 
 		s.reply(c, rejected(wire.NotCoordinator))
 		return
 	}
-	s.submit(c, s.opts.Groups, shard, s.groupInput(c, body), rejected)
+	s.submit(c, s.opts.Groups, coordinatorKey{"group", id}, shard, s.groupInput(c, body), rejected)
 }
 
 // shardPart is one shard's part of a request for several groups.

@@ -121,6 +121,7 @@ func (a *API) CertificateUser(certificate *x509.Certificate) (string, error) {
 
 // LogFailedAuthentication logs the failure of an HTTP client, at a limited rate.
 func (a *API) LogFailedAuthentication(err error) {
+	a.stats.FailedAuthentications.Add(1)
 	if a.logLimit.allow() {
 		a.opts.Log.Warn("HTTP authentication failed", "err", err)
 	}

@@ -185,6 +185,10 @@ func (p *produceOp) partition(c *call, x *produceScratch, w *requestedBatch) {
 	}
 	if err != nil {
 		p.reject(c, out, err)
+		p.session.stats.RejectedBytes.Add(uint64(len(w.in.Records)))
+		if e := wire.ErrorCode(out.ErrorCode); needsAttention(e) { // Only the code is logged, because a message may quote a record.
+			p.session.logClient(c, "records rejected", "topic", t.Name, "partition", out.Index, "bytes", len(w.in.Records), "err", e)
+		}
 	}
 }
 

@@ -124,6 +124,16 @@ type issuer struct {
 
 func newSecret() []byte { return []byte(rand.Text()) }
 
+var errSessionExpired = errors.New("the SASL session has expired, and the client has not re-authenticated")
+
+// rejection returns why admits has rejected a request.
+func (l *saslState) rejection() error {
+	if l.authenticated && !l.failed {
+		return errSessionExpired
+	}
+	return errUnknownClient
+}
+
 // admits reports whether a request is allowed in the current authentication state.
 func (l *saslState) admits(k wire.Key, now time.Time) bool {
 	switch {
@@ -281,6 +291,7 @@ func (s *session) identify() bool {
 // failAuthentication fails authentication after a delay, to slow down password guessing.
 func (s *session) failAuthentication(err error, r *wire.SaslAuthenticateResponse) {
 	s.sasl.failed, s.sasl.exchange = true, nil
+	s.stats.FailedAuthentications.Add(1)
 	select {
 	case <-time.After(s.sasl.settings.FailureDelay):
 	case <-s.ctx.Done():

@@ -20,6 +20,10 @@ type Stats struct {
 	ReplicatedBytes atomic.Uint64
 	// ProduceErrors and FetchErrors count partitions that returned an error.
 	ProduceErrors, FetchErrors atomic.Uint64
+	// RejectedBytes counts the batches that were not appended.
+	RejectedBytes atomic.Uint64
+	// FailedAuthentications counts SASL and HTTP clients.
+	FailedAuthentications atomic.Uint64
 
 	topics topicStats
 	// apis and errors are indexed by API key. Out-of-range keys share the last slot, which is not exported.

@@ -170,6 +170,7 @@ func (s *session) chargeTime(c *call, now time.Time) {
 	if s.throttle.request.enabled.Load() && !c.quotaExempt && (c.envelope != nil || !s.isNode()) {
 		c.mute(s.throttle.request.charge(now, c.user, c.client, percent(c.processing(now))))
 	}
+	s.logThrottled(c)
 }
 
 // percent converts d to a percentage of one second on one core (KIP-124).

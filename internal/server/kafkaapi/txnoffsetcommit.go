@@ -58,10 +58,11 @@ func (s *session) txnOffsetCommit(c *call, q *wire.TxnOffsetCommitRequest) {
 		return
 	}
 	if v.guard == producerstate.NoGuard {
-		s.submit(c, s.opts.Groups, shard, s.groupInput(c, q), rejected)
+		s.submit(c, s.opts.Groups, coordinatorKey{"group", q.GroupID}, shard, s.groupInput(c, q), rejected)
 		return
 	}
 	in, p := s.groupInput(c, q), s.newCoordinatorCall(c)
+	p.auditAs(coordinatorKey{"group", q.GroupID}, c.client)
 	give := func(resp any, err error) {
 		if err != nil {
 			p.complete(rejected(code(err)))

@@ -27,5 +27,5 @@ func (s *session) submitToTxn(c *call, id string, in txn.Request, rejected func(
 		s.reply(c, rejected(wire.NotCoordinator))
 		return
 	}
-	s.submit(c, s.opts.Transactions, shard, in, rejected)
+	s.submit(c, s.opts.Transactions, coordinatorKey{"txn", id}, shard, in, rejected)
 }

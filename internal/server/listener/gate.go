@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"errors"
 	"net"
 	"net/netip"
 	"sync"
@@ -85,7 +86,14 @@ type admission struct {
 	admitted bool
 	// wait delays closing a rejected connection, so that the client does not reconnect at once.
 	wait time.Duration
+	// limit names the limit that has rejected the connection. It is nil during shutdown.
+	limit error
 }
+
+var (
+	errAddressRate  = errors.New("listener: the address exceeds its connection_creation_rate quota")
+	errAddressLimit = errors.New("listener: the address has reached max.connections.per.ip")
+)
 
 // enter waits until a listener may take another connection, then admits or rejects it. The caller must call leave
 // for an admitted connection.
@@ -153,11 +161,11 @@ func (g *Gate) decide(listener string, from netip.Addr) (admission, <-chan struc
 	}
 	if !l.Addresses.None() {
 		if wait := g.addressWaitLocked(listener, from); wait > 0 {
-			return admission{wait: wait}, nil
+			return admission{wait: wait, limit: errAddressRate}, nil
 		}
 	}
 	if g.mu.byAddress[from] >= g.perAddressLocked(from) {
-		return admission{}, nil
+		return admission{limit: errAddressLimit}, nil
 	}
 	g.mu.total++
 	g.mu.byListener[listener]++

@@ -55,6 +55,8 @@ type Stats struct {
 	Accepted, Requests, BytesOut atomic.Uint64
 	// Rejected counts rejected connections. Throttled counts those rejected by a rate limit.
 	Rejected, Throttled atomic.Uint64
+	// FailedHandshakes counts failed TLS handshakes, but not port probes, which just disconnect.
+	FailedHandshakes atomic.Uint64
 	// WaitNanos is the sum of the finished waits for the gate. See AcceptWait.
 	WaitNanos atomic.Uint64
 	waits     acceptWaits
@@ -141,6 +143,9 @@ func (s *Server) Admit(nc net.Conn) {
 	v := s.opts.Gate.enter(s.opts.Name, from, s.stopCh)
 	endWait()
 	if !v.admitted {
+		if v.limit != nil {
+			s.opts.Dropped(nc.RemoteAddr(), v.limit)
+		}
 		s.reject(nc, v.wait)
 		return
 	}

@@ -63,6 +63,9 @@ func (c *Conn) handshake() error {
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
 	err := t.HandshakeContext(ctx)
+	if err != nil && !isNormalClose(err) {
+		c.server.stats.FailedHandshakes.Add(1)
+	}
 	if plain := (tls.RecordHeaderError{}); errors.As(err, &plain) && plain.Conn != nil {
 		return fmt.Errorf("listener: the client does not speak TLS: %w", err)
 	}

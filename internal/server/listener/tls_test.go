@@ -49,6 +49,7 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 		if n := w.server.Stats().Open.Load(); n != 1 {
 			t.Errorf("%d connections are open", n)
 		}
+		failed := w.server.Stats().FailedHandshakes.Load()
 		plain, err := w.l.dial("10.0.0.3")
 		if err != nil {
 			t.Fatal(err)
@@ -58,6 +59,9 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 		d := w.dropped()
 		if last := d[len(d)-1]; !strings.Contains(last.Error(), "does not speak TLS") {
 			t.Error(last)
+		}
+		if n := w.server.Stats().FailedHandshakes.Load() - failed; n != 1 {
+			t.Errorf("%d failed handshakes were counted", n)
 		}
 		if _, err := w.l.dial("10.0.0.4"); err != nil { // This connection is still open when the server stops.
 			t.Fatal(err)

@@ -189,6 +189,8 @@ func TestMetricsOnThreeNodes(t *testing.T) {
 			}
 			chained := map[string]int{"chain": 6}[mode]
 			all.expect(t, mode, map[string]int{
+				"metadata_voters": 9, "metadata_lagging_voters": 0, `metadata_feature_level "group.version"`: 3,
+				"api_failed_authentications_total": 0, "listener_failed_handshakes_total": 0,
 				"ready": 3, "build_info": 3, "datadir_online": 3, "metadata_controller": 1, "metadata_leaders": 6, "metadata_topics": 3, "metadata_partitions": 18,
 				`metadata_brokers "live"`: 9, `metadata_brokers "fenced"`: 0, "replicas_partitions": 18, "datadir_partitions": 18, "replicas_segments": 18,
 				"replicas_producers": 18, "api_produced_records_total": records, "api_produced_batches_total": 6, "partition_end_offset": 3 * records,
@@ -214,6 +216,7 @@ func TestMetricsOnThreeNodes(t *testing.T) {
 			scrapeAll(t, c).expect(t, mode+", one node down", map[string]int{
 				"metadata_controller": 1, "metadata_leaders": 6, `metadata_brokers "fenced"`: 2, "metadata_leaderless_partitions": 0,
 				"metadata_under_replicated_partitions": 6, "metadata_at_min_isr_partitions": 6, "metadata_under_min_isr_partitions": 0,
+				"metadata_lagging_voters": 1,
 			})
 			c.nodes[(controller+1)%3].crash(kill, 0)
 			time.Sleep(time.Minute)
@@ -240,7 +243,7 @@ func TestIncidentIsLoggedAndCounted(t *testing.T) {
 		victim.crash(kill, 0)
 		time.Sleep(time.Minute)
 		must(t, w.readAll(0), c.startAll(time.Minute, victim))
-		expectLogged(`ISR shrank" .*reason="the broker is down.* count=6`, `ISR expanded`)
+		expectLogged(`ISR shrank" .*reason="the broker is down.* count=6`, `ISR expanded`, `broker registered" .*new=false`)
 		all = scrapeAll(t, c)
 		all.expect(t, "after the outage", map[string]int{
 			"replication_isr_shrinks_total": 6, "replication_isr_expands_total": 6, "metadata_leader_elections_total": 2,
@@ -249,6 +252,9 @@ func TestIncidentIsLoggedAndCounted(t *testing.T) {
 		if all.sum("topic_consumed_bytes_total", "") == 0 {
 			t.Error("no consumed bytes were counted")
 		}
+		time.Sleep(10 * time.Minute) // The node gets leaderships back, which it then has to hand over.
+		must(t, victim.stop())
+		expectLogged(`broker is in controlled shutdown`)
 	})
 }
 
@@ -262,6 +268,7 @@ func TestGroupLagCoversAllPartitions(t *testing.T) {
 			w.commitPartitions(t, name, func(int) int64 { return 0 })
 		}
 		all := scrapeAll(t, c)
+		all.expect(t, "coordinators", map[string]int{`coordinator_loads_total "group"`: 2, `coordinator_loads_total "share"`: 0})
 		all.expect(t, "nothing read", map[string]int{`group_lag_records group="g"`: w.recordsSent(), "group_lag_records": len(names) * w.recordsSent()})
 		labels := map[string]bool{}
 		for _, s := range all {

@@ -238,7 +238,7 @@ func TestDelegationTokensWorkOnAllNodes(t *testing.T) {
 		v.expectLogged("password set", "user=ANONYMOUS", "of=olga")
 		olga, create := v.connect(2, sasl.ScramSHA256("olga", "inn")), wire.NewCreateDelegationTokenRequest()
 		token := v.expect(wire.None, olga, create).(*wire.CreateDelegationTokenResponse)
-		v.expectLogged("token made", "user=olga", "owner=User:olga", token.TokenID)
+		v.expectLogged("token created", "user=olga", "owner=User:olga", token.TokenID)
 		v.expect(wire.None, v.connect(1, nil), allowRequest("olga", acl.All, acl.Topic, "letters"))
 
 		auth := sasl.TokenSHA256(token.TokenID, token.Hmac)

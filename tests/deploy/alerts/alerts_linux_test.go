@@ -90,9 +90,25 @@ func TestAlertsFireOnRealFaults(t *testing.T) {
 	faults.stop()
 	must(t, os.Truncate(c.dirs[2]+"/filler", 0))
 
-	p.expectFiring(c.nodes[3].Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR")
+	p.expectFiring(c.nodes[3].Kill, at(3, "Down"), "PartitionsLeaderless", "UnderReplicated", "AtMinISR", "UnderMinISR", "VoterLags")
+	faults = newLoad(t)
+	p.expectFiring(func() { c.electUncleanly(faults) }, "UncleanElection")
+	faults.stop()
 	p.expectFiring(c.nodes[2].Kill, "NoController")
 	p.expectAllFired()
+}
+
+// electUncleanly gives the partitions whose only replica is down an empty replica, and elects that. It spreads the elections
+// over time, because the shortened rule misses one that coincides with a failed scrape.
+func (c *testCluster) electUncleanly(l *load) {
+	p := model.Partition{Topic: "only-on-3"}
+	l.repeat(func(ctx context.Context) {
+		a := c.client.Admin()
+		if a.Reassign(ctx, map[model.Partition][]model.NodeID{p: {3, 1}}) == nil && a.ElectUnclean(ctx, p) == nil {
+			p.Index++
+			time.Sleep(2 * time.Second)
+		}
+	})
 }
 
 // write keeps producing to every partition of a topic.

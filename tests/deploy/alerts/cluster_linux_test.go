@@ -68,6 +68,7 @@ func startCluster(t *testing.T) *testCluster {
 			"socket.request.max.bytes=2097152", "queued.max.request.bytes=4194304", "coordinator.memory.max.bytes=1048576",
 			"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "log.cleaner.backoff.ms=200",
 			"remote.storage.url=file://" + c.bucket, "log.initial.task.delay.ms=0", "log.retention.check.interval.ms=100",
+			"metrics.partitions=true",
 		}
 		if id == 1 {
 			options = append(options, "dafka.enable=true")

@@ -46,12 +46,24 @@ func (e *EventLog) Publish(d *metadata.Delta, image *metadata.Image) {
 		log = slog.New(slog.DiscardHandler)
 	}
 	if d.Brokers {
+		logRegistrations(log, d.From, image)
 		e.trackBrokers(log, d.From, image)
 	}
 	for _, b := range image.Brokers() {
 		if e.catchingUp[b.ID] && isInEveryISR(image, b.ID) {
 			delete(e.catchingUp, b.ID)
 			log.Info("broker is in sync: it is in the ISR of all its partitions", "node", b.ID)
+		}
+	}
+}
+
+func logRegistrations(log *slog.Logger, before, image *metadata.Image) {
+	for _, b := range image.Brokers() {
+		switch old := before.Broker(b.ID); {
+		case old == nil || old.Epoch != b.Epoch:
+			log.Info("broker registered", "node", b.ID, "epoch", b.Epoch, "new", old == nil)
+		case b.Stopping && !old.Stopping:
+			log.Info("broker is in controlled shutdown", "node", b.ID)
 		}
 	}
 }
